@@ -46,7 +46,10 @@ type operations struct {
 }
 
 // An operation identifies a metric series.
-type operation struct{ method, server, tool, err string }
+type operation struct {
+	method, server, tool, err string
+	private                   bool // the client's own process lists the tool
+}
 
 type measured struct {
 	seconds prometheus.Observer
@@ -112,7 +115,7 @@ func (f *Front) Outlived(m *exchange.Message) {
 func operationOf(method string, m *exchange.Message) operation {
 	key := operation{method: method, server: m.Server, err: m.Outcome.Error}
 	if method == mcp.ToolsCall && m.Server != "" {
-		key.tool = m.Item
+		key.tool, key.private = m.Item, m.Private
 	}
 	return key
 }
@@ -174,7 +177,7 @@ func (o *operations) measure(key operation) *measured {
 	if key.tool != "" {
 		var u *pulse.Use
 		name = key.server + "__" + key.tool
-		if u, known = of(o.tools, name, o.lists(key.server, key.tool)); !known {
+		if u, known = of(o.tools, name, key.private || o.lists(key.server, key.tool)); !known {
 			name = otherName
 		}
 		s.of = append(s.of, u)

@@ -127,6 +127,7 @@ func TestAMovedServerStaysAChildOfItsClient(t *testing.T) {
 		return strings.Contains(l.Run(0, "calls ls -o json"), "open blocked: no such file")
 	})
 	l.Lacks(l.Run(0, "tools ls"), "files__")
+	l.Run(5, "connect codex --server files --print", "mcpraft setup codex")
 
 	_ = w.session.Close()
 	var pid int

@@ -361,6 +361,10 @@ func (c *connection) entry(ctx context.Context, g *mcpconn.Gateway) (clientfile.
 	if err != nil {
 		return clientfile.Entry{}, err
 	}
+	if server := c.flags.Server; server != "" && cli.ClientUpstreams(ctx, g.Admin, server) != nil {
+		return clientfile.Entry{}, fault.New(fault.Conflict, "cannot connect to %s: each client runs that server itself", server).
+			WithHint("add the server to %s, and run: mcpraft setup %s; or first run: mcpraft setup --share %s", c.client.Title, c.client.Name, server)
+	}
 	base := g.Bases[0]
 	alone := len(g.Bases) == 1 || len(g.Target.MCP) > 0
 	if front := cli.FirstNonEmpty(c.flags.url, g.Target.SignInURL(), g.Public); front != "" {
