@@ -67,8 +67,8 @@ var core = []benchmark{
 	{"sessions", benchSessions},
 }
 
-// alone are those of no group: `make outage`, `make bench-search`, `make bench-apply`, `make soak`, `bin/bench firewall` as root, `bin/bench numbers -before BINARY`, `bin/bench console`.
-var alone = []benchmark{{"outage", benchOutage}, {"search", benchSearch}, {"rest-call", benchRESTCall}, {"balance", benchBalance}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}, {"sandbox", benchSandbox}, {"config-apply", benchConfigApply}, {"soak", benchSoak}}
+// alone are those of no group: `make outage`, `make bench-search`, `make bench-apply`, `make bench-moved`, `make soak`, `bin/bench firewall` as root, `bin/bench numbers -before BINARY`, `bin/bench console`.
+var alone = []benchmark{{"outage", benchOutage}, {"search", benchSearch}, {"rest-call", benchRESTCall}, {"balance", benchBalance}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}, {"sandbox", benchSandbox}, {"moved", benchMoved}, {"config-apply", benchConfigApply}, {"soak", benchSoak}}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)

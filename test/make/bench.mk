@@ -13,6 +13,7 @@ bench-cache: BENCH = cache -before '$(BEFORE)' ## benchmark cache hits, misses, 
 bench-durability: BENCH = durability -sessions $(or $(SESSIONS),1000000) ## benchmark the log archive, snapshots and recovery against etcd; prints JSON lines; SESSIONS=1000000
 bench-atrest: BENCH = atrest -sessions $(or $(SESSIONS),1000000) ## measure the overhead of encryption at rest; prints JSON lines; SESSIONS=1000000
 bench-sandbox: BENCH = sandbox -rounds 9 -duration 1s ## measure the start time and call rate of a stdio server at each sandbox level; prints JSON lines
+bench-moved: BENCH = moved -rounds 5 -duration 4s $(ARGS) ## measure the latency and memory that mcpraft setup adds to a stdio server; prints JSON lines
 bench-logins: BENCH = logins -rounds 5 ## measure calls and refreshes with users' own accounts and sign-ins, and a node with 200,000 connections; prints JSON lines
 bench-balance: BENCH = balance -rounds 5 -duration 4s ## compare calls with and without balancing over replicas; prints JSON lines
 bench-rest: BENCH = rest-call -rounds 5 -duration 4s ## compare a call to a REST API with a call to an MCP server; prints JSON lines
