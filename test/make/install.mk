@@ -62,6 +62,16 @@ test/signin/node_modules/.package-lock.json: test/signin/package-lock.json
 	npm --prefix test/signin ci --no-audit --no-fund --loglevel=error
 	@touch $@
 
+test/proof/setup/node_modules/.package-lock.json: test/proof/setup/package-lock.json
+	@command -v npm >/dev/null || { echo "make setup-proof and make setup-agents need npm: install Node.js 20 or newer"; exit 1; }
+	npm --prefix test/proof/setup ci --ignore-scripts --loglevel=error
+	@touch $@
+
+test/proof/setup/agents/node_modules/.package-lock.json: test/proof/setup/agents/package-lock.json
+	@command -v npm >/dev/null || { echo "make setup-agents needs npm: install Node.js 20 or newer"; exit 1; }
+	npm --prefix test/proof/setup/agents ci --loglevel=error
+	@touch $@
+
 test/openapi/node_modules/.package-lock.json: test/openapi/package-lock.json
 	@command -v npm >/dev/null || { echo "make openapi needs npm: install Node.js 20 or newer"; exit 1; }
 	npm --prefix test/openapi ci --omit=dev --ignore-scripts --loglevel=error

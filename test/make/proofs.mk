@@ -107,6 +107,15 @@ registry-proof: test-binary ## test against the official registry server and 110
 sandbox-servers: bin/python/installed chromium test-binary ## install published stdio servers into empty caches and compare them across sandbox levels; needs npm and micromamba
 	SANDBOX_PYTHON=$(abspath bin/python/bin/python) $(PROCESS_TEST) -v -timeout 30m ./test/proof/sandbox
 
+SETUP_DIR := test/proof/setup
+
+.PHONY: setup-proof setup-agents
+setup-proof: ## compare published stdio servers before and after mcpraft setup, with restarts and a pause; needs npm and user namespaces
+setup-agents: $(SETUP_DIR)/agents/node_modules/.package-lock.json ## compare Claude Code, Codex, Gemini CLI and opencode before and after mcpraft setup; needs npm and user namespaces
+setup-proof setup-agents: $(SETUP_DIR)/node_modules/.package-lock.json $(call on_linux,iproute2) test-binary
+	$(SETUP_DIR)/node_modules/.bin/tsc -p $(SETUP_DIR)
+	SETUP_PROOF=$@ $(PROCESS_TEST) -v -timeout 20m ./test/proof/setup
+
 .PHONY: jepsen
 jepsen: ## inject faults into real processes for TIME=10m and write to jepsen/results; root and strace enable more faults
 	$(JEPSEN) run --time $(or $(TIME),10m) --pairs --archive $(JEPSEN_ROOT)
