@@ -51,6 +51,11 @@ export const scripts = {
 			await s.call('get-sum', { a: 'one' }, 'isError');
 			const { content } = await s.send('tools/call', { name: 'get-env', arguments: {} });
 			assert.equal(s.observe('environment', JSON.parse(content[0].text)).PROJECT, s.project);
+			// An elicitation must outlast an earlier call, although stdio does not show which call has caused it.
+			await s.notified('notifications/progress', '"progress":1', () => {
+				s.userReady = s.send('tools/call', { name: 'trigger-long-running-operation', arguments: { duration: 4, steps: 8 } });
+			});
+			await s.call('trigger-elicitation-request', {}, `user of ${s.project}`);
 			const { task } = await s.send('tools/call', { name: 'simulate-research-query', arguments: { topic: s.project }, task: {} });
 			s.observe('tasks/result', (await s.send('tasks/result', { taskId: task.taskId })).content);
 		},

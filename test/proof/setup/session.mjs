@@ -20,6 +20,8 @@ export class Session {
 	calls = [];
 	/** The number of received messages before the first restart of the node. */
 	restart = Infinity;
+	/** @type {Promise<unknown>} The user responds to an elicitation when this promise resolves. */
+	userReady = Promise.resolve();
 	stderr = '';
 
 	/** @param {string} server @param {string} dir The project's directory. */
@@ -35,8 +37,9 @@ export class Session {
 			this.observe('sampling', params);
 			return { role: 'assistant', model: 'mock', content: { type: 'text', text: `sampled in ${this.project}` } };
 		});
-		this.client.setRequestHandler(ElicitRequestSchema, ({ params }) => {
+		this.client.setRequestHandler(ElicitRequestSchema, async ({ params }) => {
 			this.observe('elicitation', params);
+			await this.userReady;
 			return { action: 'accept', content: { name: `user of ${this.project}` } };
 		});
 	}
