@@ -116,7 +116,7 @@ func (u *Upstreams) Attach(ctx context.Context, q *exchange.Request, accept func
 	defer context.AfterFunc(ctx, func() { l.stop(nil) })()
 	l.ch.stop = func() {} // the connection outlives sessions and changes to the record
 	l.ch.startupTimeout, l.ch.listChanged = up.startupTimeout(false), listChanged
-	l.ch.mux.Retain() // a server can log before its client has opened a stream
+	l.ch.mux.ServeOneClient()
 	wire, err := accept(l.limits())
 	if err != nil {
 		l.stop(nil)

@@ -42,6 +42,7 @@ type serverRequests struct {
 	clock   *callTimer                                      // paused while a request is pending; may be nil
 	onDone  func()                                          // called when a request finishes; may be nil
 	channel *channel                                        // the call's shared channel; nil if the call has its own stream
+	inbox *demux.Inbox // of the call on channel; set before the first request
 	session *session                                        // if set, the requests belong to no call and outlive the stream
 
 	running supervise.Crew
@@ -146,6 +147,7 @@ func (a *serverRequests) run(ctx context.Context, handler demux.RequestHandler, 
 	case ctx.Err() == nil:
 		a.sendReply(ctx, reply)
 	case context.Cause(ctx) == errCanceledByUpstream, a.channel.requeueUnsolicited(m):
+	case a.inbox != nil && a.channel.mux.Reassign(m, a.inbox):
 	case a.session != nil: // no node resumes these requests, so the upstream must not keep waiting
 		a.sendReply(ctx, mcp.Failed(m.ID(), &mcp.Error{Code: mcp.CodeInternal, Message: "the gateway abandoned " + m.Method() + " before the client responded"}))
 	}

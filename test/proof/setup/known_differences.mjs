@@ -10,8 +10,6 @@ export function comparableResult(method, original) {
 	delete result._meta?.['io.github.mcpraft/request_id'];
 	if (Object.keys(result._meta ?? {}).length === 0) delete result._meta;
 	if (method === 'initialize') {
-		// The node responds with the client's protocol version, even if the server has selected an older version.
-		delete result.protocolVersion;
 		// The node does not support tasks/list.
 		delete result.capabilities.tasks?.list;
 	}

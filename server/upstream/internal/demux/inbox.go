@@ -28,6 +28,8 @@ type Inbox struct {
 
 	// Guarded by Mux.mu.
 	hasResponse  bool
+	number uint64 // in start order
+	lastCandidate uint64 // the newest call that can have caused a request in this inbox
 	ticks        int // ticks until it is woken; see scheduleWake
 	older, newer *Inbox
 

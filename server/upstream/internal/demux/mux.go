@@ -1,6 +1,7 @@
 package demux
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -31,12 +32,14 @@ type Mux struct {
 	abandoned int       // responses that may still arrive for abandoned calls
 	ticking   bool      // see scheduleWake
 	listeners []*Inbox  // oldest first
-	backlog   *Inbox    // for the next listener; nil unless Retain was called
+	backlog   *Inbox    // for the next listener; nil unless ServeOneClient was called
+	started   uint64    // number of calls so far
 }
 
-// Retain makes x queue the notifications that have no recipient, for the next listener. Call it before the
-// first Dispatch.
-func (x *Mux) Retain() { x.backlog = NewInbox() }
+// ServeOneClient prepares x for a process that belongs to its client. x then queues the notifications that have
+// no recipient for the next listener, and passes a request to the newest call, which is its most likely cause.
+// Call it before the first Dispatch.
+func (x *Mux) ServeOneClient() { x.backlog = NewInbox() }
 
 // New returns the mux for a new stream. shared is set if its callers must not see each other's
 // messages. fastWait limits the wait in AwaitFast. dropped is called for each message that does not
@@ -92,8 +95,16 @@ func (x *Mux) Dispatch(m *mcp.Message) (taken bool) {
 		}
 	case x.shared:
 		return m.Kind() != mcp.KindRequest
+	case m.Method() == mcp.Cancelled && x.order.oldest != nil: // any call can hold the request
+		for in := x.order.oldest; in != nil; in = in.newer {
+			x.put(in, m)
+		}
+	case m.Kind() == mcp.KindRequest && x.order.oldest != nil:
+		in := x.recipient()
+		in.lastCandidate = x.started
+		x.put(in, m)
 	case x.order.oldest != nil:
-		x.put(x.recipient(m), m)
+		x.put(x.order.oldest, m)
 	case m.Kind() == mcp.KindRequest:
 		return false
 	case len(x.listeners) > 0:
@@ -104,15 +115,30 @@ func (x *Mux) Dispatch(m *mcp.Message) (taken bool) {
 	return true
 }
 
-// recipient returns the oldest call. A request skips the calls that await input, because their client may
+// recipient returns the call for a request. It skips the calls that await input, because their client may
 // have left and called again. x.mu must be held.
-func (x *Mux) recipient(m *mcp.Message) *Inbox {
-	for in := x.order.oldest; in != nil && m.Kind() == mcp.KindRequest; in = in.newer {
+func (x *Mux) recipient() *Inbox {
+	var found *Inbox
+	for in := x.order.oldest; in != nil && (found == nil || x.backlog != nil); in = in.newer {
 		if awaits := in.AwaitsInput.Load(); awaits == nil || !(*awaits)() {
-			return in
+			found = in
 		}
 	}
-	return x.order.oldest
+	return cmp.Or(found, x.order.oldest)
+}
+
+// Reassign passes on the open request m of the call from, if the server has responded to that call. m then
+// belongs to another call that was running when it arrived. Reassign reports whether such a call has taken it.
+func (x *Mux) Reassign(m *mcp.Message, from *Inbox) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for in := x.order.oldest; from.hasResponse && in != nil && in.number <= from.lastCandidate; in = in.newer {
+		if !in.hasResponse {
+			in.lastCandidate = max(in.lastCandidate, from.lastCandidate)
+			return in.Put(m)
+		}
+	}
+	return false
 }
 
 // IsChangeNotification reports whether m describes a change to the upstream rather than a call.
@@ -177,7 +203,8 @@ func (x *Mux) Register(id mcp.ID, level int, listens bool) *Inbox {
 	in.level, in.isSubscription = level, listens
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.calls[id] = in
+	x.started++
+	x.calls[id], in.number = in, x.started
 	if !in.isSubscription {
 		x.order.add(in)
 	}

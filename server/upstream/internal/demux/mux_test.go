@@ -82,7 +82,7 @@ func TestWhatBelongsToNoCallGoesToTheOldestThatIsLeft(t *testing.T) {
 func TestRetainedNotificationsReachTheNextListenerOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := New(false, 0, nil)
-		x.Retain()
+		x.ServeOneClient()
 		x.Dispatch(mcp.Notification(mcp.LogMessage, nil))
 		for i, want := range []int{1, 0} {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -93,4 +93,31 @@ func TestRetainedNotificationsReachTheNextListenerOnce(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestARequestOutlastsACallThatHasNotCausedIt(t *testing.T) {
+	for _, oneClient := range []bool{false, true} {
+		x := New(false, 0, nil)
+		guess, other := mcp.ID("1"), mcp.ID("2")
+		calls := map[mcp.ID]*Inbox{"1": x.Register("1", 0, false), "2": x.Register("2", 0, false)}
+		if oneClient {
+			x.ServeOneClient()
+			guess, other = other, guess
+		}
+		holds := func(id mcp.ID) (received bool) {
+			calls[id].Drain(func(*mcp.Message) { received = true })
+			return received
+		}
+		form := mcp.Request("9", mcp.ElicitationCreate, nil)
+		if x.Dispatch(form); !holds(guess) || x.Reassign(form, calls[guess]) {
+			t.Fatalf("call %s does not retain the request while it runs", guess)
+		}
+		calls["3"] = x.Register("3", 0, false)
+		if x.Dispatch(mcp.Answer(guess, nil)); !x.Reassign(form, calls[guess]) || !holds(other) {
+			t.Errorf("call %s has not taken over the request", other)
+		}
+		if x.Dispatch(mcp.Answer(other, nil)); x.Reassign(form, calls[other]) || holds("3") {
+			t.Error("a later call has taken over the request")
+		}
+	}
 }
