@@ -21,8 +21,13 @@ func (t *Target) hasRounds() bool { return t.of != nil && mcp.TakesInput(t.reque
 
 // stateBinding identifies t's call for an envelope. It includes the virtual server, which can have other
 // rules and change the arguments. Otherwise a repeat under the action once has the binding of the first call.
+// Only the client's own process, if it has one, can continue the call.
 func (t *Target) stateBinding() record.ID {
-	return handoff.Key(&t.of.Request.Caller, []byte(t.via), []byte(t.server), []byte(t.request.Method()), []byte(t.item), task.CanonicalArguments(t.request.Params()))
+	parts := [][]byte{[]byte(t.via), []byte(t.server), []byte(t.request.Method()), []byte(t.item), task.CanonicalArguments(t.request.Params())}
+	if process := t.of.Request.Process; process != "" {
+		parts = append(parts, []byte(process))
+	}
+	return handoff.Key(&t.of.Request.Caller, parts...)
 }
 
 // StateIdentity returns a value that is equal for envelopes of t's call with equal contents. It returns nil if
