@@ -2,7 +2,9 @@ package router
 
 import (
 	"context"
+	"crypto/sha256"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/pipe"
@@ -21,6 +23,15 @@ func (r *Router) Attach(ctx context.Context, q *exchange.Request, accept func(pi
 
 var errProcessAtAggregate = fault.New(fault.Invalid, "a client can run a process only for one upstream").
 	WithHint("add --server with the name of an upstream whose transport is client")
+
+// processHash identifies the client's own process in a task. It returns zero if q names no process.
+func processHash(q *exchange.Request) record.ID {
+	if q.Process == "" {
+		return record.ID{}
+	}
+	sum := sha256.Sum256([]byte(q.Process))
+	return record.ID(sum[:])
+}
 
 // listProcess prepares the private listing of the client's own process for m, if there is such a process. l
 // is the session, or nil for a modern request from caller. It returns the error as the outcome of m.

@@ -50,6 +50,8 @@ func (r *Router) findTask(ctx context.Context, q *exchange.Request, e endpoint, 
 		return nil, errNoTask
 	case err != nil:
 		return nil, err
+	case p.Request.Sender != processHash(q): // another process would also adopt the task
+		return nil, errNoTask
 	}
 	m.Server, m.What, m.Item, m.Task = p.Server, record.PatternTool, p.Tool, text
 	call := &exchange.Message{Message: mcp.Request(mcp.NumberID(0), mcp.ToolsCall, p.Request.Params), Request: q, Began: time.Now(), Abridged: new(p.Request.Unknown())}

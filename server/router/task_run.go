@@ -31,7 +31,7 @@ const DefaultTaskRetention = task.DefaultRetention
 // draftOf returns the task for the tool call m. session is "" for a modern client.
 func (r *Router) draftOf(q *exchange.Request, m *exchange.Message, to *door.Target, session string) *task.Task {
 	request := task.NewRequest(m.Params(), session, &q.Caller)
-	request.ID = q.ID
+	request.ID, request.Sender = q.ID, processHash(q)
 	return &task.Task{Task: record.Task{Principal: q.Caller.Principal, Endpoint: q.Alias, Server: to.Server(), Tool: to.Item()}, Request: request}
 }
 

@@ -26,7 +26,7 @@ type Request struct {
 
 	ID string `cbor:"7,keyasint,omitempty"` // the request ID, which identifies the call in the audit log
 
-	Sender record.ID `cbor:"8,keyasint,omitzero"` // of a claim; see Call.Sender
+	Sender record.ID `cbor:"8,keyasint,omitzero"` // of a claim, see Call.Sender; otherwise a hash of the client's own process
 }
 
 // NewRequest returns the Request for a tool call. Arguments that are too large are abridged instead of
