@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/netip"
 	"regexp"
+	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -42,6 +43,16 @@ func (v *requestState) fromThisMachine() bool {
 	}
 	peer, err := netip.ParseAddrPort(v.request.Peer)
 	return err == nil && peer.Addr().Unmap().IsLoopback()
+}
+
+// detachDelay is the time in which the router cancels the calls and tasks of a revoked user. The process outlives
+// its connection, and would otherwise finish them.
+const detachDelay = 2 * time.Second
+
+// detachLater ends the connection to a process after detachDelay.
+func (v *requestState) detachLater(why error) {
+	cancel := v.cancel
+	time.AfterFunc(detachDelay, func() { cancel(why) })
 }
 
 // attach turns the request into the connection to its process, and serves it. The connection counts as a

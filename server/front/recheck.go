@@ -72,7 +72,11 @@ func (f *Front) closeRevoked(ctx context.Context) {
 	for _, v := range f.streams.list() {
 		switch err := refused(&v.admission, v.r); fault.Of(err) {
 		case fault.Unauthenticated, fault.Forbidden:
-			v.abort(err)
+			if v.request.Process != "" && wantsWebSocket(v.r) {
+				v.detachLater(err)
+			} else {
+				v.abort(err)
+			}
 		case fault.Stale: // let admitted calls finish; listeners can move to another node
 			if v.longLived {
 				v.cancel(err)
