@@ -1,11 +1,16 @@
 package door
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -49,14 +54,23 @@ func (l *privateListing) of(kind record.PatternKind) *atomic.Pointer[privateList
 	return &l.tools
 }
 
-// privateListings maps a processKey to its *privateListing.
+// listingRetention is how long a listing outlasts its connection. Rules must not find a tool unlisted because
+// the connection has ended between ListProcess and For.
+const listingRetention = time.Minute
+
+// A listingHold is one connection's reference to a listing.
+type listingHold struct{ *privateListing }
+
+// privateListings maps a processKey to the *listingHold of its latest connection.
 type privateListings struct{ sync.Map }
 
-// of returns the listing of the process of q, or nil if q has no attached process.
+// of returns the listing of the process of q, or nil if that process was not attached recently.
 func (t *privateListings) of(q *exchange.Request) *privateListing {
 	found, _ := t.Load(processKeyOf(q))
-	l, _ := found.(*privateListing)
-	return l
+	if hold, ok := found.(*listingHold); ok {
+		return hold.privateListing
+	}
+	return nil
 }
 
 // slice returns the last list of one kind that the process of q has returned, or nil.
@@ -79,8 +93,11 @@ func (t *privateListings) invalidate(q *exchange.Request) {
 // Attach serves the process that q names, until ctx or its connection ends. The sender must have been
 // admitted to the endpoint. accept opens the connection.
 func (d *Door) Attach(ctx context.Context, q *exchange.Request, accept func(pipe.Limits) (pipe.Wire, error)) error {
-	key, l := processKeyOf(q), new(privateListing)
-	defer d.listings.CompareAndDelete(key, l)
+	key, l := processKeyOf(q), &listingHold{cmp.Or(d.listings.of(q), new(privateListing))}
+	defer func() {
+		l.changes.Add(1)
+		time.AfterFunc(listingRetention, func() { d.listings.CompareAndDelete(key, l) })
+	}()
 	return d.processes.Attach(ctx, q, func(limits pipe.Limits) (pipe.Wire, error) {
 		d.listings.Store(key, l)
 		return accept(limits)
@@ -88,8 +105,8 @@ func (d *Door) Attach(ctx context.Context, q *exchange.Request, accept func(pipe
 }
 
 // ListProcess updates the private listing that a request with the given method needs. Call it before For, if
-// the client runs its own process. If the process returns no list, its tools count as destructive, like
-// those of any upstream that is not listed.
+// the client runs its own process. If the process rejects the list, its tools count as destructive, like
+// those of any upstream that is not listed. If it does not respond, the request must not be sent.
 func (d *Door) ListProcess(ctx context.Context, by upstream.Caller, method string) error {
 	what, kind := record.PatternTool, catalog.Tool
 	switch method {
@@ -113,14 +130,37 @@ func (d *Door) ListProcess(ctx context.Context, by upstream.Caller, method strin
 	if old := l.of(what).Load(); old != nil && old.slice != nil && old.changes == list.changes {
 		return nil
 	}
-	list.slice, _ = catalog.ListPrivately(ctx, q.Alias, kind, by.Modern, func(ctx context.Context, method string, params []byte) ([]byte, error) {
-		return lister{d, by}.Request(ctx, q.Alias, method, params)
-	})
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
+	var err error
+	if list.slice, err = d.fetchPrivately(ctx, by, kind); fault.Of(err) == fault.OutcomeUnknown && ctx.Err() == nil {
+		list.slice, err = d.fetchPrivately(ctx, by, kind) // the process attaches again
+	}
+	switch ended := context.Cause(ctx); {
+	case mcp.CauseOf(ended) == cause.Internal:
+		return fault.New(fault.Timeout, "the request was canceled before it was sent").WithDetail(cause.Detail, cause.Canceled)
+	case ended != nil:
+		return ended
+	case fault.Of(err) == fault.OutcomeUnknown, fault.Of(err) == fault.Timeout:
+		return fault.New(fault.Unavailable, "the request was not sent, because the client's process of upstream %q did not respond to a list request", q.Alias).
+			WithHint("see the server's log in the client").After(time.Second)
+	case err != nil:
+		return err
 	}
 	l.of(what).Store(list)
 	return nil
+}
+
+// fetchPrivately requests one list of the client's process. It returns nil and no error if the process responds
+// without a valid list.
+func (d *Door) fetchPrivately(ctx context.Context, by upstream.Caller, kind catalog.Kind) (slice *catalog.Slice, unanswered error) {
+	alias := by.Request.Alias
+	slice, _ = catalog.ListPrivately(ctx, alias, kind, by.Modern, func(ctx context.Context, method string, params []byte) ([]byte, error) {
+		result, err := lister{d, by}.Request(ctx, alias, method, params)
+		if _, responded := errors.AsType[*mcp.Error](err); !responded {
+			unanswered = err
+		}
+		return result, err
+	})
+	return slice, unanswered
 }
 
 // Unsent records that the request m was not sent because ListProcess returned err, and returns err.
