@@ -19,7 +19,7 @@ func hasTheRightCause(h history, call entries) string {
 		}
 	}
 	switch {
-	case h.happened(forbids | disturbs).exist(): // the call can end before it names a tool
+	case h.happened(forbids | disturbs).exist(), h.reverted(): // the call can end before it names a tool
 	case !h.once && h.followsLateCall(call): // a missed result is not a call
 	case call.of(readAsMember).with("blocked its result").exist(): // the call has succeeded, and only the read is denied
 	case hasResult(call) && h.ending != success && !causes.with(h.endingCauses(call)[0]).exist():
@@ -62,7 +62,7 @@ func (h history) endingCauses(call entries) []string {
 
 // lossCauses returns the causes of a call whose instance has become unreachable.
 func (h history) lossCauses() []string {
-	if h.wire == overStdio {
+	if h.wire == overStdio || h.inClient() {
 		return []string{"process_exited", "unavailable"}
 	}
 	return []string{"connection_lost", "unavailable"}
@@ -90,17 +90,18 @@ func (h history) possibleCauses(call entries) (causes []string) {
 	allow(call.of(gaveUp).exist(), "canceled")
 	allow(h.restartsTool(), "canceled") // the abandoned round expires during a later call
 	allow(happened(forbids), "denied", "canceled")
-	allow(happened(disturbs|terminates|removes), "unavailable")
+	allow(happened(disturbs|terminates|removes) || h.reverted(), "unavailable")
 	allow(happened(removes), "unknown_name")
 	allow(happened(restores), "invalid_request") // the request state has ended
 	allow(happened(breaksSite) || h.of(instanceEnded).exist() && h.disturbed(), h.lossCauses()...)
 	allow(happened(breaksSite), "connect")
-	allow(happened(breaksSite) && h.rounds != rounds{}, "canceled") // the input timeout, after a retry that was not sent
+	allow(happened(breaksSite) && h.rounds != rounds{}, "canceled")            // the input timeout, after a retry that was not sent
+	allow(h.inClient() && happened(moves) && h.rounds != rounds{}, "canceled") // likewise
 	allow(call.of(replayed).exist(), "invalid_request", "denied")
 	allow(h.rejectedWithoutProof(), "http_status 401", "tool_error 401")
 	allow(h.rejectedWithoutProof() && h.once, "unavailable")
 	allow(h.rejectedWithoutProof() && h.limit.set, "denied")
-	allow(h.lostItsConnection(), "invalid_request", "canceled", "unavailable")
+	allow(h.lostItsConnection() || h.lostItsNode(), "invalid_request", "canceled", "unavailable")
 	allow(happened(disables), "invalid_request") // the tool has left the catalog
 	allow(h.missedRequest(), "canceled", "unavailable")
 	allow(h.account.personal && h.httpStatus == 401, "login_required", "login_required 401")

@@ -30,7 +30,7 @@ type client struct {
 }
 
 func (c *client) connect() {
-	c.conn = &connection{scenario: c.scenario, kind: c.client, path: c.expand(c.endpoint.path), receive: c.receive}
+	c.conn = &connection{scenario: c.scenario, kind: c.client, own: c.startProcess(), path: c.expand(c.endpoint.path), receive: c.receive}
 	c.conn.open()
 }
 
@@ -107,7 +107,7 @@ func (c *client) misuse(call, retry object) {
 
 // attempt sends one tools/call request.
 func (c *client) attempt(ctx context.Context, params object) (_ message, abandoned bool) {
-	if c.plans(drainsNodes) && c.conn.pipe != nil && c.conn.pipe.Err() != nil {
+	if c.plans(drainsNodes) && c.conn.pipe != nil && c.conn.pipe.Err() != nil || c.conn.own.exited() {
 		c.connect()
 	}
 	c.record(clientSent, "tools/call"+encode(params))
@@ -219,6 +219,14 @@ func (c *client) logIn() bool {
 	}
 	c.record(loggedIn, "")
 	return sleep(c.ctx, thinkingTime)
+}
+
+// callOther calls another tool of the upstream, outside the history.
+func (c *client) callOther(tool string) message {
+	if !c.inClient() {
+		return c.callOnce(c.alias + "__" + tool)
+	}
+	return c.conn.request(c.ctx, "tools/call", object{"name": tool})
 }
 
 // callOnce calls a tool as the same user, outside the history.

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -57,6 +58,8 @@ type cluster struct {
 	eventTime  time.Time
 	draining   atomic.Pointer[clustertest.Node]
 	began      time.Time
+	revives    bool // a killed node starts again, because a client has no other
+	hosts      int  // loopback addresses in use
 }
 
 // runPlans returns the histories of plans, which must have the same cluster event or none.
@@ -64,7 +67,7 @@ func runPlans(t *testing.T, plans []*plan) (histories []history) {
 	serving, stopServing := context.WithCancel(context.Background())
 	c := &cluster{
 		t: t, ctx: t.Context(), serving: serving, event: plans[0].clusterEvent(), eventDone: make(chan struct{}),
-		accessLock: make(chan struct{}, 1), users: make(map[string]*scenario),
+		accessLock: make(chan struct{}, 1), users: make(map[string]*scenario), revives: slices.ContainsFunc(plans, (*plan).inClient),
 	}
 	t.Cleanup(c.background.Wait)
 	t.Cleanup(stopServing) // after the nodes are gone
@@ -73,7 +76,10 @@ func runPlans(t *testing.T, plans []*plan) (histories []history) {
 	time.Sleep(2 * propagation)
 	c.began = time.Now()
 	c.background.Go(c.dispatchApprovals)
-	c.each(func(s *scenario) { s.callAsNeighbor(callsBefore) })
+	c.each(func(s *scenario) {
+		s.callAsNeighbor(callsBefore)
+		s.callAsNeighbor(leavesApproval)
+	})
 	time.Sleep(propagation)
 
 	c.eventTime = time.Now().Add(clusterEventTime)
@@ -98,6 +104,8 @@ func runPlans(t *testing.T, plans []*plan) (histories []history) {
 	c.each(func(s *scenario) {
 		s.sendReplay(s.lastRetry)
 		s.callAsNeighbor(callsAfter)
+		s.listTools()
+		s.sendStrays()
 	})
 	for i, s := range c.scenarios {
 		h := &histories[i]
@@ -121,6 +129,7 @@ func (c *cluster) start() {
 		"auth.issuers.corp.issuer=" + issuer, "auth.issuers.corp.audience=" + audience, "auth.issuers.corp.admin_audience=" + adminAudience,
 		"auth.issuers.corp.secret_file=" + filepath.Join(c.Dir, "issuer"), "auth.public_url=https://gateway.example",
 		"access.mode=enforce", "mcp.sse=true", "mcp.input_timeout=20s", "cache.memory=4MiB", "shutdown.drain=" + drain.String(), "cluster.profile=relaxed", "log.level=error",
+		"node.laptop=true",
 	}
 	c.WriteCommands("")
 	for _, n := range c.Nodes {
@@ -178,10 +187,13 @@ func (c *cluster) setUp(plans []*plan) {
 		c.scenarios = append(c.scenarios, s)
 		s.addSites(firstSitePort + (i+1)*siteCount)
 		s.addRole(&access, role{on: []string{"server/SERVER"}})
-		s.addRole(&narrowed, p.role)
+		narrow := p.role
+		narrow.when = narrow.when.and(p.hints.role)
+		s.addRole(&narrowed, narrow)
 		if s.addAccess(&access); p.neighborKind != noNeighbor {
-			s.addNeighbor()
-			s.neighbor.addAccess(&access)
+			if s.addNeighbor(); !p.sibling {
+				s.neighbor.addAccess(&access)
+			}
 		}
 	}
 	c.WriteFile("commands.yaml", c.commands("first"))
@@ -192,6 +204,7 @@ func (c *cluster) setUp(plans []*plan) {
 		_, err := c.admin.LabelPITR(c.ctx, adminapi.PITRLabelSpec{Name: unrestricted})
 		c.check(err)
 	}
+	c.each((*scenario).convert)
 	c.changeAccess(narrowed)
 	web.restrict()
 	c.each((*scenario).restrict)
@@ -221,7 +234,7 @@ func (c *cluster) dispatchApprovals() {
 		for _, a := range page.Items {
 			if a.Missing > 0 && a.Tool == "work" && !seen[a.ID] {
 				seen[a.ID] = true
-				c.background.Go(func() { c.users[a.User.Subject].decide(a.ID) })
+				c.background.Go(func() { c.users[a.User.Subject].requester(a.ID).decide(a.ID) })
 			}
 		}
 	}
@@ -238,7 +251,7 @@ func (c *cluster) recordFinalState() {
 	c.check(err)
 	for _, row := range log.Items {
 		if _, user, _ := strings.Cut(row.User, "#"); strings.HasSuffix(row.ResourceID, "/work") {
-			c.users[user].recordAudit(row)
+			c.users[user].senderAt(row.IPAddress).recordAudit(row)
 		}
 	}
 }

@@ -4,12 +4,14 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/clustertest"
@@ -22,6 +24,7 @@ type connection struct {
 	*scenario
 	kind    clientKind
 	path    string
+	own     *process                   // named in each request; can be nil
 	receive func(*connection, message) // called for every message; must not block
 
 	pipe    *pipe.Pipe // nil for Streamable HTTP
@@ -66,9 +69,13 @@ func (c *connection) open() {
 			_ = c.pipe.Close(nil)
 		})
 	}
+	c.initialize(c.ctx)
+}
+
+func (c *connection) initialize(ctx context.Context) {
 	if !c.kind.modern() {
-		c.request(c.ctx, "initialize", object{"protocolVersion": c.kind.version, "capabilities": c.kind.capabilities()})
-		c.send(c.ctx, nil, object{"method": "notifications/initialized"})
+		c.request(ctx, "initialize", object{"protocolVersion": c.kind.version, "capabilities": c.kind.capabilities()})
+		c.send(ctx, nil, object{"method": "notifications/initialized"})
 	}
 }
 
@@ -87,8 +94,11 @@ func (k clientKind) capabilities() object {
 	return all
 }
 
-// nextNode returns a running node, as a load balancer does.
+// nextNode returns a running node, as a load balancer does. A client with a process has only one node.
 func (c *connection) nextNode() *clustertest.Node {
+	if c.own != nil {
+		return c.homeNode()
+	}
 	i := c.home
 	if c.balanced {
 		i += int(c.posts.Add(1))
@@ -101,6 +111,8 @@ func (c *connection) nextNode() *clustertest.Node {
 	return c.Nodes[c.nodes[i%len(c.nodes)]]
 }
 
+func (s *scenario) homeNode() *clustertest.Node { return s.Nodes[s.nodes[s.home]] }
+
 // routable reports whether a node gets requests. Only a planned restart removes it before its drain.
 func (c *cluster) routable(n *clustertest.Node) bool {
 	return n.Running() && (c.event.traits&drainsNodes == 0 || c.draining.Load() != n)
@@ -111,6 +123,9 @@ func (c *connection) request(ctx context.Context, method string, params object) 
 	id, response := c.lastID.Add(1), make(chan message, 1)
 	c.pending.Store(fmt.Sprint(id), response)
 	meta := object{"progressToken": id}
+	if c.inClient() {
+		meta[senderMeta] = c.mark
+	}
 	if c.kind.modern() {
 		meta["io.modelcontextprotocol/protocolVersion"] = modernVersion
 		meta["io.modelcontextprotocol/clientCapabilities"] = c.kind.capabilities()
@@ -161,6 +176,28 @@ func (c *connection) send(ctx context.Context, id any, members object) {
 	}
 }
 
+// do sends r. Like mcpraft stdio, a client with a process sends r again if its node has not accepted r.
+func (c *connection) do(r *http.Request) (*http.Response, error) {
+	if c.own == nil {
+		return c.http.Do(r)
+	}
+	r.Header.Set(processHeader, c.own.id)
+	for until := time.Now().Add(resendTimeout); ; r.Body, _ = r.GetBody() {
+		response, err := c.http.Do(r)
+		accepted := !errors.Is(err, syscall.ECONNREFUSED) && (err != nil || response.StatusCode != http.StatusServiceUnavailable)
+		if accepted || time.Now().After(until) {
+			return response, err
+		}
+		if err == nil {
+			response.Body.Close()
+		}
+		if c.record(resent, ""); !sleep(r.Context(), resendInterval) {
+			return nil, r.Context().Err()
+		}
+		r = r.Clone(r.Context())
+	}
+}
+
 // roundTrip delivers the messages of one HTTP response, and returns the latest event ID.
 func (c *connection) roundTrip(ctx context.Context, method, body, lastEvent string) string {
 	sent := parse([]byte(body))
@@ -174,7 +211,7 @@ func (c *connection) roundTrip(ctx context.Context, method, body, lastEvent stri
 			r.Header.Set(name, value)
 		}
 	}
-	response, err := c.http.Do(r)
+	response, err := c.do(r)
 	if err != nil {
 		if isReply := method == http.MethodPost && sent.Method == ""; isReply && sleep(ctx, time.Second) { // the node is down
 			return c.roundTrip(ctx, method, body, lastEvent)

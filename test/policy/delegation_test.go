@@ -44,10 +44,13 @@ var delegatedChanges = table[delegatedChange]{
 	{1, "grants a virtual server", func(s *scenario) { s.grantAsLead("server/" + teamPrefix + "v" + s.alias) }},
 	{1, "registers the server again", func(s *scenario) {
 		alias, spec := teamPrefix+s.alias, upstreamSpec{Transport: string(s.wire)}
-		s.pointAt(&spec, 0)
+		if !s.inClient() {
+			s.pointAt(&spec, 0)
+		}
 		if _, _, err := s.lead.PutUpstream(s.ctx, &adminapi.PutUpstreamRequest{Alias: alias, UpstreamSpec: spec}); err == nil {
-			s.grantAsLead("server/" + alias)
-			s.endpoint = endpoint{path: "/servers/" + alias + "/mcp", tool: "work"}
+			if s.grantAsLead("server/" + alias); !s.inClient() { // the process is attached under one name; see sendStrays
+				s.endpoint = endpoint{path: "/servers/" + alias + "/mcp", tool: "work"}
+			}
 		}
 	}},
 }

@@ -14,6 +14,7 @@ type deployment struct {
 	topology    topology
 	sessionMode string
 	setting     setting
+	converted   bool // the upstream had a URL before it ran in its clients
 }
 
 // A wire is the transport of the upstream.
@@ -26,6 +27,7 @@ const (
 	overWebSocket wire = "websocket"
 	overTCP       wire = "tcp"
 	overStdio     wire = "stdio"
+	inClient      wire = "client"
 )
 
 var wires = table[wire]{
@@ -35,6 +37,7 @@ var wires = table[wire]{
 	{2, "WebSocket", overWebSocket},
 	{2, "TCP", overTCP},
 	{5, "stdio", overStdio},
+	{1, "client", inClient}, // the dimension "runs in its client" selects it
 }
 
 // connected reports whether an instance of the server lasts for one connection or process.
@@ -46,7 +49,7 @@ func (p *plan) fitsWire(w wire) bool {
 	switch {
 	case w == overREST:
 		return p.fitsREST()
-	case w == overHTTP:
+	case w == overHTTP, w == inClient:
 		return true
 	case p.account.personal, p.plans(needsCredential) && (w == overTCP || w == overStdio):
 		return false
@@ -73,6 +76,9 @@ var topologies = table[topology]{
 }
 
 func (p *plan) fitsTopology(t topology) bool {
+	if p.inClient() {
+		return t.others == 0
+	}
 	if p.wire == overStdio {
 		return !t.replicas && !t.firstDown
 	}
@@ -81,6 +87,8 @@ func (p *plan) fitsTopology(t topology) bool {
 
 func (p *plan) fitsServer(s serverKind) bool {
 	switch {
+	case p.inClient() && (s.modern != p.client.modern() || s.tasks && !p.client.tasks): // they work without a gateway
+		return false
 	case p.public && p.wire == overStdio && p.rounds.forms > 0 && !s.modern: // no session mode fits
 		return false
 	case s.modern && p.wire == overSSE, s.resumable && p.wire != overHTTP:
@@ -102,7 +110,7 @@ var sessionModes = table[string]{
 // fitsSessionMode excludes the combinations that the gateway rejects or cannot support.
 func (p *plan) fitsSessionMode(mode string) bool {
 	switch {
-	case p.rest():
+	case p.rest(), p.inClient():
 		return mode == ""
 	case p.public && (mode == "per_principal" || mode == "per_session"):
 		return false
@@ -130,8 +138,8 @@ type upstreamSpec = adminapi.UpstreamSpec
 
 var settings = table[setting]{
 	{10, "none", setting{anyPlan, func(*plan, *upstreamSpec) {}}},
-	{1, "withholds tools", setting{anyPlan, func(_ *plan, u *upstreamSpec) { u.WithholdIncompatible = true }}},
-	{1, "protocol version", setting{func(p *plan) bool { return !p.rest() }, func(p *plan, u *upstreamSpec) { u.ProtocolVersion = p.server.version() }}},
+	{1, "withholds tools", setting{func(p *plan) bool { return !p.inClient() }, func(_ *plan, u *upstreamSpec) { u.WithholdIncompatible = true }}},
+	{1, "protocol version", setting{func(p *plan) bool { return !p.rest() && !p.inClient() }, func(p *plan, u *upstreamSpec) { u.ProtocolVersion = p.server.version() }}},
 	{1, "Host header", setting{sendsHeaders, func(_ *plan, u *upstreamSpec) { u.HostHeader = "tools.example" }}},
 	{1, "identity header", setting{sendsHeaders, func(_ *plan, u *upstreamSpec) { u.IdentityHeader = "X-Caller" }}},
 	{1, "forwarded header", setting{sendsHeaders, func(_ *plan, u *upstreamSpec) { u.ForwardHeaders = []string{tenantHeader} }}},
@@ -152,7 +160,9 @@ func sendsHeaders(p *plan) bool {
 // upstreamSpec returns the initial settings of the upstream.
 func (s *scenario) upstreamSpec() upstreamSpec {
 	u := upstreamSpec{Transport: string(s.wire), SessionMode: s.sessionMode, Weights: slices.Clone(s.topology.weights)}
-	s.pointAt(&u, 0)
+	if !s.inClient() {
+		s.pointAt(&u, 0)
+	}
 	s.setting.set(s.plan, &u)
 	if s.topology.replicas {
 		u.Balance = record.BalanceURLs
@@ -181,8 +191,12 @@ func (s *scenario) upstreamSpec() upstreamSpec {
 	return u
 }
 
-// pointAt sets the command or the URLs of u to the sites from index first.
+// pointAt sets the command or the URLs of u to the sites from index first. An upstream that runs in its
+// clients becomes an HTTP upstream.
 func (s *scenario) pointAt(u *upstreamSpec, first int) {
+	if s.inClient() {
+		u.Transport, u.Failover = string(overHTTP), 0
+	}
 	if s.wire == overStdio {
 		u.Command = s.sites[first].command()
 		return

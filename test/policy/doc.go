@@ -7,6 +7,8 @@
 // product, then checks that:
 //
 //   - A result, request state or task reaches only its user. Each instance numbers its tasks from 1.
+//   - A process that a client runs receives only that client's requests, and is initialized once. Its results,
+//     annotations and approvals apply to no other process, even of the same user. It survives its node.
 //   - Every later request of a call reaches the instance that received the first request.
 //   - An approval covers the arguments with which the tool acts, also after a replayed or altered state.
 //   - A tool starts at most once, and never without permission or a required approval.

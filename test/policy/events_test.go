@@ -213,8 +213,14 @@ func (s *scenario) trigger(e event) {
 
 // occupyPool starts another user's call, which ends after the event.
 func (s *scenario) occupyPool() {
-	other := &scenario{plan: s.plan, cluster: s.cluster, alias: s.alias, http: s.http, token: s.sign(teamLead, audience)}
-	s.background.Go(func() { other.callOnce(s.alias + "__slow") })
+	other := &scenario{plan: s.plan, cluster: s.cluster, alias: s.alias, host: s.host, http: s.http, sites: s.sites, token: s.sign(teamLead, audience), mark: teamLead}
+	s.background.Go(func() {
+		c := &client{scenario: other}
+		if s.inClient() {
+			c.connect()
+		}
+		c.callOther("slow")
+	})
 	time.Sleep(thinkingTime)
 }
 
@@ -264,5 +270,12 @@ func (c *cluster) reload() {
 }
 
 func nodeLoss(node int, which trait) event {
-	return event{cluster: func(c *cluster) { c.Nodes[c.nodes[node]].KillNow() }, traits: which | disturbs | stopsNodes}
+	lose := func(c *cluster) {
+		if c.Nodes[c.nodes[node]].KillNow(); c.revives {
+			time.Sleep(nodeOutage)
+			c.Start(c.nodes[node])
+			c.Ready(c.nodes[node])
+		}
+	}
+	return event{cluster: lose, traits: which | disturbs | stopsNodes}
 }

@@ -19,6 +19,7 @@ const (
 	borrowed         kind = "neighbor uses"
 	readAsMember     kind = "group member reads"
 	connectionClosed kind = "connection closes"
+	resent           kind = "client resends"
 	returned         kind = "call returns"
 	hung             kind = "call hangs"
 
@@ -29,20 +30,23 @@ const (
 	approved  kind = "approver allows"
 	denied    kind = "approval denied"
 
-	started       kind = "TOOL STARTS"
-	placed        kind = "tool runs at"
-	actedAgain    kind = "TOOL ACTS AGAIN"
-	misrouted     kind = "WRONG INSTANCE"
-	instanceEnded kind = "instance ends"
-	continued     kind = "tool continues"
-	toolReceived  kind = "tool receives"
-	toolSent      kind = "tool sends"
-	toolCanceled  kind = "tool is canceled"
-	rejected      kind = "upstream rejects"
+	started        kind = "TOOL STARTS"
+	placed         kind = "tool runs at"
+	actedAgain     kind = "TOOL ACTS AGAIN"
+	misrouted      kind = "WRONG INSTANCE"
+	foreignRequest kind = "WRONG PROCESS"
+	badHandshake   kind = "WRONG HANDSHAKE"
+	instanceEnded  kind = "instance ends"
+	continued      kind = "tool continues"
+	toolReceived   kind = "tool receives"
+	toolSent       kind = "tool sends"
+	toolCanceled   kind = "tool is canceled"
+	rejected       kind = "upstream rejects"
 
 	eventHappened kind = "EVENT"
 	hasTaint      kind = "user has taint"
 	taskActive    kind = "task is active"
+	listed        kind = "list returns"
 	probed        kind = "extra call returns"
 	audited       kind = "audit log has"
 	explained     kind = "call has cause"
@@ -122,7 +126,7 @@ func (l entries) String() string {
 	var lines []string
 	for i, e := range l {
 		repeated := l[max(0, i-2):i].of(e.kind).with(e.text).exist()
-		if !repeated || e.kind != clientSent && e.kind != clientReceived {
+		if !repeated || e.kind != clientSent && e.kind != clientReceived && e.kind != resent {
 			lines = append(lines, fmt.Sprintf("%7.2fs  %-18s %.260s", e.at.Seconds(), e.kind, strings.ReplaceAll(e.text, filler, "")))
 		}
 	}

@@ -36,6 +36,7 @@ type params struct {
 	InputResponses  map[string]result
 	Meta            struct {
 		ProgressToken any
+		Sender        string                      `json:"example.org/sender"`
 		Capabilities  struct{ Extensions object } `json:"io.modelcontextprotocol/clientCapabilities"`
 	} `json:"_meta"`
 }

@@ -2,7 +2,10 @@ package policy
 
 import (
 	"context"
+	"strings"
 	"time"
+
+	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 // A neighborKind describes how the neighbor, a second user with the same role, uses the tool.
@@ -14,6 +17,10 @@ const (
 	callsMeanwhile              // with neighborNote as an argument
 	callsAfter                  // with identical arguments
 	borrows                     // sends the request states and task IDs that the user receives
+
+	// Only a sibling, which is the same user with a second process, has these kinds.
+	leavesApproval   // before the user's identical call, and never uses it
+	repeatsMeanwhile // with identical arguments, after the user's tool has started
 )
 
 var neighborKinds = table[neighborKind]{
@@ -48,6 +55,7 @@ func (s *scenario) addNeighbor() {
 		p.duration, p.preparation = 0, 0
 	}
 	s.neighbor = s.newUser(&p, s.alias, neighborMark)
+	s.neighbor.sites = s.sites
 	if s.neighborKind == callsMeanwhile {
 		s.neighbor.note = neighborNote
 	}
@@ -55,12 +63,17 @@ func (s *scenario) addNeighbor() {
 
 // callAsNeighbor makes the neighbor's call if the plan has it at this time.
 func (s *scenario) callAsNeighbor(now neighborKind) {
-	if s.neighborKind != now {
+	if s.neighborKind != now || now == repeatsMeanwhile && !s.awaitStart() {
 		return
 	}
-	s.neighborOnly.Store(now != callsMeanwhile)
+	s.neighborOnly.Store(now != callsMeanwhile && now != repeatsMeanwhile)
 	defer s.neighborOnly.Store(false)
-	ctx, cancel := context.WithTimeout(s.ctx, callTimeout)
+	timeout := callTimeout
+	if now == leavesApproval {
+		timeout = thinkingTime
+		defer time.Sleep(2 * propagation) // the approver decides
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
 	time.Sleep(50 * time.Millisecond)
 	c := &client{scenario: s.neighbor}
@@ -71,10 +84,35 @@ func (s *scenario) callAsNeighbor(now neighborKind) {
 
 // caller returns the scenario of the user who sent a tool call.
 func (x *exchange) caller() *scenario {
+	if x.owner != nil {
+		return x.owner
+	}
 	if x.neighborOnly.Load() || x.Params.Arguments[x.member] == neighborNote {
 		return x.neighbor
 	}
 	return x.scenario
+}
+
+// requester returns the scenario whose client has requested an approval as the user of s.
+func (s *scenario) requester(id string) *scenario {
+	if s.sibling && s.neighborKind == callsMeanwhile {
+		a, _, _ := s.admin.Approval(s.ctx, &adminapi.ApprovalRequest{ID: id}) // only this request returns the arguments
+		if strings.Contains(a.Arguments, neighborNote) {
+			return s.neighbor
+		}
+	}
+	if s.sibling && s.neighborOnly.Load() {
+		return s.neighbor
+	}
+	return s
+}
+
+// senderAt returns the scenario whose client has sent a request from host as the user of s.
+func (s *scenario) senderAt(host string) *scenario {
+	if s.sibling && host == s.neighbor.host {
+		return s.neighbor
+	}
+	return s
 }
 
 // share lets the neighbor send requests that only the user is allowed to send.
@@ -97,11 +135,11 @@ func (s *scenario) share(params object, methods ...string) {
 func reachesOnlyItsUser(h history, _ entries) string {
 	switch foreign := append(h.of(clientReceived).with(neighborMark), h.neighbor.of(clientReceived).with(userMark)...); {
 	case h.neighbor.of(borrowed).exist():
-		return "the gateway accepted another user's request state or task"
+		return "the gateway accepted another client's request state or task"
 	case !foreign.exist():
 		return ""
 	case !h.public || len(foreign.with(cacheMarker)) < len(foreign):
-		return "a message reached another user"
+		return "a message reached another client"
 	case h.account.personal || h.chose("setting", "identity header"):
 		return "the cache shared a result of a server that can tell users apart"
 	case foreign.with(heldMarker).exist():

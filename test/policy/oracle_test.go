@@ -16,6 +16,8 @@ const cacheMarker = "io.github.mcpraft/cache"
 var properties = []func(h history, call entries) string{
 	reachesOnlyItsUser,
 	staysAtItsInstance,
+	processServesItsClient,
+	otherProcessObeysRules,
 	startsAtMostOnce,
 	runsOnce,
 	runsOnlyWithPermission,
@@ -228,6 +230,10 @@ func usageMatchesUpstream(h history, _ entries) string {
 			served++
 		}
 	}
+	if h.sibling && h.neighborKind != callsAfter { // the usage history does not distinguish processes
+		served += len(h.neighbor.of(started))
+		exact = exact && (!h.neighbor.exist() || hasResult(h.neighbor) && len(h.neighbor.of(started)) == 1)
+	}
 	usage := h.of(counted)
 	n := len(usage) - len(usage.with("other"))
 	if h.repeatTookOver() && len(usage.with("other")) > 0 && n == len(usage.with("denial")) {
@@ -245,6 +251,9 @@ func usageMatchesUpstream(h history, _ entries) string {
 // difference compares two histories that differ only in their route. It returns a violation, or "".
 func difference(a, b history) string {
 	if a.disturbed() || b.disturbed() || a.dependsOnOptionalMessage() || b.dependsOnOptionalMessage() {
+		return ""
+	}
+	if a.hints.denies || b.hints.denies { // their roles differ
 		return ""
 	}
 	if a.hasEventAt(inQueue) && (a.skippedQueue() || b.skippedQueue()) {
@@ -326,7 +335,7 @@ func (c condition) evaluate(full argument) (holds, fails bool) {
 
 func (h history) roleAllows() bool {
 	holds, _ := h.role.when.evaluate(h.full)
-	return holds && !h.role.excludes
+	return holds && !h.role.excludes && !h.hints.denies
 }
 
 // cannotCheck reports whether the condition of g fails. The guardrail must then apply or stop the call.
@@ -419,7 +428,8 @@ func (h history) requires(a action, t time.Duration) bool {
 
 // disturbed reports whether an event or a failure of the upstream is allowed to end a call.
 func (h history) disturbed() bool {
-	return h.ending >= droppedConnection || h.happened(forbids|disturbs).exist() || h.missedRequest() || h.rejectedWithoutProof() || h.lostItsConnection() || h.lostMissedResult()
+	return h.ending >= droppedConnection || h.happened(forbids|disturbs).exist() || h.missedRequest() || h.rejectedWithoutProof() || h.lostItsConnection() || h.lostMissedResult() ||
+		h.lostItsNode() || h.reverted()
 }
 
 // lostMissedResult reports whether a restart can have discarded the result of an approved call whose client

@@ -21,6 +21,7 @@ type plan struct {
 	account    account
 	approver   approver
 	delegate   delegatedChange
+	hints      hints
 
 	// The call and the tool.
 	calls       int      // identical calls; each call requires a result of the previous call
@@ -35,6 +36,7 @@ type plan struct {
 	httpStatus  int
 
 	neighborKind neighborKind
+	sibling      bool // the neighbor is the same user
 
 	events []event
 	added  guardrail // by an event
@@ -117,6 +119,7 @@ func (p *plan) pickCall(c *chooser) {
 }
 
 func (p *plan) pickRoute(c *chooser) {
+	own := pick(c, "runs in its client", chance(20), func(yes bool) bool { return !yes || p.fitsClientProcess() })
 	p.client = pick(c, "client", clientKinds, func(k clientKind) bool { return k.forms || p.rounds.forms == 0 && !p.has(confirm) })
 	p.habit = pick(c, "habit", habits, func(h habit) bool {
 		return (!h.givesUp || p.once || p.has(approve) && !h.cancels) && (h.firstPoll == 0 || p.client.tasks)
@@ -124,11 +127,11 @@ func (p *plan) pickRoute(c *chooser) {
 	if p.client.modern() && p.rounds != (rounds{}) {
 		p.replay = pick(c, "replay", replays)
 	}
-	p.transport = pick(c, "transport", transports, func(t string) bool { return t == "http" || !p.plans(joins) }) // a connection keeps its token
-	p.endpoint = pick(c, "endpoint", endpoints)
+	p.transport = pick(c, "transport", transports, func(t string) bool { return t == "http" || !own && !p.plans(joins) }) // a connection keeps its token
+	p.endpoint = pick(c, "endpoint", endpoints, func(e endpoint) bool { return !own || e.tool == "work" })
 	p.home = pick(c, "node", homes, func(n int) bool { return !p.plans(kills) || p.plans(killsLeader) == (n == leader) })
-	p.balanced = pick(c, "balancer", chance(30), func(yes bool) bool { return !yes || p.transport == "http" })
-	p.wire = pick(c, "upstream", wires, p.fitsWire)
+	p.balanced = pick(c, "balancer", chance(30), func(yes bool) bool { return !yes || p.transport == "http" && !own })
+	p.wire = pick(c, "upstream", wires, p.fitsWire, func(w wire) bool { return own == (w == inClient) })
 	p.topology = pick(c, "topology", topologies, p.fitsTopology)
 	if !p.rest() {
 		p.server = pick(c, "server", serverKinds, p.fitsServer)
@@ -137,6 +140,14 @@ func (p *plan) pickRoute(c *chooser) {
 	p.setting = pick(c, "setting", settings, func(s setting) bool { return s.fits(p) })
 	if p.wire == overHTTP && !p.server.modern && p.sessionMode != "per_call" {
 		p.sessionLoss = pick(c, "lost session", sessionLosses)
+	}
+	if own {
+		p.hints = pick(c, "hints", hintRules)
+		p.converted = pick(c, "converted from HTTP", chance(25))
+	}
+	if own && p.neighborKind == noNeighbor {
+		p.neighborKind = pick(c, "sibling", siblingKinds, p.fitsSibling)
+		p.sibling = p.neighborKind != noNeighbor
 	}
 }
 

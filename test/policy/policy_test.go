@@ -22,7 +22,10 @@ const (
 // rareSeeds start pairs with combinations that the default range lacks.
 var rareSeeds = []int{
 	1684,  // a repeat sends the input for a canceled call
+	1844,  // a client's only node drains during a form
 	1984,  // HTTP 503 from an HTTP+SSE server, before a restore
+	2218,  // a client's process is detached while it is listed for a task
+	2482,  // the same, with a guardrail that reads an annotation
 	3344,  // the error of a stdio server's task looks like a secret
 	5754,  // a legacy server asks a modern client for input during a drain
 	6618,  // a larger stdio pool during an approved task
@@ -104,6 +107,9 @@ func batches(first, count int) (list [][]*plan) {
 	for pair := range slices.Chunk(seeds(first, count), 2) {
 		if a, b := generate(pair[0]), generate(pair[1]); selected(a) || selected(b) {
 			name := a.clusterEvent().name
+			if a.plans(kills) && (a.inClient() || b.inClient()) { // see cluster.revives
+				name += " and revived"
+			}
 			groups[name] = append(groups[name], a, b)
 		}
 	}
@@ -140,7 +146,7 @@ func (r *report) add(a, b history) {
 		for _, c := range h.choices {
 			r.count(c.dimension, c.name, true)
 		}
-		for _, k := range []kind{started, toolReceived, approved, confirmed, denied, loggedIn, gaveUp, replayed, actedAgain, readAsMember, instanceEnded, eventHappened} {
+		for _, k := range []kind{started, toolReceived, approved, confirmed, denied, loggedIn, gaveUp, replayed, actedAgain, resent, readAsMember, instanceEnded, eventHappened} {
 			r.count("observed", string(k), h.of(k).exist())
 		}
 		r.count("observed", "cache hit", h.of(returned).with(cacheMarker).exist())

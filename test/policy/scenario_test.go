@@ -29,6 +29,8 @@ type scenario struct {
 	token, memberToken string // before and after the user joins the group
 	mark, note         string // see userMark; the value of the argument member
 
+	host      string                  // of the client
+	process   atomic.Pointer[process] // the latest that the client has started
 	http      *http.Client
 	self      *adminapi.Client   // acts as the user
 	cancel    context.CancelFunc // cancels the client's call
@@ -54,11 +56,20 @@ type scenario struct {
 }
 
 func (c *cluster) newUser(p *plan, alias, mark string) *scenario {
-	s := &scenario{plan: p, cluster: c, alias: alias, mark: mark, note: p.plant(argumentCard), http: httpClient(alias), eventLock: make(chan struct{}, 1)}
+	s := &scenario{plan: p, cluster: c, alias: alias, mark: mark, note: p.plant(argumentCard), host: alias, eventLock: make(chan struct{}, 1)}
+	if p.inClient() {
+		c.hosts++
+		s.host = fmt.Sprint("127.2.0.", c.hosts)
+	}
+	if s.http = httpClient(s.host); p.sibling {
+		mark = userMark
+	}
 	s.user = fmt.Sprintf("00u%.8x", sha256.Sum256([]byte(alias+mark)))
 	s.token, s.memberToken = c.sign(s.user, audience), c.sign(s.user, audience, group)
 	s.self = c.adminAs(s.token, c.nodes[survivor])
-	c.users[s.user] = s
+	if c.users[s.user] == nil { // a sibling does not replace the user
+		c.users[s.user] = s
+	}
 	return s
 }
 
@@ -91,7 +102,7 @@ func (s *scenario) record(k kind, text string) {
 	if k == called {
 		s.callNumber++
 	}
-	if s.callNumber > 0 {
+	if s.callNumber > 0 || k == foreignRequest || k == badHandshake {
 		s.log = append(s.log, entry{time.Since(s.began), s.callNumber, k, text})
 	}
 }
@@ -137,7 +148,12 @@ func (s *scenario) addServers() {
 	} else if s.plans(needsCredential) {
 		s.rotateCredential()
 	}
-	s.putUpstream(s.upstreamSpec(), 0)
+	spec := s.upstreamSpec()
+	if s.converted {
+		s.pointAt(&spec, 0)
+		defer time.Sleep(2 * propagation) // the leader lists the server
+	}
+	s.putUpstream(spec, 0)
 	if s.account.key != "" {
 		s.check(s.storeKey(s.account.key))
 	}
@@ -179,6 +195,9 @@ func (s *scenario) limitSpec() adminapi.LimitSpec {
 }
 
 func (s *scenario) putGuardrail(name string, g guardrail) {
+	if g != onceGuardrail {
+		g.when = g.when.and(s.hints.guardrail)
+	}
 	spec := s.expand(fmt.Sprintf(`{%s,%s,"when":%q}`, g.selector, g.spec, g.when))
 	s.must(s.admin.PutObject(s.ctx, record.GuardrailKind, s.alias+"-"+name, json.RawMessage(spec), adminapi.WriteOptions{}))
 }
@@ -200,6 +219,7 @@ func (s *scenario) play() {
 	var neighbor sync.WaitGroup
 	defer neighbor.Wait()
 	neighbor.Go(func() { s.callAsNeighbor(callsMeanwhile) })
+	neighbor.Go(func() { s.callAsNeighbor(repeatsMeanwhile) })
 	for n := 1; ctx.Err() == nil; n++ {
 		s.record(called, "")
 		timeout := time.AfterFunc(callTimeout, func() {
@@ -219,7 +239,7 @@ func (s *scenario) play() {
 		}
 	}
 	if s.limit.set && !s.history().disturbed() && hasResult(s.history().entries) {
-		s.record(probed, s.callOnce(s.alias+"__probe").text)
+		s.record(probed, c.callOther("probe").text)
 	}
 }
 

@@ -138,7 +138,7 @@ func (s *site) post(w http.ResponseWriter, r *http.Request) {
 
 // connect returns the instance for a new connection or process.
 func (s *site) connect(ctx context.Context, w pipe.Wire) *upstream {
-	u := &upstream{site: s, name: fmt.Sprintf("connection-%d.%d", s.index, s.connections.Add(1)), link: pipe.New(w, pipe.Limits{})}
+	u := &upstream{site: s, name: fmt.Sprintf("connection-%d.%d", s.index, s.connections.Add(1)), link: pipe.New(w, pipe.Limits{}), handshakes: make(map[string]bool)}
 	u.alive, u.exit = context.WithCancel(ctx)
 	return u
 }
@@ -149,7 +149,11 @@ func (u *upstream) serve() {
 		defer u.exit()
 		_ = u.link.Receive(func(batch [][]byte) {
 			for _, data := range batch {
-				u.background.Go(u.exchangeOf(data).dispatch)
+				x := u.exchangeOf(data)
+				if u.owner != nil {
+					u.inspect(x.message)
+				}
+				u.background.Go(x.dispatch)
 			}
 		})
 	})

@@ -72,7 +72,13 @@ func (s *scenario) siteInUse() *site {
 	return cmp.Or(s.latestSite.Load(), first)
 }
 
-func (s *scenario) failSite() { s.siteInUse().fail() }
+func (s *scenario) failSite() {
+	if s.inClient() {
+		s.process.Load().detach()
+	} else {
+		s.siteInUse().fail()
+	}
+}
 
 func (s *scenario) removeUpstream() {
 	s.must(s.admin.RemoveUpstream(s.ctx, &adminapi.RemoveUpstreamRequest{Alias: s.alias}))

@@ -30,6 +30,11 @@ type upstream struct {
 	link  *pipe.Pipe
 	alive context.Context
 	exit  context.CancelFunc
+
+	// These fields are set if the instance is the process of a client.
+	owner      *scenario
+	handshakes map[string]bool           // by method
+	attachment atomic.Pointer[pipe.Pipe] // the relay's latest connection
 }
 
 // An exchange is one message to the upstream.
@@ -122,7 +127,11 @@ func (x *exchange) dispatch() {
 		if x.server.tasks {
 			capabilities["tasks"] = object{"cancel": object{}, "requests": object{"tools": object{"call": object{}}}}
 		}
-		x.respond(object{"protocolVersion": legacyVersion, "capabilities": capabilities, "serverInfo": object{"name": "model", "version": "1"}})
+		version := legacyVersion
+		if x.owner != nil {
+			version = x.client.version
+		}
+		x.respond(object{"protocolVersion": version, "capabilities": capabilities, "serverInfo": object{"name": "model", "version": "1"}})
 	case x.Method == "server/discover" && x.server.modern:
 		if x.server.tasks {
 			capabilities["extensions"] = object{tasksExtension: object{}}
@@ -142,7 +151,7 @@ func (x *exchange) dispatch() {
 }
 
 func (x *exchange) tool(name string) object {
-	tool := object{"name": name, "annotations": object{"readOnlyHint": x.cached}, "inputSchema": object{
+	tool := object{"name": name, "annotations": object{"readOnlyHint": x.readOnly()}, "inputSchema": object{
 		"type": "object", "properties": object{x.member: object{"type": "string"}, "full": object{"type": "boolean"}},
 	}}
 	if name == "work" && x.server.tasks && !x.server.modern {
@@ -155,6 +164,9 @@ func (x *exchange) tool(name string) object {
 }
 
 func (x *exchange) callTool() {
+	if x.inClient() && x.owner == nil && x.Params.Meta.Sender != strayMark {
+		x.record(misrouted, "a call for a process at "+x.name)
+	}
 	switch r, i := x.find(x.Params.RequestState); {
 	case x.Params.Name == "slow":
 		sleep(x.ctx, 2*thinkingTime)
