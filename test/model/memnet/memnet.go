@@ -85,7 +85,7 @@ func New() *Network {
 		listeners: make(map[string]*listener),
 		links:     make(map[direction]*link),
 		conns:     make(map[*conn]struct{}),
-		nextPort:  40000,
+		nextPort:  firstPort,
 	}
 	n.changed = sync.NewCond(&n.mu)
 	return n
@@ -191,6 +191,12 @@ func (n *Network) modeLocked(a, b string) Mode {
 
 func (n *Network) passesLocked(from, to string) bool { return n.linkLocked(from, to).mode == Pass }
 
+// The ports of dialed connections start again at firstPort, so that their addresses remain valid.
+const (
+	firstPort = 40000
+	ports     = 1<<16 - firstPort
+)
+
 // An addr is a net.Addr of this network.
 type addr struct {
 	host string
@@ -274,7 +280,7 @@ func (h *Host) dial(ctx context.Context, hostport string) (net.Conn, error) {
 		return nil, syscall.ECONNREFUSED
 	}
 	n.nextPort++
-	near, far := pipe(n, addr{h.name, n.nextPort}, ln.addr)
+	near, far := pipe(n, addr{h.name, firstPort + (n.nextPort-firstPort)%ports}, ln.addr)
 	ln.waiting = append(ln.waiting, far)
 	ln.cond.Signal()
 	return near, nil
