@@ -25,18 +25,21 @@ var rareSeeds = []int{
 	1844,  // a client's only node drains during a form
 	1984,  // HTTP 503 from an HTTP+SSE server, before a restore
 	2218,  // a client's process is detached while it is listed for a task
-	2482,  // the same, with a guardrail that reads an annotation
+	2482,  // a client's process is detached while it is listed for a guardrail
 	3344,  // the error of a stdio server's task looks like a secret
 	5754,  // a legacy server asks a modern client for input during a drain
 	6618,  // a larger stdio pool during an approved task
+	8526,  // a user is blocked during a call to the client's process
 	10220, // a shared session's upstream moves while a call is queued
 	10376, // an HTTP upstream is disabled during its task
 	13452, // a larger stdio pool during the form of a task
 	14146, // an altered replay of an approved round
+	15318, // a second process of the user repeats a call that runs once
 	21278, // a lost session is replaced while the first URL is down
 	23520, // a modern server's form times out at a legacy client
 	27918, // a modern call asks for input after a login during a drain
 	31734, // a retry gets its form while an abandoned call on the connection awaits input
+	56326, // a second process of the user sends the request state of a call that runs once
 }
 
 // Virtual time advances fastest on one thread, so two processes each run half of the batches.
