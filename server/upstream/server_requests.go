@@ -42,7 +42,7 @@ type serverRequests struct {
 	clock   *callTimer                                      // paused while a request is pending; may be nil
 	onDone  func()                                          // called when a request finishes; may be nil
 	channel *channel                                        // the call's shared channel; nil if the call has its own stream
-	inbox *demux.Inbox // of the call on channel; set before the first request
+	inbox   *demux.Inbox                                    // of the call on channel; set before the first request
 	session *session                                        // if set, the requests belong to no call and outlive the stream
 
 	running supervise.Crew

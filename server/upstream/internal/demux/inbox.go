@@ -27,11 +27,11 @@ type Inbox struct {
 	ready          chan struct{}  // capacity 1; signals new messages
 
 	// Guarded by Mux.mu.
-	hasResponse  bool
-	number uint64 // in start order
+	hasResponse   bool
+	number        uint64 // in start order
 	lastCandidate uint64 // the newest call that can have caused a request in this inbox
-	ticks        int // ticks until it is woken; see scheduleWake
-	older, newer *Inbox
+	ticks         int    // ticks until it is woken; see scheduleWake
+	older, newer  *Inbox
 
 	mu          sync.Mutex
 	messages    []*mcp.Message
