@@ -51,10 +51,10 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 		own.SessionMode, own.Recovery = later.SessionMode, later.Recovery // takeover requires a shared process
 		m.restrict("no longer shares its session or process between users", put())
 	}
-	if pinned := ranksHigher(later.Pin, own.Pin, record.PinChanges, record.PinEverything); pinned && own.Transport == record.TransportClient {
+	if pinned := ranksHigher(later.Pin, own.Pin, record.PinChanges, record.PinEverything); pinned && own.Transport == record.TransportClient && !own.Disabled {
 		own.Disabled = true // it has no listing to pin
 		m.restrict("was pinned to "+later.Pin+" (preserved by disabling it)", put(), "upstreams", "disable", own.Alias)
-	} else if pinned {
+	} else if pinned && own.Transport != record.TransportClient {
 		own.Pin = later.Pin
 		m.preserve(Restriction, "was pinned to "+own.Pin, func() error {
 			err := m.t.applyRecovered(put())

@@ -19,6 +19,10 @@ node:
   name: ""
   # Absolute path of the directory that holds all data of this node.
   data_dir: /var/lib/mcpraft
+  # This node serves one user's machine, as mcpraft setup installs it. It accepts stdio
+  # servers that clients on this machine run, needs only 51 MiB of free disk space, and
+  # gives its own stdio servers the display and the agents of the current login.
+  laptop: false
 
 # Listen addresses of this node, as host:port. Addresses other than loopback require a
 # TLS profile.

@@ -37,9 +37,9 @@ var rareSeeds = []int{
 	15318, // a second process of the user repeats a call that runs once
 	21278, // a lost session is replaced while the first URL is down
 	23520, // a modern server's form times out at a legacy client
+	23992, // a second process of the user sends the request state of a call that runs once
 	27918, // a modern call asks for input after a login during a drain
 	31734, // a retry gets its form while an abandoned call on the connection awaits input
-	56326, // a second process of the user sends the request state of a call that runs once
 }
 
 // Virtual time advances fastest on one thread, so two processes each run half of the batches.

@@ -22,12 +22,13 @@ func (p placement) String() string {
 }
 
 const (
-	shareEffects = `--share NAME runs one process for all clients, which saves the memory of the others and adds
-  its tools to /mcp. Clients then share its state, and it gets none of their directories,
-  variables, roots or macOS permissions.`
+	shareEffects = `--share NAME runs one process for all clients, which saves the memory of the
+  others and adds its tools to /mcp. Clients then share its state, and it gets
+  none of their directories, variables, roots or macOS permissions.`
 
-	sandboxEffects = `--sandbox NAME keeps a server from reading mcpraft's tokens and data (Linux). It then cannot
-  create files directly in ~, or use a directory that is created there while it runs.`
+	sandboxEffects = `--sandbox NAME keeps a server from reading mcpraft's tokens and data (Linux).
+  It then cannot create files directly in ~, or use a directory that is
+  created there while it runs.`
 )
 
 // advice returns the lines that explain the choices, if there is a stdio server among moves.
