@@ -17,16 +17,11 @@ import (
 // start with the same text.
 func clientContext(client string) string { return cli.LaptopContext + "-" + client }
 
-// saveToken saves the client's context with its MCP-only token, which it creates or renews if necessary. A
-// token that an earlier release has written into the client's file is left to expire.
-func (r *run) saveToken(ctx context.Context, admin *adminapi.Client, client clientfile.Client) error {
-	contexts, err := r.app.LoadContexts()
-	if err != nil {
-		return err
-	}
+// saveToken saves the client's context with its MCP-only token, which it creates or renews if necessary.
+func (r *run) saveToken(ctx context.Context, admin *adminapi.Client, client clientfile.Client) (err error) {
 	name, secret := clientContext(client.Name), r.journal.Tokens[client.Name]
 	var expires adminapi.Time
-	if secret != "" && contexts.Saved[name].Token == secret {
+	if secret != "" {
 		if expires, err = cli.RenewToken(ctx, admin, secret); err != nil && fault.Of(err) != fault.NotFound {
 			return err
 		}

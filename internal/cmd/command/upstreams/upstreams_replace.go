@@ -1,7 +1,6 @@
 package upstreams
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,10 +37,12 @@ func (r *importRun) replace(ctx context.Context, a mcpconn.Adoption) error {
 	if !a.Discard {
 		change := laterChange(old, program, a, r.inClient)
 		if change == "" && r.inClient && old.Transport != record.TransportClient {
-			change, err = r.needForListing(ctx, alias)
+			if change, err = r.needForListing(ctx, alias); err != nil {
+				return err
+			}
 		}
-		if change != "" || err != nil {
-			return cmp.Or(err, error(fault.New(fault.Precondition, "%s", change)))
+		if change != "" {
+			return fault.New(fault.Precondition, "%s", change)
 		}
 	}
 	if err := r.saveProgram(old, program, a.Server); err != nil {
