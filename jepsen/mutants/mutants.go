@@ -162,7 +162,7 @@ func All() []Mutant {
 		},
 		{
 			Name: "child-without-claim", About: "a node that has lost its lease still gives calls to its processes",
-			file: "server/placement/lease.go", old: "	return now.Before(p.until) && now.Round(0).Before(p.until.Round(0))\n", new: "	return now.Before(p.until.Add(time.Hour))\n",
+			file: "server/placement/lease.go", old: "	return now.Before(until) && now.Round(0).Before(until.Round(0)) ||", new: "	return now.Before(until.Add(time.Hour)) ||",
 			Workloads: []string{"children"}, Faults: []string{"isolate-leader", "split"}, Hold: 15 * time.Second, Claim: "child",
 		},
 		{

@@ -162,6 +162,9 @@ func (r *round) transmit(ctx context.Context, await upstream.Await) (*mcp.Messag
 	if r.door.envelopes.Enabled() { // older nodes cannot read a stored instance
 		r.by.StreamsFrom = &c.streamsFrom
 	}
+	if q := r.by.Request; q != nil && q.Process != "" && t.usesUpstream() {
+		defer r.door.listings.track(q, *t)()
+	}
 	r.transmitted, r.mayHaveRun = true, true // so that a panic does not release the claim
 	answer, delivered, err := r.door.fetch(ctx, r.by, r.scope, t.with(r.request), await)
 	if r.mayHaveRun = delivered.MayHaveRun(); r.mayHaveRun {

@@ -36,14 +36,24 @@ func (i *inspector) check(ctx context.Context, m *mcp.Message, apply func(*guard
 	return checked, nil
 }
 
+// checkAll is like check, but also applies the guardrails of the other calls that m can belong to.
+func (i *inspector) checkAll(ctx context.Context, method string, m *mcp.Message, apply func(*guardrail.Inspection, *mcp.Message) (*mcp.Message, error)) (_ *mcp.Message, err error) {
+	for _, each := range append(i.parallel(method), *i) {
+		if m, err = each.check(ctx, m, func(in *guardrail.Inspection) (*mcp.Message, error) { return apply(in, m) }); err != nil {
+			return nil, err
+		}
+	}
+	return m, nil
+}
+
 // toClient checks a notification or a request from the upstream.
 func (i *inspector) toClient(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
-	return i.check(ctx, m, func(in *guardrail.Inspection) (*mcp.Message, error) { return in.Event(ctx, m) })
+	return i.checkAll(ctx, m.Method(), m, func(in *guardrail.Inspection, m *mcp.Message) (*mcp.Message, error) { return in.Event(ctx, m) })
 }
 
 // toUpstream checks the client's reply to a request with the given method, and authorizes it.
 func (i *inspector) toUpstream(ctx context.Context, method string, m *mcp.Message) (*mcp.Message, error) {
-	checked, err := i.check(ctx, m, func(in *guardrail.Inspection) (*mcp.Message, error) { return in.Reply(ctx, method, m) })
+	checked, err := i.checkAll(ctx, method, m, func(in *guardrail.Inspection, m *mcp.Message) (*mcp.Message, error) { return in.Reply(ctx, method, m) })
 	switch driver := i.target.call.driver; {
 	case err != nil:
 	case driver != nil:
@@ -82,7 +92,7 @@ func (i *inspector) recheckBeforeSend(ctx context.Context, method string, reply 
 		if now, _ := i.door.guardrails.Now(ctx); now == before {
 			return nil
 		}
-		again, err := i.check(ctx, reply, func(in *guardrail.Inspection) (*mcp.Message, error) { return in.Reply(ctx, method, reply) })
+		again, err := i.checkAll(ctx, method, reply, func(in *guardrail.Inspection, m *mcp.Message) (*mcp.Message, error) { return in.Reply(ctx, method, m) })
 		if err != nil || !bytes.Equal(again.Bytes(), reply.Bytes()) {
 			return fault.New(fault.Forbidden, "the client's reply was not sent, because a new guardrail applies to it")
 		}

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -144,6 +146,50 @@ func TestAMovedServerStaysAChildOfItsClient(t *testing.T) {
 	}
 }
 
+func TestAParallelCallSkipsNoGuardrailOfAMovedServer(t *testing.T) {
+	// The server sends a form for the first call only after it has received the second call.
+	const server = `reply() { echo '{"jsonrpc":"2.0","id":'"$1"',"result":'"$2}"; }
+while read -r line; do
+	id=$(echo "$line" | sed -n 's/.*"id":\([0-9]*\).*/\1/p')
+	case $line in
+	*'"initialize"'*) reply "$id" '{"protocolVersion":"2025-06-18","capabilities":{"tools":{}},"serverInfo":{"name":"s","version":"1"}}' ;;
+	*'"tools/list"'*) reply "$id" '{"tools":[{"name":"ask","inputSchema":{"type":"object"}},{"name":"other","inputSchema":{"type":"object"}}]}' ;;
+	*'"name":"ask"'*) first=$id; : >"$HOME/asked" ;;
+	*'"name":"other"'*) second=$id; echo '{"jsonrpc":"2.0","id":"form","method":"elicitation/create","params":{"message":"?","requestedSchema":{"type":"object","properties":{"v":{"type":"string"}}}}}' ;;
+	*'"id":"form"'*) echo "$line" >"$HOME/reply"; reply "$first" '{"content":[]}'; reply "$second" '{"content":[]}' ;;
+	esac
+done`
+	l := procs.Laptop{T: t, Home: t.TempDir()}
+	l.Write("server.sh", server)
+	l.Write(cursorFile, fmt.Sprintf(`{"mcpServers": {"files": {"command": "/bin/sh", "args": [%q], "env": {"PATH": %q}}}}`, l.Home+"/server.sh", os.Getenv("PATH")))
+	l.SetUp("press Ctrl-C")
+	l.Run(0, "guardrails put no-pins --on files__ask --pattern PIN-1234 --in both --action block")
+	client := mcp.NewClient(&mcp.Implementation{Name: "editor", Version: "1"}, &mcp.ClientOptions{
+		ElicitationHandler: func(context.Context, *mcp.ElicitRequest) (*mcp.ElicitResult, error) {
+			return &mcp.ElicitResult{Action: "accept", Content: map[string]any{"v": "PIN-1234"}}, nil
+		},
+	})
+	session, err := client.Connect(t.Context(), &mcp.CommandTransport{Command: entryCommand(l)}, &mcp.ClientSessionOptions{ProtocolVersion: "2025-11-25"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer session.Close()
+	if got := session.InitializeResult().ProtocolVersion; got != "2025-06-18" {
+		t.Errorf("the protocol version is %s, want the server's", got)
+	}
+	w := window{t: t, session: session}
+	var first sync.WaitGroup
+	first.Go(func() { w.call("ask", "") })
+	clustertest.Eventually(t, "the first call arrives", func() bool {
+		_, err := os.Stat(l.Home + "/asked")
+		return err == nil
+	})
+	w.call("other", "")
+	if first.Wait(); !strings.Contains(l.Read("reply"), "no-pins") {
+		t.Errorf("the server received %s", l.Read("reply"))
+	}
+}
+
 func TestSharingAndTheSandboxAreChoices(t *testing.T) {
 	if s := confine.Detect(); s.ABI < 6 {
 		prereq.Missing(t, "this test needs Landlock ABI 6, and the kernel has %d. %s", s.ABI, s.Problem)
@@ -209,6 +255,18 @@ func TestAConversionLosesNoLaterChange(t *testing.T) {
 	convert("virtual server desk")
 	l.Run(0, "tools reject files__write")
 	convert("rejected definitions")
+	l.Run(0, "auth roles put owner --permissions upstreams.* --on upstream/files")
+	l.Run(0, "auth roles put caller --on server/files")
+	delegate := cli.APITokenPattern.FindString(l.Run(0, "token create delegate --role owner --role caller"))
+	l.Run(4, "upstreams set files --transport client --token "+delegate, "definitions.judge")
+	l.Run(0, "setup cursor --undo")
+	l.Run(8, "setup --yes", "cannot use its earlier upstream files", "--reset files")
+	original := l.Read(cursorFile)
+	l.Run(0, "setup --share files --yes", "cursor files files moved")
+	l.Write(".gemini/settings.json", original)
+	convert("gemini files files moved")
+	l.Run(0, "setup gemini --undo")
+	l.Write(".gemini/settings.json", "{}")
 	l.Write(commands, strings.Replace(l.Read(commands), "old%2Bkey", "rotated", 1))
 	convert("variables were changed")
 	_, saved, _ := strings.Cut(l.Run(0, "setup --reset files --yes", "converted"), "variables of files in "+l.Home)

@@ -90,6 +90,17 @@ func (r *run) earlierChoice(m *move, name string) (p placement) {
 	return p
 }
 
+// joinUnconverted shares a new entry if an identical server could not be converted, so that the same rules
+// apply to both.
+func (r *run) joinUnconverted(m *move) {
+	for _, c := range r.journal.Changes {
+		original, _, _ := c.client().Get([]byte(c.Original), c.Name)
+		if m.former == nil && m.inClient() && !m.chosen && m.untested == "" && c.Runs == "" && c.Name == m.server.Name && sameConnection(original, m.written) {
+			m.placement, m.server.Dir = r.placementOf(c), cmp.Or(m.server.Dir, r.node.home)
+		}
+	}
+}
+
 // keep reports that a server stays as it is. That is a failure if a flag has asked for the change.
 func (m *move) keep(reason string) {
 	if m.chosen {

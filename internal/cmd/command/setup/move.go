@@ -79,6 +79,7 @@ const testTimeout = 3 * time.Minute
 // move tests the servers of one upstream through the node, and then replaces their entries.
 func (r *run) move(ctx context.Context, g *mcpconn.Gateway, group []*move) error {
 	first := group[0]
+	r.joinUnconverted(first)
 	a := mcpconn.Adoption{Server: first.server, Written: first.written, Shared: first.shared, Sandbox: first.sandbox, Discard: first.reset}
 	if first.former != nil {
 		a.Replaces = first.former.Upstream
@@ -107,9 +108,13 @@ func (r *run) move(ctx context.Context, g *mcpconn.Gateway, group []*move) error
 		return nil
 	}
 	err := r.steps.Adopt(ctx, g, a)
-	if kind := fault.Of(err); first.former == nil && a.Replaces != "" && (kind == fault.NotFound || kind == fault.Precondition) {
-		a.Replaces = "" // the upstream was removed, or is another server now
+	switch kind := fault.Of(err); {
+	case first.former != nil || a.Replaces == "":
+	case kind == fault.NotFound:
+		a.Replaces = ""
 		err = r.steps.Adopt(ctx, g, a)
+	case kind == fault.Precondition: // another upstream would escape the rules of this one
+		err = fmt.Errorf("cannot use its earlier upstream %s: %w%s", a.Replaces, err, first.discardHint())
 	}
 	if err != nil {
 		return err

@@ -92,7 +92,7 @@ func (r *run) planFile(client clientfile.Client, path string, files []string) (m
 			continue
 		}
 		if m.written = entry; s.Project == "" && listed && entry.URL == "" {
-			m.placement, m.chosen, _ = r.choices.of(r.earlierChoice(m, s.Name), s.Name)
+			m.placement, m.chosen, m.reset = r.choices.of(r.earlierChoice(m, s.Name), s.Name)
 		}
 		switch reason := m.resolve(s, r.node.home); {
 		case reason != "":
