@@ -219,14 +219,14 @@ func TestImpactAssumesNoAnnotationsOfAClientsTool(t *testing.T) {
 		allow(c.after)
 		impact, err := before.Impact(t.Context(), day, f.history().View, []adminapi.PlannedChange{{Kind: record.KindRole, Action: adminapi.PlanUpdate}})
 		f.must(err)
-		got := ""
+		var got strings.Builder
 		for kind, items := range map[string][]adminapi.ImpactItem{"lost": impact.Lost, "undetermined": impact.Undetermined} {
 			for _, item := range items {
-				got += kind + ": " + item.Name
+				got.WriteString(kind + ": " + item.Name)
 			}
 		}
-		if got != c.want {
-			t.Errorf("from %q to %q: got %q, want %q", c.before, c.after, got, c.want)
+		if got.String() != c.want {
+			t.Errorf("from %q to %q: got %q, want %q", c.before, c.after, got.String(), c.want)
 		}
 	}
 }
