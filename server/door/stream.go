@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -36,9 +37,9 @@ func (i *inspector) check(ctx context.Context, m *mcp.Message, apply func(*guard
 	return checked, nil
 }
 
-// checkAll is like check, but also applies the guardrails of the other calls that m can belong to.
-func (i *inspector) checkAll(ctx context.Context, method string, m *mcp.Message, apply func(*guardrail.Inspection, *mcp.Message) (*mcp.Message, error)) (_ *mcp.Message, err error) {
-	for _, each := range append(i.parallel(method), *i) {
+// checkAll is like check, but first applies the guardrails of the other calls that m can belong to.
+func (i *inspector) checkAll(ctx context.Context, others []inspector, m *mcp.Message, apply func(*guardrail.Inspection, *mcp.Message) (*mcp.Message, error)) (_ *mcp.Message, err error) {
+	for _, each := range append(slices.Clip(others), *i) {
 		if m, err = each.check(ctx, m, func(in *guardrail.Inspection) (*mcp.Message, error) { return apply(in, m) }); err != nil {
 			return nil, err
 		}
@@ -47,13 +48,13 @@ func (i *inspector) checkAll(ctx context.Context, method string, m *mcp.Message,
 }
 
 // toClient checks a notification or a request from the upstream.
-func (i *inspector) toClient(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
-	return i.checkAll(ctx, m.Method(), m, func(in *guardrail.Inspection, m *mcp.Message) (*mcp.Message, error) { return in.Event(ctx, m) })
+func (i *inspector) toClient(ctx context.Context, m *mcp.Message, others ...inspector) (*mcp.Message, error) {
+	return i.checkAll(ctx, others, m, func(in *guardrail.Inspection, m *mcp.Message) (*mcp.Message, error) { return in.Event(ctx, m) })
 }
 
 // toUpstream checks the client's reply to a request with the given method, and authorizes it.
-func (i *inspector) toUpstream(ctx context.Context, method string, m *mcp.Message) (*mcp.Message, error) {
-	checked, err := i.checkAll(ctx, method, m, func(in *guardrail.Inspection, m *mcp.Message) (*mcp.Message, error) { return in.Reply(ctx, method, m) })
+func (i *inspector) toUpstream(ctx context.Context, method string, m *mcp.Message, others ...inspector) (*mcp.Message, error) {
+	checked, err := i.checkAll(ctx, others, m, func(in *guardrail.Inspection, m *mcp.Message) (*mcp.Message, error) { return in.Reply(ctx, method, m) })
 	switch driver := i.target.call.driver; {
 	case err != nil:
 	case driver != nil:
@@ -66,13 +67,14 @@ func (i *inspector) toUpstream(ctx context.Context, method string, m *mcp.Messag
 
 // ask sends a server-to-client request through client, with checks in both directions.
 func (i *inspector) ask(ctx context.Context, m *mcp.Message, client func(context.Context, *mcp.Message) (*mcp.Message, error)) (*mcp.Message, error) {
-	answer, err := i.toClient(ctx, m)
+	others := i.parallel(m.Method()) // they apply to the reply even if their calls end first
+	answer, err := i.toClient(ctx, m, others...)
 	if err == nil {
 		answer, err = client(ctx, answer)
 	}
 	if err == nil && answer != nil {
-		if answer, err = i.toUpstream(ctx, m.Method(), answer); err == nil {
-			i.recheckBeforeSend(ctx, m.Method(), answer)
+		if answer, err = i.toUpstream(ctx, m.Method(), answer, others...); err == nil {
+			i.recheckBeforeSend(ctx, m.Method(), answer, others)
 		}
 	}
 	if blocked, ok := errors.AsType[*guardrail.Blocked](err); ok {
@@ -86,13 +88,13 @@ func (i *inspector) ask(ctx context.Context, m *mcp.Message, client func(context
 
 // recheckBeforeSend stops a checked reply if the guardrails change before it is sent, unless they still
 // pass it unchanged.
-func (i *inspector) recheckBeforeSend(ctx context.Context, method string, reply *mcp.Message) {
+func (i *inspector) recheckBeforeSend(ctx context.Context, method string, reply *mcp.Message, others []inspector) {
 	before, _ := i.door.guardrails.Now(ctx) // check reports an error
 	upstream.ReplyGateOf(ctx).Set(func(ctx context.Context) error {
 		if now, _ := i.door.guardrails.Now(ctx); now == before {
 			return nil
 		}
-		again, err := i.checkAll(ctx, method, reply, func(in *guardrail.Inspection, m *mcp.Message) (*mcp.Message, error) { return in.Reply(ctx, method, m) })
+		again, err := i.checkAll(ctx, others, reply, func(in *guardrail.Inspection, m *mcp.Message) (*mcp.Message, error) { return in.Reply(ctx, method, m) })
 		if err != nil || !bytes.Equal(again.Bytes(), reply.Bytes()) {
 			return fault.New(fault.Forbidden, "the client's reply was not sent, because a new guardrail applies to it")
 		}
@@ -117,7 +119,7 @@ type inspectingSink struct {
 
 // Notification drops a notification that a guardrail blocks.
 func (s *inspectingSink) Notification(m *mcp.Message) {
-	if m, err := s.toClient(s.ctx, m); err == nil {
+	if m, err := s.toClient(s.ctx, m, s.parallel(m.Method())...); err == nil {
 		s.Sink.Notification(m)
 	}
 }

@@ -147,7 +147,8 @@ func TestAMovedServerStaysAChildOfItsClient(t *testing.T) {
 }
 
 func TestAParallelCallSkipsNoGuardrailOfAMovedServer(t *testing.T) {
-	// The server sends a form for the first call only after it has received the second call.
+	// The server sends a form for the first call only after it has received the second call. The client cancels
+	// the first call before it replies.
 	const server = `reply() { echo '{"jsonrpc":"2.0","id":'"$1"',"result":'"$2}"; }
 while read -r line; do
 	id=$(echo "$line" | sed -n 's/.*"id":\([0-9]*\).*/\1/p')
@@ -156,6 +157,7 @@ while read -r line; do
 	*'"tools/list"'*) reply "$id" '{"tools":[{"name":"ask","inputSchema":{"type":"object"}},{"name":"other","inputSchema":{"type":"object"}}]}' ;;
 	*'"name":"ask"'*) first=$id; : >"$HOME/asked" ;;
 	*'"name":"other"'*) second=$id; echo '{"jsonrpc":"2.0","id":"form","method":"elicitation/create","params":{"message":"?","requestedSchema":{"type":"object","properties":{"v":{"type":"string"}}}}}' ;;
+	*'notifications/cancelled'*) : >"$HOME/canceled" ;;
 	*'"id":"form"'*) echo "$line" >"$HOME/reply"; reply "$first" '{"content":[]}'; reply "$second" '{"content":[]}' ;;
 	esac
 done`
@@ -164,8 +166,16 @@ done`
 	l.Write(cursorFile, fmt.Sprintf(`{"mcpServers": {"files": {"command": "/bin/sh", "args": [%q], "env": {"PATH": %q}}}}`, l.Home+"/server.sh", os.Getenv("PATH")))
 	l.SetUp("press Ctrl-C")
 	l.Run(0, "guardrails put no-pins --on files__ask --pattern PIN-1234 --in both --action block")
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	canceled := make(chan struct{})
 	client := mcp.NewClient(&mcp.Implementation{Name: "editor", Version: "1"}, &mcp.ClientOptions{
 		ElicitationHandler: func(context.Context, *mcp.ElicitRequest) (*mcp.ElicitResult, error) {
+			cancel()
+			select {
+			case <-canceled:
+			case <-t.Context().Done():
+			}
 			return &mcp.ElicitResult{Action: "accept", Content: map[string]any{"v": "PIN-1234"}}, nil
 		},
 	})
@@ -177,15 +187,19 @@ done`
 	if got := session.InitializeResult().ProtocolVersion; got != "2025-06-18" {
 		t.Errorf("the protocol version is %s, want the server's", got)
 	}
-	w := window{t: t, session: session}
-	var first sync.WaitGroup
-	first.Go(func() { w.call("ask", "") })
-	clustertest.Eventually(t, "the first call arrives", func() bool {
-		_, err := os.Stat(l.Home + "/asked")
-		return err == nil
-	})
-	w.call("other", "")
-	if first.Wait(); !strings.Contains(l.Read("reply"), "no-pins") {
+	await := func(file string) {
+		clustertest.Eventually(t, "the server creates "+file, func() bool {
+			_, err := os.Stat(filepath.Join(l.Home, file))
+			return err == nil
+		})
+	}
+	var calls sync.WaitGroup
+	calls.Go(func() { _, _ = session.CallTool(ctx, &mcp.CallToolParams{Name: "ask"}) })
+	await("asked")
+	calls.Go(func() { window{t: t, session: session}.call("other", "") })
+	await("canceled")
+	close(canceled)
+	if calls.Wait(); !strings.Contains(l.Read("reply"), "no-pins") {
 		t.Errorf("the server received %s", l.Read("reply"))
 	}
 }
@@ -260,7 +274,7 @@ func TestAConversionLosesNoLaterChange(t *testing.T) {
 	delegate := cli.APITokenPattern.FindString(l.Run(0, "token create delegate --role owner --role caller"))
 	l.Run(4, "upstreams set files --transport client --token "+delegate, "definitions.judge")
 	l.Run(0, "setup cursor --undo")
-	l.Run(8, "setup --yes", "cannot use its earlier upstream files", "--reset files")
+	l.Run(8, "setup --yes", "cannot use its earlier upstream files", "--share files", "--reset files")
 	original := l.Read(cursorFile)
 	l.Run(0, "setup --share files --yes", "cursor files files moved")
 	l.Write(".gemini/settings.json", original)

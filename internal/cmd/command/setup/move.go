@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/cmd/mcpconn"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -114,7 +115,8 @@ func (r *run) move(ctx context.Context, g *mcpconn.Gateway, group []*move) error
 		a.Replaces = ""
 		err = r.steps.Adopt(ctx, g, a)
 	case kind == fault.Precondition: // another upstream would escape the rules of this one
-		err = fmt.Errorf("cannot use its earlier upstream %s: %w%s", a.Replaces, err, first.discardHint())
+		share := cli.TextIf(!first.shared, "; to run it in the node again, add --share "+shell.Quote(first.server.Name))
+		err = fmt.Errorf("cannot use its earlier upstream %s: %w%s%s", a.Replaces, err, share, first.discardHint())
 	}
 	if err != nil {
 		return err
