@@ -136,7 +136,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Self:    s.c.Node.Node,
 		Process: s.node.Status().Process,
 		Actor:   self,
-		Alone:   s.isOnlyMember,
+		Members: clusterSize{s},
 		Logger:  s.log,
 	}))
 	s.upstreams = upstream.New(required(upstream.Config{
@@ -285,10 +285,13 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 	return nil
 }
 
-// isOnlyMember reports whether the cluster's latest configuration has no other node.
-func (s *dataPlane) isOnlyMember() bool {
-	status := s.node.Status()
-	return len(status.Replicas) == 0 && len(status.Voters) == 1 && status.Voters[0] == s.c.Node.Node
+// clusterSize implements placement.Config.Members.
+type clusterSize struct{ plane *dataPlane }
+
+// IsOnlyMember reports whether the cluster's latest configuration has no other node.
+func (c clusterSize) IsOnlyMember() bool {
+	status := c.plane.node.Status()
+	return len(status.Replicas) == 0 && len(status.Voters) == 1 && status.Voters[0] == c.plane.c.Node.Node
 }
 
 // recheckCalls notifies the router if an upstream or an account may be gone.

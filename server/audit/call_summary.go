@@ -15,12 +15,15 @@ func isCall(action string) bool {
 }
 
 // Summarize sets row.Call if row is the event of a call.
-func Summarize(view *fsm.View, row *adminapi.AuditRow) {
+func Summarize(row *adminapi.AuditRow) { SummarizeWith(nil, row) }
+
+// SummarizeWith is like [Summarize], but adapts the advice to the upstream in view, which can be nil.
+func SummarizeWith(view *fsm.View, row *adminapi.AuditRow) {
 	if !isCall(row.Action) {
 		return
 	}
 	c, name := callOf(row)
-	if code := c.Code(); code == cause.ProcessExited || code == cause.Unavailable {
+	if code := c.Code(); view != nil && (code == cause.ProcessExited || code == cause.Unavailable) {
 		u, _ := view.Upstream(0, c.Server) // a removed upstream gets the general advice
 		c.InClients = u.Transport == record.TransportClient && !u.Disabled
 	}

@@ -19,7 +19,7 @@ func TestAdviceNamesWhoRunsTheProcess(t *testing.T) {
 	for server, want := range map[string]string{"local": "restart the client.", "shared": "upstreams logs shared", "removed": "upstreams logs removed"} {
 		row := adminapi.AuditRow{Action: record.MayCallTools, ResourceType: "tool", ResourceID: server + "/read"}
 		row.Details.Outcome, row.Details.Cause = "lost", cause.ProcessExited
-		Summarize(viewOf(t, replica), &row)
+		SummarizeWith(viewOf(t, replica), &row)
 		if next := row.Call.NextStep; !strings.HasPrefix(next, "The call may have run") || !strings.HasSuffix(next, want) {
 			t.Errorf("%s: %q, want the suffix %q", server, next, want)
 		}

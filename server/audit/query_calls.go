@@ -40,7 +40,7 @@ func (r *Reader) Calls(ctx context.Context, view *fsm.View, q *Query) (*Answer, 
 	}
 	all.truncate(q.Limit)
 	for i := range all.Rows {
-		Summarize(view, &all.Rows[i].Row)
+		SummarizeWith(view, &all.Rows[i].Row)
 	}
 	slices.Sort(all.Missing)
 	all.Missing = slices.Compact(all.Missing)

@@ -125,7 +125,7 @@ func (t *term) gone(view *fsm.View, claim record.Claim) bool {
 	t.mu.Lock()
 	silent := t.silent(claim.Process) > takeAfter
 	t.mu.Unlock()
-	return silent && (claim.Process != t.p.c.Process || !t.p.c.Alone())
+	return silent && (claim.Process != t.p.c.Process || !t.p.alone())
 }
 
 func (t *term) lastRenewalOf(process record.ID) bool {

@@ -55,9 +55,9 @@ type Config struct {
 	Process record.ID // ID of this run of the process
 	Actor   record.Principal
 
-	// Alone, if not nil, reports whether the cluster has no other member. No node could then take over this
+	// Members, if not nil, reports whether the cluster has no other member. No node could then take over this
 	// node's claims, so its lease does not expire, for example while the machine sleeps.
-	Alone func() bool
+	Members interface{ IsOnlyMember() bool }
 
 	Logger *slog.Logger // nil means discard
 }
@@ -85,9 +85,6 @@ type Placement struct {
 func New(c Config) *Placement {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
-	}
-	if c.Alone == nil {
-		c.Alone = func() bool { return false }
 	}
 	p := &Placement{c: c, node: c.Node, log: c.Logger, changes: make(chan struct{}, 1), known: make(map[string]record.Claim), moved: make(chan struct{})}
 	p.serve()

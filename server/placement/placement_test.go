@@ -24,7 +24,7 @@ import (
 // inside a bubble.
 type cluster struct {
 	t     *testing.T
-	alone atomic.Bool // see placement.Config.Alone
+	alone atomic.Bool
 
 	mu     sync.Mutex
 	log    []fsm.Entry
@@ -66,6 +66,8 @@ func newCluster(t *testing.T, names ...string) *cluster {
 	return c
 }
 
+func (c *cluster) IsOnlyMember() bool { return c.alone.Load() }
+
 func (c *cluster) open(dir string, changed func([]fsm.Change)) *fsm.Machine {
 	m, err := fsm.Open(dir, fsm.Options{FS: vfs.NewMem(), Timeless: true, Fatal: func(err error) { c.t.Error(err) }, Changed: changed})
 	if err != nil {
@@ -83,7 +85,7 @@ func (c *cluster) start(name string, disk byte, commands ...string) *node {
 			watch(changes)
 		}
 	})
-	n.Placement = placement.New(placement.Config{Node: n, Self: name, Process: n.process, Actor: actor, Alone: c.alone.Load})
+	n.Placement = placement.New(placement.Config{Node: n, Self: name, Process: n.process, Actor: actor, Members: c})
 	c.mu.Lock()
 	c.nodes = append(slices.DeleteFunc(c.nodes, func(old *node) bool { return old.name == name }), n)
 	c.mu.Unlock()
