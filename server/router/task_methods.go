@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/session"
+	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
 // isTask reports whether method belongs to one of the two task APIs.
@@ -223,7 +224,12 @@ func (p *polledTask) result(ctx context.Context, m *exchange.Message, l *session
 func (r *Router) resumeResult(q *exchange.Request, l *session.Live, call *session.Call, u session.ResumePoint) *mcp.Message {
 	request := mcp.Request(call.Request(), mcp.TasksResult, mcp.WithField(nil, mcp.Quote(u.LastEventID), "taskId"))
 	m := &exchange.Message{Message: request, Request: q, Began: time.Now()}
-	answer := r.awaitResult(q, m, l, call, u.Alias)
+	var answer *mcp.Message
+	if err := r.listProcess(call.Context(), q, m, l, upstream.Caller{}); err != nil { // the task can continue here
+		answer = mcp.Failed(m.ID(), mcp.FromFault(err, q.ID))
+	} else {
+		answer = r.awaitResult(q, m, l, call, u.Alias)
+	}
 	m.Ended(answer, nil)
 	r.ended(m)
 	return answer
