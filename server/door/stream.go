@@ -142,7 +142,7 @@ func (d *Door) inspectListening(ctx context.Context, by upstream.Caller, t *Targ
 	return w, func(m *mcp.Message) {
 		i := inspector{d, by, t, new(guardrail.History)}
 		defer d.recordApart(&by, t.server, m.Method(), i.history)
-		if m, err := i.toClient(ctx, m); err == nil {
+		if m, err := i.toClient(ctx, m, i.parallel(m.Method())...); err == nil {
 			deliver(m)
 		}
 	}
