@@ -223,7 +223,7 @@ func (p *instance) callModern(t *testing.T) *bufio.Reader {
 func TestStoppingFinishesCallsWithoutASession(t *testing.T) {
 	t.Parallel()
 	release := make(chan struct{})
-	p := startGateway(t, release)
+	p := startGateway(t, release, func(c *Config) { c.Drain = time.Minute }) // much longer than the header timeout
 	idle, err := net.Dial("tcp", p.mcp)
 	if err != nil {
 		t.Fatal(err)
@@ -231,7 +231,7 @@ func TestStoppingFinishesCallsWithoutASession(t *testing.T) {
 	defer idle.Close()
 	answer := p.callModern(t)
 	p.stop()
-	if _, err := idle.Read(make([]byte, 1)); err != io.EOF { // closed when the node only waits for requests
+	if _, err := idle.Read(make([]byte, 1)); err != io.EOF { // the header timeout closes it, well into the drain
 		t.Fatalf("the idle connection: %v", err)
 	}
 	close(release)
