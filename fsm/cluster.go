@@ -97,6 +97,9 @@ func (c *SetClusterVersion) apply(t *tx) Outcome {
 		return accept()
 	}
 	t.auditChange(tableMeta, onCluster, nil, nil)
+	if t.meta.ClusterVersion < UsageSince && c.Version >= OffboardingSince {
+		t.startUsageWithTotals()
+	}
 	t.meta.ClusterVersion = c.Version
 	return accept()
 }

@@ -90,6 +90,9 @@ func (c *PutConnection) apply(t *tx) Outcome {
 		Key: given.Key, Generation: given.Generation, Tokens: given.Tokens, Scopes: given.Scopes, Upstream: given.Upstream,
 		Login: t.revision, Version: t.revision, Created: t.now, Used: t.now,
 	}
+	if given.Key.User == (record.Principal{}) && t.meta.ClusterVersion >= OffboardingSince {
+		stored.By = t.actor
+	}
 	t.applyProfile(stored, c.Profile)
 	if connections.put(t, old, stored); of == nil {
 		return accept()

@@ -138,3 +138,22 @@ func allowsAll(f *record.Firewall, r record.FirewallRule) bool {
 	}
 	return !f.Deny || r.Protocol != record.ProtocolTCP
 }
+
+// intersectSubjects returns the subjects whose members are in both lists. An empty list means everyone.
+// some is false if no subject is left.
+func intersectSubjects(own, later []string) (both []string, some bool) {
+	if len(own) == 0 || len(later) == 0 {
+		return slices.Concat(own, later), true
+	}
+	covers := func(list []string, text string) bool {
+		s, _ := record.ParseSubject(text) // stored subjects are valid
+		return slices.Contains(list, text) || slices.Contains(list, record.Anyone.String()) ||
+			slices.Contains(list, record.Subject{Kind: record.SubjectIssuer, Issuer: s.Issuer}.String())
+	}
+	for _, text := range slices.Concat(own, later) {
+		if covers(own, text) && covers(later, text) && !covers(both, text) {
+			both = append(both, text)
+		}
+	}
+	return both[:min(len(both), record.MaxAuditSubjects)], len(both) > 0
+}

@@ -72,7 +72,9 @@ func (c *RemoveMember) apply(t *tx) Outcome {
 		return rejectAt(m.Revision, fault.Conflict, "node %s is a member with disk %s, not %s", quote(c.Node), m.Disk.Short(), c.Disk.Short())
 	}
 	members.remove(t, m)
-	t.loseUsage(t.now, record.GapRemoved, c.Node)
+	if t.meta.ClusterVersion < OffboardingSince || !t.precedesRestore(m.Started) {
+		t.loseUsage(t.now, record.GapRemoved, c.Node)
+	}
 	t.supersedeProducer(c.Node)
 	return accept()
 }

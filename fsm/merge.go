@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"maps"
-	"reflect"
 	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -78,6 +77,9 @@ type Difference struct {
 	Change    string // completes a sentence that starts with Record
 	Treatment Treatment
 	Repeat    []string // the arguments of the mcpraft command that repeats a restriction, if one exists
+
+	// Command, if not nil, is the write that repeats the change. Without Repeat, derive the arguments from it.
+	Command Command
 }
 
 // Plan returns the differences that Machine.Recover will merge into view. It changes no state.
@@ -113,6 +115,8 @@ type merging struct {
 	key   []byte
 	id    record.ObjectID
 	named bool // a difference names the record
+
+	command Command // of the next difference
 }
 
 // mergeKind merges each record of the current kind that differs between the two states.
@@ -143,8 +147,9 @@ func (m *merging) mergeKind(restored *View) {
 func (m *merging) list(how Treatment, change string, repeat ...string) {
 	m.named = true
 	if text := m.id.String() + " " + change; !m.listed[text] {
-		m.listed[text], m.found = true, append(m.found, Difference{m.id, change, how, repeat})
+		m.listed[text], m.found = true, append(m.found, Difference{m.id, change, how, repeat, m.command})
 	}
+	m.command = nil
 }
 
 // preserve lists a change and, if its treatment requires it, calls write. A change that write
@@ -156,7 +161,7 @@ func (m *merging) preserve(how Treatment, change string, write func() error, rep
 		}
 		m.t.action = ""
 		if err := write(); err != nil {
-			how, change = Unresolved, change+", which cannot be preserved: "+err.Error()
+			how, change, m.command = Unresolved, change+", which cannot be preserved: "+err.Error(), nil
 		}
 	}
 	m.list(how, change, repeat...)
@@ -164,6 +169,7 @@ func (m *merging) preserve(how Treatment, change string, write func() error, rep
 
 // restrict preserves a restriction that c repeats.
 func (m *merging) restrict(change string, c Command, repeat ...string) {
+	m.command = c
 	m.preserve(Restriction, change, func() error { return m.t.applyRecovered(c) }, repeat...)
 }
 
@@ -251,11 +257,14 @@ func (c comparison[T]) mergeRecord(m *merging, restored []byte) {
 	if c.name != nil {
 		m.id.Name = c.name(cmp.Or(later, own))
 	}
-	change := c.change(before, later)
+	change := ""
+	if m.kind.Restore == record.RestoreReport {
+		change = c.change(before, later)
+	}
 	if c.merge != nil {
 		c.merge(m, own, later)
 	}
-	if m.kind.Restore == record.RestoreReport && change != "" && !m.named && (before != nil || own == nil) {
+	if change != "" && !m.named && (before != nil || own == nil) {
 		m.list(Undone, change)
 	}
 }
@@ -269,13 +278,5 @@ func (c comparison[T]) change(before, later *T) string {
 	case later == nil:
 		return "was removed"
 	}
-	a, b := *cmp.Or(before, new(T)), *cmp.Or(later, new(T))
-	if c.table.redact != nil {
-		c.table.redact(&a)
-		c.table.redact(&b)
-	}
-	if reflect.DeepEqual(a, b) {
-		return ""
-	}
-	return "was changed"
+	return describeChange(c.table, cmp.Or(before, new(T)), cmp.Or(later, new(T)))
 }

@@ -19,7 +19,9 @@ func mergeConnection(m *merging, own, later *record.Connection) {
 	case later == nil,
 		later.Generation != own.Generation, // tokens of another generation go to other origins
 		later.Login != own.Login && m.mayHavePassedOn(own.Key.User, own.Created):
-		m.restrict("was removed", &RemoveConnections{Connections: []ConnectionAt{{own.Key, own.Login}}})
+		m.restrict("was removed", &RemoveConnections{Connections: []ConnectionAt{{own.Key, own.Login}}}, disconnectArguments(own)...)
+	case later.By != own.By && later.Login > own.Login: // all users would act as an account that an intruder may have connected
+		m.list(Unresolved, "has a newer login by "+later.By.String()+", which is undone; the restored tokens may no longer work")
 	default:
 		order := cmp.Or(cmp.Compare(later.Created, own.Created), cmp.Compare(later.Tokens.Issued, own.Tokens.Issued), cmp.Compare(later.Version, own.Version))
 		change := "has newer tokens"
@@ -40,6 +42,17 @@ func mergeConnection(m *merging, own, later *record.Connection) {
 			return err
 		})
 	}
+}
+
+// disconnectArguments returns the arguments of the command that removes c.
+func disconnectArguments(c *record.Connection) []string {
+	switch {
+	case c.Key.Credential == record.IssuerCredential:
+		return []string{"auth", "sign-out", c.Key.User.String()}
+	case c.Key.User == record.Principal{}:
+		return []string{"connections", "rm", c.Upstream, "--all", "--yes"}
+	}
+	return []string{"connections", "rm", c.Upstream, "--user", c.Key.User.String()}
 }
 
 // mergeApproval carries used and denied approvals forward, so that approvers see that a call ran.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -42,14 +41,27 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 	}
 	if !containsAll(later.ForwardHeaders, own.ForwardHeaders) {
 		own.ForwardHeaders = slices.DeleteFunc(own.ForwardHeaders, func(name string) bool { return !slices.Contains(later.ForwardHeaders, name) })
-		m.restrict("receives fewer client headers", put())
+		repeat := []string{"upstreams", "set", own.Alias}
+		for _, name := range own.ForwardHeaders {
+			repeat = append(repeat, "--forward-header", name)
+		}
+		if len(own.ForwardHeaders) == 0 {
+			repeat = append(repeat, "--unset", "forward-header")
+		}
+		m.restrict("receives fewer client headers", put(), repeat...)
 	}
-	if withdrawPublicRules(own.Cache, later.Cache) { // first, because separate sessions rule out public results
-		m.restrict("shares fewer cached results between users", put())
+	for _, rule := range withdrawPublicRules(own.Cache, later.Cache) { // first, because separate sessions rule out public results
+		selector := slices.DeleteFunc([]string{"--" + rule.What, rule.Name}, func(arg string) bool { return arg == "" })
+		m.restrict("shares fewer cached results between users: "+strings.TrimSpace(rule.What+" "+rule.Name), put(),
+			slices.Concat([]string{"upstreams", "cache", own.Alias}, selector, []string{"--remove"})...)
 	}
 	if sharesSession(own) && !sharesSession(later) && own.Transport == later.Transport {
 		own.SessionMode, own.Recovery = later.SessionMode, later.Recovery // takeover requires a shared process
-		m.restrict("no longer shares its session or process between users", put())
+		repeat := []string{"upstreams", "set", own.Alias, "--session-mode", cmp.Or(own.SessionMode, record.ModePerPrincipal)}
+		if own.Transport == record.TransportStdio {
+			repeat = append(repeat, "--recovery", cmp.Or(own.Recovery, record.RecoverRestart))
+		}
+		m.restrict("no longer shares its session or process between users", put(), repeat...)
 	}
 	if pinned := ranksHigher(later.Pin, own.Pin, record.PinChanges, record.PinEverything); pinned && own.Transport == record.TransportClient && !own.Disabled {
 		own.Disabled = true // it has no listing to pin
@@ -65,21 +77,20 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 		}, "upstreams", "set", own.Alias, "--pin", own.Pin)
 	}
 	mergeOperations(m, own, later, put)
-	if own.Balance != "" && (own.Balance != later.Balance || !slices.Equal(own.URLs(), later.URLs()) || !slices.Equal(own.Weights, later.Weights)) {
-		m.list(Undone, "was changed, including its replicas or weights") // a drained replica gets traffic again
-	}
+	own.Operations = later.Operations // mergeOperations has named them
+	listRemainingChanges(m, &upstreams.table, own, later)
 }
 
 func sharesSession(u *record.Upstream) bool {
 	return u.SessionMode == record.ModeShared || u.SessionMode == "" && u.Transport == record.TransportStdio
 }
 
-// withdrawPublicRules makes each rule of own private unless it is public in later. It reports whether
-// a rule has changed.
-func withdrawPublicRules(own, later []record.CacheRule) (changed bool) {
+// withdrawPublicRules makes each rule of own private unless it is public in later. It returns the rules
+// that it has changed.
+func withdrawPublicRules(own, later []record.CacheRule) (changed []record.CacheRule) {
 	for i, rule := range own {
 		if rule.Public && !slices.ContainsFunc(later, func(r record.CacheRule) bool { return r.Public && r.What == rule.What && r.Name == rule.Name }) {
-			own[i].Public, changed = false, true
+			own[i].Public, changed = false, append(changed, rule)
 		}
 	}
 	return changed
@@ -100,10 +111,11 @@ func mergeVirtual(m *merging, own, later *record.Virtual) {
 	switch {
 	case later != nil && slices.Equal(items, own.Items):
 	case len(items) == 0:
-		m.restrict("was removed, or lost all of its items", &RemoveVirtual{Name: own.Name})
+		m.restrict("was removed, or lost all of its items", &RemoveVirtual{Name: own.Name}, "virtual", "rm", own.Name)
 	default:
 		own.Items = items
 		m.restrict("was narrowed", &PutVirtual{Virtual: *own, IfRevision: own.Revision})
+		listRemainingChanges(m, &virtuals.table, own, later)
 	}
 }
 
@@ -153,6 +165,28 @@ func mergeFirewall(m *merging, own, later *record.Firewall) {
 	own = cmp.Or(own, new(record.Firewall))
 	if both := intersectFirewalls(*own, *later); both.Deny != own.Deny || !slices.Equal(both.Rules, own.Rules) {
 		m.restrict("denies more connections", &PutFirewall{Firewall: both, IfRevision: own.Revision})
+	}
+}
+
+// mergeAudit preserves the settings that record more requests, and those that record less about users.
+func mergeAudit(m *merging, own, later *record.AuditSettings) {
+	own, later = cmp.Or(own, new(record.AuditSettings)), cmp.Or(later, new(record.AuditSettings))
+	before, usage, flags := *own, own.UsageMode(), []string(nil)
+	if ranksHigher(string(later.UsageMode()), string(usage), string(record.UsageUsers), string(record.UsageTotals), string(record.UsageOff)) {
+		usage = later.UsageMode()
+	}
+	if later.Calls && !own.Calls {
+		own.Calls, flags = true, append(flags, "--calls")
+	}
+	if own.Drop && !later.Drop {
+		own.Drop, flags = false, append(flags, "--when-full", "refuse")
+	}
+	if own.UsageMode() != usage && m.later.version >= UsageSince {
+		own.Usage, flags = usage, append(flags, "--usage", string(usage))
+	}
+	if len(flags) > 0 {
+		m.restrict("was tightened"+changedValues(valuesOf(&before), valuesOf(own)), &PutAuditSettings{Settings: *own, IfRevision: own.Revision}, append([]string{"audit", "settings"}, flags...)...)
+		listRemainingChanges(m, &auditSettings, own, later)
 	}
 }
 
@@ -218,6 +252,7 @@ func mergeObject(m *merging, own, later *record.Object) {
 			return m.putWithReferences(later, put(later.Name, cmp.Or(own, new(record.Object)).Revision))
 		})
 	case of.Access == record.EffectRestricts:
+		later = m.withoutNewRecipients(own, later)
 		if blocking := m.blockingInstead(own, later); blocking != nil {
 			change := "blocks instead of redacting"
 			if guardrailOf(own).MayChange {
@@ -230,9 +265,7 @@ func mergeObject(m *merging, own, later *record.Object) {
 	case of == record.SourceKind:
 		mergeSource(m, own, later)
 	case of == record.ListingKind && own != nil && later != nil:
-		if listingNarrows(later, own) { // removing it would make editors disable the server
-			m.restrict("was hidden from some users", put(own.Name, own.Revision))
-		}
+		mergeListing(m, own, later)
 	case of.Access == record.EffectAllows && own != nil:
 		m.restrict("was removed or changed", &RemoveObject{Kind: of.ID, Name: own.Name}, of.Plural, "rm", own.Name)
 	}
@@ -278,79 +311,28 @@ func isPublicRegistry(s record.Source) bool {
 	return err == nil && strings.EqualFold("https://"+strings.TrimSuffix(u.Hostname(), "."), record.OfficialSourceURL)
 }
 
-func listingNarrows(later, own *record.Object) bool {
-	var now, earlier record.Listing
-	return record.Decode(later.Spec, &now) != nil || record.Decode(own.Spec, &earlier) != nil || now.Narrows(&earlier)
-}
-
-// blockingInstead returns a version of own that decides without changing content, or nil if none is needed.
-// Changes run first. If own was removed or narrowed, it would thus hide content from the guardrails that
-// have replaced it.
-func (m *merging) blockingInstead(own, later *record.Object) *record.Object {
-	g := guardrailOf(own)
-	if g == nil || g.Observe || g.Action != record.ActionRedact && !g.MayChange || later != nil && objectCovers(later, own) || !m.hidesContent(g) {
-		return nil
+// mergeListing retains the restored content, and shows it only to the users who can see both versions.
+// It removes the listing only if nobody can, because editors then disable the server.
+func mergeListing(m *merging, own, later *record.Object) {
+	var both, next record.Listing
+	_, _ = record.Decode(own.Spec, &both), record.Decode(later.Spec, &next) // stored objects are valid
+	if !next.Narrows(&both) {
+		return
 	}
-	if g.In, g.MayChange = g.Inspects(), false; g.Action == record.ActionRedact {
-		g.Action = record.ActionBlock
+	before, visible := valuesOf(own), true
+	both.Public = both.Public && next.Public
+	if both.VisibleTo, visible = intersectSubjects(both.VisibleTo, next.VisibleTo); !visible {
+		m.restrict("was hidden from all of its users", &RemoveObject{Kind: own.Kind, Name: own.Name}, record.ListingKind.Plural, "rm", own.Name)
+		return
 	}
-	blocking := *own
-	blocking.Spec, _ = record.Encode(g) // it was just decoded
-	return &blocking
-}
-
-// hidesContent reports whether a guardrail of the later state decides on content that g can change.
-func (m *merging) hidesContent(g *record.Guardrail) bool {
-	for _, key := range slices.Sorted(maps.Keys(m.later.tables[m.kind.tables[0]])) {
-		next := guardrailOf(laterRecord[record.Object](m, []byte(key)))
-		if next == nil || next.Observe {
-			continue
-		}
-		in := []string{g.Inspects(), next.Inspects()}
-		opposite := slices.Contains(in, record.InArguments) && slices.Contains(in, record.InResults)
-		decides := next.Action != record.ActionRedact && next.Action != record.ActionTruncate && (next.Detects() || next.External() || next.MaxSize != 0)
-		reads := decides && !opposite || strings.Contains(next.When, "args") && in[0] != record.InResults
-		if reads && (overlap(g.On, m.withVirtualItems(next.On)) || overlap(m.withVirtualItems(g.On), next.On)) {
-			return true
-		}
+	if next.Status == record.ListingDeleted {
+		both.Status = next.Status
 	}
-	return false
-}
-
-// withVirtualItems adds to resources the items of the later virtual servers that they name.
-func (m *merging) withVirtualItems(resources []string) []string {
-	all := slices.Clone(resources)
-	for _, key := range slices.Sorted(maps.Keys(m.later.tables[tableVirtual])) {
-		if v := laterRecord[record.Virtual](m, []byte(key)); v != nil && overlap(resources, []string{"server/" + v.Name}) {
-			for _, item := range v.Items {
-				all = append(all, item.Of)
-			}
-		}
+	own.Spec, _ = record.Encode(&both) // it was just decoded
+	if change := changedValues(before, valuesOf(own)); change != "" {
+		m.restrict("was hidden from some users"+change, &PutObject{Object: *own, IfRevision: own.Revision})
+		listRemainingChanges(m, &objectsOfKind(record.ListingKind).table, own, later)
 	}
-	return all
-}
-
-// overlap reports whether two lists of resources can match the same item.
-func overlap(first, second []string) bool {
-	for _, a := range first {
-		x, errA := record.ParseResource(a)
-		for _, b := range second {
-			if y, errB := record.ParseResource(b); errA != nil || errB != nil || x.Meets(y) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// guardrailOf returns the spec of o, or nil if o is not a guardrail.
-func guardrailOf(o *record.Object) *record.Guardrail {
-	if o == nil {
-		return nil
-	}
-	spec, _ := o.Decode() // a stored object is valid
-	g, _ := spec.(*record.Guardrail)
-	return g
 }
 
 // keepStricter preserves a record of a kind whose records all apply together. If neither version
@@ -376,7 +358,9 @@ func keepStricter[T any](m *merging, c *collection[T], own, later *T, covers fun
 		own, _ = c.find(m.t, name)
 	}
 	_, revision := c.find(m.t, name)
-	m.preserve(Restriction, change, func() error { return m.putWithReferences(later, put(name, revision)) })
+	command := put(name, revision)
+	m.command = command
+	m.preserve(Restriction, change, func() error { return m.putWithReferences(later, command) })
 }
 
 // putWithReferences applies c, which stores v, and adds the missing credentials that v refers to.

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"reflect"
 	"slices"
 	"strings"
@@ -74,6 +75,7 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 	}
 	publicListing, salesListing := listing(record.Listing{Public: true}), listing(record.Listing{VisibleTo: []string{"group:corp#sales"}})
 	block := record.Guardrail{Action: record.ActionBlock}
+	knownService := guardrail("known", record.Guardrail{Webhook: "https://check.example"}, "server/other")
 	public := []record.CacheRule{{What: record.CacheTool, Name: "read", TTL: 1000, Public: true}}
 	refresh := &FinishRefresh{Key: account, Version: login, Tokens: record.Tokens{Sealed: []byte("new")}}
 	approve := commands{
@@ -124,7 +126,7 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 		"crm shares fewer cached":   {how: Restriction, before: commands{upstream(record.Upstream{Cache: public})}, later: commands{upstream(record.Upstream{})}},
 		"shop has fewer operation":  {how: Restriction, before: commands{putREST("shop", 1, "a", "b")}, later: commands{putREST("shop", 1, "b", "c")}},
 		"shop lost all of its":      {how: Restriction, before: commands{putREST("shop", 1, "a")}, later: commands{putREST("shop", 1, "b")}},
-		"shop has new or changed":   {how: Undone, before: commands{putREST("shop", 1, "a")}, later: commands{putREST("shop", 2, "a")}},
+		"has a changed operation a": {how: Undone, before: commands{putREST("shop", 1, "a")}, later: commands{putREST("shop", 2, "a")}},
 		"virtual desk was narrowed": {how: Restriction, later: commands{virtual("tool/crm/read")}},
 		"virtual desk was removed":  {how: Restriction, later: commands{&RemoveVirtual{Name: "desk"}}},
 		"limit calls was tightened": {how: Restriction, later: commands{limit(5, 60_000)}},
@@ -149,14 +151,14 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 			later: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, Action: record.ActionBlock}, "*")},
 		},
 		"blocks instead of redacting, which": {
-			how: Restriction, before: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, Action: record.ActionRedact}, "server/crm")},
+			how: Restriction, before: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, Action: record.ActionRedact}, "server/crm"), knownService},
 			later: commands{
 				&RemoveObject{Kind: record.GuardrailKind.ID, Name: "r"}, &PutVirtual{Virtual: record.Virtual{Name: "front-desk", Items: []record.VirtualItem{{Of: "tool/crm/*"}}}},
 				guardrail("s", record.Guardrail{Webhook: "https://check.example"}, "server/front-desk"),
 			},
 		},
 		"hide matches from a later": {
-			how: Restriction, before: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, In: record.InArguments, Action: record.ActionRedact}, "*")},
+			how: Restriction, before: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, In: record.InArguments, Action: record.ActionRedact}, "tool/crm/*"), knownService},
 			later: commands{&RemoveObject{Kind: record.GuardrailKind.ID, Name: "r"}, guardrail("s", record.Guardrail{Webhook: "https://check.example"}, "server/crm")},
 		},
 		"preserved by disabling it": {how: Restriction, later: commands{&RemoveUpstream{Alias: "crm"}, upstream(record.Upstream{HostHeader: "test.example"})}},
@@ -203,13 +205,18 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 			c, _ := v.Connection(0, account)
 			return string(c.Tokens.Sealed) == "new from second to first"
 		}},
-		"guardrail hook was added": {how: Restriction, later: commands{
-			&PutCredential{Credential: record.Credential{Name: "hook", Kind: "header", Secret: []byte("s")}},
-			guardrail("hook", record.Guardrail{Webhook: "https://check.example", Credential: "hook"}, "*"),
-		}, holds: func(v *View) bool {
-			_, err := v.Credential(0, "hook")
-			return err == nil
+		"guardrail hook was added":        {how: Restriction, before: commands{knownService}, later: commands{guardrail("hook", record.Guardrail{Webhook: "https://check.example"}, "*")}},
+		"(request_timeout: none -> 5000)": {how: Undone, later: commands{upstream(record.Upstream{RequestTimeout: 5000, Disabled: true})}},
+		"(usage: users -> totals)": {
+			how: Restriction, before: commands{&PutAuditSettings{Settings: record.AuditSettings{Usage: record.UsageUsers}}},
+			later: commands{&PutAuditSettings{Settings: record.AuditSettings{Usage: record.UsageTotals}}},
+		},
+		"audit was tightened (calls": {how: Restriction, later: commands{&PutAuditSettings{Settings: record.AuditSettings{Calls: true}}}, holds: func(v *View) bool {
+			s, _ := v.AuditSettings(0)
+			return s.Calls && s.UsageMode() == record.UsageTotals
 		}},
+		"of bob@example.org was taken from corp#bob": {how: Restriction, before: commands{observe}, later: commands{&ReleaseAddress{Email: "bob@example.org", From: bob}}},
+		"listing l was hidden from all":              {how: Restriction, before: commands{salesListing}, later: commands{listing(record.Listing{VisibleTo: []string{"group:corp#hr"}})}},
 	} {
 		t.Run(want, func(t *testing.T) {
 			view := func(m *Machine) *View {
@@ -249,5 +256,72 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 				expect(c.how != Carried && (c.how != Restriction || !merge.KeepRestrictions))
 			}
 		})
+	}
+}
+
+// mergedObject returns the spec that a restore with KeepRestrictions stores, or nil, and the plan.
+func mergedObject(t *testing.T, kind *record.Kind, before, later record.Spec) (record.Spec, []Difference) {
+	t.Helper()
+	put := func(spec record.Spec) (commands []Command) {
+		if spec != nil {
+			encoded, _ := record.Encode(spec)
+			commands = append(commands, &PutObject{Object: record.Object{Kind: kind.ID, Name: "x", Spec: encoded}})
+		}
+		return commands
+	}
+	view := func(m *Machine) *View {
+		v, err := m.View()
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(v.Close)
+		return v
+	}
+	state, err := view(stateAfter(t, put(later)...)).LaterState()
+	if err != nil {
+		t.Fatal(err)
+	}
+	m, merge := stateAfter(t, put(before)...), Merge{Later: []*LaterState{state}, KeepRestrictions: true}
+	plan, err := merge.Plan(view(m), 0)
+	if err = cmp.Or(err, m.Recover(Recovery{Actor: testActor, Merge: merge})); err != nil {
+		t.Fatal(err)
+	}
+	o, _ := view(m).Object(0, kind, "x")
+	spec, _ := o.Decode()
+	return spec, plan
+}
+
+func TestMergeSendsContentToNoLaterURL(t *testing.T) {
+	all, ours, theirs := []string{"*"}, "https://ours.example", "https://intruder.example"
+	for _, c := range []struct{ before, later, want record.Spec }{
+		{nil, &record.Guardrail{On: all, Webhook: theirs, MayChange: true}, &record.Guardrail{On: all, Action: record.ActionBlock}},
+		{nil, &record.Guardrail{On: all, AuthZEN: theirs, Observe: true}, &record.Guardrail{On: all, Action: record.ActionBlock, Observe: true}},
+		{nil, &record.Guardrail{On: all, Action: record.ActionApprove, Notify: theirs, NotifyArguments: true}, &record.Guardrail{On: all, Action: record.ActionApprove}},
+		{
+			&record.Guardrail{On: []string{"server/crm"}, Webhook: ours}, &record.Guardrail{On: []string{"server/crm", "server/hr"}, Webhook: theirs, MayChange: true},
+			&record.Guardrail{On: []string{"server/crm", "server/hr"}, Webhook: ours},
+		},
+	} {
+		got, plan := mergedObject(t, record.GuardrailKind, c.before, c.later)
+		if !reflect.DeepEqual(got, c.want) || !slices.ContainsFunc(plan, func(d Difference) bool { return d.Treatment == Unresolved && strings.Contains(d.Change, theirs) }) {
+			t.Errorf("after %+v, the restore stores %+v with the plan %v, want %+v", c.later, got, plan, c.want)
+		}
+	}
+}
+
+func TestMergeShowsTheRestoredListingToTheUsersOfBothVersions(t *testing.T) {
+	listing := func(description string, visibleTo ...string) *record.Listing {
+		return &record.Listing{Server: "crm", Description: description, VisibleTo: visibleTo}
+	}
+	const hr, sales, everyone = "group:corp#hr", "group:corp#sales", "issuer:corp"
+	for _, c := range []struct{ before, later, want *record.Listing }{
+		{listing("ours", hr), listing("theirs", everyone), listing("ours", hr)},
+		{listing("ours"), listing("theirs", everyone), listing("ours", everyone)},
+		{listing("ours", everyone), listing("theirs", hr, "group:other#hr"), listing("ours", hr)},
+		{listing("ours", hr, sales), listing("theirs", sales, "group:corp#it"), listing("ours", sales)},
+	} {
+		if got, _ := mergedObject(t, record.ListingKind, c.before, c.later); !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%+v and %+v merge to %+v, want %+v", c.before, c.later, got, c.want)
+		}
 	}
 }

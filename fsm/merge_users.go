@@ -29,17 +29,17 @@ func mergeUser(m *merging, own, later *record.User) {
 		m.preserve(Restriction, "had all tokens revoked", update(func(u *record.User) { u.Revoked = later.Revoked }), "auth", "sign-out", "--all", p.String())
 	}
 	if later.Rejected > own.Rejected {
-		m.preserve(Restriction, "was rejected by the identity provider", update(func(u *record.User) { u.Rejected = later.Rejected }))
+		m.preserve(Restriction, "was rejected by the identity provider", update(func(u *record.User) { u.Rejected = later.Rejected }), "auth", "sign-out", "--all", p.String())
 	}
 	if later.Erased > own.Erased && !slices.Equal(later.Accounts, own.Accounts) {
-		m.preserve(Restriction, "was released to another account", update(func(u *record.User) { u.Accounts = later.Accounts }))
+		m.preserve(Restriction, "was released to another account", update(func(u *record.User) { u.Accounts = later.Accounts }), releaseArguments(p.Issuer, p.Subject)...)
 	}
 	if later.Erased > own.Erased {
 		m.preserve(Restriction, "had the name and address erased", func() error {
 			m.t.saveUser(m.t.userOrNew(p)) // the user's tokens can be older than the user's record
 			m.t.eraseUser(p, later.Erased)
 			return update(func(u *record.User) { u.ErasedAddress = cmp.Or(later.ErasedAddress, u.ErasedAddress) })()
-		})
+		}, "audit", "erase", "--user", record.UserOf(p).String(), "--yes")
 	}
 	if newer := later.Identity.Issued > max(own.Identity.Issued, own.Erased); later.Released && (newer || !own.Released) {
 		m.preserve(Restriction, "had an address released", update(func(u *record.User) {
@@ -57,20 +57,51 @@ func (m *merging) mayHavePassedOn(p record.Principal, since record.LogTime) bool
 	return u != nil && u.Erased >= since && u.Revoked >= since
 }
 
-// mergeAddress lists one difference for all addresses, because every new user causes a change.
+func releaseArguments(issuer, email string) []string {
+	return []string{"users", "release", record.Subject{Kind: record.SubjectEmail, Issuer: issuer, Name: record.FoldASCII(email)}.String(), "--yes"}
+}
+
+// restoredEmail returns the text of an address, or "" if neither its owner's claims nor a rule has it.
+func (m *merging) restoredEmail(a *record.Address) string {
+	u, err := m.restored.UserOrNew(0, a.Owner)
+	if m.t.fail(err); record.AddressOf(a.Owner.Issuer, u.Identity.Email) == a.Hash {
+		return u.Identity.Email
+	}
+	subjects, err := m.restored.RuleSubjects(0)
+	m.t.fail(err)
+	for _, s := range subjects {
+		if s.Kind == record.SubjectEmail && s.Address() == a.Hash {
+			return s.Name
+		}
+	}
+	return ""
+}
+
+// mergeAddress names each address that was taken from its owner. It lists one difference for all other
+// changes, because every new user causes one.
 func mergeAddress(m *merging, own, later *record.Address) {
 	later = cmp.Or(later, &record.Address{Hash: cmp.Or(later, own).Hash})
 	moved := own == nil || own.Owner != later.Owner
 	if !moved && !slices.ContainsFunc(later.Others, func(p record.Principal) bool { return !slices.Contains(own.Others, p) }) {
 		return
 	}
-	m.preserve(Restriction, "changed for some users", func() error {
+	change, repeat := "changed for some users", []string(nil)
+	if moved && own != nil {
+		email := m.restoredEmail(own)
+		if change = "of " + cmp.Or(email, "a former address") + " was taken from " + own.Owner.String(); later.Owner.Subject != "" {
+			change += ", and given to " + later.Owner.String()
+		}
+		if email != "" {
+			repeat = releaseArguments(own.Owner.Issuer, email)
+		}
+	}
+	m.preserve(Restriction, change, func() error {
 		if moved {
 			m.t.moveAddress(later.Hash, later.Owner)
 		}
 		m.t.copyHolders(later)
 		return nil
-	})
+	}, repeat...)
 }
 
 // mergeIssuer carries IDs forward, because the rules that a restore preserves can name them.

@@ -3,6 +3,7 @@ package fsm
 import (
 	"encoding/binary"
 	"slices"
+	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -115,9 +116,16 @@ func mergeOperations(m *merging, own, later *record.Upstream, put func() *PutUps
 		return
 	}
 	list := m.t.operations(own, m.t.get)
-	changes := record.CompareOperations(list, m.t.operations(later, m.later.get))
-	if len(changes.Added)+len(changes.Changed) > 0 {
-		m.list(Undone, "has new or changed operations")
+	next := m.t.operations(later, m.later.get)
+	changes := record.CompareOperations(list, next)
+	if len(changes.Added) > 0 {
+		m.list(Undone, "has new operations: "+shownValue(strings.Join(changes.Added, ", ")))
+	}
+	for _, name := range changes.Changed {
+		members := func(in []record.Operation) map[string]string {
+			return membersOf(in[slices.IndexFunc(in, func(o record.Operation) bool { return o.Name == name })].Spec)
+		}
+		m.list(Undone, "has a changed operation "+name+changedValues(members(list), members(next)))
 	}
 	list = slices.DeleteFunc(list, func(o record.Operation) bool { return slices.Contains(changes.Removed, o.Name) })
 	switch {
@@ -126,7 +134,11 @@ func mergeOperations(m *merging, own, later *record.Upstream, put func() *PutUps
 		c := put()
 		c.Operations = record.EncodeOperations(list)
 		c.Upstream.Operations = record.OperationSetOf(c.Operations)
-		m.restrict("has fewer operations", c)
+		repeat := []string{"tools", "hide"}
+		for _, name := range changes.Removed {
+			repeat = append(repeat, record.Pattern{What: record.PatternTool, Server: own.Alias, Name: name}.String())
+		}
+		m.restrict("has fewer operations", c, repeat...)
 	case !own.Disabled:
 		own.Disabled = true
 		m.restrict("lost all of its operations (preserved by disabling it)", put(), "upstreams", "disable", own.Alias)

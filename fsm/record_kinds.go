@@ -54,7 +54,7 @@ func recordKinds() []recordKind {
 		declare(record.KindLimit, report, restricts, named(limits, mergeLimit), tableLimit, tableLimitCount).refersTo(record.KindServer),
 		declare(record.KindHiddenTools, report, restricts, compared(&hiddenTools, nil, mergeHiddenTools), tableHiddenTools),
 		declare(record.KindFirewall, report, restricts, compared(&firewalls, nil, mergeFirewall), tableFirewall),
-		declare(record.KindAudit, report, none, compared(&auditSettings, nil, nil), tableAuditSettings),
+		declare(record.KindAudit, report, none, compared(&auditSettings, nil, mergeAudit), tableAuditSettings),
 		declare(record.KindSessions, report, none, compared(&sessionSettings, nil, nil), tableSessionSettings),
 		declare("key ring", report, none, compared(&keyRings, nil, nil), tableKeyRing),
 		declare(nameReview, report, restricts, compared(&reviews, reviewName, mergeReview), tableReview),

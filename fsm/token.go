@@ -74,10 +74,11 @@ func revokedHashKey(scope record.Scope, hash []byte) []byte {
 }
 
 // rememberRevoked records that a command has revoked the secret of a declared token, so that files
-// that still have its hash do not bring it back. A plan can remove a token and add it again.
+// that still have its hash do not bring it back. A plan can remove a token and add it again, unless
+// the new token would return a secret to an offboarded user.
 func (t *tx) rememberRevoked(k *record.Token) {
 	key, count := revokedHashKey(t.scope, k.Hash), tableRevokedHashCount.key(t.scope)
-	if k.Declared && !t.inPlan && t.get(key) == nil && t.count(count) < maxRevokedHashes {
+	if k.Declared && (!t.inPlan || t.isKnownToOffboardedUser(k)) && t.get(key) == nil && t.count(count) < maxRevokedHashes {
 		t.put(key, t.encode(t.now))
 		t.addCount(count, 1)
 	}

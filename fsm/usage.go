@@ -79,7 +79,7 @@ func (t *usageTx) addToUser(month record.Day, more *record.UserUsage) {
 	if t.Bytes >= MaxUsageBytes {
 		maxRows = 0
 	}
-	if u.AddGroups(more.Groups, more.ScopeResources) {
+	if u.GroupsVary = u.GroupsVary || more.GroupsVary; u.AddGroups(more.Groups, more.ScopeResources) {
 		overflow = u.Rows.Merge(more.Rows, maxRows)
 	}
 	if len(u.Rows) > 0 {
@@ -148,6 +148,24 @@ func (t *usageTx) addGap(g record.UsageGap) {
 func (t *tx) loseUsage(at record.LogTime, reason, node string) {
 	from := record.LogTimeAt(at.Time().Add(-UsageInterval))
 	t.changeUsage(false, func(u *usageTx) { u.addGap(record.UsageGap{From: from, To: t.now, Reason: reason, Node: node}) })
+}
+
+// startUsageWithTotals keeps an upgrade from starting to record users.
+func (t *tx) startUsageWithTotals() {
+	key := tableAuditSettings.key(t.scope)
+	if s := auditSettings.get(t, key); s != nil && s.Calls {
+		s.TotalsByDefault = true
+		t.put(key, t.encode(s))
+	}
+}
+
+// precedesRestore reports whether the gap of a restore covers the counts of a process that started at
+// the given time.
+func (t *tx) precedesRestore(started record.LogTime) (covered bool) {
+	t.changeUsage(false, func(u *usageTx) {
+		covered = slices.ContainsFunc(u.Gaps, func(g record.UsageGap) bool { return g.Reason == record.GapRestore && g.To > started })
+	})
+	return covered
 }
 
 // setUsageMode records the periods in which nothing is counted.

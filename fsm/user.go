@@ -49,6 +49,11 @@ func FoldedID(p record.Principal) record.Principal {
 	return p
 }
 
+// ClientCutoffID returns the ID of the record whose User.SignedOut holds the latest block of a client.
+func ClientCutoffID(issuer, client string) record.Principal {
+	return record.Principal{Issuer: string(record.SubjectClient), Subject: record.AddressOf(issuer, client).String()}
+}
+
 func addressKey(scope record.Scope, h record.Hash) []byte {
 	return append(tableAddress.key(scope), h[:]...)
 }
@@ -190,7 +195,9 @@ func (t *tx) signOut(p record.Principal, how cutoff) {
 // signOutBlocked signs out the user of a block, so that no session survives until the block is lifted.
 func (t *tx) signOutBlocked(subject string) {
 	switch s, _ := record.ParseSubject(subject); {
-	case !t.hasUsers() || s.Issuer == record.TokenIssuer:
+	case !t.hasUsers(), t.meta.ClusterVersion < OffboardingSince && (s.Issuer == record.TokenIssuer || s.Kind == record.SubjectClient):
+	case s.Kind == record.SubjectClient:
+		t.signOut(ClientCutoffID(s.Issuer, s.Name), cutoffSignedOut)
 	case s.Kind == record.SubjectUser:
 		t.signOut(s.Principal(), cutoffSignedOut)
 	case s.Kind == record.SubjectEmail:
@@ -227,11 +234,25 @@ func (v *View) UserOrNew(scope record.Scope, p record.Principal) (u record.User,
 	return u, err
 }
 
+// HeldSince returns the time up to which the ID p may have belonged to another holder, or 0. The name of a
+// revoked API token can be used again.
+func (v *View) HeldSince(scope record.Scope, p record.Principal) (record.LogTime, error) {
+	u, err := v.UserOrNew(scope, p)
+	if err != nil || p.Issuer != record.TokenIssuer {
+		return u.HeldSince(), err
+	}
+	var t record.Token
+	if _, err = v.read(tableToken.textKey(scope, p.Subject), &t); t.Principal != p {
+		return u.HeldSince(), err
+	}
+	return max(u.HeldSince(), t.Created), err
+}
+
 // PredatesUser reports whether a record of p that was created at the given time may belong to an earlier
 // holder of the ID. It returns true if the user cannot be read.
 func (v *View) PredatesUser(scope record.Scope, p record.Principal, created record.LogTime) bool {
-	u, err := v.UserOrNew(scope, p)
-	return err != nil || created < u.HeldSince()
+	since, err := v.HeldSince(scope, p)
+	return err != nil || created < since
 }
 
 // maxSpellings limits the result of UserSpellings.

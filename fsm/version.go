@@ -49,6 +49,11 @@ const ReceiptsSince = 5
 // ClientProcessesSince is the cluster version from which an upstream can run in its clients.
 const ClientProcessesSince = 5
 
+// OffboardingSince is the cluster version from which blocks have a kind, and end the browser sessions of
+// API tokens and clients. From the same version, shared connections record their administrator, and usage
+// history records whether a user's groups vary.
+const OffboardingSince = 5
+
 // Newers lists the version gates for additions to existing commands. A new command has its version
 // in kinds instead. Only tests that simulate a newer release modify Newers.
 var Newers = []Newer{
@@ -198,6 +203,22 @@ var Newers = []Newer{
 	{ClientProcessesSince, "an upstream that runs in its clients", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutUpstream)
 		return ok && c.Upstream.Transport == record.TransportClient
+	}},
+	{OffboardingSince, "a block with a kind", func(p *Proposal) bool {
+		c, ok := p.Command.(*ChangeAccess)
+		return ok && slices.ContainsFunc(c.PutBlocks, func(b record.Block) bool { return b.Kind != 0 })
+	}},
+	{OffboardingSince, "usage of a user whose groups vary", func(p *Proposal) bool {
+		c, ok := p.Command.(*AddUsage)
+		return ok && slices.ContainsFunc(c.Users, func(u record.UserUsage) bool { return u.GroupsVary })
+	}},
+	{OffboardingSince, "a connection that names its administrator", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutConnection)
+		return ok && c.Connection.By != record.Principal{}
+	}},
+	{OffboardingSince, "usage totals by default", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutAuditSettings)
+		return ok && c.Settings.TotalsByDefault
 	}},
 	{SkillsSince, "an upstream listing with skills", hasSkills},
 	{TasksSince, "a session with tasks", func(p *Proposal) bool {

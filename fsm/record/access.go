@@ -227,6 +227,32 @@ type Block struct {
 	By       Principal `cbor:"4,keyasint"`           // set when applied
 	At       LogTime   `cbor:"5,keyasint,omitempty"` // set when applied
 	Revision uint64    `cbor:"6,keyasint,omitempty"` // set when applied
+	Kind     BlockKind `cbor:"7,keyasint,omitempty"`
+}
+
+// A BlockKind distinguishes the state of an offboarded user from a rule. It is 0 in a block that was
+// stored below cluster version 5.
+type BlockKind uint8
+
+const (
+	BlockRule        BlockKind = 1 // files and commands can replace or remove it
+	BlockOffboarding BlockKind = 2 // only a command that names the user can remove it, and nothing replaces it
+)
+
+// OffboardingReason is the default Reason of an offboarding.
+const OffboardingReason = "offboarded"
+
+// RestoreActor is the user who makes the changes of a restore.
+var RestoreActor = Principal{Issuer: TokenIssuer, Subject: "restore"}
+
+// Offboards reports whether b, which applies to u, is an offboarding. A block without a kind is an
+// offboarding if the user's tokens were revoked with it or later. A restore rewrites the time of a block.
+func (b *Block) Offboards(u *User) bool {
+	if b.Kind != 0 {
+		return b.Kind == BlockOffboarding
+	}
+	return b.Until == 0 && strings.HasPrefix(b.Subject, string(SubjectUser)+":") &&
+		u.Revoked != 0 && (u.Revoked >= b.At || b.Reason == OffboardingReason || b.By == RestoreActor)
 }
 
 // Validate reports every error in b.
@@ -242,6 +268,9 @@ func (b *Block) Validate() error {
 		p.add("subject", "%.80q is a node of this cluster: remove it with mcpraft cluster remove", b.Subject)
 	}
 	p.title("reason", b.Reason)
+	if b.Kind > BlockOffboarding || b.Kind == BlockOffboarding && (b.Until != 0 || s.Kind != SubjectUser) {
+		p.add("kind", "must be a rule, or a permanent offboarding of one user")
+	}
 	return p.err()
 }
 

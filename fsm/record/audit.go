@@ -124,6 +124,10 @@ type AuditSettings struct {
 	Revision uint64      `cbor:"6,keyasint,omitempty"` // set when applied
 
 	Usage UsageMode `cbor:"7,keyasint,omitempty"`
+
+	// TotalsByDefault is set by an upgrade from a version without usage history, whose administrators
+	// could not decline the recording of users. It lasts until Usage is set.
+	TotalsByDefault bool `cbor:"8,keyasint,omitempty"`
 }
 
 // Default retention of audit events. The limit that is reached first applies.

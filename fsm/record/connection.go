@@ -50,6 +50,9 @@ type Connection struct {
 	Used    LogTime `cbor:"8,keyasint,omitempty"`  // updated about once a day
 	Checked LogTime `cbor:"13,keyasint,omitempty"` // for IssuerCredential: when the identity provider last confirmed the user
 
+	// By is the administrator who connected a shared account, from cluster version 5.
+	By Principal `cbor:"14,keyasint,omitzero"`
+
 	WantedScopes []string `cbor:"9,keyasint,omitempty"`  // more scopes that the upstream has asked for
 	NeedsLogin   bool     `cbor:"10,keyasint,omitempty"` // the provider has rejected the refresh token
 	Refresh      Refresh  `cbor:"11,keyasint,omitzero"`

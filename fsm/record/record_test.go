@@ -72,11 +72,12 @@ func samples() map[string]any {
 			Subject: "group:https://id.example#sales", Role: "crm-user", On: []string{"server/crm"}, Scopes: []string{"crm"},
 			Expires: 3 << 40, By: alice, At: 1 << 40, Revision: 5,
 		},
-		"block":            &Block{Subject: "user:https://id.example#bob", Reason: "lost laptop", Until: 3 << 40, By: alice, At: 1 << 40, Revision: 5},
-		"access":           &Access{Settings: AccessSettings{Mode: AccessEnforce, Disclose: true, MaxStaleness: 30_000}, Roles: 1, Grants: 2, Blocks: 3, Revision: 5},
-		"keyring":          &KeyRing{Sealed: []byte("sealed keys"), Updated: 2 << 40, Revision: 5},
-		"settings":         new(DefaultSessionSettings()),
-		"settings-backend": &SessionSettings{TTL: 60_000, MaxTotal: 100, MaxPerPrincipal: 10, CleanupInterval: 1000, TombstoneTTL: 1000, Backend: BackendMemory},
+		"block":             &Block{Subject: "user:https://id.example#bob", Reason: "lost laptop", Until: 3 << 40, By: alice, At: 1 << 40, Revision: 5},
+		"block-offboarding": &Block{Subject: "user:https://id.example#bob", Reason: "left", By: alice, At: 1 << 40, Revision: 5, Kind: BlockOffboarding},
+		"access":            &Access{Settings: AccessSettings{Mode: AccessEnforce, Disclose: true, MaxStaleness: 30_000}, Roles: 1, Grants: 2, Blocks: 3, Revision: 5},
+		"keyring":           &KeyRing{Sealed: []byte("sealed keys"), Updated: 2 << 40, Revision: 5},
+		"settings":          new(DefaultSessionSettings()),
+		"settings-backend":  &SessionSettings{TTL: 60_000, MaxTotal: 100, MaxPerPrincipal: 10, CleanupInterval: 1000, TombstoneTTL: 1000, Backend: BackendMemory},
 		"upstream": &Upstream{
 			Alias: "github", Transport: TransportHTTP, URL: "https://mcp.example/github", SessionMode: "shared",
 			RequestTimeout: 30_000, SecretRef: "github", Pool: Pool{Size: 4, MaxOverflow: 2, KeepAlive: 60_000, Timeout: 1000},
@@ -136,7 +137,8 @@ func samples() map[string]any {
 			Login:  6, Version: 7, Created: 1 << 40, Used: 2 << 40, WantedScopes: []string{"write"}, NeedsLogin: true,
 			Refresh: Refresh{Node: "node-1", Process: ID{2}, At: 3 << 40, Failures: 2, Reason: "timeout", Forced: 2 << 40},
 		},
-		"user": &User{Principal: alice, Profile: Profile{Groups: []string{"sales"}}, SignIns: []ID{{1}}},
+		"connection-shared": &Connection{Key: ConnectionKey{Credential: "login-crm"}, Tokens: Tokens{Sealed: []byte("sealed tokens")}, By: alice},
+		"user":              &User{Principal: alice, Profile: Profile{Groups: []string{"sales"}}, SignIns: []ID{{1}}},
 		"user-identity": &User{
 			Principal: alice, Profile: Profile{Groups: []string{"sales"}}, SignIns: []ID{{1}}, Addresses: []Hash{AddressOf(alice.Issuer, "alice@example.org")},
 			Identity: Identity{Name: "Alice", Email: "alice@example.org", Status: EmailVerified, Issued: 1}, FirstSeen: 2, SignedOut: 3, Revoked: 4, Rejected: 5, Erased: 6,
@@ -351,6 +353,12 @@ func TestSamplesSetEveryField(t *testing.T) {
 				if of := "credential-" + strings.ToLower(field.Name); slices.Contains(own, name) || slices.Contains(own, of) {
 					skip = name != of
 				}
+			}
+			if name == "block" || name == "block-offboarding" {
+				skip = (name == "block-offboarding") != (field.Name == "Kind")
+			}
+			if name == "connection" || name == "connection-shared" {
+				skip = (name == "connection-shared") != (field.Name == "By")
 			}
 			skip = skip || name == "user" && i > 2 // see user-identity
 			skip = skip || name == "settings" && field.Name == "Backend"

@@ -10,7 +10,7 @@ import (
 type UsageMode string
 
 const (
-	UsageDefault UsageMode = ""       // UsageUsers if calls are audited, and UsageTotals otherwise
+	UsageDefault UsageMode = ""       // UsageUsers if calls are audited, and UsageTotals otherwise; see TotalsByDefault
 	UsageUsers   UsageMode = "users"  // calls by user, client and tool
 	UsageTotals  UsageMode = "totals" // calls by tool
 	UsageOff     UsageMode = "off"
@@ -21,7 +21,7 @@ func (s *AuditSettings) UsageMode() UsageMode {
 	switch {
 	case s.Usage != UsageDefault:
 		return s.Usage
-	case s.Calls:
+	case s.Calls && !s.TotalsByDefault:
 		return UsageUsers
 	}
 	return UsageTotals
@@ -98,6 +98,7 @@ type UserUsage struct {
 	Groups         []string  `cbor:"3,keyasint,omitempty"` // all that were seen, sorted
 	ScopeResources []string  `cbor:"4,keyasint,omitempty"` // that qualify short scopes, sorted
 	Rows           UsageRows `cbor:"5,keyasint"`
+	GroupsVary     bool      `cbor:"6,keyasint,omitempty"` // some JWT had only a part of Groups
 }
 
 // Attributed reports whether u belongs to a user.

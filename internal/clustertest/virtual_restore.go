@@ -7,6 +7,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/blob"
+	"github.com/mcpraft/mcpraft/internal/cmd/command/backup"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/auth"
@@ -35,15 +36,23 @@ func (c *Cluster) AwaitBackup() {
 // It does in virtual time what pitr restore --keep-revocations does on a real disk.
 func (c *Cluster) RestoreInMemory(label string) {
 	c.T.Helper()
+	c.RestoreWithPlan(label, true)
+}
+
+// RestoreWithPlan is like RestoreInMemory, with the given value of --keep-revocations. It returns the plan.
+func (c *Cluster) RestoreWithPlan(label string, keep bool) *backup.RecoveryReport {
+	c.T.Helper()
 	_, err := c.Client(c.Leader()).FlushPITR(c.T.Context())
 	c.check(err)
 	c.LoseAll()
-	c.recover(c.Nodes[0], label)
+	report := &backup.RecoveryReport{Kept: keep}
+	c.recover(c.Nodes[0], label, report)
 	c.StartAll()
+	return report
 }
 
 // recover builds the data directory of a node from the archive.
-func (c *Cluster) recover(n *Node, label string) {
+func (c *Cluster) recover(n *Node, label string, report *backup.RecoveryReport) {
 	ctx, d := c.T.Context(), current.(*virtual).diskOf(n)
 	root, err := seal.LoadRing(filepath.Join(c.Dir, "keys"))
 	c.check(err)
@@ -56,12 +65,10 @@ func (c *Cluster) recover(n *Node, label string) {
 	c.check(err)
 	later := histories[0].ReadLater(ctx, recovery.Point{Timeline: plan.From, Index: plan.Index, LogTime: reached.LogTime}, d.fs, "/scratch")
 	c.check(recovery.Finish(d.fs, reached.Dir, func(view *fsm.View) (fsm.Recovery, error) {
-		revocations, err := later.Revocations(view, now)
-		return fsm.Recovery{
-			Actor: record.Principal{Issuer: record.TokenIssuer, Subject: "restore"}, Now: now, Newest: later.Newest, Commands: revocations.Commands,
-			Merge: fsm.Merge{Later: later.Records, KeepRestrictions: true, Reseal: auth.ValueResealer(root)},
-			Event: record.Recovery{Command: "pitr restore", From: plan.From, To: plan.To, Index: plan.Index, LogTime: reached.LogTime, Kept: true},
-		}, err
+		done, err := report.Compare(&later, view)
+		done.Merge.Reseal = auth.ValueResealer(root)
+		done.Event = record.Recovery{Command: "pitr restore", From: plan.From, To: plan.To, Index: plan.Index, LogTime: reached.LogTime, Kept: report.Kept}
+		return done, err
 	}))
 	_, err = raftnode.Found(raftnode.OfflineConfig{Dir: d.dir, FS: d.fs, OpenLog: d.openLog}, raftnode.Founding{State: reached.Dir, Node: n.ID, Disk: diskID})
 	c.check(err)

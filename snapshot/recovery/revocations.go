@@ -41,7 +41,7 @@ func (l *Later) Revocations(view *fsm.View, now record.LogTime) (Revocations, er
 	for _, state := range l.states {
 		after.restrict(state)
 	}
-	d := rulesDiff{before: before, after: after, now: now, change: fsm.ChangeAccess{IfRevision: before.access.Revision}}
+	d := rulesDiff{view: view, before: before, after: after, now: now, change: fsm.ChangeAccess{IfRevision: before.access.Revision}}
 	d.tokens()
 	d.blocks()
 	d.grants()
@@ -53,8 +53,9 @@ func (l *Later) Revocations(view *fsm.View, now record.LogTime) (Revocations, er
 			what = "access settings were tightened"
 			args = append(args, fmt.Sprint("--disclose=", settings.Disclose), "--max-staleness", (time.Duration(settings.MaxStaleness) * time.Millisecond).String())
 		}
-		d.add(what, args)
+		d.add(what, d.forced(record.KindAccess, "", args...))
 	}
+	d.offboardings()
 	if !reflect.DeepEqual(d.change, fsm.ChangeAccess{IfRevision: before.access.Revision}) {
 		d.Commands = append(d.Commands, &d.change)
 	}
@@ -65,6 +66,7 @@ func (l *Later) Revocations(view *fsm.View, now record.LogTime) (Revocations, er
 // A rulesDiff collects the differences between the restored rules and their restricted copy.
 type rulesDiff struct {
 	Revocations
+	view          *fsm.View // the restored state
 	before, after *rules
 	now           record.LogTime
 	change        fsm.ChangeAccess
@@ -72,6 +74,14 @@ type rulesDiff struct {
 
 func (d *rulesDiff) add(what string, repeat ...[]string) {
 	d.List = append(d.List, Revocation{what, repeat})
+}
+
+// forced returns the arguments of a command that changes an object, with --force if files manage the object.
+func (d *rulesDiff) forced(kind, name string, args ...string) []string {
+	if owned, _ := d.view.Ownership(0, record.ObjectID{Kind: kind, Name: name}); owned.Owner != "" { // otherwise the command's error says so
+		return append(slices.Clip(args), "--force")
+	}
+	return args
 }
 
 func (d *rulesDiff) expired(t record.LogTime) bool { return t != 0 && t <= d.now }
@@ -108,10 +118,12 @@ func (d *rulesDiff) tokens() {
 			for _, h := range t.Roles {
 				args = append(args, "--role", strings.TrimSuffix(h.Role+"@"+strings.Join(h.On, ","), "@"))
 			}
-			d.add("roles of API token "+name+" were narrowed", args)
+			d.add("roles of API token "+name+" were narrowed", d.forced(record.KindToken, name, args...))
 		case t.Expires != old.Expires || len(t.Scopes) != len(old.Scopes):
 			d.Commands = append(d.Commands, &fsm.PutToken{Token: t, IfRevision: old.Revision})
-			d.add("API token " + name + " expires earlier or lost scopes")
+		}
+		if t, remains := d.after.tokens[name]; remains && !d.expired(t.Expires) && (t.Expires != old.Expires || len(t.Scopes) != len(old.Scopes)) {
+			d.add(fmt.Sprintf("API token %s expires earlier or lost scopes (expires: %s; scopes: %q)", name, t.Expires.Time().Format(time.RFC3339), t.Scopes), []string{"token", "revoke", name})
 		}
 	}
 }
@@ -119,8 +131,22 @@ func (d *rulesDiff) tokens() {
 func (d *rulesDiff) blocks() {
 	for _, subject := range slices.Sorted(maps.Keys(d.after.blocks)) {
 		if b := d.after.blocks[subject]; b != d.before.blocks[subject] && !d.expired(b.Until) {
+			if b.Kind != record.BlockOffboarding {
+				d.add(subject+" was blocked", slices.Concat([]string{"auth", "block", subject}, flags("--reason", b.Reason), d.expiryFlag(b.Until)))
+			}
+			if d.view.Meta().ClusterVersion < fsm.OffboardingSince {
+				b.Kind = 0 // Offboards recognizes it by the actor of the restore
+			}
 			d.change.PutBlocks = append(d.change.PutBlocks, b)
-			d.add(subject+" was blocked", slices.Concat([]string{"auth", "block", subject}, flags("--reason", b.Reason), d.expiryFlag(b.Until)))
+		}
+	}
+}
+
+// offboardings lists the offboardings. They come last, because their command also removes grants and tokens.
+func (d *rulesDiff) offboardings() {
+	for _, b := range d.change.PutBlocks {
+		if d.after.blocks[b.Subject].Kind == record.BlockOffboarding {
+			d.add(b.Subject+" was offboarded", slices.Concat([]string{"users", "offboard", b.Subject}, flags("--reason", b.Reason), []string{"--yes", "--force"}))
 		}
 	}
 }
@@ -131,7 +157,7 @@ func (d *rulesDiff) grants() {
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(d.before.grants), order) {
 		old := d.before.grants[id]
-		what, revoke := "grant of role "+id.Role+" to "+id.Subject, []string{"auth", "revoke", id.Role, id.Subject}
+		what, revoke := "grant of role "+id.Role+" to "+id.Subject, d.forced(record.KindGrant, record.GrantName(id.Role, id.Subject), "auth", "revoke", id.Role, id.Subject)
 		switch g, remains := d.after.grants[id]; {
 		case remains && reflect.DeepEqual(g, old):
 		case !remains || d.expired(g.Expires):
@@ -141,7 +167,8 @@ func (d *rulesDiff) grants() {
 			}
 		default:
 			d.change.PutGrants = append(d.change.PutGrants, g)
-			d.add(what+" was narrowed", revoke, slices.Concat([]string{"auth", "grant", id.Role, id.Subject}, flags("--on", g.On...), flags("--scope", g.Scopes...), d.expiryFlag(g.Expires)))
+			grant := d.forced(record.KindGrant, record.GrantName(id.Role, id.Subject), "auth", "grant", id.Role, id.Subject)
+			d.add(what+" was narrowed", revoke, slices.Concat(grant, flags("--on", g.On...), flags("--scope", g.Scopes...), d.expiryFlag(g.Expires)))
 		}
 	}
 }
@@ -151,11 +178,11 @@ func (d *rulesDiff) roles() {
 		switch r, remains := d.after.roles[name]; {
 		case !remains:
 			d.change.RemoveRoles = append(d.change.RemoveRoles, name)
-			d.add("role "+name+" was removed, or lost all that it allowed", []string{"auth", "roles", "rm", name, "--revoke"})
+			d.add("role "+name+" was removed, or lost all that it allowed", d.forced(record.KindRole, name, "auth", "roles", "rm", name, "--revoke"))
 		case !reflect.DeepEqual(r, d.before.roles[name]):
 			d.change.PutRoles = append(d.change.PutRoles, r)
 			on, except := splitResources(r.Resources)
-			d.add("role "+name+" was narrowed", slices.Concat([]string{"auth", "roles", "put", name, "--may", strings.Join(r.Permissions, ",")}, flags("--on", on...), flags("--except", except...), flags("--when", r.When)))
+			d.add("role "+name+" was narrowed", slices.Concat(d.forced(record.KindRole, name, "auth", "roles", "put", name, "--may", strings.Join(r.Permissions, ",")), flags("--on", on...), flags("--except", except...), flags("--when", r.When)))
 		}
 	}
 }

@@ -69,6 +69,13 @@ func readRules(v *fsm.View) (*rules, error) {
 		blocks:   byKey(v.Blocks(0), &err, func(b record.Block) string { return b.Subject }),
 		erasures: byKey(v.Erasures(0), &err, func(e record.Erasure) record.Hash { return e.Of }),
 	}
+	for subject, b := range r.blocks { // the kind cannot be derived after the block is rewritten
+		offboarded, readErr := v.IsOffboarded(0, subject)
+		if b.Kind = record.BlockRule; offboarded {
+			b.Kind = record.BlockOffboarding
+		}
+		r.blocks[subject], err = b, errors.Join(err, readErr)
+	}
 	return r, err
 }
 
@@ -118,10 +125,11 @@ func (r *rules) restrict(later *rules) {
 			t.Expires = other.Expires
 		}
 		t.Scopes = intersect(t.Scopes, other.Scopes, func(a, b string) bool { return a == b })
-		return t, bytes.Equal(t.Hash, other.Hash) && t.Principal == other.Principal && len(left) > 0 && t.Validate() == nil
+		same := bytes.Equal(t.Hash, other.Hash) && t.Principal == other.Principal && t.ClientID == other.ClientID && slices.Equal(t.Creators, other.Creators)
+		return t, same && len(left) > 0 && t.Validate() == nil
 	})
 	for subject, b := range later.blocks {
-		if own, ok := r.blocks[subject]; !ok || endsBefore(own.Until, b.Until) {
+		if own, ok := r.blocks[subject]; !ok || endsBefore(own.Until, b.Until) || b.Kind > own.Kind {
 			r.blocks[subject] = b
 		}
 	}

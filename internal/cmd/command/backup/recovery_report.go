@@ -2,6 +2,9 @@ package backup
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,16 +16,12 @@ import (
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
-	"github.com/mcpraft/mcpraft/internal/shell"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/snapshot/recovery"
 )
 
 // archiveTimeout limits the wait for a destination that a recovery does not otherwise need.
 const archiveTimeout = time.Minute
-
-// recoveryActor is the user of the audit events that a recovery writes.
-var recoveryActor = record.Principal{Issuer: record.TokenIssuer, Subject: "restore"}
 
 // revocationsHelp is part of the help of every command that recovers a cluster.
 const revocationsHelp = `A recovery undoes later restrictions, such as revoked tokens and grants, blocks,
@@ -95,11 +94,11 @@ func (r *RecoveryReport) readLaterStates(ctx context.Context, at recovery.Point,
 	return later, ctx.Err()
 }
 
-// compare lists the later changes that the restored state in view lacks, and returns the recovery
+// Compare lists the later changes that the restored state in view lacks, and returns the recovery
 // that preserves those that must survive.
-func (r *RecoveryReport) compare(later *recovery.Later, view *fsm.View) (fsm.Recovery, error) {
+func (r *RecoveryReport) Compare(later *recovery.Later, view *fsm.View) (fsm.Recovery, error) {
 	done := fsm.Recovery{
-		Actor: recoveryActor, Now: record.LogTimeAt(time.Now()), Newest: later.Newest,
+		Actor: record.RestoreActor, Now: record.LogTimeAt(time.Now()), Newest: later.Newest,
 		Merge: fsm.Merge{Later: later.Records, KeepRestrictions: r.Kept},
 	}
 	if r.history != nil {
@@ -113,7 +112,7 @@ func (r *RecoveryReport) compare(later *recovery.Later, view *fsm.View) (fsm.Rec
 		done.Commands = rules.Commands
 	}
 	for _, one := range rules.List {
-		r.addRevocation(one.What, one.Repeat...)
+		r.Revocations = append(r.Revocations, undoneRevocation{one.What, cli.Map(one.Repeat, commandLine)})
 	}
 	revoked := make(map[record.ObjectID]bool)
 	for _, c := range rules.Commands {
@@ -125,41 +124,65 @@ func (r *RecoveryReport) compare(later *recovery.Later, view *fsm.View) (fsm.Rec
 	for _, d := range differences {
 		switch what := d.Record.String() + " " + d.Change; {
 		case d.Treatment == fsm.Restriction:
-			r.addRevocation(what, d.Repeat)
+			r.Revocations = append(r.Revocations, undoneRevocation{what, repeatCommands(view, &d)})
 		case d.Treatment == fsm.Carried:
 			r.Carried = append(r.Carried, what)
 		case d.Treatment == fsm.Unresolved:
-			r.Unresolved = append(r.Unresolved, what)
+			r.Unresolved = append(r.Unresolved, what+cli.Prefixed("; if you trust the change, run: ", strings.Join(repeatCommands(view, &d), "")))
 		case !revoked[d.Record]:
 			r.Rewound = append(r.Rewound, what)
 		}
 	}
+	if err == nil {
+		err = r.addOnceGuardrails(view, differences, max(view.Meta().LogTime, later.Newest), done.Now)
+	}
 	return done, err
 }
 
-func (r *RecoveryReport) addRevocation(what string, commands ...[]string) {
-	one := undoneRevocation{what, []string{}}
-	for _, args := range commands {
-		if len(args) > 0 {
-			one.Repeat = append(one.Repeat, "mcpraft "+strings.Join(cli.Map(args, shell.Quote), " "))
+// addOnceGuardrails names the guardrails whose latest claims the recovery lacks. It knows none after end.
+func (r *RecoveryReport) addOnceGuardrails(view *fsm.View, differences []fsm.Difference, end, now record.LogTime) error {
+	windows := make(map[string]time.Duration)
+	add := func(o *record.Object) {
+		spec, _ := o.Decode() // a stored object is valid
+		if g, ok := spec.(*record.Guardrail); ok && g.Action == record.ActionOnce && !g.Observe {
+			windows[o.Name] = max(windows[o.Name], g.Window())
 		}
 	}
-	r.Revocations = append(r.Revocations, one)
+	for o, err := range view.Objects(0, record.GuardrailKind, "") {
+		if err != nil {
+			return err
+		}
+		add(&o)
+	}
+	for _, d := range differences {
+		if put, ok := d.Command.(*fsm.PutObject); ok {
+			add(&put.Object)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(windows)) {
+		r.Unresolved = append(r.Unresolved, fmt.Sprintf("guardrail %s has the action once, but its calls after %s are unknown; until %s, a client's retry can run such a call again",
+			name, logTime(end), logTime(now.Add(windows[name]))))
+	}
+	return nil
 }
 
-// plan completes r for a dry run. If the archive has later states, it calls restore, which must
-// restore the point in the given scratch directory and pass the state to use.
+// plan completes r for a dry run. It calls restore, which must restore the point in the given scratch
+// directory and pass the state to use.
 func (r *RecoveryReport) plan(ctx context.Context, at recovery.Point, restore func(fs vfs.FS, dir string, use func(*fsm.View) error) error) error {
 	later, err := r.readLaterStates(ctx, at, "")
-	if err != nil || later.Empty() {
+	if err != nil {
 		return err
 	}
-	return inScratch("", func(fs vfs.FS, dir string) error {
+	err = inScratch("", func(fs vfs.FS, dir string) error {
 		return restore(fs, dir, func(view *fsm.View) error {
-			_, err := r.compare(&later, view)
+			_, err := r.Compare(&later, view)
 			return err
 		})
 	})
+	if err != nil && later.Empty() { // the restore itself can have more space than the scratch directory
+		r.Unresolved, err = append(r.Unresolved, "open approvals and guardrails with the action once were not examined: "+err.Error()), ctx.Err()
+	}
+	return err
 }
 
 // finish completes r and the recovered state in dir. It writes the audit event, and carries the
@@ -170,7 +193,7 @@ func (r *RecoveryReport) finish(ctx context.Context, command string, at recovery
 		return err
 	}
 	return recovery.Finish(fs, dir, func(view *fsm.View) (fsm.Recovery, error) {
-		done, err := r.compare(&later, view)
+		done, err := r.Compare(&later, view)
 		done.Event = record.Recovery{
 			Command: command, From: at.Timeline, To: view.Meta().Timeline, Index: at.Index, LogTime: at.LogTime,
 			Revocations: uint64(len(r.Revocations)), Kept: r.Kept,
@@ -203,6 +226,9 @@ func (r *RecoveryReport) drawReport(p *cli.Page) {
 		p.Line("  %s", one.What)
 		for i := 0; !r.Kept && i < len(one.Repeat); i++ {
 			p.Line("    %s", one.Repeat[i])
+		}
+		if !r.Kept && len(one.Repeat) == 0 {
+			p.Line("    (no command repeats this; only --keep-revocations preserves it)")
 		}
 	}
 	drawList(p, "Carried forward", r.Carried)

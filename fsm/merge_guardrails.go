@@ -1,0 +1,130 @@
+package fsm
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+// withoutNewRecipients returns the version of a later guardrail that a restore can store. An
+// intruder may have set its URLs, so it sends content only where the restored state does. Without a
+// service that it can trust, an external check blocks its calls.
+func (m *merging) withoutNewRecipients(own, later *record.Object) *record.Object {
+	g := guardrailOf(later)
+	if g == nil {
+		return later
+	}
+	known := cmp.Or(guardrailOf(own), new(record.Guardrail))
+	if g.Action != record.ActionApprove && g.Webhook == "" {
+		known.Notify, known.NotifyURLCredential, known.NotifyCredential, known.NotifyFormat, known.NotifyArguments = "", "", "", "", false
+	}
+	if g.Notifies() {
+		g.Notify, g.NotifyURLCredential, g.NotifyCredential, g.NotifyFormat = known.Notify, known.NotifyURLCredential, known.NotifyCredential, known.NotifyFormat
+		g.NotifyArguments = g.NotifyArguments && known.NotifyArguments
+	}
+	effect := "the restore stores no new URL or credential"
+	if service := m.restoredService(known, g); service != nil {
+		g.Webhook, g.AuthZEN, g.Credential, g.MayChange = service.Webhook, service.AuthZEN, service.Credential, g.MayChange && service.MayChange
+	} else if g.External() {
+		g = &record.Guardrail{Description: g.Description, On: g.On, Except: g.Except, Who: g.Who, When: g.When, Observe: g.Observe, Action: record.ActionBlock}
+		effect += ", so the guardrail blocks its calls instead"
+	}
+	trusted := *later
+	if trusted.Spec, _ = record.Encode(g); !bytes.Equal(trusted.Spec, later.Spec) { // it was just decoded
+		m.command = &PutObject{Object: *later}
+		m.list(Unresolved, "was set to send content elsewhere"+changedValues(valuesOf(&trusted), valuesOf(later))+"; "+effect)
+	}
+	return &trusted
+}
+
+// restoredService returns the restored guardrail whose service can perform the external check of g, or nil.
+func (m *merging) restoredService(own, g *record.Guardrail) *record.Guardrail {
+	if !g.External() {
+		return nil
+	}
+	if own.External() && (own.Webhook == "") == (g.Webhook == "") {
+		return own
+	}
+	for o, err := range m.restored.Objects(0, record.GuardrailKind, "") {
+		if m.t.fail(err); err == nil {
+			if other := guardrailOf(&o); other.Webhook == g.Webhook && other.AuthZEN == g.AuthZEN {
+				return other
+			}
+		}
+	}
+	return nil
+}
+
+// blockingInstead returns a version of own that decides without changing content, or nil if none is needed.
+// Changes run first. If own was removed or narrowed, it would thus hide content from the guardrails that
+// have replaced it.
+func (m *merging) blockingInstead(own, later *record.Object) *record.Object {
+	g := guardrailOf(own)
+	if g == nil || g.Observe || g.Action != record.ActionRedact && !g.MayChange || later != nil && objectCovers(later, own) || !m.hidesContent(g) {
+		return nil
+	}
+	if g.In, g.MayChange = g.Inspects(), false; g.Action == record.ActionRedact {
+		g.Action = record.ActionBlock
+	}
+	blocking := *own
+	blocking.Spec, _ = record.Encode(g) // it was just decoded
+	return &blocking
+}
+
+// hidesContent reports whether a guardrail of the later state decides on content that g can change.
+func (m *merging) hidesContent(g *record.Guardrail) bool {
+	for _, key := range slices.Sorted(maps.Keys(m.later.tables[m.kind.tables[0]])) {
+		next := guardrailOf(laterRecord[record.Object](m, []byte(key)))
+		if next == nil || next.Observe {
+			continue
+		}
+		in := []string{g.Inspects(), next.Inspects()}
+		opposite := slices.Contains(in, record.InArguments) && slices.Contains(in, record.InResults)
+		decides := next.Action != record.ActionRedact && next.Action != record.ActionTruncate && (next.Detects() || next.External() || next.MaxSize != 0)
+		reads := decides && !opposite || strings.Contains(next.When, "args") && in[0] != record.InResults
+		if reads && (overlap(g.On, m.withVirtualItems(next.On)) || overlap(m.withVirtualItems(g.On), next.On)) {
+			return true
+		}
+	}
+	return false
+}
+
+// withVirtualItems adds to resources the items of the later virtual servers that they name.
+func (m *merging) withVirtualItems(resources []string) []string {
+	all := slices.Clone(resources)
+	for _, key := range slices.Sorted(maps.Keys(m.later.tables[tableVirtual])) {
+		if v := laterRecord[record.Virtual](m, []byte(key)); v != nil && overlap(resources, []string{"server/" + v.Name}) {
+			for _, item := range v.Items {
+				all = append(all, item.Of)
+			}
+		}
+	}
+	return all
+}
+
+// overlap reports whether two lists of resources can match the same item.
+func overlap(first, second []string) bool {
+	for _, a := range first {
+		x, errA := record.ParseResource(a)
+		for _, b := range second {
+			if y, errB := record.ParseResource(b); errA != nil || errB != nil || x.Meets(y) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// guardrailOf returns the spec of o, or nil if o is not a guardrail.
+func guardrailOf(o *record.Object) *record.Guardrail {
+	if o == nil {
+		return nil
+	}
+	spec, _ := o.Decode() // a stored object is valid
+	g, _ := spec.(*record.Guardrail)
+	return g
+}
