@@ -91,6 +91,9 @@ var (
 	incidental  = regexp.MustCompile(`(refresh.token|authorization.code).? (grant|flow)|grant.type\W*\w*|\b(to|for) (\w+ ){0,2}(client|application)`)
 	clientWords = regexp.MustCompile(`secret|client|application`)
 	grantWords  = regexp.MustCompile(`token|code`)
+
+	// withdrawal matches a user's decision, whatever else the description names.
+	withdrawal = regexp.MustCompile(`\buser (has )?(revoked|removed|withdrew|withdrawn)\b|\b(revoked|removed|withdrawn) by (the )?user\b`)
 )
 
 // describedCause returns the party that the description in an error response names. It does not
@@ -102,6 +105,8 @@ func describedCause(body []byte) cause {
 	_ = json.Unmarshal(body, &response) // a description is optional
 	text := incidental.ReplaceAllString(strings.ToLower(response.Description), "")
 	switch client, grant := clientWords.MatchString(text), grantWords.MatchString(text); {
+	case withdrawal.MatchString(text):
+		return causeGrant
 	case client && grant:
 		return causeEither
 	case client:

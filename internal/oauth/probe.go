@@ -55,11 +55,28 @@ func (p *Prober) RequestToken(ctx context.Context, at Endpoint, form url.Values)
 		e.cause = p.explain(ctx, at, e, at.probe(ctx, at.Client), baselineAge)
 	default: // the result can end a login, so it uses no cached baseline
 		e.cause = p.explain(ctx, at, e, at.probe(ctx, at.Client), 0)
-		if e.cause == causeClient && p.history.reject(at, refreshToken) {
+	}
+	if e, ok := errors.AsType[*Error](err); ok && refreshToken != "" {
+		if needed := e.evidenceNeeded(); needed > 0 && p.history.reject(at, refreshToken, e.Status) >= needed {
 			e.cause = causeGrant
 		}
 	}
 	return token, err
+}
+
+// evidenceNeeded returns how often the provider must serve another user between two responses like e,
+// before e counts as a rejection of the grant. It returns 0 if no such evidence changes the cause. An
+// overloaded provider also fails at random, and ending a login cannot be undone.
+func (e *Error) evidenceNeeded() int {
+	switch {
+	case e.cause == causeClient && codeCauses[e.Code] != causeClient:
+		return 1
+	case e.likelyCause() != causeOutage, e.Status == http.StatusTooManyRequests, e.Code == "slow_down", e.Code == "ratelimited": // a limit can apply to one user
+		return 0
+	case IsOutageStatus(e.Status) || codeCauses[e.Code] == causeOutage:
+		return 3
+	}
+	return 2
 }
 
 // Check returns the provider's response to a code that does not exist. Pass the result to

@@ -114,6 +114,30 @@ func TestAnotherRefreshSettlesAnAmbiguousRejection(t *testing.T) {
 	}
 }
 
+func TestAProviderThatServesOthersIsNotDownForOneUser(t *testing.T) {
+	for response, want := range map[string]int{ // the failure that ends the login; 0 for none
+		`404||{"message":"user not found"}`: 3, `403||<html>No such user</html>`: 3, `500||{"error":"user_not_found"}`: 4, `503||`: 4,
+		`429||`: 0, `400||{"error":"slow_down"}`: 0,
+		`400||{"error":"unauthorized_client","error_description":"The user revoked this application's access"}`: 1,
+	} {
+		for _, servesOthers := range []bool{true, false} {
+			var prober Prober
+			at := Endpoint{HTTP: NewHTTPClient(provider{dead: response, wrong: `401||{"error":"invalid_client"}`}), URL: "https://id.example/t", Client: Client{"gateway", "current", AuthBasic}}
+			got := 0
+			for failure := 1; failure <= 8 && got == 0; failure++ {
+				if _, err := prober.RequestToken(t.Context(), at, url.Values{"refresh_token": {"dead"}}); GrantRejected(err) {
+					got = failure
+				} else if servesOthers {
+					_, _ = prober.RequestToken(t.Context(), at, url.Values{"refresh_token": {"live"}})
+				}
+			}
+			if got != want && (servesOthers || want == 1) || got > 1 && !servesOthers {
+				t.Errorf("%s ends the login at failure %d, want %d; the provider serves others: %t", response, got, want, servesOthers)
+			}
+		}
+	}
+}
+
 func TestATokenGoesOnlyToItsResource(t *testing.T) {
 	const first = "https://host.example/first/mcp"
 	for _, test := range []struct {
