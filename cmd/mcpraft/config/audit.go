@@ -57,12 +57,12 @@ func (c *Config) AuditSettings() record.AuditSettings {
 type AuditSink struct {
 	Type       string `yaml:"type" enum:"file,stdout,syslog,otlp,local,s3" help:"file, stdout: JSON lines. syslog: RFC 5424 over TLS or TCP. otlp: OpenTelemetry logs over HTTP. local, s3: compressed JSON lines, one file per minute, in a directory or a bucket."`
 	Required   bool   `yaml:"required" help:"Retain events on the nodes until this sink has received them, regardless of their age, up to the size limit."`
-	Path       string `yaml:"path" path:"secret" help:"file: absolute path of the file, which can be moved at any time, for example by logrotate; /dev/stdout is the same as type stdout. local: absolute path of a directory."`
+	Path       string `yaml:"path" path:"secret" read:"never" help:"file: absolute path of the file, which can be moved at any time, for example by logrotate; /dev/stdout is the same as type stdout. local: absolute path of a directory."`
 	URL        string `yaml:"url" help:"syslog: tls://HOST:PORT, or tcp://HOST:PORT for plain text. otlp: a URL such as https://collector.example.org:4318/v1/logs."`
-	CAFile     string `yaml:"ca_file" path:"public" help:"syslog, otlp: PEM file with CA certificates to trust instead of the system CAs."`
-	CertFile   string `yaml:"cert_file" path:"public" help:"syslog, otlp: PEM file with the client certificate of this node."`
-	KeyFile    string `yaml:"key_file" path:"secret" help:"PEM file with the private key of the client certificate. Must not be readable by other users."`
-	HeaderFile string `yaml:"header_file" path:"secret" help:"otlp: file with request headers, one per line, such as Authorization: Bearer TOKEN. Reloaded for each request. Must not be readable by other users."`
+	CAFile     string `yaml:"ca_file" path:"public" read:"start" help:"syslog, otlp: PEM file with CA certificates to trust instead of the system CAs."`
+	CertFile   string `yaml:"cert_file" path:"public" read:"use" help:"syslog, otlp: PEM file with the client certificate of this node."`
+	KeyFile    string `yaml:"key_file" path:"secret" read:"use" help:"PEM file with the private key of the client certificate. Must not be readable by other users."`
+	HeaderFile string `yaml:"header_file" path:"secret" read:"use" help:"otlp: file with request headers, one per line, such as Authorization: Bearer TOKEN. Reloaded for each request. Must not be readable by other users."`
 	S3         S3     `yaml:"s3" help:"s3: bucket settings."`
 
 	Framing          string `yaml:"framing" enum:"counted,lines" help:"syslog: how messages are separated. counted: each starts with its length. lines: each ends with a line feed, as the network() source of syslog-ng expects."`

@@ -35,7 +35,7 @@ type Verify struct {
 // A Destination is the storage for backups and the archived log.
 type Destination struct {
 	Type string `yaml:"type" enum:"none,local,s3" help:"none: no backups."`
-	Path string `yaml:"path" path:"secret" help:"local: absolute path of a directory, usually on a mounted file server."`
+	Path string `yaml:"path" path:"secret" read:"use" help:"local: absolute path of a directory, usually on a mounted file server."`
 	S3   S3     `yaml:"s3" help:"s3: bucket settings."`
 }
 
@@ -46,17 +46,17 @@ type S3 struct {
 	Bucket           string `yaml:"bucket" help:"Name of an existing bucket."`
 	Prefix           string `yaml:"prefix" help:"Prefix of all object names, without a trailing /."`
 	PathStyle        string `yaml:"path_style" enum:"auto,on,off" help:"on: put the bucket name in the URL path. off: put it in the host name. auto: off for Amazon S3, otherwise on."`
-	CAFile           string `yaml:"ca_file" path:"public" help:"PEM file with CA certificates to trust instead of the system CAs."`
-	AccessKeyFile    string `yaml:"access_key_file" path:"secret" help:"File with the access key. Reloaded when it changes. Empty: use credentials from the environment, as the AWS tools do (AWS_ACCESS_KEY_ID, a pod or task role, ~/.aws)."`
-	SecretKeyFile    string `yaml:"secret_key_file" path:"secret" help:"File with the secret key. Reloaded when it changes. Must not be readable by other users."`
-	SessionTokenFile string `yaml:"session_token_file" path:"secret" help:"File with the session token for temporary keys (ASIA…). Reloaded when it changes. Must not be readable by other users."`
+	CAFile           string `yaml:"ca_file" path:"public" read:"start" help:"PEM file with CA certificates to trust instead of the system CAs."`
+	AccessKeyFile    string `yaml:"access_key_file" path:"secret" read:"use" help:"File with the access key. Reloaded when it changes. Empty: use credentials from the environment, as the AWS tools do (AWS_ACCESS_KEY_ID, a pod or task role, ~/.aws)."`
+	SecretKeyFile    string `yaml:"secret_key_file" path:"secret" read:"use" help:"File with the secret key. Reloaded when it changes. Must not be readable by other users."`
+	SessionTokenFile string `yaml:"session_token_file" path:"secret" read:"use" help:"File with the session token for temporary keys (ASIA…). Reloaded when it changes. Must not be readable by other users."`
 	InstanceRole     bool   `yaml:"instance_role" help:"Get credentials for the instance role from the EC2 metadata service if neither files nor the environment provide any."`
 }
 
 // Encryption configures how backups are encrypted.
 type Encryption struct {
 	Cipher     string   `yaml:"cipher" enum:"none,aes_gcm,chacha20_poly1305" help:"Cipher. All values except none require a key."`
-	KeyFiles   []string `yaml:"key_files" path:"secret" help:"Key files (mcpraft keys generate FILE), read at startup. New backups are encrypted for the latest key in each file, and any one file can decrypt them, so store one in a separate location. Empty: use the node's root keys."`
+	KeyFiles   []string `yaml:"key_files" path:"secret" read:"start" help:"Key files (mcpraft keys generate FILE), read at startup. New backups are encrypted for the latest key in each file, and any one file can decrypt them, so store one in a separate location. Empty: use the node's root keys."`
 	RotateDays int      `yaml:"rotate_days" min:"0" max:"36500" help:"Raise an alarm when a key has been in use for this many days. The alarm explains how to create the next key. 0: never."`
 }
 

@@ -21,11 +21,11 @@ type Cache struct {
 type Redis struct {
 	Addr         string   `yaml:"addr" help:"host:port. Empty: disabled."`
 	TLS          bool     `yaml:"tls" help:"Connect over TLS."`
-	CAFile       string   `yaml:"ca_file" path:"public" help:"PEM file with CA certificates to trust instead of the system CAs."`
-	CertFile     string   `yaml:"cert_file" path:"public" help:"PEM file with the client certificate of this node. Reloaded for each connection. Empty: none."`
-	KeyFile      string   `yaml:"key_file" path:"secret" help:"PEM file with the private key of the client certificate. Must not be readable by other users."`
+	CAFile       string   `yaml:"ca_file" path:"public" read:"start" help:"PEM file with CA certificates to trust instead of the system CAs."`
+	CertFile     string   `yaml:"cert_file" path:"public" read:"use" help:"PEM file with the client certificate of this node. Reloaded for each connection. Empty: none."`
+	KeyFile      string   `yaml:"key_file" path:"secret" read:"use" help:"PEM file with the private key of the client certificate. Must not be readable by other users."`
 	User         string   `yaml:"user" help:"Redis user. Empty: the default user."`
-	PasswordFile string   `yaml:"password_file" path:"secret" help:"File with the password. Reloaded for each connection. Must not be readable by other users."`
+	PasswordFile string   `yaml:"password_file" path:"secret" read:"use" help:"File with the password. Reloaded for each connection. Must not be readable by other users."`
 	Prefix       string   `yaml:"prefix" help:"Prefix of all Redis keys, followed by a colon. Must be the same on all nodes."`
 	Timeout      Duration `yaml:"timeout" min:"1ms" max:"10s" help:"How long a call waits for Redis before it continues without it."`
 }

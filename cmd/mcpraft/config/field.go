@@ -16,6 +16,7 @@ import (
 type field struct {
 	key      string
 	help     string
+	read     string   // for a path, when the node reads it; see readAtStart
 	enum     []string // allowed values; empty means any
 	words    []string // for a list, the items that can also be written without brackets
 	min, max string   // bounds in the type's notation; empty means unbounded
@@ -31,6 +32,7 @@ func fieldsOf(section reflect.Type) []field {
 		fields[i] = field{
 			key:   strings.TrimSuffix(f.Tag.Get("yaml"), ",omitempty"),
 			help:  f.Tag.Get("help"),
+			read:  f.Tag.Get("read"),
 			min:   f.Tag.Get("min"),
 			max:   f.Tag.Get("max"),
 			index: i,

@@ -11,7 +11,7 @@ import (
 type Firewall struct {
 	Default string   `yaml:"default" enum:"allow,deny" help:"Action for connections to listen.mcp, listen.tcp and listen.admin that match no rule."`
 	Rules   []string `yaml:"rules" help:"Rules, evaluated in order; the first match applies. Example: allow tcp from 10.1.0.0/16 port mcp. from, to and port are optional."`
-	NftFile string   `yaml:"nft_file" path:"public" help:"File to which this node writes all rules in nftables format, for the operating system to load. Required on every node for udp and icmp rules."`
+	NftFile string   `yaml:"nft_file" path:"public" read:"never" help:"File to which this node writes all rules in nftables format, for the operating system to load. Required on every node for udp and icmp rules."`
 }
 
 // FirewallRules returns the firewall rules that seed a new cluster.

@@ -56,18 +56,18 @@ type Upstreams struct {
 	DNSServer    string                    `yaml:"dns_server" help:"DNS server that resolves the replicas of upstreams with --balance dns, as IP:PORT. Empty: the servers of the operating system."`
 	Secrets      map[string]UpstreamSecret `yaml:"secrets" help:"Upstream credentials, which mcpraft upstreams add --secret refers to by name. Must be the same on every node. Files are reloaded when they change."`
 	Commands     map[string]Command        `yaml:"commands" help:"Commands that this node can run as stdio servers, which mcpraft upstreams add --command refers to by name. The API cannot make the node run any other program."`
-	CommandFile  string                    `yaml:"command_file" path:"secret" help:"File with additional commands, in the same format as commands. It is reloaded when it changes and does not have to exist. Must not be writable by other users."`
+	CommandFile  string                    `yaml:"command_file" path:"secret" read:"use" help:"File with additional commands, in the same format as commands. It is reloaded when it changes and does not have to exist. Must not be writable by other users."`
 	Sandbox      Sandboxes                 `yaml:"sandbox" help:"Sandbox settings for all commands. The sandbox requires Linux 5.19 or later."`
 }
 
 // A Command is one program that may run as a stdio upstream.
 type Command struct {
-	Command     string   `yaml:"command" path:"program" help:"Program: an absolute path, or a name that is looked up in PATH. No shell is involved."`
+	Command     string   `yaml:"command" path:"program" read:"never" help:"Program: an absolute path, or a name that is looked up in PATH. No shell is involved."`
 	Args        []string `yaml:"args" help:"Arguments of the program, one per item."`
-	Dir         string   `yaml:"dir" path:"program" help:"Working directory. Empty: the root of the file system, or the private home directory of a strict sandbox."`
+	Dir         string   `yaml:"dir" path:"program" read:"never" help:"Working directory. Empty: the root of the file system, or the private home directory of a strict sandbox."`
 	Env         []string `yaml:"env" help:"Environment variables, as KEY=VALUE."`
 	PassEnv     []string `yaml:"pass_env" help:"Names of environment variables to pass from the node to the program. Otherwise, it inherits only PATH, HOME, USER, LANG, LC_ALL, TZ and TMPDIR."`
-	EnvFiles    []string `yaml:"env_files" path:"variables" help:"Environment variables to read from files, as KEY=/path. The files are read each time the program starts."`
+	EnvFiles    []string `yaml:"env_files" path:"variables" read:"use" help:"Environment variables to read from files, as KEY=/path. The files are read each time the program starts."`
 	PersonalEnv string   `yaml:"personal_env,omitempty" help:"Environment variable that receives each user's own API key, for an upstream with --personal-key."`
 	MemoryLimit Size     `yaml:"memory_limit" min:"0B" max:"1TiB" help:"Resident memory limit for the program and its child processes. If they exceed it, they are killed and restarted. 0B: no limit. Linux only."`
 	Sandbox     Sandbox  `yaml:"sandbox,omitempty" help:"What the program can access. The API cannot loosen this policy."`
@@ -91,7 +91,7 @@ func (c *Command) Validate() error {
 
 // An UpstreamSecret is one credential and the header that carries it.
 type UpstreamSecret struct {
-	File   string `yaml:"file" path:"secret" help:"File with the credential. Must not be readable by other users."`
+	File   string `yaml:"file" path:"secret" read:"use" help:"File with the credential. Must not be readable by other users."`
 	Header string `yaml:"header" help:"HTTP header in which to send the credential."`
 	Scheme string `yaml:"scheme" help:"Scheme that precedes the credential. Empty: Bearer for the Authorization header, none for other headers."`
 }

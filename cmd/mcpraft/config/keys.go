@@ -37,13 +37,13 @@ type Keys struct {
 	Root         map[string]RootKey `yaml:"root" help:"Root keys, which seal the node's data keys and the cluster's key ring: one entry per key, at most 8, each with one of file, pkcs11, vault and program. Any one root key can unseal everything. Empty: auth.key_file is the only root key."`
 	Rotation     int                `yaml:"rotation" min:"1" max:"3650" help:"Number of days after which the key ring and the data keys are rotated."`
 	Backup       bool               `yaml:"backup" help:"Require a recovery kit, and raise an alarm when it has not been verified for a year."`
-	RecoveryFile string             `yaml:"recovery_file" path:"public" help:"Public half of a recovery kit (mcpraft keys kit create FILE). All keys and encrypted backups are also sealed for this kit."`
+	RecoveryFile string             `yaml:"recovery_file" path:"public" read:"start" help:"Public half of a recovery kit (mcpraft keys kit create FILE). All keys and encrypted backups are also sealed for this kit."`
 	HSM          bool               `yaml:"hsm" help:"Reject root keys that can be copied: key files and extractable PKCS#11 keys."`
 }
 
 // A RootKey names one root key. Exactly one of its fields must be set.
 type RootKey struct {
-	File    string      `yaml:"file" path:"secret" help:"Key file (mcpraft keys generate FILE)."`
+	File    string      `yaml:"file" path:"secret" read:"start" help:"Key file (mcpraft keys generate FILE)."`
 	PKCS11  RootToken   `yaml:"pkcs11" help:"AES key in a PKCS#11 token, used through mcpraft-pkcs11."`
 	Vault   RootVault   `yaml:"vault" help:"Key in the Vault Transit secrets engine."`
 	Program RootProgram `yaml:"program" help:"Key in another KMS, accessed through an external program."`
@@ -51,10 +51,10 @@ type RootKey struct {
 
 // A RootToken is a key in a PKCS#11 token.
 type RootToken struct {
-	Module  string `yaml:"module" path:"public" help:"Absolute path of the vendor's PKCS#11 library."`
+	Module  string `yaml:"module" path:"public" read:"use" help:"Absolute path of the vendor's PKCS#11 library."`
 	Token   string `yaml:"token" help:"Label of the token."`
 	Key     string `yaml:"key" help:"Label of the key."`
-	PINFile string `yaml:"pin_file" path:"secret" help:"File with the user PIN. Must not be readable by other users."`
+	PINFile string `yaml:"pin_file" path:"secret" read:"use" help:"File with the user PIN. Must not be readable by other users."`
 }
 
 // A RootVault is a key in Vault's Transit engine.
@@ -63,13 +63,13 @@ type RootVault struct {
 	Namespace string `yaml:"namespace" help:"Namespace. Empty: none."`
 	Mount     string `yaml:"mount" help:"Mount path of the Transit engine. Empty: transit."`
 	Key       string `yaml:"key" help:"Name of the key."`
-	TokenFile string `yaml:"token_file" path:"secret" help:"File with the Vault token. Reloaded for each request. Must not be readable by other users."`
-	CAFile    string `yaml:"ca_file" path:"public" help:"PEM file with CA certificates to trust instead of the system CAs."`
+	TokenFile string `yaml:"token_file" path:"secret" read:"use" help:"File with the Vault token. Reloaded for each request. Must not be readable by other users."`
+	CAFile    string `yaml:"ca_file" path:"public" read:"start" help:"PEM file with CA certificates to trust instead of the system CAs."`
 }
 
 // A RootProgram is a key that is used through an external program.
 type RootProgram struct {
-	Command []string `yaml:"command" path:"public" help:"Absolute path of the program, and its arguments."`
+	Command []string `yaml:"command" path:"public" read:"use" help:"Absolute path of the program, and its arguments."`
 	Key     string   `yaml:"key" help:"Name of the key, passed to the program. Must be the same on every node."`
 }
 

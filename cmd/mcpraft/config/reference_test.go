@@ -63,7 +63,8 @@ func referenceRow(b *bytes.Buffer, key string, f field, v reflect.Value) {
 	if low := f.bound(f.min); low != nil && v.Int() < *low { // the key is unset, and zero is not a valid value
 		byDefault = ""
 	}
-	fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", key, referenceType(f), byDefault, escapeMarkdown(f.help))
+	kind := referenceType(f) + map[string]string{readAtStart: ", read at startup", readOnUse: ", read on use"}[f.read]
+	fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", key, kind, byDefault, escapeMarkdown(f.help))
 }
 
 // referenceRowsBelow writes the rows of all keys inside v, if v is a section or a mapping of names.

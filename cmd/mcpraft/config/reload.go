@@ -55,18 +55,41 @@ func (l *Loaded) Reload(next *Loaded, fromFile map[string]Command) (now *Loaded,
 	return now, changed, now.changedKeys(next), nil
 }
 
-// StartupSecrets returns the fingerprints of the readable secret files that a node reads only at startup, by key.
+// Values of the read tag, which every setting with a path tag must have.
+const (
+	readAtStart = "start" // a change of the file needs a restart, which a reload reports
+	readOnUse   = "use"   // the node reads the file again by itself
+	readNever   = "never" // the node writes the file, or only passes its path on
+)
+
+// StartupSecrets returns the fingerprints of the files that a node reads only at startup, by key.
 func (l *Loaded) StartupSecrets() map[string]string {
 	fingerprints := make(map[string]string)
-	for _, s := range l.Settings() {
-		if strings.HasSuffix(s.Path, ".client_secret_file") && s.Value != "" {
-			s.Fingerprint = Fingerprint(s.Value)
-		}
-		if settings.Within(s.Path, "auth") && s.Path != "auth.key_file" && strings.HasPrefix(s.Fingerprint, "sha256:") {
-			fingerprints[s.Path] = s.Fingerprint
-		}
+	addStartupFiles(fingerprints, "", reflect.ValueOf(l.Config))
+	if l.Config.TokenIsToBeMade() {
+		delete(fingerprints, "auth.bootstrap_token_file")
 	}
 	return fingerprints
+}
+
+func addStartupFiles(fingerprints map[string]string, at string, v reflect.Value) {
+	for _, f := range fieldsOf(v.Type()) {
+		switch key, value := under(at, f.key), v.Field(f.index); {
+		case shapeOf(f.typ) == section:
+			addStartupFiles(fingerprints, key, value)
+		case shapeOf(f.typ) == named:
+			for _, name := range namesOf(value) {
+				addStartupFiles(fingerprints, under(key, name), value.MapIndex(reflect.ValueOf(name)))
+			}
+		case f.read != readAtStart || value.Len() == 0:
+		case value.Kind() == reflect.Slice:
+			for _, file := range value.Seq2() {
+				fingerprints[key] += Fingerprint(file.String())
+			}
+		default:
+			fingerprints[key] = Fingerprint(value.String())
+		}
+	}
 }
 
 func (l *Loaded) isBlank(file string) bool {

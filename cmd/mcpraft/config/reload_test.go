@@ -108,3 +108,22 @@ func TestListedKeysExist(t *testing.T) {
 		t.Error("cluster.may_differ accepted a misspelled key")
 	}
 }
+
+func TestAReplacedStartupFileHasAnotherFingerprint(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "key")
+	var l Loaded
+	l.Config.Auth.Issuers = map[string]Issuer{"corp": {PublicKeyFile: file}}
+	l.Config.Backup.Encryption.KeyFiles = []string{os.DevNull, file}
+	var seen []map[string]string
+	for _, text := range []string{"leaked", "new"} {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		seen = append(seen, l.StartupSecrets())
+	}
+	for _, key := range []string{"auth.issuers.corp.public_key_file", "backup.encryption.key_files"} {
+		if seen[0][key] == seen[1][key] {
+			t.Errorf("%s has the fingerprint %q for both files", key, seen[0][key])
+		}
+	}
+}

@@ -22,15 +22,15 @@ const (
 // Sandboxes holds the sandbox settings that apply to all commands.
 type Sandboxes struct {
 	Default string   `yaml:"default" enum:"auto,off,shield,strict" help:"Level for commands that set none. auto: shield, as far as the kernel can enforce it; mcpraft status reports any gaps. Other values apply as if each command had set them."`
-	Protect []string `yaml:"protect" path:"secret" help:"Additional files and directories that no sandboxed program can read or write, as absolute paths. The data directory, the configuration, and the secrets that it names are always protected."`
-	Dir     string   `yaml:"dir" path:"secret" help:"Absolute path of the directory that holds the private home and temporary directories of sandboxed programs. Empty: sandbox, in the data directory."`
+	Protect []string `yaml:"protect" path:"secret" read:"never" help:"Additional files and directories that no sandboxed program can read or write, as absolute paths. The data directory, the configuration, and the secrets that it names are always protected."`
+	Dir     string   `yaml:"dir" path:"secret" read:"never" help:"Absolute path of the directory that holds the private home and temporary directories of sandboxed programs. Empty: sandbox, in the data directory."`
 }
 
 // A Sandbox is the sandbox policy of one command.
 type Sandbox struct {
 	Level        string   `yaml:"level,omitempty" enum:"off,shield,strict" help:"shield: the program cannot access the node's files or memory. strict: it can access only system directories, a private home directory, and what read, write and network list. off: no sandbox. Empty: upstreams.sandbox.default."`
-	Read         []string `yaml:"read,omitempty" path:"program" help:"strict: files and directories that the program can read and execute, as absolute paths without symbolic links."`
-	Write        []string `yaml:"write,omitempty" path:"program" help:"strict: files and directories that the program can also write."`
+	Read         []string `yaml:"read,omitempty" path:"program" read:"never" help:"strict: files and directories that the program can read and execute, as absolute paths without symbolic links."`
+	Write        []string `yaml:"write,omitempty" path:"program" read:"never" help:"strict: files and directories that the program can also write."`
 	Network      []string `yaml:"network,omitempty" words:"none,any" help:"strict: hosts that the program can reach through the node's HTTP proxy, as HOST, HOST:PORT or *.DOMAIN; the default port is 443. Instead of a list, none or any. Empty: none."`
 	NetworkMode  string   `yaml:"network_mode,omitempty" enum:"enforce,observe" help:"strict: how the proxy treats hosts. observe: allow all hosts, and list them in mcpraft upstreams show. Empty: enforce."`
 	AllowPartial bool     `yaml:"allow_partial,omitempty" help:"Start the program even on a node that can enforce a list of hosts only partly, because it cannot create network namespaces."`

@@ -58,6 +58,22 @@ func TestEveryPathSettingIsProtected(t *testing.T) {
 	}
 }
 
+func TestEveryPathSettingDeclaresWhenItIsRead(t *testing.T) {
+	var l Loaded
+	tags := make(map[string]reflect.StructTag)
+	fillStrings(reflect.ValueOf(&l.Config).Elem(), "", "", func(setting, _ string, tag reflect.StructTag) { tags[setting] = tag })
+	compared := l.StartupSecrets()
+	for setting, tag := range tags {
+		_, isCompared := compared[strings.ReplaceAll(setting, "NAME", "name")]
+		switch when := tag.Get("read"); {
+		case (tag.Get("path") != "") != slices.Contains([]string{readAtStart, readOnUse, readNever}, when):
+			t.Errorf("%s must have both a path tag and a read tag, or neither: see reload.go", setting)
+		case isCompared != (when == readAtStart):
+			t.Errorf("%s has the read tag %q; a reload compares its file: %t", setting, when, isCompared)
+		}
+	}
+}
+
 func TestProcessesGetTheDefaultLevelAndEachOthersSecrets(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) string {

@@ -32,7 +32,7 @@ func defaultSignIn() SignIn {
 // An IssuerLogin configures the gateway as an OAuth client of an issuer.
 type IssuerLogin struct {
 	ClientID         string   `yaml:"client_id" help:"OAuth client ID of the gateway. mcpraft doctor prints the redirect URIs that the issuer must allow. Empty: users cannot sign in through this issuer."`
-	ClientSecretFile string   `yaml:"client_secret_file" path:"secret" help:"File with the OAuth client secret. Must not be readable by other users. Empty: no secret."`
+	ClientSecretFile string   `yaml:"client_secret_file" path:"secret" read:"start" help:"File with the OAuth client secret. Must not be readable by other users. Empty: no secret."`
 	Scopes           []string `yaml:"scopes" help:"Scopes to request in addition to the defaults, such as groups for Okta."`
 	Require          []string `yaml:"require" help:"Allow only users who match an entry: a group, such as a GitHub organization, or CLAIM=VALUE, such as hd=example.org. Required for Google and GitHub."`
 	GitHub           bool     `yaml:"github" help:"The issuer is a GitHub Enterprise Server. It is implied for https://github.com."`

@@ -20,7 +20,7 @@ type SignInClient struct {
 	ClientID         string   `yaml:"client_id" help:"OAuth client ID. An HTTPS URL replaces the metadata document at that URL. Empty: the name of the entry."`
 	Name             string   `yaml:"name" help:"Name of the client on the consent page. Empty: the name of the entry."`
 	RedirectURIs     []string `yaml:"redirect_uris" help:"Exact redirect URIs of the client. The port of a loopback URI is ignored. Required."`
-	ClientSecretFile string   `yaml:"client_secret_file" path:"secret" help:"File with the secret that the client must send. Must not be readable by other users. Empty: a public client."`
+	ClientSecretFile string   `yaml:"client_secret_file" path:"secret" read:"start" help:"File with the secret that the client must send. Must not be readable by other users. Empty: a public client."`
 	RefreshGrace     Duration `yaml:"refresh_grace" min:"0s" max:"168h" help:"Replaces auth.sign_in.refresh_grace for this client, unless it is 0."`
 }
 

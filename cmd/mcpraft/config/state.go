@@ -10,10 +10,10 @@ import (
 
 // State configures the state directory, which holds documents that the cluster applies.
 type State struct {
-	Dir            string `yaml:"dir" path:"secret" help:"Absolute path of a directory of configuration documents, or of a single file. The cluster applies the documents when a majority of voters read the same content. The path does not need to exist at startup. Empty: disabled."`
+	Dir            string `yaml:"dir" path:"secret" read:"use" help:"Absolute path of a directory of configuration documents, or of a single file. The cluster applies the documents when a majority of voters read the same content. The path does not need to exist at startup. Empty: disabled."`
 	Role           string `yaml:"role" help:"Role with which the documents are applied."`
 	Adopt          bool   `yaml:"adopt" help:"Let the documents take over objects that have no owner or another owner."`
-	SecretsDir     string `yaml:"secrets_dir" path:"secret" help:"Absolute path of a directory of secrets. A document's value_file must be inside this directory or state.dir, so that the authors of the documents cannot read the node's keys."`
+	SecretsDir     string `yaml:"secrets_dir" path:"secret" read:"use" help:"Absolute path of a directory of secrets. A document's value_file must be inside this directory or state.dir, so that the authors of the documents cannot read the node's keys."`
 	AllowAnySecret bool   `yaml:"allow_any_secret" help:"Allow any value_file, and allow value_env. Anyone who can edit the documents can then read the node's files and environment."`
 }
 

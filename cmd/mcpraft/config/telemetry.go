@@ -22,8 +22,8 @@ type Telemetry struct {
 // OTLP configures the OpenTelemetry collector.
 type OTLP struct {
 	Endpoint    string `yaml:"endpoint" help:"URL of an OTLP/HTTP collector, such as http://127.0.0.1:4318; traces are sent to /v1/traces under it. Empty: use OTEL_EXPORTER_OTLP_ENDPOINT; if that is not set, tracing is disabled. off: disable tracing regardless of the environment."`
-	HeadersFile string `yaml:"headers_file" path:"secret" help:"File with request headers, one per line, such as Authorization: Bearer TOKEN. Reloaded for each request. Must not be readable by other users. Empty: use OTEL_EXPORTER_OTLP_HEADERS."`
-	CAFile      string `yaml:"ca_file" path:"public" help:"PEM file with CA certificates to trust instead of the system CAs."`
+	HeadersFile string `yaml:"headers_file" path:"secret" read:"use" help:"File with request headers, one per line, such as Authorization: Bearer TOKEN. Reloaded for each request. Must not be readable by other users. Empty: use OTEL_EXPORTER_OTLP_HEADERS."`
+	CAFile      string `yaml:"ca_file" path:"public" read:"start" help:"PEM file with CA certificates to trust instead of the system CAs."`
 }
 
 // Traces configures trace sampling.
