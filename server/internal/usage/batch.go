@@ -39,6 +39,9 @@ func (b *batcher) withRoom(day record.Day, size int) *fsm.AddUsage {
 
 // commands returns the commands that add t to the state. For applied, see fsm.AddUsage.
 func (t *tally) commands(view *fsm.View, applied record.LogTime) []*fsm.AddUsage {
+	if view.Meta().ClusterVersion >= fsm.OffboardingSince {
+		t.markVaryingGroups(view)
+	}
 	for key, c := range t.callers {
 		c.shrink(view, key.day)
 	}
@@ -62,6 +65,24 @@ func (t *tally) commands(view *fsm.View, applied record.LogTime) []*fsm.AddUsage
 		command.Tokens = append(command.Tokens, name)
 	}
 	return b.commands
+}
+
+// markVaryingGroups sets GroupsVary for each JWT whose groups differ from those of the user's other JWTs.
+func (t *tally) markVaryingGroups(view *fsm.View) {
+	known := make(map[record.Principal][]string)
+	for key, c := range t.callers {
+		if c.client.Token != "" || !c.Attributed() {
+			continue
+		}
+		groups := slices.Compact(slices.Sorted(slices.Values(c.Groups)))
+		if _, ok := known[c.User]; !ok {
+			stored, _ := view.UsageOfUser(0, key.day.Month(0), c.User) // Impact also compares the latest groups
+			if known[c.User] = groups; slices.ContainsFunc(stored.Rows, func(r record.UsageRow) bool { return r.Token == "" }) {
+				known[c.User] = stored.Groups
+			}
+		}
+		c.GroupsVary = !slices.Equal(groups, known[c.User])
+	}
 }
 
 // shrink omits the groups that are already stored. It replaces a caller that cannot be stored with a

@@ -157,8 +157,8 @@ type admission struct {
 	rights   *access.Rights
 }
 
-// admit authenticates a recorded client, with the latest groups and addresses of its user.
-func (c *configuration) admit(u *record.UserUsage, client record.UsageClient) (a admission, err error) {
+// admit authenticates a recorded client, with the latest addresses of its user. A JWT has the given groups.
+func (c *configuration) admit(u *record.UserUsage, client record.UsageClient, groups []string) (a admission, err error) {
 	user, err := c.view.UserOrNew(0, u.User)
 	if err != nil {
 		return a, err
@@ -167,8 +167,9 @@ func (c *configuration) admit(u *record.UserUsage, client record.UsageClient) (a
 	switch client.Token {
 	case record.UsageStatic:
 	case "":
-		if caller, err = c.jwtCaller(u, client); err != nil {
-			return a, err
+		caller = exchange.Caller{
+			Principal: u.User, Method: auth.MethodJWT, ClientID: client.Client,
+			Groups: groups, Scopes: strings.Fields(client.Scopes), ScopeResources: u.ScopeResources,
 		}
 	default:
 		t, err := c.view.Token(0, client.Token)
@@ -187,15 +188,4 @@ func (c *configuration) admit(u *record.UserUsage, client record.UsageClient) (a
 		a.rejected = "the user or client is blocked"
 	}
 	return a, nil
-}
-
-func (c *configuration) jwtCaller(u *record.UserUsage, client record.UsageClient) (exchange.Caller, error) {
-	seen, err := c.view.Presence(0, u.User)
-	if seen.Issued == 0 { // the directory of users has never stored groups
-		seen.Groups = u.Groups
-	}
-	return exchange.Caller{
-		Principal: u.User, Method: auth.MethodJWT, ClientID: client.Client,
-		Groups: seen.Groups, Scopes: strings.Fields(client.Scopes), ScopeResources: u.ScopeResources,
-	}, err
 }

@@ -37,7 +37,7 @@ type target struct {
 	planned  []access.Act // acts, with the annotations after the plan
 	loss     loss
 	findings map[loss]*finding
-	unlisted bool // the target is a tool whose annotations only its clients know
+	unlisted bool // the target is a tool whose annotations the catalog lacks
 }
 
 type finding struct {
@@ -62,7 +62,7 @@ type impactSearch struct {
 func (h *History) Impact(ctx context.Context, window time.Duration, draft *fsm.View, changes []adminapi.PlannedChange) (_ *adminapi.Impact, err error) {
 	from := h.Now.Add(-window)
 	s := &impactSearch{History: h, first: record.DayOf(from), targets: make(map[record.UsageTarget]*target)}
-	impact := &adminapi.Impact{NotEvaluated: s.classify(changes)}
+	impact := new(adminapi.Impact)
 	if impact.Coverage, err = h.coverage(from, h.Now); err != nil {
 		return nil, err
 	}
@@ -72,6 +72,9 @@ func (h *History) Impact(ctx context.Context, window time.Duration, draft *fsm.V
 	if s.after, err = h.configuration(draft); err != nil {
 		return nil, err
 	}
+	if impact.NotEvaluated, err = s.classify(changes); err != nil {
+		return nil, err
+	}
 	if err = h.eachRecord(ctx, s.first, math.MaxUint16, s.addRecord); errors.Is(err, context.DeadlineExceeded) {
 		s.partial, err = true, nil
 	}
@@ -79,27 +82,9 @@ func (h *History) Impact(ctx context.Context, window time.Duration, draft *fsm.V
 	return impact, err
 }
 
-// classify sets s.changesAccess, and returns the changes that can stop calls in other ways.
-func (s *impactSearch) classify(changes []adminapi.PlannedChange) (notEvaluated []string) {
-	for _, c := range changes {
-		if c.Action == adminapi.PlanAdopt || c.Action == adminapi.PlanRelease {
-			continue
-		}
-		switch c.Kind {
-		case record.KindRole, record.KindGrant, record.KindToken:
-			s.changesAccess = s.changesAccess || c.Action != adminapi.PlanCreate
-		case record.KindBlock, record.KindAccess:
-			s.changesAccess = s.changesAccess || c.Action != adminapi.PlanRemove
-		case record.GuardrailKind.Name, record.KindLimit, record.KindFirewall, record.KindCredential:
-			notEvaluated = append(notEvaluated, record.ObjectID{Kind: c.Kind, Name: c.Name}.String())
-		}
-	}
-	return notEvaluated
-}
-
 func (s *impactSearch) addRecord(u *record.UserUsage) error {
 	var admitted *record.UsageClient
-	var before, after admission
+	var tokens [][2]admission
 	for i := range u.Rows {
 		r := &u.Rows[i]
 		if r.Counts.LastUsed < s.first {
@@ -118,18 +103,50 @@ func (s *impactSearch) addRecord(u *record.UserUsage) error {
 		}
 		if admitted == nil || *admitted != r.UsageClient {
 			admitted = &r.UsageClient
-			if before, err = s.before.admit(u, *admitted); err != nil {
-				return err
-			}
-			if after, err = s.after.admit(u, *admitted); err != nil {
+			if tokens, err = s.admit(u, *admitted); err != nil {
 				return err
 			}
 		}
-		if l := t.compare(&before, &after); l != (loss{}) {
+		l := t.compare(&tokens[0][0], &tokens[0][1])
+		for i := 1; i < len(tokens) && l == (loss{}); i++ {
+			if l = t.compare(&tokens[i][0], &tokens[i][1]); l != (loss{}) {
+				l = loss{reason: l.reason + " for a token with other groups"}
+			}
+		}
+		if l != (loss{}) {
 			s.add(t, l, u, r)
 		}
 	}
 	return nil
+}
+
+// admit authenticates a recorded client before and after the plan, once for each of possibleGroups.
+func (s *impactSearch) admit(u *record.UserUsage, client record.UsageClient) (tokens [][2]admission, err error) {
+	possible, err := s.possibleGroups(u, client)
+	for i := 0; i < len(possible) && err == nil; i++ {
+		var pair [2]admission
+		if pair[0], err = s.before.admit(u, client, possible[i]); err == nil {
+			pair[1], err = s.after.admit(u, client, possible[i])
+		}
+		if !slices.Contains(tokens, pair) {
+			tokens = append(tokens, pair)
+		}
+	}
+	return tokens, err
+}
+
+// possibleGroups returns the latest groups of a user. The history has no groups for each call, so if the
+// user's JWTs have differed, it also returns all groups of the month, no groups, and each group alone.
+func (s *impactSearch) possibleGroups(u *record.UserUsage, client record.UsageClient) ([][]string, error) {
+	seen, err := s.View.Presence(0, u.User)
+	if seen.Issued == 0 { // the directory of users has never stored groups
+		seen.Groups = u.Groups
+	}
+	possible := [][]string{seen.Groups}
+	if client.Token == "" && (u.GroupsVary || !slices.Equal(seen.Groups, u.Groups)) {
+		possible = slices.AppendSeq(append(possible, u.Groups, nil), slices.Chunk(u.Groups, 1))
+	}
+	return possible, err
 }
 
 func (s *impactSearch) target(key record.UsageTarget) (*target, error) {
@@ -144,13 +161,13 @@ func (s *impactSearch) target(key record.UsageTarget) (*target, error) {
 	}
 	hints, isTool := catalog.HintsOf(nil), !record.IsUsagePlaceholder(key.Item)
 	if listing, ok := s.before.catalog.All.Slice(key.Server); ok && isTool {
-		tool := listing.Tool(key.Item)
-		if tool == nil {
+		if tool := listing.Tool(key.Item); tool != nil {
+			t.name, hints = tool.Public, tool.Hints
+		} else if t.unlisted = listing.Err != ""; !t.unlisted { // a failed listing does not show that the tool is gone
 			return t, nil
 		}
-		t.name, hints = tool.Public, tool.Hints
 	}
-	if t.unlisted = before.inClients && isTool; t.unlisted {
+	if t.unlisted = t.unlisted || before.inClients && isTool; t.unlisted {
 		t.name = key.Server + "__" + key.Item
 	}
 	after, err := s.after.offer(key)

@@ -19,13 +19,17 @@ func showImpact(p *cli.Page, impact *adminapi.Impact) {
 	for _, item := range impact.Undetermined {
 		showImpactItem(p, impact, &item, cli.Yellow, "Undetermined: %s of %s")
 	}
-	if impact.Partial {
+	switch {
+	case impact.Partial:
 		p.Line("%s", p.Paint(cli.Yellow, "The result is partial, so more users can be affected. Try a shorter window."))
-	} else if len(impact.Lost)+len(impact.Undetermined) == 0 {
+	case len(impact.Lost)+len(impact.Undetermined) > 0:
+	case len(impact.NotEvaluated) > 0:
+		p.Line("The evaluated changes affect no recorded use, but the others can stop calls.")
+	default:
 		p.Line("No recorded use would lose access.")
 	}
 	if len(impact.NotEvaluated) > 0 {
-		p.Line("Not evaluated: %s", strings.Join(impact.NotEvaluated, ", "))
+		p.Line("%s %s", p.Paint(cli.Yellow, "Not evaluated:"), strings.Join(impact.NotEvaluated, ", "))
 	}
 }
 

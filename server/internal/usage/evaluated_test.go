@@ -1,0 +1,34 @@
+package usage
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+func TestEvaluatedFieldsExist(t *testing.T) {
+	for _, k := range adminapi.DocumentKinds() {
+		for _, name := range evaluatedFields[k.Name] {
+			if !slices.ContainsFunc(reflect.VisibleFields(reflect.TypeOf(k.New()).Elem()), func(f reflect.StructField) bool { return strings.Split(f.Tag.Get("json"), ",")[0] == name }) {
+				t.Errorf("%s has no field %s", k.Name, name)
+			}
+		}
+	}
+}
+
+func TestANewFieldOrKindIsNotEvaluated(t *testing.T) {
+	for _, c := range []struct{ kind, action, before, after, want string }{
+		{"role", adminapi.PlanUpdate, `{"when":"a"}`, `{"when":"b","future":1}`, "future"},
+		{"future", adminapi.PlanCreate, ``, `{"on":[]}`, "on"},
+		{"upstream", adminapi.PlanUpdate, `{"credential":"a"}`, `{"disabled":true}`, "credential"},
+		{"grant", adminapi.PlanUpdate, `{}`, `{"expires":"2030-01-01T00:00:00Z"}`, "expires"},
+		{"grant", adminapi.PlanUpdate, `{"expires":"2029-01-01T00:00:00Z"}`, `{"expires":"2030-01-01T00:00:00Z"}`, ""},
+	} {
+		if got := unevaluatedFields(&adminapi.PlannedChange{Kind: c.kind, Action: c.action, Before: []byte(c.before), After: []byte(c.after)}); strings.Join(got, " ") != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
