@@ -74,3 +74,21 @@ func (r *Rights) Might(a *Act) bool {
 func (r *Rights) Holds(role string) bool {
 	return slices.ContainsFunc(r.roles, func(h heldRole) bool { return h.Name == role })
 }
+
+// Reach returns patterns that include every resource on which a role could allow an operation.
+func (r *Rights) Reach(operation string) (reach []record.Pattern) {
+	for _, h := range r.roles {
+		for i := 0; i < len(h.allow) && h.permits(operation); i++ {
+			if h.on == nil || slices.ContainsFunc(h.on, h.allow[i].Within) {
+				reach = append(reach, h.allow[i])
+				continue
+			}
+			for _, on := range h.on {
+				if on.Meets(h.allow[i]) {
+					reach = append(reach, on)
+				}
+			}
+		}
+	}
+	return reach
+}

@@ -83,6 +83,7 @@ type program struct {
 	foldedArgs  []string
 	readsTaints bool
 	readsTime   bool
+	reads       []string // the names of its variables
 }
 
 func compile(text string) (*program, error) {
@@ -167,6 +168,7 @@ func (p *program) recordInputs(e ast.NavigableExpr) {
 	variablesOf(e, nil, func(name string, at ast.NavigableExpr) {
 		p.readsTaints = p.readsTaints || name == "caller.taints"
 		p.readsTime = p.readsTime || name == "now"
+		p.reads = append(p.reads, name)
 		if name != "args" {
 			return
 		}

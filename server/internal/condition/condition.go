@@ -72,6 +72,15 @@ func (c *Condition) ReadsTaints() bool {
 	return err == nil && p.readsTaints
 }
 
+// Reads reports whether c uses any of the variables. An invalid condition can use all of them.
+func (c *Condition) Reads(variables ...string) bool {
+	if c == nil {
+		return false
+	}
+	p, err := c.program()
+	return err != nil || slices.ContainsFunc(p.reads, func(name string) bool { return slices.Contains(variables, name) })
+}
+
 // Volatile reports whether the value of c, which is not nil, can change for the same caller and request.
 func (c *Condition) Volatile() bool {
 	p, err := c.program()
