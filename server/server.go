@@ -158,6 +158,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Observer:      s,
 		Workers:       s.workers,
 		Authenticator: s.auth,
+		Browsers:      s.auth,
 		Credentials:   s.auth,
 		HashToken:     s.auth.Keys().HashToken,
 		Refresh:       s.refreshUpstream,

@@ -209,9 +209,16 @@ func (c *accessChange) put(p *planner, d *document, old *stored) {
 }
 
 // keepsBlock reports whether id is an owned block that a command has imposed again, until end or
-// later. That is an emergency action, which an apply does not undo.
+// later. That is an emergency action, which an apply does not undo. The same holds for every offboarding.
 func (p *planner) keepsBlock(id record.ObjectID, old *stored, end record.LogTime) bool {
-	if id.Kind != record.KindBlock || old == nil || p.owners[id].DriftAt == 0 || !lastsUntil(recordOf[record.Block](old), end) {
+	if id.Kind != record.KindBlock || old == nil {
+		return false
+	}
+	if offboarded, err := p.view.IsOffboarded(0, id.Name); offboarded || err != nil {
+		p.warn("%s", staysOffboardedWarning(id.Name))
+		return true
+	}
+	if p.owners[id].DriftAt == 0 || !lastsUntil(recordOf[record.Block](old), end) {
 		return false
 	}
 	p.warn("%s stays as it is, because a command changed it; to lift it, run: mcpraft auth unblock %s --force", id, shell.Quote(id.Name))

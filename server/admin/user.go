@@ -78,7 +78,7 @@ func readUser(view *fsm.View, p record.Principal) (u storedUser, err error) {
 func (u *storedUser) shown(policy *access.Policy) adminapi.User {
 	state := adminapi.UserActive
 	switch b := policy.Blocked(&u.caller); {
-	case b != nil && u.Revoked >= b.At:
+	case b != nil && b.Offboards(&u.User):
 		state = adminapi.UserOffboarded
 	case b != nil:
 		state = adminapi.UserBlocked
@@ -177,10 +177,28 @@ func (a *API) user(ctx context.Context, c *call, r *adminapi.UserRequest) (shown
 	if !u.Known() && shown.State == adminapi.UserUnknown && len(shown.Tokens)+len(shown.Connections) == 0 {
 		return shown, info, errUnknownUser(r.User)
 	}
-	if c.allowedAny(record.Pattern{What: record.PatternCluster}, adminapi.OpAudit) {
+	shown.Incomplete = hiddenLists(c)
+	if shown.Incomplete["problems"] == nil {
 		err = a.addProblems(ctx, c, p, &shown)
 	}
 	return shown, info, err
+}
+
+// hiddenLists returns the lists of a UserProfile of which the caller is not allowed to see all items.
+func hiddenLists(c *call) map[string][]string {
+	hidden, cluster := make(map[string][]string), record.Pattern{What: record.PatternCluster}
+	for list, allowed := range map[string]bool{
+		"roles":       c.canSeeRule(record.Pattern{What: record.PatternRole, Prefix: true}),
+		"sign_ins":    c.allowedAny(cluster, adminapi.OpSignIns),
+		"tokens":      c.allowedAny(record.Pattern{What: record.PatternToken, Prefix: true}, adminapi.OpTokens, adminapi.OpToken),
+		"connections": c.allowedAny(allUpstreams, adminapi.OpConnections),
+		"problems":    c.allowedAny(cluster, adminapi.OpAudit),
+	} {
+		if !allowed {
+			hidden[list] = []string{"you are not allowed to see all of them"}
+		}
+	}
+	return hidden
 }
 
 // addCredentials adds the sign-ins, API tokens and connections that the caller is allowed to list.
@@ -227,6 +245,13 @@ func (a *API) addProblems(ctx context.Context, c *call, p record.Principal, show
 	r.Calls, r.Action, r.Outcome = true, record.MayCallTools, "failed,refused,tool_error,lost"
 	page, _, err := a.audit(ctx, c, r)
 	shown.Problems = append(shown.Problems, page.Items...)
+	reasons := slices.Concat(page.Missing, page.Omitted)
+	if page.Next != "" && len(page.Items) < maxProblems {
+		reasons = append(reasons, "the search stopped at "+page.Searched.String())
+	}
+	if len(reasons) > 0 {
+		shown.Incomplete["problems"] = reasons
+	}
 	return err
 }
 

@@ -102,8 +102,15 @@ func (n *nameResolver) findUsers(text string, byName bool) (found []record.Princ
 				found = append(found, owner)
 			}
 		}
-		if len(found) == 0 && byName {
-			found, err = usersCalled(view, text)
+		if len(found) > 0 || !byName {
+			return nil
+		}
+		if found, err = usersCalled(view, text); len(found) > 0 && err == nil {
+			ids, err := n.idsInUse(view, n.literalIDs(text))
+			if len(ids) > 0 { // users choose their own names
+				found = ids
+			}
+			return err
 		}
 		return err
 	})
@@ -195,10 +202,17 @@ func (a *API) resolveTokenUser(ctx context.Context, t *record.Token, byAddress b
 		return nil
 	})
 	if byAddress && !retained && n.call.checkReadsUsers() == nil {
-		if owners, err := n.findUsers(text, false); err == nil && len(owners) > 0 {
-			t.Principal, err = n.findUser(text)
+		owners, err := n.findUsers(text, false)
+		if err == nil && t.Principal.Issuer == record.TokenIssuer {
+			err = n.checkOneMeaning(t.Principal, owners)
+		} else if fault.Of(err) == fault.Invalid {
+			err = nil
+		}
+		if err != nil {
 			return "", err
-		} else if err != nil && fault.Of(err) != fault.Invalid {
+		}
+		if len(owners) > 0 {
+			t.Principal, err = n.findUser(text)
 			return "", err
 		}
 	}
@@ -249,6 +263,9 @@ func (n *nameResolver) auditUsersCalled(text string, literal []string) ([]string
 	found, err := n.findUsers(text, true)
 	if len(found) > maxUserMatches {
 		return nil, n.errAmbiguous(text, found)
+	}
+	if err == nil && len(found) > 0 && isBareAddress(text) && !slices.Contains(literal, record.UserOf(found[0]).String()) {
+		err = n.checkOneMeaning(record.Principal{Issuer: record.TokenIssuer, Subject: text}, found)
 	}
 	all := append(literal, subjectsOf(found)...)
 	slices.Sort(all)

@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/internal/authserver"
 	"github.com/mcpraft/mcpraft/server/session"
@@ -70,16 +71,48 @@ func (a *API) offboardCommand(ctx context.Context, c *call, r *adminapi.Offboard
 		e := errUnknownUser(r.User)
 		return nil, e.WithHint("%s; to offboard this ID anyway, add --force (force: true)", e.Hint)
 	}
-	block := adminapi.BlockSpec{Subject: record.UserOf(p).String(), Reason: cmp.Or(r.Reason, "offboarded")}
+	block := adminapi.BlockSpec{Subject: record.UserOf(p).String(), Reason: cmp.Or(r.Reason, record.OffboardingReason)}
 	d, _, err := a.newProposedChange(ctx, c, &adminapi.ChangeAccessRequest{AccessChange: adminapi.AccessChange{Blocks: []adminapi.BlockSpec{block}, Force: r.Force}})
 	if err != nil {
 		return nil, withoutField("blocks[0]", err)
 	}
+	offboarding := record.Block{Subject: block.Subject, Reason: block.Reason}
 	if at, ok := d.block(block.Subject); ok && d.blocks[at].Until == 0 && r.Reason == "" {
-		d.command.PutBlocks = nil // retain the reason
+		offboarding.Reason = d.blocks[at].Reason
 	}
-	d.command.Revoke, d.command.RemoveGrants = &p, h.grants
+	if offboarding.Kind, err = d.resolver.blockKind(record.BlockOffboarding); err != nil {
+		return nil, err
+	}
+	d.command.PutBlocks, d.command.Revoke, d.command.RemoveGrants = []record.Block{offboarding}, &p, h.grants
 	return &d.command, a.checkAdminRemains(d)
+}
+
+// blockKind returns kind, or 0 while the cluster has members that cannot store it.
+func (n *nameResolver) blockKind(kind record.BlockKind) (record.BlockKind, error) {
+	err := n.read(func(view *fsm.View) error {
+		if view.Meta().ClusterVersion < fsm.OffboardingSince {
+			kind = 0
+		}
+		return nil
+	})
+	return kind, err
+}
+
+// staysOffboarded reports whether subject is an offboarded user, whose block d must leave as it is. It
+// adds a warning if so.
+func (d *proposedChange) staysOffboarded(subject string) (offboarded bool, err error) {
+	err = d.resolver.read(func(view *fsm.View) (err error) {
+		offboarded, err = view.IsOffboarded(0, subject)
+		return err
+	})
+	if offboarded {
+		d.warn("warning: " + staysOffboardedWarning(d.resolver.short(subject)))
+	}
+	return offboarded, err
+}
+
+func staysOffboardedWarning(subject string) string {
+	return fmt.Sprintf("%s stays offboarded; to end that, run: mcpraft auth unblock %s --force", subject, shell.Quote(subject))
 }
 
 // holdingsOf finds everything by user, so that it misses nothing whose upstream is gone.
@@ -115,6 +148,13 @@ func (a *API) holdingsOf(ctx context.Context, c *call, p record.Principal) (*hol
 		if id != p {
 			h.former = append(h.former, h.user)
 		}
+	}
+	subject := record.UserOf(p).String()
+	if _, err := h.isManaged(view, record.ObjectID{Kind: record.KindBlock, Name: subject}, subject); err != nil {
+		return nil, info, err
+	}
+	if err := h.findAccounts(view, append(former, p)); err != nil {
+		return nil, info, err
 	}
 	h.Stopped = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(h.Stopped))), func(name string) bool { return slices.Contains(h.Tokens, name) })
 	h.Stopped = append([]string{}, h.Stopped...) // never null in JSON
@@ -183,11 +223,53 @@ func (h *holdings) findTokens(view *fsm.View) error {
 		if t.Principal != h.user.Principal {
 			if slices.Contains(t.Creators, h.user.Principal) {
 				h.Stopped = append(h.Stopped, t.Name)
+			} else if h.actsAsAddress(&t) {
+				h.warn("API token %s acts as %s, and keeps working; if it belongs to the user, run: mcpraft token revoke %[1]s", t.Name, t.Principal)
 			}
 		} else if managed, err := h.isManaged(view, record.ObjectID{Kind: record.KindToken, Name: t.Name}, t.Name); err != nil {
 			return err
 		} else if !managed {
 			h.Tokens = append(h.Tokens, t.Name)
+		}
+	}
+	return nil
+}
+
+// actsAsAddress reports whether t has an identity of its own that is spelled like an address of the user.
+func (h *holdings) actsAsAddress(t *record.Token) bool {
+	address := record.Subject{Kind: record.SubjectEmail, Issuer: h.user.Principal.Issuer, Name: record.FoldASCII(t.Principal.Subject)}
+	return t.Principal.Issuer == record.TokenIssuer && record.IsEmail(address.Name) &&
+		(address.Name == record.FoldASCII(h.user.Principal.Subject) || ownsAddress(&h.user, address) && !h.caller.hidesAddress(address.String()))
+}
+
+func (h *holdings) warn(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(h.Warnings, text) {
+		h.Warnings = append(h.Warnings, text)
+	}
+}
+
+// findAccounts warns of each upstream at which other users depend on an account of the user with the
+// given IDs. An API token does not show whose account its holder has connected.
+func (h *holdings) findAccounts(view *fsm.View, ids []record.Principal) error {
+	for u, err := range view.Upstreams(0, "") {
+		if err != nil {
+			return err
+		}
+		of, err := optional(view.Credential(0, u.Credential))
+		if err != nil {
+			return err
+		}
+		shared, err := optional(view.Connection(0, record.ConnectionKey{Credential: u.Credential}))
+		switch {
+		case err != nil:
+			return err
+		case slices.Contains(ids, of.Login.Catalog):
+			h.warn("upstream %s lists its tools with the user's account, which is disconnected; run: mcpraft upstreams login %[1]s --catalog", u.Alias)
+		case !shared.ValidFor(&of) || shared.Login == 0:
+		case slices.Contains(ids, shared.By):
+			h.warn("all calls to upstream %s still use the account that the user connected; to replace it, run: mcpraft upstreams login %[1]s", u.Alias)
+		case shared.By.Subject == "" || shared.By.Issuer == record.TokenIssuer:
+			h.warn("upstream %s has a shared account of an unknown person; if it is the user's, run: mcpraft upstreams login %[1]s", u.Alias)
 		}
 	}
 	return nil

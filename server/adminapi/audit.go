@@ -174,6 +174,11 @@ type AuditSettingsRequest struct {
 // An AuditState is the response to [AuditSettingsRequest].
 type AuditState struct {
 	AuditSettings
+
+	// DefaultUsage is totals if an empty Usage records no users even with Calls, because the cluster was
+	// upgraded from a version without usage history.
+	DefaultUsage string `cbor:"30,keyasint,omitempty" json:"default_usage,omitempty"`
+
 	Revision uint64      `cbor:"20,keyasint,omitempty" json:"revision"` // 0 if the settings were never set
 	Nodes    []AuditRoom `cbor:"21,keyasint,omitempty" json:"nodes"`    // the nodes that responded
 }

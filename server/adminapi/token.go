@@ -23,6 +23,10 @@ type TokenSpec struct {
 	TTL      Duration   `cbor:"15,keyasint,omitempty" json:"ttl,omitzero"`                 // 1s to 366 days; 0 means 90 days
 	Roles    []HeldRole `cbor:"16,keyasint,omitempty" json:"roles,omitempty" since:"2"`    // the token's only permissions, as an alternative to Admin; at most 16
 	Sessions string     `cbor:"17,keyasint,omitempty" json:"sessions,omitempty" since:"2"` // backend of its sessions; empty means the backend in SessionSettings
+
+	// LiteralUser makes User an ID even if its subject is an email address. Otherwise, an address under the
+	// issuer mcpraft means the user who owns it.
+	LiteralUser bool `cbor:"18,keyasint,omitempty" json:"literal_user,omitempty" since:"5"`
 }
 
 // A Token is a stored API token without its secret, which cannot be read back.

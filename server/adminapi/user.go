@@ -26,7 +26,7 @@ func (n Names) Client(id string) string {
 const (
 	UserActive     = "active"
 	UserBlocked    = "blocked"
-	UserOffboarded = "offboarded" // blocked, with all tokens revoked
+	UserOffboarded = "offboarded" // blocked until a command names the user, with all tokens revoked
 	UserRejected   = "rejected"   // by the identity provider, and not signed in since
 	UserUnknown    = "unknown"    // never seen
 )
@@ -64,6 +64,9 @@ type UserProfile struct {
 	Tokens      []Token      `json:"tokens"` // that act as the user, or that the user created; at most 1000
 	Connections []Connection `json:"connections"`
 	Problems    []AuditRow   `json:"problems"` // the latest 10 tool calls that did not succeed, within 24 hours
+
+	// Incomplete has, for each of the lists that can lack items, the reasons. Its keys are JSON field names.
+	Incomplete map[string][]string `json:"incomplete,omitempty"`
 }
 
 // UsersRequest lists users, sorted by name.
@@ -110,6 +113,9 @@ type Offboarded struct {
 	Stopped    []string `json:"stopped_tokens"` // that the user created for others; they remain, and the block stops them
 	Managed    []string `json:"managed"`        // objects that remain, because files declare them
 	Unfinished []string `json:"unfinished"`     // why parts of the cleanup failed; the user has no access either way
+
+	// Warnings names what can still act as the user, and what other users lose, each with a next step.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // A ReleaseSpec names the email address to take from its owner.

@@ -3,6 +3,7 @@ package audit
 import (
 	"context"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -24,9 +25,12 @@ const (
 type OwnCall struct {
 	Time      time.Time
 	Kind      string // tool, prompt or resource
-	Name      string // can be empty if the item is unknown or denied
+	Name      string // can be empty if the item is unknown or denied, or has another name at Via
 	Client    string // OAuth client ID, or ""
 	RequestID string
+
+	// These fields are set for a tool or prompt at the virtual server Via. The user must not see the others.
+	Via, Upstream, Item string
 
 	Status, Summary, NextStep string // see adminapi.CallSummary
 }
@@ -55,11 +59,11 @@ func (r *Reader) CallsOf(ctx context.Context, view *fsm.View, user record.Princi
 	default:
 		return own, errSearchesRunning
 	}
-	stored, err := view.UserOrNew(0, user)
+	heldSince, err := view.HeldSince(0, user)
 	if err != nil {
 		return own, err
 	}
-	since := max(record.LogTimeAt(time.Now().Add(-ownCallsAge)), stored.HeldSince())
+	since := max(record.LogTimeAt(time.Now().Add(-ownCallsAge)), heldSince)
 	filter := Filter{Users: []string{UserOf(user)}, Since: since.Time().UnixMicro()}
 	found, err := r.Calls(ctx, view, &Query{Filter: filter, Limit: maxOwnCalls})
 	if err != nil {
@@ -81,6 +85,12 @@ func ownCallOf(row *adminapi.AuditRow) OwnCall {
 		name = concealedName(row, name)
 	}
 	own := OwnCall{Time: row.Timestamp, Kind: c.Kind, Name: name, Client: row.Details.Client, RequestID: row.Details.RequestID, Status: c.Status()}
+	if via, _, _ := strings.Cut(strings.TrimPrefix(row.Details.Endpoint, "/servers/"), "/"); !atAggregate(&row.Details) && c.Server != "" && c.Server != via {
+		if item, named := strings.CutPrefix(name, c.Server+record.NameSeparator); named {
+			own.Name, own.Via, own.Upstream, own.Item = "", via, c.Server, item
+		}
+		c.Server = via
+	}
 	own.Summary, own.NextStep = c.ExplainToCaller()
 	return own
 }

@@ -151,7 +151,7 @@ const detailScope = "scope"
 // without a stream, and abandon a session that they cannot end.
 func (v *requestState) statusOf(e *fault.Error) int {
 	switch {
-	case e.Kind != fault.Forbidden || e.Details[detailScope] != "" || v.request.Caller.Method == "":
+	case e.Kind != fault.Forbidden || e.Details[detailScope] != "" || v.request.Caller.Method == "" || v.resource == registry:
 		return e.Kind.Status()
 	case v.rpc != "":
 		return http.StatusOK

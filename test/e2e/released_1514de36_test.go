@@ -236,6 +236,10 @@ func (s fourthReleaseNode) checkRecords(ignoredListings ...string) {
 // checkUsers checks the rules by email address, an offboarding and a sign-out.
 func (s fourthReleaseNode) checkUsers() {
 	s.T.Helper()
+	s.WriteFile("no-blocks.yaml", "blocks: []")
+	if out, notes, _ := s.Run("auth", "apply", "no-blocks.yaml", "--dry-run", "--force"); !strings.Contains(out+notes, "stays offboarded") || !strings.Contains(out, "mallory") {
+		s.T.Errorf("a file without blocks must remove only the ordinary block:\n%s%s", out, notes)
+	}
 	staff := goclient.Object{"groups": []string{"staff"}}
 	// The tokens of bob, grace and frank have no address, so the stored owners of the addresses apply.
 	for _, token := range []string{s.tokenOf("bob", nil), s.tokenOf("grace", nil), s.tokenOf("erin", staff), s.held.Agent} {

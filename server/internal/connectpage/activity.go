@@ -37,6 +37,9 @@ func (v *visit) fillActivity(p *page) error {
 		names := v.clientNames(view)
 		a := &activity{More: found.More, Incomplete: found.Incomplete}
 		for _, c := range found.Calls {
+			if c.Via != "" {
+				c.Name = cmp.Or(v.nameAt(c.Via, c.Kind, c.Upstream, c.Item), "A former "+c.Kind+" of "+c.Via)
+			}
 			a.Calls = append(a.Calls, pastCallOf(&c, cmp.Or(names[c.Client], c.Client)))
 		}
 		p.Title, p.Portal.Activity = "My activity", a

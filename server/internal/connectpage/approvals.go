@@ -84,7 +84,8 @@ func (v *visit) fillApprovals(p *page, id string) error {
 	}
 	for _, id := range ids {
 		awaited := slices.Contains(p.Portal.Awaited, id)
-		if i := slices.IndexFunc(own, func(c heldCall) bool { return c.ID == id }); i >= 0 && !awaited {
+		i := slices.IndexFunc(own, func(c heldCall) bool { return c.ID == id })
+		if i >= 0 && !awaited {
 			a.Calls = append(a.Calls, own[i])
 			continue
 		}
@@ -95,7 +96,11 @@ func (v *visit) fillApprovals(p *page, id string) error {
 		} else if err != nil {
 			return err
 		}
-		a.Calls = append(a.Calls, v.detailsOf(&found, awaited))
+		details := v.detailsOf(&found, awaited)
+		if i >= 0 {
+			details.Tool = own[i].Tool
+		}
+		a.Calls = append(a.Calls, details)
 	}
 	return nil
 }
@@ -109,7 +114,9 @@ func (v *visit) ownApprovals() (own []heldCall, err error) {
 			}
 			if a.Requester.Principal == v.caller.Principal && !view.PredatesUser(0, v.caller.Principal, a.Created) {
 				a.State = a.StateAt(view.Meta().Timeline, approval.Now(view))
-				own = append(own, summaryOf(new(adminapi.ApprovalOf(&a))))
+				c := summaryOf(new(adminapi.ApprovalOf(&a)))
+				c.Tool = safetext.Escape(v.toolName(view, a.Server, a.Tool))
+				own = append(own, c)
 			}
 		}
 		return nil

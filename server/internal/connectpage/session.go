@@ -25,13 +25,14 @@ const (
 type session struct {
 	Credentials string
 	CSRF        string
+	Start       string `json:",omitempty"` // see auth.Auth.SessionStart
 }
 
 // signedIn authenticates the browser. If it returns false without an error, the user has to sign in.
 func (v *visit) signedIn() (bool, error) {
 	err := v.cookies.Get(v.r, sessionPurpose, sessionCookie, &v.session)
 	if err == nil {
-		err = v.authenticate(v.session.Credentials)
+		err = v.authenticate(v.session.Credentials, v.session.Start)
 	}
 	if errors.Is(err, signin.ErrNoCookie) || fault.Of(err) == fault.Unauthenticated {
 		return false, nil
@@ -39,8 +40,11 @@ func (v *visit) signedIn() (bool, error) {
 	return err == nil, err
 }
 
-func (v *visit) authenticate(credentials string) error {
+func (v *visit) authenticate(credentials, start string) error {
 	caller, err := v.c.Auth.Authenticate(v.r.Context(), "", credentials, "/mcp")
+	if err == nil {
+		err = v.c.Auth.CheckSession(v.r.Context(), &caller, start)
+	}
 	if err == nil && caller.Delegated {
 		err = fault.New(fault.Unauthenticated, "someone else created this API token for its user, so it cannot reach the user's accounts").
 			WithHint("sign in as yourself")
@@ -124,12 +128,15 @@ func (v *visit) signInAt(issuer, next string) error {
 }
 
 func (v *visit) startSession(credentials, next string) error {
-	err := v.authenticate(credentials)
+	start, err := v.c.Auth.SessionStart(v.r.Context())
+	if err == nil {
+		err = v.authenticate(credentials, start)
+	}
 	if fault.Of(err) == fault.Unauthenticated && strings.HasPrefix(fault.As(err).Hint, "send Authorization") {
 		err = fault.New(fault.Unauthenticated, "%s", strings.ReplaceAll(fault.As(err).Message, "bearer token", "API token")).WithHint("enter the API token that your MCP client uses")
 	}
 	if err == nil {
-		err = v.cookies.Set(v.w, v.r, sessionPurpose, sessionCookie, session{credentials, rand.Text()}, sessionAge)
+		err = v.cookies.Set(v.w, v.r, sessionPurpose, sessionCookie, session{credentials, rand.Text(), start}, sessionAge)
 	}
 	if err != nil {
 		v.caller.Principal = record.Principal{}

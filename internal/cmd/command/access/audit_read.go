@@ -415,7 +415,7 @@ func drawAuditSettings(p *cli.Page, s *adminapi.AuditState) {
 		[2]string{"retention", notation.Duration(s.KeepFor.Duration()).String()},
 		[2]string{"storage per node", "up to " + cli.FormatSize(int64(s.KeepBytes)) + " of local events, plus the same amount for another node's copy"},
 		[2]string{"on write failure", full},
-		[2]string{"usage history", cmp.Or(s.Usage, cli.TextIf(s.Calls, "users"), "totals")},
+		[2]string{"usage history", cmp.Or(s.Usage, s.DefaultUsage, cli.TextIf(s.Calls, "users"), "totals")},
 	)
 	if len(s.Rules) > 0 {
 		var rows [][]string

@@ -58,6 +58,7 @@ apply the document.`,
 				return cli.UsageError(cmd, errors.New("--role cannot be used with --admin, which grants all permissions (the same as --role admin)"))
 			}
 			spec.Name, spec.User = args[0], principalOf(user)
+			spec.LiteralUser = strings.Contains(user, "#") && spec.User.Issuer == auth.TokenIssuer && record.IsEmail(spec.User.Subject)
 			spec.TTL, spec.Roles = adminapi.DurationOf(expires.Std()), cli.Map(roles, ParseHeldRole)
 			if offline {
 				if strings.HasPrefix(user, "email:") || record.IsEmail(user) && !strings.Contains(user, "#") {

@@ -124,29 +124,32 @@ func showUser(p *cli.Page, u *adminapi.UserProfile) {
 		p.Line("\n%s %s belongs to %s, so grants to the address do not apply to this user", p.Paint(cli.Yellow, "warning:"), u.Email, p.UserID(*u.EmailOwner))
 		p.Line("if the address was reassigned, run: mcpraft users release %s", shell.Quote(p.WithIssuerName("email:"+u.User.User.Issuer+"#"+u.Email)))
 	}
-	section := func(title string, n int) bool {
-		p.Line("\n%s%s", p.Paint(cli.Bold, title+":"), cli.TextIf(n == 0, " none"))
+	section := func(title, field string, n int) bool {
+		p.Line("\n%s%s", p.Paint(cli.Bold, title+":"), cli.TextIf(n == 0, cli.FirstNonEmpty(cli.TextIf(len(u.Incomplete[field]) > 0, " unknown"), " none")))
+		for _, reason := range u.Incomplete[field] {
+			p.Line("%s %s", p.Paint(cli.Yellow, "incomplete:"), reason)
+		}
 		return n > 0
 	}
-	if section("Roles", len(u.Roles)) {
+	if section("Roles", "roles", len(u.Roles)) {
 		showHolders(p, "GRANTED TO", u.Roles)
 	}
-	if section("Clients", len(u.SignIns)) {
+	if section("Clients", "sign_ins", len(u.SignIns)) {
 		p.Table([]string{"CLIENT", "CLIENT ID", "CREATED", "REFRESHED", "ID"}, cli.Map(u.SignIns, func(s adminapi.SignIn) []string {
 			return []string{s.ClientName, s.Client, cli.FormatAge(s.Created), cli.FormatAge(s.Refreshed), s.ID}
 		}))
 	}
-	if section("API tokens", len(u.Tokens)) {
+	if section("API tokens", "tokens", len(u.Tokens)) {
 		p.Table([]string{"NAME", "FOR", "ROLES", "EXPIRES"}, cli.Map(u.Tokens, func(t adminapi.Token) []string {
 			return []string{t.Name, p.User(t.User), tokenRoles(t), cli.FormatExpiry(t.Expires)}
 		}))
 	}
-	if section("Accounts", len(u.Connections)) {
+	if section("Accounts", "connections", len(u.Connections)) {
 		p.Table([]string{"UPSTREAM", "STATE", "CREATED"}, cli.Map(u.Connections, func(c adminapi.Connection) []string {
 			return []string{c.Upstream, c.State, cli.FormatAge(c.Created)}
 		}))
 	}
-	if section("Problems in the last 24 hours", len(u.Problems)) {
+	if section("Problems in the last 24 hours", "problems", len(u.Problems)) {
 		p.Table([]string{"EVENT", "AGE", "TOOL", "STATUS", "CAUSE"}, cli.Map(u.Problems, func(r adminapi.AuditRow) []string {
 			c := summaryOf(&r)
 			return []string{r.ID, cli.FormatAge(adminapi.TimeOf(r.Timestamp)), c.Name, c.Status, c.Summary}

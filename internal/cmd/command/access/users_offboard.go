@@ -19,7 +19,8 @@ func newOffboardCommand(a *cli.App) *cobra.Command {
 		Short: "End a user's access, and remove what the user holds",
 		Long: `Block a user and end all of the user's credentials, within a second on every node. Then remove
 the user's direct grants, API tokens, approvals, tasks, MCP sessions and accounts at MCP servers.
-API tokens that the user created for others remain, but the block stops them.
+API tokens that the user created for others remain, but the block stops them. Only mcpraft auth
+unblock ends an offboarding; files and other blocks do not.
 
 USER is an ID or a verified email address. The command shows its effects and asks for
 confirmation. If the cleanup is unfinished, the exit code is 8; run the command again to resume.`,
@@ -105,6 +106,9 @@ func showRemoved(p *cli.Page, o *adminapi.Offboarded) {
 	add("  unfinished", o.Unfinished...)
 	if p.Fields(fields...); len(o.Stopped) > 0 {
 		p.Line("the user created the stopped tokens for others; to keep one working, run: mcpraft token rotate NAME")
+	}
+	for _, warning := range o.Warnings {
+		p.Line("%s %s", p.Paint(cli.Yellow, "warning:"), warning)
 	}
 }
 

@@ -35,6 +35,7 @@ const Removed = ({ of }) => html`<${Facts} of=${[
 	['Disconnects', of.connections.join(', ')],
 	['Stops tokens', of.stopped_tokens.length > 0 && `${of.stopped_tokens.join(', ')} (created for others; rotate a token to keep it working)`],
 	['Remains in files', lines(of.managed)],
+	['Needs attention', lines(of.warnings ?? [])],
 ]} />`;
 
 /** @param {API.User} u @returns {Action} */

@@ -67,7 +67,8 @@ const Access = ({ of }) => html`<${Card} title="Access" aside=${can('access.expl
 
 /** @param {{of: API.UserProfile}} props */
 const Problems = ({ of }) => html`<${Card} title="Problems in the last 24 hours" aside=${html`<a class="link" href=${callsHref({ user: `user:${userID(of.user)}`, since: '24h' })}>All calls</a>`}>
-	${!of.problems.length ? none('The audit log has no failed calls.') : html`<${Table} label="Problems" items=${of.problems} id=${(e) => e.id} columns=${[
+	${of.incomplete?.problems?.map((reason) => none(`Incomplete: ${plain(reason)}.`))}
+	${!of.problems.length ? !of.incomplete?.problems && none('The audit log has no failed calls.') : html`<${Table} label="Problems" items=${of.problems} id=${(e) => e.id} columns=${[
 		{ title: 'Time', cell: (e) => html`<a class="muted" href=${callsHref({ user: e.user, since: '24h', id: e.id })}>${clock(e.timestamp)}</a>` },
 		{ title: 'Tool', style: 'text', cell: (e) => html`<code>${plain(e.call.name) || '–'}</code><small>${plain(e.call.summary)}</small>` },
 		{ title: 'Status', cell: (e) => html`<${CallStatus} of=${e.call} />` },

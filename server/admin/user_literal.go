@@ -1,0 +1,91 @@
+package admin
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/audit"
+)
+
+// This file protects the literal meaning of text that can also be a user's name or address.
+
+// eventSearchTimeout limits the search of the audit log for an ID that nothing else names.
+const eventSearchTimeout = 2 * time.Second
+
+// literalIDs returns the IDs whose subject is text. The operations on users accept no API token.
+func (n *nameResolver) literalIDs(text string) (ids []record.Principal) {
+	if !strings.HasPrefix(n.call.route.op.Name, "users.") {
+		ids = append(ids, record.Principal{Issuer: record.TokenIssuer, Subject: text})
+	}
+	for _, issuer := range slices.Sorted(maps.Values(n.api.c.Issuers)) {
+		ids = append(ids, record.Principal{Issuer: issuer, Subject: text})
+	}
+	return ids
+}
+
+// idsInUse returns the IDs that have an API token, a rule or an audit event.
+func (n *nameResolver) idsInUse(view *fsm.View, ids []record.Principal) ([]record.Principal, error) {
+	used := make(map[record.Principal]bool)
+	rules, err := view.RuleSubjects(0)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range rules {
+		used[s.Principal()] = used[s.Principal()] || s.Kind == record.SubjectUser
+	}
+	for t, err := range view.Tokens(0, "") {
+		if err != nil {
+			return nil, err
+		}
+		used[t.Principal] = true
+	}
+	for event, err := range view.Changes(0, 0) {
+		if err != nil {
+			return nil, err
+		}
+		if name, isToken := strings.CutPrefix(event.On, tokenPrefix); isToken {
+			used[record.Principal{Issuer: record.TokenIssuer, Subject: name}] = true
+		}
+	}
+	if !slices.ContainsFunc(ids, func(id record.Principal) bool { return used[id] }) && n.call.allowedAny(record.Pattern{What: record.PatternCluster}, adminapi.OpAudit) {
+		ctx, cancel := context.WithTimeout(n.ctx, eventSearchTimeout)
+		defer cancel()
+		if found, err := n.api.c.Audit.Find(ctx, view, &audit.Query{Filter: audit.Filter{Users: subjectsOf(ids)}, Limit: 1}); err == nil && len(found.Rows) > 0 {
+			s, _ := record.ParseSubject(found.Rows[0].Row.User)
+			used[s.Principal()] = true
+		}
+	}
+	return slices.DeleteFunc(ids, func(id record.Principal) bool { return !used[id] }), nil
+}
+
+// checkOneMeaning returns an error if an address is the subject of the ID literal, which is in use, and
+// also names a user of an identity provider: one of owners, or the subject of a rule.
+func (n *nameResolver) checkOneMeaning(literal record.Principal, owners []record.Principal) error {
+	return n.read(func(view *fsm.View) error {
+		others := subjectsOf(owners)
+		rules, err := view.RuleSubjects(0)
+		for _, s := range rules {
+			if (s.Kind == record.SubjectUser || s.Kind == record.SubjectEmail) && s.Issuer != record.TokenIssuer && record.FoldASCII(s.Name) == record.FoldASCII(literal.Subject) {
+				others = append(others, s.Subject.String())
+			}
+		}
+		if err != nil || len(others) == 0 {
+			return err
+		}
+		used, err := n.idsInUse(view, []record.Principal{literal})
+		if err != nil || len(used) == 0 {
+			return err
+		}
+		other := strings.TrimPrefix(n.short(others[0]), string(record.SubjectUser)+":")
+		return fault.New(fault.Invalid, "invalid user %.100q: it can mean %s or %s, and both are in use", literal.Subject, literal, other).
+			WithHint("replace it with %s for the identity of API tokens (in the API, also set literal_user), or with %s for the provider's user", shell.Quote(literal.String()), shell.Quote(other))
+	})
+}
