@@ -19,7 +19,7 @@ BACKGROUND := format vet staticcheck apidiff actionlint
 WHOLE_TREE := test format vet staticcheck apidiff actionlint
 
 # Directories whose tests have another stage, or run on demand.
-NOT_UNIT := /test/(dist|e2e|openapi|policy|proof|s3)(/|$$)|/test/sim$$
+NOT_UNIT := /test/(administration|dist|e2e|openapi|policy|proof|s3)(/|$$)|/test/sim$$
 UNIT      = $(call packages,./...,$(NOT_UNIT))
 # Packages that start goroutines.
 RACE      = $(call packages,./internal/...,/internal/(cmd|clustertest)(/|$$)) ./raftnode/... ./server/... ./snapshot/... ./test/model/... ./test/transcripts
@@ -69,8 +69,8 @@ help-all: ## list all targets: also the stages, other tasks, checks on demand an
 # A stage runs whole directories, and installs its own prerequisites.
 
 .PHONY: policy
-policy: ## check random rules, calls and failures on three nodes against a model of policy, for about a minute
-	$(GO) test -count=1 ./test/policy
+policy: ## check random calls and random administration against their models, for about a minute
+	$(GO) test -count=1 ./test/policy ./test/administration
 
 .PHONY: e2e
 e2e: softhsm2 test-binary ## run end-to-end tests that start and kill real processes on loopback; needs the Git history

@@ -14,7 +14,7 @@ RUN_ALL := $(CI)$(filter-out 0,$(ALL))
 # All checks build as a release does, so that they share one set of compiled packages. Only the race
 # detector needs cgo. The vet target replaces the checks of go test. Less frequent garbage collection
 # saves a quarter of the compiler's time.
-CHECKS := check-runner check-build check-install test-binary test-tools fips golden quick policy-proof $(FOREGROUND) $(BACKGROUND)
+CHECKS := check-runner check-build check-install test-binary test-tools fips golden quick policy-proof administration-proof $(FOREGROUND) $(BACKGROUND)
 $(CHECKS): export CGO_ENABLED := 0
 $(CHECKS): export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -vet=off -ldflags=-w $(if $(RUN_ALL),-count=1)
 $(CHECKS): export GOGC := 400

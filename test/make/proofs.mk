@@ -5,6 +5,10 @@
 policy-proof: ## run the policy model for HISTORIES=20000 histories
 	POLICY_HISTORIES=$(or $(HISTORIES),20000) $(GO) test -v -count=1 -timeout 4h ./test/policy
 
+.PHONY: administration-proof
+administration-proof: ## run the model of administration for SEQUENCES=5000 sequences
+	ADMIN_SEQUENCES=$(or $(SEQUENCES),5000) $(GO) test -v -count=1 -timeout 4h ./test/administration
+
 .PHONY: cache-proof
 cache-proof: ## check random rules, calls and changes on three nodes against a model of cache isolation; STEPS=1000000
 	CACHE_STEPS=$(or $(STEPS),1000000) $(GO) test -count=1 -timeout 1h -run TestNobodyGets ./server/cache

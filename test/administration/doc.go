@@ -1,0 +1,21 @@
+// Package administration tests random sequences of administration against a model.
+//
+// A seed selects a sequence of commands, applies, prunes, expirations, offboardings, changes by a delegated
+// administrator, and restores. The sequence runs with the real CLI against one node in virtual time. The
+// oracle uses no code of the product. It sends real requests, and checks that:
+//
+//   - An offboarded user, and every token that the user created, stay denied until auth unblock.
+//   - After a restore with --keep-revocations, nobody has access that the restored or the latest state
+//     denies, unless the plan names the cause. The same holds after a restore without that flag, once the
+//     printed commands have run.
+//   - Every recorded use that fails after an apply was predicted, or its change was not evaluated.
+//   - No sequence of a delegate's changes lets a blocked request reach the server.
+//
+// By default, the test runs a fixed range of seeds. Two variables select other seeds:
+//
+//	ADMIN_SEQUENCES=5000 go test -v -timeout 1h ./test/administration  # also prints counts
+//	ADMIN_SEED=1234 go test -v ./test/administration                   # prints one sequence
+//
+// If both are set, the range starts at ADMIN_SEED. A new document kind or field fails
+// TestEveryFieldIsGenerated until values_test.go has values or an exemption for it.
+package administration
