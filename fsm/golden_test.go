@@ -455,7 +455,7 @@ func TestGoldenKeys(t *testing.T) {
 
 func isTable(id tableID) bool {
 	switch id {
-	case tableObject, tableObjectCount, tableOwnership, tableApplied, tableStagedPlans, tablePlanPage, tableRevokedHash, tableRevokedHashCount,
+	case tableObject, tableObjectCount, tableOwnership, tableApplied, tableStagedPlans, tablePlanPage, tableRevokedHash, tableRevokedHashCount, tableSecretHolders,
 		tableChangeLog, tableChangeRow, tableAuditSettings, tableAuditHead, tableErasure, tableErasureCount,
 		tableLimit, tableLimitCount, tableUsage, tableUsageCount, tableFirewall, tableSinkCursors, tableAuditNumbering, tableAuditLosses,
 		tableUserUsage, tableServerUsage, tableUsageHistory, tableTokenUsage, tableToolAges,

@@ -108,7 +108,7 @@ func checkCounters(t testing.TB, m *Machine) {
 			want[string(tableLimitCount.key(scope))]++
 		case tableObject:
 			want[string(append(tableObjectCount.key(scope), p.key[6:8]...))]++
-		case tableRevokedHash:
+		case tableRevokedHash, tableSecretHolders:
 			want[string(tableRevokedHashCount.key(scope))]++
 		case tableUsage:
 			want[string(tableUsageCount.key(scope))]++

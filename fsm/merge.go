@@ -161,7 +161,7 @@ func (m *merging) preserve(how Treatment, change string, write func() error, rep
 		}
 		m.t.action = ""
 		if err := write(); err != nil {
-			how, change, m.command = Unresolved, change+", which cannot be preserved: "+err.Error(), nil
+			how, change, m.command, repeat = Unresolved, change+", which cannot be preserved: "+err.Error(), nil, nil
 		}
 	}
 	m.list(how, change, repeat...)

@@ -35,6 +35,11 @@ func (m *merging) withoutNewRecipients(own, later *record.Object) *record.Object
 	}
 	trusted := *later
 	if trusted.Spec, _ = record.Encode(g); !bytes.Equal(trusted.Spec, later.Spec) { // it was just decoded
+		for _, id := range later.References() {
+			if !m.t.exists(id) {
+				effect += "; first add " + id.String() + " again with mcpraft credentials add"
+			}
+		}
 		m.command = &PutObject{Object: *later}
 		m.list(Unresolved, "was set to send content elsewhere"+changedValues(valuesOf(&trusted), valuesOf(later))+"; "+effect)
 	}
@@ -78,19 +83,36 @@ func (m *merging) blockingInstead(own, later *record.Object) *record.Object {
 // hidesContent reports whether a guardrail of the later state decides on content that g can change.
 func (m *merging) hidesContent(g *record.Guardrail) bool {
 	for _, key := range slices.Sorted(maps.Keys(m.later.tables[m.kind.tables[0]])) {
-		next := guardrailOf(laterRecord[record.Object](m, []byte(key)))
-		if next == nil || next.Observe {
-			continue
-		}
-		in := []string{g.Inspects(), next.Inspects()}
-		opposite := slices.Contains(in, record.InArguments) && slices.Contains(in, record.InResults)
-		decides := next.Action != record.ActionRedact && next.Action != record.ActionTruncate && (next.Detects() || next.External() || next.MaxSize != 0)
-		reads := decides && !opposite || strings.Contains(next.When, "args") && in[0] != record.InResults
-		if reads && (overlap(g.On, m.withVirtualItems(next.On)) || overlap(m.withVirtualItems(g.On), next.On)) {
+		if m.readsChangedContent(guardrailOf(laterRecord[record.Object](m, []byte(key))), g) {
 			return true
 		}
 	}
 	return false
+}
+
+// listHiddenMatches names the restored guardrails from which a later guardrail can hide content.
+func (m *merging) listHiddenMatches(own, later *record.Object) {
+	g := guardrailOf(later)
+	if g == nil || g.Observe || g.Action != record.ActionRedact && !g.MayChange || own != nil && objectCovers(own, later) {
+		return
+	}
+	for o, err := range m.restored.Objects(0, record.GuardrailKind, "") {
+		if m.t.fail(err); o.Name != later.Name && m.readsChangedContent(guardrailOf(&o), g) {
+			m.list(Unresolved, "changes content before guardrail "+o.Name+" reads it; if it is preserved, calls that "+o.Name+" stopped can pass without that content")
+		}
+	}
+}
+
+// readsChangedContent reports whether next, which can be nil, decides on content that g can change.
+func (m *merging) readsChangedContent(next, g *record.Guardrail) bool {
+	if next == nil || next.Observe {
+		return false
+	}
+	in := []string{g.Inspects(), next.Inspects()}
+	opposite := slices.Contains(in, record.InArguments) && slices.Contains(in, record.InResults)
+	decides := next.Action != record.ActionRedact && next.Action != record.ActionTruncate && (next.Detects() || next.External() || next.MaxSize != 0)
+	reads := decides && !opposite || strings.Contains(next.When, "args") && in[0] != record.InResults
+	return reads && (overlap(g.On, m.withVirtualItems(next.On)) || overlap(m.withVirtualItems(g.On), next.On))
 }
 
 // withVirtualItems adds to resources the items of the later virtual servers that they name.

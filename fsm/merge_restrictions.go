@@ -39,6 +39,10 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 		own.RequireSandbox = later.RequireSandbox
 		m.restrict("requires the sandbox "+own.RequireSandbox, put(), "upstreams", "set", own.Alias, "--require-sandbox", own.RequireSandbox)
 	}
+	if later.WithholdIncompatible && !own.WithholdIncompatible && own.Transport == later.Transport {
+		own.WithholdIncompatible = true
+		m.restrict("withholds incompatible tools", put(), "upstreams", "set", own.Alias, "--withhold-incompatible")
+	}
 	if !containsAll(later.ForwardHeaders, own.ForwardHeaders) {
 		own.ForwardHeaders = slices.DeleteFunc(own.ForwardHeaders, func(name string) bool { return !slices.Contains(later.ForwardHeaders, name) })
 		repeat := []string{"upstreams", "set", own.Alias}
@@ -78,7 +82,29 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 	}
 	mergeOperations(m, own, later, put)
 	own.Operations = later.Operations // mergeOperations has named them
-	listRemainingChanges(m, &upstreams.table, own, later)
+	listRemainingChanges(m, &upstreams.table, own, later, authenticationArguments(own, later)...)
+}
+
+// authenticationArguments returns the command that sets how an upstream and the gateway authenticate each
+// other in later, or nil. A restore cannot tell such a protection from an intruder's change.
+func authenticationArguments(own, later *record.Upstream) (args []string) {
+	for _, f := range [][3]string{
+		{"credential", own.Credential, later.Credential},
+		{"client-credential", own.ClientCredential, later.ClientCredential},
+		{"secret", own.SecretRef, later.SecretRef},
+		{"identity-header", own.IdentityHeader, later.IdentityHeader},
+		{"server-name", own.ServerName, later.ServerName},
+	} {
+		if f[1] != f[2] && f[2] == "" {
+			args = append(args, "--unset", f[0])
+		} else if f[1] != f[2] {
+			args = append(args, "--"+f[0], f[2])
+		}
+	}
+	if args == nil {
+		return nil
+	}
+	return append([]string{"upstreams", "set", own.Alias}, args...)
 }
 
 func sharesSession(u *record.Upstream) bool {
@@ -253,6 +279,7 @@ func mergeObject(m *merging, own, later *record.Object) {
 		})
 	case of.Access == record.EffectRestricts:
 		later = m.withoutNewRecipients(own, later)
+		m.listHiddenMatches(own, later)
 		if blocking := m.blockingInstead(own, later); blocking != nil {
 			change := "blocks instead of redacting"
 			if guardrailOf(own).MayChange {

@@ -207,6 +207,9 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 		}},
 		"guardrail hook was added":        {how: Restriction, before: commands{knownService}, later: commands{guardrail("hook", record.Guardrail{Webhook: "https://check.example"}, "*")}},
 		"(request_timeout: none -> 5000)": {how: Undone, later: commands{upstream(record.Upstream{RequestTimeout: 5000, Disabled: true})}},
+		"(url: https://crm.example/mcp -> https://crm.example/mcp?api_key=HIDDEN)": {how: Undone, later: commands{
+			&PutUpstream{Upstream: record.Upstream{Alias: "crm", Transport: "http", URL: "https://crm.example/mcp?api_key=0123456789abcdef"}},
+		}},
 		"(usage: users -> totals)": {
 			how: Restriction, before: commands{&PutAuditSettings{Settings: record.AuditSettings{Usage: record.UsageUsers}}},
 			later: commands{&PutAuditSettings{Settings: record.AuditSettings{Usage: record.UsageTotals}}},
@@ -269,24 +272,16 @@ func mergedObject(t *testing.T, kind *record.Kind, before, later record.Spec) (r
 		}
 		return commands
 	}
-	view := func(m *Machine) *View {
-		v, err := m.View()
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(v.Close)
-		return v
-	}
-	state, err := view(stateAfter(t, put(later)...)).LaterState()
+	state, err := viewOf(t, stateAfter(t, put(later)...)).LaterState()
 	if err != nil {
 		t.Fatal(err)
 	}
 	m, merge := stateAfter(t, put(before)...), Merge{Later: []*LaterState{state}, KeepRestrictions: true}
-	plan, err := merge.Plan(view(m), 0)
+	plan, err := merge.Plan(viewOf(t, m), 0)
 	if err = cmp.Or(err, m.Recover(Recovery{Actor: testActor, Merge: merge})); err != nil {
 		t.Fatal(err)
 	}
-	o, _ := view(m).Object(0, kind, "x")
+	o, _ := viewOf(t, m).Object(0, kind, "x")
 	spec, _ := o.Decode()
 	return spec, plan
 }
@@ -323,5 +318,22 @@ func TestMergeShowsTheRestoredListingToTheUsersOfBothVersions(t *testing.T) {
 		if got, _ := mergedObject(t, record.ListingKind, c.before, c.later); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%+v and %+v merge to %+v, want %+v", c.before, c.later, got, c.want)
 		}
+	}
+}
+
+func TestMergeNamesTheGuardrailsFromWhichALaterRedactionHidesContent(t *testing.T) {
+	put := func(name, action string) Command {
+		spec, _ := record.Encode(&record.Guardrail{On: []string{"*"}, Detect: []string{"card"}, Action: action})
+		return &PutObject{Object: record.Object{Kind: record.GuardrailKind.ID, Name: name, Spec: spec}}
+	}
+	later, err := viewOf(t, stateAfter(t, put("stop", record.ActionBlock), put("mask", record.ActionRedact))).LaterState()
+	if err != nil {
+		t.Fatal(err)
+	}
+	plan, err := Merge{Later: []*LaterState{later}}.Plan(viewOf(t, stateAfter(t, put("stop", record.ActionBlock))), 0)
+	if !slices.ContainsFunc(plan, func(d Difference) bool {
+		return d.Treatment == Unresolved && strings.Contains(d.Change, "before guardrail stop")
+	}) {
+		t.Errorf("the plan is %v, %v", plan, err)
 	}
 }

@@ -11,12 +11,18 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/redact"
 )
 
 // This file describes the changes that a restore undoes. It names every field that differs, so that a
 // protection without a mergeFunc still appears in the plan.
 
-const maxShownValue = 120 // characters
+const (
+	maxShownValue = record.MaxURL // characters
+
+	// hiddenPart precedes the part of a value that is compared but not shown.
+	hiddenPart = "\x00"
+)
 
 // describeChange returns the fields that differ between two records, with their values but without
 // secrets. It returns "" if audit events would show no difference.
@@ -33,9 +39,9 @@ func describeChange[T any](tb *table[T], before, later *T) string {
 }
 
 // listRemainingChanges lists what still differs after a mergeFunc has merged some fields into own.
-func listRemainingChanges[T any](m *merging, tb *table[T], own, later *T) {
-	if change := describeChange(tb, own, later); m.named && strings.Contains(change, "(") {
-		m.list(Undone, change)
+func listRemainingChanges[T any](m *merging, tb *table[T], own, later *T, repeat ...string) {
+	if change := describeChange(tb, own, later); (m.named || repeat != nil) && strings.Contains(change, "(") {
+		m.list(Undone, change, repeat...)
 	}
 }
 
@@ -56,6 +62,7 @@ func changedValues(before, after map[string]string) string {
 }
 
 func shownValue(value string) string {
+	value, _, _ = strings.Cut(value, hiddenPart)
 	if runes := []rune(value); len(runes) > maxShownValue {
 		return string(runes[:maxShownValue]) + "..."
 	}
@@ -76,6 +83,23 @@ func valuesOf(rec any) map[string]string {
 		isEmpty := value.IsZero() || (value.Kind() == reflect.Slice || value.Kind() == reflect.Map) && value.Len() == 0
 		if !isEmpty && !slices.Contains([]string{"Created", "Updated", "Revision"}, field.Name) {
 			values[strings.ToLower(wordStart.ReplaceAllString(field.Name, "${1}_$2"))] = fmt.Sprintf("%+v", reflect.Indirect(value).Interface())
+		}
+	}
+	if u, ok := rec.(*record.Upstream); ok { // only the readers of audit events hide its secrets
+		hide := func(name, shown string) {
+			if values[name] != "" {
+				values[name] = shown + hiddenPart + values[name]
+			}
+		}
+		urls := u.URLs()
+		for i := range urls {
+			urls[i] = redact.URL(urls[i])
+		}
+		hide("url", urls[0])
+		hide("fallback_urls", fmt.Sprint(urls[1:]))
+		hide("metadata", fmt.Sprint(redact.Metadata(u.Metadata)))
+		for _, name := range []string{"origin", "open_api", "server_ca"} {
+			hide(name, "set")
 		}
 	}
 	return values

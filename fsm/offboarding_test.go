@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -8,31 +10,64 @@ import (
 
 func TestAnOffboardingOfAnEarlierReleaseIsRecognized(t *testing.T) {
 	bob := record.Principal{Issuer: "corp", Subject: "bob"}
-	subject, revoke := record.UserOf(bob).String(), &SignOutUser{User: bob, All: true}
-	block := func(b record.Block, revoked *record.Principal) Command {
+	subject := record.UserOf(bob).String()
+	block := func(b record.Block) *ChangeAccess {
 		b.Subject = subject
-		return &ChangeAccess{PutBlocks: []record.Block{b}, Revoke: revoked}
+		return &ChangeAccess{PutBlocks: []record.Block{b}}
 	}
-	for name, c := range map[string]struct {
-		commands []Command
-		want     bool
-	}{
-		"an offboarding with a reason":      {[]Command{block(record.Block{Reason: "left"}, &bob)}, true},
-		"an offboarding after a block":      {[]Command{block(record.Block{}, nil), &ChangeAccess{Revoke: &bob}}, true},
-		"an offboarding that files rewrote": {[]Command{revoke, block(record.Block{Reason: record.OffboardingReason}, nil)}, true},
-		"a block":                           {[]Command{block(record.Block{}, nil)}, false},
-		"a block after a revocation":        {[]Command{revoke, block(record.Block{}, nil)}, false},
-		"a temporary block":                 {[]Command{block(record.Block{Until: 1 << 60}, nil), revoke}, false},
-		"a revocation after a current rule": {[]Command{block(record.Block{Kind: record.BlockRule}, nil), revoke}, false},
+	steps := map[string]func() Command{
+		"offboard":   func() Command { c := block(record.Block{Reason: "left"}); c.Revoke = &bob; return c },
+		"retain":     func() Command { return &ChangeAccess{Revoke: &bob} }, // an offboarding of a blocked user
+		"block":      func() Command { return block(record.Block{}) },
+		"block-rule": func() Command { return block(record.Block{Kind: record.BlockRule}) },
+		"suspend":    func() Command { return block(record.Block{Until: 1 << 60}) },
+		"unblock":    func() Command { return &ChangeAccess{RemoveBlocks: []string{subject}} },
+		"sign-out":   func() Command { return &SignOutUser{User: bob, All: true} },
+	}
+	for history, want := range map[string]bool{
+		"offboard": true, "block retain": true, "offboard block": true, "offboard sign-out block": true,
+		"block": false, "sign-out block": false, "block sign-out": false, "suspend sign-out": false, "block-rule sign-out": false, "offboard unblock block": false,
 	} {
-		v, err := stateAfter(t, c.commands...).View()
-		if err != nil {
-			t.Fatal(err)
+		m := stateAfter(t)
+		var revision uint64
+		for name := range strings.FieldsSeq(history) {
+			p := Proposal{Actor: testActor, Command: steps[name]()}
+			change, changesRules := p.Command.(*ChangeAccess)
+			if changesRules {
+				if change.IfRevision = revision; change.Revoke != nil {
+					p.Origin.Action = actionOffboard
+				}
+			}
+			results, err := m.Apply([]Entry{envelopeEntry(t, m.Meta().Index+1, m.Meta().LogTime+1, p)})
+			if err != nil || results[0][0].Kind != 0 {
+				t.Fatalf("%s: %v, %v", history, results, err)
+			} else if changesRules {
+				revision = results[0][0].Revision
+			}
 		}
-		if got, err := v.IsOffboarded(0, subject); got != c.want || err != nil {
-			t.Errorf("%s: offboarded = %t, %v", name, got, err)
+		if got, err := viewOf(t, m).IsOffboarded(0, subject); got != want || err != nil {
+			t.Errorf("after %s: offboarded = %t, %v", history, got, err)
 		}
-		v.Close()
+	}
+}
+
+func viewOf(t *testing.T, m *Machine) *View {
+	v, err := m.View()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(v.Close)
+	return v
+}
+
+func TestADeclaredSecretRetainsItsHolders(t *testing.T) {
+	alice, bob, own := record.Principal{Issuer: "corp", Subject: "alice"}, record.Principal{Issuer: "corp", Subject: "bob"}, record.Principal{Issuer: record.TokenIssuer, Subject: "ci"}
+	declare := func(user record.Principal, creators ...record.Principal) Command {
+		return &PutToken{Token: record.Token{Name: "ci", Hash: make([]byte, record.TokenHashBytes), Declared: true, Principal: user, Creators: creators}}
+	}
+	token, err := viewOf(t, stateAfter(t, declare(bob, alice), &RevokeToken{Name: "ci"}, declare(own))).Token(0, "ci")
+	if err != nil || !slices.Equal(token.Creators, []record.Principal{alice, bob}) {
+		t.Errorf("the creators are %v, %v", token.Creators, err)
 	}
 }
 

@@ -60,6 +60,7 @@ func recordKinds() []recordKind {
 		declare(nameReview, report, restricts, compared(&reviews, reviewName, mergeReview), tableReview),
 		declare(nameTaint, rewind, restricts, compared(&taints, func(t *record.Taints) string { return taintName(t.Key) }, mergeTaints), tableTaint, tableTaintCount),
 		declare("revoked secret", rewind, restricts, compared(new(table[record.LogTime]), nil, mergeRevokedHash), tableRevokedHash, tableRevokedHashCount),
+		declare("holders of declared secrets", carry, restricts, compared(&secretHolders, nil, mergeSecretHolders), tableSecretHolders),
 		declare("session", rewind, allows, compared(&sessions, sessionName, mergeSession).only(stoppedByAdmin), tableSession,
 			tableSessionByUser, tableSessionByClient, tableSessionByState, tableSessionByOwner, tableSessionCount, tableSessionCountByUser),
 

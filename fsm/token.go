@@ -37,7 +37,12 @@ func (c *PutToken) apply(t *tx) Outcome {
 		if k.Expires != 0 && k.Expires <= t.now {
 			return reject(fault.Invalid, "the expiration time of token %s is in the past", quote(k.Name))
 		}
-		if old != nil && !bytes.Equal(old.Hash, k.Hash) {
+		if old != nil { // it can predate the records of holders
+			t.retainHolders(new(*old))
+		} else if t.count(tableTokenCount.key(t.scope)) >= MaxTokens {
+			return accept() // save rejects it, so nothing must be written
+		}
+		if t.retainHolders(k); old != nil && !bytes.Equal(old.Hash, k.Hash) {
 			t.rememberRevoked(old)
 		}
 		return accept()
@@ -60,6 +65,7 @@ func (c *RevokeToken) apply(t *tx) Outcome {
 	old, _ := tokens.find(t, c.Name)
 	o := tokens.delete(t, c.Name, c.IfRevision)
 	if o.Kind == 0 {
+		t.retainHolders(old)
 		t.rememberRevoked(old)
 		t.remove(tableTokenUsage.textKey(t.scope, c.Name))
 	}
@@ -74,14 +80,26 @@ func revokedHashKey(scope record.Scope, hash []byte) []byte {
 }
 
 // rememberRevoked records that a command has revoked the secret of a declared token, so that files
-// that still have its hash do not bring it back. A plan can remove a token and add it again, unless
-// the new token would return a secret to an offboarded user.
+// that still have its hash do not bring it back. A plan can remove a token and add it again.
 func (t *tx) rememberRevoked(k *record.Token) {
 	key, count := revokedHashKey(t.scope, k.Hash), tableRevokedHashCount.key(t.scope)
-	if k.Declared && (!t.inPlan || t.isKnownToOffboardedUser(k)) && t.get(key) == nil && t.count(count) < maxRevokedHashes {
+	if k.Declared && !t.inPlan && t.get(key) == nil && t.count(count) < maxRevokedHashes {
 		t.put(key, t.encode(t.now))
 		t.addCount(count, 1)
 	}
+}
+
+// TokenUsers returns the users of all API tokens, and of the former tokens that change events name.
+func (v *View) TokenUsers(scope record.Scope) (users map[record.Principal]bool, err error) {
+	users = make(map[record.Principal]bool)
+	each(v.Tokens(scope, ""), &err, func(t record.Token) { users[t.Principal] = true })
+	each(v.Changes(scope, 0), &err, func(event record.ChangeRow) {
+		var former record.Token
+		if tableID(event.Table) == tableToken && record.Decode(event.Before, &former) == nil {
+			users[former.Principal] = true
+		}
+	})
+	return users, err
 }
 
 // HashIsRevoked reports whether a command has revoked or replaced the declared token with this hash.

@@ -242,19 +242,6 @@ const (
 // OffboardingReason is the default Reason of an offboarding.
 const OffboardingReason = "offboarded"
 
-// RestoreActor is the user who makes the changes of a restore.
-var RestoreActor = Principal{Issuer: TokenIssuer, Subject: "restore"}
-
-// Offboards reports whether b, which applies to u, is an offboarding. A block without a kind is an
-// offboarding if the user's tokens were revoked with it or later. A restore rewrites the time of a block.
-func (b *Block) Offboards(u *User) bool {
-	if b.Kind != 0 {
-		return b.Kind == BlockOffboarding
-	}
-	return b.Until == 0 && strings.HasPrefix(b.Subject, string(SubjectUser)+":") &&
-		u.Revoked != 0 && (u.Revoked >= b.At || b.Reason == OffboardingReason || b.By == RestoreActor)
-}
-
 // Validate reports every error in b.
 func (b *Block) Validate() error {
 	p := problems{noun: "block"}

@@ -48,11 +48,11 @@ var upstreamFields = []struct {
 	{ClassRoute, never, []string{"Balance", "Operations", "ServerCA"}}, // another CA can let a host impersonate the server
 	{ClassIdentity, never, []string{"Credential", "ClientCredential", "SecretRef"}},
 	{ClassRestriction, never, []string{"Disabled", "SessionMode", "RequireSandbox", "ForwardHeaders"}},
-	{ClassRestriction, always, []string{"Pin", "Cache"}},
+	{ClassRestriction, always, []string{"Pin", "Cache", "WithholdIncompatible"}},
 	{ClassTuning, never, []string{"IdentityHeader", "Plain", "ProtocolVersion"}},
 	{ClassTuning, ifBalanced, []string{"Weights"}},
 	{ClassTuning, ifStdio, []string{"HealthCheck", "Recovery"}},
-	{ClassTuning, always, []string{"RequestTimeout", "FailoverTimeout", "Pool", "MaxResult", "WithholdIncompatible", "Metadata", "Origin", "OpenAPI"}},
+	{ClassTuning, always, []string{"RequestTimeout", "FailoverTimeout", "Pool", "MaxResult", "Metadata", "Origin", "OpenAPI"}},
 	{ClassBookkeeping, never, []string{"Alias", "Created", "RestartRequests"}},
 	{ClassBookkeeping, always, []string{"Updated", "Revision"}},
 }

@@ -135,7 +135,7 @@ func (d *rulesDiff) blocks() {
 				d.add(subject+" was blocked", slices.Concat([]string{"auth", "block", subject}, flags("--reason", b.Reason), d.expiryFlag(b.Until)))
 			}
 			if d.view.Meta().ClusterVersion < fsm.OffboardingSince {
-				b.Kind = 0 // Offboards recognizes it by the actor of the restore
+				b.Kind = 0 // IsOffboarded then relies on the revocation, which the merge preserves
 			}
 			d.change.PutBlocks = append(d.change.PutBlocks, b)
 		}

@@ -161,7 +161,7 @@ func (k *RestoredKeys) Settle(disk vfs.FS, dir string) error {
 	if k.ring.Empty() && k.Config == nil {
 		return nil // the node's keys are unknown; find notified the operator
 	}
-	return recovery.Amend(disk, dir, record.RestoreActor, func(v *fsm.View) ([]fsm.Command, error) {
+	return recovery.Amend(disk, dir, recoveryActor, func(v *fsm.View) ([]fsm.Command, error) {
 		stored, err := v.KeyRing()
 		if fault.Of(err) == fault.NotFound {
 			return nil, nil // the leader creates the first key ring

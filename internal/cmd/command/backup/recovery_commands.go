@@ -24,6 +24,11 @@ func commandLine(args []string) string {
 	return "mcpraft " + strings.Join(cli.Map(args, shell.Quote), " ")
 }
 
+// withOptionalCommand describes a change that an administrator must check before repeating it.
+func withOptionalCommand(restored *fsm.View, d *fsm.Difference) string {
+	return d.Record.String() + " " + d.Change + cli.Prefixed("; if you trust the change, run: ", strings.Join(repeatCommands(restored, d), ""))
+}
+
 // repeatCommands returns the command that repeats d in the restored state, if there is one.
 func repeatCommands(restored *fsm.View, d *fsm.Difference) []string {
 	args, input := d.Repeat, any(nil)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -22,6 +21,9 @@ import (
 
 // archiveTimeout limits the wait for a destination that a recovery does not otherwise need.
 const archiveTimeout = time.Minute
+
+// recoveryActor is the user of the audit events that a recovery writes.
+var recoveryActor = record.Principal{Issuer: record.TokenIssuer, Subject: "restore"}
 
 // revocationsHelp is part of the help of every command that recovers a cluster.
 const revocationsHelp = `A recovery undoes later restrictions, such as revoked tokens and grants, blocks,
@@ -98,7 +100,7 @@ func (r *RecoveryReport) readLaterStates(ctx context.Context, at recovery.Point,
 // that preserves those that must survive.
 func (r *RecoveryReport) Compare(later *recovery.Later, view *fsm.View) (fsm.Recovery, error) {
 	done := fsm.Recovery{
-		Actor: record.RestoreActor, Now: record.LogTimeAt(time.Now()), Newest: later.Newest,
+		Actor: recoveryActor, Now: record.LogTimeAt(time.Now()), Newest: later.Newest,
 		Merge: fsm.Merge{Later: later.Records, KeepRestrictions: r.Kept},
 	}
 	if r.history != nil {
@@ -128,9 +130,9 @@ func (r *RecoveryReport) Compare(later *recovery.Later, view *fsm.View) (fsm.Rec
 		case d.Treatment == fsm.Carried:
 			r.Carried = append(r.Carried, what)
 		case d.Treatment == fsm.Unresolved:
-			r.Unresolved = append(r.Unresolved, what+cli.Prefixed("; if you trust the change, run: ", strings.Join(repeatCommands(view, &d), "")))
+			r.Unresolved = append(r.Unresolved, withOptionalCommand(view, &d))
 		case !revoked[d.Record]:
-			r.Rewound = append(r.Rewound, what)
+			r.Rewound = append(r.Rewound, withOptionalCommand(view, &d))
 		}
 	}
 	if err == nil {
