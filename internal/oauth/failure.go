@@ -21,6 +21,7 @@ type Error struct {
 
 	cause     cause
 	described cause // according to the words of error_description
+	temporary bool  // the response says that a later attempt can succeed
 }
 
 func (e *Error) Error() string {
@@ -120,6 +121,7 @@ func describedCause(body []byte) cause {
 // failureOf returns the error for a response without an access token.
 func failureOf(status int, code string, body []byte) *Error {
 	e := &Error{Status: status, Code: errorCode(code), cause: codeCauses[code], described: describedCause(body)}
+	e.temporary = code == "temporarily_unavailable" || code == "service_unavailable" || code == "request_timeout"
 	if IsOutageStatus(status) || code == "" && isProxyPage(status, body) {
 		e.cause = causeOutage
 	}

@@ -14,6 +14,9 @@ import (
 const (
 	baselineAge  = time.Minute
 	maxBaselines = 1024 // a full cache is cleared
+
+	// maxTemporary is how long a provider that serves other users can call one user's failure temporary.
+	maxTemporary = 15 * time.Minute
 )
 
 // An Endpoint is a token endpoint together with the gateway's client there.
@@ -56,8 +59,8 @@ func (p *Prober) RequestToken(ctx context.Context, at Endpoint, form url.Values)
 	default: // the result can end a login, so it uses no cached baseline
 		e.cause = p.explain(ctx, at, e, at.probe(ctx, at.Client), 0)
 	}
-	if e, ok := errors.AsType[*Error](err); ok && refreshToken != "" {
-		if needed := e.evidenceNeeded(); needed > 0 && p.history.reject(at, refreshToken, e.Status) >= needed {
+	if e, ok := errors.AsType[*Error](err); ok && refreshToken != "" && token.Refresh == "" && e.evidenceNeeded() > 0 {
+		if r := p.history.reject(at, refreshToken, e.Status); r.served >= e.evidenceNeeded() && (!e.temporary || r.at.Sub(r.first) >= maxTemporary) {
 			e.cause = causeGrant
 		}
 	}

@@ -117,7 +117,7 @@ func TestAnotherRefreshSettlesAnAmbiguousRejection(t *testing.T) {
 func TestAProviderThatServesOthersIsNotDownForOneUser(t *testing.T) {
 	for response, want := range map[string]int{ // the failure that ends the login; 0 for none
 		`404||{"message":"user not found"}`: 3, `403||<html>No such user</html>`: 3, `500||{"error":"user_not_found"}`: 4, `503||`: 4,
-		`429||`: 0, `400||{"error":"slow_down"}`: 0,
+		`429||`: 0, `503||{"error":"temporarily_unavailable"}`: 0, `400||{"error":"slow_down"}`: 0,
 		`400||{"error":"unauthorized_client","error_description":"The user revoked this application's access"}`: 1,
 	} {
 		for _, servesOthers := range []bool{true, false} {

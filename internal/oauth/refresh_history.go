@@ -21,11 +21,11 @@ type refreshHistory struct {
 	rejected map[historyKey]rejection // by client and token
 }
 
-// A rejection is the latest of a token's consecutive failures with one status.
+// A rejection summarizes a token's consecutive failures with one status.
 type rejection struct {
-	at     time.Time
-	status int
-	served int // intervals between the failures in which the provider refreshed another token
+	first, at time.Time
+	status    int
+	served    int // intervals between the failures in which the provider refreshed another token
 }
 
 type historyKey [sha256.Size]byte
@@ -43,19 +43,21 @@ func (h *refreshHistory) accept(at Endpoint, token string, sent time.Time) {
 	delete(h.rejected, historyKeyOf(at, token))
 }
 
-// reject records a rejection of token, and returns its rejection.served.
-func (h *refreshHistory) reject(at Endpoint, token string, status int) (served int) {
+// reject records a failure of token, and returns the summary that includes it.
+func (h *refreshHistory) reject(at Endpoint, token string, status int) rejection {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.makeRoom()
 	key := historyKeyOf(at, token)
-	if previous := h.rejected[key]; time.Since(previous.at) < historyAge && previous.status == status {
-		if served = previous.served; h.accepted[historyKeyOf(at, "")].After(previous.at) {
-			served++
-		}
+	r := h.rejected[key]
+	if time.Since(r.at) >= historyAge || r.status != status {
+		r = rejection{first: time.Now(), status: status}
+	} else if h.accepted[historyKeyOf(at, "")].After(r.at) {
+		r.served++
 	}
-	h.rejected[key] = rejection{time.Now(), status, served}
-	return served
+	r.at = time.Now()
+	h.rejected[key] = r
+	return r
 }
 
 func (h *refreshHistory) makeRoom() {

@@ -65,13 +65,15 @@ func (t *Token) Check() error {
 // The client of package oauth2 is not used. It can send a refresh token twice, and it fails on
 // responses that providers send, such as an expires_in of 3600.0.
 func RequestToken(ctx context.Context, client *http.Client, endpoint string, as Client, form url.Values) (Token, error) {
-	status, body, err := post(ctx, client, endpoint, as, form)
+	status, header, body, err := post(ctx, client, endpoint, as, form)
 	if err != nil {
 		return Token{}, err
 	}
 	fields := responseFields(body)
 	if code := fields.Get("error"); status/100 != 2 || code != "" {
-		return Token{}, failureOf(status, code, body)
+		e := failureOf(status, code, body)
+		e.temporary = e.temporary || header.Get("Retry-After") != ""
+		return Token{}, e
 	}
 	t := Token{
 		Access: fields.Get("access_token"), Type: fields.Get("token_type"), Refresh: fields.Get("refresh_token"),
@@ -96,7 +98,7 @@ func errorCode(code string) string {
 
 // Revoke asks a provider to revoke a token (RFC 7009). hint is access_token or refresh_token.
 func Revoke(ctx context.Context, client *http.Client, endpoint string, as Client, token, hint string) error {
-	status, _, err := post(ctx, client, endpoint, as, url.Values{"token": {token}, "token_type_hint": {hint}})
+	status, _, _, err := post(ctx, client, endpoint, as, url.Values{"token": {token}, "token_type_hint": {hint}})
 	if err == nil && status/100 != 2 {
 		err = fmt.Errorf("the revocation endpoint responded with HTTP %d", status)
 	}
@@ -104,7 +106,7 @@ func Revoke(ctx context.Context, client *http.Client, endpoint string, as Client
 }
 
 // post sends a form with client authentication, and returns the response.
-func post(ctx context.Context, client *http.Client, endpoint string, as Client, form url.Values) (status int, body []byte, err error) {
+func post(ctx context.Context, client *http.Client, endpoint string, as Client, form url.Values) (status int, header http.Header, body []byte, err error) {
 	form = maps.Clone(form)
 	if as.AuthMethod != AuthBasic {
 		form.Set("client_id", as.ID)
@@ -114,7 +116,7 @@ func post(ctx context.Context, client *http.Client, endpoint string, as Client, 
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader(form.Encode()))
 	if err != nil {
-		return 0, nil, err
+		return 0, nil, nil, err
 	}
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	req.Header.Set("Accept", "application/json")
@@ -123,11 +125,11 @@ func post(ctx context.Context, client *http.Client, endpoint string, as Client, 
 	}
 	res, err := client.Do(req)
 	if err != nil {
-		return 0, nil, err
+		return 0, nil, nil, err
 	}
 	defer res.Body.Close()
 	body, err = io.ReadAll(io.LimitReader(res.Body, maxResponseBytes))
-	return res.StatusCode, body, err
+	return res.StatusCode, res.Header, body, err
 }
 
 // expiryLayouts are the date formats of expires_on and expires_at. Azure App Service uses the last two.
