@@ -75,11 +75,12 @@ func (r *Rights) Holds(role string) bool {
 	return slices.ContainsFunc(r.roles, func(h heldRole) bool { return h.Name == role })
 }
 
-// Reach returns patterns that include every resource on which a role could allow an operation.
-func (r *Rights) Reach(operation string) (reach []record.Pattern) {
+// Reach returns patterns that include every resource on which a role could allow an operation. With
+// wholeRoles, it ignores the resources to which the roles are restricted.
+func (r *Rights) Reach(operation string, wholeRoles bool) (reach []record.Pattern) {
 	for _, h := range r.roles {
 		for i := 0; i < len(h.allow) && h.permits(operation); i++ {
-			if h.on == nil || slices.ContainsFunc(h.on, h.allow[i].Within) {
+			if wholeRoles || h.on == nil || slices.ContainsFunc(h.on, h.allow[i].Within) {
 				reach = append(reach, h.allow[i])
 				continue
 			}

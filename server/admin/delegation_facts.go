@@ -3,8 +3,10 @@ package admin
 import (
 	"bytes"
 	"cmp"
+	"net/url"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -48,16 +50,11 @@ func (d *delegate) readersOf(alias string) (readers factReaders, err error) {
 			readers.names = "a rate limit"
 		}
 	}
-	servers := []record.Pattern{serverNamed(alias)} // the upstream, and the virtual servers that include it
-	for v, err := range d.view.Virtuals(0, "") {
-		if err != nil {
-			return readers, err
-		}
-		if door.Includes(&v, alias) {
-			servers = append(servers, serverNamed(v.Name))
-		}
+	isEndpoint, err := d.endpointsOf(alias)
+	if err != nil {
+		return readers, err
 	}
-	names := d.otherNames(alias)
+	names := d.namesFor(adminapi.OpPutUpstream, record.PatternUpstream)
 	for o, err := range d.view.Objects(0, record.GuardrailKind, "") {
 		if err != nil {
 			return readers, err
@@ -66,15 +63,17 @@ func (d *delegate) readersOf(alias string) (readers factReaders, err error) {
 		if err != nil {
 			return readers, err
 		}
-		readers.addGuardrail(spec.(*record.Guardrail), servers, names, selectsTools)
+		if g := spec.(*record.Guardrail); !g.Observe {
+			readers.addGuardrail(g, serverNamed(alias), names, isEndpoint, selectsTools)
+		}
 	}
 	return readers, nil
 }
 
-// addGuardrail records what g reads of the upstream servers[0]. names holds the other names that it can get.
-func (r *factReaders) addGuardrail(g *record.Guardrail, servers, names []record.Pattern, selectsTools func(string) bool) {
+// addGuardrail records what g reads of the upstream own. names holds the names that the upstream can get.
+func (r *factReaders) addGuardrail(g *record.Guardrail, own record.Pattern, names []record.Pattern, isEndpoint func(record.Pattern) bool, selectsTools func(string) bool) {
 	const reader = "a guardrail"
-	own, on, except, when := servers[0], resourcesIn(g.On), resourcesIn(g.Except), condition.New(g.When)
+	on, except, when := resourcesIn(g.On), resourcesIn(g.Except), condition.New(g.When)
 	singlesOut := func(patterns []record.Pattern, name record.Pattern) bool {
 		return slices.ContainsFunc(patterns, func(p record.Pattern) bool { return p.Meets(own) && !name.Within(serversOf(p)) })
 	}
@@ -83,7 +82,7 @@ func (r *factReaders) addGuardrail(g *record.Guardrail, servers, names []record.
 			r.exception = reader
 		}
 	}
-	if !slices.ContainsFunc(on, func(p record.Pattern) bool { return slices.ContainsFunc(servers, p.Meets) }) || slices.ContainsFunc(except, own.Within) {
+	if !slices.ContainsFunc(on, isEndpoint) || slices.ContainsFunc(except, own.Within) {
 		return
 	}
 	if g.External() || when.Reads("tool.name", "args") || slices.ContainsFunc(slices.Concat(g.On, g.Except), selectsTools) {
@@ -93,7 +92,7 @@ func (r *factReaders) addGuardrail(g *record.Guardrail, servers, names []record.
 		r.hints = reader
 	}
 	for _, name := range names {
-		if when.Reads("tool.server") || singlesOut(on, name) && !slices.ContainsFunc(on, name.Within) {
+		if name != own && distinguishes(g.When, names) || singlesOut(on, name) && !slices.ContainsFunc(on, name.Within) {
 			r.alias = reader
 		}
 	}
@@ -111,15 +110,58 @@ func resourcesIn(texts []string) (patterns []record.Pattern) {
 	return patterns
 }
 
-// otherNames returns patterns for the names that the caller can give an upstream, unless that is only alias.
-func (d *delegate) otherNames(alias string) (names []record.Pattern) {
-	for _, p := range d.rights.Reach(adminapi.OpPutUpstream.String()) {
-		if p.What == record.PatternAll || p.What == record.PatternServer || p.What == record.PatternUpstream {
+// namesFor returns patterns for the names on which the caller's team can have an operation. A member can
+// narrow a token or a grant to hide some of the names.
+func (d *delegate) namesFor(op adminapi.Op, kind record.PatternKind) (names []record.Pattern) {
+	byMember := slices.ContainsFunc(d.caller.Creators, func(p record.Principal) bool { return !slices.Contains(d.resolver.api.c.Standing, p) })
+	reach := d.rights.Reach(op.String(), byMember)
+	if !slices.ContainsFunc(reach, func(p record.Pattern) bool { return !p.One() }) {
+		reach = d.rights.Reach(op.String(), true)
+	}
+	for _, p := range reach {
+		if p.What == record.PatternAll || p.What == record.PatternServer || p.What == kind {
 			p.What, p.Prefix = record.PatternServer, p.Prefix || p.What == record.PatternAll
 			names = append(names, p)
 		}
 	}
-	return slices.DeleteFunc(names, func(p record.Pattern) bool { return p == serverNamed(alias) })
+	return names
+}
+
+// endpointsOf returns a function that reports whether a pattern matches an upstream, or a virtual server that
+// includes it. The caller can also add it to the caller's own virtual servers, which need not exist yet.
+func (d *delegate) endpointsOf(alias string) (matches func(record.Pattern) bool, err error) {
+	endpoints, upstreams := []record.Pattern{serverNamed(alias)}, []record.Pattern{}
+	for v, err := range d.view.Virtuals(0, "") {
+		if err != nil {
+			return nil, err
+		}
+		if door.Includes(&v, alias) {
+			endpoints = append(endpoints, serverNamed(v.Name))
+		}
+	}
+	for u, err := range d.view.Upstreams(0, "") {
+		if err != nil {
+			return nil, err
+		}
+		upstreams = append(upstreams, serverNamed(u.Alias))
+	}
+	own := d.namesFor(adminapi.OpPutVirtual, record.PatternVirtual)
+	return func(p record.Pattern) bool {
+		return slices.ContainsFunc(endpoints, p.Meets) || p.What == record.PatternServer && slices.ContainsFunc(own, p.Meets) && !slices.ContainsFunc(upstreams, p.Meets)
+	}, nil
+}
+
+var serverComparison = regexp.MustCompile(`tool\.server\s*[!=]=\s*['"]([a-z0-9-]+)['"]`)
+
+// distinguishes reports whether a condition can differ between two of the names.
+func distinguishes(when string, names []record.Pattern) bool {
+	rest := serverComparison.ReplaceAllStringFunc(when, func(comparison string) string {
+		if slices.ContainsFunc(names, serverNamed(serverComparison.FindStringSubmatch(comparison)[1]).Within) {
+			return comparison
+		}
+		return "true"
+	})
+	return condition.New(rest).Reads("tool.server")
 }
 
 // serversOf returns a pattern for the servers whose items p can match.
@@ -149,7 +191,8 @@ func (d *delegate) checkFacts(old, next *record.Upstream, operations []byte) err
 	}
 	before, after := comparableOperations(stored), comparableOperations(requested)
 	change := old.Compare(next)
-	leaves := old.Alias != "" && len(change.Removed) > 0
+	move := withoutQueries(old).Compare(withoutQueries(next)) // the comparison of addresses ignores them too
+	leaves := old.Alias != "" && len(move.Removed) > 0
 	added, removed := operationsNotIn(after, before), operationsNotIn(before, after)
 	if leaves {
 		removed = before
@@ -164,16 +207,28 @@ func (d *delegate) checkFacts(old, next *record.Upstream, operations []byte) err
 	switch {
 	case readers.alias != "" && leaves:
 		return denied(readers.alias, "the name of the upstream")
-	case readers.exception != "" && len(change.Added) > 0:
+	case readers.exception != "" && len(move.Added) > 0:
 		return denied(readers.exception, "the name of the upstream for an exception")
 	case readers.names != "" && len(added) > 0:
 		return denied(readers.names, "the names of tools or arguments")
+	case readers.hints != "" && len(change.Added) > 0 && slices.ContainsFunc(next.URLs(), namesMethodOverride):
+		return denied(readers.hints, "whether a tool is read-only")
 	case readers.hints != "" && (slices.ContainsFunc(removed, overridesMethod) || slices.ContainsFunc(added, func(o operation) bool {
 		return overridesMethod(o) || slices.ContainsFunc(before, func(other operation) bool { return other.Method() == o.Method() && overridesMethod(other) })
 	})):
 		return denied(readers.hints, "whether a tool is read-only")
 	}
 	return nil
+}
+
+func withoutQueries(u *record.Upstream) *record.Upstream {
+	urls := u.URLs()
+	for i := range urls {
+		urls[i], _, _ = strings.Cut(urls[i], "?")
+	}
+	plain := *u
+	plain.URL, plain.FallbackURLs = urls[0], urls[1:]
+	return &plain
 }
 
 // An operation is a REST operation with its encoding, which omits the description.
@@ -203,11 +258,16 @@ func operationsNotIn(list, other []operation) []operation {
 }
 
 // methodOverride matches the headers and parameters with which web frameworks replace a request's method.
-var methodOverride = regexp.MustCompile(`(?i)method-override|x-http-method|["?&]_method\b`)
+var methodOverride = regexp.MustCompile(`(?i)method[-_]override|x[-_]http[-_]method|\b_method\b`)
+
+func namesMethodOverride(text string) bool {
+	decoded, _ := url.QueryUnescape(text)
+	return methodOverride.MatchString(text + " " + decoded)
+}
 
 // overridesMethod reports whether the hints of o can differ from those of other requests with its method.
 func overridesMethod(o operation) bool {
-	return o.IsReadOnly() != (&rest.Operation{Request: o.Request}).IsReadOnly() || methodOverride.Match(o.encoded)
+	return o.IsReadOnly() != (&rest.Operation{Request: o.Request}).IsReadOnly() || namesMethodOverride(string(o.encoded))
 }
 
 // hasGuardedHints reports whether a guardrail reads hints of source that a copy would not get from the methods.
