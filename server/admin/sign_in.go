@@ -87,6 +87,7 @@ func (a *API) signOut(ctx context.Context, c *call, r *adminapi.SignOutRequest) 
 	if err := rejectOptions(r.WriteOptions, true, true, idempotent); err != nil {
 		return result, info, err
 	}
+	a.flushUsers(ctx) // for the other spellings of the ID
 	user, err := a.signInUser(ctx, r.User)
 	switch {
 	case err != nil:

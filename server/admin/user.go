@@ -59,6 +59,8 @@ type storedUser struct {
 	record.User
 	seen   record.Presence
 	caller exchange.Caller
+
+	offboarded bool // under this ID
 }
 
 func readUser(view *fsm.View, p record.Principal) (u storedUser, err error) {
@@ -71,6 +73,9 @@ func readUser(view *fsm.View, p record.Principal) (u storedUser, err error) {
 	if u.FirstSeen == 0 { // the record predates fsm.UsersSince
 		u.seen.Groups = u.Profile.Groups
 	}
+	if u.offboarded, err = view.IsOffboarded(0, record.UserOf(p).String()); err != nil {
+		return u, err
+	}
 	u.caller = exchange.Caller{Principal: p, Method: auth.MethodJWT, Groups: u.seen.Groups}
 	return u, auth.BindUser(view, &u.User, &u.caller)
 }
@@ -78,7 +83,7 @@ func readUser(view *fsm.View, p record.Principal) (u storedUser, err error) {
 func (u *storedUser) shown(policy *access.Policy) adminapi.User {
 	state := adminapi.UserActive
 	switch b := policy.Blocked(&u.caller); {
-	case b != nil && b.Offboards(&u.User):
+	case b != nil && (b.Kind == record.BlockOffboarding || u.offboarded):
 		state = adminapi.UserOffboarded
 	case b != nil:
 		state = adminapi.UserBlocked

@@ -20,9 +20,15 @@ import (
 // eventSearchTimeout limits the search of the audit log for an ID that nothing else names.
 const eventSearchTimeout = 2 * time.Second
 
-// literalIDs returns the IDs whose subject is text. The operations on users accept no API token.
+// acceptsTokenUsers reports whether the operation can apply to the identity of an API token.
+func (n *nameResolver) acceptsTokenUsers() bool {
+	noun, _, _ := strings.Cut(n.call.route.op.Name, ".")
+	return noun != "users" && noun != "signins"
+}
+
+// literalIDs returns the IDs whose subject is text.
 func (n *nameResolver) literalIDs(text string) (ids []record.Principal) {
-	if !strings.HasPrefix(n.call.route.op.Name, "users.") {
+	if n.acceptsTokenUsers() {
 		ids = append(ids, record.Principal{Issuer: record.TokenIssuer, Subject: text})
 	}
 	for _, issuer := range slices.Sorted(maps.Values(n.api.c.Issuers)) {
@@ -33,27 +39,16 @@ func (n *nameResolver) literalIDs(text string) (ids []record.Principal) {
 
 // idsInUse returns the IDs that have an API token, a rule or an audit event.
 func (n *nameResolver) idsInUse(view *fsm.View, ids []record.Principal) ([]record.Principal, error) {
-	used := make(map[record.Principal]bool)
+	used, err := view.TokenUsers(0)
+	if err != nil {
+		return nil, err
+	}
 	rules, err := view.RuleSubjects(0)
 	if err != nil {
 		return nil, err
 	}
 	for _, s := range rules {
 		used[s.Principal()] = used[s.Principal()] || s.Kind == record.SubjectUser
-	}
-	for t, err := range view.Tokens(0, "") {
-		if err != nil {
-			return nil, err
-		}
-		used[t.Principal] = true
-	}
-	for event, err := range view.Changes(0, 0) {
-		if err != nil {
-			return nil, err
-		}
-		if name, isToken := strings.CutPrefix(event.On, tokenPrefix); isToken {
-			used[record.Principal{Issuer: record.TokenIssuer, Subject: name}] = true
-		}
 	}
 	if !slices.ContainsFunc(ids, func(id record.Principal) bool { return used[id] }) && n.call.allowedAny(record.Pattern{What: record.PatternCluster}, adminapi.OpAudit) {
 		ctx, cancel := context.WithTimeout(n.ctx, eventSearchTimeout)
@@ -86,6 +81,6 @@ func (n *nameResolver) checkOneMeaning(literal record.Principal, owners []record
 		}
 		other := strings.TrimPrefix(n.short(others[0]), string(record.SubjectUser)+":")
 		return fault.New(fault.Invalid, "invalid user %.100q: it can mean %s or %s, and both are in use", literal.Subject, literal, other).
-			WithHint("replace it with %s for the identity of API tokens (in the API, also set literal_user), or with %s for the provider's user", shell.Quote(literal.String()), shell.Quote(other))
+			WithHint("replace it with %s for the identity of API tokens (an older CLI cannot; in the API, also set literal_user), or with %s for the provider's user", shell.Quote(literal.String()), shell.Quote(other))
 	})
 }

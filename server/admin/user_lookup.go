@@ -102,7 +102,9 @@ func (n *nameResolver) findUsers(text string, byName bool) (found []record.Princ
 				found = append(found, owner)
 			}
 		}
-		if len(found) > 0 || !byName {
+		if byName && len(found) > 0 && found[0].Subject != text && isBareAddress(text) && n.acceptsTokenUsers() {
+			return n.checkOneMeaning(record.Principal{Issuer: record.TokenIssuer, Subject: text}, found)
+		} else if len(found) > 0 || !byName {
 			return nil
 		}
 		if found, err = usersCalled(view, text); len(found) > 0 && err == nil {
@@ -263,9 +265,6 @@ func (n *nameResolver) auditUsersCalled(text string, literal []string) ([]string
 	found, err := n.findUsers(text, true)
 	if len(found) > maxUserMatches {
 		return nil, n.errAmbiguous(text, found)
-	}
-	if err == nil && len(found) > 0 && isBareAddress(text) && !slices.Contains(literal, record.UserOf(found[0]).String()) {
-		err = n.checkOneMeaning(record.Principal{Issuer: record.TokenIssuer, Subject: text}, found)
 	}
 	all := append(literal, subjectsOf(found)...)
 	slices.Sort(all)

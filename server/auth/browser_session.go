@@ -25,15 +25,20 @@ func (a *Auth) SessionStart(ctx context.Context) (start string, err error) {
 }
 
 // CheckSession returns fault.Unauthenticated if a sign-out, a block or a restore has ended a browser session
-// of c. The token in the session's cookie can still be valid.
+// of c. The token in the session's cookie can still be valid. A session without a start counts as older than
+// every sign-out, once new sessions have one.
 func (a *Auth) CheckSession(ctx context.Context, c *exchange.Caller, start string) error {
 	if start == "" {
-		return nil
+		if now, err := a.SessionStart(ctx); now == "" {
+			return err
+		}
 	}
 	at, timeline, _ := strings.Cut(start, " ")
 	since, _ := strconv.ParseUint(at, 10, 64) // the cookie is sealed
 	issued := issuance{at: record.LogTime(since), session: true}
-	issued.timeline, _ = record.ParseTimeline(timeline)
+	if timeline != "" {
+		issued.timeline, _ = record.ParseTimeline(timeline)
+	}
 	ids := slices.Concat([]record.Principal{c.Principal}, c.Creators)
 	if c.ClientID != "" {
 		ids = append(ids, fsm.ClientCutoffID(c.Principal.Issuer, c.ClientID))

@@ -10,6 +10,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/fixture"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
@@ -99,7 +100,8 @@ func TestOffboardingNamesWhatStillDependsOnTheUser(t *testing.T) {
 func TestAnIDInUseKeepsItsMeaning(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T) {
 		c, _, _ := startWithAnn(t)
-		c.Says(0, "audit ls --user deploy", "users.list") // only Ann has that name
+		c.MustAll("token create deploy --for corp#u-17", "token revoke deploy")
+		c.Says(0, "audit ls --user deploy", "users.read") // only Ann has that name
 		c.MustAll("token create deploy", "token revoke deploy")
 		if out := c.Must("audit", "export", "--user", "deploy"); strings.Contains(out, "u-17") {
 			t.Errorf("the events of a revoked token include those of a user with its name:\n%s", out)
@@ -107,13 +109,14 @@ func TestAnIDInUseKeepsItsMeaning(t *testing.T) {
 		c.Says(0, "users show deploy", "u-17")
 
 		c.MustAll("token create first --for ann@example.org", "limits put scripts --limit 1 --window 1m --for user:mcpraft#ann@example.org")
-		c.Says(0, "token show first", "u-17")
 		c.Says(2, "token create second --for ann@example.org", "mcpraft#ann@example.org", "corp#u-17")
 		c.Says(2, "audit export --user ann@example.org", "mcpraft#ann@example.org", "corp#u-17")
+		c.Says(2, "sessions ls --user ann@example.org", "mcpraft#ann@example.org", "corp#u-17")
 		c.MustAll("token create second --for mcpraft#ann@example.org", "token create third --for corp#u-17")
-		c.Says(0, "token show second", "ann@example.org")
-		if out := c.Must("token", "show", "second"); strings.Contains(out, "u-17") {
-			t.Errorf("the explicit ID was looked up:\n%s", out)
+		for name, want := range map[string]string{"first": "u-17", "second": "ann@example.org", "third": "u-17"} {
+			if token, _, err := c.Client().Token(t.Context(), &adminapi.TokenRequest{Name: name}); token.User.Subject != want {
+				t.Errorf("token %s acts as %v, %v", name, token.User, err)
+			}
 		}
 	})
 }
@@ -137,11 +140,14 @@ func TestThePortalShowsOnlyTheNamesAndCallsOfItsUser(t *testing.T) {
 			return strings.Contains(wantPortalPage(first, t, "activity", "!layoffs", "!whoami").Text, "report")
 		})
 
-		c.Must("token", "revoke", "contractor")
+		c.MustAll("approvals allow a-1 --yes", "token revoke contractor")
 		time.Sleep(time.Second)
 		second := holder()
 		wantPortalPage(second, t, "approvals", "!report")
 		wantPortalPage(second, t, "activity", "!report")
+		if got := second.Call(t.Context(), "desk", "report"); strings.Contains(got, logintest.FromAnyone) {
+			t.Errorf("the new holder used the approval of the former holder: %s", got)
+		}
 	})
 }
 

@@ -136,7 +136,7 @@ func (a *Approvals) claim(ctx context.Context, c *Call) (*Grant, error) {
 			return nil, latest // the client may have given up, and its own retry was faster
 		case !answers:
 			err = a.request(ctx, c, arguments)
-		case latest.State.Active() && slices.ContainsFunc(latest.Decisions, a.byBlocked):
+		case latest.State.Active() && (latest.ofFormerHolder || slices.ContainsFunc(latest.Decisions, a.byBlocked)):
 			_, err = a.c.Replica.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Command: &fsm.PurgeApprovals{Cancel: []record.ApprovalID{latest.ID}}})
 		case latest.State != record.ApprovalApproved:
 			return nil, latest
@@ -186,6 +186,7 @@ func (a *Approvals) latest(ctx context.Context, c *Call, arguments []byte, after
 			now = view.Meta().LogTime
 		}
 		if answers = h.Answers(view.Meta().Timeline, now); answers {
+			h.ofFormerHolder = view.PredatesUser(0, c.Caller.Principal, h.Created)
 			h.Arguments, err = a.Arguments(view, h.ID)
 		}
 		return err

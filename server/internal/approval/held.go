@@ -22,6 +22,8 @@ type Held struct {
 	Arguments []byte
 
 	url string // of the approval in the portal or the console
+
+	ofFormerHolder bool // an earlier holder of the caller's ID has requested it
 }
 
 // AwaitsRequester reports whether the requester has yet to confirm the call.

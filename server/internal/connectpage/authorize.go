@@ -157,7 +157,11 @@ func (v *visit) finishIdentity(a signin.Attempt[identityAttempt]) error {
 	if err := v.c.Connections.SaveIdentity(ctx, id.Caller.Principal, id.Profile, id.Tokens, v.propose("signins.authenticate")); err != nil {
 		return err
 	}
-	noSession := v.cookies.Set(v.w, v.r, sessionPurpose, sessionCookie, session{Credentials: id.Credentials, CSRF: rand.Text()}, sessionAge) // they hold their start
+	start, err := v.c.Auth.SessionStart(ctx)
+	if err != nil {
+		return err
+	}
+	noSession := v.cookies.Set(v.w, v.r, sessionPurpose, sessionCookie, session{id.Credentials, rand.Text(), start}, sessionAge)
 	if r == nil {
 		if noSession != nil {
 			return noSession

@@ -156,17 +156,19 @@ func (t *Tasks) Get(ctx context.Context, id record.TaskID) (*Task, error) {
 		wait = leaderWait
 	case err != nil:
 		return nil, err
-	case !local.Status.Active(): // the release of a user's ID ends the user's tasks first
+	case !local.Status.Active():
 		return local, t.checkSameUser(ctx, local)
 	}
-	ctx, cancel := context.WithTimeout(ctx, wait)
+	confirming, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	current, err := t.load(ctx, id, raftnode.ReadOptions{Mode: raftnode.Linearizable})
+	current, err := t.load(confirming, id, raftnode.ReadOptions{Mode: raftnode.Linearizable})
 	switch {
-	case err == nil || fault.Of(err) == fault.NotFound:
-		return current, err
+	case err == nil:
+		return current, t.checkSameUser(ctx, current)
+	case fault.Of(err) == fault.NotFound:
+		return nil, err
 	case local != nil:
-		return local, nil
+		return local, t.checkSameUser(ctx, local)
 	default:
 		return nil, fault.New(fault.Unavailable, "cannot look up the task: %v", err).WithHint("try again, or try another node").After(time.Second)
 	}
