@@ -39,6 +39,13 @@ func upstreamSecrets(_ *planner, o *stored) string {
 			hidden = append(hidden, name+"="+u.Metadata[name])
 		}
 	}
+	if u.Origin != nil {
+		for name, shown := range redact.Inputs(u.Origin.Inputs, u.URL) {
+			if shown != u.Origin.Inputs[name] {
+				hidden = append(hidden, "origin "+name+"="+u.Origin.Inputs[name])
+			}
+		}
+	}
 	slices.Sort(hidden)
 	return strings.Join(hidden, "\n")
 }
@@ -115,6 +122,9 @@ func putUpstreamDocument(p *planner, d *document, old *stored) error {
 	if d.spec.(*adminapi.UpstreamDocument).Disabled == nil && u.Disabled && len(p.owners[d.id()].Restricts) == 0 {
 		r.Disabled = true
 		p.warn("upstream %s stays disabled, because a command disabled it; to start it, run: mcpraft upstreams enable %[1]s", d.Name)
+	}
+	if r.URL != redact.Listed(u.URL) && !p.call.allowedAny(upstreamNamed(d.Name), adminapi.OpPutUpstream) {
+		r.Origin = restoreOrigin(r.Origin, nil) // a viewer's diff would show an input that the new URL guesses
 	}
 	shown := redact.Metadata(u.Metadata)
 	for _, name := range slices.Sorted(maps.Keys(r.Metadata)) {

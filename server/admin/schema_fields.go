@@ -176,7 +176,7 @@ var fieldInfos = map[string]map[string]fieldInfo{
 		"origin.version": {title: "Version", help: "The pinned version of the entry."},
 		"origin.digest":  {title: "Digest", help: "Detects a change to the remotes or packages of that version."},
 		"origin.variant": {title: "Variant", help: "The remote or package that an upgrade prefers."},
-		"origin.inputs":  {title: "Inputs", help: "The values that an upgrade reuses, without secrets."},
+		"origin.inputs":  {title: "Inputs", help: "The public values that an upgrade reuses."},
 
 		"withhold_incompatible": {title: "Withhold incompatible tools", help: "Hide tools whose input schema would make a model provider reject the whole request."},
 	},

@@ -11,8 +11,8 @@ import (
 // The functions in this file convert stored records to the form used in API responses and audit
 // events. The results contain no secrets.
 
-// UpstreamOf converts a stored upstream to its API form and redacts any secrets in its URLs.
-// Writing a redacted URL back unchanged preserves the stored value.
+// UpstreamOf converts a stored upstream to its API form and redacts any secrets in its URLs and its
+// origin. Writing a redacted value back unchanged preserves the stored value.
 func UpstreamOf(u *record.Upstream) Upstream {
 	return Upstream{
 		Alias: u.Alias,
@@ -54,7 +54,7 @@ func UpstreamOf(u *record.Upstream) Upstream {
 			RequireSandbox:   u.RequireSandbox,
 			IdentityHeader:   u.IdentityHeader,
 			ForwardHeaders:   u.ForwardHeaders,
-			Origin:           u.Origin,
+			Origin:           listedOrigin(u),
 			MaxResult:        notation.Size(u.MaxResult),
 			OpenAPI:          openAPISourceOf(u.OpenAPI),
 			OperationsDigest: u.Operations.Digest,
@@ -67,6 +67,15 @@ func UpstreamOf(u *record.Upstream) Upstream {
 
 		RestartRequests: u.RestartRequests,
 	}
+}
+
+func listedOrigin(u *record.Upstream) *record.UpstreamOrigin {
+	if u.Origin == nil {
+		return nil
+	}
+	listed := *u.Origin
+	listed.Inputs = redact.Inputs(listed.Inputs, u.URL)
+	return &listed
 }
 
 func listedURLs(stored []string) (listed []string) {
