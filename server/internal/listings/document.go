@@ -57,8 +57,6 @@ func CheckDocument(d record.ServerDocument) error {
 		return invalidDocument("description is missing")
 	case max(utf8.RuneCountInString(s.Title), utf8.RuneCountInString(s.Description)) > record.MaxListingText:
 		return invalidDocument("title and description must each have at most %d characters", record.MaxListingText)
-	case len(s.Packages)+len(s.Remotes) == 0:
-		return invalidDocument("packages or remotes must have an item")
 	case slices.ContainsFunc(s.Remotes, func(t model.Transport) bool { return !isRemote(t) }):
 		return invalidDocument("each remote must have an HTTP or HTTPS url, and the type streamable-http or sse")
 	}

@@ -38,3 +38,9 @@ func TestDocumentsMustBeUsableAndFreeOfSecrets(t *testing.T) {
 		}
 	}
 }
+
+func TestADocumentNeedsNoPackagesOrRemotes(t *testing.T) {
+	if err := CheckDocument(`{"name":"a/b","version":"1","description":"d"}`); err != nil {
+		t.Error(err)
+	}
+}
