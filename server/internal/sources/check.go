@@ -3,8 +3,10 @@ package sources
 import (
 	"cmp"
 	"context"
+	"errors"
 	"iter"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -156,6 +158,11 @@ func (s *Sources) compare(ctx context.Context, o *record.UpstreamOrigin) (c reco
 			pinned = latest
 		}
 	}
+	if pinned == nil && err != nil && fault.Of(err) != fault.Invalid { // nothing has come from a registry yet
+		if err := s.confirmAbsence(ctx, from, o.Name); err != nil {
+			return c, err
+		}
+	}
 	switch {
 	case pinned == nil:
 		c.Status = record.OriginDeleted
@@ -173,4 +180,18 @@ func (s *Sources) compare(ctx context.Context, o *record.UpstreamOrigin) (c reco
 		c.Status = record.OriginCurrent
 	}
 	return c, nil
+}
+
+// confirmAbsence returns an error unless the source's list works and lacks the name. A proxy that has lost
+// its route responds with 404 in any format.
+func (s *Sources) confirmAbsence(ctx context.Context, from Source, name string) error {
+	q := search{from: from, words: []string{strings.ToLower(name)}}
+	err := q.run(ctx, s, name, nil)
+	if slices.ContainsFunc(q.found, func(r adminapi.SearchResult) bool { return r.Name == name }) {
+		return failure(from, errors.New("it lists the entry, but does not return its versions"))
+	}
+	if len(q.cursors) > 0 { // a source that ignores the search can have more pages
+		return nil
+	}
+	return err
 }

@@ -185,6 +185,9 @@ func (s *Sources) get(ctx context.Context, from Source, path string, limit int) 
 	switch response.StatusCode {
 	case http.StatusOK:
 	case http.StatusNotFound, http.StatusGone:
+		if strings.Contains(response.Header.Get("Content-Type"), "html") {
+			return nil, fmt.Errorf("HTTP %d with a web page, which is not a response of a registry", response.StatusCode)
+		}
 		return nil, errNotFound
 	default:
 		return nil, fmt.Errorf("HTTP %d", response.StatusCode)

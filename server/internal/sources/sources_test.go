@@ -160,7 +160,7 @@ func TestTheLeaderChecksOncePerDay(t *testing.T) {
 		add := &fsm.PutUpstream{Upstream: record.Upstream{Alias: "wiki", Transport: record.TransportStdio, Command: "wiki", Origin: origin}}
 		replica.Must(t, actor, add)
 		lead(time.Hour, 0, unchecked, false)
-		lead(day, 2, record.OriginDeleted, true)
+		lead(day, 3, record.OriginDeleted, true)
 		registry.Publish(t, "active", entry("1.9.0", "a"))
 		lead(day, 2, record.OriginCurrent, false)
 		for _, invalid := range []string{`"remotes":5`, `"title":"` + strings.Repeat("x", serverentry.MaxBytes) + `"`} {
