@@ -151,8 +151,16 @@ func Line(text string) string {
 }
 
 // IsNewer reports whether a registry's latest version replaces pinned. The latest version can be older,
-// after a deletion. Only the registry can order versions that are not semantic.
+// after a deletion. A registry ranks semantic versions above all others, which it orders by publication.
 func IsNewer(latest, pinned string) bool {
-	a, b := "v"+strings.TrimPrefix(latest, "v"), "v"+strings.TrimPrefix(pinned, "v")
-	return latest != pinned && (!semver.IsValid(a) || semver.Compare(a, b) >= 0)
+	return latest != pinned && semver.Compare(semantic(latest), semantic(pinned)) >= 0
+}
+
+// semantic returns version in the form of package semver, or "" unless it has three numbers.
+func semantic(version string) string {
+	v := "v" + strings.TrimPrefix(version, "v")
+	if strings.Count(v, ".") < 2 { // package semver accepts v1 and v1.2
+		return ""
+	}
+	return v
 }

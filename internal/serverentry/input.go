@@ -23,6 +23,9 @@ type Input struct {
 	Missing     bool     `json:"missing,omitempty"` // it is required, and has no value
 
 	Repeated bool `json:"-"`
+	Withheld bool `json:"-"` // see Options.Withheld
+
+	public bool // see isPublic
 }
 
 // A field is a URL, header, variable or argument. It is an input itself unless it has a Value, which
@@ -41,7 +44,8 @@ type field struct {
 // A value is a resolved field.
 type value struct {
 	Setting
-	state state
+	state   state
+	lacking []string // the optional inputs that have no value
 }
 
 type state int
@@ -57,7 +61,7 @@ var placeholder = regexp.MustCompile(`\$?\{[a-zA-Z_-][\w.-]*\}`)
 
 // resolve substitutes inputs in one pass, so a value cannot refer to another input.
 func (b *builder) resolve(f field) value {
-	v := value{Setting: Setting{Name: f.name, Fixed: f.Value != ""}}
+	v := value{Setting: Setting{Name: f.name, Fixed: f.Value != "", Template: f.Value}}
 	switch {
 	case !b.spend(f.name + f.Value):
 		v.state = omitted
@@ -99,26 +103,31 @@ func (b *builder) input(v *value, f field, name string, in model.Input) string {
 	text, given := b.options.Inputs[name]
 	secret := b.secrets[name] || isSecret(name, in, text) || f.setting && slices.Contains(b.options.Sensitive, name)
 	b.secrets[name] = secret
-	missing := false
+	missing, withheld := false, !given && slices.Contains(b.options.Withheld, name)
 	switch {
 	case given && (text != "" || f.argument): // an empty argument is a flag without a value
 		b.checkInput(name, in, text, f.repeated)
 		v.Secret = v.Secret || secret
-	case in.Default != "" && !given:
+	case in.Default != "" && !given && !withheld:
 		text = in.Default
-	case in.IsRequired && !f.supplied:
-		text, missing = "{"+name+"}", !secret || !b.options.DeferSecrets
-		v.state, v.Secret = incomplete, v.Secret || secret
+	case (in.IsRequired || withheld) && !f.supplied:
+		hidden := secret || withheld && f.setting
+		text, missing = "{"+name+"}", !hidden || !b.options.DeferSecrets
+		v.state, v.Secret = incomplete, v.Secret || hidden
+		if !missing && !secret {
+			b.warn("the earlier value of input %s is not stored; enter it again, or write it to the file for %s", name, f.name)
+		}
 	default:
-		v.state = max(v.state, omitted)
+		v.state, v.lacking = max(v.state, omitted), append(v.lacking, name)
 	}
+	public := isPublic(f, in, text)
 	v.Inputs = append(v.Inputs, name)
 	if i := slices.IndexFunc(b.Inputs, func(other Input) bool { return other.Name == name }); i >= 0 {
-		b.Inputs[i].Missing = b.Inputs[i].Missing || missing
+		b.Inputs[i].Missing, b.Inputs[i].public = b.Inputs[i].Missing || missing, b.Inputs[i].public && public
 	} else {
 		b.Inputs = append(b.Inputs, Input{
 			Name: name, Description: Line(in.Description), Default: in.Default, Choices: in.Choices,
-			Secret: secret, Missing: missing, Repeated: f.repeated,
+			Secret: secret, Missing: missing, Repeated: f.repeated, Withheld: withheld, public: public,
 		})
 	}
 	b.spend(text + in.Description)

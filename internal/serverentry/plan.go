@@ -24,8 +24,18 @@ type Options struct {
 	// Supplied names the headers or variables for which the caller has values. Their inputs are optional.
 	Supplied []string
 
+	// Replaced names the headers or variables that the caller sets regardless of the plan.
+	Replaced []string
+
+	// Withheld names the inputs of an earlier version whose values are unknown. They do not fall back to
+	// their defaults, and are required unless their header or variable is supplied.
+	Withheld []string
+
 	// Sensitive names the inputs that are secrets in a header or a variable, whatever the entry declares.
 	Sensitive []string
+
+	// KeyHeader names the header in which the upstream sends personal keys.
+	KeyHeader string
 
 	OmitHeaders  bool // the upstream has another credential, such as a login
 	DeferSecrets bool // required secrets can be missing, because the plan is only printed
@@ -45,7 +55,11 @@ type Plan struct {
 	// must obtain separate consent for it.
 	RuntimeArguments []string `json:"runtime_arguments,omitempty"`
 
+	Fields   []Field  `json:"-"` // the URL comes first
 	Warnings []string `json:"warnings,omitempty"`
+
+	options          Options
+	packageArguments []string
 }
 
 // A Setting is a header or an environment variable.
@@ -56,9 +70,11 @@ type Setting struct {
 
 	Fixed  bool     `json:"-"` // the entry states the value or its template
 	Inputs []string `json:"-"` // the inputs in the value
+
+	Template string `json:"-"` // the entry's text, such as Bearer {token}
 }
 
-// Plan resolves a variant. It ignores inputs that the variant does not have.
+// Plan resolves a variant. It ignores inputs that have no place, which [Plan.Account] reports.
 func (e *Entry) Plan(o Options) (*Plan, error) {
 	if err := e.CheckNotDeleted(); err != nil {
 		return nil, err
@@ -81,12 +97,7 @@ func (e *Entry) Plan(o Options) (*Plan, error) {
 	if e.Status == model.StatusDeprecated {
 		p.Warnings = append(p.Warnings, "this version is deprecated: "+cmp.Or(e.StatusMessage, "the publisher gave no reason"))
 	}
-	p.Origin = record.UpstreamOrigin{Name: e.Name, Version: e.Version, Digest: e.Digest, Variant: v.ID(), Inputs: make(map[string]string)}
-	for _, in := range p.Inputs {
-		if value, given := o.Inputs[in.Name]; given && !in.Secret {
-			p.Origin.Inputs[in.Name] = value
-		}
-	}
+	p.Origin = record.UpstreamOrigin{Name: e.Name, Version: e.Version, Digest: e.Digest, Variant: v.ID(), Inputs: p.originInputs()}
 	return p, nil
 }
 
@@ -110,7 +121,6 @@ func (p *Plan) Missing() []Input {
 // A builder fills a Plan, and retains the first error.
 type builder struct {
 	Plan
-	options Options
 	secrets map[string]bool // the inputs that an earlier pass has found to be secret
 	size    int             // see spend
 	err     error
@@ -120,7 +130,7 @@ type builder struct {
 func build(v Variant, o Options) (*Plan, error) {
 	b, secrets := new(builder), make(map[string]bool)
 	for range 2 {
-		*b = builder{Plan: Plan{Variant: v}, options: o, secrets: secrets}
+		*b = builder{Plan: Plan{Variant: v, options: o}, secrets: secrets}
 		if v.remote != nil {
 			b.remote(v.remote)
 		} else {
@@ -144,7 +154,9 @@ func (b *builder) remote(r *model.Transport) {
 	if r.URL == "" {
 		b.fail("it has no URL")
 	}
-	address := b.resolve(field{name: "the URL", Input: model.Input{Value: r.URL, IsRequired: true}, variables: r.Variables})
+	f := field{name: "the URL", Input: model.Input{Value: r.URL, IsRequired: true}, variables: r.Variables}
+	address := b.resolve(f)
+	b.account(f, address)
 	if address.Secret {
 		b.fail("it needs a secret in its URL, where the cluster cannot seal it")
 	}
@@ -177,10 +189,11 @@ func (b *builder) header(h model.KeyValueInput) {
 	case !httpguts.ValidHeaderFieldName(h.Name):
 		b.fail("%.80q is not a valid header name", h.Name)
 	case slices.Contains(transportHeaders, name):
+		b.drop(h.Name, "the node sets this header")
+	case b.options.OmitHeaders && strings.EqualFold(h.Name, b.options.KeyHeader):
+		b.Fields = append(b.Fields, Field{Name: h.Name, Use: Sent})
 	case b.options.OmitHeaders:
-		if h.IsRequired && !isSecret(h.Name, h.Input, "") {
-			b.warn("the required header %s is not sent, because the upstream has another credential", h.Name)
-		}
+		b.drop(h.Name, "the upstream uses a login, a personal key or a stored credential instead of the entry's headers")
 	default:
 		v := b.setting(h)
 		if strings.ContainsFunc(v.Value, unicode.IsControl) {
@@ -196,9 +209,17 @@ func (b *builder) header(h model.KeyValueInput) {
 func (b *builder) setting(s model.KeyValueInput) value {
 	same := func(name string) bool { return name == s.Name || !b.IsPackage() && strings.EqualFold(name, s.Name) }
 	if slices.ContainsFunc(b.Settings, func(earlier Setting) bool { return same(earlier.Name) }) {
+		b.drop(s.Name, "it is declared twice, and the first declaration applies")
 		return value{state: omitted}
 	}
-	v := b.resolve(field{name: s.Name, Input: s.Input, variables: s.Variables, setting: true, supplied: slices.ContainsFunc(b.options.Supplied, same)})
+	f := field{name: s.Name, Input: s.Input, variables: s.Variables, setting: true, supplied: slices.ContainsFunc(b.options.Supplied, same)}
+	v := b.resolve(f)
+	if entry := b.account(f, v); slices.ContainsFunc(b.options.Replaced, same) {
+		if entry.Use == Fixed && v.Fixed {
+			b.warn("the entry's %s is not sent: your own value replaces it", s.Name)
+		}
+		entry.Use, entry.Problem, entry.fix = Dropped, "your own value for "+s.Name+" replaces it", "omit the input"
+	}
 	if v.state != omitted {
 		b.Settings = append(b.Settings, v.Setting)
 	}

@@ -64,7 +64,7 @@ var accepted = []struct{ entry, inputs, want string }{
 	{document("packages", `"registry_type":"npm","identifier":"@a/x","version":"1.0.0","environment_variables":[{"name":"A","is_required":true}]`), "", "npx -y @a/x@1.0.0; A={A}; needs A"},
 	{document("packages", `"registryType":5`, `"registryType":"pypi","identifier":"x","version":"1"`), "", "uvx x@1"},
 	{npm(`"environmentVariables":[{"name":"A","value":"${HOME}"},{"name":"B"},{"name":"C","default":"c"},{"name":"HTTP_PROXY"}]`), "HOME=x", "npx -y x@1.2.3; A=${HOME}; C=c"},
-	{npm(`"environmentVariables":[{"name":"DB"},{"name":"API_KEY"},{"name":"ZONE"}]`), "DB=pg://u:p@h API_KEY=k ZONE=z", "npx -y x@1.2.3; DB=pg://u:p@h; API_KEY=k; ZONE=z; stores map[ZONE:z]"},
+	{npm(`"environmentVariables":[{"name":"DB"},{"name":"API_KEY"},{"name":"ZONE"}]`), "DB=pg://u:p@h API_KEY=k ZONE=z", "npx -y x@1.2.3; DB=pg://u:p@h; API_KEY=k; ZONE=z; stores map[ZONE (not stored):true]"},
 	{npm(`"packageArguments":[{"name":"--safe","format":"boolean","default":"true"},{"name":"--token"},{"valueHint":"dir","isRepeated":true},{"value":"{x}"}]`), "dir=a\nb", "npx -y x@1.2.3 --safe a b {x}; stores map[dir:a\nb]"},
 	{remote("https://{a_b}.example/mcp", `,"variables":{"a_b":{"default":"eu"}},"headers":[{"name":"Authorization","value":"Bearer {k}"},{"name":"Host","value":"h"}]`), "k=s", "https://eu.example/mcp; Authorization=Bearer s"},
 	{document("remotes", `"type":"sse","url":"https://a.example"`, `"type":"streamable-http","url":"https://b.example"`), "", "https://b.example"},

@@ -71,7 +71,8 @@ func (b *builder) program(p *model.Package) {
 		}
 	}
 	b.RuntimeArguments = b.arguments("runtime", others)
-	b.Program = slices.Concat(launcher, b.RuntimeArguments, b.containerVariables(), []string{b.Variant.pinned}, b.arguments("arg", p.PackageArguments))
+	b.packageArguments = b.arguments("arg", p.PackageArguments)
+	b.Program = slices.Concat(launcher, b.RuntimeArguments, b.containerVariables(), []string{b.Variant.pinned}, b.packageArguments)
 }
 
 // containerVariables returns the flags that pass variables by name, which keeps their values out of
@@ -124,12 +125,29 @@ func isNamed(a model.Argument) bool { return a.Type != model.ArgumentTypePositio
 
 // arguments returns the words of args. An input without a name gets prefix and its position.
 func (b *builder) arguments(prefix string, args []model.Argument) (words []string) {
+	var gap *Field // the first positional argument that is omitted
 	for i, a := range args {
 		name := cmp.Or(strings.TrimLeft(a.Name, "-"), a.ValueHint, fmt.Sprint(prefix, i+1))
 		f := field{name: name, Input: a.Input, variables: a.Variables, argument: true, repeated: a.IsRepeated && a.Value == ""}
 		v := b.resolve(f)
+		entry := b.account(f, v)
+		isFlag := isNamed(a) || strings.HasPrefix(cmp.Or(a.Value, a.Default), "-")
 		if v.state == omitted {
+			if gap == nil && !isFlag {
+				gap = new(*entry)
+			}
 			continue
+		}
+		if gap != nil && !isFlag {
+			// After a flag that the entry declares as positional, the word is probably the flag's value.
+			afterFlag := !isNamed(args[i-1]) && strings.HasPrefix(args[i-1].Value, "-")
+			problem := fmt.Sprintf("the argument %s takes the position of %s, which has no value", name, gap.Name)
+			if !afterFlag {
+				entry.Problem, entry.fix = problem, gap.fix
+			}
+			if afterFlag || !slices.ContainsFunc(v.Inputs, func(input string) bool { return b.options.Inputs[input] != "" }) {
+				b.warn("%s", problem) // Account reports the other case
+			}
 		}
 		if v.Secret {
 			b.fail("it takes a secret in the argument %s, which other processes can read", name)

@@ -152,6 +152,7 @@ func (a *API) planEntry(ctx context.Context, c *call, r *planEntryRequest) (resu
 	}
 	if result.Plan, err = e.Plan(serverentry.Options{Variant: r.Variant, Inputs: r.Inputs, OmitHeaders: r.OmitHeaders}); err == nil {
 		result.Plan.Origin.Source = found.Source
+		err = result.Plan.Account(r.Inputs)
 	}
 	return result, info, err
 }

@@ -38,6 +38,7 @@ func TestServersFromARegistry(t *testing.T) {
 	home := procs.LaptopWithSource(t, source.URL).Home
 	t.Run("remote", func(t *testing.T) { testRemoteEntry(procs.Laptop{T: t, Home: home}, registry, first, second) })
 	t.Run("package", func(t *testing.T) { testPackageEntry(procs.Laptop{T: t, Home: home}, registry) })
+	t.Run("inputs", func(t *testing.T) { testEntryInputs(procs.Laptop{T: t, Home: home}) })
 	t.Run("delegation", func(t *testing.T) { testDelegatedSource(procs.Laptop{T: t, Home: home}, source.URL) })
 }
 
@@ -143,6 +144,53 @@ func testPackageEntry(l procs.Laptop, registry *registrytest.Registry) {
 	if text := l.Read("nodes.yaml"); strings.Count(text, "API_KEY=planted") != 2 {
 		l.T.Errorf("the file for the nodes must have both versions:\n%s", text)
 	}
+}
+
+// The saved upstreams are disabled, so nothing is contacted or run.
+func testEntryInputs(l procs.Laptop) {
+	write := func(version string) {
+		l.Write("db.json", fmt.Sprintf(`{"name": "com.example/db", "version": %q, "packages": [{"registryType": "npm", "identifier": "db", "version": %[1]q,
+			"environmentVariables": [{"name": "DSN", "value": "mysql:{dsn}", "variables": {"dsn": {"default": "local"}}}],
+			"packageArguments": [{"name": "--replica"}]}], "remotes": [{"type": "sse", "url": "http://127.0.0.1:1",
+			"headers": [{"name": "Authorization", "value": "Bearer {token}", "isRequired": true}, {"name": "X-Readonly", "value": "true"}]}]}`, version))
+	}
+	upgrade := func(version string) {
+		write(version)
+		l.Run(0, "upstreams upgrade db --yes --from db.json", "db@"+version+" --replica app:planted-2@db")
+		if text := l.Read("mcpraft/laptop/commands.yaml"); !strings.Contains(text, "DSN=mysql:app:planted-1@db") {
+			l.T.Errorf("version %s has lost its variable:\n%s", version, text)
+		}
+		l.Lacks(l.Run(0, "upstreams show db -o json"), "planted")
+	}
+	write("1.0.0")
+	const add = "upstreams add db --disabled --yes --from db.json"
+	l.Run(0, add+" --print", "form: Bearer {token}")
+	l.Run(0, add+" --print --personal-key Authorization", "X-Readonly is not sent")
+	l.Run(2, add+" --variant 2 --input dsn=a --env DSN=b", "cannot use input dsn")
+	l.Run(0, add+" --variant 2 --sandbox off --input dsn=app:planted-1@db --input replica=app:planted-2@db")
+	upgrade("1.1.0")
+
+	// An older release stored the values.
+	printed, _, _ := clustertest.RunCLI(l.T, l.Home, "upstreams", "upgrade", "db", "--from", "db.json", "--print")
+	marks := regexp.MustCompile(`(?s)"?dsn \(not stored\).*?(\n *)"?replica \(not stored\)[^\n]*`)
+	l.Write("db.yaml", marks.ReplaceAllString(printed, "dsn: app:planted-1@db${1}replica: app:planted-2@db"))
+	l.Run(0, "apply -f db.yaml --owner db --adopt")
+	viewer, _, _ := clustertest.RunCLI(l.T, l.Home, "token", "create", "reader", "--role", "viewer")
+	for _, read := range []string{"upstreams show db -o json", "upstreams ls -o json", "export"} {
+		l.Lacks(l.Run(0, read+" --token "+viewer, "(hidden)"), "planted")
+	}
+	l.Lacks(l.Run(0, "audit ls -o json"), "planted")
+	l.Run(0, "auth roles put db --may upstreams.* --on upstream/db")
+	editor, _, _ := clustertest.RunCLI(l.T, l.Home, "token", "create", "db", "--role", "db")
+	l.Run(0, "upstreams set db --request-timeout 9s --force --token "+editor)
+	l.Write("db.yaml", marks.ReplaceAllString(printed, "dsn: (hidden)${1}replica: (hidden)"))
+	l.Lacks(l.Run(0, "apply -f db.yaml --owner db --dry-run -o json --token "+viewer), "planted")
+	l.Run(0, "apply -f db.yaml --owner db")
+	l.Run(0, "upstreams show db -o json", "planted-1", "planted-2")
+	write("1.2.0")
+	l.Run(0, "upstreams upgrade db --yes --force --from db.json")
+	l.Run(0, "upstreams show db -o json", "dsn (not stored)")
+	l.Run(0, "upstreams upgrade db --from db.json --print", "--replica app:planted-2@db")
 }
 
 func testDelegatedSource(l procs.Laptop, url string) {

@@ -105,7 +105,7 @@ registry-proof: test-binary ## test against the official registry server and 110
 	$(GO) mod download $(REAL_ENTRIES)
 	REGISTRY_SERVER=$(abspath bin/registry) POSTGRES_BIN=$$(pg_config --bindir) \
 		REGISTRY_CATALOG=$$($(GO) env GOMODCACHE)/$(REAL_ENTRIES)/pkg/catalog/toolhive/data/registry-upstream.json \
-		$(PROCESS_TEST) -v -timeout 20m ./test/proof/registry
+		$(PROCESS_TEST) -v -timeout 20m ./test/proof/registry ./internal/serverentry
 
 .PHONY: sandbox-servers
 sandbox-servers: bin/python/installed chromium test-binary ## install published stdio servers into empty caches and compare them across sandbox levels; needs npm and micromamba

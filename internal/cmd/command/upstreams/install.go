@@ -167,8 +167,11 @@ func (in *installation) installRemote(ctx context.Context, c *adminapi.Client) e
 		return cli.UsageError(in.cmd, fmt.Errorf("--%s applies only to a package, and variant %d is a remote; select a package with --variant", flag, in.options.Variant))
 	}
 	in.options.OmitHeaders = s.accounts != nil || in.spec.Credential+in.spec.SecretRef != "" && in.sealed == nil
+	if s.accounts != nil {
+		in.options.KeyHeader = s.accounts.key
+	}
 	in.options.DeferSecrets = in.more.print
-	in.options.Supplied = append(namesOf(s.headers), in.sealed...)
+	in.options.Supplied, in.options.Replaced = append(namesOf(s.headers), in.sealed...), namesOf(s.headers)
 	checked := originOf(in.plan.URL) // see upgradeRemote
 	if err := in.complete(ctx); err != nil {
 		return err

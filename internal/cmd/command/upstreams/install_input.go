@@ -30,7 +30,7 @@ func (in *installation) choose(previous *record.UpstreamOrigin) (err error) {
 			return err
 		}
 	}
-	maps.Copy(in.options.Inputs, previous.Inputs)
+	in.options.Reuse(previous)
 	return in.replan()
 }
 
@@ -77,13 +77,19 @@ func (in *installation) complete(ctx context.Context) error {
 	if err := in.askMissing(ctx); err != nil {
 		return err
 	}
-	for _, name := range slices.Sorted(maps.Keys(in.entered)) {
-		if !slices.Contains(inputNames(in.plan.Inputs), name) {
-			return fault.New(fault.Invalid, "input %s is for a header, which cannot be sent together with the upstream's login or credential", name).WithHint("omit the input")
+	in.spec.Origin = &in.plan.Origin
+	return in.plan.Account(in.entered)
+}
+
+// withholdEarlierInputs keeps the values that an older release stored from another origin or package,
+// unless they are known to be public.
+func (in *installation) withholdEarlierInputs() {
+	for name := range in.options.Inputs {
+		if _, public := in.plan.Origin.Inputs[name]; !public && slices.Contains(inputNames(in.plan.Inputs), name) {
+			delete(in.options.Inputs, name) // replan restores the entered inputs
+			in.options.Withheld = append(in.options.Withheld, name)
 		}
 	}
-	in.spec.Origin = &in.plan.Origin
-	return nil
 }
 
 // askMissing prompts for the required inputs that have no value. Without a terminal, it lists them.
@@ -120,7 +126,7 @@ func (in *installation) prompt(ctx context.Context) (err error) {
 }
 
 func describeInput(i serverentry.Input) string {
-	details := []string{i.Description, serverentry.Line(strings.Join(i.Choices, " or ")), cli.TextIf(i.Secret, "secret")}
+	details := []string{i.Description, serverentry.Line(strings.Join(i.Choices, " or ")), cli.TextIf(i.Secret, "secret"), cli.TextIf(i.Withheld, "its earlier value is not available")}
 	if details = slices.DeleteFunc(details, func(s string) bool { return s == "" }); len(details) == 0 {
 		return serverentry.Line(i.Name)
 	}

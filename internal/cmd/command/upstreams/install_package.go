@@ -31,8 +31,8 @@ var (
 	versionedCommand = regexp.MustCompile(`^\w+_v\w*_[\da-f]{8}$`)
 )
 
-// packageCommandName returns a name such as tracker_v1_4_2_5f3a90c1. Each version and each set of inputs gets
-// another command, so one write to the upstream switches all nodes.
+// packageCommandName returns a name such as tracker_v1_4_2_5f3a90c1. Each version and each set of stored inputs
+// gets another command, so one write to the upstream switches all nodes.
 func packageCommandName(alias string, o *record.UpstreamOrigin) string {
 	version := strings.TrimPrefix(strings.ToLower(o.Version), "v")
 	return notInCommandName.ReplaceAllString(fmt.Sprintf("%s_v%.24s_%s", alias, version, fingerprint(alias, o)[:8]), "_")
@@ -144,6 +144,7 @@ func (in *installation) defineCommand(ctx context.Context) error {
 	}
 	external := variableNames(slices.Concat(c.EnvFiles, c.PassEnv, []string{c.PersonalEnv}))
 	in.options.Supplied = slices.Concat(external, variableNames(c.Env), variableNames(s.env))
+	in.options.Replaced = slices.Concat(external, variableNames(s.env))
 	in.options.DeferSecrets = in.targetFile() == ""
 	if err := in.complete(ctx); err != nil {
 		return err
@@ -159,6 +160,10 @@ func (in *installation) defineCommand(ctx context.Context) error {
 	s.env = nil
 	c.Command, c.Args = in.plan.Program[0], in.plan.Program[1:]
 	in.spec.Transport, in.spec.Command = record.TransportStdio, packageCommandName(s.alias, in.spec.Origin)
+	if len(in.entered) > 0 && in.before != nil && in.spec.Command == in.old.Command && in.targetFile() == "" && !in.more.print {
+		return fault.New(fault.Invalid, "cannot change the inputs of %s: the nodes' configuration defines the command %s", s.alias, in.spec.Command).
+			WithHint("to get the new definition for the nodes, add --print or --command-file FILE")
+	}
 	if err := c.Validate(); err != nil {
 		return fault.New(fault.Invalid, "invalid command: %v", err)
 	}

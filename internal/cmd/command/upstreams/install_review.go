@@ -29,6 +29,11 @@ func (in *installation) review() error {
 		a.Note("%1s %-10s %s", cli.TextIf(in.before != nil && !slices.Contains(in.before, line), "+"), line[0], line[1])
 	}
 	in.noteInputs()
+	for _, s := range in.plan.Settings {
+		if in.options.DeferSecrets && s.Secret && s.Template != "" {
+			a.Note("in its file, the value of %s must have the form: %s", s.Name, serverentry.Line(s.Template))
+		}
+	}
 	for _, warning := range in.plan.Warnings {
 		a.Note("warning: %s", warning)
 	}
@@ -52,7 +57,7 @@ func (in *installation) review() error {
 func (in *installation) noteInputs() {
 	var optional []string
 	for _, input := range in.plan.Inputs {
-		if _, given := in.options.Inputs[input.Name]; !given && !in.usesSecret(input.Name) && !slices.Contains(in.options.Supplied, input.Name) {
+		if _, given := in.options.Inputs[input.Name]; !given && !input.Withheld && !in.usesSecret(input.Name) && !slices.Contains(in.options.Supplied, input.Name) {
 			optional = append(optional, input.Name)
 		}
 	}

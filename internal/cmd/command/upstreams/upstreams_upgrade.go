@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"maps"
 	"slices"
 	"strings"
 
@@ -140,7 +141,14 @@ func (in *installation) upgradeRemote(ctx context.Context, c *adminapi.Client) e
 	bare := record.Upstream{Transport: old.Transport, URL: old.URL, Balance: old.Balance, Credential: old.Credential}
 	settings := bare.Compare(new(old.Record(old.Alias)))
 	isBound := hasOther || settings.Has(record.ClassAddress|record.ClassRoute|record.ClassIdentity) || old.IdentityHeader != "" || len(old.ForwardHeaders) > 0
-	switch from, to := originOf(old.URL), originOf(in.plan.URL); {
+	from, to := originOf(old.URL), originOf(in.plan.URL)
+	if from != to {
+		if err := in.replan(); err != nil { // lists the inputs of the headers
+			return err
+		}
+		in.withholdEarlierInputs()
+	}
+	switch {
 	case from != to && isBound:
 		return in.needsReplacement("its credentials or connection settings are for " + from + ", and the new version is at " + to)
 	case hasOther && len(in.save.headers) > 0:
@@ -203,6 +211,10 @@ func (in *installation) upgradePackage(ctx context.Context, c *adminapi.Client) 
 	old, found := commands[in.old.Command]
 	in.before = in.summary(&in.old.UpstreamSpec, &old, nil)
 	in.command.Sandbox = defaultSandbox()
+	maps.Copy(in.options.Inputs, in.plan.Recover(programOf(&old)))
+	if err := in.replan(); err != nil {
+		return err
+	}
 	switch {
 	case in.plan.SamePackage(programOf(&old)):
 		in.command, in.inherited = old, programOf(&old)
@@ -212,6 +224,7 @@ func (in *installation) upgradePackage(ctx context.Context, c *adminapi.Client) 
 		in.app.Note("warning: the definition of the command %s is not available here; copy your changes to the new definition, or use --command-file", in.old.Command)
 	default:
 		in.app.Note("the package or its runtime arguments change, so it receives none of the stored variables and paths")
+		in.withholdEarlierInputs()
 		if old.Sandbox.Level == record.SandboxStrict {
 			in.command.Sandbox = old.Sandbox
 			in.command.Sandbox.Read, in.command.Sandbox.Write = nil, nil

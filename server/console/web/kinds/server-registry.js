@@ -106,7 +106,7 @@ function Remote({ plan, choice, edit, review }) {
 		return html`<${Select} ...${common} options=${[empty, ...input.choices.map((value) => ({ value, label: plain(value) }))]} />`;
 	};
 	return html`${can('credentials.put') && html`<${Field} label="Authentication">
-			${(attributes) => html`<${Select} ...${attributes} options=${logins} value=${choice.auth} onChange=${(auth) => review({ ...choice, auth })} />`}<//>`}
+			${(attributes) => html`<${Select} ...${attributes} options=${logins} value=${choice.auth} onChange=${(auth) => review({ ...choice, auth, inputs: {} })} />`}<//>`}
 		${plan.inputs?.map((input) => html`<${Field} key=${input.name} label=${plain(input.name)} help=${plain(input.description)}>${(attributes) => control(input, attributes)}<//>`)}`;
 }
 
@@ -122,8 +122,9 @@ async function save(name, { auth }, { variant, url, origin, settings }) {
 }
 
 /** commandOf returns the equivalent command, which prompts for required secrets. @param {string} name @param {Choice} choice @param {API.EntryPlan} plan */
-function commandOf(name, { auth, variant }, { origin, program }) {
+function commandOf(name, { auth, variant, inputs: entered }, { origin, program, inputs = [] }) {
+	const shown = inputs.filter((i) => !i.secret && Object.hasOwn(entered, i.name) && entered[i.name]);
 	return cli(['upstreams', 'add', name || 'NAME'], flag('from', `${origin.name}@${origin.version}`), flag('source', origin.source), flag('variant', variant),
-		flag('input', Object.entries(origin.inputs ?? {}).map((pair) => pair.join('='))), flag('login', auth === 'none' ? undefined : auth),
+		flag('input', shown.map((i) => `${i.name}=${entered[i.name]}`)), flag('login', auth === 'none' ? undefined : auth),
 		flag('sandbox', program?.[0] === 'docker' ? 'off' : undefined));
 }
