@@ -76,11 +76,12 @@ func (r *Rights) Holds(role string) bool {
 }
 
 // Reach returns patterns that include every resource on which a role could allow an operation. With
-// wholeRoles, it ignores the resources to which the roles are restricted.
+// wholeRoles, it ignores the resources to which the roles are restricted. It always does so for a role that
+// can grant itself, because another holder may have chosen those resources.
 func (r *Rights) Reach(operation string, wholeRoles bool) (reach []record.Pattern) {
 	for _, h := range r.roles {
 		for i := 0; i < len(h.allow) && h.permits(operation); i++ {
-			if wholeRoles || h.on == nil || slices.ContainsFunc(h.on, h.allow[i].Within) {
+			if wholeRoles || h.grantsItself() || h.on == nil || slices.ContainsFunc(h.on, h.allow[i].Within) {
 				reach = append(reach, h.allow[i])
 				continue
 			}
@@ -92,4 +93,8 @@ func (r *Rights) Reach(operation string, wholeRoles bool) (reach []record.Patter
 		}
 	}
 	return reach
+}
+
+func (h *heldRole) grantsItself() bool {
+	return h.permits("access.change") && slices.ContainsFunc(h.allow, record.Pattern{What: record.PatternRole, Name: h.Name}.Within)
 }

@@ -115,7 +115,7 @@ func resourcesIn(texts []string) (patterns []record.Pattern) {
 func (d *delegate) namesFor(op adminapi.Op, kind record.PatternKind) (names []record.Pattern) {
 	byMember := slices.ContainsFunc(d.caller.Creators, func(p record.Principal) bool { return !slices.Contains(d.resolver.api.c.Standing, p) })
 	reach := d.rights.Reach(op.String(), byMember)
-	if !slices.ContainsFunc(reach, func(p record.Pattern) bool { return !p.One() }) {
+	if kind == record.PatternUpstream && !slices.ContainsFunc(reach, func(p record.Pattern) bool { return !p.One() }) {
 		reach = d.rights.Reach(op.String(), true)
 	}
 	for _, p := range reach {
