@@ -35,15 +35,21 @@ func (m *merging) withoutNewRecipients(own, later *record.Object) *record.Object
 	}
 	trusted := *later
 	if trusted.Spec, _ = record.Encode(g); !bytes.Equal(trusted.Spec, later.Spec) { // it was just decoded
-		for _, id := range later.References() {
-			if !m.t.exists(id) {
-				effect += "; first add " + id.String() + " again with mcpraft credentials add"
-			}
-		}
+		effect += m.missingCredentials(later.References())
 		m.command = &PutObject{Object: *later}
 		m.list(Unresolved, "was set to send content elsewhere"+changedValues(valuesOf(&trusted), valuesOf(later))+"; "+effect)
 	}
 	return &trusted
+}
+
+// missingCredentials returns the steps that must precede a command that names the credentials.
+func (m *merging) missingCredentials(ids []record.ObjectID) (steps string) {
+	for _, id := range ids {
+		if !m.t.exists(id) {
+			steps += "; first add " + id.String() + " again with mcpraft credentials add"
+		}
+	}
+	return steps
 }
 
 // restoredService returns the restored guardrail whose service can perform the external check of g, or nil.

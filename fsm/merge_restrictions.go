@@ -82,7 +82,11 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 	}
 	mergeOperations(m, own, later, put)
 	own.Operations = later.Operations // mergeOperations has named them
-	listRemainingChanges(m, &upstreams.table, own, later, authenticationArguments(own, later)...)
+	if repeat := authenticationArguments(own, later); repeat != nil {
+		m.list(Undone, describeChange(&upstreams.table, own, later)+m.missingCredentials(later.References()), repeat...)
+	} else {
+		listRemainingChanges(m, &upstreams.table, own, later)
+	}
 }
 
 // authenticationArguments returns the command that sets how an upstream and the gateway authenticate each
