@@ -6,8 +6,11 @@ policy-proof: ## run the policy model for HISTORIES=20000 histories
 	POLICY_HISTORIES=$(or $(HISTORIES),20000) $(GO) test -v -count=1 -timeout 4h ./test/policy
 
 .PHONY: administration-proof
-administration-proof: ## run the model of administration for SEQUENCES=5000 sequences
-	ADMIN_SEQUENCES=$(or $(SEQUENCES),5000) $(GO) test -v -count=1 -timeout 4h ./test/administration
+administration-proof: ## run the model of administration for SEQUENCES=5000 sequences, in batches of 250
+	@# A process retains some memory of each sequence, so each runs one batch.
+	for seed in $$(seq 0 250 $$(($(or $(SEQUENCES),5000) - 1))); do \
+		ADMIN_SEED=$$seed ADMIN_SEQUENCES=250 $(GO) test -count=1 -timeout 1h ./test/administration || exit 1; \
+	done
 
 .PHONY: cache-proof
 cache-proof: ## check random rules, calls and changes on three nodes against a model of cache isolation; STEPS=1000000
