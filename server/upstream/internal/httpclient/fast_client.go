@@ -276,12 +276,17 @@ func (c *Conn) queueRequest(r *Request) error {
 
 // newResponse wraps res. The connection returns to the pool at the end of the body.
 func (w *fastClient) newResponse(ctx context.Context, c *Conn, stop func() bool, res *http.Response) Response {
-	b := &fastBody{ctx: ctx, c: c, source: res.Body, stop: stop, reusable: w.recordResponse(c, res.Header.Get("Keep-Alive")) && !res.Close}
+	reusable := w.recordResponse(c, res.Header.Get("Keep-Alive")) && !res.Close && !mayCloseAfter(res.StatusCode)
+	b := &fastBody{ctx: ctx, c: c, source: res.Body, stop: stop, reusable: reusable}
 	if res.ContentLength == 0 {
 		b.release(true)
 	}
 	return Response{Status: res.StatusCode, Header: res.Header, Length: res.ContentLength, Body: b, raw: b}
 }
+
+// mayCloseAfter reports whether servers close the connection after a status without announcing it.
+// uvicorn does so after an unhandled exception, and the next request on that connection would be lost.
+func mayCloseAfter(status int) bool { return status == http.StatusInternalServerError }
 
 // recordResponse records a response with the given Keep-Alive header, sets the expiry of c, and
 // reports whether c can be reused.

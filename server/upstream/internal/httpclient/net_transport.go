@@ -103,7 +103,9 @@ func (c *netTransport) roundTrip(ctx context.Context, r *Request) (Response, err
 		}
 		return Response{}, err
 	}
-	body.source = res.Body
+	if body.source = res.Body; mayCloseAfter(res.StatusCode) { // net/http cannot close one idle connection
+		body.afterClose = c.transport.Load().CloseIdleConnections
+	}
 	return Response{Status: res.StatusCode, Header: res.Header, Length: res.ContentLength, Body: body, raw: body}, nil
 }
 
@@ -113,6 +115,8 @@ type netBody struct {
 	cancel context.CancelCauseFunc // ends the exchange
 	stop   func() bool             // unbinds the context that calls cancel
 	ended  bool
+
+	afterClose func() // may be nil
 }
 
 // newNetBody returns a body and the context for its request, which ends with ctx until the body is
@@ -148,6 +152,9 @@ func (b *netBody) Read(p []byte) (int, error) {
 }
 
 func (b *netBody) Close() error {
+	if b.afterClose != nil {
+		defer b.afterClose()
+	}
 	defer b.release()
 	return b.source.Close()
 }
