@@ -2,7 +2,6 @@ package openapi
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,16 +12,16 @@ import (
 )
 
 const (
-	maxSchemaBytes = 8 << 10  // of an operation's schemas, unless their first level needs more
-	maxFlatBytes   = 32 << 10 // of the first level
+	maxSchemaBytes = 8 << 10  // of an operation's schemas, unless their required values and first level need more
+	maxFlatBytes   = 32 << 10 // of those
 	maxLevels      = 12
 )
 
 // arguments names the inputs, and gives each a constant or a schema.
 func (c *conversion) arguments() (map[string]rest.Argument, error) {
 	names := c.argumentNames()
-	for _, in := range c.inputs {
-		c.setConstant(in, names[in])
+	if err := c.applyConstants(names); err != nil {
+		return nil, err
 	}
 	if err := c.fitSchemas(); err != nil {
 		return nil, err
@@ -75,52 +74,46 @@ func (c *conversion) argumentNames() map[*input]string {
 	return names
 }
 
-// setConstant applies Options.Set. The value is text, unless the input needs JSON.
-func (c *conversion) setConstant(in *input, name string) {
-	for _, key := range []string{in.Name, name} {
-		value, ok := c.Set[key]
-		if !ok {
-			continue
-		}
-		delete(c.unused, key)
-		in.Value = strictjson.AppendQuote(nil, value)
-		merged, _ := c.document.merge(in.schema) // already checked
-		if !merged.isScalar() && json.Valid([]byte(value)) {
-			in.Value = strictjson.Sorted([]byte(value))
-		}
-	}
-}
-
-// fitSchemas writes the schemas in as much detail as fits. It first shortens descriptions, and then
-// removes levels.
+// fitSchemas writes the schemas in as much detail as fits. It first shortens descriptions, then removes
+// levels of optional values, and then those of required values.
 func (c *conversion) fitSchemas() error {
-	err := c.writeSchemas(maxLevels, false, maxSchemaBytes)
+	d := detail{levels: maxLevels, optionalLevels: maxLevels}
+	err := c.writeSchemas(d, maxSchemaBytes)
 	if !errors.Is(err, errSchemaSize) {
 		return err
 	}
-	levels := maxLevels + 1
-	for errors.Is(err, errSchemaSize) && levels > 0 {
+	d.brief = true
+	for err = c.writeSchemas(d, maxSchemaBytes); errors.Is(err, errSchemaSize) && d.levels > 0; {
+		if d.optionalLevels > 0 {
+			d.optionalLevels--
+		} else {
+			d.levels--
+		}
 		limit := maxSchemaBytes
-		if levels--; levels <= 1 {
+		if d.optionalLevels == 0 {
 			limit = maxFlatBytes
 		}
-		err = c.writeSchemas(levels, true, limit)
+		err = c.writeSchemas(d, limit)
 	}
-	if levels == maxLevels {
-		c.warn("its schema exceeds %d KiB, so it is simplified: descriptions are shortened and long enums are omitted", maxSchemaBytes>>10)
-	} else {
-		c.warn("its schema exceeds %d KiB, so it is simplified: values below level %d have only a type", maxSchemaBytes>>10, levels)
+	const simplified = "its schema exceeds %d KiB, so it is simplified: "
+	switch {
+	case d.levels < maxLevels:
+		c.warn(simplified+"optional values, and all values below level %d, have only a type", maxSchemaBytes>>10, d.levels)
+	case d.optionalLevels < maxLevels:
+		c.warn(simplified+"optional values below level %d have only a type", maxSchemaBytes>>10, d.optionalLevels+1)
+	default:
+		c.warn(simplified+"descriptions are shortened and long enums are omitted", maxSchemaBytes>>10)
 	}
 	return err
 }
 
-func (c *conversion) writeSchemas(levels int, brief bool, limit int) error {
-	w := schemaWriter{document: c.document, brief: brief, budget: limit, active: map[node]bool{}}
+func (c *conversion) writeSchemas(d detail, limit int) error {
+	w := c.newWriter(d, limit)
 	for _, in := range c.inputs {
 		if in.Value != nil {
 			continue
 		}
-		s := w.input(in, levels)
+		s := w.input(in)
 		if w.err != nil {
 			return w.err
 		}

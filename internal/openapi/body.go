@@ -29,7 +29,7 @@ func (in *input) setEncoding(name string, field rest.Field) {
 func (c *conversion) addBody(parameters []node) error {
 	body, err := c.swaggerBody(parameters)
 	if declared := c.endpoint.get("requestBody"); declared.exists() {
-		body, err = requestBody(declared)
+		body, err = c.document.requestBody(declared)
 	}
 	if err != nil || body == nil {
 		return err
@@ -40,15 +40,16 @@ func (c *conversion) addBody(parameters []node) error {
 	case body.Required || slices.Contains([]string{"POST", "PUT", "PATCH"}, c.endpoint.method):
 		return err
 	default:
-		c.warn("the optional body is omitted: %v", err)
+		c.drop(rest.InBody, body.Name, err.Error())
 	}
 	return nil
 }
 
 // requestBody returns the most suitable form of a body, or nil if it has none.
-func requestBody(declared node) (*input, error) {
+func (d *Document) requestBody(declared node) (*input, error) {
 	declared, err := declared.resolve()
 	contentType := bestType(contentTypes(declared))
+	contentType = d.patchType(contentType, contentTypes(declared), declared.get("content").get(contentType).resolved().get("schema"))
 	if contentType == "" {
 		return nil, err
 	}
@@ -63,11 +64,25 @@ func requestBody(declared node) (*input, error) {
 	return body, err
 }
 
+// patchType replaces JSON Patch, which is a list, with merge patch if the schema is an object. Kubernetes
+// declares one schema for both.
+func (d *Document) patchType(best string, offered []string, schema node) string {
+	const mergePatch = "application/merge-patch+json"
+	if best == "application/json-patch+json" && slices.Contains(offered, mergePatch) && !slices.Contains(d.unwrap(schema).types(), "array") {
+		return mergePatch
+	}
+	return best
+}
+
 // encodingOf converts the encoding of a field. A style replaces the content type.
 func encodingOf(encoding node) rest.Field {
 	if !encoding.has("style") && !encoding.has("explode") {
-		contentType := bestType(strings.Split(encoding.get("contentType").text(), ","))
-		return rest.Field{ContentType: strings.TrimSpace(contentType)}
+		declared := encoding.get("contentType").text()
+		contentType := strings.TrimSpace(bestType(strings.Split(declared, ",")))
+		if strings.ContainsAny(declared, ",*") && rest.MediaOf(contentType) == rest.Binary {
+			contentType = rest.OctetStream // a file whose content decides
+		}
+		return rest.Field{ContentType: contentType}
 	}
 	if field := styleOf(encoding, rest.InQuery); field != (rest.Field{}) {
 		return field
@@ -76,7 +91,8 @@ func encodingOf(encoding node) rest.Field {
 }
 
 func (c *conversion) checkBody(body *input) error {
-	merged, err := c.document.merge(body.schema)
+	_, err := c.document.merge(body.schema)
+	merged := c.document.unwrap(body.schema)
 	switch media, method := rest.MediaOf(body.ContentType), c.endpoint.method; {
 	case method == "GET" || method == "HEAD":
 		return fmt.Errorf("a %s request cannot have a body", method)
@@ -89,32 +105,54 @@ func (c *conversion) checkBody(body *input) error {
 	case merged.types() != nil && !slices.Contains(merged.types(), "object"):
 		return errors.New("its body is a form without named fields")
 	case body.fields != nil:
-		return c.omitFields(body, swaggerForm(body.fields))
+		return c.readForm(body, swaggerForm(body.fields))
 	}
-	return c.omitFields(body, merged.object())
+	return c.readForm(body, merged.object())
 }
 
-// omitFields omits the fields of a form that are optional files, or that the credential supplies.
-func (c *conversion) omitFields(body *input, form *object) error {
-	files := 0
+// readForm marks the files of a form. It omits the fields that the credential supplies, and optional files
+// that cannot be sent.
+func (c *conversion) readForm(body *input, form *object) error {
+	canUpload, files := rest.MediaOf(body.ContentType) == rest.Multipart && !c.Unextended, 0
 	for _, name := range slices.Sorted(maps.Keys(form.properties)) {
-		field, _ := c.document.merge(form.properties[name]...) // writing the schema reports errors
-		items, _ := c.document.merge(field.all("items")...)
+		field := c.document.unwrap(form.properties[name]...)
+		isList := c.document.unwrap(field.all("items")...).isFile()
 		contentType := body.Encoding[name].ContentType
 		switch {
+		case c.Reserved.Has(rest.InQuery, name):
+			c.record(inFormData, name, Fixed)
 		case c.keys.Has(rest.InQuery, name):
-		case !field.isFile() && !items.isFile() && (contentType == "" || rest.MediaOf(contentType) != rest.Binary):
+			c.drop(inFormData, name, "it is a key, which only a credential can supply")
+		case !field.isFile() && !isList && (contentType == "" || rest.MediaOf(contentType) != rest.Binary):
+			continue
+		case canUpload:
+			body.addFile(name, slices.Contains(field.types(), "array"), form)
 			continue
 		case slices.Contains(form.required, name) || files+1 == len(form.properties):
 			return fmt.Errorf("it requires a file in the field %q", label(name))
 		default:
 			files++
-			c.warn("the optional file %q is omitted", label(name))
+			c.drop(inFormData, name, "it is a file")
 		}
 		body.omitted = append(body.omitted, name)
 		delete(body.Encoding, name)
 	}
 	return nil
+}
+
+// addFile marks a field of form as a file. A single file gets a field for its name.
+func (in *input) addFile(name string, isList bool, form *object) {
+	field := rest.Field{File: true, ContentType: in.Encoding[name].ContentType}
+	if strings.Contains(field.ContentType, "*") {
+		field.ContentType = ""
+	}
+	if filename := name + "_filename"; !isList && rest.IsName(filename) && form.properties[filename] == nil {
+		field.Filename = filename
+	}
+	if in.setEncoding(name, field); in.files == nil {
+		in.files = map[string]bool{}
+	}
+	in.files[name] = isList
 }
 
 func contentTypes(owner node) (names []string) {

@@ -1,6 +1,7 @@
 package openapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -39,9 +40,10 @@ func report(r *Result, err error) string {
 	return b.String()
 }
 
-// A convert command without input uses the previous description.
+// A convert command without input uses the previous description. update replaces the previous result.
 func TestConvert(t *testing.T) {
 	var description string
+	var last *Result
 	datadriven.RunTest(t, "testdata/convert", func(t *testing.T, d *datadriven.TestData) string {
 		if d.Input != "" {
 			description = d.Input
@@ -54,7 +56,16 @@ func TestConvert(t *testing.T) {
 			o.Set = map[string]string{set.Vals[0]: set.Vals[1]}
 		}
 		d.MaybeScanArgs(t, "url", &o.BaseURL)
-		return report(convert(t.Context(), description, o))
+		if slashes, ok := d.Arg("slashes"); ok {
+			o.Slashes = map[string]rest.SlashMode{slashes.Vals[0]: rest.SlashMode(slashes.Vals[1])}
+		}
+		o.Authorized, o.Unextended = d.HasArg("authorized"), d.HasArg("unextended")
+		if o.Stored = d.HasArg("update"); o.Stored {
+			o.Previous, o.Excluded = last.Operations(), last.Excluded
+		}
+		r, err := convert(t.Context(), description, o)
+		last = cmp.Or(r, last)
+		return report(r, err)
 	})
 }
 

@@ -21,8 +21,14 @@ type endpoint struct {
 	node
 	item         node // the path item
 	method, path string
-	name         string
+	generated    string // the name that follows from the description alone
+	widest       *rest.Route
 	err          error // why the path item cannot be read
+
+	// retainNames sets these for each conversion.
+	name      string
+	previous  rest.Operation // that had the name
+	displaced bool           // another endpoint has retained the generated name
 }
 
 func (e *endpoint) id() string      { return e.get("operationId").text() }
@@ -48,7 +54,7 @@ func (d *Document) findEndpoints() error {
 		}
 		for _, e := range endpointsOf(path, item) {
 			if !seen[e.request()] {
-				seen[e.request()] = true
+				seen[e.request()], e.widest = true, widestRoute(e.path)
 				d.endpoints = append(d.endpoints, e)
 			}
 		}
@@ -93,12 +99,12 @@ func endpointsOf(path string, declared node) (found []*endpoint) {
 func (d *Document) nameEndpoints() {
 	uses := map[string]int{}
 	for _, e := range d.endpoints {
-		e.name = cmp.Or(sanitize(e.id(), notInToolName), sanitize(strings.ToLower(e.method)+" "+e.path, notInToolName))
-		uses[e.name]++
+		e.generated = cmp.Or(sanitize(e.id(), notInToolName), sanitize(strings.ToLower(e.method)+" "+e.path, notInToolName))
+		uses[e.generated]++
 	}
 	for _, e := range d.endpoints {
-		if uses[e.name] > 1 || len(e.name) > rest.MaxName {
-			e.name = withHash(e.name, e.request())
+		if uses[e.generated] > 1 || len(e.generated) > rest.MaxName {
+			e.generated = withHash(e.generated, e.request())
 		}
 	}
 }

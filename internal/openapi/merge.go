@@ -53,6 +53,23 @@ func (d *Document) merge(schemas ...node) (*merged, error) {
 	return m, nil
 }
 
+// unwrap is like merge, but also looks through an anyOf that only adds null, with which FastAPI marks an
+// optional value. Writing the schema reports errors.
+func (d *Document) unwrap(schemas ...node) *merged {
+	m, _ := d.merge(schemas...)
+	if alternatives := m.alternatives(); len(alternatives) == 1 {
+		m, _ = d.merge(append(slices.Clone(schemas), alternatives...)...)
+	}
+	return m
+}
+
+// alternatives returns the alternatives of m other than null.
+func (m *merged) alternatives() []node {
+	return slices.DeleteFunc(slices.Collect(cmp.Or(m.first("oneOf"), m.first("anyOf")).elements()), func(alternative node) bool {
+		return alternative.get("type").text() == "null"
+	})
+}
+
 func (m *merged) all(keyword string) (values []node) {
 	for _, part := range m.parts {
 		if value := part.get(keyword); value.exists() {

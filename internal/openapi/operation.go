@@ -20,11 +20,17 @@ type conversion struct {
 	*run
 	endpoint *endpoint
 	inputs   []*input
+	fates    []Input
 	warnings []string
+
+	used, usedSlashes map[string]bool // the keys of Set and Slashes that have matched
+	uncovered         string          // why the model would control a constant
 }
 
 func (c *conversion) warn(format string, args ...any) {
-	c.warnings = append(c.warnings, fmt.Sprintf(format, args...))
+	if warning := fmt.Sprintf(format, args...); !slices.Contains(c.warnings, warning) {
+		c.warnings = append(c.warnings, warning)
+	}
 }
 
 func (c *conversion) convert() (Tool, error) {
@@ -48,14 +54,21 @@ func (c *conversion) convert() (Tool, error) {
 	if o.Arguments, err = c.arguments(); err != nil {
 		return Tool{}, err
 	}
+	if err := c.addRoutes(&o, parameters); err != nil {
+		return Tool{}, err
+	}
+	if !c.Unextended {
+		o.Fixed, o.ResponseHeaders = c.fixedNames(), c.responseHeaders()
+	}
 	compiled, err := rest.Compile(o)
 	if err != nil {
 		return Tool{}, err
 	}
-	if o.IsReadOnly() && suggestsWrite(e) {
-		c.warn("its name suggests a write, but %s marks it as read-only; if it writes, set read_only: false", e.method)
+	if o.IsReadOnly() {
+		c.warnOfWrite()
 	}
-	return Tool{Operation: o, Tags: e.tags(), Tokens: tokensOf(compiled.Definition()), Warnings: c.warnings}, nil
+	inputs := c.account(parameters)
+	return Tool{Operation: o, Tags: e.tags(), Tokens: tokensOf(compiled.Definition()), Inputs: inputs, Warnings: c.warnings}, nil
 }
 
 func (c *conversion) checkEndpoint() error {
@@ -85,40 +98,44 @@ func (e *endpoint) describe() string {
 	return label(e.request())
 }
 
-// accept returns the Accept header for the successful responses, or "" if the default is suitable.
-func (c *conversion) accept() (string, error) {
-	responses := c.endpoint.get("responses").resolved()
-	types := c.swaggerTypes("produces")
-	for status, response := range responses.members() {
-		if strings.HasPrefix(status, "2") {
-			types = append(types, contentTypes(response.resolved())...)
-		}
-	}
-	finite := slices.DeleteFunc(slices.Clone(types), func(name string) bool { return strings.HasPrefix(name, "text/event-stream") })
-	if len(finite) == 0 && (len(types) > 0 || responses.has("101")) {
-		return "", errors.New("its response is a stream")
-	}
-	best := bestType(finite)
-	if best == "application/json" || rest.MediaOf(best) == rest.Binary || strings.Contains(best, "*") {
-		return "", nil
-	}
-	return label(best) + ", */*;q=0.8", nil
-}
+// A verb is what the name of an operation suggests.
+type verb int
+
+const (
+	unknownVerb verb = iota
+	readVerb
+	writeVerb
+)
 
 var (
 	wordPattern = regexp.MustCompile(`[A-Z]?[a-z]+|[A-Z]+`)
-	readVerbs   = strings.Fields("get list search find read check show fetch retrieve describe query download")
-	writeVerbs  = strings.Fields("create add update set delete remove destroy send cancel reset revoke purge enable disable restart logout")
+	readVerbs   = strings.Fields("get list search find read check show fetch retrieve describe query download count lookup view")
+	writeVerbs  = strings.Fields(`activate add append approve assign cancel clear copy create deactivate delete destroy disable edit
+		enable execute insert invite logout modify move publish purge reboot reject remove rename replace reset restart restore
+		revert revoke rotate save send set submit subscribe terminate toggle unlock unsubscribe update upload upsert write`)
 )
 
-// suggestsWrite reports whether the first verb in an endpoint's ID, or else its path, is a write.
-func suggestsWrite(e *endpoint) bool {
+// verbOf classifies the first verb in an endpoint's ID, or else in its path.
+func verbOf(e *endpoint) verb {
 	for _, word := range wordPattern.FindAllString(cmp.Or(e.id(), e.path), -1) {
-		if word = strings.ToLower(word); slices.Contains(readVerbs, word) || slices.Contains(writeVerbs, word) {
-			return slices.Contains(writeVerbs, word)
+		switch word = strings.ToLower(word); {
+		case slices.Contains(readVerbs, word):
+			return readVerb
+		case slices.Contains(writeVerbs, word):
+			return writeVerb
 		}
 	}
-	return false
+	return unknownVerb
+}
+
+// warnOfWrite warns if a read-only operation could write.
+func (c *conversion) warnOfWrite() {
+	switch v := verbOf(c.endpoint); {
+	case v == writeVerb:
+		c.warn("its name suggests a write, but %s marks it as read-only; if it writes, set read_only: false", c.endpoint.method)
+	case v == unknownVerb && c.writesByGet:
+		c.warn("%s marks it as read-only, but this API seems to write with GET; if it writes, set read_only: false", c.endpoint.method)
+	}
 }
 
 // tokensOf estimates the size of the parts of a definition that a model reads.

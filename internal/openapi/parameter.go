@@ -20,8 +20,13 @@ type input struct {
 	rest.Argument
 	description string
 	schema      node
-	fields      []node   // Swagger's formData parameters, instead of schema
-	omitted     []string // fields of a form that cannot be sent
+	fields      []node          // Swagger's formData parameters, instead of schema
+	omitted     []string        // fields of a form that cannot be sent
+	files       map[string]bool // fields of a form that are files; true for a list
+}
+
+func (in *input) isText() bool {
+	return in.In == rest.InBody && rest.MediaOf(in.ContentType) == rest.Text
 }
 
 // parameters returns the parameters of the operation, and those of its path that it does not replace.
@@ -62,8 +67,10 @@ func (c *conversion) addParameters(parameters []node, path *template) error {
 		in := &input{description: p.get("description").text()}
 		in.In, in.Name, in.Required = p.get("in").text(), p.get("name").text(), p.get("required").isTrue()
 		if key, ok := path.variables[in.Name]; ok && in.In == rest.InPath {
+			c.record(in.In, in.Name, Sent)
 			in.In, in.Name = rest.InQuery, key
 		}
+		in.Required = in.Required && !c.repeatsCredential(in.In, in.Name)
 		if c.isSupplied(in, path) || in.In == rest.InPath && !slices.Contains(undeclared, in.Name) {
 			continue
 		}
@@ -72,11 +79,13 @@ func (c *conversion) addParameters(parameters []node, path *template) error {
 		}
 		switch err := c.readParameter(in, p); {
 		case err == nil:
-			c.inputs = append(c.inputs, in)
+			if c.inputs = append(c.inputs, in); p.get("in").text() == "querystring" {
+				c.record("querystring", in.Name, Sent)
+			}
 		case in.Required || in.In == rest.InPath:
 			return fmt.Errorf("it requires the parameter %q: %w", label(in.Name), err)
 		default:
-			c.warn("the optional parameter %q is omitted: %v", label(in.Name), err)
+			c.drop(p.get("in").text(), in.Name, err.Error())
 		}
 	}
 	for _, name := range undeclared {
@@ -87,13 +96,26 @@ func (c *conversion) addParameters(parameters []node, path *template) error {
 
 // isSupplied reports whether the gateway, the path or the body provides a parameter.
 func (c *conversion) isSupplied(in *input, path *template) bool {
-	if in.In == rest.InBody || in.In == inFormData {
-		return true
+	_, constant := c.Set[in.Name]
+	isKey := c.keys.Has(in.In, in.Name) || in.In == rest.InHeader && strings.EqualFold(in.Name, "Authorization")
+	switch {
+	case in.In == rest.InBody || in.In == inFormData:
+	case constant && !c.Reserved.Has(in.In, in.Name):
+		return false
+	case isKey && !c.Reserved.Has(in.In, in.Name):
+		c.drop(in.In, in.Name, "it is a key, which only a credential can supply")
+	case isKey || gatewayHeaders.Has(in.In, in.Name) || path.fixed.Has(in.In, in.Name):
+		c.record(in.In, in.Name, Fixed)
+	default:
+		return false
 	}
-	if _, constant := c.Set[in.Name]; constant {
-		return c.Reserved.Has(in.In, in.Name)
-	}
-	return c.keys.Has(in.In, in.Name) || gatewayHeaders.Has(in.In, in.Name) || path.fixed.Has(in.In, in.Name)
+	return true
+}
+
+// repeatsCredential reports whether a parameter or form field is another way to send the upstream's
+// credential. A model has no such token, so the input must be optional.
+func (c *conversion) repeatsCredential(in, name string) bool {
+	return c.Authorized && in != rest.InPath && (strings.EqualFold(name, "token") || rest.MatchName(name, "access_token") == rest.FullMatch)
 }
 
 // readParameter completes in, or returns the reason why it cannot be sent.

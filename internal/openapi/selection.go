@@ -19,6 +19,11 @@ type Selection struct {
 	Tags, Methods []string
 	Only, Except  []string // names or operation IDs, with wildcards
 	All           bool     // allows an empty selection above MaxUnselected
+
+	// Stored marks the selection of an earlier conversion, in which a selector can have become unused.
+	Stored bool
+	// Excluded holds the requests that names in Except have matched. They stay excluded if their names change.
+	Excluded []string
 }
 
 // IsZero reports whether nothing was selected explicitly.
@@ -40,12 +45,32 @@ func (e *endpoint) matches(pattern string) bool {
 	return byName || byID && pattern != "" || e.hasName(pattern)
 }
 
-func (d *Document) selected(s *Selection) ([]*endpoint, error) {
+// matchesOnly is like matches, but ignores an ID that the description has taken from another tool.
+func (e *endpoint) matchesOnly(pattern string) bool {
+	byName, _ := path.Match(pattern, e.name)
+	return byName || !e.displaced && e.matches(pattern)
+}
+
+// isExcepted reports whether a pattern of Except matches e. A stored exception has already spared
+// a renamed tool, so it cannot mean that tool's new ID.
+func (s *Selection) isExcepted(e *endpoint, pattern string) bool {
+	return e.matches(pattern) && !(s.Stored && e.name != e.generated && !e.displaced)
+}
+
+// selected returns the endpoints of s. It adds its warnings and the excluded requests to r.
+func (d *Document) selected(s *Selection, r *Result) ([]*endpoint, error) {
 	if s.IsZero() && len(d.endpoints) > MaxUnselected {
 		return nil, fault.New(fault.Invalid, "the description has %d operations, and each tool uses model context; above %d, a selection is required", len(d.endpoints), MaxUnselected).
 			WithHint("add --tag, --method, --only or --except, or --all; %s", d.describeTags())
 	}
-	selected := slices.Clone(d.endpoints)
+	selected := slices.DeleteFunc(slices.Clone(d.endpoints), func(e *endpoint) bool {
+		named := slices.ContainsFunc(s.Except, func(name string) bool { return e.hasName(name) && s.isExcepted(e, name) })
+		if !named && (s.Excluded == nil || !slices.Contains(s.Excluded, Identity(e.target()))) {
+			return false
+		}
+		r.Excluded = append(r.Excluded, Identity(e.target()))
+		return e.err == nil
+	})
 	for _, selector := range []struct {
 		flag    string
 		values  []string
@@ -53,11 +78,15 @@ func (d *Document) selected(s *Selection) ([]*endpoint, error) {
 	}{
 		{"tag", s.Tags, (*endpoint).hasTag},
 		{"method", s.Methods, (*endpoint).hasMethod},
-		{"only", s.Only, (*endpoint).matches},
-		{"except", s.Except, (*endpoint).matches},
+		{"only", s.Only, (*endpoint).matchesOnly},
+		{"except", s.Except, s.isExcepted},
 	} {
 		for _, value := range selector.values {
-			if !slices.ContainsFunc(d.endpoints, func(e *endpoint) bool { return selector.matches(e, value) }) {
+			switch {
+			case slices.ContainsFunc(d.endpoints, func(e *endpoint) bool { return selector.matches(e, value) }):
+			case s.Stored:
+				r.Warnings = append(r.Warnings, fmt.Sprintf("the stored selection has --%s %q, which no longer matches an operation; selection flags replace it", selector.flag, value))
+			default:
 				return nil, d.unmatched(selector.flag, value)
 			}
 		}

@@ -3,6 +3,7 @@ package openapi
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -88,4 +89,25 @@ func (d *Document) basePathWarning(baseURL string) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("the base URL has no path, but the description's server has the path %s", label(declared.Path))}
+}
+
+// checkLocalServer warns if a downloaded description names its server as that server sees itself, such as
+// http://0.0.0.0:3000. A node would connect to its own machine instead.
+func (d *Document) checkLocalServer(r *Result) {
+	origin := d.root.file.location
+	server, err := url.Parse(r.BaseURL)
+	if err != nil || origin.Host == "" || server.Host == origin.Host || !isLocalHost(server.Hostname()) {
+		return
+	}
+	suggested := url.URL{Scheme: origin.Scheme, Host: origin.Host, Path: server.Path}
+	r.Warnings = append(r.Warnings, fmt.Sprintf("the description's server, %s, is a local address for each node; if the API is where its description is, add the URL %s", label(server.Host), &suggested))
+	r.LocalServer = !isLocalHost(origin.Hostname())
+}
+
+func isLocalHost(host string) bool {
+	if address, err := netip.ParseAddr(host); err == nil {
+		address = address.Unmap()
+		return address.IsLoopback() || address.IsUnspecified() || address.IsLinkLocalUnicast()
+	}
+	return strings.HasSuffix("."+strings.TrimSuffix(strings.ToLower(host), "."), ".localhost")
 }

@@ -64,7 +64,7 @@ func (c *conversion) swaggerBody(parameters []node) (*input, error) {
 	for _, p := range parameters {
 		switch p.get("in").text() {
 		case rest.InBody:
-			body := newBody(cmp.Or(bestType(consumes), "application/json"))
+			body := newBody(c.document.patchType(cmp.Or(bestType(consumes), "application/json"), consumes, p.get("schema")))
 			body.Required, body.schema, body.description = p.get("required").isTrue(), p.get("schema"), p.get("description").text()
 			return body, nil
 		case inFormData:
@@ -82,6 +82,9 @@ func (c *conversion) swaggerBody(parameters []node) (*input, error) {
 	}
 	forms := slices.DeleteFunc(consumes, func(name string) bool { return !isForm(name) })
 	form.ContentType = cmp.Or(bestType(forms), form.ContentType)
+	if slices.ContainsFunc(form.fields, func(p node) bool { return p.get("type").text() == "file" }) && (len(forms) != 1 || rest.MediaOf(forms[0]) == rest.Multipart) {
+		form.ContentType = "multipart/form-data"
+	}
 	return form, nil
 }
 

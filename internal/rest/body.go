@@ -1,13 +1,9 @@
 package rest
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"mime/multipart"
-	"net/textproto"
 	"slices"
-	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 )
@@ -23,7 +19,7 @@ func (b *builder) addBody(in *input, value []byte) error {
 			if text(m.Name) == "_method" {
 				return errors.New(`the key "_method" would override the method`)
 			}
-			if name := text(m.Name); !in.shape.declares(name) && b.tool.hasConstant(name) {
+			if name := text(m.Name); !b.tool.isFixed(name) && b.tool.contradictsConstant(name, m.Value) {
 				return fmt.Errorf("the key %.80q would overwrite a constant parameter", name)
 			}
 		}
@@ -88,7 +84,12 @@ func (in *input) shadowsField(field, key string) bool {
 // addField serializes one field of a form. Without an encoding, OpenAPI sends an object as JSON, and
 // repeats the field for each element of an array.
 func (s *serializer) addField(name string, encoding Field, value []byte) error {
-	s.Field = encoding
+	if s.Field = encoding; encoding.File {
+		s.Field = Field{}
+		if value[0] == '{' {
+			return errors.New("must be of type string")
+		}
+	}
 	switch {
 	case isNull(value) && MediaOf(s.ContentType) != JSON:
 		return nil
@@ -107,39 +108,10 @@ func (s *serializer) addField(name string, encoding Field, value []byte) error {
 	return s.addPairs(name, value)
 }
 
-func (b *builder) addMultipart(in *input, form []byte) error {
-	pairs, types, err := b.formFields(in, form, verbatim)
-	if err != nil {
-		return err
-	}
-	var body bytes.Buffer
-	w := multipart.NewWriter(&body) // its boundary is random, so a value cannot contain it
-	for i, p := range pairs {
-		if strings.ContainsAny(p.key, `"\;%`) { // parsers disagree on their escaping
-			return fmt.Errorf(`the key %.80q must not contain " \ ; or %%`, p.key)
-		}
-		header := textproto.MIMEHeader{"Content-Disposition": {`form-data; name="` + p.key + `"`}}
-		if types[i] != "" {
-			header.Set("Content-Type", types[i])
-		}
-		part, err := w.CreatePart(header)
-		if err == nil {
-			_, err = part.Write([]byte(p.value))
-		}
-		if err != nil {
-			return err
-		}
-	}
-	err = w.Close()
-	b.Header.Set("Content-Type", w.FormDataContentType())
-	b.Body = body.Bytes()
-	return err
-}
-
-// hasConstant reports whether key names a constant in the path or the query. Some frameworks merge those
-// with a JSON body, and prefer the body.
-func (t *Tool) hasConstant(key string) bool {
+// contradictsConstant reports whether a field gives another value to a constant in the path or the query.
+// Some frameworks merge those with a JSON body, and prefer the body.
+func (t *Tool) contradictsConstant(key string, value []byte) bool {
 	return slices.ContainsFunc(t.inputs, func(in *input) bool {
-		return in.Value != nil && (in.In == InPath || in.In == InQuery) && overlaps(in.Name, key)
+		return in.Value != nil && (in.In == InPath || in.In == InQuery) && overlaps(in.Name, key) && !isConstant(value, text(in.Value))
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"unicode"
 
 	"golang.org/x/net/http/httpguts"
@@ -22,6 +23,8 @@ type Tool struct {
 	operation Operation
 	target    target
 	inputs    []*input // sorted by argument
+	fixed     []fixedField
+	others    func() []*Route // that a request must not match
 }
 
 // An input is an Argument with its defaults filled in.
@@ -29,6 +32,9 @@ type input struct {
 	Argument
 	argument string
 	shape    *shape
+
+	resource   *Route // the form of a path value, if its schema requires one
+	insertions []insertion
 }
 
 var (
@@ -92,7 +98,13 @@ func Compile(o Operation) (*Tool, error) {
 	case hasControl(o.Accept):
 		return nil, errors.New("accept must not contain control characters")
 	}
+	for _, template := range o.OtherRoutes {
+		if !strings.HasPrefix(template, "/") || len(template) > MaxURL {
+			return nil, fmt.Errorf("other_routes has %.80q, which is not a path such as /users/me", template)
+		}
+	}
 	t := &Tool{operation: o}
+	t.others = sync.OnceValue(t.storedRoutes)
 	if t.target, err = parseTarget(path); err != nil {
 		return nil, err
 	}
@@ -106,7 +118,7 @@ func Compile(o Operation) (*Tool, error) {
 			return nil, fmt.Errorf("the path variable %q has no argument", variable)
 		}
 	}
-	return t, t.checkConstants()
+	return t, cmp.Or(t.compileConstants(), t.checkConstants())
 }
 
 func (t *Tool) addInput(name string, a Argument) error {
@@ -132,7 +144,12 @@ func (t *Tool) addInput(name string, a Argument) error {
 	default:
 		a.Style = cmp.Or(a.Style, styles[a.In][0])
 	}
-	t.inputs = append(t.inputs, &input{Argument: a, argument: name, shape: shapeOf(strictjson.Compact(a.Schema), shapeDepth)})
+	schema := strictjson.Compact(a.Schema)
+	in := &input{Argument: a, argument: name, shape: shapeOf(schema, shapeDepth)}
+	if a.In == InPath {
+		in.resource = resourceOf(schema)
+	}
+	t.inputs = append(t.inputs, in)
 	return nil
 }
 
@@ -162,8 +179,12 @@ func (a *Argument) Check() error {
 		return fmt.Errorf("only the gateway can set the header %s", a.Name)
 	case a.In == InQuery && methodOverrides.Has(InQuery, a.Name):
 		return fmt.Errorf("the parameter %q would override the method", a.Name)
-	case a.Slashes && a.In != InPath:
+	case a.SlashMode() != "" && a.In != InPath:
 		return errors.New("slashes applies only in the path")
+	case a.Slashes && a.EncodedSlashes != nil:
+		return errors.New("only one of slashes and encoded_slashes can be set")
+	case len(a.Insert) > 0 && (a.Value != nil || MediaOf(a.ContentType) == Text):
+		return errors.New("insert cannot be used with a value or a text body")
 	case a.Schema != nil && (strictjson.Rules{}.Valid(a.Schema) != nil || strictjson.Compact(a.Schema)[0] != '{'):
 		return errors.New("the schema must be an object")
 	case a.ContentType != "" && MediaOf(a.ContentType) == Binary:
@@ -172,14 +193,20 @@ func (a *Argument) Check() error {
 		return errors.New("encoding applies only to a form or multipart body")
 	}
 	for _, name := range slices.Sorted(maps.Keys(a.Encoding)) {
-		if err := a.Encoding[name].check(InQuery); err != nil {
+		field := a.Encoding[name]
+		if field.File && MediaOf(a.ContentType) != Multipart || field.Filename != "" && !field.File {
+			return fmt.Errorf("field %.80q: a file needs a multipart body, and filename needs a file", name)
+		}
+		if err := field.check(InQuery); err != nil {
 			return fmt.Errorf("field %.80q: %w", name, err)
 		}
 	}
 	return a.field().check(a.In)
 }
 
-func (a *Argument) field() Field { return Field{a.Style, a.Explode, a.ContentType} }
+func (a *Argument) field() Field {
+	return Field{Style: a.Style, Explode: a.Explode, ContentType: a.ContentType}
+}
 
 func (f Field) check(in string) error {
 	if f.Style != "" && !slices.Contains(styles[in], f.Style) {

@@ -53,10 +53,12 @@ func (t *Tool) Definition() []byte {
 
 // mappingDigest covers the parts of the operation that the definition does not show.
 func (t *Tool) mappingDigest() []byte {
-	mapping := Operation{Accept: t.operation.Accept, Arguments: map[string]Argument{}}
+	mapping := Operation{Accept: t.operation.Accept, Fixed: t.operation.Fixed, Arguments: map[string]Argument{}}
 	for _, in := range t.inputs {
 		a := in.Argument
-		a.Schema = nil
+		if a.Schema = nil; a.SlashMode() == NoSlashes { // the default
+			a.EncodedSlashes = nil
+		}
 		mapping.Arguments[in.argument] = a
 	}
 	encoded, _ := strictjson.Marshal(mapping)

@@ -1,6 +1,9 @@
 package rest
 
-import "strings"
+import (
+	"strings"
+	"time"
+)
 
 // A Media is a class of media types that are encoded alike.
 type Media int
@@ -40,4 +43,18 @@ func MediaOf(contentType string) Media {
 func mediaName(contentType string) string {
 	name, _, _ := strings.Cut(contentType, ";")
 	return strings.ToLower(strings.TrimSpace(name))
+}
+
+// ReadLimit returns how long a response without a length can stay open after its headers. Descriptions
+// rarely declare an endless response, and any type can be one, such as a log or a Kubernetes watch.
+func ReadLimit(contentType string) time.Duration {
+	name := mediaName(contentType)
+	switch {
+	case name == "text/event-stream":
+		return 3 * time.Second
+	case strings.HasSuffix(name, "ndjson"), strings.HasSuffix(name, "jsonl"), strings.HasSuffix(name, "json-seq"),
+		strings.HasSuffix(name, "stream+json"), name == "multipart/x-mixed-replace":
+		return 10 * time.Second
+	}
+	return 30 * time.Second
 }

@@ -2,7 +2,8 @@
 // does no I/O. Start with [Compile], which validates an [Operation].
 //
 // A request means what access rules and guardrails saw. No argument can change the structure of the
-// path, the host, another parameter or a credential. Values are never coerced, defaulted or rounded.
+// path, the host, another parameter or a credential, or select another operation. Values are never
+// coerced, defaulted or rounded.
 package rest
 
 import (
@@ -49,6 +50,12 @@ type Operation struct {
 	ReadOnly    *bool               `json:"read_only,omitempty"` // overrides the hint that follows from the method
 	Accept      string              `json:"accept,omitempty"`    // the Accept header; the default prefers JSON
 	Arguments   map[string]Argument `json:"arguments,omitempty"`
+
+	// OtherRoutes holds the API's other paths for this method that the arguments must not form; see
+	// [NewRoute]. It is nil if they are unknown, and empty if there are none.
+	OtherRoutes     []string          `json:"other_routes,omitzero"`
+	Fixed           map[string]string `json:"fixed,omitempty"`            // names that can have only one value, at any depth of any argument
+	ResponseHeaders []string          `json:"response_headers,omitempty"` // returned in addition to the standard headers
 }
 
 // An Argument is a parameter or the body of a request.
@@ -63,6 +70,9 @@ type Argument struct {
 	Encoding    map[string]Field `json:"encoding,omitempty"` // of the fields of a form or multipart body
 	Value       json.RawMessage  `json:"value,omitzero"`     // a constant, which clients neither see nor set
 	Schema      json.RawMessage  `json:"schema,omitzero"`
+
+	EncodedSlashes *bool                      `json:"encoded_slashes,omitempty"` // a path value can contain a slash, which is sent as %2F
+	Insert         map[string]json.RawMessage `json:"insert,omitempty"`          // constant fields, by JSON pointer; see [Each]
 }
 
 // A Field describes the serialization of one field of a form.
@@ -70,6 +80,23 @@ type Field struct {
 	Style       string `json:"style,omitempty"`
 	Explode     *bool  `json:"explode,omitempty"`
 	ContentType string `json:"content_type,omitempty"`
+	File        bool   `json:"file,omitzero"`      // the value is base64, and is sent as a file part
+	Filename    string `json:"filename,omitempty"` // the field that holds the file's name
+}
+
+// ExtendedSince is the cluster version from which an operation can be extended. Older nodes would drop it.
+const ExtendedSince = 5
+
+// IsExtended reports whether o has a field that needs [ExtendedSince].
+func (o *Operation) IsExtended() bool {
+	extended := o.OtherRoutes != nil || len(o.Fixed)+len(o.ResponseHeaders) > 0
+	for _, a := range o.Arguments {
+		extended = extended || a.EncodedSlashes != nil || len(a.Insert) > 0
+		for _, field := range a.Encoding {
+			extended = extended || field.File || field.Filename != ""
+		}
+	}
+	return extended
 }
 
 // Method returns the HTTP method.

@@ -21,6 +21,8 @@ type Request struct {
 	Query  string // percent-encoded; without a question mark
 	Header http.Header
 	Body   []byte
+
+	tool *Tool
 }
 
 // URL returns the request's URL below base, whose query it retains.
@@ -41,7 +43,10 @@ func (t *Tool) Request(arguments []byte, reserved Reserved) (*Request, error) {
 	}
 	b := t.newBuilder(reserved)
 	for _, in := range t.inputs {
-		value := given[in.argument]
+		value, err := t.withConstants(in, given[in.argument])
+		if err != nil {
+			return nil, argumentError(in.argument, err)
+		}
 		if in.Value != nil {
 			value = strictjson.Compact(in.Value)
 		}
@@ -61,6 +66,9 @@ func (t *Tool) Request(arguments []byte, reserved Reserved) (*Request, error) {
 	}
 	if hasDotSegment(b.Path) { // formed by a value and the literal next to it
 		return nil, fmt.Errorf("invalid arguments: %w", errDotSegment)
+	}
+	if err := t.checkRoute(b.Path); err != nil {
+		return nil, err
 	}
 	return &b.Request, nil
 }
@@ -100,7 +108,6 @@ func (t *Tool) unknownArgument(name string) error {
 // A builder holds a request while its arguments are added.
 type builder struct {
 	Request
-	tool      *Tool
 	reserved  Reserved
 	variables map[string]string
 	query     []byte
@@ -110,8 +117,8 @@ type builder struct {
 func (t *Tool) newBuilder(reserved Reserved) *builder {
 	header := http.Header{"Accept": {cmp.Or(t.operation.Accept, defaultAccept)}}
 	return &builder{
-		Request: Request{Method: t.operation.Method(), Header: header},
-		tool:    t, reserved: reserved, query: []byte(t.target.query),
+		Request:  Request{Method: t.operation.Method(), Header: header, tool: t},
+		reserved: reserved, query: []byte(t.target.query),
 		variables: map[string]string{}, owners: map[string]*input{},
 	}
 }
@@ -154,12 +161,15 @@ func (b *builder) addVariable(in *input, value []byte) error {
 		return errors.New("must not be empty")
 	case len(encoded) > MaxURL:
 		return fmt.Errorf("it has %d bytes in the URL, the limit is %d", len(encoded), MaxURL)
-	case strings.Contains("/"+encoded+"/", "//"):
+	case strings.Contains("/"+encoded+"/", "//"), strings.HasSuffix(decoded, "/"): // the redirect that removes it can decode the value
 		return errors.New("must not have an empty path segment")
 	case hasControl(decoded):
 		return errors.New("must not contain control characters")
 	case hasDotSegment(encoded) || hasDotSegment(escape(text(value))):
 		return errDotSegment
+	}
+	if err := in.checkSlashes(decoded); err != nil {
+		return err
 	}
 	for _, separator := range b.tool.target.separators(in.Name) {
 		if strings.Contains(decoded, separator) || strings.Contains(encoded, separator) {
@@ -221,6 +231,9 @@ func (b *builder) claimKey(in *input, key string) error {
 	}
 	if methodOverrides.Has(InQuery, key) {
 		return fmt.Errorf("the key %.80q would override the method", key)
+	}
+	if b.tool.isFixed(key) { // it has the constant's value wherever it occurs
+		return nil
 	}
 	conflicts := func(other *input) bool {
 		switch {

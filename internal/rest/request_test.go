@@ -3,6 +3,7 @@ package rest
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"mime"
 	"mime/multipart"
 	"net/url"
@@ -84,7 +85,11 @@ func TestArgumentsAreSentExactlyOrRejected(t *testing.T) {
 		calls              map[string]string // a request, or a part of the error
 	}{
 		{"GET /a/{id}", `{"id":{"in":"path","schema":{"type":"string"}}}`, map[string]string{
-			`{"id":"x/y?z#%:;"}`:  "/a/x%2Fy%3Fz%23%25%3A%3B",
+			`{"id":"x?z#%:;"}`:    "/a/x%3Fz%23%25%3A%3B",
+			`{"id":"x/y"}`:        "slash",
+			`{"id":"x\\y"}`:       "slash",
+			`{"id":"x%2fy"}`:      "slash",
+			`{"id":"x%2fy%"}`:     "slash",
 			`{"id":"%2e%2e"}`:     "/a/%252e%252e",
 			`{"id":".."}`:         "segment",
 			`{"id":"x/../y"}`:     "segment",
@@ -104,6 +109,35 @@ func TestArgumentsAreSentExactlyOrRejected(t *testing.T) {
 			`{"file":"a/b c"}`: "/a/b%20c",
 			`{"file":"/host"}`: "empty path segment",
 			`{"file":"a/./b"}`: "segment",
+		}},
+		{"GET /{file}", `{"file":{"in":"path","encoded_slashes":true}}`, map[string]string{
+			`{"file":"a/b"}`:  "/a%2Fb",
+			`{"file":"a?b/"}`: "empty path segment",
+		}},
+		{"GET /{name}", `{"name":{"in":"path","schema":{"pattern":"^shelves/[^/]+$"}}}`, map[string]string{
+			`{"name":"shelves/1"}`:         "/shelves%2F1",
+			`{"name":"shelves/1/books"}`:   "must have the form shelves/ID",
+			`{"name":"shelves/1%2Fbooks"}`: "must have the form",
+			`{"name":"users"}`:             "must have the form",
+		}},
+		{"GET /", `{"ids":{"in":"query","schema":{"anyOf":[{"type":"array","items":{"type":"integer"}},{"type":"null"}]}}}`, map[string]string{
+			`{"ids":[7]}`:   "/?ids=7",
+			`{"ids":["7"]}`: "must be of type integer",
+		}},
+		{"POST /", `{"f":{"in":"query","insert":{"/tenantId":"north"}},"body":{"in":"body","insert":{"/lines/*/tenantId":"north"}}}`, map[string]string{
+			`{}`:         "/?tenantId=north",
+			`{"f":null}`: "/?tenantId=north",
+			`{"f":{"q":1},"body":{"lines":[{},{"tenantId":"north"}]}}`: `/?q=1&tenantId=north {"lines":[{"tenantId":"north"},{"tenantId":"north"}]}`,
+
+			`{"f":{"TENANTID":"south"}}`:                                     "has fixed",
+			`{"f":{"tenant_id__ne":"north"}}`:                                "has fixed",
+			`{"body":{"a":[{"b":{"tenant_id":null}}]}}`:                      "has fixed",
+			`{"body":{"tenantId":["north","south"]}}`:                        "has fixed",
+			`{"body":[{"op":"replace","path":"/tenantId","value":"south"}]}`: "has fixed",
+		}},
+		{"PATCH /", `{"user":{"in":"query","value":"7"},"body":{"in":"body","schema":{"properties":{"user":{}}}}}`, map[string]string{
+			`{"body":{"user":7}}`: `/?user=7 {"user":7}`,
+			`{"body":{"user":8}}`: "would overwrite a constant",
 		}},
 		{"GET /{a}.{b}", `{"a":{"in":"path"},"b":{"in":"path"}}`, map[string]string{
 			`{"a":"x","b":"y"}`:   "/x.y",
@@ -186,6 +220,34 @@ func TestMultipartSendsTextFields(t *testing.T) {
 	}
 	if got := send(tool, `{"body":{"a\"; filename=\"f":1}}`); !strings.Contains(got, "must not contain") {
 		t.Errorf("a field became a file: %s", got)
+	}
+}
+
+func TestMultipartSendsFiles(t *testing.T) {
+	tool := compile(t, "POST /", `{"body":{"in":"body","content_type":"multipart/form-data",
+		"encoding":{"scan":{"file":true,"filename":"name"},"more":{"file":true}}}}`)
+	r, err := tool.Request([]byte(`{"body":{"scan":"/wA=","name":"a.pdf","more":["R0lGODlh","YQ"]}}`), credential)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, parameters, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	var parts []string
+	for form := multipart.NewReader(bytes.NewReader(r.Body), parameters["boundary"]); ; {
+		part, err := form.NextPart()
+		if err != nil {
+			break
+		}
+		content, _ := io.ReadAll(part)
+		parts = append(parts, fmt.Sprintf("%s %s %s %q", part.FormName(), part.FileName(), part.Header.Get("Content-Type"), content))
+	}
+	want := []string{`scan a.pdf application/pdf "\xff\x00"`, `more file.gif image/gif "GIF89a"`, `more file.txt text/plain "a"`}
+	if !reflect.DeepEqual(parts, want) {
+		t.Errorf("got %q", parts)
+	}
+	for arguments, want := range map[string]string{`{"scan":"a b"}`: "base64", `{"scan":"YQ","name":"../a"}`: "file's name"} {
+		if got := send(tool, `{"body":`+arguments+`}`); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s", arguments, got)
+		}
 	}
 }
 

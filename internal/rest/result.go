@@ -8,53 +8,103 @@ import (
 	"fmt"
 	"mime"
 	"net/http"
+	"net/url"
+	"path"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/htmlindex"
 
+	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 )
 
 var (
 	// reportedHeaders are the response headers that a model needs for its next call.
-	reportedHeaders = []string{"Link", "Location", "ETag", "Retry-After"}
+	reportedHeaders = []string{"Link", "Location", "ETag", "Retry-After", "Content-Range", "X-Total-Count"}
 
 	// imageTypes are the formats that become image blocks. Models cannot read most others.
 	imageTypes = []string{"image/png", "image/jpeg", "image/gif", "image/webp"}
 )
 
-// Result maps a response with a decompressed body to a tools/call result. A status outside 2xx,
-// except 304, sets isError. mask removes secrets from each text, after its escapes are decoded.
-func Result(status int, header http.Header, body []byte, mask func(string) string) []byte {
-	failed := status >= http.StatusMultipleChoices && status != http.StatusNotModified
-	contentType := header.Get("Content-Type")
+// A Response is the response to a [Request].
+type Response struct {
+	Status int
+	Header http.Header
+	Body   []byte // decompressed
+	Cut    bool   // the response was still open after its [ReadLimit]
+}
+
+// Succeeded reports whether a status shows that the API has done what r asks. 303 does after a write.
+func (r *Request) Succeeded(status int) bool {
+	return status < http.StatusMultipleChoices || status == http.StatusSeeOther && r.Method != http.MethodGet && r.Method != http.MethodHead
+}
+
+// Result maps a response to a tools/call result, and reports whether it embeds a resource. mask removes
+// secrets from each text, after its escapes are decoded.
+func (r *Request) Result(res Response, mask func(string) string) (result []byte, embeds bool) {
+	failed := !r.Succeeded(res.Status) && res.Status != http.StatusNotModified
+	body, contentType := res.Body, res.Header.Get("Content-Type")
+	if res.Cut { // masks and detectors would miss a part of a value
+		body = body[:bytes.LastIndexByte(body, '\n')+1]
+	}
+	text, isText := bodyText(contentType, body)
 	out := append(make([]byte, 0, len(body)+len(body)/4+128), `{"content":[`...)
 	switch {
 	case len(body) == 0:
-		out = appendTextBlock(out, statusLine(status))
-	case failed:
-		out = appendTextBlock(out, statusLine(status)+"\n"+mask(bodyText(contentType, body)))
+		out = appendTextBlock(out, statusLine(res.Status))
+	case res.Status >= http.StatusMultipleChoices:
+		out = appendTextBlock(out, statusLine(res.Status)+"\n"+mask(text))
 	case strings.HasPrefix(mediaName(contentType), "image/") && slices.Contains(imageTypes, http.DetectContentType(body)):
 		out = append(out, `{"type":"image","mimeType":"`+http.DetectContentType(body)+`","data":"`...)
 		out = append(base64.StdEncoding.AppendEncode(out, body), `"}`...)
+	case isText || res.Cut:
+		out = appendTextBlock(out, mask(text))
+	case mask(string(body)) != string(body):
+		out = appendTextBlock(out, mask(text)+". The file is omitted, because it contains the upstream's credential.")
 	default:
-		out = appendTextBlock(out, mask(bodyText(contentType, body)))
+		out, embeds = r.appendResource(append(appendTextBlock(out, mask(text)), ','), res, mask), true
 	}
-	var lines []string
-	for _, name := range reportedHeaders {
-		for _, value := range header.Values(name) {
-			lines = append(lines, name+": "+value)
-		}
+	lines := r.headerLines(res.Header)
+	if res.Cut {
+		lines = append(lines, fmt.Sprintf("[Incomplete: the response was still open after %v, so the gateway closed it. These are its first lines.]", ReadLimit(contentType)))
 	}
 	if lines != nil {
 		out = appendTextBlock(append(out, ','), mask(strings.Join(lines, "\n")))
 	}
 	if failed {
-		return append(out, `],"isError":true}`...)
+		return append(out, `],"isError":true}`...), false
 	}
-	return append(out, "]}"...)
+	return append(out, "]}"...), embeds
+}
+
+// appendResource appends a file as an embedded resource. Its URI only carries the file's name.
+func (r *Request) appendResource(out []byte, res Response, mask func(string) string) []byte {
+	_, disposition, _ := mime.ParseMediaType(res.Header.Get("Content-Disposition"))
+	name := path.Base(mask(cmp.Or(disposition["filename"], "download")))
+	out = strictjson.AppendQuote(append(out, `{"type":"resource","resource":{"uri":`...), "attachment:///"+url.PathEscape(name))
+	out = strictjson.AppendQuote(append(out, `,"mimeType":`...), cmp.Or(mediaName(mask(res.Header.Get("Content-Type"))), OctetStream))
+	return append(base64.StdEncoding.AppendEncode(append(out, `,"blob":"`...), res.Body), `"}}`...)
+}
+
+// headerLines returns the standard and the declared headers of a response, except cookies and secrets.
+func (r *Request) headerLines(header http.Header) (lines []string) {
+	for _, names := range [][]string{reportedHeaders, r.tool.operation.ResponseHeaders} {
+		for _, name := range names {
+			for _, value := range header.Values(name) {
+				if line := name + ": " + value; !redact.IsSecret(name, value) && !slices.Contains(lines, line) {
+					lines = append(lines, line)
+				}
+			}
+		}
+	}
+	return lines
+}
+
+// IsReported reports whether every result has a response header, even if its operation does not list it.
+func IsReported(header string) bool {
+	return slices.ContainsFunc(reportedHeaders, func(name string) bool { return strings.EqualFold(name, header) })
 }
 
 // ErrorResult returns a tools/call result that reports err to the model.
@@ -73,18 +123,18 @@ func appendTextBlock(out []byte, text string) []byte {
 
 // bodyText returns a body as text, or describes a binary body. The content decides if the type is
 // unknown, because many APIs label text with a vendor's type or with none.
-func bodyText(contentType string, body []byte) string {
+func bodyText(contentType string, body []byte) (text string, isText bool) {
 	media := MediaOf(contentType)
 	decoded := bytes.TrimPrefix(toUTF8(contentType, body), []byte("\ufeff"))
 	switch {
 	case media == JSON && (strictjson.Rules{}.Valid(decoded) == nil || json.Valid(decoded)):
-		return compactText(decodeEscapes(decoded))
+		return compactText(decodeEscapes(decoded)), true
 	case json.Valid(decoded), isJSONLines(decoded): // possibly a file, so its layout stays
-		return string(decodeEscapes(decoded))
+		return string(decodeEscapes(decoded)), true
 	case media != Binary, utf8.Valid(decoded) && strings.HasPrefix(http.DetectContentType(decoded), "text/"):
-		return string(decoded)
+		return string(decoded), true
 	}
-	return fmt.Sprintf("Binary response: %s, %d bytes", cmp.Or(contentType, "unknown type"), len(body))
+	return fmt.Sprintf("Binary response: %s, %d bytes", cmp.Or(contentType, "unknown type"), len(body)), false
 }
 
 // isJSONLines reports whether every line of body is JSON or blank.
@@ -120,12 +170,27 @@ func toUTF8(contentType string, body []byte) []byte {
 		return body
 	}
 	_, parameters, _ := mime.ParseMediaType(contentType)
-	if charset, err := htmlindex.Get(parameters["charset"]); err == nil {
+	label := parameters["charset"]
+	if label == "" && MediaOf(contentType) != Binary {
+		label = guessCharset(body)
+	}
+	if charset, err := htmlindex.Get(label); err == nil {
 		if decoded, err := charset.NewDecoder().Bytes(body); err == nil {
 			return decoded
 		}
 	}
 	return body
+}
+
+// guessCharset returns the character set of text that is not plain UTF-8 and has no label.
+func guessCharset(body []byte) string {
+	if _, detected, _ := strings.Cut(http.DetectContentType(body), "charset="); strings.HasPrefix(detected, "utf-16") {
+		return detected
+	}
+	if bytes.ContainsFunc(body, func(r rune) bool { return r >= utf8.RuneSelf && r != utf8.RuneError }) {
+		return "utf-8" // with some invalid bytes
+	}
+	return "windows-1252"
 }
 
 // decodeEscapes rewrites the strings of valid JSON with minimal escaping, so that detectors and masks

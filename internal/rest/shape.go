@@ -26,7 +26,7 @@ func shapeOf(schema []byte, depth int) *shape {
 		return nil
 	}
 	s := &shape{properties: map[string]*shape{}}
-	var alternatives []string
+	var alternatives *shape
 	for m := range strictjson.Members(schema) {
 		switch text(m.Name) {
 		case "type":
@@ -37,7 +37,7 @@ func shapeOf(schema []byte, depth int) *shape {
 				s.types = append(s.types, text(name))
 			}
 		case "anyOf", "oneOf":
-			alternatives = typesOfAlternatives(m.Value)
+			alternatives = shapeOfAlternatives(m.Value, depth)
 		case "items":
 			s.items = shapeOf(m.Value, depth-1)
 		case "properties":
@@ -52,8 +52,14 @@ func shapeOf(schema []byte, depth int) *shape {
 			}
 		}
 	}
+	if alternatives == nil {
+		return s
+	}
 	if s.types == nil {
-		s.types = alternatives
+		s.types = alternatives.types
+	}
+	if s.items == nil && len(s.properties) == 0 {
+		s.items, s.properties = alternatives.items, alternatives.properties
 	}
 	return s
 }
@@ -65,25 +71,41 @@ func literalOf(pattern string) (string, bool) {
 	return name, pattern == "^"+regexp.QuoteMeta(name)+"$"
 }
 
-func typesOfAlternatives(list []byte) (types []string) {
+// shapeOfAlternatives returns the types of all alternatives. It has the contents of a list or an object if
+// only one alternative can be one, as in the anyOf with null that marks an optional value.
+func shapeOfAlternatives(list []byte, depth int) *shape {
+	var types []string
+	var containers []*shape
 	for schema := range strictjson.Elements(list) {
-		alternative := shapeOf(schema, 1)
+		alternative := shapeOf(schema, depth)
 		if alternative.types == nil {
 			return nil
 		}
 		types = append(types, alternative.types...)
+		if slices.Contains(alternative.types, "array") || slices.Contains(alternative.types, "object") {
+			containers = append(containers, alternative)
+		}
 	}
 	slices.Sort(types)
-	return slices.Compact(types)
+	s := &shape{types: slices.Compact(types)}
+	if len(containers) == 1 {
+		s.items, s.properties = containers[0].items, containers[0].properties
+	}
+	return s
 }
 
 // checkType checks the type of a value, but not of its contents.
 func (s *shape) checkType(value []byte) error {
-	found := typeOf(value)
-	if s == nil || s.types == nil || slices.Contains(s.types, found) || found == "integer" && slices.Contains(s.types, "number") {
+	if s == nil || s.types == nil || HasType(value, s.types) {
 		return nil
 	}
-	return fmt.Errorf("must be of type %s, found %s", strings.Join(s.types, " or "), found)
+	return fmt.Errorf("must be of type %s, found %s", strings.Join(s.types, " or "), typeOf(value))
+}
+
+// HasType reports whether a JSON value has one of the types of JSON Schema.
+func HasType(value []byte, types []string) bool {
+	found := typeOf(value)
+	return slices.Contains(types, found) || found == "integer" && slices.Contains(types, "number")
 }
 
 // check checks the types of a value and its contents.

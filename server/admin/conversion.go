@@ -28,9 +28,14 @@ func (a *API) convertOpenAPI(ctx context.Context, _ *call, r *adminapi.ConvertOp
 	default:
 		return none, info, fault.New(fault.Overloaded, "this node is already converting a description").WithHint("try again in a few seconds").After(time.Second)
 	}
+	extended, err := a.allSupport(ctx, rest.ExtendedSince)
+	if err != nil {
+		return none, info, err
+	}
 	result, err := openapi.ConvertIsolated(ctx, []byte(r.Document), openapi.Options{
 		Selection: openapi.Selection{Only: r.Only, All: true},
 		BaseURL:   r.URL, Set: r.Set, Reserved: rest.Reserved{Headers: r.Headers, Query: r.Query},
+		Authorized: len(r.Headers)+len(r.Query) > 0, Unextended: !extended,
 	})
 	if err != nil {
 		return none, info, err

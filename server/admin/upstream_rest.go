@@ -75,6 +75,9 @@ func (a *API) requestedOperations(ctx context.Context, r *adminapi.PutUpstreamRe
 			return nil, err
 		}
 	}
+	if err := a.checkOperationVersion(ctx, specs); err != nil {
+		return nil, err
+	}
 	if u.Disabled { // a credential that has changed must not prevent an emergency action
 		return encodeOperations(specs, rest.Reserved{})
 	}
@@ -83,6 +86,21 @@ func (a *API) requestedOperations(ctx context.Context, r *adminapi.PutUpstreamRe
 		return nil, err
 	}
 	return encodeOperations(specs, upstream.ReservedParameters(u, credential.SentIn()))
+}
+
+// checkOperationVersion rejects operations that some node would drop.
+func (a *API) checkOperationVersion(ctx context.Context, specs []json.RawMessage) error {
+	if ok, err := a.allSupport(ctx, rest.ExtendedSince); ok || err != nil {
+		return err
+	}
+	for _, spec := range specs {
+		var o rest.Operation
+		if json.Unmarshal(spec, &o) == nil && o.IsExtended() {
+			return fault.New(fault.Unsupported, "operation %.80q needs cluster version %d for other_routes, encoded_slashes, fixed, insert, response_headers or file", o.Name, rest.ExtendedSince).
+				WithHint("upgrade all nodes first, or remove those fields")
+		}
+	}
+	return nil
 }
 
 func retainedOperations(view *fsm.View, r *adminapi.PutUpstreamRequest) ([]json.RawMessage, error) {

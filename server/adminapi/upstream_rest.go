@@ -12,6 +12,9 @@ type OpenAPISource struct {
 	Except  []string          `cbor:"5,keyasint,omitempty" json:"except,omitempty"`
 	All     bool              `cbor:"6,keyasint,omitempty" json:"all,omitempty"`
 	Set     map[string]string `cbor:"7,keyasint,omitempty" json:"set,omitempty"` // constant arguments
+
+	Slashes  map[string]string `cbor:"8,keyasint,omitempty" json:"slashes,omitempty" since:"5"`  // encoded, literal or none, by path variable
+	Excluded []string          `cbor:"9,keyasint,omitempty" json:"excluded,omitempty" since:"5"` // the requests that names in Except have matched
 }
 
 // Record returns the stored form of s, which can be nil.

@@ -130,6 +130,7 @@ func (up *upstream) restTools(ctx context.Context) (*restTools, error) {
 func (up *upstream) compileOperations(stored []record.Operation) *restTools {
 	tools := &restTools{byName: make(map[string]restTool, len(stored))}
 	var definitions [][]byte
+	var compiled []*rest.Tool
 	for _, o := range stored {
 		var operation rest.Operation
 		malformed := strictjson.DecodeBytes(o.Spec, &operation)
@@ -140,8 +141,9 @@ func (up *upstream) compileOperations(stored []record.Operation) *restTools {
 			continue
 		}
 		tools.byName[o.Name] = restTool{tool, tool.Definition()}
-		definitions = append(definitions, tools.byName[o.Name].definition)
+		definitions, compiled = append(definitions, tools.byName[o.Name].definition), append(compiled, tool)
 	}
+	rest.Separate(compiled)
 	tools.listing = mcp.WithField([]byte(`{"resultType":"complete"}`), mcp.Array(definitions), "tools")
 	return tools
 }

@@ -87,7 +87,7 @@ func (restTransport) tryFast(ctx context.Context, up *upstream, d *delivery) *mc
 		d.pending = out
 		return nil
 	}
-	result := mcp.ContentAnswer(out.id, rest.Result(http.StatusOK, res.Header(), res.Body, out.rest.keys.mask))
+	result := out.restAnswer(rest.Response{Status: http.StatusOK, Header: res.Header(), Body: res.Body})
 	out.conn.Consume(res, nil, nil)
 	up.secretRejections.reset()
 	out.site.recordSuccess()
@@ -159,33 +159,49 @@ func (restTransport) probeToken(ctx context.Context, c *call, instead http.Heade
 }
 
 func (restTransport) exchange(ctx context.Context, c *call) (*mcp.Message, error) {
-	res, err := c.sendREST(ctx, c.url)
+	reading, stopReading := context.WithCancelCause(ctx)
+	defer stopReading(nil)
+	res, err := c.sendREST(reading, c.url)
 	if c.recordWrite(err); err != nil {
 		return nil, err
 	}
 	unauthorized := res.Status == http.StatusUnauthorized // after a redirect, the API has processed the request
-	if res, err = c.followRedirects(ctx, res); err != nil {
+	if res, err = c.followRedirects(reading, res); err != nil {
 		return nil, err
 	}
 	defer res.Body.Close()
 	meter := membudget.Meter{Budget: c.up.ups.config.Budget}
 	defer meter.Release()
-	var body []byte
+	got := rest.Response{Status: res.Status, Header: res.Header}
 	if c.rest.Method != http.MethodHead && res.Status != http.StatusNotModified { // their length describes another response
-		if body, err = membudget.ReadAll(ctx, &meter, nil, res.Body, res.Length, rest.MaxResponse); err != nil {
+		if res.Length < 0 {
+			defer time.AfterFunc(rest.ReadLimit(res.Header.Get("Content-Type")), func() { stopReading(errStillOpen) }).Stop()
+		}
+		got.Body, err = membudget.ReadAll(ctx, &meter, nil, res.Body, res.Length, rest.MaxResponse)
+		if got.Cut = err != nil && errors.Is(context.Cause(reading), errStillOpen); err != nil && !got.Cut {
 			return nil, err
 		}
 	}
-	result := rest.Result(res.Status, res.Header, body, c.rest.keys.mask)
-	if res.Status < http.StatusMultipleChoices {
-		return mcp.ContentAnswer(c.id, result), nil
-	}
-	result = mcp.WithField(result, strconv.AppendInt(nil, int64(res.Status), 10), "_meta", mcp.MetaUpstreamStatus)
-	reply := mcp.ContentAnswer(c.id, result).WithUpstreamStatus(res.Status)
+	reply := c.restAnswer(got)
 	if unauthorized {
 		return nil, &rejection{status: res.Status, challenge: oauth.ChallengeOf(res.Header), result: reply}
 	}
 	return reply, nil
+}
+
+var errStillOpen = errors.New("the response is still open")
+
+// restAnswer maps the API's response to the response to the tool call.
+func (c *call) restAnswer(res rest.Response) *mcp.Message {
+	result, embeds := c.rest.Result(res, c.rest.keys.mask)
+	switch {
+	case embeds: // a summary would hide the resource from the translation of URIs
+		return mcp.Answer(c.id, result)
+	case c.rest.Succeeded(res.Status):
+		return mcp.ContentAnswer(c.id, result)
+	}
+	result = mcp.WithField(result, strconv.AppendInt(nil, int64(res.Status), 10), "_meta", mcp.MetaUpstreamStatus)
+	return mcp.ContentAnswer(c.id, result).WithUpstreamStatus(res.Status)
 }
 
 // sendREST sends one request, and records its outcome in the health of the site.
@@ -227,8 +243,9 @@ func (c *call) redirectOf(from *url.URL, res *response) *url.URL {
 		return nil
 	}
 	c.site.replaceHostOverride(to)
-	below := strings.HasPrefix(to.EscapedPath()+"/", strings.TrimSuffix(base.EscapedPath(), "/")+"/")
-	if !httpclient.SameOrigin(base, to) || !below || record.Climbs(to.Path) {
+	prefix := strings.TrimSuffix(base.EscapedPath(), "/")
+	below := strings.HasPrefix(to.EscapedPath()+"/", prefix+"/")
+	if !httpclient.SameOrigin(base, to) || !below || record.Climbs(to.Path) || !c.rest.CanFollow(to.EscapedPath()[len(prefix):], to.Query()) {
 		return nil
 	}
 	c.rest.keys.removeFrom(to)

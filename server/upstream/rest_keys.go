@@ -74,10 +74,6 @@ func (up *upstream) restKeysOf(cred *credential) *restKeys {
 
 func (k *restKeys) addCredential(cred *credential, forwarded []string) {
 	names, values := record.HeaderNames(cred.header), strings.Split(cred.value, "\n")
-	stored := cred
-	if cred.stored != nil {
-		stored = cred.stored
-	}
 	for i, name := range names[:min(len(names), len(values))] {
 		value := values[i]
 		if key, inQuery := strings.CutPrefix(name, record.QueryPrefix); inQuery {
@@ -85,10 +81,9 @@ func (k *restKeys) addCredential(cred *credential, forwarded []string) {
 			continue
 		}
 		k.header.Set(name, value)
-		// A client must not choose what is masked, because that could hide text from guardrails. Among
-		// several headers, some name a tenant or a version, which results legitimately contain.
+		// A client must not choose what is masked, because that could hide text from guardrails.
 		fromClient := slices.ContainsFunc(forwarded, func(other string) bool { return strings.EqualFold(name, other) })
-		if !fromClient && (value == stored.value || redact.IsSecret(name, value) || redact.LooksRandom(value)) {
+		if !fromClient && !redact.IsSetting(name, value) {
 			for _, secret := range secretsIn(value) {
 				k.addSecret(secret)
 			}

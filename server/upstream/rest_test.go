@@ -252,3 +252,43 @@ func TestRESTResponsesAreBounded(t *testing.T) {
 	_, err := api.try("GET", `{"id":"a"}`)
 	api.wantFault(err, fault.OutcomeUnknown, "exceeds the limit")
 }
+
+func TestRESTConnectionIsNotReusedAfterA500(t *testing.T) {
+	for _, proxied := range []bool{false, true} {
+		api := startREST(t, proxied, nil, func(w http.ResponseWriter, r *http.Request) {
+			w.WriteHeader(http.StatusInternalServerError)
+			io.WriteString(w, r.RemoteAddr)
+		})
+		if first := api.result("GET", `{"id":"a"}`); api.result("GET", `{"id":"a"}`) == first {
+			t.Errorf("with proxied %t, both calls used one connection: %s", proxied, first)
+		}
+	}
+}
+
+func TestRESTEndsAnEndlessStream(t *testing.T) {
+	api := startREST(t, false, nil, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "text/event-stream")
+		io.WriteString(w, "data: 1\n\n")
+		http.NewResponseController(w).Flush()
+		<-r.Context().Done()
+	})
+	if got := api.result("GET", `{"id":"a"}`); !strings.Contains(got, "data: 1") || !strings.Contains(got, "Incomplete") {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestRESTMasksHeadersByWhatTheyAre(t *testing.T) {
+	for header, masked := range map[string]bool{
+		"Api-Version": false, "X-Tenant": false, "X-Org-Id": false,
+		"X-Tenant-Key": true, "X-Acme": true, "X-Acme,X-Other": true, "X-Tenant,X-Api-Key": false,
+	} {
+		secret := "northwind" + strings.Repeat("\nsecond-value", strings.Count(header, ","))
+		api := startREST(t, false, &upstream.Trial{Header: header, Secret: secret}, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "northwind") })
+		if got := api.result("GET", `{"id":"a"}`); strings.Contains(got, "HIDDEN") != masked {
+			t.Errorf("%s: got %s", header, got)
+		}
+		if got := api.ups.SentSecrets(t.Context(), "up", user("a")); slices.Contains(got, "northwind") != masked {
+			t.Errorf("%s: the detector looks for %q", header, got)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/redact"
 )
 
@@ -27,7 +28,7 @@ func (u *Upstreams) SentSecrets(ctx context.Context, alias string, c Caller) (se
 	sent, _ := up.storedCredential(ctx)
 	for _, value := range up.recent.values() {
 		if sent == nil || value != sent.value {
-			secrets = append(secrets, secretsIn(value)...)
+			secrets = append(secrets, secretsIn(withoutSettings(sent, value))...)
 		}
 	}
 	for _, address := range up.settings().URLs() {
@@ -36,7 +37,22 @@ func (u *Upstreams) SentSecrets(ctx context.Context, alias string, c Caller) (se
 	if sent == nil {
 		return secrets
 	}
-	return append(secrets, secretsIn(sent.value)...)
+	return append(secrets, secretsIn(withoutSettings(sent, sent.value))...)
+}
+
+// withoutSettings removes the versions and tenants from a value of the headers of cred, which can be nil.
+// Results legitimately contain them. An earlier value can be for other headers, so only current lines count.
+func withoutSettings(cred *credential, value string) string {
+	if cred == nil {
+		return value
+	}
+	names, current, lines := record.HeaderNames(cred.header), strings.Split(cred.value, "\n"), strings.Split(value, "\n")
+	for i, name := range names[:min(len(names), len(current))] {
+		if !strings.HasPrefix(name, record.QueryPrefix) && redact.IsSetting(name, current[i]) {
+			lines = slices.DeleteFunc(lines, func(line string) bool { return line == current[i] })
+		}
+	}
+	return strings.Join(lines, "\n")
 }
 
 // maxRecentCredentials is small because each credential adds to the cost of a scan.

@@ -161,12 +161,15 @@ var values = map[string]map[string][]string{
 		"disabled":   {`"disabled":true`},
 	},
 	"operation": {
-		"name":        {`"name":"tidy"`, `"name":"getReport"`},
-		"request":     {`"request":"DELETE /orders"`, `"request":"POST /refunds"`, `"request":"GET /reports"`},
-		"description": {`"description":"Does it."`},
-		"read_only":   {`"read_only":true`, `"read_only":false`, `"read_only":null`},
-		"accept":      {`"accept":"text/plain"`},
-		"arguments":   {`"arguments":{"sum":{"in":"query","name":"amount","schema":{"type":"integer"}}}`, `"arguments":{"amount":{"in":"query","value":900}}`},
+		"name":             {`"name":"tidy"`, `"name":"getReport"`},
+		"request":          {`"request":"DELETE /orders"`, `"request":"POST /refunds"`, `"request":"GET /reports"`},
+		"description":      {`"description":"Does it."`},
+		"read_only":        {`"read_only":true`, `"read_only":false`, `"read_only":null`},
+		"accept":           {`"accept":"text/plain"`},
+		"other_routes":     {`"other_routes":["/orders/all"]`},
+		"fixed":            {`"fixed":{"tenant":"north"}`},
+		"response_headers": {`"response_headers":["X-Next"]`},
+		"arguments":        {`"arguments":{"sum":{"in":"query","name":"amount","schema":{"type":"integer"}}}`, `"arguments":{"amount":{"in":"query","value":900}}`},
 	},
 }
 

@@ -77,6 +77,7 @@ func (n *tally) add(t *testing.T, path string) {
 			t.Logf("%s: skipped %s: %s", path, skipped.Request, skipped.Reason)
 		}
 	}
+	checkAccounts(t, path, r)
 	names := map[string]bool{}
 	for _, o := range r.Operations() {
 		n.tools++

@@ -30,6 +30,8 @@ type openAPIFlags struct {
 	source    openapi.Source
 	selection openapi.Selection
 	constants []string
+	slashes   []string
+	dryRun    bool // only for set
 }
 
 func (o *openAPIFlags) add(cmd *cobra.Command) {
@@ -40,7 +42,8 @@ func (o *openAPIFlags) add(cmd *cobra.Command) {
 	f.StringSliceVar(&o.selection.Only, "only", nil, "openapi: select the operations whose name matches this `PATTERN`; repeatable")
 	f.StringSliceVar(&o.selection.Except, "except", nil, "openapi: omit the operations whose name matches this `PATTERN`; repeatable")
 	f.BoolVar(&o.selection.All, "all", false, fmt.Sprintf("openapi: select all operations, even if there are more than %d", openapi.MaxUnselected))
-	f.StringArrayVar(&o.constants, "set", nil, "openapi: give an argument a constant value and hide it from clients, as `NAME=VALUE`; not for secrets; repeatable")
+	f.StringArrayVar(&o.constants, "set", nil, "openapi: give a parameter or field a constant value wherever it occurs, and hide it from clients, as `NAME=VALUE`; not for secrets; repeatable")
+	f.StringArrayVar(&o.slashes, "slashes", nil, "REST: how a slash in a path variable is sent, as `NAME=MODE`: encoded (%2F), literal or none; the name * stands for all undecided variables; repeatable")
 	f.StringVar(&o.source.RefRoot, "ref-root", "", "openapi: `DIRECTORY` whose files the description can refer to (default: its own directory)")
 }
 
@@ -50,27 +53,38 @@ type apiImport struct {
 	cmd       *cobra.Command
 	flags     *upstreamFlags
 	constants map[string]string
+	slashes   map[string]string
 	stdin     []byte // set converts again after a concurrent change
 
 	credential adminapi.CredentialSpec // the stored credential that the upstream will use, if it is readable
 	result     *openapi.Result
 	suggested  []string // the URLs from the description that will receive credentials
+	changes    []operationChange
 }
 
-// newAPIImport returns nil without --openapi.
+// newAPIImport returns nil without --openapi, unless set has --slashes.
 func newAPIImport(cmd *cobra.Command, save *upstreamSave, flags *upstreamFlags) (i *apiImport, err error) {
 	given := cmd.Flags().Changed
 	if !given("openapi") {
 		dependent := []string{"tag", "method", "only", "except", "all", "set", "ref-root"}
+		decides := save.keep && given("slashes")
+		if !decides {
+			dependent = append(dependent, "slashes", "dry-run")
+		}
 		if at := slices.IndexFunc(dependent, given); at >= 0 {
 			err = fmt.Errorf("--%s requires --openapi", dependent[at])
 		}
-		return nil, cli.UsageError(cmd, err)
+		if err != nil || !decides {
+			return nil, cli.UsageError(cmd, err)
+		}
 	}
 	if len(save.program) > 0 || given("command") || given("transport") && cmd.Flag("transport").Value.String() != record.TransportREST {
 		return nil, cli.UsageError(cmd, errors.New("--openapi cannot be used with a program or another transport"))
 	}
 	i = &apiImport{upstreamSave: save, cmd: cmd, flags: flags}
+	if i.slashes, err = parseSlashes(cmd, flags.openAPI.slashes); err != nil {
+		return nil, err
+	}
 	if i.constants, err = cli.ParsePairs(cmd, "set", flags.openAPI.constants); err == nil && flags.openAPI.source.Location == "-" {
 		i.stdin, err = save.app.ReadText("-", openapi.MaxBytes)
 	}
@@ -94,36 +108,67 @@ func (s *upstreamSave) addOperations(cmd *cobra.Command, flags *upstreamFlags, s
 				WithHint("add the API's base URL: mcpraft upstreams add %s URL --openapi FILE", s.alias)
 		}
 		urls = []string{i.result.BaseURL}
-		cli.SetIf(&i.suggested, append(i.suggested, urls...), i.sendsCredentials(spec))
+		cli.SetIf(&i.suggested, append(i.suggested, urls...), i.sendsCredentials(spec) || i.result.LocalServer)
 	}
 	i.reportTools()
 	i.reportProblems(spec)
 	return urls, i.confirm()
 }
 
-// replaceOperations applies --openapi to a stored upstream, whose URLs it retains.
+// replaceOperations applies --openapi and --slashes to a stored upstream, whose URLs it retains.
 func (i *apiImport) replaceOperations(spec *adminapi.UpstreamSpec) error {
 	if spec.Transport != record.TransportREST {
 		return fault.New(fault.Invalid, "upstream %s is an MCP server, not a REST API", i.alias).WithHint("add the API under another name: mcpraft upstreams add NAME --openapi FILE")
 	}
-	before := map[string]rest.Operation{}
-	for _, encoded := range spec.Operations {
-		var o rest.Operation
-		if err := strictjson.DecodeBytes(encoded, &o); err != nil {
-			return fault.New(fault.Unsupported, "cannot read the operations of upstream %s: %v", i.alias, err).WithHint("upgrade the CLI")
-		}
-		before[o.Name] = o
-	}
-	if err := i.convert(spec, before); err != nil {
+	before, err := decodeOperations(i.alias, spec)
+	if err != nil {
 		return err
 	}
-	i.reportChanges(before)
-	i.reportProblems(spec)
+	var after []rest.Operation
+	if !i.cmd.Flags().Changed("openapi") {
+		after, err = i.decideSlashes(spec)
+	} else if err = i.convert(spec, before); err == nil {
+		after = i.result.Operations()
+	}
+	if err != nil {
+		return err
+	}
+	if i.changes = compareOperations(before, after); !i.flags.openAPI.dryRun {
+		drawChanges(i.app.NotePage(), i.changes, false)
+	}
+	if i.result != nil {
+		i.reportProblems(spec)
+	}
+	if i.flags.openAPI.dryRun {
+		return nil
+	}
+	if err := i.confirmMoves(i.changes, i.flags.yes); err != nil {
+		return err
+	}
 	return i.confirm()
 }
 
+// preview implements set --dry-run. fields applies the flags.
+func (i *apiImport) preview(ctx context.Context, c *adminapi.Client, fields func(*adminapi.UpstreamSpec) error) error {
+	old, info, err := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: i.alias})
+	would, err := cli.DryRunChange("upstream "+i.alias, old.Revision, i.flags.ifRevision, info, err)
+	if err != nil {
+		return err
+	}
+	if err := fields(&old.UpstreamSpec); err != nil {
+		return err
+	}
+	return i.app.Show(struct {
+		upstreamChange
+		Operations []operationChange `json:"operations"`
+	}{upstreamChange{i.alias, would}, i.changes}, func(p *cli.Page) {
+		drawChanges(p, i.changes, true)
+		p.Line("nothing was saved; the preview covers only the operations, not other flags or your permissions")
+	})
+}
+
 // convert replaces the operations of spec, and records their selection.
-func (i *apiImport) convert(spec *adminapi.UpstreamSpec, before map[string]rest.Operation) error {
+func (i *apiImport) convert(spec *adminapi.UpstreamSpec, before []rest.Operation) error {
 	if err := i.readCredential(spec); err != nil {
 		return err
 	}
@@ -134,14 +179,28 @@ func (i *apiImport) convert(spec *adminapi.UpstreamSpec, before map[string]rest.
 		return err
 	}
 	o := i.options(spec)
-	if i.result, err = document.Convert(o); err != nil {
+	o.Previous = before
+	if i.result, err = document.Convert(o); err != nil { // first, because it needs no cluster
 		return err
 	}
+	if o.Unextended, err = i.isUnextended(); o.Unextended {
+		i.result, err = document.Convert(o)
+	}
+	if err != nil {
+		return err
+	}
+	if err := i.checkSlashesUsed(i.result.UsedSlashes); err != nil {
+		return err
+	}
+	stored, named := cmp.Or(spec.OpenAPI, new(adminapi.OpenAPISource)), byName(before)
 	spec.OpenAPI = &adminapi.OpenAPISource{Version: i.result.Version, Tags: o.Tags, Methods: o.Methods, Only: o.Only, Except: o.Except, All: o.All, Set: o.Set}
+	if !o.Unextended {
+		spec.OpenAPI.Slashes, spec.OpenAPI.Excluded = i.slashesWith(stored.Slashes), i.result.Excluded
+	}
 	spec.Operations, spec.OperationsDigest = nil, ""
 	for at := range i.result.Tools {
 		operation := &i.result.Tools[at].Operation
-		if err := i.retainEdits(operation, before[operation.Name]); err != nil {
+		if err := i.retainEdits(operation, named[operation.Name]); err != nil {
 			return err
 		}
 		spec.Operations = append(spec.Operations, encodeOperation(*operation))
@@ -171,32 +230,41 @@ func (i *apiImport) options(spec *adminapi.UpstreamSpec) openapi.Options {
 	o := openapi.Options{
 		Selection: i.flags.openAPI.selection, MaxTools: rest.MaxOperations,
 		BaseURL: spec.URL, Set: map[string]string{}, Reserved: i.reserved(spec),
+		Slashes: map[string]rest.SlashMode{}, Authorized: i.sendsCredentials(spec),
 	}
 	if stored := spec.OpenAPI; stored != nil {
 		if o.IsZero() {
-			o.Selection = openapi.Selection{Tags: stored.Tags, Methods: stored.Methods, Only: stored.Only, Except: stored.Except, All: stored.All}
+			o.Selection = openapi.Selection{Tags: stored.Tags, Methods: stored.Methods, Only: stored.Only, Except: stored.Except, All: stored.All, Excluded: stored.Excluded, Stored: true}
 		}
+		o.Slashes = slashModes(stored.Slashes)
 		maps.Copy(o.Set, stored.Set)
 	}
-	maps.DeleteFunc(o.Set, func(name, _ string) bool { return i.unsets(name) })
+	maps.DeleteFunc(o.Set, func(name, _ string) bool {
+		return i.unsets(name) || slices.ContainsFunc(slices.Collect(maps.Keys(i.constants)), func(given string) bool { return sameConstant(name, given) })
+	})
 	maps.Copy(o.Set, i.constants)
+	maps.Copy(o.Slashes, slashModes(i.slashes))
 	return o
 }
 
 // unsets reports whether --unset removes a constant.
 func (i *apiImport) unsets(constant string) bool {
 	names, _ := i.cmd.Flags().GetStringSlice("unset") // add has no such flag
-	return slices.Contains(names, "set="+constant)
+	return slices.ContainsFunc(names, func(unset string) bool {
+		name, ok := strings.CutPrefix(unset, "set=")
+		return ok && rest.MatchName(constant, name) == rest.FullMatch
+	})
+}
+
+// sameConstant reports whether two names differ only in their spelling.
+func sameConstant(a, b string) bool {
+	return rest.MatchName(a, b) == rest.FullMatch && rest.MatchName(b, a) == rest.FullMatch
 }
 
 // retainEdits copies the settings that no description has from the previous version of an operation.
 func (i *apiImport) retainEdits(o *rest.Operation, old rest.Operation) error {
 	if o.Request == old.Request || old.ReadOnly != nil && !*old.ReadOnly { // another request might write
 		o.ReadOnly = old.ReadOnly
-	}
-	for name, a := range o.Arguments {
-		a.Slashes = old.Arguments[name].Slashes && a.In == rest.InPath && o.Method() == old.Method()
-		o.Arguments[name] = a
 	}
 	for _, name := range slices.Sorted(maps.Keys(old.Arguments)) {
 		was := old.Arguments[name]
@@ -252,15 +320,10 @@ func (i *apiImport) confirm() error {
 	if len(i.suggested) == 0 || i.flags.print {
 		return nil
 	}
-	what := "send credentials to " + strings.Join(i.suggested, " and ") + ", as the description specifies"
+	what := "send " + cli.TextIf(i.result.LocalServer, "requests and ") + "credentials to " + strings.Join(i.suggested, " and ") + ", as the description specifies"
 	if err := i.app.Confirm(what, i.alias, i.flags.yes); err != nil {
 		return fault.As(err).WithHint("add --yes to confirm, or specify the URLs yourself")
 	}
 	i.suggested = nil
 	return nil
-}
-
-func encodeOperation(o rest.Operation) []byte {
-	encoded, _ := strictjson.Marshal(o) // it holds only valid JSON
-	return encoded
 }

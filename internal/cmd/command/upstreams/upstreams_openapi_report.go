@@ -1,7 +1,6 @@
 package upstreams
 
 import (
-	"bytes"
 	"cmp"
 	"maps"
 	"slices"
@@ -10,8 +9,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/redact"
-	"github.com/mcpraft/mcpraft/internal/rest"
-	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -21,28 +18,6 @@ func (i *apiImport) reportTools() {
 		rows = append(rows, []string{tool.Operation.Name, tool.Operation.Request, strconv.Itoa(tool.Tokens)})
 	}
 	i.app.NotePage().Table([]string{"TOOL", "REQUEST", "TOKENS"}, rows)
-}
-
-func (i *apiImport) reportChanges(before map[string]rest.Operation) {
-	var rows [][]string
-	removed := maps.Clone(before)
-	for _, o := range i.result.Operations() {
-		switch old, existed := before[o.Name]; {
-		case !existed:
-			rows = append(rows, []string{"added", o.Name, o.Request})
-		case !bytes.Equal(strictjson.Sorted(encodeOperation(old)), strictjson.Sorted(encodeOperation(o))):
-			rows = append(rows, []string{"changed", o.Name, o.Request + cli.TextIf(old.Request != o.Request, " (was "+old.Request+")")})
-		}
-		delete(removed, o.Name)
-	}
-	for _, name := range slices.Sorted(maps.Keys(removed)) {
-		rows = append(rows, []string{"removed", name, removed[name].Request})
-	}
-	if rows == nil {
-		i.app.Note("no operation has changed")
-		return
-	}
-	i.app.NotePage().Table([]string{"CHANGE", "TOOL", "REQUEST"}, rows)
 }
 
 // reportProblems explains skipped operations and warnings, and ends with a summary.

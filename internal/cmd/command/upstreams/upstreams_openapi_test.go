@@ -48,7 +48,7 @@ func TestNewDescriptionRetainsEdits(t *testing.T) {
 	old.ReadOnly = new(true)
 	for request, want := range map[string]bool{"POST /{t}": true, "DELETE /{t}": false} {
 		o := operation(request, `"t":{"in":"path"}`)
-		if err := i.retainEdits(&o, old); err != nil || o.IsReadOnly() != want || o.Arguments["t"].Slashes != want {
+		if err := i.retainEdits(&o, old); err != nil || o.IsReadOnly() != want {
 			t.Errorf("%s: got %s and %v", request, encodeOperation(o), err)
 		}
 	}

@@ -37,7 +37,9 @@ OAuth client, resource, origin or kind of account disconnects all accounts, so t
 asks for confirmation first.
 
 --openapi replaces the operations of a REST API, and lists the changes. It retains the URLs,
-the constants and, unless you give another, the selection. --unset set=NAME removes a constant.
+the constants, the name of each method and path and, unless you give another, the selection.
+It asks for confirmation before a name moves to another request. --dry-run shows a diff.
+--unset set=NAME removes a constant.
 
 With a local mcpraft dev cluster, a program after "--" replaces the program of a stdio
 server, and --env sets its individual environment variables. --read, --write and
@@ -97,6 +99,9 @@ server, and --env sets its individual environment variables. --read, --write and
 				return api.replaceOperations(u)
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
+				if more.openAPI.dryRun {
+					return api.preview(ctx, c, fields)
+				}
 				done, spec, err := save.edit(ctx, c, more.ifRevision, fields)
 				if err != nil {
 					return err
@@ -111,6 +116,7 @@ server, and --env sets its individual environment variables. --read, --write and
 	f.StringArrayVar(&fallbacks, "fallback-url", nil, "`URL` of a fallback or another replica, replacing all URLs except the first; repeatable")
 	f.StringSliceVar(&unset, "unset", nil, "reset the field of this `FLAG` to its default, such as request-timeout, env=NAME or meta=KEY; repeatable")
 	more.add(a, cmd)
+	f.BoolVar(&more.openAPI.dryRun, "dry-run", false, "with --openapi or --slashes: show how the operations would change, and save nothing")
 	f.Uint64Var(&more.ifRevision, "if-revision", 0, "update only if the upstream is at this `REVISION`")
 	cmd.SetFlagErrorFunc(programFlagError)
 	return cmd

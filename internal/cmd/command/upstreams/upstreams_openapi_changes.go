@@ -1,0 +1,131 @@
+package upstreams
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/internal/cmd/cli"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/openapi"
+	"github.com/mcpraft/mcpraft/internal/rest"
+	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// An operationChange describes how an update changes one tool.
+type operationChange struct {
+	Change  string   `json:"change"` // added, changed, moved or removed
+	Tool    string   `json:"tool"`
+	Request string   `json:"request"`
+	Was     string   `json:"was,omitempty"`     // the previous request, if it differs
+	Details []string `json:"details,omitempty"` // one line for each value that differs
+}
+
+// changeMoved marks a name that passes to another request, with the grants and guardrails that use it.
+const changeMoved = "moved"
+
+func decodeOperations(alias string, spec *adminapi.UpstreamSpec) (list []rest.Operation, err error) {
+	list = make([]rest.Operation, len(spec.Operations))
+	for at, encoded := range spec.Operations {
+		if err := strictjson.DecodeBytes(encoded, &list[at]); err != nil {
+			return nil, fault.New(fault.Unsupported, "cannot read the operations of upstream %s: %v", alias, err).WithHint("upgrade the CLI")
+		}
+	}
+	return list, nil
+}
+
+func encodeOperation(o rest.Operation) []byte {
+	encoded, _ := strictjson.Marshal(o) // it holds only valid JSON
+	return encoded
+}
+
+func byName(operations []rest.Operation) map[string]rest.Operation {
+	named := map[string]rest.Operation{}
+	for _, o := range operations {
+		named[o.Name] = o
+	}
+	return named
+}
+
+func compareOperations(before, after []rest.Operation) []operationChange {
+	changes, removed := []operationChange{}, byName(before)
+	for _, o := range after {
+		old, existed := removed[o.Name]
+		delete(removed, o.Name)
+		change := operationChange{Change: "added", Tool: o.Name, Request: o.Request}
+		if existed {
+			change.Change, change.Was = "changed", cli.TextIf(old.Request != o.Request, old.Request)
+			cli.SetIf(&change.Change, changeMoved, openapi.Identity(old.Request) != openapi.Identity(o.Request))
+			old.Request = o.Request
+			change.Details = differences("", strictjson.Sorted(encodeOperation(old)), strictjson.Sorted(encodeOperation(o)))
+		}
+		if !existed || change.Was != "" || change.Details != nil {
+			changes = append(changes, change)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(removed)) {
+		changes = append(changes, operationChange{Change: "removed", Tool: name, Request: removed[name].Request})
+	}
+	return changes
+}
+
+// differences returns a line for each value that differs between two sorted JSON values, which can be nil.
+func differences(path string, before, after []byte) (lines []string) {
+	var a, b map[string]json.RawMessage
+	switch {
+	case bytes.Equal(before, after):
+		return nil
+	case before == nil:
+		return []string{fmt.Sprintf("+ %s: %s", path, after)}
+	case after == nil:
+		return []string{fmt.Sprintf("- %s: %s", path, before)}
+	case before[0] != '{' || after[0] != '{' || cmp.Or(json.Unmarshal(before, &a), json.Unmarshal(after, &b)) != nil:
+		return append(differences(path, before, nil), differences(path, nil, after)...)
+	}
+	names := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		lines = append(lines, differences(strings.TrimPrefix(path+"."+name, "."), a[name], b[name])...)
+	}
+	return lines
+}
+
+// drawChanges lists the changed tools, and with details also their changed values.
+func drawChanges(p *cli.Page, changes []operationChange, details bool) {
+	if len(changes) == 0 {
+		p.Line("no operation has changed")
+		return
+	}
+	p.Table([]string{"CHANGE", "TOOL", "REQUEST"}, cli.Map(changes, func(c operationChange) []string {
+		return []string{c.Change, c.Tool, c.Request + cli.TextIf(c.Was != "", " (was "+c.Was+")")}
+	}))
+	for _, c := range changes {
+		if !details || c.Details == nil {
+			continue
+		}
+		p.Line("")
+		p.Line("%s:", c.Tool)
+		for _, line := range c.Details {
+			p.Line("  %s", line)
+		}
+	}
+}
+
+// confirmMoves asks before a tool's name passes to another request.
+func (s *upstreamSave) confirmMoves(changes []operationChange, yes bool) error {
+	var moves []string
+	for _, c := range changes {
+		if c.Change == changeMoved {
+			moves = append(moves, fmt.Sprintf("%s from %s to %s", c.Tool, c.Was, c.Request))
+		}
+	}
+	if moves == nil {
+		return nil
+	}
+	return s.app.Confirm("move the grants and guardrails of "+strings.Join(moves, ", and of "), s.alias, yes)
+}

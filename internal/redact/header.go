@@ -1,0 +1,26 @@
+package redact
+
+import "regexp"
+
+var (
+	// settingWords end the name of a header that selects a version, a tenant or a mode.
+	settingWords = set(`accept account agent beta business charset company currency customer database date domain
+		encoding env environment format instance language locale mode namespace only org organisation organization
+		prefer profile project readonly realm region revision schema shop site space stage store team tenant tenantid
+		timezone type version workspace zone`)
+
+	// labelWords can follow a setting word: X-Tenant-Id.
+	labelWords = set(`id ids name slug uuid`)
+
+	// settingValue matches a date, a version or a boolean.
+	settingValue = regexp.MustCompile(`^(?i:\d{4}-\d\d-\d\d(-?[a-z]+)?|v?\d+(\.\d+)+|v\d+|true|false)$`)
+)
+
+// IsSetting reports whether a header is known to hold a setting, such as a version or a tenant, and no secret.
+func IsSetting(header, value string) bool {
+	words := wordsOf(header)
+	if len(words) > 1 && labelWords[words[len(words)-1]] {
+		words = words[:len(words)-1]
+	}
+	return len(words) > 0 && sensitivityOf(header) == public && (settingWords[words[len(words)-1]] || settingValue.MatchString(value))
+}

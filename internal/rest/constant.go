@@ -1,0 +1,192 @@
+package rest
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/internal/strictjson"
+)
+
+// A Match says how a key in a request relates to the name of a constant.
+type Match int
+
+// The matches, with examples for the name tenantId.
+const (
+	NoMatch      Match = iota
+	PartialMatch       // tenantId[ne], tenant_id__in
+	FullMatch          // TenantId, tenant_id, filter[tenantId]
+)
+
+// Each stands for all elements or members in a pointer of [Argument.Insert].
+const Each = "*"
+
+var (
+	wordSeparators = strings.NewReplacer("__", ".", "/", ".", "_", "", "-", "", " ", "")
+	pointerEscapes = strings.NewReplacer("~", "~0", "/", "~1")
+	pointerText    = strings.NewReplacer("~0", "~", "~1", "/")
+)
+
+// MatchName compares a key, in which dots or brackets can nest, with the name of a constant.
+func MatchName(key, name string) Match {
+	key, name = "."+wordSeparators.Replace(foldKey(key))+".", "."+wordSeparators.Replace(foldKey(name))+"."
+	switch {
+	case strings.HasSuffix(key, name), strings.ReplaceAll(key, ".", "") == strings.ReplaceAll(name, ".", ""):
+		return FullMatch
+	case strings.Contains(key, name):
+		return PartialMatch
+	}
+	return NoMatch
+}
+
+// Pointer returns the JSON pointer for a path of names.
+func Pointer(path []string) (pointer string) {
+	for _, name := range path {
+		pointer += "/" + pointerEscapes.Replace(name)
+	}
+	return pointer
+}
+
+// A fixedField is an entry of [Operation.Fixed].
+type fixedField struct{ name, value string }
+
+// An insertion is an entry of [Argument.Insert].
+type insertion struct {
+	path  []string
+	value []byte
+}
+
+// compileConstants also fixes the name of each inserted field, so that no argument is silently replaced.
+func (t *Tool) compileConstants() error {
+	for _, name := range slices.Sorted(maps.Keys(t.operation.Fixed)) {
+		t.fixed = append(t.fixed, fixedField{name, t.operation.Fixed[name]})
+	}
+	for _, in := range t.inputs {
+		for _, pointer := range slices.Sorted(maps.Keys(in.Insert)) {
+			path := strings.Split(pointer, "/")
+			for i := range path {
+				path[i] = pointerText.Replace(path[i])
+			}
+			name := path[len(path)-1]
+			if path[0] != "" || name == "" || name == Each {
+				return argumentError(in.argument, fmt.Errorf("cannot insert at %.80q: it must be a pointer to a field, such as /lines/*/tenant", pointer))
+			}
+			value := strictjson.Compact(in.Insert[pointer])
+			in.insertions = append(in.insertions, insertion{path[1:], value})
+			if !t.isFixed(strings.Join(path, ".")) && !t.isFixed(in.Name+strings.Join(path, ".")) {
+				t.fixed = append(t.fixed, fixedField{name, text(value)})
+			}
+		}
+	}
+	return nil
+}
+
+// isFixed reports whether a key can have only a constant's value.
+func (t *Tool) isFixed(key string) bool {
+	return slices.ContainsFunc(t.fixed, func(f fixedField) bool { return MatchName(key, f.name) == FullMatch })
+}
+
+// withConstants checks an argument, which is nil if the call omits it, and adds the constants to it.
+func (t *Tool) withConstants(in *input, value []byte) ([]byte, error) {
+	if value != nil && t.fixed != nil {
+		if err := t.checkFixed(in.RootKey(), value); err != nil {
+			return nil, err
+		}
+	}
+	for _, constant := range in.insertions {
+		if (value == nil && !in.Required || value != nil && isNull(value)) && len(constant.path) == 1 {
+			value = []byte("{}") // omitting a filter must not remove the constant
+		}
+		if value != nil {
+			value = insert(value, constant.path, constant.value)
+		}
+	}
+	return value, nil
+}
+
+// RootKey returns the key to which the names of the argument's fields are appended for [MatchName].
+func (a *Argument) RootKey() string {
+	if a.In == InBody {
+		return ""
+	}
+	return a.Name
+}
+
+// checkFixed rejects a value in which the name of a constant has another value, at any depth.
+func (t *Tool) checkFixed(key string, value []byte) error {
+	for _, f := range t.fixed {
+		switch match := MatchName(key, f.name); {
+		case key == "" || match == NoMatch:
+		case match == FullMatch && isConstant(value, f.value):
+			return nil
+		default:
+			return fmt.Errorf("the administrator has fixed %.80q; omit the key %.80q", f.name, key)
+		}
+	}
+	for element := range strictjson.Elements(value) {
+		if err := t.checkFixed(key, element); err != nil {
+			return err
+		}
+	}
+	for m := range strictjson.Members(value) {
+		name := text(m.Name)
+		if key == "" && (strings.EqualFold(name, "path") || strings.EqualFold(name, "from")) && isPatchStep(value) {
+			name = text(m.Value) // never the constant's value, so the step is rejected if it names the constant
+		}
+		if len(key)+len(name) > MaxURL {
+			return fmt.Errorf("its nested keys must have at most %d bytes", MaxURL)
+		}
+		if err := t.checkFixed(strings.TrimPrefix(key+"."+name, "."), m.Value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isPatchStep reports whether an object is a step of a JSON Patch, which names its field in a value.
+func isPatchStep(object []byte) bool {
+	for m := range strictjson.Members(object) {
+		if strings.EqualFold(text(m.Name), "op") {
+			return true
+		}
+	}
+	return false
+}
+
+// isConstant reports whether a value is the text of a constant, or a list that has only that text.
+func isConstant(value []byte, constant string) bool {
+	if len(value) > len("[]") && value[0] == '[' && string(value) != constant {
+		value = value[1 : len(value)-1]
+	}
+	return string(value) == constant || bytes.Equal(value, strictjson.AppendQuote(nil, constant))
+}
+
+// insert returns a compact value with the constant at path. It creates only the last field of the path,
+// because an object that the call omits could replace stored data.
+func insert(value []byte, path []string, constant []byte) []byte {
+	if len(path) == 0 {
+		return constant
+	}
+	if !isContainer(value) || value[0] == '[' && path[0] != Each {
+		return value
+	}
+	var parts [][]byte
+	for element := range strictjson.Elements(value) {
+		parts = append(parts, insert(element, path[1:], constant))
+	}
+	missing := value[0] == '{' && len(path) == 1
+	for m := range strictjson.Members(value) {
+		name, member := text(m.Name), m.Value
+		if path[0] == Each || strings.EqualFold(name, path[0]) {
+			member = insert(member, path[1:], constant)
+		}
+		missing = missing && name != path[0]
+		parts = append(parts, slices.Concat(m.Name, []byte(":"), member))
+	}
+	if missing {
+		parts = append(parts, slices.Concat(strictjson.AppendQuote(nil, path[0]), []byte(":"), constant))
+	}
+	return slices.Concat(value[:1], bytes.Join(parts, []byte(",")), value[len(value)-1:])
+}

@@ -1,0 +1,46 @@
+package rest
+
+import (
+	"net/url"
+	"strings"
+	"testing"
+)
+
+func TestArgumentsCannotSelectAnotherOperation(t *testing.T) {
+	o := operation(t, "GET /users/{name}", `{"name":{"in":"path","encoded_slashes":true}}`)
+	o.OtherRoutes = []string{"/users/{}/salary", "/users/{}:ban"}
+	tool, err := Compile(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	own := compile(t, "GET /users/me/{list}", `{"list":{"in":"path"}}`)
+	Separate([]*Tool{tool, own, compile(t, "GET /users/me", `{}`), compile(t, "POST /users/new", `{}`), compile(t, "GET /users/{a}/{b}", `{"a":{"in":"path"},"b":{"in":"path"}}`)})
+	for _, name := range []string{"me", "ME", "me.json", "me;v=1", "me ", "%6De", "bob/salary", `bob\\salary`, "bob%2Fsalary", "bob:ban", "a/b"} {
+		if got := send(tool, `{"name":"`+name+`"}`); !strings.Contains(got, "another operation") {
+			t.Errorf("%s: got %s", name, got)
+		}
+	}
+	for _, name := range []string{"bob", "new", "meg", "salary", "a/b/c"} {
+		if got := send(tool, `{"name":"`+name+`"}`); got != "/users/"+escape(name) {
+			t.Errorf("%s: got %s", name, got)
+		}
+	}
+	if got := send(own, `{"list":"keys"}`); got != "/users/me/keys" {
+		t.Errorf("a more general route rejects the call: %s", got)
+	}
+}
+
+func TestRedirectsCannotAvoidRoutesOrConstants(t *testing.T) {
+	o := operation(t, "GET /users/{name}", `{"name":{"in":"path"},"tenant":{"in":"query","value":"north"}}`)
+	o.OtherRoutes = []string{"/users/me"}
+	tool, _ := Compile(o)
+	r, err := tool.Request([]byte(`{"name":"bob"}`), Reserved{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for target, want := range map[string]bool{"/users/7?tenant=north": true, "/users/me": false, "/users/bob?Tenant=south": false} {
+		if u, _ := url.Parse(target); r.CanFollow(u.EscapedPath(), u.Query()) != want {
+			t.Errorf("%s: want %t", target, want)
+		}
+	}
+}
