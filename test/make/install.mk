@@ -81,6 +81,19 @@ test/openapi/node_modules/.complete: test/openapi/package-lock.json
 	npm --prefix test/openapi ci --include=dev --ignore-scripts --loglevel=error
 	@touch $@
 
+test/openapi/services/node_modules/.package-lock.json: test/openapi/services/package-lock.json
+	npm --prefix test/openapi/services ci --ignore-scripts --loglevel=error
+	@touch $@
+
+# The schema generator of Django REST framework needs the last three packages.
+FRAMEWORK_PACKAGES := python=3.12 fastapi-core=0.136.3 uvicorn=0.54.0 python-multipart django=6.0.3 djangorestframework=3.17.0 inflection pyyaml uritemplate
+
+bin/frameworks/installed: test/make/install.mk
+	@command -v micromamba >/dev/null || { echo "make openapi-proof needs micromamba to install Python packages from conda-forge"; exit 1; }
+	rm -rf bin/frameworks
+	micromamba create -y -q -p $(abspath bin/frameworks) -c conda-forge $(FRAMEWORK_PACKAGES)
+	@touch $@
+
 # docs/reference/compatibility.md lists these versions, and explains PYTHON_SDK2 and PYTHON_LANGCHAIN.
 PYTHON_PACKAGES := python=3.12 mcp=1.28.1 fastmcp=3.1.0 openai-agents=0.10.5
 

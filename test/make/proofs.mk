@@ -88,8 +88,9 @@ console-screenshots: browser test-binary ## retake the screenshots in docs/image
 	CONSOLE_SCRIPT=screenshots.mjs CONSOLE_SCREENSHOTS=$(abspath docs/images) $(RUN_SCRIPT)
 
 .PHONY: openapi-proof
-openapi-proof: peers test/openapi/node_modules/.complete bin/gitea/bin/gitea test-binary ## convert 2,639 public descriptions, and call Prism and Gitea as tools; needs npm and micromamba
-	OPENAPI_PROOF=1 GITEA=$(abspath bin/gitea/bin/gitea) $(PROCESS_TEST) -timeout 1h ./test/openapi ./test/proof/openapi
+openapi-proof: peers test/openapi/node_modules/.complete test/openapi/services/node_modules/.package-lock.json bin/gitea/bin/gitea bin/frameworks/installed test-binary ## convert 2,639 public descriptions, and call Prism, Gitea and three web frameworks as tools; needs npm and micromamba
+	OPENAPI_PROOF=1 GITEA=$(abspath bin/gitea/bin/gitea) FRAMEWORKS_PYTHON=$(abspath bin/frameworks/bin/python) \
+	  $(PROCESS_TEST) -timeout 1h ./test/openapi ./test/proof/openapi
 
 CERBOS_PACKAGE = cerbos-$(shell node -p 'process.platform + "-" + process.arch')
 
