@@ -95,8 +95,8 @@ class Files(viewsets.GenericViewSet):
 
     def create(self, request, format=None):
         Upload(data=request.data).is_valid(raise_exception=True)
-        file = request.FILES["file"].read()
-        return Response(record("POST /files", request.POST.getlist("tenantId"), file=file, form=request.POST))
+        file = request.FILES["file"]
+        return Response(record("POST /files", request.POST.getlist("tenantId"), file=file.read(), name=file.name, form=request.POST))
 
 
 class Events(viewsets.ViewSet):

@@ -64,7 +64,8 @@ def create(order: Order):
 
 @app.post("/files")
 def upload(tenantId: Annotated[str, Form()], file: UploadFile, preview: UploadFile | None = None):
-    return record("POST /files", [tenantId], file=file.file.read(), preview=preview and preview.file.read())
+    names = [upload.filename for upload in (file, preview) if upload]
+    return record("POST /files", [tenantId], file=file.file.read(), preview=preview and preview.file.read(), names=names)
 
 
 @app.get("/events")
