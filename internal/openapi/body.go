@@ -29,7 +29,9 @@ func (in *input) setEncoding(name string, field rest.Field) {
 func (c *conversion) addBody(parameters []node) error {
 	body, err := c.swaggerBody(parameters)
 	if declared := c.endpoint.get("requestBody"); declared.exists() {
-		body, err = c.document.requestBody(declared)
+		if body, err = c.document.requestBody(declared); body == nil && err == nil {
+			c.drop(rest.InBody, "body", "it has no content type")
+		}
 	}
 	if err != nil || body == nil {
 		return err

@@ -20,11 +20,17 @@ func checkAccounts(t *testing.T, path string, r *openapi.Result) {
 	if data, _ := os.ReadFile(path); json.Unmarshal(data, &root) != nil {
 		return
 	}
+	ambiguous := map[string]bool{} // paths that also have a query or a fragment, which can be dropped
+	for key := range resolve(root, root["paths"]) {
+		if at := strings.IndexAny(key, "?#"); at >= 0 {
+			ambiguous[key[:at]] = true
+		}
+	}
 	for _, tool := range r.Tools {
 		method, template, _ := strings.Cut(tool.Operation.Request, " ")
 		item := resolve(root, resolve(root, root["paths"])[template]) // nil if the template was rewritten
 		operation := resolve(root, item[strings.ToLower(method)])
-		if operation == nil || strings.Contains(template, "?") || !hasID(operation, tool.Operation.Name) {
+		if operation == nil || strings.Contains(template, "?") || ambiguous[template] {
 			continue
 		}
 		own, _ := operation["parameters"].([]any)
@@ -40,12 +46,6 @@ func checkAccounts(t *testing.T, path string, r *openapi.Result) {
 			t.Errorf("%s: %s does not account for its body", path, tool.Operation.Name)
 		}
 	}
-}
-
-// hasID distinguishes the operations of paths that differ only in a fragment.
-func hasID(operation map[string]any, name string) bool {
-	id, _ := operation["operationId"].(string)
-	return id == "" || strings.Contains(name, id) || !rest.IsName(id) || strings.Contains(id, ".")
 }
 
 // isAccounted reports whether the tool does with an input what its account says.

@@ -14,7 +14,7 @@ import { interval, map } from 'rxjs';
  * @property {Record<string, string | string[]>} query
  * @property {Record<string, string>} headers
  * @property {any} body
- * @property {{buffer: Buffer}} file
+ * @property {{buffer: Buffer, originalname: string}} file
  */
 
 /**
@@ -25,7 +25,7 @@ import { interval, map } from 'rxjs';
  * @returns {{handler: string}}
  */
 function record(handler, { params, query, body, file }, ...tenants) {
-	const values = { params, query, body, file: file?.buffer.toString('base64') };
+	const values = { params, query, body, file: file?.buffer.toString('base64'), name: file && Buffer.from(file.originalname, 'latin1').toString() };
 	appendFileSync('calls.jsonl', JSON.stringify({ handler, tenants: tenants.flat(), values }) + '\n');
 	return { handler };
 }
