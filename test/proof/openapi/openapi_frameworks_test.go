@@ -198,7 +198,7 @@ type sample struct {
 }
 
 // generate returns random arguments for a schema, with or without the optional properties. It omits
-// the tenant.
+// the tenant, but never the body, which Django REST framework does not declare as required.
 func generate(random *rand.Rand, schema any, optional bool) *sample {
 	s := new(sample)
 	var valueOf func(any) any
@@ -215,7 +215,7 @@ func generate(random *rand.Rand, schema any, optional bool) *sample {
 			properties, _ := keywords["properties"].(goclient.Object)
 			required, _ := keywords["required"].([]any)
 			for _, name := range slices.Sorted(maps.Keys(properties)) {
-				if !strings.EqualFold(name, "tenantId") && (optional || slices.Contains(required, any(name))) {
+				if !strings.EqualFold(name, "tenantId") && (optional || name == "body" || slices.Contains(required, any(name))) {
 					object[name] = valueOf(properties[name])
 				}
 			}
