@@ -29,7 +29,7 @@ func (in *input) setEncoding(name string, field rest.Field) {
 func (c *conversion) addBody(parameters []node) error {
 	body, err := c.swaggerBody(parameters)
 	if declared := c.endpoint.get("requestBody"); declared.exists() {
-		if body, err = c.document.requestBody(declared); body == nil && err == nil {
+		if body, err = c.requestBody(declared); body == nil && err == nil {
 			c.drop(rest.InBody, "body", "it has no content type")
 		}
 	}
@@ -48,13 +48,14 @@ func (c *conversion) addBody(parameters []node) error {
 }
 
 // requestBody returns the most suitable form of a body, or nil if it has none.
-func (d *Document) requestBody(declared node) (*input, error) {
+func (c *conversion) requestBody(declared node) (*input, error) {
 	declared, err := declared.resolve()
 	contentType := bestType(contentTypes(declared))
-	contentType = d.patchType(contentType, contentTypes(declared), declared.get("content").get(contentType).resolved().get("schema"))
+	contentType = c.document.patchType(contentType, contentTypes(declared), declared.get("content").get(contentType).resolved().get("schema"))
 	if contentType == "" {
 		return nil, err
 	}
+	contentType = c.uploadType(contentType, declared.get("content"))
 	media, err := declared.get("content").get(contentType).resolve()
 	body := newBody(contentType)
 	body.Required, body.schema, body.description = declared.get("required").isTrue(), media.get("schema"), declared.get("description").text()
@@ -64,6 +65,23 @@ func (d *Document) requestBody(declared node) (*input, error) {
 		}
 	}
 	return body, err
+}
+
+// uploadType replaces the best type with multipart if only that can send a file that the body needs.
+func (c *conversion) uploadType(best string, content node) string {
+	const multipart = "multipart/form-data"
+	form := c.document.unwrap(content.get(multipart).resolved().get("schema")).object()
+	for _, name := range slices.Sorted(maps.Keys(form.properties)) {
+		field := c.document.unwrap(form.properties[name]...)
+		switch {
+		case best == multipart || c.Unextended || !field.isFile() && !c.document.unwrap(field.all("items")...).isFile():
+		case slices.Contains(form.required, name) || rest.MediaOf(best) != rest.JSON:
+			return multipart
+		default:
+			c.warn("its body is sent as JSON, which cannot upload the optional file %q", label(name))
+		}
+	}
+	return best
 }
 
 // patchType replaces JSON Patch, which is a list, with merge patch if the schema is an object. Kubernetes

@@ -16,13 +16,27 @@ import (
 // are only checked.
 const maxSearchBytes = 256 << 10
 
+// Unscoped splits the name of a constant that applies only in one location, such as path:id. location is ""
+// for other names.
+func Unscoped(constant string) (location, name string) {
+	if in, name, _ := strings.Cut(constant, ":"); name != "" && slices.Contains([]string{rest.InPath, rest.InQuery, rest.InHeader}, in) {
+		return in, name
+	}
+	return "", constant
+}
+
+func isScoped(constant string) bool {
+	location, _ := Unscoped(constant)
+	return location != ""
+}
+
 // constantFor returns the name in Options.Set that matches a key best.
 func (run *run) constantFor(key string) (name string, best rest.Match) {
 	if _, exact := run.Set[key]; exact {
 		return key, rest.FullMatch
 	}
 	for _, candidate := range run.constants {
-		if match := rest.MatchName(key, candidate); match > best {
+		if match := rest.MatchName(key, candidate); match > best && !isScoped(candidate) {
 			name, best = candidate, match
 		}
 	}
@@ -36,8 +50,16 @@ func (c *conversion) applyConstants(names map[*input]string) error {
 	}
 	for _, in := range c.inputs {
 		name, match := c.constantFor(in.Name)
+		if in.In == rest.InHeader && match != rest.FullMatch {
+			name, match = c.constantFor(strings.TrimPrefix(strings.ToLower(in.Name), "x-"))
+		}
 		if _, byArgument := c.Set[names[in]]; byArgument {
 			name, match = names[in], rest.FullMatch
+		}
+		for _, constant := range c.constants {
+			if location, plain := Unscoped(constant); location == in.In && strings.EqualFold(plain, in.Name) {
+				name, match = constant, rest.FullMatch
+			}
 		}
 		if match == rest.FullMatch && (in.In != rest.InBody || name == names[in]) {
 			c.fixParameter(in, name)
@@ -52,7 +74,7 @@ func (c *conversion) applyConstants(names map[*input]string) error {
 		if w.value(in); w.err != nil && !errors.Is(w.err, errSchemaSize) {
 			return w.err
 		}
-		if in.isText() {
+		if in.isText() && slices.ContainsFunc(c.constants, func(name string) bool { return !isScoped(name) }) {
 			c.warn("its body is text (%s), in which the gateway cannot check constants", label(in.ContentType))
 		}
 	}
@@ -93,7 +115,9 @@ func (c *conversion) fixedNames() map[string]string {
 	if len(c.Set) == 0 || !slices.ContainsFunc(c.inputs, c.canHaveFields) {
 		return nil
 	}
-	return maps.Clone(c.Set)
+	fixed := maps.Clone(c.Set)
+	maps.DeleteFunc(fixed, func(name, _ string) bool { return isScoped(name) })
+	return fixed
 }
 
 func (c *conversion) canHaveFields(in *input) bool {
@@ -129,9 +153,11 @@ func (w *schemaWriter) fixField(sources []node, required bool) (s schema, matche
 	case !fits:
 		w.warn("the optional field %q is omitted: it cannot have the value of the constant %s", label(key), name)
 	case w.alternatives > 0 && w.in.Insert[pointer] == nil: // other alternatives might reject the field
-		w.used[name] = true
+		if w.used[name] = true; !required {
+			w.warn("the constant %s is sent in the field %q only if a call has that field, because it is in an alternative", name, label(key))
+		}
 		return schema{"enum": []any{value}}, true
-	case w.endpoint.method == "PATCH" && w.in.In == rest.InBody && !required && w.hasFixedParameter(name):
+	case w.endpoint.method == "PATCH" && w.in.In == rest.InBody && !required && w.fixedParameter(name) != nil:
 		// The stored field stays as it is. A filter can have another syntax, such as eq.7.
 	default:
 		w.insert(name, pointer, value)
@@ -144,13 +170,22 @@ func (w *schemaWriter) insert(name, pointer string, value json.RawMessage) {
 		w.in.Insert = map[string]json.RawMessage{}
 	}
 	w.used[name], w.in.Insert[pointer] = true, value
+	if parameter := w.fixedParameter(name); parameter != nil {
+		w.warn("the constant %s also sets the field %q; to set only the parameter, use --set %s:%s=VALUE", name, label(pointer), parameter.In, label(parameter.Name))
+	}
 	if w.optionalParent != "" {
 		w.warn("the constant %s is sent in the optional field %q only if a call has that field", name, label(w.optionalParent))
 	}
 }
 
-func (c *conversion) hasFixedParameter(name string) bool {
-	return slices.ContainsFunc(c.inputs, func(in *input) bool { return in.Value != nil && rest.MatchName(in.Name, name) == rest.FullMatch })
+// fixedParameter returns a parameter that a constant sets, or nil.
+func (c *conversion) fixedParameter(name string) *input {
+	for _, in := range c.inputs {
+		if in.Value != nil && rest.MatchName(in.Name, name) == rest.FullMatch {
+			return in
+		}
+	}
+	return nil
 }
 
 // typed returns text as a value of a field, and reports whether the field can have it.

@@ -101,7 +101,7 @@ func (d *Document) Convert(options Options) (*Result, error) {
 		return nil, fault.New(fault.Invalid, "--set %s matches no argument of the selected operations", unused[0]).WithHint("use the name of a parameter, or of a field of the body")
 	}
 	if options.Unextended {
-		r.Warnings = append(r.Warnings, fmt.Sprintf("until the cluster has version %d, the tools have no uploads, declared response headers, "+
+		r.Warnings = append(r.Warnings, fmt.Sprintf("until the cluster has version %d, the tools have no uploads, declared slashes or response headers, "+
 			"or checks of unselected routes and undeclared fields; after the upgrade, convert the description again", rest.ExtendedSince))
 	}
 	r.UsedSlashes, r.Schemes = sortedSet(r.UsedSlashes), d.schemes(converted, r.BaseURL)
@@ -149,7 +149,7 @@ func (run *run) convertAll(endpoints []*endpoint, r *Result) (converted []*endpo
 	}
 	if uncovered != nil {
 		return nil, fault.New(fault.Invalid, "%s", prose(strings.Join(uncovered, "; "), maxUncovered)).
-			WithHint("omit those operations with --except, or remove the constant")
+			WithHint("omit those operations with --except; to set only a parameter, use --set path:NAME=VALUE, query:NAME=VALUE or header:NAME=VALUE")
 	}
 	return converted, nil
 }

@@ -26,6 +26,11 @@ func (w *schemaWriter) discriminate(s schema, m *merged, reference string) {
 	}
 	if values != nil && !slices.ContainsFunc(values, func(value string) bool { return !isLegible(value) }) {
 		w.spend(len(strings.Join(values, `","`)))
-		property["enum"] = values
+		if reference != "" {
+			property["enum"] = values
+		} else { // the names of other schemas are valid too
+			described, _ := property["description"].(string)
+			w.describe(property, "Values include "+strings.Join(values, ", ")+". "+described)
+		}
 	}
 }

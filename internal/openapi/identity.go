@@ -1,17 +1,42 @@
 package openapi
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/rest"
 )
 
-// Identity returns the same string for requests that differ only in the names of their variables.
-func Identity(request string) string {
-	for _, name := range rest.Variables(request) {
-		request = strings.ReplaceAll(request, "{"+name+"}", rest.AnySegment)
+// SameRequest reports whether two operations differ at most in the names of their variables.
+func SameRequest(a, b rest.Operation) bool {
+	return identity(a.Request, nil) == identity(b.Request, nil) && sameResources(a.Resources(), b.Resources())
+}
+
+// identity returns a request with a resource template, or else no name, for each variable.
+func identity(request string, resources []string) string {
+	for i, name := range rest.Variables(request) {
+		template := rest.AnySegment
+		if i < len(resources) && resources[i] != "" {
+			template = resources[i]
+		}
+		request = strings.ReplaceAll(request, "{"+name+"}", template)
 	}
 	return request
+}
+
+// sameResources compares the results of [rest.Operation.Resources] that are known.
+func sameResources(a, b []string) bool {
+	return slices.EqualFunc(a, b, func(x, y string) bool { return x == y || x == "" || y == "" })
+}
+
+// resources is like [rest.Operation.Resources].
+func (d *Document) resources(e *endpoint) (templates []string) {
+	parameters, _ := e.parameters() // the conversion reports errors
+	for _, name := range rest.Variables(e.target()) {
+		p := pathParameter(parameters, name)
+		templates = append(templates, rest.ResourceTemplate(d.unwrap(p.get("schema"), p).first("pattern").text()))
+	}
+	return templates
 }
 
 // target returns the request that the endpoint's operation has.
@@ -31,17 +56,18 @@ func (d *Document) retainNames(previous []rest.Operation) {
 	for _, e := range d.endpoints {
 		e.name, e.previous, e.displaced = e.generated, rest.Operation{}, false
 		if previous != nil {
-			identity := Identity(e.target())
-			byIdentity[identity] = append(byIdentity[identity], e)
+			key := identity(e.target(), nil)
+			byIdentity[key] = append(byIdentity[key], e)
 		}
 	}
 	retained := map[string]bool{}
-	for _, rule := range []struct{ sameName, sameVariables bool }{{true, true}, {false, true}, {true, false}, {false, false}} {
+	for _, rule := range []struct{ sameName, sameVariables bool }{{true, true}, {true, false}, {false, true}, {false, false}} {
 		for _, o := range previous {
 			byName[o.Name] = o
 			var candidates []*endpoint
-			for _, e := range byIdentity[Identity(o.Request)] {
-				if e.previous.Name == "" && (!rule.sameName || e.generated == o.Name) && (!rule.sameVariables || e.target() == o.Request) {
+			for _, e := range byIdentity[identity(o.Request, nil)] {
+				if e.previous.Name == "" && (!rule.sameName || e.generated == o.Name) && (!rule.sameVariables || e.target() == o.Request) &&
+					sameResources(o.Resources(), d.resources(e)) {
 					candidates = append(candidates, e)
 				}
 			}

@@ -8,7 +8,6 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/internal/rest"
 )
 
@@ -45,7 +44,7 @@ func (c *conversion) responseHeaders() (names []string) {
 		for name := range response.resolved().get("headers").resolved().members() {
 			switch {
 			case !httpguts.ValidHeaderFieldName(name), transportHeader.MatchString(name), rest.IsReported(name):
-			case redact.IsSecret(name, ""):
+			case rest.IsSecretHeader(name, ""):
 				c.warn("results omit the response header %q, which looks like a secret", label(name))
 			default:
 				names = append(names, name)

@@ -1,6 +1,7 @@
 package openapi
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -20,11 +21,14 @@ var (
 // declaredSlashes returns how the description wants a slash to be sent in the path parameter p, or "" if
 // it does not suggest that the value has any. template holds the paths that the API accepts for it.
 func (d *Document) declaredSlashes(e *endpoint, name string, p node) (mode rest.SlashMode, template string) {
-	pattern := d.unwrap(p.get("schema"), p).first("pattern").text()
+	schema := d.unwrap(p.get("schema"), p)
+	pattern := schema.first("pattern").text()
 	reserved := strings.Contains(e.path, "{+"+name+"}") || strings.Contains(e.path, "{"+name+"+}") || strings.Contains(e.path, "{"+name+"*}")
 	switch resource := rest.ResourceTemplate(pattern); {
 	case resource != "":
 		return rest.LiteralSlashes, resource
+	case slices.Equal(schema.types(), []string{"integer"}):
+		return "", rest.AnyInteger
 	case reserved, p.get("x-multi-segment").isTrue(), p.get("allowReserved").isTrue():
 		return rest.LiteralSlashes, rest.AnySegments
 	case pathName.MatchString(name):
@@ -43,8 +47,9 @@ func (run *run) routeOf(e *endpoint) *rest.Route {
 	parameters, _ := e.parameters() // without them, only the path declares slashes
 	path := newTemplate(e.path, parameters).path
 	for _, name := range rest.Variables(path) {
-		_, template := run.document.declaredSlashes(e, name, pathParameter(parameters, name))
-		if run.Slashes[name] == rest.LiteralSlashes && template == rest.AnySegment {
+		mode, template := run.document.declaredSlashes(e, name, pathParameter(parameters, name))
+		mode = cmp.Or(run.Slashes[name], mode)
+		if template == rest.AnySegment && (mode == rest.LiteralSlashes || mode == rest.EncodedSlashes && strings.HasSuffix(path, "{"+name+"}")) {
 			template = rest.AnySegments
 		}
 		path = strings.ReplaceAll(path, "{"+name+"}", template)
@@ -77,7 +82,10 @@ func (c *conversion) addRoutes(o *rest.Operation, parameters []node) error {
 	slices.Sort(variables)
 	for _, name := range variables {
 		a, old := o.Arguments[name], c.endpoint.previous.Arguments[name]
-		if a.SetSlashMode(old.SlashMode()); a.SlashMode() != "" && c.endpoint.previous.Method() == o.Method() {
+		if old.SlashMode() == c.declaredFor(a, name, parameters) && !c.Unextended { // no decision, so it needs its checks again
+			continue
+		}
+		if a.SetSlashMode(old.SlashMode()); c.endpoint.previous.Method() == o.Method() {
 			o.Arguments[name] = a
 		}
 	}
@@ -97,15 +105,16 @@ func (c *conversion) addRoutes(o *rest.Operation, parameters []node) error {
 	return nil
 }
 
+func (c *conversion) declaredFor(a rest.Argument, name string, parameters []node) rest.SlashMode {
+	mode, _ := c.document.declaredSlashes(c.endpoint, cmp.Or(a.Name, name), pathParameter(parameters, cmp.Or(a.Name, name)))
+	return mode
+}
+
 // allowDeclaredSlashes follows the description for an argument without a decision, if o can store all
 // routes that the slashes could reach.
 func (c *conversion) allowDeclaredSlashes(o *rest.Operation, name string, parameters []node, limit int) {
 	before := o.Arguments[name]
-	variable := before.Name
-	if variable == "" {
-		variable = name
-	}
-	mode, _ := c.document.declaredSlashes(c.endpoint, variable, pathParameter(parameters, variable))
+	variable, mode := cmp.Or(before.Name, name), c.declaredFor(before, name, parameters)
 	if mode == "" || before.SlashMode() != "" {
 		return
 	}
@@ -132,11 +141,19 @@ func (c *conversion) otherRoutes(o rest.Operation) ([]string, error) {
 	}
 	for _, e := range c.document.endpoints {
 		sameMethod := e.method == "" || rest.SharesRoutes(o.Method(), e.method) // an unreadable path can have any method
-		if e != c.endpoint && sameMethod && isLegible(e.path) && reach.Overlaps(e.widest) && reach.CanSelect(c.routeOf(e)) {
+		if e != c.endpoint && sameMethod && isLegible(e.path) && reach.Overlaps(e.widest) && !e.isOlderSpelling() && reach.CanSelect(c.routeOf(e)) {
 			found = append(found, c.routeOf(e).String())
 		}
 	}
 	return sortedSet(found), nil
+}
+
+var splitSegment = regexp.MustCompile(`\}[^/]*\{`)
+
+// isOlderSpelling reports whether e is a deprecated way to describe one segment, as {base}...{head} is for
+// {basehead}. The API has only one route for both.
+func (e *endpoint) isOlderSpelling() bool {
+	return e.get("deprecated").isTrue() && splitSegment.MatchString(e.path)
 }
 
 // widestRoute returns the paths of a template if every variable can have slashes. It needs no parameters,

@@ -65,10 +65,10 @@ func (d *Document) selected(s *Selection, r *Result) ([]*endpoint, error) {
 	}
 	selected := slices.DeleteFunc(slices.Clone(d.endpoints), func(e *endpoint) bool {
 		named := slices.ContainsFunc(s.Except, func(name string) bool { return e.hasName(name) && s.isExcepted(e, name) })
-		if !named && (s.Excluded == nil || !slices.Contains(s.Excluded, Identity(e.target()))) {
+		if !named && (s.Excluded == nil || !slices.Contains(s.Excluded, identity(e.target(), d.resources(e)))) {
 			return false
 		}
-		r.Excluded = append(r.Excluded, Identity(e.target()))
+		r.Excluded = append(r.Excluded, identity(e.target(), d.resources(e)))
 		return e.err == nil
 	})
 	for _, selector := range []struct {

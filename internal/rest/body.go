@@ -19,7 +19,7 @@ func (b *builder) addBody(in *input, value []byte) error {
 			if text(m.Name) == "_method" {
 				return errors.New(`the key "_method" would override the method`)
 			}
-			if name := text(m.Name); !b.tool.isFixed(name) && b.tool.contradictsConstant(name, m.Value) {
+			if name := text(m.Name); !b.tool.isFixed(name) && b.tool.contradictsConstant(name, m.Value, in.shape.declares(name)) {
 				return fmt.Errorf("the key %.80q would overwrite a constant parameter", name)
 			}
 		}
@@ -109,9 +109,10 @@ func (s *serializer) addField(name string, encoding Field, value []byte) error {
 }
 
 // contradictsConstant reports whether a field gives another value to a constant in the path or the query.
-// Some frameworks merge those with a JSON body, and prefer the body.
-func (t *Tool) contradictsConstant(key string, value []byte) bool {
+// Some frameworks merge those with a JSON body, and prefer the body. A declared field is distinct from
+// the path, but a filter in the query often names the field that a body would change.
+func (t *Tool) contradictsConstant(key string, value []byte, declared bool) bool {
 	return slices.ContainsFunc(t.inputs, func(in *input) bool {
-		return in.Value != nil && (in.In == InPath || in.In == InQuery) && overlaps(in.Name, key) && !isConstant(value, text(in.Value))
+		return in.Value != nil && (in.In == InPath && !declared || in.In == InQuery) && overlaps(in.Name, key) && !isConstant(value, text(in.Value))
 	})
 }

@@ -32,10 +32,15 @@ var (
 // MatchName compares a key, in which dots or brackets can nest, with the name of a constant.
 func MatchName(key, name string) Match {
 	key, name = "."+wordSeparators.Replace(foldKey(key))+".", "."+wordSeparators.Replace(foldKey(name))+"."
-	switch {
-	case strings.HasSuffix(key, name), strings.ReplaceAll(key, ".", "") == strings.ReplaceAll(name, ".", ""):
-		return FullMatch
-	case strings.Contains(key, name):
+	joined, suffix := strings.ReplaceAll(name, ".", ""), ""
+	for _, part := range slices.Backward(strings.Split(key, ".")) { // tenant.id is also tenantId
+		if suffix = part + suffix; suffix == joined {
+			return FullMatch
+		} else if len(suffix) > len(joined) {
+			break
+		}
+	}
+	if strings.Contains(key, name) {
 		return PartialMatch
 	}
 	return NoMatch
@@ -132,7 +137,7 @@ func (t *Tool) checkFixed(key string, value []byte) error {
 	}
 	for m := range strictjson.Members(value) {
 		name := text(m.Name)
-		if key == "" && (strings.EqualFold(name, "path") || strings.EqualFold(name, "from")) && isPatchStep(value) {
+		if (strings.EqualFold(name, "path") || strings.EqualFold(name, "from")) && isPatchStep(value) {
 			name = text(m.Value) // never the constant's value, so the step is rejected if it names the constant
 		}
 		if len(key)+len(name) > MaxURL {
@@ -145,7 +150,7 @@ func (t *Tool) checkFixed(key string, value []byte) error {
 	return nil
 }
 
-// isPatchStep reports whether an object is a step of a JSON Patch, which names its field in a value.
+// isPatchStep reports whether an object is a step of a JSON Patch or a SCIM patch, which names its field in a value.
 func isPatchStep(object []byte) bool {
 	for m := range strictjson.Members(object) {
 		if strings.EqualFold(text(m.Name), "op") {

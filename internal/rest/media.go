@@ -45,13 +45,16 @@ func mediaName(contentType string) string {
 	return strings.ToLower(strings.TrimSpace(name))
 }
 
-// ReadLimit returns how long a response without a length can stay open after its headers. Descriptions
-// rarely declare an endless response, and any type can be one, such as a log or a Kubernetes watch.
-func ReadLimit(contentType string) time.Duration {
+// ReadLimit returns how long a response without a length can stay open after its headers, or 0 if only the
+// call's timeout applies. Descriptions rarely declare an endless response, and any type can be one, such as
+// a log or a Kubernetes watch. patient is set if the administrator has chosen a timeout.
+func (r *Request) ReadLimit(contentType string, patient bool) time.Duration {
 	name := mediaName(contentType)
 	switch {
 	case name == "text/event-stream":
 		return 3 * time.Second
+	case patient || !r.tool.operation.IsReadOnly(): // closing the connection could cancel a write
+		return 0
 	case strings.HasSuffix(name, "ndjson"), strings.HasSuffix(name, "jsonl"), strings.HasSuffix(name, "json-seq"),
 		strings.HasSuffix(name, "stream+json"), name == "multipart/x-mixed-replace":
 		return 10 * time.Second

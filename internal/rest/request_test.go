@@ -132,6 +132,8 @@ func TestArgumentsAreSentExactlyOrRejected(t *testing.T) {
 			`{"f":{"TENANTID":"south"}}`:                                     "has fixed",
 			`{"f":{"tenant_id__ne":"north"}}`:                                "has fixed",
 			`{"body":{"a":[{"b":{"tenant_id":null}}]}}`:                      "has fixed",
+			`{"body":{"order":{"tenant":{"id":"south"}}}}`:                   "has fixed",
+			`{"body":{"Operations":[{"op":"add","path":"tenantId"}]}}`:       "has fixed",
 			`{"body":{"tenantId":["north","south"]}}`:                        "has fixed",
 			`{"body":[{"op":"replace","path":"/tenantId","value":"south"}]}`: "has fixed",
 		}},

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -33,7 +34,7 @@ type Response struct {
 	Status int
 	Header http.Header
 	Body   []byte // decompressed
-	Cut    bool   // the response was still open after its [ReadLimit]
+	Cut    bool   // the response was still open after [Request.ReadLimit]
 }
 
 // Succeeded reports whether a status shows that the API has done what r asks. 303 does after a write.
@@ -48,6 +49,7 @@ func (r *Request) Result(res Response, mask func(string) string) (result []byte,
 	body, contentType := res.Body, res.Header.Get("Content-Type")
 	if res.Cut { // masks and detectors would miss a part of a value
 		body = body[:bytes.LastIndexByte(body, '\n')+1]
+		failed = failed || len(body) == 0 && r.tool.operation.IsReadOnly()
 	}
 	text, isText := bodyText(contentType, body)
 	out := append(make([]byte, 0, len(body)+len(body)/4+128), `{"content":[`...)
@@ -68,7 +70,7 @@ func (r *Request) Result(res Response, mask func(string) string) (result []byte,
 	}
 	lines := r.headerLines(res.Header)
 	if res.Cut {
-		lines = append(lines, fmt.Sprintf("[Incomplete: the response was still open after %v, so the gateway closed it. These are its first lines.]", ReadLimit(contentType)))
+		lines = append(lines, fmt.Sprintf("[Incomplete: the response was still open after %v, so the gateway closed it. These are its first lines.]", r.ReadLimit(contentType, false)))
 	}
 	if lines != nil {
 		out = appendTextBlock(append(out, ','), mask(strings.Join(lines, "\n")))
@@ -93,13 +95,20 @@ func (r *Request) headerLines(header http.Header) (lines []string) {
 	for _, names := range [][]string{reportedHeaders, r.tool.operation.ResponseHeaders} {
 		for _, name := range names {
 			for _, value := range header.Values(name) {
-				if line := name + ": " + value; !redact.IsSecret(name, value) && !slices.Contains(lines, line) {
+				if line := name + ": " + value; !IsSecretHeader(name, value) && !slices.Contains(lines, line) {
 					lines = append(lines, line)
 				}
 			}
 		}
 	}
 	return lines
+}
+
+var pagingHeader = regexp.MustCompile(`(?i)(continuation|cursor|next|page)-?token$`)
+
+// IsSecretHeader reports whether a response header is a cookie or another secret.
+func IsSecretHeader(name, value string) bool {
+	return redact.IsSecret(name, value) && !pagingHeader.MatchString(name)
 }
 
 // IsReported reports whether every result has a response header, even if its operation does not list it.

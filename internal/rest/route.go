@@ -15,6 +15,7 @@ import (
 const (
 	AnySegment  = "{}"
 	AnySegments = "{+}"
+	AnyInteger  = "{#}"
 )
 
 // A Route is a set of paths that an API can route to one operation. It matches generously, because
@@ -31,14 +32,17 @@ var routeVariable = regexp.MustCompile(`\{[^{}/]*\}`)
 func NewRoute(template string) *Route {
 	template, _, _ = strings.Cut(strings.ToValidUTF8(template, ""), "?")
 	template = routeVariable.ReplaceAllStringFunc(template, func(variable string) string {
-		if strings.HasPrefix(variable, "{+") {
+		switch {
+		case variable == AnyInteger:
+			return AnyInteger
+		case strings.HasPrefix(variable, "{+"):
 			return AnySegments
 		}
 		return AnySegment
 	})
 	decoded := strings.Trim(strings.ToValidUTF8(unescape(template), ""), "/")
 	return &Route{template, strings.Split(decoded, "/"), sync.OnceValue(func() *regexp.Regexp {
-		variables := strings.NewReplacer(regexp.QuoteMeta(AnySegments), ".+", regexp.QuoteMeta(AnySegment), "[^/]+")
+		variables := strings.NewReplacer(regexp.QuoteMeta(AnySegments), ".+", regexp.QuoteMeta(AnySegment), "[^/]+", regexp.QuoteMeta(AnyInteger), `\s*[-+]?\d+`)
 		return regexp.MustCompile(`(?is)^/*` + variables.Replace(regexp.QuoteMeta(decoded)) + `(\.[^/.]+)?/*$`)
 	})}
 }
@@ -48,12 +52,18 @@ func (r *Route) String() string { return r.template }
 // pathNoise is what some servers remove before they route: path parameters, and padding at the end of a segment.
 var pathNoise = regexp.MustCompile(`;[^/]*|[ .]+(/|$)`)
 
+// knownFormat matches the suffixes that select a format at servers that decode before they route.
+var knownFormat = regexp.MustCompile(`(?i)^(\.(json|xml|html|api|csv|ya?ml))?$`)
+
 // matches reports whether a server that decodes a path before it routes could choose r.
 func (r *Route) matches(path string) bool {
-	for range 2 { // a proxy can decode too
+	anyFormat := !strings.Contains(path, "%2F") // otherwise a suffix is more likely a file's extension
+	for range 2 {                               // a proxy can decode too
 		path = strings.ReplaceAll(unescape(path), `\`, "/")
-		if r.pattern().MatchString(path) || r.pattern().MatchString(pathNoise.ReplaceAllString(path, "$1")) {
-			return true
+		for _, form := range []string{path, pathNoise.ReplaceAllString(path, "$1")} {
+			if match := r.pattern().FindStringSubmatch(form); match != nil && (anyFormat || knownFormat.MatchString(match[1])) {
+				return true
+			}
 		}
 	}
 	return false
@@ -83,7 +93,11 @@ func (r *Route) Overlaps(other *Route) bool {
 // CanSelect reports whether values for the variables of r can select other. They cannot select a route that
 // matches all values, as /users/{id}/keys does for /users/me/{list}: the server prefers r, or never uses it.
 func (r *Route) CanSelect(other *Route) bool {
-	return r.Overlaps(other) && !other.pattern().MatchString(unescape(routeVariable.ReplaceAllString(r.template, "\x00")))
+	if !r.Overlaps(other) {
+		return false
+	}
+	sample := routeVariable.ReplaceAllString(strings.ReplaceAll(r.template, AnyInteger, "9876543210"), "\x00")
+	return !other.pattern().MatchString(unescape(sample))
 }
 
 // Reach returns the paths that the arguments of t can form at a server that decodes before it routes.
@@ -99,6 +113,8 @@ func (t *Tool) route(spans func(*input) bool) *Route {
 			values[in.Name] = escape(text(in.Value))
 		case in.resource != nil:
 			values[in.Name] = in.resource.template
+		case in.shape != nil && slices.Equal(in.shape.types, []string{"integer"}):
+			values[in.Name] = AnyInteger
 		case spans(in):
 			values[in.Name] = AnySegments
 		default:
@@ -155,7 +171,7 @@ func (r *Request) CanFollow(path string, query url.Values) bool {
 	for key, values := range query {
 		for _, value := range values {
 			quoted := strictjson.AppendQuote(nil, value)
-			if r.tool.contradictsConstant(key, quoted) || r.tool.checkFixed(key, quoted) != nil {
+			if r.tool.contradictsConstant(key, quoted, false) || r.tool.checkFixed(key, quoted) != nil {
 				return false
 			}
 		}

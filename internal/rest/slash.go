@@ -89,6 +89,20 @@ func ResourceTemplate(pattern string) string {
 	return resourceTemplate.FindString(resourceWildcards.Replace(strings.Trim(pattern, "^$")))
 }
 
+// Resources returns the resource template of each variable of the request, or "" if it has none. In gRPC
+// gateways, only these distinguish paths such as /v1/{name}.
+func (o *Operation) Resources() (templates []string) {
+	variables := Variables(o.Request)
+	templates = make([]string, len(variables))
+	for name, a := range o.Arguments {
+		at, resource := slices.Index(variables, cmp.Or(a.Name, name)), resourceOf(strictjson.Compact(a.Schema))
+		if a.In == InPath && at >= 0 && resource != nil {
+			templates[at] = resource.template
+		}
+	}
+	return templates
+}
+
 // resourceOf returns the resource names that a compact schema requires, or nil.
 func resourceOf(schema []byte) *Route {
 	for m := range strictjson.Members(schema) {

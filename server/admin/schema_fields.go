@@ -143,6 +143,11 @@ var fieldInfos = map[string]map[string]fieldInfo{
 		"openapi.all":       {title: "All operations"},
 		"openapi.set":       {title: "Constant arguments"},
 
+		"openapi.slashes":      {title: "Slashes", help: "How a slash in each path variable is sent."},
+		"openapi.excluded":     {title: "Excluded requests", help: "They stay excluded if their names change."},
+		"openapi.retired":      {title: "Removed tools", help: "Their names pass to other requests only after a confirmation."},
+		"openapi.fixed_fields": {title: "Constants in fields", help: "The constants also apply to fields."},
+
 		"metadata": {title: "Metadata", help: "Key-value labels for your own use."},
 		"pin":      {title: "Definition approval", enum: "report changes everything off", def: "report", help: "Whether to report new and changed definitions (the default), withhold changes until approved, withhold everything until approved, or skip the check."},
 		"plain":    {title: "Allow unencrypted TCP", help: "Allow tcp:// to addresses other than loopback."},

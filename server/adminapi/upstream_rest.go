@@ -13,8 +13,10 @@ type OpenAPISource struct {
 	All     bool              `cbor:"6,keyasint,omitempty" json:"all,omitempty"`
 	Set     map[string]string `cbor:"7,keyasint,omitempty" json:"set,omitempty"` // constant arguments
 
-	Slashes  map[string]string `cbor:"8,keyasint,omitempty" json:"slashes,omitempty" since:"5"`  // encoded, literal or none, by path variable
-	Excluded []string          `cbor:"9,keyasint,omitempty" json:"excluded,omitempty" since:"5"` // the requests that names in Except have matched
+	Slashes     map[string]string `cbor:"8,keyasint,omitempty" json:"slashes,omitempty" since:"5"`       // encoded, literal or none, by path variable
+	Excluded    []string          `cbor:"9,keyasint,omitempty" json:"excluded,omitempty" since:"5"`      // the requests that names in Except have matched
+	Retired     map[string]string `cbor:"10,keyasint,omitempty" json:"retired,omitempty" since:"5"`      // the requests of removed tools, by name
+	FixedFields bool              `cbor:"11,keyasint,omitempty" json:"fixed_fields,omitempty" since:"5"` // Set applies to fields too
 }
 
 // Record returns the stored form of s, which can be nil.

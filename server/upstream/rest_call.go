@@ -174,8 +174,8 @@ func (restTransport) exchange(ctx context.Context, c *call) (*mcp.Message, error
 	defer meter.Release()
 	got := rest.Response{Status: res.Status, Header: res.Header}
 	if c.rest.Method != http.MethodHead && res.Status != http.StatusNotModified { // their length describes another response
-		if res.Length < 0 {
-			defer time.AfterFunc(rest.ReadLimit(res.Header.Get("Content-Type")), func() { stopReading(errStillOpen) }).Stop()
+		if limit := c.rest.ReadLimit(res.Header.Get("Content-Type"), c.up.settings().RequestTimeout != 0); res.Length < 0 && limit > 0 {
+			defer time.AfterFunc(limit, func() { stopReading(errStillOpen) }).Stop()
 		}
 		got.Body, err = membudget.ReadAll(ctx, &meter, nil, res.Body, res.Length, rest.MaxResponse)
 		if got.Cut = err != nil && errors.Is(context.Cause(reading), errStillOpen); err != nil && !got.Cut {

@@ -42,7 +42,7 @@ func (o *openAPIFlags) add(cmd *cobra.Command) {
 	f.StringSliceVar(&o.selection.Only, "only", nil, "openapi: select the operations whose name matches this `PATTERN`; repeatable")
 	f.StringSliceVar(&o.selection.Except, "except", nil, "openapi: omit the operations whose name matches this `PATTERN`; repeatable")
 	f.BoolVar(&o.selection.All, "all", false, fmt.Sprintf("openapi: select all operations, even if there are more than %d", openapi.MaxUnselected))
-	f.StringArrayVar(&o.constants, "set", nil, "openapi: give a parameter or field a constant value wherever it occurs, and hide it from clients, as `NAME=VALUE`; not for secrets; repeatable")
+	f.StringArrayVar(&o.constants, "set", nil, "openapi: give a parameter or field a constant value wherever it occurs, and hide it from clients, as `NAME=VALUE`; path:NAME, query:NAME or header:NAME sets only that parameter; not for secrets; repeatable")
 	f.StringArrayVar(&o.slashes, "slashes", nil, "REST: how a slash in a path variable is sent, as `NAME=MODE`: encoded (%2F), literal or none; the name * stands for all undecided variables; repeatable")
 	f.StringVar(&o.source.RefRoot, "ref-root", "", "openapi: `DIRECTORY` whose files the description can refer to (default: its own directory)")
 }
@@ -99,7 +99,11 @@ func (s *upstreamSave) addOperations(cmd *cobra.Command, flags *upstreamFlags, s
 		return urls, err
 	}
 	spec.Transport, spec.URL, spec.ForwardHeaders = record.TransportREST, cmp.Or(urls...), flags.forward
-	if err := i.convert(spec, nil); err != nil {
+	replaced, err := i.replacedOperations()
+	if err != nil {
+		return nil, err
+	}
+	if err := i.convert(spec, replaced); err != nil {
 		return nil, err
 	}
 	if len(urls) == 0 {
@@ -112,6 +116,9 @@ func (s *upstreamSave) addOperations(cmd *cobra.Command, flags *upstreamFlags, s
 	}
 	i.reportTools()
 	i.reportProblems(spec)
+	if err := i.confirmMoves(compareOperations(replaced, nil, i.result.Operations()), flags.yes); err != nil {
+		return nil, fault.As(err).WithHint("add --yes to confirm")
+	}
 	return urls, i.confirm()
 }
 
@@ -125,15 +132,16 @@ func (i *apiImport) replaceOperations(spec *adminapi.UpstreamSpec) error {
 		return err
 	}
 	var after []rest.Operation
+	retired := retiredOperations(spec.OpenAPI)
 	if !i.cmd.Flags().Changed("openapi") {
 		after, err = i.decideSlashes(spec)
-	} else if err = i.convert(spec, before); err == nil {
+	} else if err = i.convert(spec, slices.Concat(before, retired)); err == nil {
 		after = i.result.Operations()
 	}
 	if err != nil {
 		return err
 	}
-	if i.changes = compareOperations(before, after); !i.flags.openAPI.dryRun {
+	if i.changes = compareOperations(before, retired, after); !i.flags.openAPI.dryRun {
 		drawChanges(i.app.NotePage(), i.changes, false)
 	}
 	if i.result != nil {
@@ -196,6 +204,11 @@ func (i *apiImport) convert(spec *adminapi.UpstreamSpec, before []rest.Operation
 	spec.OpenAPI = &adminapi.OpenAPISource{Version: i.result.Version, Tags: o.Tags, Methods: o.Methods, Only: o.Only, Except: o.Except, All: o.All, Set: o.Set}
 	if !o.Unextended {
 		spec.OpenAPI.Slashes, spec.OpenAPI.Excluded = i.slashesWith(stored.Slashes), i.result.Excluded
+		spec.OpenAPI.Retired, spec.OpenAPI.FixedFields = retire(before, i.result.Operations()), len(o.Set) > 0
+	}
+	isNew := func(tool openapi.Tool) bool { return named[tool.Operation.Name].Name == "" }
+	if stored.Excluded == nil && len(stored.Except) > 0 && len(i.result.Excluded) > 0 && slices.ContainsFunc(i.result.Tools, isNew) {
+		i.result.Warnings = append(i.result.Warnings, "the requests that --except matched before are not recorded; check that no added tool is one of them under a new name")
 	}
 	spec.Operations, spec.OperationsDigest = nil, ""
 	for at := range i.result.Tools {
@@ -234,13 +247,16 @@ func (i *apiImport) options(spec *adminapi.UpstreamSpec) openapi.Options {
 	}
 	if stored := spec.OpenAPI; stored != nil {
 		if o.IsZero() {
-			o.Selection = openapi.Selection{Tags: stored.Tags, Methods: stored.Methods, Only: stored.Only, Except: stored.Except, All: stored.All, Excluded: stored.Excluded, Stored: true}
+			o.Selection = openapi.Selection{Tags: stored.Tags, Methods: stored.Methods, Only: stored.Only, Except: stored.Except, All: stored.All, Stored: true}
+		}
+		if !slices.ContainsFunc(stored.Except, func(name string) bool { return !slices.Contains(o.Except, name) }) { // a script repeats them
+			o.Excluded = stored.Excluded
 		}
 		o.Slashes = slashModes(stored.Slashes)
 		maps.Copy(o.Set, stored.Set)
 	}
 	maps.DeleteFunc(o.Set, func(name, _ string) bool {
-		return i.unsets(name) || slices.ContainsFunc(slices.Collect(maps.Keys(i.constants)), func(given string) bool { return sameConstant(name, given) })
+		return i.unsets(name) || slices.ContainsFunc(slices.Collect(maps.Keys(i.constants)), func(given string) bool { return replacesConstant(given, name) })
 	})
 	maps.Copy(o.Set, i.constants)
 	maps.Copy(o.Slashes, slashModes(i.slashes))
@@ -252,13 +268,15 @@ func (i *apiImport) unsets(constant string) bool {
 	names, _ := i.cmd.Flags().GetStringSlice("unset") // add has no such flag
 	return slices.ContainsFunc(names, func(unset string) bool {
 		name, ok := strings.CutPrefix(unset, "set=")
-		return ok && rest.MatchName(constant, name) == rest.FullMatch
+		_, plain := openapi.Unscoped(name)
+		return ok && (constant == name || rest.MatchName(constant, plain) == rest.FullMatch || strings.EqualFold(constant, "x-"+plain))
 	})
 }
 
-// sameConstant reports whether two names differ only in their spelling.
-func sameConstant(a, b string) bool {
-	return rest.MatchName(a, b) == rest.FullMatch && rest.MatchName(b, a) == rest.FullMatch
+// replacesConstant reports whether a given name is a stored name in another spelling, or with a location.
+func replacesConstant(given, stored string) bool {
+	_, plain := openapi.Unscoped(given)
+	return rest.MatchName(plain, stored) == rest.FullMatch && rest.MatchName(stored, plain) == rest.FullMatch
 }
 
 // retainEdits copies the settings that no description has from the previous version of an operation.

@@ -3,6 +3,7 @@ package upstreams
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -52,15 +53,18 @@ func byName(operations []rest.Operation) map[string]rest.Operation {
 	return named
 }
 
-func compareOperations(before, after []rest.Operation) []operationChange {
-	changes, removed := []operationChange{}, byName(before)
+func compareOperations(before, retired, after []rest.Operation) []operationChange {
+	changes, removed, former := []operationChange{}, byName(before), byName(retired)
 	for _, o := range after {
 		old, existed := removed[o.Name]
 		delete(removed, o.Name)
 		change := operationChange{Change: "added", Tool: o.Name, Request: o.Request}
+		if was, ok := former[o.Name]; ok && !existed && !openapi.SameRequest(was, o) {
+			change.Change, change.Was = changeMoved, was.Request
+		}
 		if existed {
 			change.Change, change.Was = "changed", cli.TextIf(old.Request != o.Request, old.Request)
-			cli.SetIf(&change.Change, changeMoved, openapi.Identity(old.Request) != openapi.Identity(o.Request))
+			cli.SetIf(&change.Change, changeMoved, !openapi.SameRequest(old, o))
 			old.Request = o.Request
 			change.Details = differences("", strictjson.Sorted(encodeOperation(old)), strictjson.Sorted(encodeOperation(o)))
 		}
@@ -72,6 +76,54 @@ func compareOperations(before, after []rest.Operation) []operationChange {
 		changes = append(changes, operationChange{Change: "removed", Tool: name, Request: removed[name].Request})
 	}
 	return changes
+}
+
+// maxRetiredBytes limits the removed tools that an upstream remembers.
+const maxRetiredBytes = 4 << 10
+
+// retiredOperations returns the removed tools of a stored upstream, whose names can still have grants.
+func retiredOperations(source *adminapi.OpenAPISource) (list []rest.Operation) {
+	retired := cmp.Or(source, new(adminapi.OpenAPISource)).Retired
+	for _, name := range slices.Sorted(maps.Keys(retired)) {
+		list = append(list, rest.Operation{Name: name, Request: retired[name]})
+	}
+	return list
+}
+
+// retire returns the requests of the first previous operations whose names are now unused.
+func retire(previous, current []rest.Operation) map[string]string {
+	retired, used, size := map[string]string{}, byName(current), 0
+	for _, o := range previous {
+		if used[o.Name].Name != "" {
+			continue
+		}
+		if size += len(o.Name) + len(o.Request) + len(`"":"",`); size <= maxRetiredBytes {
+			retired[o.Name] = o.Request
+		}
+	}
+	return retired
+}
+
+// replacedOperations returns the names and requests of the upstream that add --if-revision replaces.
+func (i *apiImport) replacedOperations() (list []rest.Operation, err error) {
+	if i.flags.ifRevision == 0 || i.flags.print {
+		return nil, nil
+	}
+	err = i.app.WithClient(i.cmd, func(ctx context.Context, c *adminapi.Client) error {
+		old, err := checkPut(ctx, c, i.alias, i.flags.ifRevision)
+		if err == nil {
+			list, err = decodeOperations(i.alias, &old.UpstreamSpec)
+		}
+		for at, o := range list {
+			for name, a := range o.Arguments {
+				o.Arguments[name] = rest.Argument{In: a.In, Name: a.Name, Schema: a.Schema}
+			}
+			list[at] = rest.Operation{Name: o.Name, Request: o.Request, Arguments: o.Arguments}
+		}
+		list = append(list, retiredOperations(old.OpenAPI)...)
+		return err
+	})
+	return list, err
 }
 
 // differences returns a line for each value that differs between two sorted JSON values, which can be nil.
@@ -121,7 +173,7 @@ func (s *upstreamSave) confirmMoves(changes []operationChange, yes bool) error {
 	var moves []string
 	for _, c := range changes {
 		if c.Change == changeMoved {
-			moves = append(moves, fmt.Sprintf("%s from %s to %s", c.Tool, c.Was, c.Request))
+			moves = append(moves, fmt.Sprintf("%s from %s to %s", c.Tool, cmp.Or(c.Was, "another resource"), c.Request))
 		}
 	}
 	if moves == nil {

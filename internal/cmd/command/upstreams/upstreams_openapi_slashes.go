@@ -56,9 +56,7 @@ func (i *apiImport) decideSlashes(spec *adminapi.UpstreamSpec) ([]rest.Operation
 		used = append(used, operations[at].DecideSlashes(slashModes(i.slashes))...)
 		spec.Operations = append(spec.Operations, encodeOperation(operations[at]))
 	}
-	if slices.ContainsFunc(used, func(name string) bool { return rest.SlashMode(i.slashes[name]) != rest.NoSlashes }) {
-		i.app.Note("warning: a slash can now reach routes that are not tools of %s; to check those routes too, add --openapi FILE", i.alias)
-	}
+	i.app.Note("warning: without the description, nothing is known about routes that are not tools of %s; to check those too, add --openapi FILE", i.alias)
 	unextended, err := i.isUnextended()
 	if err != nil {
 		return nil, err
