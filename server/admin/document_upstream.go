@@ -123,9 +123,6 @@ func putUpstreamDocument(p *planner, d *document, old *stored) error {
 		r.Disabled = true
 		p.warn("upstream %s stays disabled, because a command disabled it; to start it, run: mcpraft upstreams enable %[1]s", d.Name)
 	}
-	if r.URL != redact.Listed(u.URL) && !p.call.allowedAny(upstreamNamed(d.Name), adminapi.OpPutUpstream) {
-		r.Origin = restoreOrigin(r.Origin, nil) // a viewer's diff would show an input that the new URL guesses
-	}
 	shown := redact.Metadata(u.Metadata)
 	for _, name := range slices.Sorted(maps.Keys(r.Metadata)) {
 		if value, ok := shown[name]; ok && value == r.Metadata[name] {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/internal/serverentry"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/internal/sources"
@@ -166,7 +167,7 @@ func (d *delegate) checkOrigin(r *adminapi.PutUpstreamRequest, stored *record.Up
 		return nil
 	}
 	sameEntry := old != nil && old.Pinned() == origin.Pinned()
-	unchanged := sameEntry && old.Variant == origin.Variant && maps.Equal(old.Inputs, origin.Inputs)
+	unchanged := sameEntry && old.Variant == origin.Variant && maps.Equal(redact.Inputs(old.Inputs, stored.URL), origin.Inputs)
 	if r.Command != "" && (!unchanged || r.Command != stored.Command) {
 		return fault.New(fault.Forbidden, "permission denied: only a full administrator can set the origin of the command that %s runs", r.Alias).
 			WithHint("ask an administrator to make the change")
