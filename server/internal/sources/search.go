@@ -119,10 +119,10 @@ func (q *search) runAll(ctx context.Context, s *Sources) {
 	q.found = q.found[:min(len(q.found), maxEntries)]
 }
 
-// narrowTerms returns the other words, and the forms that a word has in a server's own name. Those forms
-// do not match a namespace such as io.github.
+// narrowTerms returns the other words, and the forms that a word has in a server's own name. Only the last
+// form can match a namespace such as io.github.
 func narrowTerms(words []string, searched string) (terms []string) {
-	for _, form := range []string{"/%s", "%s", "-%s", "%s-", "_%s"} {
+	for _, form := range []string{"/%s", "%s", "-%s", "%s-", "_%s", ".%s"} {
 		for _, word := range words {
 			if term := fmt.Sprintf(form, word); term != searched && utf8.RuneCountInString(term) >= minWord {
 				terms = append(terms, term)
