@@ -28,12 +28,14 @@ type Field struct {
 	// Problem states why the inputs do not reach their place, and fix what the administrator can do.
 	Problem, fix string
 
-	retained bool // the caller has a value from an earlier version
+	retained bool   // the caller has a value from an earlier version
+	setting  bool   // a header or a variable
+	template string // see builder.template
 }
 
 // account records a resolved field. The result is valid until the next field is recorded.
 func (b *builder) account(f field, v value) *Field {
-	entry := Field{Name: f.name, Use: Sent, Inputs: v.Inputs}
+	entry := Field{Name: f.name, Use: Sent, Inputs: v.Inputs, setting: f.setting, template: b.template(f)}
 	switch {
 	case v.state == omitted:
 		lacking := strings.Join(v.lacking, " and ")
@@ -49,6 +51,16 @@ func (b *builder) account(f field, v value) *Field {
 	}
 	b.Fields = append(b.Fields, entry)
 	return &b.Fields[len(b.Fields)-1]
+}
+
+// Cleared returns the headers or variables for which an empty input was entered.
+func (p *Plan) Cleared(entered map[string]string) (names []string) {
+	for _, f := range p.Fields {
+		if f.setting && slices.ContainsFunc(f.Inputs, func(name string) bool { value, ok := entered[name]; return ok && value == "" }) {
+			names = append(names, f.Name)
+		}
+	}
+	return names
 }
 
 // drop records and reports a header or a variable that no input can restore.

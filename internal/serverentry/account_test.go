@@ -124,6 +124,7 @@ func TestAnEnteredInputMustReachItsPlace(t *testing.T) {
 		{npm(positions), "target=b", "takes the position of source"},
 		{npm(positions), "typo=b", "no such input"},
 		{npm(positions), "source=a", ""},
+		{npm(`"packageArguments":[{"valueHint":"source"},{"value":"--verbose"},{"valueHint":"b"}]`), "b=x", "takes the position of source"},
 		{npm(`"packageArguments":[{"valueHint":"dir"},{"value":"--port"},{"valueHint":"port"}]`), "port=1", ""},
 	} {
 		p, err := planOf(test.entry, test.inputs)
@@ -154,7 +155,7 @@ func TestAnUpgradeRecoversArgumentsThatAreNotStored(t *testing.T) {
 
 func TestVersionsHaveTheOrderOfTheRegistry(t *testing.T) {
 	for pair, want := range map[[2]string]bool{
-		{"1.0.0", "20250101"}: true, {"20250101", "1.0.0"}: false, {"1.9", "1.10"}: true, {"b", "a"}: true,
+		{"1.0.0", "20250101"}: true, {"20250101", "1.0.0"}: false, {"1.9", "1.10"}: false, {"2.0", "1.9.0"}: true, {"b", "a"}: true,
 		{"1.10.0", "v1.9.0"}: true, {"1.0.0-rc.1", "1.0.0"}: false, {"1", "1"}: false,
 	} {
 		if IsNewer(pair[0], pair[1]) != want {

@@ -152,7 +152,12 @@ func Line(text string) string {
 
 // IsNewer reports whether a registry's latest version replaces pinned. The latest version can be older,
 // after a deletion. A registry ranks semantic versions above all others, which it orders by publication.
+// Versions such as 2.0 are also compared by their numbers, unless the other version has no such form.
 func IsNewer(latest, pinned string) bool {
+	a, b := "v"+strings.TrimPrefix(latest, "v"), "v"+strings.TrimPrefix(pinned, "v")
+	if strings.Contains(a, ".") && strings.Contains(b, ".") && semver.IsValid(a) && semver.IsValid(b) {
+		return latest != pinned && semver.Compare(a, b) >= 0
+	}
 	return latest != pinned && semver.Compare(semantic(latest), semantic(pinned)) >= 0
 }
 

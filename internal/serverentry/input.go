@@ -37,6 +37,7 @@ type field struct {
 
 	setting  bool // a header or a variable
 	supplied bool // see Options.Supplied
+	replaced bool // see Options.Replaced
 	argument bool // braces are literal unless they name one of variables
 	repeated bool
 }
@@ -110,7 +111,7 @@ func (b *builder) input(v *value, f field, name string, in model.Input) string {
 		v.Secret = v.Secret || secret
 	case in.Default != "" && !given && !withheld:
 		text = in.Default
-	case (in.IsRequired || withheld) && !f.supplied:
+	case (in.IsRequired || withheld) && !f.supplied, withheld && f.setting && !f.replaced && slices.Contains(b.options.stale, name):
 		hidden := secret || withheld && f.setting
 		text, missing = "{"+name+"}", !hidden || !b.options.DeferSecrets
 		v.state, v.Secret = incomplete, v.Secret || hidden
@@ -120,7 +121,7 @@ func (b *builder) input(v *value, f field, name string, in model.Input) string {
 	default:
 		v.state, v.lacking = max(v.state, omitted), append(v.lacking, name)
 	}
-	public := isPublic(f, in, text)
+	public := isPublic(f, in, text, slices.Contains(b.options.Unverified, name))
 	v.Inputs = append(v.Inputs, name)
 	if i := slices.IndexFunc(b.Inputs, func(other Input) bool { return other.Name == name }); i >= 0 {
 		b.Inputs[i].Missing, b.Inputs[i].public = b.Inputs[i].Missing || missing, b.Inputs[i].public && public

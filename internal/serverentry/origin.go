@@ -1,6 +1,9 @@
 package serverentry
 
 import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -17,11 +20,11 @@ var plainArgument = regexp.MustCompile(`^([\pL\d_./~, -]*|https?://[\w.-]+(:\d+)
 
 // isPublic reports whether text is known to be public. Free text in a header or a variable never is,
 // because entries often do not mark a connection string. Any process on a node can read an argument.
-func isPublic(f field, in model.Input, text string) bool {
+func isPublic(f field, in model.Input, text string, unverified bool) bool {
 	if text == "" || text == in.Default || len(in.Choices) > 0 || in.Format == model.FormatBoolean || in.Format == model.FormatNumber {
 		return true
 	}
-	return (f.argument || in.Format == model.FormatFilePath) && !slices.ContainsFunc(items(text, f.repeated), func(item string) bool {
+	return !unverified && (f.argument || in.Format == model.FormatFilePath) && !slices.ContainsFunc(items(text, f.repeated), func(item string) bool {
 		return !plainArgument.MatchString(item) || slices.ContainsFunc(strings.Split(item, "/"), redact.LooksRandom)
 	})
 }
@@ -37,17 +40,61 @@ func (p *Plan) originInputs() map[string]string {
 		case given && (in.public || inURL) && !slices.Contains(p.options.Sensitive, in.Name):
 			stored[in.Name] = value
 		case given || slices.Contains(p.options.Withheld, in.Name):
-			stored[in.Name+redact.NotStored] = "true"
+			stored[in.Name+redact.NotStored] = p.mark(in.Name)
 		}
 	}
 	return stored
 }
 
+// template returns the entry's text for f, with the constants and defaults that apply.
+func (b *builder) template(f field) string {
+	if b.err != nil { // resolve has not limited the size
+		return ""
+	}
+	return placeholder.ReplaceAllStringFunc(f.Value, func(match string) string {
+		name := strings.Trim(match, "{}")
+		if _, given := b.options.Inputs[name]; given || slices.Contains(b.options.Withheld, name) {
+			return cmp.Or(f.variables[name].Value, match)
+		}
+		return cmp.Or(f.variables[name].Value, f.variables[name].Default, match)
+	})
+}
+
+// mark returns the text that the origin has instead of an input's value. It identifies the input's
+// templates, and does not depend on the value.
+func (p *Plan) mark(input string) string {
+	var templates []string
+	for _, f := range p.Fields {
+		if f.template != "" && slices.Contains(f.Inputs, input) {
+			templates = append(templates, f.template)
+		}
+	}
+	if templates == nil {
+		return "true"
+	}
+	return fmt.Sprintf("template %.4x", sha256.Sum256([]byte(strings.Join(templates, "\x00"))))
+}
+
+// hasSameTemplates reports whether the earlier version used a withheld input in the same templates.
+func (p *Plan) hasSameTemplates(input string) bool {
+	return p.mark(input) == cmp.Or(p.options.marks[input], "true")
+}
+
+// URLInputs returns the names of the inputs in the URL of a remote.
+func (p *Plan) URLInputs() []string { return p.Fields[0].Inputs }
+
+// CanRetainURL reports whether the URL lacks only withheld inputs, and has its earlier template.
+func (p *Plan) CanRetainURL() bool {
+	missing := slices.DeleteFunc(p.Missing(), func(in Input) bool { return !slices.Contains(p.URLInputs(), in.Name) })
+	return len(missing) > 0 && !slices.ContainsFunc(missing, func(in Input) bool { return !in.Withheld || !p.hasSameTemplates(in.Name) })
+}
+
 // Reuse adds the inputs of an earlier version to o.
 func (o *Options) Reuse(previous *record.UpstreamOrigin) {
+	o.marks = make(map[string]string)
 	for _, key := range slices.Sorted(maps.Keys(previous.Inputs)) {
 		if name, marked := strings.CutSuffix(key, redact.NotStored); marked || previous.Inputs[key] == redact.HiddenValue {
-			o.Withheld = append(o.Withheld, name)
+			o.Withheld, o.marks[name] = append(o.Withheld, name), previous.Inputs[name+redact.NotStored]
 		} else {
 			o.Inputs[name] = previous.Inputs[key]
 		}

@@ -28,8 +28,15 @@ type Options struct {
 	Replaced []string
 
 	// Withheld names the inputs of an earlier version whose values are unknown. They do not fall back to
-	// their defaults, and are required unless their header or variable is supplied.
+	// their defaults, and are required unless their header or variable is supplied and has the same template.
 	Withheld []string
+
+	// Unverified names the inputs of an earlier version that can be secrets. The entry cannot make such a
+	// value public by declaring it as a path or an argument.
+	Unverified []string
+
+	// RetainedURL, if not empty, is the URL of the plan. See [Plan.CanRetainURL].
+	RetainedURL string
 
 	// Sensitive names the inputs that are secrets in a header or a variable, whatever the entry declares.
 	Sensitive []string
@@ -39,6 +46,9 @@ type Options struct {
 
 	OmitHeaders  bool // the upstream has another credential, such as a login
 	DeferSecrets bool // required secrets can be missing, because the plan is only printed
+
+	marks map[string]string // of the withheld inputs; see Plan.mark
+	stale []string          // the withheld inputs whose templates have changed
 }
 
 // A Plan describes how to reach or run one variant. It is complete once Missing returns no inputs.
@@ -87,6 +97,9 @@ func (e *Entry) Plan(o Options) (*Plan, error) {
 		return nil, e.unusable(v)
 	}
 	p, err := build(v, o)
+	if o.stale = slices.DeleteFunc(slices.Clone(o.Withheld), p.hasSameTemplates); err == nil && len(o.stale) > 0 {
+		p, err = build(v, o)
+	}
 	if ofInput, ok := errors.AsType[*fault.Error](err); ok {
 		return nil, ofInput
 	}
@@ -154,13 +167,13 @@ func (b *builder) remote(r *model.Transport) {
 	if r.URL == "" {
 		b.fail("it has no URL")
 	}
-	f := field{name: "the URL", Input: model.Input{Value: r.URL, IsRequired: true}, variables: r.Variables}
+	f := field{name: "the URL", Input: model.Input{Value: r.URL, IsRequired: true}, variables: r.Variables, supplied: b.options.RetainedURL != ""}
 	address := b.resolve(f)
 	b.account(f, address)
 	if address.Secret {
 		b.fail("it needs a secret in its URL, where the cluster cannot seal it")
 	}
-	if b.URL = address.Value; address.state == resolved {
+	if b.URL = cmp.Or(b.options.RetainedURL, address.Value); address.state == resolved && !f.supplied {
 		b.checkURL()
 	}
 	for _, h := range r.Headers {
@@ -192,6 +205,9 @@ func (b *builder) header(h model.KeyValueInput) {
 		b.drop(h.Name, "the node sets this header")
 	case b.options.OmitHeaders && strings.EqualFold(h.Name, b.options.KeyHeader):
 		b.Fields = append(b.Fields, Field{Name: h.Name, Use: Sent})
+		if h.Value != "" {
+			b.warn("personal keys do not use the entry's template for %s, which is: %s", h.Name, h.Value)
+		}
 	case b.options.OmitHeaders:
 		b.drop(h.Name, "the upstream uses a login, a personal key or a stored credential instead of the entry's headers")
 	default:
@@ -213,8 +229,9 @@ func (b *builder) setting(s model.KeyValueInput) value {
 		return value{state: omitted}
 	}
 	f := field{name: s.Name, Input: s.Input, variables: s.Variables, setting: true, supplied: slices.ContainsFunc(b.options.Supplied, same)}
+	f.replaced = slices.ContainsFunc(b.options.Replaced, same)
 	v := b.resolve(f)
-	if entry := b.account(f, v); slices.ContainsFunc(b.options.Replaced, same) {
+	if entry := b.account(f, v); f.replaced {
 		if entry.Use == Fixed && v.Fixed {
 			b.warn("the entry's %s is not sent: your own value replaces it", s.Name)
 		}

@@ -132,15 +132,23 @@ func (b *builder) arguments(prefix string, args []model.Argument) (words []strin
 		v := b.resolve(f)
 		entry := b.account(f, v)
 		isFlag := isNamed(a) || strings.HasPrefix(cmp.Or(a.Value, a.Default), "-")
+		var flag string // the previous argument, if it is a flag that the entry declares as positional
+		if i > 0 && !isFlag && !isNamed(args[i-1]) && strings.HasPrefix(args[i-1].Value, "-") {
+			flag = args[i-1].Value
+		}
 		if v.state == omitted {
+			if flag != "" {
+				b.warn("the argument %s is passed without %s, which has no value", flag, name)
+			}
 			if gap == nil && !isFlag {
 				gap = new(*entry)
 			}
 			continue
 		}
 		if gap != nil && !isFlag {
-			// After a flag that the entry declares as positional, the word is probably the flag's value.
-			afterFlag := !isNamed(args[i-1]) && strings.HasPrefix(args[i-1].Value, "-")
+			// The word is probably the flag's value, unless its hint is unlike the flag.
+			word, hint := strings.ToLower(strings.TrimLeft(flag, "-")), strings.ToLower(a.ValueHint)
+			afterFlag := word != "" && (strings.HasPrefix(word, hint) || strings.HasSuffix(word, "-"+hint) || strings.Contains(hint, word))
 			problem := fmt.Sprintf("the argument %s takes the position of %s, which has no value", name, gap.Name)
 			if !afterFlag {
 				entry.Problem, entry.fix = problem, gap.fix
