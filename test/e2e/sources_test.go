@@ -39,6 +39,7 @@ func TestServersFromARegistry(t *testing.T) {
 	t.Run("remote", func(t *testing.T) { testRemoteEntry(procs.Laptop{T: t, Home: home}, registry, first, second) })
 	t.Run("package", func(t *testing.T) { testPackageEntry(procs.Laptop{T: t, Home: home}, registry) })
 	t.Run("inputs", func(t *testing.T) { testEntryInputs(procs.Laptop{T: t, Home: home}) })
+	t.Run("earlier inputs", func(t *testing.T) { testEarlierInputs(procs.Laptop{T: t, Home: home}) })
 	t.Run("delegation", func(t *testing.T) { testDelegatedSource(procs.Laptop{T: t, Home: home}, source.URL) })
 }
 
@@ -191,6 +192,65 @@ func testEntryInputs(l procs.Laptop) {
 	l.Run(0, "upstreams upgrade db --yes --force --from db.json")
 	l.Run(0, "upstreams show db -o json", "dsn (not stored)")
 	l.Run(0, "upstreams upgrade db --from db.json --print", "--replica app:planted-2@db")
+}
+
+// The saved upstreams are disabled, so nothing is contacted or run.
+func testEarlierInputs(l procs.Laptop) {
+	write := func(version, variant string) {
+		l.Write("crm.json", fmt.Sprintf(`{"name": "com.example/crm", "version": %q, %s}`, version, variant))
+	}
+	remote := func(version, path, prefix string) {
+		write(version, `"remotes": [{"type": "sse", "url": "http://127.0.0.1:1/`+path+`", "headers": [{"name": "X-Team", "value": "`+prefix+`{team}"}, {"name": "X-Opt"}]}]`)
+	}
+	const upgrade = "upstreams upgrade crm --yes --force --from crm.json"
+	remote("1.0.0", "?project={p}", "v1:")
+	l.Run(0, "upstreams add crm --disabled --yes --from crm.json --input p=shop --input team=blue --input X-Opt=on")
+	remote("1.1.0", "?project={p}", "v1:")
+	l.Run(0, upgrade)
+	remote("1.2.0", "?project={p}", "v2:")
+	l.Run(2, upgrade, "requires inputs: team")
+	l.Run(0, upgrade+" --input team=blue --input X-Opt=")
+	l.Lacks(l.Run(0, "credentials ls -o json", "X-Team"), "X-Opt")
+	remote("1.3.0", "?project={q}", "v2:")
+	l.Run(2, upgrade, "requires inputs: q")
+
+	// An older release stored the value of db.
+	declare := func(spec, variant, db string) {
+		l.Write("crm.yaml", fmt.Sprintf(`{kind: upstream, name: crm-old, spec: {disabled: true, %s,
+  origin: {name: com.example/crm, version: 1.0.0, variant: %q, inputs: {db: %q}}}}`, spec, variant, db))
+	}
+	const apply, upgradeOld = "apply -f crm.yaml --owner crm", "upstreams upgrade crm-old --yes --force --from crm.json"
+	l.Run(0, "auth roles put crm --may upstreams.* --on upstream/crm-old")
+	editor, _, _ := clustertest.RunCLI(l.T, l.Home, "token", "create", "crm", "--role", "crm")
+	viewer, _, _ := clustertest.RunCLI(l.T, l.Home, "token", "create", "crm-reader", "--role", "viewer")
+	declare(`url: "http://127.0.0.1:1/"`, "http:http://127.0.0.1:1/", "(hidden)")
+	l.Run(0, apply, `input "db" is not stored`)
+	declare(`url: "http://127.0.0.1:1/"`, "http:http://127.0.0.1:1/", "planted")
+	l.Run(0, apply)
+	for _, port := range []string{"1", "2"} {
+		write("2.0.0", `"remotes": [{"type": "streamable-http", "url": "http://127.0.0.1:`+port+`/{db}"}]`)
+		l.Lacks(l.Run(2, upgradeOld, "requires inputs: db"), "planted")
+	}
+	l.Run(0, "upstreams set crm-old --url http://crm.example/planted --force --token "+editor)
+	l.Run(0, "upstreams show crm-old -o json", "db (not stored)")
+
+	declare("command: elsewhere", "npm:crm", "planted")
+	l.Run(0, apply+" --adopt")
+	for _, guess := range []string{"planted", "wrong"} {
+		declare("command: elsewhere", "npm:crm", guess)
+		l.Run(fault.Forbidden.Exit(), "diff -f crm.yaml --token "+editor)
+		l.Run(0, apply+" --dry-run --token "+viewer, "db (not stored)")
+	}
+	pkg := func(name string) {
+		write("2.0.0", `"packages": [{"registryType": "npm", "identifier": "`+name+`", "version": "2.0.0", "environmentVariables": [{"name": "db", "format": "filepath"}]}]`)
+	}
+	pkg("other")
+	l.Lacks(l.Run(2, upgradeOld, "requires inputs: db"), "planted")
+	pkg("crm")
+	l.Run(0, upgradeOld)
+	l.Lacks(l.Run(0, "upstreams show crm-old -o json", "db (not stored)"), "planted")
+	l.Run(0, upgradeOld+" --input db=")
+	l.Lacks(l.Read("mcpraft/laptop/commands.yaml"), "db=planted")
 }
 
 func testDelegatedSource(l procs.Laptop, url string) {

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/internal/serverentry"
 )
 
@@ -81,15 +82,29 @@ func (in *installation) complete(ctx context.Context) error {
 	return in.plan.Account(in.entered)
 }
 
-// withholdEarlierInputs keeps the values that an older release stored from another origin or package,
-// unless they are known to be public.
-func (in *installation) withholdEarlierInputs() {
-	for name := range in.options.Inputs {
-		if _, public := in.plan.Origin.Inputs[name]; !public && slices.Contains(inputNames(in.plan.Inputs), name) {
-			delete(in.options.Inputs, name) // replan restores the entered inputs
-			in.options.Withheld = append(in.options.Withheld, name)
+// hiddenInputs returns the earlier inputs in use whose values responses hide. An older release stored
+// secrets among them, and the new entry is not trusted to identify those secrets.
+func (in *installation) hiddenInputs() (names []string) {
+	for name, shown := range redact.Inputs(in.old.Origin.Inputs, in.old.URL) {
+		if _, entered := in.entered[name]; !entered && shown == redact.HiddenValue && in.options.Inputs[name] != "" {
+			names = append(names, name)
 		}
 	}
+	return names
+}
+
+// withhold stops using the earlier values of inputs.
+func (in *installation) withhold(names ...string) {
+	for _, name := range names {
+		delete(in.options.Inputs, name)
+		in.options.Withheld = append(in.options.Withheld, name)
+	}
+	in.options.Unverified = slices.DeleteFunc(in.options.Unverified, func(name string) bool { return slices.Contains(names, name) })
+}
+
+// unstoredInputs returns the entered inputs that do not affect the name of a package's command.
+func (in *installation) unstoredInputs() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(in.entered)), func(name string) bool { _, ok := in.plan.Origin.Inputs[name]; return ok })
 }
 
 // askMissing prompts for the required inputs that have no value. Without a terminal, it lists them.

@@ -98,6 +98,11 @@ func (in *installation) installPackage(ctx context.Context, c *adminapi.Client) 
 	}
 	if in.targetFile() == "" {
 		in.app.Note("the nodes' definition of the command %s applies, including its variables and sandbox", in.spec.Command)
+		if names := in.unstoredInputs(); len(names) > 0 {
+			in.app.Note("that definition decides these inputs, whatever you entered: %s", strings.Join(names, ", "))
+		}
+	} else if in.commandFile != "" {
+		in.app.Note("the definition takes effect after you install %s as upstreams.command_file on the nodes, and reload them", in.commandFile)
 	}
 	return in.save.show(ctx, c, done, in.spec, in.more)
 }
@@ -142,6 +147,10 @@ func (in *installation) defineCommand(ctx context.Context) error {
 		}
 		c.PersonalEnv, s.accounts.key = s.accounts.key, keyInEnv
 	}
+	cleared := in.plan.Cleared(in.entered)
+	for _, variables := range []*[]string{&c.Env, &c.EnvFiles, &c.PassEnv} {
+		*variables = slices.DeleteFunc(*variables, func(v string) bool { name, _, _ := strings.Cut(v, "="); return slices.Contains(cleared, name) })
+	}
 	external := variableNames(slices.Concat(c.EnvFiles, c.PassEnv, []string{c.PersonalEnv}))
 	in.options.Supplied = slices.Concat(external, variableNames(c.Env), variableNames(s.env))
 	in.options.Replaced = slices.Concat(external, variableNames(s.env))
@@ -160,8 +169,8 @@ func (in *installation) defineCommand(ctx context.Context) error {
 	s.env = nil
 	c.Command, c.Args = in.plan.Program[0], in.plan.Program[1:]
 	in.spec.Transport, in.spec.Command = record.TransportStdio, packageCommandName(s.alias, in.spec.Origin)
-	if len(in.entered) > 0 && in.before != nil && in.spec.Command == in.old.Command && in.targetFile() == "" && !in.more.print {
-		return fault.New(fault.Invalid, "cannot change the inputs of %s: the nodes' configuration defines the command %s", s.alias, in.spec.Command).
+	if names := in.unstoredInputs(); len(names) > 0 && in.spec.Command == in.old.Command && in.targetFile() == "" && !in.more.print {
+		return fault.New(fault.Invalid, "cannot change the inputs %s of %s: the nodes' configuration defines the command %s", strings.Join(names, ", "), s.alias, in.spec.Command).
 			WithHint("to get the new definition for the nodes, add --print or --command-file FILE")
 	}
 	if err := c.Validate(); err != nil {

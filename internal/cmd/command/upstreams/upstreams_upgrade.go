@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/internal/serverentry"
 	"github.com/mcpraft/mcpraft/internal/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -78,6 +79,9 @@ func (in *installation) runUpgrade(ctx context.Context, c *adminapi.Client, to s
 	}
 	if err := in.choose(in.old.Origin); err != nil {
 		return err
+	}
+	if in.entry.Digest != in.old.Origin.Digest {
+		in.options.Unverified = in.hiddenInputs()
 	}
 	switch {
 	case in.plan.IsPackage() != (in.old.Transport == record.TransportStdio):
@@ -143,10 +147,7 @@ func (in *installation) upgradeRemote(ctx context.Context, c *adminapi.Client) e
 	isBound := hasOther || settings.Has(record.ClassAddress|record.ClassRoute|record.ClassIdentity) || old.IdentityHeader != "" || len(old.ForwardHeaders) > 0
 	from, to := originOf(old.URL), originOf(in.plan.URL)
 	if from != to {
-		if err := in.replan(); err != nil { // lists the inputs of the headers
-			return err
-		}
-		in.withholdEarlierInputs()
+		in.withhold(in.hiddenInputs()...)
 	}
 	switch {
 	case from != to && isBound:
@@ -166,6 +167,16 @@ func (in *installation) upgradeRemote(ctx context.Context, c *adminapi.Client) e
 
 // completeURL asks only for the inputs of the URL, which decides whether the stored headers still apply.
 func (in *installation) completeURL(ctx context.Context) error {
+	used, sameVariant := in.plan.URLInputs(), in.plan.Variant.ID() == in.old.Origin.Variant
+	isEntered := func(name string) bool { _, ok := in.entered[name]; return ok }
+	if sameVariant && in.plan.CanRetainURL() && !slices.ContainsFunc(used, isEntered) {
+		in.options.RetainedURL = in.old.URL // the API restores its redacted parts
+	}
+	for _, name := range in.hiddenInputs() {
+		if slices.Contains(used, name) && (!sameVariant || strings.Contains(redact.URL(in.plan.URL), in.options.Inputs[name])) {
+			in.withhold(name)
+		}
+	}
 	in.options.OmitHeaders = true
 	defer func() { in.options.OmitHeaders = false }()
 	return in.askMissing(ctx)
@@ -184,7 +195,8 @@ func (in *installation) retainHeaders(ctx context.Context, c *adminapi.Client) e
 		return err
 	}
 	changes := func(s serverentry.Setting) bool { return !containsFold(sealed, s.Name) || in.overrides(s) }
-	if len(in.save.headers) == 0 && !slices.ContainsFunc(in.plan.Settings, changes) {
+	cleared := slices.DeleteFunc(in.plan.Cleared(in.entered), func(name string) bool { return !containsFold(sealed, name) })
+	if len(in.save.headers)+len(cleared)+len(in.plan.Missing()) == 0 && !slices.ContainsFunc(in.plan.Settings, changes) {
 		in.sealed = sealed
 		return nil
 	}
@@ -194,7 +206,7 @@ func (in *installation) retainHeaders(ctx context.Context, c *adminapi.Client) e
 		return err
 	}
 	next := append(namesOf(in.save.headers), cli.Map(in.plan.Settings, func(s serverentry.Setting) string { return s.Name })...)
-	if lost := slices.DeleteFunc(sealed, func(name string) bool { return containsFold(next, name) }); len(lost) > 0 {
+	if lost := slices.DeleteFunc(sealed, func(name string) bool { return containsFold(next, name) || containsFold(cleared, name) }); len(lost) > 0 {
 		return fault.New(fault.Invalid, "these sealed headers cannot be read back, and would be lost: %s", strings.Join(lost, ", ")).
 			WithHint("pass them with --input or --header, or first run: mcpraft upstreams set %s --unset header", in.old.Alias)
 	}
@@ -211,6 +223,9 @@ func (in *installation) upgradePackage(ctx context.Context, c *adminapi.Client) 
 	old, found := commands[in.old.Command]
 	in.before = in.summary(&in.old.UpstreamSpec, &old, nil)
 	in.command.Sandbox = defaultSandbox()
+	in.options.Unverified = slices.DeleteFunc(in.options.Unverified, func(name string) bool { // already an argument
+		return strings.Contains(strings.Join(old.Args, "\n"), in.options.Inputs[name])
+	})
 	maps.Copy(in.options.Inputs, in.plan.Recover(programOf(&old)))
 	if err := in.replan(); err != nil {
 		return err
@@ -222,9 +237,12 @@ func (in *installation) upgradePackage(ctx context.Context, c *adminapi.Client) 
 		return in.needsReplacement("it has personal keys, and the command file does not show that the package stays the same")
 	case !found:
 		in.app.Note("warning: the definition of the command %s is not available here; copy your changes to the new definition, or use --command-file", in.old.Command)
+		if in.plan.Variant.ID() != in.old.Origin.Variant {
+			in.withhold(in.hiddenInputs()...)
+		}
 	default:
 		in.app.Note("the package or its runtime arguments change, so it receives none of the stored variables and paths")
-		in.withholdEarlierInputs()
+		in.withhold(in.hiddenInputs()...)
 		if old.Sandbox.Level == record.SandboxStrict {
 			in.command.Sandbox = old.Sandbox
 			in.command.Sandbox.Read, in.command.Sandbox.Write = nil, nil
