@@ -2,6 +2,7 @@ package redact
 
 import (
 	"maps"
+	"regexp"
 	"strings"
 )
 
@@ -9,12 +10,15 @@ import (
 // The mark is part of the name, so that an older CLI cannot mistake it for a value.
 const NotStored = " (not stored)"
 
+var templateMark = regexp.MustCompile(`^template [\da-f]{8}$`)
+
 // Inputs returns a copy of an origin's inputs that shows only marks, booleans and parts of the listed URL.
 // Older releases stored any value that an entry did not mark as a secret.
 func Inputs(stored map[string]string, address string) map[string]string {
 	shown := maps.Clone(stored)
 	for name, value := range stored {
-		if value != "true" && value != "false" && !strings.HasSuffix(name, NotStored) && !strings.Contains(URL(address), value) {
+		isMark := strings.HasSuffix(name, NotStored) && templateMark.MatchString(value)
+		if value != "true" && value != "false" && !isMark && !strings.Contains(URL(address), value) {
 			shown[name] = HiddenValue
 		}
 	}

@@ -147,10 +147,7 @@ func (in *installation) defineCommand(ctx context.Context) error {
 		}
 		c.PersonalEnv, s.accounts.key = s.accounts.key, keyInEnv
 	}
-	cleared := in.plan.Cleared(in.entered)
-	for _, variables := range []*[]string{&c.Env, &c.EnvFiles, &c.PassEnv} {
-		*variables = slices.DeleteFunc(*variables, func(v string) bool { name, _, _ := strings.Cut(v, "="); return slices.Contains(cleared, name) })
-	}
+	in.removeCleared(c)
 	external := variableNames(slices.Concat(c.EnvFiles, c.PassEnv, []string{c.PersonalEnv}))
 	in.options.Supplied = slices.Concat(external, variableNames(c.Env), variableNames(s.env))
 	in.options.Replaced = slices.Concat(external, variableNames(s.env))
@@ -158,6 +155,7 @@ func (in *installation) defineCommand(ctx context.Context) error {
 	if err := in.complete(ctx); err != nil {
 		return err
 	}
+	in.removeCleared(c) // an answer to a prompt can be empty too
 	for _, v := range in.plan.Settings {
 		if !slices.Contains(in.options.Supplied, v.Name) || in.overrides(v) && !slices.Contains(external, v.Name) {
 			c.Env = setVariable(c.Env, v.Name+"="+v.Value)
@@ -226,4 +224,12 @@ func (in *installation) explain(err error) error {
 	}
 	lines := in.definition()
 	return &remoteCommandError{e.WithHint("add these lines to the nodes' configuration, write any env_files, reload the nodes, then %s", again).WithDetail("config", lines), lines}
+}
+
+// removeCleared removes the variables for which an empty input was entered.
+func (in *installation) removeCleared(c *config.Command) {
+	cleared := in.plan.Cleared(in.entered)
+	for _, variables := range []*[]string{&c.Env, &c.EnvFiles, &c.PassEnv} {
+		*variables = slices.DeleteFunc(*variables, func(v string) bool { name, _, _ := strings.Cut(v, "="); return slices.Contains(cleared, name) })
+	}
 }

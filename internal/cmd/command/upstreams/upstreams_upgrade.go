@@ -15,7 +15,6 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/internal/serverentry"
 	"github.com/mcpraft/mcpraft/internal/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -81,7 +80,9 @@ func (in *installation) runUpgrade(ctx context.Context, c *adminapi.Client, to s
 		return err
 	}
 	if in.entry.Digest != in.old.Origin.Digest {
-		in.options.Unverified = in.hiddenInputs()
+		in.options.Unverified = slices.DeleteFunc(in.hiddenInputs(), func(name string) bool {
+			return strings.HasPrefix(in.options.Inputs[name], "/") // the value itself shows that it is a path
+		})
 	}
 	switch {
 	case in.plan.IsPackage() != (in.old.Transport == record.TransportStdio):
@@ -173,7 +174,7 @@ func (in *installation) completeURL(ctx context.Context) error {
 		in.options.RetainedURL = in.old.URL // the API restores its redacted parts
 	}
 	for _, name := range in.hiddenInputs() {
-		if slices.Contains(used, name) && (!sameVariant || strings.Contains(redact.URL(in.plan.URL), in.options.Inputs[name])) {
+		if slices.Contains(used, name) && (!sameVariant || in.entry.Digest != in.old.Origin.Digest) {
 			in.withhold(name)
 		}
 	}
