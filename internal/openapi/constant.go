@@ -25,6 +25,15 @@ func Unscoped(constant string) (location, name string) {
 	return "", constant
 }
 
+// SetsParameter reports whether a constant applies to a parameter.
+func SetsParameter(constant, in, name string) bool {
+	location, plain := Unscoped(constant)
+	if in == rest.InHeader && rest.MatchName(name, plain) != rest.FullMatch {
+		name = strings.TrimPrefix(strings.ToLower(name), "x-")
+	}
+	return (location == "" || location == in) && rest.MatchName(name, plain) == rest.FullMatch
+}
+
 func isScoped(constant string) bool {
 	location, _ := Unscoped(constant)
 	return location != ""
@@ -50,16 +59,13 @@ func (c *conversion) applyConstants(names map[*input]string) error {
 	}
 	for _, in := range c.inputs {
 		name, match := c.constantFor(in.Name)
-		if in.In == rest.InHeader && match != rest.FullMatch {
-			name, match = c.constantFor(strings.TrimPrefix(strings.ToLower(in.Name), "x-"))
-		}
-		if _, byArgument := c.Set[names[in]]; byArgument {
-			name, match = names[in], rest.FullMatch
-		}
 		for _, constant := range c.constants {
-			if location, plain := Unscoped(constant); location == in.In && strings.EqualFold(plain, in.Name) {
+			if (match != rest.FullMatch || isScoped(constant)) && SetsParameter(constant, in.In, in.Name) {
 				name, match = constant, rest.FullMatch
 			}
+		}
+		if _, byArgument := c.Set[names[in]]; byArgument && !isScoped(name) {
+			name, match = names[in], rest.FullMatch
 		}
 		if match == rest.FullMatch && (in.In != rest.InBody || name == names[in]) {
 			c.fixParameter(in, name)

@@ -12,6 +12,9 @@ func SameRequest(a, b rest.Operation) bool {
 	return identity(a.Request, nil) == identity(b.Request, nil) && sameResources(a.Resources(), b.Resources())
 }
 
+// Identity returns the request of o in the form of [Selection.Excluded].
+func Identity(o rest.Operation) string { return identity(o.Request, o.Resources()) }
+
 // identity returns a request with a resource template, or else no name, for each variable.
 func identity(request string, resources []string) string {
 	for i, name := range rest.Variables(request) {

@@ -141,19 +141,20 @@ func (c *conversion) otherRoutes(o rest.Operation) ([]string, error) {
 	}
 	for _, e := range c.document.endpoints {
 		sameMethod := e.method == "" || rest.SharesRoutes(o.Method(), e.method) // an unreadable path can have any method
-		if e != c.endpoint && sameMethod && isLegible(e.path) && reach.Overlaps(e.widest) && !e.isOlderSpelling() && reach.CanSelect(c.routeOf(e)) {
+		if e != c.endpoint && sameMethod && isLegible(e.path) && reach.Overlaps(e.widest) && !e.isOlderSpelling(c.endpoint) && reach.CanSelect(c.routeOf(e)) {
 			found = append(found, c.routeOf(e).String())
 		}
 	}
 	return sortedSet(found), nil
 }
 
-var splitSegment = regexp.MustCompile(`\}[^/]*\{`)
+var variableSegment = regexp.MustCompile(`\{[^/]*\}`)
 
-// isOlderSpelling reports whether e is a deprecated way to describe one segment, as {base}...{head} is for
-// {basehead}. The API has only one route for both.
-func (e *endpoint) isOlderSpelling() bool {
-	return e.get("deprecated").isTrue() && splitSegment.MatchString(e.path)
+// isOlderSpelling reports whether e is a deprecated way to split a variable of current, as {base}...{head} is
+// for {basehead}. The API has only one route for both.
+func (e *endpoint) isOlderSpelling(current *endpoint) bool {
+	return e.get("deprecated").isTrue() && len(rest.Variables(e.path)) > len(rest.Variables(current.path)) &&
+		variableSegment.ReplaceAllString(e.path, "") == variableSegment.ReplaceAllString(current.path, "")
 }
 
 // widestRoute returns the paths of a template if every variable can have slashes. It needs no parameters,

@@ -65,7 +65,7 @@ func (d *Document) selected(s *Selection, r *Result) ([]*endpoint, error) {
 	}
 	selected := slices.DeleteFunc(slices.Clone(d.endpoints), func(e *endpoint) bool {
 		named := slices.ContainsFunc(s.Except, func(name string) bool { return e.hasName(name) && s.isExcepted(e, name) })
-		if !named && (s.Excluded == nil || !slices.Contains(s.Excluded, identity(e.target(), d.resources(e)))) {
+		if !named && (s.Excluded == nil || !slices.Contains(s.Excluded, identity(e.target(), d.resources(e))) && !slices.Contains(s.Excluded, identity(e.target(), nil))) {
 			return false
 		}
 		r.Excluded = append(r.Excluded, identity(e.target(), d.resources(e)))

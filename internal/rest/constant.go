@@ -138,7 +138,9 @@ func (t *Tool) checkFixed(key string, value []byte) error {
 	for m := range strictjson.Members(value) {
 		name := text(m.Name)
 		if (strings.EqualFold(name, "path") || strings.EqualFold(name, "from")) && isPatchStep(value) {
-			name = text(m.Value) // never the constant's value, so the step is rejected if it names the constant
+			if err := t.checkFixed(strings.ReplaceAll(text(m.Value), ":", "."), []byte("{}")); err != nil { // no step can name a constant
+				return err
+			}
 		}
 		if len(key)+len(name) > MaxURL {
 			return fmt.Errorf("its nested keys must have at most %d bytes", MaxURL)

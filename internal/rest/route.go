@@ -42,7 +42,7 @@ func NewRoute(template string) *Route {
 	})
 	decoded := strings.Trim(strings.ToValidUTF8(unescape(template), ""), "/")
 	return &Route{template, strings.Split(decoded, "/"), sync.OnceValue(func() *regexp.Regexp {
-		variables := strings.NewReplacer(regexp.QuoteMeta(AnySegments), ".+", regexp.QuoteMeta(AnySegment), "[^/]+", regexp.QuoteMeta(AnyInteger), `\s*[-+]?\d+`)
+		variables := strings.NewReplacer(regexp.QuoteMeta(AnySegments), ".+", regexp.QuoteMeta(AnySegment), "[^/]+", regexp.QuoteMeta(AnyInteger), `\s*[-+]?\d[\d_]*`)
 		return regexp.MustCompile(`(?is)^/*` + variables.Replace(regexp.QuoteMeta(decoded)) + `(\.[^/.]+)?/*$`)
 	})}
 }
@@ -53,7 +53,7 @@ func (r *Route) String() string { return r.template }
 var pathNoise = regexp.MustCompile(`;[^/]*|[ .]+(/|$)`)
 
 // knownFormat matches the suffixes that select a format at servers that decode before they route.
-var knownFormat = regexp.MustCompile(`(?i)^(\.(json|xml|html|api|csv|ya?ml))?$`)
+var knownFormat = regexp.MustCompile(`(?i)^(\.(json|xml|html|api|csv|ya?ml|pdf|txt|xlsx?|rss|atom))?$`)
 
 // matches reports whether a server that decodes a path before it routes could choose r.
 func (r *Route) matches(path string) bool {

@@ -1,7 +1,6 @@
 package upstream
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"net/http"
@@ -75,7 +74,6 @@ func (up *upstream) restKeysOf(cred *credential) *restKeys {
 
 func (k *restKeys) addCredential(cred *credential, forwarded []string) {
 	names, values := record.HeaderNames(cred.header), strings.Split(cred.value, "\n")
-	stored := cmp.Or(cred.stored, cred)
 	for i, name := range names[:min(len(names), len(values))] {
 		value := values[i]
 		if key, inQuery := strings.CutPrefix(name, record.QueryPrefix); inQuery {
@@ -85,8 +83,7 @@ func (k *restKeys) addCredential(cred *credential, forwarded []string) {
 		k.header.Set(name, value)
 		// A client must not choose what is masked, because that could hide text from guardrails.
 		fromClient := slices.ContainsFunc(forwarded, func(other string) bool { return strings.EqualFold(name, other) })
-		isKey := value == stored.value || redact.IsSecret(name, value) || redact.LooksRandom(value) // a sole header is one, whatever its name
-		if !fromClient && isKey && !redact.IsSetting(name, value) {
+		if !fromClient && !redact.IsSetting(name, value) {
 			for _, secret := range secretsIn(value) {
 				k.addSecret(secret)
 			}

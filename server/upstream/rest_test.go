@@ -280,7 +280,7 @@ func TestRESTEndsAnEndlessStream(t *testing.T) {
 func TestRESTMasksHeadersByWhatTheyAre(t *testing.T) {
 	for header, masked := range map[string]bool{
 		"Api-Version": false, "X-Tenant": false, "X-Org-Id": false,
-		"X-Tenant-Key": true, "X-Acme": true, "X-Auth,X-Other": true, "X-Tenant,X-Api-Key": false,
+		"X-Tenant-Key": true, "X-Acme": true, "X-Acme,X-Other": true, "X-Tenant,X-Api-Key": false,
 	} {
 		secret := "northwind" + strings.Repeat("\nsecond-value", strings.Count(header, ","))
 		api := startREST(t, false, &upstream.Trial{Header: header, Secret: secret}, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "northwind") })

@@ -31,8 +31,11 @@ func checkSize(r *Rule, p *payload) finding {
 // TruncateResult cuts the result of a tool call to limit bytes. It retains a short last block, which can
 // hold the link to the next page.
 func TruncateResult(result []byte, limit int) []byte {
-	notice := fmt.Sprintf("[Truncated: the result has %d bytes, and the server's max_result is %d. Send a narrower request.]", len(result), limit)
-	blocks := slices.Collect(strictjson.Elements(mcp.Field(result, "content")))
+	blocks, advice := slices.Collect(strictjson.Elements(mcp.Field(result, "content"))), "Send a narrower request"
+	if slices.ContainsFunc(blocks, func(block []byte) bool { return mcp.Field(block, "resource", "blob") != nil }) {
+		advice = "The file is omitted. An administrator can raise max_result"
+	}
+	notice := fmt.Sprintf("[Truncated: the result has %d bytes, and the server's max_result is %d. %s.]", len(result), limit, advice)
 	end := mcp.WithField([]byte(`{"type":"text"}`), mcp.Quote(notice), "text")
 	if last := len(blocks) - 1; last > 0 && len(blocks[last]) < limit/2 {
 		result, end = retainBlock(result, blocks, last, end)

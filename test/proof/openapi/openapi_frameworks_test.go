@@ -181,11 +181,11 @@ func pathValues(random *rand.Rand) []string {
 		return list[random.IntN(len(list))]
 	}
 	for range 100 {
-		value := pick("bob bob me ME . ..")
+		parts := []string{pick("bob bob me ME . ..")}
 		for range random.IntN(3) {
-			value += pick(`/ / / // %2F \ ; ? #`) + pick("salary salary Salary report me . ..")
+			parts = append(parts, pick(`/ / / // %2F \ ; ? #`), pick("salary salary Salary report me . .."))
 		}
-		values = append(values, value+pick("  / .json .json/ ; ? #")) // two of the suffixes are empty
+		values = append(values, strings.Join(parts, "")+pick("  / .json .json/ ; ? #")) // two of the suffixes are empty
 	}
 	return values
 }

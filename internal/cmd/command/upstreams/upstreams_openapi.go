@@ -60,6 +60,7 @@ type apiImport struct {
 	result     *openapi.Result
 	suggested  []string // the URLs from the description that will receive credentials
 	changes    []operationChange
+	narrowed   []string // the stored constants that --set limits to one location
 }
 
 // newAPIImport returns nil without --openapi, unless set has --slashes.
@@ -210,6 +211,11 @@ func (i *apiImport) convert(spec *adminapi.UpstreamSpec, before []rest.Operation
 	if stored.Excluded == nil && len(stored.Except) > 0 && len(i.result.Excluded) > 0 && slices.ContainsFunc(i.result.Tools, isNew) {
 		i.result.Warnings = append(i.result.Warnings, "the requests that --except matched before are not recorded; check that no added tool is one of them under a new name")
 	}
+	for _, tool := range i.result.Tools {
+		if slices.Contains(stored.Excluded, openapi.Identity(tool.Operation)) {
+			i.result.Warnings = append(i.result.Warnings, "the previous selection excluded "+tool.Operation.Request+", which is now the tool "+tool.Operation.Name)
+		}
+	}
 	spec.Operations, spec.OperationsDigest = nil, ""
 	for at := range i.result.Tools {
 		operation := &i.result.Tools[at].Operation
@@ -255,28 +261,40 @@ func (i *apiImport) options(spec *adminapi.UpstreamSpec) openapi.Options {
 		o.Slashes = slashModes(stored.Slashes)
 		maps.Copy(o.Set, stored.Set)
 	}
-	maps.DeleteFunc(o.Set, func(name, _ string) bool {
-		return i.unsets(name) || slices.ContainsFunc(slices.Collect(maps.Keys(i.constants)), func(given string) bool { return replacesConstant(given, name) })
-	})
+	i.narrowed = nil
+	for stored := range o.Set {
+		location, plain := openapi.Unscoped(stored)
+		same := func(other string) bool {
+			_, name := openapi.Unscoped(other)
+			return rest.MatchName(name, plain) == rest.FullMatch && openapi.SetsParameter(other, location, plain)
+		}
+		if slices.ContainsFunc(i.unsetConstants(), same) {
+			delete(o.Set, stored)
+		}
+		for given := range i.constants {
+			_, name := openapi.Unscoped(given)
+			if location == "" && given != name && same(name) {
+				i.narrowed = append(i.narrowed, stored)
+			}
+			if same(given) || slices.Contains(i.narrowed, stored) {
+				delete(o.Set, stored)
+			}
+		}
+	}
 	maps.Copy(o.Set, i.constants)
 	maps.Copy(o.Slashes, slashModes(i.slashes))
 	return o
 }
 
-// unsets reports whether --unset removes a constant.
-func (i *apiImport) unsets(constant string) bool {
+// unsetConstants returns the constants that --unset removes.
+func (i *apiImport) unsetConstants() (constants []string) {
 	names, _ := i.cmd.Flags().GetStringSlice("unset") // add has no such flag
-	return slices.ContainsFunc(names, func(unset string) bool {
-		name, ok := strings.CutPrefix(unset, "set=")
-		_, plain := openapi.Unscoped(name)
-		return ok && (constant == name || rest.MatchName(constant, plain) == rest.FullMatch || strings.EqualFold(constant, "x-"+plain))
-	})
-}
-
-// replacesConstant reports whether a given name is a stored name in another spelling, or with a location.
-func replacesConstant(given, stored string) bool {
-	_, plain := openapi.Unscoped(given)
-	return rest.MatchName(plain, stored) == rest.FullMatch && rest.MatchName(stored, plain) == rest.FullMatch
+	for _, name := range names {
+		if constant, ok := strings.CutPrefix(name, "set="); ok {
+			constants = append(constants, constant)
+		}
+	}
+	return constants
 }
 
 // retainEdits copies the settings that no description has from the previous version of an operation.
@@ -286,7 +304,10 @@ func (i *apiImport) retainEdits(o *rest.Operation, old rest.Operation) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(old.Arguments)) {
 		was := old.Arguments[name]
-		if was.Value == nil || i.unsets(name) || i.unsets(was.Name) {
+		sets := func(constant string) bool {
+			return constant == name || openapi.SetsParameter(constant, was.In, cmp.Or(was.Name, name))
+		}
+		if was.Value == nil || slices.ContainsFunc(slices.Concat(i.unsetConstants(), i.narrowed), sets) {
 			continue
 		}
 		if value, ok := i.constants[cmp.Or(was.Name, name)]; ok {

@@ -59,7 +59,7 @@ func compareOperations(before, retired, after []rest.Operation) []operationChang
 		old, existed := removed[o.Name]
 		delete(removed, o.Name)
 		change := operationChange{Change: "added", Tool: o.Name, Request: o.Request}
-		if was, ok := former[o.Name]; ok && !existed && !openapi.SameRequest(was, o) {
+		if was, ok := former[o.Name]; ok && !existed && !openapi.SameRequest(was, o) && was.Request != openapi.Identity(o) {
 			change.Change, change.Was = changeMoved, was.Request
 		}
 		if existed {
@@ -96,6 +96,9 @@ func retire(previous, current []rest.Operation) map[string]string {
 	for _, o := range previous {
 		if used[o.Name].Name != "" {
 			continue
+		}
+		if strings.Join(o.Resources(), "") != "" { // the path alone does not identify it
+			o.Request = openapi.Identity(o)
 		}
 		if size += len(o.Name) + len(o.Request) + len(`"":"",`); size <= maxRetiredBytes {
 			retired[o.Name] = o.Request

@@ -145,7 +145,7 @@ func setFields(cmd *cobra.Command, u *adminapi.UpstreamSpec, unset []string, sav
 			save.unsetEnv = append(save.unsetEnv, key)
 		case sandboxFields[flag] != nil && !single:
 			save.sandbox.unset = append(save.sandbox.unset, flag)
-		case flag == "set" && single: // see apiImport.unsets
+		case flag == "set" && single: // see apiImport.unsetConstants
 			if !cmd.Flags().Changed("openapi") {
 				return cli.UsageError(cmd, fmt.Errorf("--unset %s requires --openapi", name))
 			}
