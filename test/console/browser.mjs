@@ -201,6 +201,18 @@ await dialog.waitFor();
 await page.goBack();
 await dialog.waitFor({ state: 'detached' });
 
+step('open a dialog before the previous one reports that it has closed');
+await page.keyboard.press('?');
+await dialog.waitFor();
+await dialog.evaluate((closing) => new Promise((resolve) => {
+	closing.addEventListener('close', () => requestAnimationFrame(resolve));
+	closing.close();
+	document.body.dispatchEvent(new KeyboardEvent('keydown', { key: '/', bubbles: true }));
+}));
+assert.ok(await page.getByRole('combobox', { name: 'Search' }).isVisible(), 'the previous dialog closed the search');
+await page.keyboard.press('Escape');
+await dialog.waitFor({ state: 'detached' });
+
 step('use only the keyboard');
 await page.keyboard.press('g');
 await page.keyboard.press('s');

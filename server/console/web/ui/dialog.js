@@ -41,6 +41,8 @@ export function Overlays() {
 export function Dialog({ title, style = '', children }) {
 	const ref = useRef(null);
 	const id = useId();
+	const own = useRef(current.get());
+	const onClose = () => current.get() === own.current && closeDialog(); // the event is late, so another dialog can be open
 	useLayoutEffect(() => {
 		const opener = document.activeElement;
 		ref.current.showModal();
@@ -50,7 +52,7 @@ export function Dialog({ title, style = '', children }) {
 		});
 	}, []);
 	const heading = html`<h2 class="grow" id=${id}>${plain(title)}</h2>`;
-	return html`<dialog ref=${ref} class=${style} aria-labelledby=${id} onClose=${closeDialog}>${style === 'drawer'
+	return html`<dialog ref=${ref} class=${style} aria-labelledby=${id} onClose=${onClose}>${style === 'drawer'
 		? html`<div class="row">${heading}<button type="button" class="btn icon" aria-label="Close" onClick=${closeDialog}><${Icon} name="close" /></button></div>${children}`
 		: html`<div class="stack pad">${heading}${children}</div>`}</dialog>`;
 }
