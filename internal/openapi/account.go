@@ -6,7 +6,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/rest"
 )
 
-// A Fate says what a tool does with a declared input.
+// A Fate is what a tool does with a declared input.
 type Fate string
 
 // The fates.

@@ -35,7 +35,7 @@ type schemaWriter struct {
 	discriminated  node     // the alternative that gets its discriminator's values from the schema around it
 }
 
-// A detail says how much of a schema is written.
+// A detail limits how much of a schema is written.
 type detail struct {
 	levels         int
 	optionalLevels int  // at and below an optional field

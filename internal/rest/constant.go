@@ -10,7 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 )
 
-// A Match says how a key in a request relates to the name of a constant.
+// A Match is the relation between a key in a request and the name of a constant.
 type Match int
 
 // The matches, with examples for the name tenantId.

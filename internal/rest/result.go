@@ -37,7 +37,7 @@ type Response struct {
 	Cut    bool   // the response was still open after [Request.ReadLimit]
 }
 
-// Succeeded reports whether a status shows that the API has done what r asks. 303 does after a write.
+// Succeeded reports whether a status is a success for r: any 2xx, or 303 after a write.
 func (r *Request) Succeeded(status int) bool {
 	return status < http.StatusMultipleChoices || status == http.StatusSeeOther && r.Method != http.MethodGet && r.Method != http.MethodHead
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 )
 
-// A SlashMode says how a slash in a path value is sent.
+// A SlashMode selects how a slash in a path value is sent.
 type SlashMode string
 
 // The modes. An argument without a decision has the mode "", and rejects a slash like NoSlashes.
