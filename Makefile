@@ -101,9 +101,12 @@ chart: $(call on_linux,iproute2) ## render the Helm chart; as root, also run its
 crash: ## use failpoints to crash at every step of save, archive, prune, restore and install
 	$(GO) test -tags failpoint ./internal/failpoint ./snapshot/... ./server/archive ./raftnode
 
+# With several threads, two timers of one synctest bubble can run at once and crash the race detector
+# (https://go.dev/issue/78156). One thread finds races too, because the detector looks for missing
+# synchronization and not for simultaneous accesses.
 .PHONY: race
 race: $(CI_PROGRAMS) ## test the concurrent packages with the race detector; needs a C compiler
-	$(GO) test -race -timeout 30m $(RACE)
+	$(GO) test -race -cpu 1 -timeout 30m $(RACE)
 
 .PHONY: jepsen-smoke
 jepsen-smoke: ## inject a few faults once each and verify that each took effect; root enables more faults
