@@ -40,7 +40,6 @@ func processKeyOf(q *exchange.Request) processKey {
 type privateListing struct {
 	changes        atomic.Uint64
 	tools, prompts atomic.Pointer[privateList]
-	running        sync.Map // the keys are the *Target of each request in flight
 }
 
 type privateList struct {
@@ -91,28 +90,13 @@ func (t *privateListings) invalidate(q *exchange.Request) {
 	}
 }
 
-// track records that call is in flight at its client's process, until done is called.
-func (t *privateListings) track(q *exchange.Request, call Target) (done func()) {
-	l := t.of(q)
-	if l == nil {
-		return func() {}
-	}
-	l.running.Store(&call, nil)
-	return func() { l.running.Delete(&call) }
-}
-
-// parallel returns an inspector for each other request in flight at the client's process. The stream does not
-// show which request has caused a log message or a request of the server, so the guardrails of each must apply.
-func (i *inspector) parallel(method string) (others []inspector) {
-	q := i.by.Request
-	if q == nil || q.Process == "" || method == mcp.Progress {
-		return nil
-	}
-	if l := i.door.listings.of(q); l != nil {
-		for key := range l.running.Range {
-			if t := key.(*Target); t.call != i.target.call {
-				others = append(others, inspector{i.door, i.by, t, &t.call.history})
-			}
+// parallel returns an inspector for each other call that can have caused m at the client's process. The
+// stream does not show which call has caused a log message or a request of the server, so the guardrails of
+// each must apply. Such a call may have ended, so the decisions go to the history of i.
+func (i *inspector) parallel(m *mcp.Message) (others []inspector) {
+	for _, origin := range m.Origins() {
+		if t := origin.(*Target); t.call != i.target.call {
+			others = append(others, inspector{i.door, i.by, t, i.history})
 		}
 	}
 	return others

@@ -163,7 +163,7 @@ func (r *round) transmit(ctx context.Context, await upstream.Await) (*mcp.Messag
 		r.by.StreamsFrom = &c.streamsFrom
 	}
 	if q := r.by.Request; q != nil && q.Process != "" && t.usesUpstream() {
-		defer r.door.listings.track(q, *t)()
+		r.by.Origin = new(*t) // a copy, because a message can refer to it after the round
 	}
 	r.transmitted, r.mayHaveRun = true, true // so that a panic does not release the claim
 	answer, delivered, err := r.door.fetch(ctx, r.by, r.scope, t.with(r.request), await)

@@ -48,8 +48,8 @@ func (i *inspector) checkAll(ctx context.Context, others []inspector, m *mcp.Mes
 }
 
 // toClient checks a notification or a request from the upstream.
-func (i *inspector) toClient(ctx context.Context, m *mcp.Message, others ...inspector) (*mcp.Message, error) {
-	return i.checkAll(ctx, others, m, func(in *guardrail.Inspection, m *mcp.Message) (*mcp.Message, error) { return in.Event(ctx, m) })
+func (i *inspector) toClient(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
+	return i.checkAll(ctx, i.parallel(m), m.WithOrigins(nil), func(in *guardrail.Inspection, m *mcp.Message) (*mcp.Message, error) { return in.Event(ctx, m) })
 }
 
 // toUpstream checks the client's reply to a request with the given method, and authorizes it.
@@ -67,8 +67,8 @@ func (i *inspector) toUpstream(ctx context.Context, method string, m *mcp.Messag
 
 // ask sends a server-to-client request through client, with checks in both directions.
 func (i *inspector) ask(ctx context.Context, m *mcp.Message, client func(context.Context, *mcp.Message) (*mcp.Message, error)) (*mcp.Message, error) {
-	others := i.parallel(m.Method()) // they apply to the reply even if their calls end first
-	answer, err := i.toClient(ctx, m, others...)
+	others := i.parallel(m) // they also apply to the reply
+	answer, err := i.toClient(ctx, m)
 	if err == nil {
 		answer, err = client(ctx, answer)
 	}
@@ -119,7 +119,7 @@ type inspectingSink struct {
 
 // Notification drops a notification that a guardrail blocks.
 func (s *inspectingSink) Notification(m *mcp.Message) {
-	if m, err := s.toClient(s.ctx, m, s.parallel(m.Method())...); err == nil {
+	if m, err := s.toClient(s.ctx, m); err == nil {
 		s.Sink.Notification(m)
 	}
 }
@@ -142,7 +142,7 @@ func (d *Door) inspectListening(ctx context.Context, by upstream.Caller, t *Targ
 	return w, func(m *mcp.Message) {
 		i := inspector{d, by, t, new(guardrail.History)}
 		defer d.recordApart(&by, t.server, m.Method(), i.history)
-		if m, err := i.toClient(ctx, m, i.parallel(m.Method())...); err == nil {
+		if m, err := i.toClient(ctx, m); err == nil {
 			deliver(m)
 		}
 	}

@@ -27,7 +27,7 @@ func TestNonMessageLinesOfAProcessAreSkippedAndFillNoLog(t *testing.T) {
 	lines := membudget.NewReader(t.Context(), strings.NewReader(output), &membudget.Meter{Budget: new(countingBudget)})
 	lines.Persistent = true
 	ch, sl := newChannel(up.sites.all[0], nil, false), new(stdio.Slot)
-	in := ch.mux.Register("7", 0, false)
+	in := ch.mux.Register("7", 0, false, nil)
 	if err := ch.readChild(process.NewLines(lines, MaxMessage), lines, &stdio.Child{Slot: sl}); err != io.EOF {
 		t.Errorf("reading ended with %v", err)
 	}
@@ -53,7 +53,7 @@ func TestAnUpstreamCannotFillTheLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	ch := newChannel(up.sites.all[0], nil, false)
-	ch.mux.Register("1", 0, false)
+	ch.mux.Register("1", 0, false, nil)
 	for range demux.InboxSize + 1000 {
 		ch.handleMessage(mcp.Notification(mcp.LogMessage, nil))
 	}

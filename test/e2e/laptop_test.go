@@ -204,6 +204,75 @@ done`
 	}
 }
 
+func TestALateMessageSkipsNoGuardrailOfAMovedServer(t *testing.T) {
+	// The tool "guarded" writes its messages and its result at once, so its call ends while they are queued
+	// for the older call "hold" or for the listener. The tool "release" sends a last message of each kind.
+	const server = `reply() { echo '{"jsonrpc":"2.0","id":'"$1"',"result":'"$2}"; }
+messages() {
+	for text; do
+		echo '{"jsonrpc":"2.0","method":"notifications/message","params":{"level":"info","data":"'"$text"'"}}'
+		echo '{"jsonrpc":"2.0","method":"notifications/resources/updated","params":{"uri":"x://a","_meta":{"text":"'"$text"'"}}}'
+	done
+}
+while read -r line; do
+	id=$(echo "$line" | sed -n 's/.*"id":\([0-9]*\).*/\1/p')
+	case $line in
+	*'"initialize"'*) reply "$id" '{"protocolVersion":"2025-06-18","capabilities":{"tools":{},"logging":{},"resources":{"subscribe":true}},"serverInfo":{"name":"s","version":"1"}}' ;;
+	*'"tools/list"'*) reply "$id" '{"tools":[{"name":"hold","inputSchema":{"type":"object"}},{"name":"guarded","inputSchema":{"type":"object"}},{"name":"release","inputSchema":{"type":"object"}}]}' ;;
+	*'"name":"hold"'*) held=$id; : >"$HOME/held" ;;
+	*'"name":"guarded"'*) printf '%s\n' "$(messages a b c d e f g h PIN-1234; reply "$id" '{"content":[]}')" ;;
+	*'"name":"release"'*) messages last; reply "$held" '{"content":[]}'; reply "$id" '{"content":[]}' ;;
+	*'"id":'*) reply "$id" '{}' ;;
+	esac
+done`
+	l := procs.Laptop{T: t, Home: t.TempDir()}
+	l.Write("server.sh", server)
+	l.Write(cursorFile, fmt.Sprintf(`{"mcpServers": {"files": {"command": "/bin/sh", "args": [%q], "env": {"PATH": %q}}}}`, l.Home+"/server.sh", os.Getenv("PATH")))
+	l.SetUp("press Ctrl-C")
+	l.Run(0, "guardrails put no-pins --on files__guarded --pattern PIN-1234 --in both --action block")
+	var received sync.Map
+	client := mcp.NewClient(&mcp.Implementation{Name: "editor", Version: "1"}, &mcp.ClientOptions{
+		LoggingMessageHandler: func(_ context.Context, r *mcp.LoggingMessageRequest) {
+			received.Store(fmt.Sprint("log ", r.Params.Data), nil)
+		},
+		ResourceUpdatedHandler: func(_ context.Context, r *mcp.ResourceUpdatedNotificationRequest) {
+			received.Store(fmt.Sprint("update ", r.Params.Meta["text"]), nil)
+		},
+	})
+	session, err := client.Connect(t.Context(), &mcp.CommandTransport{Command: entryCommand(l)}, &mcp.ClientSessionOptions{ProtocolVersion: "2025-11-25"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer session.Close()
+	if err := errors.Join(
+		session.SetLoggingLevel(t.Context(), &mcp.SetLoggingLevelParams{Level: "debug"}),
+		session.Subscribe(t.Context(), &mcp.SubscribeParams{URI: "x://a"}),
+	); err != nil {
+		t.Fatal(err)
+	}
+	w := window{t: t, session: session}
+	var older sync.WaitGroup
+	older.Go(func() { w.call("hold", "") })
+	clustertest.Eventually(t, "the older call arrives", func() bool {
+		_, err := os.Stat(l.Home + "/held")
+		return err == nil
+	})
+	for range 20 {
+		w.call("guarded", "")
+	}
+	w.call("release", "")
+	older.Wait()
+	for _, kind := range []string{"log", "update"} {
+		clustertest.Eventually(t, "the last "+kind+" arrives", func() bool {
+			_, ok := received.Load(kind + " last")
+			return ok
+		})
+		if _, ok := received.Load(kind + " PIN-1234"); ok {
+			t.Errorf("the client received the blocked %s", kind)
+		}
+	}
+}
+
 func TestSharingAndTheSandboxAreChoices(t *testing.T) {
 	if s := confine.Detect(); s.ABI < 6 {
 		prereq.Missing(t, "this test needs Landlock ABI 6, and the kernel has %d. %s", s.ABI, s.Problem)

@@ -23,6 +23,7 @@ type Inbox struct {
 
 	level          int            // requested log severity; 0 if none
 	isSubscription bool           // belongs to a subscriptions/listen request
+	origin         any            // see Mux.Register
 	handler        RequestHandler // forwards requests to a listener's client; may be nil
 	ready          chan struct{}  // capacity 1; signals new messages
 

@@ -68,6 +68,9 @@ func (x *Mux) Done() <-chan struct{} { return x.done }
 func (x *Mux) Dispatch(m *mcp.Message) (taken bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	if m.Method() != "" && m.Method() != mcp.Progress {
+		m = m.WithOrigins(x.origins()) // now, because a call can end while m is queued
+	}
 	switch {
 	case m.Kind() == mcp.KindResult || m.Kind() == mcp.KindFailure:
 		return x.deliverResponse(m)
@@ -113,6 +116,16 @@ func (x *Mux) Dispatch(m *mcp.Message) (taken bool) {
 		x.backlog.Put(m) // a client that never listens is not slow
 	}
 	return true
+}
+
+// origins returns the origin of each call in flight that has one. x.mu must be held.
+func (x *Mux) origins() (list []any) {
+	for in := x.order.oldest; in != nil; in = in.newer {
+		if in.origin != nil {
+			list = append(list, in.origin)
+		}
+	}
+	return list
 }
 
 // recipient returns the call for a request. It skips the calls that await input, because their client may
@@ -196,11 +209,11 @@ func (x *Mux) put(in *Inbox, m *mcp.Message) {
 }
 
 // Register registers a call and returns the inbox for its messages. level is the log severity that
-// the caller requested, or 0. listens is set for subscriptions/listen. The caller must call
-// Unregister.
-func (x *Mux) Register(id mcp.ID, level int, listens bool) *Inbox {
+// the caller requested, or 0. listens is set for subscriptions/listen. If origin is not nil, it is among
+// the Origins of each message that the call can have caused. The caller must call Unregister.
+func (x *Mux) Register(id mcp.ID, level int, listens bool, origin any) *Inbox {
 	in := NewInbox()
-	in.level, in.isSubscription = level, listens
+	in.level, in.isSubscription, in.origin = level, listens, origin
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.started++

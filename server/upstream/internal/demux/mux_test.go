@@ -2,6 +2,7 @@ package demux
 
 import (
 	"context"
+	"reflect"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,11 +13,26 @@ import (
 
 func TestOnlyAnAbandonedCallAcceptsALateResponse(t *testing.T) {
 	x := New(false, 0, nil)
-	x.Unregister("1", x.Register("1", 0, false))
+	x.Unregister("1", x.Register("1", 0, false, nil))
 	for i, want := range []bool{true, false} {
 		if got := x.Dispatch(mcp.Answer("1", nil)); got != want {
 			t.Errorf("response %d was accepted: %v, want %v", i+1, got, want)
 		}
+	}
+}
+
+func TestAQueuedMessageRetainsTheCallsThatCanHaveCausedIt(t *testing.T) {
+	x := New(false, 0, nil)
+	older, newer := x.Register("1", 0, false, "older"), x.Register("2", 0, false, "newer")
+	x.Dispatch(mcp.Notification(mcp.LogMessage, nil))
+	x.Dispatch(mcp.Request("7", mcp.RootsList, nil))
+	x.Dispatch(mcp.Notification(mcp.Progress, []byte(`{"progressToken":1}`)))
+	x.Unregister("2", newer)
+	x.Dispatch(mcp.Notification(mcp.LogMessage, nil))
+	var got [][]any
+	older.Drain(func(m *mcp.Message) { got = append(got, m.Origins()) })
+	if want := [][]any{{"older", "newer"}, {"older", "newer"}, nil, {"older"}}; !reflect.DeepEqual(got, want) {
+		t.Errorf("the origins are %v, want %v", got, want)
 	}
 }
 
@@ -63,7 +79,7 @@ func TestWhatBelongsToNoCallGoesToTheOldestThatIsLeft(t *testing.T) {
 	x := New(false, 0, nil)
 	all := make(map[mcp.ID]*Inbox)
 	for _, id := range []mcp.ID{"1", "2", "3", "4"} {
-		all[id] = x.Register(id, 0, false)
+		all[id] = x.Register(id, 0, false, nil)
 	}
 	for _, step := range []struct{ ends, hears mcp.ID }{{"2", "1"}, {"1", "3"}, {"4", "3"}} {
 		x.Unregister(step.ends, all[step.ends])
@@ -99,7 +115,7 @@ func TestARequestOutlastsACallThatHasNotCausedIt(t *testing.T) {
 	for _, oneClient := range []bool{false, true} {
 		x := New(false, 0, nil)
 		guess, other := mcp.ID("1"), mcp.ID("2")
-		calls := map[mcp.ID]*Inbox{"1": x.Register("1", 0, false), "2": x.Register("2", 0, false)}
+		calls := map[mcp.ID]*Inbox{"1": x.Register("1", 0, false, nil), "2": x.Register("2", 0, false, nil)}
 		if oneClient {
 			x.ServeOneClient()
 			guess, other = other, guess
@@ -112,7 +128,7 @@ func TestARequestOutlastsACallThatHasNotCausedIt(t *testing.T) {
 		if x.Dispatch(form); !holds(guess) || x.Reassign(form, calls[guess]) {
 			t.Fatalf("call %s does not retain the request while it runs", guess)
 		}
-		calls["3"] = x.Register("3", 0, false)
+		calls["3"] = x.Register("3", 0, false, nil)
 		if x.Dispatch(mcp.Answer(guess, nil)); !x.Reassign(form, calls[guess]) || !holds(other) {
 			t.Errorf("call %s has not taken over the request", other)
 		}
