@@ -61,7 +61,7 @@ var fixtures = []fixture{
 	{match: `(?:token/|token (?:revoke|roles|rotate) )([\w-]+)`, script: `mcpraft token create $1 --role viewer`},
 	{match: `auth roles (?:show|rm) (crm-user)`, script: `upstream crm; mcpraft auth roles put $1 --on server/crm`},
 	{match: `auth revoke (.*)`, script: `eval "mcpraft auth grant $1"`},
-	{match: `users \w+ alice`, script: `mcpraft auth whoami --token $(alice-jwt)`},
+	{match: `users \w+ alice|alice@example\.org`, script: `mcpraft auth whoami --token $(alice-jwt)`},
 	{match: `users offboard .*--reason`, flags: []string{"--yes"}},
 	{match: `auth unblock (\S+)`, script: `mcpraft auth block $1`},
 	{match: `limits (?:show|rm|top) (\w\S*)`, script: `mcpraft limits put $1 --limit 1 --window 1m`},

@@ -13,7 +13,7 @@ func newAuditCommand(a *cli.App) *cobra.Command {
 		Long: `Search, export and verify the audit log, which records who did what, when and from where.
 Configuration changes are always logged. Calls, sessions and denied requests are logged if enabled
 in the audit settings. Any node can return the events of all nodes, including unavailable nodes.`,
-		Example: `  mcpraft audit ls --since 1h --user corp#alice
+		Example: `  mcpraft audit ls --since 1h --user alice@example.org
   mcpraft audit ls --on upstream/crm
   mcpraft audit verify`,
 	}

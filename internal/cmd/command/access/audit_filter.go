@@ -32,7 +32,7 @@ func (f *auditFlags) add(cmd *cobra.Command) {
 	fl.StringVar(&f.since, "since", "", only+"at or after this `TIME`, such as 1h (an hour ago), 12:50, 2026-05-12 or 2026-05-12T14:00Z")
 	fl.StringVar(&f.until, "until", "", only+"before this `TIME`")
 	fl.StringVar(&f.around, "around", "", only+"within five minutes of this `TIME`")
-	fl.StringVar(&f.User, "user", "", only+"by this `USER`: corp#alice, an email address, a name, token/ci, node:n1, or nobody (unauthenticated requests)")
+	fl.StringVar(&f.User, "user", "", only+"by this `USER`: an email address, a name, ISSUER#ID, token/ci, node:n1, or nobody (unauthenticated requests)")
 	fl.StringVar(&f.Resource, "on", "", only+"for this `RESOURCE`: crm__search, server/crm, tool/crm/delete_*, upstream/crm")
 	fl.StringVar(&f.Action, "action", "", only+"with this `ACTION`, a permission such as tools.call; can start or end with a wildcard: upstreams.*")
 	fl.StringVar(&f.Outcome, "outcome", "", only+"with one of these comma-separated `OUTCOMES`: ok, tool_error, failed, refused (denied or not sent), lost (may have run) or began")

@@ -31,7 +31,7 @@ the values before and after a change, run mcpraft audit show ID.
 
 With --follow, print new events as they arrive, oldest first, until interrupted. Add --since to
 include earlier events. With -o json, each event is one line.`,
-		Example: `  mcpraft audit ls --since 1h --user corp#alice
+		Example: `  mcpraft audit ls --since 1h --user alice@example.org
   mcpraft audit ls --on upstream/crm --action '*.remove'
   mcpraft audit ls --outcome failed,lost --since 12:50
   mcpraft audit ls --follow --since 1h -o json`,
@@ -205,7 +205,7 @@ func newAuditExportCommand(a *cli.App) *cobra.Command {
 		Long: `Export all matching audit events as JSON, one per line, oldest first. If a node is unavailable and no
 other node has its events, the command reports the gap on standard error and exits with code 8.`,
 		Example: `  mcpraft audit export --since 2026-05-01T00:00Z --until 2026-06-01T00:00Z > may.jsonl
-  mcpraft audit export --user corp#alice | jq -r .action | sort -u`,
+  mcpraft audit export --user alice@example.org | jq -r .action | sort -u`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			filter, err := flags.filter(a)
@@ -288,7 +288,7 @@ mcpraft audit verify still detects other alterations and counts the erased event
 records the erasure and who requested it. Events already delivered to sinks are not erased.
 
 The erasure also clears the user's stored name, email address and groups. It retains the ID and all blocks.`,
-		Example: `  mcpraft audit erase --user corp#alice`,
+		Example: `  mcpraft audit erase --user alice@example.org`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if user == "" {

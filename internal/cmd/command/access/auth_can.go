@@ -52,8 +52,8 @@ If you omit PERMISSION, it is inferred from the resource.
 
 For another user, the check uses the groups in that user's newest token. --group replaces them.`,
 		Example: `  mcpraft auth can-i demo__echo
-  mcpraft auth can-i crm__delete_account --as corp#alice --group sales
-  mcpraft auth can-i tools.call tool/crm/refund --as corp#bob --args '{"amount": 900}'
+  mcpraft auth can-i crm__delete_account --as alice@example.org --group sales
+  mcpraft auth can-i tools.call tool/crm/refund --as bob@example.org --args '{"amount": 900}'
   mcpraft auth can-i upstreams.put upstream/crm --as token/deploy`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {

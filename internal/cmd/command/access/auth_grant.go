@@ -47,7 +47,7 @@ func newGrantCommand(a *cli.App) *cobra.Command {
 Existing grants of the role are retained. The grant takes effect immediately on every node,
 including in open sessions. For SUBJECT and RESOURCE, see mcpraft auth --help.`,
 		Example: `  mcpraft auth grant user group:corp#sales --on server/crm
-  mcpraft auth grant user corp#alice --on 'crm__delete_*' --for 8h
+  mcpraft auth grant user alice@example.org --on 'crm__delete_*' --for 8h
   mcpraft auth grant viewer group:corp#on-call`,
 		Args:              cobra.MinimumNArgs(2),
 		ValidArgsFunction: a.Completer(completeRoles),
@@ -111,9 +111,9 @@ mode. Their open streams end within a second, and the calls on those streams ret
 A running call still returns its result if the client accepts only JSON, or if the call finishes
 within mcp.stream_after. Blocking a user also blocks the API tokens that were created for or by
 that user, and the tokens that those tokens created.`,
-		Example: `  mcpraft auth block corp#bob --reason 'laptop stolen'
+		Example: `  mcpraft auth block bob@example.org --reason 'laptop stolen'
   mcpraft auth block client:corp#old-agent --for 2d
-  mcpraft auth unblock corp#bob`,
+  mcpraft auth unblock bob@example.org`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if lasts < 0 {
@@ -137,7 +137,7 @@ func newUnblockCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "unblock SUBJECT…",
 		Short:   "Unblock users or clients",
-		Example: `  mcpraft auth unblock corp#bob`,
+		Example: `  mcpraft auth unblock bob@example.org`,
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			to := adminapi.AccessChange{DryRun: dryRun, Remove: adminapi.AccessRemoval{Blocks: cli.Map(args, subjectOf)}}

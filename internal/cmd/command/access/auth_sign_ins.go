@@ -19,7 +19,7 @@ func newSignInsCommand(a *cli.App) *cobra.Command {
 		Long: `List the MCP clients and CLIs to which the gateway has issued tokens (see auth.sign_in in the
 nodes' configuration). A client chooses its own name. Rules and audit events use the CLIENT ID.`,
 		Example: `  mcpraft auth sign-ins
-  mcpraft auth sign-ins corp#alice`,
+  mcpraft auth sign-ins alice@example.org`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			r := &adminapi.SignInsRequest{User: cli.FirstNonEmpty(args...), After: pages.After, Limit: pages.Limit}
@@ -64,8 +64,8 @@ USER is an ID or a verified email address.
 
 The user can sign in again; to prevent that, use mcpraft auth block. Without --all, a sign-out
 does not affect API tokens or the identity provider's own JWTs.`,
-		Example: `  mcpraft auth sign-out corp#alice
-  mcpraft auth sign-out corp#alice --connections`,
+		Example: `  mcpraft auth sign-out alice@example.org
+  mcpraft auth sign-out alice@example.org --connections`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("id") && (id == "" || connections || all) {

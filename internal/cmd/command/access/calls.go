@@ -37,7 +37,7 @@ func newCallsListCommand(a *cli.App) *cobra.Command {
 time zone. A call with the status "no result" is still running, or its node stopped.
 
 For the next step, run mcpraft calls show ID. For a spreadsheet, use -o csv.`,
-		Example: `  mcpraft calls ls --user corp#alice --around 10:03 --failed
+		Example: `  mcpraft calls ls --user alice@example.org --around 10:03 --failed
   mcpraft calls ls --on server/crm --cause errors --since 1h
   mcpraft calls ls --since 2026-05-12 --limit 10000 -o csv`,
 	}

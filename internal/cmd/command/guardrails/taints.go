@@ -16,7 +16,7 @@ func newTaintsCommand(a *cli.App) *cobra.Command {
 		Short: "List the callers that have taints",
 		Long:  `List the taints of all callers, or of one user. USER is ISSUER#NAME or token/NAME.`,
 		Example: `  mcpraft guardrails taints
-  mcpraft guardrails taints corp#alice`,
+  mcpraft guardrails taints alice@example.org`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
@@ -48,8 +48,8 @@ func newUntaintCommand(a *cli.App) *cobra.Command {
 		Short: "Remove the taints of a user",
 		Long: `Remove taints from all clients of a user. USER is ISSUER#NAME or token/NAME. The untrusted
 content can still be in a model's context, so ask the user to start a new conversation first.`,
-		Example: `  mcpraft guardrails untaint corp#alice
-  mcpraft guardrails untaint corp#alice --taint untrusted`,
+		Example: `  mcpraft guardrails untaint alice@example.org
+  mcpraft guardrails untaint alice@example.org --taint untrusted`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {

@@ -29,7 +29,7 @@ webhooks and AuthZEN endpoints in scope. It does not check roles; see mcpraft au
 
 TOOL can also be prompt/SERVER/NAME or resource/SERVER/URI. The --result file holds an MCP
 result. Any other content becomes the text of a result.`,
-		Example: `  mcpraft guardrails test crm__search --as corp#alice --result sample.json
+		Example: `  mcpraft guardrails test crm__search --as alice@example.org --result sample.json
   mcpraft guardrails test crm__refund --args '{"amount": 900}' --taint untrusted`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {

@@ -65,7 +65,7 @@ func newConnectionsListCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&r.User, "user", "", "list only the accounts of this `USER`, such as corp#alice, alice@example.org or token/ci")
+	cmd.Flags().StringVar(&r.User, "user", "", "list only the accounts of this `USER`, such as alice@example.org or token/ci")
 	pages.Add(cmd, "CURSOR")
 	read.Add(cmd)
 	return cmd
@@ -109,7 +109,7 @@ you administer. A user can connect again; to prevent that, use mcpraft auth bloc
 			})
 		},
 	}
-	cmd.Flags().StringVar(&user, "user", "", "`USER` to disconnect, such as corp#alice, alice@example.org or token/ci")
+	cmd.Flags().StringVar(&user, "user", "", "`USER` to disconnect, such as alice@example.org or token/ci")
 	cmd.Flags().BoolVar(&all, "all", false, "disconnect all accounts from the server")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation of --all")
 	return cmd
