@@ -3,6 +3,7 @@ package docs
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -37,3 +38,34 @@ func TestManualStaysShort(t *testing.T) {
 		t.Errorf("the manual has %d words, want at most %d; move details to docs/reference", total, totalLimit)
 	}
 }
+
+// TestFirstPagesStayShort limits the pages that people read before they choose or upgrade mcpraft.
+func TestFirstPagesStayShort(t *testing.T) {
+	pages := readAll(t, ".md")
+	words := func(page string) int { return len(strings.Fields(pages[page])) }
+	items := func(page, title string) int {
+		_, section, _ := strings.Cut(pages[page], "\n## "+title+"\n")
+		section, _, _ = strings.Cut(section, "\n## ")
+		if numbered := len(numberedItem.FindAllString(section, -1)); numbered > 0 {
+			return numbered
+		}
+		return strings.Count(section, "\n- ")
+	}
+	for _, size := range []struct {
+		what      string
+		got, most int
+	}{
+		{"features in README.md", items("README.md", "Features"), 10},
+		{"words in SECURITY.md", words("SECURITY.md"), 1500},
+		{"limitations in SECURITY.md", items("SECURITY.md", "Limitations"), 10},
+		{"bytes in ARCHITECTURE.md", len(pages["ARCHITECTURE.md"]), 16000},
+		{"links in docs/README.md", len(link.FindAllString(pages["docs/README.md"], -1)), 60},
+		{"words in the upgrade notes", words("docs/reference/upgrade-notes.md"), 2500},
+	} {
+		if size.got == 0 || size.got > size.most {
+			t.Errorf("found %d %s, want 1 to %d; move details to docs/reference", size.got, size.what, size.most)
+		}
+	}
+}
+
+var numberedItem = regexp.MustCompile(`(?m)^\d+\. `)

@@ -104,3 +104,24 @@ func TestPagesNamedInGoSourceExist(t *testing.T) {
 		}
 	}
 }
+
+func TestIndexesLinkToEveryPage(t *testing.T) {
+	indexes := map[string]string{"docs/guides": "docs", "docs/operations": "docs", "docs/reference": "docs/reference", "docs/internals": "docs/internals"}
+	pages := readAll(t, ".md")
+	for name := range pages {
+		dir, indexed := indexes[path.Dir(name)]
+		index := dir + "/README.md"
+		if indexed && name != index && !strings.Contains(pages[index], "]("+strings.TrimPrefix(name, dir+"/")+")") {
+			t.Errorf("%s has no link to %s", index, name)
+		}
+	}
+}
+
+func TestSecurityLinksToEveryListOfLimitations(t *testing.T) {
+	pages := readAll(t, ".md")
+	for name, page := range pages {
+		if strings.Contains(page, "\n## Security limitations\n") && !strings.Contains(pages["SECURITY.md"], name+"#security-limitations") {
+			t.Errorf("SECURITY.md has no link to the limitations in %s", name)
+		}
+	}
+}
