@@ -9,6 +9,7 @@ import (
 	"github.com/tailscale/hujson"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/jsonc"
 )
 
 // jsonFormat stores the entries in an object under a top-level key of a JSON file.
@@ -50,7 +51,7 @@ func parse(doc []byte) (*hujson.Value, *hujson.Object, error) {
 	if len(bytes.TrimSpace(doc)) == 0 {
 		doc = []byte("{\n}\n")
 	}
-	tree, err := hujson.Parse(doc)
+	tree, err := jsonc.Parse(doc)
 	if err != nil {
 		reason := strings.SplitAfter(strings.TrimPrefix(err.Error(), "hujson: "), "invalid literal")[0] // which can be an unquoted secret
 		return nil, nil, fault.New(fault.Invalid, "the file is not valid JSON: %s", reason).WithHint("fix the file and try again; it was not modified")

@@ -9,10 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tailscale/hujson"
-
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/jsonc"
 )
 
 // Disable marks the servers that are disabled outside their entries. For a server that another file
@@ -102,10 +101,12 @@ func at(value any, keys ...string) any {
 
 // decode parses JSON that may have comments.
 func decode(text []byte) (value any, err error) {
-	if text, err = hujson.Standardize(bytes.Clone(text)); err != nil {
+	tree, err := jsonc.Parse(bytes.Clone(text))
+	if err != nil {
 		return nil, err
 	}
-	decoder := json.NewDecoder(bytes.NewReader(text))
+	tree.Standardize()
+	decoder := json.NewDecoder(bytes.NewReader(tree.Pack()))
 	decoder.UseNumber()
 	err = decoder.Decode(&value)
 	return value, err
