@@ -50,6 +50,17 @@ func TestBrowsersGetThePortalAndProgramsTheHealthCheck(t *testing.T) {
 	}
 }
 
+func TestOversizedFormNamesTheLimit(t *testing.T) {
+	t.Parallel()
+	c := testConfig(t, t.TempDir())
+	c.Auth.PublicURL = "https://tools.example"
+	w, r := httptest.NewRecorder(), httptest.NewRequest("POST", c.Auth.PublicURL+"/connections/-/signin", strings.NewReader("token="+strings.Repeat("a", 65<<10)))
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	if start(t, c).server.front.ServeHTTP(w, r); w.Code != http.StatusRequestEntityTooLarge || !strings.Contains(w.Body.String(), "64 KiB") {
+		t.Errorf("got %d %s", w.Code, w.Body)
+	}
+}
+
 // BenchmarkListings measures requests over loopback HTTP to a node with 2,000 listings.
 func BenchmarkListings(b *testing.B) {
 	c := testConfig(b, b.TempDir())

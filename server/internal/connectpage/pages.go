@@ -10,6 +10,7 @@ package connectpage
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -106,6 +107,11 @@ func (v *visit) route(path string) error {
 		return fault.New(fault.Forbidden, "this request came from another site").WithHint("open %s and try again", v.c.PublicURL+root)
 	}
 	get, post := v.r.Method == http.MethodGet, v.r.Method == http.MethodPost
+	if post { // FormValue would ignore the error, and return empty values
+		if _, ok := errors.AsType[*http.MaxBytesError](errors.Join(v.r.ParseForm(), v.r.ParseMultipartForm(maxForm))); ok {
+			return fault.New(fault.TooLarge, "the form exceeds the limit of %d KiB", maxForm>>10).WithHint("go back, and check the text that you pasted")
+		}
+	}
 	if path == "" || path == "/portal" {
 		return v.redirect(v.base)
 	}
