@@ -140,10 +140,10 @@ func (run *run) convertAll(endpoints []*endpoint, r *Result) (converted []*endpo
 		maps.DeleteFunc(run.unused, func(name, _ string) bool { return c.used[name] })
 		r.UsedSlashes = slices.AppendSeq(r.UsedSlashes, maps.Keys(c.usedSlashes))
 		if tokens += tool.Tokens; tokens*tokenBytes > maxOutput {
-			return nil, tooLarge("its tools have more than %d MiB", maxOutput>>20)
+			return nil, tooLarge("its tools have more than %d MiB", maxOutput>>20).WithHint(selectFewer)
 		}
 		if run.MaxTools > 0 && len(converted) == run.MaxTools {
-			return nil, tooLarge("%d operations are selected, the limit is %d", len(endpoints), run.MaxTools)
+			return nil, tooLarge("%d operations are selected, the limit is %d", len(endpoints), run.MaxTools).WithHint(selectFewer)
 		}
 		r.Tools, converted = append(r.Tools, tool), append(converted, e)
 	}

@@ -27,12 +27,8 @@ type node struct {
 
 // parseTree returns the syntax tree of JSON or YAML, without aliases and merge keys.
 func parseTree(data []byte) (*yaml.Node, error) {
-	data = bytes.TrimPrefix(data, []byte("\ufeff"))
 	if len(bytes.TrimSpace(data)) == 0 {
 		return nil, errors.New("it is empty")
-	}
-	if bytes.Count(data, []byte(","))+bytes.Count(data, []byte("\n")) > maxValues { // before the tree takes memory
-		return nil, errTooManyValues
 	}
 	// The library also returns an error for a file that is only a part of a description.
 	info, err := datamodel.ExtractSpecInfoWithConfig(data, &datamodel.DocumentConfiguration{SkipJSONConversion: true})
@@ -81,10 +77,10 @@ func mergeKeys(y *yaml.Node) {
 	seen := map[string]bool{"<<": true}
 	var content []*yaml.Node
 	for _, source := range slices.AppendSeq([]node{own, merged}, merged.elements()) {
-		for key, value := range source.members() {
-			if !seen[key] {
-				seen[key] = true
-				content = append(content, &yaml.Node{Kind: yaml.ScalarNode, Value: key}, value.yaml)
+		for i := 0; source.isMap() && i+1 < len(source.yaml.Content); i += 2 {
+			if member := source.yaml.Content[i : i+2]; !seen[member[0].Value] {
+				seen[member[0].Value] = true
+				content = append(content, member...)
 			}
 		}
 	}

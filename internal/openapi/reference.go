@@ -1,6 +1,7 @@
 package openapi
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ type loader struct {
 	read     func(*url.URL) ([]byte, error)
 	files    map[string]*file // by URL
 	size     int
+	memory   int64 // see reserve
 	hops     int   // references that are being followed
 	exceeded error // fails the whole conversion
 }
@@ -42,7 +44,7 @@ func newLoader(ctx context.Context) *loader {
 // err returns the limit that the conversion has exceeded, if any.
 func (l *loader) err() error {
 	if errors.Is(l.ctx.Err(), context.DeadlineExceeded) {
-		return tooLarge("its conversion exceeds the time limit")
+		return tooLarge("its conversion exceeds the time limit").WithHint(selectFewer)
 	}
 	if l.exceeded != nil {
 		return l.exceeded
@@ -51,13 +53,21 @@ func (l *loader) err() error {
 }
 
 func tooLarge(format string, args ...any) *fault.Error {
-	return fault.New(fault.TooLarge, "the description is too large: "+format, args...).WithHint("select fewer operations, or split the description")
+	return fault.New(fault.TooLarge, "the description is too large: "+format, args...).WithHint("split the description, and add each part as an upstream")
 }
+
+// selectFewer is the hint for the limits that depend on the selection.
+const selectFewer = "select fewer operations, or split the description"
 
 // add parses a file and returns its root.
 func (l *loader) add(location *url.URL, data []byte) (node, error) {
 	if l.size += len(data); l.size > MaxBytes {
 		l.exceeded = tooLarge("it has more than %d MiB", MaxBytes>>20)
+		return node{}, l.exceeded
+	}
+	if data = bytes.TrimPrefix(data, []byte("\ufeff")); !l.reserve(data) {
+		l.exceeded = tooLarge("parsing it could need more than %d MiB of memory", maxMemory>>20).
+			WithHint("split the description, and add each part as an upstream; valid JSON needs less memory than YAML")
 		return node{}, l.exceeded
 	}
 	f := &file{loader: l, location: location, targets: map[string]node{}}
