@@ -46,6 +46,8 @@ type replica struct {
 	cancel  context.CancelFunc
 	removed atomic.Bool
 
+	unlisted atomic.Bool // addr has left DNS; see dropFailed
+
 	noSessions atomic.Bool // it has opened a session without an ID
 
 	inFlight      atomic.Int64

@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"net/url"
@@ -35,11 +36,15 @@ func Resolver(server string) ResolveFunc {
 	return (&net.Resolver{PreferGo: true, Dial: dial}).LookupNetIP
 }
 
-// A lookup holds the sorted addresses of a URL's host, or the reason why there are none.
+// A lookup holds the sorted addresses of a URL's host, all of one family. If err is set, they are the
+// addresses that DNS returned last.
 type lookup struct {
-	addrs []netip.Addr
-	err   error
+	addrs    []netip.Addr
+	err      error
+	unlisted bool // DNS has since responded that the host has no address of their family
 }
+
+func (l lookup) lists(addr netip.Addr) bool { return !l.unlisted && slices.Contains(l.addrs, addr) }
 
 var errDNSWithProxy = &connRejectedError{
 	"--balance dns cannot be used with a proxy, which resolves the host itself",
@@ -58,58 +63,113 @@ func (b *balancer) resolveLoop(ctx context.Context) {
 	}
 }
 
-// resolveAll updates the replicas from DNS. A URL whose lookup fails retains its addresses.
+// resolveAll updates the replicas from DNS.
 func (b *balancer) resolveAll(ctx context.Context, urls []string) {
+	b.mu.Lock()
+	last := b.lookups
+	b.mu.Unlock()
 	found := make([]lookup, len(urls))
 	var crew supervise.Crew
 	for i, url := range urls {
-		crew.Go(func() { found[i].addrs, found[i].err = b.resolve(ctx, url) })
+		crew.Go(func() { found[i] = b.resolve(ctx, url, last[url]) })
 	}
 	if crew.Wait(); ctx.Err() != nil {
 		return
 	}
 	b.rebuild(func(*replicaSet) {
-		lookups := make(map[string]lookup)
+		b.lookups = make(map[string]lookup)
 		for i, url := range urls {
-			lookups[url] = found[i]
-			if last := b.lookups[url]; found[i].err != nil && last.addrs != nil {
-				b.up.warnLimited("cannot resolve the replicas of an upstream; retaining their addresses", "error", found[i].err)
-				lookups[url] = last
+			b.lookups[url] = found[i]
+			if l := found[i]; l.unlisted {
+				b.up.warnLimited("upstream has no addresses in DNS; retaining each replica until it fails", "error", l.err)
+			} else if l.err != nil && l.addrs != nil {
+				b.up.warnLimited("cannot resolve the replicas of an upstream; retaining their addresses", "error", l.err)
 			}
 		}
-		b.lookups = lookups
 		clear(b.unknown)
 	})
 }
 
-// resolve returns the addresses of a URL's host. It ignores IPv6 if there is an IPv4 address, because a
-// server with both would count twice.
-func (b *balancer) resolve(ctx context.Context, address string) ([]netip.Addr, error) {
-	config := &b.up.ups.config
+// resolve returns the successor of last, the previous lookup of a URL's host. It ignores IPv6 if there is
+// an IPv4 address, because a server with both would count twice. It queries each family separately, because
+// a combined lookup hides the failure of one query.
+func (b *balancer) resolve(ctx context.Context, address string, last lookup) lookup {
 	target, err := url.Parse(address)
 	if err != nil {
-		return nil, err
+		return lookup{err: err}
 	}
-	if proxy, _ := config.Proxy(target); proxy != nil && b.up.overHTTP { // newSite reports an invalid proxy
-		return nil, errDNSWithProxy
+	if proxy, _ := b.up.ups.config.Proxy(target); proxy != nil && b.up.overHTTP { // newSite reports an invalid proxy
+		return lookup{err: errDNSWithProxy}
 	}
+	hadIPv4 := slices.ContainsFunc(last.addrs, netip.Addr.Is4)
+	addrs, err4 := b.resolveFamily(ctx, "ip4", target.Hostname())
+	if err4 == nil {
+		return lookup{addrs: addrs}
+	}
+	if last.err = err4; hadIPv4 && !last.unlisted && !hasNoAddress(err4) {
+		return last
+	}
+	addrs, err6 := b.resolveFamily(ctx, "ip6", target.Hostname())
+	if err6 == nil {
+		return lookup{addrs: addrs}
+	}
+	if !hadIPv4 && (last.addrs != nil || !hasNoAddress(err6)) {
+		last.err = err6
+	}
+	last.unlisted = last.unlisted || last.addrs != nil && hasNoAddress(last.err)
+	return last
+}
+
+// resolveFamily returns the sorted addresses of host in network, "ip4" or "ip6", or an error.
+func (b *balancer) resolveFamily(ctx context.Context, network, host string) ([]netip.Addr, error) {
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	addrs, err := config.Resolve(ctx, "ip", target.Hostname())
+	addrs, err := b.up.ups.config.Resolve(ctx, network, host)
+	if _, otherFamily := errors.AsType[*net.AddrError](err); otherFamily || err == nil && len(addrs) == 0 {
+		err = &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
+	}
 	if err != nil {
 		return nil, err
 	}
 	for i := range addrs {
 		addrs[i] = addrs[i].Unmap()
 	}
-	if slices.ContainsFunc(addrs, netip.Addr.Is4) {
-		addrs = slices.DeleteFunc(addrs, netip.Addr.Is6)
-	}
 	slices.SortFunc(addrs, netip.Addr.Compare)
 	if addrs = slices.Compact(addrs); len(addrs) > maxReplicas {
 		b.up.warnLimited("upstream has too many replicas; ignoring the highest addresses", "addresses", len(addrs), "limit", maxReplicas)
 	}
 	return addrs, nil
+}
+
+// hasNoAddress reports whether err is NXDOMAIN or an empty response. Other errors prove nothing.
+func hasNoAddress(err error) bool {
+	e, ok := errors.AsType[*net.DNSError](err)
+	return ok && e.IsNotFound
+}
+
+// dropFailed removes and returns the members whose addresses have left DNS and whose latest request has
+// failed. Another server can get such an address at any time, so even a probe could disclose the
+// credential. b.mu must be held.
+func (b *balancer) dropFailed(set *replicaSet) (failed []*site) {
+	set.members = slices.DeleteFunc(set.members, func(m member) bool {
+		r := m.replica
+		unlisted := r.addr.IsValid() && !b.lookups[r.url].lists(r.addr)
+		if r.unlisted.Store(unlisted); !unlisted || !m.health.HasFailures() {
+			return false
+		}
+		b.failed = append(b.failed[max(0, len(b.failed)+1-maxUnknown):], r.id)
+		failed = append(failed, m.site)
+		return true
+	})
+	return failed
+}
+
+// IgnoredAddresses returns how many addresses in DNS exceed the limit of an upstream's replicas.
+func (u *Upstreams) IgnoredAddresses(alias string) int {
+	if up := u.cached(alias); up != nil && up.balancer != nil {
+		return up.balancer.current.Load().ignored
+	}
+	return 0
 }
 
 // locate returns the replica that has a session or a call, or nil if it no longer exists. DNS caches
@@ -133,7 +193,7 @@ func (b *balancer) locate(ctx context.Context, id replicaID) (*member, error) {
 // search looks for a replica in DNS and on the other nodes, unless that has failed recently.
 func (b *balancer) search(ctx context.Context, id replicaID) error {
 	b.mu.Lock()
-	searched := b.unknown[id]
+	searched, failed := b.unknown[id], slices.Contains(b.failed, id)
 	b.mu.Unlock()
 	if searched {
 		return nil
@@ -150,13 +210,12 @@ func (b *balancer) search(ctx context.Context, id replicaID) error {
 	var crew supervise.Crew
 	for _, url := range urls {
 		crew.Go(func() {
-			addrs, _ := b.resolve(searching, url) // resolveAll reports errors
-			for _, addr := range addrs {
+			for _, addr := range b.resolve(searching, url, lookup{}).addrs { // resolveAll reports errors
 				consider(addr, time.Now())
 			}
 		})
 	}
-	if others := b.up.ups.config.Children.Others; others != nil {
+	if others := b.up.ups.config.Children.Others; others != nil && !failed { // they may not have seen the failure
 		for _, node := range others() {
 			crew.Go(func() { b.addressesAt(searching, node, consider) })
 		}

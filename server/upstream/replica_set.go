@@ -32,6 +32,7 @@ type balancer struct {
 	mu        sync.Mutex // serializes changes; never held while blocking
 	lookups   map[string]lookup
 	unknown   map[replicaID]bool // not found by locate since the last lookup
+	failed    []replicaID        // the latest maxUnknown results of dropFailed, until DNS lists them again
 	reference string             // the latest known referenceDigest
 }
 
@@ -40,6 +41,7 @@ type replicaSet struct {
 	members  []member // in the order of their URLs
 	weighted bool
 	problems map[int]error // by the index of a URL that has no replica
+	ignored  int           // addresses beyond maxReplicas
 	pending  bool          // a first lookup or comparison has not ended
 	outdated chan struct{} // closed when another snapshot replaces this snapshot
 }
@@ -111,7 +113,7 @@ func (b *balancer) rebuild(edit func(*replicaSet)) {
 	if edit != nil {
 		edit(next)
 	}
-	urls := settings.URLs()
+	urls, failed := settings.URLs(), b.dropFailed(next)
 	wanted := b.addWanted(next, urls)
 	for i := range next.members {
 		m := &next.members[i]
@@ -125,7 +127,7 @@ func (b *balancer) rebuild(edit func(*replicaSet)) {
 			m.departed = time.Now()
 		}
 	}
-	obsolete := next.dropObsolete()
+	obsolete := append(failed, next.dropObsolete()...)
 	slices.SortStableFunc(next.members, func(x, y member) int { return cmp.Compare(x.position, y.position) })
 	b.markDifferences(next, settings)
 	b.current.Store(next)
@@ -146,13 +148,21 @@ func (b *balancer) addWanted(set *replicaSet, urls []string) map[replicaID]bool 
 		set.pending = set.pending || !done
 		room := maxReplicas - len(wanted) - len(urls[i+1:]) // every URL gets a replica
 		for _, addr := range found.addrs[:min(len(found.addrs), room)] {
-			wanted[replicaIDOf(url, addr)] = true
+			id := replicaIDOf(url, addr)
+			if found.unlisted && set.find(id) == nil {
+				continue
+			}
+			wanted[id] = true
 			found.err = b.add(set, url, addr, time.Time{})
+		}
+		if !found.unlisted {
+			set.ignored += max(0, len(found.addrs)-room)
 		}
 		if found.err != nil {
 			set.problems[i] = found.err
 		}
 	}
+	b.failed = slices.DeleteFunc(b.failed, func(id replicaID) bool { return wanted[id] })
 	return wanted
 }
 

@@ -32,6 +32,7 @@ type fleet struct {
 	replicas [3]*fake
 	stop     [3]func()
 	inDNS    atomic.Pointer[[]int]
+	dns      atomic.Pointer[upstream.ResolveFunc] // replaces inDNS
 }
 
 func replicaIP(i int) string { return fmt.Sprint("10.0.0.", i+1) }
@@ -70,7 +71,10 @@ func withFleet(t *testing.T, balance string, kind func() *fake, test func(f *fle
 
 func (f *fleet) publish(replicas ...int) { f.inDNS.Store(&replicas) }
 
-func (f *fleet) resolve(context.Context, string, string) (addrs []netip.Addr, err error) {
+func (f *fleet) resolve(ctx context.Context, network, host string) (addrs []netip.Addr, err error) {
+	if dns := f.dns.Load(); dns != nil {
+		return (*dns)(ctx, network, host)
+	}
 	for _, i := range *f.inDNS.Load() {
 		addrs = append(addrs, netip.MustParseAddr(replicaIP(i)))
 	}

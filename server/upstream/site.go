@@ -265,7 +265,11 @@ func (s *site) recordSuccess() {
 }
 
 func (s *site) recordFailure(reason string) {
-	if !s.health.RecordFailure(reason) {
+	changed := s.health.RecordFailure(reason)
+	if r := s.replica; r != nil && r.unlisted.Load() && !r.isRemoved() {
+		s.up.balancer.rebuild(nil)
+	}
+	if !changed {
 		return
 	}
 	s.up.log.Warn("upstream is failing", "url", s.name(), "failures", s.up.settings().checks.threshold, "reason", reason)
