@@ -34,8 +34,9 @@ const (
 	AlarmSealing  = "sealing"    // files cannot be encrypted, decrypted or rekeyed
 	AlarmTurn     = "turn"       // a node has not returned from a restart, or timed out waiting for the restart lock
 
-	AlarmCertificate = "certificate" // the peer certificate expires soon
-	AlarmSettings    = "settings"    // the nodes have had different settings for ten minutes
+	AlarmCertificate = "certificate"     // the peer certificate expires soon
+	AlarmTLS         = "tls_certificate" // another certificate of the node expires soon or cannot be read
+	AlarmSettings    = "settings"        // the nodes have had different settings for ten minutes
 
 	AlarmCacheRedis = "cache_redis" // the Redis cache is failing or holds tampered values
 	AlarmCacheDisk  = "cache_disk"  // the disk cache is failing or holds tampered values

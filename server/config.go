@@ -8,6 +8,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/expiry"
 	"github.com/mcpraft/mcpraft/internal/recent"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -33,6 +34,8 @@ type Config struct {
 	MCPTLS   *tls.Config  // nil means plaintext, for loopback or behind a proxy
 	TCP      net.Listener // serves MCP over TCP; nil disables it
 	TCPTLS   *tls.Config  // like MCPTLS
+
+	Certificates []expiry.Source // the certificate files whose expiry the server reports; each needs a distinct Setting
 
 	Auth        auth.Options    // authentication and the cluster's root keys
 	Keys        custody.Options // key monitoring and reporting

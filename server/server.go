@@ -48,6 +48,7 @@ type Server struct {
 	sinks        *sink.Sinks // audit log sinks
 	auditReader  *audit.Reader
 	restartLocks *turn.Watcher
+	certificates *certificateMonitor
 	pulse        *pulse.Pulse
 	commits      pulse.Latency // Raft commit latency since the last sample
 	api          *admin.API
@@ -140,6 +141,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 	s.auditReader = s.newReader()
 	s.restartLocks = &turn.Watcher{Node: s.node, Self: self, Members: membership{s.node}.Members}
 	s.node.Watch(s.deleteToolMetrics)
+	s.certificates = newCertificateMonitor(s)
 	var standing []record.Principal
 	for _, t := range s.c.Auth.Static {
 		standing = append(standing, record.Principal{Issuer: auth.TokenIssuer, Subject: t.Name})
@@ -210,6 +212,10 @@ func (s *Server) build(ctx context.Context) (err error) {
 		NodeConfigs:      s.nodeConfigs(),
 		CurrentSettings:  s.settingsText,
 		FailingUpstreams: serveQuery(s, opFailing, s.upstreams.Failing),
+		IgnoredAddresses: s.upstreams.IgnoredAddresses,
+
+		NodeCertificates:     serveQuery(s, opCertificates, s.certificates.checkFiles),
+		UpstreamCertificates: s.certificates.ofUpstreams,
 	}, "Directory", "Log", "Tracer"))
 	if err != nil {
 		return err

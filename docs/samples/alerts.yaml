@@ -50,6 +50,15 @@ groups:
         annotations:
           summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}. Without a valid certificate, the node cannot connect to its peers.
           action: Issue a new certificate with `mcpraft cluster cert issue NODE --replace` and copy it to the node. In Kubernetes, apply `mcpraft cluster cert secret` again.
+      - alert: McpraftTLSCertificateEnds # every certificate that McpraftCertificateEnds does not cover
+        expr: |
+          mcpraft_tls_certificate_expiry_timestamp_seconds - time()
+            and mcpraft_tls_certificate_renewal_timestamp_seconds < time()
+            unless mcpraft_tls_certificate_expiry_timestamp_seconds{setting="listen.peer.tls", kind="leaf"}
+        for: 5m
+        annotations:
+          summary: The {{ $labels.kind }} certificate of {{ $labels.setting }} on {{ $labels.instance }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}.
+          action: Run `mcpraft status`, which explains how to replace this certificate.
       - alert: McpraftDiskFills
         expr: predict_linear(mcpraft_system_disk_used_bytes[1h], 4 * 3600) > mcpraft_system_disk_total_bytes
         for: 15m

@@ -13,6 +13,32 @@ tests:
         eval_time: 3h
         exp_samples: [{labels: 'ALERTS{alertname="McpraftCertificateEnds", alertstate="firing", instance="node-1"}', value: 1}]
 
+  - name: McpraftTLSCertificateEnds fires from the renewal time, also after expiry, but not for the peer certificate
+    interval: 1h
+    input_series:
+      - {series: 'mcpraft_tls_certificate_expiry_timestamp_seconds{instance="node-1", setting="listen.mcp.tls", kind="leaf"}', values: 14400x6}
+      - {series: 'mcpraft_tls_certificate_renewal_timestamp_seconds{instance="node-1", setting="listen.mcp.tls", kind="leaf"}', values: 5400x6}
+      - {series: 'mcpraft_tls_certificate_expiry_timestamp_seconds{instance="node-1", setting="listen.peer.tls", kind="leaf"}', values: 14400x6}
+      - {series: 'mcpraft_tls_certificate_renewal_timestamp_seconds{instance="node-1", setting="listen.peer.tls", kind="leaf"}', values: 5400x6}
+      - {series: 'mcpraft_tls_certificate_expiry_timestamp_seconds{instance="node-1", setting="cache.redis.cert_file", kind="leaf"}', values: 86400x6}
+      - {series: 'mcpraft_tls_certificate_renewal_timestamp_seconds{instance="node-1", setting="cache.redis.cert_file", kind="leaf"}', values: 57600x6}
+    alert_rule_test:
+      - {alertname: McpraftTLSCertificateEnds, eval_time: 1h}
+      - alertname: McpraftTLSCertificateEnds
+        eval_time: 3h
+        exp_alerts:
+          - exp_labels: {instance: node-1, setting: listen.mcp.tls, kind: leaf}
+            exp_annotations:
+              summary: The leaf certificate of listen.mcp.tls on node-1 expires in 1h 0m 0s.
+              action: Run `mcpraft status`, which explains how to replace this certificate.
+      - alertname: McpraftTLSCertificateEnds
+        eval_time: 5h
+        exp_alerts:
+          - exp_labels: {instance: node-1, setting: listen.mcp.tls, kind: leaf}
+            exp_annotations:
+              summary: The leaf certificate of listen.mcp.tls on node-1 has expired.
+              action: Run `mcpraft status`, which explains how to replace this certificate.
+
   - name: McpraftSlow compares with a week ago, and ignores low traffic and constant slowness
     interval: 10m
     input_series: # a week is 1008 times 10 minutes

@@ -35,6 +35,8 @@ type Credentials struct {
 type material struct {
 	cert  tls.Certificate // Leaf is set
 	roots *x509.CertPool
+	chain []*x509.Certificate // of cert
+	cas   []*x509.Certificate // in roots
 	name  Name
 }
 
@@ -75,6 +77,12 @@ func (c *Credentials) Name() Name { return c.current().name }
 
 // Expiry returns when the certificate expires.
 func (c *Credentials) Expiry() time.Time { return c.current().cert.Leaf.NotAfter }
+
+// Certificates returns the chain and the CA certificates in use. The caller must not modify them.
+func (c *Credentials) Certificates() (chain, cas []*x509.Certificate) {
+	m := c.current()
+	return m.chain, m.cas
+}
 
 // NeedsRenewal reports whether the certificate file expires within 30 days, or within a third of its
 // lifetime if that is shorter. It returns false for in-memory credentials, which cannot be renewed.
@@ -131,9 +139,13 @@ func parseMaterial(p Pair, cas []byte) (material, error) {
 	if err != nil {
 		return material{}, fault.New(fault.Invalid, "invalid node certificate or key: %v", err)
 	}
-	roots, err := parseCAs(cas)
+	trusted, err := parseCAs(cas)
 	if err != nil {
 		return material{}, err
+	}
+	roots := x509.NewCertPool()
+	for _, ca := range trusted {
+		roots.AddCert(ca)
 	}
 	chain, err := x509.ParseCertificates(joinChain(cert))
 	if err != nil {
@@ -148,7 +160,7 @@ func parseMaterial(p Pair, cas []byte) (material, error) {
 	if err != nil {
 		return material{}, err
 	}
-	return material{cert: cert, roots: roots, name: name}, nil
+	return material{cert: cert, roots: roots, chain: chain, cas: trusted, name: name}, nil
 }
 
 func joinChain(cert tls.Certificate) []byte {
@@ -159,8 +171,7 @@ func joinChain(cert tls.Certificate) []byte {
 	return der
 }
 
-func parseCAs(data []byte) (*x509.CertPool, error) {
-	pool, n := x509.NewCertPool(), 0
+func parseCAs(data []byte) (cas []*x509.Certificate, err error) {
 	for {
 		var block *pem.Block
 		if block, data = pem.Decode(data); block == nil {
@@ -168,19 +179,18 @@ func parseCAs(data []byte) (*x509.CertPool, error) {
 		}
 		cert, err := x509.ParseCertificate(block.Bytes)
 		if err != nil || block.Type != "CERTIFICATE" {
-			return nil, fault.New(fault.Invalid, "CA file: block %d, %q, is not a certificate", n+1, block.Type)
+			return nil, fault.New(fault.Invalid, "CA file: block %d, %q, is not a certificate", len(cas)+1, block.Type)
 		}
 		if !cert.IsCA {
-			return nil, fault.New(fault.Invalid, "CA file: certificate %d, %q, is not a CA certificate", n+1, cert.Subject.CommonName).
+			return nil, fault.New(fault.Invalid, "CA file: certificate %d, %q, is not a CA certificate", len(cas)+1, cert.Subject.CommonName).
 				WithHint("use the ca.crt that issued the node certificates, not a node certificate")
 		}
-		pool.AddCert(cert)
-		n++
+		cas = append(cas, cert)
 	}
-	if n == 0 {
+	if len(cas) == 0 {
 		return nil, fault.New(fault.Invalid, "CA file contains no certificate")
 	}
-	return pool, nil
+	return cas, nil
 }
 
 // files names the certificate, key and CA files, in that order.

@@ -96,7 +96,7 @@ func (c *fileChecker) profile(name string, p Profile) {
 	if now := time.Now(); now.After(pair.Leaf.NotAfter) || now.Before(pair.Leaf.NotBefore) {
 		c.addProblem(at+".cert_file", fault.New(fault.Invalid, "%s is valid from %s to %s, but today is %s", p.CertFile,
 			pair.Leaf.NotBefore.Format(time.DateOnly), pair.Leaf.NotAfter.Format(time.DateOnly), now.Format(time.DateOnly)).
-			WithHint("on the machine that has the CA, run: mcpraft cluster cert issue %s --dir DIRECTORY --replace", c.Config.Node.Name))
+			WithHint("%s", c.Config.ProfileCertificate(at, name).Fix))
 	}
 	if c.Config.Listen.Peer.TLS != name {
 		return

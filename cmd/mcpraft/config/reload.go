@@ -65,22 +65,8 @@ const (
 // StartupSecrets returns the fingerprints of the files that a node reads only at startup, by key.
 func (l *Loaded) StartupSecrets() map[string]string {
 	fingerprints := make(map[string]string)
-	addStartupFiles(fingerprints, "", reflect.ValueOf(l.Config))
-	if l.Config.TokenIsToBeMade() {
-		delete(fingerprints, "auth.bootstrap_token_file")
-	}
-	return fingerprints
-}
-
-func addStartupFiles(fingerprints map[string]string, at string, v reflect.Value) {
-	for _, f := range fieldsOf(v.Type()) {
-		switch key, value := under(at, f.key), v.Field(f.index); {
-		case shapeOf(f.typ) == section:
-			addStartupFiles(fingerprints, key, value)
-		case shapeOf(f.typ) == named:
-			for _, name := range namesOf(value) {
-				addStartupFiles(fingerprints, under(key, name), value.MapIndex(reflect.ValueOf(name)))
-			}
+	eachSetting("", reflect.ValueOf(l.Config), func(key string, f field, value reflect.Value) {
+		switch {
 		case f.read != readAtStart || value.Len() == 0:
 		case value.Kind() == reflect.Slice:
 			for _, file := range value.Seq2() {
@@ -88,6 +74,26 @@ func addStartupFiles(fingerprints map[string]string, at string, v reflect.Value)
 			}
 		default:
 			fingerprints[key] = Fingerprint(value.String())
+		}
+	})
+	if l.Config.TokenIsToBeMade() {
+		delete(fingerprints, "auth.bootstrap_token_file")
+	}
+	return fingerprints
+}
+
+// eachSetting calls visit for each setting of the section v, whose key is at, and of its subsections.
+func eachSetting(at string, v reflect.Value, visit func(key string, f field, value reflect.Value)) {
+	for _, f := range fieldsOf(v.Type()) {
+		switch key, value := under(at, f.key), v.Field(f.index); shapeOf(f.typ) {
+		case section:
+			eachSetting(key, value, visit)
+		case named:
+			for _, name := range namesOf(value) {
+				eachSetting(under(key, name), value.MapIndex(reflect.ValueOf(name)), visit)
+			}
+		default:
+			visit(key, f, value)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/cmd/devnode"
+	"github.com/mcpraft/mcpraft/internal/expiry"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
@@ -33,9 +35,8 @@ import (
 const FullSpacePercent = 5
 
 const (
-	lowSpacePercent     = 10                  // doctor warns below this free space, per raftnode.FreeDisk
-	expiryWarningPeriod = 30 * 24 * time.Hour // warning period for certificate expiry
-	doctorTimeout       = 2 * time.Second     // per connection to another node
+	lowSpacePercent = 10              // doctor warns below this free space, per raftnode.FreeDisk
+	doctorTimeout   = 2 * time.Second // per connection to another node
 )
 
 // checkDataDir checks the data directory. The node is running if another process holds the
@@ -125,11 +126,20 @@ func checkCertificates(loaded *config.Loaded) *Section {
 			continue
 		}
 		left := time.Until(pair.Leaf.NotAfter)
-		if left < expiryWarningPeriod {
-			e.warn(fmt.Sprintf("renew it on the machine that has the CA: mcpraft cluster cert issue %s --dir DIRECTORY --replace", loaded.Config.Node.Name), "profile %s expires in %d days", name, int(left.Hours()/24))
+		if left < expiry.Period {
+			e.warn(loaded.Config.ProfileCertificate("", name).Fix, "profile %s expires in %d days", name, int(left.Hours()/24))
 			continue
 		}
 		e.OK("profile %s: valid until %s", name, pair.Leaf.NotAfter.UTC().Format(time.DateOnly))
+	}
+	for _, c := range expiry.Inspect(loaded.Certificates()...) {
+		switch now := time.Now(); {
+		case !c.Valid(now):
+			e.fail(c.Fix, "%s", c.Describe(now))
+		case strings.HasPrefix(c.Setting, "listen.") && c.Kind == expiry.Leaf: // reported with its profile
+		case c.NotAfter.Sub(now) < expiry.Period:
+			e.warn(c.Fix, "%s", c.Describe(now))
+		}
 	}
 	if file := loaded.Config.Auth.BootstrapTokenFile; loaded.Config.TokenIsToBeMade() {
 		e.OK("bootstrap token: the node will create %s at startup", file)

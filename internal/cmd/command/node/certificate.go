@@ -2,13 +2,17 @@ package node
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"log/slog"
 	"os"
 	"sync"
 	"time"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
+	"github.com/mcpraft/mcpraft/internal/expiry"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
+	"github.com/mcpraft/mcpraft/server"
 )
 
 // certificateInterval is how often a handshake checks the files for changes.
@@ -67,13 +71,25 @@ func (k *certificateReloader) refresh() {
 	}
 	if err == nil {
 		k.current, k.modTimes, k.lastError = &pair, written, ""
-		k.log.Info("certificate renewed", "file", k.certFile, "expires", pair.Leaf.NotAfter)
+		k.logLoaded()
 		return
 	}
 	if err.Error() != k.lastError {
 		k.lastError = err.Error()
 		k.log.Warn("certificate not renewed, the old one stays in use", "file", k.certFile, "err", err)
 	}
+}
+
+// logLoaded reports a renewal only if the whole chain is valid.
+func (k *certificateReloader) logLoaded() {
+	load := func() (_, _ []*x509.Certificate, _ error) { return expiry.Chain(k.current.Certificate), nil, nil }
+	for _, c := range expiry.Inspect(expiry.Source{Setting: k.certFile, Load: load}) {
+		if now := time.Now(); !c.Valid(now) {
+			k.log.Error("loaded a certificate that clients will reject; replace the file", "file", k.certFile, "reason", c.Describe(now))
+			return
+		}
+	}
+	k.log.Info("certificate renewed", "file", k.certFile, "expires", k.current.Leaf.NotAfter)
 }
 
 func (k *certificateReloader) times() (written [2]time.Time, err error) {
@@ -83,4 +99,26 @@ func (k *certificateReloader) times() (written [2]time.Time, err error) {
 		return written, err
 	}
 	return [2]time.Time{cert.ModTime(), key.ModTime()}, nil
+}
+
+// certificatesInUse returns the certificate settings of a node. A listener's source loads the chain that
+// the listener serves, which differs from the file after a failed reload.
+func certificatesInUse(loaded *config.Loaded, c *server.Config) []expiry.Source {
+	listeners := map[string]*tls.Config{"listen.admin.tls": c.AdminTLS, "listen.mcp.tls": c.MCPTLS, "listen.tcp.tls": c.TCPTLS}
+	sources, peer := loaded.Certificates(), c.Node.Credentials
+	for i, s := range sources {
+		if s.Setting == "listen.peer.tls" {
+			sources[i].Load = func() (chain, cas []*x509.Certificate, _ error) {
+				chain, cas = peer.Certificates()
+				return chain, cas, nil
+			}
+		} else if listener := listeners[s.Setting]; listener != nil {
+			sources[i].Load = func() (_, cas []*x509.Certificate, _ error) {
+				_, cas, _ = s.Load()
+				pair, _ := listener.GetCertificate(nil) // see certificateReloader.get
+				return expiry.Chain(pair.Certificate), cas, nil
+			}
+		}
+	}
+	return sources
 }

@@ -246,6 +246,7 @@ func serverConfig(a *cli.App, loaded *config.Loaded, log *slog.Logger) (_ server
 		Drain:    c.Shutdown.Drain.Std(),
 		Logger:   log,
 	}
+	result.Certificates = certificatesInUse(loaded, &result)
 	result.Node.Encryption = c.Encryption.Settings(roots.Ring())
 	result.Node.MayFound = bootstrapCheck(loaded, backup)
 	result.Node.Listener = ports.open("listen.peer", c.Listen.Peer.Addr)

@@ -1,0 +1,169 @@
+package server
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/internal/expiry"
+	"github.com/mcpraft/mcpraft/raftnode"
+)
+
+// opCertificates returns a node's report on its certificate files (docs/format/peer.md). Operation
+// numbers are permanent.
+const opCertificates = raftnode.FirstOp + 131
+
+const (
+	certificateInterval = time.Minute
+	storedReadTimeout   = 2 * time.Second
+)
+
+var (
+	descExpiry = prometheus.NewDesc("mcpraft_tls_certificate_expiry_timestamp_seconds",
+		"When a certificate expires that this node serves, presents or trusts. The kind is leaf, issuer or ca.", []string{"setting", "kind"}, nil)
+	descRenewal = prometheus.NewDesc("mcpraft_tls_certificate_renewal_timestamp_seconds",
+		"When a certificate starts to need attention: 30 days before it expires, or at the last third of a shorter lifetime.", []string{"setting", "kind"}, nil)
+)
+
+// A certificateMonitor reports the expiry of the node's certificate files, and of the stored certificates
+// of enabled upstreams.
+type certificateMonitor struct {
+	s *Server
+
+	alarm sync.Mutex // orders the updates of the alarm
+
+	current atomic.Bool // stored reflects the replica
+	mu      sync.Mutex
+	stored  map[string][]expiry.Certificate // by upstream
+}
+
+func newCertificateMonitor(s *Server) *certificateMonitor {
+	m := &certificateMonitor{s: s}
+	s.node.Watch(func(changes []fsm.Change) {
+		if slices.ContainsFunc(changes, func(c fsm.Change) bool {
+			return c.Noun == fsm.ChangedUpstream || c.Noun == fsm.ChangedCredential || c.Noun == fsm.ChangedAll
+		}) {
+			m.current.Store(false)
+		}
+	})
+	s.registry.MustRegister(m)
+	return m
+}
+
+func (m *certificateMonitor) run(ctx context.Context) error {
+	for ctx.Err() == nil {
+		m.checkFiles(ctx)
+		select {
+		case <-time.After(certificateInterval):
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+// checkFiles updates the alarm, through which an older node and the log also learn of the problems.
+func (m *certificateMonitor) checkFiles(context.Context) expiry.Report {
+	m.alarm.Lock()
+	defer m.alarm.Unlock()
+	list, now := expiry.Inspect(m.s.c.Certificates...), time.Now()
+	others := slices.DeleteFunc(slices.Clone(list), func(c expiry.Certificate) bool { // AlarmCertificate covers it
+		return c.Kind == expiry.Leaf && c.Setting == "listen.peer.tls"
+	})
+	if problems := expiry.NewReport(others, now).Problems; len(problems) > 0 {
+		m.s.node.Raise(raftnode.AlarmTLS, strings.Join(problems, "; "))
+	} else {
+		m.s.node.Clear(raftnode.AlarmTLS)
+	}
+	return expiry.NewReport(list, now)
+}
+
+// ofUpstreams returns the stored certificates by upstream. The caller must not modify the result.
+func (m *certificateMonitor) ofUpstreams(ctx context.Context) (map[string][]expiry.Certificate, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.current.Swap(true) {
+		return m.stored, nil
+	}
+	stored, err := m.readStored(ctx)
+	if m.stored = stored; err != nil {
+		m.current.Store(false)
+	}
+	return stored, err
+}
+
+func (m *certificateMonitor) readStored(ctx context.Context) (map[string][]expiry.Certificate, error) {
+	ctx, cancel := context.WithTimeout(ctx, storedReadTimeout)
+	defer cancel()
+	view, _, err := m.s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return nil, err
+	}
+	defer view.Close()
+	stored := make(map[string][]expiry.Certificate)
+	for u, err := range view.Upstreams(0, "") {
+		if err != nil {
+			return nil, err
+		}
+		var sources []expiry.Source
+		if u.ServerCA != "" {
+			sources = append(sources, expiry.Source{
+				Setting: "upstreams." + u.Alias + ".server_ca",
+				Fix:     fmt.Sprintf("run: mcpraft upstreams set %s --server-ca FILE", u.Alias),
+				Load:    func() (_, _ []*x509.Certificate, _ error) { return nil, parsePEM(u.ServerCA), nil },
+			})
+		}
+		if c, err := view.Credential(0, u.ClientCredential); err == nil && c.CertificateExpires != 0 { // otherwise the upstream is failing
+			sources = append(sources, expiry.Source{
+				Setting: "upstreams." + u.Alias + ".client_credential",
+				Fix:     fmt.Sprintf("run: mcpraft upstreams set %s --client-cert FILE --client-key FILE", u.Alias),
+				Load: func() (_, _ []*x509.Certificate, _ error) {
+					pair, err := m.s.credentials.Certificate(ctx, c.Name)
+					if err != nil {
+						m.current.Store(false) // the keys can become available
+						return nil, nil, err
+					}
+					return expiry.Chain(pair.Certificate), parsePEM(u.ServerCA), nil
+				},
+			})
+		}
+		if sources != nil && !u.Disabled {
+			stored[u.Alias] = expiry.Inspect(sources...)
+		}
+	}
+	return stored, nil
+}
+
+func parsePEM(text string) []*x509.Certificate {
+	var der [][]byte
+	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
+		der = append(der, block.Bytes)
+	}
+	return expiry.Chain(der)
+}
+
+// Describe sends nothing, which makes the collector unchecked. Its descriptions are fixed.
+func (m *certificateMonitor) Describe(chan<- *prometheus.Desc) {}
+
+// Collect omits the certificates that it cannot read. The status reports those.
+func (m *certificateMonitor) Collect(out chan<- prometheus.Metric) {
+	list := expiry.Inspect(m.s.c.Certificates...)
+	stored, _ := m.ofUpstreams(context.Background())
+	for _, more := range stored {
+		list = append(list, more...)
+	}
+	for _, c := range list {
+		if c.Err == nil {
+			out <- prometheus.MustNewConstMetric(descExpiry, prometheus.GaugeValue, float64(c.NotAfter.Unix()), c.Setting, c.Kind)
+			out <- prometheus.MustNewConstMetric(descRenewal, prometheus.GaugeValue, float64(c.RenewAt().Unix()), c.Setting, c.Kind)
+		}
+	}
+}
