@@ -459,7 +459,8 @@ func (n *Node) close() error {
 	return n.closeStores()
 }
 
-// retire transfers leadership if another voter can take over.
+// retire transfers leadership if another voter can take over. It returns when this node knows its
+// successor, whose election can need this node's vote.
 func (n *Node) retire() {
 	if n.raft().State() != raft.Leader || n.otherVoters() == 0 || load(&n.health.failed) != nil {
 		return
@@ -468,6 +469,11 @@ func (n *Node) retire() {
 	defer cancel()
 	if err := n.transferLeadership(ctx, ""); err != nil {
 		n.log.Info("stopping without transferring leadership", "reason", fault.As(err).Message)
+	}
+	if n.raft().State() != raft.Leader {
+		election, stop := n.whileLeading(ctx, n.cfg.Node)
+		defer stop()
+		<-election.Done()
 	}
 }
 

@@ -50,6 +50,47 @@ func TestClosingLeaderHandsOver(t *testing.T) {
 	})
 }
 
+func TestStoppingLeaderWaitsForItsSuccessor(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := form(t, nil)
+		defer c.closeAll()
+		old := c.leader()
+		old.node.retire()
+		if leader, known := old.node.remoteLeader(); !known {
+			t.Errorf("the node would stop while it knows the leader %q", leader)
+		}
+	})
+}
+
+func TestFormerLeaderWinsAfterItsPeersHaveRestarted(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := form(t, nil)
+		defer c.closeAll()
+		lead := func(name string) {
+			t.Helper()
+			if err := c.host(name).node.TransferLeadership(t.Context(), name); err != nil {
+				t.Fatal(err)
+			}
+			c.ready(three...)
+		}
+		restart := func(name string) {
+			c.host(name).close()
+			c.host(name).start(3, three...)
+			c.ready(three...)
+		}
+		lead("n1")
+		lead("n3")
+		restart("n2")
+		lead("n2")
+		restart("n3")
+		term := c.leader().node.raft().CurrentTerm()
+		lead("n1")
+		if now := c.leader(); now.name != "n1" || now.node.raft().CurrentTerm() != term+1 {
+			t.Errorf("%s leads in term %d, want n1 in term %d", now.name, now.node.raft().CurrentTerm(), term+1)
+		}
+	})
+}
+
 // Raft would wait for the node, and take no commands until it is back.
 func TestLeadershipIsNotGivenToANodeThatIsAway(t *testing.T) {
 	bubble(t, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"errors"
 	"io"
 	"slices"
 	"sync"
@@ -16,7 +17,7 @@ import (
 const redial = 100 * time.Millisecond
 
 // A transport is Raft's network transport over the peer port. It changes the library's behavior in
-// four ways.
+// five ways.
 //
 // First, Raft backs off for up to ten seconds from an unreachable follower and cannot be notified
 // when the follower returns. The transport hides such failures by retrying an append until the
@@ -38,8 +39,8 @@ const redial = 100 * time.Millisecond
 // change the term during an append or a vote (hashicorp/raft#695). The transport defers that change
 // to the new leader's next RPC, which Raft handles on its main goroutine.
 //
-// The concrete raft.NetworkTransport is embedded so that RequestPreVote stays available. Without
-// it, pre-vote would be disabled.
+// Fifth, Raft's idle connections outlive a peer's process, and an election would fail on them. The
+// transport resends an RPC whose connection turns out to be closed.
 type transport struct {
 	*raft.NetworkTransport
 	node  replica
@@ -118,11 +119,41 @@ func (t *transport) stopHeartbeats() {
 	t.heartbeats.Wait()
 }
 
+// resend calls send again while it fails on a connection that the peer has closed. Each failure discards
+// one idle connection, so the last attempt dials. Raft's RPCs are safe to repeat.
+func resend(send func() error) error {
+	start := time.Now()
+	for idle := transportPool; ; idle-- {
+		err := send()
+		_, cannotDial := errors.AsType[*fault.Error](err)
+		if err == nil || cannotDial || idle == 0 || time.Since(start) >= transportTimeout {
+			return err
+		}
+	}
+}
+
+// RequestVote implements raft.Transport.
+func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
+	return resend(func() error { return t.NetworkTransport.RequestVote(id, target, q, a) })
+}
+
+// RequestPreVote implements raft.WithPreVote.
+func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
+	return resend(func() error { return t.NetworkTransport.RequestPreVote(id, target, q, a) })
+}
+
+// TimeoutNow implements raft.Transport.
+func (t *transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, q *raft.TimeoutNowRequest, a *raft.TimeoutNowResponse) error {
+	return resend(func() error { return t.NetworkTransport.TimeoutNow(id, target, q, a) })
+}
+
 // AppendEntries sends entries or a commit index to a follower, retrying while it is unreachable.
-// Heartbeats, which have no commit index, are not retried because Raft soon sends another.
+// Heartbeats, which have no commit index, do not wait for the follower, because Raft soon sends another.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
 	q.LeaderCommitIndex = min(q.LeaderCommitIndex, t.node.durable())
-	send := func() error { return t.NetworkTransport.AppendEntries(id, target, q, a) }
+	send := func() error {
+		return resend(func() error { return t.NetworkTransport.AppendEntries(id, target, q, a) })
+	}
 	switch {
 	case len(q.Entries) > 0:
 		return t.reach(id, q.Term, send)
