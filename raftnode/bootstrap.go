@@ -173,7 +173,7 @@ func (n *Node) formCluster(ctx context.Context) {
 			return
 		}
 	}
-	n.alarms.clear(AlarmFormer)
+	n.stopAwaitingRestore()
 }
 
 // formClusterOnce makes one attempt to join or bootstrap a cluster. It returns the reason to keep

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -20,6 +21,8 @@ const (
 // formerCluster tracks whether this cluster existed before. Nodes that all lost their disks at the
 // same time look like a new cluster, and only the backups reveal the difference.
 type formerCluster struct {
+	found atomic.Bool // AlarmFormer is raised
+
 	mu          sync.Mutex
 	wanted      bool      // all other conditions for a bootstrap are met
 	free        bool      // the check allows a bootstrap
@@ -69,6 +72,23 @@ func (f *formerCluster) decide(free bool, held string) {
 	f.free, f.blockReason = free, held
 }
 
+// AwaitsRestore returns an error while this node is empty and has found backups of its cluster. The error
+// can be shown to any client; AlarmFormer has the details. AwaitsRestore does not block.
+func (n *Node) AwaitsRestore() error {
+	if !n.former.found.Load() || !n.ident.get().ClusterID.IsZero() { // cluster init does not wait for formCluster
+		return nil
+	}
+	return fault.New(fault.Unavailable, "this node has no data, and is waiting for a restore of its cluster from a backup").
+		WithHint("only the bootstrap token works until an administrator restores the cluster; with that token in MCPRAFT_TOKEN, the status command shows the steps").
+		After(time.Second)
+}
+
+// stopAwaitingRestore records that this node no longer needs the backups of its cluster.
+func (n *Node) stopAwaitingRestore() {
+	n.former.found.Store(false)
+	n.alarms.clear(AlarmFormer)
+}
+
 // checkFormerCluster calls Config.MayFound, if a check is due, to find out whether a bootstrap
 // would recreate a cluster that merely lost its data. It reports whether this call unblocked the
 // bootstrap.
@@ -85,13 +105,14 @@ func (n *Node) checkFormerCluster(ctx context.Context) (allowed bool) {
 	until := n.former.first.Add(formerMaxWait)
 	switch {
 	case err == nil:
-		n.alarms.clear(AlarmFormer)
+		n.stopAwaitingRestore()
 	case fault.Of(err) == fault.Conflict:
 		e := fault.As(err)
 		n.former.decide(false, e.Message+"; "+e.Hint)
+		n.former.found.Store(true)
 		n.alarms.raise(AlarmFormer, "%s; %s", e.Message, e.Hint)
 		return false
-	case raised(n.alarms.list(), AlarmFormer):
+	case n.former.found.Load():
 		return false // an earlier, successful check found backups
 	case time.Now().Before(until):
 		n.former.decide(false, fmt.Sprintf("cannot check for backups of this cluster: %s; the cluster will be bootstrapped at %s anyway, or run `mcpraft cluster init` to bootstrap it now",

@@ -27,6 +27,8 @@ func (s *dataPlane) buildAuth(self record.Principal) (err error) {
 		FlushUsers: s.users.Flush,
 		Openers:    s.owner.rootKeys,
 		Challenged: func(who auth.Challenged) { s.challenges.share(who) },
+
+		AwaitsRestore: s.node.AwaitsRestore,
 	}, "Options"))
 	if err != nil {
 		return err

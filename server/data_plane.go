@@ -98,6 +98,8 @@ type dataPlane struct {
 
 	policyLoaded chan struct{} // closed by loadPolicy
 	hasPolicy    atomic.Bool   // set when policyLoaded is closed; cheaper to read for each MCP message
+	servesEarly  atomic.Bool   // serveMCP has started a port without waiting for hasLoaded
+	hasLoaded    atomic.Bool   // everything that serveMCP waits for is ready
 }
 
 // A dataPlaneOwner is the rest of the process: a Server or a Simulation.
@@ -127,6 +129,7 @@ type clusterNode interface {
 	ClusterVersion() uint32
 	Staleness() time.Duration
 	Removed() bool
+	AwaitsRestore() error
 	LeaderChanged() time.Time
 	Unannounced() []string
 	Files() vfs.FS

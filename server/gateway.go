@@ -265,6 +265,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		MaxRequestSize:      g.MaxRequestSize,
 		IdleTimeout:         g.IdleTimeout,
 		Refuses:             s.mcpRejection,
+		AwaitsRestore:       s.node.AwaitsRestore,
 		Ended:               s.messageEnded,
 		Notes:               s.audit.NotesEach,
 		Lists:               s.lists,

@@ -23,6 +23,9 @@ func (s *dataPlane) policyErr() error {
 	if s.hasPolicy.Load() {
 		return nil
 	}
+	if err := s.node.AwaitsRestore(); err != nil {
+		return err
+	}
 	missing := s.node.Unannounced()
 	if len(missing) == 0 || s.node.ClusterVersion() >= seedsSince {
 		return fault.New(fault.Unavailable, "cannot serve MCP yet: this node has not loaded the cluster's access rules, limits and firewall").
@@ -37,6 +40,10 @@ func (s *dataPlane) policyErr() error {
 func (s *dataPlane) mcpRejection() error {
 	if err := s.policyErr(); err != nil {
 		return err
+	}
+	if s.servesEarly.Load() && !s.hasLoaded.Load() {
+		return fault.New(fault.Unavailable, "cannot serve MCP yet: this node has not loaded the catalog").
+			WithHint("try again, or use another node").After(time.Second)
 	}
 	return s.audit.Refuses()
 }

@@ -161,6 +161,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Workers:       s.workers,
 		Authenticator: s.auth,
 		Browsers:      s.auth,
+		AwaitsRestore: s.node.AwaitsRestore,
 		Credentials:   s.auth,
 		HashToken:     s.auth.Keys().HashToken,
 		Refresh:       s.refreshUpstream,

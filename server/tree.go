@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -99,11 +100,30 @@ func (s *dataPlane) superviseClients(transport *supervise.Supervisor) {
 
 // serveMCP runs one instance of a client port's server. Clients wait until the catalog is ready,
 // because a client that received an empty tool list would keep it until the next change. They also
-// wait for the access rules, rate limits and audit settings.
+// wait for the access rules, rate limits and audit settings. A restore can take hours, so a node that
+// waits for one serves the port early, and rejects every message until it has all of these.
 func (s *dataPlane) serveMCP(ctx context.Context, p *port) error {
-	if s.access.Ready(ctx) != nil || s.limits.Ready(ctx) != nil || s.catalog.Ready(ctx) != nil || s.audit.Ready(ctx) != nil {
-		return nil //nolint:nilerr // the node stops
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	loaded := make(chan struct{})
+	wg.Go(func() {
+		if s.access.Ready(ctx) == nil && s.limits.Ready(ctx) == nil && s.catalog.Ready(ctx) == nil && s.audit.Ready(ctx) == nil {
+			s.hasLoaded.Store(true)
+			close(loaded)
+		}
+	})
+	for s.node.AwaitsRestore() == nil {
+		select {
+		case <-loaded:
+			return p.serve(ctx)
+		case <-time.After(readinessInterval):
+		case <-ctx.Done():
+			return nil
+		}
 	}
+	s.servesEarly.Store(true)
 	return p.serve(ctx)
 }
 

@@ -117,6 +117,8 @@ type Config struct {
 	// Fresh, if not nil, returns an error while this node cannot determine who is allowed to use
 	// MCP.
 	Fresh func() error
+	// AwaitsRestore, if not nil, returns an error while this node has no data and waits for a restore.
+	AwaitsRestore func() error
 	// Challenged, if not nil, is called for each caller that receives a step-up challenge, so that
 	// the other nodes can be notified (see NoteChallenge). It must not block.
 	Challenged func(Challenged)
@@ -193,6 +195,9 @@ func New(c Config) (*Auth, error) {
 		metrics: newMetrics(c.Registerer),
 	}
 	a.keys.reread = c.Reread
+	if c.AwaitsRestore != nil {
+		a.keys.awaitsRestore = c.AwaitsRestore
+	}
 	a.rotation = NewRotation(RotationConfig{
 		Replica: c.Replica, Keys: a.keys, Actor: c.Actor, Period: c.Rotation, Openers: c.Openers, Logger: c.Logger,
 	})
@@ -410,6 +415,9 @@ func (a *Auth) check(ctx context.Context, credentials string, sum tokenSum) (met
 	if caller, ok := a.checkStatic(sum); ok {
 		return caller.Method, grant{caller: caller, static: true}, nil
 	}
+	if err := a.AwaitsRestore(); err != nil {
+		return "none", grant{}, err
+	}
 	switch {
 	case strings.HasPrefix(credentials, tokenPrefix):
 		g, err = a.checkToken(ctx, credentials)
@@ -437,6 +445,9 @@ func (a *Auth) check(ctx context.Context, credentials string, sum tokenSum) (met
 	}
 	return "none", grant{}, rejected(err, reasonFormat, found, "a signed JWT or an API token")
 }
+
+// AwaitsRestore returns an error while this node waits for a restore. Only static tokens work then.
+func (a *Auth) AwaitsRestore() error { return a.keys.awaitsRestore() }
 
 // checkStatic compares sum with every static token in constant time.
 func (a *Auth) checkStatic(sum tokenSum) (caller exchange.Caller, ok bool) {

@@ -51,6 +51,8 @@ type KeyRing struct {
 	once   sync.Once
 	loads  func() // called after new keys are loaded
 
+	awaitsRestore func() error // see Config.AwaitsRestore
+
 	problem atomic.Pointer[error] // error from the last load; nil if it succeeded
 }
 
@@ -74,6 +76,7 @@ func NewKeyRing(root seal.Ring, reader Reader, log *slog.Logger) *KeyRing {
 		log = slog.New(slog.DiscardHandler)
 	}
 	k := &KeyRing{reader: reader, log: log, wake: make(chan struct{}, 1), loaded: make(chan struct{}), loads: func() {}}
+	k.awaitsRestore = func() error { return nil }
 	k.root.Store(&root)
 	return k
 }
@@ -219,6 +222,9 @@ func (k *KeyRing) Err() error {
 	if p := k.problem.Load(); p != nil && fault.Of(*p) != fault.NotFound {
 		return *p
 	}
+	if err := k.awaitsRestore(); err != nil {
+		return err
+	}
 	if k.keys.Load() == nil {
 		return fault.New(fault.Unavailable, "this node does not have the cluster's keys yet").
 			WithHint("wait for the cluster to form; the leader then creates the keys")
@@ -229,8 +235,11 @@ func (k *KeyRing) Err() error {
 // errNoKeys wraps Err as fault.Unavailable, so that a client does not mistake this node's missing
 // keys for a problem with its credentials.
 func (k *KeyRing) errNoKeys() error {
+	if err := k.awaitsRestore(); err != nil {
+		return err
+	}
 	return fault.New(fault.Unavailable, "this node cannot use the cluster's keys: %w", k.Err()).
-		WithHint("use another node, or try again").After(time.Second)
+		WithHint("use another node, or try again; with the bootstrap token in MCPRAFT_TOKEN, the status command shows the cause").After(time.Second)
 }
 
 // MAC returns a MAC of MACBytes bytes that covers parts, including their order and boundaries.

@@ -119,6 +119,10 @@ type Config struct {
 	MaxRequestSize int           // bytes per message, up to mcp.MaxInbound; 0 means MaxBody
 	IdleTimeout    time.Duration // between two requests of an HTTP connection; 0 means DefaultIdleTimeout
 
+	// AwaitsRestore, if not nil, returns an error while the node has no data. Every client then gets that
+	// error, instead of a challenge to sign in.
+	AwaitsRestore func() error
+
 	// Refuses returns the reason why no messages are accepted now, or nil. Ended is called for each
 	// completed message with its HTTP method and path. Both can be nil.
 	Refuses func() error
@@ -184,6 +188,9 @@ func (c Config) withDefaults() Config {
 	orElse(&c.StreamsPerPrincipal, DefaultStreamsPerPrincipal)
 	if c.Challenge == nil {
 		c.Challenge = func(*http.Request, error) string { return "Bearer" }
+	}
+	if c.AwaitsRestore == nil {
+		c.AwaitsRestore = func() error { return nil }
 	}
 	if c.Refuses == nil {
 		c.Refuses = func() error { return nil }

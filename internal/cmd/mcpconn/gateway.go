@@ -71,6 +71,9 @@ func (g *Gateway) findPorts(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if len(status.Members) == 0 && len(status.Checks) > 0 && !status.Ready { // the node is waiting for a cluster or a restore
+		return fault.New(fault.Unavailable, "cannot discover the MCP ports: %s", adminapi.ClusterStatusOf(status, "", nil, 0).Problems[0])
+	}
 	members := slices.Clone(status.Members)
 	slices.SortStableFunc(members, func(a, b adminapi.Member) int {
 		return CompareBool(b.Node == status.Node, a.Node == status.Node)

@@ -100,7 +100,7 @@ terminal, confirm by typing the cluster name. Otherwise, --yes is required.`,
 				return err
 			}
 			if !r.dryRun {
-				a.Note("start node %s; then move the data directories of the other nodes aside and start them", r.bootstrapTarget.node)
+				a.Note(afterRestore, r.bootstrapTarget.node)
 			}
 			return nil
 		},
@@ -118,6 +118,9 @@ terminal, confirm by typing the cluster name. Otherwise, --yes is required.`,
 	f.BoolVar(&r.yes, "yes", false, "skip the confirmation prompt")
 	return cmd
 }
+
+// afterRestore is the format of the next step, for the name of the restored node.
+const afterRestore = "start node %s; the other nodes join it if they are empty, so move aside only the data directories that have old data"
 
 // complete parses the string flags and fills in unset flags from the configuration.
 func (r *pointRestore) complete(a *cli.App) error {

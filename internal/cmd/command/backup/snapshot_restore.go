@@ -96,7 +96,7 @@ the cluster name. Otherwise, --yes is required.`,
 				return err
 			}
 			if !r.dryRun {
-				a.Note("start node %s; then move the data directories of the other nodes aside and start them", r.bootstrapTarget.node)
+				a.Note(afterRestore, r.bootstrapTarget.node)
 			}
 			return nil
 		},

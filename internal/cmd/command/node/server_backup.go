@@ -54,7 +54,7 @@ func bootstrapCheck(loaded *config.Loaded, o archive.Options) func(context.Conte
 			return err
 		}
 		return fault.New(fault.Conflict, "this node has no data, but %s has backups of cluster %s up to %s", o.Store, name, found[0].Until().Time().UTC().Format(time.RFC3339)).
-			WithHint("if its disk is not mounted, stop the node and mount it; to restore, stop all nodes, run `mcpraft pitr restore --latest %s` on one node, and start that node first; to bootstrap an empty cluster instead, run `mcpraft cluster init`", loaded.Flags())
+			WithHint("if its disk is not mounted, stop the node and mount it; to restore, stop one node, run `mcpraft pitr restore --latest %s` on it, and start it (the other empty nodes then join it); to bootstrap an empty cluster instead, run `mcpraft cluster init`", loaded.Flags())
 	}
 }
 
