@@ -47,6 +47,9 @@ func (n *Node) announceOnce(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, announceInterval)
 	defer cancel()
+	if err := n.holdAfterUpgrade(ctx); err != nil {
+		return err
+	}
 	if err := n.putMember(ctx); err != nil {
 		return err
 	}

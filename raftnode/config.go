@@ -75,6 +75,10 @@ type Config struct {
 	Join            []string // peer addresses (host:port): the nodes of a new cluster, or any members of an existing one
 	Replica         bool     // serves reads but does not vote and is never promoted
 
+	// HoldVersion makes a node that starts with a higher version than its cluster hold the cluster version,
+	// before it announces its release. See record.VersionHoldKey.
+	HoldVersion bool
+
 	// MayFound, if not nil, is called before empty nodes bootstrap a cluster, and returns nil to
 	// allow it. A Conflict error means that a cluster with this name existed before, and its hint
 	// explains what to do. Any other error means that the check was inconclusive, and delays the

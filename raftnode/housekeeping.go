@@ -20,7 +20,7 @@ const (
 )
 
 // clusterTask records a new cluster's identity and raises the cluster version once every member
-// supports a higher version.
+// supports a higher version, unless the version is held.
 func (n *Node) clusterTask(ctx context.Context, term Term) error {
 	for {
 		if err := n.clusterOnce(ctx, term); err != nil {
@@ -53,13 +53,16 @@ func (n *Node) clusterOnce(ctx context.Context, term Term) error {
 }
 
 // supportedVersion returns the highest cluster version that every server in the configuration
-// supports, or 0 if a server has no member record yet.
+// supports, or 0 if a server has no member record yet or the version is held.
 func (n *Node) supportedVersion() (uint32, error) {
 	view, err := n.fsm.View()
 	if err != nil {
 		return 0, err
 	}
 	defer view.Close()
+	if hold, err := view.VersionHold(); hold != nil || err != nil {
+		return 0, err
+	}
 	var supports []uint32
 	for _, s := range n.servers() {
 		node, disk, _ := splitServerID(string(s.ID))

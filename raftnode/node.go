@@ -56,6 +56,7 @@ type Node struct {
 	heal          chan struct{}         // capacity 1; requests a Raft restart
 	health        health
 	servingState  servingState
+	holdChecked   bool // by holdAfterUpgrade; only announce uses it
 
 	// Commands and reads.
 	epoch        atomic.Pointer[epoch] // nil unless this node is the leader and ready

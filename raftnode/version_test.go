@@ -1,7 +1,9 @@
 package raftnode
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -96,5 +98,78 @@ func TestWhatIsNewWaitsForTheLastNodeToBeUpgraded(t *testing.T) {
 		c.eventually("n4 is told why it cannot join", func() bool {
 			return strings.Contains(late.node.discovery.noCluster().Error(), "node n4 supports cluster version 1, but cluster")
 		})
+	})
+}
+
+// formOlder forms a cluster at the version before fsm.MaxVersion. upgrade restarts a node with this release.
+func formOlder(t *testing.T, holding string) (c *cluster, upgrade func(name string)) {
+	upgraded := make(map[string]bool)
+	c = form(t, func(c *Config) {
+		if c.HoldVersion = upgraded[c.Node] && c.Node == holding; !upgraded[c.Node] {
+			c.supports = fsm.MaxVersion - 1
+		}
+	})
+	c.awaitVersion(fsm.MaxVersion - 1)
+	return c, func(name string) {
+		c.host(name).close()
+		upgraded[name] = true
+		c.host(name).start(3, three...)
+		c.ready(three...)
+	}
+}
+
+func (c *cluster) awaitVersion(version uint32) {
+	for _, name := range three {
+		c.eventually(name+" has the version", func() bool { return c.host(name).node.ClusterVersion() == version })
+	}
+}
+
+func TestHoldKeepsTheVersionUntilItIsRemoved(t *testing.T) {
+	for name, holding := range map[string]string{"entry": "", "first node": "n1", "last node": "n3"} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				c, upgrade := formOlder(t, holding)
+				defer c.closeAll()
+				propose := func(command fsm.Command) error {
+					_, err := c.follower().node.Propose(t.Context(), Request{Actor: alice, Command: command})
+					return err
+				}
+				if holding == "" {
+					if err := propose(&fsm.RegisterEntry{Entry: record.Entry{Type: record.TypeResource, Key: record.VersionHoldKey}}); err != nil {
+						t.Fatal(err)
+					}
+				}
+				for _, name := range slices.Concat(three, three) { // the second round only restarts
+					upgrade(name)
+					time.Sleep(time.Second)
+				}
+				gated := &fsm.PutUpstream{Upstream: record.Upstream{Alias: "a", Transport: record.TransportClient}}
+				err := propose(gated)
+				wantKind(t, err, fault.Unsupported)
+				if hint := fault.As(err).Hint; hint != record.VersionHoldHint(fsm.MaxVersion-1) {
+					t.Errorf("the hint is %q", hint)
+				}
+
+				if err := propose(&fsm.UnregisterEntry{Type: record.TypeResource, Key: record.VersionHoldKey}); err != nil {
+					t.Fatal(err)
+				}
+				c.awaitVersion(fsm.MaxVersion)
+				upgrade(cmp.Or(holding, "n1"))
+				if c.leader().node.versionIsHeld() {
+					t.Error("a restart after the raise placed another hold")
+				}
+			})
+		})
+	}
+}
+
+func TestNewClusterIsNotHeld(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := form(t, func(c *Config) { c.HoldVersion = true })
+		defer c.closeAll()
+		c.awaitVersion(fsm.MaxVersion)
+		if c.leader().node.versionIsHeld() {
+			t.Error("a new cluster has a hold")
+		}
 	})
 }

@@ -82,6 +82,7 @@ var fixtures = []fixture{
 	{match: `token create (\S+)`, script: `mcpraft token revoke $1`},
 	{match: `context add (\S+)`, script: `mcpraft context rm $1`},
 	{match: `registry register (\S+) (\S+)`, script: `mcpraft registry unregister $1 $2`},
+	{match: `cluster version raise`, script: `mcpraft registry unregister resource mcpraft://version-hold`},
 	{match: `pitr label (\S+)(?: *#.*)?$`, script: `mcpraft pitr label $1 --remove`},
 	{match: `connect ([a-z-]+)(?: --[^u]|$)`, script: `mcpraft connect $1 --undo`},
 	{match: `upstreams import`, script: `mcpraft upstreams rm imported`},

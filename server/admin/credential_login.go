@@ -103,15 +103,15 @@ func (a *API) discoverLogin(ctx context.Context, r *adminapi.PutCredentialReques
 	if err != nil {
 		return none, err
 	}
-	version := view.Meta().ClusterVersion
+	var tooOld error
+	if version := view.Meta().ClusterVersion; version < fsm.LoginsSince { // checked early, so that no client is registered in vain
+		tooOld = view.ExplainHold(fault.New(fault.Unsupported, "a login needs cluster version %d, and the cluster has version %d", fsm.LoginsSince, version).WithHint("upgrade all nodes first"))
+	}
 	old, err := optional(view.Credential(0, r.Name))
 	named, unread := optional(view.Upstream(0, l.Upstream))
 	view.Close()
-	if err := cmp.Or(err, unread); err != nil {
+	if err := cmp.Or(err, unread, tooOld); err != nil {
 		return none, err
-	}
-	if version < fsm.LoginsSince { // checked early, so that no client is registered in vain
-		return none, fault.New(fault.Unsupported, "a login needs cluster version %d, and the cluster has version %d", fsm.LoginsSince, version).WithHint("upgrade all nodes first")
 	}
 	if named.Credential != r.Name {
 		named.URL, named.ServerCA = "", "" // the caller may not be allowed to use that upstream's key

@@ -17,12 +17,14 @@ func (a *API) removeAndRevoke(ctx context.Context, c *call, r *adminapi.RemoveMe
 	if err != nil {
 		return err
 	}
-	version := view.Meta().ClusterVersion
+	if version := view.Meta().ClusterVersion; version < fsm.RevokedNodesSince {
+		err = view.ExplainHold(fault.New(fault.Unsupported, "cannot revoke certificates: the cluster is at version %d, and needs version %d", version, fsm.RevokedNodesSince).
+			WithHint("remove the node without revoking it, upgrade the other nodes, and then revoke it"))
+	}
 	view.Close()
 	switch {
-	case version < fsm.RevokedNodesSince:
-		return fault.New(fault.Unsupported, "cannot revoke certificates: the cluster is at version %d, and needs version %d", version, fsm.RevokedNodesSince).
-			WithHint("remove the node without revoking it, upgrade the other nodes, and then revoke it")
+	case err != nil:
+		return err
 	case a.c.Observer.Status().Node == r.Node: // it could not commit after its removal; clients try their next address
 		return fault.New(fault.Unavailable, "node %s cannot revoke itself", r.Node).WithHint("send the request to another node, with --addr")
 	}

@@ -75,7 +75,7 @@ func (a *API) requestedOperations(ctx context.Context, r *adminapi.PutUpstreamRe
 			return nil, err
 		}
 	}
-	if err := a.checkOperationVersion(ctx, specs); err != nil {
+	if err := a.checkOperationVersion(ctx, view, specs); err != nil {
 		return nil, err
 	}
 	if u.Disabled { // a credential that has changed must not prevent an emergency action
@@ -89,15 +89,15 @@ func (a *API) requestedOperations(ctx context.Context, r *adminapi.PutUpstreamRe
 }
 
 // checkOperationVersion rejects operations that some node would drop.
-func (a *API) checkOperationVersion(ctx context.Context, specs []json.RawMessage) error {
+func (a *API) checkOperationVersion(ctx context.Context, view *fsm.View, specs []json.RawMessage) error {
 	if ok, err := a.allSupport(ctx, rest.ExtendedSince); ok || err != nil {
 		return err
 	}
 	for _, spec := range specs {
 		var o rest.Operation
 		if json.Unmarshal(spec, &o) == nil && o.IsExtended() {
-			return fault.New(fault.Unsupported, "operation %.80q needs cluster version %d for other_routes, encoded_slashes, fixed, insert, response_headers or file", o.Name, rest.ExtendedSince).
-				WithHint("upgrade all nodes first, or remove those fields")
+			return view.ExplainHold(fault.New(fault.Unsupported, "operation %.80q needs cluster version %d for other_routes, encoded_slashes, fixed, insert, response_headers or file", o.Name, rest.ExtendedSince).
+				WithHint("upgrade all nodes first, or remove those fields"))
 		}
 	}
 	return nil

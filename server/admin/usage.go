@@ -112,8 +112,8 @@ func (a *API) flushUsage(ctx context.Context) (missing []string, err error) {
 	}
 	defer view.Close()
 	if version := view.Meta().ClusterVersion; version < fsm.UsageSince {
-		return nil, fault.New(fault.Unsupported, "usage history needs cluster version %d, but the cluster has version %d", fsm.UsageSince, version).
-			WithHint("upgrade all nodes; to see their versions, run: mcpraft status")
+		return nil, view.ExplainHold(fault.New(fault.Unsupported, "usage history needs cluster version %d, but the cluster has version %d", fsm.UsageSince, version).
+			WithHint("upgrade all nodes; to see their versions, run: mcpraft status"))
 	}
 	nodes, err := nodeNames(view)
 	if err != nil || a.c.FlushUsage == nil {

@@ -50,8 +50,8 @@ func userRoutes() []*route {
 func hasUsers(view *fsm.View) bool { return view.Meta().ClusterVersion >= fsm.UsersSince }
 
 func errNoUsers(view *fsm.View) error {
-	return fault.New(fault.Unsupported, "cannot manage users: that needs cluster version %d, and the cluster has version %d", fsm.UsersSince, view.Meta().ClusterVersion).
-		WithHint("upgrade every node; until then, use mcpraft auth block and mcpraft auth sign-out")
+	return view.ExplainHold(fault.New(fault.Unsupported, "cannot manage users: that needs cluster version %d, and the cluster has version %d", fsm.UsersSince, view.Meta().ClusterVersion).
+		WithHint("upgrade every node; until then, use mcpraft auth block and mcpraft auth sign-out"))
 }
 
 // A storedUser holds the records of a user, and the caller that the user's newest token would yield.

@@ -28,6 +28,8 @@ type ClusterStatus struct {
 	Degraded  bool           `cbor:"26,keyasint,omitempty" json:"degraded"`
 	Protected string         `cbor:"27,keyasint,omitempty" json:"protected,omitempty"` // human-readable encryption summary; empty if no member reports a Protection
 	Notices   []string       `cbor:"28,keyasint,omitempty" json:"notices,omitempty"`   // messages that do not degrade the cluster, such as available updates
+
+	VersionHold *VersionHold `cbor:"40,keyasint,omitempty" json:"version_hold,omitempty"` // nil unless the cluster version is held
 }
 
 // A MemberStatus is the state of one member, as reported by that member or as seen by the

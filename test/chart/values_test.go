@@ -84,6 +84,13 @@ func TestValuesReachThePod(t *testing.T) {
 	}
 }
 
+func TestHoldVersionSetsItsVariable(t *testing.T) {
+	for values, want := range map[string]bool{"": false, "holdVersion: true": true} {
+		pod := find[*apps.StatefulSet](t, decode(t, render(t, values).manifest()), "mcpraft").Spec.Template.Spec
+		equal(t, "variable with values "+values, slices.Contains(pod.Containers[0].Env, core.EnvVar{Name: "MCPRAFT_HOLD_VERSION", Value: "true"}), want)
+	}
+}
+
 func TestRootKeysReplaceTheKeyFile(t *testing.T) {
 	for set, want := range map[string]bool{"default": true, "vault": false} {
 		config := configMapOf(t, objectsOf(t, set), "mcpraft").Data["mcpraft.yaml"]

@@ -22,6 +22,9 @@ type ClusterView struct {
 	dev bool // the cluster was started by mcpraft dev
 }
 
+// reportsHoldSince is the cluster version from which every node includes a hold in its status.
+const reportsHoldSince = 5
+
 // ClusterStatus fetches the status of the selected cluster.
 func ClusterStatus(a *cli.App, cmd *cobra.Command) (ClusterView, error) {
 	var view ClusterView
@@ -34,6 +37,11 @@ func ClusterStatus(a *cli.App, cmd *cobra.Command) (ClusterView, error) {
 		view.ClusterStatus, _, err = c.ClusterStatus(ctx, &adminapi.ClusterStatusRequest{})
 		if fault.Of(err) == fault.NotFound { // the node runs the previous release
 			view.ClusterStatus, err = OlderStatus(ctx, c)
+		}
+		if err == nil && view.VersionHold == nil && view.Version > 0 && view.Version < reportsHoldSince {
+			if hold, _ := c.VersionHold(ctx, adminapi.ReadOptions{Consistency: adminapi.Any}); hold != nil { // the caller can lack the permission
+				view.AddVersionHold(hold.Created)
+			}
 		}
 		return err
 	})

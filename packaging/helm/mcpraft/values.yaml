@@ -65,6 +65,9 @@ drainSeconds: 20
 minReadySeconds: 30
 # RollingUpdate restarts the pods one at a time. With OnDelete, a pod changes when you delete it.
 updateStrategy: RollingUpdate
+# If true, an upgrade holds the cluster version, so that you can downgrade until you run
+# "mcpraft cluster version raise". See docs/operations/kubernetes.md#try-an-upgrade.
+holdVersion: false
 # Whether a pod that has lost the majority stays in the Service. See docs/operations/kubernetes.md#readiness.
 readyWithoutMajority: true
 

@@ -152,7 +152,8 @@ func (s *Server) timeline(ctx context.Context, since uint32, feature string) (re
 	}
 	defer view.Close()
 	if version := view.Meta().ClusterVersion; version < since {
-		err = fault.New(fault.Unavailable, "%s needs cluster version %d, and the cluster has version %d", feature, since, version).WithHint("an administrator must upgrade all nodes first")
+		err = view.ExplainHold(fault.New(fault.Unavailable, "%s needs cluster version %d, and the cluster has version %d", feature, since, version).
+			WithHint("an administrator must upgrade all nodes first"))
 	}
 	return view.Meta().Timeline, err
 }

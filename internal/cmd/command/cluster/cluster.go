@@ -22,7 +22,7 @@ func newClusterCommand(a *cli.App) *cobra.Command {
   mcpraft cluster leader transfer --to node-2`,
 	}
 	cmd.AddCommand(newMembersCommand(a), newMemberAddCommand(a), newMemberPromoteCommand(a),
-		newMemberDemoteCommand(a), newMemberRemoveCommand(a), newLeaderCommand(a), newClusterInitCommand(a), newInTurnCommand(a), newCertCommand(a))
+		newMemberDemoteCommand(a), newMemberRemoveCommand(a), newLeaderCommand(a), newClusterInitCommand(a), newInTurnCommand(a), newVersionCommand(a), newCertCommand(a))
 	return cmd
 }
 

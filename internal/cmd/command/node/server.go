@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 
 	"github.com/spf13/cobra"
@@ -248,6 +249,7 @@ func serverConfig(a *cli.App, loaded *config.Loaded, log *slog.Logger) (_ server
 	}
 	result.Certificates = certificatesInUse(loaded, &result)
 	result.Node.Encryption = c.Encryption.Settings(roots.Ring())
+	result.Node.HoldVersion = holdsVersion(a)
 	result.Node.MayFound = bootstrapCheck(loaded, backup)
 	result.Node.Listener = ports.open("listen.peer", c.Listen.Peer.Addr)
 	result.Admin = ports.open("listen.admin", c.Listen.Admin.Addr)
@@ -256,6 +258,16 @@ func serverConfig(a *cli.App, loaded *config.Loaded, log *slog.Logger) (_ server
 		result.TCP = ports.open("listen.tcp", c.Listen.TCP.Addr)
 	}
 	return result, ports.err
+}
+
+// holdsVersion reads MCPRAFT_HOLD_VERSION. It is not a configuration key, because an older release would reject
+// the key after a downgrade. An unknown value counts as true, because only a hold can be undone.
+func holdsVersion(a *cli.App) bool {
+	switch strings.ToLower(a.Getenv("MCPRAFT_HOLD_VERSION")) {
+	case "", "false", "no", "off", "0":
+		return false
+	}
+	return true
 }
 
 func stateDirectory(a *cli.App, c *config.State) server.StateDirectory {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/rest"
@@ -87,7 +88,12 @@ func (i *apiImport) isUnextended() (unextended bool, err error) {
 	}
 	err = i.app.WithClient(i.cmd, func(ctx context.Context, c *adminapi.Client) error {
 		status, _, err := c.Status(ctx, &adminapi.StatusRequest{})
-		if unextended = err == nil && status.ClusterVersion < rest.ExtendedSince; fault.Of(err) == fault.Forbidden {
+		if unextended = err == nil && status.ClusterVersion < rest.ExtendedSince; unextended {
+			if hold, _ := c.VersionHold(ctx, adminapi.ReadOptions{Consistency: adminapi.Any}); hold != nil { // it only explains the warnings
+				i.app.Note("%s", record.VersionHoldHint(status.ClusterVersion))
+			}
+		}
+		if fault.Of(err) == fault.Forbidden {
 			return nil
 		}
 		return err

@@ -71,6 +71,9 @@ volumeMounts:
 - {name: MCPRAFT_TLS__PROFILES__NODE__KEY_FILE, value: /etc/mcpraft/$(POD).key}
 - {name: MCPRAFT_TLS__PROFILES__NODE__CA_FILE, value: /etc/mcpraft/ca.crt}
 - {name: MCPRAFT_TOKEN_FILE, value: /etc/mcpraft/token}
+{{- if .Values.holdVersion }}
+- {name: MCPRAFT_HOLD_VERSION, value: "true"}
+{{- end }}
 {{- with .Values.extraEnv }}
 {{ toYaml . }}
 {{- end }}
