@@ -237,7 +237,7 @@ func (c *ChangeAccess) missing(t *tx) (string, bool) {
 	}
 	for i := range c.PutGrants {
 		role := c.PutGrants[i].Role
-		if made[role] || record.IsBuiltIn(role) {
+		if made[role] || record.IsBuiltIn(role) || role == record.RoleApprover && t.meta.ClusterVersion >= ApproverSince {
 			continue
 		}
 		if slices.Contains(c.RemoveRoles, role) || t.get(tableRole.textKey(t.scope, role)) == nil {

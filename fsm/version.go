@@ -54,6 +54,9 @@ const ClientProcessesSince = 5
 // history records whether a user's groups vary.
 const OffboardingSince = 5
 
+// ApproverSince is the cluster version from which the built-in role approver can be assigned.
+const ApproverSince = 5
+
 // Newers lists the version gates for additions to existing commands. A new command has its version
 // in kinds instead. Only tests that simulate a newer release modify Newers.
 var Newers = []Newer{
@@ -219,6 +222,10 @@ var Newers = []Newer{
 	{OffboardingSince, "usage totals by default", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutAuditSettings)
 		return ok && c.Settings.TotalsByDefault
+	}},
+	{ApproverSince, "an API token with the built-in role approver", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutToken)
+		return ok && slices.ContainsFunc(c.Token.Roles, func(h record.HeldRole) bool { return h.BuiltIn })
 	}},
 	{SkillsSince, "an upstream listing with skills", hasSkills},
 	{TasksSince, "a session with tasks", func(p *Proposal) bool {

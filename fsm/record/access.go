@@ -70,6 +70,18 @@ func BuiltInRoles() []Role {
 	}
 }
 
+// RoleApprover is the name of a built-in role that a stored role can replace, because clusters had
+// roles of that name before it was built in. BuiltInRoles and IsBuiltIn exclude it.
+const RoleApprover = "approver"
+
+// BuiltInApprover returns the role RoleApprover of a cluster that stores no role of that name.
+func BuiltInApprover() Role {
+	return Role{
+		Name: RoleApprover, Permissions: []string{"approvals.list", "approvals.get", "approvals.decide"}, Resources: []string{string(PatternAll)},
+		Description: "reading and deciding the calls that wait for approval",
+	}
+}
+
 // IsBuiltIn reports whether role is the name of a built-in role.
 func IsBuiltIn(role string) bool {
 	switch role {
@@ -149,6 +161,10 @@ func (p *problems) count(field string, n, limit int) {
 type HeldRole struct {
 	Role string   `cbor:"1,keyasint"`
 	On   []string `cbor:"2,keyasint,omitempty"` // see ParseResource; empty means all of the role's resources
+
+	// BuiltIn is set if an API token was given the built-in RoleApprover. A token can outlast a stored
+	// role of that name, and must not gain the built-in role then.
+	BuiltIn bool `cbor:"3,keyasint,omitempty"`
 }
 
 // checkHeldRole validates h, using field as the prefix of its field names.
@@ -186,7 +202,7 @@ type Grant struct {
 }
 
 // Held returns the role assignment that g makes.
-func (g *Grant) Held() HeldRole { return HeldRole{g.Role, g.On} }
+func (g *Grant) Held() HeldRole { return HeldRole{Role: g.Role, On: g.On} }
 
 // Validate reports every error in g.
 func (g *Grant) Validate() error {

@@ -270,7 +270,7 @@ func (n *nameResolver) noMatchWarning(text string) string {
 
 func (n *nameResolver) role(r *record.Role) adminapi.Role {
 	return adminapi.Role{
-		RoleSpec: adminapi.RoleSpecOf(r), BuiltIn: record.IsBuiltIn(r.Name),
+		RoleSpec: adminapi.RoleSpecOf(r), BuiltIn: record.IsBuiltIn(r.Name) || r.Name == record.RoleApprover && r.Revision == 0,
 		Created: adminapi.TimeAt(r.Created), Updated: adminapi.TimeAt(r.Updated), Revision: r.Revision,
 		Unknown: n.unknownNames("", r.Resources...),
 	}

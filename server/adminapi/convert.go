@@ -128,9 +128,12 @@ func TokenOf(t *record.Token) Token {
 	}
 }
 
+// HeldRoleOf converts a role assignment to its wire form.
+func HeldRoleOf(h record.HeldRole) HeldRole { return HeldRole{Role: h.Role, On: h.On} }
+
 func heldRolesOf(held []record.HeldRole) (list []HeldRole) {
 	for _, h := range held {
-		list = append(list, HeldRole(h))
+		list = append(list, HeldRoleOf(h))
 	}
 	return list
 }
@@ -147,7 +150,7 @@ func RoleSpecOf(r *record.Role) RoleSpec {
 
 // GrantSpecOf returns the writable fields of a stored grant.
 func GrantSpecOf(g *record.Grant) GrantSpec {
-	return GrantSpec{Subject: g.Subject, HeldRole: HeldRole(g.Held()), Scopes: g.Scopes, Expires: TimeAt(g.Expires)}
+	return GrantSpec{Subject: g.Subject, HeldRole: HeldRoleOf(g.Held()), Scopes: g.Scopes, Expires: TimeAt(g.Expires)}
 }
 
 // BlockOf converts a stored block to its API form.

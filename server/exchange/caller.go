@@ -81,6 +81,9 @@ func (c Caller) Identified() Caller {
 	for _, held := range c.Roles {
 		text(held.Role)
 		text(held.On...)
+		if held.BuiltIn {
+			text(held.Role, "built-in")
+		}
 	}
 	if len(c.Addresses) > 0 { // other callers have the same key in earlier releases
 		text(c.Email)

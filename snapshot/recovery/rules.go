@@ -101,6 +101,12 @@ func (r *rules) restrict(later *rules) {
 	if endsBefore(other.MaxStaleness, own.MaxStaleness) {
 		own.MaxStaleness = other.MaxStaleness
 	}
+	_, stored := r.roles[record.RoleApprover]
+	_, storedLater := later.roles[record.RoleApprover]
+	exists := func(role string) bool {
+		_, ok := r.role(role)
+		return ok || role == record.RoleApprover && !stored && !storedLater // the built-in role applies in both states
+	}
 	restrictEach(r.roles, later.roles, func(role, other record.Role) (record.Role, bool) {
 		role, _ = intersectRoles(role, other)
 		return role, role.Validate() == nil
@@ -112,12 +118,12 @@ func (r *rules) restrict(later *rules) {
 		if endsBefore(other.Expires, g.Expires) {
 			g.Expires = other.Expires
 		}
-		_, exists := r.role(g.Role)
-		return g, some && exists && g.Validate() == nil
+		return g, some && exists(g.Role) && g.Validate() == nil
 	})
 	restrictEach(r.tokens, later.tokens, func(t, other record.Token) (record.Token, bool) {
 		held := record.TokenRoles(t.Roles, t.Admin)
 		left := r.intersectRoles(held, record.TokenRoles(other.Roles, other.Admin))
+		left = slices.DeleteFunc(left, func(h record.HeldRole) bool { return h.Role == record.RoleApprover && !exists(h.Role) })
 		if !slices.EqualFunc(held, left, sameRole) {
 			t.Roles = left
 		}
@@ -182,7 +188,7 @@ func (r *rules) intersectRoles(own, later []record.HeldRole) (left []record.Held
 		for _, other := range later {
 			on, some := intersectOn(h.On, other.On)
 			if some && r.includes(other.Role, h.Role) {
-				parts = append(parts, record.HeldRole{Role: h.Role, On: on})
+				parts = append(parts, record.HeldRole{Role: h.Role, On: on, BuiltIn: h.BuiltIn && other.BuiltIn})
 			} else if some && r.includes(h.Role, other.Role) {
 				parts = append(parts, record.HeldRole{Role: other.Role, On: on})
 			}

@@ -33,8 +33,8 @@ RESOURCE is what a rule applies to: server/crm for a whole upstream, a tool as t
 prompt/crm/greeting, resource/files/file:///srv/docs/*. A wildcard (*) can end any name,
 and can be anywhere in the name of a tool.
 
-Every cluster has the built-in roles user (tools, prompts and resources), viewer, auditor,
-metrics and admin. See docs/guides/access.md for details.`,
+Every cluster has the built-in roles user (tools, prompts and resources), approver, viewer,
+auditor, metrics and admin. See docs/guides/access.md for details.`,
 		Example: `  mcpraft auth grant user group:corp#sales --on server/crm
   mcpraft auth can-i crm__search --as alice@example.org --group sales
   mcpraft auth mode enforce`,

@@ -112,7 +112,7 @@ caller.groups, args.NAME, tool.read_only, ip, now. See docs/guides/access.md for
 						return err
 					}
 					role := adminapi.RoleSpec{Name: args[0]}
-					if i := RoleAt(all, args[0]); i >= 0 {
+					if i := RoleAt(all, args[0]); i >= 0 && !isBuiltInApprover(all.Roles[i]) {
 						role = all.Roles[i].RoleSpec
 					}
 					if cmd.Flags().Changed("when") && given.when == "" {
@@ -147,8 +147,11 @@ func RoleAt(all adminapi.Access, name string) int {
 // condition from an unset variable would widen access.
 func isUnconditional(all adminapi.Access, role string) bool {
 	i := RoleAt(all, role)
-	return i >= 0 && all.Roles[i].When == ""
+	return i >= 0 && all.Roles[i].When == "" && !isBuiltInApprover(all.Roles[i])
 }
+
+// isBuiltInApprover reports whether r is the built-in role that a new role of its name replaces entirely.
+func isBuiltInApprover(r adminapi.Role) bool { return r.BuiltIn && r.Name == record.RoleApprover }
 
 // Holders returns the grants of a role.
 func Holders(all adminapi.Access, role string) []adminapi.Grant {
@@ -292,7 +295,7 @@ revokes its grants in the same change.`,
 					}
 				}
 				err := changeRules(ctx, a, c, to, 0)
-				if fault.Of(err) == fault.Conflict && !revoke && !record.IsBuiltIn(args[0]) {
+				if fault.Of(err) == fault.Conflict && !revoke && !strings.HasSuffix(fault.As(err).Message, "a built-in role") {
 					return fault.As(err).WithHint("to revoke its grants and remove it in one change, run mcpraft auth roles rm %s --revoke", args[0])
 				}
 				return err
