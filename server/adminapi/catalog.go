@@ -28,6 +28,8 @@ type Catalogue struct {
 
 	IncompatibleTools uint32             `cbor:"18,keyasint,omitempty" json:"incompatible_tools,omitempty"` // tools whose input schema a model provider rejects, except HiddenTools
 	Incompatible      []IncompatibleTool `cbor:"19,keyasint,omitempty" json:"incompatible,omitempty"`       // the problems of the first 64 such tools; omitted in upstream lists
+
+	ClientWarnings []string `cbor:"20,keyasint,omitempty" json:"client_warnings,omitempty"` // limits of clients that the endpoints with this upstream exceed; omitted in upstream lists
 }
 
 // Quarantined describes an item that an upstream lists but no client can see.

@@ -30,6 +30,10 @@ type ClusterStatus struct {
 	Notices   []string       `cbor:"28,keyasint,omitempty" json:"notices,omitempty"`   // messages that do not degrade the cluster, such as available updates
 
 	VersionHold *VersionHold `cbor:"40,keyasint,omitempty" json:"version_hold,omitempty"` // nil unless the cluster version is held
+
+	// ClientWarnings describes the limits of clients and model providers that the catalog exceeds. Each
+	// ends with "; " and a next step. They do not degrade the cluster.
+	ClientWarnings []string `cbor:"29,keyasint,omitempty" json:"client_warnings,omitempty"`
 }
 
 // A MemberStatus is the state of one member, as reported by that member or as seen by the

@@ -40,6 +40,8 @@ type Virtual struct {
 
 	Shown []ShownItem `cbor:"27,keyasint,omitempty" json:"shown,omitempty"` // the visible items, up to 256 KiB; omitted in lists
 	Left  []LeftItem  `cbor:"28,keyasint,omitempty" json:"left,omitempty"`  // items that are partly or wholly unavailable; omitted in lists
+
+	ClientWarnings []string `cbor:"29,keyasint,omitempty" json:"client_warnings,omitempty"` // limits of clients that the server exceeds; omitted in lists
 }
 
 // A ShownItem is an item that is visible to the clients of a virtual server.

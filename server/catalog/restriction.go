@@ -29,6 +29,7 @@ type restriction struct {
 const (
 	anthropic = "Anthropic"
 	bedrock   = "Bedrock"
+	gemini    = "Gemini"
 	openAI    = "OpenAI"
 )
 
@@ -41,6 +42,9 @@ var restrictions = []restriction{
 	{[]string{openAI}, "add items", findMissingItems, addItems},
 	{[]string{anthropic}, "use prefixItems", findTuple, collapseTuple},
 	{[]string{anthropic}, "follow JSON Schema 2020-12", findInvalidValue, convertBounds},
+	{[]string{gemini}, "use only nonempty strings in an enum", findEnumValue, nil},
+	{[]string{gemini}, "declare the property, or remove it from required", findUndeclaredRequired, nil},
+	{[]string{gemini}, "remove the keyword, or use the type object", findObjectKeyword, nil},
 }
 
 func atTopLevel(keywords ...string) func(*subschema) string {
@@ -172,6 +176,45 @@ func convertBounds(s *subschema) []byte {
 		}
 	}
 	return out
+}
+
+// findEnumValue ignores null, for which the sources show no error.
+func findEnumValue(s *subschema) string {
+	for value := range strictjson.Elements(s.get("enum")) {
+		switch {
+		case string(value) == `""`:
+			return "an empty string in an enum"
+		case number.accepts(value), boolean.accepts(value):
+			return "a number or boolean in an enum"
+		}
+	}
+	return ""
+}
+
+// findUndeclaredRequired ignores a schema that only adds a requirement to its parent, as in a oneOf.
+func findUndeclaredRequired(s *subschema) string {
+	properties, required := s.get("properties"), s.get("required")
+	if required == nil || properties == nil && string(s.get("type")) != `"object"` {
+		return ""
+	}
+	declared := make(map[string]bool)
+	for property := range strictjson.Members(properties) {
+		name, _ := mcp.Text(property.Name)
+		declared[name] = true
+	}
+	for value := range strictjson.Elements(required) {
+		if name, _ := mcp.Text(value); !declared[name] {
+			return "the undeclared required property " + strconv.Quote(printable(name, 80))
+		}
+	}
+	return ""
+}
+
+func findObjectKeyword(s *subschema) string {
+	if kind, ok := mcp.Text(s.get("type")); ok && kind != "object" && (s.get("properties") != nil || s.get("required") != nil) {
+		return "properties or required with the type " + printable(kind, 80)
+	}
+	return ""
 }
 
 func isList(value []byte) bool { return len(value) > 0 && value[0] == '[' }

@@ -6,3 +6,8 @@ import "time"
 //
 // Deprecated: The default of Config.ApprovalHold is [ApprovalHoldDefault].
 const DefaultApprovalHold = 45 * time.Second
+
+// NothingHere is the prefix that earlier releases use instead of NoAccess.
+//
+// Deprecated: Use [NoAccess].
+const NothingHere = "There is nothing here that "

@@ -1,6 +1,7 @@
 package router
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -13,12 +14,6 @@ import (
 // joinedCapabilities are the capabilities of an aggregate. All are always advertised, because
 // upstreams come and go but a client reads capabilities only once.
 const joinedCapabilities = `{"completions":{},"logging":{},"prompts":{"listChanged":true},"resources":{"listChanged":true,"subscribe":true},"tools":{"listChanged":true}}`
-
-// maxInstructions limits the instructions of an aggregate, in bytes. A model reads them in every
-// conversation.
-const maxInstructions = 16 << 10
-
-const joinedInstructions = "Several MCP servers behind one gateway. The name of a tool or prompt begins with that of its server: SERVER__NAME."
 
 // mergedCapabilities adds the MCP Apps extension, with the settings of the first upstream that
 // offers it, and the skills extension, without the optional directoryRead. Any other extension or
@@ -37,62 +32,19 @@ func mergedCapabilities(v *catalog.View) []byte {
 	return merged
 }
 
-// quoted adds a quote marker after every sequence that a model could read as a line break.
-var quoted = strings.NewReplacer("\r\n", "\n> ", "\n", "\n> ", "\r", "\n> ", "\u2028", "\n> ", "\u2029", "\n> ")
-
-// mergedInstructions returns a virtual server's own instructions if it has any. Otherwise it
-// concatenates the upstreams' instructions, each quoted under its name so that no upstream can
-// impersonate another. Instructions that do not fit are omitted entirely.
-func mergedInstructions(v *catalog.View) string {
-	var b strings.Builder
-	switch {
-	case v.Virtual == nil:
-		b.WriteString(joinedInstructions)
-	case v.Virtual.Instructions != "":
-		return v.Virtual.Instructions
-	}
-	for s := range v.Slices() {
-		text := strings.TrimSpace(s.Instructions)
-		if text == "" || s.Empty() || b.Len()+len(text) > maxInstructions {
-			continue
-		}
-		part := "\n\n# " + s.Alias + "\n\n> " + quoted.Replace(text)
-		if b.Len()+len(part) <= maxInstructions {
-			b.WriteString(part)
-		}
-	}
-	return strings.TrimSpace(b.String())
-}
-
-// NothingHere is the prefix of the instructions for a caller that is not allowed to use anything.
-const NothingHere = "There is nothing here that "
+// NoAccess is the prefix of the instructions for a caller that is not allowed to use anything.
+const NoAccess = "You do not have access to any tools at this endpoint. "
 
 // joinedResult returns the era-independent part of the aggregate's self-description. A caller that
 // is not allowed to use anything receives an explanation, because an empty list gives no reason.
 func (e aggregate) joinedResult() []byte {
 	v := e.view()
 	result := mcp.WithField(nil, mergedCapabilities(v), "capabilities")
-	said := mergedInstructions(v)
+	said, _ := v.Instructions()
 	if places := e.usableVirtuals(); len(places) > 0 {
-		said = fmt.Sprintf(NothingHere+"%s may use. What they may use is at %s.", record.UserOf(e.q.Caller.Principal), strings.Join(places, ", "))
+		said = NoAccess + "Connect to " + strings.Join(places, " or ") + " instead."
 	} else if e.allHidden() {
-		who := record.UserOf(e.q.Caller.Principal)
-		said = fmt.Sprintf(NothingHere+"%s may use. ", who)
-		if groups := e.q.Caller.Groups; len(groups) > 0 { // shows an administrator which groups a rule must name
-			said += "The token has the groups " + strings.Trim(fmt.Sprintf("%q", groups[:min(len(groups), maxGroups)]), "[]") + ". "
-		}
-		if e.r.portalURL != "" {
-			said += "To see the servers and their contacts, open " + e.r.portalURL + " in a browser. "
-		}
-		said += "Ask an administrator of this gateway for "
-		if e.q.Caller.Roles == nil {
-			said += fmt.Sprintf("a role; one is given by: mcpraft auth grant user %s --on server/NAME", shell.Quote(who.String()))
-		} else {
-			said += "an API token with other roles; one is made by: mcpraft token create NAME --role user"
-		}
-		if remarks := e.q.Caller.Remarks; len(remarks) > 0 {
-			said += "\n\nPerhaps the token does not say all: " + strings.Join(remarks, "; ")
-		}
+		said = NoAccess + e.accessAdvice()
 	}
 	if said != "" {
 		result = mcp.WithField(result, mcp.Quote(said), "instructions")
@@ -100,13 +52,36 @@ func (e aggregate) joinedResult() []byte {
 	return result
 }
 
+// accessAdvice explains to a caller without permissions how to get access.
+func (e aggregate) accessAdvice() string {
+	c := &e.q.Caller
+	user := record.UserOf(c.Principal).String()
+	text := "You are signed in as " + cmp.Or(c.Email, c.Principal.Subject) + ". "
+	command := "mcpraft auth grant user " + shell.Quote(user) + " --on server/NAME"
+	if c.Roles != nil {
+		text = "The roles of your API token do not allow any. "
+		command = "mcpraft token roles " + shell.Quote(cmp.Or(c.Token, "TOKEN")) + " --add user@server/NAME"
+	}
+	if e.r.portalURL != "" {
+		text += "To see the servers and their contacts, open " + e.r.portalURL + " in a browser. "
+	}
+	if len(c.Groups) > 0 { // shows an administrator which groups a rule must name
+		text += "Your token has the groups " + strings.Trim(fmt.Sprintf("%q", c.Groups[:min(len(c.Groups), maxGroups)]), "[]") + ". "
+	}
+	text += "An administrator can give you access with: " + command
+	if len(c.Remarks) > 0 {
+		text += "\n\nYour token's groups may be incomplete: " + strings.Join(c.Remarks, "; ")
+	}
+	return text
+}
+
 // allHidden reports whether access rules hide every item of the endpoint from the caller.
 func (e aggregate) allHidden() bool { return e.view() != e.unfiltered && e.view().Empty() }
 
-// maxGroups is the maximum number of groups named in the NothingHere instructions.
+// maxGroups is the maximum number of groups named in the NoAccess instructions.
 const maxGroups = 5
 
-// maxSuggestedVirtuals is the maximum number of virtual servers named in the NothingHere
+// maxSuggestedVirtuals is the maximum number of virtual servers named in the NoAccess
 // instructions.
 const maxSuggestedVirtuals = 5
 

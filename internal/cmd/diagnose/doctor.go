@@ -59,6 +59,14 @@ func (e *Section) access(mode string, configured record.AccessMode) {
 	e.Findings = append(e.Findings, Finding{LevelOK, "access mode is " + mode + ": " + cli.DescribeMode(mode), cli.EnforceSteps(mode)})
 }
 
+// clientWarnings adds the warnings of adminapi.ClusterStatus.ClientWarnings.
+func (e *Section) clientWarnings(warnings []string) {
+	for _, warning := range warnings {
+		text, advice, _ := strings.Cut(warning, "; ")
+		e.warn(advice, "%s", text)
+	}
+}
+
 // addErrors adds a failure for each problem in a configuration error, or one failure for any other
 // error.
 func (e *Section) addErrors(err error) {

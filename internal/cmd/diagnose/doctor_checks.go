@@ -279,6 +279,11 @@ func checkNode(ctx context.Context, a *cli.App, c *config.Config, running bool) 
 		if mode, err := accessMode(ctx, a, c); err == nil {
 			e.access(mode, c.Access.Settings().Mode)
 		}
+		if admin, err := bootstrapClient(a, c); err == nil {
+			defer admin.Close()
+			status, _, _ := admin.ClusterStatus(ctx, new(adminapi.ClusterStatusRequest)) // the checks above report a failing node
+			e.clientWarnings(status.ClientWarnings)
+		}
 	}
 	return e
 }
@@ -367,6 +372,7 @@ func Cluster(a *cli.App, cmd *cobra.Command) *Section {
 	if view.Access != "" && !view.dev {
 		e.access(view.Access, record.AccessOpen)
 	}
+	e.clientWarnings(view.ClientWarnings)
 	for _, problem := range view.Problems {
 		e.fail("for details on an upstream, run mcpraft upstreams show NAME; on a node's machine, run mcpraft doctor --config FILE", "%s", problem)
 	}

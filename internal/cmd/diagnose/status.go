@@ -110,11 +110,14 @@ func (view ClusterView) Draw(p *cli.Page) {
 	for _, notice := range view.Notices {
 		p.Line("notice: %s", notice)
 	}
+	for _, warning := range view.ClientWarnings {
+		p.Line("warning: %s", warning)
+	}
 	for _, start := range view.Starting {
 		p.Line("%s", start)
 	}
 	if !view.Degraded {
-		p.Line("%s", p.Paint(cli.Green, "healthy: nothing needs attention"))
+		p.Line("%s", p.Paint(cli.Green, "healthy: nothing "+cli.TextIf(len(view.ClientWarnings) > 0, "else ")+"needs attention"))
 		return
 	}
 	p.Line("%s", p.Paint(cli.Yellow, "needs attention:"))

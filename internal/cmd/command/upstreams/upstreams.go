@@ -211,7 +211,7 @@ func showUpstream(p *cli.Page, u adminapi.Upstream) {
 		p.Line("")
 		p.Table([]string{"HEALTH", "SEEN BY", "STATE", "SINCE", "LAST SEEN", "REASON"}, healthRows(u.Health))
 	}
-	showIncompatible(p, u)
+	showWarnings(p, u)
 	if u.Catalogue == nil || len(u.Catalogue.Quarantined) == 0 {
 		return
 	}

@@ -37,8 +37,16 @@ func incompatibleLines(u adminapi.Upstream) []string {
 		"to hide one tool, run: mcpraft tools hide "+shell.Operands(names[0]))
 }
 
-func showIncompatible(p *cli.Page, u adminapi.Upstream) {
-	for i, line := range incompatibleLines(u) {
+// warningLines adds to incompatibleLines the limits of clients that the endpoints with u exceed.
+func warningLines(u adminapi.Upstream) []string {
+	if u.Catalogue == nil {
+		return nil
+	}
+	return append(incompatibleLines(u), cli.Map(u.Catalogue.ClientWarnings, func(w string) string { return "warning: " + w })...)
+}
+
+func showWarnings(p *cli.Page, u adminapi.Upstream) {
+	for i, line := range warningLines(u) {
 		if i == 0 {
 			p.Line("")
 		}

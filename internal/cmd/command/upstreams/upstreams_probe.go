@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/mcpclient"
+	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
 // An upstreamProbe is the result of upstreams test.
@@ -68,6 +69,9 @@ minute, or longer while a stdio server is being installed.`,
 				if u, _, err := g.Admin.Upstream(ctx, &adminapi.UpstreamRequest{Alias: args[0]}); err == nil && isolationNote(u) != "" {
 					defer a.Note("the process is %s", isolationNote(u))
 				}
+				if c := probe.upstream.Catalogue; c != nil && c.Listed != 0 && int(c.Tools) != len(probe.Tools) {
+					defer a.Note("the catalog has %s: the server's list has changed, or depends on the user or your roles; to compare, run: mcpraft tools ls %s", cli.Plural(int(c.Tools), "tool"), args[0])
+				}
 				return a.Show(probe, func(p *cli.Page) {
 					tools := strconv.Itoa(len(probe.Tools))
 					if len(probe.Tools) > 0 {
@@ -82,7 +86,7 @@ minute, or longer while a stdio server is being installed.`,
 						[2]string{"opened in", ms(probe.OpenMS)},
 						[2]string{"listed in", ms(probe.ListMS)},
 					)
-					showIncompatible(p, probe.upstream)
+					showWarnings(p, probe.upstream)
 				})
 			})
 		},
@@ -133,7 +137,7 @@ func since(begun time.Time) float64 { return float64(time.Since(begun).Microseco
 func probeUpstream(ctx context.Context, g *mcpconn.Gateway, alias string) (upstreamProbe, error) {
 	probe := upstreamProbe{Alias: alias, Capabilities: []string{}, Tools: []string{}}
 	begun := time.Now()
-	client, server, err := g.Open(ctx, alias, mcpclient.Config{})
+	client, server, err := g.Open(ctx, alias, mcpclient.Config{Capabilities: upstream.CatalogCapabilities}) // some servers list tools by capability
 	if err != nil {
 		return probe, err
 	}

@@ -129,7 +129,7 @@ func describeListing(u adminapi.Upstream, revision uint64) (said string, found b
 	if c.Error != "" {
 		said += "; but " + c.Error
 	}
-	return said + cli.Prefixed("\n", strings.Join(incompatibleLines(u), "\n")), true
+	return said + cli.Prefixed("\n", strings.Join(warningLines(u), "\n")), true
 }
 
 // itemCounts summarizes a listing, such as "3 tools, 1 prompt".

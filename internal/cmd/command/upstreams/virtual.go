@@ -236,6 +236,9 @@ func putVirtual(ctx context.Context, a *cli.App, c *adminapi.Client, name string
 	for _, left := range v.Left {
 		a.Note("%s: %s", left.Of, left.Why)
 	}
+	for _, warning := range v.ClientWarnings {
+		a.Note("warning: %s", warning)
+	}
 	return nil
 }
 
@@ -332,7 +335,7 @@ func warnStaleAccessRules(ctx context.Context, a *cli.App, c *adminapi.Client, s
 		}
 	}
 	if roles+grants > 0 {
-		a.Note("%s and %s still refer to %s and would apply to a new server with that name; to review them, run: mcpraft auth export", cli.Plural(roles, "role"), cli.Plural(grants, "grant"), server)
+		a.Note("%s and %s still refer to %s and would apply to a new server with that name; to review them, run: mcpraft export", cli.Plural(roles, "role"), cli.Plural(grants, "grant"), server)
 	}
 }
 
@@ -367,6 +370,9 @@ func showVirtual(p *cli.Page, v adminapi.Virtual, prefix string) {
 		[2]string{"updated", cli.FormatTime(v.Updated)},
 		[2]string{"revision", strconv.FormatUint(v.Revision, 10)},
 	)
+	for _, warning := range v.ClientWarnings {
+		p.Line("warning: %s", warning)
+	}
 	if len(v.Shown) > 0 {
 		p.Line("")
 		var rows [][]string
