@@ -182,7 +182,7 @@ func (d *rulesDiff) roles() {
 		case !reflect.DeepEqual(r, d.before.roles[name]):
 			d.change.PutRoles = append(d.change.PutRoles, r)
 			on, except := splitResources(r.Resources)
-			d.add("role "+name+" was narrowed", slices.Concat(d.forced(record.KindRole, name, "auth", "roles", "put", name, "--may", strings.Join(r.Permissions, ",")), flags("--on", on...), flags("--except", except...), flags("--when", r.When)))
+			d.add("role "+name+" was narrowed", slices.Concat(d.forced(record.KindRole, name, "auth", "roles", "put", name, "--permissions", strings.Join(r.Permissions, ",")), flags("--on", on...), flags("--except", except...), flags("--when", r.When)))
 		}
 	}
 }

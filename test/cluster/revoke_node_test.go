@@ -19,7 +19,7 @@ func TestRevokedLeaderCannotRejoin(t *testing.T) {
 		revoke := "cluster remove " + gone.ID + " --revoke --addr "
 		c.Says(0, revoke+other.Admin+" --dry-run", "would remove")
 		c.Says(6, revoke+gone.Admin, "cannot revoke itself")
-		c.Says(0, revoke+gone.Admin+","+other.Admin, "removed "+gone.ID+" and revoked")
+		c.Says(0, revoke+gone.Admin+","+other.Admin, "removed "+gone.ID+" and revoked", "without confirmation")
 		c.Says(3, revoke+other.Admin, "add --yes")
 		c.Says(0, revoke+other.Admin+" --yes", "which is not a member")
 		c.Says(0, "audit ls --action members.remove -o json --addr "+other.Admin, "certificates_revoked")

@@ -8,8 +8,7 @@ import (
 )
 
 // flagAliases maps, for each command, the released name of a flag to its standard name. Commands
-// define and read only the standard name. Hints from nodes use the released name, because the CLI
-// that prints them may be older.
+// define and read only the standard name, and help, hints and the manual use only that name.
 var flagAliases = map[string]map[string]string{
 	"mcpraft audit settings":      {"keep-bytes": "max-size", "keep-for": "max-age"},
 	"mcpraft auth review":         {"would-refuse": "would-deny"},
@@ -22,6 +21,9 @@ var flagAliases = map[string]map[string]string{
 	"mcpraft upstreams cache":     {"even-if-it-writes": "allow-mutating"},
 }
 
+// aliasUsage starts the description of a flag that is another name for a flag.
+const aliasUsage = "alias for --"
+
 func addFlagAliases(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	for alias, name := range flagAliases[cmd.CommandPath()] {
@@ -29,7 +31,7 @@ func addFlagAliases(cmd *cobra.Command) {
 		placeholder, _ := pflag.UnquoteUsage(target)
 		flags.AddFlag(&pflag.Flag{
 			Name:        alias,
-			Usage:       "alias for --" + name,
+			Usage:       aliasUsage + name,
 			Value:       flagAlias{flags, target, placeholder},
 			NoOptDefVal: target.NoOptDefVal,
 			Annotations: target.Annotations,

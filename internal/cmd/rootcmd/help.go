@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -12,21 +13,53 @@ import (
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 )
 
-// fitHelp wraps help output to the terminal width. Output that is not a terminal is unchanged.
-func fitHelp(a *cli.App, root *cobra.Command) {
-	help := root.HelpFunc()
-	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
-		width := cli.TerminalWidth(a.Stdout)
-		if width == 0 {
-			help(cmd, args)
+// allTopic is the argument of the help command that lists every command.
+const allTopic = "all"
+
+// addHelp adds the help command, and replaces the help of root with a short page.
+func addHelp(a *cli.App, root *cobra.Command) {
+	standard := root.HelpFunc()
+	fullPage := func(cmd *cobra.Command) string {
+		var page bytes.Buffer
+		out := cmd.OutOrStdout()
+		cmd.SetOut(&page)
+		standard(cmd, nil)
+		cmd.SetOut(out)
+		return strings.Replace(page.String(), "\nFlags:\n"+cmd.LocalFlags().FlagUsages(), flagSections(cmd), 1)
+	}
+	show := func(cmd *cobra.Command, page string) {
+		if width := cli.TerminalWidth(a.Stdout); width != 0 {
+			page = flow(page, width)
+		}
+		_, _ = io.WriteString(cmd.OutOrStdout(), page)
+	}
+	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) {
+		if cmd == root {
+			show(cmd, firstPage(root))
+		} else {
+			show(cmd, fullPage(cmd))
+		}
+	})
+
+	root.InitDefaultHelpCmd()
+	help, _, _ := root.Find([]string{"help"})
+	help.Long = `Show the help of a command. "mcpraft help all" lists every command.`
+	run, complete := help.Run, help.ValidArgsFunction
+	help.Run = func(cmd *cobra.Command, args []string) {
+		if !slices.Equal(args, []string{allTopic}) {
+			run(cmd, args)
 			return
 		}
-		var page bytes.Buffer
-		cmd.SetOut(&page)
-		help(cmd, args)
-		cmd.SetOut(a.Stdout)
-		_, _ = io.WriteString(a.Stdout, flow(page.String(), width))
-	})
+		root.InitDefaultHelpFlag()
+		show(cmd, fullPage(root))
+	}
+	help.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+		topics, directive := complete(cmd, args, typed)
+		if len(args) == 0 && strings.HasPrefix(allTopic, typed) {
+			topics = append(topics, cobra.CompletionWithDesc(allTopic, "List every command"))
+		}
+		return topics, directive
+	}
 }
 
 // described matches a help line for a flag or command, up to the start of its description. It

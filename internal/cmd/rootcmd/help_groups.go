@@ -11,11 +11,14 @@ import (
 // configureGroup also lists the commands of record.Kinds that no other group lists.
 const configureGroup = "Manage the configuration as files:"
 
-// helpGroups arranges the top-level commands by task on the help page.
-var helpGroups = []struct {
+// A commandGroup is a section of a help page.
+type commandGroup struct {
 	title    string
 	commands []string
-}{
+}
+
+// helpGroups arranges the top-level commands by task in mcpraft help all.
+var helpGroups = []commandGroup{
 	{"Run nodes:", []string{"config", "demo", "dev", "exec", "init", "server", "setup"}},
 	{"Add MCP servers:", []string{"cache", "connections", "credentials", "listings", "pool", "search", "sources", "upstreams", "virtual"}},
 	{"Use MCP servers:", []string{"connect", "prompts", "resources", "stdio", "tools"}},

@@ -93,11 +93,12 @@ for "cluster".`,
 	addForce(root)
 	a.AddLayout(root)
 	addAliases(root)
+	addYes(root)
 	groupCommands(root)
 
-	fitHelp(a, root)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return cli.UsageError(cmd, err) })
 	strict(root)
+	addHelp(a, root) // after strict, because the help command takes any arguments
 	return root
 }
 
@@ -129,6 +130,9 @@ func unknownSubcommand(cmd *cobra.Command, args []string) error {
 	e := fault.New(fault.Invalid, "%s has no command %q", cmd.CommandPath(), args[0])
 	if hint := suggestCommand(cmd, args[0]); hint != "" {
 		return e.WithHint("%s", hint)
+	}
+	if !cmd.HasParent() {
+		return e.WithHint("to list the commands, run: mcpraft help all")
 	}
 	return e.WithHint("to list the commands, run: %s --help", cmd.CommandPath())
 }

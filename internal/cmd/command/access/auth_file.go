@@ -118,9 +118,11 @@ func newAccessExportCommand(a *cli.App) *cobra.Command {
 	var read cli.ReadFlags
 	cmd := &cobra.Command{
 		Use:   "export",
-		Short: "Export all roles, grants and blocks",
+		Short: "Print the access rules in the older format; prefer mcpraft export",
 		Long: `Print the access mode and all roles, grants and blocks as a file for mcpraft auth apply. The
-roles of API tokens are not included; to list them, run mcpraft token ls.`,
+roles of API tokens are not included; to list them, run mcpraft token ls.
+
+For new files, use mcpraft export, which covers the whole configuration.`,
 		Example: `  mcpraft auth export > access.yaml
   mcpraft auth apply access.yaml --dry-run`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -149,7 +151,7 @@ func newAccessApplyCommand(a *cli.App) *cobra.Command {
 	var ifRevision uint64
 	cmd := &cobra.Command{
 		Use:   "apply FILE",
-		Short: "Apply roles, grants and blocks from a file atomically",
+		Short: "Apply access rules in the older format; prefer mcpraft apply",
 		Long: `Replace the cluster's roles, grants and blocks with the contents of a YAML or JSON file ("-" is
 standard input), and print the differences. The change is atomic. For example:
 
@@ -165,7 +167,9 @@ standard input), and print the differences. The change is atomic. For example:
 
 Each list must be complete: roles, grants and blocks that it does not include are removed. If
 the file omits a whole list or the mode, that part is unchanged. mcpraft auth export prints a
-file in this format.`,
+file in this format.
+
+For new files, use mcpraft apply, which covers the whole configuration.`,
 		Example: `  mcpraft auth apply access.yaml --dry-run
   mcpraft auth apply access.yaml`,
 		Args: cobra.ExactArgs(1),

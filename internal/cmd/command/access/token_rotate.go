@@ -94,7 +94,7 @@ func recoveryHint(file string, inContext bool) string {
 	if inContext {
 		return "to verify and save the new token, run: mcpraft login --token-file " + shell.Quote(file) + "; then remove the file"
 	}
-	return "to verify the new token, run: MCPRAFT_TOKEN=$(cat " + shell.Quote(file) + ") mcpraft whoami; then remove the file"
+	return "to verify the new token, run: MCPRAFT_TOKEN=$(cat " + shell.Quote(file) + ") mcpraft auth whoami; then remove the file"
 }
 
 // replaceSavedToken replaces the target's token in every context that has it.

@@ -156,7 +156,8 @@ func newMemberRemoveCommand(a *cli.App) *cobra.Command {
 		Use:   "remove NODE",
 		Short: "Remove a member permanently",
 		Long: `Remove a member. The node can rejoin only as a new member, with an empty data directory. The
-removal is rejected unless a majority of the remaining voters is serving.
+removal is rejected unless a majority of the remaining voters is serving. On a terminal, the
+command asks for confirmation, also if the node has failed.
 
 The node's certificate remains valid unless you add --revoke. The other nodes then close
 its connections and reject its certificates, except those issued over five minutes later.
@@ -166,10 +167,15 @@ for a compromised node in docs/operations/security.md.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: a.Completer(completeMembers),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if !guard.dryRun && cli.IsTerminal(a.Stdin) { // never prompt in scripts, even without --yes
-				if err := a.Confirm("remove "+args[0]+" from the cluster permanently", args[0], yes); err != nil {
+			what := "remove " + args[0] + " from the cluster permanently" + cli.TextIf(revoke, " and revoke its certificates")
+			switch {
+			case guard.dryRun, yes:
+			case cli.IsTerminal(a.Stdin):
+				if err := a.Confirm(what, args[0], false); err != nil {
 					return err
 				}
+			case revoke: // released scripts do not pass --yes
+				a.Note("warning: standard input is not a terminal, so this will %s without confirmation; to confirm in a script, add --yes", what)
 			}
 			if revoke {
 				return revokeMember(a, cmd, args[0], yes, guard.dryRun)

@@ -114,7 +114,7 @@ With --client-cert, it is a TLS client certificate for upstreams add --client-cr
 	f.StringVar(&secretFile, "client-secret-file", "", "OAuth: `FILE` that contains the client secret")
 	f.StringArrayVar(&spec.Scopes, "scope", nil, "OAuth: `SCOPE` to request (repeatable)")
 	f.StringVar(&spec.Resource, "resource", "", "OAuth: `URL` of the MCP server that the tokens are for, sent as resource and as audience")
-	f.StringVar(&audience, "audience", "", "OAuth: audience `VALUE` for the tokens; alias for --resource")
+	f.StringVar(&audience, "audience", "", "alias for --resource `URL`")
 	keyPair.add(cmd)
 	f.Uint64Var(&ifRevision, "if-revision", 0, "replace the credential if it is at this `REVISION`")
 	return cmd
