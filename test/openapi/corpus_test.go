@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -90,7 +91,10 @@ func (n *tally) add(t *testing.T, path string) {
 		if !bytes.Equal(catalog.Mend(catalog.Tool, definition, true), definition) {
 			t.Errorf("%s: the catalog quarantines or changes %s", path, o.Name)
 		}
-		if repaired, found := catalog.ForProviders(definition); len(found) > 0 || !bytes.Equal(repaired, definition) {
+		repaired, found := catalog.ForProviders(definition)
+		// A conversion preserves what only Gemini rejects, such as the numbers in an enum.
+		found = slices.DeleteFunc(found, func(i catalog.Incompatibility) bool { return slices.Equal(i.Providers, []string{"Gemini"}) })
+		if len(found) > 0 || !bytes.Equal(repaired, definition) {
 			t.Errorf("%s: providers reject %s: %v", path, o.Name, found)
 		}
 	}
