@@ -110,7 +110,7 @@ func TestTheGuideToAccessWorksAsItIsWritten(t *testing.T) {
 	if code, said := run(alice, "mcpraft tools ls -q"); code != 0 || said != "crm__search\n" {
 		t.Errorf("Alice sees, with exit code %d:\n%s", code, said)
 	}
-	if code, said := run(bob, "mcpraft tools ls -q"); code != 0 || strings.Contains(said, "crm") || !strings.Contains(said, "nothing here that user:https://idp.example#bob may use") {
+	if code, said := run(bob, "mcpraft tools ls -q"); code != 0 || strings.Contains(said, "crm") || !strings.Contains(said, "You do not have access to any tools at this endpoint. You are signed in as bob.") {
 		t.Errorf("Bob sees, with exit code %d:\n%s", code, said)
 	}
 	if code, said := run(alice, "mcpraft tools call crm__search"); code != 0 || !strings.Contains(said, "done") {

@@ -120,7 +120,7 @@ func TestEveryRecoveryNamesRevocationsAndIsAudited(t *testing.T) {
 		"mcpraft auth block 'user:mcpraft#mallory' --reason stolen",
 		"mcpraft auth revoke crm anyone", "mcpraft auth grant crm anyone --on server/crm",
 		"mcpraft auth revoke old anyone",
-		"mcpraft auth roles put crm --may tools.call --on server/crm --except tool/crm/delete",
+		"mcpraft auth roles put crm --permissions tools.call --on server/crm --except tool/crm/delete",
 		"mcpraft auth roles rm old --revoke",
 	}
 	n.run(want...)

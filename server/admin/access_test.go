@@ -66,7 +66,7 @@ func TestRulesThatFillSeveralPagesAreReadWhole(t *testing.T) {
 		t.Error("all of it is on one page")
 	}
 	all, _, err := client.Access(t.Context(), &adminapi.AccessRequest{})
-	if err != nil || len(all.Grants) != many || len(all.Roles) != 5 {
+	if err != nil || len(all.Grants) != many || len(all.Roles) != 6 {
 		t.Fatalf("%d grants, %d roles, %v", len(all.Grants), len(all.Roles), err)
 	}
 	for i, g := range all.Grants {

@@ -212,7 +212,7 @@ func TestWhatCanIAdvisesGivesTheRight(t *testing.T) {
 		var role, subject, on, may string
 		advice := strings.ReplaceAll(e.Next[0], "'", "")
 		if first, then, both := strings.Cut(advice, " && "); both {
-			if _, err := fmt.Sscanf(first, "mcpraft auth roles put %s --may %s --on %s", &role, &may, &on); err != nil {
+			if _, err := fmt.Sscanf(first, "mcpraft auth roles put %s --permissions %s --on %s", &role, &may, &on); err != nil {
 				t.Fatalf("%s: %q: %v", question, first, err)
 			}
 			change(fmt.Sprintf(`{"roles":[{"name":%q,"permissions":[%q],"resources":[%q]}]}`, role, may, on))

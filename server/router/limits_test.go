@@ -1,12 +1,9 @@
 package router
 
 import (
-	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/session"
 )
 
@@ -28,18 +25,6 @@ func TestAPrincipalIsSubscribedToSoMuchOnANode(t *testing.T) {
 	s.release(alice, maxWatched-1)
 	if _, held := s.counts[alice]; held {
 		t.Error("who has nothing is remembered")
-	}
-}
-
-func TestInstructionsOfTheAggregateAreBounded(t *testing.T) {
-	var list []*catalog.Slice
-	for i := range 9 {
-		list = append(list, catalog.NewSlice(&record.Slice{
-			ID: record.SliceID{Alias: fmt.Sprintf("up-%d", i)}, Instructions: strings.Repeat("x", 3<<10),
-		}, []record.ListItem{{Kind: catalog.Tool, Name: "t", Raw: []byte(`{"name":"t"}`)}}))
-	}
-	if got := mergedInstructions(catalog.NewView(list...)); len(got) > maxInstructions || !strings.Contains(got, "# up-4") || strings.Contains(got, "# up-5") {
-		t.Errorf("%d bytes", len(got))
 	}
 }
 

@@ -80,7 +80,7 @@ func TestRevocationsAreNamedAndCarriedOverWithoutAddingAccess(t *testing.T) {
 		"role removed":  {commands{&fsm.ChangeAccess{RemoveGrants: revoke, RemoveRoles: []string{"crm"}}}, "auth revoke crm " + bob + "; auth roles rm crm --revoke"},
 		"role narrowed": {
 			commands{role("tools.call upstreams.put", "server/crm server/hr !tool/crm/delete", "args.n < 5")},
-			"auth roles put crm --may tools.call --on server/crm --except tool/crm/delete --when args.n < 5",
+			"auth roles put crm --permissions tools.call --on server/crm --except tool/crm/delete --when args.n < 5",
 		},
 		"role widened":    {commands{role("*", "*", "")}, ""},
 		"mode":            {commands{&fsm.ChangeAccess{Settings: &record.AccessSettings{Mode: record.AccessEnforce}}}, "auth mode enforce"},

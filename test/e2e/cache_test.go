@@ -19,7 +19,7 @@ func TestCachedResultsEndOnAllNodes(t *testing.T) {
 	c.Settings = append(c.Settings, "cache.memory=0B", "cache.disk=16MiB")
 	c.StartAll()
 	l := fixture.AddLedger(c)
-	if _, talk, code := c.Run("upstreams", "cache", "crm", "--tool", "update", "--ttl", "1h"); code == 0 || !strings.Contains(talk, "--even-if-it-writes") {
+	if _, talk, code := c.Run("upstreams", "cache", "crm", "--tool", "update", "--ttl", "1h"); code == 0 || !strings.Contains(talk, "--allow-mutating") {
 		t.Errorf("a rule for a tool that writes: exit %d, %s", code, talk)
 	}
 	for i := range c.Nodes {

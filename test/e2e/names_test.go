@@ -67,6 +67,9 @@ func commandNames(c *clustertest.Cluster, path []string) []string {
 	if code != 0 {
 		c.T.Fatalf("help of %q: exit %d\n%s", path, code, talk)
 	}
+	if len(path) == 0 { // the first page lists only the common commands
+		help, _, _ = clustertest.RunCLI(c.T, c.Dir, "help", "all")
+	}
 	command := strings.Join(path, " ")
 	names := []string{strings.TrimSpace("command " + command)}
 	section := "Usage:"
