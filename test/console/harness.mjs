@@ -106,6 +106,13 @@ export async function choose(page, object, action) {
 	await page.locator('.menu:popover-open').getByText(action, { exact: true }).click();
 }
 
+/** addServer enters text in the first step of Add server, and continues. @param {Page} page @param {string} text */
+export async function addServer(page, text) {
+	await click(page, 'Add server');
+	await page.getByLabel('URL, command or name').fill(text);
+	await click(page.getByRole('dialog'), /^(Continue|Search registries)$/);
+}
+
 /** code returns the text of a copyable block. @param {Page | import('playwright-core').Locator} within @param {string} [label] */
 export const code = (within, label = 'command') => within.locator(`[data-code=${label}] pre`).first().textContent();
 

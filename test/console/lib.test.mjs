@@ -3,8 +3,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { indent, lineOf, read } from '../../server/console/web/lib/json.js';
 import { validate, Schema, InvalidInput } from '../../server/console/web/lib/schema.js';
-import { merge, mergeTerms, restartedNodes, timeSeries } from '../../server/console/web/lib/samples.js';
-import { bytes, command, duration, latency, number, plain, sentence, span, summary } from '../../server/console/web/lib/format.js';
+import { hostLabel, interpret, nameFrom, programLabel } from '../../server/console/web/lib/address.js';
+import { reachOf } from '../../server/console/web/lib/reach.js';
+import { merge, mergeTerms, minutes, restartedNodes, timeSeries } from '../../server/console/web/lib/samples.js';
+import { bytes, clientName, command, duration, latency, number, plain, sentence, span, summary } from '../../server/console/web/lib/format.js';
 import { lanes } from '../../server/console/web/pages/backups-timeline.js';
 
 const violations = (value, schema) => validate(value, schema).map((m) => `${m.pointer} ${m.text}`);
@@ -164,4 +166,51 @@ test('raftSeries does not report sampling skew as lag', async () => {
 	const { lag } = raftSeries(new Map([['leader', samples(100, 200, 300)], ['skewed', samples(90, 190, 290)], ['behind', samples(10, 20, 30)]]), 5);
 	assert.deepEqual([lag('skewed'), lag('behind')], [[0, 0, 0], [0, 80, 170]]);
 	assert.deepEqual([commitRate(samples(100, 200, 300)), commitRate([])], [20, undefined]);
+});
+
+test('minutes counts what happened in each minute', () => {
+	const sample = (at, rate, p99_ms) => ({ timestamp: new Date(at * 1000).toISOString(), sessions: 3, own_sessions: 1, messages: { rate }, upstream_error_rate: rate, denial_rate: 0, p99_ms });
+	const idle = (from, to) => Array.from({ length: (to - from) / 5 + 1 }, (_, i) => sample(from + 5 * i, 0));
+	const burst = [sample(3), sample(5, 11 / 2, 4063), ...idle(10, 65)]; // the first interval is short
+	const late = [sample(0), ...idle(5, 55), sample(60, 1 / 5)];
+	const { errors, p99, sessions } = minutes([burst, late], false, 300);
+	assert.deepEqual(errors, [0, ...Array(11).fill(11), 12, 1]);
+	assert.deepEqual([p99.at(-2), p99.at(-1), sessions.at(-1)], [4063, null, 4]);
+	assert.deepEqual(minutes([idle(0, 65)], false, 10).errors, [null, 0, 0], 'the first minute is incomplete');
+	assert.equal(minutes([burst], true, 300).errors.at(-1), null, 'the server is not tracked');
+	assert.deepEqual([true, false].map((current) => minutes([idle(0, 100), late], false, 300, [true, current]).errors.at(-1)), [1, 0], 'a slow clock, and a stopped node');
+	assert.deepEqual(minutes([[]], false, 300).times, []);
+});
+
+test('interpret sends only names to a registry', () => {
+	for (const [kind, texts] of Object.entries({
+		name: ['github', 'io.github.example/crm', 'com.example/mcp', '@example/crm'],
+		command: ['files'],
+		program: ['npx -y crm', 'crm secret', './crm', '/usr/bin/crm', '~/crm', 'C:\\crm.exe', 'npx mcp-remote https://example.com'],
+		url: ['localhost', 'localhost/mcp', 'crm:8080', 'mcp.example.com', 'app.example.com/mcp', 'crm.corp/mcp', 'com.example/mcp?key=1', '10.0.0.1/mcp'],
+	})) for (const text of texts) assert.equal(interpret(text, ['files']).kind, kind, text);
+	for (const [text, url, transport] of [
+		['localhost:3000', 'http://localhost:3000', 'http'], ['localhost.example.com', 'https://localhost.example.com', 'http'], ['WSS://a.example', 'WSS://a.example', 'websocket'],
+		['tls://a.example:1', 'tls://a.example:1', 'tcp'], ['https://', 'https://'], ['https://a.example/a b', 'https://a.example/a b'], ['constructor://a', 'constructor://a'],
+	]) assert.deepEqual(interpret(text, []), { kind: 'url', url, transport });
+});
+
+test('a proposed name is valid and free', () => {
+	assert.deepEqual(['https://mcp.crm.example/mcp', 'https://api.example', 'http://127.0.0.1:1', 'http://[::1]'].map(hostLabel), ['crm', 'api', '', '']);
+	assert.deepEqual(['uvx mcp-server-git', 'KEY=1 python3 /srv/notes.py', 'docker run -i example/wiki:2'].map((line) => nameFrom(programLabel(line))), ['git', 'notes', 'wiki']);
+	assert.equal(nameFrom('<日本語>'), 'server');
+	assert.equal(nameFrom('a'.repeat(13) + ' bcd', ['aaaaaaaaaaaaa-bc']), 'aaaaaaaaaaaaa-2');
+});
+
+test('reachOf finds the rules that apply to a server', () => {
+	const reach = (resources, on, via, permissions = ['*']) => reachOf({ permissions, resources }, on, 'crm', via);
+	const all = { kinds: ['tool', 'prompt', 'resource'], only: [], except: [] };
+	for (const found of [reach(['*']), reach(['server/c*', 'tool/crm/a', '!tool/wiki/a']), reach(['*'], ['server/help'], 'help')]) assert.deepEqual(found, all);
+	for (const found of [reach(['server/crm-2']), reach(['upstream/crm']), reach(['*', '!server/crm']), reach(['*'], ['server/help']), reach(['prompt/crm/*'], ['tool/crm/*']), reach(['*'], [], '', ['*.list'])]) assert.equal(found, null);
+	assert.deepEqual(reach(['tool/*/get_*', '!tool/crm/get_all'], ['tool/crm__get_a*', 'server/wiki']), { kinds: ['tool'], only: [['tool/*/get_*'], ['tool/crm__get_a*']], except: ['tool/crm/get_all'] });
+});
+
+test('clientName omits only the real ID', () => {
+	const id = 'dcr:f157a3b2c4d5e6f708192a3b';
+	assert.deepEqual([clientName(id, `A (b) (${id})`), clientName(id), clientName('cli'), clientName(undefined), clientName(id, 'A\u202e')], ['A (b)', 'dcr:f157a3b2…', 'cli', '', 'A\\u202e']);
 });

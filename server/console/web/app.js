@@ -7,12 +7,12 @@ import { useStore } from './lib/store.js';
 import { owners, useOwnersUpdate } from './kinds/actions.js';
 import { OutageBanner } from './shell/banners.js';
 import { Sidebar, TopBar } from './shell/frame.js';
-import { canRead, loadDeclaredPages, pages } from './shell/pages.js';
+import { canRead, loadDeclaredPages, pages, sectionOf } from './shell/pages.js';
 import { useShortcuts } from './shell/search.js';
 import { NoRole, SignIn, Solo, takeReturnLink } from './shell/sign-in.js';
 import { Card } from './ui/basics.js';
 import { Overlays } from './ui/dialog.js';
-import { Empty, ErrorBoundary, Loaded, Loading, Page, PermissionRequired } from './ui/page.js';
+import { Empty, ErrorBoundary, Loaded, Loading, Page, PermissionRequired, Section } from './ui/page.js';
 
 function App() {
 	const user = useStore(me);
@@ -55,7 +55,7 @@ function Console({ user }) {
 		<${Sidebar} user=${user} pages=${readable} current=${page} />
 		<div class="sheet"><${TopBar} user=${user} current=${page} />
 			<main id="content" tabindex="-1" ref=${main} class=${stale ? 'stale' : ''}><${OutageBanner} />
-				${allowed ? html`<${ErrorBoundary} key=${name + (path.length % 2 ? '/' : '')}><${LazyPage} page=${page} path=${path} /><//>`
+				${allowed ? html`<${ErrorBoundary} key=${name + (path.length % 2 ? '/' : '')}><${Section.Provider} value=${sectionOf(page, readable)}><${LazyPage} page=${page} path=${path} /><//><//>`
 					: page ? html`<${Page} title=${page.title}><${Card}><${PermissionRequired} operation=${page.needs[0]} /><//><//>`
 					: complete && html`<${Page} title="Page not found"><${Card}><${Empty} icon="search" title="This page does not exist">Check the URL, or select a page in the navigation.<//><//><//>`}
 			</main>

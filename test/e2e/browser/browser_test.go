@@ -71,6 +71,18 @@ func TestCallsInABrowser(t *testing.T) {
 	nodejs.InBrowser(t, "calls.mjs")
 }
 
+// TestOverviewInABrowser checks that problems come first, and that each number equals its plot and its list.
+func TestOverviewInABrowser(t *testing.T) { nodejs.InBrowser(t, "overview.mjs") }
+
+// TestAddingAServerInABrowser checks the proposal for each kind of input, and the server's Access tab.
+func TestAddingAServerInABrowser(t *testing.T) {
+	config := filepath.Join(t.TempDir(), "more.yaml")
+	if err := os.WriteFile(config, []byte("upstreams: {commands: {local_files: {command: /bin/cat}}}\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	nodejs.InBrowser(t, "add-server.mjs", "--config", config)
+}
+
 // TestUsageInABrowser reports and exports the calls of three nodes.
 func TestUsageInABrowser(t *testing.T) { nodejs.InBrowser(t, "usage.mjs") }
 

@@ -61,19 +61,24 @@ export function ManagedBanner({ kind, name, children }) {
 		${owned.drift_at && html` <${Badge} tone="warn">Drifted<//> ${principal(owned.drift_by)} forced a change ${relative(owned.drift_at)}, which the next apply reverts.`}<//>`;
 }
 
-/** openEditor opens the form of an object. @param {string} kind @param {string} [name] is undefined for a new object @param {string} [focus] a property */
-export async function openEditor(kind, name, focus) {
+/** @param {Error} error */
+const cannotOpen = (error) => openDialog(() => html`<${Dialog} title="Cannot open the form"><${ErrorBanner} error=${error} /><${CloseButton} /><//>`);
+
+/** openEditor opens the form of an object. @param {string} kind @param {string} [name] is undefined for a new object @param {string} [focus] a property @param {import('./spec.js').Proposal} [proposal] */
+export async function openEditor(kind, name, focus, proposal) {
 	const { noun, verb = 'Create' } = kinds[kind];
 	try {
 		const { Editor, loadForm } = await import('./editor.js');
-		openDialog(Editor, { kind, noun, verb, name, focus, form: await loadForm(kind, name), reload: () => openEditor(kind, name, focus) });
+		openDialog(Editor, { kind, noun, verb, name, focus, proposal, form: await loadForm(kind, name, proposal?.collapsed), reload: () => openEditor(kind, name, focus) });
 	} catch (error) {
-		openDialog(() => html`<${Dialog} title="Cannot open the form"><${ErrorBanner} error=${error} /><${CloseButton} /><//>`);
+		cannotOpen(error);
 	}
 }
 
+const addServer = () => import('./server-add.js').then(({ AddServer }) => openDialog(AddServer, { openForm: (proposal) => openEditor('upstream', undefined, undefined, proposal) }), cannotOpen);
+
 /** @param {string} kind @returns {Action} */
-export const createAction = (kind) => ({ label: `${kinds[kind].verb ?? 'Create'} ${kinds[kind].noun}`, icon: 'plus', needs: kinds[kind].put, run: () => openEditor(kind) });
+export const createAction = (kind) => ({ label: `${kinds[kind].verb ?? 'Create'} ${kinds[kind].noun}`, icon: 'plus', needs: kinds[kind].put, run: kind === 'upstream' ? addServer : () => openEditor(kind) });
 
 /** editAction opens an object's form, or its YAML if a file manages it. @param {string} kind @param {string} name is '' for a singleton @param {string} [label] @param {string} [focus] @returns {Action} */
 export const editAction = (kind, name, label = 'Edit', focus) => (ownerOf(kind, name) ? yamlAction(kind, name) : { label, icon: 'edit', needs: kinds[kind].put, run: () => openEditor(kind, name, focus) });

@@ -21,16 +21,17 @@ export { loadForm } from './kinds.js';
  * @property {string | undefined} name
  * @property {Awaited<ReturnType<typeof import('./kinds.js').loadForm>>} form
  * @property {string} [focus] the property to show first
+ * @property {import('./spec.js').Proposal} [proposal]
  * @property {() => void} reload opens the form again with the stored object
  */
 
 /** @param {EditorProps} props */
-export function Editor({ kind, noun, verb, name: oldName, form: { definition, schema, object, isAdvanced, named }, focus, reload }) {
+export function Editor({ kind, noun, verb, name: oldName, form: { definition, schema, object, isAdvanced, named }, focus, proposal, reload }) {
 	const old = useMemo(() => object && { spec: toSpec(schema, object).spec, revision: object.revision, object }, []);
-	const [name, setName] = useState(oldName ?? '');
-	const [values, setValues] = useState(old?.spec ?? definition.initial ?? {});
+	const [name, setName] = useState(oldName ?? proposal?.name ?? '');
+	const [values, setValues] = useState(old?.spec ?? proposal?.values ?? definition.initial ?? {});
 	const [attempts, setAttempts] = useState(0);
-	const [tested, setTested] = useState(null);
+	const [tested, setTested] = useState({ report: proposal?.report });
 	const saving = useSubmit();
 	const testing = useSubmit();
 	const blocker = useWriteBlocker();
@@ -42,6 +43,7 @@ export function Editor({ kind, noun, verb, name: oldName, form: { definition, sc
 	const errors = attempts ? { ...errorsOfResponse(saving.error, [...(named && !old ? ['name'] : []), ...fieldsOf(schema, values).map((f) => f.key)]), ...invalid } : {};
 	const invalidCount = attempts && Object.keys(invalid).length;
 	const test = definition.test?.(draft);
+	const report = testing.error ? html`<${ErrorBanner} title="Cannot test the connection." error=${testing.error} />` : tested.report?.(draft);
 	const warning = definition.warning?.(draft);
 
 	useEffect(() => {
@@ -80,19 +82,18 @@ export function Editor({ kind, noun, verb, name: oldName, form: { definition, sc
 						${old && saving.error.code === 'precondition_failed' && html`<button type="button" class="link" onClick=${reload}>Reload</button>`}<//>`}
 				${!old && definition.presets && html`<fieldset class="field"><legend>Start from a preset</legend><div class="row wrap">
 					${definition.presets.map((preset) => html`<button type="button" class="btn" onClick=${() => applyPreset(preset)}>${preset.label}</button>`)}</div></fieldset>`}
-				${!old && definition.intro?.()}
 				${named && !old && html`<${Field} label="Name" error=${errors.name} help=${definition.nameHelp ?? 'Use lowercase letters, digits and hyphens. You cannot change the name later.'}>
 					${(attributes) => html`<${Input} ...${attributes} name="name" value=${name} onChange=${setName} />`}<//>`}
 				${fields(false)}
-				${test && (tested || testing.error) && html`<div data-test>${testing.error ? html`<${ErrorBanner} title="Cannot test the connection." error=${testing.error} />` : tested}</div>`}
+				${test && report && html`<div data-test>${report}</div>`}
 				${warning && html`<${Banner} tone="warn">${warning}<//>`}
 				${definition.advanced && html`<details><summary>Advanced <small>${definition.advanced}</small></summary><div class="stack">${fields(true)}</div></details>`}
 			</form>
 			<aside><${Equivalent} kind=${kind} definition=${definition} named=${named} draft=${{ ...draft, name: draft.name || 'NAME' }} /></aside>
 		</div>
 		<div class="row foot">
-			${test && html`<button type="button" class="btn" disabled=${testing.busy} onClick=${() => (setTested(null), testing.submit(async () => setTested(await test())))}><${Icon} name="play" />${testing.busy ? 'Testing…' : 'Test connection'}</button>`}
-			<button type="button" class="btn end" onClick=${closeDialog}>Cancel</button>
+			${test && html`<button type="button" class="btn" disabled=${testing.busy} onClick=${() => (setTested({}), testing.submit(async () => setTested({ report: await test() })))}><${Icon} name="play" />${testing.busy ? 'Testing…' : 'Test connection'}</button>`}
+			<button type="button" class="btn end wide" onClick=${closeDialog}>Cancel</button>
 			<button class="btn primary" form="editor" disabled=${saving.busy || !!blocker} title=${blocker || undefined}>${old ? 'Save changes' : `${verb} ${noun}`}</button>
 		</div>
 	<//>`;

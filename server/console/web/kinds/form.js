@@ -51,7 +51,8 @@ const controls = {
 		const locked = p.locked && form.editing;
 		const widget = locked ? 'select' : p.widget ?? (p.enum.length > maxRadioButtons ? 'select' : p.labels ? 'choices' : 'segments');
 		if (widget === 'select') {
-			return labeled(props, ({ placeholder, readonly, ...a }) => html`<${Select} ...${a} disabled=${locked} options=${[...(required && !value ? [{ value: '', label: 'Select…' }] : []), ...options]} value=${value} onChange=${onChange} />`);
+			return labeled(props, ({ placeholder, readonly, ...a }) => html`<${Select} ...${a} disabled=${locked} options=${[...(required && !value ? [{ value: '', label: 'Select…' }] : []), ...options]} value=${value} onChange=${onChange} />`,
+				options.find((o) => o.value === value)?.help);
 		}
 		return grouped(props, widget === 'choices' ? html`<${Choices} options=${options} value=${value} onChange=${onChange} />`
 			: html`<div class="row"><${Segments} label=${p.title} options=${options} value=${value} onChange=${onChange} /></div>`);

@@ -6,7 +6,6 @@ import { withInput } from './cli.js';
 import { credential } from './credential.js';
 import { guardrail } from './guardrail.js';
 import { audit, firewall, limit, sessions } from './policy.js';
-import { registryIntro } from './server-registry.js';
 import { server } from './server.js';
 import { withOpenAPI } from './server-openapi.js';
 import { token } from './token.js';
@@ -25,18 +24,19 @@ const declared = (kind, plural) => ({
 });
 
 /** @type {Record<string, Definition>} */
-const builtIn = { upstream: { ...withOpenAPI(server), intro: registryIntro }, virtual, credential, token, access, role, grant, block, limit, firewall, audit, sessions, guardrail: guardrail(declared('guardrail', 'guardrails')) };
+const builtIn = { upstream: withOpenAPI(server), virtual, credential, token, access, role, grant, block, limit, firewall, audit, sessions, guardrail: guardrail(declared('guardrail', 'guardrails')) };
 
-/** loadForm returns everything that the form of an object needs. @param {string} kind @param {string | undefined} name is undefined for a new object */
-export async function loadForm(kind, name) {
+/** loadForm returns everything that the form of an object needs. @param {string} kind @param {string | undefined} name is undefined for a new object @param {string[]} [collapsed] see Proposal */
+export async function loadForm(kind, name, collapsed) {
 	const info = (await get('/v1/kinds')).items.find((k) => k.kind === kind);
 	const definition = builtIn[kind] ?? declared(kind, info.plural);
 	const object = name === undefined ? null : await definition.load(name);
 	const fields = (await definition.fields?.(object)) ?? {};
+	for (const field of collapsed ? Object.values(fields) : []) if (field.widget === 'choices') field.widget = 'select';
 	const omitted = definition.omit?.(object, Object.keys(info.schema.properties)) ?? [];
 	const keys = [...new Set([...Object.keys(fields), ...Object.keys(info.schema.properties)])].filter((key) => !omitted.includes(key));
 	/** @type {import('./spec.js').Property} */
 	const schema = { ...info.schema, properties: Object.fromEntries(keys.map((key) => [key, { ...info.schema.properties[key], ...fields[key] }])) };
-	const isAdvanced = (/** @type {string} */ key) => !!definition.advanced && !(key in fields);
+	const isAdvanced = (/** @type {string} */ key) => !!definition.advanced && (!(key in fields) || !!collapsed?.includes(key));
 	return { definition, schema, object, isAdvanced, named: info.naming === 'named' };
 }

@@ -5,7 +5,7 @@ import { invalidate } from '../lib/data.js';
 import { plain, sentence } from '../lib/format.js';
 import { authMethods } from '../lib/servers.js';
 import { Badge, Banner, Code, Facts } from '../ui/basics.js';
-import { CloseButton, closeDialog, Dialog, openDialog, toast, useSubmit } from '../ui/dialog.js';
+import { CloseButton, closeDialog, Dialog, toast, useSubmit } from '../ui/dialog.js';
 import { Field, Input, Select } from '../ui/inputs.js';
 import { ErrorBanner } from '../ui/page.js';
 import { cli, flag } from './cli.js';
@@ -13,21 +13,18 @@ import { server } from './server.js';
 
 /** @typedef {{variant?: number, auth: string, inputs: Record<string, string>}} Choice */
 
-/** registryIntro leads from the form of a new server to the search. */
-export const registryIntro = () => can('sources.search') && html`<div class="row wrap">
-	<button type="button" class="btn" onClick=${() => openDialog(FromRegistry)}>Search registries</button><small>Or enter the server's details below.</small></div>`;
-
-/** FromRegistry is the dialog that searches the sources and adds an entry. */
-function FromRegistry() {
+/** FromRegistry is the dialog that searches the sources and adds an entry. @param {{initial: string}} props initial is the first query */
+export function FromRegistry({ initial }) {
 	const [entry, setEntry] = useState(null);
-	const [query, setQuery] = useState('');
+	const [query, setQuery] = useState(initial);
 	const [found, setFound] = useState(null);
 	const { busy, error, submit } = useSubmit();
-	const search = (/** @type {Event} */ e) => {
-		e.preventDefault();
+	const search = (/** @type {Event} */ e = undefined) => {
+		e?.preventDefault();
 		setFound(null);
 		submit(async () => setFound(await call('POST', '/v1/search', { body: { query } })));
 	};
+	useEffect(search, []);
 	return html`<${Dialog} title="Add server from a registry" style="large">
 		${entry ? html`<${Entry} entry=${entry} back=${() => setEntry(null)} />` : html`<form class="stack" onSubmit=${search}>
 			<${Field} label="Search" help="Registries match names. Anyone can publish to a public registry, so check the namespace before the slash.">

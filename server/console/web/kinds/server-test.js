@@ -1,17 +1,25 @@
 // Connection tests.
 import { html, useEffect, useState } from '../lib/html.js';
 import { call, get, path } from '../lib/api.js';
-import { plain, plural } from '../lib/format.js';
+import { plain, plural, sentence } from '../lib/format.js';
 import { specOf } from '../lib/servers.js';
 import { Banner } from '../ui/basics.js';
 import { CloseButton, Dialog } from '../ui/dialog.js';
 import { ErrorBanner, Loading } from '../ui/page.js';
 
+/** reportOf returns the report of a test, which applies until the address or credential in the form changes. @param {any} result @param {any} tested a spec @returns {import('./spec.js').Report} */
+export const reportOf = (result, tested) => ({ spec }) => ['transport', 'url', 'credential', 'secret'].every((key) => spec[key] === tested[key])
+	&& html`<${TestResult} result=${result} usesOAuth=${['personal', 'shared'].includes(spec.auth)} />`;
+
+/** needsKey reports whether a server rejected a test for lack of a credential. @param {any} result */
+export const needsKey = (result) => /HTTP 40[13]\b/.test(result.error ?? '');
+
 /** TestResult shows the result of a connection test. @param {{result: any, usesOAuth?: boolean}} props */
-export function TestResult({ result, usesOAuth }) {
+function TestResult({ result, usesOAuth }) {
 	if (result.needs_login) {
 		return html`<${Banner} tone=${usesOAuth ? 'ok' : 'warn'} role="status" title="Server reachable.">It requires OAuth. ${usesOAuth ? 'You sign in after you save the server.' : 'Select an OAuth option under Authentication.'}<//>`;
 	}
+	if (needsKey(result)) return html`<${Banner} tone="warn" role="status" title="The server requires a valid credential.">${sentence(result.error)}. Enter a credential, and test again.<//>`;
 	if (!result.ok) return html`<${ErrorBanner} title="Connection failed." error=${{ message: result.error, hint: result.hint }} />`;
 	return html`<${Banner} tone="ok" role="status" title="Server reachable.">${plain([result.server_name, result.server_version].filter(Boolean).join(' ')).slice(0, 100) || 'It'} lists ${plural(result.tools, 'tool')} with protocol version ${plain(result.protocol_version)}.<//>`;
 }

@@ -1,5 +1,4 @@
 // The form of a server. Its authentication fields describe a separate credential.
-import { html } from '../lib/html.js';
 import { APIError, call, can, get, me, path } from '../lib/api.js';
 import { getAll } from '../lib/data.js';
 import { href } from '../lib/route.js';
@@ -8,7 +7,7 @@ import { openDialog } from '../ui/dialog.js';
 import { secretVariable } from './cli.js';
 import { serverCommand } from './server-command.js';
 import { Login } from './server-login.js';
-import { TestResult } from './server-test.js';
+import { reportOf } from './server-test.js';
 import { same } from './spec.js';
 
 /** @typedef {import('./spec.js').Draft} Draft */
@@ -99,7 +98,7 @@ const serverSpec = (draft) => ({ ...(!isRemote(draft.spec) && draft.spec.auth ==
 export const server = {
 	nameHelp: 'Clients see tools as NAME__TOOL. Use up to 16 lowercase letters, digits and hyphens. You cannot change the name later.',
 	initial: { transport: 'http', auth: 'none' },
-	advanced: 'Sessions, health checks, cache, TLS, metadata',
+	advanced: 'Sessions, health checks, cache, TLS and more',
 	async fields(old) {
 		const list = (/** @type {string} */ operation, /** @type {() => Promise<any>} */ load) => (can(operation) ? load().then((page) => page.items, () => null) : null);
 		const [members, credentials] = await Promise.all([list('members.list', () => get('/v1/cluster/members')), list('credentials.list', () => getAll('/v1/credentials'))]);
@@ -148,7 +147,7 @@ export const server = {
 	test: (draft) => isRemote(draft.spec) && can('upstreams.test') && (async () => {
 		const { header, secret } = draft.spec;
 		const body = { ...serverSpec(draft), ...((secret || hasAccounts(draft.spec) || credentialOf(draft).changed) && { credential: undefined }), ...(secret && { header, secret }) };
-		return html`<${TestResult} result=${await call('POST', path`/v1/upstreams/${draft.name || 'new'}/test`, { body })} usesOAuth=${isOAuth(draft.spec)} />`;
+		return reportOf(await call('POST', path`/v1/upstreams/${draft.name || 'new'}/test`, { body }), draft.spec);
 	}),
 	saved({ name, spec, old }, createdCredential) {
 		if (!old) location.hash = href('servers', name);

@@ -116,10 +116,20 @@ export const same = (a, b) => JSON.stringify(a) === JSON.stringify(b);
  * @property {{spec: any, revision: number, object: any} | null} old the stored object, or null for a new object
  */
 
+/** @typedef {(draft: Draft) => any} Report returns a banner with the result of a test, or false if the result does not apply to draft */
+
+/**
+ * A Proposal fills in the form of a new object.
+ * @typedef {object} Proposal
+ * @property {string} [name]
+ * @property {any} values
+ * @property {string[]} [collapsed] properties that move to the advanced section; radio buttons also become lists
+ * @property {Report} [report]
+ */
+
 /**
  * A Definition connects a kind's schema to its routes and commands.
  * @typedef {object} Definition
- * @property {() => any} [intro] precedes the fields of a new object
  * @property {string} [nameHelp]
  * @property {any} [initial] the values for a new object
  * @property {{label: string, name: string, values: any}[]} [presets] complete values that a new object can start from
@@ -131,6 +141,6 @@ export const same = (a, b) => JSON.stringify(a) === JSON.stringify(b);
  * @property {(draft: Draft) => string} command
  * @property {(draft: Draft) => API.Document[] | string} [documents] returns text if a file cannot declare the draft
  * @property {(draft: Draft) => string | false} [warning]
- * @property {(draft: Draft) => (() => Promise<any>) | false} [test] returns a function that resolves to a banner
+ * @property {(draft: Draft) => (() => Promise<Report>) | false} [test] returns a function that tests the draft
  * @property {(draft: Draft, result: any) => void} [saved] runs after the form has closed
  */

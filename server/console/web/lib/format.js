@@ -112,5 +112,11 @@ export function userName(user) {
 /** principal is like userName. @param {API.Principal | undefined} user */
 export const principal = (user) => (user ? userName(userID(user)) : '–');
 
-/** clientName returns the name and ID of a client, or only its ID. @param {string | undefined} id */
-export const clientName = (id) => subjectName(`client:${id}`, id ?? '');
+/**
+ * clientName returns the name of a client, or else its ID, which is shortened if it is a hash. Anyone can register a name, so offer the ID as well.
+ * @param {string | undefined} id @param {string} [label] a name from the API, which can end with the ID
+ */
+export function clientName(id = '', label = names.get(`client:${id}`)) {
+	const name = label?.endsWith(` (${id})`) ? label.slice(0, -` (${id})`.length) : label;
+	return plain(name || id.replace(/^(dcr:[0-9a-f]{8})[0-9a-f]+$/, '$1…'));
+}

@@ -2,24 +2,29 @@
 import { useMemo } from './html.js';
 import { can, get } from './api.js';
 import { useLoad } from './data.js';
-import { merge, mergeTerms, restartedNodes } from './samples.js';
+import { lastMinute, merge, mergeTerms, minutes, restartedNodes, sampleSeconds } from './samples.js';
 
-/** @typedef {API.Numbers & {terms: import('./samples.js').Term[], restarted: {node: string, from: string}[]}} Metrics */
+/** @typedef {API.Numbers & {minutes: import('./samples.js').Minutes, period: ReturnType<typeof lastMinute>, terms: import('./samples.js').Term[], restarted: {node: string, from: string}[]}} Metrics */
 
 /**
- * useMetrics loads the whole range once, and then polls only new samples. The history is in cluster;
- * each entry of nodes has only the samples of the latest response.
+ * useMetrics loads the whole range once, and then polls only the last minute. The history is in minutes;
+ * cluster and nodes have only the samples of the latest response.
  * @param {import('../ui/plot.js').Range} range
- * @param {string} [server] adds the traffic of this server to each sample
+ * @param {string} [server] selects the traffic of this server
  * @returns {import('./data.js').Data<Metrics>}
  */
 export function useMetrics(range, server = '') {
-	const history = useMemo(() => ({ cluster: [], terms: [], restarted: null }), [range, server]);
+	const history = useMemo(() => ({ samples: new Map(), since: '', terms: [], restarted: null }), [range, server]);
+	const seconds = range.seconds + 60 + 2 * sampleSeconds; // the first point covers the minute before the range
 	return useLoad(can('metrics.show') ? `${range.name} ${server}` : '', async () => {
-		const received = await get('/v1/metrics', { since: history.cluster.at(-1)?.timestamp ?? `${range.seconds}s`, step: `${range.step}s`, server });
-		history.cluster = merge(history.cluster, received.cluster, range.seconds);
+		/** @type {API.Numbers} */
+		const received = await get('/v1/metrics', { since: history.since || `${seconds}s`, server });
+		for (const { node, samples } of received.nodes) history.samples.set(node, merge(history.samples.get(node) ?? [], samples.map((s) => s.app), seconds));
+		const period = lastMinute(received);
+		history.since = period.since ?? history.since; // each response must have every node's latest sample
+		const current = [...history.samples.keys()].map((node) => received.nodes.some((n) => n.node === node && n.samples.length > 0));
 		history.terms = mergeTerms(history.terms, received.nodes);
-		history.restarted ??= restartedNodes(received, range.step);
-		return { ...received, ...history };
+		history.restarted ??= restartedNodes(received, sampleSeconds);
+		return { ...received, terms: history.terms, restarted: history.restarted, period, minutes: minutes([...history.samples.values()], !!server, range.seconds, current) };
 	}, 10_000);
 }

@@ -26,6 +26,52 @@ export function timeSeries(samples, timeOf, step) {
 	return { times: points.map((p) => p.at), values: (/** @type {(sample: T) => number | undefined} */ f) => points.map((p) => (p.sample && f(p.sample)) ?? null) };
 }
 
+/** The seconds between two samples of a node. */
+export const sampleSeconds = 5;
+
+/** @typedef {Record<'requests' | 'errors' | 'denials' | 'p50' | 'p99' | 'sessions', (number | null)[]> & {times: number[]}} Minutes */
+
+/**
+ * minutes returns, for each sample time, the counts and the highest latencies of the preceding minute.
+ * Unlike a rate that is scaled up to a minute, a count never exceeds what happened. null is unknown.
+ * @param {API.AppSample[][]} nodes the unmerged samples of each node
+ * @param {boolean} ofServer selects the traffic of the requested server
+ * @param {number} range in seconds
+ * @param {boolean[]} [current] marks the nodes whose last sample is the present, even if their clocks are behind
+ * @returns {Minutes}
+ */
+export function minutes(nodes, ofServer, range, current = []) {
+	const perMinute = 60 / sampleSeconds;
+	const slotOf = (/** @type {API.AppSample} */ s) => Math.floor(seconds(s.timestamp) / sampleSeconds);
+	const newest = Math.max(...nodes.flatMap((samples) => samples.slice(-1).map(slotOf)));
+	const bySlot = nodes.map((samples, n) => new Map(samples.map((s, i) => {
+		const skew = current[n] ? Math.max(0, newest - slotOf(samples.at(-1)) - 1) : 0;
+		const passed = i ? seconds(s.timestamp) - seconds(samples[i - 1].timestamp) : NaN;
+		const of = ofServer ? s.server : { rate: s.messages.rate, error_rate: s.upstream_error_rate, denial_rate: s.denial_rate, p50_ms: s.p50_ms, p99_ms: s.p99_ms };
+		const started = s.messages.rate === undefined; // a node's first sample has no rates
+		const count = (/** @type {number} */ rate) => (started ? 0 : Math.round(rate * (passed > 3 * sampleSeconds ? sampleSeconds : passed)));
+		return [slotOf(s) + skew, { requests: count(of?.rate), errors: count(of?.error_rate), denials: count(of?.denial_rate), p50: of?.p50_ms, p99: of?.p99_ms, own: s.own_sessions ?? 0, sessions: s.sessions }];
+	})));
+	const slots = [...new Set(bySlot.flatMap((node) => [...node.keys()]))].sort((a, b) => a - b);
+	const points = slots.filter((slot) => slot >= newest - range / sampleSeconds).map((slot) => {
+		const ends = bySlot.map((node) => [slot, slot - 1].find((end) => node.has(end))); // a node can be about to take its sample
+		const window = bySlot.flatMap((node, n) => Array.from({ length: perMinute }, (_, age) => node.get(ends[n] - age)).filter(Boolean));
+		return { timestamp: new Date(slot * sampleSeconds * 1000).toISOString(), window, latest: bySlot.flatMap((node, n) => node.get(ends[n]) ?? []) };
+	});
+	const { times, values } = timeSeries(points, (p) => p.timestamp, sampleSeconds);
+	const known = (/** @type {number} */ n) => (Number.isFinite(n) ? n : undefined);
+	const sum = (/** @type {string} */ key) => values((p) => known(p.window.reduce((all, s) => all + s[key], 0)));
+	const peak = (/** @type {string} */ key) => values((p) => known(Math.max(...p.window.flatMap((s) => s[key] ?? []))));
+	const sessions = values((p) => Math.max(...p.latest.map((s) => s.sessions - s.own)) + p.latest.reduce((all, s) => all + s.own, 0));
+	return { times, requests: sum('requests'), errors: sum('errors'), denials: sum('denials'), p50: peak('p50'), p99: peak('p99'), sessions };
+}
+
+/** lastMinute returns the period that the counts of a response cover. @param {API.Numbers} metrics @returns {{since?: string, until?: string}} */
+export function lastMinute({ nodes }) {
+	const ends = nodes.flatMap((n) => n.samples.slice(-1).map((s) => Date.parse(s.app.timestamp)));
+	return ends.length ? { since: new Date(Math.min(...ends) - 60_000).toISOString(), until: new Date(Math.max(...ends)).toISOString() } : {};
+}
+
 /** restartedNodes returns the nodes whose samples start later than the cluster's. @param {API.Numbers} metrics @param {number} step */
 export const restartedNodes = (metrics, step) => metrics.nodes
 	.filter((n) => n.samples.length && metrics.cluster.length && seconds(n.samples[0].app.timestamp) > seconds(metrics.cluster[0].timestamp) + 3 * step)

@@ -4,6 +4,9 @@ import { can } from './api.js';
 import { linkToCalls } from './calls.js';
 import { useData } from './data.js';
 import { latency, number } from './format.js';
+import { lastMinute } from './samples.js';
+
+/** @typedef {API.UseNumbers & {period?: ReturnType<typeof lastMinute>}} Use period limits the links to the calls that were counted */
 
 /** errorsOf returns the calls that failed. The API's `errors` also includes denials and the callers' own errors. @param {API.UseNumbers | undefined} use */
 export const errorsOf = (use) => Math.max(0, (use?.errors ?? 0) - (use?.denied ?? 0) - (use?.caller_errors ?? 0));
@@ -14,21 +17,21 @@ export const attemptsOf = (use) => use.calls - use.errors + errorsOf(use);
 /** errorShare returns the percentage of attempts that failed. @param {API.UseNumbers | undefined} use */
 export const errorShare = (use) => (use && attemptsOf(use) > 0 ? (100 * errorsOf(use)) / attemptsOf(use) : undefined);
 
-/** linkedCount links a number other than 0 to the calls of a server or tool. @param {API.UseNumbers | undefined} use @param {number | undefined} n @param {string} show @param {string} [unit] */
+/** linkedCount links a number other than 0 to the calls of a server or tool. @param {Use | undefined} use @param {number | undefined} n @param {string} show @param {string} [unit] */
 function linkedCount(use, n, show, unit) {
 	const [server, ...tool] = use?.name.split('__') ?? [];
-	return linkToCalls(number(n, unit), n > 0 && server !== '_other' && { show, server, tool: tool.join('__') });
+	return linkToCalls(number(n, unit), n > 0 && server !== '_other' && { show, server, tool: tool.join('__'), ...use.period });
 }
 
-/** useTraffic returns the traffic of the last minute by name, if the user is allowed to read it. @param {'servers' | 'tools'} list @returns {Map<string, API.UseNumbers> | undefined} */
+/** useTraffic returns the traffic of the last minute by name, if the user is allowed to read it. @param {'servers' | 'tools'} list @returns {Map<string, Use> | undefined} */
 export function useTraffic(list) {
-	const { data } = useData(can('metrics.show') && '/v1/metrics', { since: '1s' }, 10_000);
-	return useMemo(() => data && new Map(data[list].map((/** @type {API.UseNumbers} */ use) => [use.name, use])), [data]);
+	const { data } = useData(can('metrics.show') && '/v1/metrics', { since: '10s' }, 10_000);
+	return useMemo(() => data && new Map(data[list].map((/** @type {API.UseNumbers} */ use) => [use.name, { ...use, period: lastMinute(data) }])), [data]);
 }
 
 /**
  * trafficColumns returns table columns for the last minute.
- * @param {(item: any) => API.UseNumbers | undefined} of returns undefined if there were no calls
+ * @param {(item: any) => Use | undefined} of returns undefined if there were no calls
  * @returns {import('../ui/table.js').Column[]}
  */
 export const trafficColumns = (of) => [

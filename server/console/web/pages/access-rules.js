@@ -10,14 +10,19 @@ import { confirm } from '../ui/dialog.js';
 import { Empty } from '../ui/page.js';
 import { List } from '../ui/table.js';
 
+/** AccessMode explains the effect of the rules. @param {{of: API.Access | undefined}} props */
+export function AccessMode({ of }) {
+	const mode = accessModes[of?.mode];
+	return mode && html`<div class="row wrap"><div class="grow"><${Banner} tone=${of.mode === 'enforce' ? undefined : 'warn'} icon="shield" title="Access mode: ${mode[0]}.">${mode[1]}<//></div>
+		<${Button} action=${editAction('access', '', 'Change mode')} /></div>`;
+}
+
 /** Rules shows one list of rules below the access mode. Other properties go to the List. @param {{kind: 'role' | 'grant' | 'block', columns: any[], [property: string]: any}} props */
 function Rules({ kind, columns, ...list }) {
 	const access = useLoad('access', getAccess, 30_000);
 	const data = useMemo(() => access.data && { items: access.data[`${kind}s`] }, [access.data]);
-	const mode = accessModes[access.data?.mode];
 	const id = (/** @type {any} */ rule) => objectName(kind, rule);
-	return html`${mode && html`<div class="row wrap"><div class="grow"><${Banner} tone=${access.data.mode === 'enforce' ? undefined : 'warn'} icon="shield" title="Access mode: ${mode[0]}.">${mode[1]}<//></div>
-			<${Button} action=${editAction('access', '', 'Change mode')} /></div>`}
+	return html`<${AccessMode} of=${access.data} />
 		<${List} ...${list} of=${{ ...access, data }} noun=${kind} id=${id} columns=${[...columns, ownerColumn(kind, id)]} toolbar=${html`<${Button} style="end wide" action=${exportAction(kind)} />`} />`;
 }
 
@@ -34,10 +39,10 @@ export const Roles = () => html`<${Rules} kind="role" label="Roles" command="mcp
 		{ title: 'Resources', style: 'text', cell: (r) => html`${codes(r.resources)}${r.when && html`<small>When <code>${plain(r.when)}</code></small>`}` },
 	]} />`;
 
-/** @param {API.Grant} g @returns {import('../ui/actions.js').Action | false} */
-const revokeAction = (g) => !ownerOf('grant', objectName('grant', g)) && { label: 'Revoke', icon: 'trash', danger: true, needs: 'access.change', run: () => confirm({
-	title: `Revoke role ${g.role}?`, text: `${subjectName(g.subject)} loses the role immediately.`, button: 'Revoke grant', danger: true, done: 'Grant revoked.',
-	command: command('mcpraft', 'auth', 'revoke', g.role, g.subject), run: () => changeAccess({ remove: { grants: [{ subject: g.subject, role: g.role }] } }),
+/** revokeAction revokes a grant, or only one of its resources. @param {API.Grant} g @param {string} [on] @returns {import('../ui/actions.js').Action | false} */
+export const revokeAction = (g, on) => !ownerOf('grant', objectName('grant', g)) && { label: 'Revoke', icon: 'trash', danger: true, needs: 'access.change', run: () => confirm({
+	title: `Revoke role ${g.role}?`, text: `${subjectName(g.subject)} loses the role${on ? ` on ${on}` : ''} immediately.`, button: 'Revoke grant', danger: true, done: 'Grant revoked.',
+	command: command('mcpraft', 'auth', 'revoke', g.role, g.subject, on && '--on', on), run: () => changeAccess({ remove: { grants: [{ subject: g.subject, role: g.role, on: on && [on] }] } }),
 }) };
 
 export const Grants = () => html`<${Rules} kind="grant" label="Grants" command="mcpraft auth export" filterLabel="Filter by subject or role"

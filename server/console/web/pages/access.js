@@ -1,4 +1,4 @@
-// The Access page: roles, grants, API tokens, blocks, the firewall and the access check.
+// The Access page: grants, roles, API tokens, blocks, the firewall and the access check.
 import { html } from '../lib/html.js';
 import { can } from '../lib/api.js';
 import { href } from '../lib/route.js';
@@ -12,8 +12,8 @@ import { Blocks, Grants, Roles } from './access-rules.js';
 import { Tokens } from './access-tokens.js';
 
 const tabs = [
-	{ name: 'roles', title: 'Roles', needs: 'access.show', View: Roles, action: () => createAction('role') },
 	{ name: 'grants', title: 'Grants', needs: 'access.show', View: Grants, action: () => createAction('grant') },
+	{ name: 'roles', title: 'Roles', needs: 'access.show', View: Roles, action: () => createAction('role') },
 	{ name: 'tokens', title: 'API tokens', needs: 'tokens.list', View: Tokens, action: () => createAction('token') },
 	{ name: 'blocks', title: 'Blocks', needs: 'access.show', View: Blocks, action: () => createAction('block') },
 	{ name: 'firewall', title: 'Firewall', needs: 'firewall.show', View: Firewall, action: () => editAction('firewall', '', 'Edit firewall') },

@@ -3,10 +3,11 @@ import { html, useEffect, useMemo, useRef, useState } from '../lib/html.js';
 import { call, can, get, me, path } from '../lib/api.js';
 import { useWriteBlocker } from '../lib/cluster.js';
 import { every, invalidate, useLoad } from '../lib/data.js';
-import { clientName, clock, command, plain, plural, principal, relative } from '../lib/format.js';
+import { clock, command, plain, plural, principal, relative } from '../lib/format.js';
 import { indent } from '../lib/json.js';
 import { href } from '../lib/route.js';
 import { Badge, Banner, Code, Facts, Icon } from '../ui/basics.js';
+import { Client } from '../ui/client.js';
 import { toast, useSubmit } from '../ui/dialog.js';
 import { Field, Input } from '../ui/inputs.js';
 import { ErrorBanner, Loaded } from '../ui/page.js';
@@ -82,7 +83,7 @@ function Request({ a }) {
 		<div class="stack pad">
 			<${Facts} of=${[
 				['Requested by', html`<b>${principal(a.user)}</b> <span class="muted">at ${clock(a.created)}</span>`],
-				['Client', clientName(a.client_id)],
+				['Client', a.client_id && html`<${Client} id=${a.client_id} />`],
 				['Tool', `${plain(a.server)} / ${plain(a.tool)}`],
 				['Guardrails', can('guardrails.list') ? html`<a class="link" href=${href('guardrails')}>${a.guardrails.join(', ')}</a>` : a.guardrails.join(', ')],
 				[a.state === 'pending' ? 'Decide by' : a.state === 'approved' ? 'Call by' : 'Expired', (isActive(a) || a.state === 'expired') && html`${clock(a.expires)} <span class="muted">(${relative(a.expires)})</span>`],

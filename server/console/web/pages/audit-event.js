@@ -3,11 +3,12 @@ import { html } from '../lib/html.js';
 import { path } from '../lib/api.js';
 import { callsHref } from '../lib/calls.js';
 import { useData } from '../lib/data.js';
-import { bytes, clientName, clock, command, latency, plain, relative, userName } from '../lib/format.js';
+import { bytes, clock, command, latency, plain, relative, userName } from '../lib/format.js';
 import { decisionText } from '../lib/guardrails.js';
 import { filterHref, href } from '../lib/route.js';
 import { denialText } from '../lib/traffic.js';
 import { Badge, Banner, Card, Code, Facts } from '../ui/basics.js';
+import { Client } from '../ui/client.js';
 import { Loaded, Page } from '../ui/page.js';
 import { Differences } from './audit-differences.js';
 
@@ -58,7 +59,7 @@ export function AuditEvent({ id }) {
 				['Task', d.task && html`<a class="link" href=${href('tasks', d.task)}>${plain(d.task)}</a>`],
 				['IP address', plain(e.ip_address)],
 				['User agent', plain(e.user_agent)],
-				['Client', clientName(d.client)],
+				['Client', d.client && html`<${Client} id=${d.client} />`],
 				['Session', d.session && html`<a class="link" href=${href('sessions', d.session)}><code>${d.session.slice(0, 8)}</code></a>`],
 				['Duration', d.ms !== undefined && latency(d.ms)],
 				['Message size', d.bytes > 0 && bytes(d.bytes)],

@@ -7,6 +7,7 @@ import { decisionText } from '../lib/guardrails.js';
 import { href } from '../lib/route.js';
 import { denialText } from '../lib/traffic.js';
 import { Badge, Banner, Code, Facts, Icon } from '../ui/basics.js';
+import { Client } from '../ui/client.js';
 
 /** @typedef {import('../ui/basics.js').Tone} Tone */
 
@@ -65,7 +66,8 @@ function factsOf(event) {
 	const names = Array.isArray(d.arguments) && d.arguments.join(', ');
 	return [
 		['User', link(hasPage ? href('users', user.slice('user:'.length)) : callsHref({ user }), userName(user))],
-		['Client', [clientOf(event), plain(event.ip_address)].filter(Boolean).join(' · ')],
+		['Client', d.client ? html`<${Client} id=${d.client} />` : clientOf(event)],
+		['IP address', plain(event.ip_address)],
 		['Time', dateAndTime.format(new Date(event.timestamp))],
 		['Endpoint', html`${d.endpoint && html`<code>${plain(d.endpoint)}</code> on `}${event.call.node}`],
 		[names ? 'Argument names' : 'Arguments', d.arguments && html`<code>${plain(names || d.arguments)}</code>`],

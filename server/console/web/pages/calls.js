@@ -52,7 +52,7 @@ const columnsOf = (filters) => [
 	{ title: `Time (${timeZone})`, style: 'muted wide', cell: (e) => clock(e.timestamp) },
 	{ title: 'User', style: 'wide', cell: (e) => html`
 		<a class="cut block" href=${callsHref({ ...filters, user: e.user, q: '', id: '' })} title=${userName(e.user)}>${userName(e.user)}</a>
-		<small class="cut">${clientOf(e)}</small>` },
+		<small class="cut" title=${plain(e.details.client)}>${clientOf(e)}</small>` },
 	{ title: 'Tool and cause', style: 'text', cell: (e) => html`
 		<a class="block" href=${callsHref({ ...filters, id: e.id })} aria-current=${e.id === filters.id ? 'true' : undefined}>
 			<code>${plain(e.call.name) || '–'}</code><small>${summaryOf(e.call)}</small></a>

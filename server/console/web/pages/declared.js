@@ -14,13 +14,13 @@ const maxColumns = 4;
 const text = (value) => (value === undefined ? '–' : typeof value === 'boolean' ? (value ? 'Yes' : 'No') : [value].flat().map(plain).join(', '));
 
 /** @param {{page: import('../shell/pages.js').PageEntry}} props */
-export default function Declared({ page: { name: plural, kind, title } }) {
+export default function Declared({ page: { name: plural, kind, title, icon } }) {
 	declareKind(kind, plural);
 	const info = useData('/v1/kinds').data?.items.find((k) => k.kind === kind);
 	const properties = Object.entries(info?.schema.properties ?? {}).filter(([, p]) => !p.writeOnly).slice(0, maxColumns);
 	return html`<${Page} title=${title} description=${info?.summary} actions=${html`<${Button} style="primary" action=${createAction(kind)} />`}>
 		<${List} of=${useAll(path`/v1/${plural}`)} label=${title} noun=${kind} command=${command('mcpraft', plural, 'ls')} id=${(o) => o.name} toolbar=${html`<${Button} style="end wide" action=${exportAction(kind)} />`}
-			empty=${html`<${Empty} icon="shield" tone="info" title="No ${plural} yet" actions=${html`<${Button} action=${createAction(kind)} />`} command=${command('mcpraft', plural, 'put', '-f', 'FILE')}>${info?.summary}<//>`}
+			empty=${html`<${Empty} icon=${icon} tone="info" title="No ${plural} yet" actions=${html`<${Button} action=${createAction(kind)} />`} command=${command('mcpraft', plural, 'put', '-f', 'FILE')}>${info?.summary}<//>`}
 			actions=${({ name, revision }) => [editAction(kind, name),
 				removeAction(kind, name, { text: 'You cannot undo this action.', command: command('mcpraft', plural, 'rm', name), run: () => call('DELETE', path`/v1/${plural}/${name}`, { revision }) })]}
 			columns=${[

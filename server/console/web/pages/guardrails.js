@@ -3,11 +3,12 @@ import { html } from '../lib/html.js';
 import { call, can, path } from '../lib/api.js';
 import { linkToCalls } from '../lib/calls.js';
 import { useAll, useData, usePages } from '../lib/data.js';
-import { clientName, command, latency, number, plain, plural, principal, sentence } from '../lib/format.js';
+import { command, latency, number, plain, plural, principal, sentence } from '../lib/format.js';
 import { actionText, checkOf } from '../lib/guardrails.js';
 import { createAction, editAction, exportAction, ownerColumn, removeAction } from '../kinds/actions.js';
 import { Button } from '../ui/actions.js';
 import { Badge, Banner, Card, Tag, Time } from '../ui/basics.js';
+import { Client } from '../ui/client.js';
 import { confirm } from '../ui/dialog.js';
 import { Empty, Loaded, Page } from '../ui/page.js';
 import { List, Pager, Table } from '../ui/table.js';
@@ -82,7 +83,7 @@ function Taints({ expected }) {
 		<${Loaded} of=${list} what="the taints" inCard>${({ items }) => (!items.length ? html`<p class="pad muted">No caller is tainted.</p>`
 			: html`<${Table} label="Tainted callers" items=${items} id=${(c) => [principal(c.user), c.client_id].filter(Boolean).join(', ')} actions=${(c) => [removeTaints(c.user)]} columns=${[
 				{ title: 'User', style: 'text', cell: (c) => html`<b>${principal(c.user)}</b>` },
-				{ title: 'Client', style: 'text wide', cell: (c) => clientName(c.client_id) || '–' },
+				{ title: 'Client', style: 'text wide', cell: (c) => (c.client_id ? html`<${Client} id=${c.client_id} />` : '–') },
 				{ title: 'Taints', style: 'text', cell: (c) => c.taints.map((t) => html`<div>${t.name} <span class="muted">expires <${Time} at=${t.expires} /></span></div>`) },
 			]} />`)}<//><//>`;
 }

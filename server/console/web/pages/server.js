@@ -6,6 +6,7 @@ import { apiText } from '../lib/cluster.js';
 import { useAll, useData } from '../lib/data.js';
 import { duration, number, plain, plural, relative, sentence } from '../lib/format.js';
 import { useMetrics } from '../lib/metrics.js';
+import { virtualsOf } from '../lib/reach.js';
 import { href, redirect, useQuery } from '../lib/route.js';
 import { addressOf, authMethods, authOf, inClients, statusOf, transports } from '../lib/servers.js';
 import { editAction, ManagedBanner, Owner, ownerOf, yamlAction } from '../kinds/actions.js';
@@ -16,6 +17,7 @@ import { Loaded, Page, Tabs } from '../ui/page.js';
 import { RangePicker, useRange } from '../ui/plot.js';
 import { ErrorPlot, LoadPlots, TrafficTiles } from '../ui/traffic.js';
 import { Connections } from './connections.js';
+import { Access } from './server-access.js';
 import { loginAction, otherActions, ServerBadge, testAction } from './server-actions.js';
 import { Cache } from './server-cache.js';
 import { Prompts, Resources, Tools, TopTools } from './server-catalog.js';
@@ -33,12 +35,13 @@ const tabsOf = (u) => [
 	can('tools.list') && { name: 'tools', title: 'Tools', count: u.catalogue?.tools, View: Tools },
 	{ name: 'prompts', title: 'Prompts', count: u.catalogue?.prompts, View: Prompts },
 	{ name: 'resources', title: 'Resources', count: (u.catalogue?.resources ?? 0) + (u.catalogue?.templates ?? 0), View: Resources },
+	{ name: 'access', title: 'Access', View: Access },
 	u.login && can('connections.list') && { name: 'connections', title: 'Connections', View: Connections },
 	u.transport === 'stdio' && { name: 'processes', title: 'Processes', View: Processes },
 	{ name: 'cache', title: 'Cache', View: Cache },
 	{ name: 'events', title: 'Events', View: Events },
 	{ name: 'settings', title: 'Settings', View: Settings },
-].filter((tab) => tab && (!inClients(u) || ['overview', 'events', 'settings'].includes(tab.name))).map((tab) => ({ ...tab, href: `${href('servers', u.alias)}?tab=${tab.name}` }));
+].filter((tab) => tab && (!inClients(u) || ['overview', 'access', 'events', 'settings'].includes(tab.name))).map((tab) => ({ ...tab, href: `${href('servers', u.alias)}?tab=${tab.name}` }));
 
 /** @param {{name: string}} props */
 export function Server({ name }) {
@@ -105,7 +108,7 @@ const reviewModes = { report: 'Changes are reported', changes: 'Changes require 
 function Details({ server: u }) {
 	const pools = useData(can('pools.list') && '/v1/pools', undefined, 10_000).data;
 	const pool = pools?.items.find((p) => p.alias === u.alias);
-	const virtuals = useAll(can('virtuals.list') && '/v1/virtuals').data?.items.filter((v) => v.items.some((item) => [u.alias, '*'].includes(item.of.split('/')[1])));
+	const virtuals = virtualsOf(useAll(can('virtuals.list') && '/v1/virtuals').data?.items ?? [], u.alias);
 	const owner = ownerOf('upstream', u.alias);
 	return html`<${Card} title="Details"><${Facts} of=${[
 		['Transport', transports[u.transport]],
@@ -117,7 +120,7 @@ function Details({ server: u }) {
 		['In flight', pool && `${number(pool.in_use)} of ${number(pool.size + pool.max_overflow)} on ${pools.node}`],
 		['Queued', pool && `${number(pool.waiting)}, with ${number(pool.refused)} rejected`],
 		['Connections', pool && plural(pool.connections ?? pool.processes ?? 0, 'open connection')],
-		['Virtual servers', virtuals?.length > 0 && virtuals.map((v, i) => html`${i > 0 && ', '}<a class="link" href=${href('virtual', v.name)}>${v.name}</a>`)],
+		['Virtual servers', virtuals.length > 0 && virtuals.map((v, i) => html`${i > 0 && ', '}<a class="link" href=${href('virtual', v.name)}>${v.name}</a>`)],
 		['Managed by', owner && html`<${Owner} of=${owner} />`],
 		['Updated', html`<${Time} at=${u.updated} />`],
 	]} /><//>`;

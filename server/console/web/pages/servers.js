@@ -1,7 +1,7 @@
 // The list of servers. #/servers/NAME is one server, and #/servers/NAME/TOOL runs a tool.
 import { html } from '../lib/html.js';
 import { useAll } from '../lib/data.js';
-import { number, plain } from '../lib/format.js';
+import { number, plain, sentence } from '../lib/format.js';
 import { href } from '../lib/route.js';
 import { addressOf, authMethods, authOf, needsAttention, statusOf } from '../lib/servers.js';
 import { trafficColumns, useTraffic } from '../lib/traffic.js';
@@ -42,7 +42,7 @@ function ServerList() {
 			columns=${[
 				{ title: 'Server', sort: (u) => u.alias, cell: (u) => html`<div class="row"><span class="avatar wide" aria-hidden="true">${u.alias[0].toUpperCase()}</span>
 					<div><a href=${href('servers', u.alias)}><b>${u.alias}</b></a><small class="cut">${plain(addressOf(u))}</small></div></div>` },
-				{ title: 'Status', sort: (u) => statusOf(u).label, cell: (u) => html`<${ServerBadge} server=${u} /><${UpdateBadge} update=${updates.get(u.alias)} />` },
+				{ title: 'Status', sort: (u) => statusOf(u).label, cell: (u) => html`<${ServerBadge} server=${u} /><${UpdateBadge} update=${updates.get(u.alias)} /><small class="cut">${sentence(statusOf(u).reason)}</small>` },
 				{ title: 'Authentication', style: 'extra', cell: (u) => (u.secret_ref ? 'Node credential' : authMethods[authOf(u)][0]) },
 				{ title: 'Tools', style: 'num wide', sort: (u) => u.catalogue?.tools ?? 0, cell: (u) => number(u.catalogue?.tools) },
 				...(traffic ? trafficColumns((u) => traffic.get(u.alias)) : []),

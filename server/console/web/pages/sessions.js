@@ -6,6 +6,7 @@ import { clientName, command, number, plain, plural, principal } from '../lib/fo
 import { filterHref, filtersOf, href } from '../lib/route.js';
 import { Button } from '../ui/actions.js';
 import { Badge, Banner, Card, Facts, Time } from '../ui/basics.js';
+import { Client } from '../ui/client.js';
 import { confirm } from '../ui/dialog.js';
 import { FilterForm, filterText } from '../ui/filter-form.js';
 import { Empty, Loaded, Page } from '../ui/page.js';
@@ -37,10 +38,10 @@ const shortID = (s) => s.id.slice(0, 8);
 /** serversOf returns the servers that a session is connected to or has state on. @param {API.Session} s */
 const serversOf = (s) => [...new Set([s.endpoint, ...(s.bindings ?? []).map((b) => b.upstream)].filter(Boolean))];
 
-/** clientOf returns the name that the client reports, or the client ID in its token. @param {API.Session} s */
+/** clientOf returns the name that the client reports, or else the name of the client in its token. @param {API.Session} s */
 function clientOf(s) {
 	const { name, title, version } = s.client_info ?? {};
-	return [title || name || s.client_id || '–', version].filter(Boolean).map(plain).join(' ');
+	return [title || name || clientName(s.client_id) || '–', version].filter(Boolean).map(plain).join(' ');
 }
 
 /** @param {{of: API.Session}} props */
@@ -115,7 +116,7 @@ function Session({ id }) {
 			<${Card} title="Details" aside=${html`<code class="muted wide">mcpraft sessions show ${shortID(s)}</code>`}><${Facts} of=${[
 				['User', html`<a class="link" href=${filterHref('sessions', { user: `${s.user.issuer}#${s.user.subject}` })}>${principal(s.user)}</a>`],
 				['Client', clientOf(s)],
-				['Client ID', clientName(s.client_id)],
+				['OAuth client', s.client_id && html`<${Client} id=${s.client_id} />`],
 				['Protocol version', plain(s.protocol)],
 				['Endpoint', plain(s.endpoint) || 'All servers'],
 				['Initialized on', s.owner_node],

@@ -3,9 +3,10 @@ import { html } from '../lib/html.js';
 import { can, get } from '../lib/api.js';
 import { csv } from '../lib/csv.js';
 import { useData } from '../lib/data.js';
-import { command, latency, number, plain, plural, sentence, subjectName } from '../lib/format.js';
+import { clientName, command, latency, number, plain, plural, sentence, subjectName } from '../lib/format.js';
 import { href, setQuery, useQuery } from '../lib/route.js';
 import { Card, download, Icon, Meter, Tile } from '../ui/basics.js';
+import { Client } from '../ui/client.js';
 import { toast } from '../ui/dialog.js';
 import { Segments, Select } from '../ui/inputs.js';
 import { Empty, Loaded, Page } from '../ui/page.js';
@@ -104,13 +105,14 @@ const nameOf = {
 	tool: (r) => r.server + (isPlaceholder(r.tool) ? ' ' : '__') + r.tool,
 	user: (r) => subjectName(r.user, r.user.replace(/^user:mcpraft#/, 'token/').replace(/^user:/, '')),
 	group: (r) => r.group.replace(/^group:[^#]*#/, ''),
-	client: (r) => r.client_name ?? r.client,
+	client: (r) => clientName(r.client, r.client_name),
 };
 
 /** @param {{row: API.UsageRow, by: string}} props */
 function Name({ row, by }) {
 	const name = html`<b title=${plain(row[by])}><bdi>${plain(nameOf[by](row))}</bdi></b>`;
 	if (isPlaceholder(row[by])) return name;
+	if (by === 'client') return html`<b class="block"><${Client} id=${row.client} label=${row.client_name} /></b>`;
 	if (by === 'server' && can('upstreams.list')) return html`<a href=${href('servers', row.server)}>${name}</a>`;
 	if (by === 'user' && !row.user.startsWith('user:mcpraft#')) return html`<a href=${href('users', row.user.replace(/^user:/, ''))}>${name}</a>`;
 	return name;

@@ -7,6 +7,7 @@ import { clock, command, plain, principal, relative, sentence, userID } from '..
 import { href } from '../lib/route.js';
 import { Button } from '../ui/actions.js';
 import { Badge, Banner, Card, Facts, Icon, Tag, Time } from '../ui/basics.js';
+import { Client } from '../ui/client.js';
 import { Loaded, Page } from '../ui/page.js';
 import { Table } from '../ui/table.js';
 import { CallStatus } from './call.js';
@@ -74,13 +75,13 @@ const Problems = ({ of }) => html`<${Card} title="Problems in the last 24 hours"
 		{ title: 'Status', cell: (e) => html`<${CallStatus} of=${e.call} />` },
 	]} />`}<//>`;
 
-/** @param {{icon: string, name: string, detail: string, children?: any}} props */
+/** @param {{icon: string, name: any, detail: string, children?: any}} props */
 const Item = ({ icon, name, detail, children }) => html`<li><div class="row"><span class="avatar" aria-hidden="true"><${Icon} name=${icon} /></span>
-	<div class="grow"><b>${plain(name)}</b><small>${plain(detail)}</small></div>${children}</div></li>`;
+	<div class="grow"><b>${name}</b><small>${plain(detail)}</small></div>${children}</div></li>`;
 
 /** @param {{of: API.UserProfile}} props */
 const Credentials = ({ of }) => html`<${Card} title="Clients and tokens">${of.sign_ins.length + of.tokens.length === 0 ? none('No clients or API tokens.') : html`<ul class="list">
-	${of.sign_ins.map((s) => html`<${Item} icon="plug" name=${s.client_name || s.client_id} detail="Signed in ${relative(s.created)} · refreshed ${relative(s.refreshed)}"><${Button} action=${endSignInAction(s)} /><//>`)}
+	${of.sign_ins.map((s) => html`<${Item} icon="plug" name=${html`<${Client} id=${s.client_id} label=${s.client_name} />`} detail="Signed in ${relative(s.created)} · refreshed ${relative(s.refreshed)}"><${Button} action=${endSignInAction(s)} /><//>`)}
 	${of.tokens.map((t) => html`<${Item} icon="key" name=${t.name} detail="API token ${userID(t.user) === userID(of.user) ? 'that acts as' : 'created by'} this user${t.expires ? ` · expires ${relative(t.expires)}` : ''}"><${Button} action=${revokeTokenAction(t)} /><//>`)}
 </ul>`}<//>`;
 

@@ -12,7 +12,7 @@ import { Icon } from '../ui/basics.js';
 import { openDialog } from '../ui/dialog.js';
 import { pageTitle } from '../ui/page.js';
 import { HealthBadge } from '../ui/status.js';
-import { groups } from './pages.js';
+import { groupOf, groups, sectionOf } from './pages.js';
 import { Search, Shortcuts } from './search.js';
 
 /** @param {{user: API.Me, pages: import('./pages.js').PageEntry[], current?: import('./pages.js').PageEntry}} props */
@@ -31,9 +31,9 @@ export function Sidebar({ user, pages, current }) {
 		<a class="brand" href="#/"><svg aria-hidden="true"><use href="#i-mark" /></svg>mcpraft</a>
 		<button type="button" class="btn" aria-keyshortcuts="/" onClick=${() => openDialog(Search, { pages })}><${Icon} name="search" />Search<kbd class="end" aria-hidden="true">/</kbd></button>
 		${groups.map((group) => {
-			const members = pages.filter((p) => p.group === group);
+			const members = pages.filter((p) => groupOf(p) === group && sectionOf(p, pages)[0] === p);
 			return html`${group && members.length > 0 && html`<small>${group}</small>`}
-				${members.map((p) => html`<a class="item" href=${href(p.name)} aria-current=${p === current ? 'page' : undefined}><${Icon} name=${p.icon} />${p.title}${p.name === 'approvals' && badge}</a>`)}`;
+				${members.map((p) => html`<a class="item" href=${href(p.name)} aria-current=${p === sectionOf(current, pages)[0] ? 'page' : undefined}><${Icon} name=${p.icon} />${p.title}${p.name === 'approvals' && badge}</a>`)}`;
 		})}
 		<footer>
 			<a class="item" href=${docs('README.md')} target="_blank" rel="noreferrer"><${Icon} name="docs" />Documentation</a><hr />

@@ -3,7 +3,7 @@ import { html, useEffect, useMemo, useState } from '../lib/html.js';
 import { can } from '../lib/api.js';
 import { cluster } from '../lib/cluster.js';
 import { useAll, useData } from '../lib/data.js';
-import { plain, principal } from '../lib/format.js';
+import { clientName, plain, principal } from '../lib/format.js';
 import { href } from '../lib/route.js';
 import { Facts, Icon } from '../ui/basics.js';
 import { CloseButton, closeDialog, Dialog, openDialog } from '../ui/dialog.js';
@@ -89,7 +89,7 @@ function useSearchable(pages) {
 		...(virtuals?.items ?? []).map((v) => ({ kind: 'Virtual server', icon: 'virtual', name: v.name, detail: v.title, link: href('virtual', v.name) })),
 		...(cluster.get().data?.members ?? []).map((m) => ({ kind: 'Node', icon: 'cluster', name: m.node, link: href('cluster', m.node) })),
 		...(tools.data?.items ?? []).map((t) => ({ kind: 'Tool', icon: 'tool', name: t.name, detail: t.title, link: t.hidden || t.held || t.withheld ? `${href('servers', t.server)}?tab=tools` : href('servers', t.server, t.own) })),
-		...(sessions?.items ?? []).map((s) => ({ kind: 'Session', icon: 'session', name: s.id.slice(0, 8), detail: [principal(s.user), s.client_info?.name ?? s.client_id].filter(Boolean).join(', '), link: href('sessions', s.id) })),
+		...(sessions?.items ?? []).map((s) => ({ kind: 'Session', icon: 'session', name: s.id.slice(0, 8), detail: [principal(s.user), s.client_info?.name ?? clientName(s.client_id)].filter(Boolean).join(', '), link: href('sessions', s.id) })),
 	], [servers, virtuals, tools.data, sessions]);
 	return { all, loading: can('tools.list') && !tools.error && (!tools.data || !!tools.data.next), partial: !!sessions?.next };
 }

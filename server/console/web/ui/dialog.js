@@ -37,7 +37,7 @@ export function Overlays() {
 		<div role="status">${shown.text && html`<div class="card toast row pad"><${Icon} name="ok" style="ok tone" />${plain(shown.text)}</div>`}</div>`;
 }
 
-/** Dialog is a modal window. The style drawer needs a body and a footer as children. @param {{title: string, style?: '' | 'large' | 'drawer', children: any}} props */
+/** Dialog is a modal window. The style drawer needs a body and a footer as children. @param {{title: string, style?: '' | 'medium' | 'large' | 'drawer', children: any}} props */
 export function Dialog({ title, style = '', children }) {
 	const ref = useRef(null);
 	const id = useId();

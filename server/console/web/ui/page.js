@@ -1,13 +1,17 @@
 // The page frame, and the loading, error and empty states.
-import { Component, html, useEffect, useLayoutEffect, useState } from '../lib/html.js';
+import { Component, createContext, html, useContext, useEffect, useLayoutEffect, useRef, useState } from '../lib/html.js';
 import { me } from '../lib/api.js';
 import { apiText } from '../lib/cluster.js';
 import { clock, command, number, plain } from '../lib/format.js';
+import { href } from '../lib/route.js';
 import { store } from '../lib/store.js';
 import { Banner, Code, Icon } from './basics.js';
 
 /** The title of the current page, for the breadcrumbs. */
 export const pageTitle = store('');
+
+/** Section provides the pages that share the current sidebar entry. */
+export const Section = createContext(/** @type {{name: string, title: string}[]} */ ([]));
 
 /** Page is the frame of every page. badge follows the title. @param {{title: string, description?: any, avatar?: any, badge?: any, actions?: any, children?: any}} props */
 export function Page({ title, description, avatar, badge, actions, children }) {
@@ -15,15 +19,24 @@ export function Page({ title, description, avatar, badge, actions, children }) {
 		pageTitle.set(plain(title));
 		document.title = `${plain(title)} · mcpraft`;
 	}, [title]);
+	const section = useContext(Section);
+	const tab = section.length > 1 && section.find((p) => p.title === title); // the page of one object has no such tabs
 	return html`<div class="head">
 		${avatar && html`<span class="avatar large info wide" aria-hidden="true">${avatar}</span>`}
 		<div class="grow"><div class="row wrap"><h1>${plain(title)}</h1>${badge}</div>${description && html`<p class="muted">${description}</p>`}</div>${actions}
-	</div>${children}`;
+	</div>${tab && html`<${Tabs} tabs=${section.map((p) => ({ ...p, href: href(p.name) }))} current=${tab.name} />`}${children}`;
 }
 
 /** Tabs links to the sections of a page. @param {{tabs: {name: string, title: string, href: string, count?: number}[], current: string}} props */
-export const Tabs = ({ tabs, current }) => html`<nav class="tabs" aria-label="Sections">${tabs.map((t) =>
-	html`<a href=${t.href} aria-current=${t.name === current ? 'page' : undefined}>${t.title}${t.count > 0 && html` <span class="count">${number(t.count)}</span>`}</a>`)}</nav>`;
+export function Tabs({ tabs, current }) {
+	const ref = useRef(null);
+	useLayoutEffect(() => { // a phone shows only some tabs
+		const tab = ref.current.querySelector('[aria-current]');
+		if (tab) ref.current.scrollLeft += tab.getBoundingClientRect().right - ref.current.getBoundingClientRect().right;
+	}, [current]);
+	return html`<nav class="tabs" aria-label="Sections" ref=${ref}>${tabs.map((t) =>
+		html`<a href=${t.href} aria-current=${t.name === current ? 'page' : undefined}>${t.title}${t.count > 0 && html` <span class="count">${number(t.count)}</span>`}</a>`)}</nav>`;
+}
 
 /** Empty explains why there is no content. Put it in a card. @param {{icon?: string, tone?: string, title: string, actions?: any, command?: string, role?: string, children?: any}} props */
 export const Empty = ({ icon, tone = '', title, actions, command, role, children }) => html`<div class="empty" role=${role}>

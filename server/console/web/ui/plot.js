@@ -43,7 +43,7 @@ export function Plot({ title, format = number, seconds, times, series, terms = [
 		observer.observe(element);
 		return () => (observer.disconnect(), current.destroy());
 	}, [useStore(theme), series.length]);
-	useEffect(() => plot.current.setData(latest.current.data), [times.length, times.at(-1), seconds, series[0].values.at(-1)]);
+	useEffect(() => plot.current.setData(latest.current.data), [times.length, times.at(-1), seconds, series.map((s) => s.values.at(-1)).join()]);
 	const described = series.map((s) => {
 		const known = s.values.filter((v) => v !== null);
 		return `${s.label}: now ${format(s.values.at(-1))}, at most ${format(known.length ? Math.max(...known) : undefined)}`;

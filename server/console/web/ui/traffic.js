@@ -1,10 +1,9 @@
 // The tiles and plots of traffic, for the whole gateway or for one server.
 import { html } from '../lib/html.js';
 import { linkToCalls } from '../lib/calls.js';
-import { clock, latency, number, plain } from '../lib/format.js';
-import { timeSeries } from '../lib/samples.js';
+import { clock, latency, number, plain, plural } from '../lib/format.js';
 import { attemptsOf, errorsOf } from '../lib/traffic.js';
-import { Tile } from './basics.js';
+import { Banner, Tile } from './basics.js';
 import { Plot } from './plot.js';
 
 /** @typedef {{metrics: import('../lib/metrics.js').Metrics, range: import('./plot.js').Range, server?: string}} Props */
@@ -12,55 +11,45 @@ import { Plot } from './plot.js';
 /** total returns the sum of a count. @param {API.UseNumbers[]} list @param {(use: API.UseNumbers) => number} count */
 export const total = (list, count) => list.reduce((sum, use) => sum + count(use), 0);
 
-/** historyOf returns the series of rates per minute and of latencies. @param {Props} props */
-function historyOf({ metrics, range, server }) {
-	const { times, values } = timeSeries(metrics.cluster, (s) => s.timestamp, range.step);
-	const of = (/** @type {API.AppSample} */ s) => (server ? s.server
-		: { rate: s.messages.rate, error_rate: s.upstream_error_rate, denial_rate: s.denial_rate, p50_ms: s.p50_ms, p99_ms: s.p99_ms });
-	const perMinute = (/** @type {string} */ key) => values((s) => of(s) && 60 * (of(s)[key] ?? 0));
-	return { times, requests: perMinute('rate'), errors: perMinute('error_rate'), denials: perMinute('denial_rate'), p50: values((s) => of(s)?.p50_ms), p99: values((s) => of(s)?.p99_ms), sessions: values((s) => s.sessions) };
-}
-
-/** TrafficTiles shows the last minute, with the history of the time range. @param {Props} props */
-export function TrafficTiles(props) {
-	const { metrics, server } = props;
-	const history = historyOf(props);
+/** TrafficTiles shows the last minute. Each value is the last point of its plot. @param {Props} props */
+export function TrafficTiles({ metrics: { minutes, period, ...metrics }, server }) {
+	const [requests, errors, denied, p50, p99, sessions] = ['requests', 'errors', 'denials', 'p50', 'p99', 'sessions'].map((key) => minutes[key].at(-1));
 	const servers = metrics.servers.filter((s) => !server || s.name === server);
-	const errors = total(servers, errorsOf);
-	const sent = total(servers, (s) => s.calls - s.denied);
-	const denied = server ? total(servers, (s) => s.denied) : total(metrics.denials, (d) => d.calls);
 	const worst = servers.toSorted((a, b) => errorsOf(b) - errorsOf(a))[0];
-	const [p50, p99] = [history.p50, history.p99].map((values) => values.findLast((v) => v !== null));
+	const attempts = total(servers, attemptsOf);
 	const users = !server && metrics.users;
-	const linked = (/** @type {number} */ n, /** @type {string} */ show) => linkToCalls(number(n), n > 0 && { show, server });
-	return html`<div class="tiles">
-		<${Tile} title="Requests" value=${linked(sent + denied, '')} unit="/min" history=${history.requests}>${users ? `From ${number(users.length)} ${users.length === 1 ? 'user' : 'users'}` : 'In the last minute'}<//>
-		<${Tile} title="Latency p99" value=${number(p99)} unit="ms" history=${history.p99}>${p99 === undefined ? 'No calls in this time range' : `p50 is ${latency(p50)}`}<//>
-		<${Tile} title="Upstream errors" value=${linked(errors, 'errors')} unit="/min" tone="bad" history=${history.errors}>
-			${!sent ? 'No calls in the last minute' : errors && !server ? `${number(errorsOf(worst))} from ${worst.name === '_other' ? 'other servers' : plain(worst.name)}` : `${number((100 * errors) / (total(servers, attemptsOf) || 1), '%')} of calls`}<//>
-		<${Tile} title="Denied by policy" value=${linked(denied, 'denied')} unit="/min" tone="deny" history=${history.denials}>Not counted as errors<//>
-		${!server && html`<${Tile} title="Active sessions" value=${number(history.sessions.at(-1))} history=${history.sessions}>On all nodes<//>`}
+	const noToken = server ? 0 : total(metrics.denials.filter((d) => d.name === 'token'), (d) => d.calls); // the Calls page omits these requests
+	const missing = metrics.nodes.filter((n) => n.problem).map((n) => `The traffic of ${n.node} is missing: ${plain(n.problem)}.`);
+	const linked = (/** @type {number} */ n, /** @type {string} */ show, text = number(n)) => linkToCalls(text, n > 0 && { show, server, ...period });
+	const [peak, unit] = latency(p99).split(' ');
+	const idle = requests === 0 ? 'No requests in the last minute' : 'In the last minute';
+	return html`${missing.length > 0 && html`<${Banner} tone="warn" title="The numbers are incomplete.">${missing.join(' ')}<//>`}<div class="tiles">
+		<${Tile} title=${server ? 'Requests' : 'Messages'} value=${server ? linked(requests, '') : number(requests)} unit="/min" history=${minutes.requests}>${users?.length ? `From ${plural(users.length, 'user')}` : 'In the last minute'}<//>
+		<${Tile} title="Upstream errors" value=${linked(errors, 'errors')} unit="/min" tone="bad" history=${minutes.errors}>
+			${!attempts ? idle : errors && !server ? `${number(errorsOf(worst))} from ${worst.name === '_other' ? 'other servers' : plain(worst.name)}` : `${number((100 * errors) / attempts, '%')} of calls`}<//>
+		<${Tile} title="Denied by policy" value=${noToken ? number(denied) : linked(denied, 'denied')} unit="/min" tone="deny" history=${minutes.denials}>
+			${noToken ? html`${plural(noToken, 'invalid token')}, ${linked(denied - noToken, 'denied', plural(denied - noToken, 'call'))}` : 'Not counted as errors'}<//>
+		<${Tile} title="Peak p99" value=${peak} unit=${unit} history=${minutes.p99}>${unit ? `Peak p50 is ${latency(p50)}` : idle}<//>
+		${!server && html`<${Tile} title="Active sessions" value=${number(sessions)} history=${minutes.sessions}>${missing.length ? 'On the nodes that responded' : 'On all nodes'}<//>`}
 	</div>`;
 }
 
 /** @param {Props} props */
-const shared = ({ metrics, range }) => ({ seconds: range.seconds, terms: metrics.terms });
+const shared = ({ metrics, range }) => ({ seconds: range.seconds, terms: metrics.terms, times: metrics.minutes.times });
 
 /** @param {Props} props */
 export function ErrorPlot(props) {
-	const { times, errors, denials } = historyOf(props);
-	return html`<${Plot} ...${shared(props)} title="Upstream errors and denials per minute" times=${times} series=${[{ label: 'Upstream errors', tone: 'bad', values: errors }, { label: 'Denied', tone: 'deny', values: denials }]} />`;
+	const { errors, denials } = props.metrics.minutes;
+	return html`<${Plot} ...${shared(props)} title="Upstream errors and denials per minute" series=${[{ label: 'Upstream errors', tone: 'bad', values: errors }, { label: 'Denied', tone: 'deny', values: denials }]} />`;
 }
 
-/** LoadPlots shows the request rate and the latency, and names the nodes whose traffic is missing. @param {Props} props */
+/** LoadPlots shows the request rate and the latency, and names the nodes whose history is short. @param {Props} props */
 export function LoadPlots(props) {
-	const { times, requests, p50, p99 } = historyOf(props);
-	const gaps = [
-		...props.metrics.nodes.filter((n) => n.problem).map((n) => `The traffic of ${n.node} is missing: ${plain(n.problem)}.`),
-		...props.metrics.restarted.filter((n) => Date.parse(n.from) / 1000 > times[0]).map((n) => `${n.node} has no data from before it started at ${clock(n.from)}.`),
-	];
+	const { times, requests, p50, p99 } = props.metrics.minutes;
+	const label = props.server ? 'Requests' : 'Messages';
+	const gaps = props.metrics.restarted.filter((n) => Date.parse(n.from) / 1000 > times[0]).map((n) => `${n.node} has no data from before it started at ${clock(n.from)}.`);
 	return html`<div class="cols even">
-		<${Plot} ...${shared(props)} title="${props.server ? 'Requests' : 'Messages'} per minute" times=${times} series=${[{ label: props.server ? 'Requests' : 'Messages', values: requests }]} />
-		<${Plot} ...${shared(props)} title="Latency" format=${latency} times=${times} series=${[{ label: 'p99', values: p99 }, { label: 'p50', values: p50 }]} />
+		<${Plot} ...${shared(props)} title="${label} per minute" series=${[{ label, values: requests }]} />
+		<${Plot} ...${shared(props)} title="Peak latency per minute" format=${latency} series=${[{ label: 'p99', values: p99 }, { label: 'p50', values: p50 }]} />
 	</div>${gaps.length > 0 && html`<small>${gaps.join(' ')}</small>`}`;
 }
