@@ -1,6 +1,6 @@
 // Tests a new user's path from an empty cluster to a working client, and then the console during failures.
 import assert from 'node:assert/strict';
-import { api, callTool, choose, click, code, finish, go, inspect, loaded, mcpraft, open, ready, roles, shell, signIn, step } from './harness.mjs';
+import { addServer, api, callTool, choose, click, code, finish, go, inspect, loaded, mcpraft, open, ready, roles, shell, signIn, step } from './harness.mjs';
 import { hostileServer, listen, markup, mcp, oauthServer, tool } from './servers.mjs';
 
 const { token, nodes } = ready();
@@ -27,11 +27,9 @@ assert.ok(first.bytes > 30_000 && first.bytes <= 150_000);
 
 step('add a server after a connection test');
 await page.getByText('No servers yet').waitFor();
-await click(page, 'Add server');
-await dialog.getByLabel('Name', { exact: true }).fill('demo');
-await dialog.getByLabel('URL', { exact: true }).fill(`${await listen(() => ({ status: 404 }))}/mcp`);
-await click(dialog, 'Test connection');
+await addServer(page, `${await listen(() => ({ status: 404 }))}/mcp`);
 await dialog.getByText('Connection failed.').waitFor();
+await dialog.getByLabel('Name', { exact: true }).fill('demo');
 await dialog.getByLabel('URL', { exact: true }).fill(demoURL);
 await click(dialog, 'Test connection');
 await dialog.getByText('lists 7 tools').waitFor();
@@ -51,12 +49,10 @@ await inspect(page, 'tool');
 
 step('add a server that requires OAuth');
 await go(page, '#/servers');
-await click(page, 'Add server');
-await dialog.getByLabel('Name', { exact: true }).fill('notes');
-await dialog.getByLabel('URL', { exact: true }).fill(await oauthServer());
-await click(dialog, 'Test connection');
+await addServer(page, await oauthServer());
 await dialog.getByText('It requires OAuth.').waitFor();
-await dialog.getByLabel('OAuth, shared account').check();
+await dialog.getByLabel('Name', { exact: true }).fill('notes');
+await dialog.getByLabel('Authentication').selectOption('OAuth, shared account');
 await click(dialog, 'Add server');
 const [providerTab] = await Promise.all([page.context().waitForEvent('page'), dialog.getByRole('link', { name: /^Sign in at/ }).click()]);
 await page.getByText('Account connected to notes.').waitFor();

@@ -60,6 +60,7 @@ async function check(title, test) {
 const button = (name) => () => click(page, name);
 const inDialog = (name) => () => click(dialog, name);
 const menu = (object, action = 'Edit') => () => choose(page, object, action);
+const allSettings = async () => (await click(page, 'Add server'), await click(dialog, 'Enter all settings'));
 const toggle = (label) => () => dialog.getByLabel(label).first().click();
 const advanced = () => dialog.getByText('Advanced').click();
 
@@ -71,7 +72,7 @@ await check('edit a credential', {
 	undo: 'printenv SECRET | mcpraft credentials add key --header X-Api-Key --value-file - --if-revision $(mcpraft credentials show key -o json | sed -n \'s/.*"revision": *\\([0-9]*\\).*/\\1/p\')',
 });
 await check('add a server', {
-	hash: '#/servers', open: button('Add server'), undo: 'mcpraft upstreams rm crm', want: /header-crm.*it's/,
+	hash: '#/servers', open: allSettings, undo: 'mcpraft upstreams rm crm', want: /header-crm.*it's/,
 	values: {
 		name: 'crm', url: demoURL, auth: 'API key or header', header: 'X-Token', secret: process.env.SECRET, pin: 'changes', request_timeout: '45s', advanced, 'health_check.threshold': '5', 'pool.size': '8',
 		metadata: "team=it's $HOME\nyes=no", rule: inDialog('Add cache rule'), 'cache.0.what': 'Tool', 'cache.0.name': 'add', 'cache.0.ttl': '5m', share: toggle('Treat as read-only'),
@@ -85,7 +86,7 @@ await check('switch a server to a stored credential', {
 	hash: '#/servers/crm', open: button('Edit'), values: { auth: 'Stored credential', credential: 'key' }, want: /"credential":"key"/, undo: 'mcpraft upstreams set crm --header "X-Token: $SECRET"',
 });
 await check('add a server with OAuth', {
-	hash: '#/servers', open: button('Add server'), values: { name: 'notes', url: await oauthServer(), auth: 'OAuth, per user', scopes: 'read' }, undo: 'mcpraft upstreams rm notes', want: /login-notes/,
+	hash: '#/servers', open: allSettings, values: { name: 'notes', url: await oauthServer(), auth: 'OAuth, per user', scopes: 'read' }, undo: 'mcpraft upstreams rm notes', want: /login-notes/,
 });
 await check('edit a server with OAuth', {
 	hash: '#/servers/notes', open: button('Edit'), values: { scopes: 'read\nwrite' }, undo: 'mcpraft upstreams set notes --scope read', want: /"write"/,
@@ -224,6 +225,7 @@ await page.route(/\/v1\/notices/, (route) => {
 	return route.fulfill({ json: { items: notices } });
 });
 await page.reload();
+await go(page, '#/settings');
 await page.getByRole('link', { name: 'Notices' }).click();
 await click(page, 'Create notice');
 await fill({ name: 'sunday', text: 'Maintenance', level: 'Warning', extra: () => dialog.getByLabel('Extra').fill('{"a": [1]}') });

@@ -1,6 +1,6 @@
 // Adds a server from a registry, edits it, and follows its update notices.
 import assert from 'node:assert/strict';
-import { click, code, finish, go, inspect, mcpraft, open, ready, shell, signIn, step } from './harness.mjs';
+import { addServer, click, code, finish, go, inspect, mcpraft, open, ready, shell, signIn, step } from './harness.mjs';
 import { listen, markup, mcp, tool } from './servers.mjs';
 
 const remote = await listen((r) => (r.path === '/eu' && r.headers['x-key'] === 'planted' ? mcp(r, { tools: [tool('find')] }) : { status: 401 }));
@@ -24,10 +24,7 @@ const originOf = async (/** @type {string} */ name) => JSON.parse(await mcpraft(
 step('search');
 await page.evaluate(() => (location.hash = '#/servers'));
 await signIn(page, token);
-await click(page, 'Add server');
-await click(dialog, 'Search registries');
-await dialog.getByLabel('Search', { exact: true }).fill('tracker');
-await click(dialog, 'Search');
+await addServer(page, 'tracker');
 await dialog.getByText('malformed entries').waitFor();
 await inspect(page, 'registry-search');
 

@@ -1,7 +1,7 @@
 // Saves the screenshots for the documentation in the directory CONSOLE_SCREENSHOTS, after five minutes of real traffic.
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { api, callTool, click, finish, go, loaded, mcpraft, open, ready, signIn } from './harness.mjs';
+import { addServer, api, callTool, finish, go, loaded, mcpraft, open, ready, signIn } from './harness.mjs';
 import { listen, mcp, tool } from './servers.mjs';
 
 const seconds = 300;
@@ -47,13 +47,9 @@ await go(page, '#/overview?range=5m');
 await page.getByText('from billing').waitFor();
 await save('overview', 1120);
 await go(page, '#/servers');
-await click(page, 'Add server');
-await page.getByLabel('Name', { exact: true }).fill('notes');
-await page.getByLabel('URL', { exact: true }).fill(`${origin}/notes/mcp`);
-await page.getByLabel('Tool definition changes').selectOption('changes');
-await click(page, 'Test connection');
+await addServer(page, `${origin}/notes/mcp`);
 await page.getByText('Server reachable.').waitFor();
-await save('add-server', 1000);
+await save('add-server', 620);
 await page.keyboard.press('Escape');
 await page.emulateMedia({ colorScheme: 'dark' });
 await go(page, '#/cluster?range=5m');

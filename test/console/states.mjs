@@ -6,7 +6,7 @@ const { token } = ready();
 const { others: [here] } = await roles();
 const rest = ready().nodes.filter((n) => n.id !== here.id);
 const emptyLists = ['overview', 'servers', 'virtual', 'tools', 'sessions', 'access/grants', 'access/tokens', 'access/blocks', 'access/firewall', 'credentials', 'credentials/connections', 'limits', 'guardrails', 'approvals', 'tasks'];
-const pages = [...emptyLists, 'audit', 'calls', 'access/roles', 'cluster', 'backups', 'settings', 'servers/demo', 'servers/demo/add', 'approvals/a-1', `cluster/${here.id}`];
+const pages = [...emptyLists, 'audit', 'calls', 'access/roles', 'cluster', 'backups', 'settings', 'servers/demo', 'servers/demo?tab=access', 'servers/demo/add', 'approvals/a-1', `cluster/${here.id}`];
 const dataRoutes = /\/v1\/(?!me\b|kinds\b)|\/mcp$/;
 
 /** everywhere opens each page, waits for the state, and inspects the page. @param {import('./harness.mjs').Page} page @param {string} state @param {(name: string) => import('playwright-core').Locator} expected */
@@ -16,7 +16,7 @@ async function everywhere(page, state, expected, names = pages) {
 		await go(page, `#/${name}`);
 		await expected(name).first().waitFor().catch((e) => assert.fail(`${name}, ${state}: ${e.message}`));
 		if (state !== 'loading') await loaded(page);
-		await inspect(page, `${state}-${name.replaceAll('/', '-')}`);
+		await inspect(page, `${state}-${name.replace(/\W+/g, '-')}`);
 	}
 }
 
@@ -58,7 +58,7 @@ await everywhere(page, 'viewer', (name) => (['audit', 'calls'].includes(name) ? 
 for (const name of pages) {
 	await go(page, `#/${name}`);
 	await loaded(page);
-	assert.deepEqual(await page.getByRole('main').getByRole('button', { name: /^(Add|Create|Edit|Change|Import|Hide|Clear cache|Transfer)/ }).allInnerTexts(), [], `${name} offers a viewer changes`);
+	assert.deepEqual(await page.getByRole('main').getByRole('button', { name: /^(Add|Create|Edit|Change|Import|Grant|Hide|Clear cache|Transfer)/ }).allInnerTexts(), [], `${name} offers a viewer changes`);
 }
 await mcpraft('auth', 'roles', 'put', 'sessions', '--permissions', 'sessions.list', '--on', '*');
 await mcpraft('token', 'roles', 'guest', '--role', 'sessions');
