@@ -36,7 +36,8 @@ type App struct {
 	Dial   func(ctx context.Context, addr string) (net.Conn, error)
 	Listen func(addr string) (net.Listener, error)
 
-	names nameCache
+	names    nameCache
+	fromInit initEvidence
 }
 
 // OpenPort listens on a TCP address.

@@ -41,12 +41,20 @@ func (a *App) WithClient(cmd *cobra.Command, f func(context.Context, *adminapi.C
 
 // Client returns an admin API client for addrs, using the token and certificates of t.
 func (t Target) Client(timeout time.Duration, addrs ...string) (*adminapi.Client, error) {
+	return t.ClientWith(t.CurrentToken, timeout, addrs...)
+}
+
+// ClientWith is like Client, but calls token for the token of each HTTP request.
+func (t Target) ClientWith(token func() string, timeout time.Duration, addrs ...string) (*adminapi.Client, error) {
 	config, err := t.TLS()
 	if err != nil {
 		return nil, err
 	}
+	if config != nil && t.fromInit != nil {
+		config.VerifyConnection = t.fromInit.checkConnection
+	}
 	return adminapi.New(adminapi.Config{
-		Addrs: Map(addrs, t.URL), Token: t.Token, CurrentToken: t.CurrentToken, TLS: config, Dial: t.Dial,
+		Addrs: Map(addrs, t.URL), Token: t.Token, CurrentToken: token, TLS: config, Dial: t.Dial,
 		Timeout: timeout, Override: t.override, Named: t.named,
 	})
 }

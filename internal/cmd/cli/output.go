@@ -68,6 +68,9 @@ func (a *App) Show(value any, human func(*Page)) error {
 		}
 	}
 	_, err := a.Stdout.Write(b.Bytes())
+	if a.Flags.Output == FormatTable {
+		a.noteInitAdvice(b.Bytes())
+	}
 	return err
 }
 
@@ -90,17 +93,25 @@ func (a *App) Fail(err error) {
 		e = new(*e)
 		e.Message = e.Error()
 	}
+	var report string
+	if r, ok := errors.AsType[interface {
+		error
+		Report() string
+	}](err); ok {
+		report = "\n" + strings.TrimSuffix(r.Report(), "\n\n")
+	}
+	if advice := a.initAdvice(e.Message + "\n" + e.Hint + report); advice != "" && !strings.Contains(e.Hint, "mcpraft init") {
+		e = new(*e)
+		e.Hint = strings.TrimPrefix(e.Hint+"; "+advice, "; ")
+	}
 	if a.Flags.Output == FormatJSON {
 		a.failJSON(e)
 		return
 	}
 	p := &Page{W: a.Stderr, Color: a.Color(a.Stderr)}
 	p.Line("%s %s", p.Paint(Red, "error:"), EscapeLines(e.Message))
-	if report, ok := errors.AsType[interface {
-		error
-		Report() string
-	}](err); ok {
-		p.Line("\n%s", EscapeLines(strings.TrimSuffix(report.Report(), "\n\n")))
+	if len(report) > 1 {
+		p.Line("\n%s", EscapeLines(report[1:]))
 	}
 	if e.Hint != "" {
 		p.Line("%s %s", p.Paint(Bold, "hint:"), Escape(e.Hint))
@@ -132,7 +143,9 @@ func (a *App) Note(format string, args ...any) {
 		a.MidLine = false
 		fmt.Fprintln(a.Stderr)
 	}
-	(&Page{W: a.Stderr}).Line(format, args...)
+	var line bytes.Buffer
+	(&Page{W: io.MultiWriter(a.Stderr, &line)}).Line(format, args...)
+	a.noteInitAdvice(line.Bytes())
 }
 
 // Color reports whether output to w may use color.

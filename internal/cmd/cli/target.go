@@ -56,6 +56,7 @@ type Target struct {
 	renewal  *renewal // nil unless Token comes from a sign-in
 	override bool     // see adminapi.Config.Override
 	named    func(adminapi.Names)
+	fromInit *initEvidence // nil unless the target comes from App.Target
 }
 
 // Target resolves the cluster to use. For both address and token, the precedence is flag,
@@ -118,7 +119,8 @@ func (a *App) Target() (Target, error) {
 	if len(t.Addresses) == 0 {
 		t.Addresses = []string{DefaultAddr}
 	}
-	t.Dial = a.Dial
+	t.Dial, t.fromInit = a.Dial, &a.fromInit
+	a.fromInit.checkCAFile(t.CAFile)
 	if t.renewal != nil {
 		t.Token, err = t.renewal.token()
 	}

@@ -29,7 +29,9 @@ func (f *ConfigFlags) Given() bool { return len(f.Files)+len(f.Set) > 0 }
 // Load reads the configuration as a node on this machine would: files, then the environment, then
 // --set. args names additional files.
 func (f *ConfigFlags) Load(a *cli.App, args ...string) (*config.Loaded, error) {
-	return config.Load(config.Layers{Files: slices.Concat(f.Files, args), Environ: a.Environ(), Set: f.Set})
+	files := slices.Concat(f.Files, args)
+	a.CheckGenerated(files)
+	return config.Load(config.Layers{Files: files, Environ: a.Environ(), Set: f.Set})
 }
 
 // OpenDestination opens the backup destination that d describes.

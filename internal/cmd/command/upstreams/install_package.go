@@ -202,7 +202,7 @@ func (in *installation) definition() string {
 		if name, value, _ := strings.Cut(variable, "="); in.isPublic(name, value) {
 			c.Env = append(c.Env, variable)
 		} else {
-			c.EnvFiles = append(c.EnvFiles, name+"="+prefix+"."+name)
+			c.EnvFiles = append(c.EnvFiles, name+"="+prefix+"."+name+secretSuffix(in.save.app))
 		}
 	}
 	text, _ := strictyaml.Marshal(map[string]any{"upstreams": map[string]any{"commands": map[string]config.Command{in.spec.Command: c}}}) // it is plain data

@@ -377,7 +377,7 @@ func (r *importRun) pointsToCluster(e clientfile.Entry) bool {
 func (r *importRun) explainCommand(s clientfile.Named, unresolved []workspace.Placeholder, i *imported, envErr error) {
 	alias, command := i.Alias, commandName(i.Alias)
 	i.skip("it is a stdio server, whose command must be in the nodes' configuration")
-	i.Config = commandConfig(command, s)
+	i.Config = commandConfig(r.app, command, s)
 	var lines strings.Builder
 	lines.WriteString("add these lines to the nodes' configuration")
 	if envErr != nil {
@@ -566,7 +566,7 @@ const commandsHead = "upstreams:\n  commands:\n"
 
 // commandConfig returns the node configuration for a stdio server. Environment values may be
 // secret, so it refers to files on the nodes instead.
-func commandConfig(name string, s clientfile.Named) string {
+func commandConfig(a *cli.App, name string, s clientfile.Named) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, commandsHead+"    %s:\n      command: %s\n", name, mcp.Quote(s.Command))
 	if len(s.Args) > 0 {
@@ -577,7 +577,7 @@ func commandConfig(name string, s clientfile.Named) string {
 	}
 	if len(s.Env) > 0 {
 		names := cli.Map(slices.Sorted(maps.Keys(s.Env)), func(variable string) string {
-			return string(mcp.Quote(variable + "=/etc/mcpraft/" + name + "." + variable))
+			return string(mcp.Quote(variable + "=/etc/mcpraft/" + name + "." + variable + secretSuffix(a)))
 		})
 		fmt.Fprintf(&b, "      env_files: [%s]  # files that contain the values, readable only by the node\n", strings.Join(names, ", "))
 	}

@@ -120,9 +120,18 @@ func newRemoteCommandError(cmd *cobra.Command, save *upstreamSave) error {
 		s.Env[name] = value
 	}
 	command := strings.ReplaceAll(alias, "-", "_") // configuration names cannot contain "-"
-	lines, with := commandConfig(command, s)+save.sandbox.configLine(), "--command "+command
+	lines, with := commandConfig(save.app, command, s)+save.sandbox.configLine(), "--command "+command
 	if save.accounts != nil && save.accounts.key != "" {
 		lines, with = lines+"\n      personal_env: "+save.accounts.key, with+" --personal-key "+keyInEnv
+	}
+	if dir, ok := save.app.InitDirectory(); ok {
+		define := fmt.Sprintf("merge the lines into %[1]s/%[2]s, put any env_files in %[1]s/secrets, run mcpraft init %[1]s", dir, cli.SharedFile)
+		e := &remoteCommandError{fault.New(fault.Unsupported, "cannot add a program directly: the nodes' configuration comes from mcpraft init").WithDetail("config", lines), lines}
+		if save.sandbox.empty() && with == "--command "+command {
+			define, e.lines = "run "+initCommandLine(dir, command, s.Env, program), ""
+		}
+		e.err.WithHint("%s; %s, then run: %s", define, cli.InstallBundles, rebuildCommandLine(cmd, alias, with))
+		return e
 	}
 	apply := "run mcpraft config reload"
 	if len(s.Env) > 0 { // a new path in env_files does not reload
@@ -134,6 +143,25 @@ func newRemoteCommandError(cmd *cobra.Command, save *upstreamSave) error {
 			WithDetail("config", lines),
 		lines,
 	}
+}
+
+// initCommandLine returns the command that adds a program to the directory of mcpraft init. It omits
+// the values of the variables, which may be secret.
+func initCommandLine(dir, command string, env map[string]string, program []string) string {
+	line := "mcpraft init " + dir + " --command " + command
+	for _, name := range slices.Sorted(maps.Keys(env)) {
+		line += " --env " + shell.Quote(name)
+	}
+	return line + " -- " + strings.Join(cli.Map(program, shell.Quote), " ")
+}
+
+// secretSuffix returns the end of a secret file's name. A bundle of mcpraft init includes a file only
+// if its name has that suffix.
+func secretSuffix(a *cli.App) string {
+	if _, ok := a.InitDirectory(); ok {
+		return ".secret"
+	}
+	return ""
 }
 
 // rebuildCommandLine rebuilds the command line without the program and its related flags. with
