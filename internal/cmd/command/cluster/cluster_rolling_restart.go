@@ -27,6 +27,7 @@ const installedConfig = "/etc/mcpraft/mcpraft.yaml"
 type rollingRestartFlags struct {
 	config      nodeconf.ConfigFlags
 	node        string
+	previous    string // file with the token that the nodes accept until they restart
 	wait, grace time.Duration
 	dryRun      bool
 }
@@ -75,6 +76,7 @@ The exit code is the command's exit code, or 9 if waiting for the lock or the no
 	cmd.Flags().StringVar(&f.node, "node", "", "`NODE` to restart (default: the node in the configuration, or the node on this machine)")
 	cli.DurationVar(cmd.Flags(), &f.wait, "wait", 15*time.Minute, "how long to wait for the restart lock, and then for the node to rejoin")
 	cli.DurationVar(cmd.Flags(), &f.grace, "grace", 10*time.Second, "how long to wait for the node to stop after the command exits, as with reboot")
+	cmd.Flags().StringVar(&f.previous, "previous-token-file", "", "after a change of the bootstrap token, `FILE` with the token that nodes accept until they restart")
 	cli.AddDryRun(cmd, &f.dryRun)
 	_ = cmd.RegisterFlagCompletionFunc("node", cli.ForFlag(a.Completer(completeMembers)))
 	return cmd
@@ -90,7 +92,13 @@ func rollingRestart(ctx context.Context, a *cli.App, f *rollingRestartFlags, arg
 	if err != nil {
 		return err
 	}
-	own, err := t.Client(a.Flags.Timeout, t.Addresses...)
+	var previous string
+	if f.previous != "" {
+		if previous, err = a.ReadToken(f.previous); err != nil {
+			return err
+		}
+	}
+	own, err := newEitherToken(a, t, previous, t.Addresses)
 	if err != nil {
 		return err
 	}
@@ -107,7 +115,7 @@ func rollingRestart(ctx context.Context, a *cli.App, f *rollingRestartFlags, arg
 				WithHint("reinstall %s, which the node is running now, or install a later release", status.Version)
 		}
 	}
-	all, err := t.Client(a.Flags.Timeout, t.WithMembers(status.Members)...)
+	all, err := newEitherToken(a, t, previous, t.WithMembers(status.Members))
 	if err != nil {
 		return err
 	}
