@@ -19,7 +19,7 @@ import (
 )
 
 // check returns the staged configuration if the node can start with it and loses no data.
-func (m *machine) check(ctx context.Context, files Files, progress io.Writer) (*config.Config, error) {
+func (m *machine) check(ctx context.Context, files Files, progress io.Writer) (*config.Loaded, error) {
 	if err := m.validate(ctx, files, progress); err != nil {
 		return nil, err
 	}
@@ -30,7 +30,10 @@ func (m *machine) check(ctx context.Context, files Files, progress io.Writer) (*
 	if err := m.checkDataDir(&staged.Config); err != nil {
 		return nil, err
 	}
-	return &staged.Config, m.checkKeys(files)
+	if err := m.checkKeys(files); err != nil {
+		return nil, err
+	}
+	return staged, m.checkTrust(ctx, staged.Config.Node.DataDir)
 }
 
 func (m *machine) load(path ...string) (*config.Loaded, error) {

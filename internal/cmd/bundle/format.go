@@ -69,9 +69,13 @@ func (f Files) names() []string { return slices.Sorted(maps.Keys(f)) }
 func (f Files) manifest() []byte {
 	text := []byte(versionLine)
 	for _, name := range f.names() {
-		text = fmt.Appendf(text, "%x  %s\n", sha256.Sum256(f[name]), name)
+		text = append(text, f.manifestLine(name)...)
 	}
 	return text
+}
+
+func (f Files) manifestLine(name string) string {
+	return fmt.Sprintf("%x  %s\n", sha256.Sum256(f[name]), name)
 }
 
 // Encode returns the bundle. The same files always produce the same bytes.

@@ -24,7 +24,16 @@ const (
 	// restartMarker exists while the running node may lack an installed secret. It lets a repeated
 	// installation finish an interrupted one, although the files no longer differ.
 	restartMarker = ".restart-needed"
+
+	// previousToken holds the replaced bootstrap token until the node has restarted.
+	previousToken = ".previous-token"
 )
+
+// Options modifies Install.
+type Options struct {
+	DryRun bool
+	Force  bool // replace files that were edited on the node
+}
 
 // An installation is the result of Install.
 type installation struct {
@@ -33,11 +42,15 @@ type installation struct {
 	Changed []string `json:"changed"`
 	Service string   `json:"service,omitempty"` // started, reloaded or restarted
 	DryRun  bool     `json:"dry_run,omitempty"`
+
+	// Saved lists the replaced files that are not known to come from a bundle. SavedIn has their copies.
+	Saved   []string `json:"saved,omitempty"`
+	SavedIn string   `json:"saved_in,omitempty"`
 }
 
 // Install installs the bundle in file ("-" is standard input), and starts, reloads or restarts the
 // node. A rejected bundle changes nothing, and an interrupted installation can be repeated.
-func Install(ctx context.Context, a *cli.App, file string, dryRun bool) error {
+func Install(ctx context.Context, a *cli.App, file string, o Options) error {
 	in := a.Stdin
 	if file != "-" {
 		f, err := os.Open(file)
@@ -57,7 +70,7 @@ func Install(ctx context.Context, a *cli.App, file string, dryRun bool) error {
 	if err != nil {
 		return err
 	}
-	result, err := m.install(ctx, files, dryRun, a.Stderr)
+	result, err := m.install(ctx, files, o, a.Stderr)
 	if err != nil {
 		return err
 	}
@@ -68,6 +81,9 @@ func (r *installation) draw(p *cli.Page) {
 	changed := cli.FirstNonEmpty(strings.Join(r.Changed, ", "), "no files")
 	if r.DryRun {
 		p.Line("the bundle of %s is valid; it would change %s in %s", r.Node, changed, Dir)
+		if len(r.Saved) > 0 {
+			p.Line("it would save a copy of %s, which may have been edited", strings.Join(r.Saved, ", "))
+		}
 		return
 	}
 	p.Line("%s %s of cluster %s; changed %s in %s", r.Service, r.Node, r.Cluster, changed, Dir)
@@ -75,7 +91,7 @@ func (r *installation) draw(p *cli.Page) {
 
 func (m *machine) path(names ...string) string { return filepath.Join(m.dir, filepath.Join(names...)) }
 
-func (m *machine) install(ctx context.Context, files Files, dryRun bool, progress io.Writer) (*installation, error) {
+func (m *machine) install(ctx context.Context, files Files, o Options, progress io.Writer) (*installation, error) {
 	dir, err := os.Open(m.dir)
 	if err != nil {
 		return nil, fault.New(fault.Precondition, "cannot install the bundle: %v", err).WithHint("reinstall the package, which creates the directory")
@@ -88,26 +104,37 @@ func (m *machine) install(ctx context.Context, files Files, dryRun bool, progres
 	if err := m.stage(files); err != nil {
 		return nil, err
 	}
-	c, err := m.check(ctx, files, progress)
+	staged, err := m.check(ctx, files, progress)
 	if err != nil {
 		return nil, err
 	}
-	r := &installation{Node: c.Node.Name, Cluster: c.Cluster.Name, DryRun: dryRun}
-	r.Changed = slices.DeleteFunc(files.names(), func(name string) bool {
-		installed, err := os.ReadFile(m.path(name))
-		return err == nil && bytes.Equal(installed, files[name])
-	})
-	if dryRun {
+	old, changed, err := m.readInstalled(files)
+	if err != nil {
+		return nil, err
+	}
+	foreign, err := m.checkEdits(old, staged, o.Force)
+	if err != nil {
+		return nil, err
+	}
+	c := &staged.Config
+	r := &installation{Node: c.Node.Name, Cluster: c.Cluster.Name, Changed: changed, Saved: foreign.names(), DryRun: o.DryRun}
+	if o.DryRun {
 		return r, nil
 	}
-	if err := errors.Join(m.replace(files, r.Changed), dir.Sync()); err != nil {
+	if len(foreign) > 0 {
+		if r.SavedIn, err = m.saveCopies(foreign); err != nil {
+			return nil, err
+		}
+		fmt.Fprintf(progress, "saved a copy of %s, which may have been edited, in %s\n", strings.Join(r.Saved, ", "), r.SavedIn)
+	}
+	if err := errors.Join(m.replace(files, old, changed), dir.Sync()); err != nil {
 		return nil, err
 	}
 	if r.Service, err = m.activate(ctx, c.Node.DataDir, progress); err != nil {
 		return nil, fault.New(fault.Unavailable, "the files are installed, but %s was not %s: %v", r.Node, r.Service, err).
-			WithHint("see journalctl -u mcpraft, and repeat this command; after a change of the token or the admin port, first run systemctl restart mcpraft")
+			WithHint("see journalctl -u mcpraft, and repeat this command; if it cannot reach the running node, as after a change of the admin port, first run systemctl restart mcpraft")
 	}
-	return r, os.RemoveAll(m.path(restartMarker))
+	return r, errors.Join(os.RemoveAll(m.path(restartMarker)), os.RemoveAll(m.path(previousToken)))
 }
 
 // stage writes the files to the staging directory, with their final owners and modes.
@@ -139,9 +166,17 @@ func (m *machine) share(path string, mode os.FileMode) error {
 
 // replace moves all staged files into place, which also repairs their modes. The configuration is
 // last, so that it never names a missing file.
-func (m *machine) replace(files Files, changed []string) error {
+func (m *machine) replace(files, old Files, changed []string) error {
+	if err := m.record(files, false); err != nil {
+		return err
+	}
+	if token := bytes.TrimSpace(old[Token]); len(token) > 0 && !m.has(previousToken) { // otherwise the node still uses the earlier token
+		if err := cli.WritePrivate(m.path(previousToken), token); err != nil {
+			return err
+		}
+	}
 	reloadable := []string{Config, CACert, NodeCert, NodeKey}
-	if slices.ContainsFunc(changed, func(name string) bool { return !slices.Contains(reloadable, name) }) {
+	if m.dropsCA() || slices.ContainsFunc(changed, func(name string) bool { return !slices.Contains(reloadable, name) }) {
 		if err := cli.WritePrivate(m.path(restartMarker), nil); err != nil {
 			return err
 		}
@@ -152,7 +187,12 @@ func (m *machine) replace(files Files, changed []string) error {
 			return err
 		}
 	}
-	return os.RemoveAll(m.path(stagingDir))
+	return errors.Join(m.record(files, true), os.RemoveAll(m.path(stagingDir)))
+}
+
+func (m *machine) has(name string) bool {
+	_, err := os.Stat(m.path(name))
+	return err == nil
 }
 
 // activate makes the node use the installed files. It also returns the action if the action failed.
@@ -165,10 +205,10 @@ func (m *machine) activate(ctx context.Context, dataDir string, progress io.Writ
 	if !raftnode.InCluster(dataDir) {
 		return "started", run("systemctl", "restart", unit)
 	}
-	if run("systemctl", "is-active", "--quiet", unit) != nil {
+	if !m.isRunning(ctx) {
 		return "started", run("systemctl", "start", unit)
 	}
-	if _, err := os.Stat(m.path(restartMarker)); err != nil {
+	if !m.has(restartMarker) {
 		output := cli.TailBuffer{Limit: maxOutputBytes} // hidden if it asks for the restart that follows
 		if err := m.run(ctx, false, &output, program, "config", "reload", "--config", m.path(Config)); !errors.Is(err, cli.ExitDegraded) {
 			fmt.Fprint(progress, output.String())
@@ -180,5 +220,9 @@ func (m *machine) activate(ctx context.Context, dataDir string, progress io.Writ
 			}
 		}
 	}
-	return "restarted", run(program, "cluster", "in-turn", "--config", m.path(Config), "--", "systemctl", "restart", unit)
+	inTurn := []string{program, "cluster", "in-turn", "--config", m.path(Config)}
+	if m.has(previousToken) {
+		inTurn = append(inTurn, "--previous-token-file", m.path(previousToken))
+	}
+	return "restarted", run(append(inTurn, "--", "systemctl", "restart", unit)...)
 }

@@ -20,6 +20,7 @@ type testNode struct {
 	machine
 	files Files
 	exits map[string]cli.ExitCode // by an argument of the program
+	last  []string                // the latest program and its arguments
 }
 
 func newKeys(t *testing.T) []byte {
@@ -32,6 +33,7 @@ func newTestNode(t *testing.T) *testNode {
 	data := t.TempDir()
 	n := &testNode{files: Files{Config: []byte("{node: {name: n1, data_dir: " + data + "}, cluster: {name: prod}}"), Keys: newKeys(t)}}
 	n.machine = machine{dir: t.TempDir(), group: os.Getgid(), run: func(_ context.Context, _ bool, _ io.Writer, args ...string) error {
+		n.last = args
 		for arg, code := range n.exits {
 			if slices.Contains(args, arg) {
 				return code
@@ -46,7 +48,7 @@ func newTestNode(t *testing.T) *testNode {
 
 func (n *testNode) wantService(t *testing.T, want string) {
 	t.Helper()
-	if r, err := n.install(t.Context(), n.files, false, io.Discard); err != nil || r.Service != want {
+	if r, err := n.install(t.Context(), n.files, Options{}, io.Discard); err != nil || r.Service != want {
 		t.Fatalf("got %+v, %v; want %s", r, err, want)
 	}
 }
@@ -56,7 +58,7 @@ func TestRejectedBundleAndDryRunChangeNothing(t *testing.T) {
 	install := func(name string, content []byte, dryRun bool) error {
 		files := maps.Clone(n.files)
 		files[name] = content
-		_, result := n.install(t.Context(), files, dryRun, io.Discard)
+		_, result := n.install(t.Context(), files, Options{DryRun: dryRun}, io.Discard)
 		entries, _ := os.ReadDir(n.dir)
 		if now, _ := os.ReadFile(n.path(name)); len(entries) != len(n.files) || !bytes.Equal(now, n.files[name]) {
 			t.Errorf("the directory has changed: %v, %s", entries, now)
@@ -85,7 +87,7 @@ func TestNodeRestartsOnlyIfItMust(t *testing.T) {
 func TestRepeatedInstallFinishesAFailedRestart(t *testing.T) {
 	n := newTestNode(t)
 	n.files["corp.secret"], n.exits = []byte("new"), map[string]cli.ExitCode{"in-turn": 9}
-	_, err := n.install(t.Context(), n.files, false, io.Discard)
+	_, err := n.install(t.Context(), n.files, Options{}, io.Discard)
 	wantError(t, err, "n1 was not restarted")
 	n.exits = nil
 	n.wantService(t, "restarted")

@@ -22,6 +22,7 @@ const (
 	unit            = "mcpraft.service"
 	program         = "/usr/bin/mcpraft"
 	environmentFile = "/etc/default/mcpraft"
+	packagedConfig  = "/usr/share/mcpraft/mcpraft.yaml"
 )
 
 // maxOutputBytes limits the captured output of a program.
@@ -29,9 +30,10 @@ const maxOutputBytes = 64 << 10
 
 // A machine is a node with the package installed.
 type machine struct {
-	dir     string   // Dir, except in tests
-	group   int      // the service's group
-	environ []string // the service's environment
+	dir      string   // Dir, except in tests
+	group    int      // the service's group
+	packaged string   // the file from which the package creates the first configuration
+	environ  []string // the service's environment
 
 	// run runs a program with environ, as root or as the service's user. It returns a nonzero exit
 	// code as a cli.ExitCode.
@@ -56,7 +58,7 @@ func thisMachine() (*machine, error) {
 		return nil, err
 	}
 	variables, _ := os.ReadFile(environmentFile) // optional, as in the unit
-	m := &machine{dir: Dir, group: int(service.Gid), environ: serviceEnvironment(string(variables))}
+	m := &machine{dir: Dir, packaged: packagedConfig, group: int(service.Gid), environ: serviceEnvironment(string(variables))}
 	m.run = func(ctx context.Context, asService bool, output io.Writer, args ...string) error {
 		cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 		cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = "/", m.environ, output, output

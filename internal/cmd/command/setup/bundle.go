@@ -17,5 +17,5 @@ func (r *run) installBundle(cmd *cobra.Command, file string) error {
 	case global.Addr+global.Token+global.Context != "":
 		return cli.UsageError(cmd, errors.New("--bundle installs a node on this machine, and cannot be used with --addr, --token or --context"))
 	}
-	return bundle.Install(cmd.Context(), r.app, file, r.dryRun)
+	return bundle.Install(cmd.Context(), r.app, file, bundle.Options{DryRun: r.dryRun, Force: r.force})
 }

@@ -43,7 +43,7 @@ type run struct {
 	app   *cli.App
 	steps Steps
 
-	dryRun, yes, merge, foreground, undo, purge bool
+	dryRun, yes, merge, foreground, undo, purge, force bool
 
 	choices choices
 	clients []string // empty means all
@@ -78,7 +78,8 @@ If you name clients, it restores only their entries.
 
 With --bundle, the command instead installs a production node from the output of mcpraft
 init. It needs root and the deb or rpm. It validates the files, installs them in
-/etc/mcpraft, and starts the node. A running node reloads, or restarts while the others serve.`,
+/etc/mcpraft, and starts the node. A running node reloads, or restarts while the others serve.
+The command stops if it would discard an edit to an installed file.`,
 		Example: `  mcpraft setup --dry-run
   mcpraft setup
   mcpraft setup cursor --yes
@@ -120,11 +121,14 @@ init. It needs root and the deb or rpm. It validates the files, installs them in
 	flags.BoolVar(&r.undo, "undo", false, "restore the original entries and remove the service")
 	flags.BoolVar(&r.purge, "purge", false, "with --undo, also delete the node's data")
 	flags.String("bundle", "", "install a production node from this `FILE` of mcpraft init; - is standard input")
+	flags.BoolVar(&r.force, "force", false, "with --bundle, replace files that were edited on this node, and save copies of them")
 	return cmd
 }
 
 func (r *run) checkFlags() error {
 	switch global := r.app.Flags; {
+	case r.force:
+		return errors.New("--force requires --bundle")
 	case r.purge && (!r.undo || len(r.clients) > 0):
 		return errors.New("--purge requires --undo for all clients")
 	case r.undo && (r.merge || r.foreground):
