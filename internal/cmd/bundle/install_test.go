@@ -59,8 +59,8 @@ func TestRejectedBundleAndDryRunChangeNothing(t *testing.T) {
 		files := maps.Clone(n.files)
 		files[name] = content
 		_, result := n.install(t.Context(), files, Options{DryRun: dryRun}, io.Discard)
-		entries, _ := os.ReadDir(n.dir)
-		if now, _ := os.ReadFile(n.path(name)); len(entries) != len(n.files) || !bytes.Equal(now, n.files[name]) {
+		entries, _ := os.ReadDir(n.dir) // the files and their record
+		if now, _ := os.ReadFile(n.path(name)); len(entries) != len(n.files)+1 || !bytes.Equal(now, n.files[name]) {
 			t.Errorf("the directory has changed: %v, %s", entries, now)
 		}
 		return result
