@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/cmd/bundle"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
+	"github.com/mcpraft/mcpraft/internal/savedfile"
 )
 
 // A writtenBundle describes one node's bundle.
@@ -35,7 +37,11 @@ func (d directory) writeBundles(a *cli.App, c *cluster) (written []writtenBundle
 		if err := d.write(n.bundleFile(), content, private); err != nil {
 			return nil, err
 		}
-		written = append(written, writtenBundle{n.Name, n.Host, d.path(n.bundleFile()), d.certificate(n).NotAfter})
+		cert := d.certificate(n)
+		if cert == nil {
+			return nil, d.unusable(n.certFile(), errors.New("it changed while init was running"))
+		}
+		written = append(written, writtenBundle{n.Name, n.Host, d.path(n.bundleFile()), cert.NotAfter})
 	}
 	return written, d.removeFormerNodes(c)
 }
@@ -51,8 +57,12 @@ func (d directory) bundleOf(c *cluster, n node) ([]byte, error) {
 	sources := map[string]string{bundle.CACert: bundle.CACert, bundle.Kit: bundle.Kit, bundle.NodeCert: n.certFile(), bundle.NodeKey: n.keyFile()}
 	for _, name := range bundle.References(text) {
 		if bundle.Allows(name) && name != bundle.Config {
-			if files[name], err = d.read(cmp.Or(sources[name], secretsDir+name)); err != nil {
+			source := cmp.Or(sources[name], secretsDir+name)
+			if files[name], err = d.read(source); err != nil {
 				return nil, err
+			}
+			if filepath.Ext(name) != ".secret" && savedfile.Trim(string(files[name])) == "" {
+				return nil, d.unusable(source, errors.New("the file is empty"))
 			}
 		}
 	}

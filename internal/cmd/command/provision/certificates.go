@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/cmd/bundle"
+	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
@@ -17,7 +18,7 @@ func (n node) keyFile() string  { return nodesDir + n.Name + ".key" }
 
 // sharedName returns a name that every node's certificate has, because nginx verifies all servers of
 // an upstream against one name. The name needs no DNS record.
-func (c *cluster) sharedName() string { return c.config.Cluster.Name + ".mcpraft.internal" }
+func (c *cluster) sharedName() string { return c.config.Cluster.Name + cli.SharedNameSuffix }
 
 // certificate returns the certificate of n, or nil if its pair is missing or damaged.
 func (d directory) certificate(n node) *x509.Certificate {
@@ -57,16 +58,41 @@ func (d directory) issueCertificates(c *cluster, renew func(node) bool, validity
 	return nil
 }
 
+// certificates returns the certificates in a file, or nothing if the file is missing or damaged.
+func (d directory) certificates(name string) []*x509.Certificate {
+	list, _ := savedfile.Certificates(d.path(name))
+	return list
+}
+
+// loadCA returns the CA in ca.crt to which ca.key belongs.
 func (d directory) loadCA(cluster string) (*peer.CA, error) {
-	cert, certErr := d.read(bundle.CACert)
-	key, keyErr := d.read(caKeyFile)
-	if err := cmp.Or(certErr, keyErr); err != nil {
+	trusted, err := savedfile.Certificates(d.path(bundle.CACert))
+	if err != nil {
+		return nil, d.unusable(bundle.CACert, err)
+	}
+	key, err := d.read(caKeyFile)
+	if err != nil {
 		return nil, err
 	}
-	ca, err := peer.ParseCA(peer.Pair{Cert: cert, Key: key})
-	if err == nil && ca.Cluster() != cluster {
-		return nil, fault.New(fault.Invalid, "invalid cluster.name %q: the CA belongs to cluster %s", cluster, ca.Cluster()).
-			WithHint("restore the name in %s; a cluster cannot be renamed", d.path(sharedFile))
+	for _, cert := range trusted {
+		switch ca, err := peer.ParseCA(peer.Pair{Cert: encodePEM(cert), Key: key}); {
+		case err != nil:
+		case ca.Cluster() != cluster:
+			return nil, fault.New(fault.Invalid, "invalid cluster.name %q: the CA belongs to cluster %s", cluster, ca.Cluster()).
+				WithHint("restore the name in %s; a cluster cannot be renamed", d.path(sharedFile))
+		default:
+			return ca, nil
+		}
 	}
-	return ca, err
+	return nil, d.unusable(caKeyFile, errors.New("it is not the key of a cluster CA in "+bundle.CACert))
+}
+
+// isIssuedBy reports whether ca has signed the certificate of n.
+func (d directory) isIssuedBy(n node, ca *peer.CA) bool {
+	roots, cert := x509.NewCertPool(), d.certificate(n)
+	if cert == nil || !roots.AppendCertsFromPEM(ca.Pair().Cert) {
+		return false
+	}
+	_, err := cert.Verify(x509.VerifyOptions{Roots: roots})
+	return err == nil
 }

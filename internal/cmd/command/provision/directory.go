@@ -3,7 +3,6 @@ package provision
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"errors"
 	"os"
 	"path/filepath"
@@ -20,7 +19,7 @@ import (
 
 // Paths in a directory. The CA's certificate and the kit's public half are at its top.
 const (
-	sharedFile = "shared.yaml"
+	sharedFile = cli.SharedFile
 	ignoreFile = ".gitignore"
 	secretsDir = "secrets/"
 	nodesDir   = secretsDir + "nodes/"
@@ -45,10 +44,14 @@ func (d directory) has(name string) bool {
 func (d directory) read(name string) ([]byte, error) {
 	content, err := savedfile.Read(d.path(name), bundle.MaxFileBytes)
 	if err != nil {
-		return nil, fault.New(fault.Invalid, "cannot read %s: %v", name, err).
-			WithHint("put the file at %s, for example from your vault; init never replaces a cluster's secrets", d.path(name))
+		return nil, d.unusable(name, err)
 	}
 	return content, nil
+}
+
+func (d directory) unusable(name string, err error) error {
+	return fault.New(fault.Invalid, "cannot read %s: %v", name, err).
+		WithHint("put the cluster's file at %s, for example from your vault; init does not generate it again", d.path(name))
 }
 
 func (d directory) write(name string, content []byte, mode os.FileMode) error {
@@ -146,7 +149,7 @@ func (d directory) generateSecrets(cluster string) error {
 	writeUnless(bundle.Kit, kitFile, kitText, private)
 	writeUnless(bundle.Kit, bundle.Kit, kit.Public().Format(), public)
 	writeUnless(secretsDir+bundle.Keys, secretsDir+bundle.Keys, seal.FormatKeys(key), private)
-	writeUnless(secretsDir+bundle.Token, secretsDir+bundle.Token, []byte(rand.Text()+rand.Text()+"\n"), private)
+	writeUnless(secretsDir+bundle.Token, secretsDir+bundle.Token, newToken(), private)
 	return err
 }
 

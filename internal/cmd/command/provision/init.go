@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
 // Commands returns the top-level commands of this package.
@@ -24,6 +26,10 @@ type initFlags struct {
 	add      []string
 	renew    bool
 	validity config.Duration
+
+	program      program
+	replaceCA    string
+	replaceToken bool
 }
 
 func newInitCommand(a *cli.App) *cobra.Command {
@@ -38,12 +44,32 @@ context are named after DIRECTORY. Install each DIRECTORY/NODE.tar on its node w
 mcpraft setup --bundle.
 
 To change a setting, edit DIRECTORY/shared.yaml, run "mcpraft init DIRECTORY" again, and
-install the new bundles. Existing secrets are never generated again.`,
+install the new bundles. Do not edit the files on a node.
+
+--command adds the program after "--" to shared.yaml, as a stdio server that the nodes can
+run. The values of --env become files in DIRECTORY/secrets.
+
+Existing secrets change only on request. --replace-ca has three stages. Install the bundles
+on every node after each stage, and give ca.crt to the load balancer and to other clients:
+  start   trust a new CA in addition to the old CA
+  switch  issue the nodes' certificates with the new CA
+  finish  stop trusting the old CA
+With --replace-token, each node accepts the old token until its new bundle is installed.`,
 		Example: `  mcpraft init prod --nodes node-1,node-2,node-3
   mcpraft init prod --add node-4
-  mcpraft init prod --renew --validity 90d`,
-		Args: cobra.ExactArgs(1),
+  mcpraft init prod --renew --validity 90d
+  mcpraft init prod --command github --env GITHUB_TOKEN -- github-mcp-server stdio
+  mcpraft init prod --replace-ca start`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("command") && (len(args) < 2 || cmd.ArgsLenAtDash() != 1) {
+				return errors.New("--command requires DIRECTORY, then --, and then the program")
+			} else if cmd.Flags().Changed("command") {
+				return nil
+			}
+			return cobra.ExactArgs(1)(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			f.program.args = args[1:]
 			initial.VisitAll(func(flag *pflag.Flag) {
 				f.settings.given = f.settings.given || flag.Changed
 				if flag.Changed && flag.Value.String() == "" {
@@ -57,8 +83,12 @@ install the new bundles. Existing secrets are never generated again.`,
 				return fault.New(fault.Invalid, "invalid DIRECTORY: must not be empty").WithHint(cli.UnsetVariableHint)
 			case cmd.Flags().Changed("validity") && f.validity.Std() < time.Hour:
 				return cli.UsageError(cmd, errors.New("invalid --validity: must be at least 1h"))
-			case f.validity != 0 && !f.settings.given && !f.renew && len(f.add) == 0:
+			case f.validity != 0 && !f.settings.given && !f.renew && len(f.add) == 0 && f.replaceCA != stageSwitch:
 				return cli.UsageError(cmd, errors.New("--validity applies only to new certificates: add --renew"))
+			case cmd.Flags().Changed("replace-ca") && !slices.Contains(stages, f.replaceCA):
+				return cli.UsageError(cmd, errors.New("invalid --replace-ca: must be start, switch or finish"))
+			case len(f.program.env) > 0 && len(f.program.args) == 0:
+				return cli.UsageError(cmd, errors.New("--env requires --command"))
 			}
 			f.settings.askPrivate = !cmd.Flags().Changed("allow-private")
 			return runInit(cmd.Context(), a, directory(filepath.Clean(args[0])), &f)
@@ -70,6 +100,14 @@ install the new bundles. Existing secrets are never generated again.`,
 	cmd.Flags().Func("validity", "`DURATION` of new certificates, such as 90d (default: as before, initially the CA's ten years)", func(text string) error {
 		return f.validity.UnmarshalText([]byte(text))
 	})
+	cmd.Flags().StringVar(&f.program.name, "command", "", "`NAME` under which to add the program after -- to upstreams.commands")
+	cmd.Flags().StringArrayVar(&f.program.env, "env", nil, "variable for that program, as `NAME` to copy it from your environment, or NAME=VALUE (repeatable)")
+	cmd.Flags().StringVar(&f.replaceCA, "replace-ca", "", "run a `STAGE` of the CA's replacement: start, switch or finish")
+	_ = cmd.RegisterFlagCompletionFunc("replace-ca", cobra.FixedCompletions(stages, cobra.ShellCompDirectiveNoFileComp))
+	cmd.Flags().BoolVar(&f.replaceToken, "replace-token", false, "generate a new bootstrap token")
+	for _, later := range []string{"command", "replace-ca", "replace-token"} {
+		cmd.MarkFlagsMutuallyExclusive("nodes", later)
+	}
 	cmd.MarkFlagsRequiredTogether("issuer", "client-id", "client-secret-file")
 	cmd.MarkFlagsRequiredTogether("s3-access-key-file", "s3-secret-key-file")
 	cmd.MarkFlagsMutuallyExclusive("nodes", "add")
@@ -97,17 +135,39 @@ func runInit(ctx context.Context, a *cli.App, d directory, f *initFlags) error {
 	if len(f.add) > 0 && len(next.nodes) == len(c.nodes) && !f.renew {
 		a.Note("the node is already listed, and retains its certificate; if that was revoked, add --renew at least five minutes after the revocation")
 	}
-	// An added node can have the name, and the revoked certificate, of a removed node.
-	renew := func(n node) bool { return f.renew || !c.hasNode(n.Name) }
-	if err := d.issueCertificates(next, renew, f.validity.Std()); err != nil {
+	var secrets map[string][]byte
+	if len(f.program.args) > 0 {
+		var envFiles []string
+		if secrets, envFiles, err = f.program.secrets(a); err != nil {
+			return err
+		}
+		if next, err = next.withProgram(&f.program, envFiles); err != nil {
+			return err
+		}
+	}
+	if err := d.updateCertificates(c, next, f); err != nil {
 		return err
+	}
+	for name, value := range secrets {
+		if err := d.write(secretsDir+name, value, private); err != nil {
+			return err
+		}
 	}
 	if next != c {
 		if err := d.write(sharedFile, next.text, public); err != nil {
 			return err
 		}
 	}
+	if f.replaceToken {
+		if err := d.replaceToken(a, next); err != nil {
+			return err
+		}
+	}
 	r := newReport(d, next, created)
+	r.CAStage, r.TokenReplaced, r.Command = f.replaceCA, f.replaceToken, f.program.name
+	if stage := d.stage(); stage != stageFinish {
+		r.CAStage = stage // every run reports an unfinished replacement
+	}
 	if r.Nodes, err = d.writeBundles(a, next); err != nil {
 		return err
 	}
@@ -118,4 +178,21 @@ func runInit(ctx context.Context, a *cli.App, d directory, f *initFlags) error {
 		return err
 	}
 	return a.Show(r, r.draw)
+}
+
+// updateCertificates runs the requested stage of a CA replacement, and issues the certificates of next.
+func (d directory) updateCertificates(c, next *cluster, f *initFlags) (err error) {
+	var issuer *peer.CA
+	if name := c.config.Cluster.Name; f.replaceCA != "" {
+		if err := d.replaceCA(name, f.replaceCA); err != nil {
+			return err
+		}
+		if issuer, err = d.loadCA(name); err != nil {
+			return err
+		}
+	}
+	return d.issueCertificates(next, func(n node) bool {
+		// An added node can have the name, and the revoked certificate, of a removed node.
+		return f.renew || !c.hasNode(n.Name) || issuer != nil && !d.isIssuedBy(n, issuer)
+	}, f.validity.Std())
 }

@@ -40,7 +40,7 @@ func (w *workstation) run(flags string) error {
 	env := map[string]string{"XDG_CONFIG_HOME": w.home}
 	cmd := newInitCommand(&cli.App{Stdout: io.Discard, Stderr: io.Discard, Getenv: func(name string) string { return env[name] }, Flags: cli.GlobalFlags{Output: cli.FormatTable}})
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
-	cmd.SetArgs(append(strings.Fields(strings.ReplaceAll(flags, "~", w.home)), string(w.directory)))
+	cmd.SetArgs(append([]string{string(w.directory)}, strings.Fields(strings.ReplaceAll(flags, "~", w.home))...))
 	return cmd.ExecuteContext(w.t.Context())
 }
 

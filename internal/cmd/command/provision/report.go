@@ -1,8 +1,11 @@
 package provision
 
 import (
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/cmd/bundle"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/shell"
 )
@@ -16,6 +19,10 @@ type report struct {
 	Nodes        []writtenBundle `json:"nodes"`
 	RedirectURIs []string        `json:"redirect_uris,omitempty"`
 	Backups      bool            `json:"backups"`
+
+	Command       string `json:"command,omitempty"`
+	CAStage       string `json:"ca_stage,omitempty"`
+	TokenReplaced bool   `json:"token_replaced,omitempty"`
 }
 
 func newReport(d directory, c *cluster, created bool) *report {
@@ -48,12 +55,35 @@ func (r *report) draw(p *cli.Page) {
 	}
 	p.Line("  mcpraft --context %s doctor", shell.Quote(r.Context))
 	p.Line("")
-	p.Line("For the load balancer, use %s or %s.", d.path(proxyFiles[0]), d.path(proxyFiles[1]))
+	r.drawNextSteps(p)
+	p.Line("For the load balancer, use %s. %s also works, but cannot check the nodes' health.", d.path(haproxyFile), d.path(nginxFile))
 	if !r.Backups {
 		p.Line("Backups are off. To enable them, set backup.destination in %s.", d.path(sharedFile))
 	}
 	if r.Created {
 		p.Line("Store %s in your vault. Backups cannot be restored without it.", d.path(secretsDir))
 		p.Line("Disk encryption protects a data volume only if /etc/mcpraft is on another volume.")
+	}
+}
+
+// drawNextSteps prints the steps that follow the installation of the bundles.
+func (r *report) drawNextSteps(p *cli.Page) {
+	d := r.Directory
+	if r.Command != "" {
+		p.Line("The program must be installed on the nodes. To add its server, run:")
+		p.Line("  mcpraft --context %s upstreams add %s --command %s", shell.Quote(r.Context), strings.ReplaceAll(r.Command[:min(len(r.Command), 16)], "_", "-"), r.Command)
+	}
+	if r.CAStage == stageStart || r.CAStage == stageFinish {
+		p.Line("Then give %s to the load balancer and to every other client of the nodes, and reload them.", d.path(bundle.CACert))
+	}
+	if r.CAStage == stageStart || r.CAStage == stageSwitch {
+		p.Line("The old CA is still trusted. When every node has its bundle, continue with:")
+		p.Line("  mcpraft init %s --replace-ca %s", shell.Quote(string(d)), stages[slices.Index(stages, r.CAStage)+1])
+	}
+	if r.TokenReplaced {
+		p.Line("Until its bundle is installed, a node accepts the old bootstrap token and rejects the new token.")
+	}
+	if r.TokenReplaced || r.CAStage != "" || r.Command != "" {
+		p.Line("Update the copy of %s in your vault.", d.path(secretsDir))
 	}
 }

@@ -14,7 +14,9 @@ import (
 //go:embed templates
 var templates embed.FS
 
-var proxyFiles = []string{"nginx.conf", "haproxy.cfg"}
+const haproxyFile, nginxFile = "haproxy.cfg", "nginx.conf"
+
+var proxyFiles = []string{nginxFile, haproxyFile}
 
 func render(name string, data map[string]any) ([]byte, error) {
 	t, err := template.New(name+".tmpl").Funcs(template.FuncMap{"quote": strconv.Quote}).ParseFS(templates, "templates/"+name+".tmpl")
