@@ -29,6 +29,10 @@ var (
 	dist       string // the release
 )
 
+// reuseVariable names a directory that retains the built packages between runs, for work on a test.
+// They are not rebuilt after a commit.
+const reuseVariable = "DIST_REUSE"
+
 func TestMain(m *testing.M) {
 	if os.Getenv("DIST_CHECK") == "" {
 		fmt.Println("skipped: make dist-check runs this")
@@ -41,7 +45,9 @@ func TestMain(m *testing.M) {
 	} else {
 		fmt.Println(err)
 	}
-	os.RemoveAll(scratch)
+	if os.Getenv(reuseVariable) == "" {
+		os.RemoveAll(scratch)
+	}
 	os.Exit(code)
 }
 
@@ -49,10 +55,15 @@ func prepare() (err error) {
 	if repository, err = filepath.Abs("../.."); err != nil {
 		return err
 	}
-	if scratch, err = os.MkdirTemp("", "dist-check-"); err != nil {
-		return err
+	if scratch = os.Getenv(reuseVariable); scratch == "" {
+		if scratch, err = os.MkdirTemp("", "dist-check-"); err != nil {
+			return err
+		}
 	}
 	clone, dist = filepath.Join(scratch, "clone"), filepath.Join(scratch, "clone", "dist")
+	if _, err := os.Stat(dist); err == nil {
+		return nil
+	}
 	_, err = shell(scratch, `git clone -q "$1" clone; cd clone; git tag -f $2; make dist TAG=$2 PLATFORMS=linux/$3 RUNTIMES=$3`, repository, version, arch)
 	return err
 }

@@ -8,10 +8,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/oauthtest"
+	"github.com/mcpraft/mcpraft/server/demo"
 )
 
 // browser accepts the consent page of a sign-in, and follows the redirects back to the CLI.
@@ -28,33 +30,45 @@ type production struct {
 	desk  *machine // the workstation and the load balancer
 	nodes []*machine
 	page  string // with the addresses of this test
+
+	files    string // the directory with the public certificate
+	upstream *demo.Server
+	user     atomic.Value // the name of the user who signs in next
 }
 
-// newProduction provides the page's prerequisites.
-func newProduction(t *testing.T) *production {
-	backups := made(t, "backups", `install -d -m 777 "$1"`)
+// newProduction provides the page's prerequisites, with a package on each machine.
+func newProduction(t *testing.T, deb string) *production {
+	backups := filepath.Join(t.TempDir(), "backups")
+	must(t, "", `install -d -m 777 "$1"`, backups)
 	files := made(t, "production", `ssh-keygen -q -t ed25519 -N '' -f id_ed25519; printf %s "$3" >browser
 		openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=mcp.example.org \
 			-addext "subjectAltName=DNS:mcp.example.org,IP:$2" -keyout mcp.key -out mcp.crt; cp -r . "$1"`, here, browser)
 	all := bootImage(t, "debian-production", "ca-certificates,openssh-server,sudo,nginx,haproxy", "--bind="+backups+":/mnt/backups",
 		"mcp.example.org", "node-1", "node-2", "node-3", "node-4")
 	(&cluster{t: t, nodes: all}).all(aptInstall+`; systemctl stop nginx haproxy; cat "$2/mcp.crt" >>/etc/ssl/certs/ca-certificates.crt
-		mkdir -p ~/.ssh; cp "$2/id_ed25519.pub" ~/.ssh/authorized_keys`, released(t, "*.deb"), files)
-	p := &production{desk: all[0], nodes: all[1:]}
+		mkdir -p ~/.ssh; cp "$2/id_ed25519.pub" ~/.ssh/authorized_keys`, deb, files)
+	p := &production{desk: all[0], nodes: all[1:], files: files}
+	p.user.Store("operator")
 	p.desk.must(`cd "$1"; cp id_ed25519 ~/.ssh; echo StrictHostKeyChecking accept-new >~/.ssh/config; install browser /usr/local/bin/xdg-open
 		cp mcp.crt mcp.key /etc/nginx; cat mcp.crt mcp.key >/etc/haproxy/mcp.pem; echo client-secret >/corp.secret`, files)
-	page, err := os.ReadFile(filepath.Join(repository, "docs/operations/production.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, upstream := serveDemo(t)
-	p.page = strings.NewReplacer("https://id.example.org", serveProvider(t, files), "https://search.example/mcp", upstream, "10.0.0.9", p.desk.addr).Replace(string(page))
+	var upstream string
+	p.upstream, upstream = serveDemo(t)
+	p.page = strings.NewReplacer("https://id.example.org", p.serveProvider(t), "https://search.example/mcp", upstream, "10.0.0.9", p.desk.addr).Replace(readPage(t, "operations/production.md"))
 	return p
 }
 
+func readPage(t *testing.T, name string) string {
+	t.Helper()
+	page, err := os.ReadFile(filepath.Join(repository, "docs", name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(page)
+}
+
 // serveProvider returns the URL of an identity provider that signs in a member of the group platform.
-func serveProvider(t *testing.T, files string) string {
-	pair, err := tls.LoadX509KeyPair(filepath.Join(files, "mcp.crt"), filepath.Join(files, "mcp.key"))
+func (p *production) serveProvider(t *testing.T) string {
+	pair, err := tls.LoadX509KeyPair(filepath.Join(p.files, "mcp.crt"), filepath.Join(p.files, "mcp.key"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,9 +79,10 @@ func serveProvider(t *testing.T, files string) string {
 	provider := oauthtest.NewProvider("https://"+l.Addr().String(), time.Hour)
 	provider.SetClient("mcpraft", "client-secret")
 	provider.SetGroups("operator", "platform")
+	provider.SetGroups("alice", "platform")
 	server := &httptest.Server{Listener: l, TLS: &tls.Config{Certificates: []tls.Certificate{pair}}, Config: new(http.Server)}
 	server.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r.URL.RawQuery += "&" + oauthtest.UserParam + "=operator"
+		r.URL.RawQuery += "&" + oauthtest.UserParam + "=" + p.user.Load().(string)
 		provider.ServeHTTP(w, r)
 	})
 	server.StartTLS()
@@ -77,9 +92,14 @@ func serveProvider(t *testing.T, files string) string {
 
 // follow runs the first code block after a heading of the page, on the workstation.
 func (p *production) follow(heading string) string {
+	p.desk.t.Helper()
+	return p.followPage(p.page, heading)
+}
+
+func (p *production) followPage(page, heading string) string {
 	t := p.desk.t
 	t.Helper()
-	_, rest, _ := strings.Cut(p.page, "\n## "+heading)
+	_, rest, _ := strings.Cut(page, "## "+heading)
 	_, rest, _ = strings.Cut(rest, "```sh\n")
 	script, _, ok := strings.Cut(rest, "```")
 	if !ok {
@@ -105,9 +125,9 @@ func (p *production) startProxy(proxy, file string) {
 	p.desk.must(`systemctl stop nginx haproxy; cp prod/$2 prod/ca.crt /etc/$1; systemctl start $1`, proxy, file)
 }
 
-func TestProductionPageWorksAsWritten(t *testing.T) {
-	p := newProduction(t)
-	desk := p.desk
+// setUp follows the numbered steps of the page.
+func (p *production) setUp() {
+	desk, t := p.desk, p.desk.t
 	wantWords(t, p.follow("1."), "https://mcp.example.org/connections/-/callback")
 	p.follow("2.")
 	wantWords(t, p.nodes[0].must("stat -c '%U:%G %a' /etc/mcpraft/keys; systemctl is-enabled mcpraft"), "root:mcpraft 640", "enabled")
@@ -119,6 +139,12 @@ func TestProductionPageWorksAsWritten(t *testing.T) {
 	wantWords(t, desk.must("mcpraft auth whoami"), oauthtest.Subject("operator"))
 	p.callThrough("nginx", "nginx.conf")
 	p.callThrough("haproxy", "haproxy.cfg")
+}
+
+func TestProductionPageWorksAsWritten(t *testing.T) {
+	p := newProduction(t, released(t, "*.deb"))
+	desk := p.desk
+	p.setUp()
 
 	t.Log("rejected bundles")
 	output, _ := desk.try("ssh node-1 sudo mcpraft setup --bundle - <prod/node-2.tar")

@@ -67,16 +67,25 @@ func (c *cluster) watch() (end func()) {
 	for _, m := range c.nodes {
 		urls = append(urls, "http://"+m.addr+":7440/mcp")
 	}
-	const clients = 12
-	run := trial.New(trial.Config{URLs: urls, Token: c.token, Prefix: "trial__", Clients: clients, Upstream: c.upstream})
-	ctx, stop := context.WithCancel(c.t.Context())
+	stop := streamCalls(c.t, trial.Config{URLs: urls, Token: c.token, Prefix: "trial__", Upstream: c.upstream}, c.neverTwoAway)
+	return func() { wantNoFailure(c.t, stop()) }
+}
+
+// streamCalls runs clients, and each observer, until the returned function is called. Calls succeed
+// before it returns, and again before that function returns.
+func streamCalls(t *testing.T, c trial.Config, observers ...func(context.Context)) (end func() trial.Report) {
+	c.Clients = 12
+	run := trial.New(c)
+	ctx, stop := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() { run.Run(ctx) })
-	wg.Go(func() { c.neverTwoAway(ctx) })
-	c.t.Cleanup(wg.Wait)
+	for _, observe := range observers {
+		wg.Go(func() { observe(ctx) })
+	}
+	t.Cleanup(wg.Wait)
 	answered := func() {
 		before := run.Report().Sum().OK
-		eventually(c.t, func() error {
+		eventually(t, func() error {
 			if report := run.Report(); report.Sum().OK < before+200 {
 				return fmt.Errorf("no calls are answered: %+v", report)
 			}
@@ -84,15 +93,20 @@ func (c *cluster) watch() (end func()) {
 		})
 	}
 	answered()
-	return func() {
+	return func() trial.Report {
 		answered()
 		stop()
 		wg.Wait()
 		report := run.Report()
-		c.t.Logf("%+v; the longest without an answer: %v", report.Sum(), report.Outage)
-		if !report.Clean() || report.Sum().Failed > 0 || report.Sessions > clients {
-			c.t.Errorf("clients have noticed: %+v", report)
-		}
+		t.Logf("%+v; the longest without an answer: %v", report.Sum(), report.Outage)
+		return report
+	}
+}
+
+func wantNoFailure(t *testing.T, report trial.Report) {
+	t.Helper()
+	if !report.Clean() || report.Sum().Failed > 0 || report.Sessions > report.Clients {
+		t.Errorf("clients have noticed: %+v", report)
 	}
 }
 

@@ -45,3 +45,12 @@ func brokenPackage(t *testing.T) string {
 func nextRPM(t *testing.T) string {
 	return made(t, "next.rpm", `git clone -q "$2" .; git tag v0.9.1; make dist TAG=v0.9.1 PLATFORMS=linux/$3 RUNTIMES=none; cp dist/*.rpm "$1"`, clone, arch)
 }
+
+// previousRelease is the latest released commit.
+const previousRelease = "1514de36"
+
+// previousPackage returns the deb that the previous release builds.
+func previousPackage(t *testing.T) string {
+	return made(t, "previous.deb", `git clone -q "$2" .; git checkout -q $4; git tag v0.8.0
+		make dist TAG=v0.8.0 PLATFORMS=linux/$3 RUNTIMES=none; cp dist/*.deb "$1"`, clone, arch, previousRelease)
+}

@@ -110,7 +110,7 @@ func checkResult(ctx context.Context, result []byte, want string, err error) err
 // try makes one attempt at a call, opening a session first if needed.
 func (c *client) try(ctx context.Context, tool, arguments string) ([]byte, error) {
 	if c.Client == nil {
-		session := mcpclient.New(mcpclient.Config{URLs: c.urls, Token: c.trial.c.Token, Name: "trial"})
+		session := mcpclient.New(mcpclient.Config{URLs: c.urls, Token: c.trial.c.Token, TLS: c.trial.c.TLS, Name: "trial"})
 		if _, err := session.Open(ctx); err != nil {
 			session.Close(ctx)
 			return nil, err

@@ -3,6 +3,7 @@ package trial
 import (
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"maps"
 	"sync"
 	"time"
@@ -25,6 +26,7 @@ type Config struct {
 	Prefix   string       // prefix of the upstream's tool names at the endpoint
 	Clients  int          // number of concurrent clients
 	Upstream *demo.Server // upstream that records the executed calls
+	TLS      *tls.Config  // nil means the system defaults
 }
 
 // A Trial is one run of clients.
