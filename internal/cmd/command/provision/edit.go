@@ -87,7 +87,7 @@ func insertEntry(text []byte, parent, added *strictyaml.Node) []byte {
 		return []byte(strings.Join(lines, "\n"))
 	}
 	indent := parent.Column - 1
-	if parent.Kind == strictyaml.Null { // its position is that of its key
+	if parent.Kind == strictyaml.Null { // an empty value has the position of its key
 		row, indent = row+1, indent+2
 	}
 	for indent > 0 && row > 0 && strings.HasPrefix(lines[row-1], strings.Repeat(" ", indent)+"#") {
