@@ -46,6 +46,10 @@ const CallRequestsSince = 4
 // sessions store the instance of their server, and request states are sealed.
 const ReceiptsSince = 5
 
+// SubcausesSince is the cluster version from which audit events have subcauses, and failed listings have
+// a cause.
+const SubcausesSince = 5
+
 // ClientProcessesSince is the cluster version from which an upstream can run in its clients.
 const ClientProcessesSince = 5
 
@@ -203,6 +207,11 @@ var Newers = []Newer{
 		return profile != nil && profile.Identity != record.Identity{}
 	}},
 	{ReceiptsSince, "an upstream session that names its address", anyAttachment(func(a record.Attachment) bool { return !a.Address.IsZero() })},
+	{SubcausesSince, "the cause of a failed listing", func(p *Proposal) bool {
+		failed, isFailure := p.Command.(*FailSlice)
+		listed, isListing := p.Command.(*SwapSlice)
+		return isFailure && failed.Failure != record.ListFailure{} || isListing && listed.Slice.Failure != record.ListFailure{}
+	}},
 	{ClientProcessesSince, "an upstream that runs in its clients", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutUpstream)
 		return ok && c.Upstream.Transport == record.TransportClient

@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/front"
@@ -194,8 +195,15 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Processes:    s.upstreams,
 		HoldsReplica: s.upstreams.HoldsReplica,
 		Lookup:       upstreamRecords.get,
+		LocalLookup:  upstreamRecords.local,
 		Hides: func(what record.PatternKind, alias, name string, raw []byte) bool {
 			return s.catalog.Now().Hides(what, alias, name, raw)
+		},
+		Edition: func() *catalog.Edition {
+			if s.node.ClusterVersion() < fsm.SubcausesSince { // the portal of an older node would reveal the cause
+				return nil
+			}
+			return s.catalog.Now()
 		},
 		Access: s.access,
 		StepUp: s.auth.StepUp,

@@ -71,6 +71,16 @@ func (r *upstreamCache) get(alias string) (record.Upstream, error) {
 	return r.load(alias, generation)
 }
 
+// local is like get, but trusts this replica if it has no such upstream.
+func (r *upstreamCache) local(alias string) (record.Upstream, error) {
+	view, _, err := r.node.Read(context.Background(), raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return record.Upstream{}, err
+	}
+	defer view.Close()
+	return view.Upstream(0, alias)
+}
+
 func (r *upstreamCache) load(alias string, generation uint64) (u record.Upstream, err error) {
 	view, _, err := r.node.Read(context.Background(), raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
@@ -36,7 +37,70 @@ const (
 	Canceled       = "canceled"
 	NodeLost       = "node_lost"
 	Internal       = "internal"
+
+	AwaitingApproval = "awaiting_approval"
 )
+
+// The subcauses distinguish failures that have the same cause but need different fixes. The API shows
+// the two parts of a code as separate fields.
+const (
+	AwaitingConfirmation = AwaitingApproval + "/awaiting_confirmation"
+	ApprovalDenied       = Denied + "/approval_denied"
+	ApprovalExpired      = Denied + "/approval_expired"
+	ApprovalCanceled     = Denied + "/approval_canceled"
+	ApprovalUsed         = Denied + "/approval_used"
+	ApprovalNotRequested = Denied + "/approval_not_requested"
+	RunsInClients        = UnknownName + "/runs_in_clients"
+	Disabled             = Unavailable + "/disabled"
+	NotListed            = Unavailable + "/not_listed"
+	ListFailed           = Unavailable + "/list_failed"
+	ListOutdated         = Unavailable + "/list_outdated"
+	CredentialUnusable   = Unavailable + "/credential_unusable"
+	ConnectTimeout       = Connect + "/connect_timeout"
+	NoTLS                = TLS + "/no_tls"
+	WebPage              = HTTPStatus + "/web_page"
+	CredentialMissing    = HTTPStatus + "/credential_missing"
+	CredentialRejected   = HTTPStatus + "/credential_rejected"
+	ScopeMissing         = HTTPStatus + "/scope_missing"
+	TooLarge             = BadResponse + "/too_large"
+	NotMCP               = BadResponse + "/not_mcp"
+	MalformedHTTP        = BadResponse + "/malformed_http"
+	EmptyResponse        = BadResponse + "/empty_response"
+	UnsupportedEncoding  = BadResponse + "/unsupported_encoding"
+	UnsupportedVersion   = BadResponse + "/unsupported_version"
+	Redirect             = BadResponse + "/redirect"
+	SessionsLost         = BadResponse + "/sessions_lost"
+	NotStarted           = ProcessExited + "/not_started"
+)
+
+// Split returns the cause and the subcause in code. The subcause can be empty.
+func Split(code string) (general, sub string) {
+	general, sub, _ = strings.Cut(code, "/")
+	return general, sub
+}
+
+// Join reverses [Split].
+func Join(general, sub string) string { return strings.TrimSuffix(general+"/"+sub, "/") }
+
+// General returns code without its subcause.
+func General(code string) string {
+	general, _ := Split(code)
+	return general
+}
+
+// BeforeSubcauses returns the code that a release without subcauses records instead of code.
+func BeforeSubcauses(code string) string {
+	if General(code) == AwaitingApproval {
+		return Denied
+	}
+	return General(code)
+}
+
+// An Error knows the cause of the call that it ends. It is for errors that are not faults.
+type Error interface {
+	error
+	CallCause() string
+}
 
 // Details of a fault.Error. They survive the trip between nodes, and MCP clients do not receive them.
 const (
@@ -47,14 +111,23 @@ const (
 // Errors is the filter value that selects every cause for which [IsError] is true.
 const Errors = "errors"
 
-// All returns the causes in alphabetical order.
+// All returns the codes of the causes and subcauses in alphabetical order.
 func All() []string { return slices.Sorted(maps.Keys(table)) }
+
+// Filters returns the values by which calls can be selected.
+func Filters() []string {
+	values := []string{Errors}
+	for _, code := range All() {
+		values = append(values, code[strings.Index(code, "/")+1:])
+	}
+	return values
+}
 
 // IsError reports whether a call with the given cause counts as an error. Denials do not count, and
 // neither do the failures that only the caller can prevent.
 func IsError(code string) bool {
-	switch code {
-	case "", Denied, InvalidRequest, UnknownName, LoginRequired, Canceled:
+	switch General(code) {
+	case "", Denied, AwaitingApproval, InvalidRequest, UnknownName, LoginRequired, Canceled:
 		return false
 	default:
 		return true

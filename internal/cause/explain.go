@@ -10,24 +10,34 @@ import (
 
 // A Call holds what an audit event records about a call. Any field can be empty.
 type Call struct {
-	Outcome, Reason, Denial, Cause string
+	Outcome, Reason, Denial, Cause string // Cause includes the subcause
 	UpstreamStatus                 int
 
 	Action, Kind, Server, Node string
 	User, Resource             string // quoted for a shell
 	Limit, Guardrail, Approval string // what stopped the call
 
-	Repeat    bool // the call was not sent, and has the outcome of an identical call
-	InClients bool // the server runs in its clients
+	Repeat      bool // the call was not sent, and has the outcome of an identical call
+	InClients   bool // the server runs in its clients
+	CheckFailed bool // Guardrail could not check the call
+	HasMessage  bool // the event has the server's message
 }
 
-// Code returns the cause of c. For an event without a cause, it returns the closest match for the reason.
+// Unlisted reports whether the client was told that the name does not exist, because its server was
+// disabled or could not be listed.
+func (c *Call) Unlisted() bool {
+	const invalidParams = "-32602"
+	return c.Outcome == "refused" && c.Reason == invalidParams && (IsError(c.Cause) || c.Cause == LoginRequired || c.Cause == RunsInClients)
+}
+
+// Code returns the cause of c without its subcause. For an event without a cause, it returns the closest
+// match for the reason.
 func (c *Call) Code() string {
 	_, err := strconv.Atoi(c.Reason)
 	isRPC := err == nil
 	switch {
 	case c.Cause != "", c.Outcome == "ok", c.Outcome == "began":
-		return c.Cause
+		return General(c.Cause)
 	case c.Denial != "":
 		return Denied
 	case c.Outcome == "tool_error":
@@ -48,6 +58,8 @@ func (c *Call) Status() string {
 	switch code := c.Code(); {
 	case code == Denied, code == Canceled:
 		return code
+	case code == AwaitingApproval:
+		return "waiting for approval"
 	case c.Repeat:
 		return "repeat"
 	case c.Outcome == "began":
@@ -66,6 +78,9 @@ func (c *Call) Status() string {
 // Explain returns why c failed, and what an operator can do. Both are empty if c succeeded.
 func (c *Call) Explain() (sentence, next string) {
 	t := c.text()
+	if c.HasMessage && t.next == readMessage {
+		t.next = "Read the server's message. To see its other errors, run: mcpraft calls ls --on server/{alias} --cause errors"
+	}
 	return c.fill(t.sentence, cmp.Or(statusSteps[c.httpFailure()], t.next))
 }
 
@@ -91,8 +106,12 @@ func (c *Call) text() text {
 		return noResult
 	case c.Repeat && c.Outcome == "lost":
 		return unknownRepeat
+	case c.Cause != code && table[c.Cause] != text{}: // a subcause
+		return table[c.Cause]
 	case code == Denied && c.Denial == "" && c.Guardrail != "":
 		return withheld
+	case code == Denied && c.CheckFailed:
+		return checkFailed
 	case code == Denied:
 		return cmp.Or(denials[c.Denial], table[Denied])
 	case c.InClients && (code == ProcessExited || code == Unavailable):
@@ -112,6 +131,9 @@ func (c *Call) fill(sentence, next string) (string, string) {
 	}
 	if c.Outcome == "lost" {
 		next = mayHaveRun + next
+	}
+	if code := c.Code(); c.Unlisted() && code != Unavailable && code != UnknownName {
+		sentence += ", so its {kind}s are unknown"
 	}
 	if rest, ok := strings.CutPrefix(sentence, "{server}"); ok && c.Server == "" {
 		sentence = "The server" + rest

@@ -12,19 +12,25 @@ const (
 	tryAgain         = "If this continues, give the request ID to an administrator."
 	checkClient      = "The client runs this server. Read the server's log in the client, and restart the client."
 
-	showServer  = "run: mcpraft upstreams show {alias}"
-	readMessage = "The client received the server's message. An audit rule with errors: text records such messages."
+	requestAgain = "Call again to request a new approval."
+
+	showServer   = "run: mcpraft upstreams show {alias}"
+	testServer   = "run: mcpraft upstreams test {alias}"
+	showApproval = "run: mcpraft approvals {approval}"
+	userCalls    = "To see the user's other calls, run: mcpraft calls ls --user {user}"
+	readMessage  = "The client received the server's message. To record such messages, put the rule {on: [server/{alias}], errors: text} " +
+		"in FILE with your other audit rules, which FILE replaces, and run: mcpraft audit settings --rules FILE"
 )
 
 var table = map[string]text{
 	Denied: {
 		"A policy denied the call",
-		"Check that the caller's token and session are still valid, and that the caller is not blocked.",
+		"Check that the caller's token and session are still valid, and that the caller is not blocked. " + userCalls,
 		"Ask an administrator for access.",
 	},
 	InvalidRequest: {
 		"The gateway rejected the request as invalid",
-		"The client received the reason. Correct the request, or reconnect the client if its session has ended.",
+		"The client received the reason. Correct the request, or reconnect the client if its session has ended. " + userCalls,
 		"Reconnect or update your client.",
 	},
 	UnknownName: {
@@ -54,7 +60,7 @@ var table = map[string]text{
 	},
 	TLS: {
 		"The TLS handshake with {server} failed",
-		"Check the server's certificate, and that its port uses TLS. For the reason, run: mcpraft upstreams test {alias}",
+		"Check the server's certificate, and that its port uses TLS. For the reason, " + testServer,
 		askAdministrator,
 	},
 	Unavailable: {
@@ -69,19 +75,19 @@ var table = map[string]text{
 	},
 	HTTPStatus: {
 		"{server} responded with HTTP {status}",
-		"Read the logs of the server, and of any proxy in front of it, at the time of the call.",
+		"Read the logs of the server, and of any proxy in front of it, at the time of the call. To test the server now, " + testServer,
 		tryAgain,
 	},
 	RPCError:  {"{server} responded with JSON-RPC error {reason}", readMessage, "Your client received the server's message."},
 	ToolError: {"The tool reported an error", readMessage, "Your client received the tool's message."},
 	BadResponse: {
 		"{server} sent a response that the gateway cannot use",
-		"The response was invalid or too large, and the client received the reason. To check the URL and protocol, " + showServer,
+		"The client received the reason. To test the server, " + testServer,
 		askAdministrator,
 	},
 	ConnectionLost: {
 		"The connection to {server} was lost before it responded",
-		"Check whether the server restarted, or whether a proxy closes slow connections.",
+		"Check whether the server restarted, or whether a proxy closes slow connections. To test the server now, " + testServer,
 		tryAgain,
 	},
 	ProcessExited: {
@@ -96,7 +102,7 @@ var table = map[string]text{
 	},
 	Canceled: {
 		"The call was canceled before it finished",
-		"The client canceled, disconnected or sent no input, or its session or task was ended. Check the client's timeout.",
+		"The client canceled, disconnected or sent no input, or its session or task was ended. Check the client's timeout. " + userCalls,
 		"If you did not cancel it, increase your client's timeout.",
 	},
 	NodeLost: {
@@ -106,21 +112,54 @@ var table = map[string]text{
 	},
 	Internal: {
 		"The gateway had an internal error",
-		"Search the log of node {node} for the request ID, and report a bug.",
+		"Search the node's log for the request ID, and report a bug. To read the log, run: mcpraft logs {node}",
 		askAdministrator,
 	},
+	AwaitingApproval: {
+		"The call was not sent, because an approver had not decided yet",
+		"The client must call again after the decision. For the approval's current state, " + showApproval,
+		"Repeat the call after it is approved.",
+	},
+
+	AwaitingConfirmation: {"The call was not sent, because its caller had not confirmed it yet", "Only the caller can confirm it. For the approval's current state, " + showApproval, "Confirm the call under Approvals, and then repeat it."},
+	ApprovalDenied:       {"The approval was denied", "To see who denied it and why, " + showApproval, "Do not repeat the call. The reason is under Approvals."},
+	ApprovalExpired:      {"The approval expired", "Calling again requests a new approval. To see this approval, " + showApproval, requestAgain},
+	ApprovalCanceled:     {"The approval was canceled by a change of the configuration", "Calling again requests a new approval. To see this approval, " + showApproval, requestAgain},
+	ApprovalUsed:         {"An identical call used the approval", "To see when it was used, " + showApproval, "Check the effect of the identical call before you call again."},
+	ApprovalNotRequested: {"The gateway could not request an approval", "The arguments were too large, too many approvals were pending, or there was no leader. To list the pending approvals, run: mcpraft approvals ls", "Your client received the reason and the next step."},
+	RunsInClients:        {"{server} runs in its clients, and is not at this endpoint", "The client must use the entry that mcpraft setup writes. To see the server, " + showServer, "Use your client's own entry for this server."},
+	Disabled:             {"{server} is disabled", "To enable it, run: mcpraft upstreams enable {alias}", "Ask an administrator to enable the server."},
+	NotListed:            {"{server} has not been listed yet", "It may still be starting. For its state, " + showServer, tryAgain},
+	ListFailed:           {"{server} could not be listed", "For the reason, " + showServer, tryAgain},
+	ListOutdated:         {"The last list of {server} lacks this {kind}, and a new list could not be fetched", "For the reason, " + showServer, tryAgain},
+	CredentialUnusable:   {"The gateway could not load or refresh its credential for {server}", "For the reason, " + testServer, askAdministrator},
+	ConnectTimeout:       {"The connection attempt to {server} timed out", "Check that no firewall drops the packets of node {node}. For the server's address, " + showServer, tryAgain},
+	NoTLS:                {"{server} does not use TLS on its port", "Correct the scheme or the port of its URL. To see the URL, " + showServer, askAdministrator},
+	WebPage:              {"A web page responded in place of {server} (HTTP {status})", "A firewall or proxy may block node {node}. Allow the node there, and " + testServer, askAdministrator},
+	CredentialMissing:    {"{server} requires a credential, and the gateway has none (HTTP {status})", "Add a header or a login. For the kind that the server requests, " + testServer, askAdministrator},
+	CredentialRejected:   {"{server} rejected the gateway's credential (HTTP {status})", "Replace the credential, or check what it allows. To see which credential is sent, " + showServer, askAdministrator},
+	ScopeMissing:         {"{server} requires a scope that the gateway's token lacks", "The client received the scope. To see which credential needs it, " + showServer, askAdministrator},
+	TooLarge:             {"The response of {server} exceeded the size limit", "The caller must request less data. To see how often this happens, run: mcpraft calls ls --on server/{alias} --cause too_large", "Request less data."},
+	NotMCP:               {"{server} responded with something other than MCP, such as a web page", "Check the URL, and any proxy or sign-in page in front of the server. To test it, " + testServer, askAdministrator},
+	MalformedHTTP:        {"{server} sent a malformed HTTP response", "Check the port, and any proxy in front of the server. To test it, " + testServer, askAdministrator},
+	EmptyResponse:        {"{server} ended its response without a message", "Read the server's log at the time of the call. To test the server now, " + testServer, tryAgain},
+	UnsupportedEncoding:  {"{server} compressed its response in an unsupported way", "Make the server or its proxy honor Accept-Encoding: identity, and " + testServer, askAdministrator},
+	UnsupportedVersion:   {"The gateway and {server} did not agree on a protocol version", "For the versions, " + testServer, askAdministrator},
+	Redirect:             {"{server} redirects to another URL", "Register the final URL. To see the current URL, " + showServer, askAdministrator},
+	SessionsLost:         {"{server} keeps losing its sessions", "It may be several replicas behind a load balancer. If its name resolves to all of them, run: mcpraft upstreams set {alias} --balance dns", askAdministrator},
+	NotStarted:           {"The program of {server} could not be started", "For the reason, run: mcpraft upstreams logs {alias}", askAdministrator},
 }
 
 // denials refines Denied by the event's denial.
 var denials = map[string]text{
 	"role":       {"No role allows this call", "To see the user's permissions, run: mcpraft auth can-i {action} {resource} --as {user}", askAdministrator},
-	"scope":      {"The token lacks a required scope", "The user must sign in again, and grant the scope that the client requests.", "Sign in again from your client."},
+	"scope":      {"The token lacks a required scope", "The user must sign in again, and grant the scope that the client requests. " + userCalls, "Sign in again from your client."},
 	"hidden":     {"The {kind} is hidden, or its definition is not approved", "To see what the server withholds, " + showServer, askAdministrator},
 	"rate_limit": {"{limit} was exceeded", "Wait, or raise the limit. To see the limits, run: mcpraft limits ls", "Wait before you try again."},
 	"block":      {"The user or client is blocked", "To see the blocks, run: mcpraft auth export", askAdministrator},
-	"token":      {"The token was rejected", "The user must sign in again, or use a new API token.", "Sign in again from your client."},
+	"token":      {"The token was rejected", "The user must sign in again, or use a new API token. " + userCalls, "Sign in again from your client."},
 	"guardrail":  {"{guardrail} blocked the call", "To review the guardrails, run: mcpraft guardrails ls", "Change the request, or ask an administrator."},
-	"approval":   {"The call had no approval", "The approval was pending, denied or expired. For its state, run: mcpraft approvals {approval}", "Repeat the call after it is approved."},
+	"approval":   {"The call had no approval", "The approval was pending, denied or expired. For its state, " + showApproval, "See the approval's state under Approvals."},
 }
 
 // statusSteps refines the next step of HTTPStatus.
@@ -128,10 +167,15 @@ var statusSteps = map[int]string{
 	401: "The server rejected the gateway's credential, or needs one. To check it, " + showServer,
 	403: "Check what the server allows for the account or credential that the gateway uses. To see which one that is, " + showServer,
 	404: "At a REST API, the requested object may not exist. To check the URL, " + showServer,
-	429: "The server limits its request rate. Wait, or raise the quota at the server.",
+	429: "The server limits its request rate. Wait, or raise the quota at the server. To see who calls it, run: mcpraft calls ls --on server/{alias}",
 }
 
 var (
+	checkFailed = text{
+		"{guardrail} blocked a message, because its check failed",
+		"Repair the service that the guardrail calls. For the error, run: mcpraft guardrails ls",
+		tryAgain,
+	}
 	withheld = text{
 		"{guardrail} withheld the result",
 		"The server ran the call. To review the guardrails, run: mcpraft guardrails ls",

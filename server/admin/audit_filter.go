@@ -20,7 +20,7 @@ func setDetailFilters(to *audit.Filter, from *adminapi.AuditFilter) (err error) 
 	if len(to.Outcomes) == 1 { // faster, and older nodes apply it too
 		to.Outcome, to.Outcomes = to.Outcomes[0], nil
 	}
-	if to.Causes, err = alternatives("cause", from.Cause, append(cause.All(), cause.Errors)); err != nil {
+	if to.Causes, err = alternatives("cause", from.Cause, cause.Filters()); err != nil {
 		return err
 	}
 	var denials []string

@@ -54,6 +54,7 @@ type AuditDetails struct {
 	UpstreamStatus int    `cbor:"23,keyasint,omitempty" json:"upstream_status,omitempty"` // the HTTP status with which the upstream rejected it
 	Rule           string `cbor:"24,keyasint,omitempty" json:"rule,omitempty"`            // name of the rate limit that denied it
 	ErrorText      string `cbor:"25,keyasint,omitempty" json:"error_text,omitempty"`      // the upstream's message; see AuditRule.Errors
+	Subcause       string `cbor:"26,keyasint,omitempty" json:"subcause,omitempty"`        // refines Cause, such as too_large for bad_response
 }
 
 // AuditSettings control which requests are audited and how long events are retained. Configuration

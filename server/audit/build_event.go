@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -59,6 +60,9 @@ func (l *Log) rowOf(n *rawEvent, r *rules) *trail.Row {
 	}
 	if r.causes {
 		row.Details.Cause, row.Details.Rule, row.Details.ErrorText = n.outcome.Cause, n.outcome.Rule, n.errorText
+		if !r.subcauses {
+			row.Details.Cause = cause.BeforeSubcauses(n.outcome.Cause)
+		}
 		if status := n.outcome.UpstreamStatus; status != 0 {
 			row.Details.UpstreamStatus = strconv.Itoa(status)
 		}

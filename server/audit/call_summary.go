@@ -32,7 +32,7 @@ func SummarizeWith(view *fsm.View, row *adminapi.AuditRow) {
 }
 
 func outcomeOf(d *adminapi.AuditDetails) *cause.Call {
-	return &cause.Call{Outcome: d.Outcome, Reason: d.Reason, Denial: d.Denial, Cause: d.Cause, UpstreamStatus: d.UpstreamStatus}
+	return &cause.Call{Outcome: d.Outcome, Reason: d.Reason, Denial: d.Denial, Cause: cause.Join(d.Cause, d.Subcause), UpstreamStatus: d.UpstreamStatus}
 }
 
 // callOf returns the facts that explain a call, and the name of its tool, prompt or resource.
@@ -41,15 +41,15 @@ func callOf(row *adminapi.AuditRow) (c *cause.Call, name string) {
 	c = outcomeOf(d)
 	c.Action, c.Kind, c.Node = row.Action, row.ResourceType, nodeOf(positionOf(row).Chain)
 	c.User, c.Resource = shell.Quote(row.User), shell.Quote(row.ResourceType+"/"+row.ResourceID)
-	c.Limit, c.Approval = d.Rule, d.Approval
+	c.Limit, c.Approval, c.HasMessage = d.Rule, d.Approval, d.ErrorText != ""
 	for _, g := range d.Guardrails {
 		c.Repeat = c.Repeat || g.Action == adminapi.DecisionRepeat
 		if !g.Observed && (g.Action == record.ActionBlock || g.Action == "error") {
-			c.Guardrail = g.Guardrail // the last one ended the inspection
+			c.Guardrail, c.CheckFailed = g.Guardrail, g.Action == "error" // the last one ended the inspection
 		}
 	}
 	server, item, resolved := strings.Cut(row.ResourceID, "/")
-	asSent := d.Cause == cause.UnknownName && atAggregate(d)
+	asSent := c.Cause == cause.UnknownName && atAggregate(d)
 	if !resolved || asSent || record.ValidAlias(server) != nil {
 		return c, row.ResourceID
 	}

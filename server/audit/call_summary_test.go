@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/model/solo"
+	"github.com/mcpraft/mcpraft/trail"
 )
 
 func TestAdviceNamesWhoRunsTheProcess(t *testing.T) {
@@ -22,6 +23,20 @@ func TestAdviceNamesWhoRunsTheProcess(t *testing.T) {
 		SummarizeWith(viewOf(t, replica), &row)
 		if next := row.Call.NextStep; !strings.HasPrefix(next, "The call may have run") || !strings.HasSuffix(next, want) {
 			t.Errorf("%s: %q, want the suffix %q", server, next, want)
+		}
+	}
+}
+
+func TestEventsOfOtherReleasesAreExplained(t *testing.T) {
+	for want, d := range map[string]trail.Details{
+		"denied: The call had no approval":                   {Outcome: "refused", Denial: "approval", Cause: cause.BeforeSubcauses(cause.AwaitingConfirmation)},
+		"may have run: crm sent a response that the gateway": {Outcome: "lost", Cause: cause.BeforeSubcauses(cause.TooLarge)},
+		"not sent: The gateway could not connect to crm":     {Outcome: "refused", Cause: cause.Connect + "/from_a_later_release"},
+		"not sent: The call ended with unreachable":          {Outcome: "refused", Error: "unreachable"},
+	} {
+		row := RowOf("n1", &trail.Row{Action: record.MayCallTools, Type: "tool", Resource: "crm/get", Details: d})
+		if Summarize(&row); !strings.HasPrefix(row.Call.Status+": "+row.Call.Summary, want) {
+			t.Errorf("got %+v, want %q", row.Call, want)
 		}
 	}
 }

@@ -80,7 +80,7 @@ func (r *Reader) CallsOf(ctx context.Context, view *fsm.View, user record.Princi
 func ownCallOf(row *adminapi.AuditRow) OwnCall {
 	c, name := callOf(row)
 	c.Limit = ""
-	if looksUnknown(c) {
+	if looksUnknown(c) || c.Unlisted() && !atAggregate(&row.Details) { // a virtual server does not name its upstreams
 		c = &cause.Call{Outcome: c.Outcome, Cause: cause.UnknownName, Kind: c.Kind}
 		name = concealedName(row, name)
 	}
@@ -109,6 +109,7 @@ func concealedName(row *adminapi.AuditRow, name string) string {
 // looksUnknown reports whether the client may have been told that the name does not exist.
 func looksUnknown(c *cause.Call) bool {
 	concealed := c.Denial == exchange.DeniedRole.String() || c.Denial == exchange.DeniedHidden.String()
-	unknown := c.Cause == cause.UnknownName || c.Cause == "" && c.Code() == cause.InvalidRequest
+	// Another cause for the names that an outdated list lacks would reveal the names that it has.
+	unknown := c.Cause == cause.UnknownName || c.Cause == cause.ListOutdated || c.Cause == "" && c.Code() == cause.InvalidRequest
 	return c.Outcome == exchange.Refused.String() && (concealed || unknown)
 }

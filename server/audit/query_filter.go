@@ -28,7 +28,7 @@ type Filter struct {
 
 	// Older nodes ignore the following fields, so Find applies them again. A list matches any of its values.
 	Outcomes    []string `cbor:"10,keyasint,omitempty"`
-	Causes      []string `cbor:"11,keyasint,omitempty"` // can include "errors"
+	Causes      []string `cbor:"11,keyasint,omitempty"` // can include subcauses and "errors"
 	Denials     []string `cbor:"12,keyasint,omitempty"`
 	IDs         []string `cbor:"13,keyasint,omitempty"` // of requests or tasks
 	Guardrail   string   `cbor:"14,keyasint,omitempty"`
@@ -197,7 +197,7 @@ func (m *matcher) matchDetails(row *adminapi.AuditRow) bool {
 		(len(m.Denials) == 0 || slices.Contains(m.Denials, d.Denial)) &&
 		(len(m.IDs) == 0 || m.ids[d.RequestID] || m.ids[d.Task]) &&
 		(m.Guardrail == "" || slices.ContainsFunc(d.Guardrails, byGuardrail)) &&
-		(len(m.Causes) == 0 || d.Endpoint != adminEndpoint && m.matchCause(outcomeOf(d).Code()))
+		(len(m.Causes) == 0 || d.Endpoint != adminEndpoint && (m.matchCause(outcomeOf(d).Code()) || slices.Contains(m.Causes, d.Subcause)))
 }
 
 func (m *matcher) matchCause(code string) bool {

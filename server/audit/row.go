@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/trail"
@@ -32,6 +33,7 @@ func RowOf(chain string, r *trail.Row) adminapi.AuditRow {
 	if d.UpstreamStatus != "" {
 		status, _ = strconv.Atoi(d.UpstreamStatus)
 	}
+	general, subcause := cause.Split(d.Cause)
 	return adminapi.AuditRow{
 		ID:           trail.ID(chain, r.Number),
 		Timestamp:    time.UnixMicro(r.Time).UTC(),
@@ -59,7 +61,8 @@ func RowOf(chain string, r *trail.Row) adminapi.AuditRow {
 			Approval:   d.Approval,
 			Task:       d.Task,
 
-			Cause:          d.Cause,
+			Cause:          general,
+			Subcause:       subcause,
 			UpstreamStatus: status,
 			Rule:           d.Rule,
 			ErrorText:      d.ErrorText,

@@ -20,6 +20,7 @@ type rules struct {
 	errorText  bool // some rule has record.ErrorsText
 	denials    bool // the cluster version allows trail.Details.Denial
 	causes     bool // and trail.Details.Cause
+	subcauses  bool // and subcauses
 	list       []rule
 	listed     record.NameLookup
 }
@@ -114,7 +115,7 @@ func (l *Log) handleChanges(changes []fsm.Change) {
 		}
 		if c.Noun == fsm.ChangedLog {
 			wake(l.changes)
-			if r := l.rules.Load(); r == nil || !r.causes { // the cluster version may have increased
+			if r := l.rules.Load(); r == nil || !r.subcauses { // the cluster version may have increased
 				wake(l.reread)
 			}
 		}
@@ -171,7 +172,7 @@ func (l *Log) Load(ctx context.Context) error {
 	}
 	compiled := newRules(&s)
 	compiled.listed, compiled.denials = l.c.ListedName, view.Meta().ClusterVersion >= denialsSince
-	compiled.causes = view.Meta().ClusterVersion >= causesSince
+	compiled.causes, compiled.subcauses = view.Meta().ClusterVersion >= causesSince, view.Meta().ClusterVersion >= fsm.SubcausesSince
 	if known && l.rules.Swap(compiled) == nil {
 		close(l.settled)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -296,6 +297,10 @@ func (c *Credentials) fetched(ctx context.Context, name string, k decryptedCrede
 }
 
 func unusable(name string, err error) error {
+	return whyUnusable(name, err).WithDetail(cause.Detail, cause.CredentialUnusable)
+}
+
+func whyUnusable(name string, err error) *fault.Error {
 	if fault.Of(err) == fault.NotFound {
 		return fault.New(fault.Unavailable, "credential %q not found", name).
 			WithHint("list credentials with mcpraft credentials ls, or add a credential with mcpraft credentials add NAME")

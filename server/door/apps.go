@@ -31,6 +31,7 @@ func (d *Door) FindForApp(v, visible *catalog.View, m *exchange.Message) (*Targe
 		tools, upstreams = v.AppTools(r.name)
 	}
 	if len(tools) != 1 || upstreams != 1 {
+		d.RecordAbsence(v, m, r.kind, r.name)
 		return nil, absent()
 	}
 	return d.admitItem(v, tools[0], m, r, absent)

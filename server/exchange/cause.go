@@ -15,8 +15,12 @@ type Failure interface {
 	Text() string
 }
 
-// IsDenial reports whether a policy stopped the request or withheld its result.
-func (o Outcome) IsDenial() bool { return o.Denial != NotDenied || o.Cause == cause.Denied }
+// IsDenial reports whether a policy stopped the request or withheld its result. A call that waits for
+// an approval is not denied.
+func (o Outcome) IsDenial() bool {
+	code := cause.General(o.Cause)
+	return code == cause.Denied || o.Denial != NotDenied && code != cause.AwaitingApproval
+}
 
 // IsError reports whether the request failed because of a server or the gateway. Denials, invalid
 // requests, missing logins and cancellations are not errors. Every count of errors uses this definition.
@@ -30,7 +34,9 @@ func (o *Outcome) explain(answer *mcp.Message, err error) {
 	if f, ok := errors.AsType[*fault.Error](err); ok {
 		status, o.Rule = f.Details[mcp.DetailUpstreamStatus], f.Details[cause.DetailRule]
 	}
-	switch {
+	switch known, ok := errors.AsType[cause.Error](err); {
+	case ok:
+		o.Cause = known.CallCause()
 	case o.Denial != NotDenied:
 		o.Cause = cause.Denied
 	case err != nil:

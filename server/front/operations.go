@@ -82,7 +82,7 @@ func (o *operations) observe(method string, m *exchange.Message) {
 	default:
 		o.errors.Add(1)
 	}
-	if m.Outcome.Denial != exchange.NotDenied {
+	if m.Outcome.Denial != exchange.NotDenied && m.Outcome.IsDenial() {
 		o.denials[m.Outcome.Denial].NoteDenied()
 	}
 	if m.Message == nil || m.Kind() != mcp.KindRequest || method == mcp.SubscriptionsListen {
@@ -106,7 +106,7 @@ func (f *Front) Outlived(m *exchange.Message) {
 		return
 	}
 	o := f.operations
-	if m.Outcome.Denial != exchange.NotDenied {
+	if m.Outcome.Denial != exchange.NotDenied && m.Outcome.IsDenial() {
 		o.denials[m.Outcome.Denial].NoteDenied()
 	}
 	o.countUse(o.seriesOf(operationOf(labelOf("", m.Message), m)), m)

@@ -114,6 +114,9 @@ func (c *callLoop) outcome(answer *mcp.Message, err error) (*mcp.Message, error)
 	case c.denial == nil:
 		if m != nil && err != nil {
 			m.Unfinished = c.continuesLater(err)
+			if held, ok := door.HeldOf(err); ok { // it can have ended since the dispatcher recorded it
+				m.Outcome.Cause = held.CallCause()
+			}
 		}
 		return answer, err
 	case m == nil:

@@ -23,8 +23,13 @@ func connectCause(err error) string {
 	}
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	_, plaintext := errors.AsType[tls.RecordHeaderError](err)
-	if untrusted || plaintext || isTLSAlert(err) {
+	switch {
+	case plaintext:
+		return cause.NoTLS
+	case untrusted || isTLSAlert(err):
 		return cause.TLS
+	case dialReason(err) == reasonConnectTimeout:
+		return cause.ConnectTimeout
 	}
 	return cause.Connect
 }

@@ -214,7 +214,7 @@ func (up *upstream) startFailed(sl *stdio.Slot, err error) error {
 	sl.Log.Say("mcpraft: not started: " + err.Error())
 	up.lastFailedSlot.Store(sl)
 	sl.RecordFailure("it cannot be started: " + err.Error())
-	return up.childFault("cannot be started: " + err.Error())
+	return up.childFault("cannot be started: "+err.Error()).WithDetail(cause.Detail, cause.NotStarted)
 }
 
 // startChild starts the process for k under the named claim. first is set if the command has not

@@ -226,7 +226,7 @@ func (up *upstream) negotiate(discover func(version mcp.Version) ([]byte, error)
 		version = other
 	}
 	return nil, fault.New(fault.Unsupported, "upstream %q rejects every protocol version that it advertises", up.rec.Alias).
-		WithDetail(cause.Detail, cause.BadResponse)
+		WithDetail(cause.Detail, cause.UnsupportedVersion)
 }
 
 // eraFromDiscover derives the era from a server/discover result.

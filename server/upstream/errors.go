@@ -46,12 +46,12 @@ func (up *upstream) toFault(err error) error {
 	}
 	if coded, ok := errors.AsType[*httpclient.CodingError](err); ok {
 		return f(fault.OutcomeUnknown, "upstream %q sent a response compressed as %q, which this gateway does not request or support", alias, coded.Name).
-			WithDetail(cause.Detail, cause.BadResponse).WithDetail(mcp.DetailQuote, "true").
+			WithDetail(cause.Detail, cause.UnsupportedEncoding).WithDetail(mcp.DetailQuote, "true").
 			WithHint("configure the server, or the proxy in front of it, to honor Accept-Encoding: identity")
 	}
 	if large, ok := errors.AsType[*membudget.TooLargeError](err); ok {
 		return f(fault.OutcomeUnknown, "the response from upstream %q exceeds the limit of %d bytes", alias, large.Limit).
-			WithDetail(cause.Detail, cause.BadResponse).WithDetail(mcp.DetailTooLarge, "true")
+			WithDetail(cause.Detail, cause.TooLarge).WithDetail(mcp.DetailTooLarge, "true")
 	}
 	if unsent, ok := errors.AsType[*httpclient.NotSentError](err); ok && !errors.Is(err, context.Canceled) {
 		return f(fault.Unreachable, "upstream %q cannot be reached: %s", alias, connectFailureReason(unsent)).
@@ -82,16 +82,16 @@ func (up *upstream) toFault(err error) error {
 			WithHint("the call may have been executed; the next call reconnects")
 	case errors.Is(err, errNoResponse):
 		return f(fault.OutcomeUnknown, "upstream %q ended its response without a message", alias).
-			WithDetail(cause.Detail, cause.BadResponse)
+			WithDetail(cause.Detail, cause.EmptyResponse)
 	case errors.Is(err, errNotJSONRPC):
 		return f(fault.OutcomeUnknown, "upstream %q did not respond with an MCP message", alias).
-			WithDetail(cause.Detail, cause.BadResponse)
+			WithDetail(cause.Detail, cause.NotMCP)
 	case errors.Is(err, sse.ErrTooLarge):
 		return f(fault.OutcomeUnknown, "the response from upstream %q exceeds the limit of %d bytes", alias, MaxMessage).
-			WithDetail(cause.Detail, cause.BadResponse).WithDetail(mcp.DetailTooLarge, "true")
+			WithDetail(cause.Detail, cause.TooLarge).WithDetail(mcp.DetailTooLarge, "true")
 	case httpclient.IsMalformed(err):
 		return f(fault.OutcomeUnknown, "upstream %q sent a malformed HTTP response", alias).
-			WithDetail(cause.Detail, cause.BadResponse).
+			WithDetail(cause.Detail, cause.MalformedHTTP).
 			WithHint("the call may have been executed; check the server and any proxy in front of it")
 	default:
 		return f(fault.OutcomeUnknown, "the connection to upstream %q was lost before it responded", alias).
@@ -129,6 +129,8 @@ func connectFailureReason(err error) string {
 	return dialReason(err)
 }
 
+const reasonConnectTimeout = "connection timed out"
+
 // dialReason explains why a connection failed, without revealing addresses.
 func dialReason(err error) string {
 	if dns, ok := errors.AsType[*net.DNSError](err); ok {
@@ -147,7 +149,7 @@ func dialReason(err error) string {
 	case errors.Is(err, errNoHandshake):
 		return errNoHandshake.Error()
 	case errors.Is(err, errTimeout):
-		return "connection timed out"
+		return reasonConnectTimeout
 	case errors.Is(err, netdial.ErrDeadPath):
 		return netdial.ErrDeadPath.Error()
 	case errors.Is(err, syscall.ECONNREFUSED):
@@ -156,7 +158,7 @@ func dialReason(err error) string {
 		return "no route to host"
 	}
 	if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() {
-		return "connection timed out"
+		return reasonConnectTimeout
 	}
 	return "connection failed"
 }

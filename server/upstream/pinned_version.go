@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -50,5 +51,5 @@ func (up *upstream) initializePinned(ctx context.Context, c *Caller, at *site, c
 func (up *upstream) errPinned(reason string) error {
 	return fault.New(fault.Unsupported, "cannot use the pinned protocol version %s with upstream %q: %s", up.pinned(), up.rec.Alias, reason).
 		WithHint("to detect the version, run: mcpraft upstreams set %s --protocol-version auto", up.rec.Alias).
-		WithDetail("upstream", up.rec.Alias)
+		WithDetail(cause.Detail, cause.UnsupportedVersion).WithDetail("upstream", up.rec.Alias)
 }

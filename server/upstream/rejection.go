@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -99,7 +100,7 @@ func (s *site) upgradeRejection(r *pipe.Refusal, sent *credential) *rejection {
 	if r.Answer != nil {
 		body = mcp.Quote(r.Answer.Message)
 	}
-	return &rejection{status: r.Status, reason: s.reasonIn(r.Header, body, sent), retryAfter: outbound.RetryAfter(r.Header, maxRetryAfter), challenge: oauth.ChallengeOf(r.Header)}
+	return &rejection{status: r.Status, reason: s.reasonIn(r.Header, body, sent), retryAfter: outbound.RetryAfter(r.Header, maxRetryAfter), challenge: oauth.ChallengeOf(r.Header), webPage: isWebPage(r.Header, body)}
 }
 
 // backOff waits if err is a rejection that delays the gateway's own requests; see [mcp.Backoff].
@@ -128,6 +129,7 @@ type rejection struct {
 	location   string       // redirect target
 	retryAfter time.Duration
 	challenge  oauth.Challenge
+	webPage    bool // the body is HTML
 
 	result *mcp.Message // from a REST API: what the caller receives unless the request is resent
 
@@ -166,6 +168,7 @@ func readRejection(ctx context.Context, b *body) *rejection {
 		data = []byte(at.secrets(b.sent).Replace(at.secrets(current).Replace(string(data))))
 		r.reason = at.reasonIn(b.response.Header, data, b.sent, current)
 	}
+	r.webPage = isWebPage(b.response.Header, data)
 	if m := failureIn(data); m != nil {
 		r.failure = r.withDelay(m)
 	} else {
@@ -173,6 +176,12 @@ func readRejection(ctx context.Context, b *body) *rejection {
 	}
 	b.response.site.recordRejection(r)
 	return r
+}
+
+// isWebPage reports whether a body is HTML. Some frameworks give plain text the same content type.
+func isWebPage(header http.Header, body []byte) bool {
+	body = bytes.TrimLeft(body, "\ufeff \t\r\n")
+	return isMedia(http.DetectContentType(body), "text/html") || isMedia(header.Get("Content-Type"), "text/html") && bytes.HasPrefix(body, []byte("<"))
 }
 
 // firstData returns the data of the first nonempty event, or nil if the stream ends first.

@@ -26,14 +26,17 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 	case r.mayHaveRun && (r.status == http.StatusNotFound || r.status == http.StatusGone || r.repeatedLoss):
 		e = f(fault.OutcomeUnknown, "upstream %q responded to the call with HTTP %d", alias, r.status)
 	case r.repeatedLoss:
-		return f(fault.Unreachable, "upstream %q %s", alias, up.lossDiagnosis()).WithDetail(cause.Detail, cause.BadResponse).
+		return f(fault.Unreachable, "upstream %q %s", alias, up.lossDiagnosis()).WithDetail(cause.Detail, cause.SessionsLost).
 			WithHint("an administrator can use a name that resolves to all replicas: mcpraft upstreams set %s --url URL --balance dns", alias)
 	case r.status == http.StatusTooManyRequests || r.status == http.StatusServiceUnavailable:
 		e = f(fault.Overloaded, "upstream %q is busy (HTTP %d)", alias, r.status)
 	case r.status == http.StatusForbidden && r.retryAfter > 0: // a rate limit, regardless of the credential
 		e = f(fault.Unreachable, "upstream %q rejected the request (HTTP %d)", alias, r.status)
 	case r.challenge.Error == "insufficient_scope" && r.status/100 == 4:
-		e = up.scopeFault(r, f)
+		e = up.scopeFault(r, f).WithDetail(cause.Detail, cause.ScopeMissing)
+	case r.status == http.StatusForbidden && r.webPage && r.challenge.Error == "" && r.challenge.Metadata == "":
+		e = f(fault.Unreachable, "a web page responded in place of upstream %q (HTTP %d)", alias, r.status).WithDetail(cause.Detail, cause.WebPage).
+			WithHint("an administrator can check whether a firewall or proxy blocks the gateway, and then run: mcpraft upstreams test %s", alias)
 	case r.status == http.StatusUnauthorized || r.status == http.StatusForbidden:
 		e = up.credentialFault(r, f)
 	case r.failure != nil:
@@ -45,7 +48,7 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 			kind = fault.OutcomeUnknown
 		}
 		return f(kind, "upstream %q redirects to another URL (HTTP %d)", alias, r.status).
-			WithDetail(cause.Detail, cause.BadResponse).
+			WithDetail(cause.Detail, cause.Redirect).
 			WithHint("an administrator can register the final URL: mcpraft upstreams set %s --url URL", alias)
 	case r.status == http.StatusNotFound || r.status == http.StatusMethodNotAllowed || r.status == http.StatusGone:
 		e = f(fault.Unreachable, "no MCP server found at the URL of upstream %q (HTTP %d)", alias, r.status).
@@ -116,32 +119,35 @@ func (up *upstream) scopeFault(r *rejection, f func(fault.Kind, string, ...any) 
 func (up *upstream) credentialFault(r *rejection, f func(fault.Kind, string, ...any) *fault.Error) *fault.Error {
 	alias := up.rec.Alias
 	connected, personal, _ := up.mode() // on error, the general message applies
+	because := func(code, format string, args ...any) *fault.Error {
+		return f(fault.Unreachable, format, args...).WithDetail(cause.Detail, code)
+	}
 	switch {
 	case up.account != nil:
-		return f(fault.Unreachable, "upstream %q denied the request of the connected account (HTTP %d)", alias, r.status)
+		return because(cause.CredentialRejected, "upstream %q denied the request of the connected account (HTTP %d)", alias, r.status)
 	case connected:
-		return f(fault.Unreachable, "upstream %q cannot be listed without an account (HTTP %d)", alias, r.status).
+		return because(cause.CredentialMissing, "upstream %q cannot be listed without an account (HTTP %d)", alias, r.status).
 			WithHint("an administrator can connect one: mcpraft upstreams login %s%s", alias, map[bool]string{true: " --catalog"}[personal])
 	case up.rec.Credential != "":
-		return f(fault.Unreachable, "upstream %q rejected this gateway's credentials (HTTP %d)", alias, r.status).
+		return because(cause.CredentialRejected, "upstream %q rejected this gateway's credentials (HTTP %d)", alias, r.status).
 			WithHint("an administrator can replace credential %q: mcpraft credentials add --help", up.rec.Credential)
 	case up.rec.SecretRef != "":
-		return f(fault.Unreachable, "upstream %q rejected this gateway's credentials (HTTP %d)", alias, r.status).
+		return because(cause.CredentialRejected, "upstream %q rejected this gateway's credentials (HTTP %d)", alias, r.status).
 			WithHint("an administrator can update the file of upstream secret %q on every node", up.rec.SecretRef)
 	case up.rec.ClientCredential != "":
-		return f(fault.Unreachable, "upstream %q does not accept the client certificate %q (HTTP %d)", alias, up.rec.ClientCredential, r.status).
+		return because(cause.CredentialRejected, "upstream %q does not accept the client certificate %q (HTTP %d)", alias, up.rec.ClientCredential, r.status).
 			WithHint("%s, or add the token that it requires with --header", up.clientCertificateHint())
 	case up.rec.IdentityHeader != "":
-		return f(fault.Unreachable, "upstream %q does not accept the caller's identity (HTTP %d)", alias, r.status).
+		return because(cause.CredentialRejected, "upstream %q does not accept the caller's identity (HTTP %d)", alias, r.status).
 			WithHint("check the server's rules; the gateway lists tools as %s#%s", record.Catalogue.Issuer, record.Catalogue.Subject)
 	case r.challenge.Metadata != "":
-		return f(fault.Unreachable, "upstream %q requires an OAuth login, but none is configured (HTTP %d)", alias, r.status).
+		return because(cause.CredentialMissing, "upstream %q requires an OAuth login, but none is configured (HTTP %d)", alias, r.status).
 			WithHint("an administrator can run: mcpraft upstreams set %s --login personal (an account for each user) or --login shared (one account)", alias)
 	case r.status == http.StatusForbidden && up.era.Load() != nil: // it has accepted other requests
 		return f(fault.Unreachable, "upstream %q denied this request (HTTP %d)", alias, r.status).
 			WithHint("an administrator can check what the server allows; the gateway sends it no credentials")
 	default:
-		return f(fault.Unreachable, "upstream %q requires credentials, but none are configured (HTTP %d)", alias, r.status).
+		return because(cause.CredentialMissing, "upstream %q requires credentials, but none are configured (HTTP %d)", alias, r.status).
 			WithHint("an administrator can add credentials: mcpraft upstreams set %s --header 'Authorization: Bearer TOKEN'", alias)
 	}
 }

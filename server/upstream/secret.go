@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
 )
@@ -107,12 +108,12 @@ func (s *Secrets) get(name string) (*credential, error) {
 	}
 	if found == nil {
 		return nil, fault.New(fault.Unavailable, "this node has no upstream secret %q", name).
-			WithHint("add its file to the configuration of every node")
+			WithDetail(cause.Detail, cause.CredentialUnusable).WithHint("add its file to the configuration of every node")
 	}
 	c, err := found.get(time.Now())
 	if err != nil {
 		return nil, fault.New(fault.Unavailable, "cannot read upstream secret %q: %w", name, err).
-			WithHint("check the node's log for the cause")
+			WithDetail(cause.Detail, cause.CredentialUnusable).WithHint("check the node's log for the cause")
 	}
 	return c, nil
 }

@@ -91,7 +91,7 @@ func (s *site) send(ctx context.Context, r *httpclient.Request) (*response, erro
 		r = &moved
 	}
 	return nil, fault.New(fault.Unreachable, "upstream %q has a redirect loop", s.up.rec.Alias).
-		WithDetail(cause.Detail, cause.BadResponse).
+		WithDetail(cause.Detail, cause.Redirect).
 		WithHint("register the server's final URL")
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -68,6 +69,9 @@ type Rejected struct {
 }
 
 func (r *Rejected) Error() string { return r.text }
+
+// CallCause implements cause.Error.
+func (*Rejected) CallCause() string { return cause.ApprovalNotRequested }
 
 func rejectf(format string, args ...any) *Rejected {
 	return &Rejected{text: "Not executed. " + fmt.Sprintf(format, args...)}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/safetext"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -51,6 +52,24 @@ func (h *Held) Error() string {
 		return fmt.Sprintf("Not executed. Approval %v was canceled, because the gateway's configuration changed. Calling again requests a new approval.", h.ID)
 	default:
 		return fmt.Sprintf("Not executed. Approval %v has expired. Calling again requests a new approval.", h.ID)
+	}
+}
+
+// CallCause implements cause.Error.
+func (h *Held) CallCause() string {
+	switch {
+	case h.AwaitsRequester():
+		return cause.AwaitingConfirmation
+	case h.State.Active():
+		return cause.AwaitingApproval
+	case h.State == record.ApprovalDenied:
+		return cause.ApprovalDenied
+	case h.State == record.ApprovalUsed:
+		return cause.ApprovalUsed
+	case h.State == record.ApprovalCanceled:
+		return cause.ApprovalCanceled
+	default:
+		return cause.ApprovalExpired
 	}
 }
 

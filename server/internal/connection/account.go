@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/exchange"
@@ -263,7 +264,7 @@ func (a *Account) awaitRefresh(ctx context.Context, alias string, s *snapshot, f
 
 func refreshError(alias, reason string) error {
 	return fault.New(fault.Unavailable, "cannot refresh the access token for upstream %q: %s", alias, reason).
-		WithHint("try again; the account stays connected").After(time.Second)
+		WithDetail(cause.Detail, cause.CredentialUnusable).WithHint("try again; the account stays connected").After(time.Second)
 }
 
 // Refused records that the upstream rejected a value from Header with HTTP 401, and reports whether

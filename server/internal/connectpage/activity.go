@@ -76,6 +76,8 @@ func callBadge(status string) badge {
 		return badge{"Succeeded", "ok", "ok"}
 	case "not sent", "canceled", "repeat":
 		return badge{sentence(status), "", "off"}
+	case "waiting for approval":
+		return badge{sentence(status), "info", "clock"}
 	case "may have run", "no result":
 		return badge{sentence(status), "warn", "warn"}
 	}

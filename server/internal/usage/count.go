@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -128,9 +129,10 @@ func itemOf(m *exchange.Message) string {
 
 // listed replaces the names that no server lists, so that clients cannot create rows.
 func (r *Recorder) listed(t record.UsageTarget, m *exchange.Message) record.UsageTarget {
-	listing, ok := r.c.Catalog().All.Slice(t.Server)
+	listing, ok := r.c.Catalog().LastListing(t.Server)
+	exists := m.Outcome.Cause == cause.Disabled || m.Outcome.Cause == cause.NotListed
 	switch {
-	case !ok && !m.Private && (m.Outcome.Result == exchange.Refused || record.ValidAlias(t.Server) != nil):
+	case !ok && !m.Private && (m.Outcome.Result == exchange.Refused && !exists || record.ValidAlias(t.Server) != nil):
 		return record.UsageTarget{Server: record.UsageUnknown, Item: record.UsageUnknown}
 	case record.IsUsagePlaceholder(t.Item):
 	case !m.Private && (!ok || listing.Tool(t.Item) == nil):

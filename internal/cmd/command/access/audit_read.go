@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/notation"
@@ -71,7 +72,9 @@ var denialTexts = map[string]string{
 // endOf returns the outcome of an event. Configuration changes have no outcome and show as "ok".
 func endOf(r *adminapi.AuditRow) string {
 	text := cli.FirstNonEmpty(r.Details.Outcome, "ok")
-	if r.Details.Denial != "" {
+	if r.Details.Cause == cause.AwaitingApproval {
+		text += ": waiting for approval"
+	} else if r.Details.Denial != "" {
 		text += ": " + cli.FirstNonEmpty(denialTexts[r.Details.Denial], r.Details.Denial)
 	}
 	if notes := guardrailNotes(&r.Details); notes != nil {
@@ -120,7 +123,7 @@ func drawAuditRow(p *cli.Page, r *adminapi.AuditRow) {
 	}
 	for _, f := range [][2]string{
 		{"reason", d.Reason},
-		{"cause", d.Cause},
+		{"cause", d.Cause + cli.Prefixed(", ", d.Subcause)},
 		{"upstream status", cli.NumberIf(uint64(d.UpstreamStatus))},
 		{"rate limit", d.Rule},
 		{"server's message", d.ErrorText},

@@ -149,7 +149,7 @@ func drawCall(p *cli.Page, r *adminapi.AuditRow) {
 		{"id", r.ID},
 		{cmp.Or(r.ResourceType, "tool"), c.Name},
 		{"status", c.Status},
-		{"cause", c.Summary + cli.TextIf(c.Cause != "", " ("+c.Cause+")")},
+		{"cause", c.Summary + cli.TextIf(c.Cause != "", " ("+c.Cause+cli.Prefixed(", ", d.Subcause)+")")},
 		{"server's message", d.ErrorText},
 		{"time", r.Timestamp.Local().Format(time.DateTime + " MST")},
 		{"duration", cli.TextIf(d.Took > 0, cli.FormatMillis(&d.Took))},

@@ -27,6 +27,7 @@ export const resourceOf = (event) => [event.resource_type, event.resource_id].fi
 
 /** statusOf labels an event like the Calls page. @param {API.AuditDetails} of @returns {typeof outcomes.ok} */
 function statusOf(of) {
+	if (of.cause === 'awaiting_approval') return { tone: 'info', icon: 'clock', label: 'Waiting for approval' };
 	if (of.denial) return { tone: 'deny', label: `Denied: ${plain(denialText(of.denial))}` };
 	if (of.cause === 'denied' || ['forbidden', 'unauthenticated'].includes(of.reason)) return { tone: 'deny', label: 'Denied' };
 	if (of.cause === 'canceled') return { tone: 'off', label: 'Canceled' };
@@ -36,7 +37,7 @@ function statusOf(of) {
 /** Outcome shows the result of a request, with the reason for a denial or failure. @param {{of: API.AuditDetails}} props */
 export function Outcome({ of }) {
 	const { tone, icon, label } = statusOf(of);
-	const detail = [!of.denial && plain(of.cause && of.cause !== 'denied' ? of.cause : of.reason), of.times > 1 && `${of.times} times`].filter(Boolean).join(' · ');
+	const detail = [!of.denial && plain(of.cause && of.cause !== 'denied' ? (of.subcause ?? of.cause) : of.reason), of.times > 1 && `${of.times} times`].filter(Boolean).join(' · ');
 	return html`<span class="outcome"><${Badge} tone=${tone} icon=${icon}>${label}<//></span>${detail && html`<small class="block">${detail}</small>`}`;
 }
 

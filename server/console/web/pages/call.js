@@ -15,7 +15,7 @@ const dateAndTime = new Intl.DateTimeFormat('en', { dateStyle: 'medium', timeSty
 /** @typedef {{name: any, tone: Tone, text: any}} Step */
 
 /** @type {Record<string, Tone>} */
-const tones = { ok: 'ok', denied: 'deny', failed: 'bad', 'tool error': 'bad', 'may have run': 'warn', 'no result': 'info' };
+const tones = { ok: 'ok', denied: 'deny', failed: 'bad', 'tool error': 'bad', 'may have run': 'warn', 'no result': 'info', 'waiting for approval': 'info' };
 
 /** @param {API.CallSummary} call */
 const toneOf = (call) => tones[call.status] ?? 'off';
@@ -41,8 +41,8 @@ function stepsOf({ call, details: d }) {
 		const text = d.guardrails?.map((decision) => html`<div>${decisionText(decision)}</div>`) ?? 'No matches';
 		steps.push({ name: 'Guardrails', tone: d.guardrails && (withheld || d.denial === 'guardrail') ? 'deny' : 'ok', text });
 	}
-	if (d.approval) steps.push({ name: 'Approval', tone: d.denial === 'approval' ? 'deny' : 'ok', text: link(href('approvals', d.approval), d.approval) });
-	if (call.status === 'denied' || call.status === 'repeat') return steps;
+	if (d.approval) steps.push({ name: 'Approval', tone: d.denial === 'approval' ? toneOf(call) : 'ok', text: link(href('approvals', d.approval), d.approval) });
+	if (['denied', 'repeat', 'waiting for approval'].includes(call.status)) return steps;
 	const result = d.upstream_status ? `HTTP ${d.upstream_status}` : { ok: 'Responded', 'may have run': 'No result' }[call.status] ?? sentence(call.status);
 	const name = html`Server ${link(href('servers', call.server), call.server)}`;
 	return [...steps, { name, tone: call.status === 'may have run' ? 'bad' : toneOf(call), text: d.ms ? `${result} after ${latency(d.ms)}` : result }];

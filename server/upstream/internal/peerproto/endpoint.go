@@ -92,7 +92,7 @@ func Call[A any](ctx context.Context, e *Endpoint, node string, op uint16, q any
 
 // forwardingError converts the error of a peer call into an error for the upstream's caller.
 func forwardingError(node string, err error) error {
-	if f, ok := errors.AsType[*fault.Error](err); ok && (f.Details["upstream"] != "" || f.Details[DetailNode] != "" || f.Details[cause.Detail] == cause.BadResponse) {
+	if f, ok := errors.AsType[*fault.Error](err); ok && (f.Details["upstream"] != "" || f.Details[DetailNode] != "" || cause.General(f.Details[cause.Detail]) == cause.BadResponse) {
 		return err // the node responded with an error about the upstream
 	}
 	switch fault.Of(err) {

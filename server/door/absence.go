@@ -1,0 +1,87 @@
+package door
+
+import (
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
+	"github.com/mcpraft/mcpraft/server/catalog"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+// An outage is the reason why the catalog can lack the items of an upstream. It is zero if there is none.
+type outage struct {
+	record.ListFailure
+	text string // for the client
+}
+
+// outageOf returns the outage of an upstream, whose listing is in v if it has one.
+func outageOf(v *catalog.View, alias string, lookup func(string) (record.Upstream, error)) outage {
+	of := func(code, text string) outage { return outage{record.ListFailure{Cause: code}, text} }
+	switch s, listed := v.Slice(alias); {
+	case listed && s.Err != "":
+		return outage{listFailure(s), "could not be listed: " + s.Err}
+	case listed, record.ValidAlias(alias) != nil:
+		return outage{}
+	}
+	switch u, err := lookup(alias); {
+	case err != nil:
+		return outage{}
+	case u.Disabled:
+		return of(cause.Disabled, "is disabled")
+	case u.Transport == record.TransportClient:
+		return of(cause.RunsInClients, "runs in its clients, so only their own entries reach it")
+	}
+	return of(cause.NotListed, "has not been listed yet")
+}
+
+// listFailure returns the cause of a call for a name that the failed listing s lacks. It is the cause of
+// the listing, unless the advice for that cause applies only to calls.
+func listFailure(s *catalog.Slice) record.ListFailure {
+	if !s.Listed.IsZero() {
+		return record.ListFailure{Cause: cause.ListOutdated}
+	}
+	switch s.Failure.Cause {
+	case "", cause.Denied, cause.InvalidRequest, cause.Unavailable, cause.Overloaded, cause.Timeout, cause.Canceled, cause.TooLarge, cause.NodeLost, cause.Internal:
+		return record.ListFailure{Cause: cause.ListFailed}
+	}
+	return s.Failure
+}
+
+// withLikelyCause returns e, the error for an unknown item, with the outage of the upstream alias. It adds
+// nothing at a virtual server or if the client is not allowed to use the upstream.
+func (d *Door) withLikelyCause(v *catalog.View, m *exchange.Message, alias string, e *mcp.Error) error {
+	if v.Virtual != nil || record.ValidAlias(alias) != nil || !SightOf(d.access.Now(), &m.Request.Caller, "").Reaches(alias) {
+		return e
+	}
+	if o := outageOf(v, alias, d.lookup); o.text != "" {
+		e.Message += "; upstream " + alias + " " + o.text
+	}
+	return e
+}
+
+// RecordAbsence records on m why v has no item with the given name, if the item is hidden or its upstream
+// has an outage. It changes nothing that the client receives.
+func (d *Door) RecordAbsence(v *catalog.View, m *exchange.Message, what record.PatternKind, name string) {
+	edition, via := d.edition(), ""
+	if edition == nil {
+		return
+	}
+	if v.Virtual != nil {
+		via = v.Virtual.Name
+	}
+	alias, own, listed := edition.Origin(v, what, name)
+	o, denial := outageOf(edition.All, alias, d.local), exchange.NotDenied
+	switch {
+	case listed && o.Cause != cause.Disabled && d.hides(what, alias, own, nil):
+		denial = exchange.DeniedHidden
+	case o.Cause == "":
+		return
+	case !SightOf(d.access.Now(), &m.Request.Caller, via).Reaches(alias):
+		denial = exchange.DeniedRole
+	}
+	m.Server, m.What, m.Item = alias, what, own
+	m.Outcome = exchange.OutcomeOf(nil, exchange.Deny(denial, &mcp.Error{Code: mcp.CodeInvalidParams, Cause: o.Cause}))
+	if denial == exchange.NotDenied {
+		m.Outcome.UpstreamStatus = int(o.Status)
+	}
+}
