@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/audit"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/connectpage"
@@ -80,4 +81,8 @@ func (n portalNode) ConsoleLink(id string) string { return n.s.consoleLink(id) }
 
 func (n portalNode) CallsOf(ctx context.Context, view *fsm.View, user record.Principal) (audit.OwnCalls, error) {
 	return n.s.auditReader.CallsOf(ctx, view, user)
+}
+
+func (n portalNode) UpstreamStates(ctx context.Context, view *fsm.View, aliases []string) ([]adminapi.Upstream, error) {
+	return n.s.api.UpstreamStates(ctx, view, aliases)
 }

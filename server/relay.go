@@ -15,6 +15,9 @@ const opOperation = raftnode.FirstOp + 86
 // opFailing returns the upstreams that are failing on a node.
 const opFailing = raftnode.FirstOp + 130
 
+// opLastResponses returns when a node last received a response from each upstream.
+const opLastResponses = raftnode.FirstOp + 140
+
 // An operationRequest holds an operation's name and its request, encoded as on an admin API stream.
 type operationRequest struct {
 	Operation string `cbor:"1,keyasint"`

@@ -26,8 +26,9 @@ type ClusterStatus struct {
 	Starting  []string       `cbor:"24,keyasint,omitempty" json:"upstreams_starting,omitempty"` // progress messages for enabled upstreams that are starting
 	Problems  []string       `cbor:"25,keyasint" json:"problems"`                               // conditions that need attention
 	Degraded  bool           `cbor:"26,keyasint,omitempty" json:"degraded"`
-	Protected string         `cbor:"27,keyasint,omitempty" json:"protected,omitempty"` // human-readable encryption summary; empty if no member reports a Protection
-	Notices   []string       `cbor:"28,keyasint,omitempty" json:"notices,omitempty"`   // messages that do not degrade the cluster, such as available updates
+	Protected string         `cbor:"27,keyasint,omitempty" json:"protected,omitempty"`      // human-readable encryption summary; empty if no member reports a Protection
+	Notices   []string       `cbor:"28,keyasint,omitempty" json:"notices,omitempty"`        // messages that do not degrade the cluster, such as available updates
+	Idle      []string       `cbor:"32,keyasint,omitempty" json:"upstreams_idle,omitempty"` // aliases of the upstreams with Upstream.Idle
 
 	VersionHold *VersionHold `cbor:"40,keyasint,omitempty" json:"version_hold,omitempty"` // nil unless the cluster version is held
 

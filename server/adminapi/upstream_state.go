@@ -3,6 +3,7 @@ package adminapi
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,7 +18,7 @@ const (
 	UpstreamFallback = "on a fallback" // one URL is failing and another is in use
 	UpstreamDegraded = "degraded"      // a replica is failing and others are in use
 	UpstreamPartly   = "listed in part"
-	UpstreamListed   = "listed" // healthy
+	UpstreamListed   = "listed" // healthy, unless it is idle or has errors
 	UpstreamUnknown  = "not listed yet"
 
 	UpstreamNeedsLogin = "needs login"     // an administrator has to connect an account
@@ -56,6 +57,12 @@ func (u *Upstream) StateOf() (state string, since Time) {
 		return fmt.Sprintf("%d quarantined", c.Hidden), 0
 	}
 	return UpstreamListed, 0
+}
+
+// IsRecent reports whether a response at the given time still shows that u is healthy. It does for a minute,
+// or for two intervals of a slower health check.
+func (u *Upstream) IsRecent(response Time) bool {
+	return time.Since(response.Time()) < max(time.Minute, 2*u.HealthCheck.Interval.Duration())
 }
 
 // NeedsLogin reports whether u lacks its shared account, or cannot be listed without an account.
@@ -163,13 +170,30 @@ func (s *ClusterStatus) AddUpstreams(list []Upstream) {
 		if start := u.Start(); start != "" && !u.NeedsLogin() {
 			s.Starting = append(s.Starting, fmt.Sprintf("upstream %s is %s", u.Alias, start))
 		}
+		if u.Idle {
+			s.Idle = append(s.Idle, u.Alias)
+		}
 		if reason, down := u.Down(); down {
 			s.Failing = append(s.Failing, u.Alias)
 			if rest, named := strings.CutPrefix(reason, fmt.Sprintf("upstream %q cannot ", u.Alias)); named {
 				reason = "it cannot " + rest
 			}
-			s.Problems = append(s.Problems, fmt.Sprintf("upstream %s is failing: %s", u.Alias, cmp.Or(reason, "no reason given")))
+			s.Problems = append(s.Problems, fmt.Sprintf("upstream %s is failing: %s%s", u.Alias, cmp.Or(reason, "no reason given"), u.seenOn(len(s.Members))))
 		}
 	}
 	s.Degraded = len(s.Problems) > 0
+}
+
+// seenOn names the nodes on which the URL of u is failing, unless all members agree.
+func (u *Upstream) seenOn(members int) string {
+	var nodes []string
+	for _, h := range u.Health {
+		if h.Failing && h.InUse && u.URL != "" && !slices.Contains(nodes, h.Node) {
+			nodes = append(nodes, h.Node)
+		}
+	}
+	if slices.Sort(nodes); len(nodes) == 0 || len(nodes) >= members {
+		return ""
+	}
+	return " (seen on " + strings.Join(nodes, ", ") + ")"
 }

@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -11,6 +12,8 @@ const (
 	// Failing waits for those probes for recoveryProbeWait.
 	recoveryProbeInterval = time.Second
 	recoveryProbeWait     = 250 * time.Millisecond
+
+	maxRecoveryDelay = time.Minute // between the probes of watchForRecovery
 
 	maxFailing = 256 // upstreams in the result of Failing
 
@@ -30,7 +33,7 @@ func (u *Upstreams) Failing(ctx context.Context) map[string]string {
 		}
 		if up.balancer == nil && up.sites.active().failing() {
 			s := up.sites.active()
-			probes[s] = s.probeForRecovery()
+			probes[s] = s.probeForRecovery(s.health.Status().Reason != reasonTimeout)
 		} else if reason := up.failure(); reason != "" {
 			reasons[up.rec.Alias] = reason
 		}
@@ -60,18 +63,48 @@ func (up *upstream) failure() string {
 	return ""
 }
 
-// probeForRecovery starts a probe if one is due. The channel is closed when there is nothing to wait for.
-func (s *site) probeForRecovery() <-chan struct{} {
+// LastResponses returns, by alias, the time in Unix ms at which this node last received a response from an
+// upstream. It sends nothing.
+func (u *Upstreams) LastResponses(context.Context) map[string]int64 {
+	times := make(map[string]int64)
+	for _, up := range u.all() {
+		for _, h := range up.health() {
+			times[up.rec.Alias] = max(times[up.rec.Alias], h.Heard)
+		}
+	}
+	return times
+}
+
+// watchForRecovery probes a URL without a health check, at growing intervals, until it responds.
+func (s *site) watchForRecovery() {
+	up := s.up.root
+	if up.settings().checks.probes || !up.ups.running.Load() || !s.watched.CompareAndSwap(false, true) {
+		return
+	}
+	up.ups.spawn(func() {
+		defer s.watched.Store(false)
+		for delay := recoveryProbeInterval; sleep(up.ctx, delay) == nil && s.health.HasFailures() && !up.heldElsewhere(); {
+			<-up.sites.active().probeForRecovery(true) // the root's site has no user's account
+			delay = min(2*delay, maxRecoveryDelay)
+		}
+	})
+}
+
+// probeForRecovery starts a probe if one is useful and due. The channel is closed when there is nothing to
+// wait for.
+func (s *site) probeForRecovery(useful bool) <-chan struct{} {
 	done := make(chan struct{})
-	due := !s.up.settings().checks.probes && s.health.Status().Reason != reasonTimeout && s.recovering.CompareAndSwap(false, true)
+	finish := sync.OnceFunc(func() { close(done) })
+	due := useful && !s.up.settings().checks.probes && s.recovering.CompareAndSwap(false, true)
 	if !due || !s.up.ups.spawn(func() {
 		defer s.recovering.Store(false)
+		defer finish()
 		s.probe(s.up.ctx)
-		close(done)
+		finish()
 		s.endProbeSession()
 		_ = sleep(s.up.ctx, recoveryProbeInterval)
 	}) {
-		close(done)
+		finish()
 	}
 	return done
 }

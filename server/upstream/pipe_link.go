@@ -175,7 +175,7 @@ func (s *site) connectError(ctx context.Context, cred *credential, err error) er
 			fmt.Sprintf("check its token and its path: mcpraft upstreams set %s --header 'Authorization: Bearer TOKEN' --url URL", alias),
 		}
 	}
-	s.recordFailure(connectFailureReason(err))
+	s.recordUnreachable(connectFailureReason(err))
 	return &httpclient.NotSentError{Err: err}
 }
 
@@ -306,7 +306,7 @@ func (up *upstream) handshakePipe(ctx context.Context, c *Caller, at *site) (*se
 	ch.close()
 	if handshakeGotNoResponse(err) && ctx.Err() == nil {
 		err = cmp.Or(at.certificateRejection(err, fault.Of(err) != fault.Timeout), errNoHandshake)
-		at.recordFailure(err.Error())
+		at.recordUnreachable(err.Error())
 		return nil, &httpclient.NotSentError{Err: err} // the caller's own request was not sent
 	}
 	return nil, err

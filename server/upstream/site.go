@@ -58,6 +58,7 @@ type siteState struct {
 
 	probeSession *sessionState // session for probes; used only by the probing goroutine
 	recovering   atomic.Bool   // see probeForRecovery
+	watched      atomic.Bool   // see watchForRecovery
 }
 
 // forSession returns s with an empty cookie jar.
@@ -224,9 +225,14 @@ func (s *site) recordOutcome(ctx context.Context, res *response, err error) {
 		s.up.secretRejections.reset()
 		s.recordSuccess()
 	case err == nil:
+	case ctx.Err() != nil && !errors.Is(context.Cause(ctx), errTimeout):
+	case httpclient.Unsent(err) && ctx.Err() != nil:
+		s.recordUnreachable(reasonConnectTimeout)
+	case httpclient.Unsent(err):
+		s.recordUnreachable(connectFailureReason(err))
 	case ctx.Err() == nil:
 		s.recordFailure(connectFailureReason(err))
-	case errors.Is(context.Cause(ctx), errTimeout):
+	default:
 		s.recordFailure(reasonTimeout)
 	}
 }
@@ -264,15 +270,28 @@ func (s *site) recordSuccess() {
 	}
 }
 
-func (s *site) recordFailure(reason string) {
-	changed := s.health.RecordFailure(reason)
-	if r := s.replica; r != nil && r.unlisted.Load() && !r.isRemoved() {
-		s.up.balancer.rebuild(nil)
+func (s *site) recordFailure(reason string) { s.afterFailure(s.health.RecordFailure(reason), reason) }
+
+// recordUnreachable records a failure to connect. Without a health check, no threshold applies to it.
+func (s *site) recordUnreachable(reason string) {
+	if s.up.settings().checks.probes {
+		s.recordFailure(reason)
+	} else {
+		s.afterFailure(s.health.RecordOutage(reason), reason)
 	}
-	if !changed {
+}
+
+func (s *site) afterFailure(startedFailing bool, reason string) {
+	if r := s.replica; r != nil && r.unlisted.Load() && !r.isRemoved() {
+		s.up.balancer.rebuild(nil) // first, so that no probe goes to an address that has left DNS
+	}
+	if reason != reasonTimeout {
+		s.watchForRecovery()
+	}
+	if !startedFailing {
 		return
 	}
-	s.up.log.Warn("upstream is failing", "url", s.name(), "failures", s.up.settings().checks.threshold, "reason", reason)
+	s.up.log.Warn("upstream is failing", "url", s.name(), "failures", s.health.Failures(), "reason", reason)
 	if len(s.up.sites.all) > 1 || s.replica != nil {
 		s.moveListeners()
 	}

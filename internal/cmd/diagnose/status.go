@@ -143,6 +143,9 @@ func (view ClusterView) upstreams() string {
 	if n := len(view.Failing); n > 0 {
 		text += fmt.Sprintf("; %d failing", n)
 	}
+	if n := len(view.Idle); n > 0 {
+		text += fmt.Sprintf("; %d idle", n)
+	}
 	if n := len(view.Disabled); n > 0 {
 		text += fmt.Sprintf("; %d disabled", n)
 	}

@@ -148,19 +148,23 @@ func (v *visit) fillServers(p *page) error {
 	}
 	offers, d.Pager = paginate(v.r, offers, cardsPerPage)
 	d.Pager.Query = query
+	states, err := v.statesOf(offers)
+	if err != nil {
+		return err
+	}
 	for i, o := range offers {
 		if i == 0 || o.section != offers[i-1].section {
 			d.Sections = append(d.Sections, section{Title: sectionTitles[o.section]})
 		}
 		last := &d.Sections[len(d.Sections)-1]
-		last.Cards = append(last.Cards, v.cardOf(o, d.All.Step))
+		last.Cards = append(last.Cards, v.cardOf(o, d.All.Step, states))
 	}
 	p.Title, p.Portal.Directory = "Servers", d
 	return nil
 }
 
 // cardOf returns the card of o. helpDesk is where users request access if the listing names nobody.
-func (v *visit) cardOf(o *offer, helpDesk link) card {
+func (v *visit) cardOf(o *offer, helpDesk link, states upstreamStates) card {
 	c := card{Title: safetext.Escape(o.title()), Description: safetext.Escape(o.Description), Contact: contactLink(o.Contact)}
 	c.Initial = strings.ToUpper(string([]rune(c.Title)[0]))
 	install := link{"Install", v.pageOf("-/connect/" + o.id())}
@@ -175,10 +179,8 @@ func (v *visit) cardOf(o *offer, helpDesk link) card {
 		c.Badges, c.Note = []badge{{"Unavailable", "", "off"}}, "Offers no tools right now"
 	case o.use.connect != "":
 		c.Badges, c.Step = []badge{{"Account needed", "warn", "key"}}, link{"Connect account", v.pageOf(o.use.connect)}
-	case o.use.failing:
-		c.Badges, c.Step = []badge{{"Failing", "bad", "bad"}}, install
 	default:
-		c.Step = install
+		c.Badges, c.Step = []badge{states.badgeOf(o.use.upstreams)}, install
 	}
 	if o.use != nil {
 		c.ToolCount = len(o.use.tools)
@@ -190,8 +192,8 @@ func (v *visit) cardOf(o *offer, helpDesk link) card {
 	if o.Status == record.ListingDeprecated {
 		c.Badges = append(c.Badges, badge{"Deprecated", "warn", "warn"})
 	}
-	if o.use != nil && len(c.Badges) == 0 {
-		c.Badges = []badge{{"Ready", "ok", "ok"}}
+	if len(c.Badges) > 1 && c.Badges[0] == ready {
+		c.Badges = c.Badges[1:]
 	}
 	return c
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/audit"
 	"github.com/mcpraft/mcpraft/server/exchange"
 )
@@ -22,6 +23,8 @@ type Node interface {
 	ConsoleLink(id string) string
 	// CallsOf returns the recent calls of a user. See audit.Reader.CallsOf.
 	CallsOf(ctx context.Context, view *fsm.View, user record.Principal) (audit.OwnCalls, error)
+	// UpstreamStates returns upstreams with the health that administrators see.
+	UpstreamStates(ctx context.Context, view *fsm.View, aliases []string) ([]adminapi.Upstream, error)
 }
 
 // The tabs of the portal. Each is at /connections/-/TAB, which cannot collide with an upstream's page.

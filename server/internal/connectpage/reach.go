@@ -13,11 +13,10 @@ import (
 
 // A usable describes what a user can do at one upstream or virtual server.
 type usable struct {
-	title     string   // of a virtual server
-	tools     []string // as the server's own endpoint lists them
-	upstreams []string // that provide the user's items
-	connect   string   // an upstream that lacks the user's account, or ""
-	failing   bool
+	title     string         // of a virtual server
+	tools     []string       // as the server's own endpoint lists them
+	upstreams []string       // that provide the user's items
+	connect   string         // an upstream that lacks the user's account, or ""
 	expires   record.LogTime // 0 if never
 }
 
@@ -63,7 +62,7 @@ func (r *reach) addUpstreams() {
 	for listed := range r.catalog.Shown.Only(sight).Slices() {
 		if !listed.Empty() {
 			tools := toolNames(listed.Items(catalog.Tool), func(i *catalog.Item) string { return i.Name })
-			r.add(listed.Alias, "", &usable{tools: tools, upstreams: []string{listed.Alias}, failing: listed.Err != ""})
+			r.add(listed.Alias, "", &usable{tools: tools, upstreams: []string{listed.Alias}})
 		}
 	}
 }

@@ -182,7 +182,17 @@ func upstreamState(u adminapi.Upstream) string {
 	if state == adminapi.UpstreamStarting {
 		return adminapi.StartedFor(since)
 	}
+	if u.Idle {
+		return state + ", idle: " + lastResponse(u)
+	}
 	return strings.TrimSpace(state + " " + cli.FormatAge(since))
+}
+
+func lastResponse(u adminapi.Upstream) string {
+	if u.Responded == 0 {
+		return "no response recorded"
+	}
+	return "responded " + cli.FormatAge(u.Responded) + " ago"
 }
 
 // clientSummary describes an upstream that runs in its clients.
@@ -200,6 +210,9 @@ func showUpstream(p *cli.Page, u adminapi.Upstream) {
 	if u.RecentErrors > 0 {
 		p.Line("\nThe server has errors: %d in the last minute. For their causes, run: mcpraft calls ls --on server/%s --cause errors", u.RecentErrors, u.Alias)
 	}
+	if u.Idle {
+		p.Line("\nThe server is idle (%s), so its health is unknown. To check it, run: mcpraft upstreams test %s", lastResponse(u), u.Alias)
+	}
 	if len(u.Processes) > 0 {
 		p.Line("")
 		p.Table([]string{"PROCESS", "NODE", "ROLE", "PID", "MEMORY", "RESTARTS", "STARTED", "LAST EXIT"}, processRows(u.Processes))
@@ -209,7 +222,7 @@ func showUpstream(p *cli.Page, u adminapi.Upstream) {
 		showReplicas(p, u)
 	} else if len(u.Health) > 0 {
 		p.Line("")
-		p.Table([]string{"HEALTH", "SEEN BY", "STATE", "SINCE", "LAST SEEN", "REASON"}, healthRows(u.Health))
+		p.Table([]string{"HEALTH", "SEEN BY", "STATE", "SINCE", "LAST SEEN", "REASON"}, healthRows(u))
 	}
 	showWarnings(p, u)
 	if u.Catalogue == nil || len(u.Catalogue.Quarantined) == 0 {
@@ -223,8 +236,8 @@ func showUpstream(p *cli.Page, u adminapi.Upstream) {
 	p.Table([]string{"QUARANTINED", "NAME", "REASON"}, rows)
 }
 
-func healthRows(list []adminapi.UpstreamHealth) (rows [][]string) {
-	for _, h := range list {
+func healthRows(u adminapi.Upstream) (rows [][]string) {
+	for _, h := range u.Health {
 		state := "healthy"
 		switch {
 		case h.Starting != 0 && !h.Failing:
@@ -235,6 +248,8 @@ func healthRows(list []adminapi.UpstreamHealth) (rows [][]string) {
 			state = fmt.Sprintf("%d failures", h.Failures)
 		case h.Heard == 0:
 			state = "not tried"
+		case !u.IsRecent(h.Heard):
+			state = "idle"
 		}
 		if h.InUse {
 			state += ", in use"

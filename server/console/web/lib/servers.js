@@ -1,6 +1,6 @@
 // The status and settings of servers, and the requests that several pages share.
 import { call, can, get, path } from './api.js';
-import { plural } from './format.js';
+import { plural, relative } from './format.js';
 
 /** The names of the transports. */
 export const transports = { http: 'Streamable HTTP', stdio: 'stdio', sse: 'SSE', websocket: 'WebSocket', tcp: 'TCP', rest: 'REST API', client: 'stdio, in each client' };
@@ -56,6 +56,7 @@ export function statusOf(u) {
 	if (inClients(u)) return { tone: 'info', label: 'Runs in clients', reason: 'Each client starts its own process, so only the clients know its tools and health' };
 	if (c?.unapproved || c?.held) return { tone: 'warn', label: 'Needs review', reason: `${plural(c.unapproved || c.held, 'definition')} to review` };
 	if (c?.truncated) return { tone: 'warn', label: 'Degraded', reason: 'The server lists more items than the gateway accepts' };
+	if (u.idle) return { tone: 'off', icon: 'clock', label: 'Idle', reason: u.responded ? `Last responded ${relative(u.responded)}` : 'No response recorded yet' };
 	return { tone: 'ok', label: 'Healthy' };
 }
 
@@ -63,7 +64,7 @@ export function statusOf(u) {
 export const needsAttention = (u) => ['bad', 'warn'].includes(statusOf(u).tone);
 
 /** specOf removes the read-only fields from a server, and its operations, which their digest retains. @param {API.Upstream} u @returns {API.UpstreamSpec} */
-export const specOf = ({ alias, created, updated, revision, catalogue, processes, holder, health, recent_errors, state, sandboxes, restart_requests, login, operations, ...spec }) => spec;
+export const specOf = ({ alias, created, updated, revision, catalogue, processes, holder, health, recent_errors, responded, idle, state, sandboxes, restart_requests, login, operations, ...spec }) => spec;
 
 /** setDisabled disables or enables a server. A list omits some fields, so it reads the server first. @param {string} name @param {boolean} disabled */
 export async function setDisabled(name, disabled) {

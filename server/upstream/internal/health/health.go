@@ -51,13 +51,18 @@ func (h *Tracker) RecordResponse() (changed bool, after time.Duration) {
 }
 
 // RecordFailure records a failure and reports whether the target has just started failing.
-func (h *Tracker) RecordFailure(reason string) (changed bool) {
+func (h *Tracker) RecordFailure(reason string) (changed bool) { return h.record(reason, false) }
+
+// RecordOutage is like RecordFailure, but ignores the threshold.
+func (h *Tracker) RecordOutage(reason string) (changed bool) { return h.record(reason, true) }
+
+func (h *Tracker) record(reason string, conclusive bool) (changed bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.hasFailures.Store(true)
 	h.failures++
 	h.reason = reason
-	if h.failing || h.failures < h.threshold {
+	if h.failing || h.failures < h.threshold && !conclusive {
 		return false
 	}
 	h.failing, h.since = true, time.Now()

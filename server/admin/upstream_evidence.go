@@ -1,0 +1,85 @@
+package admin
+
+import (
+	"context"
+	"net/url"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// upstreamEvidence holds what all nodes have observed of the upstreams. A node that does not respond adds
+// nothing.
+type upstreamEvidence struct {
+	failing   []nodeResponse[map[string]string]
+	responded []nodeResponse[map[string]int64]
+	errors    map[string]uint64
+}
+
+// collectEvidence queries all nodes. They probe their failing URLs first, so read Upstream.Health afterward.
+func (a *API) collectEvidence(ctx context.Context, view *fsm.View) (e upstreamEvidence) {
+	nodes, _ := nodeNames(view) // the caller's own reads report the error
+	ctx, cancel := context.WithTimeout(ctx, clusterStatusTimeout)
+	defer cancel()
+	var crew supervise.Crew
+	crew.Go(func() {
+		if a.c.FailingUpstreams != nil {
+			e.failing = queryNodes(ctx, nodes, a.c.FailingUpstreams)
+		}
+	})
+	crew.Go(func() {
+		if a.c.LastResponses != nil {
+			e.responded = queryNodes(ctx, nodes, a.c.LastResponses)
+		}
+	})
+	e.errors = a.recentErrors(ctx, view)
+	crew.Wait()
+	return e
+}
+
+// apply completes u, whose listing and Health are set, and returns its state. Every display of an upstream's
+// health derives from the result.
+func (e *upstreamEvidence) apply(u *adminapi.Upstream) (state string) {
+	u.RecentErrors = e.errors[u.Alias]
+	for _, report := range e.failing {
+		known := func(h adminapi.UpstreamHealth) bool { return h.Node == report.node && h.Failing && h.InUse }
+		if reason, failing := report.value[u.Alias]; failing && !slices.ContainsFunc(u.Health, known) {
+			h := adminapi.UpstreamHealth{Node: report.node, InUse: true, Failing: true, Reason: reason}
+			if target, err := url.Parse(u.URL); err == nil {
+				h.Target = target.Scheme + "://" + target.Host
+			}
+			u.Health = append(u.Health, h)
+		}
+	}
+	for _, report := range e.responded {
+		u.Responded = max(u.Responded, adminapi.Time(report.value[u.Alias]))
+	}
+	for _, h := range u.Health { // a probe can have just succeeded
+		u.Responded = max(u.Responded, h.Heard)
+	}
+	state, _ = u.StateOf()
+	switch state {
+	case adminapi.UpstreamDisabled, adminapi.UpstreamInClients, adminapi.UpstreamNeedsLogin, adminapi.UpstreamStarting, adminapi.UpstreamFailing, adminapi.UpstreamUnknown:
+	default:
+		u.Idle = !u.IsRecent(u.Responded)
+	}
+	return state
+}
+
+// UpstreamStates returns the named upstreams with their states, as a list has them. It omits unknown names,
+// and authorizes nothing.
+func (a *API) UpstreamStates(ctx context.Context, view *fsm.View, aliases []string) (list []adminapi.Upstream, err error) {
+	for _, alias := range aliases {
+		u, err := view.Upstream(0, alias)
+		if fault.Of(err) == fault.NotFound {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		list = append(list, adminapi.UpstreamOf(&u))
+	}
+	return list, a.summarizeUpstreams(ctx, view, &listRequest{States: true}, list)
+}

@@ -1,0 +1,65 @@
+package connectpage
+
+import (
+	"slices"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+var ready = badge{"Ready", "ok", "ok"}
+
+// upstreamStates holds upstreams by alias.
+type upstreamStates map[string]adminapi.Upstream
+
+// statesOf returns the upstreams that provide the user's items in offers.
+func (v *visit) statesOf(offers []*offer) (upstreamStates, error) {
+	var aliases []string
+	for _, o := range offers {
+		if o.use != nil {
+			aliases = append(aliases, o.use.upstreams...)
+		}
+	}
+	slices.Sort(aliases)
+	states := make(upstreamStates)
+	return states, v.read(func(view *fsm.View) error {
+		list, err := v.c.Node.UpstreamStates(v.r.Context(), view, slices.Compact(aliases))
+		for _, u := range list {
+			states[u.Alias] = u
+		}
+		return err
+	})
+}
+
+// badgeOf returns the health of a server that consists of the given upstreams. It names no upstream and no
+// reason.
+func (s upstreamStates) badgeOf(aliases []string) badge {
+	var failing, unusable, degraded int
+	var idle *adminapi.Upstream // with the oldest response
+	for _, alias := range aliases {
+		switch u := s[alias]; {
+		case u.State == adminapi.UpstreamFailing:
+			failing++
+		case slices.Contains([]string{"", adminapi.UpstreamDisabled, adminapi.UpstreamStarting, adminapi.UpstreamUnknown}, u.State),
+			u.State == adminapi.UpstreamNeedsLogin && u.Login.Mode == adminapi.LoginShared:
+			unusable++
+		case u.RecentErrors > 0, slices.Contains([]string{adminapi.UpstreamFallback, adminapi.UpstreamDegraded, adminapi.UpstreamPartly}, u.State):
+			degraded++
+		case !u.IsRecent(u.Responded) && (idle == nil || u.Responded < idle.Responded):
+			idle = &u
+		}
+	}
+	switch {
+	case failing == len(aliases):
+		return badge{"Failing", "bad", "bad"}
+	case failing+unusable == len(aliases):
+		return badge{"Unavailable", "", "off"}
+	case failing+unusable+degraded > 0:
+		return badge{"Degraded", "warn", "warn"}
+	case idle == nil:
+		return ready
+	case idle.Responded == 0:
+		return badge{"Idle", "", "clock"}
+	}
+	return badge{"Idle, responded " + ago(idle.Responded.Time()), "", "clock"}
+}
