@@ -207,13 +207,13 @@ func TestEachCauseComesFromARealFailure(t *testing.T) {
 		{"typo", "get", cause.DNS, "not sent", "host name of typo"},
 		{"stopped", "get", cause.Connect, "not sent", "connect to stopped"},
 		{"untrusted", "get", cause.TLS, "not sent", "handshake with untrusted"},
-		{"off", "get", cause.Unavailable, "not sent", "unavailable"},
+		{"off", "get", cause.Unavailable, "not sent", "off is disabled"},
 		{"crm", "500", cause.HTTPStatus, "may have run", "crm responded with HTTP 500"},
 		{"crm", "403", cause.HTTPStatus, "failed", "crm responded with HTTP 403"},
 		{"crm", "rpc", cause.RPCError, "failed", "error -32000"},
 		{"crm", "reject", cause.ToolError, "tool error", "reported an error"},
-		{"crm", "html", cause.BadResponse, "may have run", "cannot use"},
-		{"crm", "garbage", cause.BadResponse, "may have run", "cannot use"},
+		{"crm", "html", cause.BadResponse, "may have run", "other than MCP"},
+		{"crm", "garbage", cause.BadResponse, "may have run", "malformed HTTP"},
 		{"crm", "drop", cause.ConnectionLost, "may have run", "connection to crm was lost"},
 		{"files", "get", cause.ProcessExited, "may have run", "process of files"},
 		{"hasty", "slow", cause.Timeout, "may have run", "hasty did not respond"},
@@ -254,7 +254,7 @@ func TestEachCauseComesFromARealFailure(t *testing.T) {
 	_, rows := rowsOf(t, n.dir, "n1")
 	seen[cause.NodeLost] = slices.ContainsFunc(rows, func(r trail.Row) bool { return r.Resource == "crm/hang" && r.Details.Cause == cause.NodeLost })
 	for _, code := range cause.All() {
-		if !seen[code] {
+		if code = cause.General(code); !seen[code] && code != cause.AwaitingApproval { // test/cluster covers the rest
 			t.Errorf("no failure had the cause %s", code)
 		}
 	}

@@ -102,7 +102,7 @@ func (h history) possibleCauses(call entries) (causes []string) {
 	allow(h.rejectedWithoutProof() && h.once, "unavailable")
 	allow(h.rejectedWithoutProof() && h.limit.set, "denied")
 	allow(h.lostItsConnection() || h.lostItsNode(), "invalid_request", "canceled", "unavailable")
-	allow(happened(disables), "invalid_request") // the tool has left the catalog
+	allow(happened(disables), "invalid_request", "unavailable") // the tool has left the catalog
 	allow(h.missedRequest(), "canceled", "unavailable")
 	allow(h.account.personal && h.httpStatus == 401, "login_required", "login_required 401")
 	allow(stopped && h.rounds.forms > 0, "invalid_request")                                                                  // the user has waited for longer than the input timeout
