@@ -1,6 +1,7 @@
 package clustertest
 
 import (
+	"context"
 	"crypto/rand"
 	"fmt"
 	"os"
@@ -26,6 +27,9 @@ type Cluster struct {
 
 	Settings []string // KEY=VALUE, for each node that starts from now on
 	Env      []string // NAME=VALUE, likewise
+
+	// BeforeDial, if not nil, can fail a node's connection to an upstream. It requires virtual time.
+	BeforeDial func(ctx context.Context, addr string) error
 
 	cut func(*Node) (heal func()) // nil unless Separable was called
 }

@@ -105,6 +105,14 @@ func (p *virtualProcess) configure(a *cli.App, flags *nodeconf.ConfigFlags) (ser
 	c.Node.FreeDisk = func() (free, total uint64, err error) { return 50 << 30, 100 << 30, nil }
 	c.Node.Dial = func(ctx context.Context, addr string) (net.Conn, error) { return p.dial(ctx, "tcp", addr) }
 	c.Gateway.Dial, c.Gateway.Reaper = p.dial, nil
+	if before := p.node.cluster.BeforeDial; before != nil {
+		c.Gateway.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if err := before(ctx, addr); err != nil {
+				return nil, err
+			}
+			return p.dial(ctx, network, addr)
+		}
+	}
 	c.Gateway.Commands = p.simulateCommands(c.Gateway.Commands)
 	c.Auth.HTTP = &http.Client{
 		Transport:     outbound.NewTransport(nil).WithDial(p.dial),
