@@ -156,7 +156,7 @@ var denials = map[string]text{
 	"scope":      {"The token lacks a required scope", "The user must sign in again, and grant the scope that the client requests. " + userCalls, "Sign in again from your client."},
 	"hidden":     {"The {kind} is hidden, or its definition is not approved", "To see what the server withholds, " + showServer, askAdministrator},
 	"rate_limit": {"{limit} was exceeded", "Wait, or raise the limit. To see the limits, run: mcpraft limits ls", "Wait before you try again."},
-	"block":      {"The user or client is blocked", "To see the blocks, run: mcpraft auth export", askAdministrator},
+	"block":      {"The user or client is blocked", "To see the blocks, run: mcpraft export", askAdministrator},
 	"token":      {"The token was rejected", "The user must sign in again, or use a new API token. " + userCalls, "Sign in again from your client."},
 	"guardrail":  {"{guardrail} blocked the call", "To review the guardrails, run: mcpraft guardrails ls", "Change the request, or ask an administrator."},
 	"approval":   {"The call had no approval", "The approval was pending, denied or expired. For its state, " + showApproval, "See the approval's state under Approvals."},

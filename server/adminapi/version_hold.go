@@ -26,6 +26,8 @@ var gatedChanges = []struct {
 	{5, "offboardings that cover redeclared tokens and find the shared accounts of the user"},
 	{5, "REST checks of unselected routes and undeclared fields, and REST uploads"},
 	{5, "stdio servers that run in their clients"},
+	{5, "call records that name a disabled or unreachable server, or a pending approval"},
+	{5, "the built-in role approver"},
 }
 
 // AddVersionHold adds a hold that was placed at the given time. A hold does not degrade the cluster.

@@ -45,7 +45,7 @@ export const revokeAction = (g, on) => !ownerOf('grant', objectName('grant', g))
 	command: command('mcpraft', 'auth', 'revoke', g.role, g.subject, on && '--on', on), run: () => changeAccess({ remove: { grants: [{ subject: g.subject, role: g.role, on: on && [on] }] } }),
 }) };
 
-export const Grants = () => html`<${Rules} kind="grant" label="Grants" command="mcpraft auth export" filterLabel="Filter by subject or role"
+export const Grants = () => html`<${Rules} kind="grant" label="Grants" command="mcpraft export" filterLabel="Filter by subject or role"
 	empty=${html`<${Empty} icon="user" tone="info" title="No grants yet" actions=${html`<${Button} action=${createAction('grant')} />`} command="mcpraft auth grant ROLE SUBJECT">A grant assigns a role to a user, group or client.<//>`}
 	actions=${(g) => [editAction('grant', objectName('grant', g)), revokeAction(g)]}
 	columns=${[
@@ -62,7 +62,7 @@ const unblockAction = (b) => !ownerOf('block', b.subject) && { label: 'Unblock',
 	command: command('mcpraft', 'auth', 'unblock', b.subject), run: () => changeAccess({ remove: { blocks: [b.subject] } }),
 }) };
 
-export const Blocks = () => html`<${Rules} kind="block" label="Blocks" command="mcpraft auth export" filterLabel="Filter by subject"
+export const Blocks = () => html`<${Rules} kind="block" label="Blocks" command="mcpraft export" filterLabel="Filter by subject"
 	empty=${html`<${Empty} icon="deny" title="No blocks" actions=${html`<${Button} action=${createAction('block')} />`} command="mcpraft auth block SUBJECT">A block denies all requests of a user or client, regardless of roles.<//>`}
 	actions=${(b) => [editAction('block', b.subject), unblockAction(b)]}
 	columns=${[
