@@ -187,11 +187,13 @@ test('interpret sends only names to a registry', () => {
 		name: ['github', 'io.github.example/crm', 'com.example/mcp', '@example/crm'],
 		command: ['files'],
 		program: ['npx -y crm', 'crm secret', './crm', '/usr/bin/crm', '~/crm', 'C:\\crm.exe', 'npx mcp-remote https://example.com'],
-		url: ['localhost', 'localhost/mcp', 'crm:8080', 'mcp.example.com', 'app.example.com/mcp', 'crm.corp/mcp', 'com.example/mcp?key=1', '10.0.0.1/mcp'],
+		url: ['localhost', 'localhost/mcp', 'crm:8080', 'mcp.example.com', 'app.example.com/mcp', 'crm.corp/mcp', 'com.example/mcp?key=1', '10.0.0.1/mcp',
+			'app.example.de/key', 'eu.acme.cloud/KEY123', 'dev.corp/mcp', 'crm-mcp/mcp', 'com.example/sk_live_abc'],
 	})) for (const text of texts) assert.equal(interpret(text, ['files']).kind, kind, text);
 	for (const [text, url, transport] of [
 		['localhost:3000', 'http://localhost:3000', 'http'], ['localhost.example.com', 'https://localhost.example.com', 'http'], ['WSS://a.example', 'WSS://a.example', 'websocket'],
 		['tls://a.example:1', 'tls://a.example:1', 'tcp'], ['https://', 'https://'], ['https://a.example/a b', 'https://a.example/a b'], ['constructor://a', 'constructor://a'],
+		['key_abcdef', 'key_abcdef'], ['abcdefghijklmnopqrstuvwxyz', 'abcdefghijklmnopqrstuvwxyz'], ['3f2a-91c4-77d0', '3f2a-91c4-77d0'],
 	]) assert.deepEqual(interpret(text, []), { kind: 'url', url, transport });
 });
 

@@ -84,7 +84,7 @@ await page.route(/\/v1\/(audit\?|approvals\/a-1)/, async (route) => { // a real 
 	await route.fulfill({ json: { ...json, client_id: id, names: { [`client:${id}`]: `Editor ${markup} (${id})` } } });
 });
 await go(page, '#/calls');
-await page.getByRole('table', { name: 'Calls' }).getByText(`Editor ${markup}`, { exact: true }).first().waitFor();
+await page.getByRole('table', { name: 'Calls' }).getByText(`Unverified: Editor ${markup}`, { exact: true }).first().waitFor();
 assert.doesNotMatch(await page.getByRole('main').innerText(), /dcr:/);
 await go(page, '#/approvals/a-1');
 await page.getByText('unverified name').click();

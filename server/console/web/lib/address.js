@@ -13,8 +13,10 @@ export function interpret(text, commands) {
 	if (commands.includes(text)) return { kind: 'command' };
 	const hasScheme = /^[a-z][a-z0-9+.-]*:\/\//i.test(text);
 	if (!hasScheme && /\s|^[./~]|^[a-z]:\\/i.test(text)) return { kind: 'program' };
-	const reversedDomain = /^(com|org|net|app|dev|[a-z]{2})\.[\w.-]+\/[\w.-]+$/i.test(text) && !/\.(com|org|net|io|dev|app|ai|internal|local)\//i.test(text);
-	if (reversedDomain || (/^(@?[\w-]+\/)?[\w-]*$/.test(text) && !isLoopback(text))) return { kind: 'name' };
+	// A name is a word, an npm package, or a word under a reversed domain. A long run of characters can be a key.
+	const name = /^(@[a-z0-9-]+\/|io\.github\.[\w-]+\/|(com|org|net|app|dev|[a-z]{2})\.(?!(com|org|net|io|dev|app|ai|internal|local|corp|lan)\/)[a-z0-9-]+\/)?[a-z0-9-]*$/i;
+	if (name.test(text) && !/[a-z0-9]{20}|(\d[a-z-]*){6}/i.test(text) && !isLoopback(text)) return { kind: 'name' };
+	if (/^[\w-]+$/.test(text) && !isLoopback(text)) return { kind: 'url', url: text, transport: undefined }; // even a DNS query would disclose it
 	const url = hasScheme ? text : `${isLoopback(text) ? 'http' : 'https'}://${text}`;
 	return { kind: 'url', url, transport: URL.canParse(url) && !/\s/.test(url) ? schemes[new URL(url).protocol.slice(0, -1)] : undefined };
 }

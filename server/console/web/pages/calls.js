@@ -11,6 +11,7 @@ import { Banner, Card } from '../ui/basics.js';
 import { useSubmit } from '../ui/dialog.js';
 import { Empty, ErrorBanner, Loaded, Page } from '../ui/page.js';
 import { Pager, Table } from '../ui/table.js';
+import { isUnverified } from '../ui/client.js';
 import { Call, CallStatus, clientOf } from './call.js';
 import { exportCalls } from './calls-export.js';
 import { Filters, periods } from './calls-filters.js';
@@ -52,7 +53,7 @@ const columnsOf = (filters) => [
 	{ title: `Time (${timeZone})`, style: 'muted wide', cell: (e) => clock(e.timestamp) },
 	{ title: 'User', style: 'wide', cell: (e) => html`
 		<a class="cut block" href=${callsHref({ ...filters, user: e.user, q: '', id: '' })} title=${userName(e.user)}>${userName(e.user)}</a>
-		<small class="cut" title=${plain(e.details.client)}>${clientOf(e)}</small>` },
+		<small class="cut" title=${plain(e.details.client)}>${isUnverified(e.details.client) && 'Unverified: '}${clientOf(e)}</small>` },
 	{ title: 'Tool and cause', style: 'text', cell: (e) => html`
 		<a class="block" href=${callsHref({ ...filters, id: e.id })} aria-current=${e.id === filters.id ? 'true' : undefined}>
 			<code>${plain(e.call.name) || '–'}</code><small>${summaryOf(e.call)}</small></a>

@@ -49,6 +49,6 @@ export function Attention({ status, servers }) {
 	const clear = html`<${Row} tone=${hidden.length ? '' : 'ok'} icon="check" detail="Checked the ${names(readable)} that you can see.${healthy}"><b>No open problems</b><//>`;
 	return html`<${Card} title=${rows.length > 0 && 'Needs attention'} aside=${failing.length > maxServers && html`<a class="link" href="#/servers?show=attention">All ${number(failing.length)} servers</a>`}
 		footer=${hidden.length > 0 && html`<small>Not checked: ${names(hidden)}. Your roles lack ${conjunction.format(hidden.map((s) => s.needs))}.</small>`}>
-		<ul class="list" aria-label="Problems">${rows.length ? rows : !loading && clear}</ul>${loading && !rows.length && html`<${Loading} />`}
+		<ul class="list" aria-label="Problems">${rows.length ? rows : !loading && readable.length > 0 && clear}</ul>${loading && !rows.length && html`<${Loading} />`}
 	<//>`;
 }
