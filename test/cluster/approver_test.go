@@ -24,7 +24,7 @@ func TestBuiltInApproverYieldsToAStoredRole(t *testing.T) {
 		}
 		c.MustAll("auth grant approver "+leads+" --on server/crm", "token create ann --role approver")
 		c.Says(0, "auth roles show approver", "approvals.decide", "leads")
-		c.Says(5, "auth roles rm approver --yes", "built-in role")
+		c.Says(3, "auth roles rm approver --yes", "built-in role")
 		exported := c.Must("export")
 		if strings.Contains(exported, "kind: role") || !decides("ann", "tool/hr/pay") {
 			t.Errorf("the built-in role is exported, or allows nothing:\n%s", exported)
