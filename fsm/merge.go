@@ -13,13 +13,18 @@ import (
 // A LaterState holds the records that a restore compares, from a state after the restored point.
 type LaterState struct {
 	version uint32
+	held    bool                          // the cluster version is held
 	tables  map[tableID]map[string][]byte // values by key
 	tokens  map[record.LogTime][]string   // API tokens by the time of their change events
 }
 
 // LaterState copies the records that a Merge needs into memory.
 func (v *View) LaterState() (*LaterState, error) {
-	s := &LaterState{v.meta.ClusterVersion, make(map[tableID]map[string][]byte), make(map[record.LogTime][]string)}
+	hold, err := v.VersionHold()
+	if err != nil {
+		return nil, err
+	}
+	s := &LaterState{v.meta.ClusterVersion, hold != nil, make(map[tableID]map[string][]byte), make(map[record.LogTime][]string)}
 	filters := map[tableID]merger{tableApprovalArguments: nil, tableOwnership: nil, tableOperationPage: nil}
 	for _, k := range recordKinds() {
 		if k.records != nil {
@@ -89,6 +94,7 @@ func (c Merge) Plan(view *View, now record.LogTime) ([]Difference, error) {
 
 func (c Merge) run(t *tx, restored *View) ([]Difference, error) {
 	m := &merging{Merge: c, t: t, restored: restored, listed: make(map[string]bool)}
+	version := t.meta.ClusterVersion
 	for _, m.kind = range recordKinds() {
 		if m.kind.records == nil {
 			continue
@@ -98,6 +104,7 @@ func (c Merge) run(t *tx, restored *View) ([]Difference, error) {
 		}
 	}
 	m.listOpenApprovals(restored)
+	m.mergeVersionHold(version)
 	return m.found, t.err
 }
 

@@ -1,6 +1,9 @@
 package fsm
 
 import (
+	"fmt"
+	"slices"
+
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
@@ -24,4 +27,25 @@ func (v *View) ExplainHold(e *fault.Error) *fault.Error {
 		return e
 	}
 	return e.WithHint("%s", record.VersionHoldHint(v.meta.ClusterVersion))
+}
+
+// mergeVersionHold ensures that a restore does not rule out a downgrade without saying so. version is the
+// cluster version before the merge. A later hold is carried forward, because the leader would otherwise
+// raise the version right after the restore.
+func (m *merging) mergeVersionHold(version uint32) {
+	hold, err := m.restored.VersionHold()
+	m.t.fail(err)
+	heldLater := slices.ContainsFunc(m.Later, func(s *LaterState) bool { return s.held })
+	m.id, m.t.action = record.ObjectID{Kind: "cluster version"}, ""
+	raised := m.t.meta.ClusterVersion > version
+	if raised && (hold != nil || heldLater) {
+		m.list(Carried, fmt.Sprintf("was raised from %d to %d, which the preserved changes require; this rules out a downgrade", version, m.t.meta.ClusterVersion))
+	}
+	switch {
+	case hold == nil && heldLater:
+		m.t.fail(m.t.applyRecovered(&RegisterEntry{Entry: record.Entry{Type: record.TypeResource, Key: record.VersionHoldKey}}))
+		m.list(Carried, "was held")
+	case hold != nil && !heldLater && raised:
+		m.t.fail(m.t.applyRecovered(&UnregisterEntry{Type: record.TypeResource, Key: record.VersionHoldKey}))
+	}
 }

@@ -33,6 +33,11 @@ var gatedChanges = []struct {
 // AddVersionHold adds a hold that was placed at the given time. A hold does not degrade the cluster.
 func (s *ClusterStatus) AddVersionHold(since Time) {
 	s.VersionHold = &VersionHold{Since: since}
+	if s.Version >= gatedChanges[len(gatedChanges)-1].since { // there is no higher version
+		s.Notices = append(s.Notices, fmt.Sprintf("the cluster version is held at %d, so the next upgrade can be undone; "+
+			"to cancel the hold, run: mcpraft registry unregister resource %s", s.Version, record.VersionHoldKey))
+		return
+	}
 	s.Notices = append(s.Notices, record.VersionHoldHint(s.Version))
 	for _, change := range gatedChanges {
 		if change.since > s.Version {

@@ -64,7 +64,7 @@ func newVersionHoldCommand(a *cli.App) *cobra.Command {
 restarts, upgrades and downgrades. Nodes of an earlier release accept this command too.
 
 The hold is the registry entry resource ` + record.VersionHoldKey + `. Unregister that entry to
-cancel the hold.`,
+cancel the hold. If every node is upgraded, the version then rises at once.`,
 		Example: `  mcpraft cluster version hold`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
