@@ -273,7 +273,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		MaxRequestSize:      g.MaxRequestSize,
 		IdleTimeout:         g.IdleTimeout,
 		Refuses:             s.mcpRejection,
-		AwaitsRestore:       s.node.AwaitsRestore,
+		Starting:            s.earlyErr,
 		Ended:               s.messageEnded,
 		Notes:               s.audit.NotesEach,
 		Lists:               s.lists,

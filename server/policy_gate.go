@@ -41,11 +41,23 @@ func (s *dataPlane) mcpRejection() error {
 	if err := s.policyErr(); err != nil {
 		return err
 	}
-	if s.servesEarly.Load() && !s.hasLoaded.Load() {
-		return fault.New(fault.Unavailable, "cannot serve MCP yet: this node has not loaded the catalog").
-			WithHint("try again, or use another node").After(time.Second)
+	if err := s.earlyErr(); err != nil {
+		return err
 	}
 	return s.audit.Refuses()
+}
+
+// earlyErr returns an error while a port that has opened early, to report the wait for a restore, cannot
+// serve. That includes the time after the restore, until the node has loaded the policy and the catalog.
+func (s *dataPlane) earlyErr() error {
+	if !s.servesEarly.Load() {
+		return nil
+	}
+	if err := s.policyErr(); err != nil || s.hasLoaded.Load() {
+		return err
+	}
+	return fault.New(fault.Unavailable, "cannot serve MCP yet: this node has not loaded the catalog").
+		WithHint("try again, or use another node").After(time.Second)
 }
 
 // loadPolicy tries to load the policy until it succeeds or ctx is done. Afterward each part follows

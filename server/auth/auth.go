@@ -415,7 +415,7 @@ func (a *Auth) check(ctx context.Context, credentials string, sum tokenSum) (met
 	if caller, ok := a.checkStatic(sum); ok {
 		return caller.Method, grant{caller: caller, static: true}, nil
 	}
-	if err := a.AwaitsRestore(); err != nil {
+	if err := a.keys.awaitsRestore(); err != nil { // only static tokens work then
 		return "none", grant{}, err
 	}
 	switch {
@@ -445,9 +445,6 @@ func (a *Auth) check(ctx context.Context, credentials string, sum tokenSum) (met
 	}
 	return "none", grant{}, rejected(err, reasonFormat, found, "a signed JWT or an API token")
 }
-
-// AwaitsRestore returns an error while this node waits for a restore. Only static tokens work then.
-func (a *Auth) AwaitsRestore() error { return a.keys.awaitsRestore() }
 
 // checkStatic compares sum with every static token in constant time.
 func (a *Auth) checkStatic(sum tokenSum) (caller exchange.Caller, ok bool) {

@@ -119,9 +119,9 @@ type Config struct {
 	MaxRequestSize int           // bytes per message, up to mcp.MaxInbound; 0 means MaxBody
 	IdleTimeout    time.Duration // between two requests of an HTTP connection; 0 means DefaultIdleTimeout
 
-	// AwaitsRestore, if not nil, returns an error while the node has no data. Every client then gets that
-	// error, instead of a challenge to sign in.
-	AwaitsRestore func() error
+	// Starting, if not nil, returns an error while the node lacks the cluster's policy. Every request
+	// except a health probe then gets that error.
+	Starting func() error
 
 	// Refuses returns the reason why no messages are accepted now, or nil. Ended is called for each
 	// completed message with its HTTP method and path. Both can be nil.
@@ -189,8 +189,8 @@ func (c Config) withDefaults() Config {
 	if c.Challenge == nil {
 		c.Challenge = func(*http.Request, error) string { return "Bearer" }
 	}
-	if c.AwaitsRestore == nil {
-		c.AwaitsRestore = func() error { return nil }
+	if c.Starting == nil {
+		c.Starting = func() error { return nil }
 	}
 	if c.Refuses == nil {
 		c.Refuses = func() error { return nil }

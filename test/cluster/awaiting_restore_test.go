@@ -45,6 +45,8 @@ func TestEmptyClusterReportsTheRestoreToEveryCaller(t *testing.T) {
 			{"POST", n.MCP + "/mcp", c.Token, ping},
 			{"GET", n.MCP + "/connections", "", ""},
 			{"GET", n.MCP + "/v0.1/servers", "", ""},
+			{"GET", n.MCP + "/.well-known/oauth-protected-resource", "", ""},
+			{"POST", n.MCP + "/register", "", "{}"},
 			{"GET", n.Admin + "/v1/status", token, ""},
 			{"POST", n.Admin + "/console/signin", "", `{"token":"` + token + `"}`},
 			{"POST", n.Admin + "/console/signin", "", `{"token":"` + c.Token + `"}`},

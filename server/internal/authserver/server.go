@@ -128,10 +128,9 @@ func (s *Server) Serve(w http.ResponseWriter, r *http.Request, path string, q *e
 	r.Body = http.MaxBytesReader(w, r.Body, maxBody)
 	c, endpoint := &call{s, ctx, r, q}, strings.Trim(path, "/")
 	var result any
-	err := s.c.Auth.AwaitsRestore()
+	var err error
 	status, outcome := http.StatusOK, "ok"
 	switch {
-	case err != nil:
 	case r.Method != http.MethodPost:
 		w.Header().Set("Allow", http.MethodPost)
 		status, err = http.StatusMethodNotAllowed, oauthError(invalidRequest, "this endpoint accepts only POST")

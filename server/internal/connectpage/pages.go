@@ -106,9 +106,6 @@ func (v *visit) route(path string) error {
 	if err := v.origins.Check(v.r); err != nil {
 		return fault.New(fault.Forbidden, "this request came from another site").WithHint("open %s and try again", v.c.PublicURL+root)
 	}
-	if err := v.c.Auth.AwaitsRestore(); err != nil {
-		return err
-	}
 	get, post := v.r.Method == http.MethodGet, v.r.Method == http.MethodPost
 	if post { // FormValue would ignore the error, and return empty values
 		if _, ok := errors.AsType[*http.MaxBytesError](errors.Join(v.r.ParseForm(), v.r.ParseMultipartForm(maxForm))); ok {
