@@ -1,6 +1,6 @@
 // Package openapi converts Swagger 2.0 and OpenAPI 3.0 to 3.2 descriptions to the operations of a
-// REST upstream. Call [Load] or [Parse], and then [Document.Convert]. A node calls [ConvertIsolated]
-// instead, because a description can need far more memory than its size.
+// REST upstream. Call [Load] or [Parse], and then [Document.Convert], within [LimitMemory]: a
+// description can need far more memory than its size. A node calls [ConvertIsolated] instead.
 //
 // libopenapi parses each file. The package reads the syntax trees and not the library's typed models,
 // which fail as a whole if any reference is broken. A reference is followed only if a selected

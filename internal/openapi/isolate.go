@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
-	"runtime/metrics"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -54,7 +53,7 @@ func ConvertIsolated(ctx context.Context, document []byte, options Options) (*Re
 	defer cancel()
 	request, _ := json.Marshal(childRequest{document, options}) // plain types always encode
 	child := exec.CommandContext(ctx, executable(), childArgument)
-	child.Stdin, child.Env = bytes.NewReader(request), []string{"GOMAXPROCS=1", "GOMEMLIMIT=384MiB"}
+	child.Stdin, child.Env = bytes.NewReader(request), []string{"GOMAXPROCS=1"}
 	output, err := child.Output()
 	var response childResponse
 	if err == nil {
@@ -86,25 +85,12 @@ func executable() string {
 // childMain watches its own limits while it converts, because not every system can limit memory, and
 // because the parent can fail. The end of the process ends the conversion.
 func childMain() (code int) {
-	done := make(chan error, 1)
-	go func() { done <- convertStandardInput() }()
-	memory := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
-	ticks, deadline := time.Tick(10*time.Millisecond), time.After(2*MaxIsolatedTime)
-	for {
-		select {
-		case err := <-done:
-			if err != nil {
-				return 1
-			}
-			return 0
-		case <-deadline:
-			return 1
-		case <-ticks:
-			if metrics.Read(memory); memory[0].Value.Uint64()-memory[1].Value.Uint64() > maxIsolatedMemory {
-				return exitMemory
-			}
-		}
+	defer LimitMemory(maxIsolatedMemory, func(error) { os.Exit(exitMemory) })()
+	defer time.AfterFunc(2*MaxIsolatedTime, func() { os.Exit(1) }).Stop()
+	if convertStandardInput() != nil {
+		return 1
 	}
+	return 0
 }
 
 func convertStandardInput() error {

@@ -1,101 +1,43 @@
 package openapi
 
 import (
-	"bytes"
-	"errors"
-	"io"
 	"runtime/debug"
-
-	"github.com/go-json-experiment/json/jsontext"
-	"github.com/zeebo/xxh3"
+	"runtime/metrics"
+	"sync"
+	"time"
 )
 
-// maxMemory limits the estimated memory for parsing all files of a description. The parser cannot be
-// interrupted, and can need 500 times the size of a file.
-const maxMemory = 800 << 20
+// MaxMemory limits the memory of a conversion in the CLI.
+const MaxMemory = 1 << 30
 
-// Upper bounds of the parser's live memory, in bytes. They are measured; see memory_test.go.
-const (
-	valueCost   = 190
-	stringCost  = 90   // the JSON parser also has a table of distinct strings
-	flowCost    = 1400 // the YAML scanner can queue all tokens between brackets before it returns the first
-	anchorCost  = 400
-	commentCost = 700
-)
-
-// reserve accounts for the memory that parsing data needs, and reports whether it is within the limit.
-func (l *loader) reserve(data []byte) bool {
-	cost, isJSON := jsonCost(data)
-	if !isJSON {
-		cost = yamlCost(data)
-	}
-	if l.memory += cost; l.memory > maxMemory {
-		return false
-	}
-	if l.memory > maxMemory/4 { // garbage would otherwise multiply the estimate
-		debug.SetMemoryLimit(min(maxMemory, debug.SetMemoryLimit(-1)))
-	}
-	return true
-}
-
-// jsonCost returns false unless data is a valid JSON object. The library parses other files as YAML.
-func jsonCost(data []byte) (cost int64, ok bool) {
-	d := jsontext.NewDecoder(bytes.NewBuffer(data), jsontext.AllowDuplicateNames(true))
-	if d.PeekKind() != '{' {
-		return 0, false
-	}
-	recent := make([]uint64, 1+min(len(data)/8, 1<<17)) // hashes of strings
-	for cost = int64(len(data)); ; {
-		kind := d.PeekKind()
-		if kind != '}' && kind != ']' {
-			cost += valueCost
+// LimitMemory calls abort from another goroutine if the process grows by more than limit bytes before
+// stop is called. abort must end the process: the parser cannot be interrupted, and can need 500
+// times the size of a file.
+func LimitMemory(limit int64, abort func(error)) (stop func()) {
+	start, previous := memoryInUse(), debug.SetMemoryLimit(-1)
+	debug.SetMemoryLimit(min(previous, start+limit/4*3)) // so that garbage does not reach the limit
+	var watcher sync.WaitGroup
+	stopped := make(chan struct{})
+	watcher.Go(func() {
+		for ticks := time.Tick(5 * time.Millisecond); memoryInUse()-start <= limit; {
+			select {
+			case <-stopped:
+				return
+			case <-ticks:
+			}
 		}
-		var text []byte
-		var err error
-		if kind == '"' || kind == '0' {
-			text, err = d.ReadValue()
-		} else {
-			_, err = d.ReadToken()
-		}
-		if err != nil {
-			return 0, false
-		}
-		hash := xxh3.Hash(text)
-		if slot := &recent[hash%uint64(len(recent))]; *slot != hash || len(text) > 64 { // long strings are not shared
-			*slot, cost = hash, cost+stringCost+int64(len(text))
-		}
-		if d.StackDepth() == 0 {
-			_, err := d.ReadToken()
-			return cost, errors.Is(err, io.EOF)
-		}
+		abort(tooLarge("its conversion needs more than %d MiB of memory", limit>>20))
+	})
+	return func() {
+		close(stopped)
+		watcher.Wait()
+		debug.SetMemoryLimit(previous)
 	}
 }
 
-// yamlCost counts the characters that can start a value. It also counts them inside strings, because
-// only the parser knows where a string ends.
-func yamlCost(data []byte) int64 {
-	cost := 2 * int64(len(data))
-	for i, c := range data {
-		switch c {
-		case ':', '?':
-			cost += 2 * valueCost
-		case ',', '[':
-			cost += flowCost
-		case '{':
-			if i == 0 || data[i-1] != '/' && data[i-1] != '=' || i+1 < len(data) && data[i+1] == '}' { // not a path parameter
-				cost += flowCost
-			}
-		case '&', '!':
-			cost += anchorCost
-		case '-':
-			if i+1 < len(data) && (data[i+1] <= ' ' || data[i+1] > '~') {
-				cost += valueCost
-			}
-		case '#':
-			if i == 0 || data[i-1] != '"' && data[i-1] != '\'' { // not a reference
-				cost += commentCost
-			}
-		}
-	}
-	return cost
+// memoryInUse returns the bytes that the runtime holds, including stacks.
+func memoryInUse() int64 {
+	memory := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	metrics.Read(memory)
+	return int64(memory[0].Value.Uint64() - memory[1].Value.Uint64())
 }

@@ -22,7 +22,6 @@ type loader struct {
 	read     func(*url.URL) ([]byte, error)
 	files    map[string]*file // by URL
 	size     int
-	memory   int64 // see reserve
 	hops     int   // references that are being followed
 	exceeded error // fails the whole conversion
 }
@@ -65,13 +64,8 @@ func (l *loader) add(location *url.URL, data []byte) (node, error) {
 		l.exceeded = tooLarge("it has more than %d MiB", MaxBytes>>20)
 		return node{}, l.exceeded
 	}
-	if data = bytes.TrimPrefix(data, []byte("\ufeff")); !l.reserve(data) {
-		l.exceeded = tooLarge("parsing it could need more than %d MiB of memory", maxMemory>>20).
-			WithHint("split the description, and add each part as an upstream; valid JSON needs less memory than YAML")
-		return node{}, l.exceeded
-	}
 	f := &file{loader: l, location: location, targets: map[string]node{}}
-	tree, err := parseTree(data)
+	tree, err := parseTree(bytes.TrimPrefix(data, []byte("\ufeff")))
 	f.root, f.err = node{tree, f}, err
 	l.files[location.String()] = f
 	return f.root, f.err

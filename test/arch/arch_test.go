@@ -192,7 +192,7 @@ var homes = []struct {
 	{"github.com/hashicorp/raft", nil, []string{"raftnode"}},
 	{"go.etcd.io/bbolt", nil, []string{"raftnode/logstore"}},
 	{"github.com/cockroachdb/pebble", []string{"github.com/cockroachdb/pebble/v2/vfs"}, []string{"fsm"}},
-	{"github.com/go-json-experiment/json", nil, []string{"internal/strictjson", "internal/openapi"}},
+	{"github.com/go-json-experiment/json", nil, []string{"internal/strictjson"}},
 	{"github.com/tailscale/hujson", nil, []string{"cmd/mcpraft/clientfile", "internal/jsonc"}},
 	{"github.com/pelletier/go-toml", nil, []string{"cmd/mcpraft/clientfile"}},
 	{"github.com/thejerf/suture", nil, []string{"internal/supervise"}},

@@ -22,6 +22,10 @@ const RetypeHint = "remove the character, or type the name again instead of past
 // An App holds the I/O streams, environment and global flags that all commands use. One App runs
 // one command line.
 type App struct {
+	// Abort reports an error and ends the process, for work that cannot be interrupted. It is nil if
+	// the command shares its process.
+	Abort func(error)
+
 	Stdin   io.Reader
 	Stdout  io.Writer // only the command's result
 	Stderr  io.Writer // everything else

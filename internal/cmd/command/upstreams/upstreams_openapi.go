@@ -183,6 +183,9 @@ func (i *apiImport) convert(spec *adminapi.UpstreamSpec, before []rest.Operation
 	}
 	ctx, cancel := context.WithTimeout(i.cmd.Context(), openapi.MaxTime)
 	defer cancel()
+	if i.app.Abort != nil {
+		defer openapi.LimitMemory(openapi.MaxMemory, i.app.Abort)()
+	}
 	document, err := i.load(ctx, cmp.Or(i.ca, spec.ServerCA))
 	if err != nil {
 		return err
