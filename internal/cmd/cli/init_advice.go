@@ -117,10 +117,30 @@ func (a *App) initAdvice(text string) string {
 	return ""
 }
 
-// noteInitAdvice prints the initAdvice for text, at most once for a command.
-func (a *App) noteInitAdvice(text []byte) {
-	const limit = 64 << 10 // longer output is data
-	if advice := a.initAdvice(string(text[:min(len(text), limit)])); advice != "" && !a.fromInit.advised.Swap(true) {
+// NoteInitAdvice prints the initAdvice for text, at most once for a command. The text must be
+// mcpraft's own: an upstream must not be able to make the CLI recommend a change.
+func (a *App) NoteInitAdvice(text string) {
+	if advice := a.initAdvice(text); advice != "" && !a.fromInit.advised.Swap(true) {
 		a.Note("%s", advice)
 	}
+}
+
+// Advise is like Note, for mcpraft's own advice. It adds any steps for a cluster from init.
+func (a *App) Advise(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	a.Note(format, args...)
+	a.NoteInitAdvice(text)
+}
+
+// Advise is like Line, for mcpraft's own advice. Show adds any steps for a cluster from init.
+func (p *Page) Advise(format string, args ...any) {
+	p.MarkAdvice(fmt.Sprintf(format, args...))
+	p.Line(format, args...)
+}
+
+// MarkAdvice is like Advise, but prints nothing. It ignores the text after a mention of an upstream,
+// which can quote that upstream.
+func (p *Page) MarkAdvice(text string) {
+	own, _, _ := strings.Cut(text, "upstream ")
+	p.advice = append(p.advice, own)
 }

@@ -45,8 +45,8 @@ func TestAdviceToChangeANodesFilesGetsTheStepsOfInit(t *testing.T) {
 		for name, learn := range evidence {
 			for _, output := range []func(*App){
 				func(a *App) { a.Fail(fault.New(fault.Invalid, "failed").WithHint("%s", advice)) },
-				func(a *App) { a.Note("%s", advice); a.Note("%s", advice) },
-				func(a *App) { _ = a.Show(nil, func(p *Page) { p.Line("%s", advice) }) },
+				func(a *App) { a.Advise("%s", advice); a.Advise("%s", advice) },
+				func(a *App) { _ = a.Show(nil, func(p *Page) { p.Advise("%s", advice) }) },
 			} {
 				var out bytes.Buffer
 				a := &App{Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }, Flags: GlobalFlags{Output: FormatTable}}

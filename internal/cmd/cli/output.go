@@ -51,6 +51,7 @@ func (a *App) Show(value any, human func(*Page)) error {
 		return err
 	}
 	var b bytes.Buffer
+	var advice []string
 	switch a.Flags.Output {
 	case FormatJSON, FormatYAML:
 		text, err := a.Encode(value)
@@ -66,10 +67,11 @@ func (a *App) Show(value any, human func(*Page)) error {
 		if human(p); p.err != nil {
 			return p.err
 		}
+		advice = p.advice
 	}
 	_, err := a.Stdout.Write(b.Bytes())
 	if a.Flags.Output == FormatTable {
-		a.noteInitAdvice(b.Bytes())
+		a.NoteInitAdvice(strings.Join(advice, "\n"))
 	}
 	return err
 }
@@ -100,7 +102,7 @@ func (a *App) Fail(err error) {
 	}](err); ok {
 		report = "\n" + strings.TrimSuffix(r.Report(), "\n\n")
 	}
-	if advice := a.initAdvice(e.Message + "\n" + e.Hint + report); advice != "" && !strings.Contains(e.Hint, "mcpraft init") {
+	if advice := a.initAdvice(e.Hint + report); advice != "" && !strings.Contains(e.Hint, "mcpraft init") {
 		e = new(*e)
 		e.Hint = strings.TrimPrefix(e.Hint+"; "+advice, "; ")
 	}
@@ -143,9 +145,7 @@ func (a *App) Note(format string, args ...any) {
 		a.MidLine = false
 		fmt.Fprintln(a.Stderr)
 	}
-	var line bytes.Buffer
-	(&Page{W: io.MultiWriter(a.Stderr, &line)}).Line(format, args...)
-	a.noteInitAdvice(line.Bytes())
+	(&Page{W: a.Stderr}).Line(format, args...)
 }
 
 // Color reports whether output to w may use color.
@@ -183,6 +183,7 @@ type Page struct {
 	issuers map[string]string // issuer URLs by name; if nil, URLs are shown in full
 	names   *nameCache        // nil shows only IDs
 	csv     io.Writer         // if not nil, receives the table
+	advice  []string          // see Advise
 	err     error             // why the requested layout cannot be produced
 }
 

@@ -28,6 +28,8 @@ type Finding struct {
 	Level  Level  `json:"level"`
 	Text   string `json:"text"`             // what was found
 	Advice string `json:"advice,omitempty"` // what to do about it
+
+	quotesUpstream bool
 }
 
 // An Section groups the findings for one part of a node.
@@ -42,11 +44,11 @@ func (e *Section) OK(format string, args ...any) {
 }
 
 func (e *Section) warn(advice, format string, args ...any) {
-	e.Findings = append(e.Findings, Finding{LevelWarn, fmt.Sprintf(format, args...), advice})
+	e.Findings = append(e.Findings, Finding{Level: LevelWarn, Text: fmt.Sprintf(format, args...), Advice: advice})
 }
 
 func (e *Section) fail(advice, format string, args ...any) {
-	e.Findings = append(e.Findings, Finding{LevelFail, fmt.Sprintf(format, args...), advice})
+	e.Findings = append(e.Findings, Finding{Level: LevelFail, Text: fmt.Sprintf(format, args...), Advice: advice})
 }
 
 // access reports the cluster's access mode. It warns if the node's configuration says enforce and
@@ -56,14 +58,14 @@ func (e *Section) access(mode string, configured record.AccessMode) {
 		e.warn(cli.EnforceSteps(mode), "access mode is %s, although access.mode is enforce: that setting only applies to a new cluster", mode)
 		return
 	}
-	e.Findings = append(e.Findings, Finding{LevelOK, "access mode is " + mode + ": " + cli.DescribeMode(mode), cli.EnforceSteps(mode)})
+	e.Findings = append(e.Findings, Finding{Level: LevelOK, Text: "access mode is " + mode + ": " + cli.DescribeMode(mode), Advice: cli.EnforceSteps(mode)})
 }
 
 // clientWarnings adds the warnings of adminapi.ClusterStatus.ClientWarnings.
 func (e *Section) clientWarnings(warnings []string) {
 	for _, warning := range warnings {
 		text, advice, _ := strings.Cut(warning, "; ")
-		e.warn(advice, "%s", text)
+		e.Findings = append(e.Findings, Finding{Level: LevelWarn, Text: text, Advice: advice, quotesUpstream: true})
 	}
 }
 
@@ -104,6 +106,10 @@ func (d Report) Draw(p *cli.Page) {
 			p.Line("  %s %s", p.Paint(colours[f.Level], fmt.Sprintf("%-4s", f.Level)), f.Text)
 			if f.Advice != "" {
 				p.Line("       %s", f.Advice)
+			}
+			if f.Level != LevelOK && !f.quotesUpstream {
+				p.MarkAdvice(f.Text)
+				p.MarkAdvice(f.Advice)
 			}
 		}
 	}

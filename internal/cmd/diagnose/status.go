@@ -108,7 +108,7 @@ func (view ClusterView) Draw(p *cli.Page) {
 	p.Table([]string{"NODE", "ROLE", "VOTER", "STATE", "APPLIED", "LAG", "MSG/S", "ADMIN", "VERSION"}, rows)
 	p.Line("")
 	for _, notice := range view.Notices {
-		p.Line("notice: %s", notice)
+		p.Advise("notice: %s", notice)
 	}
 	for _, warning := range view.ClientWarnings {
 		p.Line("warning: %s", warning)
@@ -122,7 +122,7 @@ func (view ClusterView) Draw(p *cli.Page) {
 	}
 	p.Line("%s", p.Paint(cli.Yellow, "needs attention:"))
 	for _, problem := range view.Problems {
-		p.Line("  - %s", problem)
+		p.Advise("  - %s", problem)
 	}
 }
 

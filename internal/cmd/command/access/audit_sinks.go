@@ -38,7 +38,7 @@ count as delivered after the connection has stayed open for another 30 seconds.`
 
 func drawAuditSinks(p *cli.Page, list []adminapi.AuditSink) {
 	if len(list) == 0 {
-		p.Line("no audit sinks are configured; add them under audit.sinks in the node configuration")
+		p.Advise("no audit sinks are configured; add them under audit.sinks in the node configuration")
 		return
 	}
 	var rows [][]string

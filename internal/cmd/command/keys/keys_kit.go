@@ -101,7 +101,7 @@ func (m *createdKit) write(passphrase string) error {
 func (m *createdKit) draw(p *cli.Page) {
 	p.Fields([2]string{"kit", m.Kit}, [2]string{"secret half", m.File}, [2]string{"public half", m.Public})
 	p.Line("")
-	p.Line("1. Copy %s to every node, set it as keys.recovery_file, and restart the nodes one at a time.", m.Public)
+	p.Advise("1. Copy %s to every node, set it as keys.recovery_file, and restart the nodes one at a time.", m.Public)
 	p.Line("2. If backups are enabled, take a backup that the kit can decrypt: mcpraft backup run")
 	p.Line("3. Run: mcpraft keys kit verify %s", shell.Operands(m.File))
 	p.Line("4. Print %s, store the printout in a safe, and delete the file.", m.File)

@@ -52,7 +52,7 @@ valid. The exit code is 2 if there are errors.`,
 				}
 			}
 			for _, warning := range loaded.Warnings() {
-				a.Note("warning: %s", warning)
+				a.Advise("warning: %s", warning)
 			}
 			c := &loaded.Config
 			result := struct {

@@ -32,7 +32,7 @@ are redacted. The exit code is 1 if a setting differs.`,
 				if err := a.Show(diff, func(p *cli.Page) { drawDiff(p, &diff) }); err != nil || len(diff.Differences) == 0 {
 					return err
 				}
-				a.Note("make the files agree, or list intended differences in cluster.may_differ; then run: mcpraft config reload")
+				a.Advise("make the files agree, or list intended differences in cluster.may_differ; then run: mcpraft config reload")
 				return exitDifferent
 			})
 		},

@@ -86,6 +86,7 @@ func (in *installation) installPackage(ctx context.Context, c *adminapi.Client) 
 	if in.more.print {
 		if in.commandFile == "" {
 			in.app.Note("add these lines to the nodes' configuration before you apply the document:\n%s", cli.EscapeLines(in.definition()))
+			in.app.NoteInitAdvice("add these lines to the nodes' configuration") // the lines come from a registry
 		}
 		return in.save.print(in.cmd, in.spec)
 	}
@@ -102,7 +103,7 @@ func (in *installation) installPackage(ctx context.Context, c *adminapi.Client) 
 			in.app.Note("that definition decides these inputs, whatever you entered: %s", strings.Join(names, ", "))
 		}
 	} else if in.commandFile != "" {
-		in.app.Note("the definition takes effect after you install %s as upstreams.command_file on the nodes, and reload them", in.commandFile)
+		in.app.Advise("the definition takes effect after you install %s as upstreams.command_file on the nodes, and reload them", in.commandFile)
 	}
 	return in.save.show(ctx, c, done, in.spec, in.more)
 }

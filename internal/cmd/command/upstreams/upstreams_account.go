@@ -352,6 +352,7 @@ func (s *upstreamSave) finishSetup(ctx context.Context, c *adminapi.Client, revi
 		}
 	}
 	a.Note("%s", cli.EscapeLines(said))
+	noteInitFix(a, u)
 	if u.Login != nil && u.Login.URL != "" && u.Login.Mode != adminapi.LoginExchange && s.accounts != nil {
 		a.Note("users connect their accounts at %s, or with: mcpraft upstreams login %s", u.Login.URL, s.alias)
 	}

@@ -36,11 +36,19 @@ func addWaitFlag(a *cli.App, cmd *cobra.Command, to *time.Duration) {
 // cluster lists an upstream as soon as it is saved. The outcome does not affect the exit code,
 // because the upstream is saved either way.
 func tryUpstream(ctx context.Context, a *cli.App, c *adminapi.Client, alias string, revision uint64, limit time.Duration) error {
-	_, said, err := awaitListing(ctx, a, c, alias, revision, limit)
+	u, said, err := awaitListing(ctx, a, c, alias, revision, limit)
 	if said != "" {
 		a.Note("%s", cli.EscapeLines(said))
 	}
+	noteInitFix(a, u)
 	return err
+}
+
+// noteInitFix adds the steps for a cluster from init to the advice of describeListing.
+func noteInitFix(a *cli.App, u adminapi.Upstream) {
+	if reason, down := u.Down(); down && u.Catalogue != nil && !u.NeedsLogin() {
+		a.NoteInitAdvice(fixFor(u, reason))
+	}
 }
 
 // awaitListing waits up to limit for the cluster to list the upstream saved at revision, and
@@ -120,7 +128,7 @@ func describeListing(u adminapi.Upstream, revision uint64) (said string, found b
 		return "", false
 	}
 	if reason, down := u.Down(); down {
-		return fmt.Sprintf("%s is not responding yet: %s\n%s", u.Alias, cli.FirstNonEmpty(reason, c.Error), cli.FirstNonEmpty(connectionFix(u.Alias, reason+" "+c.Error), troubleshootingHint(u))), true
+		return fmt.Sprintf("%s is not responding yet: %s\n%s", u.Alias, cli.FirstNonEmpty(reason, c.Error), fixFor(u, reason)), true
 	}
 	said = fmt.Sprintf("%s responded: %s", u.Alias, itemCounts(c))
 	if u.Transport == record.TransportREST {
@@ -130,6 +138,11 @@ func describeListing(u adminapi.Upstream, revision uint64) (said string, found b
 		said += "; but " + c.Error
 	}
 	return said + cli.Prefixed("\n", strings.Join(warningLines(u), "\n")), true
+}
+
+// fixFor returns the advice for an upstream that is down and has a catalog.
+func fixFor(u adminapi.Upstream, reason string) string {
+	return cli.FirstNonEmpty(connectionFix(u.Alias, reason+" "+u.Catalogue.Error), troubleshootingHint(u))
 }
 
 // itemCounts summarizes a listing, such as "3 tools, 1 prompt".
