@@ -34,7 +34,8 @@ func (m *machine) checkTrust(ctx context.Context, dataDir string) error {
 	case trusts(cas, nextCert) && trusts(nextCAs, cert):
 	case raftnode.InCluster(dataDir) && m.isRunning(ctx):
 		return fault.New(fault.Conflict, "cannot install the bundle: its certificates and the installed certificates do not trust each other; nothing was changed").
-			WithHint("go back with mcpraft init DIRECTORY --replace-ca switch, then start, and install the bundles of each stage in order; " +
+			WithHint("go back with mcpraft init DIRECTORY --replace-ca switch --yes, which trusts the old CA again, then start, " +
+				"and install the bundles of each stage in order; " +
 				"if the other nodes already have this stage, run systemctl stop mcpraft first")
 	}
 	return nil

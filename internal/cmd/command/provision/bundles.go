@@ -3,6 +3,7 @@ package provision
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -30,7 +31,7 @@ func (d directory) writeBundles(a *cli.App, c *cluster) (written []writtenBundle
 		}
 	}
 	for _, n := range c.nodes {
-		content, err := d.bundleOf(c, n)
+		content, err := d.bundleOf(c, n, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -46,9 +47,25 @@ func (d directory) writeBundles(a *cli.App, c *cluster) (written []writtenBundle
 	return written, d.removeFormerNodes(c)
 }
 
+// checkBundles returns the error that would prevent the bundles of c, once init has written the
+// certificates, the given secrets and, if replacesToken is set, the token.
+func (d directory) checkBundles(c *cluster, secrets map[string][]byte, replacesToken bool) error {
+	placeholder := []byte("pending")
+	for _, n := range c.nodes {
+		pending := bundle.Files{bundle.NodeCert: placeholder, bundle.NodeKey: placeholder}
+		if maps.Copy(pending, secrets); replacesToken {
+			pending[bundle.Token] = placeholder
+		}
+		if _, err := d.bundleOf(c, n, pending); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // bundleOf returns a bundle with the configuration of n and the files that it names. The format has
-// no name for the CA's key or the kit's secret half.
-func (d directory) bundleOf(c *cluster, n node) ([]byte, error) {
+// no name for the CA's key or the kit's secret half. Files in pending are not read from d.
+func (d directory) bundleOf(c *cluster, n node, pending bundle.Files) ([]byte, error) {
 	text, err := c.configOf(n)
 	if err != nil {
 		return nil, err
@@ -56,7 +73,9 @@ func (d directory) bundleOf(c *cluster, n node) ([]byte, error) {
 	files := bundle.Files{bundle.Config: text}
 	sources := map[string]string{bundle.CACert: bundle.CACert, bundle.Kit: bundle.Kit, bundle.NodeCert: n.certFile(), bundle.NodeKey: n.keyFile()}
 	for _, name := range bundle.References(text) {
-		if bundle.Allows(name) && name != bundle.Config {
+		if content, ok := pending[name]; ok {
+			files[name] = content
+		} else if bundle.Allows(name) && name != bundle.Config {
 			source := cmp.Or(sources[name], secretsDir+name)
 			if files[name], err = d.read(source); err != nil {
 				return nil, err

@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/cmd/bundle"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/redact"
 )
 
 // A program is an entry of upstreams.commands that the flags describe.
@@ -27,22 +28,31 @@ var (
 // entries of env_files. A value is never written to shared.yaml, which can be committed.
 func (p *program) secrets(a *cli.App) (values map[string][]byte, envFiles []string, err error) {
 	values = make(map[string][]byte)
-	for _, variable := range p.env {
+	for i, variable := range p.env {
 		name, value, given := strings.Cut(variable, "=")
 		cli.SetIf(&value, a.Getenv(name), !given)
 		file := p.name + "." + name + ".secret"
-		switch {
+		switch { // errors omit the name, because --env "$TOKEN" puts a secret there
 		case !variableName.MatchString(name) || !bundle.Allows(file):
-			return nil, nil, fault.New(fault.Invalid, "invalid --env %.80q: must be a variable name, and have at most 62 characters together with the command's name", name).
+			return nil, nil, fault.New(fault.Invalid, "invalid --env number %d: must be a variable name, and have at most 62 characters together with the command's name", i+1).
 				WithHint("use --env NAME or --env NAME=VALUE")
-		case value == "":
-			return nil, nil, fault.New(fault.Invalid, "invalid --env %s: the variable is empty or not set", name).WithHint("export it, or use --env %s=VALUE", name)
+		case strings.Trim(value, "=") == "": // a secret in base64 can end with ==
+			return nil, nil, fault.New(fault.Invalid, "invalid --env number %d: the variable is empty or not set", i+1).
+				WithHint("export the variable and give its name without $, or use --env NAME=VALUE")
 		case values[file] == nil:
 			envFiles = append(envFiles, name+"="+bundle.Dir+"/"+file)
 		}
 		values[file] = []byte(value + "\n")
 	}
 	return values, envFiles, nil
+}
+
+// warnOfSecrets reports arguments that look like secrets, without printing them.
+func (p *program) warnOfSecrets(a *cli.App) {
+	if _, found := redact.Value(cli.Map(p.args, func(arg string) any { return arg })); found {
+		a.Note("warning: an argument of the program looks like a secret, and %s stores arguments in plain text; "+
+			"remove the command from that file, and pass the secret with --env NAME", sharedFile)
+	}
 }
 
 // withProgram returns c with the program in upstreams.commands, or c itself if it has that program.

@@ -30,6 +30,7 @@ type initFlags struct {
 	program      program
 	replaceCA    string
 	replaceToken bool
+	yes          bool
 }
 
 func newInitCommand(a *cli.App) *cobra.Command {
@@ -54,6 +55,7 @@ on every node after each stage, and give ca.crt to the load balancer and to othe
   start   trust a new CA in addition to the old CA
   switch  issue the nodes' certificates with the new CA
   finish  stop trusting the old CA
+Going back from finish to switch trusts the old CA again, and asks for confirmation.
 With --replace-token, each node accepts the old token until its new bundle is installed.`,
 		Example: `  mcpraft init prod --nodes node-1,node-2,node-3
   mcpraft init prod --add node-4
@@ -105,6 +107,7 @@ With --replace-token, each node accepts the old token until its new bundle is in
 	cmd.Flags().StringVar(&f.replaceCA, "replace-ca", "", "run a `STAGE` of the CA's replacement: start, switch or finish")
 	_ = cmd.RegisterFlagCompletionFunc("replace-ca", cobra.FixedCompletions(stages, cobra.ShellCompDirectiveNoFileComp))
 	cmd.Flags().BoolVar(&f.replaceToken, "replace-token", false, "generate a new bootstrap token")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask for confirmation before a retired CA is trusted again")
 	for _, later := range []string{"command", "replace-ca", "replace-token"} {
 		cmd.MarkFlagsMutuallyExclusive("nodes", later)
 	}
@@ -144,6 +147,18 @@ func runInit(ctx context.Context, a *cli.App, d directory, f *initFlags) error {
 		if next, err = next.withProgram(&f.program, envFiles); err != nil {
 			return err
 		}
+		f.program.warnOfSecrets(a)
+	}
+	if next != c {
+		if err := d.checkBundles(next, secrets, f.replaceToken); err != nil {
+			return err
+		}
+	}
+	trustsAgain := f.replaceCA == stageSwitch && d.stage() == stageFinish
+	if trustsAgain {
+		if err := a.Confirm("trust the retired CA again, including any stolen certificate that it issued", c.config.Cluster.Name, f.yes); err != nil {
+			return fault.As(err).WithHint("add --yes only to go back to a stage that a node has skipped; to replace the current CA, use --replace-ca start")
+		}
 	}
 	if err := d.updateCertificates(c, next, f); err != nil {
 		return err
@@ -165,6 +180,7 @@ func runInit(ctx context.Context, a *cli.App, d directory, f *initFlags) error {
 	}
 	r := newReport(d, next, created)
 	r.CAStage, r.TokenReplaced, r.Command = f.replaceCA, f.replaceToken, f.program.name
+	r.CATrustedAgain = trustsAgain
 	if stage := d.stage(); stage != stageFinish {
 		r.CAStage = stage // every run reports an unfinished replacement
 	}

@@ -2,7 +2,6 @@ package provision
 
 import (
 	"bytes"
-	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -18,13 +17,14 @@ import (
 // A workstation runs init on one directory.
 type workstation struct {
 	directory
-	t    *testing.T
-	home string
+	t      *testing.T
+	home   string
+	output *bytes.Buffer // of the latest run
 }
 
 func newWorkstation(t *testing.T) *workstation {
 	home := t.TempDir()
-	w := &workstation{directory(filepath.Join(home, "prod")), t, home}
+	w := &workstation{directory(filepath.Join(home, "prod")), t, home, nil}
 	w.must(os.WriteFile(filepath.Join(home, "secret"), []byte("example-of-a-secret\r\n"), 0o600))
 	return w
 }
@@ -38,7 +38,8 @@ func (w *workstation) must(err error) {
 
 func (w *workstation) run(flags string) error {
 	env := map[string]string{"XDG_CONFIG_HOME": w.home}
-	cmd := newInitCommand(&cli.App{Stdout: io.Discard, Stderr: io.Discard, Getenv: func(name string) string { return env[name] }, Flags: cli.GlobalFlags{Output: cli.FormatTable}})
+	w.output = new(bytes.Buffer)
+	cmd := newInitCommand(&cli.App{Stdout: w.output, Stderr: w.output, Getenv: func(name string) string { return env[name] }, Flags: cli.GlobalFlags{Output: cli.FormatTable}})
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	cmd.SetArgs(append([]string{string(w.directory)}, strings.Fields(strings.ReplaceAll(flags, "~", w.home))...))
 	return cmd.ExecuteContext(w.t.Context())

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/internal/cmd/bundle"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
@@ -32,7 +33,7 @@ func TestAdjacentStagesOfACAReplacementTrustEachOther(t *testing.T) {
 	for range 2 {
 		stolen, previous := w.bundle("a"), w.bundle("a")
 		for _, stage := range strings.Fields("start switch finish switch start switch finish") {
-			w.must(w.run("--replace-ca " + stage))
+			w.must(w.run("--yes --replace-ca " + stage))
 			now, archive := w.bundle("a"), w.text("a.tar")
 			if w.unpack("b"); !accepts(previous, now) || !accepts(now, previous) || accepts(now, stolen) == (stage == stageFinish) || accepts(stolen, now) != (stage == stageStart) {
 				t.Fatalf("stage %s has the wrong certificates", stage)
@@ -100,16 +101,17 @@ func TestInvalidCommandsChangeNothing(t *testing.T) {
 	w.must(w.run("--command files --env KEY=first -- npx"))
 	before := w.text(sharedFile)
 	for flags, want := range map[string]string{
-		"--command files --env KEY=second -- uvx": "already exists",
-		"--command my-files -- npx":               "invalid --command",
-		"--command= -- npx":                       "invalid --command",
-		"--command x":                             "then the program",
-		"--command x --env UNSET -- npx":          "not set",
-		"--command x --env ../A=b -- npx":         "must be a variable name",
-		"--env A=b":                               "requires --command",
-		"-- npx":                                  "accepts 1 arg",
+		"--command files --env KEY=second -- uvx":                "already exists",
+		"--command my-files -- npx":                              "invalid --command",
+		"--command= -- npx":                                      "invalid --command",
+		"--command x":                                            "then the program",
+		"--command x --env UNSET -- npx":                         "not set",
+		"--command x --env ../A=b -- npx":                        "must be a variable name",
+		"--command x --env A=b -- cat /etc/mcpraft/other.secret": "cannot read secrets/other.secret",
+		"--env A=b": "requires --command",
+		"-- npx":    "accepts 1 arg",
 	} {
-		if w.fails(flags, want); w.text(sharedFile) != before || w.text("secrets/files.KEY.secret") != "first\n" {
+		if w.fails(flags, want); w.text(sharedFile) != before || w.text("secrets/files.KEY.secret") != "first\n" || w.has("secrets/x.A.secret") {
 			t.Fatalf("init %s changed a file", flags)
 		}
 	}
@@ -126,13 +128,48 @@ func TestDamagedFilesCauseNoPanic(t *testing.T) {
 			contents = append(contents, "# comment\n", "---\n", "null", "[]", "7", "\x00\xff", "cluster:", "cluster: {join: [~, [a]]}", "cluster: {join: a:1}")
 		}
 		for _, content := range contents {
-			damaged := &workstation{directory(t.TempDir()), t, t.TempDir()}
+			damaged := &workstation{directory(t.TempDir()), t, t.TempDir(), nil}
 			w.must(os.CopyFS(string(damaged.directory), os.DirFS(string(w.directory))))
 			w.must(damaged.write(name, []byte(content), private))
 			err := damaged.run("--add b --replace-ca switch --replace-token --command x -- x")
 			if err == nil && (name == sharedFile || content == "" && !strings.HasPrefix(name, nodesDir) && name != "secrets/token") {
 				t.Errorf("%q in %s was accepted", content, name)
 			}
+		}
+	}
+}
+
+func TestTrustingARetiredCAAgainNeedsConfirmation(t *testing.T) {
+	w := newWorkstation(t)
+	for _, flags := range []string{"--nodes a", "--replace-ca start", "--replace-ca switch", "--replace-ca finish"} {
+		w.must(w.run(flags))
+	}
+	trusted := w.text(bundle.CACert)
+	if w.fails("--replace-ca switch", "trust the retired CA again"); w.text(bundle.CACert) != trusted {
+		t.Error("an unconfirmed run changed ca.crt")
+	}
+	if w.must(w.run("--replace-ca switch --yes")); !strings.Contains(w.output.String(), "trusted again") {
+		t.Errorf("got:\n%s", w.output)
+	}
+}
+
+func TestCommandWarnsOfSecretsAndNeverPrintsThem(t *testing.T) {
+	w := newWorkstation(t)
+	w.must(w.run("--nodes a"))
+	for flags, warns := range map[string]bool{
+		"a -- x --password=hunter2":        true,
+		"b -- x --token hunter2":           true,
+		"c -- x postgres://u:hunter2@db/x": true,
+		"d --env KEY=hunter2 -- x /srv":    false,
+	} {
+		w.must(w.run("--command " + flags))
+		if output := w.output.String(); strings.Contains(output, "looks like a secret") != warns || strings.Contains(output, "hunter2") {
+			t.Errorf("%s: got:\n%s", flags, output)
+		}
+	}
+	for _, value := range []string{"hunter2", "hunter2-a/b", "hunter2=", "hunter2=="} {
+		if err := w.run("--command e --env " + value + " -- x"); err == nil || strings.Contains(err.Error()+fault.As(err).Hint, "hunter2") {
+			t.Errorf("--env %s: got %v", value, err)
 		}
 	}
 }

@@ -48,7 +48,7 @@ func (d directory) replaceToken(a *cli.App, c *cluster) error {
 		}
 	}
 	for _, n := range c.nodes {
-		if _, err := d.bundleOf(c, n); err != nil {
+		if _, err := d.bundleOf(c, n, nil); err != nil {
 			return err
 		}
 	}

@@ -20,9 +20,10 @@ type report struct {
 	RedirectURIs []string        `json:"redirect_uris,omitempty"`
 	Backups      bool            `json:"backups"`
 
-	Command       string `json:"command,omitempty"`
-	CAStage       string `json:"ca_stage,omitempty"`
-	TokenReplaced bool   `json:"token_replaced,omitempty"`
+	Command        string `json:"command,omitempty"`
+	CAStage        string `json:"ca_stage,omitempty"`
+	CATrustedAgain bool   `json:"ca_trusted_again,omitempty"`
+	TokenReplaced  bool   `json:"token_replaced,omitempty"`
 }
 
 func newReport(d directory, c *cluster, created bool) *report {
@@ -77,7 +78,9 @@ func (r *report) drawNextSteps(p *cli.Page) {
 		p.Line("Then give %s to the load balancer and to every other client of the nodes, and reload them.", d.path(bundle.CACert))
 	}
 	if r.CAStage == stageStart || r.CAStage == stageSwitch {
-		p.Line("The old CA is still trusted. When every node has its bundle, continue with:")
+		state := "still trusted"
+		cli.SetIf(&state, "trusted again", r.CATrustedAgain)
+		p.Line("The old CA is %s. When every node has its bundle, continue with:", state)
 		p.Line("  mcpraft init %s --replace-ca %s", shell.Quote(string(d)), stages[slices.Index(stages, r.CAStage)+1])
 	}
 	if r.TokenReplaced {
