@@ -16,6 +16,7 @@ var parseOnly = []struct{ match, reason string }{
 	{`mcpraft server\b`, "is the node itself; each sandbox and the guide tests start one"},
 	{`mcpraft cluster in-turn .*-- `, "restarts a machine or a service"},
 	{`mcpraft resources watch .*--events`, "prints nothing until a file is created"},
+	{`while read .*mcpraft (auth sign-out|token rotate)`, "ends the credentials of the sandbox; test/dist runs these commands"},
 	{`mcpraft cluster remove mcpraft-\d`, "names a Kubernetes pod"},
 	{`^ssh \S+ sudo mcpraft`, "needs the package and systemd; test/dist runs these commands"},
 	{`mcpraft init .*--issuer`, "needs HTTPS URLs, which the sandbox replaces; test/dist runs this command"},

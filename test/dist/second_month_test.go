@@ -75,6 +75,8 @@ func TestProductionSurvivesItsSecondMonth(t *testing.T) {
 	m.freeze(p.nodes[2])
 	p.nodes[3].must(aptInstall, next)
 	m.planned("recover from a compromised node", m.recoverFromCompromise)
+	m.endCredentials()
+	m.planned("call with the new API token", func() {})
 
 	m.wantOffboarded()
 	p.desk.says(throughBalancer+"files__key", "key-of-files")
@@ -221,4 +223,18 @@ func (m *secondMonth) recoverFromCompromise() {
 	stolen.must(`systemctl stop mcpraft; rm -r /var/lib/mcpraft; echo "$1" >>/etc/mcpraft/ca.crt; systemctl start mcpraft`, m.desk.must("cat prod/ca.crt"))
 	stolen.says("journalctl -u mcpraft | grep 'it rejected the connection'", "is not signed by a CA that this node trusts")
 	stolen.must("systemctl stop mcpraft")
+}
+
+// endCredentials follows the step that ends the operator's sign-in and the token of the stream of calls.
+func (m *secondMonth) endCredentials() {
+	old := m.calls.Token
+	m.followPage(readPage(m.t, "operations/security.md"), "8. End all sign-ins")
+	m.calls.Token = m.desk.must("cat prod/secrets/api-tokens/stream")
+	for _, n := range m.members {
+		m.desk.says(`curl -sS -o /dev/null -w 'status=%{http_code}' --cacert prod/ca.crt -H "Authorization: Bearer `+old+`" https://`+n.name+":7441/v1/status", "status=401")
+	}
+	m.desk.says("mcpraft token ls || echo rejected", "rejected")
+	m.user.Store("operator")
+	m.desk.says("rm -f /tmp/cookies; timeout 20 mcpraft login --sso && mcpraft auth whoami && echo succeeded", oauthtest.Subject("operator"), "succeeded")
+	m.user.Store("alice")
 }
