@@ -1,6 +1,7 @@
 package goclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -63,6 +64,27 @@ func (b Bearer) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.Header.Set("Authorization", "Bearer "+string(b))
 	return http.DefaultTransport.RoundTrip(r)
+}
+
+// WithoutFinalDelete returns client for an SDK session that a cleanup of t closes. That session is not
+// deleted at the server. The SDK holds a mutex during its DELETE request, and a notification that waited for
+// the mutex would stop virtual time, so the request would never end.
+func WithoutFinalDelete(t *testing.T, client *http.Client) *http.Client {
+	out := *client
+	out.Transport = finalDeleteFilter{cmp.Or(client.Transport, http.DefaultTransport), t.Context()}
+	return &out
+}
+
+type finalDeleteFilter struct {
+	http.RoundTripper
+	test context.Context // ends before the cleanups run
+}
+
+func (f finalDeleteFilter) RoundTrip(r *http.Request) (*http.Response, error) {
+	if err := f.test.Err(); err != nil && r.Method == http.MethodDelete {
+		return nil, err
+	}
+	return f.RoundTripper.RoundTrip(r)
 }
 
 // WithHeaders adds headers to every request.

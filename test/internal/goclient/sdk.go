@@ -64,7 +64,7 @@ func Connect(t *testing.T, name, url, token, revision string) *Session {
 	})
 	transport := &mcp.StreamableClientTransport{
 		Endpoint: url, MaxRetries: 10,
-		HTTPClient: BearerClient(token),
+		HTTPClient: WithoutFinalDelete(t, BearerClient(token)),
 	}
 	var err error
 	if g.ClientSession, err = client.Connect(t.Context(), transport, &mcp.ClientSessionOptions{ProtocolVersion: revision}); err != nil {

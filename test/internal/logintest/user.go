@@ -133,6 +133,9 @@ func (u *User) BrowseUntil(address, path string) (end string) {
 func (u *User) Dial(t *testing.T, endpoint, era string, options *mcp.ClientOptions, transport ...mcp.Transport) *goclient.Session {
 	t.Helper()
 	transport = append(transport, &mcp.StreamableClientTransport{Endpoint: u.C.URL + endpoint, HTTPClient: goclient.BearerClient(u.Token), MaxRetries: 20})
+	if streamable, ok := transport[0].(*mcp.StreamableClientTransport); ok {
+		streamable.HTTPClient = goclient.WithoutFinalDelete(t, streamable.HTTPClient)
+	}
 	session, err := mcp.NewClient(&mcp.Implementation{Name: u.Name, Version: "1"}, options).Connect(t.Context(), transport[0], &mcp.ClientSessionOptions{ProtocolVersion: era})
 	if err != nil {
 		t.Fatal(err)
