@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -115,13 +116,20 @@ func (n *rawEvent) targetName() (kind, name string) {
 	}
 }
 
+// serverPrefix matches the start of a tool's or prompt's name, as a client sends it or after it is resolved.
+// Both forms must be redacted alike, or the portal would show whether the server exists.
+var serverPrefix = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,15}(/|__)`)
+
 // resourceID returns the name of a resource as an audit event stores it.
 func resourceID(kind, name string) string {
 	if kind == string(record.PatternResource) {
 		name = redact.URI(truncate(name, 4*maxResource))
-	} else if strings.Contains(name, "mcpraft_") || strings.HasPrefix(name, "eyJ") {
+	} else if strings.Contains(name, "mcpraft_") || strings.Contains(name, "eyJ") {
 		// Other names are not scanned, because real tools have names that resemble API keys.
-		name = redact.Text(truncate(name, 4*maxResource))
+		prefix := serverPrefix.FindString(name)
+		if own := name[len(prefix):]; strings.Contains(own, "mcpraft_") || strings.HasPrefix(own, "eyJ") {
+			name = prefix + redact.Text(truncate(own, 4*maxResource))
+		}
 	}
 	return truncate(name, maxResource)
 }

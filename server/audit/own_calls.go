@@ -3,6 +3,7 @@ package audit
 import (
 	"context"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -95,15 +96,25 @@ func ownCallOf(row *adminapi.AuditRow) OwnCall {
 	return own
 }
 
-var unlistedCharacter = regexp.MustCompile(`[^\w-]`)
+// maxConcealedName is shorter than the part of a long name that precedes the hash in its public name.
+const maxConcealedName = record.MaxPublicName - record.NameHashDigits - 2
+
+var nameHashes = regexp.MustCompile(`(_[0-9a-f]{` + strconv.Itoa(record.NameHashDigits) + `})+$`)
 
 // concealedName returns a name that does not show whether the item exists. The event of an existing
-// item has its name at the upstream, which can differ from the name that the client sent.
+// item has its name at the upstream, which can differ from the name that the client sent in its
+// characters, its hash suffix and the point at which it is truncated.
 func concealedName(row *adminapi.AuditRow, name string) string {
 	if row.ResourceType == string(record.PatternResource) || !atAggregate(&row.Details) {
 		return ""
 	}
-	return unlistedCharacter.ReplaceAllString(name, "_")
+	if name = record.SanitizeName(name); len(name) <= record.MaxPublicName {
+		name = nameHashes.ReplaceAllString(name, "")
+	}
+	if len(name) > maxConcealedName {
+		return name[:maxConcealedName] + "…"
+	}
+	return name
 }
 
 // looksUnknown reports whether the client may have been told that the name does not exist.

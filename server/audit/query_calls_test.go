@@ -22,6 +22,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/model/solo"
 	"github.com/mcpraft/mcpraft/trail"
 )
@@ -107,6 +108,24 @@ func TestOwnCallsDoNotRevealDeniedNames(t *testing.T) {
 	}
 	if _, err := r.CallsOf(t.Context(), view, caller); fault.Of(err) != fault.Overloaded {
 		t.Errorf("a third search returned %v", err)
+	}
+}
+
+func TestOwnCallsShowResolvedAndUnknownNamesAlike(t *testing.T) {
+	shown := func(name, code, denial string) string {
+		row := &adminapi.AuditRow{ResourceType: "tool", ResourceID: resourceID("tool", name)}
+		row.Details = adminapi.AuditDetails{Outcome: "refused", Cause: code, Denial: denial, Endpoint: "/mcp"}
+		return ownCallOf(row).Name
+	}
+	long, token := strings.Repeat("x", 3000), "mcpraft_ann_"+strings.Repeat("A", 26)
+	names := map[string]string{"a_b_0123abcd": "a.b", long[:37] + "_0123abcd": long[:60]} // public and upstream names
+	for _, name := range []string{long, long[:maxResource-3], strings.Repeat("é", 600), strings.Repeat("_0123abcd", 114)[5:], token, token + long, "eyJhbGciOiJIUzI1.e30.x", "sk-" + long[:20] + " mcpraft_"} {
+		names[name] = name
+	}
+	for public, own := range names {
+		if unknown, denied := shown("hr__"+public, cause.UnknownName, ""), shown("hr/"+own, cause.Denied, "role"); unknown != denied {
+			t.Errorf("an unknown name is shown as %.60q (%d bytes), and a denied name as %.60q (%d bytes)", unknown, len(unknown), denied, len(denied))
+		}
 	}
 }
 
