@@ -227,10 +227,36 @@ func (l *listing) problem() string {
 	if len(said) == 0 {
 		return ""
 	}
+	text := strings.Join(said, "; ")
 	if len(l.byName) == 0 {
-		return failureText(strings.Join(said, "; "), l.rejection, record.MaxSliceError)
+		return failureText(text, l.rejection, record.MaxSliceError)
 	}
-	return failureText(strings.Join(said, "; "), l.rejection, record.MaxSliceError-len(partialSuffix)) + partialSuffix
+	return failureText(l.withFailedMethods(text), l.rejection, record.MaxSliceError-len(partialSuffix)) + partialSuffix
+}
+
+// withFailedMethods returns text with the method of every failed list so near its start that no method is
+// truncated. Slice.Outdated relies on that.
+func (l *listing) withFailedMethods(text string) string {
+	var methods []string
+	for _, f := range l.failed {
+		if (!f.silent || errors.Is(f.err, l.rejection)) && !strings.Contains(text[:min(len(text), record.MaxSliceError/4)], f.list.method) {
+			methods = append(methods, f.list.method)
+		}
+	}
+	if len(methods) == 0 {
+		return text
+	}
+	return "cannot complete " + strings.Join(methods, ", ") + ": " + text
+}
+
+// Outdated reports whether the latest listing failed to fetch the items of the given kind.
+func (s *Slice) Outdated(what record.PatternKind) bool {
+	if !strings.HasSuffix(s.Err, partialSuffix) {
+		return s.Err != ""
+	}
+	return slices.ContainsFunc(lists, func(l list) bool {
+		return l.capability == string(what)+"s" && strings.Contains(s.Err, l.method)
+	})
 }
 
 func (l *listing) walkList(ctx context.Context, list list, timeout time.Duration, ask requester) error {

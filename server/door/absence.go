@@ -14,11 +14,11 @@ type outage struct {
 	text string // for the client
 }
 
-// outageOf returns the outage of an upstream, whose listing is in v if it has one.
-func outageOf(v *catalog.View, alias string, lookup func(string) (record.Upstream, error)) outage {
+// outageOf returns the outage of one kind of items of an upstream, whose listing is in v if it has one.
+func outageOf(v *catalog.View, what record.PatternKind, alias string, lookup func(string) (record.Upstream, error)) outage {
 	of := func(code, text string) outage { return outage{record.ListFailure{Cause: code}, text} }
 	switch s, listed := v.Slice(alias); {
-	case listed && s.Err != "":
+	case listed && s.Outdated(what):
 		return outage{listFailure(s), "could not be listed: " + s.Err}
 	case listed, record.ValidAlias(alias) != nil:
 		return outage{}
@@ -41,7 +41,7 @@ func listFailure(s *catalog.Slice) record.ListFailure {
 		return record.ListFailure{Cause: cause.ListOutdated}
 	}
 	switch s.Failure.Cause {
-	case "", cause.Denied, cause.InvalidRequest, cause.Unavailable, cause.Overloaded, cause.Timeout, cause.Canceled, cause.TooLarge, cause.NodeLost, cause.Internal:
+	case "", cause.Denied, cause.InvalidRequest, cause.Unavailable, cause.Overloaded, cause.NoMemory, cause.Timeout, cause.Canceled, cause.TooLarge, cause.NodeLost, cause.Internal:
 		return record.ListFailure{Cause: cause.ListFailed}
 	}
 	return s.Failure
@@ -49,11 +49,11 @@ func listFailure(s *catalog.Slice) record.ListFailure {
 
 // withLikelyCause returns e, the error for an unknown item, with the outage of the upstream alias. It adds
 // nothing at a virtual server or if the client is not allowed to use the upstream.
-func (d *Door) withLikelyCause(v *catalog.View, m *exchange.Message, alias string, e *mcp.Error) error {
+func (d *Door) withLikelyCause(v *catalog.View, m *exchange.Message, what record.PatternKind, alias string, e *mcp.Error) error {
 	if v.Virtual != nil || record.ValidAlias(alias) != nil || !SightOf(d.access.Now(), &m.Request.Caller, "").Reaches(alias) {
 		return e
 	}
-	if o := outageOf(v, alias, d.lookup); o.text != "" {
+	if o := outageOf(v, what, alias, d.lookup); o.text != "" {
 		e.Message += "; upstream " + alias + " " + o.text
 	}
 	return e
@@ -70,7 +70,7 @@ func (d *Door) RecordAbsence(v *catalog.View, m *exchange.Message, what record.P
 		via = v.Virtual.Name
 	}
 	alias, own, listed := edition.Origin(v, what, name)
-	o, denial := outageOf(edition.All, alias, d.local), exchange.NotDenied
+	o, denial := outageOf(edition.All, what, alias, d.local), exchange.NotDenied
 	switch {
 	case listed && o.Cause != cause.Disabled && d.hides(what, alias, own, nil):
 		denial = exchange.DeniedHidden

@@ -21,7 +21,7 @@ func (d *Door) FindForApp(v, visible *catalog.View, m *exchange.Message) (*Targe
 	}
 	absent := func() error {
 		alias, _, _ := strings.Cut(r.name, "__")
-		return d.withLikelyCause(v, m, alias, noItem(r.kind, r.name))
+		return d.withLikelyCause(v, m, r.kind, alias, noItem(r.kind, r.name))
 	}
 	tools, upstreams := visible.AppTools(r.name)
 	if len(tools) > 1 {

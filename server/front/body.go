@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -121,7 +122,7 @@ func (b *body) reserve(ctx context.Context, more int64) error {
 		defer cancel()
 		if err := b.budget.Acquire(waiting, more); err != nil {
 			b.owner.bytes.Add(-more)
-			return fault.New(fault.Overloaded, "this node has no memory left for messages").
+			return fault.New(fault.Overloaded, "this node has no memory left for messages").WithDetail(cause.Detail, cause.NoMemory).
 				WithHint("try again in a moment, or use another node").After(time.Second)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -41,6 +42,7 @@ func (u *Upstreams) reserveServerRequest(size int64) error {
 		u.serverRequestBytes.Release(size)
 	}
 	return fault.New(fault.Overloaded, "this node has no free memory to hold a request of %d bytes until the client responds", size).
+		WithDetail(cause.Detail, cause.NoMemory).
 		WithHint("try again after other requests complete, or send a smaller request").After(time.Second)
 }
 

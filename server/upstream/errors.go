@@ -107,7 +107,7 @@ func (up *upstream) budgetFault(err error) error {
 		return err
 	}
 	return fault.New(fault.OutcomeUnknown, "not enough memory for the response from upstream %q: %w", up.rec.Alias, err).
-		WithDetail(cause.Detail, cause.Overloaded).
+		WithDetail(cause.Detail, cause.NoMemory).
 		WithHint("the call may have been executed").WithDetail("upstream", up.rec.Alias)
 }
 

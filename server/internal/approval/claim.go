@@ -65,23 +65,24 @@ type Requirement struct {
 // for the client.
 type Rejected struct {
 	text  string
+	code  string
 	Retry bool // the text asks the client to call again
 }
 
 func (r *Rejected) Error() string { return r.text }
 
 // CallCause implements cause.Error.
-func (*Rejected) CallCause() string { return cause.ApprovalNotRequested }
+func (r *Rejected) CallCause() string { return r.code }
 
-func rejectf(format string, args ...any) *Rejected {
-	return &Rejected{text: "Not executed. " + fmt.Sprintf(format, args...)}
+func rejectf(code, format string, args ...any) *Rejected {
+	return &Rejected{code: code, text: "Not executed. " + fmt.Sprintf(format, args...)}
 }
 
 func notExecuted(err error) error {
 	if fault.Of(err) == fault.Quota {
-		return rejectf("This call needs an approval, but %s. Wait until approvers have decided on earlier calls.", fault.As(err).Message)
+		return rejectf(cause.ApprovalLimit, "This call needs an approval, but %s. Wait until approvers have decided on earlier calls.", fault.As(err).Message)
 	}
-	r := rejectf("This call needs an approval, but the gateway cannot record it now (%v). Call again with the same arguments.", fault.Of(err))
+	r := rejectf(cause.ApprovalNotRequested, "This call needs an approval, but the gateway cannot record it now (%v). Call again with the same arguments.", fault.Of(err))
 	r.Retry = true
 	return r
 }
@@ -123,7 +124,7 @@ func argumentsOf(m *mcp.Message) []byte {
 func (a *Approvals) claim(ctx context.Context, c *Call) (*Grant, error) {
 	arguments := argumentsOf(c.Request)
 	if len(arguments) > record.MaxApprovalArguments {
-		return nil, rejectf("This call needs an approval, but its arguments have %d bytes, and the limit is %d. Split it into smaller calls.", len(arguments), record.MaxApprovalArguments)
+		return nil, rejectf(cause.ApprovalTooLarge, "This call needs an approval, but its arguments have %d bytes, and the limit is %d. Split it into smaller calls.", len(arguments), record.MaxApprovalArguments)
 	}
 	for attempt := range maxClaims {
 		latest, answers, err := a.latest(ctx, c, arguments, attempt > 0)

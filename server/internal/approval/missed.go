@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/internal/handoff"
@@ -27,7 +28,7 @@ const (
 )
 
 // errRunning is the error for the retry of an approved call that has not finished.
-var errRunning = &Rejected{Retry: true, text: "Your earlier, identical call was approved and is still running. Call again with the same arguments to get its result."}
+var errRunning = &Rejected{code: cause.ApprovalRunning, Retry: true, text: "Your earlier, identical call was approved and is still running. Call again with the same arguments to get its result."}
 
 // otherSender replaces a response that can belong to another account or tenant.
 const otherSender = "The response is withheld, because the earlier call had another login or other forwarded headers, or used another virtual server or process. Check whether it took effect."

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -42,7 +43,8 @@ func (m *Meter) Acquire(ctx context.Context, n int64) error {
 		defer cancel()
 		err := m.Budget.Acquire(wait, n)
 		if err != nil && context.Cause(wait) == ErrExhausted {
-			return fault.New(fault.Overloaded, "in-flight messages on this node use all the memory reserved for them: %w", ErrExhausted).After(time.Second)
+			return fault.New(fault.Overloaded, "in-flight messages on this node use all the memory reserved for them: %w", ErrExhausted).
+				WithDetail(cause.Detail, cause.NoMemory).After(time.Second)
 		}
 		if err != nil {
 			return err
