@@ -23,7 +23,9 @@ import (
 
 // faultyTools are the tools of serveFaults. Those that it does not mention succeed.
 const faultyTools = `good hidden limited blocked leak unchecked approve confirm deny expire cancel share bulky ` +
-	`401 429 500 502 scope firewall rpc error html garbage empty brotli large redirect id drop once hang`
+	`401 421 429 500 502 scope firewall rpc error html garbage empty brotli large redirect id drop once hang hoard`
+
+const hoardBytes = 15 << 20
 
 // faultyResult returns the result of a request that is not a failing call.
 func faultyResult(method string) string {
@@ -61,13 +63,21 @@ func serveFaults(w http.ResponseWriter, r *http.Request) {
 	case id == nil:
 		w.WriteHeader(http.StatusAccepted)
 		return
+	case path == "modern" && method == mcp.Discover:
+		respond(`"result":{"resultType":"complete","supportedVersions":["` + string(mcp.ModernVersions()[0]) + `"],"capabilities":{"tools":{}}}`)
+		return
+	case path == "partial" && method == mcp.Initialize:
+		respond(strings.Replace(faultyResult(method), `"tools":{}`, `"tools":{},"prompts":{}`, 1))
+		return
+	case path == "partial" && method == mcp.PromptsList:
+		mode = "500"
 	case path == "forgetful" && method == mcp.Initialize:
 		w.Header().Set("Mcp-Session-Id", rand.Text())
 	case path == "ancient" && method == mcp.Initialize, path == "forgetful" && r.Header.Get("Mcp-Session-Id") != "", path == "hang", path == "401":
 		mode = path
 	}
 	switch mode {
-	case "401", "429", "500", "502":
+	case "401", "421", "429", "500", "502":
 		status, _ := strconv.Atoi(mode)
 		w.WriteHeader(status)
 	case "scope":
@@ -93,6 +103,10 @@ func serveFaults(w http.ResponseWriter, r *http.Request) {
 	case "large":
 		w.Header().Set("Content-Length", strconv.Itoa(17<<20))
 		respond(`"result":"` + strings.Repeat("x", 1<<16))
+	case "hoard": // makes the node reserve memory for the whole response
+		w.Header().Set("Content-Length", strconv.Itoa(hoardBytes))
+		respond(`"result":"` + strings.Repeat("x", 1<<20))
+		<-r.Context().Done()
 	case "redirect":
 		http.Redirect(w, r, "/elsewhere", http.StatusFound)
 	case "id":

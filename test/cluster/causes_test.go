@@ -54,13 +54,17 @@ func startFaultyCluster(t *testing.T, settings ...string) *faultyCluster {
 // send calls a tool at the second node, and returns the request ID and the message that the client receives.
 // The target is NAME for /mcp, or else ENDPOINT NAME.
 func (c *faultyCluster) send(ctx context.Context, target, arguments string) (id, message string) {
+	return c.sendTo(ctx, 1, target, arguments)
+}
+
+func (c *faultyCluster) sendTo(ctx context.Context, node int, target, arguments string) (id, message string) {
 	path, name, ok := strings.Cut(target, " ")
 	if !ok {
 		path, name = "/mcp", target
 	}
 	id = fmt.Sprintf("request-%04d", c.requests.Add(1))
 	params := fmt.Appendf(nil, `{"name":%q,"arguments":%s,"_meta":{%q:%q,%q:{}}}`, name, cmp.Or(arguments, "{}"), mcp.MetaProtocolVersion, goclient.ModernEra, mcp.MetaClientCapabilities)
-	r, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+c.MCPAddrs()[1]+path, bytes.NewReader(mcp.Request(mcp.NumberID(1), mcp.ToolsCall, params).Bytes()))
+	r, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+c.MCPAddrs()[node]+path, bytes.NewReader(mcp.Request(mcp.NumberID(1), mcp.ToolsCall, params).Bytes()))
 	r.Header = http.Header{
 		"Authorization": {"Bearer " + c.user.Token}, "Content-Type": {"application/json"}, "Accept": {"application/json"}, "Mcpraft-Request-Id": {id},
 		"Mcp-Protocol-Version": {goclient.ModernEra}, "Mcp-Method": {mcp.ToolsCall}, "Mcp-Name": {strings.TrimPrefix(name, "mismatched-")},
@@ -162,7 +166,7 @@ func (c *faultyCluster) addFaults(t *testing.T) {
 	for _, upstream := range []string{
 		"typo http://typo.test/mcp", "private http://private.test/mcp", "silent http://silent.test/mcp", "bug http://bug.test/mcp",
 		"stopped http://127.0.0.1:1/mcp", "untrusted " + untrusted.URL, "plain " + strings.Replace(c.address, "http", "https", 1),
-		"locked @/401", "ancient @/ancient", "forgetful @/forgetful", "off @ --disabled", "keyed @ --header X-Api-Key:0123456789", "unkeyed @ --secret absent",
+		"patient @", "modern @/modern", "locked @/401", "ancient @/ancient", "forgetful @/forgetful", "off @ --disabled", "keyed @ --header X-Api-Key:0123456789", "unkeyed @ --secret absent",
 		"desk @ --personal-key X-Api-Key", "hasty @ --request-timeout 1s", "small @ --pool-size 1 --pool-timeout 100ms --request-timeout 2s",
 	} {
 		c.MustAll("upstreams add " + strings.ReplaceAll(upstream, "@", c.address) + " --wait 0")
@@ -180,7 +184,7 @@ func (c *faultyCluster) addFaults(t *testing.T) {
 		"guardrails put leaks --on crm__leak --detect email --action block",
 		"guardrails put dlp --on crm__unchecked --webhook http://127.0.0.1:1/check",
 		"guardrails put retries --on crm__once --action once",
-		"guardrails put others --on crm__approve,crm__deny,crm__share,crm__bulky --action approve",
+		"guardrails put others --on crm__approve,crm__deny,crm__share,crm__bulky,patient__hang,modern__good --action approve",
 		"guardrails put self --on crm__confirm --action approve --by self",
 		"guardrails put brief --on crm__expire --action approve --decide-within 5s",
 		"guardrails put changing --on crm__cancel --action approve",
@@ -206,8 +210,22 @@ func (c *faultyCluster) failures(t *testing.T) []failure {
 	before := func(do func(), f failure) failure { f.before = do; return f }
 	during := func(do func(disconnect func()), f failure) failure { f.during = do; return f }
 	twice := func(f failure) failure { f.twice = true; return f }
-	bulky := fails("crm__bulky", cause.ApprovalNotRequested, "denied", "Split it", "could not request an approval")
-	bulky.arguments = `{"text":"` + strings.Repeat("x", record.MaxApprovalArguments) + `"}`
+	with := func(arguments string, f failure) failure { f.arguments = arguments; return f }
+	// beside runs n other calls of the same tool while f fails.
+	beside := func(n int, arguments func(int) string, then func(), f failure) failure {
+		ctx, cancel := context.WithCancel(t.Context())
+		var calls sync.WaitGroup
+		f.before = func() {
+			for i := range n {
+				calls.Go(func() { c.send(ctx, f.target, arguments(i)) })
+				time.Sleep(100 * time.Millisecond)
+			}
+			then()
+		}
+		f.during = func(func()) { time.Sleep(10 * time.Second); cancel(); calls.Wait() }
+		return f
+	}
+	none, numbered := func(int) string { return "" }, func(i int) string { return fmt.Sprintf(`{"n":%d}`, i) }
 	return []failure{
 		fails("crm__nothing", cause.UnknownName, notSent, "not found", "No tool has this name"),
 		fails("crm__hidden", cause.Denied, "denied", "not found", "is hidden"),
@@ -236,6 +254,7 @@ func (c *faultyCluster) failures(t *testing.T) []failure {
 		fails("/servers/unkeyed/mcp good", cause.CredentialUnusable, notSent, "no upstream secret", "could not load"),
 		fails("/servers/desk/mcp good", cause.LoginRequired, notSent, "/connections/", "No working account"),
 
+		fails("crm__421", cause.HTTPStatus, "failed", "--host-header", "HTTP 421"),
 		fails("crm__429", cause.HTTPStatus, "failed", "HTTP 429", "HTTP 429"),
 		fails("crm__500", cause.HTTPStatus, mayHaveRun, "HTTP 500", "HTTP 500"),
 		fails("crm__502", cause.HTTPStatus, mayHaveRun, "HTTP 502", "HTTP 502"),
@@ -256,6 +275,7 @@ func (c *faultyCluster) failures(t *testing.T) []failure {
 		fails("exits__good", cause.ProcessExited, mayHaveRun, "ended before it responded", "process of exits"),
 		fails("hasty__hang", cause.Timeout, mayHaveRun, "did not respond", "did not respond"),
 		twice(fails("small__hang", cause.Overloaded, notSent, "pool slots", "no capacity")),
+		beside((512<<20)/hoardBytes, none, func() {}, fails("crm__hoard", cause.NoMemory, mayHaveRun, "not enough memory", "no free memory")),
 
 		fails("crm__limited", cause.Denied, "denied", "rate limit closed", "Rate limit closed"),
 		fails("crm__blocked", cause.Denied, "denied", "never", "Guardrail never blocked"),
@@ -269,7 +289,20 @@ func (c *faultyCluster) failures(t *testing.T) []failure {
 			fails("crm__cancel", cause.ApprovalCanceled, "denied", "was canceled", "was canceled")),
 		twice(during(func(func()) { time.Sleep(10 * time.Second); c.decide("allow", "share") },
 			fails("crm__share", cause.ApprovalUsed, "denied", "has used approval", "used the approval"))),
-		bulky,
+		with(`{"text":"`+strings.Repeat("x", record.MaxApprovalArguments)+`"}`, fails("crm__bulky", cause.ApprovalTooLarge, "denied", "Split it", "too large for an approval")),
+		with(`{},"inputResponses":{"a":{"action":"accept"}}`, fails("modern__good", cause.ApprovalNotContinued, "denied", "does not continue", "did not continue")),
+		beside(1, none, func() { time.Sleep(time.Second); c.decide("allow", "hang"); time.Sleep(10 * time.Second) },
+			fails("patient__hang", cause.ApprovalRunning, "denied", "still running", "still running")),
+		beside(fsm.MaxUserActiveApprovals, numbered, func() {}, fails("crm__bulky", cause.ApprovalLimit, "denied", "open approval requests", "Too many approvals")),
+		before(func() { c.Nodes[0].Kill(); c.Nodes[2].Kill() }, during(func(func()) {
+			time.Sleep(15 * time.Second)
+			c.Start(0)
+			c.Start(2)
+			for i := range c.Nodes {
+				c.Ready(i)
+			}
+			c.AwaitApplied()
+		}, fails("crm__bulky", cause.ApprovalNotRequested, "denied", "cannot record it now", "could not request an approval"))),
 
 		during(func(disconnect func()) { disconnect() }, fails("crm__hang", cause.Canceled, "canceled", "canceled", "canceled")),
 		before(func() { c.network.panics.Store(true); t.Cleanup(func() { c.network.panics.Store(false) }) },
@@ -319,7 +352,10 @@ func TestTheClientTheRecordAndThePortalAgreeOnEveryCause(t *testing.T) {
 				}
 			}
 			_, command, _ := strings.Cut(call.NextStep, "run: mcpraft ")
-			advice[command] = true
+			if strings.Contains(message, "--host-header") != strings.Contains(command, "--host-header") {
+				t.Errorf("%s: the client read %q, but the advice is %q", f.target, message, call.NextStep)
+			}
+			advice[strings.ReplaceAll(command, "HOST", "localhost:80")] = true
 		}
 		if len(unseen) > 0 {
 			t.Errorf("no failure had the causes %v", unseen)
@@ -395,6 +431,18 @@ func TestOnlyAdministratorsLearnWhyAnInvisibleNameFails(t *testing.T) {
 		}
 		if usage := c.Must("usage", "--by", "tool"); !regexp.MustCompile(`\noff +good +3 +1 +3 `).MatchString(usage) {
 			t.Errorf("want three errors of off__good in:\n%s", usage)
+		}
+	})
+}
+
+func TestAFailedListOfPromptsDoesNotExplainAnUnknownTool(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		c := startFaultyCluster(t)
+		c.MustAll("upstreams add part " + c.address + "/partial")
+		c.Says(0, "upstreams show part", "its other lists work")
+		id, message := c.send(t.Context(), "part__typo", "")
+		if r := c.recordOf(id); r.Details.Cause != cause.UnknownName || strings.Contains(message, "listed") {
+			t.Errorf("the client read %q, and the record has %+v", message, r.Call)
 		}
 	})
 }
