@@ -2,10 +2,12 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
 // opOperation runs a node-local admin API operation on another node (docs/format/peer.md).
@@ -57,5 +59,24 @@ func serveQuery[T any](s *Server, op uint16, local func(context.Context) T) node
 			return local(ctx), nil
 		}
 		return peer.Ask[T](ctx, s.node.Call, node, op, struct{}{})
+	}
+}
+
+// serveLastResponses serves opLastResponses. A node that does not respond can have observed failures until
+// it was disconnected.
+func (s *Server) serveLastResponses() nodeQuery[upstream.Responses] {
+	query := serveQuery(s, opLastResponses, s.upstreams.LastResponses)
+	return func(ctx context.Context, node string) (upstream.Responses, error) {
+		r, err := query(ctx, node)
+		if err == nil || fault.Of(err) == fault.Unsupported {
+			return r, err
+		}
+		r.Since = time.Now().UnixMilli()
+		for _, p := range s.node.Status().Peers {
+			if p.Node == node && !p.Connected && !p.Since.IsZero() {
+				r.Since = p.Since.UnixMilli()
+			}
+		}
+		return r, err
 	}
 }

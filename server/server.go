@@ -217,7 +217,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 
 		NodeCertificates:     serveQuery(s, opCertificates, s.certificates.checkFiles),
 		UpstreamCertificates: s.certificates.ofUpstreams,
-		LastResponses:        serveQuery(s, opLastResponses, s.upstreams.LastResponses),
+		LastResponses:        s.serveLastResponses(),
 	}, "Directory", "Log", "Tracer"))
 	if err != nil {
 		return err

@@ -9,13 +9,14 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
-// upstreamEvidence holds what all nodes have observed of the upstreams. A node that does not respond adds
-// nothing.
+// upstreamEvidence holds what all nodes have observed of the upstreams. The failures that a stopped or
+// restarted node had observed are lost, so earlier responses do not show health.
 type upstreamEvidence struct {
 	failing   []nodeResponse[map[string]string]
-	responded []nodeResponse[map[string]int64]
+	responded []nodeResponse[upstream.Responses]
 	errors    map[string]uint64
 }
 
@@ -54,19 +55,37 @@ func (e *upstreamEvidence) apply(u *adminapi.Upstream) (state string) {
 			u.Health = append(u.Health, h)
 		}
 	}
+	var since adminapi.Time // no observation is missing from then on
 	for _, report := range e.responded {
-		u.Responded = max(u.Responded, adminapi.Time(report.value[u.Alias]))
+		u.Responded = max(u.Responded, adminapi.Time(report.value.Last[u.Alias]))
+		since = max(since, adminapi.Time(report.value.Since))
 	}
 	for _, h := range u.Health { // a probe can have just succeeded
 		u.Responded = max(u.Responded, h.Heard)
 	}
+	e.dropOutdatedTimeouts(u)
 	state, _ = u.StateOf()
 	switch state {
 	case adminapi.UpstreamDisabled, adminapi.UpstreamInClients, adminapi.UpstreamNeedsLogin, adminapi.UpstreamStarting, adminapi.UpstreamFailing, adminapi.UpstreamUnknown:
 	default:
-		u.Idle = !u.IsRecent(u.Responded)
+		u.Idle = !u.IsRecent(u.Responded) || u.Responded < since
 	}
 	return state
+}
+
+// dropOutdatedTimeouts ends the failures of the nodes whose calls timed out before the latest response to
+// another node. Those nodes send no probes, so they would not notice the recovery.
+func (e *upstreamEvidence) dropOutdatedTimeouts(u *adminapi.Upstream) {
+	for _, report := range e.responded {
+		if at, ok := report.value.TimedOut[u.Alias]; !ok || adminapi.Time(at) >= u.Responded {
+			continue
+		}
+		for i := range u.Health {
+			if h := &u.Health[i]; h.Node == report.node && h.Failing {
+				h.Failing, h.Since = false, u.Responded
+			}
+		}
+	}
 }
 
 // UpstreamStates returns the named upstreams with their states, as a list has them. It omits unknown names,

@@ -17,7 +17,8 @@ const (
 
 	maxFailing = 256 // upstreams in the result of Failing
 
-	reasonTimeout = "it did not respond in time"
+	reasonTimeout          = "it did not respond in time"
+	reasonHandshakeTimeout = "it did not respond to a handshake in time"
 )
 
 // Failing returns the upstreams whose active URL is failing on this node, with the reasons. It first probes
@@ -63,16 +64,27 @@ func (up *upstream) failure() string {
 	return ""
 }
 
-// LastResponses returns, by alias, the time in Unix ms at which this node last received a response from an
-// upstream. It sends nothing.
-func (u *Upstreams) LastResponses(context.Context) map[string]int64 {
-	times := make(map[string]int64)
+// Responses holds the times, in Unix ms, at which a node last observed the upstreams. The maps are by alias.
+type Responses struct {
+	Since    int64            `cbor:"1,keyasint,omitempty"` // the node's earlier observations are lost
+	Last     map[string]int64 `cbor:"2,keyasint,omitempty"`
+	TimedOut map[string]int64 `cbor:"3,keyasint,omitempty"` // the last timeout of a failing URL that is not probed
+}
+
+// LastResponses returns when this node last received a response from each upstream. It sends nothing.
+func (u *Upstreams) LastResponses(context.Context) Responses {
+	r := Responses{Since: u.started.UnixMilli(), Last: make(map[string]int64), TimedOut: make(map[string]int64)}
 	for _, up := range u.all() {
 		for _, h := range up.health() {
-			times[up.rec.Alias] = max(times[up.rec.Alias], h.Heard)
+			r.Last[up.rec.Alias] = max(r.Last[up.rec.Alias], h.Heard)
+		}
+		if !up.stdio() && !up.settings().checks.probes && len(up.sites.all) == 1 {
+			if at, ok := up.sites.active().health.FailedAt(reasonTimeout); ok {
+				r.TimedOut[up.rec.Alias] = at.UnixMilli()
+			}
 		}
 	}
-	return times
+	return r
 }
 
 // watchForRecovery probes a URL without a health check, at growing intervals, until it responds.

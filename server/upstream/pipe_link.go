@@ -152,10 +152,14 @@ func (s *site) connectError(ctx context.Context, cred *credential, err error) er
 		return context.Cause(ctx)
 	}
 	alias := s.up.rec.Alias
-	switch r, rejected := errors.AsType[*pipe.Refusal](err); {
+	r, rejected := errors.AsType[*pipe.Refusal](err)
+	ofCaller := rejected && s.recordCallerRejection(r)
+	switch {
 	case !rejected:
 	case r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden || len(s.up.sites.all) == 1 && s.upgradeRejection(r, cred).throttled():
-		s.recordFailure(fmt.Sprintf("it responded to a new connection with HTTP %d", r.Status))
+		if !ofCaller {
+			s.recordFailure(fmt.Sprintf("it responded to a new connection with HTTP %d", r.Status))
+		}
 		return s.upgradeRejection(r, cred)
 	case r.Status == http.StatusMisdirectedRequest:
 		err = &connRejectedError{"it rejects the Host header (HTTP 421)", s.up.hostHint()}
@@ -175,8 +179,35 @@ func (s *site) connectError(ctx context.Context, cred *credential, err error) er
 			fmt.Sprintf("check its token and its path: mcpraft upstreams set %s --header 'Authorization: Bearer TOKEN' --url URL", alias),
 		}
 	}
-	s.recordUnreachable(connectFailureReason(err))
+	switch {
+	case ofCaller:
+		err = &callerRejectedError{err}
+	case rejected && s.up.expectsCallers(): // one caller's headers can have caused it
+		s.recordFailure(connectFailureReason(err))
+	default:
+		s.recordUnreachable(connectFailureReason(err))
+	}
 	return &httpclient.NotSentError{Err: err}
+}
+
+// A callerRejectedError wraps a rejection that no other URL would prevent.
+type callerRejectedError struct{ error }
+
+func (e *callerRejectedError) Unwrap() error { return e.error }
+
+// recordCallerRejection reports whether r rejects one caller, or a probe for having no user. If so, it
+// updates the site's health as the same response over HTTP would.
+func (s *site) recordCallerRejection(r *pipe.Refusal) bool {
+	rejectsToken := r.Status == 0 && r.Answer.Code != mcp.CodeMethodNotFound // TCP has no status
+	rejectsURL := r.Status == http.StatusNotFound || r.Status == http.StatusMisdirectedRequest
+	probe := s.up == s.up.root
+	if !s.up.expectsCallers() || r.Status/100 != 4 && !rejectsToken || rejectsURL && (probe || len(s.up.sites.all) != 1) {
+		return false
+	}
+	if probe || !rejectsURL && !isAmbiguousStatus(r.Status) {
+		s.recordSuccess()
+	}
+	return true
 }
 
 // send queues m. Messages from concurrent calls are combined into one write.
@@ -305,8 +336,12 @@ func (up *upstream) handshakePipe(ctx context.Context, c *Caller, at *site) (*se
 	}
 	ch.close()
 	if handshakeGotNoResponse(err) && ctx.Err() == nil {
-		err = cmp.Or(at.certificateRejection(err, fault.Of(err) != fault.Timeout), errNoHandshake)
-		at.recordUnreachable(err.Error())
+		closed := fault.Of(err) != fault.Timeout
+		err = cmp.Or(at.certificateRejection(err, closed), errNoHandshake)
+		// Some servers reject a caller by closing the connection. With several URLs, failover takes priority.
+		if ofCaller := closed && errors.Is(err, errNoHandshake) && up.expectsCallers() && len(up.sites.all) == 1; !ofCaller {
+			at.recordUnreachable(err.Error())
+		}
 		return nil, &httpclient.NotSentError{Err: err} // the caller's own request was not sent
 	}
 	return nil, err

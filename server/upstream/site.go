@@ -219,7 +219,7 @@ func (s *site) recordOutcome(ctx context.Context, res *response, err error) {
 	case stopped:
 	case err == nil && isBackendDown(res.Status):
 		s.recordFailure(fmt.Sprintf("it responded with HTTP %d", res.Status))
-	case err == nil && res.Status == http.StatusUnauthorized && s.up.rec.SecretRef != "":
+	case err == nil && res.Status == http.StatusUnauthorized && s.up.rec.SecretRef != "" && !s.up.expectsCallers():
 		s.up.secretRejections.add()
 	case err == nil && !isAmbiguousStatus(res.Status):
 		s.up.secretRejections.reset()
@@ -232,8 +232,27 @@ func (s *site) recordOutcome(ctx context.Context, res *response, err error) {
 		s.recordUnreachable(connectFailureReason(err))
 	case ctx.Err() == nil:
 		s.recordFailure(connectFailureReason(err))
+	case ctx.Value(handshakeKey{}) != nil:
+		s.recordHandshakeTimeout()
 	default:
 		s.recordFailure(reasonTimeout)
+	}
+}
+
+// handshakeKey marks the context of a handshake request. Its timeout is not due to a slow tool, so a probe
+// can show a recovery.
+type handshakeKey struct{}
+
+func asHandshake(ctx context.Context) context.Context {
+	return context.WithValue(ctx, handshakeKey{}, true)
+}
+
+// recordHandshakeTimeout records a failure. If a session is a connection, that connection has failed.
+func (s *site) recordHandshakeTimeout() {
+	if s.up.connectionBased() {
+		s.recordUnreachable(reasonHandshakeTimeout)
+	} else {
+		s.recordFailure(reasonHandshakeTimeout)
 	}
 }
 
@@ -342,6 +361,9 @@ func (up *upstream) activeSite() *site {
 // began. tried is the activeSite before the failure.
 func (up *upstream) awaitOtherSite(ctx context.Context, tried *site, began time.Time, err error) bool {
 	_, unreachable := errors.AsType[*httpclient.NotSentError](err)
+	if _, ofCaller := errors.AsType[*callerRejectedError](err); ofCaller {
+		return false
+	}
 	if !unreachable && !errors.Is(err, errInstanceLost) || len(up.sites.all) == 1 || ctx.Err() != nil || time.Since(began) >= up.failoverTimeout() {
 		return false
 	}

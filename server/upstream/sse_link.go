@@ -47,8 +47,14 @@ func (s *site) openSSE(ctx context.Context, shared bool) (*channel, error) {
 
 func (s *site) openSSEWith(ctx context.Context, headers *headerSet, shared bool) (*channel, error) {
 	// The stream is bound to ctx only until it is open, and then outlives the call.
-	lifetime, stop := context.WithCancel(context.WithoutCancel(ctx))
-	unhook := context.AfterFunc(ctx, stop)
+	lifetime, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	stop := func() { cancel(nil) }
+	unhook := context.AfterFunc(ctx, func() {
+		if errors.Is(context.Cause(ctx), errTimeout) { // a probe's timeout counts as a failure
+			cancel(errTimeout)
+		}
+		stop()
+	})
 	s.up.recent.hold(lifetime)
 	l, err := s.connectSSE(lifetime, headers)
 	if !unhook() && err == nil {
@@ -75,10 +81,15 @@ func (s *site) connectSSE(ctx context.Context, headers *headerSet) (*sseLink, er
 	opened, stop := context.WithCancelCause(ctx)
 	unhook := context.AfterFunc(waiting, func() { stop(context.Cause(waiting)) })
 	defer unhook()
-	res, err := s.send(opened, &httpclient.Request{Method: http.MethodGet, URL: s.url, Header: headers.get})
+	res, err := s.send(asHandshake(opened), &httpclient.Request{Method: http.MethodGet, URL: s.url, Header: headers.get})
 	if err != nil {
 		return nil, err
 	}
+	defer func() {
+		if err != nil && errors.Is(context.Cause(opened), errTimeout) { // the endpoint has not arrived
+			s.recordHandshakeTimeout()
+		}
+	}()
 	l := &sseLink{sent: headers.credential}
 	if l.body, err = openStream(opened, s.up.ups.config.Budget, res); err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -115,5 +116,59 @@ func TestOneRefusedConnectionStartsProbesUntilOneSucceeds(t *testing.T) {
 		if status := c.Must("status"); strings.Contains(status, "failing") {
 			t.Error(status)
 		}
+	})
+}
+
+func TestAResponseToOneNodeEndsTheTimeoutsOfAnother(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		c := startFaultyCluster(t)
+		c.Lead(0) // the node that calls does not list
+		var frozen atomic.Bool
+		server := clustertest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if frozen.Load() {
+				_, _ = io.Copy(io.Discard, r.Body)
+				<-r.Context().Done()
+				return
+			}
+			serveFaults(w, r)
+		}))
+		t.Cleanup(server.Close)
+		c.MustAll("upstreams add wiki " + server.URL + " --request-timeout 1s")
+		c.send(t.Context(), "wiki__good", "")
+		frozen.Store(true)
+		for range 3 {
+			c.send(t.Context(), "wiki__good", "")
+		}
+		c.wantHealth("wiki", adminapi.UpstreamFailing, false, "failing", "Failing")
+		frozen.Store(false)
+		time.Sleep(2 * time.Minute)
+		c.sendTo(t.Context(), 0, "wiki__good", "")
+		c.wantHealth("wiki", adminapi.UpstreamListed, false, "listed  ", "Ready")
+	})
+}
+
+func TestResponsesFromBeforeTheLossOfANodeDoNotShowHealth(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		c := startFaultyCluster(t)
+		c.Lead(0)
+		want := func(idle bool, when string) {
+			t.Helper()
+			time.Sleep(time.Second)
+			u, _, err := c.Client(0).Upstream(t.Context(), &adminapi.UpstreamRequest{Alias: "crm"})
+			if err != nil || u.Idle != idle || !u.IsRecent(u.Responded) {
+				t.Errorf("%s: idle is %v, with a response at %v, %v", when, u.Idle, u.Responded, err)
+			}
+		}
+		c.sendTo(t.Context(), 0, "crm__good", "")
+		want(false, "with all nodes")
+		c.Nodes[1].Kill()
+		want(true, "without a node")
+		c.AwaitUnreachable(1)
+		c.sendTo(t.Context(), 0, "crm__good", "")
+		want(false, "after a later response")
+		c.Start(1)
+		c.Ready(1)
+		c.Member(c.Nodes[1].ID, "reachable", func(m adminapi.Member) bool { return m.Reachable })
+		want(true, "after the restart")
 	})
 }

@@ -45,7 +45,7 @@ func (s upstreamStates) badgeOf(aliases []string) badge {
 			unusable++
 		case u.RecentErrors > 0, slices.Contains([]string{adminapi.UpstreamFallback, adminapi.UpstreamDegraded, adminapi.UpstreamPartly}, u.State):
 			degraded++
-		case !u.IsRecent(u.Responded) && (idle == nil || u.Responded < idle.Responded):
+		case (u.Idle || !u.IsRecent(u.Responded)) && (idle == nil || u.Responded < idle.Responded):
 			idle = &u
 		}
 	}

@@ -20,6 +20,7 @@ type Tracker struct {
 	failures int // consecutive
 	failing  bool
 	since    time.Time // when failing last changed
+	failedAt time.Time // last failure
 	reason   string    // reason for the last failure
 }
 
@@ -61,7 +62,7 @@ func (h *Tracker) record(reason string, conclusive bool) (changed bool) {
 	defer h.mu.Unlock()
 	h.hasFailures.Store(true)
 	h.failures++
-	h.reason = reason
+	h.reason, h.failedAt = reason, time.Now()
 	if h.failing || h.failures < h.threshold && !conclusive {
 		return false
 	}
@@ -94,6 +95,13 @@ func (h *Tracker) RespondedWithin(d time.Duration) bool {
 
 // LastResponse returns the time of the last response in Unix nanoseconds, or 0 if there was none.
 func (h *Tracker) LastResponse() int64 { return h.respondedAt.Load() }
+
+// FailedAt returns the time of the last failure if the target is failing for the given reason.
+func (h *Tracker) FailedAt(reason string) (at time.Time, ok bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.failedAt, h.failing && h.reason == reason
+}
 
 // A Status is a snapshot of a tracker.
 type Status struct {
