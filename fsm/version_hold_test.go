@@ -12,7 +12,9 @@ func TestRestoreNeverEndsAVersionHoldSilently(t *testing.T) {
 	hold := func() Command {
 		return &RegisterEntry{Entry: record.Entry{Type: record.TypeResource, Key: record.VersionHoldKey}}
 	}
-	block := func() Command { return &ChangeAccess{PutBlocks: []record.Block{{Subject: "user:corp#bob"}}} }
+	crm := func(disabled bool) Command {
+		return &PutUpstream{Upstream: record.Upstream{Alias: "crm", Transport: "http", URL: "https://crm.example/mcp", Disabled: disabled}}
+	}
 	for name, c := range map[string]struct {
 		restored, later []Command
 		raised          bool // the later state has a higher version
@@ -20,9 +22,9 @@ func TestRestoreNeverEndsAVersionHoldSilently(t *testing.T) {
 		plan            string
 	}{
 		"before the hold":            {later: []Command{hold()}, held: true, plan: "was held"},
-		"within the hold":            {restored: []Command{hold()}, later: []Command{hold(), block()}, held: true},
+		"within the hold":            {restored: []Command{hold(), crm(false)}, later: []Command{hold(), crm(true)}, held: true},
 		"a raise without changes":    {restored: []Command{hold()}, raised: true, held: true},
-		"a raise with a restriction": {restored: []Command{hold()}, later: []Command{block()}, raised: true, plan: "rules out a downgrade"},
+		"a raise with a restriction": {restored: []Command{hold(), crm(false)}, later: []Command{crm(true)}, raised: true, plan: "rules out a downgrade"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			later, err := viewOf(t, stateAfter(t, c.later...)).LaterState()
