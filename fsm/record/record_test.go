@@ -201,6 +201,7 @@ func samples() map[string]any {
 			Instructions: "Be kind.", TTL: 60_000, Quarantined: []Quarantined{{Kind: ListTools, Name: "bad", Reason: "no schema"}}, Hidden: 2,
 			Truncated: true, Error: "unreachable", Failed: 3 << 40, Listed: 2 << 40, Announced: []uint64{7, 0, 0, 5}, Revision: 8,
 		},
+		"slice-failure": &Slice{ID: SliceID{Alias: "github"}, Digest: make([]byte, SliceDigestBytes), Upstream: 4, Error: "rejected", Failure: ListFailure{Cause: "http_status", Status: 503}},
 		"page": &SlicePage{Slice: SliceID{Alias: "github", Key: "team-a"}, Generation: 5, Number: 1, Items: []ListItem{
 			{Kind: ListTools, Name: "search", Raw: []byte(`{"name":"search"}`)},
 			{Kind: ListPrompts, Name: "greet", Raw: []byte(`{"name":"greet"}`)},
@@ -342,6 +343,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if name == "task" || name == "task-claim" {
 				skip = (name == "task-claim") != (field.Name == "Bindings")
+			}
+			if name == "slice" || name == "slice-failure" {
+				skip = (name == "slice-failure") != (field.Name == "Failure")
 			}
 			if name == "call" || name == "call-request" {
 				skip = (name == "call-request") != (field.Name == "Request")

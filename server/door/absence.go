@@ -62,6 +62,9 @@ func (d *Door) withLikelyCause(v *catalog.View, m *exchange.Message, what record
 // RecordAbsence records on m why v has no item with the given name, if the item is hidden or its upstream
 // has an outage. It changes nothing that the client receives.
 func (d *Door) RecordAbsence(v *catalog.View, m *exchange.Message, what record.PatternKind, name string) {
+	if d.edition == nil {
+		return
+	}
 	edition, via := d.edition(), ""
 	if edition == nil {
 		return

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/catalog"
+	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -22,7 +23,7 @@ func listed(alias string, tools ...string) *catalog.Slice {
 }
 
 func searching(v *catalog.View) find {
-	return find{aggregate{r: &Router{}, q: new(exchange.Request), unfiltered: v}}
+	return find{aggregate{r: &Router{door: new(door.Door)}, q: new(exchange.Request), unfiltered: v}}
 }
 
 // said is the text of a result, and whether it is an error.
