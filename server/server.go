@@ -163,6 +163,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Browsers:      s.auth,
 		AwaitsRestore: s.node.AwaitsRestore,
 		Credentials:   s.auth,
+		RevokeKeys:    s.auth.Rotation().Revoke,
 		HashToken:     s.auth.Keys().HashToken,
 		Refresh:       s.refreshUpstream,
 		TryUpstream:   s.upstreams.Try,

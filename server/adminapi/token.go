@@ -104,8 +104,11 @@ type RevokeTokenRequest struct {
 // RotateKeysRequest starts a rotation of the cluster's key ring. New IDs and sealed records use the
 // new key after one minute. The old key remains valid for verification for a week.
 type RotateKeysRequest struct {
-	noParams
 	WriteOptions
+
+	// Revoke makes the new key current immediately, and expires all earlier keys. Nodes of earlier
+	// releases reject the request.
+	Revoke bool `cbor:"10,keyasint,omitempty"`
 }
 
 func (*CreateTokenRequest) op() Op { return OpCreateToken }
@@ -126,6 +129,13 @@ func (*TokensRequest) body() any                  { return nil }
 func (r *TokensRequest) parameters(q url.Values) {
 	setIf(q, "after", r.After)
 	setNumber(q, "limit", r.Limit)
+}
+
+func (*RotateKeysRequest) body() any { return nil }
+func (r *RotateKeysRequest) parameters(q url.Values) {
+	if r.Revoke {
+		q.Set("revoke", "true")
+	}
 }
 
 // CreateToken creates an API token.

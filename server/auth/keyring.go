@@ -288,6 +288,15 @@ func (k *KeyRing) Verify(purpose string, mac []byte, parts ...[]byte) bool {
 	return false
 }
 
+// Revision returns the revision of the loaded keys, or 0 if there are none. A cached result of Verify
+// must not be used after the revision changes.
+func (k *KeyRing) Revision() uint64 {
+	if known := k.keys.Load(); known != nil {
+		return known.revision
+	}
+	return 0
+}
+
 // Seal encrypts a secret of at most seal.MaxValueBytes. purpose identifies the kind of secret and
 // aad the specific secret. Open requires the same values.
 func (k *KeyRing) Seal(purpose string, aad, plaintext []byte) ([]byte, error) {
@@ -323,7 +332,7 @@ func (k *keys) sealedByExpiredKey(sealed []byte) bool {
 	return false
 }
 
-// expired reports whether k was retired more than Grace ago.
+// expired reports whether k was revoked, or retired more than Grace ago.
 func (k *ringKey) expired() bool { return k.Retired != 0 && time.Since(k.Retired.Time()) > Grace }
 
 func (k *ringKey) mac(purpose string, parts [][]byte) []byte {

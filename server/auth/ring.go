@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"slices"
@@ -25,6 +26,10 @@ const (
 	maxRingKeys = 32
 )
 
+// revoked is the Retired time of a revoked key. It is in 1970, so the key has expired by any clock, also
+// on nodes of releases that cannot revoke keys.
+const revoked record.LogTime = 1
+
 // A ring is the decrypted content of record.KeyRing. It is encoded as a version byte followed by
 // CBOR (docs/format/key-ring.md).
 type ring struct {
@@ -47,7 +52,7 @@ type ringKey struct {
 	Sealer  []byte         `cbor:"3,keyasint"` // seal.Key in text form; empty if hashesOnly
 	Created record.LogTime `cbor:"4,keyasint"`
 	Used    record.LogTime `cbor:"5,keyasint,omitempty"` // 0 while upcoming
-	Retired record.LogTime `cbor:"6,keyasint,omitempty"` // 0 until retired
+	Retired record.LogTime `cbor:"6,keyasint,omitempty"` // 0 until retired; see also revoked
 }
 
 // hashesOnly reports whether k is retained only to verify API token hashes.
@@ -112,6 +117,8 @@ func (r *ring) validate() error {
 			return bad("key %d has %d bytes, must have %d", k.ID, len(k.MAC), macKeyBytes)
 		case k.Used == 0 && (i != len(r.Keys)-1 || k.Retired != 0):
 			return bad("key %d is not in use and not the last", k.ID)
+		case k.Retired == revoked && current != 0:
+			return bad("key %d is revoked and newer than the current key", k.ID)
 		case k.hashesOnly() && k.Retired == 0:
 			return bad("key %d cannot seal and is not retired", k.ID)
 		case k.Used != 0 && k.Retired == 0:
@@ -150,6 +157,31 @@ func (r *ring) add(now record.LogTime) error {
 	return err
 }
 
+// revoke makes a new key current without a delay, and expires all other keys.
+func (r *ring) revoke(now record.LogTime) error {
+	if err := r.add(now); err != nil {
+		return err
+	}
+	for i := range r.Keys {
+		k := &r.Keys[i]
+		k.Used = cmp.Or(k.Used, now)
+		if i < len(r.Keys)-1 {
+			k.Retired = revoked
+		}
+	}
+	return nil
+}
+
+// retainedFrom returns the start of the grace period of the retired key at index i. A revoked key is
+// retained as long as any other key: values that it sealed can still be in flight to the log, and MACs
+// must still find the records that it indexed.
+func (r *ring) retainedFrom(i int) record.LogTime {
+	if r.Keys[i].Retired == revoked {
+		return r.Keys[i+1].Used // the current key follows every retired key
+	}
+	return r.Keys[i].Retired
+}
+
 // firstRing returns the initial ring of a cluster. Its key becomes current immediately, because no
 // other key is in use.
 func firstRing(now record.LogTime) (ring, error) {
@@ -186,8 +218,8 @@ func (p policy) step(r *ring, now record.LogTime, hashed func(id uint32) bool, s
 		changed = true
 	}
 	kept := r.Keys[:0]
-	for _, k := range r.Keys {
-		needed := k.Retired == 0 || !due(k.Retired.Add(p.grace))
+	for i, k := range r.Keys {
+		needed := k.Retired == 0 || !due(r.retainedFrom(i).Add(p.grace))
 		if !needed && !k.hashesOnly() {
 			used, err := sealed()
 			if err != nil {

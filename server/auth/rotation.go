@@ -221,6 +221,15 @@ func (r *Rotation) Now(ctx context.Context, actor record.Principal) (raftnode.Re
 	})
 }
 
+// Revoke replaces the current key on behalf of actor, and expires all earlier keys, including an
+// upcoming key. Both happen in one log entry, so an interruption cannot leave an earlier key valid.
+// Revoke can be called on any node.
+func (r *Rotation) Revoke(ctx context.Context, actor record.Principal) (raftnode.Receipt, error) {
+	return r.change(ctx, actor, "revoked", func(opened *ring, _ record.KeyRing, now record.LogTime) error {
+		return opened.revoke(now)
+	})
+}
+
 // change reads the latest key ring, applies edit, and proposes the result.
 func (r *Rotation) change(ctx context.Context, actor record.Principal, what string, edit func(*ring, record.KeyRing, record.LogTime) error) (raftnode.Receipt, error) {
 	none := raftnode.Receipt{}

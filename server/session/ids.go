@@ -19,6 +19,11 @@ type Keys interface {
 	Verify(purpose string, mac []byte, parts ...[]byte) bool
 }
 
+// changingKeys are Keys that can be replaced, as the cluster's key ring can. Revision changes with them.
+type changingKeys interface {
+	Revision() uint64
+}
+
 // A Sealer encrypts upstream session IDs for storage in the replicated state. The cluster's key
 // ring implements it.
 type Sealer interface {

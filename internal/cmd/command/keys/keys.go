@@ -1,7 +1,6 @@
 package keys
 
 import (
-	"context"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -9,7 +8,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/cmd/nodeconf"
 	"github.com/mcpraft/mcpraft/internal/seal"
-	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 func newKeysCommand(a *cli.App) *cobra.Command {
@@ -68,30 +66,4 @@ you restart any node.`,
 	_ = cmd.RegisterFlagCompletionFunc("cipher", cobra.FixedCompletions(
 		[]string{seal.AESGCM.String(), seal.ChaCha20Poly1305.String()}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
-}
-
-func newKeysRotateCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
-		Use:   "rotate",
-		Short: "Rotate the key ring and data keys now",
-		Long: `Rotate the cluster's keys ahead of schedule (keys.rotation). Every node receives the new
-key before it takes effect, one minute later. The old key remains valid for verification
-and decryption for another week. API tokens stay valid.
-
-Each node that encrypts its disk creates a new data key immediately and re-encrypts its
-files in the background. Run mcpraft status to see the progress. Root keys do not change.`,
-		Example: `  mcpraft keys rotate`,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				receipt, info, err := c.RotateKeys(ctx, &adminapi.RotateKeysRequest{})
-				if err != nil {
-					return err
-				}
-				done := cli.NewChange(receipt, info)
-				return a.Show(done, func(p *cli.Page) {
-					p.Line("rotation started: the new key takes effect in one minute  revision %d  index %d", done.Revision, done.Index)
-				})
-			})
-		},
-	}
 }
