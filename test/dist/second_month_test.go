@@ -207,7 +207,6 @@ func (m *secondMonth) recoverFromCompromise() {
 	m.reloadBalancer()
 	m.followPage(page, "6. Replace the bootstrap token")
 	wantWords(m.t, m.follow("2."), "restarted node-1", "restarted node-4")
-	m.followPage(page, "7. Replace the other secrets")
 	m.awaitThreeVoters()
 
 	for _, n := range m.members {
@@ -225,10 +224,11 @@ func (m *secondMonth) recoverFromCompromise() {
 	stolen.must("systemctl stop mcpraft")
 }
 
-// endCredentials follows the step that ends the operator's sign-in and the token of the stream of calls.
+// endCredentials follows the step that ends all sessions, the operator's sign-in and the token of the
+// stream of calls.
 func (m *secondMonth) endCredentials() {
 	old := m.calls.Token
-	m.followPage(readPage(m.t, "operations/security.md"), "8. End all sign-ins")
+	wantWords(m.t, m.followPage(readPage(m.t, "operations/security.md"), "7. Revoke the keys"), "revoked all earlier keys")
 	m.calls.Token = m.desk.must("cat prod/secrets/api-tokens/stream")
 	for _, n := range m.members {
 		m.desk.says(`curl -sS -o /dev/null -w 'status=%{http_code}' --cacert prod/ca.crt -H "Authorization: Bearer `+old+`" https://`+n.name+":7441/v1/status", "status=401")
