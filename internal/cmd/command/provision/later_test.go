@@ -32,7 +32,7 @@ func TestAdjacentStagesOfACAReplacementTrustEachOther(t *testing.T) {
 	w.fails("--replace-ca=", "must be start, switch or finish")
 	for range 2 {
 		stolen, previous := w.bundle("a"), w.bundle("a")
-		for _, stage := range strings.Fields("start switch finish switch start switch finish") {
+		for stage := range strings.FieldsSeq("start switch finish switch start switch finish") {
 			w.must(w.run("--yes --replace-ca " + stage))
 			now, archive := w.bundle("a"), w.text("a.tar")
 			if w.unpack("b"); !accepts(previous, now) || !accepts(now, previous) || accepts(now, stolen) == (stage == stageFinish) || accepts(stolen, now) != (stage == stageStart) {

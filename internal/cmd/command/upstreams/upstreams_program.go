@@ -148,11 +148,11 @@ func newRemoteCommandError(cmd *cobra.Command, save *upstreamSave) error {
 // initCommandLine returns the command that adds a program to the directory of mcpraft init. It omits
 // the values of the variables, which may be secret.
 func initCommandLine(dir, command string, env map[string]string, program []string) string {
-	line := "mcpraft init " + dir + " --command " + command
+	words := []string{"mcpraft init", dir, "--command", command}
 	for _, name := range slices.Sorted(maps.Keys(env)) {
-		line += " --env " + shell.Quote(name)
+		words = append(words, "--env", shell.Quote(name))
 	}
-	return line + " -- " + strings.Join(cli.Map(program, shell.Quote), " ")
+	return strings.Join(words, " ") + " -- " + strings.Join(cli.Map(program, shell.Quote), " ")
 }
 
 // secretSuffix returns the end of a secret file's name. A bundle of mcpraft init includes a file only
