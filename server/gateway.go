@@ -166,6 +166,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Certificate: s.credentials.Certificate,
 		Accounts:    upstreamAccounts{s.accounts},
 		Assert:      s.auth.Assert,
+		KeyRevision: s.auth.Keys().Revision,
 		Private:     &s.private,
 		Dial:        g.Dial,
 		Resolve:     upstream.Resolver(g.DNSServer),

@@ -59,6 +59,8 @@ type Config struct {
 	// Assert returns a signed statement of a caller's identity. It is required for upstreams with an
 	// identity header.
 	Assert func(audience string, c *exchange.Caller) (string, error)
+	// KeyRevision, if not nil, changes with the keys of Assert. An assertion is not reused after a change.
+	KeyRevision func() uint64
 
 	// Certificate returns the client certificate in a cluster credential. It is called during each
 	// TLS handshake in which the server requests a certificate. Nil means that there are no

@@ -80,6 +80,7 @@ func senderKey(q *exchange.Request) string {
 // An assertion is a signed statement of a user's identity.
 type assertion struct {
 	caller string // see callerKey
+	keys   uint64 // see Config.KeyRevision
 	token  string
 	until  time.Time
 }
@@ -123,14 +124,17 @@ func (up *upstream) withSender(cred *credential, c *Caller) (*credential, error)
 }
 
 func (up *upstream) assertionFor(c *exchange.Caller) (string, error) {
-	key := callerKey(c)
-	if a := up.assertion.Load(); a != nil && a.caller == key && time.Now().Before(a.until) {
+	key, keys := callerKey(c), uint64(0)
+	if revision := up.ups.config.KeyRevision; revision != nil {
+		keys = revision()
+	}
+	if a := up.assertion.Load(); a != nil && a.caller == key && a.keys == keys && time.Now().Before(a.until) {
 		return a.token, nil
 	}
 	audience, _, _ := strings.Cut(up.settings().URL, "?") // the query can hold a key
 	token, err := up.ups.config.Assert(audience, c)
 	if err == nil {
-		up.assertion.Store(&assertion{caller: key, token: token, until: time.Now().Add(assertionReuse)})
+		up.assertion.Store(&assertion{caller: key, keys: keys, token: token, until: time.Now().Add(assertionReuse)})
 	}
 	return token, err
 }

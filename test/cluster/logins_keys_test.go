@@ -3,9 +3,12 @@ package cluster
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/MicahParks/keyfunc/v3"
 	"github.com/golang-jwt/jwt/v5"
@@ -29,8 +32,10 @@ func TestInHouseServersLearnWhoIsCalling(t *testing.T) {
 			t.Fatal(err)
 		}
 		var assertions, headers sync.Map // by user
+		var lastAssertion atomic.Value
 		_, address := fakes.ServeAt(t, func(address string) http.HandlerFunc {
 			verify := func(token string) (user, scope string) {
+				lastAssertion.Store(token)
 				claims := jwt.MapClaims{}
 				if _, err := jwt.ParseWithClaims(token, claims, keys.Keyfunc, jwt.WithIssuer(c.URL), jwt.WithAudience(address+"/mcp"), jwt.WithExpirationRequired(), jwt.WithValidMethods([]string{"ES256"})); err != nil {
 					return "", ""
@@ -66,6 +71,21 @@ func TestInHouseServersLearnWhoIsCalling(t *testing.T) {
 			if got := c.UserWith(name, fmt.Sprint(assertion)).Call(t.Context(), "wiki", "whoami"); !strings.HasPrefix(got, "401") {
 				t.Errorf("the gateway accepts its own assertion: %s", got)
 			}
+		}
+
+		ann := c.UserWith("ann", corp.Sign(t, "mcp", "ann", []string{fakes.DefaultScope}, "support"))
+		latest := func() any {
+			ann.Call(t.Context(), "wiki", "whoami")
+			return lastAssertion.Load()
+		}
+		var earlier []any
+		for range c.Nodes {
+			earlier = append(earlier, latest())
+		}
+		c.Must("keys", "rotate", "--revoke", "--yes")
+		time.Sleep(time.Second)
+		if slices.Contains(earlier, latest()) {
+			t.Error("the server received an assertion of a revoked key")
 		}
 	})
 }

@@ -79,3 +79,16 @@ func TestRevokedKeysEndSessionsOnEveryNode(t *testing.T) {
 		want(http.StatusUnauthorized, http.StatusNotFound)
 	})
 }
+
+func TestRevokedKeysDoNotReapplyTheStateDirectory(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		c := fixture.StartStateCluster(t, 1)
+		c.ForceDrift(0)
+		before := c.Must("export")
+		c.Must("keys", "rotate", "--revoke", "--yes")
+		time.Sleep(time.Minute)
+		if after := c.Must("export"); after != before {
+			t.Errorf("the revocation changed the configuration from\n%s\nto\n%s", before, after)
+		}
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -85,7 +86,10 @@ func (l *leader) poll(ctx context.Context) error {
 	}
 	last := applied.Directory
 	majority := l.checkVoters(ctx, own)
-	switch current := l.c.Keys.Verify(hashPurpose, last.Hash, own.digest); {
+	// The hash is not a credential, so it counts under a revoked key too. Applying unchanged files would
+	// revert the changes that an administrator has made during an incident.
+	current := slices.ContainsFunc(l.c.Keys.MACs(hashPurpose, own.digest), func(mac []byte) bool { return bytes.Equal(mac, last.Hash) })
+	switch {
 	case last.Hash == nil && len(own.documents) == 0:
 	case last.Timeline != timeline && (last.Hash != nil || timeline.Number > 1):
 		return fault.New(fault.Conflict, "the cluster was restored, and the files could undo the restore").

@@ -53,6 +53,7 @@ type Node interface {
 // Keys computes and verifies keyed hashes, as auth.KeyRing does.
 type Keys interface {
 	MAC(purpose string, parts ...[]byte) []byte
+	MACs(purpose string, parts ...[]byte) [][]byte
 	Verify(purpose string, mac []byte, parts ...[]byte) bool
 }
 
