@@ -1,5 +1,7 @@
 package cluster
 
+//lint:file-ignore SA1019 sampling is deprecated, but servers still list tools by that capability
+
 import (
 	"context"
 	"encoding/json"

@@ -1,5 +1,7 @@
 package e2e
 
+//lint:file-ignore SA1019 logging is deprecated, but moved servers still use it
+
 import (
 	"context"
 	"encoding/json"
