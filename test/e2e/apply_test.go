@@ -215,7 +215,7 @@ func TestExportReproducesARandomState(t *testing.T) {
 		outputs := map[string]string{"export": export, "diff": target.Says(1, "diff -f all.yaml"), "apply": target.Must("apply", "-f", "all.yaml", "-o", "json")}
 		checkExport(target, "in the copy", s.supplySecrets(export, "token"))
 		// Two exports would also be equal if both omitted a field.
-		ignored := strings.Fields("revision created updated at last_used catalogue health state listed bytes tokens nodes") // times and run-time state
+		ignored := strings.Fields("revision created updated at last_used catalogue health state responded idle listed bytes tokens nodes") // times and run-time state
 		for _, show := range s.shows {
 			var want, got any
 			source.RunJSON(&want, strings.Fields(show)...)
