@@ -41,7 +41,7 @@ func TestDeadPathErrorNamesTheNetwork(t *testing.T) {
 		time.Sleep(time.Second)
 		dead.Store(true)
 		_, err := b.call(plainUser("a"), nil)
-		time.Sleep(time.Second)
+		time.Sleep(time.Second / 2) // before the first probe, which would take the only stream of the SSE fake
 		dead.Store(false)
 		b.wantFault(err, fault.OutcomeUnknown, "the network")
 		b.ok(plainUser("a"), nil)
