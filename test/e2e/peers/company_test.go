@@ -162,7 +162,7 @@ func TestOfficialClientsHaveWhatTheirGroupsGive(t *testing.T) {
 	staff := []*employee{alice, bob, carol, dave}
 	f.everybodyHas("at first", staff...)
 	frank := goclient.Connect(t, "frank", f.b.URL+"/mcp", f.idp.Sign(t, "mcp", "frank", []string{fakes.DefaultScope}), "2025-11-25")
-	if said := frank.InitializeResult().Instructions; !strings.Contains(said, "#frank may use") || !strings.Contains(said, "claim realm_access.roles") {
+	if said := frank.InitializeResult().Instructions; !strings.Contains(said, "You do not have access to any tools") || !strings.Contains(said, "#frank") || !strings.Contains(said, "claim realm_access.roles") {
 		t.Errorf("who is in no group is told %q", said)
 	}
 
