@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// MaxMemory limits the memory of a conversion in the CLI.
-const MaxMemory = 1 << 30
+// MaxMemory limits the memory of a conversion in the CLI. The margin to 1 GiB covers the rest of the
+// process, and the growth between two samples.
+const MaxMemory = 896 << 20
 
 // LimitMemory calls abort from another goroutine if the process grows by more than limit bytes before
 // stop is called. abort must end the process: the parser cannot be interrupted, and can need 500
