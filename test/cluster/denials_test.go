@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -35,6 +36,10 @@ func TestDenialsAreCountedAndAuditedByReason(t *testing.T) {
 		c.Says(0, "limits put none --limit 0 --window 1m --for token/limited")
 		c.Says(0, "auth block token/blocked")
 		c.SameDigest(0, 1, 2)
+		clustertest.Eventually(t, "every node has its first sample, which has no rates", func() bool {
+			numbers, _, _ := c.Client(2).Numbers(t.Context(), new(adminapi.NumbersRequest))
+			return len(numbers.Nodes) == 3 && !slices.ContainsFunc(numbers.Nodes, func(n adminapi.NodeNumbers) bool { return len(n.Samples) == 0 })
+		})
 
 		want := make(map[string]uint64)
 		for _, call := range []struct{ token, path, tool, arguments, denial string }{
