@@ -14,6 +14,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
@@ -150,7 +151,7 @@ func (f *discovery) ids() []string {
 // exist, only an operator can bootstrap it again.
 func (n *Node) findCluster(ctx context.Context) {
 	n.formCluster(ctx)
-	for sleep(ctx, memberSearchInterval) == nil {
+	for sleep(ctx, aligned.Next(memberSearchInterval)) == nil {
 		n.locateMembers(ctx)
 		n.checkLag(ctx)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -142,7 +143,7 @@ func (n *Node) watchDisk(ctx context.Context) {
 		if err := n.disk.balance(after, percent); err != nil {
 			n.log.Warn("ballast", "error", err)
 		}
-		if sleep(ctx, diskInterval) != nil {
+		if sleep(ctx, aligned.Next(diskInterval)) != nil {
 			return
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/mcpraft/mcpraft/internal/aligned"
 )
 
 // watchLeader shortens the outage after the leader's process has exited. If the leader is silent for
@@ -17,6 +19,9 @@ import (
 func (n *Node) watchLeader(ctx context.Context) {
 	lease := n.cfg.Timing.Lease
 	for wait := lease; sleep(ctx, wait) == nil; {
+		if n.awaitRemoteLeader(ctx) != nil {
+			return
+		}
 		r := n.raft()
 		if wait = lease - time.Since(r.LastContact()); wait > 0 {
 			continue
@@ -25,6 +30,19 @@ func (n *Node) watchLeader(ctx context.Context) {
 		starting := r.ReloadableConfig().HeartbeatTimeout != n.cfg.Timing.Heartbeat
 		if leader, ok := n.remoteLeader(); ok && !starting && n.port.Vacant(ctx, leader) {
 			n.electEarly(ctx, r, leader)
+		}
+	}
+}
+
+// awaitRemoteLeader waits until another node is the leader.
+func (n *Node) awaitRemoteLeader(ctx context.Context) error {
+	for {
+		moved := n.moved.wait()
+		if _, ok := n.remoteLeader(); ok {
+			return nil
+		}
+		if err := n.moved.sleep(ctx, moved, aligned.Next(time.Second)); err != nil {
+			return err
 		}
 	}
 }

@@ -6,12 +6,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
 const (
 	freshInterval    = 250 * time.Millisecond // between staleness checks
-	refreshStaleness = 750 * time.Millisecond // staleness at which a check requests a new point
+	refreshStaleness = 700 * time.Millisecond // staleness at which a check requests a new point: every third
 	maxPoints        = 64                     // limit on points whose index is not applied yet
 )
 
@@ -64,7 +65,7 @@ func (f *freshness) staleness(applied uint64) time.Duration {
 // maintainFreshness keeps the staleness bound under about one second while there is a leader. It
 // also samples whether the state machine is stalled on its disk. It never appends to the log.
 func (n *Node) maintainFreshness(ctx context.Context) {
-	for sleep(ctx, freshInterval) == nil {
+	for sleep(ctx, aligned.Next(freshInterval)) == nil {
 		n.stalled.Store(n.fsm.Stalled())
 		if n.Staleness() >= refreshStaleness {
 			n.refresh(ctx)

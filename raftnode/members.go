@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
@@ -437,7 +438,7 @@ func (n *Node) serveReplica(_ context.Context, _ peer.From, q replicaRequest) (e
 // for stableFor.
 func (n *Node) promoteTask(ctx context.Context, _ Term) error {
 	since := make(map[raft.ServerID]time.Time)
-	for sleep(ctx, memberInterval) == nil {
+	for sleep(ctx, aligned.Next(memberInterval)) == nil {
 		waiting := make(map[raft.ServerID]raft.Server)
 		for _, s := range n.servers() {
 			if s.Suffrage != raft.Voter && n.caughtUp(ctx, s.ID) {

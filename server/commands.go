@@ -12,6 +12,7 @@ import (
 	"unicode"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/confine"
 	"github.com/mcpraft/mcpraft/internal/process"
 )
@@ -111,7 +112,7 @@ func (c *commands) get(name string) (process.Command, bool) {
 
 // watch calls changed whenever the offer changes, until ctx is done.
 func (c *commands) watch(ctx context.Context, changed func()) error {
-	tick := time.NewTicker(commandPollInterval)
+	tick := aligned.NewTicker(commandPollInterval)
 	defer tick.Stop()
 	for {
 		select {

@@ -73,7 +73,7 @@ func (s *Simulation) authenticator() front.Authenticator {
 }
 
 func (s *Simulation) storeOptions() fsm.Options {
-	return fsm.Options{FS: s.plane.node.Files(), Fatal: s.plane.c.Node.Fatal, Timeless: true}
+	return fsm.Options{FS: s.plane.node.Files(), Fatal: s.plane.c.Node.Fatal}
 }
 
 func (*Simulation) passes(string) bool { return true }

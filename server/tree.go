@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -132,7 +133,7 @@ const readinessInterval = time.Second
 
 // watchReadiness records the end of startup, and logs each change of readiness with its reason.
 func (s *Server) watchReadiness(ctx context.Context) error {
-	tick := time.NewTicker(readinessInterval)
+	tick := aligned.NewTicker(readinessInterval)
 	defer tick.Stop()
 	ready, told := false, ""
 	for {

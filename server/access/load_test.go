@@ -33,7 +33,7 @@ func newState(t testing.TB) *state {
 	s := &state{t: t}
 	s.Access = New(Config{Replica: s})
 	var err error
-	s.Machine, err = fsm.Open("state", fsm.Options{FS: vfs.NewMem(), Timeless: true, Fatal: func(err error) { t.Error(err) }, Changed: s.Changed})
+	s.Machine, err = fsm.Open("state", fsm.Options{FS: vfs.NewMem(), Fatal: func(err error) { t.Error(err) }, Changed: s.Changed})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
@@ -68,7 +69,7 @@ func writeFailureOf(err error) *writeFailure {
 
 // watch runs the periodic checks. It never touches the disk.
 func (l *Log) watch(ctx context.Context) {
-	tick := time.NewTicker(watchEvery)
+	tick := aligned.NewTicker(watchEvery)
 	defer tick.Stop()
 	for {
 		select {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -303,7 +304,7 @@ func (l *Log) append(rows []*trail.Row) error {
 
 // seal seals the written events into a block once a second, and on Flush.
 func (l *Log) seal(ctx context.Context) {
-	tick := time.NewTicker(sealEvery)
+	tick := aligned.NewTicker(sealEvery)
 	defer tick.Stop()
 	for {
 		select {

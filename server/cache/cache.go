@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -142,7 +143,7 @@ func (c *Cache) Close() {
 
 // every calls f immediately and then at each interval, until ctx is done.
 func every(ctx context.Context, interval time.Duration, f func()) {
-	t := time.NewTicker(interval)
+	t := aligned.NewTicker(interval)
 	defer t.Stop()
 	for {
 		f()

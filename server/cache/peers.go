@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
@@ -164,7 +165,7 @@ func (p *peers) run(ctx context.Context) {
 	crew, ctx := supervise.NewCrew(ctx)
 	defer crew.Stop()
 	defer p.follow(ctx, crew, nil)
-	t := time.NewTicker(tick)
+	t := aligned.NewTicker(tick)
 	defer t.Stop()
 	for {
 		p.follow(ctx, crew, p.c.c.Members())

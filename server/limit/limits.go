@@ -15,6 +15,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/internal/trace"
@@ -142,10 +143,12 @@ func (l *Limits) Run(ctx context.Context) error {
 			now = len(m.rules) == 0 && len(m.counts.list) == 0 && len(m.leases.list) == 0
 		})
 		last = time.Now()
-		if now != idle { // tick slowly while there are no limits
-			idle = now
-			tick.Reset(map[bool]time.Duration{true: memberPollInterval, false: tickEvery}[idle])
+		if now { // tick slowly while there are no limits
+			tick.Reset(aligned.Next(memberPollInterval))
+		} else if idle {
+			tick.Reset(tickEvery)
 		}
+		idle = now
 	}
 }
 

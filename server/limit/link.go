@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -243,7 +244,7 @@ func (l *Limits) lead(ctx context.Context, term raftnode.Term) error {
 		m.becomeLeader(uint64(term))
 	})
 	defer l.at(func(m *machine) { m.stop(uint64(term)) })
-	tick := time.NewTicker(persistInterval)
+	tick := aligned.NewTicker(persistInterval)
 	defer tick.Stop()
 	for {
 		select {

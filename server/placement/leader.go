@@ -13,6 +13,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
@@ -49,7 +50,7 @@ func (p *Placement) lead(ctx context.Context, number raftnode.Term) error {
 	t := &term{p: p, number: number, ctx: ctx, begun: time.Now(), deciding: make(chan struct{}, 1), heard: make(map[record.ID]lastRenewal)}
 	p.terms.now.Store(t)
 	defer p.terms.now.CompareAndSwap(t, nil)
-	tick := time.NewTicker(renewEvery)
+	tick := aligned.NewTicker(renewEvery)
 	defer tick.Stop()
 	for {
 		select {

@@ -69,7 +69,7 @@ func newCluster(t *testing.T, names ...string) *cluster {
 func (c *cluster) IsOnlyMember() bool { return c.alone.Load() }
 
 func (c *cluster) open(dir string, changed func([]fsm.Change)) *fsm.Machine {
-	m, err := fsm.Open(dir, fsm.Options{FS: vfs.NewMem(), Timeless: true, Fatal: func(err error) { c.t.Error(err) }, Changed: changed})
+	m, err := fsm.Open(dir, fsm.Options{FS: vfs.NewMem(), Fatal: func(err error) { c.t.Error(err) }, Changed: changed})
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -139,7 +140,7 @@ func (a *Activity) Seen(id string) (at time.Time, ok bool) {
 // Run reports due activity every ReportInterval until ctx is done, and then sends a final report.
 // Activity that could not be reported stays due.
 func (a *Activity) Run(ctx context.Context) error {
-	tick := time.NewTicker(ReportInterval)
+	tick := aligned.NewTicker(ReportInterval)
 	defer tick.Stop()
 	for {
 		select {

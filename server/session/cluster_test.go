@@ -73,7 +73,7 @@ func (w *world) start(name string, options ...func(*Config)) *testNode {
 		c := Config{
 			Node: node, Self: name, Actor: actor, Keys: testKeys{}, Sealer: testKeys{},
 			Activity: NewActivity(ActivityConfig{Replica: node, Actor: actor}),
-			Dir:      "sessions", Store: fsm.Options{FS: w.disks[name], Timeless: true, Fatal: func(err error) { w.t.Error(err) }},
+			Dir:      "sessions", Store: fsm.Options{FS: w.disks[name], Fatal: func(err error) { w.t.Error(err) }},
 		}
 		for _, o := range options {
 			o(&c)

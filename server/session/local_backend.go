@@ -11,6 +11,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -209,7 +210,7 @@ func (s *Sessions) Own() uint64 { return s.inMemory.count() + s.onDisk.count() }
 // maintainLocal maintains both backends, immediately and then every maintenanceInterval, until ctx
 // is done.
 func (s *Sessions) maintainLocal(ctx context.Context) {
-	tick := time.NewTicker(maintenanceInterval)
+	tick := aligned.NewTicker(maintenanceInterval)
 	defer tick.Stop()
 	for {
 		for _, o := range s.owns() {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
@@ -302,7 +303,7 @@ func (s *Sessions) recordRemoteStreams(node string, o *openStreams) openStreams 
 // syncListeners runs every listenerSyncInterval and rechecks the sessions that have, or may have,
 // GET streams on other nodes too.
 func (s *Sessions) syncListeners(ctx context.Context) {
-	tick := time.NewTicker(listenerSyncInterval)
+	tick := aligned.NewTicker(listenerSyncInterval)
 	defer tick.Stop()
 	for {
 		select {

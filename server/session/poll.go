@@ -3,9 +3,9 @@ package session
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
@@ -23,7 +23,7 @@ const (
 
 // pollHomes polls the home nodes of guests, and unresponsive home nodes, until ctx is done.
 func (s *Sessions) pollHomes(ctx context.Context) {
-	tick := time.NewTicker(pollInterval)
+	tick := aligned.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		select {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -154,7 +155,7 @@ func (s *Sessions) recordOf(c *Call) (rec record.Call, ok bool) {
 
 // writeCalls writes and deletes call records in batches until ctx is done.
 func (s *Sessions) writeCalls(ctx context.Context) {
-	tick := time.NewTicker(recordInterval)
+	tick := aligned.NewTicker(recordInterval)
 	defer tick.Stop()
 	for {
 		select {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -117,7 +118,7 @@ func (s *Sinks) Run(ctx context.Context) error {
 	for _, w := range s.workers {
 		wg.Go(func() { supervise.Repeat(ctx, w.recordResult, w.run) })
 	}
-	tick := time.NewTicker(s.c.pace.checkpoint)
+	tick := aligned.NewTicker(s.c.pace.checkpoint)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		select {

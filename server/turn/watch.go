@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -40,7 +41,7 @@ type Watcher struct {
 
 // Run monitors the restart lock until ctx is done.
 func (w *Watcher) Run(ctx context.Context) error {
-	for sleep(ctx, watchInterval) == nil {
+	for sleep(ctx, aligned.Next(watchInterval)) == nil {
 		turns, err := w.entries(ctx)
 		switch {
 		case err != nil: // a node that cannot read reports that elsewhere

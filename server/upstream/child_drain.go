@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -41,7 +42,7 @@ func (ch *channel) childLink() *childLink {
 func (ch *channel) stopWhenOutdated(k sessionKey) {
 	up, c := ch.up, ch.childLink().child
 	filesChanged := c.Proc.WatchEnvFiles()
-	tick := time.NewTicker(envFilesInterval)
+	tick := aligned.NewTicker(envFilesInterval)
 	defer tick.Stop()
 	for !c.IsDraining() {
 		select {

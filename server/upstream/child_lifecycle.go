@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -45,7 +46,7 @@ func (cs *childManager) reconcileLoop(ctx context.Context) {
 	if cs.ups.config.Children.Claims == nil {
 		return
 	}
-	tick := time.NewTicker(reconcileInterval)
+	tick := aligned.NewTicker(reconcileInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -74,7 +75,7 @@ func (cs *childManager) fenceLoop(ctx context.Context) {
 	if cs.ups.config.Children.Claims == nil {
 		return
 	}
-	for sleep(ctx, fenceInterval) == nil {
+	for sleep(ctx, aligned.Next(fenceInterval)) == nil {
 		cs.table.KillFenced(cs.holdsClaim)
 	}
 }

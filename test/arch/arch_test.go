@@ -46,6 +46,7 @@ var floors = map[string]int{
 	"internal/savedfile":  0,
 	"internal/settings":   0,
 	"internal/shell":      0,
+	"internal/aligned":    0,
 	"internal/weburl":     0,
 	"internal/cookie":     0,
 	"internal/webhook":    0,

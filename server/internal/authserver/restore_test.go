@@ -19,7 +19,7 @@ func (w *world) restore() {
 	var stream bytes.Buffer
 	_, err = snapshot.WriteTo(&stream)
 	w.check(err)
-	options := fsm.Options{FS: vfs.NewMem(), Timeless: true, Fatal: func(err error) { w.t.Error(err) }}
+	options := fsm.Options{FS: vfs.NewMem(), Fatal: func(err error) { w.t.Error(err) }}
 	_, err = fsm.Seed("state", options, fsm.Origin{Stream: &stream, Settle: func(m fsm.Meta) (fsm.Meta, error) {
 		m.Timeline.Number++
 		return m, nil

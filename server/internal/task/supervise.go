@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -31,7 +32,7 @@ const (
 
 // Run commits this node's housekeeping in batches, until ctx is done.
 func (t *Tasks) Run(ctx context.Context) {
-	tick := time.NewTicker(checkEvery)
+	tick := aligned.NewTicker(checkEvery)
 	defer tick.Stop()
 	for {
 		select {
@@ -122,7 +123,7 @@ func (t *Tasks) awaitRuns(ctx context.Context) {
 func (t *Tasks) lead(ctx context.Context, term raftnode.Term) error {
 	defer t.active.Set(0)
 	defer t.stored.Set(0)
-	tick := time.NewTicker(checkEvery)
+	tick := aligned.NewTicker(checkEvery)
 	defer tick.Stop()
 	var seen map[record.TaskOwner]time.Time
 	for {

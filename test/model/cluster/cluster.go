@@ -88,7 +88,7 @@ func New(t testing.TB, ctx context.Context) *Cluster {
 }
 
 func (c *Cluster) open(dir string, changed func([]fsm.Change)) *fsm.Machine {
-	m, err := fsm.Open(dir, fsm.Options{FS: vfs.NewMem(), Timeless: true, Fatal: func(err error) { c.t.Error(err) }, Changed: changed})
+	m, err := fsm.Open(dir, fsm.Options{FS: vfs.NewMem(), Fatal: func(err error) { c.t.Error(err) }, Changed: changed})
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -83,7 +83,7 @@ var self = record.Principal{Issuer: "node", Subject: Node}
 // beginning; the test closes it.
 func NewUnfounded(t testing.TB) *Replica {
 	r := new(Replica)
-	machine, err := fsm.Open("solo", fsm.Options{FS: vfs.NewMem(), Timeless: true, Fatal: func(err error) { t.Error(err) }, Changed: r.changed})
+	machine, err := fsm.Open("solo", fsm.Options{FS: vfs.NewMem(), Fatal: func(err error) { t.Error(err) }, Changed: r.changed})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -289,6 +290,9 @@ func nodeConfig(c *config.Config, credentials *peer.Credentials) raftnode.Config
 	var diskBasis uint64
 	if c.Node.Laptop {
 		diskBasis = devnode.LaptopDiskBasis
+	}
+	if c.Node.Laptop && c.Cluster.BootstrapExpect == 1 { // there is no failure to detect, and Raft wakes once per lease
+		timing = raftnode.Timing{Heartbeat: time.Second, Election: time.Second, Lease: time.Second}
 	}
 	return raftnode.Config{
 		DiskBasis:           diskBasis,
