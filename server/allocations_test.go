@@ -67,7 +67,8 @@ func leastAllocations(f func()) (objects, bytes uint64) {
 	return objects, bytes
 }
 
-// rawCaller opens a session, and returns a function that calls a tool without allocating.
+// rawCaller opens a session, and returns a function that calls a tool without allocating. The length
+// of the arguments varies.
 func rawCaller(t *testing.T, addr string) func() {
 	nc, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -85,10 +86,16 @@ func rawCaller(t *testing.T, addr string) func() {
 		t.Fatal(err)
 	}
 	res.Body.Close()
-	call := request("Mcp-Session-Id: "+res.Header.Get(mcp.HeaderSession)+"\r\n", `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"say","arguments":{"x":1}}}`)
+	var calls [][]byte
+	for _, x := range []int{1, 22, 333} {
+		text := fmt.Sprintf(`{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"say","arguments":{"x":%d}}}`, x)
+		calls = append(calls, request("Mcp-Session-Id: "+res.Header.Get(mcp.HeaderSession)+"\r\n", text))
+	}
 	var body []byte
+	n := 0
 	return func() {
-		_, _ = nc.Write(call) // the read reports a broken connection
+		n++
+		_, _ = nc.Write(calls[n%len(calls)]) // the read reports a broken connection
 		if body, err = readRawBody(r, body); err != nil || !bytes.Contains(body, []byte("done")) {
 			t.Fatalf("the response is %q, %v", body, err)
 		}

@@ -71,7 +71,8 @@ func (f *Front) enterSubscription(t *ticket, bytes int) error {
 }
 
 // A fastPathWriter is a ResponseWriter of the HTTP/1.1 fast path. It retains a value while
-// consecutive requests on a connection have identical headers, which is the common case.
+// consecutive requests on a connection have identical headers apart from Content-Length,
+// which is the common case.
 type fastPathWriter interface{ Memo() *any }
 
 // reuseAdmission reuses the admission of an earlier request with identical headers, and reports

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -203,5 +204,31 @@ func TestTooLargeNamesTheLimit(t *testing.T) {
 	newFront(t, &fakeHandler{}).ServeHTTP(w, r)
 	if body := w.Body.String(); !strings.Contains(body, `"limit":"4194304"`) || !strings.Contains(body, "mcp.max_request_size") {
 		t.Errorf("%d %s", w.Code, body)
+	}
+}
+
+func TestAnAdmittedConnectionRejectsAnOversizedBodyBeforeItArrives(t *testing.T) {
+	s := serve(t, &fakeHandler{post: func(_ context.Context, _ *exchange.Request, m *exchange.Message, _ exchange.Stream) (exchange.Answer, error) {
+		return exchange.Answer{Message: mcp.Answer(m.ID(), nil)}, nil
+	}}, func(c *Config) { c.MaxRequestSize = 1000 })
+	nc, err := net.Dial("tcp", s.addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	in, small := bufio.NewReader(nc), wire("/mcp", ping, "Authorization: Bearer "+goodToken)
+	large := strings.TrimSuffix(strings.Replace(small, fmt.Sprint("Length: ", len(ping)), "Length: 1001", 1), ping)
+	for i, request := range []string{small, large} {
+		if _, err := io.WriteString(nc, request); err != nil {
+			t.Fatal(err)
+		}
+		response, err := http.ReadResponse(in, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		response.Body.Close()
+		if want := []int{http.StatusOK, http.StatusRequestEntityTooLarge}[i]; response.StatusCode != want {
+			t.Errorf("request %d has the status %d, want %d", i, response.StatusCode, want)
+		}
 	}
 }

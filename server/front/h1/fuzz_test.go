@@ -3,6 +3,7 @@ package h1
 import (
 	"bufio"
 	"bytes"
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -92,6 +93,29 @@ func FuzzBytesInAnyPieces(f *testing.F) {
 		}
 		if got != want || got == complete && end != wantEnd {
 			t.Errorf("in pieces: %v at %d; at once: %v at %d", got, end, want, wantEnd)
+		}
+	})
+}
+
+// FuzzRepeatedHead checks that a head is taken for a repetition only if parsing it gives the same result.
+func FuzzRepeatedHead(f *testing.F) {
+	const form = "POST /mcp HTTP/1.1\r\nContent-Length: %s\r\nHost: gw\r\n\r\n{}"
+	for _, length := range []string{"2", "120", "0", "", "02", "2 ", " 2", "-2", "2,2", "99999999", "2\r\nContent-Length: 3", "2\r\n\r\n"} {
+		f.Add(fmt.Appendf(nil, form, "12"), fmt.Appendf(nil, form, length))
+		f.Add(fmt.Appendf(nil, form, "1\t"), fmt.Appendf(nil, form, length+"\t"))
+	}
+	f.Fuzz(func(t *testing.T, first, second []byte) {
+		h, _, ok := readAsLane(first)
+		if !ok {
+			return
+		}
+		size, length, ok := h.repeatedIn(second)
+		if !ok {
+			return
+		}
+		want, rest, ok := readAsLane(second)
+		if !ok || size != len(second)-len(rest) || length != want.length || h.path != want.path || h.host != want.host || !maps.EqualFunc(h.header, want.header, slices.Equal) {
+			t.Errorf("the repetition has %d bytes and a body of %d, but parsing returns %+v, %t", size, length, want, ok)
 		}
 	})
 }
