@@ -47,7 +47,7 @@ func FuzzTheLaneReadsWhatNetHTTPReads(f *testing.F) {
 		if want.Method != http.MethodPost || want.RequestURI != h.path || want.URL.Path != h.path || want.URL.RawQuery != "" || want.URL.RawPath != "" || want.Host != h.host {
 			t.Errorf("lane: %s of %s; net/http: %s %s (%+v) of %s", h.path, h.host, want.Method, want.RequestURI, want.URL, want.Host)
 		}
-		if !maps.EqualFunc(h.header, want.Header, slices.Equal) {
+		if want.Header.Del("Content-Length"); !maps.EqualFunc(h.header, want.Header, slices.Equal) {
 			t.Errorf("lane: %q; net/http: %q", h.header, want.Header)
 		}
 		if want.ContentLength != h.length || len(want.TransferEncoding) > 0 || want.Close || want.ProtoMajor != 1 || want.ProtoMinor != 1 {

@@ -436,9 +436,10 @@ func TestWhatTheHandlerKeepsIsOfOneHead(t *testing.T) {
 	}
 	inLane(t, h, func(t *testing.T, l *lane) {
 		nc, r := l.dial()
-		for i, text := range []string{"x", "y", "zz", "x", "y"} {
-			send(t, nc, post(text))
-			if _, got := receive(t, r); got != []string{"1", "2", "1", "1", "2"}[i] {
+		other := strings.Replace(post("x"), "Host: gw", "Host: gx", 1)
+		for i, request := range []string{post("x"), post("y"), post("a longer body"), other, post("x"), post("")} {
+			send(t, nc, request)
+			if _, got := receive(t, r); got != []string{"1", "2", "3", "1", "1", "2"}[i] {
 				t.Errorf("request %d: %s", i, got)
 			}
 		}
