@@ -25,9 +25,6 @@ type itemSetBudget struct {
 
 // charge records that r has cached an item set. The caller must not hold r.mu.
 func (b *itemSetBudget) charge(r *Rights, parts []part) {
-	if b == nil {
-		return
-	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if _, ok := b.owners[r]; !ok {

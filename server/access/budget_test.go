@@ -24,7 +24,8 @@ func TestCachedPlacesDoNotGrowWithUsersTimesUpstreams(t *testing.T) {
 			}
 		}
 		cached := 0
-		for _, r := range p.shared.rights {
+		for i := range users {
+			r := p.Of(person(fmt.Sprint(i)))
 			cached += len(r.newItemSets)
 			if places := r.itemSets.Load(); places != nil {
 				cached += len(*places)

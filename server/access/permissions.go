@@ -19,9 +19,10 @@ type Rights struct {
 
 	roles  []heldRole
 	listed record.NameLookup
-	budget *itemSetBudget // nil means unlimited
+	shared *sharing // nil if r is not shared, and its cache is unlimited
 
-	itemSets atomic.Pointer[map[itemSet][]part] // copy-on-write cache
+	lastSplit atomic.Pointer[split]
+	itemSets  atomic.Pointer[map[itemSet][]part] // copy-on-write cache
 
 	mu          sync.Mutex // guards the fields below and stores to itemSets
 	newItemSets map[itemSet][]part
@@ -163,8 +164,8 @@ func (r *Rights) at(p itemSet) []part {
 	}
 	r.publish()
 	r.mu.Unlock()
-	if !ok {
-		r.budget.charge(r, parts)
+	if !ok && r.shared != nil {
+		r.shared.budget.charge(r, parts)
 	}
 	return parts
 }

@@ -13,7 +13,8 @@
 //
 // A [View] is the part of an Edition that the clients of an endpoint see: everything except hidden
 // tools, or a virtual server's selection from that. To exclude more, derive a smaller View with
-// [View.Only]; all operations on that View respect the filter.
+// [View.Only]; all operations on that View respect the filter. Filtering, its cache and the
+// comparison of views ([Difference]) all work on one upstream at a time.
 //
 // The package does not depend on how an upstream is reached, on who the caller is, or on each era's
 // list format.

@@ -29,6 +29,9 @@ func setRounds(list []*Item) {
 
 // inRounds returns list, which is sorted by public name, stably reordered by round.
 func inRounds(list []*Item) []*Item {
+	if !slices.ContainsFunc(list, func(i *Item) bool { return i.round > 0 }) {
+		return list
+	}
 	var rounds [][]*Item // fewer than 256, since an upstream has at most 8 MiB
 	for _, i := range list {
 		for len(rounds) <= i.round {

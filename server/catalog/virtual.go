@@ -168,15 +168,13 @@ func (c *selection) missing(by *selectedItem, sources []*Slice) string {
 }
 
 func (c *selection) add(by *selectedItem, i *Item) {
-	here := by.publicItem(i, by.name(i))
-	for _, public := range []string{here.Public, i.Public} {
+	preferred := by.name(i)
+	for _, public := range []string{preferred, i.Public} {
 		key := i.Kind.String() + "/" + public
 		if c.taken[key] != nil {
 			continue
 		}
-		if public != here.Public {
-			here = by.publicItem(i, public)
-		}
+		here := by.publicItem(i, public)
 		c.taken[key], c.chosen[i] = here, true
 		if by.Pinned {
 			c.virtual.pinned[public] = true
@@ -188,7 +186,7 @@ func (c *selection) add(by *selectedItem, i *Item) {
 		*list = append(*list, here)
 		return
 	}
-	c.virtual.Left = append(c.virtual.Left, Left{Item: by.index, Name: i.Name, Why: "another " + string(record.PatternOf(i.Kind)) + " is already named " + here.Public})
+	c.virtual.Left = append(c.virtual.Left, Left{Item: by.index, Name: i.Name, Why: "another " + string(record.PatternOf(i.Kind)) + " is already named " + preferred})
 }
 
 // name returns an item's preferred name in the virtual server.

@@ -15,7 +15,7 @@ type Sight struct {
 	via    string         // the virtual server, or ""
 }
 
-var _ catalog.Sight = Sight{}
+var _ catalog.SplitSight = Sight{}
 
 // SightOf returns the visibility filter of a caller under rules. via is the virtual server, or ""
 // for none.
@@ -29,6 +29,18 @@ func SightOf(rules *access.Policy, c *exchange.Caller, via string) Sight {
 
 // Whole reports whether s shows everything.
 func (s Sight) Whole() bool { return s.rights == nil }
+
+// Split implements catalog.SplitSight.
+func (s Sight) Split() (catalog.Sight, []string) {
+	if s.Whole() {
+		return s, nil
+	}
+	common, named := s.rights.Split(s.via)
+	if common == nil {
+		return nil, named
+	}
+	return Sight{common, s.via}, named
+}
 
 // Sees reports whether an item is visible.
 func (s Sight) Sees(i *catalog.Item) bool {

@@ -53,10 +53,39 @@ func (e aggregate) forStream() endpoint {
 	return e
 }
 
-func (e aggregate) differs(before, now stateSnapshot, tell func(method string)) {
-	for _, k := range catalog.Changed(e.visibleView(before), e.visibleView(now)) {
-		tell(changeOf(k))
+func (e aggregate) caller() *exchange.Caller { return &e.q.Caller }
+
+func (e aggregate) includes(b *changeBatch, alias string) bool {
+	if e.virtual == "" || b.virtuals[e.virtual] > 0 {
+		return true
 	}
+	_, was := b.before.catalog.Shown.Slice(alias)
+	_, is := b.now.catalog.Shown.Slice(alias)
+	return b.before.catalog.Draws(e.virtual, alias) || b.now.catalog.Draws(e.virtual, alias) || !was && !is
+}
+
+// commonChanges includes the changes to all upstreams of a virtual server, because any of them can take a
+// name from another.
+func (e aggregate) commonChanges(b *changeBatch) int {
+	changes := b.virtuals[e.virtual]
+	for alias, n := range b.upstreams {
+		if e.virtual == "" || changes > 1 {
+			break
+		}
+		if e.includes(b, alias) {
+			changes += n
+		}
+	}
+	return changes
+}
+
+func (aggregate) announced() filter { return allLists }
+
+func (e aggregate) differs(b *changeBatch, was, is door.Sight) (lists filter) {
+	for _, k := range b.difference(e.virtual).Changed(was, is) {
+		lists = lists.or(listOf(k))
+	}
+	return lists
 }
 
 func (e aggregate) target(m *exchange.Message) (*door.Target, error) {

@@ -48,8 +48,8 @@ func (b *background) context() context.Context {
 	return b.lifetime
 }
 
-// Run ends revoked calls and does this node's housekeeping of tasks, until ctx is done. It then cancels
-// the calls that have outlived their requests, and waits for them.
+// Run ends revoked calls, announces list changes and does this node's housekeeping of tasks, until ctx is
+// done. It then cancels the calls that have outlived their requests, and waits for them.
 func (r *Router) Run(ctx context.Context) error {
 	b := &r.background
 	b.mu.Lock()
@@ -60,6 +60,7 @@ func (r *Router) Run(ctx context.Context) error {
 	crew, ctx := supervise.NewCrew(ctx)
 	defer crew.Stop()
 	crew.Go(func() { r.endRevoked(ctx) })
+	crew.Go(func() { r.announceChanges(ctx) })
 	if r.tasks != nil {
 		crew.Go(func() { r.envelopes.Run(ctx) })
 		r.tasks.Run(ctx)

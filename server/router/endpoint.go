@@ -27,15 +27,28 @@ type endpoint interface {
 	// visibility returns the client's visibility filter in the given snapshot.
 	visibility(now stateSnapshot) door.Sight
 
-	// viewAt identifies the view that sees returns, without building it.
+	// viewAt identifies the view that visibleView returns, without building it.
 	viewAt(now stateSnapshot) viewKey
 
 	// visibleView returns the client's view of the catalog in the given snapshot.
 	visibleView(now stateSnapshot) *catalog.View
 
-	// differs calls tell with the notification method of each list that changed for the client. The
-	// result is the same for all clients with the same visibility filter.
-	differs(before, now stateSnapshot, tell func(method string))
+	// caller returns the client's identity.
+	caller() *exchange.Caller
+
+	// includes reports whether the endpoint may serve items of an upstream at some point of b.
+	includes(b *changeBatch, alias string) bool
+
+	// commonChanges counts the changes in b that can affect a client whatever its permissions. It can stop
+	// at two.
+	commonChanges(b *changeBatch) int
+
+	// announced returns the lists whose changes the client expects to be notified of.
+	announced() filter
+
+	// differs returns the lists that differ between the snapshots of b, for a client whose visibility
+	// filter changes from was to is.
+	differs(b *changeBatch, was, is door.Sight) filter
 
 	// forStream returns the endpoint for a long-lived stream. It does not retain the catalog view
 	// from the request's arrival.

@@ -46,8 +46,11 @@ func cursorOf(c *claim) (string, *mcp.Error) {
 	return cursor, nil
 }
 
-// maxPages limits the page cache, in bytes.
-const maxPages = 36 << 20
+// Limits in bytes.
+const (
+	maxPages          = 36 << 20 // of the page cache
+	maxRequestedPages = 4 << 20  // of the views that the keys of Router.requestedPages retain
+)
 
 // lists caches the encoded first page of each list of a view.
 type lists = store[pageKey, []byte]
@@ -60,7 +63,8 @@ type pageKey struct {
 	tasks   taskListing
 }
 
-// page returns one page of a list, encoded for an era.
+// page returns one page of a list, encoded for an era. It caches a page from the second request on, because
+// most pages of users with their own permissions are requested only once.
 func (r *Router) page(k pageKey, cursor string) ([]byte, error) {
 	if cursor != "" {
 		return render(k, cursor)
@@ -71,6 +75,10 @@ func (r *Router) page(k pageKey, cursor string) ([]byte, error) {
 	result, err := render(k, "")
 	if err != nil {
 		return nil, err
+	}
+	if _, again := r.requestedPages.get(k); !again && k.view.Bytes() <= maxRequestedPages {
+		r.requestedPages.put(k, struct{}{}, k.view.Bytes())
+		return result, nil
 	}
 	return r.lists.put(k, result, cap(result)+k.view.Bytes()), nil // the key retains the view
 }

@@ -35,16 +35,26 @@ func listNotice(method string) *notice {
 	return &notice{subject: subject{method: method}, event: record.EventUpdate, message: mcp.Notification(method, nil)}
 }
 
-// changeOf returns the list change notification method for k.
-func changeOf(k catalog.Kind) string {
-	switch k {
-	case catalog.Tool:
-		return mcp.ToolsListChanged
-	case catalog.Prompt:
-		return mcp.PromptsListChanged
-	default:
-		return mcp.ResourcesListChanged
+// listOf returns the filter for the notification that reports a change of k.
+func listOf(k catalog.Kind) filter {
+	return filter{Tools: k == catalog.Tool, Prompts: k == catalog.Prompt, Resources: k != catalog.Tool && k != catalog.Prompt}
+}
+
+// or returns the lists that f or other includes.
+func (f filter) or(other filter) filter {
+	return filter{Tools: f.Tools || other.Tools, Prompts: f.Prompts || other.Prompts, Resources: f.Resources || other.Resources}
+}
+
+var listNotices = []*notice{listNotice(mcp.ToolsListChanged), listNotice(mcp.ResourcesListChanged), listNotice(mcp.PromptsListChanged)}
+
+// notices returns a notice for each list that f includes.
+func (f filter) notices() (list []*notice) {
+	for _, n := range listNotices {
+		if f.includes(n.method) {
+			list = append(list, n)
+		}
 	}
+	return list
 }
 
 // A change is an event that an upstream reported or that the gateway synthesized. It lazily builds

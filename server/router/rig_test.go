@@ -102,7 +102,7 @@ func (g *rig) start(ctx context.Context, host *memnet.Host) {
 			}
 		})
 		g.Router = New(Config{Sessions: sessions, Door: way, Catalog: lists, Access: rules, Mark: mark})
-		parts = append(parts, sessions.Run, upstreams.Run, rules.Run, lists.Run, func(ctx context.Context) error { return watchers.Run(ctx, 1) })
+		parts = append(parts, sessions.Run, upstreams.Run, rules.Run, lists.Run, g.Router.Run, func(ctx context.Context) error { return watchers.Run(ctx, 1) })
 	})
 	for _, run := range parts {
 		g.running.Go(func() { _ = run(ctx) })

@@ -121,20 +121,22 @@ type Router struct {
 	relisting    singleflight.Group // deduplicates upstream tool lookups; see checkMirrored
 	declarations *declarations
 
-	serverInfo []byte // reported by aggregates
-	lists      lists
-	views      views
-	searches   store[searchKey, *searches]
-	table      *table
-	changes    changes
-	idle       spuriousChanges
-	watching   shares
-	lookups    lookups
+	serverInfo     []byte // reported by aggregates
+	lists          lists
+	requestedPages store[pageKey, struct{}]
+	views          views
+	searches       store[searchKey, *searches]
+	table          *table
+	changes        changes
+	idle           spuriousChanges
+	watching       shares
+	lookups        lookups
 }
 
 var _ exchange.Handler = (*Router)(nil)
 
-// New returns a Router. The caller must call Run, or tasks do not work and revocations end no call.
+// New returns a Router. The caller must call Run, or tasks do not work, revocations end no call, and no
+// list changes are announced.
 func New(c Config) *Router {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -164,7 +166,7 @@ func New(c Config) *Router {
 		keys:         c.Tasks.Keys, ended: c.Ended, background: background{log: c.Logger},
 		profiles: newProfiles(), declarations: newDeclarations(),
 		serverInfo: serverInfoOf(c.Version), lists: lists{capacity: maxPages}, views: views{capacity: maxViews},
-		searches: store[searchKey, *searches]{capacity: allSearchBytes},
+		searches: store[searchKey, *searches]{capacity: allSearchBytes}, requestedPages: store[pageKey, struct{}]{capacity: maxRequestedPages},
 	}
 	if c.Tasks.Node != nil {
 		r.tasks = task.New(c.Tasks)
@@ -176,12 +178,15 @@ func New(c Config) *Router {
 	r.background.lifetime, r.background.cancel = context.WithCancel(context.Background())
 	r.draining, r.startDraining = context.WithCancel(context.Background())
 	r.table = newTable(r.door, r.now, r.view, r.log)
+	r.changes.wake, r.changes.newest.rules = make(chan struct{}, 1), r.access.Now()
 	r.catalog.Watch(func(before, now *catalog.Edition) {
 		r.Recheck()
-		r.announce(stateSnapshot{catalog: before}, stateSnapshot{catalog: now})
+		r.recordChange(func(b *changeBatch) { b.addCatalog(before, now) })
 	})
-	r.access.Watch(r.Recheck)
-	r.access.Watch(func() { r.announce(stateSnapshot{}, stateSnapshot{rules: r.access.Now()}) })
+	r.access.Watch(func() {
+		r.Recheck()
+		r.recordChange(func(b *changeBatch) { b.addRules(r.access.Now()) })
+	})
 	return r
 }
 

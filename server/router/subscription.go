@@ -30,7 +30,6 @@ type subscription struct {
 	client client
 
 	// Accessed only by the owner.
-	seen        viewKey // the view at the last look, if joined; a key avoids retaining a view per client
 	memberships []*membership
 
 	// The remaining fields are adjacent because delivering a change reads them for every
@@ -46,6 +45,7 @@ type subscription struct {
 	filled     bool // is in feed.filled
 	pending    bool // is in feed.pending
 	feed       *feed
+	seen       viewKey // the view at the last reevaluation, if joined; a key avoids retaining a view per client
 	rules      *access.Policy
 	visibility door.Sight // derived from rules
 	outbox     outbox
@@ -80,12 +80,32 @@ func (s *subscription) reevaluate(ctx context.Context) {
 	s.client.refresh(ctx)
 	if s.joined { // only aggregates derive resource events from the catalog
 		now := s.e.viewAt(s.t.now())
-		if now != s.seen && len(s.client.interests()) > 0 {
-			s.compare(s.t.view(s.seen.unfiltered, s.seen.by), s.t.view(now.unfiltered, now.by))
-		}
+		s.t.mu.Lock()
+		seen := s.seen
 		s.seen = now
+		s.t.mu.Unlock()
+		if now != seen && len(s.client.interests()) > 0 {
+			s.compare(s.t.view(seen.unfiltered, seen.by), s.t.view(now.unfiltered, now.by))
+		}
 	}
 	s.reconcile()
+}
+
+// skip advances s past a batch that does not affect it, so that s does not retain an old catalog.
+func (s *subscription) skip(b *changeBatch) {
+	if b.before.catalog == b.now.catalog {
+		return
+	}
+	was, is := s.e.viewAt(stateSnapshot{b.before.catalog, b.now.rules}).unfiltered, s.e.viewAt(b.now).unfiltered
+	s.t.mu.Lock()
+	defer s.t.mu.Unlock()
+	switch s.seen.unfiltered {
+	case is:
+	case was:
+		s.seen.unfiltered = is
+	default:
+		s.markDirty()
+	}
 }
 
 // compare queues events for the resources that were created or deleted between two views. It

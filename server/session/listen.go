@@ -23,7 +23,7 @@ const (
 // goroutine. It returns nil if no more messages will come, and it is restarted after an error.
 //
 // If gap is set, the client may have missed messages. It has already been notified that all lists
-// changed, and the source must notify it of anything else.
+// changed, unless ListenOptions.CatchesUp applies, and the source must notify it of anything else.
 type Source func(ctx context.Context, l *Listener, gap bool) error
 
 // ListenOptions configure a GET stream.
@@ -32,6 +32,10 @@ type ListenOptions struct {
 	LastEventID string
 	Shared      bool   // as in CallOptions
 	Source      Source // nil if the stream has no source
+
+	// CatchesUp means that Source reports the list changes that precede the session's first stream.
+	// See Listener.Missed. Otherwise, a first stream that opens late reports that all lists changed.
+	CatchesUp bool
 
 	// Resume takes over a call whose node is gone. It resumes the upstream's stream after
 	// u.LastEventID and returns the response. It sends any earlier messages to c and must respect
@@ -52,6 +56,8 @@ type Listener struct {
 	after     token      // event of an earlier GET stream that the client resumed after, or zero
 	sending   sync.Mutex // orders writes; guards events
 	events    uint64     // count of numbered events sent
+	late      bool       // the stream opened more than firstStreamDelay after the session
+	relisted  bool       // the client was notified that all lists changed
 
 	// The following fields are guarded by the session's shard lock.
 	rank     uint64             // higher for newer streams of the session
@@ -166,9 +172,13 @@ func (s *Sessions) listen(ctx context.Context, live *Live, carrier exchange.Stre
 	}
 	s.metrics.listens.Inc()
 	defer s.metrics.listens.Dec()
+	l.late = s.node.Meta().LogTime.Sub(live.Record.Created) > firstStreamDelay
 	before := s.enter(ctx, l)
 	defer s.exit(ctx, l)
-	return l.serve(ctx, before || o.LastEventID != "")
+	if before || o.LastEventID != "" || l.late && !o.CatchesUp {
+		l.relist()
+	}
+	return l.serve(ctx, l.relisted || l.late)
 }
 
 // open sends the stream's first event, which gives the client an ID to resume from. Several clients
@@ -190,6 +200,7 @@ func (l *Listener) open() error {
 // relist notifies the client that all lists have changed, since it may have missed a change during
 // a gap.
 func (l *Listener) relist() {
+	l.relisted = true
 	for _, method := range []string{mcp.ToolsListChanged, mcp.ResourcesListChanged, mcp.PromptsListChanged} {
 		if l.Notify(mcp.Notification(method, nil)) != nil {
 			return
@@ -197,12 +208,31 @@ func (l *Listener) relist() {
 	}
 }
 
+// A Timestamp is a reading of the clocks that date sessions.
+type Timestamp struct {
+	log   record.LogTime // for replicated sessions
+	local record.LogTime
+}
+
+// Now returns the current Timestamp. It does not block.
+func (s *Sessions) Now() Timestamp {
+	return Timestamp{s.node.Meta().LogTime, record.LogTimeAt(time.Now())}
+}
+
+// Missed reports whether the client may have listed before a change that this node saw at t, and has
+// not been notified since. Only the Source can call it.
+func (l *Listener) Missed(t Timestamp) bool {
+	at := t.local
+	if BackendOf(l.live.Record.ID) == record.BackendReplicated {
+		at = t.log
+	}
+	// Log time advances only with a write, so a tie has no order. An early stream gets the live notification.
+	return !l.relisted && (at > l.live.Record.Created || l.late && at == l.live.Record.Created)
+}
+
 // serve runs the source whenever this stream is the newest, until the stream must close. gap means
 // that the client may have missed messages before the stream opened.
 func (l *Listener) serve(ctx context.Context, gap bool) error {
-	if gap {
-		l.relist()
-	}
 	retry := sourceRetryMin
 	for first := true; ; first = false {
 		turn, err := l.await(ctx)

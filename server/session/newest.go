@@ -38,14 +38,13 @@ func outranks(rank uint64, node string, other uint64, otherNode string) bool {
 }
 
 // enter makes l the session's newest GET stream and closes the oldest if there are too many. It
-// reports whether the session may have had a stream before. Nodes lose that knowledge when they
-// fail, so the result is false only if the session was just created and all nodes report no earlier
-// stream. The age is measured in log time, which advances with every list change.
+// reports whether a node knows of an earlier stream, or has not responded. Nodes lose that knowledge
+// when they fail, so false is conclusive only for a session that was just created.
 func (s *Sessions) enter(ctx context.Context, l *Listener) (before bool) {
 	sh := s.shard(l.live.Record.ID)
 	sh.mu.Lock()
 	h := sh.hubFor(l.live)
-	before = h.listened || s.node.Meta().LogTime.Sub(l.live.Record.Created) > firstStreamDelay
+	before = h.listened
 	h.listened = true
 	h.add(l)
 	s.rank(h)
