@@ -184,13 +184,17 @@ func (c *frontCaller) step(op string) error {
 		c.want = nativeText
 	}
 	if op == "call-other" {
-		return c.post(fmt.Sprintf(`{"jsonrpc":"2.0","id":%d,"method":"tools/call","params":{"name":%q,"arguments":{"text":"hello %[1]d"}}}`, c.n, c.tool), true)
+		return c.post(fmt.Sprintf(`{"jsonrpc":"2.0","id":%d,"method":"tools/call","params":{"name":%q,"arguments":{"text":"%s %[1]d"}}}`, c.n, c.tool, argumentText(c.n)), true)
 	}
 	if op == "call-found" {
-		return c.post(fmt.Sprintf(`{"jsonrpc":"2.0","id":%d,"method":"tools/call","params":{"name":"call_tool","arguments":{"tool_name":%q,"tool_arguments":{"text":"hello"}}}}`, c.n, c.tool), true)
+		return c.post(fmt.Sprintf(`{"jsonrpc":"2.0","id":%d,"method":"tools/call","params":{"name":"call_tool","arguments":{"tool_name":%q,"tool_arguments":{"text":%q}}}}`, c.n, c.tool, argumentText(c.n)), true)
 	}
-	return c.post(fmt.Sprintf(`{"jsonrpc":"2.0","id":%d,"method":"tools/call","params":{"name":%q,"arguments":{"text":"hello"}}}`, c.n, c.tool), true)
+	return c.post(fmt.Sprintf(`{"jsonrpc":"2.0","id":%d,"method":"tools/call","params":{"name":%q,"arguments":{"text":%q}}}`, c.n, c.tool, argumentText(c.n)), true)
 }
+
+// argumentText returns the argument of call number n. Consecutive calls have different lengths, as real
+// calls do. There are 16 texts, so that a cache can hold all of them.
+func argumentText(n int) string { return nativeText[:4+n*7%16*4] }
 
 func (c *frontCaller) initialize() error {
 	c.n++

@@ -68,7 +68,7 @@ var core = []benchmark{
 }
 
 // alone are those of no group: `make outage`, `make bench-search`, `make bench-apply`, `make bench-moved`, `make soak`, `bin/bench firewall` as root, `bin/bench numbers -before BINARY`, `bin/bench console`.
-var alone = []benchmark{{"outage", benchOutage}, {"search", benchSearch}, {"rest-call", benchRESTCall}, {"balance", benchBalance}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}, {"sandbox", benchSandbox}, {"moved", benchMoved}, {"config-apply", benchConfigApply}, {"soak", benchSoak}}
+var alone = []benchmark{{"outage", benchOutage}, {"search", benchSearch}, {"rest-call", benchRESTCall}, {"balance", benchBalance}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}, {"sandbox", benchSandbox}, {"moved", benchMoved}, {"config-apply", benchConfigApply}, {"soak", benchSoak}, {"scale", benchScale}, {"idle", benchIdle}}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -115,7 +115,7 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&o.conns, "conns", 12, "connections of the load, spread over the nodes")
 	flags.StringVar(&o.binary, "mcpraft", "bin/mcpraft", "the binary to measure")
 	flags.IntVar(&o.pipes, "pipes", 8, "pipe-…: connections")
-	flags.StringVar(&o.setting, "setting", "", "pipe-…: only tcp, tls, websocket or governed; fan-out: only tcp or streams")
+	flags.StringVar(&o.setting, "setting", "", "pipe-…: only tcp, tls, websocket or governed; fan-out: only tcp or streams; scale: only this case")
 	flags.IntVar(&o.kills, "kills", 30, "failover: how often the leader is killed")
 	flags.StringVar(&o.before, "before", "", "tools-call-before, guardrails, tasks, numbers, traces, cache, production: the binary to compare with; traces, production: optional")
 	flags.StringVar(&o.vmcp, "vmcp", "", "tools-call: the vmcp of ToolHive; empty: found in PATH, or left out")
@@ -124,7 +124,7 @@ func run(ctx context.Context, args []string) error {
 	flags.StringVar(&o.cases, "cases", productionCaseNames(), "production: the cases to measure")
 	flags.StringVar(&o.peers, "peers", "nginx,haproxy", "production: the proxies to compare with; empty: none")
 	flags.StringVar(&o.python, "python", "", "production: a Python interpreter that has the mcp package; empty: python-sdk is skipped")
-	flags.StringVar(&o.profile, "profile", "", "production, config-apply, soak: save profiles of the nodes in this directory")
+	flags.StringVar(&o.profile, "profile", "", "production, config-apply, scale, soak: save profiles of the nodes in this directory")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}

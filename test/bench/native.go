@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 // The native upstream is an MCP server that does nothing and takes no time for
@@ -49,7 +50,7 @@ func runNative(ctx context.Context, args []string) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	n.list = listResult(*tools)
+	n.list, n.longerList, n.grown = listResult(*tools), listResult(*tools+1), new(atomic.Bool)
 	n.call = strings.Replace(callResult, "0", strings.Repeat("0", 1+max(0, *size-len(callResult))), 1)
 	if *text != "" {
 		n.call = logResult(*size, *text == "secret")
@@ -94,11 +95,24 @@ type native struct {
 	sse  bool   // calls are answered by an event stream
 	list string // result of tools/list
 	call string // result of tools/call
+
+	longerList string
+	grown      *atomic.Bool
 }
+
+// After a request to growPath, the server at growingPath has one more tool.
+const growPath, growingPath = "/grow", "/growing"
 
 func (n *native) serve(nc net.Conn) error {
 	var out []byte
 	return readRequests(nc, func(method, target string, body []byte) error {
+		n := n
+		switch {
+		case target == growPath:
+			n.grown.Store(true)
+		case target == growingPath && n.grown.Load():
+			n = &native{list: n.longerList, call: n.call}
+		}
 		if strings.HasPrefix(target, "/echo?") { // see echoOperation
 			out = fmt.Appendf(out[:0], "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(n.call), n.call)
 		} else {

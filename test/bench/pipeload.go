@@ -58,7 +58,7 @@ var workloads = map[string]workload{
 	"call-modern": {method: mcp.ToolsCall, modern: true, write: find(modernMeta)},
 	"upstream": {method: mcp.ToolsCall, write: func(to []byte, n int) []byte {
 		to = append(request(to, n), `"tools/call","params":{"name":"echo","arguments":{"text":"message `...)
-		return append(number(to, n), `"}}}`...)
+		return append(number(append(to, argumentText(n)...), n), `"}}}`...)
 	}},
 }
 

@@ -22,6 +22,7 @@ type productionCase struct {
 	plain    bool   // no TLS on either side
 	http2    bool   // between the client and the proxy
 	memory   bool   // report the growth of resident memory
+	python   bool   // the callers identify as the Python SDK, which needs early headers, and not as Node.js
 	company  bool   // mcpraft is the cluster of withCompany instead of one node with JWTs
 
 	// The upstream takes a uniformly distributed time in this range for each call.
@@ -47,11 +48,22 @@ var productionCases = []productionCase{
 		minDelay: 50 * time.Millisecond, maxDelay: 200 * time.Millisecond,
 	},
 	{
+		name: "slow-python", response: responsePy, size: 4 << 10, callers: 1000, python: true,
+		minDelay: 50 * time.Millisecond, maxDelay: 200 * time.Millisecond,
+	},
+	{
 		name: "in-flight", response: responseTS, size: 4 << 10, callers: 5000, memory: true,
 		minDelay: time.Second, maxDelay: 1900 * time.Millisecond,
 	},
 	{name: "company", response: responsePy, size: 4 << 10, callers: 32, company: true},
 	{name: "python-sdk", response: responseSDK, size: 4 << 10, callers: 32},
+}
+
+func (c productionCase) userAgent() string {
+	if c.python {
+		return "python-httpx/0.28.1"
+	}
+	return "node"
 }
 
 func (c productionCase) String() string {
@@ -61,7 +73,7 @@ func (c productionCase) String() string {
 	} else if c.http2 {
 		transport = "HTTP/2 from the client, TLS 1.3 on both sides"
 	}
-	text := fmt.Sprintf("%s, %s, %d KB results", transport, c.response, c.size>>10)
+	text := fmt.Sprintf("%s, User-Agent %s, %s, %d KB results", transport, c.userAgent(), c.response, c.size>>10)
 	if c.maxDelay > 0 {
 		text += fmt.Sprintf(" after %v to %v", c.minDelay, c.maxDelay)
 	}
@@ -216,12 +228,14 @@ type ProductionFigures struct {
 	Connections float64 `json:"upstream_conns_per_call"`
 	Peak        float64 `json:"peak_in_flight,omitempty"` // at the upstream
 	GrownKiB    float64 `json:"kib_per_call,omitempty"`
+	Allocations float64 `json:"allocations_per_call,omitempty"` // including background work
 }
 
 // line summarizes the rounds of one proxy. nginx is empty if nginx was not measured.
 func (r productionRun) line(p proxy, samples, nginx []sample) line {
 	figures := &ProductionFigures{
 		Connections: math.Round(median(samples, connectionsPerCall)*1e4) / 1e4,
+		Allocations: math.Round(median(samples, func(s sample) float64 { return s.Mallocs / float64(max(s.Done, 1)) })),
 		Peak:        median(samples, func(s sample) float64 { return float64(s.Upstream.Peak) }),
 		GrownKiB:    round(median(samples, func(s sample) float64 { return s.GrownKiB })),
 	}

@@ -46,8 +46,8 @@ type http1Conn struct {
 	out  []byte
 }
 
-func newHTTP1Conn(nc net.Conn, host, token string) *http1Conn {
-	head := fmt.Sprintf("POST /mcp HTTP/1.1\r\nHost: %s\r\nContent-Type: application/json\r\nAccept: %s\r\nAuthorization: Bearer %s\r\n", host, clientAccept, token)
+func newHTTP1Conn(nc net.Conn, host, token, agent string) *http1Conn {
+	head := fmt.Sprintf("POST /mcp HTTP/1.1\r\nHost: %s\r\nContent-Type: application/json\r\nAccept: %s\r\nAuthorization: Bearer %s\r\nUser-Agent: %s\r\n", host, clientAccept, token, agent)
 	return &http1Conn{Conn: nc, r: bufio.NewReaderSize(nc, clientReadBuffer), head: head}
 }
 
@@ -85,7 +85,7 @@ type http2Conn struct {
 	received uint32              // bytes since the last update of the connection's window
 }
 
-func newHTTP2Conn(nc net.Conn, host, token string) *http2Conn {
+func newHTTP2Conn(nc net.Conn, host, token, agent string) *http2Conn {
 	c := &http2Conn{Conn: nc, w: bufio.NewWriter(nc), stream: 1, fields: []hpack.HeaderField{
 		{Name: ":method", Value: "POST"},
 		{Name: ":scheme", Value: "https"},
@@ -94,6 +94,7 @@ func newHTTP2Conn(nc net.Conn, host, token string) *http2Conn {
 		{Name: "content-type", Value: "application/json"},
 		{Name: "accept", Value: clientAccept},
 		{Name: "authorization", Value: "Bearer " + token},
+		{Name: "user-agent", Value: agent},
 	}}
 	c.encoder = hpack.NewEncoder(&c.block)
 	c.framer = http2.NewFramer(c.w, bufio.NewReaderSize(nc, clientReadBuffer))

@@ -151,24 +151,48 @@ func (l productionLoad) run(ctx context.Context, callers []*productionCaller, wa
 		upstream, err = l.upstreamStats(ctx, config, from, to)
 		return err
 	})
+	mallocs := make([]float64, len(l.Admins))
+	for node := range l.Admins {
+		observers.Go(func() (err error) {
+			mallocs[node], err = l.mallocs(ctx, node, from, to)
+			return err
+		})
+	}
 	if l.Profile != "" {
 		for node := range l.Admins {
 			observers.Go(func() error { return l.profile(ctx, node, from) })
 		}
 	}
 	sleepUntil(ctx, from)
-	from = time.Now()
+	began := time.Now()
 	measuring.Store(true)
-	cpu := used(ctx, append(strings.Split(l.PIDs, ","), thisProcess), from, to)
+	cpu := used(ctx, append(strings.Split(l.PIDs, ","), thisProcess), began, to)
 	measuring.Store(false)
-	elapsed := time.Since(from)
+	elapsed := time.Since(began)
 	err := observers.Wait() // the heap profile must show the calls in flight
 	stopped.Store(true)
 	running.Wait()
 
 	s := merge(results, elapsed)
 	s.CPU, s.Upstream, s.Rejected = cpu, upstream, int(rejected.Load())
+	for _, n := range mallocs {
+		s.Mallocs += n
+	}
 	return s, errors.Join(err, ctx.Err())
+}
+
+// mallocs returns the number of objects that a node allocates between two points in time.
+func (l productionLoad) mallocs(ctx context.Context, node int, from, to time.Time) (n float64, err error) {
+	const series = "go_memstats_mallocs_total"
+	for _, at := range []time.Time{from, to} {
+		sleepUntil(ctx, at)
+		m, err := (&cluster{admins: l.Admins}).metrics(node, series)
+		if err != nil {
+			return 0, err
+		}
+		n = m[series] - n
+	}
+	return n, nil
 }
 
 // upstreamStats returns the connections that the upstream accepts between two points in time, and
@@ -275,7 +299,7 @@ func (c *productionCaller) initialize() error {
 
 func (c *productionCaller) call() error {
 	c.id++
-	c.request = fmt.Appendf(c.request[:0], `{"jsonrpc":"2.0","id":%d,"method":"tools/call","params":{"name":"%s","arguments":{"text":"hello"}}}`, c.id, c.tool)
+	c.request = fmt.Appendf(c.request[:0], `{"jsonrpc":"2.0","id":%d,"method":"tools/call","params":{"name":"%s","arguments":{"text":"%s"}}}`, c.id, c.tool, argumentText(c.id))
 	if err := c.post(); err != nil {
 		return err
 	}
@@ -307,7 +331,7 @@ func dialProxy(c productionCase, addr, token string, config *tls.Config) (client
 		if err != nil {
 			return nil, err
 		}
-		return newHTTP1Conn(nc, addr, token), nil
+		return newHTTP1Conn(nc, addr, token, c.userAgent()), nil
 	}
 	config = config.Clone()
 	if config.NextProtos = []string{"http/1.1"}; c.http2 {
@@ -318,7 +342,7 @@ func dialProxy(c productionCase, addr, token string, config *tls.Config) (client
 		return nil, err
 	}
 	if c.http2 {
-		return newHTTP2Conn(nc, addr, token), nil
+		return newHTTP2Conn(nc, addr, token, c.userAgent()), nil
 	}
-	return newHTTP1Conn(nc, addr, token), nil
+	return newHTTP1Conn(nc, addr, token, c.userAgent()), nil
 }

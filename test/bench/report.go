@@ -79,6 +79,7 @@ type sample struct {
 
 	// Only `bench production` measures these.
 	Rejected int           `json:"rejected,omitempty"` // of Failed
+	Mallocs  float64       `json:"mallocs,omitempty"`  // of all nodes
 	Upstream upstreamStats `json:"upstream,omitzero"`
 	GrownKiB float64       `json:"-"` // resident memory of the proxy, per caller
 }
