@@ -47,7 +47,7 @@ type Gateway struct {
 	MaxRequestSize int           // bytes per client message; 0 means front.MaxBody
 	IdleTimeout    time.Duration // of HTTP connections to the MCP and admin ports; 0 means front.DefaultIdleTimeout
 
-	StreamAfter    time.Duration              // delay before a response becomes an event stream; 0 means router.DefaultStreamAfter
+	StreamAfter    time.Duration              // delay before a response becomes an event stream; 0 depends on the client
 	RequestTimeout time.Duration              // per upstream request; 0 means upstream.DefaultTimeout
 	AllowPrivate   bool                       // allows upstreams at private and loopback addresses
 	DNSServer      string                     // IP:PORT that resolves the replicas of upstreams; "" means the system's servers

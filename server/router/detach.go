@@ -142,7 +142,7 @@ func (b *backgroundCall) open() (context.Context, upstream.Sink, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.waiting != nil {
-		b.waiting.openAt(b.to.Received().Add(b.r.streamAfter))
+		b.waiting.openAt(b.to.Received().Add(b.r.streamDelay(b.q)))
 		if b.silence == nil && b.draft != nil && b.r.promoteAfter > 0 && !b.awaitsLogin.Load() {
 			b.silence = time.AfterFunc(b.r.promoteAfter, b.promoteIfSilent)
 		}

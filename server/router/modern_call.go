@@ -130,6 +130,7 @@ func (c *modernCall) call() (answer *mcp.Message, err error) {
 	case c.tasks || c.detachable:
 		answer, err = c.runInBackground()
 	default:
+		c.caller.QuietFor = c.r.streamDelay(c.q)
 		answer, err = c.run(nil)
 	}
 	if h, ok := door.HeldOf(err); ok {
@@ -167,7 +168,7 @@ func withoutOwnReplies(to *door.Target) *door.Target {
 
 // open starts the timer only now, so that a rate limit is still reported with its HTTP status.
 func (c *modernCall) open() (context.Context, upstream.Sink, error) {
-	c.openAt(c.to.Received().Add(c.r.streamAfter))
+	c.openAt(c.to.Received().Add(c.r.streamDelay(c.q)))
 	return c.ctx, c, nil
 }
 

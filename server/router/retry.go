@@ -80,7 +80,7 @@ func (c *modernCall) retry(ctx context.Context, text string) (*mcp.Message, erro
 		return nil, c.to.Reject(err)
 	}
 	continues(c.m, c.to)
-	c.openAt(c.to.Received().Add(r.streamAfter))
+	c.openAt(c.to.Received().Add(r.streamDelay(c.q)))
 	x := &round{modernCall: c, live: live, state: state, responses: make(map[record.ID][][]byte)}
 	x.state.Open = nil
 	for _, in := range state.Open {

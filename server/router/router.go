@@ -47,7 +47,7 @@ type Config struct {
 	Mark func() []byte
 
 	// StreamAfter is how long an upstream may take before the response becomes an event stream.
-	// Zero means DefaultStreamAfter.
+	// Zero means DefaultStreamAfter, or 2 s for Node.js clients.
 	StreamAfter time.Duration
 
 	// ApprovalHold is how long a call waits for its approval. Zero means ApprovalHoldDefault.
@@ -81,11 +81,6 @@ type Config struct {
 // TaskStorage holds the node that tasks are stored through, and their limits.
 type TaskStorage = task.Config
 
-// DefaultStreamAfter is the default of Config.StreamAfter. It is short because the Python SDK
-// closes the whole client if a connection breaks before the response headers arrive. If it breaks
-// later, only that call fails.
-const DefaultStreamAfter = 50 * time.Millisecond
-
 // A Router is the exchange.Handler of a node. It is safe for concurrent use.
 type Router struct {
 	sessions *session.Sessions
@@ -97,7 +92,7 @@ type Router struct {
 	mark     func() []byte
 	log      *slog.Logger
 
-	streamAfter  time.Duration
+	streamAfter  time.Duration // see streamDelay
 	approvalHold time.Duration
 	appNames     bool
 	portalURL    string
@@ -157,7 +152,7 @@ func New(c Config) *Router {
 		gate: c.Gate, readmit: c.Readmit, disconnected: c.Disconnected, handoffs: c.Handoffs,
 		inFlight: inFlight{changed: make(chan struct{}, 1), calls: make(map[*watchedCall]struct{})},
 		sessions: c.Sessions, door: c.Door, catalog: c.Catalog, access: c.Access, mark: c.Mark, log: c.Logger,
-		streamAfter:  cmp.Or(c.StreamAfter, DefaultStreamAfter),
+		streamAfter:  c.StreamAfter,
 		approvalHold: cmp.Or(c.ApprovalHold, ApprovalHoldDefault),
 		appNames:     !c.NoAppNames,
 		portalURL:    c.PortalURL,

@@ -118,14 +118,13 @@ func (s *Sessions) awaitCalls(ctx context.Context, calm time.Duration) {
 // abandonCalls ends all calls in flight. A call that has a record and a resumable stream is left
 // for another node to take over.
 func (s *Sessions) abandonCalls(ctx context.Context) {
-	s.putCalls(ctx, true)
-	var calls []*Call
-	s.eachHub(func(h *hub) {
-		for _, c := range h.calls {
-			calls = append(calls, c)
+	for _, c := range s.openCalls() {
+		if c.ids && !c.resumable() && s.records.tracks(c) { // its client needs an event ID to resume from
+			c.switchToStream()
 		}
-	})
-	for _, c := range calls {
+	}
+	s.putCalls(ctx, true)
+	for _, c := range s.openCalls() {
 		if !s.records.has(c) || !c.resumable() {
 			c.cancel(errAbandoned())
 			continue
@@ -133,6 +132,22 @@ func (s *Sessions) abandonCalls(ctx context.Context) {
 		c.disconnect(exchange.MinRetry)
 		c.cancel(HandedOver{})
 	}
+}
+
+func (s *Sessions) openCalls() (calls []*Call) {
+	s.eachHub(func(h *hub) {
+		for _, c := range h.calls {
+			calls = append(calls, c)
+		}
+	})
+	return calls
+}
+
+// tracks reports whether the upstream of c can resume it.
+func (r *callRecords) tracks(c *Call) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return c.writes.tracked
 }
 
 // has reports whether the current state of c has been written to its call record.

@@ -27,6 +27,7 @@ var lossStories = []clusterStory{
 	{"the owner's death ends a resumed stream as well", ownerDiesUnderReader},
 	{"an owner out of reach for a moment is waited for", ownerComesBack},
 	{"a node that is drained sends GET streams elsewhere", drainMovesListeners},
+	{"a call without a stream is handed over too", drainStartsLateStreams},
 	{"a node that is drained leaves its calls and answers to others", drainHandsOver},
 	{"a call goes on elsewhere while the node that left it still runs", leftCallGoesOn},
 	{"a client that does not read keeps no answers of others on a node that is drained", drainDoesNotWaitForReaders},
@@ -464,6 +465,33 @@ func drainHandsOver(t *testing.T, w *world) {
 	}})
 	if m := got.messages(); err != nil || at != upstreamAt("e3") || len(m) != 1 || m[0].Err() != nil {
 		t.Errorf("the call went on at %+v with %d messages, %v", at, len(m), err)
+	}
+}
+
+func drainStartsLateStreams(t *testing.T, w *world) {
+	a, b := w.node("a"), w.node("b")
+	id, client := a.begin(alice, mcp.V20251125), new(wire)
+	c, err := a.OpenCall(w.ctx, a.get(id, alice), call1, client, CallOptions{StreamAt: time.Now().Add(time.Minute)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Reached(upstreamAt("e1"))
+	go func() {
+		<-c.Context().Done()
+		c.Finish(nil)
+	}()
+	limited, cancel := context.WithTimeout(w.ctx, time.Second)
+	defer cancel()
+	a.Drain(limited)
+	if client.lastID() == "" {
+		t.Fatal("the client has no event ID")
+	}
+	got := new(wire)
+	err = b.Listen(w.ctx, b.get(id, alice), got, ListenOptions{LastEventID: client.lastID(), Resume: func(c *Call, _ ResumePoint) (*mcp.Message, error) {
+		return answerTo(c.Request()), nil
+	}})
+	if m := got.messages(); err != nil || len(m) != 1 || m[0].Err() != nil {
+		t.Errorf("the client got %d messages, and the stream ended with %v", len(m), err)
 	}
 }
 

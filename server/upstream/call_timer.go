@@ -23,10 +23,11 @@ type callTimer struct {
 	paused int
 }
 
-func startCallTimer(ctx context.Context, timeout, longest time.Duration) (context.Context, *callTimer) {
+// startCallTimer starts the timer of a call that has already waited for the given time.
+func startCallTimer(ctx context.Context, timeout, longest, waited time.Duration) (context.Context, *callTimer) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	c := &callTimer{cancel: cancel, timeout: timeout, deadline: time.Now().Add(max(longest, timeout))}
-	c.timer = time.AfterFunc(timeout, func() { cancel(errTimeout) })
+	c := &callTimer{cancel: cancel, timeout: timeout, deadline: time.Now().Add(max(longest, timeout) - waited)}
+	c.timer = time.AfterFunc(timeout-waited, func() { cancel(errTimeout) })
 	return ctx, c
 }
 

@@ -131,6 +131,9 @@ func (up *upstream) deliver(ctx context.Context, d *delivery, await Await) (repl
 			return nil, d.pending.abort(err)
 		}
 	}
+	if reply = d.pending.awaitSilent(ctx); reply != nil {
+		return reply, nil
+	}
 	switch {
 	case d.bound():
 		if reply, err = up.callInstance(ctx, d); err != nil && fault.Of(err).Retryable() && !concernsTask(d.message) {

@@ -17,9 +17,17 @@ import (
 // are sent before any state for waiting is set up, because that setup costs more than the rest of
 // the call. Any other response stays unread on its connection, and callLocal continues from there.
 
-// fastWait is how long a call waits on the fast path. The client receives nothing during that
-// time, so it must not exceed the delay after which the router opens an event stream.
-const fastWait = 50 * time.Millisecond
+const (
+	// fastWait is how long a call waits before it has any state for waiting, unless Caller.QuietFor is longer.
+	fastWait = 50 * time.Millisecond
+
+	// maxFastWait limits that wait, which nothing can interrupt. It is shorter than the delays after which
+	// a revocation takes effect, a draining node stops, and a session can be evicted.
+	maxFastWait = 250 * time.Millisecond
+
+	// silentWait is how long a call without any response can still use the fast parser. See awaitSilent.
+	silentWait = 2 * time.Second
+)
 
 // canceledContext is an already canceled context, for operations that must not wait.
 var canceledContext = func() context.Context {
@@ -38,15 +46,47 @@ func (p *path) tryFast(ctx context.Context, d *delivery) *mcp.Message {
 		p.release(ctx)
 		return nil
 	}
-	sent.site.replica.addLoad(1)
-	result := sent.fastResult()
-	sent.site.replica.addLoad(-1)
+	return sent.tryFinish(ctx)
+}
+
+// tryFinish returns the result of a sent call if it arrives before c.fastUntil, complete and with no
+// preceding message. Otherwise it consumes nothing, makes c the pending call and returns nil.
+func (c *call) tryFinish(ctx context.Context) (result *mcp.Message) {
+	d := c.delivery
+	c.site.replica.addLoad(1)
+	if ch := c.path.channel(); ch != nil {
+		result = ch.mux.AwaitFast(c.id, c.inbox)
+	} else if res, ok := c.conn.Peek(); ok {
+		result = c.consume(res)
+	}
+	c.site.replica.addLoad(-1)
 	if result == nil {
-		d.pending = sent
+		d.pending = c
 		return nil
 	}
-	sent.finishFast(ctx, result)
-	return p.applyResult(&d.caller, d.message, result).WithID(d.message.ID())
+	c.finishFast(ctx, result)
+	if c.isREST() {
+		return result
+	}
+	if result = c.path.applyResult(&d.caller, d.message, result); c.conn != nil { // soleMessage has made a copy
+		return result.TakeID(d.message.ID())
+	}
+	return result.WithID(d.message.ID())
+}
+
+// awaitSilent is like tryFinish for a pending call that has had no response until c.fastUntil. The end of
+// ctx interrupts it. c can be nil.
+func (c *call) awaitSilent(ctx context.Context) *mcp.Message {
+	if c == nil || c.conn == nil || c.mayGetProgressOnGET() || time.Now().Before(c.fastUntil) {
+		return nil
+	}
+	c.site.replica.addLoad(1)
+	complete := c.conn.AwaitWhole(ctx, c.sentAt.Add(min(c.timeout, silentWait)))
+	c.site.replica.addLoad(-1)
+	if !complete {
+		return nil
+	}
+	return c.tryFinish(ctx)
 }
 
 // finishFast records a call whose result has arrived on the fast path, and releases its slot.
@@ -115,22 +155,26 @@ func (p *path) sendFast(ctx context.Context, d *delivery) *call {
 	return nil
 }
 
-// start writes r on an idle connection, if there is one, and sets c.conn.
+// start writes r on an idle connection, if there is one, and sets c.conn. It waits for the first byte of
+// the response until c.fastUntil.
 func (c *call) start(client *httpclient.Client, r *httpclient.Request) {
-	if c.conn = client.Start(r, c.sentAt.Add(fastWait)); c.conn != nil {
+	wait := fastWait
+	if !c.mayGetProgressOnGET() { // only the slow path relays that progress
+		wait = max(wait, min(c.delivery.caller.QuietFor, maxFastWait, c.timeout))
+	}
+	c.fastUntil = c.sentAt.Add(wait)
+	c.site.replica.addLoad(1)
+	defer c.site.replica.addLoad(-1)
+	if c.conn = client.Start(r, c.fastUntil); c.conn != nil {
 		c.recordWrite(nil)
 	}
 }
 
-// fastResult returns the result if it arrives in time, complete and with no preceding message.
-// Otherwise it consumes nothing and returns nil.
-func (c *call) fastResult() *mcp.Message {
-	if ch := c.path.channel(); ch != nil {
-		return ch.mux.AwaitFast(c.id, c.inbox)
-	}
-	res, ok := c.conn.Peek()
-	if !ok {
-		return nil
+// consume returns the result in res and releases the connection. It consumes nothing and returns nil if
+// res has anything else.
+func (c *call) consume(res httpclient.PeekedResponse) *mcp.Message {
+	if c.isREST() {
+		return c.consumeREST(res)
 	}
 	result, err := mcp.Parse(soleMessage(res.Body), mcp.FromUpstream)
 	if err != nil || result.Kind() != mcp.KindResult || !isResponseTo(result, c.id) {

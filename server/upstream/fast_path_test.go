@@ -296,3 +296,49 @@ func TestWhatComesBeforeAQuickAnswerIsHeard(t *testing.T) {
 		}
 	})
 }
+
+// TestASilentCallEndsOnTime runs in virtual time, so the durations are exact.
+func TestASilentCallEndsOnTime(t *testing.T) {
+	const timeout, ms = 2500 * time.Millisecond, time.Millisecond
+	withAndWithoutTLS(t, func(t *testing.T) {
+		pauses := 0
+		rawServerInBubble(t, func(_ int, id string) (string, func(net.Conn)) {
+			return strings.Repeat(pause, pauses) + jsonAnswer("", id, "{}"), nil
+		}, func(t *testing.T, s *rawServer) {
+			for _, test := range []struct {
+				quietFor, cancelAt time.Duration
+				pauses             int
+				awaited, ended     time.Duration
+				fails              bool
+			}{
+				{0, time.Hour, 1, 50 * ms, pauseTime, false},
+				{100 * ms, time.Hour, 1, 100 * ms, pauseTime, false},
+				{time.Minute, time.Hour, 2, 250 * ms, 2 * pauseTime, false},
+				{time.Minute, 10 * ms, 1, 250 * ms, 250 * ms, true},
+				{time.Minute, 600 * ms, 1, 250 * ms, 600 * ms, true},
+				{time.Minute, time.Hour, 3, 250 * ms, timeout, true},
+			} {
+				if pauses = 0; s.call() != nil {
+					t.Fatal("cannot open a connection")
+				}
+				pauses = test.pauses
+				caller, begun, awaited := plainUser("a"), time.Now(), time.Duration(0)
+				caller.QuietFor = test.quietFor
+				ctx, cancel := context.WithTimeout(t.Context(), test.cancelAt)
+				_, calls := s.counts()
+				_, err := s.ups.Call(t.Context(), "up", caller, mcp.Request("1", mcp.ToolsCall, []byte(`{"name":"echo"}`)), func() (context.Context, upstream.Sink, error) {
+					awaited = time.Since(begun)
+					return ctx, nil, nil
+				})
+				cancel()
+				if ended := time.Since(begun); awaited != test.awaited || ended != test.ended || (err != nil) != test.fails {
+					t.Errorf("%+v: awaited after %v, and ended after %v with %v", test, awaited, ended, err)
+				}
+				if _, now := s.counts(); now != calls+1 || s.ups.Stats()[0].InUse != 0 {
+					t.Errorf("%+v: sent %d times, with %d slots in use afterward", test, now-calls, s.ups.Stats()[0].InUse)
+				}
+				time.Sleep(3 * pauseTime)
+			}
+		}, func(c *upstream.Config) { c.Timeout = timeout })
+	})
+}

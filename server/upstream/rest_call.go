@@ -80,18 +80,17 @@ func (restTransport) tryFast(ctx context.Context, up *upstream, d *delivery) *mc
 		up.limiter.release()
 		return nil
 	}
-	out.site.replica.addLoad(1)
-	res, ok := out.conn.Peek()
-	out.site.replica.addLoad(-1)
-	if !ok {
-		d.pending = out
-		return nil
-	}
-	result := out.restAnswer(rest.Response{Status: http.StatusOK, Header: res.Header(), Body: res.Body})
-	out.conn.Consume(res, nil, nil)
-	up.secretRejections.reset()
-	out.site.recordSuccess()
-	out.finishFast(ctx, result)
+	return out.tryFinish(ctx)
+}
+
+func (c *call) isREST() bool { return c.rest.Request != nil }
+
+// consumeREST implements consume for a REST upstream.
+func (c *call) consumeREST(res httpclient.PeekedResponse) *mcp.Message {
+	result := c.restAnswer(rest.Response{Status: http.StatusOK, Header: res.Header(), Body: res.Body})
+	c.conn.Consume(res, nil, nil)
+	c.up.secretRejections.reset()
+	c.site.recordSuccess()
 	return result
 }
 

@@ -18,7 +18,7 @@ type transport interface {
 	// detectEra implements upstream.probe.
 	detectEra(ctx context.Context, up *upstream, known *era) (*era, error)
 
-	// tryFast sends d if that needs no wait, and returns the result if it arrives within fastWait. If it
+	// tryFast sends d if that needs no wait, and returns the result if it arrives promptly. If it
 	// has sent d and has no result, it sets d.pending.
 	tryFast(ctx context.Context, up *upstream, d *delivery) *mcp.Message
 

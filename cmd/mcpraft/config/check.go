@@ -29,6 +29,7 @@ func (l *loader) check() {
 	l.checkKeys()
 	l.checkFIPS()
 	l.checkAccess()
+	l.checkStreamAfter()
 	l.checkLimits()
 	l.checkGateway()
 	l.checkFirewall()

@@ -23,7 +23,7 @@ type MCP struct {
 	TrustedProxies      []string `yaml:"trusted_proxies" help:"Proxies in front of this listener and listen.admin, as addresses or ranges such as 10.1.0.0/16. The client address is the last address in X-Forwarded-For that is not a trusted proxy."`
 	SSE                 bool     `yaml:"sse" help:"Serve legacy clients over HTTP+SSE (protocol version 2024-11-05) at /sse and /servers/NAME/sse. Set it on every node, because their messages can arrive at any node."`
 	RequestTimeout      Duration `yaml:"request_timeout" min:"100ms" max:"1h" help:"Default time to wait for an upstream's response, unless the upstream sets a timeout. Progress notifications extend it."`
-	StreamAfter         Duration `yaml:"stream_after" min:"50ms" max:"5s" help:"How long a request may run before its response becomes an event stream, if the client accepts one. Python clients survive a node failure only after the stream has begun."`
+	StreamAfter         Duration `yaml:"stream_after" min:"0s" max:"5s" help:"How long a request may run before its response becomes an event stream, if the client accepts one. Python clients survive a node failure only after the stream has begun. At least 50ms. 0s: 2s for Node.js clients, and 50ms for all others."`
 	ApprovalHold        Duration `yaml:"approval_hold" min:"100ms" max:"10m" help:"How long a call waits for its approval before the client is asked to call again. Keep it below the request timeout of your clients, which is 60s in the TypeScript SDK."`
 	ApprovalConsole     string   `yaml:"approval_console" help:"URL of the console in links to approvals, such as https://mcpraft.example.org/console/. If empty, links lead to the portal at auth.public_url."`
 	RegistryNamespace   string   `yaml:"registry_namespace" help:"Namespace of listings in the Registry API, such as org.example. If empty, it is the reversed host name of auth.public_url, or local.mcpraft for an IP address."`
@@ -102,7 +102,6 @@ func (s *UpstreamSecret) setDefaults() { s.Header = "Authorization" }
 func defaultMCP() MCP {
 	return MCP{
 		RequestTimeout:      Duration(upstream.DefaultTimeout),
-		StreamAfter:         Duration(router.DefaultStreamAfter),
 		ApprovalHold:        Duration(router.ApprovalHoldDefault),
 		InputTimeout:        Duration(router.DefaultInputTimeout),
 		IdleTimeout:         Duration(front.DefaultIdleTimeout),
@@ -194,5 +193,11 @@ func (c *fileChecker) gateway() {
 		if err := checkPrivate(s.File); err != nil {
 			c.addProblem("upstreams.secrets."+name+".file", err)
 		}
+	}
+}
+
+func (l *loader) checkStreamAfter() {
+	if delay := l.config.MCP.StreamAfter; delay != 0 && delay.Std() < router.DefaultStreamAfter {
+		l.addProblem("mcp.stream_after", "use 50ms or more, or 0s for a delay that depends on the client", "%v is less than 50ms", delay)
 	}
 }

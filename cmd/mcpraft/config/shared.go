@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/settings"
+	"github.com/mcpraft/mcpraft/server/router"
 )
 
 // nodeKeys lists the keys and sections that are not compared between nodes. File paths are not compared
@@ -37,6 +39,7 @@ func (l *Loaded) Report(fromFile map[string]Command) settings.Report {
 	c.Upstreams.Commands = make(map[string]Command)
 	maps.Copy(c.Upstreams.Commands, fromFile)
 	maps.Copy(c.Upstreams.Commands, l.Config.Upstreams.Commands)
+	c.MCP.StreamAfter = cmp.Or(c.MCP.StreamAfter, Duration(router.DefaultStreamAfter)) // older releases report this default
 	r := settings.Report{Values: make(map[string]settings.Value), MayDiffer: c.Cluster.MayDiffer}
 	addShared(r.Values, "", reflect.ValueOf(c), redacted(reflect.ValueOf(c)))
 	return r

@@ -250,3 +250,14 @@ func TestPythonExampleInDocs(t *testing.T) {
 		t.Errorf("the example printed %q, want {'sum': 5}", got)
 	}
 }
+
+// TestPythonClientWithoutEarlyHeaders kills the client's node before the stream of a call has begun. That
+// can close the client, which is why it gets early headers by default.
+func TestPythonClientWithoutEarlyHeaders(t *testing.T) {
+	f := fixture.StartEarlyFailure(t, "mcp.stream_after=5s")
+	for _, library := range []string{"sdk1", "sdk2-legacy", "sdk2-modern"} {
+		t.Run(library, func(t *testing.T) {
+			f.Check(t, fixture.ScriptConnector(t, python(t, library), "-B", pythonFile(t, "client.py"), library), false)
+		})
+	}
+}

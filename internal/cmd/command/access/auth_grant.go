@@ -107,10 +107,8 @@ func newBlockCommand(a *cli.App) *cobra.Command {
 		Use:   "block SUBJECT…",
 		Short: "Block users or clients, regardless of their roles",
 		Long: `Block users or OAuth clients from MCP and the admin API, regardless of their roles and the access
-mode. Their open streams end within a second, and the calls on those streams return an error.
-A running call still returns its result if the client accepts only JSON, or if the call finishes
-within mcp.stream_after. Blocking a user also blocks the API tokens that were created for or by
-that user, and the tokens that those tokens created.`,
+mode. Their open streams and running calls end within a second. Blocking a user also blocks the API
+tokens that were created for or by that user, and the tokens that those tokens created.`,
 		Example: `  mcpraft auth block bob@example.org --reason 'laptop stolen'
   mcpraft auth block client:corp#old-agent --for 2d
   mcpraft auth unblock bob@example.org`,

@@ -3,10 +3,12 @@ package httpclient
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/mcpraft/mcpraft/server/upstream/internal/cookiejar"
 )
@@ -50,6 +52,18 @@ func (c *Conn) Peek() (res PeekedResponse, ok bool) {
 		return res, false
 	}
 	return PeekedResponse{Body: raw[head.size:], head: head, raw: raw}, true
+}
+
+// AwaitWhole extends the wait of Start until the deadline or the end of ctx, and reports whether Peek will
+// succeed.
+func (c *Conn) AwaitWhole(ctx context.Context, deadline time.Time) bool {
+	_ = c.socket.SetDeadline(deadline)
+	stop := context.AfterFunc(ctx, c.abort)
+	whole := c.awaitResponse() == nil // an error recurs on the next read
+	if whole {
+		_, whole = c.Peek()
+	}
+	return stop() && whole
 }
 
 // peek returns the next n bytes. It does not read if they cannot fit in the buffer, because bufio would
