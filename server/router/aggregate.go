@@ -30,6 +30,8 @@ func (e aggregate) name() string { return e.virtual }
 
 func (aggregate) joined() bool { return true }
 
+func (e aggregate) isVirtual() bool { return e.virtual != "" }
+
 func (e aggregate) visibility(now stateSnapshot) door.Sight {
 	return door.SightOf(now.rules, &e.q.Caller, e.virtual)
 }

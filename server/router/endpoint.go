@@ -24,6 +24,9 @@ type endpoint interface {
 	// joined reports whether clients use catalog names instead of upstream names.
 	joined() bool
 
+	// isVirtual reports whether the endpoint belongs to a virtual server.
+	isVirtual() bool
+
 	// visibility returns the client's visibility filter in the given snapshot.
 	visibility(now stateSnapshot) door.Sight
 

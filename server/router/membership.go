@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -12,6 +13,22 @@ type target struct {
 	alias  string
 	modern bool // the upstream sends only requested topics, and a stream cannot be extended
 	wanted []wantedSubject
+}
+
+// restrictTo removes the resources that the view of a virtual server does not include, and reports whether
+// that server includes anything of the upstream. A permission on a virtual server covers all upstreams, so
+// the caller's permissions do not exclude them.
+func (t *target) restrictTo(v *catalog.View) bool {
+	_, included := v.Slice(t.alias)
+	t.wanted = slices.DeleteFunc(t.wanted, func(w wantedSubject) bool {
+		if w.method != mcp.ResourceUpdated {
+			return false
+		}
+		reached := v.Reaches(t.alias, w.uri)
+		included = included || reached
+		return !reached
+	})
+	return included
 }
 
 // A wantedSubject is one subject that a client subscribes to.
@@ -52,12 +69,12 @@ func (s *subscription) membershipAt(alias string) *membership {
 }
 
 // reconcile updates the memberships of s to match the client's current targets, excluding upstreams
-// that the client is not allowed to use.
+// that the client is not allowed to use, and what its virtual server no longer includes.
 func (s *subscription) reconcile() {
-	sight := s.e.visibility(s.t.now())
+	k := s.e.viewAt(s.t.now())
 	var places []*membership
 	for _, to := range s.client.targets() {
-		if sight.Reaches(to.alias) {
+		if k.by.Reaches(to.alias) && (!s.e.isVirtual() || to.restrictTo(k.unfiltered)) {
 			places = append(places, s.reconcileAt(s.membershipAt(to.alias), to))
 		}
 	}
