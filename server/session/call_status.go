@@ -22,6 +22,9 @@ const (
 	cancelled                      // canceled, possibly before it arrived
 )
 
+// wholeSession is the request whose cancellation means that its session has ended. No request has that ID.
+const wholeSession mcp.ID = ""
+
 // callStatusTable is a lock-free hash table of the status of recent requests to this node, one word
 // per request. It exists because most calls finish before any other state is allocated for them. On
 // a collision the newer request takes the slot, except that a cancellation stays for cancelMemory.

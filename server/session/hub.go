@@ -81,6 +81,9 @@ func (s *Sessions) closeHub(session string, cause *fault.Error, calls bool) {
 	sh := s.shard(session)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+	if calls { // for the calls that have not been opened yet
+		s.callStatuses.update(session, wholeSession, func(callStatus) callStatus { return cancelled })
+	}
 	h := sh.hubs[session]
 	if h == nil {
 		return

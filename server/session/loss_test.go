@@ -27,6 +27,7 @@ var lossStories = []clusterStory{
 	{"the owner's death ends a resumed stream as well", ownerDiesUnderReader},
 	{"an owner out of reach for a moment is waited for", ownerComesBack},
 	{"a node that is drained sends GET streams elsewhere", drainMovesListeners},
+	{"a call that opens after its session has ended is canceled", lateCallOfEndedSession},
 	{"a call without a stream is handed over too", drainStartsLateStreams},
 	{"a node that is drained leaves its calls and answers to others", drainHandsOver},
 	{"a call goes on elsewhere while the node that left it still runs", leftCallGoesOn},
@@ -465,6 +466,25 @@ func drainHandsOver(t *testing.T, w *world) {
 	}})
 	if m := got.messages(); err != nil || at != upstreamAt("e3") || len(m) != 1 || m[0].Err() != nil {
 		t.Errorf("the call went on at %+v with %d messages, %v", at, len(m), err)
+	}
+}
+
+func lateCallOfEndedSession(t *testing.T, w *world) {
+	a, b := w.node("a"), w.node("b")
+	for _, ender := range []*testNode{a, b} {
+		id := a.begin(alice, mcp.V20251125)
+		live := a.get(id, alice)
+		a.Begin(live, call1)
+		if err := ender.End(w.ctx, ender.get(id, alice), nil); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(250 * time.Millisecond)
+		c, err := a.OpenCall(w.ctx, live, call1, new(wire), CallOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantKind(t, context.Cause(c.Context()), fault.NotFound, "the call")
+		c.Finish(nil)
 	}
 }
 
