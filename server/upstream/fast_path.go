@@ -22,7 +22,7 @@ const (
 	fastWait = 50 * time.Millisecond
 
 	// maxFastWait limits that wait, which nothing can interrupt. It is shorter than the delays after which
-	// a revocation takes effect, a draining node stops, and a session can be evicted.
+	// a revocation takes effect and a session can be evicted.
 	maxFastWait = 250 * time.Millisecond
 
 	// silentWait is how long a call without any response can still use the fast parser. See awaitSilent.
@@ -49,7 +49,7 @@ func (p *path) tryFast(ctx context.Context, d *delivery) *mcp.Message {
 	return sent.tryFinish(ctx)
 }
 
-// tryFinish returns the result of a sent call if it arrives before c.fastUntil, complete and with no
+// tryFinish returns the result of a sent call if it arrives within c.firstWait, complete and with no
 // preceding message. Otherwise it consumes nothing, makes c the pending call and returns nil.
 func (c *call) tryFinish(ctx context.Context) (result *mcp.Message) {
 	d := c.delivery
@@ -74,10 +74,10 @@ func (c *call) tryFinish(ctx context.Context) (result *mcp.Message) {
 	return result.WithID(d.message.ID())
 }
 
-// awaitSilent is like tryFinish for a pending call that has had no response until c.fastUntil. The end of
+// awaitSilent is like tryFinish for a pending call that has had no response for c.firstWait. The end of
 // ctx interrupts it. c can be nil.
 func (c *call) awaitSilent(ctx context.Context) *mcp.Message {
-	if c == nil || c.conn == nil || c.mayGetProgressOnGET() || time.Now().Before(c.fastUntil) {
+	if c == nil || c.conn == nil || c.mayGetProgressOnGET() || time.Since(c.sentAt) < c.firstWait() {
 		return nil
 	}
 	c.site.replica.addLoad(1)
@@ -155,17 +155,20 @@ func (p *path) sendFast(ctx context.Context, d *delivery) *call {
 	return nil
 }
 
-// start writes r on an idle connection, if there is one, and sets c.conn. It waits for the first byte of
-// the response until c.fastUntil.
-func (c *call) start(client *httpclient.Client, r *httpclient.Request) {
-	wait := fastWait
-	if !c.mayGetProgressOnGET() { // only the slow path relays that progress
-		wait = max(wait, min(c.delivery.caller.QuietFor, maxFastWait, c.timeout))
+// firstWait returns how long c waits on its connection before it has any state for waiting.
+func (c *call) firstWait() time.Duration {
+	if c.mayGetProgressOnGET() { // only the slow path relays that progress
+		return fastWait
 	}
-	c.fastUntil = c.sentAt.Add(wait)
+	return max(fastWait, min(c.delivery.caller.QuietFor, maxFastWait, c.timeout))
+}
+
+// start writes r on an idle connection, if there is one, and sets c.conn. It waits for the first byte of
+// the response for c.firstWait.
+func (c *call) start(client *httpclient.Client, r *httpclient.Request) {
 	c.site.replica.addLoad(1)
 	defer c.site.replica.addLoad(-1)
-	if c.conn = client.Start(r, c.fastUntil); c.conn != nil {
+	if c.conn = client.Start(r, c.sentAt.Add(c.firstWait())); c.conn != nil {
 		c.recordWrite(nil)
 	}
 }
@@ -198,7 +201,8 @@ func soleMessage(body []byte) []byte {
 	return nil
 }
 
-// abort abandons a call that was sent but cannot be awaited because of err.
+// abort abandons a call that was sent but cannot be awaited because of err, which is of the kind Unavailable
+// if the node is stopping.
 func (c *call) abort(err error) error {
 	if c == nil {
 		return err
@@ -212,6 +216,10 @@ func (c *call) abort(err error) error {
 	c.sendCancellation(context.Background(), err)
 	c.path.release(context.Background())
 	c.up.limiter.release()
+	if fault.Of(err) == fault.Unavailable {
+		return fault.New(fault.OutcomeUnknown, "this node is stopping and has not received a response: the call may have been executed: %w", mcp.ErrNodeLost).
+			WithHint("check whether it took effect before you retry")
+	}
 	return c.up.recordOutcome(fault.New(fault.OutcomeUnknown, "the call was sent to upstream %q, but the gateway cannot wait for the response: %v", c.up.rec.Alias, err).
 		WithDetail(cause.Detail, cause.Overloaded).
 		WithHint("the call may have been executed").WithDetail("upstream", c.up.rec.Alias))

@@ -342,3 +342,16 @@ func TestASilentCallEndsOnTime(t *testing.T) {
 		}, func(c *upstream.Config) { c.Timeout = timeout })
 	})
 }
+
+func TestACallThatAStoppingNodeCannotAwaitIsLost(t *testing.T) {
+	wait := ""
+	rawServerInBubble(t, func(_ int, id string) (string, func(net.Conn)) { return wait + jsonAnswer("", id, "{}"), nil }, func(t *testing.T, s *rawServer) {
+		wait = pause
+		_, err := s.callAwaiting(func() (context.Context, upstream.Sink, error) {
+			return nil, nil, fault.New(fault.Unavailable, "this node is stopping")
+		})
+		if fault.Of(err) != fault.OutcomeUnknown || !errors.Is(err, mcp.ErrNodeLost) {
+			t.Errorf("the call ends with %v", err)
+		}
+	})
+}
