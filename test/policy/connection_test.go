@@ -211,6 +211,9 @@ func (c *connection) roundTrip(ctx context.Context, method, body, lastEvent stri
 			r.Header.Set(name, value)
 		}
 	}
+	if c.nodeJS {
+		r.Header.Set("User-Agent", "node")
+	}
 	response, err := c.do(r)
 	if err != nil {
 		if isReply := method == http.MethodPost && sent.Method == ""; isReply && sleep(ctx, time.Second) { // the node is down

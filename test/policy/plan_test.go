@@ -48,6 +48,7 @@ type plan struct {
 	transport   string
 	endpoint    endpoint
 	home        int  // index of the client's first node
+	nodeJS      bool // the client identifies as Node.js, so its event streams start late
 	balanced    bool // each HTTP request goes to the next node
 	server      serverKind
 	sessionLoss rejection
@@ -121,6 +122,7 @@ func (p *plan) pickCall(c *chooser) {
 func (p *plan) pickRoute(c *chooser) {
 	own := pick(c, "runs in its client", chance(20), func(yes bool) bool { return !yes || p.fitsClientProcess() })
 	p.client = pick(c, "client", clientKinds, func(k clientKind) bool { return k.forms || p.rounds.forms == 0 && !p.has(confirm) })
+	p.nodeJS = pick(c, "Node.js", chance(40))
 	p.habit = pick(c, "habit", habits, func(h habit) bool {
 		return (!h.givesUp || p.once || p.has(approve) && !h.cancels) && (h.firstPoll == 0 || p.client.tasks)
 	})
