@@ -76,6 +76,9 @@ type Act struct {
 	On  record.Pattern // the target: a single item, by its name at the upstream
 	Via string         // virtual server that the client uses; "" if none
 
+	// ListedAs, if not empty, is the name of a tool at /mcp. It replaces the name in the current catalog.
+	ListedAs string
+
 	Facts // inputs to role conditions
 
 	Role string // set by Judge to the role that allowed the request; "" if none was needed
@@ -238,7 +241,11 @@ func permissionFor(what record.PatternKind) string {
 func (p *part) names(a *Act) bool {
 	item := a.On
 	if item.What == record.PatternTool && len(p.allow.tools)+len(p.on.tools)+len(p.deny.tools) > 0 {
-		t := a.listed.Tool(item.Server, item.Name)
+		lookup := a.listed
+		if a.ListedAs != "" {
+			lookup = func(string, string) string { return a.ListedAs }
+		}
+		t := lookup.Tool(item.Server, item.Name)
 		return p.allow.hasTool(item.Name, t, record.Pattern.MatchTool) && p.on.hasTool(item.Name, t, record.Pattern.MatchTool) &&
 			!p.deny.hasTool(item.Name, t, record.Pattern.CoversTool)
 	}

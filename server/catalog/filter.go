@@ -114,6 +114,9 @@ func (c *filteredSlices) get(s *Slice, common Sight) (visible *Slice, created bo
 	if visible, ok := c.bySight[common]; ok {
 		return visible, false
 	}
+	if visible = s.seenBy(common); visible == nil { // cheap, and would evict useful results
+		return nil, false
+	}
 	if c.bySight == nil {
 		c.bySight = make(map[Sight]*Slice)
 	}
@@ -123,9 +126,8 @@ func (c *filteredSlices) get(s *Slice, common Sight) (visible *Slice, created bo
 		}
 		delete(c.bySight, other)
 	}
-	visible = s.seenBy(common)
 	c.bySight[common] = visible
-	return visible, visible != nil && visible != s
+	return visible, visible != s
 }
 
 // Only returns v filtered by s, or v itself if s hides nothing.

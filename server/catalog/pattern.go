@@ -19,6 +19,9 @@ func (e *Edition) ListedName(alias, own string) string {
 	return ""
 }
 
+// ListedName returns the name of i at /mcp, in the catalog that i belongs to.
+func (i *Item) ListedName() string { return i.listed }
+
 // toolName returns the names of a tool that no virtual server has renamed.
 func (i *Item) toolName() record.ToolName {
 	return record.NameLookup(func(string, string) string { return i.Public }).Tool(i.Alias, i.Name)

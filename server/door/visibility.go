@@ -44,12 +44,16 @@ func (s Sight) Split() (catalog.Sight, []string) {
 
 // Sees reports whether an item is visible.
 func (s Sight) Sees(i *catalog.Item) bool {
-	return s.visible(record.PatternOf(i.Kind), i.Alias, i.Name, i.Hints)
+	return s.visibleAs(i.ListedName(), record.PatternOf(i.Kind), i.Alias, i.Name, i.Hints)
 }
 
 func (s Sight) visible(what record.PatternKind, server, name string, hints catalog.Hints) bool {
+	return s.visibleAs("", what, server, name, hints)
+}
+
+func (s Sight) visibleAs(listed string, what record.PatternKind, server, name string, hints catalog.Hints) bool {
 	return s.Whole() || s.rights.Sees(&access.Act{
-		On: record.Pattern{What: what, Server: server, Name: name}, Via: s.via,
+		On: record.Pattern{What: what, Server: server, Name: name}, Via: s.via, ListedAs: listed,
 		Facts: access.Facts{ReadOnly: hints.ReadOnly, Destructive: hints.Destructive},
 	})
 }

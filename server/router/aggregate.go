@@ -2,6 +2,7 @@ package router
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -58,7 +59,7 @@ func (e aggregate) forStream() endpoint {
 func (e aggregate) caller() *exchange.Caller { return &e.q.Caller }
 
 func (e aggregate) includes(b *changeBatch, alias string) bool {
-	if e.virtual == "" || b.virtuals[e.virtual] > 0 {
+	if e.virtual == "" {
 		return true
 	}
 	_, was := b.before.catalog.Shown.Slice(alias)
@@ -66,19 +67,22 @@ func (e aggregate) includes(b *changeBatch, alias string) bool {
 	return b.before.catalog.Draws(e.virtual, alias) || b.now.catalog.Draws(e.virtual, alias) || !was && !is
 }
 
-// commonChanges includes the changes to all upstreams of a virtual server, because any of them can take a
-// name from another.
-func (e aggregate) commonChanges(b *changeBatch) int {
-	changes := b.virtuals[e.virtual]
-	for alias, n := range b.upstreams {
-		if e.virtual == "" || changes > 1 {
-			break
-		}
-		if e.includes(b, alias) {
-			changes += n
-		}
+// commonChanges includes the changes to the definition of a virtual server. It also includes those to
+// hidden upstreams, if they can have taken the name of a visible item and returned it.
+func (e aggregate) commonChanges(b *changeBatch, by door.Sight) int {
+	if b.virtuals[e.virtual] > 0 {
+		return b.editions
 	}
-	return changes
+	if e.virtual == "" || !b.contested {
+		return 0
+	}
+	whole, _ := b.now.unfilteredView(e.virtual)
+	visible := e.r.view(whole, by)
+	contested := func(i *catalog.Item) bool { return b.names[i.Name] > 1 }
+	if slices.ContainsFunc(visible.Items(catalog.Tool), contested) || slices.ContainsFunc(visible.Items(catalog.Prompt), contested) {
+		return b.editions
+	}
+	return 0
 }
 
 func (aggregate) announced() filter { return allLists }

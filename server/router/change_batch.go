@@ -25,6 +25,8 @@ type changeBatch struct {
 	editions  int            // catalog snapshots that changed a list or a virtual server
 	upstreams map[string]int // changes to the lists of each relisted upstream; can be 0
 	virtuals  map[string]int // changes to each definition
+	names     map[string]int // editions in which an upstream gained or lost an item, by its name
+	contested bool           // a count in names is above one
 	schemas   bool
 
 	mu          sync.Mutex
@@ -34,7 +36,8 @@ type changeBatch struct {
 func newChangeBatch(from stateSnapshot) *changeBatch {
 	return &changeBatch{
 		before: from, now: from,
-		upstreams: make(map[string]int), virtuals: make(map[string]int), differences: make(map[string]*catalog.Difference),
+		upstreams: make(map[string]int), virtuals: make(map[string]int), names: make(map[string]int),
+		differences: make(map[string]*catalog.Difference),
 	}
 }
 
@@ -53,7 +56,12 @@ func (b *changeBatch) addCatalog(old, now *catalog.Edition) {
 	for _, alias := range now.Relisted(old) {
 		b.upstreams[alias] += 0
 	}
-	upstreams, virtuals := catalog.NewDifference(old.Shown, now.Shown).Upstreams(), now.RedefinedVirtuals(old)
+	d := catalog.NewDifference(old.Shown, now.Shown)
+	for name := range d.Names() {
+		b.names[name]++
+		b.contested = b.contested || b.names[name] > 1
+	}
+	upstreams, virtuals := d.Upstreams(), now.RedefinedVirtuals(old)
 	for _, alias := range upstreams {
 		b.upstreams[alias]++
 	}
@@ -117,7 +125,8 @@ func (b *changeBatch) effectOn(e endpoint, known map[audience]effect) effect {
 }
 
 func (b *changeBatch) compute(e endpoint, a audience) (result effect) {
-	changes := e.commonChanges(b)
+	changes := e.commonChanges(b, a.is)
+	result.affected = a.ruleChanges+changes > 0
 	for alias, n := range b.reachedBy(a.was, a.is) {
 		if e.includes(b, alias) {
 			result.affected, changes = true, max(changes, n)
@@ -128,7 +137,7 @@ func (b *changeBatch) compute(e endpoint, a audience) (result effect) {
 	} else {
 		result.lists = e.differs(b, a.was, a.is)
 	}
-	result.affected = result.affected || a.ruleChanges > 0 || result.lists.Resources
+	result.affected = result.affected || result.lists.Resources
 	result.lists.Tools = result.lists.Tools || b.schemas && e.announced().Tools
 	return result
 }

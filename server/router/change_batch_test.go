@@ -231,3 +231,21 @@ func TestTheWorkOfAChangeFollowsWhomItAffects(t *testing.T) {
 		}
 	}
 }
+
+func TestChangesToHiddenUpstreamsNotifyNoOne(t *testing.T) {
+	in := newInstallation(t)
+	for _, alias := range []string{"a", "b", "c"} {
+		in.setTools(alias, "get")
+	}
+	in.publish()
+	in.changeRules(&fsm.ChangeAccess{PutGrants: []record.Grant{grantTo(0, "server/c")}})
+	b := newChangeBatch(in.now)
+	for _, alias := range []string{"a", "b"} {
+		in.record(b, func() { in.setTools(alias, "get", "put"); in.publish() })
+	}
+	for _, e := range in.endpoints(0, "c") {
+		if got := b.effectOn(e, nil); got.affected || len(got.lists.notices()) > 0 {
+			t.Errorf("the effect at %q is %+v", e.name(), got)
+		}
+	}
+}

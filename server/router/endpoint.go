@@ -42,9 +42,8 @@ type endpoint interface {
 	// includes reports whether the endpoint may serve items of an upstream at some point of b.
 	includes(b *changeBatch, alias string) bool
 
-	// commonChanges counts the changes in b that can affect a client whatever its permissions. It can stop
-	// at two.
-	commonChanges(b *changeBatch) int
+	// commonChanges counts the changes in b that can affect a client apart from those to its upstreams.
+	commonChanges(b *changeBatch, by door.Sight) int
 
 	// announced returns the lists whose changes the client expects to be notified of.
 	announced() filter

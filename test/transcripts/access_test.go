@@ -3,6 +3,7 @@ package transcripts
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -11,6 +12,7 @@ import (
 
 // badge is what the token of a client says beside who it is.
 type badge struct {
+	issued         record.LogTime
 	groups, scopes []string
 	roles          []record.HeldRole // of an API token
 }
@@ -21,6 +23,9 @@ func (s *stage) identify(token string) exchange.Caller {
 	defer s.mu.Unlock()
 	b := s.badges[token]
 	c := exchange.Caller{Principal: person(token), Method: "jwt", Groups: b.groups, Scopes: b.scopes, Roles: b.roles}
+	if b.issued != 0 {
+		c.Identity = &record.Identity{Issued: b.issued}
+	}
 	if b.roles != nil {
 		c.Method = "token"
 	}
@@ -75,7 +80,7 @@ var aboutAccess = []sentence{
 		b := s.badges[part[1]]
 		switch part[2] {
 		case "groups":
-			b.groups = list(part[3])
+			b.groups, b.issued = list(part[3]), record.LogTimeAt(time.Now())
 		case "scopes":
 			b.scopes = list(part[3])
 		default:
