@@ -17,6 +17,7 @@ type scaleClients struct {
 	scaleCase
 	addr string
 
+	tokens   []string // signed once: a renewed token makes a first stream report all lists
 	sessions []string
 	streams  []net.Conn
 	ended    []chan struct{} // closed when the user's stream has ended
@@ -25,7 +26,11 @@ type scaleClients struct {
 }
 
 func newScaleClients(c scaleCase, addr string) *scaleClients {
-	return &scaleClients{scaleCase: c, addr: addr, sessions: make([]string, c.users), streams: make([]net.Conn, c.users), ended: make([]chan struct{}, c.users)}
+	s := &scaleClients{scaleCase: c, addr: addr, sessions: make([]string, c.users), streams: make([]net.Conn, c.users), ended: make([]chan struct{}, c.users)}
+	for user := range c.users {
+		s.tokens = append(s.tokens, signed(benchKey, fmt.Sprintf("user-%d", user)))
+	}
+	return s
 }
 
 func (s *scaleClients) close() {
@@ -44,7 +49,7 @@ func (s *scaleClients) head(user int) string {
 		path = []string{path, "/mcp/find", "/servers/all/mcp", "/servers/" + s.upstreamsOf(user)[0] + "/mcp"}[user%4]
 	}
 	return fmt.Sprintf("%s HTTP/1.1\r\nHost: %s\r\nContent-Type: application/json\r\nAccept: %s\r\nAuthorization: Bearer %s\r\n",
-		path, s.addr, clientAccept, signed(benchKey, fmt.Sprintf("user-%d", user)))
+		path, s.addr, clientAccept, s.tokens[user])
 }
 
 // each calls do for every user, on setupsAtOnce connections.
