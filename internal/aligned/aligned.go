@@ -10,12 +10,13 @@ import (
 	"time"
 )
 
-// Next returns the time until the next multiple of period. It skips a multiple that is less than a tenth of
-// a period away, so that a timer that fires slightly early does not fire twice.
+// Next returns the time until the next multiple of period, which is never more than period. If that multiple
+// is less than 1% of a period away, Next returns period, so that a timer that fires slightly early does not
+// fire twice.
 func Next(period time.Duration) time.Duration {
 	wait := period - time.Duration(time.Now().UnixNano())%period
-	if wait < period/10 {
-		wait += period
+	if wait < period/100 {
+		return period
 	}
 	return wait
 }

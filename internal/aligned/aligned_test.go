@@ -33,8 +33,20 @@ func TestTickersThatStartApartTickTogether(t *testing.T) {
 func TestNextSkipsAMultipleThatIsAlmostDue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(999 * time.Millisecond)
-		if got := Next(time.Second); got != 1001*time.Millisecond {
-			t.Errorf("Next returns %v, want 1.001s", got)
+		if got := Next(time.Second); got != time.Second {
+			t.Errorf("Next returns %v, want 1s", got)
+		}
+	})
+}
+
+// Callers promise to notice a change within their period, whenever they started.
+func TestNextIsNeverLongerThanThePeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for i := range 1000 {
+			if got := Next(time.Second); got <= 0 || got > time.Second {
+				t.Fatalf("%d ms after a multiple, Next returns %v, want at most 1s", i, got)
+			}
+			time.Sleep(time.Millisecond)
 		}
 	})
 }
