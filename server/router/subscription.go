@@ -296,10 +296,14 @@ type noticeAuthorizer struct {
 
 func (t *table) authorizer() noticeAuthorizer { return noticeAuthorizer{now: t.now()} }
 
-// allows reports whether the client of s is allowed to read the resource of n.
+// allows reports whether the client of s is allowed to read the resource of n, which can be below the
+// subscribed resource.
 func (j *noticeAuthorizer) allows(s *subscription, n *notice) bool {
 	if n.method != mcp.ResourceUpdated {
 		return true
+	}
+	if s.joined && s.e.isVirtual() && !s.e.viewAt(j.now).unfiltered.Reaches(n.server, n.uri) {
+		return false // a permission on the virtual server covers every URI
 	}
 	if s.rules != j.now.rules {
 		s.rules, s.visibility = j.now.rules, s.e.visibility(j.now)
