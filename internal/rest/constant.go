@@ -138,7 +138,7 @@ func (t *Tool) checkFixed(key string, value []byte) error {
 	for m := range strictjson.Members(value) {
 		name := text(m.Name)
 		if (strings.EqualFold(name, "path") || strings.EqualFold(name, "from")) && isPatchStep(value) {
-			if err := t.checkFixed(strings.ReplaceAll(text(m.Value), ":", "."), []byte("{}")); err != nil { // no step can name a constant
+			if err := t.checkPatchStep(strings.ReplaceAll(text(m.Value), ":", "."), value); err != nil {
 				return err
 			}
 		}
@@ -147,6 +147,26 @@ func (t *Tool) checkFixed(key string, value []byte) error {
 		}
 		if err := t.checkFixed(strings.TrimPrefix(key+"."+name, "."), m.Value); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// checkPatchStep rejects a step whose path names a constant, alone or together with a field of its value.
+func (t *Tool) checkPatchStep(path string, step []byte) error {
+	if err := t.checkFixed(path, []byte("{}")); err != nil {
+		return err
+	}
+	for m := range strictjson.Members(step) {
+		if !strings.EqualFold(text(m.Name), "value") {
+			continue
+		}
+		for field := range strictjson.Members(m.Value) {
+			if key := path + "." + text(field.Name); t.isFixed(key) {
+				if err := t.checkFixed(key, field.Value); err != nil {
+					return err
+				}
+			}
 		}
 	}
 	return nil

@@ -90,7 +90,8 @@ func TestArgumentsAreSentExactlyOrRejected(t *testing.T) {
 			`{"id":"x\\y"}`:       "slash",
 			`{"id":"x%2fy"}`:      "slash",
 			`{"id":"x%2fy%"}`:     "slash",
-			`{"id":"%2e%2e"}`:     "/a/%252e%252e",
+			`{"id":"%2e%2e"}`:     "segment",
+			`{"id":"%2e%2ex"}`:    "/a/%252e%252ex",
 			`{"id":".."}`:         "segment",
 			`{"id":"x/../y"}`:     "segment",
 			`{"id":"..\\y"}`:      "segment",
@@ -135,6 +136,7 @@ func TestArgumentsAreSentExactlyOrRejected(t *testing.T) {
 			`{"body":{"order":{"tenant":{"id":"south"}}}}`:                        "has fixed",
 			`{"body":{"Operations":[{"op":"add","path":"urn:a:User:tenantId"}]}}`: "has fixed",
 			`{"body":{"tenantId":["north","south"]}}`:                             "has fixed",
+			`{"body":[{"op":"add","path":"/tenant","value":{"id":"south"}}]}`:     "has fixed",
 			`{"body":[{"op":"replace","path":"/tenantId","value":"south"}]}`:      "has fixed",
 		}},
 		{"PATCH /", `{"user":{"in":"query","value":"7"},"body":{"in":"body","schema":{"properties":{"user":{}}}}}`, map[string]string{

@@ -52,19 +52,20 @@ func (r *Request) Result(res Response, mask func(string) string) (result []byte,
 		failed = failed || len(body) == 0 && r.tool.operation.IsReadOnly()
 	}
 	text, isText := bodyText(contentType, body)
+	isImage := strings.HasPrefix(mediaName(contentType), "image/") && slices.Contains(imageTypes, http.DetectContentType(body))
 	out := append(make([]byte, 0, len(body)+len(body)/4+128), `{"content":[`...)
 	switch {
 	case len(body) == 0:
 		out = appendTextBlock(out, statusLine(res.Status))
 	case res.Status >= http.StatusMultipleChoices:
 		out = appendTextBlock(out, statusLine(res.Status)+"\n"+mask(text))
-	case strings.HasPrefix(mediaName(contentType), "image/") && slices.Contains(imageTypes, http.DetectContentType(body)):
+	case (isImage || !isText && !res.Cut) && mask(string(body)) != string(body):
+		out = appendTextBlock(out, mask(text)+". The file is omitted, because it contains the upstream's credential.")
+	case isImage:
 		out = append(out, `{"type":"image","mimeType":"`+http.DetectContentType(body)+`","data":"`...)
 		out = append(base64.StdEncoding.AppendEncode(out, body), `"}`...)
 	case isText || res.Cut:
 		out = appendTextBlock(out, mask(text))
-	case mask(string(body)) != string(body):
-		out = appendTextBlock(out, mask(text)+". The file is omitted, because it contains the upstream's credential.")
 	default:
 		out, embeds = r.appendResource(append(appendTextBlock(out, mask(text)), ','), res, mask), true
 	}

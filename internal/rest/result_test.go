@@ -38,6 +38,7 @@ func TestResult(t *testing.T) {
 		{200, "application/vnd.example", "text", `"text":"text"}]}`},
 		{200, "image/gif", "GIF89a", `"mimeType":"image/gif","data":"R0lGODlh"}]}`},
 		{200, "image/gif", "k/ey", `"text":"HIDDEN"}]}`},
+		{200, "image/gif", "GIF89a k/ey", `because it contains the upstream's credential."}]}`},
 		{200, "application/pdf", "%PDF-1.7", `8 bytes"},{"type":"resource","resource":{"uri":"attachment:///download","mimeType":"application/pdf","blob":"JVBERi0xLjc="}}]}`},
 		{200, "application/pdf", "%PDF-k/ey", `because it contains the upstream's credential."}]}`},
 		{200, "text/csv", "caf\xe9 \x80", `"text":"café €"}]}`},

@@ -2,6 +2,7 @@ package rest
 
 import (
 	"fmt"
+	"maps"
 	"net/url"
 	"regexp"
 	"slices"
@@ -177,6 +178,27 @@ func (r *Request) CanFollow(path string, query url.Values) bool {
 		}
 	}
 	return r.tool.checkRoute(path) == nil
+}
+
+// QueryConstants returns the query parameters of r that the administrator has fixed.
+func (r *Request) QueryConstants() url.Values {
+	query, _ := url.ParseQuery(r.Query) // it is validly encoded
+	maps.DeleteFunc(query, func(key string, _ []string) bool {
+		return !r.tool.isFixed(key) && !slices.ContainsFunc(r.tool.inputs, func(in *input) bool {
+			return in.Value != nil && in.In == InQuery && in.hasKey(key, false)
+		})
+	})
+	return query
+}
+
+// CutsPath reports whether a redirect loses a question mark or a number sign of a path. A server that builds
+// the target from the decoded path ends the path there, and the rest can be another operation's.
+func CutsPath(from, to *url.URL) bool {
+	marks := func(u *url.URL) int {
+		path := unescape(u.Path) // a proxy can decode too
+		return strings.Count(path, "?") + strings.Count(path, "#")
+	}
+	return marks(to) < marks(from)
 }
 
 var percentEscape = regexp.MustCompile(`%[0-9A-Fa-f]{2}`)

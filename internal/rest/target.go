@@ -86,7 +86,7 @@ func (t *target) expand(values map[string]string) string {
 // hasDotSegment reports whether any server could find a dot segment in an encoded path. Some servers
 // decode before they split, split at backslashes, or ignore path parameters and padding.
 func hasDotSegment(path string) bool {
-	decoded, _ := url.PathUnescape(path)
+	decoded := unescape(unescape(path)) // a proxy can decode too
 	for segment := range strings.FieldsFuncSeq(decoded, func(r rune) bool { return r == '/' || r == '\\' }) {
 		segment, _, _ = strings.Cut(segment, ";")
 		if segment = strings.TrimSpace(segment); segment == "." || segment == ".." {

@@ -244,20 +244,23 @@ func (c *call) redirectOf(from *url.URL, res *response) *url.URL {
 	c.site.replaceHostOverride(to)
 	prefix := strings.TrimSuffix(base.EscapedPath(), "/")
 	below := strings.HasPrefix(to.EscapedPath()+"/", prefix+"/")
-	if !httpclient.SameOrigin(base, to) || !below || record.Climbs(to.Path) || !c.rest.CanFollow(to.EscapedPath()[len(prefix):], to.Query()) {
+	if !httpclient.SameOrigin(base, to) || !below || record.Climbs(to.Path) {
+		return nil
+	}
+	if rest.CutsPath(from, to) || !c.rest.CanFollow(to.EscapedPath()[len(prefix):], to.Query()) {
 		return nil
 	}
 	c.rest.keys.removeFrom(to)
-	addBaseQuery(to, base)
+	addMissing(to, base.Query())
+	addMissing(to, c.rest.QueryConstants())
 	return to
 }
 
-// addBaseQuery adds the parameters of the base URL that the target of a redirect lacks. They can hold
+// addMissing adds the parameters that the target of a redirect lacks. They can hold
 // a key, a tenant or a version.
-func addBaseQuery(to, base *url.URL) {
-	missing := base.Query()
+func addMissing(to *url.URL, fixed url.Values) {
 	for name := range to.Query() {
-		missing.Del(name)
+		fixed.Del(name)
 	}
-	to.RawQuery = strings.Trim(missing.Encode()+"&"+to.RawQuery, "&")
+	to.RawQuery = strings.Trim(fixed.Encode()+"&"+to.RawQuery, "&")
 }

@@ -23,7 +23,8 @@ import (
 
 var restMethods = []string{"GET", "HEAD", "OPTIONS", "POST", "PUT", "DELETE"}
 
-// A restAPI has one operation for each of restMethods. It uses sockets, so that connections are reused.
+// A restAPI has one operation for each of restMethods, and one with a constant. It uses sockets, so that
+// connections are reused.
 type restAPI struct {
 	*fixture
 	url      string
@@ -55,7 +56,8 @@ func startREST(t *testing.T, proxied bool, credentials upstream.Credentials, han
 		for _, method := range restMethods {
 			list = append(list, record.Operation{Name: method, Spec: fmt.Appendf(nil, spec, method)})
 		}
-		return list, nil
+		const fixed = `{"name":"fixed","request":"GET /orders/{id}","arguments":{"id":{"in":"path"},"q":{"in":"query"},"tenant":{"in":"query","value":"north"}}}`
+		return append(list, record.Operation{Name: "fixed", Spec: []byte(fixed)}), nil
 	}}
 	if proxied {
 		config.Proxy = func(*url.URL) (*url.URL, error) { return url.Parse(server.URL) }
@@ -198,6 +200,24 @@ func TestRESTRedirectsRetainTheQueryOfTheBaseURL(t *testing.T) {
 	api.change(func(u *record.Upstream) { u.URL += "?tenant=a&v=1" })
 	api.result("GET", `{"id":"old"}`)
 	api.wantRequests("GET /v1/old?tenant=a&v=1", "GET /v1/new?tenant=a&v=1")
+}
+
+func TestArgumentsCannotShortenARedirect(t *testing.T) {
+	api := startREST(t, false, nil, func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasSuffix(r.URL.Path, "/") { // like a server that builds the target from decoded values
+			w.Header().Set("Location", r.URL.Path+"/?q="+r.FormValue("q")+"&tenant="+r.FormValue("tenant"))
+			w.WriteHeader(http.StatusTemporaryRedirect)
+		}
+	})
+	for arguments, want := range map[string][]string{
+		`{"id":"7"}`:          {"GET /v1/orders/7?tenant=north", "GET /v1/orders/7/?q=&tenant=north"},
+		`{"id":"7","q":"a#"}`: {"GET /v1/orders/7?q=a%23&tenant=north", "GET /v1/orders/7/?tenant=north&q=a"},
+		`{"id":"7#"}`:         {"GET /v1/orders/7%23?tenant=north"},
+		`{"id":"7?x="}`:       {"GET /v1/orders/7%3Fx%3D?tenant=north"},
+	} {
+		api.result("fixed", arguments)
+		api.wantRequests(want...)
+	}
 }
 
 func TestRESTQueryKeysAreSentLastAndMasked(t *testing.T) {
