@@ -12,7 +12,8 @@ const actionOffboard = "users.offboard"
 // IsOffboarded reports whether the block of subject is an offboarding. It returns false without a block.
 //
 // Below OffboardingSince, an offboarding stored only a permanent block and a revocation. Such a pair counts
-// as an offboarding, unless the change events show that other commands produced it.
+// as an offboarding, unless the change events show that other commands produced both. A restore is no such
+// command, because it repeats an offboarding in the same form.
 func (v *View) IsOffboarded(scope record.Scope, subject string) (bool, error) {
 	var b record.Block
 	found, err := v.read(tableBlock.textKey(scope, subject), &b)
@@ -24,21 +25,26 @@ func (v *View) IsOffboarded(scope record.Scope, subject string) (bool, error) {
 	if err != nil || u.Revoked == 0 || u.Revoked == b.At || b.Reason == record.OffboardingReason {
 		return u.Revoked != 0, err
 	}
-	var offboarded, explained bool
+	var offboarded, blockExplained, revocationExplained bool
+	var restored record.LogTime // the commands of a restore have its time
 	for event, err := range v.Changes(scope, 0) {
 		switch {
 		case err != nil:
 			return false, err
+		case event.Origin.Action == ActionRestore:
+			restored = event.At
 		case event.On != onUser(u.Principal):
 		case event.Origin.Action == actionOffboard:
 			offboarded = true
 		case tableID(event.Table) == tableBlock && event.After == nil:
-			offboarded, explained = false, explained || event.At >= u.Revoked
+			offboarded, revocationExplained = false, revocationExplained || event.At >= u.Revoked
+		case tableID(event.Table) == tableBlock:
+			blockExplained = event.At != restored && (blockExplained || event.Before == nil)
 		case tableID(event.Table) == tableUser && event.At == u.Revoked:
-			explained = true
+			revocationExplained = true
 		}
 	}
-	return offboarded || !explained, nil
+	return offboarded || !blockExplained || !revocationExplained, nil
 }
 
 // secretHolders stores, by the hash of a declared token, the users of identity providers who can know its

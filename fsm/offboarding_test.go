@@ -17,7 +17,8 @@ func TestAnOffboardingOfAnEarlierReleaseIsRecognized(t *testing.T) {
 	}
 	steps := map[string]func() Command{
 		"offboard":   func() Command { c := block(record.Block{Reason: "left"}); c.Revoke = &bob; return c },
-		"retain":     func() Command { return &ChangeAccess{Revoke: &bob} }, // an offboarding of a blocked user
+		"retain":     func() Command { return &ChangeAccess{Revoke: &bob} },                                  // an offboarding of a blocked user
+		"restore":    func() Command { c := block(record.Block{Reason: "left"}); c.Revoke = &bob; return c }, // of a later offboarding
 		"block":      func() Command { return block(record.Block{}) },
 		"block-rule": func() Command { return block(record.Block{Kind: record.BlockRule}) },
 		"suspend":    func() Command { return block(record.Block{Until: 1 << 60}) },
@@ -26,6 +27,7 @@ func TestAnOffboardingOfAnEarlierReleaseIsRecognized(t *testing.T) {
 	}
 	for history, want := range map[string]bool{
 		"offboard": true, "block retain": true, "offboard block": true, "offboard sign-out block": true,
+		"restore sign-out": true, "block restore sign-out": true, "restore block sign-out": true, "restore unblock block sign-out": false,
 		"block": false, "sign-out block": false, "block sign-out": false, "suspend sign-out": false, "block-rule sign-out": false, "offboard unblock block": false,
 	} {
 		m := stateAfter(t)
@@ -34,7 +36,13 @@ func TestAnOffboardingOfAnEarlierReleaseIsRecognized(t *testing.T) {
 			p := Proposal{Actor: testActor, Command: steps[name]()}
 			change, changesRules := p.Command.(*ChangeAccess)
 			if changesRules {
-				if change.IfRevision = revision; change.Revoke != nil {
+				if change.IfRevision = revision; name == "restore" {
+					if err := m.Recover(Recovery{Actor: testActor, Commands: []Command{change}}); err != nil {
+						t.Fatal(err)
+					}
+					revision = m.Meta().Revision
+					continue
+				} else if change.Revoke != nil {
 					p.Origin.Action = actionOffboard
 				}
 			}
