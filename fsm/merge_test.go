@@ -52,6 +52,17 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 		u.Alias, u.Transport, u.URL = "crm", "http", "https://crm.example/mcp"
 		return &PutUpstream{Upstream: u}
 	}
+	const get, export = `{"name":"get","request":"GET /users/{id}","arguments":{"id":{"in":"path"}}`, `{"name":"export","request":"GET /users/export"}`
+	shop := func(specs ...string) Command {
+		c, list := putREST("shop", 1), []record.Operation{}
+		for _, spec := range specs {
+			list = append(list, record.Operation{Name: strings.Split(spec, `"`)[3], Spec: []byte(spec)})
+		}
+		slices.Reverse(list) // in order of name
+		c.Operations = record.EncodeOperations(list)
+		c.Upstream.Operations = record.OperationSetOf(c.Operations)
+		return c
+	}
 	limit := func(n, window uint64) Command {
 		return &PutLimit{Limit: record.Limit{Name: "calls", Limit: n, Window: window, Algorithm: "fixed_window"}}
 	}
@@ -121,10 +132,14 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 			later: commands{&ReviewItems{Review: record.Review{Alias: "git", Rejected: [][]byte{make([]byte, record.SliceDigestBytes)}}}},
 			holds: func(v *View) bool { u, _ := v.Upstream(0, "git"); return u.Disabled },
 		},
-		"upstream crm was changed":  {how: Undone, later: commands{upstream(record.Upstream{RequestTimeout: 5000})}},
-		"crm no longer shares its":  {how: Restriction, before: commands{upstream(record.Upstream{SessionMode: record.ModeShared, Cache: public})}, later: commands{upstream(record.Upstream{SessionMode: record.ModePerPrincipal})}},
-		"crm shares fewer cached":   {how: Restriction, before: commands{upstream(record.Upstream{Cache: public})}, later: commands{upstream(record.Upstream{})}},
-		"shop has fewer operation":  {how: Restriction, before: commands{putREST("shop", 1, "a", "b")}, later: commands{putREST("shop", 1, "b", "c")}},
+		"upstream crm was changed": {how: Undone, later: commands{upstream(record.Upstream{RequestTimeout: 5000})}},
+		"crm no longer shares its": {how: Restriction, before: commands{upstream(record.Upstream{SessionMode: record.ModeShared, Cache: public})}, later: commands{upstream(record.Upstream{SessionMode: record.ModePerPrincipal})}},
+		"crm shares fewer cached":  {how: Restriction, before: commands{upstream(record.Upstream{Cache: public})}, later: commands{upstream(record.Upstream{})}},
+		"shop has fewer operation": {how: Restriction, before: commands{putREST("shop", 1, "a", "b")}, later: commands{putREST("shop", 1, "b", "c")}},
+		"shop lost the operation export": {
+			how: Restriction, before: commands{shop(get+"}", export)}, later: commands{shop(get + `,"other_routes":["/users/export"]}`)},
+			holds: func(v *View) bool { u, _ := v.Upstream(0, "shop"); return u.Disabled },
+		},
 		"shop lost all of its":      {how: Restriction, before: commands{putREST("shop", 1, "a")}, later: commands{putREST("shop", 1, "b")}},
 		"has a changed operation a": {how: Undone, before: commands{putREST("shop", 1, "a")}, later: commands{putREST("shop", 2, "a")}},
 		"virtual desk was narrowed": {how: Restriction, later: commands{virtual("tool/crm/read")}},

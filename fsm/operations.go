@@ -7,6 +7,8 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/rest"
+	"github.com/mcpraft/mcpraft/internal/strictjson"
 )
 
 // RESTSince is the first cluster version that supports REST upstreams and their credentials.
@@ -110,7 +112,8 @@ func (t *tx) auditOperations(alias string, rest record.OperationChanges) {
 	}
 }
 
-// mergeOperations preserves the removal of operations. It disables an upstream that would have none.
+// mergeOperations preserves the removal of operations. It disables an upstream that would have none, or whose
+// remaining operations could select a removed one that the later operations exclude.
 func mergeOperations(m *merging, own, later *record.Upstream, put func() *PutUpstream) {
 	if own.Operations == later.Operations {
 		return
@@ -127,7 +130,16 @@ func mergeOperations(m *merging, own, later *record.Upstream, put func() *PutUps
 		}
 		m.list(Undone, "has a changed operation "+name+changedValues(members(list), members(next)))
 	}
-	list = slices.DeleteFunc(list, func(o record.Operation) bool { return slices.Contains(changes.Removed, o.Name) })
+	isRemoved := func(o record.Operation) bool { return slices.Contains(changes.Removed, o.Name) }
+	removed := restOperations(slices.DeleteFunc(slices.Clone(list), func(o record.Operation) bool { return !isRemoved(o) }))
+	list = slices.DeleteFunc(list, isRemoved)
+	accepted := rest.StillReachable(restOperations(next), removed)
+	for _, name := range rest.StillReachable(restOperations(list), removed) {
+		if !own.Disabled && !slices.Contains(accepted, name) {
+			own.Disabled = true
+			m.restrict("lost the operation "+name+", whose path another operation can form (preserved by disabling it)", put(), "upstreams", "disable", own.Alias)
+		}
+	}
 	switch {
 	case len(changes.Removed) == 0:
 	case len(list) > 0:
@@ -143,4 +155,15 @@ func mergeOperations(m *merging, own, later *record.Upstream, put func() *PutUps
 		own.Disabled = true
 		m.restrict("lost all of its operations (preserved by disabling it)", put(), "upstreams", "disable", own.Alias)
 	}
+}
+
+// restOperations decodes operations. It omits the undecodable ones, which nodes do not serve.
+func restOperations(stored []record.Operation) (list []rest.Operation) {
+	for _, s := range stored {
+		var o rest.Operation
+		if strictjson.DecodeBytes(s.Spec, &o) == nil {
+			list = append(list, o)
+		}
+	}
+	return list
 }

@@ -94,11 +94,13 @@ func (r *Route) Overlaps(other *Route) bool {
 // CanSelect reports whether values for the variables of r can select other. They cannot select a route that
 // matches all values, as /users/{id}/keys does for /users/me/{list}: the server prefers r, or never uses it.
 func (r *Route) CanSelect(other *Route) bool {
-	if !r.Overlaps(other) {
-		return false
-	}
-	sample := routeVariable.ReplaceAllString(strings.ReplaceAll(r.template, AnyInteger, "9876543210"), "\x00")
-	return !other.pattern().MatchString(unescape(sample))
+	return r.Overlaps(other) && !other.covers(r)
+}
+
+// covers reports whether r matches other with all values of its variables.
+func (r *Route) covers(other *Route) bool {
+	sample := routeVariable.ReplaceAllString(strings.ReplaceAll(other.template, AnyInteger, "9876543210"), "\x00")
+	return r.pattern().MatchString(unescape(sample))
 }
 
 // Reach returns the paths that the arguments of t can form at a server that decodes before it routes.
@@ -149,6 +151,36 @@ func Separate(tools []*Tool) {
 			return found
 		})
 	}
+}
+
+// StillReachable returns the names of the removed operations that the arguments of a remaining operation can
+// select. [Separate] protects an operation only while it is a tool. Invalid operations never run, and are ignored.
+func StillReachable(remaining, removed []Operation) (names []string) {
+	if len(removed) == 0 {
+		return nil
+	}
+	var tools []*Tool
+	var reach []*Route
+	for _, o := range remaining {
+		if t, err := Compile(o); err == nil {
+			tools, reach = append(tools, t), append(reach, t.Reach())
+		}
+	}
+	for _, o := range removed {
+		gone, err := Compile(o)
+		if err != nil {
+			continue
+		}
+		route := gone.route(func(in *input) bool { return in.Slashes })
+		for i, t := range tools {
+			if SharesRoutes(t.operation.Method(), o.Method()) && reach[i].CanSelect(route) &&
+				!slices.ContainsFunc(t.others(), func(excluded *Route) bool { return excluded.covers(route) }) {
+				names = append(names, o.Name)
+				break
+			}
+		}
+	}
+	return names
 }
 
 func (t *Tool) storedRoutes() (routes []*Route) {

@@ -211,6 +211,8 @@ func (d *delegate) checkFacts(old, next *record.Upstream, operations []byte) err
 		return denied(readers.exception, "the name of the upstream for an exception")
 	case readers.names != "" && len(added) > 0:
 		return denied(readers.names, "the names of tools or arguments")
+	case readers.names != "" && len(rest.StillReachable(restOperations(after), restOperations(operationsNotIn(before, after)))) > 0:
+		return denied(readers.names, "the name of a removed tool, whose path another tool can form")
 	case readers.hints != "" && len(change.Added) > 0 && slices.ContainsFunc(next.URLs(), namesMethodOverride):
 		return denied(readers.hints, "whether a tool is read-only")
 	case readers.hints != "" && (slices.ContainsFunc(removed, overridesMethod) || slices.ContainsFunc(added, func(o operation) bool {
@@ -247,6 +249,13 @@ func comparableOperations(stored []record.Operation) (list []operation) {
 		list = append(list, o)
 	}
 	return list
+}
+
+func restOperations(list []operation) (plain []rest.Operation) {
+	for _, o := range list {
+		plain = append(plain, o.Operation)
+	}
+	return plain
 }
 
 func operationsNotIn(list, other []operation) []operation {
