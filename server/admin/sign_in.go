@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"fmt"
 	"iter"
 	"net/http"
 	"slices"
@@ -101,7 +102,7 @@ func (a *API) signOut(ctx context.Context, c *call, r *adminapi.SignOutRequest) 
 	if err != nil {
 		return result, info, err
 	}
-	hasCutoffs := hasUsers(view)
+	hasCutoffs, version := hasUsers(view), view.Meta().ClusterVersion
 	live, err := authserver.SignInsOf(view, *user)
 	former, formerErr := a.otherIDs(view, *user)
 	for i := 0; i < len(former) && hasCutoffs && r.ID == "" && err == nil; i++ {
@@ -116,6 +117,10 @@ func (a *API) signOut(ctx context.Context, c *call, r *adminapi.SignOutRequest) 
 		result.Ended = uint64(len(live))
 		if n, err := a.newNameResolver(ctx); err == nil {
 			result.Note = n.unknownUserWarning(record.UserOf(*user).String(), "sign out", "mcpraft auth sign-out")
+		}
+		if result.Note == "" && version < fsm.OffboardingSince {
+			result.Note = fmt.Sprintf("warning: below cluster version %d, a browser session that began with a token lasts as long as that token; "+
+				"to see why the version is %d, run: mcpraft status", fsm.OffboardingSince, version)
 		}
 		if hasCutoffs || r.All {
 			err = a.proposer(c, &info)(ctx, &fsm.SignOutUser{User: *user, All: r.All})

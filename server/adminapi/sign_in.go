@@ -53,7 +53,7 @@ type SignOutRequest struct {
 // SignedOut is the result of [SignOutRequest].
 type SignedOut struct {
 	Ended uint64 `cbor:"10,keyasint,omitempty" json:"ended"`
-	Note  string `cbor:"11,keyasint,omitempty" json:"note,omitempty"` // a warning if the user is unknown
+	Note  string `cbor:"11,keyasint,omitempty" json:"note,omitempty"` // a warning if the user is unknown, or if some sessions remain
 }
 
 func (*SignInsRequest) op() Op          { return OpSignIns }

@@ -22,7 +22,7 @@ var gatedChanges = []struct {
 }{
 	{5, "sealed request states, which a client cannot alter or use for another call"},
 	{5, "tasks, input rounds and upstream sessions that never continue at another server"},
-	{5, "blocks that end the browser sessions of API tokens and clients"},
+	{5, "sign-outs, blocks and restores that end the browser sessions that began with a token"},
 	{5, "offboardings that cover redeclared tokens and find the shared accounts of the user"},
 	{5, "REST checks of unselected routes and undeclared fields, and REST uploads"},
 	{5, "stdio servers that run in their clients"},
