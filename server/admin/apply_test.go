@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
@@ -79,6 +80,24 @@ func TestOnlyAWriterLearnsWhetherASecretChanges(t *testing.T) {
 	}
 	if strings.Count(guess(secret, "wrong"), `"secret_changed":true`) != 2 || strings.Contains(guess(secret, "right"), "secret_changed") {
 		t.Errorf("an administrator gets %s", guess(secret, "wrong"))
+	}
+}
+
+func TestSecretsInMetadataAreHiddenAndSurviveAWrite(t *testing.T) {
+	c := newCluster(t)
+	const crm = ` /v1/upstreams/crm {"transport":"http","url":"https://crm.example/mcp","metadata":%s}`
+	const secrets = `{"dsn":"postgres://app:plum-tree@db/shop","password":"plum-tree","team":"sales"}`
+	c.must(secret, "PUT"+fmt.Sprintf(crm, secrets))
+	for _, read := range []string{"GET /v1/upstreams", "GET /v1/upstreams/crm"} {
+		if got := c.must(c.as("v viewer"), read); strings.Contains(got, "plum-tree") || !strings.Contains(got, "sales") {
+			t.Errorf("%s returns %s", read, got)
+		}
+	}
+	shown, _ := json.Marshal(decoded[adminapi.Upstream](t, c.must(secret, "GET /v1/upstreams/crm")).Metadata)
+	c.must(secret, "SET"+fmt.Sprintf(crm, shown))
+	declared := doc("upstream", "crm", `{"url":"https://crm.example/mcp","metadata":`+secrets+"}")
+	if plan := c.must(secret, applyRequest(adminapi.ApplySpec{DryRun: true}, declared)); strings.Contains(plan, "secret_changed") {
+		t.Errorf("writing the hidden values back has changed them: %s", plan)
 	}
 }
 

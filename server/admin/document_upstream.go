@@ -18,7 +18,7 @@ import (
 // upstreamDocument returns the spec with which an export declares u.
 func upstreamDocument(u *record.Upstream) any {
 	spec := adminapi.UpstreamDocument{UpstreamSpec: adminapi.UpstreamOf(u).UpstreamSpec}
-	spec.Metadata, spec.OperationsDigest = redact.Metadata(u.Metadata), ""
+	spec.OperationsDigest = ""
 	if u.Disabled {
 		spec.Disabled = new(true)
 	}
@@ -55,7 +55,7 @@ func upstreamSecrets(_ *planner, o *stored) string {
 func upstreamRequest(d *document) *adminapi.PutUpstreamRequest {
 	spec := d.spec.(*adminapi.UpstreamDocument)
 	r := &adminapi.PutUpstreamRequest{Alias: d.Name, UpstreamSpec: spec.UpstreamSpec}
-	r.URL, r.FallbackURLs, r.Metadata = cmp.Or(d.Secret, r.URL), slices.Clone(r.FallbackURLs), maps.Clone(r.Metadata)
+	r.URL, r.FallbackURLs = cmp.Or(d.Secret, r.URL), slices.Clone(r.FallbackURLs)
 	if r.Transport == "" && r.Command != "" {
 		r.Transport = record.TransportStdio
 	} else if r.Transport == "" && len(r.Operations) > 0 {
@@ -125,9 +125,7 @@ func putUpstreamDocument(p *planner, d *document, old *stored) error {
 	}
 	shown := redact.Metadata(u.Metadata)
 	for _, name := range slices.Sorted(maps.Keys(r.Metadata)) {
-		if value, ok := shown[name]; ok && value == r.Metadata[name] {
-			r.Metadata[name] = u.Metadata[name]
-		} else if r.Metadata[name] == redact.HiddenValue {
+		if r.Metadata[name] == redact.HiddenValue && shown[name] != redact.HiddenValue {
 			return fault.New(fault.Invalid, "metadata.%s is redacted, and the cluster has no value to keep", name).WithHint("give the value, or remove the key")
 		}
 	}

@@ -11,7 +11,7 @@ import (
 // The functions in this file convert stored records to the form used in API responses and audit
 // events. The results contain no secrets.
 
-// UpstreamOf converts a stored upstream to its API form and redacts any secrets in its URLs and its
+// UpstreamOf converts a stored upstream to its API form and redacts any secrets in its URLs, metadata and
 // origin. Writing a redacted value back unchanged preserves the stored value.
 func UpstreamOf(u *record.Upstream) Upstream {
 	return Upstream{
@@ -41,7 +41,7 @@ func UpstreamOf(u *record.Upstream) Upstream {
 				Timeout:     Duration(u.Pool.Timeout),
 			},
 			Disabled: u.Disabled,
-			Metadata: u.Metadata,
+			Metadata: redact.Metadata(u.Metadata),
 			Pin:      u.Pin,
 			Plain:    u.Plain,
 			Cache:    cacheRulesOf(u.Cache),
