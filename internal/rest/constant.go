@@ -2,6 +2,7 @@ package rest
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -119,6 +120,8 @@ func (a *Argument) RootKey() string {
 	return a.Name
 }
 
+var errLongKeys = fmt.Errorf("its nested keys must have at most %d bytes", MaxURL)
+
 // checkFixed rejects a value in which the name of a constant has another value, at any depth.
 func (t *Tool) checkFixed(key string, value []byte) error {
 	for _, f := range t.fixed {
@@ -135,15 +138,15 @@ func (t *Tool) checkFixed(key string, value []byte) error {
 			return err
 		}
 	}
+	if isPatchStep(value) {
+		if err := t.checkPatchStep(value); err != nil {
+			return err
+		}
+	}
 	for m := range strictjson.Members(value) {
 		name := text(m.Name)
-		if (strings.EqualFold(name, "path") || strings.EqualFold(name, "from")) && isPatchStep(value) {
-			if err := t.checkPatchStep(strings.ReplaceAll(text(m.Value), ":", "."), value); err != nil {
-				return err
-			}
-		}
 		if len(key)+len(name) > MaxURL {
-			return fmt.Errorf("its nested keys must have at most %d bytes", MaxURL)
+			return errLongKeys
 		}
 		if err := t.checkFixed(strings.TrimPrefix(key+"."+name, "."), m.Value); err != nil {
 			return err
@@ -152,21 +155,54 @@ func (t *Tool) checkFixed(key string, value []byte) error {
 	return nil
 }
 
-// checkPatchStep rejects a step whose path names a constant, alone or together with a field of its value.
-func (t *Tool) checkPatchStep(path string, step []byte) error {
-	if err := t.checkFixed(path, []byte("{}")); err != nil {
-		return err
+// checkPatchStep rejects a step whose path names a constant, alone or together with the keys in its value.
+func (t *Tool) checkPatchStep(step []byte) error {
+	var paths []string
+	for m := range strictjson.Members(step) {
+		if name := text(m.Name); strings.EqualFold(name, "path") || strings.EqualFold(name, "from") {
+			path := strings.ReplaceAll(text(m.Value), ":", ".")
+			if err := t.checkFixed(path, []byte("{}")); err != nil {
+				return err
+			}
+			paths = append(paths, path)
+		}
 	}
 	for m := range strictjson.Members(step) {
-		if !strings.EqualFold(text(m.Name), "value") {
-			continue
-		}
-		for field := range strictjson.Members(m.Value) {
-			if key := path + "." + text(field.Name); t.isFixed(key) {
-				if err := t.checkFixed(key, field.Value); err != nil {
-					return err
-				}
+		switch {
+		case len(paths) == 0 || !strings.EqualFold(text(m.Name), "value"):
+		case len(paths) > 1:
+			return errors.New("a patch step with a value must have only one path")
+		default:
+			if err := t.checkPatchValue(paths[0], m.Value, maxNameParts); err != nil {
+				return err
 			}
+		}
+	}
+	return nil
+}
+
+// maxNameParts limits the levels of a step's value that can complete a constant's name. Steps can nest, so an
+// unlimited search would take quadratic time.
+const maxNameParts = 8
+
+// checkPatchValue rejects a value that completes the name of a constant within the given number of levels.
+func (t *Tool) checkPatchValue(key string, value []byte, levels int) error {
+	switch {
+	case len(key) > MaxURL:
+		return errLongKeys
+	case t.isFixed(key):
+		return t.checkFixed(key, value)
+	case levels == 0:
+		return nil
+	}
+	for element := range strictjson.Elements(value) {
+		if err := t.checkPatchValue(key, element, levels-1); err != nil {
+			return err
+		}
+	}
+	for m := range strictjson.Members(value) {
+		if err := t.checkPatchValue(key+"."+text(m.Name), m.Value, levels-1); err != nil {
+			return err
 		}
 	}
 	return nil

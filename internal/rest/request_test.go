@@ -136,6 +136,7 @@ func TestArgumentsAreSentExactlyOrRejected(t *testing.T) {
 			`{"body":{"order":{"tenant":{"id":"south"}}}}`:                        "has fixed",
 			`{"body":{"Operations":[{"op":"add","path":"urn:a:User:tenantId"}]}}`: "has fixed",
 			`{"body":{"tenantId":["north","south"]}}`:                             "has fixed",
+			`{"body":[{"op":"add","path":"/ten","value":[{"ant":{"id":1}}]}]}`:    "has fixed",
 			`{"body":[{"op":"add","path":"/tenant","value":{"id":"south"}}]}`:     "has fixed",
 			`{"body":[{"op":"replace","path":"/tenantId","value":"south"}]}`:      "has fixed",
 		}},

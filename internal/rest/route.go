@@ -166,6 +166,7 @@ func StillReachable(remaining, removed []Operation) (names []string) {
 			tools, reach = append(tools, t), append(reach, t.Reach())
 		}
 	}
+	Separate(tools) // a renamed operation stays protected
 	for _, o := range removed {
 		gone, err := Compile(o)
 		if err != nil {
@@ -212,8 +213,12 @@ func (r *Request) CanFollow(path string, query url.Values) bool {
 	return r.tool.checkRoute(path) == nil
 }
 
-// QueryConstants returns the query parameters of r that the administrator has fixed.
-func (r *Request) QueryConstants() url.Values {
+// LostConstants returns the query constants of r that a redirect must repeat. A server that builds the target
+// from decoded values ends it at an argument's number sign. Any other query is the server's own, and can be signed.
+func (r *Request) LostConstants(from, to *url.URL) url.Values {
+	if to.RawQuery != "" && !strings.Contains(unescapeAll(from.RawQuery), "#") {
+		return nil
+	}
 	query, _ := url.ParseQuery(r.Query) // it is validly encoded
 	maps.DeleteFunc(query, func(key string, _ []string) bool {
 		return !r.tool.isFixed(key) && !slices.ContainsFunc(r.tool.inputs, func(in *input) bool {
@@ -227,10 +232,18 @@ func (r *Request) QueryConstants() url.Values {
 // the target from the decoded path ends the path there, and the rest can be another operation's.
 func CutsPath(from, to *url.URL) bool {
 	marks := func(u *url.URL) int {
-		path := unescape(u.Path) // a proxy can decode too
+		path := unescapeAll(u.Path)
 		return strings.Count(path, "?") + strings.Count(path, "#")
 	}
-	return marks(to) < marks(from)
+	return marks(to) < marks(from) || percentEscape.MatchString(unescapeAll(from.Path))
+}
+
+// unescapeAll decodes s more often than the proxies and servers of a call's redirects can.
+func unescapeAll(s string) string {
+	for range 10 {
+		s = unescape(s)
+	}
+	return s
 }
 
 var percentEscape = regexp.MustCompile(`%[0-9A-Fa-f]{2}`)

@@ -44,3 +44,22 @@ func TestRedirectsCannotAvoidRoutesOrConstants(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAnUnprotectedRouteIsStillReachable(t *testing.T) {
+	get, export := operation(t, "GET /users/{id}", `{"id":{"in":"path"}}`), operation(t, "GET /users/export", `{}`)
+	knowing := get
+	knowing.OtherRoutes = []string{"/users/export"}
+	for name, c := range map[string]struct {
+		remaining []Operation
+		want      int
+	}{
+		"unprotected":  {[]Operation{get}, 1},
+		"other routes": {[]Operation{knowing}, 0},
+		"renamed":      {[]Operation{get, export}, 0},
+		"other method": {[]Operation{operation(t, "PUT /users/{id}", `{"id":{"in":"path"}}`)}, 0},
+	} {
+		if got := StillReachable(c.remaining, []Operation{export}); len(got) != c.want {
+			t.Errorf("%s: got %q", name, got)
+		}
+	}
+}

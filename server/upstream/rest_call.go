@@ -251,8 +251,8 @@ func (c *call) redirectOf(from *url.URL, res *response) *url.URL {
 		return nil
 	}
 	c.rest.keys.removeFrom(to)
+	addMissing(to, c.rest.LostConstants(from, to))
 	addMissing(to, base.Query())
-	addMissing(to, c.rest.QueryConstants())
 	return to
 }
 

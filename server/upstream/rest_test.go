@@ -204,7 +204,9 @@ func TestRESTRedirectsRetainTheQueryOfTheBaseURL(t *testing.T) {
 
 func TestArgumentsCannotShortenARedirect(t *testing.T) {
 	api := startREST(t, false, nil, func(w http.ResponseWriter, r *http.Request) {
-		if !strings.HasSuffix(r.URL.Path, "/") { // like a server that builds the target from decoded values
+		if r.URL.Path == "/v1/orders/signed" {
+			http.Redirect(w, r, "/v1/blob/?sig=1", http.StatusFound)
+		} else if !strings.HasSuffix(r.URL.Path, "/") { // like a server that builds the target from decoded values
 			w.Header().Set("Location", r.URL.Path+"/?q="+r.FormValue("q")+"&tenant="+r.FormValue("tenant"))
 			w.WriteHeader(http.StatusTemporaryRedirect)
 		}
@@ -212,6 +214,8 @@ func TestArgumentsCannotShortenARedirect(t *testing.T) {
 	for arguments, want := range map[string][]string{
 		`{"id":"7"}`:          {"GET /v1/orders/7?tenant=north", "GET /v1/orders/7/?q=&tenant=north"},
 		`{"id":"7","q":"a#"}`: {"GET /v1/orders/7?q=a%23&tenant=north", "GET /v1/orders/7/?tenant=north&q=a"},
+		`{"id":"signed"}`:     {"GET /v1/orders/signed?tenant=north", "GET /v1/blob/?sig=1"},
+		`{"id":"7%2523#"}`:    {"GET /v1/orders/7%252523%23?tenant=north"},
 		`{"id":"7#"}`:         {"GET /v1/orders/7%23?tenant=north"},
 		`{"id":"7?x="}`:       {"GET /v1/orders/7%3Fx%3D?tenant=north"},
 	} {
