@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -201,6 +202,7 @@ func (c *cluster) setUp(plans []*plan) {
 	time.Sleep(2 * propagation) // the nodes read the commands, and then announce them
 	c.each((*scenario).addServers)
 	if plans[0].plans(restores) {
+		c.addKnownChecks()
 		_, err := c.admin.LabelPITR(c.ctx, adminapi.PITRLabelSpec{Name: unrestricted})
 		c.check(err)
 	}
@@ -209,6 +211,15 @@ func (c *cluster) setUp(plans []*plan) {
 	web.restrict()
 	c.each((*scenario).restrict)
 	c.each(func(s *scenario) { s.delegate(s) })
+}
+
+// addKnownChecks stores the URL of each webhook in a guardrail that matches no call. A restore replaces an
+// external check with a block if the restored state lacks its URL.
+func (c *cluster) addKnownChecks() {
+	for _, name := range []string{"deny", "mask"} {
+		spec := fmt.Sprintf(`{"on":["server/none"],"webhook":"%s/%s","may_change":true}`, origin, name)
+		c.must(c.admin.PutObject(c.ctx, record.GuardrailKind, "known-"+name, json.RawMessage(spec), adminapi.WriteOptions{}))
+	}
 }
 
 // each calls f for all scenarios concurrently, and waits for the calls.

@@ -21,6 +21,7 @@ const (
 
 // rareSeeds start pairs with combinations that the default range lacks.
 var rareSeeds = []int{
+	1416,  // a restore preserves a webhook
 	1684,  // a repeat sends the input for a canceled call
 	1844,  // a client's only node drains during a form
 	1984,  // HTTP 503 from an HTTP+SSE server, before a restore
