@@ -33,6 +33,7 @@ var rareSeeds = []int{
 	8526,  // a user is blocked during a call to the client's process
 	10220, // a shared session's upstream moves while a call is queued
 	10376, // an HTTP upstream is disabled during its task
+	11544, // an upstream is removed during a task at a client's process
 	13452, // a larger stdio pool during the form of a task
 	14146, // an altered replay of an approved round
 	15318, // a second process of the user repeats a call that runs once
