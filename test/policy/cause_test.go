@@ -20,6 +20,7 @@ func hasTheRightCause(h history, call entries) string {
 	}
 	switch {
 	case h.happened(forbids | disturbs).exist(), h.reverted(): // the call can end before it names a tool
+	case h.repeats(call) && h.happened(drainsNodes).exist() && call.of(connectionClosed).exist(): // no drain waits for a repeat's input
 	case !h.once && h.followsLateCall(call): // a missed result is not a call
 	case call.of(readAsMember).with("blocked its result").exist(): // the call has succeeded, and only the read is denied
 	case hasResult(call) && h.ending != success && !causes.with(h.endingCauses(call)[0]).exist():
