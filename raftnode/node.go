@@ -171,6 +171,11 @@ func (n *Node) open(ctx context.Context) (err error) {
 	if err := n.readDivergence(); err != nil {
 		return err
 	}
+	if n.health.diverged() == nil { // otherwise the node starts only to report that
+		if err := checkRecords(ctx, n.fsm); err != nil {
+			return err
+		}
+	}
 	if n.snaps, err = newSnapshots(c.FS, data, c.Dir, n.fsm, n.store, n.damaged, n.health.diverged); err != nil {
 		return err
 	}

@@ -326,7 +326,7 @@ func snapshotMeta(m fsm.Meta, size int64) (*raft.SnapshotMeta, error) {
 func decodeConfiguration(data []byte) (c raft.Configuration, err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			err = fault.New(fault.Integrity, "cannot decode the membership in the state: %v", r)
+			err = fault.New(fault.Integrity, "cannot decode the membership in the state: %v", r).WithHint(hintRejoin)
 		}
 	}()
 	return raft.DecodeConfiguration(data), nil

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -61,6 +62,16 @@ func checkStart(fs vfs.FS, dir string, store logAndStable, meta fsm.Meta) error 
 		return nil // the log was already wiped and continues after the snapshot
 	}
 	return wipeLog(store)
+}
+
+// checkRecords compares the stored records with their digest. Pebble takes a damaged record for the end of its
+// manifest, and then opens without the later tables. A node that has lost a revocation that way must not serve.
+func checkRecords(ctx context.Context, m *fsm.Machine) error {
+	report, err := m.Scrub(ctx, nil)
+	if err == nil && report.Damaged() {
+		return fault.New(fault.Integrity, "the state is damaged: records are missing or changed at entry %d", report.Index).WithHint(hintRejoin)
+	}
+	return err
 }
 
 // checkLogFile rejects an empty log file, which bbolt would turn into a new log. A node writes the file

@@ -1,6 +1,9 @@
 package raftnode
 
 import (
+	"errors"
+	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -77,4 +80,40 @@ func TestStartCheckComparesLogAndState(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Pebble takes a damaged record for the end of its manifest, and so forgets the tables that follow it. The
+// test gets that state from an older manifest and its tables, and the newest write-ahead log.
+func TestNodeDoesNotStartWithoutSomeOfItsTables(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newCluster(t, nil)
+		defer c.closeAll()
+		h, older := c.host("n1"), vfs.NewMem()
+		dir := h.fs.PathJoin("data", stateDir, "db-000001")
+		for _, key := range []string{"a", "b", "c"} { // each start moves the previous key to a table
+			if key == "c" {
+				older = h.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(0, 0))})
+			}
+			h.start(1)
+			c.ready("n1")
+			h.put(key)
+			h.close()
+		}
+		withoutLogs := func(fs vfs.FS, do func(path string) error) {
+			names, err := fs.List(dir)
+			for _, name := range names {
+				if !strings.HasSuffix(name, ".log") {
+					err = errors.Join(err, do(fs.PathJoin(dir, name)))
+				}
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		withoutLogs(h.fs, h.fs.Remove)
+		withoutLogs(older, func(path string) error { return vfs.CopyAcrossFS(older, path, h.fs, path) })
+		if err := h.tryStart(1); fault.Of(err) != fault.Integrity || !strings.Contains(err.Error(), "records are missing") {
+			t.Errorf("the start returns %v, want an error about missing records", err)
+		}
+	})
 }
