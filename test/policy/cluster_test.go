@@ -255,7 +255,9 @@ func (c *cluster) recordFinalState() {
 	tasks, _, err := c.admin.Tasks(c.ctx, &adminapi.TasksRequest{Status: adminapi.TasksActive, Limit: 1000})
 	c.check(err)
 	for _, task := range tasks.Items {
-		c.users[task.User.Subject].record(taskActive, task.Status)
+		if task.User.Subject != teamLead { // whose calls only occupy a pool
+			c.users[task.User.Subject].record(taskActive, task.Status)
+		}
 	}
 	filter := adminapi.AuditFilter{Action: "tools.call"}
 	log, _, err := c.admin.Audit(c.ctx, &adminapi.AuditRequest{AuditFilter: filter, Oldest: true, Limit: adminapi.MaxAuditRows})
