@@ -185,7 +185,7 @@ func (c *connection) do(r *http.Request) (*http.Response, error) {
 	for until := time.Now().Add(resendTimeout); ; r.Body, _ = r.GetBody() {
 		response, err := c.http.Do(r)
 		accepted := !errors.Is(err, syscall.ECONNREFUSED) && (err != nil || response.StatusCode != http.StatusServiceUnavailable)
-		if accepted || time.Now().After(until) {
+		if accepted || time.Now().After(until) || c.history().happened(disables).exist() { // each retry would wait that long
 			return response, err
 		}
 		if err == nil {
