@@ -203,7 +203,9 @@ func (c *client) fill(id string, request params) object {
 		c.record(denied, "")
 		return object{"action": "decline"}
 	}
-	c.record(confirmed, "")
+	if !strings.Contains(request.Message, "call of probe") { // the extra call follows the planned calls
+		c.record(confirmed, "")
+	}
 	return object{"action": "accept", "content": object{"allow": true}}
 }
 
