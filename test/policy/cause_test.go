@@ -108,6 +108,7 @@ func (h history) possibleCauses(call entries) (causes []string) {
 	allow(h.account.personal && h.httpStatus == 401, "login_required", "login_required 401")
 	allow(stopped && h.rounds.forms > 0, "invalid_request")                                                                  // the user has waited for longer than the input timeout
 	allow(stopped && happened(addsGuardrail) && h.rounds != rounds{} && h.added.action == approve, "denied")                 // the retry is a new call
+	allow(stopped && happened(taints|joins) && h.rounds != rounds{} && h.has(approve), "denied")                             // likewise
 	allow(happened(joins) && h.client.tasks && h.matches(h.applicable(joins), nil, block, toClient, formCard), "tool_error") // a poll withholds the form
 	allow(h.rewritesOnlyTheRepeat(), "unavailable")
 	allow(stopped, "node_lost", "canceled")
