@@ -43,6 +43,17 @@ func (h *host) rot(was, is string) {
 	}
 }
 
+// startUnchecked starts a node as if its records had changed after the check at its start, which a
+// diverged node skips.
+func (h *host) startUnchecked() {
+	if err := writeJSON(h.fs, "data", divergedFile, divergence{}); err != nil {
+		h.cluster.t.Fatal(err)
+	}
+	h.start(3, three...)
+	h.node.health.stateErr.Store(nil)
+	h.node.Clear(AlarmDiverged)
+}
+
 // The digest is kept along the way, so it differs from the others' as soon as the
 // record is written again.
 func TestRecordThatRottedIsFoundWhenItChanges(t *testing.T) {
@@ -54,7 +65,7 @@ func TestRecordThatRottedIsFoundWhenItChanges(t *testing.T) {
 		c.sameState(three...)
 		f.close()
 		f.rot("here", "hers")
-		f.start(3, three...)
+		f.startUnchecked()
 		c.ready(f.name)
 		again := register("a")
 		again.IfRevision = r.Outcome.Revision
@@ -84,7 +95,7 @@ func TestRecordThatRottedIsFoundByTheScrub(t *testing.T) {
 		c.sameState(three...)
 		f.close()
 		f.rot("here", "hers")
-		f.start(3, three...)
+		f.startUnchecked()
 		f.node.tasks.Go(func() { _ = f.node.Scrub(f.node.closing) })
 		c.eventually(f.name+" is out of service", func() bool {
 			_, err := f.has("a", ReadOptions{Mode: Any})
