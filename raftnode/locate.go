@@ -28,13 +28,13 @@ func (n *Node) locateMembers(ctx context.Context) {
 	}
 	_, led := n.leaderName()
 	switch {
-	case len(n.servers()) > 0 && !n.isMember(), !led && n.wasRemoved(ctx):
-		n.servingState.removed.Store(true)
-		n.alarms.raise(AlarmRemoved, "this node was removed from the cluster; to rejoin, move its data directory aside and restart it")
-	case led:
+	case led: // a new node follows the leader before its log has reached its own admission
 		n.servingState.removed.Store(false)
 		n.alarms.clear(AlarmRemoved)
 		n.discovery.clearRejection()
+	case len(n.servers()) > 0 && !n.isMember(), n.wasRemoved(ctx):
+		n.servingState.removed.Store(true)
+		n.alarms.raise(AlarmRemoved, "this node was removed from the cluster; to rejoin, move its data directory aside and restart it")
 	}
 }
 
