@@ -2,9 +2,11 @@ package rest
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -155,16 +157,20 @@ func (t *Tool) checkFixed(key string, value []byte) error {
 	return nil
 }
 
+// elementSelector matches an array index or a SCIM filter, which can separate the parts of a constant's name.
+var elementSelector = regexp.MustCompile(`/\d+\b|\[[^\]]* [^\]]*\]`)
+
 // checkPatchStep rejects a step whose path names a constant, alone or together with the keys in its value.
 func (t *Tool) checkPatchStep(step []byte) error {
 	var paths []string
 	for m := range strictjson.Members(step) {
 		if name := text(m.Name); strings.EqualFold(name, "path") || strings.EqualFold(name, "from") {
 			path := strings.ReplaceAll(text(m.Value), ":", ".")
-			if err := t.checkFixed(path, []byte("{}")); err != nil {
+			plain := elementSelector.ReplaceAllString(path, "")
+			if err := cmp.Or(t.checkFixed(path, []byte("{}")), t.checkFixed(plain, []byte("{}"))); err != nil {
 				return err
 			}
-			paths = append(paths, path)
+			paths = append(paths, plain)
 		}
 	}
 	for m := range strictjson.Members(step) {
