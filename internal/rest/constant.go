@@ -2,11 +2,9 @@ package rest
 
 import (
 	"bytes"
-	"cmp"
-	"errors"
 	"fmt"
 	"maps"
-	"regexp"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -34,20 +32,39 @@ var (
 
 // MatchName compares a key, in which dots or brackets can nest, with the name of a constant.
 func MatchName(key, name string) Match {
-	key, name = "."+wordSeparators.Replace(foldKey(key))+".", "."+wordSeparators.Replace(foldKey(name))+"."
-	joined, suffix := strings.ReplaceAll(name, ".", ""), ""
-	for _, part := range slices.Backward(strings.Split(key, ".")) { // tenant.id is also tenantId
-		if suffix = part + suffix; suffix == joined {
-			return FullMatch
-		} else if len(suffix) > len(joined) {
-			break
-		}
+	parts, joined := nameParts(key), strings.Join(nameParts(name), "")
+	if endsWithName(parts, joined) {
+		return FullMatch
 	}
-	if strings.Contains(key, name) {
-		return PartialMatch
+	for end := range parts {
+		if endsWithName(parts[:end], joined) {
+			return PartialMatch
+		}
 	}
 	return NoMatch
 }
+
+// nameParts returns the levels of a key, in one spelling.
+func nameParts(key string) []string {
+	return strings.FieldsFunc(wordSeparators.Replace(foldKey(key)), func(r rune) bool { return r == '.' })
+}
+
+// endsWithName reports whether the last parts of a key spell a name: tenant.id and tenant.0.id are tenantid.
+func endsWithName(parts []string, name string) bool {
+	for i, part := range slices.Backward(parts) {
+		if part == name {
+			return true
+		}
+		var found bool
+		if name, found = strings.CutSuffix(name, part); !found && (i == len(parts)-1 || !isIndex(part)) {
+			break
+		}
+	}
+	return false
+}
+
+// isIndex reports whether a part of a key selects elements of an array, by number or with a wildcard.
+func isIndex(part string) bool { return strings.Trim(part, "0123456789+*$") == "" }
 
 // Pointer returns the JSON pointer for a path of names.
 func Pointer(path []string) (pointer string) {
@@ -88,6 +105,7 @@ func (t *Tool) compileConstants() error {
 			}
 		}
 	}
+	t.parents = declaredParents(t)
 	return nil
 }
 
@@ -99,7 +117,7 @@ func (t *Tool) isFixed(key string) bool {
 // withConstants checks an argument, which is nil if the call omits it, and adds the constants to it.
 func (t *Tool) withConstants(in *input, value []byte) ([]byte, error) {
 	if value != nil && t.fixed != nil {
-		if err := t.checkFixed(in.RootKey(), value); err != nil {
+		if err := t.checkFixed(in.RootKey(), value, t.checkPatchStep); err != nil {
 			return nil, err
 		}
 	}
@@ -122,106 +140,56 @@ func (a *Argument) RootKey() string {
 	return a.Name
 }
 
-var errLongKeys = fmt.Errorf("its nested keys must have at most %d bytes", MaxURL)
+// maxNestedKey limits the bytes of a field's name together with the names of its parents.
+const maxNestedKey = 1 << 10
 
-// checkFixed rejects a value in which the name of a constant has another value, at any depth.
-func (t *Tool) checkFixed(key string, value []byte) error {
+// checkKey rejects a key that names a constant and has another value. It reports whether the value is a constant.
+func (t *Tool) checkKey(key string, value []byte) (constant bool, err error) {
+	if len(key) > maxNestedKey {
+		return false, fmt.Errorf("its nested keys must have at most %d bytes", maxNestedKey)
+	}
 	for _, f := range t.fixed {
 		switch match := MatchName(key, f.name); {
-		case key == "" || match == NoMatch:
+		case match == NoMatch:
 		case match == FullMatch && isConstant(value, f.value):
-			return nil
+			return true, nil
 		default:
-			return fmt.Errorf("the administrator has fixed %.80q; omit the key %.80q", f.name, key)
+			return false, fmt.Errorf("the administrator has fixed %.80q; omit the key %.80q", f.name, key)
 		}
 	}
+	return false, nil
+}
+
+// checkFixed rejects a value in which the name of a constant has another value, at any depth. It passes each
+// patch step in the value to checkStep.
+func (t *Tool) checkFixed(key string, value []byte, checkStep func(patchStep) error) error {
+	if constant, err := t.checkKey(key, value); constant || err != nil {
+		return err
+	}
+	if isNull(value) && t.operation.Method() == http.MethodPatch { // a merge patch removes the field
+		return t.checkParent(key)
+	}
+	return t.checkFields(key, value, checkStep)
+}
+
+// checkFields calls checkFixed for the fields of an object, or of the objects in an array.
+func (t *Tool) checkFields(key string, value []byte, checkStep func(patchStep) error) error {
 	for element := range strictjson.Elements(value) {
-		if err := t.checkFixed(key, element); err != nil {
+		if err := t.checkFields(key, element, checkStep); err != nil {
 			return err
 		}
 	}
-	if isPatchStep(value) {
-		if err := t.checkPatchStep(value); err != nil {
+	if step, ok := parsePatchStep(value); ok {
+		if err := checkStep(step); err != nil {
 			return err
 		}
 	}
 	for m := range strictjson.Members(value) {
-		name := text(m.Name)
-		if len(key)+len(name) > MaxURL {
-			return errLongKeys
-		}
-		if err := t.checkFixed(strings.TrimPrefix(key+"."+name, "."), m.Value); err != nil {
+		if err := t.checkFixed(strings.TrimPrefix(key+"."+text(m.Name), "."), m.Value, checkStep); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// elementSelector matches an array index or a SCIM filter, which can separate the parts of a constant's name.
-var elementSelector = regexp.MustCompile(`/\d+\b|\[[^\]]* [^\]]*\]`)
-
-// checkPatchStep rejects a step whose path names a constant, alone or together with the keys in its value.
-func (t *Tool) checkPatchStep(step []byte) error {
-	var paths []string
-	for m := range strictjson.Members(step) {
-		if name := text(m.Name); strings.EqualFold(name, "path") || strings.EqualFold(name, "from") {
-			path := strings.ReplaceAll(text(m.Value), ":", ".")
-			plain := elementSelector.ReplaceAllString(path, "")
-			if err := cmp.Or(t.checkFixed(path, []byte("{}")), t.checkFixed(plain, []byte("{}"))); err != nil {
-				return err
-			}
-			paths = append(paths, plain)
-		}
-	}
-	for m := range strictjson.Members(step) {
-		switch {
-		case len(paths) == 0 || !strings.EqualFold(text(m.Name), "value"):
-		case len(paths) > 1:
-			return errors.New("a patch step with a value must have only one path")
-		default:
-			if err := t.checkPatchValue(paths[0], m.Value, maxNameParts); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// maxNameParts limits the levels of a step's value that can complete a constant's name. Steps can nest, so an
-// unlimited search would take quadratic time.
-const maxNameParts = 8
-
-// checkPatchValue rejects a value that completes the name of a constant within the given number of levels.
-func (t *Tool) checkPatchValue(key string, value []byte, levels int) error {
-	switch {
-	case len(key) > MaxURL:
-		return errLongKeys
-	case t.isFixed(key):
-		return t.checkFixed(key, value)
-	case levels == 0:
-		return nil
-	}
-	for element := range strictjson.Elements(value) {
-		if err := t.checkPatchValue(key, element, levels-1); err != nil {
-			return err
-		}
-	}
-	for m := range strictjson.Members(value) {
-		if err := t.checkPatchValue(key+"."+text(m.Name), m.Value, levels-1); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// isPatchStep reports whether an object is a step of a JSON Patch or a SCIM patch, which names its field in a value.
-func isPatchStep(object []byte) bool {
-	for m := range strictjson.Members(object) {
-		if strings.EqualFold(text(m.Name), "op") {
-			return true
-		}
-	}
-	return false
 }
 
 // isConstant reports whether a value is the text of a constant, or a list that has only that text.

@@ -22,7 +22,9 @@ type Request struct {
 	Header http.Header
 	Body   []byte
 
-	tool *Tool
+	tool         *Tool
+	reserved     Reserved
+	constantKeys []string // of the query parameters whose values are or contain constants
 }
 
 // URL returns the request's URL below base, whose query it retains.
@@ -108,7 +110,6 @@ func (t *Tool) unknownArgument(name string) error {
 // A builder holds a request while its arguments are added.
 type builder struct {
 	Request
-	reserved  Reserved
 	variables map[string]string
 	query     []byte
 	owners    map[string]*input // of the keys that objects have added, by foldKey
@@ -117,8 +118,8 @@ type builder struct {
 func (t *Tool) newBuilder(reserved Reserved) *builder {
 	header := http.Header{"Accept": {cmp.Or(t.operation.Accept, defaultAccept)}}
 	return &builder{
-		Request:  Request{Method: t.operation.Method(), Header: header, tool: t},
-		reserved: reserved, query: []byte(t.target.query),
+		Request:   Request{Method: t.operation.Method(), Header: header, tool: t, reserved: reserved},
+		query:     []byte(t.target.query),
 		variables: map[string]string{}, owners: map[string]*input{},
 	}
 }
@@ -211,6 +212,9 @@ func (b *builder) addQuery(in *input, value []byte) error {
 		return errors.New("must not be empty")
 	}
 	for _, p := range s.pairs {
+		if in.Value != nil || in.insertions != nil && p.key == in.Name {
+			b.constantKeys = append(b.constantKeys, p.key)
+		}
 		if p.key == in.Name {
 			continue
 		}

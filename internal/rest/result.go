@@ -31,10 +31,11 @@ var (
 
 // A Response is the response to a [Request].
 type Response struct {
-	Status int
-	Header http.Header
-	Body   []byte // decompressed
-	Cut    bool   // the response was still open after [Request.ReadLimit]
+	Status  int
+	Header  http.Header
+	Body    []byte // decompressed
+	Cut     bool   // the response was still open after [Request.ReadLimit]
+	Amended bool   // [Request.Redirect] added parameters to the URL that responded
 }
 
 // Succeeded reports whether a status is a success for r: any 2xx, or 303 after a write.
@@ -72,6 +73,9 @@ func (r *Request) Result(res Response, mask func(string) string) (result []byte,
 	lines := r.headerLines(res.Header)
 	if res.Cut {
 		lines = append(lines, fmt.Sprintf("[Incomplete: the response was still open after %v, so the gateway closed it. These are its first lines.]", r.ReadLimit(contentType, false)))
+	}
+	if res.Amended && res.Status >= http.StatusBadRequest {
+		lines = append(lines, amendedNotice)
 	}
 	if lines != nil {
 		out = appendTextBlock(append(out, ','), mask(strings.Join(lines, "\n")))

@@ -2,14 +2,11 @@ package rest
 
 import (
 	"fmt"
-	"maps"
 	"net/url"
 	"regexp"
 	"slices"
 	"strings"
 	"sync"
-
-	"github.com/mcpraft/mcpraft/internal/strictjson"
 )
 
 // Variables of a [Route], which have no names.
@@ -133,13 +130,16 @@ func SharesRoutes(sent, declared string) bool {
 }
 
 // Separate keeps the arguments of each tool from selecting another of the tools, even if its
-// OtherRoutes lack that tool. It must be called before any request.
+// OtherRoutes lack that tool, and from removing an object in which another tool sets a constant. It must be
+// called before any request.
 func Separate(tools []*Tool) {
 	routes := make([]*Route, len(tools))
 	for i, t := range tools {
 		routes[i] = t.route(func(in *input) bool { return in.Slashes })
 	}
+	parents := declaredParents(tools...)
 	for _, t := range tools {
+		t.parents = parents
 		stored := t.others
 		t.others = sync.OnceValue(func() []*Route {
 			found, reach := stored(), t.Reach()
@@ -197,53 +197,6 @@ func (t *Tool) checkRoute(path string) error {
 		return fmt.Errorf("invalid arguments: the API could route the path %.200q to another operation; use that operation's tool, or another identifier", unescape(path))
 	}
 	return nil
-}
-
-// CanFollow reports whether a redirect of r stays clear of other operations and of the constants. Servers
-// build its target from the decoded arguments. path is encoded, and relative to the base URL.
-func (r *Request) CanFollow(path string, query url.Values) bool {
-	for key, values := range query {
-		for _, value := range values {
-			quoted := strictjson.AppendQuote(nil, value)
-			if r.tool.contradictsConstant(key, quoted, false) || r.tool.checkFixed(key, quoted) != nil {
-				return false
-			}
-		}
-	}
-	return r.tool.checkRoute(path) == nil
-}
-
-// LostConstants returns the query constants of r that a redirect must repeat. A server that builds the target
-// from decoded values ends it at an argument's number sign. Any other query is the server's own, and can be signed.
-func (r *Request) LostConstants(from, to *url.URL) url.Values {
-	if to.RawQuery != "" && !strings.Contains(unescapeAll(from.RawQuery), "#") {
-		return nil
-	}
-	query, _ := url.ParseQuery(r.Query) // it is validly encoded
-	maps.DeleteFunc(query, func(key string, _ []string) bool {
-		return !r.tool.isFixed(key) && !slices.ContainsFunc(r.tool.inputs, func(in *input) bool {
-			return in.Value != nil && in.In == InQuery && in.hasKey(key, false)
-		})
-	})
-	return query
-}
-
-// CutsPath reports whether a redirect loses a question mark or a number sign of a path. A server that builds
-// the target from the decoded path ends the path there, and the rest can be another operation's.
-func CutsPath(from, to *url.URL) bool {
-	marks := func(u *url.URL) int {
-		path := unescapeAll(u.Path)
-		return strings.Count(path, "?") + strings.Count(path, "#")
-	}
-	return marks(to) < marks(from) || percentEscape.MatchString(unescapeAll(from.Path))
-}
-
-// unescapeAll decodes s more often than the proxies and servers of a call's redirects can.
-func unescapeAll(s string) string {
-	for range 10 {
-		s = unescape(s)
-	}
-	return s
 }
 
 var percentEscape = regexp.MustCompile(`%[0-9A-Fa-f]{2}`)

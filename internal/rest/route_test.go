@@ -1,7 +1,6 @@
 package rest
 
 import (
-	"net/url"
 	"strings"
 	"testing"
 )
@@ -27,21 +26,6 @@ func TestArgumentsCannotSelectAnotherOperation(t *testing.T) {
 	}
 	if got := send(own, `{"list":"keys"}`); got != "/users/me/keys" {
 		t.Errorf("a more general route rejects the call: %s", got)
-	}
-}
-
-func TestRedirectsCannotAvoidRoutesOrConstants(t *testing.T) {
-	o := operation(t, "GET /users/{name}", `{"name":{"in":"path"},"tenant":{"in":"query","value":"north"}}`)
-	o.OtherRoutes = []string{"/users/me"}
-	tool, _ := Compile(o)
-	r, err := tool.Request([]byte(`{"name":"bob"}`), Reserved{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for target, want := range map[string]bool{"/users/7?tenant=north": true, "/users/me": false, "/users/bob?Tenant=south": false} {
-		if u, _ := url.Parse(target); r.CanFollow(u.EscapedPath(), u.Query()) != want {
-			t.Errorf("%s: want %t", target, want)
-		}
 	}
 }
 

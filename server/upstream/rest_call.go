@@ -165,13 +165,14 @@ func (restTransport) exchange(ctx context.Context, c *call) (*mcp.Message, error
 		return nil, err
 	}
 	unauthorized := res.Status == http.StatusUnauthorized // after a redirect, the API has processed the request
-	if res, err = c.followRedirects(reading, res); err != nil {
+	res, amended, err := c.followRedirects(reading, res)
+	if err != nil {
 		return nil, err
 	}
 	defer res.Body.Close()
 	meter := membudget.Meter{Budget: c.up.ups.config.Budget}
 	defer meter.Release()
-	got := rest.Response{Status: res.Status, Header: res.Header}
+	got := rest.Response{Status: res.Status, Header: res.Header, Amended: amended}
 	if c.rest.Method != http.MethodHead && res.Status != http.StatusNotModified { // their length describes another response
 		if limit := c.rest.ReadLimit(res.Header.Get("Content-Type"), c.up.settings().RequestTimeout != 0); res.Length < 0 && limit > 0 {
 			defer time.AfterFunc(limit, func() { stopReading(errStillOpen) }).Stop()
@@ -213,54 +214,39 @@ func (c *call) sendREST(ctx context.Context, to *url.URL) (*response, error) {
 	return res, err
 }
 
-// followRedirects returns the first response that is not a redirect to follow.
-func (c *call) followRedirects(ctx context.Context, res *response) (_ *response, err error) {
+// followRedirects returns the first response that is not a redirect to follow. It reports whether
+// the gateway added parameters to the URL of that response.
+func (c *call) followRedirects(ctx context.Context, res *response) (_ *response, amended bool, err error) {
 	for visited := []*url.URL{c.url}; len(visited) <= maxRedirects; {
-		to := c.redirectOf(visited[len(visited)-1], res)
+		to, added := c.redirectOf(visited[len(visited)-1], res)
 		if to == nil || slices.ContainsFunc(visited, func(u *url.URL) bool { return u.RequestURI() == to.RequestURI() }) {
 			break
 		}
 		res.Body.Close()
 		if res, err = c.sendREST(ctx, to); err != nil {
-			return nil, fmt.Errorf("cannot follow a redirect: %v", err) //nolint:errorlint // a NotSentError would be reported as an unreachable server
+			return nil, false, fmt.Errorf("cannot follow a redirect: %v", err) //nolint:errorlint // a NotSentError would be reported as an unreachable server
 		}
-		visited = append(visited, to)
+		visited, amended = append(visited, to), added
 	}
-	return res, nil
+	return res, amended, nil
 }
 
 var redirectStatuses = []int{http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther, http.StatusTemporaryRedirect, http.StatusPermanentRedirect}
 
 // redirectOf returns the URL below the base URL to which res redirects a GET request, or nil.
-func (c *call) redirectOf(from *url.URL, res *response) *url.URL {
+func (c *call) redirectOf(from *url.URL, res *response) (_ *url.URL, amended bool) {
 	if c.rest.Method != http.MethodGet || !slices.Contains(redirectStatuses, res.Status) {
-		return nil
+		return nil, false
 	}
 	location, base := res.Header.Get("Location"), c.site.url
 	to, err := from.Parse(location)
 	if err != nil || location == "" || len(location) > rest.MaxURL || to.User != nil || strings.Contains(to.RawQuery, " ") {
-		return nil
+		return nil, false
 	}
 	c.site.replaceHostOverride(to)
-	prefix := strings.TrimSuffix(base.EscapedPath(), "/")
-	below := strings.HasPrefix(to.EscapedPath()+"/", prefix+"/")
-	if !httpclient.SameOrigin(base, to) || !below || record.Climbs(to.Path) {
-		return nil
-	}
-	if rest.CutsPath(from, to) || !c.rest.CanFollow(to.EscapedPath()[len(prefix):], to.Query()) {
-		return nil
+	if !httpclient.SameOrigin(base, to) || record.Climbs(to.Path) {
+		return nil, false
 	}
 	c.rest.keys.removeFrom(to)
-	addMissing(to, c.rest.LostConstants(from, to))
-	addMissing(to, base.Query())
-	return to
-}
-
-// addMissing adds the parameters that the target of a redirect lacks. They can hold
-// a key, a tenant or a version.
-func addMissing(to *url.URL, fixed url.Values) {
-	for name := range to.Query() {
-		fixed.Del(name)
-	}
-	to.RawQuery = strings.Trim(fixed.Encode()+"&"+to.RawQuery, "&")
+	return c.rest.Redirect(base, from, to)
 }

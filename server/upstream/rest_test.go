@@ -202,6 +202,22 @@ func TestRESTRedirectsRetainTheQueryOfTheBaseURL(t *testing.T) {
 	api.wantRequests("GET /v1/old?tenant=a&v=1", "GET /v1/new?tenant=a&v=1")
 }
 
+func TestRESTExplainsARejectedSignature(t *testing.T) {
+	api := startREST(t, false, nil, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/v1/blob" {
+			http.Redirect(w, r, "/v1/blob?sig=1", http.StatusFound)
+		} else if r.URL.RawQuery != "sig=1" {
+			w.WriteHeader(http.StatusForbidden)
+		}
+	})
+	if got := api.result("fixed", `{"id":"7"}`); !strings.Contains(got, "without fixed query parameters") {
+		t.Errorf("with a constant: got %s", got)
+	}
+	if got := api.result("GET", `{"id":"7"}`); !strings.Contains(got, "200") || strings.Contains(got, "fixed") {
+		t.Errorf("without a constant: got %s", got)
+	}
+}
+
 func TestArgumentsCannotShortenARedirect(t *testing.T) {
 	api := startREST(t, false, nil, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/v1/orders/signed" {
@@ -214,7 +230,7 @@ func TestArgumentsCannotShortenARedirect(t *testing.T) {
 	for arguments, want := range map[string][]string{
 		`{"id":"7"}`:          {"GET /v1/orders/7?tenant=north", "GET /v1/orders/7/?q=&tenant=north"},
 		`{"id":"7","q":"a#"}`: {"GET /v1/orders/7?q=a%23&tenant=north", "GET /v1/orders/7/?tenant=north&q=a"},
-		`{"id":"signed"}`:     {"GET /v1/orders/signed?tenant=north", "GET /v1/blob/?sig=1"},
+		`{"id":"signed"}`:     {"GET /v1/orders/signed?tenant=north", "GET /v1/blob/?tenant=north&sig=1"},
 		`{"id":"7%2523#"}`:    {"GET /v1/orders/7%252523%23?tenant=north"},
 		`{"id":"7#"}`:         {"GET /v1/orders/7%23?tenant=north"},
 		`{"id":"7?x="}`:       {"GET /v1/orders/7%3Fx%3D?tenant=north"},
