@@ -69,9 +69,7 @@ func (v *requestState) attach() error {
 	defer v.f.streams.releaseSlot(&v.ticket)
 	v.f.streams.opened(v)
 	defer v.f.streams.closed(v)
-	if v.epoch != v.f.epoch.Load() {
-		v.f.wake()
-	}
+	v.f.wakeIfChanged(v.epoch)
 	upgraded := false
 	err := v.f.c.Attach(ctx, &v.request, func(limits pipe.Limits) (pipe.Wire, error) {
 		upgraded = true

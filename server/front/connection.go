@@ -57,6 +57,9 @@ type connection struct {
 	calls   map[mcp.ID]*call // requests awaiting a response
 	running int              // running requests, excluding subscriptions
 	idle    chan struct{}    // capacity 1; signaled when running reaches 0
+
+	listener     exchange.CallerKey      // the caller of the session's stream; guarded by mu
+	cancelListen context.CancelCauseFunc // restarts that stream; guarded by mu
 }
 
 // connect creates the connection of an admitted client and takes its slots. On success, the caller
@@ -83,9 +86,7 @@ func (f *Front) connect(a admission, source *http.Request, transport string) (*c
 	}
 	c.usage = f.running.retain(c.slot.principal)
 	c.traffic.open.Inc()
-	if a.epoch != f.epoch.Load() {
-		f.wake()
-	}
+	f.wakeIfChanged(a.epoch)
 	return c, nil
 }
 
@@ -241,8 +242,7 @@ func (c *connection) Send(e sse.Event) error {
 // ends.
 func (c *connection) listen(context.Context) {
 	for {
-		err := c.f.c.Handler.Listen(c.streamCtx, &c.now.Load().request, c)
-		switch fault.Of(err) {
+		switch fault.Of(c.listenOnce()) {
 		case fault.NotFound:
 			c.cancelStreams(fault.New(fault.NotFound, "the session of this connection has ended").WithHint("reconnect, and send initialize"))
 			return
@@ -255,6 +255,24 @@ func (c *connection) listen(context.Context) {
 			return
 		}
 	}
+}
+
+// listenOnce serves the session's stream with the caller's current permissions, until they change.
+func (c *connection) listenOnce() (err error) {
+	a := *c.now.Load()
+	if epoch := c.f.epoch.Load(); epoch != a.epoch { // an idle reader has not updated the caller
+		if a.request.Caller, err = c.f.recheckCaller(c.streamCtx, &a, c.source); err != nil {
+			return err
+		}
+		a.epoch = epoch
+	}
+	ctx, cancel := context.WithCancelCause(c.streamCtx)
+	defer cancel(nil)
+	c.mu.Lock()
+	c.listener, c.cancelListen = a.request.Caller.Key(), cancel
+	c.mu.Unlock()
+	c.f.wakeIfChanged(a.epoch)
+	return c.f.c.Handler.Listen(ctx, &a.request, c)
 }
 
 // endSession ends the session of a closed connection. If that fails, the session expires later.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/sse"
+	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -17,7 +18,13 @@ import (
 // frequent changes.
 const recheckPause = 250 * time.Millisecond
 
-var errRevoked = errors.New("the credentials were revoked")
+// recheckRetry is the delay before a scan is repeated because it could not check some credentials.
+const recheckRetry = 2 * time.Second
+
+var (
+	errRevoked            = errors.New("the credentials were revoked")
+	errPermissionsChanged = errors.New("the permissions of the credentials have changed")
+)
 
 // Recheck signals that credentials or firewall rules have changed, so that Run revalidates every
 // open stream and connection. It does not block and is safe for concurrent use.
@@ -35,16 +42,27 @@ func (f *Front) wake() {
 	}
 }
 
+// wakeIfChanged schedules a scan for a newly registered stream if a scan since its admission could have missed it.
+func (f *Front) wakeIfChanged(admitted uint64) {
+	if admitted != f.epoch.Load() {
+		f.wake()
+	}
+}
+
 // Run ends streams and connections whose credentials were revoked or whose address the firewall now
 // denies. It returns when ctx is done.
 func (f *Front) Run(ctx context.Context) error {
+	var retry <-chan time.Time
 	for {
 		select {
 		case <-f.recheck:
+		case <-retry:
 		case <-ctx.Done():
 			return nil
 		}
-		f.closeRevoked(ctx)
+		if retry = nil; !f.closeRevoked(ctx) {
+			retry = time.After(recheckRetry)
+		}
 		select {
 		case <-time.After(recheckPause):
 		case <-ctx.Done():
@@ -54,25 +72,38 @@ func (f *Front) Run(ctx context.Context) error {
 }
 
 // closeRevoked revalidates all streams and connections. It checks each combination of token,
-// endpoint and address once.
-func (f *Front) closeRevoked(ctx context.Context) {
-	found := make(map[[3]string]error)
-	refused := func(a *admission, source *http.Request) error {
+// endpoint and address once, and reports whether every check had a verdict.
+//
+// A subscription is authorized with the roles, groups and addresses that its caller had at the start. It
+// ends when those change, and the client subscribes again.
+func (f *Front) closeRevoked(ctx context.Context) (complete bool) {
+	type verdict struct {
+		key exchange.CallerKey
+		err error
+	}
+	found, complete := make(map[[3]string]verdict), true
+	check := func(a *admission, source *http.Request) (exchange.CallerKey, error) {
 		key := [3]string{a.token, a.path, a.request.Remote}
-		err, looked := found[key]
-		if !looked && ctx.Err() == nil {
-			_, err = f.recheckCaller(ctx, a, source)
-			found[key] = err
+		v, looked := found[key]
+		if err := ctx.Err(); err != nil {
+			return v.key, err
 		}
-		if a.expired(time.Now()) && fault.Of(err) == fault.Unauthenticated {
-			return nil // let admitted requests finish; revocation of an expired token cannot be checked
+		if !looked {
+			caller, err := f.recheckCaller(ctx, a, source)
+			v = verdict{caller.Key(), err}
+			found[key] = v
 		}
-		return err
+		if a.expired(time.Now()) && fault.Of(v.err) == fault.Unauthenticated {
+			return a.request.Caller.Key(), nil // let admitted requests finish; revocation of an expired token cannot be checked
+		}
+		return v.key, v.err
 	}
 	for _, v := range f.streams.list() {
-		switch err := refused(&v.admission, v.r); fault.Of(err) {
+		key, err := check(&v.admission, v.r)
+		attachesProcess := v.request.Process != "" && wantsWebSocket(v.r)
+		switch fault.Of(err) {
 		case fault.Unauthenticated, fault.Forbidden:
-			if v.request.Process != "" && wantsWebSocket(v.r) {
+			if attachesProcess {
 				v.detachLater(err)
 			} else {
 				v.abort(err)
@@ -81,15 +112,43 @@ func (f *Front) closeRevoked(ctx context.Context) {
 			if v.longLived {
 				v.cancel(err)
 			}
+		default:
+			if err != nil {
+				complete = false
+			} else if v.longLived && !attachesProcess && key != v.request.Caller.Key() {
+				v.cancel(errPermissionsChanged)
+			}
 		}
 	}
 	for _, c := range f.connections.list() {
-		switch err := refused(c.now.Load(), c.source); fault.Of(err) {
+		switch key, err := check(c.now.Load(), c.source); fault.Of(err) {
 		case fault.Unauthenticated, fault.Forbidden:
 			c.end(err)
 		case fault.Stale:
 			c.cancelStreams(err)
+		default:
+			if err != nil {
+				complete = false
+			} else {
+				c.cancelOutdated(key)
+			}
 		}
+	}
+	return complete
+}
+
+// cancelOutdated ends the subscriptions of c whose caller differs from the current caller. The session's stream
+// restarts, and the connection stays open.
+func (c *connection) cancelOutdated(current exchange.CallerKey) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, k := range c.calls {
+		if k.longLived && k.request.Caller.Key() != current {
+			k.cancel(errPermissionsChanged)
+		}
+	}
+	if c.cancelListen != nil && c.listener != current {
+		c.cancelListen(errPermissionsChanged)
 	}
 }
 

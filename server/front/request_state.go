@@ -115,9 +115,7 @@ func (v *requestState) openLocked() error {
 		v.expiry = time.AfterFunc(time.Until(expires), func() { v.cancel(errExpired) })
 	}
 	v.f.streams.opened(v)
-	if v.epoch != v.f.epoch.Load() {
-		v.f.wake()
-	}
+	v.f.wakeIfChanged(v.epoch)
 	return nil
 }
 
