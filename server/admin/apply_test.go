@@ -87,6 +87,7 @@ func TestSecretsInMetadataAreHiddenAndSurviveAWrite(t *testing.T) {
 	c := newCluster(t)
 	const crm = ` /v1/upstreams/crm {"transport":"http","url":"https://crm.example/mcp","metadata":%s}`
 	const secrets = `{"dsn":"postgres://app:plum-tree@db/shop","password":"plum-tree","team":"sales"}`
+	c.fails(secret, "PUT"+fmt.Sprintf(crm, `{"password":"(hidden)"}`), "no value to keep")
 	c.must(secret, "PUT"+fmt.Sprintf(crm, secrets))
 	for _, read := range []string{"GET /v1/upstreams", "GET /v1/upstreams/crm"} {
 		if got := c.must(c.as("v viewer"), read); strings.Contains(got, "plum-tree") || !strings.Contains(got, "sales") {

@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -122,12 +121,6 @@ func putUpstreamDocument(p *planner, d *document, old *stored) error {
 	if d.spec.(*adminapi.UpstreamDocument).Disabled == nil && u.Disabled && len(p.owners[d.id()].Restricts) == 0 {
 		r.Disabled = true
 		p.warn("upstream %s stays disabled, because a command disabled it; to start it, run: mcpraft upstreams enable %[1]s", d.Name)
-	}
-	shown := redact.Metadata(u.Metadata)
-	for _, name := range slices.Sorted(maps.Keys(r.Metadata)) {
-		if r.Metadata[name] == redact.HiddenValue && shown[name] != redact.HiddenValue {
-			return fault.New(fault.Invalid, "metadata.%s is redacted, and the cluster has no value to keep", name).WithHint("give the value, or remove the key")
-		}
 	}
 	return p.run(adminapi.OpPutUpstream, r)
 }
