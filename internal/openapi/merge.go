@@ -63,6 +63,13 @@ func (d *Document) unwrap(schemas ...node) *merged {
 	return m
 }
 
+// allowsNull reports whether schemas declare null as a value.
+func (d *Document) allowsNull(schemas []node) bool {
+	m, _ := d.merge(schemas...)
+	declared := slices.Collect(cmp.Or(m.first("oneOf"), m.first("anyOf")).elements())
+	return len(declared) > len(m.alternatives()) || m.isNullable() || slices.Contains(m.types(), "null")
+}
+
 // alternatives returns the alternatives of m other than null.
 func (m *merged) alternatives() []node {
 	return slices.DeleteFunc(slices.Collect(cmp.Or(m.first("oneOf"), m.first("anyOf")).elements()), func(alternative node) bool {

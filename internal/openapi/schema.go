@@ -111,7 +111,10 @@ func (w *schemaWriter) field(name string, sources []node, levels int, required b
 		return w.file(sources, isList)
 	}
 	if levels--; !required {
-		levels, w.optionalParent = min(levels, w.optionalLevels), cmp.Or(parent, name)
+		levels = min(levels, w.optionalLevels)
+	}
+	if !required || len(w.Set) > 0 && w.document.allowsNull(sources) {
+		w.optionalParent = cmp.Or(parent, name)
 	}
 	return w.write(sources, levels, nil)
 }

@@ -65,6 +65,9 @@ func (b *builder) formFields(in *input, form []byte, escape func(string) string)
 			types = append(types, s.ContentType)
 		}
 	}
+	if b.tool.fixed != nil && len(s.pairs) > maxFieldsWithFixed {
+		return nil, nil, errTooManyFields
+	}
 	return s.pairs, types, nil
 }
 

@@ -24,8 +24,8 @@ type Tool struct {
 	target    target
 	inputs    []*input // sorted by argument
 	fixed     []fixedField
-	parents   map[string]string // see declaredParents
-	others    func() []*Route   // that a request must not match
+	parents   parents
+	others    func() []*Route // that a request must not match
 }
 
 // An input is an Argument with its defaults filled in.

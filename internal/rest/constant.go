@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -25,14 +24,14 @@ const (
 const Each = "*"
 
 var (
-	wordSeparators = strings.NewReplacer("__", ".", "/", ".", "_", "", "-", "", " ", "")
+	wordSeparators = strings.NewReplacer("__", ".", "/", ".", ":", ".", "_", "", "-", "", " ", "")
 	pointerEscapes = strings.NewReplacer("~", "~0", "/", "~1")
 	pointerText    = strings.NewReplacer("~0", "~", "~1", "/")
 )
 
 // MatchName compares a key, in which dots or brackets can nest, with the name of a constant.
 func MatchName(key, name string) Match {
-	parts, joined := nameParts(key), strings.Join(nameParts(name), "")
+	parts, joined := nameParts(key), joinName(name)
 	if endsWithName(parts, joined) {
 		return FullMatch
 	}
@@ -48,6 +47,8 @@ func MatchName(key, name string) Match {
 func nameParts(key string) []string {
 	return strings.FieldsFunc(wordSeparators.Replace(foldKey(key)), func(r rune) bool { return r == '.' })
 }
+
+func joinName(name string) string { return strings.Join(nameParts(name), "") }
 
 // endsWithName reports whether the last parts of a key spell a name: tenant.id and tenant.0.id are tenantid.
 func endsWithName(parts []string, name string) bool {
@@ -105,7 +106,7 @@ func (t *Tool) compileConstants() error {
 			}
 		}
 	}
-	t.parents = declaredParents(t)
+	t.parents = parentsOf(t)
 	return nil
 }
 
@@ -125,9 +126,13 @@ func (t *Tool) withConstants(in *input, value []byte) ([]byte, error) {
 		if (value == nil && !in.Required || value != nil && isNull(value)) && len(constant.path) == 1 {
 			value = []byte("{}") // omitting a filter must not remove the constant
 		}
-		if value != nil {
-			value = insert(value, constant.path, constant.value)
+		if value == nil {
+			continue
 		}
+		if !canInsert(value, constant.path) {
+			return nil, fmt.Errorf("cannot add the constant at %.80q; use the objects and arrays that the schema declares", Pointer(constant.path))
+		}
+		value = insert(value, constant.path, constant.value)
 	}
 	return value, nil
 }
@@ -166,8 +171,8 @@ func (t *Tool) checkFixed(key string, value []byte, checkStep func(patchStep) er
 	if constant, err := t.checkKey(key, value); constant || err != nil {
 		return err
 	}
-	if isNull(value) && t.operation.Method() == http.MethodPatch { // a merge patch removes the field
-		return t.checkParent(key)
+	if isNull(value) && t.isPatch() { // a merge patch removes the field
+		return t.parents.check(key, value)
 	}
 	return t.checkFields(key, value, checkStep)
 }
@@ -179,7 +184,7 @@ func (t *Tool) checkFields(key string, value []byte, checkStep func(patchStep) e
 			return err
 		}
 	}
-	if step, ok := parsePatchStep(value); ok {
+	if step, ok := t.parsePatchStep(value); ok {
 		if err := checkStep(step); err != nil {
 			return err
 		}
@@ -198,6 +203,23 @@ func isConstant(value []byte, constant string) bool {
 		value = value[1 : len(value)-1]
 	}
 	return string(value) == constant || bytes.Equal(value, strictjson.AppendQuote(nil, constant))
+}
+
+// canInsert reports whether each value on a path is null or has the type that the path needs.
+func canInsert(value []byte, path []string) bool {
+	if len(path) == 0 || isNull(value) {
+		return true
+	}
+	ok := value[0] == '{' || value[0] == '[' && path[0] == Each
+	for element := range strictjson.Elements(value) {
+		ok = ok && canInsert(element, path[1:])
+	}
+	for m := range strictjson.Members(value) {
+		if path[0] == Each && m.Value[0] == '{' || strings.EqualFold(text(m.Name), path[0]) { // Each also selects the declared fields of a map
+			ok = ok && canInsert(m.Value, path[1:])
+		}
+	}
+	return ok
 }
 
 // insert returns a compact value with the constant at path. It creates only the last field of the path,

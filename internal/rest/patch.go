@@ -1,8 +1,10 @@
 package rest
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,8 +16,10 @@ import (
 // ignore letter case, so each member can occur several times.
 type patchStep struct{ ops, paths, sources, values [][]byte }
 
+func (t *Tool) isPatch() bool { return t.operation.Method() == http.MethodPatch }
+
 // parsePatchStep reports whether a value has the members of a step.
-func parsePatchStep(value []byte) (s patchStep, ok bool) {
+func (t *Tool) parsePatchStep(value []byte) (s patchStep, ok bool) {
 	for m := range strictjson.Members(value) {
 		switch foldKey(text(m.Name)) {
 		case "op":
@@ -28,33 +32,32 @@ func parsePatchStep(value []byte) (s patchStep, ok bool) {
 			s.values = append(s.values, m.Value)
 		}
 	}
-	return s, s.ops != nil && s.paths != nil
+	return s, s.ops != nil && (s.paths != nil || s.values != nil && t.isPatch())
 }
 
-// opsWithoutSource are the operations that ignore the member "from".
-var opsWithoutSource = []string{"add", "remove", "replace", "test"}
+var opsWithValue = []string{"add", "replace", "test"}
 
 // checkPatchStep rejects a step that could change or remove a constant.
 func (t *Tool) checkPatchStep(s patchStep) error {
 	if len(s.ops) > 1 || len(s.paths) > 1 || len(s.values) > 1 {
 		return errors.New("a patch step must have only one op, path and value")
 	}
-	if s.sources != nil && !slices.Contains(opsWithoutSource, foldKey(text(s.ops[0]))) {
+	op, value := foldKey(text(s.ops[0])), []byte("null")
+	if s.values != nil && slices.Contains(opsWithValue, op) {
+		value = s.values[0]
+	} else if s.sources != nil && op != "remove" {
 		return fmt.Errorf("the administrator has fixed %.80q, which the gateway cannot check in a moved or copied value; use add and remove", t.fixed[0].name)
 	}
-	path := text(s.paths[0])
-	if strings.Trim(path, "/#$.[] ") == "" {
-		return fmt.Errorf("the administrator has fixed %.80q, so a step cannot have the whole document as its path; patch single fields", t.fixed[0].name)
-	}
-	for _, key := range keysOfPath(path) {
-		if _, err := t.checkKey(key, []byte("{}")); err != nil {
-			return err
+	values := append(s.values, value) // an unknown operation can write its value, or remove the field
+	for _, value := range slices.CompactFunc(values, bytes.Equal) {
+		if s.paths != nil && !isNull(s.paths[0]) {
+			if err := t.checkWrite(text(s.paths[0]), value); err != nil {
+				return err
+			}
+			continue
 		}
-		if err := t.checkParent(key); err != nil {
-			return err
-		}
-		for _, value := range s.values {
-			if err := t.checkFields(key, value, rejectNestedStep); err != nil {
+		for m := range strictjson.Members(value) { // in SCIM, each name is then a path
+			if err := t.checkWrite(text(m.Name), m.Value); err != nil {
 				return err
 			}
 		}
@@ -62,8 +65,28 @@ func (t *Tool) checkPatchStep(s patchStep) error {
 	return nil
 }
 
-// rejectNestedStep keeps the check linear: each level of steps would multiply the keys of a field.
-func rejectNestedStep(patchStep) error {
+// checkWrite checks the value that a step writes at a path. A removal writes null.
+func (t *Tool) checkWrite(path string, value []byte) error {
+	if strings.Trim(path, "/#$.[] ") == "" {
+		return fmt.Errorf("the administrator has fixed %.80q, so a step cannot have the whole document as its path; patch single fields", t.fixed[0].name)
+	}
+	for _, key := range keysOfPath(path) {
+		if err := t.checkFixed(key, value, rejectNestedStep); err != nil {
+			return err
+		}
+		if err := t.parents.check(key, value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rejectNestedStep keeps the check linear: each level of steps would multiply the keys of a field. An object
+// without a path is data, such as a stored filter.
+func rejectNestedStep(s patchStep) error {
+	if s.paths == nil {
+		return nil
+	}
 	return errors.New("the value of a patch step must not contain another step")
 }
 
@@ -76,52 +99,12 @@ var (
 // field, or separate the parts of a field's name.
 func keysOfPath(path string) []string {
 	path = pointerText.Replace(unescape(path))
+	if array, appends := strings.CutSuffix(path, "/-"); appends {
+		path = array + "/0"
+	}
 	keys := []string{path, elementFilter.ReplaceAllString(path, "")}
 	for _, key := range keys {
 		keys = append(keys, pathPunctuation.ReplaceAllString(key, "."))
 	}
 	return slices.Compact(keys)
-}
-
-// checkParent rejects the key of an object that holds a constant, as tenant does for tenantId. A patch that
-// replaces the object would remove the constant.
-func (t *Tool) checkParent(key string) error {
-	parts := nameParts(key)
-	if len(parts) == 0 {
-		return nil
-	}
-	name := t.parents[parts[len(parts)-1]]
-	for _, f := range t.fixed {
-		joined := strings.Join(nameParts(f.name), "")
-		for end := range joined {
-			if endsWithName(parts, joined[:end]) {
-				name = f.name
-			}
-		}
-	}
-	if name == "" {
-		return nil
-	}
-	return fmt.Errorf("the administrator has fixed %.80q, so a patch cannot replace or remove all of %.80q; patch its other fields", name, key)
-}
-
-// declaredParents maps the objects of a body in which the tools insert a constant to the constant's name.
-// It omits collections, because a removed element leaves no object that lacks its constant.
-func declaredParents(tools ...*Tool) map[string]string {
-	parents := map[string]string{}
-	for _, t := range tools {
-		body := t.inputAt(InBody, "")
-		if body == nil {
-			continue
-		}
-		for _, constant := range body.insertions {
-			last := len(constant.path) - 1
-			for i := last - 1; i >= 0 && constant.path[i] != Each; i-- {
-				if parts := nameParts(constant.path[i]); len(parts) > 0 {
-					parents[parts[len(parts)-1]] = constant.path[last]
-				}
-			}
-		}
-	}
-	return parents
 }

@@ -12,7 +12,7 @@ import (
 func patchTool(t *testing.T) *Tool {
 	t.Helper()
 	o := operation(t, "PATCH /", `{"body":{"in":"body"}}`)
-	o.Fixed = map[string]string{"tenantId": "north", "example.com/team": "red"}
+	o.Fixed = map[string]string{"tenantId": "north", "example.com/team": "red", "namespace": "prod"}
 	tool, err := Compile(o)
 	if err != nil {
 		t.Fatal(err)
@@ -24,29 +24,38 @@ func patchTool(t *testing.T) *Tool {
 func TestPatchesCannotChangeAConstant(t *testing.T) {
 	tool := patchTool(t)
 	for body, want := range map[string]string{
-		`[{"op":"move","from":"/draft","path":"/a"}]`:                        "moved or copied",
-		`[{"op":4,"From":"","path":"/a"}]`:                                   "moved or copied",
-		`[{"op":"add","OP":"copy","from":"/b","path":"/a"}]`:                 "only one op",
-		`[{"op":"replace","path":"","value":{}}]`:                            "whole document",
-		`[{"op":"remove","path":"/tenant"}]`:                                 "remove all of",
-		`[{"op":"remove","path":"/Owner/"}]`:                                 "remove all of",
-		`{"owner":null}`:                                                     "remove all of",
-		`[{"op":"add","path":"/tenant/id/0","value":"south"}]`:               "has fixed",
-		`[{"op":"add","path":["tenant","id"],"value":"south"}]`:              "has fixed",
-		`[{"op":"add","path":"#/tenant%49d","value":"south"}]`:               "has fixed",
-		`[{"op":"add","path":"/labels/example.com~1team","value":"blue"}]`:   "has fixed",
-		`[{"op":"add","path":"tenant[a eq \"]\"].id","value":"south"}]`:      "has fixed",
-		`[{"op":"add","path":"roles[tenantId eq \"south\"].a","value":1}]`:   "has fixed",
-		`[{"op":"add","path":"/tenant/0","value":[[[[[[[[{"id":1}]]]]]]]]}]`: "has fixed",
-		`[{"op":"add","path":"/a","value":{"op":"add","path":"/b"}}]`:        "another step",
-		`{"tenant__id__in":"south"}`:                                         "has fixed",
-		`{"tenant[0][id]":"south"}`:                                          "has fixed",
+		`[{"op":"move","from":"/draft","path":"/a"}]`:                          "moved or copied",
+		`[{"op":4,"From":"","path":"/a"}]`:                                     "moved or copied",
+		`[{"op":"add","OP":"copy","from":"/b","path":"/a"}]`:                   "only one op",
+		`[{"op":"replace","path":"","value":{}}]`:                              "whole document",
+		`[{"op":"remove","path":"/tenant"}]`:                                   "would omit",
+		`[{"op":"remove","path":"/Owner/"}]`:                                   "would omit",
+		`{"owner":null}`:                                                       "would omit",
+		`[{"op":"add","path":"/tenant/id/0","value":"south"}]`:                 "has fixed",
+		`[{"op":"add","path":["tenant","id"],"value":"south"}]`:                "has fixed",
+		`[{"op":"add","path":"#/tenant%49d","value":"south"}]`:                 "has fixed",
+		`[{"op":"add","path":"/labels/example.com~1team","value":"blue"}]`:     "has fixed",
+		`[{"op":"add","path":"tenant[a eq \"]\"].id","value":"south"}]`:        "has fixed",
+		`[{"op":"add","path":"roles[tenantId eq \"south\"].a","value":1}]`:     "has fixed",
+		`[{"op":"add","path":"/tenant/0","value":[[[[[[[[{"id":1}]]]]]]]]}]`:   "has fixed",
+		`[{"op":"add","path":"/a","value":{"op":"add","path":"/b"}}]`:          "another step",
+		`[{"op":"add","path":"/lines/-","value":{"n":2}}]`:                     "would omit",
+		`[{"op":"replace","path":"/lines","value":[{"tenantId":"north"},{}]}]`: "would omit",
+		`[{"op":"remove","path":"/tenantId","value":"north"}]`:                 "has fixed",
+		`[{"op":"add","value":{"tenant[a eq 1].id":"south"}}]`:                 "has fixed",
+		`{"urn:a:2.0:User:tenantId":"south"}`:                                  "has fixed",
+		`{"tenant__id__in":"south"}`:                                           "has fixed",
+		`{"tenant[0][id]":"south"}`:                                            "has fixed",
 
 		`[{"op":"replace","path":"/owner/name","value":"a","from":null}]`:  "",
 		`[{"op":"remove","path":"/lines"}]`:                                "",
 		`[{"op":"add","path":"/lines/-","value":{"tenantId":"north"}}]`:    "",
 		`[{"op":"add","path":"emails[type eq \"work\"].value","value":1}]`: "",
 		`{"note":null,"tenant":{"name":"a"}}`:                              "",
+		`[{"op":"replace","path":"/name","value":null}]`:                   "",
+		`[{"op":"test","path":"/owner/tenantId","value":"north"}]`:         "",
+		`[{"op":"replace","path":"/owner","value":{"tenantId":"north"}}]`:  "",
+		`[{"op":"remove","path":"/lines/0"}]`:                              "",
 		`{"op":"between","from":1,"to":2}`:                                 "",
 	} {
 		if got := send(tool, `{"body":`+body+`}`); (got == "/ "+body) != (want == "") || !strings.Contains(got, want) {

@@ -21,7 +21,8 @@ const amendedNotice = "[The gateway followed a redirect, and added the fixed que
 func (r *Request) Redirect(base, from, to *url.URL) (next *url.URL, amended bool) {
 	path, below := strings.CutPrefix(to.EscapedPath(), strings.TrimSuffix(base.EscapedPath(), "/"))
 	if !below || path != "" && path[0] != '/' || hasDotSegment(path) || cutsPath(from, to) ||
-		r.tool.checkRoute(path) != nil || r.tool.changesPathConstant(path) {
+		r.tool.checkRoute(path) != nil || r.tool.changesPathConstant(path) ||
+		r.couldLoseFixed(to.RawQuery) || choseTarget(from, to) {
 		return nil, false
 	}
 	fixed := r.fixedQuery(base)
@@ -59,6 +60,9 @@ func (r *Request) fixedQuery(base *url.URL) url.Values {
 // allowsPair reports whether an encoded parameter overrides neither the method, the credential nor a constant.
 func (r *Request) allowsPair(pair string, fixed url.Values) bool {
 	key, value := decodePair(pair)
+	if textAfterBracket.MatchString(key) {
+		return false
+	}
 	for name, values := range fixed {
 		if overlaps(name, key) {
 			return foldKey(name) == foldKey(key) && slices.Contains(values, value)
@@ -105,6 +109,19 @@ func (t *Tool) changesPathConstant(path string) bool {
 func startsWithRoute(path, template string) bool {
 	segments := strings.FieldsFunc(path, func(r rune) bool { return r == '/' }) // servers merge slashes
 	return NewRoute(template + "/" + AnySegments).matches("/" + strings.Join(append(segments, "x"), "/"))
+}
+
+// choseTarget reports whether a redirect leads to the path in a parameter, as in /go?next=/salaries. The caller
+// could then reach every operation.
+func choseTarget(from, to *url.URL) bool {
+	for pair := range strings.SplitSeq(from.RawQuery, "&") {
+		_, value := decodePair(pair)
+		path, _, _ := strings.Cut(strings.ReplaceAll(value, "#", "?"), "?")
+		if named, err := from.Parse(strings.TrimSpace(path)); err == nil && named.Path == to.Path && to.Path != from.Path {
+			return true
+		}
+	}
+	return false
 }
 
 // cutsPath reports whether a redirect loses a question mark or a number sign of a path. A server that builds

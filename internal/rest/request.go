@@ -66,6 +66,9 @@ func (t *Tool) Request(arguments []byte, reserved Reserved) (*Request, error) {
 	if size := len(b.Path) + len(b.Query); size > MaxURL {
 		return nil, fmt.Errorf("invalid arguments: the URL would have %d bytes, the limit is %d", size, MaxURL)
 	}
+	if b.couldLoseFixed(b.Query) {
+		return nil, fmt.Errorf("invalid arguments: %w", errTooManyFields)
+	}
 	if hasDotSegment(b.Path) { // formed by a value and the literal next to it
 		return nil, fmt.Errorf("invalid arguments: %w", errDotSegment)
 	}
@@ -73,6 +76,12 @@ func (t *Tool) Request(arguments []byte, reserved Reserved) (*Request, error) {
 		return nil, err
 	}
 	return &b.Request, nil
+}
+
+// couldLoseFixed reports whether a server could ignore a constant or a key at the end of a query for r.
+func (r *Request) couldLoseFixed(query string) bool {
+	hasFixed := len(r.reserved.Query)+len(r.constantKeys)+len(r.tool.fixed)+len(r.tool.target.query) > 0
+	return hasFixed && strings.Count(query, "&")+strings.Count(query, ";") >= maxFieldsWithFixed
 }
 
 func (t *Tool) parseArguments(arguments []byte) (map[string][]byte, error) {
@@ -235,6 +244,9 @@ func (b *builder) claimKey(in *input, key string) error {
 	}
 	if methodOverrides.Has(InQuery, key) {
 		return fmt.Errorf("the key %.80q would override the method", key)
+	}
+	if !declared && textAfterBracket.MatchString(key) {
+		return fmt.Errorf("the key %.80q must not have text after a closing bracket", key)
 	}
 	if b.tool.isFixed(key) { // it has the constant's value wherever it occurs
 		return nil

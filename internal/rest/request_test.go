@@ -130,6 +130,9 @@ func TestArgumentsAreSentExactlyOrRejected(t *testing.T) {
 			`{"f":null}`: "/?tenantId=north",
 			`{"f":{"q":1},"body":{"lines":[{},{"tenantId":"north"}]}}`: `/?q=1&tenantId=north {"lines":[{"tenantId":"north"},{"tenantId":"north"}]}`,
 
+			`{"f":{"a":[` + strings.Repeat("1,", 999) + `1]}}`:                    "at most 900 fields",
+			`{"f":{"[tenant]x[id]":"south"}}`:                                     "closing bracket",
+			`{"body":{"lines":[""]}}`:                                             "cannot add the constant",
 			`{"f":{"TENANTID":"south"}}`:                                          "has fixed",
 			`{"f":{"tenant_id__ne":"north"}}`:                                     "has fixed",
 			`{"body":{"a":[{"b":{"tenant_id":null}}]}}`:                           "has fixed",

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -48,6 +49,10 @@ var (
 	keyNesting       = strings.NewReplacer("[]", "", "]", "", "[", ".")
 	keySeparators    = strings.NewReplacer(".", "_", " ", "_")
 )
+
+// textAfterBracket matches the keys that servers read differently: Express takes [tenant]x for tenant. It
+// allows the form lines[0].price.
+var textAfterBracket = regexp.MustCompile(`\][^\[.]|\D\]\.`)
 
 // foldHeader returns the same string for all headers that CGI maps to one variable.
 func foldHeader(name string) string { return headerSeparators.Replace(strings.ToLower(name)) }

@@ -137,9 +137,9 @@ func Separate(tools []*Tool) {
 	for i, t := range tools {
 		routes[i] = t.route(func(in *input) bool { return in.Slashes })
 	}
-	parents := declaredParents(tools...)
+	known := parentsOf(tools...)
 	for _, t := range tools {
-		t.parents = parents
+		t.parents = known
 		stored := t.others
 		t.others = sync.OnceValue(func() []*Route {
 			found, reach := stored(), t.Reach()

@@ -16,6 +16,12 @@ const (
 	maxKey    = 256
 )
 
+// maxFieldsWithFixed bounds a query or form that has a constant or a credential. Express and PHP ignore all
+// fields after the first 1,000. The difference is for the base URL and the credential.
+const maxFieldsWithFixed = 900
+
+var errTooManyFields = fmt.Errorf("a query or form with a constant or a key must have at most %d fields, because servers ignore the rest; use several calls", maxFieldsWithFixed)
+
 var (
 	delimiters = map[string]string{SpaceDelimited: " ", PipeDelimited: "|", TabDelimited: "\t"}
 
