@@ -45,14 +45,17 @@ func (p parents) add(name string, path []string) {
 
 // check rejects a value that replaces a parent, or an element of a parent, and lacks a constant's field.
 func (p parents) check(key string, value []byte) error {
-	parts := nameParts(key)
+	parts, indexes := nameParts(key), 0
 	for len(parts) > 0 && isIndex(parts[len(parts)-1]) {
-		parts = parts[:len(parts)-1]
+		parts, indexes = parts[:len(parts)-1], indexes+1
 	}
 	name := ""
 	for i := len(parts) - 1; i >= 0 && len(name) < maxKey; i-- {
 		name = parts[i] + name
 		for _, path := range p[name] {
+			for n := indexes; n > 0 && path[0] == Each && !isNull(value); n-- {
+				path = path[1:]
+			}
 			if !hasField(value, path) {
 				return fmt.Errorf("the administrator has fixed %.80q in %.80q, and the patch would omit that field; include its current value, or patch single fields", path[len(path)-1], key)
 			}

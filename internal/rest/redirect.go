@@ -3,6 +3,7 @@ package rest
 import (
 	"maps"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -22,7 +23,7 @@ func (r *Request) Redirect(base, from, to *url.URL) (next *url.URL, amended bool
 	path, below := strings.CutPrefix(to.EscapedPath(), strings.TrimSuffix(base.EscapedPath(), "/"))
 	if !below || path != "" && path[0] != '/' || hasDotSegment(path) || cutsPath(from, to) ||
 		r.tool.checkRoute(path) != nil || r.tool.changesPathConstant(path) ||
-		r.couldLoseFixed(to.RawQuery) || choseTarget(from, to) {
+		r.couldLoseFixed(to.RawQuery) {
 		return nil, false
 	}
 	fixed := r.fixedQuery(base)
@@ -46,8 +47,8 @@ func (r *Request) Redirect(base, from, to *url.URL) (next *url.URL, amended bool
 	return next, added != ""
 }
 
-// fixedQuery returns the parameters of r that no argument controls: those of the base URL, the literal query
-// of the operation, and the constants.
+// fixedQuery returns the parameters of r that no argument controls: the base URL's query, the
+// operation's literal query, and the constants.
 func (r *Request) fixedQuery(base *url.URL) url.Values {
 	query, _ := url.ParseQuery(r.Query) // it is validly encoded
 	maps.DeleteFunc(query, func(key string, _ []string) bool {
@@ -111,17 +112,24 @@ func startsWithRoute(path, template string) bool {
 	return NewRoute(template + "/" + AnySegments).matches("/" + strings.Join(append(segments, "x"), "/"))
 }
 
-// choseTarget reports whether a redirect leads to the path in a parameter, as in /go?next=/salaries. The caller
-// could then reach every operation.
-func choseTarget(from, to *url.URL) bool {
+// IsOpenRedirect reports whether the Location of a response to from is the path in a parameter, as in
+// /go?next=/salaries. The caller could then reach every operation.
+func IsOpenRedirect(from *url.URL, location string) bool {
+	target := pathOf(location)
 	for pair := range strings.SplitSeq(from.RawQuery, "&") {
-		_, value := decodePair(pair)
-		path, _, _ := strings.Cut(strings.ReplaceAll(value, "#", "?"), "?")
-		if named, err := from.Parse(strings.TrimSpace(path)); err == nil && named.Path == to.Path && to.Path != from.Path {
-			return true
+		if _, value := decodePair(pair); pathOf(value) == target {
+			return target != "" && target != from.Path
 		}
 	}
 	return false
+}
+
+var outsidePath = regexp.MustCompile(`(?s)^(\w+:)?//[^/?#]*|[?#].*|[\x00- ]`)
+
+// pathOf returns the decoded path of a reference, without the white space that servers encode or remove. It
+// accepts more than url.Parse, because servers repair a reference.
+func pathOf(reference string) string {
+	return outsidePath.ReplaceAllString(strings.TrimSpace(unescapeAll(reference)), "")
 }
 
 // cutsPath reports whether a redirect loses a question mark or a number sign of a path. A server that builds

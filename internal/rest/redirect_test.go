@@ -51,10 +51,6 @@ func TestRedirectsCannotAvoidRoutesOrConstants(t *testing.T) {
 
 			"/v1/users/7?" + strings.Repeat("&", 1000) + "tenant=north": "",
 		}},
-		{"GET /go", `{"next":{"in":"query"}}`, `{"next":"salaries?a=1"}`, map[string]string{
-			"/v1/salaries?a=1": "",
-			"/v1/go/":          "/v1/go/?v=1",
-		}},
 		{"GET /orgs/{org}/files", `{"org":{"in":"path","value":"north"}}`, `{}`, map[string]string{
 			"/v1/orgs/north/blobs/1":  "/v1/orgs/north/blobs/1?v=1",
 			"/v1/blobs/1":             "/v1/blobs/1?v=1",

@@ -133,6 +133,7 @@ func TestArgumentsAreSentExactlyOrRejected(t *testing.T) {
 			`{"f":{"a":[` + strings.Repeat("1,", 999) + `1]}}`:                    "at most 900 fields",
 			`{"f":{"[tenant]x[id]":"south"}}`:                                     "closing bracket",
 			`{"body":{"lines":[""]}}`:                                             "cannot add the constant",
+			`{"f":{"a[b].c":1}}`:                                                  "/?a%5Bb%5D.c=1&tenantId=north",
 			`{"f":{"TENANTID":"south"}}`:                                          "has fixed",
 			`{"f":{"tenant_id__ne":"north"}}`:                                     "has fixed",
 			`{"body":{"a":[{"b":{"tenant_id":null}}]}}`:                           "has fixed",

@@ -52,7 +52,7 @@ var (
 
 // textAfterBracket matches the keys that servers read differently: Express takes [tenant]x for tenant. It
 // allows the form lines[0].price.
-var textAfterBracket = regexp.MustCompile(`\][^\[.]|\D\]\.`)
+var textAfterBracket = regexp.MustCompile(`\][^\[.]|\D\]\.[^\[]*\[`)
 
 // foldHeader returns the same string for all headers that CGI maps to one variable.
 func foldHeader(name string) string { return headerSeparators.Replace(strings.ToLower(name)) }

@@ -244,7 +244,7 @@ func (c *call) redirectOf(from *url.URL, res *response) (_ *url.URL, amended boo
 		return nil, false
 	}
 	c.site.replaceHostOverride(to)
-	if !httpclient.SameOrigin(base, to) || record.Climbs(to.Path) {
+	if !httpclient.SameOrigin(base, to) || record.Climbs(to.Path) || rest.IsOpenRedirect(from, location) {
 		return nil, false
 	}
 	c.rest.keys.removeFrom(to)

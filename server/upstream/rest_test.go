@@ -202,6 +202,29 @@ func TestRESTRedirectsRetainTheQueryOfTheBaseURL(t *testing.T) {
 	api.wantRequests("GET /v1/old?tenant=a&v=1", "GET /v1/new?tenant=a&v=1")
 }
 
+func TestArgumentsCannotChooseTheTargetOfARedirect(t *testing.T) {
+	for _, c := range []struct {
+		argument, location string
+		followed           bool
+	}{
+		{"/v1/salaries?a=1", "/v1/salaries?a=1", false},
+		{"salaries", "salaries", false},
+		{"/v1/%/../salaries", "/v1/%25/../salaries", false},
+		{"/v1/\t/../salaries", "/v1/%09/../salaries", false},
+		{"A1", "/v1/A1", true},
+	} {
+		api := startREST(t, false, nil, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/v1/go" {
+				w.Header().Set("Location", c.location)
+				w.WriteHeader(http.StatusFound)
+			}
+		})
+		if got := api.result("GET", fmt.Sprintf(`{"id":"go","q":%q}`, c.argument)); strings.Contains(got, "302") == c.followed {
+			t.Errorf("%v: got %s", c, got)
+		}
+	}
+}
+
 func TestRESTExplainsARejectedSignature(t *testing.T) {
 	api := startREST(t, false, nil, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/v1/blob" {
