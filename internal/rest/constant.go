@@ -130,7 +130,7 @@ func (t *Tool) withConstants(in *input, value []byte) ([]byte, error) {
 			continue
 		}
 		if !canInsert(value, constant.path) {
-			return nil, fmt.Errorf("cannot add the constant at %.80q; each parent must be an object or an array", Pointer(constant.path))
+			return nil, fmt.Errorf("cannot add the constant at %.80q; each parent must be an object, or an array before *", Pointer(constant.path))
 		}
 		value = insert(value, constant.path, constant.value)
 	}

@@ -115,10 +115,13 @@ func startsWithRoute(path, template string) bool {
 // IsOpenRedirect reports whether the Location of a response to from is the path in a parameter, as in
 // /go?next=/salaries. The caller could then reach every operation.
 func IsOpenRedirect(from *url.URL, location string) bool {
+	if to, err := from.Parse(location); err == nil && to.Path == from.Path {
+		return false
+	}
 	target := pathOf(location)
 	for pair := range strings.SplitSeq(from.RawQuery, "&") {
 		if _, value := decodePair(pair); pathOf(value) == target {
-			return target != "" && target != from.Path
+			return true
 		}
 	}
 	return false

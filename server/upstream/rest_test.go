@@ -211,6 +211,9 @@ func TestArgumentsCannotChooseTheTargetOfARedirect(t *testing.T) {
 		{"salaries", "salaries", false},
 		{"/v1/%/../salaries", "/v1/%25/../salaries", false},
 		{"/v1/\t/../salaries", "/v1/%09/../salaries", false},
+		{"%3F/../salaries", "%3F/../salaries", false},
+		{"/v1/go%23/../salaries", "/v1/go%23/../salaries", false},
+		{"", "/v1/new", true},
 		{"A1", "/v1/A1", true},
 	} {
 		api := startREST(t, false, nil, func(w http.ResponseWriter, r *http.Request) {
