@@ -82,9 +82,9 @@ func (t *Tool) checkWrite(path string, value []byte) error {
 }
 
 // rejectNestedStep keeps the check linear: each level of steps would multiply the keys of a field. An object
-// without a path is data, such as a stored filter.
+// that names no field is data, such as a stored filter.
 func rejectNestedStep(s patchStep) error {
-	if s.paths == nil {
+	if s.paths == nil && s.values[0][0] != '{' {
 		return nil
 	}
 	return errors.New("the value of a patch step must not contain another step")

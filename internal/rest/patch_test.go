@@ -45,6 +45,7 @@ func TestPatchesCannotChangeAConstant(t *testing.T) {
 		`[{"op":"add","value":{"tenant[a eq 1].id":"south"}}]`:                    "has fixed",
 		`{"urn:a:2.0:User:tenantId":"south"}`:                                     "has fixed",
 		`[{"op":"replace","path":"/lines/0","value":{"x":{"tenantId":"north"}}}]`: "would omit",
+		`[{"op":"add","value":{"a":{"op":"add","value":{}}}}]`:                    "another step",
 		`{"tenant__id__in":"south"}`:                                              "has fixed",
 		`{"tenant[0][id]":"south"}`:                                               "has fixed",
 
@@ -57,6 +58,7 @@ func TestPatchesCannotChangeAConstant(t *testing.T) {
 		`[{"op":"test","path":"/owner/tenantId","value":"north"}]`:         "",
 		`[{"op":"replace","path":"/owner","value":{"tenantId":"north"}}]`:  "",
 		`[{"op":"remove","path":"/lines/0"}]`:                              "",
+		`[{"op":"add","path":"/filter","value":{"op":"in","value":[1]}}]`:  "",
 		`{"op":"between","from":1,"to":2}`:                                 "",
 	} {
 		if got := send(tool, `{"body":`+body+`}`); (got == "/ "+body) != (want == "") || !strings.Contains(got, want) {
