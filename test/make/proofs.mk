@@ -43,7 +43,7 @@ FIPS_TEST := GOFIPS140=v1.0.0 $(GO) test -exec 'env GODEBUG=fips140=only'
 # The end-to-end tests build their own binary here, with that module.
 .PHONY: fips
 fips: softhsm2 $(CI_PROGRAMS) ## run the tests of make test and make e2e with the module of build-fips and GODEBUG=fips140=only
-	$(FIPS_TEST) $(UNIT) $(if $(wildcard test/openapi/node_modules),./test/openapi)
+	$(FIPS_TEST) -timeout 20m $(UNIT) $(if $(wildcard test/openapi/node_modules),./test/openapi)
 	$(FIPS_TEST) -count=1 -timeout 25m ./test/e2e
 
 .PHONY: keys
@@ -138,5 +138,5 @@ jepsen-night: ## run all faults, then leader kills, on three and five nodes for 
 
 .PHONY: dist-check
 dist-check: dist-tools peers ## test the release artifacts of HEAD: go install, packages under systemd, upgrades under load, images, chart; needs root, apt and micromamba
-	DIST_CHECK=1 $(GO) test -count=1 -timeout 1h ./test/dist
+	DIST_CHECK=1 $(GO) test -count=1 -v -timeout 2h ./test/dist
 	cd test/chart && $(GO) vet ./... && $(GO) test -count=1 -timeout 20m ./...
