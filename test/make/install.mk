@@ -50,7 +50,12 @@ versitygw:
 	$(GO) tool -modfile=test/tools/s3.mod -n versitygw >/dev/null
 
 .PHONY: browser
-browser: test/console/node_modules/.package-lock.json chromium
+browser: test/console/node_modules/.package-lock.json test/console/types chromium
+
+# The console stage generates files here. If it also created the directory, make check would see an
+# added file and not record the running stages as passed.
+test/console/types:
+	@mkdir $@
 
 test/console/node_modules/.package-lock.json: test/console/package-lock.json
 	@command -v npm >/dev/null || { echo "make console needs npm: install Node.js 20 or newer"; exit 1; }
