@@ -2,10 +2,13 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/clustertest"
@@ -28,10 +31,16 @@ type modernLoad struct {
 func (l *modernLoad) send(method string, params goclient.Object) (r goclient.RawResponse) {
 	for deadline := time.Now().Add(clustertest.Timeout); time.Now().Before(deadline) && l.c.T.Context().Err() == nil; {
 		l.turn++
+		addr := l.c.MCPAddrs()[l.turn%len(l.c.Nodes)]
 		var err error
-		r, err = l.client.Send(l.c.T.Context(), l.c.MCPAddrs()[l.turn%len(l.c.Nodes)], method, params)
+		r, err = l.client.Send(l.c.T.Context(), addr, method, params)
 		if err != nil && !goclient.IsDial(err) {
 			r.Body = []byte(err.Error())
+		}
+		// Closing a listener resets the connections that it has not accepted yet. If the node did read
+		// the request, the tool starts twice, which call reports.
+		if r.HTTP == 0 && errors.Is(err, syscall.ECONNRESET) && refusesConnections(addr) {
+			continue
 		}
 		// Release ae578aa rejects calls with this text just after it starts. This version does not use it.
 		starting := strings.Contains(string(r.Body), "was not listed yet")
@@ -40,6 +49,14 @@ func (l *modernLoad) send(method string, params goclient.Object) (r goclient.Raw
 		}
 	}
 	return r
+}
+
+func refusesConnections(addr string) bool {
+	conn, err := net.DialTimeout("tcp", addr, clustertest.Timeout)
+	if err == nil {
+		conn.Close()
+	}
+	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
 // call calls a tool, accepts its elicitations and waits for its task.
