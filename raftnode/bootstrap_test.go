@@ -157,7 +157,9 @@ func TestFounderWithoutItsDiskJoinsTheOthersAndNeverBeginsAgain(t *testing.T) {
 		c.host("n3").start(0, "n1")
 		founder.start(1, "n2", "n3") // they wait for it
 		c.ready(three...)
-		c.eventually("three voters", func() bool { return c.voters() == 3 })
+		for _, name := range three { // the leader's configuration can be uncommitted
+			c.eventually(name+" knows three voters", func() bool { return len(votersOf(c.host(name).node.raft())) == 3 })
+		}
 		id := c.host("n2").node.Status().ClusterID
 
 		founder.crash()
