@@ -259,6 +259,10 @@ func many() int {
 	return 100_000
 }
 
+// closingPromise runs alone. Close waits only 2 s for queued messages, and a parallel flood can occupy the
+// only thread for that long.
+const closingPromise = "an end that sends no more"
+
 // promises are what holds for every transport.
 var promises = map[string]func(*testing.T, *script, *station, func() *remote){
 	"order": func(t *testing.T, s *script, _ *station, open func() *remote) {
@@ -297,7 +301,7 @@ var promises = map[string]func(*testing.T, *script, *station, func() *remote){
 		open() // others are served
 		r.flooded(n)
 	},
-	"an end that sends no more": func(t *testing.T, s *script, _ *station, open func() *remote) {
+	closingPromise: func(t *testing.T, s *script, _ *station, open func() *remote) {
 		r := open()
 		if r.halfClose != nil {
 			r.ask("slow", "wait", `{}`)
@@ -328,7 +332,9 @@ func TestEveryTransportKeepsTheContract(t *testing.T) {
 		for _, transport := range []string{"tcp", "tls", "websocket", "sse", "http", "stdio"} {
 			for name, test := range promises {
 				t.Run(transport+"/"+name, func(t *testing.T) {
-					t.Parallel()
+					if name != closingPromise {
+						t.Parallel()
+					}
 					s := newScript(t)
 					at := serveAll(t, &s.fakeHandler)
 					t.Cleanup(func() { until(t, "the sessions have ended", func() bool { return s.sessions.Load() == 0 }) })
