@@ -23,8 +23,8 @@
 //  2. The ports reject new work. Requests in flight, over plain HTTP and on streams, have
 //     Config.Drain to finish. Remaining calls are abandoned and their clients are notified within
 //     a further handoverTimeout. Then the connections are closed.
-//  3. The tree stops in reverse order. Session activity that is not yet in the log is reported,
-//     which still requires the node.
+//  3. The tree stops in reverse order. Session activity that is not yet in the log is reported, and
+//     unused quota is returned. Both still require the node.
 //  4. The node transfers leadership and closes its storage.
 //
 // If the node reports a fatal error, such as a disk failure or damaged state, nothing is drained.

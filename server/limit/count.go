@@ -45,6 +45,7 @@ type pendingNode struct {
 
 type leaseRequest struct {
 	node       string
+	round      uint64
 	want       uint64
 	receivedAt time.Duration
 	confirm    bool // a rejection requires a recall that began after receivedAt

@@ -15,7 +15,8 @@ const minLeaseRequest = 4
 // leader.
 type lease struct {
 	id         string
-	at         int // index in its table
+	at         int    // index in its table
+	serial     uint64 // distinguishes the node's leases on one count, also across restarts
 	rule       *rule
 	removed    bool // removed from its table
 	requesting bool // a request to the leader is in flight
@@ -24,6 +25,7 @@ type lease struct {
 	full       bool // the leader has no capacity for this count
 
 	n            uint64
+	net          uint64 // calls received in window, minus those given up; see settle.go
 	expired      uint64 // unused calls that can only be returned
 	unreported   uint64 // used calls that the leader still counts as leased
 	window       uint64
@@ -73,7 +75,8 @@ func (m *machine) leaseFor(r *rule, id string) *lease {
 		if m.isFull(len(m.leases.list)) {
 			return nil
 		}
-		a = &lease{id: id, size: minLeaseRequest, used: m.now}
+		m.serial++
+		a = &lease{id: id, serial: m.serial, size: minLeaseRequest, used: m.now}
 		m.leases.add(a)
 	}
 	if a.rule != r { // the rule changed: return the old lease
@@ -195,7 +198,9 @@ func (m *machine) requestLease(a *lease) {
 	}
 	a.requesting, a.hadCalls, a.requestedAt = true, m.has(a), m.now
 	a.confirming, a.unreported = len(a.line) > 0 && !m.cachesRejections(a), 0
-	m.sendTo(m.leader, message{Kind: msgRequest, Term: m.term, Round: m.round, ID: a.id, N: a.size + uint64(len(a.line)), Has: a.n, Confirm: a.confirming})
+	request := a.balance(msgRequest)
+	request.N, request.Confirm = a.size+uint64(len(a.line)), a.confirming
+	m.report(request)
 }
 
 // handleLeaderMessage handles a lease, rejection or recall from the leader.
@@ -206,7 +211,7 @@ func (m *machine) handleLeaderMessage(msg *message) {
 		if a != nil {
 			n, window = m.drain(a), a.window
 		}
-		m.sendTo(m.leader, message{Kind: msgRecalled, Term: m.term, Round: m.round, ID: msg.ID, N: n, Window: window})
+		m.report(message{Kind: msgRecalled, ID: msg.ID, N: n, Window: window})
 		return
 	}
 	if a == nil || !a.requesting {
@@ -214,9 +219,9 @@ func (m *machine) handleLeaderMessage(msg *message) {
 	}
 	m.leaderless, m.leaderContact = false, m.now
 	if a.share != nil && !msg.Full { // the leader counts again, including what the share admitted
-		spent := message{Kind: msgLeaderless, Term: m.term, Round: m.round, ID: a.id, N: a.share.spent, Window: a.share.window}
+		spent := message{Kind: msgLeaderless, ID: a.id, N: a.share.spent, Window: a.share.window}
 		if a.share = nil; spent.N > 0 {
-			m.sendTo(m.leader, spent)
+			m.report(spent)
 		}
 	}
 	a.requesting, a.full, a.remaining, a.reset = false, msg.Full, msg.Left, m.now+time.Duration(msg.Reset)*time.Microsecond
@@ -226,8 +231,9 @@ func (m *machine) handleLeaderMessage(msg *message) {
 		a.n, a.expired = a.n+a.expired, 0 // the grant renews the calls that the request reported
 		if a.window != msg.Window {
 			m.drain(a)
-			a.windowSeenAt = m.now
+			a.net, a.windowSeenAt = 0, m.now
 		}
+		a.net += msg.N
 		a.size = max(min(a.size, msg.N), minLeaseRequest)                  // leave scarce quota for other nodes
 		a.n, a.window, a.ends = a.n+msg.N, msg.Window, a.requestedAt+lasts // conservative: the leader's timer starts later
 	case a.hadCalls || a.full: // a prefetch triggers no recall, so other nodes could still hold quota
@@ -283,8 +289,11 @@ func (m *machine) refund(w *acquisition) {
 		case w.leaderless, a.windowSeenAt > w.since: // admitted without the leader, or the window has ended
 		case !a.rule.fixed() && float64(m.now-w.since)*a.rule.rate() >= 1: // the bucket has already refilled
 		case m.leaderRefunds && a.unreported == 0: // the leader would not recall the call from a
-			a.rejectUntil = 0
-			m.sendTo(m.leader, message{Kind: msgRefund, Term: m.term, Round: m.round, ID: a.id, Window: a.window})
+			if a.rejectUntil = 0; a.rule.fixed() {
+				a.giveUp(1)
+				m.present(a).used = m.now // so that it is settled if the message is lost
+			}
+			m.report(message{Kind: msgRefund, ID: a.id, Window: a.window})
 		case m.leaderRefunds, !a.removed && m.now < a.ends:
 			a.n++
 			a.unreported -= min(a.unreported, 1)
@@ -292,7 +301,8 @@ func (m *machine) refund(w *acquisition) {
 			m.serve(a)
 		case a.rule.fixed() && m.leader != "":
 			a.rejectUntil = 0
-			m.sendTo(m.leader, message{Kind: msgReturn, Term: m.term, Round: m.round, ID: a.id, N: 1, Window: a.window})
+			a.giveUp(1)
+			m.report(message{Kind: msgReturn, ID: a.id, N: 1, Window: a.window})
 		}
 	}
 }
@@ -304,6 +314,7 @@ func (m *machine) drain(a *lease) (n uint64) {
 	}
 	n += a.expired
 	a.n, a.expired, a.unreported = 0, 0, 0
+	a.giveUp(n)
 	return n
 }
 
@@ -312,7 +323,7 @@ func (m *machine) drain(a *lease) (n uint64) {
 func (m *machine) returnUnused(a *lease) {
 	report := m.leaderRefunds && a.unreported > 0 && !a.requesting
 	if n := m.drain(a); (n > 0 || report) && m.leader != "" {
-		m.sendTo(m.leader, message{Kind: msgReturn, Term: m.term, Round: m.round, ID: a.id, N: n, Window: a.window})
+		m.report(message{Kind: msgReturn, ID: a.id, N: n, Window: a.window})
 	}
 }
 
@@ -324,7 +335,7 @@ func (m *machine) isIdle(a *lease) bool {
 		return false
 	}
 	m.returnUnused(a)
-	a.removed = idle && m.now >= max(a.rejectUntil, a.confirmedUntil) && a.share == nil
+	a.removed = m.now >= max(a.used+leaseRetention, a.rejectUntil, a.confirmedUntil) && a.share == nil
 	return a.removed
 }
 

@@ -131,14 +131,22 @@ func (l *lessor) handle(from string, msg *message) {
 		l.handleReturn(from, msg)
 	case msgRefund:
 		l.handleRefund(from, msg)
+	case msgSettle:
+		if c := l.count(msg.ID, false); c != nil && c.settle(from, msg, l.m.now) {
+			l.copy(c)
+		}
+	case msgSync:
+		if p.joined { // otherwise earlier messages can have been lost
+			l.sendWhenReplicated(from, message{Kind: msgSynced, Number: msg.Number})
+		}
 	case msgRequest:
 		c := l.count(msg.ID, true)
 		if c == nil {
 			l.reject(from, msg.ID, nil)
 			return
 		}
-		c.of(from).N = msg.Has
-		l.grant(c, leaseRequest{from, msg.N, l.m.now, msg.Confirm}, msg.Has > 0)
+		c.settle(from, msg, l.m.now) // grant replicates a credit
+		l.grant(c, leaseRequest{from, p.round, msg.N, l.m.now, msg.Confirm}, msg.Has > 0)
 	}
 }
 
@@ -273,6 +281,7 @@ func (l *lessor) grant(c *count, q leaseRequest, inAdvance bool) {
 		lasts += l.m.now - q.receivedAt - lasts/drift // the node measures from when it sent the request
 		loan := c.of(q.node)
 		loan.N, loan.Got, loan.Ends = loan.N+n, loan.Got+n, (l.m.now + leaseDuration + leaseDuration/drift).Microseconds()
+		loan.Net += n
 		c.remaining -= float64(n)
 		if o := c.pendingOf(q.node); o != nil {
 			o.leased += n
@@ -340,8 +349,7 @@ func (l *lessor) handleReturn(from string, msg *message) {
 	case c.rule.fixed() && msg.N > loan.Got, !c.rule.fixed() && msg.N > loan.N:
 		l.m.log("a node returned more quota than it leased; ignoring the return", "node", from, "limit", nameOf(c.id), "back", msg.N)
 	default:
-		c.remaining = min(c.remaining+float64(msg.N), c.capacity)
-		loan.Got -= min(loan.Got, msg.N)
+		c.credit(loan, msg.N)
 	}
 	switch o := c.pendingOf(from); {
 	case msg.Kind == msgReturn:
@@ -366,8 +374,7 @@ func (l *lessor) handleRefund(from string, msg *message) {
 	if !c.rule.fixed() {
 		c.refill(1)
 	} else if loan := c.of(from); loan.Got > 0 {
-		loan.Got--
-		c.remaining++
+		c.credit(loan, 1)
 	}
 	l.copy(c)
 }
@@ -386,7 +393,9 @@ func (l *lessor) recallDone(c *count, node string) {
 	c.call = nil
 	l.calls = slices.DeleteFunc(l.calls, func(other *count) bool { return other == c })
 	for _, q := range line {
-		l.grant(c, q, false)
+		if q.round == l.peers[q.node].round { // otherwise the grant could cross the node's msgSettle
+			l.grant(c, q, false)
+		}
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -47,15 +48,16 @@ type Config struct {
 
 // Limits enforces the cluster's rate limits and quotas on one node. It is safe for concurrent use.
 type Limits struct {
-	c         Config
-	log       *slog.Logger
-	metrics   *metrics
-	listed    record.NameLookup
-	startedAt time.Time
-	plans     atomic.Pointer[plans]
-	wake      chan struct{} // capacity 1; signals that the limits changed
-	loaded    chan struct{} // closed after the first successful load
-	loading   sync.Mutex    // prevents older limits from replacing newer ones
+	c          Config
+	log        *slog.Logger
+	metrics    *metrics
+	listed     record.NameLookup
+	startedAt  time.Time
+	plans      atomic.Pointer[plans]
+	wake       chan struct{} // capacity 1; signals that the limits changed
+	loaded     chan struct{} // closed after the first successful load
+	loading    sync.Mutex    // prevents older limits from replacing newer ones
+	persisting chan struct{} // capacity 1; prevents older usage from replacing newer usage
 
 	mu       sync.Mutex // guards the fields below
 	m        machine
@@ -69,9 +71,10 @@ type Limits struct {
 func New(c Config) *Limits {
 	l := &Limits{
 		c: c, log: cmp.Or(c.Logger, slog.New(slog.DiscardHandler)), metrics: newMetrics(c.Registerer), startedAt: time.Now(),
-		wake: make(chan struct{}, 1), loaded: make(chan struct{}), links: make(map[string]*link), incoming: make(map[string]stream),
+		wake: make(chan struct{}, 1), loaded: make(chan struct{}), persisting: make(chan struct{}, 1),
+		links: make(map[string]*link), incoming: make(map[string]stream),
 	}
-	l.m = machine{self: c.Self, send: l.send, log: func(what string, args ...any) { l.log.Warn(what, args...) }}
+	l.m = machine{self: c.Self, serial: rand.Uint64() >> 1, send: l.send, log: func(what string, args ...any) { l.log.Warn(what, args...) }}
 	l.plans.Store(new(plans))
 	if c.Node == nil {
 		return l
@@ -103,14 +106,16 @@ const (
 	rereadAfter        = time.Second // after a failed load
 	tickEvery          = 20 * time.Millisecond
 	memberPollInterval = time.Second // between membership checks
+	releaseTimeout     = time.Second // how long a stopping node waits for the other nodes
 )
 
 // Run loads the limits, reloads them after each change, and exchanges messages with the other nodes
-// until ctx is done.
+// until ctx is done. It then returns this node's unused quota, which takes at most a second.
 func (l *Limits) Run(ctx context.Context) error {
+	defer l.at(func(*machine) { clear(l.links) }) // so that the next Run starts their goroutines again
 	var all supervise.Crew
 	defer all.Wait()
-	ctx, stop := context.WithCancel(ctx)
+	sending, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	tick := time.NewTicker(tickEvery)
 	defer tick.Stop()
@@ -124,6 +129,7 @@ func (l *Limits) Run(ctx context.Context) error {
 		case <-tick.C:
 			read = !reread.IsZero() && time.Since(reread) > rereadAfter
 		case <-ctx.Done():
+			l.release(sending)
 			return nil
 		}
 		if read {
@@ -135,7 +141,7 @@ func (l *Limits) Run(ctx context.Context) error {
 		}
 		if time.Since(looked) > memberPollInterval {
 			looked = time.Now()
-			l.maintainLinks(ctx, &all)
+			l.maintainLinks(sending, &all)
 		}
 		now := false
 		l.at(func(m *machine) {
@@ -149,6 +155,37 @@ func (l *Limits) Run(ctx context.Context) error {
 			tick.Reset(tickEvery)
 		}
 		idle = now
+	}
+}
+
+// release returns this node's unused quota. On the leader, it also persists usage, because this node can be
+// the last that has it in memory.
+func (l *Limits) release(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	var term raftnode.Term
+	for done := false; ; {
+		l.at(func(m *machine) {
+			m.tick(0)
+			if done, term = m.release(), 0; m.lead != nil {
+				term = raftnode.Term(m.lead.term)
+			}
+		})
+		if done {
+			break
+		}
+		select {
+		case <-time.After(tickEvery):
+		case <-ctx.Done():
+			l.log.Warn("cannot confirm the return of unused rate limit quota; it can stay counted until its window ends", "timeout", releaseTimeout.String())
+			return
+		}
+	}
+	if term == 0 {
+		return
+	}
+	if err := l.persistUsage(ctx, term); err != nil {
+		l.log.Warn("cannot persist the latest quota usage; if all nodes stop, its calls can be admitted again", "err", err)
 	}
 }
 

@@ -260,6 +260,12 @@ func (l *Limits) lead(ctx context.Context, term raftnode.Term) error {
 
 // persistUsage persists changes in quota usage to the Raft log.
 func (l *Limits) persistUsage(ctx context.Context, term raftnode.Term) error {
+	select {
+	case l.persisting <- struct{}{}:
+		defer func() { <-l.persisting }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	var put []record.Usage
 	var drop []fsm.UsageID
 	l.at(func(m *machine) { put, drop = m.takeDirtyUsage() })

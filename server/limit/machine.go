@@ -17,6 +17,7 @@ const (
 	returnGrace      = 2 * sweepPeriod        // how long a token bucket waits for the return of an expired lease
 	drift            = 1000                   // clock rates can differ by 1 part in this many
 	leaseIdleTimeout = 2 * time.Second        // idle time after which a lease is returned
+	leaseRetention   = 8 * time.Second        // idle time after which a lease is evicted; its return can need settling until then
 	recallTimeout    = 250 * time.Millisecond // how long the leader waits for responses to a recall
 	maxRetryDelay    = time.Second            // maximum retry delay after a rejection; calls can be refunded
 	minRetryDelay    = 100 * time.Microsecond // minimum retry delay after a rejection
@@ -65,6 +66,10 @@ type machine struct {
 	leases        table[*lease]
 	lead          *lessor       // nil unless this node is the leader
 	obsoleteUsage []fsm.UsageID // persisted usage records to delete
+
+	serial  uint64 // of the latest lease; starts at a random number
+	reports uint64 // messages sent by report
+	synced  uint64 // value of reports that msgSynced has confirmed
 
 	leaderContact time.Duration  // when the leader last responded
 	leaderless    bool           // the leader is unresponsive, so shares are used
@@ -123,6 +128,8 @@ func (m *machine) handle(from string, msg *message) {
 		if msg.Round == m.round {
 			m.handleLeaderMessage(msg)
 		}
+	case msgSynced:
+		m.synced = max(m.synced, msg.Number)
 	}
 }
 
@@ -133,26 +140,24 @@ func (m *machine) follow(leader string, msg *message) {
 	if m.lead != nil && m.lead.term < m.term {
 		m.lead = nil
 	}
-	say := func(out message) {
-		out.Term, out.Round = m.term, m.round
-		m.sendTo(leader, out)
-	}
 	if msg.Copies && leader != m.self {
 		for _, c := range m.counts.list {
-			say(message{Kind: msgCopy, ID: c.id, Count: c.copied(m.now)})
+			m.report(message{Kind: msgCopy, ID: c.id, Count: c.copied(m.now)})
 		}
 	}
 	for _, a := range m.leases.list {
 		if a.share != nil && a.share.spent != 0 {
-			say(message{Kind: msgLeaderless, ID: a.id, N: a.share.spent, Window: a.share.window})
+			m.report(message{Kind: msgLeaderless, ID: a.id, N: a.share.spent, Window: a.share.window})
 		}
 		a.share, a.requesting, a.rejectUntil = nil, false, 0
-		if m.has(a) {
-			say(message{Kind: msgHolds, ID: a.id, N: a.n, Window: a.window, For: uint64((a.ends - m.now).Microseconds())})
-		}
+		holds := m.has(a)
+		a.giveUp(a.expired)
 		a.unreported, a.expired = 0, 0
+		if m.report(a.balance(msgSettle)); holds {
+			m.report(message{Kind: msgHolds, ID: a.id, N: a.n, Window: a.window, For: uint64((a.ends - m.now).Microseconds())})
+		}
 	}
-	say(message{Kind: msgJoined})
+	m.report(message{Kind: msgJoined})
 	for _, a := range m.leases.list {
 		if len(a.line) > 0 {
 			m.requestLease(a)

@@ -10,6 +10,7 @@ const (
 	msgGrant  kind = 3 // grants a lease of N calls for the duration For
 	msgReject kind = 4 // rejects a request; retry after For
 	msgRecall kind = 5 // requests the return of unused calls
+	msgSynced kind = 6 // responds to msgSync
 
 	// Messages from a node to the leader.
 	msgRequest    kind = 8  // requests a lease of N calls
@@ -21,6 +22,8 @@ const (
 	msgJoined     kind = 14 // ends the report
 	msgAck        kind = 15 // acknowledges all copies up to Number
 	msgRefund     kind = 16 // refunds one call that was already reported as used
+	msgSettle     kind = 17 // reports the Net of a lease in response to msgLead
+	msgSync       kind = 18 // requests msgSynced once a majority has stored the effect of all earlier messages
 )
 
 // A message is one protocol message between nodes, usually for a single count
@@ -29,7 +32,7 @@ type message struct {
 	Kind   kind   `cbor:"1,keyasint"`
 	Term   uint64 `cbor:"2,keyasint,omitempty"` // the leader's term
 	Round  uint64 `cbor:"3,keyasint,omitempty"` // round of the last msgLead; older rounds are ignored
-	Number uint64 `cbor:"4,keyasint,omitempty"` // sequence number of the latest copy
+	Number uint64 `cbor:"4,keyasint,omitempty"` // sequence number of the latest copy, or of msgSync
 
 	ID     string `cbor:"5,keyasint,omitempty"`  // limit name, a space, and the count's key
 	N      uint64 `cbor:"6,keyasint,omitempty"`  // number of calls
@@ -45,6 +48,9 @@ type message struct {
 
 	Refunds bool `cbor:"15,keyasint,omitempty"` // the leader accepts msgRefund and expired leases
 	Confirm bool `cbor:"16,keyasint,omitempty"` // collect refunds in flight before rejecting the request
+
+	Serial uint64 `cbor:"17,keyasint,omitempty"` // see lease.serial
+	Net    uint64 `cbor:"18,keyasint,omitempty"` // see lease.net
 }
 
 // A wireCount is the wire form of a count.
@@ -65,4 +71,7 @@ type grantedLease struct {
 	N    uint64 `cbor:"2,keyasint,omitempty"` // calls that could still be unused
 	Got  uint64 `cbor:"3,keyasint,omitempty"` // calls leased in this window, minus returns
 	Ends int64  `cbor:"4,keyasint,omitempty"` // expiry of N in µs: local clock, or relative in messages
+
+	Serial uint64 `cbor:"5,keyasint,omitempty"` // of the node's latest lease
+	Net    uint64 `cbor:"6,keyasint,omitempty"` // the part of Got that belongs to that lease
 }

@@ -55,6 +55,7 @@ type simCase struct {
 	faults  string
 	exactly bool // each window of the first limit is used up
 	refunds bool // a third of the admitted calls are refunded
+	lossy   bool // see disrupt
 	share   int  // shares of the limit that may come on top: those of nodes that are cut off
 }
 
@@ -116,7 +117,7 @@ func (w *world) start(i int) {
 	if w.c.faults != "" {
 		n.skew = w.between(-time.Millisecond, time.Millisecond)
 	}
-	n.m = &machine{self: w.names[i], send: func(to string, m message) { w.send(i, slices.Index(w.names, to), m) }, log: func(what string, args ...any) {
+	n.m = &machine{self: w.names[i], serial: w.r.Uint64() >> 1, send: func(to string, m message) { w.send(i, slices.Index(w.names, to), m) }, log: func(what string, args ...any) {
 		w.claims++
 		if w.trace {
 			fmt.Println(w.now, what, args)
@@ -327,6 +328,35 @@ func (w *world) kill(i int) {
 	})
 }
 
+// transfer moves the leadership without a failure. The old leader drops the messages that it receives.
+func (w *world) transfer() {
+	if w.leader < 0 {
+		return
+	}
+	w.nodes[w.leader].at(w, func(m *machine) { m.stop(w.term) })
+	w.leader = -1
+	w.after(w.between(0, 300*time.Millisecond), w.elect)
+}
+
+// breakStream loses the messages in flight from one node to another.
+func (w *world) breakStream(from, to int) {
+	if p := w.pipes[[2]int{from, to}]; p != nil && !p.down {
+		p.stream++
+		w.nodes[from].at(w, func(m *machine) { m.streamReset(w.names[to]) })
+	}
+}
+
+// disrupt transfers the leadership or breaks a stream, at random times for as long as the simulation runs.
+func (w *world) disrupt() {
+	if w.r.IntN(8) == 0 {
+		w.transfer()
+		w.after(w.between(400*time.Millisecond, time.Second), w.disrupt) // calls must not time out
+		return
+	}
+	w.breakStream(w.r.IntN(w.c.nodes), w.r.IntN(w.c.nodes))
+	w.after(w.between(0, 200*time.Millisecond), w.disrupt)
+}
+
 // part cuts some nodes off for a while.
 func (w *world) part(who ...int) {
 	for _, i := range who {
@@ -380,6 +410,9 @@ func play(c simCase, seed uint64, trace bool) *world {
 		w.after(time.Duration(w.r.ExpFloat64()*gap)+1, next)
 	}
 	w.after(50*time.Millisecond, next)
+	if c.lossy {
+		w.after(time.Second, w.disrupt)
+	}
 	for at := 3 * time.Second; at < end && c.faults != ""; at += 6 * time.Second {
 		w.after(at+w.between(0, time.Second), func() {
 			i := w.r.IntN(c.nodes)
@@ -455,6 +488,9 @@ var simCases = []simCase{
 	{name: "killed and parted", nodes: 5, limits: []record.Limit{window("a", 100), bucket("b", 30, 10, record.PerUser)}, offered: 300, seconds: 30, faults: "both"},
 	{name: "window, refunds", nodes: 3, limits: []record.Limit{window("a", 20)}, offered: 60, seconds: 30, faults: "kill", refunds: true},
 	{name: "bucket, refunds", nodes: 5, limits: []record.Limit{bucket("a", 10, 5)}, offered: 15, seconds: 30, faults: "both", refunds: true},
+	{name: "window, messages lost", nodes: 3, limits: []record.Limit{window("a", 200)}, offered: 1000, seconds: 20, refunds: true, lossy: true},
+	{name: "bucket, messages lost", nodes: 3, limits: []record.Limit{bucket("a", 200, 50)}, offered: 400, seconds: 20, lossy: true},
+	{name: "killed, parted and lost", nodes: 5, limits: []record.Limit{window("a", 100), bucket("b", 30, 10, record.PerUser)}, offered: 300, seconds: 30, faults: "both", lossy: true},
 	{name: "with shares, killed", nodes: 3, limits: []record.Limit{alone(window("a", 100))}, offered: 300, seconds: 30, faults: "kill", share: 1},
 	{name: "with shares, parted", nodes: 5, limits: []record.Limit{alone(window("a", 100))}, offered: 300, seconds: 30, faults: "part", share: 1},
 }

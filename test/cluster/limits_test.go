@@ -83,11 +83,30 @@ func limitWindows(t *testing.T) int {
 // callers are those who call at once.
 const callers = 20
 
+// callTally calls the upstream "tally" at a node, and returns the response's status.
+func callTally(c *clustertest.Cluster, client *http.Client, node int) (status int, _ error) {
+	const body = `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"note","arguments":{},"_meta":{` +
+		`"io.modelcontextprotocol/protocolVersion":"2026-07-28","io.modelcontextprotocol/clientCapabilities":{}}}}`
+	r, err := http.NewRequestWithContext(c.T.Context(), http.MethodPost, "http://"+c.Nodes[node].MCP+"/servers/tally/mcp", strings.NewReader(body))
+	if err != nil {
+		return 0, err
+	}
+	r.Header = http.Header{
+		"Authorization": {"Bearer " + c.Token}, "Content-Type": {"application/json"}, "Accept": {"application/json, text/event-stream"},
+		"Mcp-Protocol-Version": {"2026-07-28"}, "Mcp-Method": {"tools/call"}, "Mcp-Name": {"note"},
+	}
+	answer, err := client.Do(r)
+	if err != nil {
+		return 0, err
+	}
+	defer answer.Body.Close()
+	_, _ = io.Copy(io.Discard, answer.Body)
+	return answer.StatusCode, nil
+}
+
 // offer makes up to perSecond calls at all nodes, three quarters of them at one node, until the test
 // ends. A caller whose node has failed moves to the next node.
 func offer(c *clustertest.Cluster, perSecond int) *atomic.Int64 {
-	const body = `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"note","arguments":{},"_meta":{` +
-		`"io.modelcontextprotocol/protocolVersion":"2026-07-28","io.modelcontextprotocol/clientCapabilities":{}}}}`
 	offered := new(atomic.Int64)
 	ctx := c.T.Context()
 	var all sync.WaitGroup
@@ -98,22 +117,10 @@ func offer(c *clustertest.Cluster, perSecond int) *atomic.Int64 {
 				tick := time.NewTicker(callers * time.Second / time.Duration(perSecond))
 				defer tick.Stop()
 				for at := node; ctx.Err() == nil; {
-					r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+c.Nodes[at].MCP+"/servers/tally/mcp", strings.NewReader(body))
-					if err != nil {
-						c.T.Error(err)
-						return
-					}
-					r.Header = http.Header{
-						"Authorization": {"Bearer " + c.Token}, "Content-Type": {"application/json"}, "Accept": {"application/json, text/event-stream"},
-						"Mcp-Protocol-Version": {"2026-07-28"}, "Mcp-Method": {"tools/call"}, "Mcp-Name": {"note"},
-					}
-					answer, err := client.Do(r)
-					if err != nil {
+					if _, err := callTally(c, client, at); err != nil {
 						at = (at + 1) % 3
 						continue
 					}
-					_, _ = io.Copy(io.Discard, answer.Body)
-					answer.Body.Close()
 					offered.Add(1)
 					select {
 					case <-tick.C:
@@ -191,4 +198,29 @@ func TestExactlyTheLimitGetsThrough(t *testing.T) {
 		}
 		t.Logf("with nodes killed, %d of %d fewer got through than the limit allows", fewer, 2*windows*limit)
 	})
+}
+
+// TestAQuotaIsExactAcrossPlannedRestarts stops each node directly after a call, while the node still has a
+// lease.
+func TestAQuotaIsExactAcrossPlannedRestarts(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
+			clustertest.Run(t, func(t *testing.T) {
+				const quota = 6
+				c := clustertest.Start(t, nodes)
+				c.MustAll("upstreams add tally "+startBySecond(t).URL+"/mcp", fmt.Sprint("limits put daily --window 24h --failure-mode refuse --limit ", quota))
+				client := &http.Client{Transport: &http.Transport{DialContext: clustertest.DialContext, DisableKeepAlives: true}}
+				for i := range quota + 1 {
+					node, want := (c.Leader()+i%2)%nodes, http.StatusOK
+					if i == quota {
+						want = http.StatusTooManyRequests
+					}
+					if status, err := callTally(c, client, node); status != want {
+						t.Fatalf("call %d of a quota of %d: status %d, %v; want %d", i+1, quota, status, err, want)
+					}
+					c.StopAndStart(node)
+				}
+			})
+		})
+	}
 }
