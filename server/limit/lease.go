@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -44,6 +45,7 @@ type lease struct {
 	remaining uint64        // remaining calls, as last reported by the leader
 	reset     time.Duration // reset time, as last reported by the leader
 	share     *share        // fallback without a leader; nil until needed
+	paused    *share        // the share from before a msgLead, until the leader responds to a request
 }
 
 // A share is the fraction of a count that a node admits locally while the leader is unavailable.
@@ -81,7 +83,7 @@ func (m *machine) leaseFor(r *rule, id string) *lease {
 	}
 	if a.rule != r { // the rule changed: return the old lease
 		m.returnUnused(a)
-		a.rule, a.rejectUntil, a.dry, a.share = r, 0, 0, nil
+		a.rule, a.rejectUntil, a.dry, a.share, a.paused = r, 0, 0, nil, nil
 	}
 	return a
 }
@@ -218,6 +220,9 @@ func (m *machine) handleLeaderMessage(msg *message) {
 		return
 	}
 	m.leaderless, m.leaderContact = false, m.now
+	if !msg.Full {
+		a.paused = nil
+	}
 	if a.share != nil && !msg.Full { // the leader counts again, including what the share admitted
 		spent := message{Kind: msgLeaderless, ID: a.id, N: a.share.spent, Window: a.share.window}
 		if a.share = nil; spent.N > 0 {
@@ -346,7 +351,7 @@ func (m *machine) hasShare(a *lease) bool {
 	if a.rule.Refuse {
 		return false
 	}
-	if a.share == nil {
+	if a.share = cmp.Or(a.share, a.paused); a.share == nil {
 		a.share = &share{count: count{id: a.id, filled: m.now}}
 		a.share.advance(a.rule, m.now, m.wall)
 		if c := m.counts.byID[a.id]; c != nil {

@@ -146,8 +146,11 @@ func (m *machine) follow(leader string, msg *message) {
 		}
 	}
 	for _, a := range m.leases.list {
-		if a.share != nil && a.share.spent != 0 {
-			m.report(message{Kind: msgLeaderless, ID: a.id, N: a.share.spent, Window: a.share.window})
+		if s := a.share; s != nil {
+			if s.spent != 0 {
+				m.report(message{Kind: msgLeaderless, ID: a.id, N: s.spent, Window: s.window})
+			}
+			s.spent, a.paused = 0, s // the report may not arrive, so the node must not get a new share yet
 		}
 		a.share, a.requesting, a.rejectUntil = nil, false, 0
 		holds := m.has(a)
