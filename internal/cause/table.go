@@ -129,7 +129,7 @@ var table = map[string]text{
 	ApprovalNotRequested: {"The gateway could not request an approval", "The cluster may have had no leader. To check the nodes, run: mcpraft status", "Repeat the call. " + tryAgain},
 	ApprovalTooLarge:     {"The arguments were too large for an approval", "The caller must split the call. " + userCalls, "Split the call into smaller calls."},
 	ApprovalLimit:        {"Too many approvals were open to request another", "Decide on the pending approvals. To list them, run: mcpraft approvals ls", "Wait until approvers have decided on earlier calls."},
-	ApprovalRunning:      {"An identical approved call was still running", "The client must call again to get its result. " + userCalls, "Repeat the call to get its result."},
+	ApprovalRunning:      {"An identical approved call had not finished", "The client must call again to get its result. " + userCalls, "Repeat the call to get its result."},
 	ApprovalNotContinued: {"The retry did not continue an approved call", "The tool may have run earlier. " + userCalls, "Check the effect of the earlier call before you start again."},
 	RunsInClients:        {"{server} runs in its clients, and is not at this endpoint", "The client must use the entry that mcpraft setup writes. To see the server, " + showServer, "Use your client's own entry for this server."},
 	Disabled:             {"{server} is disabled", "To enable it, run: mcpraft upstreams enable {alias}", "Ask an administrator to enable the server."},

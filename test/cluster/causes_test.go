@@ -292,7 +292,7 @@ func (c *faultyCluster) failures(t *testing.T) []failure {
 		with(`{"text":"`+strings.Repeat("x", record.MaxApprovalArguments)+`"}`, fails("crm__bulky", cause.ApprovalTooLarge, "denied", "Split it", "too large for an approval")),
 		with(`{},"inputResponses":{"a":{"action":"accept"}}`, fails("modern__good", cause.ApprovalNotContinued, "denied", "does not continue", "did not continue")),
 		beside(1, none, func() { time.Sleep(time.Second); c.decide("allow", "hang"); time.Sleep(10 * time.Second) },
-			fails("patient__hang", cause.ApprovalRunning, "denied", "still running", "still running")),
+			fails("patient__hang", cause.ApprovalRunning, "denied", "has not finished", "had not finished")),
 		beside(fsm.MaxUserActiveApprovals, numbered, func() {}, fails("crm__bulky", cause.ApprovalLimit, "denied", "open approval requests", "Too many approvals")),
 		before(func() { c.Nodes[0].Kill(); c.Nodes[2].Kill() }, during(func(func()) {
 			time.Sleep(15 * time.Second)

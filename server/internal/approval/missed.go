@@ -23,12 +23,13 @@ import (
 const (
 	lateAfter  = 4500 * time.Millisecond // just below the shortest default timeout of an official SDK
 	retainFor  = 2 * time.Minute
-	resultWait = 3 * time.Second // for a call that is still running
+	resultWait = 3 * time.Second // for a call that has not finished
 	resultPoll = 100 * time.Millisecond
 )
 
-// errRunning is the error for the retry of an approved call that has not finished.
-var errRunning = &Rejected{code: cause.ApprovalRunning, Retry: true, text: "Your earlier, identical call was approved and is still running. Call again with the same arguments to get its result."}
+// errRunning is the error for the retry of an approved call that has not finished. That call can still be waiting
+// for a pool slot or a process, so the text must not claim that the tool has started.
+var errRunning = &Rejected{code: cause.ApprovalRunning, Retry: true, text: "Your earlier, identical call was approved and has not finished. Call again with the same arguments to get its result."}
 
 // otherSender replaces a response that can belong to another account or tenant.
 const otherSender = "The response is withheld, because the earlier call had another login or other forwarded headers, or used another virtual server or process. Check whether it took effect."
