@@ -136,6 +136,9 @@ type setting struct {
 
 type upstreamSpec = adminapi.UpstreamSpec
 
+// longFailover is the longest failover timeout of a plan.
+const longFailover = 35 * time.Second
+
 var settings = table[setting]{
 	{10, "none", setting{anyPlan, func(*plan, *upstreamSpec) {}}},
 	{1, "withholds tools", setting{func(p *plan) bool { return !p.inClient() }, func(_ *plan, u *upstreamSpec) { u.WithholdIncompatible = true }}},
@@ -144,7 +147,7 @@ var settings = table[setting]{
 	{1, "identity header", setting{sendsHeaders, func(_ *plan, u *upstreamSpec) { u.IdentityHeader = "X-Caller" }}},
 	{1, "forwarded header", setting{sendsHeaders, func(_ *plan, u *upstreamSpec) { u.ForwardHeaders = []string{tenantHeader} }}},
 	{1, "result limit", setting{(*plan).rest, func(_ *plan, u *upstreamSpec) { u.MaxResult = 32 << 10 }}},
-	{2, "failover timeout", setting{func(p *plan) bool { return p.wire.connected() }, func(_ *plan, u *upstreamSpec) { u.Failover = adminapi.DurationOf(35 * time.Second) }}},
+	{2, "failover timeout", setting{func(p *plan) bool { return p.wire.connected() }, func(_ *plan, u *upstreamSpec) { u.Failover = adminapi.DurationOf(longFailover) }}},
 	{2, "relocate", setting{(*plan).sharesProcesses, func(_ *plan, u *upstreamSpec) { u.Recovery = record.RecoverRelocate }}},
 	{2, "takeover", setting{(*plan).sharesProcesses, func(_ *plan, u *upstreamSpec) { u.Recovery = record.RecoverTakeover }}},
 }

@@ -42,6 +42,7 @@ var rareSeeds = []int{
 	23992, // a second process of the user sends the request state of a call that runs once
 	27918, // a modern call asks for input after a login during a drain
 	31734, // a retry gets its form while an abandoned call on the connection awaits input
+	44346, // an abandoned retry waits for a client's process that has exited
 	64865, // a resumed tasks/result continues a task at a client's process
 }
 

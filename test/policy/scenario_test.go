@@ -19,8 +19,17 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// callTimeout exceeds the sum of all delays in a plan.
+// callTimeout exceeds the sum of all delays in a plan, except the delay in hangTimeout.
 const callTimeout = time.Minute
+
+// hangTimeout returns the time after which a call counts as hung. If a client's process exits, an abandoned
+// retry first waits for that process, because the node cannot know that it will not attach again.
+func (p *plan) hangTimeout() time.Duration {
+	if p.inClient() && p.ending == droppedConnection && p.habit.givesUp {
+		return callTimeout + longFailover
+	}
+	return callTimeout
+}
 
 // A scenario runs one plan, with a separate user, upstream and rules.
 type scenario struct {
@@ -223,7 +232,7 @@ func (s *scenario) play() {
 	neighbor.Go(func() { s.callAsNeighbor(repeatsMeanwhile) })
 	for n := 1; ctx.Err() == nil; n++ {
 		s.record(called, "")
-		timeout := time.AfterFunc(callTimeout, func() {
+		timeout := time.AfterFunc(s.hangTimeout(), func() {
 			s.record(hung, "")
 			cancel()
 		})
