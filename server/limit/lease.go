@@ -1,7 +1,6 @@
 package limit
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -45,7 +44,6 @@ type lease struct {
 	remaining uint64        // remaining calls, as last reported by the leader
 	reset     time.Duration // reset time, as last reported by the leader
 	share     *share        // fallback without a leader; nil until needed
-	paused    *share        // the share from before a msgLead, until the leader responds to a request
 }
 
 // A share is the fraction of a count that a node admits locally while the leader is unavailable.
@@ -83,7 +81,7 @@ func (m *machine) leaseFor(r *rule, id string) *lease {
 	}
 	if a.rule != r { // the rule changed: return the old lease
 		m.returnUnused(a)
-		a.rule, a.rejectUntil, a.dry, a.share, a.paused = r, 0, 0, nil, nil
+		a.rule, a.rejectUntil, a.dry, a.share = r, 0, 0, nil
 	}
 	return a
 }
@@ -220,9 +218,6 @@ func (m *machine) handleLeaderMessage(msg *message) {
 		return
 	}
 	m.leaderless, m.leaderContact = false, m.now
-	if !msg.Full {
-		a.paused = nil
-	}
 	if a.share != nil && !msg.Full { // the leader counts again, including what the share admitted
 		spent := message{Kind: msgLeaderless, ID: a.id, N: a.share.spent, Window: a.share.window}
 		if a.share = nil; spent.N > 0 {
@@ -294,9 +289,12 @@ func (m *machine) refund(w *acquisition) {
 		case w.leaderless, a.windowSeenAt > w.since: // admitted without the leader, or the window has ended
 		case !a.rule.fixed() && float64(m.now-w.since)*a.rule.rate() >= 1: // the bucket has already refilled
 		case m.leaderRefunds && a.unreported == 0: // the leader would not recall the call from a
-			if a.rejectUntil = 0; a.rule.fixed() {
-				a.giveUp(1)
-				m.present(a).used = m.now // so that it is settled if the message is lost
+			a.rejectUntil = 0
+			if a.rule.fixed() { // the current lease settles the refund if the message is lost
+				if current := m.present(a); current.window == a.window {
+					current.used = m.now
+					current.giveUp(1)
+				}
 			}
 			m.report(message{Kind: msgRefund, ID: a.id, Window: a.window})
 		case m.leaderRefunds, !a.removed && m.now < a.ends:
@@ -351,7 +349,7 @@ func (m *machine) hasShare(a *lease) bool {
 	if a.rule.Refuse {
 		return false
 	}
-	if a.share = cmp.Or(a.share, a.paused); a.share == nil {
+	if a.share == nil {
 		a.share = &share{count: count{id: a.id, filled: m.now}}
 		a.share.advance(a.rule, m.now, m.wall)
 		if c := m.counts.byID[a.id]; c != nil {

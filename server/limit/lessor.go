@@ -145,7 +145,7 @@ func (l *lessor) handle(from string, msg *message) {
 			l.reject(from, msg.ID, nil)
 			return
 		}
-		c.settle(from, msg, l.m.now) // grant replicates a credit
+		c.track(from, msg, l.m.now)
 		l.grant(c, leaseRequest{from, p.round, msg.N, l.m.now, msg.Confirm}, msg.Has > 0)
 	}
 }
@@ -192,6 +192,7 @@ func (l *lessor) recordReport(from string, msg *message) {
 	}
 	if msg.Kind == msgLeaderless {
 		c.remaining -= float64(msg.N)
+		l.copy(c)
 		return
 	}
 	loan := c.of(from)
@@ -231,9 +232,11 @@ func (l *lessor) open() {
 	}
 	early, from := l.early, l.from
 	l.early, l.from = nil, nil
-	for i := range early {
-		l.handle(from[i], &early[i])
-	}
+	l.m.thenHandleInbox(func() { // otherwise this node's new messages would overtake its early messages
+		for i := range early {
+			l.handle(from[i], &early[i])
+		}
+	})
 }
 
 // votersChanged brings promoted voters up to date. They count toward the majority for held messages, and
@@ -351,16 +354,19 @@ func (l *lessor) handleReturn(from string, msg *message) {
 	default:
 		c.credit(loan, msg.N)
 	}
-	switch o := c.pendingOf(from); {
+	o := c.pendingOf(from)
+	switch {
 	case msg.Kind == msgReturn:
 		loan.N = 0
-		if msg.N > 0 {
-			l.copy(c)
-		}
 	case o == nil: // the recall timed out, and a later lease could be in flight
 		loan.N -= min(loan.N, msg.N)
 	default:
 		loan.N = o.leased // leases that were still in flight
+	}
+	if msg.N > 0 {
+		l.copy(c)
+	}
+	if msg.Kind == msgRecalled {
 		l.recallDone(c, from)
 	}
 }

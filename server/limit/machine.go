@@ -84,11 +84,17 @@ func (m *machine) sendTo(to string, msg message) {
 		m.send(to, msg)
 		return
 	}
-	m.inbox = append(m.inbox, msg)
+	m.thenHandleInbox(func() { m.inbox = append(m.inbox, msg) })
+}
+
+// thenHandleInbox calls f, and only afterward handles the messages that this node has sent to itself.
+func (m *machine) thenHandleInbox(f func()) {
 	if m.busy {
+		f()
 		return
 	}
 	m.busy = true
+	f()
 	for i := 0; i < len(m.inbox); i++ {
 		m.handle(m.self, &m.inbox[i])
 	}
@@ -146,13 +152,11 @@ func (m *machine) follow(leader string, msg *message) {
 		}
 	}
 	for _, a := range m.leases.list {
-		if s := a.share; s != nil {
-			if s.spent != 0 {
-				m.report(message{Kind: msgLeaderless, ID: a.id, N: s.spent, Window: s.window})
-			}
-			s.spent, a.paused = 0, s // the report may not arrive, so the node must not get a new share yet
+		if a.share != nil && a.share.spent != 0 {
+			m.report(message{Kind: msgLeaderless, ID: a.id, N: a.share.spent, Window: a.share.window})
+			a.share.spent = 0
 		}
-		a.share, a.requesting, a.rejectUntil = nil, false, 0
+		a.requesting, a.rejectUntil = false, 0
 		holds := m.has(a)
 		a.giveUp(a.expired)
 		a.unreported, a.expired = 0, 0
@@ -162,7 +166,8 @@ func (m *machine) follow(leader string, msg *message) {
 	}
 	m.report(message{Kind: msgJoined})
 	for _, a := range m.leases.list {
-		if len(a.line) > 0 {
+		// Only a response ends a share. Otherwise a node that cannot send would get a share in each round.
+		if len(a.line) > 0 || a.share != nil {
 			m.requestLease(a)
 		}
 	}

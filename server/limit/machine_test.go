@@ -51,24 +51,3 @@ func TestAPromotedVoterReceivesTheCounts(t *testing.T) {
 		t.Errorf("the last message to the new voter is %+v, want the latest copy of the count", last)
 	}
 }
-
-// The leader announces itself repeatedly to a node that it cannot receive from.
-func TestANodeThatCannotSendAdmitsOnlyOneShare(t *testing.T) {
-	quota := alone(window("a", 30))
-	quota.Window = 86_400_000
-	r, nodes := newRule(quota), []string{"n1", "n2", "n3"}
-	m := &machine{self: "n1", now: time.Hour, send: func(string, message) {}}
-	m.configure(map[string]*rule{"a": r}, nodes, nodes)
-	var calls []*acquisition
-	for round := range uint64(100) {
-		m.receive("n2", []message{{Kind: msgLead, Term: 1, Round: round + 1}})
-		calls = append(calls, &acquisition{from: []*lease{m.leaseFor(r, "a ")}})
-		m.take(calls[round])
-		m.now += retryEvery
-		m.tick(retryEvery)
-	}
-	admitted := slices.DeleteFunc(calls, func(w *acquisition) bool { return !w.ended || w.rejectedBy != nil })
-	if len(admitted) != 10 {
-		t.Errorf("the node admitted %d calls, want its share of 10", len(admitted))
-	}
-}

@@ -24,8 +24,8 @@ func (w *world) pause() {
 	w.wait(w.between(0, most[w.r.IntN(len(most))]))
 }
 
-// take makes a call at node i and waits for the decision.
-func (w *world) take(i int) (refund func(), admitted bool) {
+// begin starts a call at node i.
+func (w *world) begin(i int) *acquisition {
 	call := new(acquisition)
 	w.nodes[i].at(w, func(m *machine) {
 		for _, l := range w.c.limits {
@@ -33,10 +33,47 @@ func (w *world) take(i int) (refund func(), admitted bool) {
 		}
 		m.take(call)
 	})
+	return call
+}
+
+func (w *world) refund(i int, call *acquisition) {
+	w.nodes[i].at(w, func(m *machine) { m.refund(call) })
+}
+
+// take makes a call at node i and waits for the decision.
+func (w *world) take(i int) (refund func(), admitted bool) {
+	call := w.begin(i)
 	for !call.ended {
 		w.step()
 	}
-	return func() { w.nodes[i].at(w, func(m *machine) { m.refund(call) }) }, call.rejectedBy == nil
+	return func() { w.refund(i, call) }, call.rejectedBy == nil
+}
+
+// countAdmitted waits for the calls, and returns how many were admitted.
+func (w *world) countAdmitted(calls []*acquisition) (n int) {
+	for _, call := range calls {
+		for !call.ended {
+			w.step()
+		}
+		if call.rejectedBy == nil {
+			n++
+		}
+	}
+	return n
+}
+
+// burst makes n concurrent calls at node i, and returns how many were admitted.
+func (w *world) burst(i, n int) int {
+	var calls []*acquisition
+	for range n {
+		calls = append(calls, w.begin(i))
+	}
+	return w.countAdmitted(calls)
+}
+
+func daily(l record.Limit) record.Limit {
+	l.Window = 86_400_000
+	return l
 }
 
 // expect makes a call at node i, and returns a function that refunds the call.

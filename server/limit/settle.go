@@ -2,22 +2,22 @@ package limit
 
 import "time"
 
-// This file ensures that a planned change loses no quota:
+// This file ensures that a planned change loses no leased quota:
 //
 //   - A change of leader, or a broken stream, loses the grants and returns in flight. The node and the
 //     leader therefore both track the net number of calls that each lease has received. The node reports its
 //     number in each new round, and the leader credits the difference. A repeated report credits nothing.
 //   - A node that stops returns its leases, and waits until a majority of voters has stored the returns.
 
-// report sends a change of this node's leases to the leader.
+// report sends msg to the leader in the current round, and counts it for release.
 func (m *machine) report(msg message) {
 	m.reports++
 	msg.Term, msg.Round = m.term, m.round
 	m.sendTo(m.leader, msg)
 }
 
-// balance returns a message that describes a for count.settle. No grant for a can be in flight, unless
-// it belongs to an earlier round, which this node ignores.
+// balance returns a message that describes a to the leader. No grant for a can be in flight, unless it
+// belongs to an earlier round, which this node ignores.
 func (a *lease) balance(k kind) message {
 	return message{Kind: k, ID: a.id, Has: a.n, Window: a.window, Serial: a.serial, Net: a.net}
 }
@@ -25,24 +25,38 @@ func (a *lease) balance(k kind) message {
 // giveUp records that a no longer has n of the calls that it has received.
 func (a *lease) giveUp(n uint64) { a.net -= min(a.net, n) }
 
-// settle credits the calls that c counts as leased to a node, but that the node has not received or has
-// given up. It reports whether there were any. msg comes from lease.balance.
-func (c *count) settle(node string, msg *message, now time.Duration) (credited bool) {
-	loan, net := c.of(node), msg.Net
+// netIn returns the Net of a message from lease.balance, for the current window of c.
+func (c *count) netIn(msg *message) uint64 {
 	if msg.Window != c.window {
-		net = 0
+		return 0
 	}
+	return msg.Net
+}
+
+// track updates a node's loan from a message from lease.balance. It starts to track a new lease.
+func (c *count) track(node string, msg *message, now time.Duration) {
+	loan := c.of(node)
+	if loan.Serial != msg.Serial {
+		loan.Serial, loan.Net = msg.Serial, c.netIn(msg)
+	}
+	loan.N, loan.Ends = msg.Has, max(loan.Ends, now.Microseconds()) // otherwise advance removes a new loan
+}
+
+// settle handles a msgSettle. It credits the calls that c counts as leased to the node, but that the node has
+// not received or has given up. It reports whether there were any.
+func (c *count) settle(node string, msg *message, now time.Duration) (credited bool) {
+	loan, net := c.of(node), c.netIn(msg)
 	var lost uint64
-	if msg.Serial != 0 && msg.Serial == loan.Serial && loan.Net > net { // an older node sends no serial number
+	if msg.Serial == loan.Serial && loan.Net > net {
 		if lost = loan.Net - net; c.rule.fixed() {
 			lost = min(lost, loan.Got)
 		} else { // the bucket can have refilled the calls that no longer occupy it
 			lost = min(lost, loan.N-min(loan.N, msg.Has))
 		}
 		c.credit(loan, lost)
+		loan.Net = net
 	}
-	loan.N, loan.Serial, loan.Net = msg.Has, msg.Serial, net
-	loan.Ends = max(loan.Ends, now.Microseconds()) // otherwise advance removes a new loan
+	c.track(node, msg, now)
 	return lost > 0
 }
 

@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -49,16 +50,72 @@ func TestALeadershipTransferLosesNoQuota(t *testing.T) {
 }
 
 func TestARefundSurvivesALeadershipTransfer(t *testing.T) {
-	quota := window("a", 1)
-	quota.Window = 86_400_000
-	w := newWorld(simCase{nodes: 3, limits: []record.Limit{quota}}, 1, false)
-	refund := w.expect(t, (w.leader+1)%3, true)
-	w.wait(2 * leaseRetention)
-	w.transfer()
+	for later := range 2 { // a later call replaces the evicted lease
+		w := newWorld(simCase{nodes: 3, limits: []record.Limit{daily(window("a", 2))}}, 1, false)
+		follower := (w.leader + 1) % 3
+		refund := w.expect(t, follower, true)
+		w.wait(2 * leaseRetention)
+		w.burst(follower, later)
+		w.transfer()
+		refund()
+		w.wait(time.Second)
+		if n := w.burst(0, 3); n != 2-later {
+			t.Errorf("admitted %d calls, want %d", n, 2-later)
+		}
+	}
+}
+
+func TestANewLeaderCreditsItsOwnRefundOnce(t *testing.T) {
+	w := newWorld(simCase{nodes: 3, limits: []record.Limit{daily(window("a", 1))}}, 1, false)
+	next := (w.leader + 1) % 3
+	refund := w.expect(t, next, true)
+	w.wait(100 * time.Millisecond)
+	w.transferTo(next)
+	calls := []*acquisition{w.begin(next)}
+	w.wait(10 * time.Microsecond)
+	calls = append(calls, w.begin(next))
 	refund()
 	w.wait(time.Second)
-	w.expect(t, 0, true)
-	w.expect(t, 1, false)
+	if n := w.countAdmitted(calls) + w.burst(0, 3); n != 1 {
+		t.Errorf("admitted %d calls, want 1", n)
+	}
+}
+
+// randomStep starts a call, refunds a call, or loses messages. calls holds each node's unrefunded calls.
+func (w *world) randomStep(calls [][]*acquisition) {
+	switch i, choice := w.r.IntN(w.c.nodes), w.r.IntN(20); {
+	case choice < 9:
+		calls[i] = append(calls[i], w.begin(i))
+	case choice < 16 && w.c.refunds:
+		if at := slices.IndexFunc(calls[i], func(c *acquisition) bool { return c.ended && c.rejectedBy == nil }); at >= 0 {
+			w.refund(i, calls[i][at])
+			calls[i] = slices.Delete(calls[i], at, at+1)
+		}
+	case choice%2 == 0:
+		w.transferTo(i)
+	default:
+		w.breakStream(i, w.r.IntN(w.c.nodes))
+	}
+	w.wait(w.between(0, 10*time.Second) >> w.r.IntN(24) >> w.r.IntN(6))
+}
+
+// A lost refund can leave a call counted, so only the histories without refunds must use up a fixed window.
+func TestLostMessagesNeverCreateQuota(t *testing.T) {
+	for seed := range uint64(max(*simRuns, 200)) {
+		n := 1 + seed%11
+		fixed, tokens := daily(window("a", n)), daily(bucket("b", n, n))
+		limits := [][]record.Limit{{fixed}, {tokens}, {fixed, tokens}}[seed%3]
+		w := newWorld(simCase{nodes: 3, limits: limits, refunds: seed%4 != 0}, seed, false)
+		calls := make([][]*acquisition, w.c.nodes)
+		for range 150 {
+			w.randomStep(calls)
+		}
+		w.wait(3 * time.Second)
+		got := uint64(w.countAdmitted(slices.Concat(calls...)) + w.burst(0, int(n)+1))
+		if got > n || got < n && seed%3 == 0 && !w.c.refunds {
+			t.Errorf("seed %d: admitted %d calls with a limit of %d", seed, got, n)
+		}
+	}
 }
 
 // A request can wait in a recall while its node starts a new round. The node's report would not include a

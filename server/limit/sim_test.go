@@ -338,6 +338,14 @@ func (w *world) transfer() {
 	w.after(w.between(0, 300*time.Millisecond), w.elect)
 }
 
+// transferTo makes node i the leader without a delay.
+func (w *world) transferTo(i int) {
+	w.nodes[w.leader].at(w, func(m *machine) { m.stop(w.term) })
+	w.term++
+	w.leader = i
+	w.nodes[i].at(w, func(m *machine) { m.becomeLeader(w.term) })
+}
+
 // breakStream loses the messages in flight from one node to another.
 func (w *world) breakStream(from, to int) {
 	if p := w.pipes[[2]int{from, to}]; p != nil && !p.down {
