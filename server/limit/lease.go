@@ -22,6 +22,7 @@ type lease struct {
 	requesting bool // a request to the leader is in flight
 	hadCalls   bool // n was not 0 when that request was sent
 	confirming bool // that request has message.Confirm
+	outdated   bool // the rule has changed since that request was sent
 	full       bool // the leader has no capacity for this count
 
 	n            uint64
@@ -49,7 +50,8 @@ type lease struct {
 // A share is the fraction of a count that a node admits locally while the leader is unavailable.
 type share struct {
 	count
-	spent uint64 // calls admitted in the current window
+	spent    uint64 // calls admitted in the current window
+	reported uint64 // the part of spent that the response to the latest msgLead has included
 }
 
 func (a *lease) key() string      { return a.id }
@@ -81,7 +83,7 @@ func (m *machine) leaseFor(r *rule, id string) *lease {
 	}
 	if a.rule != r { // the rule changed: return the old lease
 		m.returnUnused(a)
-		a.rule, a.rejectUntil, a.dry, a.share = r, 0, 0, nil
+		a.rule, a.rejectUntil, a.dry, a.share, a.outdated = r, 0, 0, nil, true
 	}
 	return a
 }
@@ -196,7 +198,7 @@ func (m *machine) requestLease(a *lease) {
 	case since > 2*time.Second:
 		a.size = max(a.size/2, minLeaseRequest)
 	}
-	a.requesting, a.hadCalls, a.requestedAt = true, m.has(a), m.now
+	a.requesting, a.outdated, a.hadCalls, a.requestedAt = true, false, m.has(a), m.now
 	a.confirming, a.unreported = len(a.line) > 0 && !m.cachesRejections(a), 0
 	request := a.balance(msgRequest)
 	request.N, request.Confirm = a.size+uint64(len(a.line)), a.confirming
@@ -219,7 +221,7 @@ func (m *machine) handleLeaderMessage(msg *message) {
 	}
 	m.leaderless, m.leaderContact = false, m.now
 	if a.share != nil && !msg.Full { // the leader counts again, including what the share admitted
-		spent := message{Kind: msgLeaderless, ID: a.id, N: a.share.spent, Window: a.share.window}
+		spent := message{Kind: msgLeaderless, ID: a.id, N: a.share.spent - a.share.reported, Window: a.share.window}
 		if a.share = nil; spent.N > 0 {
 			m.report(spent)
 		}
@@ -236,6 +238,9 @@ func (m *machine) handleLeaderMessage(msg *message) {
 		a.net += msg.N
 		a.size = max(min(a.size, msg.N), minLeaseRequest)                  // leave scarce quota for other nodes
 		a.n, a.window, a.ends = a.n+msg.N, msg.Window, a.requestedAt+lasts // conservative: the leader's timer starts later
+		if a.outdated {                                                    // the count of the new rule may not include the grant
+			m.returnUnused(a)
+		}
 	case a.hadCalls || a.full: // a prefetch triggers no recall, so other nodes could still hold quota
 		a.dry = m.now + lasts
 	case m.cachesRejections(a):
@@ -338,7 +343,8 @@ func (m *machine) isIdle(a *lease) bool {
 		return false
 	}
 	m.returnUnused(a)
-	a.removed = m.now >= max(a.used+leaseRetention, a.rejectUntil, a.confirmedUntil) && a.share == nil
+	sharing := a.share != nil && m.rules[nameOf(a.id)] != nil // the leader never ends the share of a removed limit
+	a.removed = m.now >= max(a.used+leaseRetention, a.rejectUntil, a.confirmedUntil) && !sharing
 	return a.removed
 }
 
@@ -362,7 +368,7 @@ func (m *machine) hasShare(a *lease) bool {
 	window, left := s.window, s.remaining
 	s.advance(a.rule, m.now, m.wall)
 	if n := float64(max(len(m.voters), 1)); s.window != window {
-		s.remaining, s.spent = s.capacity/n, 0
+		s.remaining, s.spent, s.reported = s.capacity/n, 0, 0
 	} else if !a.rule.fixed() {
 		s.remaining = min(left+(s.remaining-left)/n, s.capacity/n)
 	}

@@ -154,7 +154,7 @@ func (m *machine) follow(leader string, msg *message) {
 	for _, a := range m.leases.list {
 		if a.share != nil && a.share.spent != 0 {
 			m.report(message{Kind: msgLeaderless, ID: a.id, N: a.share.spent, Window: a.share.window})
-			a.share.spent = 0
+			a.share.reported = a.share.spent // the message can be lost, so the next round repeats it
 		}
 		a.requesting, a.rejectUntil = false, 0
 		holds := m.has(a)

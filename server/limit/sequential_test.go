@@ -174,3 +174,30 @@ func TestARefundStaysAtTheNodeIfTheLeaderIsOlder(t *testing.T) {
 		t.Error("the retry was not admitted")
 	}
 }
+
+// configure replaces the limits on all nodes.
+func (w *world) configure(limits ...record.Limit) {
+	w.c.limits, w.rules = limits, make(map[string]*rule)
+	for _, l := range limits {
+		w.rules[l.Name] = newRule(l)
+	}
+	for _, n := range w.nodes {
+		n.at(w, func(m *machine) { m.configure(w.rules, w.names, w.names) })
+	}
+}
+
+func TestAGrantInFlightDoesNotOutlastItsLimit(t *testing.T) {
+	w := newWorld(simCase{nodes: 3, limits: []record.Limit{daily(window("a", 1000))}}, 1, false)
+	w.wait(time.Second)
+	follower := (w.leader + 1) % 3
+	call := w.begin(follower)
+	for w.nodes[w.leader].m.counts.byID["a "] == nil { // until the leader has granted the lease
+		w.step()
+	}
+	hourly := window("a", 2)
+	hourly.Window = 3_600_000
+	w.configure(hourly)
+	if n := w.burst(follower, 10) + w.countAdmitted([]*acquisition{call}); n != 2 {
+		t.Errorf("admitted %d calls after the change, want 2", n)
+	}
+}

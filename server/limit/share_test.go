@@ -67,3 +67,34 @@ func TestTheNextLeaderCountsTheCallsOfAShare(t *testing.T) {
 		t.Errorf("admitted %d calls, want 30", n)
 	}
 }
+
+func TestTheCallsOfAShareCountOnceAfterLostReports(t *testing.T) {
+	w := newWorld(simCase{nodes: 3, limits: []record.Limit{alone(daily(window("a", 30)))}}, 1, false)
+	w.wait(time.Second)
+	follower := (w.leader + 1) % 3
+	m := w.nodes[follower].m
+	send := m.send
+	m.send = func(string, message) {}
+	w.nodes[w.leader].at(w, func(m *machine) { m.streamReset(w.names[follower]) })
+	n := w.burst(follower, 5)
+	w.wait(time.Second)
+	m.send = send
+	w.wait(time.Second)
+	if n += w.burst(w.leader, 40); n != 30 {
+		t.Errorf("admitted %d calls, want 30", n)
+	}
+}
+
+func TestTheShareOfARemovedLimitIsEvicted(t *testing.T) {
+	w := newWorld(simCase{nodes: 3, limits: []record.Limit{alone(daily(window("a", 30)))}}, 1, false)
+	w.wait(time.Second)
+	follower := (w.leader + 1) % 3
+	w.apart[follower] = 1
+	w.burst(follower, 1)
+	w.configure()
+	w.isolate(follower, 0)
+	w.wait(2 * leaseRetention)
+	if n := len(w.nodes[follower].m.leases.list); n != 0 {
+		t.Errorf("%d leases remain", n)
+	}
+}
