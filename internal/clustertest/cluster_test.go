@@ -58,11 +58,7 @@ func startWithSlowFollower(t *testing.T) (c *Cluster, leader, slow int) {
 	c = Start(t, 3)
 	leader = c.Leader()
 	slow = (leader + 1) % 3
-	for _, n := range c.Nodes {
-		if n != c.Nodes[slow] {
-			current.(*virtual).net.SetLatency(n.host(), c.Nodes[slow].host(), 100*time.Millisecond)
-		}
-	}
+	c.Delay(slow, 100*time.Millisecond)
 	return c, leader, slow
 }
 

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
@@ -61,6 +62,15 @@ func Virtual() bool {
 // time.
 func DialFrom(ctx context.Context, host, addr string) (net.Conn, error) {
 	return current.(*virtual).dial(ctx, host, addr)
+}
+
+// Delay makes the messages between node i and the other nodes take the time d. It requires virtual time.
+func (c *Cluster) Delay(i int, d time.Duration) {
+	for _, n := range c.Nodes {
+		if n != c.Nodes[i] {
+			current.(*virtual).net.SetLatency(n.host(), c.Nodes[i].host(), d)
+		}
+	}
 }
 
 // virtual is the Runtime of Run. Each node has a separate loopback address on an in-memory network.

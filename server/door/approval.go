@@ -37,10 +37,11 @@ func (r *round) useApproval(ctx context.Context) error {
 		c.ChangedBy = requirements(in.ChangedBy())
 	}
 	grant, err := d.approvals.Claim(ctx, c)
-	if held, ok := HeldOf(err); ok {
-		if held.ID != t.call.awaited && held.State != record.ApprovalDenied {
-			in.CountHeld()
-		}
+	held, isHeld := HeldOf(err)
+	if c.Requested || isHeld && held.ID != t.call.awaited && held.State != record.ApprovalDenied {
+		in.CountHeld()
+	}
+	if isHeld {
 		t.of.Approval, t.call.awaited = held.ID.String(), held.ID
 	}
 	if grant == nil {

@@ -1,7 +1,11 @@
 package cluster
 
 import (
+	"io"
+	"net/http"
+	"regexp"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/internal/fixture"
@@ -26,6 +30,35 @@ func TestApprovalsApplyToCallTool(t *testing.T) {
 				call("call_tool", map[string]any{"tool_name": "modern__delete", "tool_arguments": fixture.KeyOf(t)}).WantResult(t, "done")
 				c.WantRuns(t, 2)
 			})
+		}
+	})
+}
+
+// TestAnImmediateApprovalCountsAsAMatch approves a call before its node has read the pending request.
+func TestAnImmediateApprovalCountsAsAMatch(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		c := fixture.StartGuarded(t, 3, fixture.LongHold)
+		leader := c.Leader()
+		slow := (leader + 1) % 3
+		c.Delay(slow, 100*time.Millisecond)
+		wait := goclient.SDKConnector(goclient.ModernEra)(t, c.Endpoint(slow, "modern"), c.Agent).Start(t, "refund", fixture.KeyOf(t))
+		fixture.Decide(t, c.Client(leader), adminapi.DecisionAllow)
+		wait().WantResult(t, "done")
+
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+c.Nodes[slow].Admin+"/metrics", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		request.Header.Set("Authorization", "Bearer "+c.Token)
+		response, err := (&http.Transport{DialContext: clustertest.DialContext, DisableKeepAlives: true}).RoundTrip(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		metrics, err := io.ReadAll(response.Body)
+		matches := regexp.MustCompile(`guardrail_decisions_total\{decision="approve".*\} (\d+)`).FindAllSubmatch(metrics, -1)
+		if len(matches) != 1 || string(matches[0][1]) != "1" {
+			t.Errorf("the node counts the matches %q (error %v), want one match", matches, err)
 		}
 	})
 }

@@ -42,6 +42,8 @@ type Call struct {
 	Started  bool              // the request is known to continue a call with the same arguments
 	Bound    bool              // only the instance that began the call can receive the request
 
+	Requested bool // set by Claim if it has requested an approval, which can be decided before Claim returns
+
 	byCreators bool // the binding covers the creators of a delegated token
 }
 
@@ -141,6 +143,7 @@ func (a *Approvals) claim(ctx context.Context, c *Call) (*Grant, error) {
 			return nil, latest // the client may have given up, and its own retry was faster
 		case !answers:
 			err = a.request(ctx, c, arguments)
+			c.Requested = c.Requested || err == nil
 		case latest.State.Active() && (latest.ofFormerHolder || slices.ContainsFunc(latest.Decisions, a.byBlocked)):
 			_, err = a.c.Replica.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Command: &fsm.PurgeApprovals{Cancel: []record.ApprovalID{latest.ID}}})
 		case latest.State != record.ApprovalApproved:
