@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/datadriven"
@@ -322,18 +323,21 @@ func TestConcurrentChangesDoNotMix(t *testing.T) {
 	}
 }
 
+// The test uses virtual time, because the race detector on a busy machine can exceed operationTimeout.
 func TestALargePlanIsAppliedAtOneIndex(t *testing.T) {
-	c := newCluster(t)
-	grants := func(n int) (list []adminapi.Document) {
-		for i := range n {
-			list = append(list, doc("grant", "", fmt.Sprintf(`{"subject":"corp#user-%d","role":"user"}`, i)))
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		grants := func(n int) (list []adminapi.Document) {
+			for i := range n {
+				list = append(list, doc("grant", "", fmt.Sprintf(`{"subject":"corp#user-%d","role":"user"}`, i)))
+			}
+			return list
 		}
-		return list
-	}
-	c.fails(secret, applyRequest(team, grants(adminapi.MaxApplyChanges+1)...), "cannot apply atomically")
-	plan := c.apply(team, append(grants(3000), crm)...)
-	events := c.events(plan.Digest)
-	if len(events) != 3002 || events[0].Details.Revision != events[3001].Details.Revision {
-		t.Errorf("%d events, from revision %d", len(events), events[0].Details.Revision)
-	}
+		c.fails(secret, applyRequest(team, grants(adminapi.MaxApplyChanges+1)...), "cannot apply atomically")
+		plan := c.apply(team, append(grants(3000), crm)...)
+		events := c.events(plan.Digest)
+		if len(events) != 3002 || events[0].Details.Revision != events[3001].Details.Revision {
+			t.Errorf("%d events, from revision %d", len(events), events[0].Details.Revision)
+		}
+	})
 }
