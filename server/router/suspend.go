@@ -38,8 +38,12 @@ func (c *modernCall) suspend(answer *mcp.Message, rounds int) {
 	if err != nil || rounds > maxAsks {
 		return
 	}
-	r, m := c.r, new(*c.m)
+	r, m, done := c.r, new(*c.m), func() {}
+	if len(r.sessions.OtherNodes()) > 0 { // a drain waits for the retry, which only another node can still accept
+		done = r.sessions.ExpectCall()
+	}
 	entry := r.handoffs.Add(handoff.Offer{Key: c.suspensionKey(answer.Result()), User: c.q.Caller.Principal, Bytes: len(m.Bytes()), Ended: func(taken bool) {
+		defer done()
 		if m.Continued = taken; !taken {
 			m.Ended(nil, fault.New(fault.OutcomeUnknown, "the client did not send the input for the call").
 				WithDetail(cause.Detail, cause.Canceled))
@@ -48,6 +52,8 @@ func (c *modernCall) suspend(answer *mcp.Message, rounds int) {
 	}})
 	if entry.Fill(value, r.inputTimeout) {
 		c.m.Continued, c.m.Noted = true, nil // the audit log still lists the call as running
+	} else {
+		done()
 	}
 }
 

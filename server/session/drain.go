@@ -76,7 +76,7 @@ func (s *Sessions) Drain(ctx context.Context) {
 	s.releaseMemory(rest)
 }
 
-// ExpectCall makes Drain wait, until done is called, for a running request that has no Call.
+// ExpectCall makes Drain wait, until done is called, for a running request or a suspended call that has no Call.
 func (s *Sessions) ExpectCall() (done func()) {
 	s.expected.Add(1)
 	return func() { s.expected.Add(-1) }

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
@@ -58,6 +60,28 @@ func TestRetriesAtSeveralNodesStartTheToolOnce(t *testing.T) {
 					}
 				}
 			}
+		}
+	})
+}
+
+// TestADrainWaitsForTheInputOfAModernCall stops the node of a call's first round. The retry at another node
+// continues the call, so a quota of one call admits it.
+func TestADrainWaitsForTheInputOfAModernCall(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		c := fixture.StartFakeCluster(t)
+		c.MustAll("limits put daily --window 24h --failure-mode refuse --limit 1")
+		leader := c.Leader()
+		first := c.Nodes[(leader+1)%3]
+		client := &goclient.Raw{UpstreamPath: goclient.PathsOf(fakeserver.Modern)[0], Token: c.Token, Era: goclient.ModernEra}
+		call := client.ToolCall("ask", goclient.Object{"key": t.Name()})
+		asked := client.Must(t, first.MCP, "tools/call", call)
+		first.Signal(syscall.SIGTERM)
+		time.Sleep(2 * time.Second) // longer than an idle node needs to stop
+		if r := client.Must(t, c.Nodes[leader].MCP, "tools/call", goclient.Accepting(call, asked.Result, "Ada")); r.Error != nil || !r.Result.Has("Ada") {
+			t.Errorf("the retry returned %v, want the result", r)
+		}
+		if code := first.Wait(); code != 0 {
+			t.Errorf("the node exited with code %d", code)
 		}
 	})
 }
