@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -63,7 +64,8 @@ func TestLimitsOfClientsAreReportedAfterEveryChange(t *testing.T) {
 
 		c.Must("auth", "roles", "put", "team", "--permissions", "cluster.status,upstreams.*", "--on", "cluster,upstream/hr")
 		team := strings.TrimSpace(c.Must("token", "create", "team", "--role", "team"))
-		if out := c.Says(0, "status --token "+team, "shortens those of hr"); strings.Contains(out, "crm") || strings.Contains(out, "desk") || strings.Contains(out, "129") {
+		hidden := regexp.MustCompile(`crm|desk|\b129\b`) // the cluster's random ID can contain those digits
+		if out := c.Says(0, "status --token "+team, "shortens those of hr"); hidden.MatchString(out) {
 			t.Errorf("a team learns about other servers:\n%s", out)
 		}
 	})
