@@ -51,7 +51,7 @@ type lease struct {
 type share struct {
 	count
 	spent    uint64 // calls admitted in the current window
-	reported uint64 // the part of spent that the response to the latest msgLead has included
+	reported uint64 // the part of spent that this node has reported in the current round
 }
 
 func (a *lease) key() string      { return a.id }
@@ -238,8 +238,8 @@ func (m *machine) handleLeaderMessage(msg *message) {
 		a.net += msg.N
 		a.size = max(min(a.size, msg.N), minLeaseRequest)                  // leave scarce quota for other nodes
 		a.n, a.window, a.ends = a.n+msg.N, msg.Window, a.requestedAt+lasts // conservative: the leader's timer starts later
-		if a.outdated {                                                    // the count of the new rule may not include the grant
-			m.returnUnused(a)
+		if a.outdated {
+			m.returnUnused(a) // the count of the new rule may not include the grant
 		}
 	case a.hadCalls || a.full: // a prefetch triggers no recall, so other nodes could still hold quota
 		a.dry = m.now + lasts
