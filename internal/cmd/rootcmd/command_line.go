@@ -166,7 +166,7 @@ func emptyFlag(cmd *cobra.Command, f *pflag.Flag, partly bool) error {
 	case cmd.Flags().Lookup("no-"+f.Name) != nil:
 		remedy = "remove the setting with --no-" + f.Name
 	case cmd.Flags().Lookup("unset") != nil && cmd.LocalFlags().Lookup(f.Name) != nil:
-		remedy = "restore the default with --unset " + f.Name
+		remedy = "omit the flag; if the setting has a default, restore the default with --unset " + f.Name
 	}
 	return fault.New(fault.Invalid, "invalid --%s: must not be empty", f.Name).WithHint("%s, or %s", cli.UnsetVariableHint, remedy)
 }
