@@ -25,7 +25,7 @@ type count struct {
 	filled    time.Duration // token_bucket: when remaining was last refilled
 	leases    []grantedLease
 
-	persisted uint64 // usage last persisted to the Raft log
+	persisted persistedUsage
 	call      *recall
 }
 

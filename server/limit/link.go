@@ -270,11 +270,8 @@ func (l *Limits) persistUsage(ctx context.Context, term raftnode.Term) error {
 	var drop []fsm.UsageID
 	l.at(func(m *machine) { put, drop = m.takeDirtyUsage() })
 	for len(put)+len(drop) > 0 {
-		c := new(fsm.NoteUsage)
-		n := min(len(put), fsm.MaxBatchItems)
-		c.Put, put = put[:n], put[n:]
-		n = min(len(drop), fsm.MaxBatchItems-n)
-		c.Drop, drop = drop[:n], drop[n:]
+		var c *fsm.NoteUsage
+		c, put, drop = nextUsageBatch(put, drop)
 		if _, err := l.c.Node.Propose(ctx, raftnode.Request{Actor: l.c.Actor, Term: uint64(term), Command: c}); err != nil {
 			l.at(func(m *machine) { m.restoreDirtyUsage(append(put, c.Put...), append(drop, c.Drop...)) })
 			return err

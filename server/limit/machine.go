@@ -222,7 +222,7 @@ func (m *machine) sweep(since time.Duration) {
 			c.advance(r, m.now, m.wall)
 		}
 		over := c.call == nil && (r == nil || c.evictable(m.now))
-		if over && c.persisted != 0 && m.lead != nil {
+		if over && c.persisted != (persistedUsage{}) && m.lead != nil {
 			name, key, _ := strings.Cut(c.id, " ")
 			m.obsoleteUsage = append(m.obsoleteUsage, fsm.UsageID{Limit: name, Key: key})
 		}
