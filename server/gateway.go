@@ -345,12 +345,37 @@ func (s *dataPlane) drainGateway(calls context.Context) {
 	s.front.LetGo()
 	s.router.Drain()
 	s.placement.Leave()
+	finishLeave := s.scheduleLeave(ctx)
 	s.router.DrainCalls(calls)
 	s.front.AwaitConnections(ctx)
-	s.upstreams.Leave(ctx)
+	finishLeave()
 	s.front.EndStreams()
 	for _, p := range s.clients {
 		p.drain(ctx)
+	}
+}
+
+// leaveDelay is the longest time for which a stopping node's processes and connections accept new calls in a
+// cluster. Other nodes keep sending calls, and a later call would have less than the drain's time to finish.
+const leaveDelay = 2 * time.Second
+
+// scheduleLeave calls Upstreams.Leave after leaveDelay, unless this is the only node. finish calls Leave if that has
+// not happened yet, and waits for it.
+func (s *dataPlane) scheduleLeave(ctx context.Context) (finish func()) {
+	left := make(chan struct{})
+	leave := func() {
+		defer close(left)
+		s.upstreams.Leave(ctx)
+	}
+	if len(s.sessions.OtherNodes()) == 0 {
+		return leave
+	}
+	timer := time.AfterFunc(leaveDelay, leave)
+	return func() {
+		if timer.Stop() {
+			leave()
+		}
+		<-left
 	}
 }
 

@@ -314,6 +314,9 @@ func (u *Upstreams) Leave(ctx context.Context) {
 		wg.Go(func() { u.children.handOff(ctx, calls, claim) })
 	}
 	wg.Wait()
+	// A call can outlast the claim on its connection, for example if the upstream was disabled.
+	for u.forwarder.running.Load() > 0 && sleep(calls, handOffPollInterval) == nil {
+	}
 }
 
 // handOff hands off one claim once it has no running calls, or the calls context ends.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -53,6 +54,7 @@ type forwarder struct {
 
 	serving     context.Context // ends the calls from other nodes at shutdown
 	stopServing context.CancelFunc
+	running     atomic.Int64 // calls from other nodes
 
 	mu       sync.Mutex
 	lastID   uint64

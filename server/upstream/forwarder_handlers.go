@@ -49,6 +49,8 @@ func (r *forwarder) serveOpen(ctx context.Context, _ peer.From, q *peerproto.Ope
 
 // serveCall returns a peerproto.CallResponse. An older node receives only the message or the error.
 func (r *forwarder) serveCall(ctx context.Context, from peer.From, q *peerproto.Operation) (any, error) {
+	r.running.Add(1)
+	defer r.running.Add(-1)
 	ctx, done := r.startSpan(ctx, q)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -128,6 +128,17 @@ func serveFaults(w http.ResponseWriter, r *http.Request) {
 // startFaultyProgram returns the command of a stdio server that exits when a tool is called. It counts the
 // messages that the server receives.
 func startFaultyProgram(t *testing.T, messages *atomic.Int64) string {
+	return startLineServer(t, func(conn net.Conn, method string, _ []byte) string {
+		if messages.Add(1); method == mcp.ToolsCall {
+			conn.Close()
+		}
+		return faultyResult(method)
+	})
+}
+
+// startLineServer returns the address of a TCP server, which is also the command of a stdio server. respond
+// receives each message, and returns the member result or error for a request.
+func startLineServer(t *testing.T, respond func(conn net.Conn, method string, params []byte) string) string {
 	l, err := clustertest.Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -138,12 +149,10 @@ func startFaultyProgram(t *testing.T, messages *atomic.Int64) string {
 			go func() {
 				defer conn.Close()
 				for lines := bufio.NewScanner(conn); lines.Scan(); {
-					messages.Add(1)
 					method, _ := mcp.Text(mcp.Field(lines.Bytes(), "method"))
-					if id := mcp.Field(lines.Bytes(), "id"); method == mcp.ToolsCall {
-						return
-					} else if id != nil {
-						fmt.Fprintf(conn, `{"jsonrpc":"2.0","id":%s,%s}`+"\n", id, faultyResult(method))
+					member := respond(conn, method, mcp.Field(lines.Bytes(), "params"))
+					if id := mcp.Field(lines.Bytes(), "id"); id != nil {
+						fmt.Fprintf(conn, `{"jsonrpc":"2.0","id":%s,%s}`+"\n", id, member)
 					}
 				}
 			}()

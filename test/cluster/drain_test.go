@@ -1,0 +1,103 @@
+package cluster
+
+import (
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/test/internal/fakes"
+	"github.com/mcpraft/mcpraft/test/internal/fakeserver"
+	"github.com/mcpraft/mcpraft/test/internal/goclient"
+)
+
+// toolTime is longer than an idle node needs to stop, and shorter than every drain.
+const toolTime = 8 * time.Second
+
+func newDrainCluster(t *testing.T) *clustertest.Cluster {
+	c := clustertest.New(t, "e2e", 3)
+	c.Settings = []string{"shutdown.drain=20s"} // the product's default
+	return c
+}
+
+// dialerOf returns the index of the node that opened conn.
+func dialerOf(c *clustertest.Cluster, conn net.Conn) int {
+	host, _, _ := net.SplitHostPort(conn.RemoteAddr().String())
+	return slices.IndexFunc(c.Nodes, func(n *clustertest.Node) bool { return strings.HasPrefix(n.MCP, host+":") })
+}
+
+// The holder releases its claim on the connections of a disabled upstream, while a call from another node still runs.
+func TestADrainWaitsForAForwardedCallWithoutItsClaim(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		c := newDrainCluster(t)
+		holders := make(chan int, 1)
+		addr := startLineServer(t, func(conn net.Conn, method string, _ []byte) string {
+			if method == mcp.ToolsCall {
+				holders <- dialerOf(c, conn)
+				time.Sleep(toolTime)
+			}
+			return faultyResult(method)
+		})
+		c.StartAll()
+		c.AwaitClusterVersion(fsm.MaxVersion)
+		c.Must("upstreams", "add", "crm", "tcp://"+addr)
+		client := &goclient.Raw{UpstreamPath: goclient.PathsOf("crm")[0], Token: c.Token, Era: goclient.ModernEra}
+		client.Must(t, c.Nodes[0].MCP, "tools/call", client.ToolCall("good", nil))
+		other := c.Nodes[(<-holders+1)%3]
+
+		var call sync.WaitGroup
+		defer call.Wait()
+		call.Go(func() {
+			if r, err := client.Send(t.Context(), other.MCP, "tools/call", client.ToolCall("good", nil)); err != nil || !r.Result.Has("done") {
+				t.Errorf("the call returned %v and %v, want the result", r, err)
+			}
+		})
+		holder := c.Nodes[<-holders]
+		c.Must("upstreams", "disable", "crm")
+		time.Sleep(toolTime / 4)
+		holder.Stop()
+	})
+}
+
+// An unanswered form delays the stop until the drain's deadline. The node's process must not accept calls until
+// then, because they would have no time to finish.
+func TestALongDrainEndsNoCallFromAnotherNode(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		c := newDrainCluster(t)
+		var dialer atomic.Int64
+		c.WriteCommands(fmt.Sprintf("crm: {command: %q}\n", startLineServer(t, func(conn net.Conn, method string, _ []byte) string {
+			if method == mcp.ToolsCall {
+				dialer.Store(int64(dialerOf(c, conn)))
+				time.Sleep(toolTime)
+			}
+			return faultyResult(method)
+		})))
+		c.StartAll()
+		c.AwaitClusterVersion(fsm.MaxVersion)
+		_, url := fakes.StartServer(t, fakeserver.Modern)
+		c.MustAll("upstreams add crm --command crm", "upstreams add forms "+url)
+		client := &goclient.Raw{UpstreamPath: goclient.PathsOf("crm")[0], Token: c.Token, Era: goclient.ModernEra}
+		client.Must(t, c.Nodes[0].MCP, "tools/call", client.ToolCall("good", nil))
+		holder, other := c.Nodes[dialer.Load()], c.Nodes[(dialer.Load()+1)%3]
+		absent := &goclient.Raw{UpstreamPath: goclient.PathsOf("forms")[0], Token: c.Token, Era: goclient.ModernEra}
+		absent.Must(t, holder.MCP, "tools/call", absent.ToolCall("ask", nil))
+
+		holder.Signal(syscall.SIGTERM)
+		for i := range 4 {
+			if r := client.Must(t, other.MCP, "tools/call", client.ToolCall("good", nil)); !r.Result.Has("done") {
+				t.Errorf("call %d returned %v, want the result", i, r)
+			}
+		}
+		if code := holder.Wait(); code != 0 {
+			t.Errorf("the node exited with code %d", code)
+		}
+	})
+}
