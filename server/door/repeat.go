@@ -80,6 +80,20 @@ func (d *Door) awaitFirst(ctx context.Context, t *Target, first *task.Task, awai
 	return first, err
 }
 
+// FirstCallNeedsInput reports whether t is known to repeat a call whose claim holds an input_required result. It
+// waits while that call is running.
+func (d *Door) FirstCallNeedsInput(ctx context.Context, t *Target) bool {
+	if set, err := d.guardrails.Now(ctx); err != nil || !set.HasOnce() || t.request.Method() != mcp.ToolsCall {
+		return false
+	}
+	first := d.claims.Find(ctx, d.onceCall(t))
+	if first == nil {
+		return false
+	}
+	first, err := d.claims.Await(ctx, first)
+	return err == nil && first.State.Checkpoint.Round != ""
+}
+
 // responseOf returns what a repeat receives for the claim first, which is not running.
 func (d *Door) responseOf(ctx context.Context, t *Target, first *task.Task) (*mcp.Message, error) {
 	from := first.State.Checkpoint

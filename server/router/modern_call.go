@@ -97,7 +97,7 @@ func (c *modernCall) loadProfile() (err error) {
 	}
 }
 
-// retryProfileWait is how long a retry waits for the profile of its upstream.
+// retryProfileWait is how long a retry or a repeat waits for the profile of its upstream.
 const retryProfileWait = time.Second
 
 // fetchProfile returns the profile of the upstream. A retry cannot wait for a new process, which starts only
@@ -110,7 +110,7 @@ func (c *modernCall) fetchProfile(opener upstream.Caller) (*profile, error) {
 	case state != "" && mcp.TakesInput(c.m.Method()) && c.r.door.StateIdentity(c.to, state) != nil:
 		version = mcp.V20260728
 	default:
-		return c.r.profile(c.ctx, c.to.Server(), opener)
+		return c.fetchFirstProfile(opener)
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, retryProfileWait)
 	defer cancel()
@@ -118,6 +118,28 @@ func (c *modernCall) fetchProfile(opener upstream.Caller) (*profile, error) {
 	p, err := c.r.profile(ctx, c.to.Server(), opener)
 	if err != nil && !switched(err) && c.ctx.Err() == nil && time.Since(began) > retryProfileWait/2 {
 		return &profile{version: version, personal: true}, nil
+	}
+	return p, err
+}
+
+// fetchFirstProfile is fetchProfile for a request without a state. A repeat cannot wait for a new process either, if
+// the previous process waits for the input of the first call. Only a modern upstream stores such a round in a claim.
+func (c *modernCall) fetchFirstProfile(opener upstream.Caller) (*profile, error) {
+	if known, _, err := c.r.cachedProfile(c.to.Server(), opener); known != nil || err != nil {
+		return known, err
+	}
+	ctx, cancel := context.WithCancel(c.ctx)
+	needsInput := make(chan bool, 1)
+	check := time.AfterFunc(retryProfileWait, func() {
+		needs := c.r.door.FirstCallNeedsInput(ctx, c.to)
+		if needsInput <- needs; needs {
+			cancel()
+		}
+	})
+	p, err := c.r.profile(ctx, c.to.Server(), opener)
+	cancel()
+	if repeat := !check.Stop() && <-needsInput; repeat && err != nil && !switched(err) && c.ctx.Err() == nil {
+		return &profile{version: mcp.V20260728, personal: true}, nil
 	}
 	return p, err
 }

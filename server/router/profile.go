@@ -60,15 +60,20 @@ func (p *profiles) put(key profileKey, o *profile) {
 	p.list[key] = o
 }
 
-// profile returns an upstream's profile, which is at most profileFor old.
-func (r *Router) profile(ctx context.Context, alias string, caller upstream.Caller) (*profile, error) {
+// cachedProfile returns the caller's scope at an upstream, and its cached profile or nil.
+func (r *Router) cachedProfile(alias string, caller upstream.Caller) (*profile, upstream.Scope, error) {
 	scope, err := r.door.Scope(alias, caller)
 	if err = cmp.Or(caller.Ticket.Check(), err); err != nil {
-		return nil, err
+		return nil, scope, err
 	}
-	key := profileKey{alias, scope.Key}
-	if known := r.profiles.get(key); known != nil {
-		return known, nil
+	return r.profiles.get(profileKey{alias, scope.Key}), scope, nil
+}
+
+// profile returns an upstream's profile, which is at most profileFor old.
+func (r *Router) profile(ctx context.Context, alias string, caller upstream.Caller) (*profile, error) {
+	known, scope, err := r.cachedProfile(alias, caller)
+	if known != nil || err != nil {
+		return known, err
 	}
 	caller.Modern = true
 	// If this opens a session at a legacy upstream, later calls use that session.
@@ -82,7 +87,7 @@ func (r *Router) profile(ctx context.Context, alias string, caller upstream.Call
 	}
 	p := profileOf(&opened)
 	p.personal = scope.Personal
-	r.profiles.put(key, p)
+	r.profiles.put(profileKey{alias, scope.Key}, p)
 	return p, nil
 }
 

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"slices"
@@ -99,5 +100,53 @@ func TestALongDrainEndsNoCallFromAnotherNode(t *testing.T) {
 		if code := holder.Wait(); code != 0 {
 			t.Errorf("the node exited with code %d", code)
 		}
+	})
+}
+
+// A draining process waits for the input, so the repeat must not wait for the next process. The repeat goes to a
+// node that has not served the upstream yet.
+func TestARepeatGetsItsFormWhileTheProcessDrains(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		for name, delay := range map[string]time.Duration{"before the form": toolTime / 4, "after the form": toolTime} {
+			t.Run(name, func(t *testing.T) {
+				var starts atomic.Int64
+				c := newDrainCluster(t)
+				c.WriteCommands(fmt.Sprintf("crm: {command: %q}\n", startAskingProgram(t, &starts)))
+				c.StartAll()
+				c.AwaitClusterVersion(fsm.MaxVersion)
+				c.MustAll("guardrails put single --on server/crm --action once", "upstreams add crm --command crm")
+				client := &goclient.Raw{UpstreamPath: goclient.PathsOf("crm")[0], Token: c.Token, Era: goclient.ModernEra}
+				call := client.ToolCall("good", goclient.Object{"key": name})
+				ctx, cancel := context.WithTimeout(t.Context(), toolTime/4)
+				defer cancel()
+				_, _ = client.Send(ctx, c.Nodes[0].MCP, "tools/call", call) // the client gives up
+				c.Must("upstreams", "restart", "crm")
+				time.Sleep(delay)
+
+				asked := client.Must(t, c.Nodes[1].MCP, "tools/call", call)
+				r := client.Must(t, c.Nodes[2].MCP, "tools/call", goclient.Accepting(call, asked.Result, "Ada"))
+				if !r.Result.Has("done") || starts.Load() != 1 {
+					t.Errorf("the repeat returned %v and then %v after %d starts, want the form and the result of one start", asked, r, starts.Load())
+				}
+			})
+		}
+	})
+}
+
+// startAskingProgram returns the command of a modern stdio server whose tools ask for input after toolTime.
+func startAskingProgram(t *testing.T, starts *atomic.Int64) string {
+	return startLineServer(t, func(_ net.Conn, method string, params []byte) string {
+		switch {
+		case method == "server/discover":
+			return `"result":{"resultType":"complete","supportedVersions":["2026-07-28"],"capabilities":{"tools":{}}}`
+		case method == mcp.Initialize:
+			return faultyResult("unknown")
+		case method == mcp.ToolsCall && !mcp.IsRetry(params):
+			starts.Add(1)
+			time.Sleep(toolTime)
+			return `"result":{"resultType":"input_required","requestState":"1","inputRequests":{"name":` +
+				`{"method":"elicitation/create","params":{"message":"Name?","requestedSchema":{"type":"object","properties":{}}}}}}`
+		}
+		return faultyResult(method)
 	})
 }
