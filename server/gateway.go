@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"runtime/debug"
+	"sync"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -355,27 +356,28 @@ func (s *dataPlane) drainGateway(calls context.Context) {
 	}
 }
 
-// leaveDelay is the longest time for which a stopping node's processes and connections accept new calls in a
-// cluster. Other nodes keep sending calls, and a later call would have less than the drain's time to finish.
+// leaveDelay is the longest time for which a stopping node's processes and connections accept new calls from
+// other nodes. A later call would have less than the drain's time to finish.
 const leaveDelay = 2 * time.Second
 
-// scheduleLeave calls Upstreams.Leave after leaveDelay, unless this is the only node. finish calls Leave if that has
-// not happened yet, and waits for it.
+// scheduleLeave starts to hand off processes and connections after leaveDelay, unless this is the only node. Call
+// finish when this node's own calls have ended. It starts the handoff if necessary, and waits for it.
 func (s *dataPlane) scheduleLeave(ctx context.Context) (finish func()) {
-	left := make(chan struct{})
-	leave := func() {
-		defer close(left)
-		s.upstreams.Leave(ctx)
-	}
 	if len(s.sessions.OtherNodes()) == 0 {
-		return leave
+		return func() { s.upstreams.Leave(ctx) }
 	}
-	timer := time.AfterFunc(leaveDelay, leave)
-	return func() {
-		if timer.Stop() {
-			leave()
+	ownCalls, ended := context.WithCancel(ctx)
+	var handoff sync.WaitGroup
+	handoff.Go(func() {
+		select {
+		case <-time.After(leaveDelay):
+		case <-ownCalls.Done():
 		}
-		<-left
+		s.upstreams.LeaveWhile(ctx, func() bool { return ownCalls.Err() == nil })
+	})
+	return func() {
+		ended()
+		handoff.Wait()
 	}
 }
 

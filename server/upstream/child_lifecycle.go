@@ -293,7 +293,11 @@ const handOffTime = 2 * time.Second
 // new calls wait for its replacement. Shared processes then move to other nodes, and isolated
 // processes start elsewhere on demand. Claims that cannot be handed off before ctx ends are taken
 // over after the lease expires.
-func (u *Upstreams) Leave(ctx context.Context) {
+func (u *Upstreams) Leave(ctx context.Context) { u.LeaveWhile(ctx, func() bool { return false }) }
+
+// LeaveWhile is like Leave, for a node that can still have calls to send. While hasOwnCalls returns true, a busy
+// process accepts new calls from this node, because the next process might start only after they are abandoned.
+func (u *Upstreams) LeaveWhile(ctx context.Context, hasOwnCalls func() bool) {
 	claims := u.config.Children.Claims
 	if claims == nil {
 		return
@@ -311,7 +315,7 @@ func (u *Upstreams) Leave(ctx context.Context) {
 	}
 	var wg sync.WaitGroup
 	for _, claim := range own {
-		wg.Go(func() { u.children.handOff(ctx, calls, claim) })
+		wg.Go(func() { u.children.handOff(ctx, calls, claim, hasOwnCalls) })
 	}
 	wg.Wait()
 	// A call can outlast the claim on its connection, for example if the upstream was disabled.
@@ -320,7 +324,7 @@ func (u *Upstreams) Leave(ctx context.Context) {
 }
 
 // handOff hands off one claim once it has no running calls, or the calls context ends.
-func (cs *childManager) handOff(ctx, calls context.Context, claim record.Claim) {
+func (cs *childManager) handOff(ctx, calls context.Context, claim record.Claim, hasOwnCalls func() bool) {
 	if alias, slot, ok := record.ParseStandbyClaim(claim.Name); ok {
 		cs.releaseStandby(ctx, alias, slot, claim)
 		return
@@ -330,8 +334,14 @@ func (cs *childManager) handOff(ctx, calls context.Context, claim record.Claim) 
 		cs.handOffConnections(ctx, calls, alias, claim)
 		return
 	}
+	sl := cs.table.Slot(claim.Name)
+	for hasOwnCalls() {
+		if running, _ := sl.Accepting(); running == 0 || sleep(calls, handOffPollInterval) != nil {
+			break
+		}
+	}
 	select {
-	case <-cs.table.Slot(claim.Name).Drain():
+	case <-sl.Drain():
 	case <-calls.Done():
 	}
 	up, err := cs.ups.find(alias)
@@ -341,4 +351,17 @@ func (cs *childManager) handOff(ctx, calls context.Context, claim record.Claim) 
 		}
 	}
 	cs.stopAndRelease(ctx, claim.Name)
+}
+
+// awaitHandOff delays a new call from another node while the process for k accepts only this node's calls.
+func (up *upstream) awaitHandOff(ctx context.Context, k sessionKey) error {
+	for cs := up.ups.children; up.processes && cs.leaving.Load(); {
+		if _, ok := cs.table.Slot(up.claimName(k)).Accepting(); !ok {
+			break
+		}
+		if sleep(ctx, handOffPollInterval) != nil {
+			return errNotHeld(up.claimName(k))
+		}
+	}
+	return nil
 }

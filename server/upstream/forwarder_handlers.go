@@ -93,6 +93,9 @@ func (r *forwarder) deliverForwarded(ctx context.Context, from peer.From, q *pee
 	if c.onChannel() {
 		return up.callLocal(ctx, d)
 	}
+	if err := up.awaitHandOff(ctx, k); err != nil {
+		return nil, err
+	}
 	return up.callHeld(ctx, k, d)
 }
 

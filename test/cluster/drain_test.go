@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -103,6 +104,37 @@ func TestALongDrainEndsNoCallFromAnotherNode(t *testing.T) {
 	})
 }
 
+// The process waits for an unanswered form until the node stops, so the node's own call cannot wait for the next
+// process.
+func TestAStoppingNodeSendsItsOwnCallToItsBusyProcess(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		c := newDrainCluster(t)
+		holders := make(chan int, 3)
+		c.WriteCommands(fmt.Sprintf("crm: {command: %q}\n", startAskingProgram(t, func(conn net.Conn) { holders <- dialerOf(c, conn) })))
+		c.StartAll()
+		c.AwaitClusterVersion(fsm.MaxVersion)
+		c.MustAll("upstreams add crm --command crm")
+		client := &goclient.Raw{UpstreamPath: goclient.PathsOf("crm")[0], Token: c.Token, Era: goclient.ModernEra}
+		client.Must(t, c.Nodes[0].MCP, "tools/call", client.ToolCall("good", nil))
+		holder := c.Nodes[<-holders]
+		check := clustertest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			holder.Signal(syscall.SIGTERM)
+			time.Sleep(toolTime / 2)
+			fmt.Fprint(w, `{"decision":"allow"}`)
+		}))
+		defer check.Close()
+		c.MustAll("guardrails put slow --on server/crm --in arguments --check-timeout 10s --webhook " + check.URL)
+		time.Sleep(time.Second) // all nodes apply the guardrail
+
+		if r := client.Must(t, holder.MCP, "tools/call", client.ToolCall("good", nil)); r.Result.RequestState == "" {
+			t.Errorf("the call returned %v, want the tool's form", r)
+		}
+		if code := holder.Wait(); code != 0 {
+			t.Errorf("the node exited with code %d", code)
+		}
+	})
+}
+
 // A draining process waits for the input, so the repeat must not wait for the next process. The repeat goes to a
 // node that has not served the upstream yet.
 func TestARepeatGetsItsFormWhileTheProcessDrains(t *testing.T) {
@@ -111,7 +143,7 @@ func TestARepeatGetsItsFormWhileTheProcessDrains(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				var starts atomic.Int64
 				c := newDrainCluster(t)
-				c.WriteCommands(fmt.Sprintf("crm: {command: %q}\n", startAskingProgram(t, &starts)))
+				c.WriteCommands(fmt.Sprintf("crm: {command: %q}\n", startAskingProgram(t, func(net.Conn) { starts.Add(1) })))
 				c.StartAll()
 				c.AwaitClusterVersion(fsm.MaxVersion)
 				c.MustAll("guardrails put single --on server/crm --action once", "upstreams add crm --command crm")
@@ -134,15 +166,15 @@ func TestARepeatGetsItsFormWhileTheProcessDrains(t *testing.T) {
 }
 
 // startAskingProgram returns the command of a modern stdio server whose tools ask for input after toolTime.
-func startAskingProgram(t *testing.T, starts *atomic.Int64) string {
-	return startLineServer(t, func(_ net.Conn, method string, params []byte) string {
+func startAskingProgram(t *testing.T, started func(net.Conn)) string {
+	return startLineServer(t, func(conn net.Conn, method string, params []byte) string {
 		switch {
 		case method == "server/discover":
 			return `"result":{"resultType":"complete","supportedVersions":["2026-07-28"],"capabilities":{"tools":{}}}`
 		case method == mcp.Initialize:
 			return faultyResult("unknown")
 		case method == mcp.ToolsCall && !mcp.IsRetry(params):
-			starts.Add(1)
+			started(conn)
 			time.Sleep(toolTime)
 			return `"result":{"resultType":"input_required","requestState":"1","inputRequests":{"name":` +
 				`{"method":"elicitation/create","params":{"message":"Name?","requestedSchema":{"type":"object","properties":{}}}}}}`

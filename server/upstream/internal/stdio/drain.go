@@ -98,6 +98,16 @@ func (g *Gate) IsDraining() bool {
 	}
 }
 
+// Accepting reports whether the slot has a process that is not draining, and returns its running calls.
+func (sl *Slot) Accepting() (calls int, ok bool) {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	if sl.child == nil || sl.child.IsDraining() {
+		return 0, false
+	}
+	return sl.child.Calls(), true
+}
+
 // Drain calls [Gate.Drain] for the slot's process. The channel is already closed if there is none.
 func (sl *Slot) Drain() <-chan struct{} {
 	sl.mu.Lock()
