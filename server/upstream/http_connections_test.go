@@ -23,6 +23,9 @@ import (
 // A rawServer is an upstream that responds to initialize normally, and to each tools/call with the
 // bytes that its script returns. An empty string closes the connection, and the pause marker delays
 // the following bytes. After a response, the script can write more or close the connection.
+//
+// The script runs under mu. Once counts includes a call, a test can therefore change the script's
+// variables, even if the caller gave up before the response.
 type rawServer struct {
 	nextProbe string // if not empty, the response to the next request that is not a call
 
@@ -143,10 +146,9 @@ func (s *rawServer) reply(m *mcp.Message) (text string, then func(net.Conn)) {
 		return "HTTP/1.1 202 Accepted\r\nContent-Length: 0\r\n\r\n", nil
 	case m.Method() == mcp.ToolsCall:
 		s.mu.Lock()
+		defer s.mu.Unlock()
 		s.calls++
-		n := s.calls
-		s.mu.Unlock()
-		return s.answer(n, string(m.ID()))
+		return s.answer(s.calls, string(m.ID()))
 	case m.Method() == mcp.Initialize:
 		return jsonAnswer("Mcp-Session-Id: s\r\n", string(m.ID()), `{"protocolVersion":"2025-11-25","capabilities":{},"serverInfo":{"name":"n","version":"1"}}`), nil
 	}
