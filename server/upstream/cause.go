@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
 
 // connectCause returns the cause of a failure to connect.
@@ -28,7 +29,7 @@ func connectCause(err error) string {
 		return cause.NoTLS
 	case untrusted || isTLSAlert(err):
 		return cause.TLS
-	case dialReason(err) == reasonConnectTimeout:
+	case dialReason(err) == reasonConnectTimeout, errors.Is(err, httpclient.ErrDialQueue):
 		return cause.ConnectTimeout
 	}
 	return cause.Connect

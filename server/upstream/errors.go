@@ -148,6 +148,8 @@ func dialReason(err error) string {
 	switch {
 	case errors.Is(err, errNoHandshake):
 		return errNoHandshake.Error()
+	case errors.Is(err, httpclient.ErrDialQueue):
+		return "timed out waiting behind other connection attempts"
 	case errors.Is(err, errTimeout):
 		return reasonConnectTimeout
 	case errors.Is(err, netdial.ErrDeadPath):
@@ -170,6 +172,9 @@ func connectFailureHint(err error, alias string) string {
 			return "set upstreams.allow_private in the configuration of every node"
 		}
 		return fmt.Sprintf("register another URL: mcpraft upstreams set %s --url URL", alias)
+	}
+	if errors.Is(err, httpclient.ErrDialQueue) {
+		return "try again; if it keeps failing, check this node's CPU load, and whether the server or the proxy accepts connections"
 	}
 	if proxy, ok := errors.AsType[*httpclient.ProxyError](err); ok {
 		return "check the proxy, correct " + proxy.Variable + " in the node's environment, or add the server's host to NO_PROXY"

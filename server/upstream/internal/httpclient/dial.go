@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"sync/atomic"
@@ -45,6 +46,10 @@ func CloneTLS(base *tls.Config) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12}
 }
 
+// ErrDialQueue reports that a dial timed out before it started. The dials ahead of it can be slow
+// because of this node, the network or the server.
+var ErrDialQueue = fmt.Errorf("waiting to dial: %w", os.ErrDeadlineExceeded)
+
 // limitDials makes dial wait while maxDials others are in progress, for at most DialTimeout.
 func (c *netTransport) limitDials(dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -53,7 +58,7 @@ func (c *netTransport) limitDials(dial DialFunc) DialFunc {
 			defer func() { <-c.dials }()
 			return dial(ctx, network, addr)
 		case <-time.After(DialTimeout):
-			return nil, &NotSentError{Err: os.ErrDeadlineExceeded}
+			return nil, &NotSentError{Err: ErrDialQueue}
 		case <-ctx.Done():
 			return nil, &NotSentError{Err: context.Cause(ctx)}
 		}
