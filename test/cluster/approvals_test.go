@@ -11,7 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/test/internal/fixture"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 func TestApprovalsApplyToCallTool(t *testing.T) {

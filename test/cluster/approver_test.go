@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 func TestEmptyClusterReportsTheRestoreToEveryCaller(t *testing.T) {

@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // faultyTools are the tools of serveFaults. Those that it does not mention succeed.

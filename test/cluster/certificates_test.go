@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 func TestEveryNodeReportsAnExpiringCertificate(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"github.com/mcpraft/mcpraft/test/internal/fixture"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // TestTaintSurvivesNodeFailure kills the leader right after it has delivered untrusted content.

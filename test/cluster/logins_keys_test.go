@@ -20,7 +20,7 @@ import (
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 	"github.com/mcpraft/mcpraft/test/internal/logintest"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 func TestInHouseServersLearnWhoIsCalling(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 	"github.com/mcpraft/mcpraft/test/internal/logintest"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // wantPortalPage opens a page of the portal, and checks its text as wantPage does.

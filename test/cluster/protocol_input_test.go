@@ -11,7 +11,7 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/fakeserver"
 	"github.com/mcpraft/mcpraft/test/internal/fixture"

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/fakeserver"
 	"github.com/mcpraft/mcpraft/test/internal/fixture"

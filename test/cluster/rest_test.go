@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // An earlier release has stored operations like these, without the API's other routes.

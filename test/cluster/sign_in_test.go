@@ -6,7 +6,7 @@ import (
 	"github.com/mcpraft/mcpraft/test/internal/fixture"
 	"github.com/mcpraft/mcpraft/test/internal/logintest"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // TestSignInWithTheGoSDK is the part of TestSignInWithOfficialClients (test/proof/signin) that

@@ -6,7 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/test/internal/fixture"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // TestStateDirectoryNeverGoesBack delivers each version to the nodes in random order. In each

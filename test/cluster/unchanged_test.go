@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // A new revision would cancel the upstream's approvals.

@@ -13,7 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/logintest"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 func TestOffboardingEndsEveryCredentialOnEveryNode(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/fixture"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"

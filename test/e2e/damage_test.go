@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // mark is found again in files: it stands in everything that fill registers.

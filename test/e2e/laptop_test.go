@@ -19,11 +19,11 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
-	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/confine"
 	"github.com/mcpraft/mcpraft/internal/prereq"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
 )
 

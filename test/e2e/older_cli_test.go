@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 func TestOlderCLIsPreserveUnknownFields(t *testing.T) {

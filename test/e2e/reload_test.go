@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakeserver"
 	"github.com/mcpraft/mcpraft/test/internal/fixture"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"

@@ -15,9 +15,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/internal/confine"
 	"github.com/mcpraft/mcpraft/internal/prereq"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
 )
 

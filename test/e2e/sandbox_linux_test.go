@@ -19,10 +19,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/internal/confine"
 	"github.com/mcpraft/mcpraft/internal/prereq"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
 )

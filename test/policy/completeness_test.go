@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // exemptions gives the reason for each feature of the product that no plan has.

@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // A connection exchanges JSON-RPC messages with the gateway, over any transport. It never repeats a

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // These constants are indexes of scenario.sites. The initial sites come first.

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fixture"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 )

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 	"github.com/mcpraft/mcpraft/test/internal/nodejs"
 	"github.com/mcpraft/mcpraft/test/internal/procs"

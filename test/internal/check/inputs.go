@@ -105,7 +105,7 @@ func (r *runner) files(ctx context.Context) ([]string, error) {
 func isInput(name string, patterns []string) bool {
 	if before, _, ok := strings.Cut("/"+name, "/testdata/"); ok {
 		owner := path.Join(".", before)
-		return within(owner, "test/internal") || within(owner, "internal/clustertest") ||
+		return within(owner, "test/internal") ||
 			slices.ContainsFunc(patterns, func(p string) bool { return matches(p, owner) || within(p, owner) })
 	}
 	return !strings.HasSuffix(name, "_test.go") ||

@@ -14,7 +14,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // A Balancer is a load balancer without affinity: each request goes to the next node. It adds the

@@ -13,7 +13,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/server/demo"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // A Counted is the demo server with a count of the calls of the tool count, by key.

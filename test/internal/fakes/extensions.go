@@ -10,7 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/server/mcp"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // startExtensionServer runs a server of 2026-07-28 with the given extension. respond returns the

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // StartInstant starts an MCP server whose tools good, bad and said respond at once, and returns its

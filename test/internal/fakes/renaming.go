@@ -13,7 +13,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // The addresses at which clients reach what all upstreams have.

@@ -17,7 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/oauthtest"
 	"github.com/mcpraft/mcpraft/test/internal/fakeserver"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // DiscardLog hides the errors of a proxy whose node is killed during a response.

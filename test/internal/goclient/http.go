@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // LegacyEra and ModernEra are the latest protocol versions of the two eras.

@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/internal/sse"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // An UpstreamPath is a path at which clients reach an upstream, and the prefix of its tool names there.

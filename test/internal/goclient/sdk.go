@@ -10,8 +10,8 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/cache"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // A Session is a session of the Go SDK's client, with the notifications that it has received.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/server/pipe"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // A TCP is a client of MCP over TCP.

@@ -13,8 +13,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // Binary is the path of the mcpraft under test.

@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/jepsen/network"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // processes implements clustertest.Runtime.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/modelcontextprotocol/registry/pkg/model"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/internal/registrytest"
 	"github.com/mcpraft/mcpraft/internal/serverentry"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/officialregistry"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
 )

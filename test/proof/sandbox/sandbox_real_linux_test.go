@@ -17,8 +17,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/internal/egress"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 )
 

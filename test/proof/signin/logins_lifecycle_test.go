@@ -3,7 +3,7 @@ package signin
 import (
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/logintest"
 	"github.com/mcpraft/mcpraft/test/internal/nodejs"

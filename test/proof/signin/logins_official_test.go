@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/logintest"
 	"github.com/mcpraft/mcpraft/test/internal/nodejs"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
