@@ -19,7 +19,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
-	"github.com/mcpraft/mcpraft/internal/cmd/cli"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/mcprafttest"
 	"github.com/mcpraft/mcpraft/internal/confine"
 	"github.com/mcpraft/mcpraft/internal/prereq"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -342,7 +342,7 @@ func TestAConversionLosesNoLaterChange(t *testing.T) {
 	convert("rejected definitions")
 	l.Run(0, "auth roles put owner --permissions upstreams.* --on upstream/files")
 	l.Run(0, "auth roles put caller --on server/files")
-	delegate := cli.APITokenPattern.FindString(l.Run(0, "token create delegate --role owner --role caller"))
+	delegate := mcprafttest.FindAPIToken(l.Run(0, "token create delegate --role owner --role caller"))
 	l.Run(4, "upstreams set files --transport client --token "+delegate, "definitions.judge")
 	l.Run(0, "setup cursor --undo")
 	l.Run(8, "setup --yes", "cannot use its earlier upstream files", "--share files", "--reset files")
@@ -393,7 +393,7 @@ func TestALaptopsTokenRenewsItselfUnlessItIsRevoked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if expires, err := cli.RenewToken(t.Context(), admin, short.Token); err != nil || expires != short.Expires {
+	if expires, err := mcprafttest.RenewToken(t.Context(), admin, short.Token); err != nil || expires != short.Expires {
 		t.Errorf("a token that setup did not create now expires at %v: %v", expires, err)
 	}
 

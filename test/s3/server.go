@@ -24,8 +24,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/mcprafttest"
 	"github.com/mcpraft/mcpraft/internal/blob"
-	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
 )
 
 const (
@@ -52,7 +52,7 @@ func Start(t *testing.T, useTLS bool) *Server {
 	if testing.Short() {
 		t.Skip("this test needs a real S3 server, which is built from test/tools/s3.mod: run it without -short, as `make services` does")
 	}
-	s := &Server{t: t, binary: build(t), dir: t.TempDir(), address: clitest.FreeAddrs(t, 1)[0], tls: useTLS}
+	s := &Server{t: t, binary: build(t), dir: t.TempDir(), address: mcprafttest.FreeAddrs(t, 1)[0], tls: useTLS}
 	for _, name := range []string{"data", "meta", "users"} {
 		if err := os.Mkdir(filepath.Join(s.dir, name), 0o700); err != nil {
 			t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/cmd/cli"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/mcprafttest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/demo"
 )
@@ -130,11 +130,11 @@ func TestKilledNodeRetainsItsDataAndWipedNodeDoesNot(t *testing.T) {
 func TestCommandWithoutAnAddressStaysInTheMemoryNetwork(t *testing.T) {
 	Run(t, func(t *testing.T) {
 		_, stderr, code := RunCLI(t, t.TempDir(), "status")
-		if code != 6 || !ContainsAll(stderr, cli.DefaultAddr) {
+		if code != 6 || !ContainsAll(stderr, mcprafttest.DefaultAddr()) {
 			t.Errorf("without a listener: exit %d\n%s", code, stderr)
 		}
 		var requests atomic.Int32
-		Serve(t, cli.DefaultAddr, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { requests.Add(1) }))
+		Serve(t, mcprafttest.DefaultAddr(), http.HandlerFunc(func(http.ResponseWriter, *http.Request) { requests.Add(1) }))
 		if RunCLI(t, t.TempDir(), "status"); requests.Load() == 0 {
 			t.Error("the command did not use the in-memory network")
 		}

@@ -3,7 +3,6 @@ package clustertest
 import (
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"os"
@@ -14,8 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/cmd/cli"
-	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/mcprafttest"
 	"github.com/mcpraft/mcpraft/test/model/bubble"
 	"github.com/mcpraft/mcpraft/test/model/memnet"
 )
@@ -39,7 +37,7 @@ const testHost = "127.0.0.1"
 // The command of a stdio server is the address of a fake. Each connection to it stands for a process.
 func Run(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
-	cli.CatchSIGPIPE()() // starts the runtime's signal goroutines, which must not belong to the bubble
+	mcprafttest.StartSignalHandling()
 	bubble.Run(t, func(*testing.T) {
 		t.Setenv("TMPDIR", bubble.TempDir(t))
 		v := &virtual{net: memnet.New(), disks: make(map[*Node]*disk), lastPort: 20_000}
@@ -135,23 +133,10 @@ func (v *virtual) RunCLI(ctx context.Context, cmd Command) (int, error) {
 	if err := os.Chdir(cmd.Home); err != nil {
 		return 0, err
 	}
-	a := newApp(slices.Concat(Environment(cmd.Home), cmd.Env), cmd.Stdout, cmd.Stderr)
+	a := mcprafttest.NewApp(slices.Concat(Environment(cmd.Home), cmd.Env), cmd.Stdout, cmd.Stderr)
 	a.Dial, a.Listen = v.Dial, v.Listen
 	if cmd.Stdin != nil {
 		a.Stdin = cmd.Stdin
 	}
-	return rootcmd.Execute(ctx, a, cmd.Args), nil
-}
-
-// newApp returns an App without input. The last value of a variable in env applies.
-func newApp(env []string, stdout, stderr io.Writer) *cli.App {
-	values := make(map[string]string)
-	for _, variable := range env {
-		name, value, _ := strings.Cut(variable, "=")
-		values[name] = value
-	}
-	return &cli.App{
-		Stdin: strings.NewReader(""), Stdout: stdout, Stderr: stderr,
-		Getenv: func(name string) string { return values[name] }, Environ: func() []string { return env },
-	}
+	return mcprafttest.Execute(ctx, a, cmd.Args), nil
 }

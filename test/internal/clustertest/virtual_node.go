@@ -15,10 +15,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/mcpraft/mcpraft/internal/cmd/cli"
-	"github.com/mcpraft/mcpraft/internal/cmd/command/node"
-	"github.com/mcpraft/mcpraft/internal/cmd/nodeconf"
-	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/mcprafttest"
 	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/raftnode/logstore"
 	"github.com/mcpraft/mcpraft/server"
@@ -76,10 +73,9 @@ func (v *virtual) StartNode(c *Cluster, n *Node, settings []string) *Process {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	p := &virtualProcess{Process: NewProcess(c.T, n.ID), runtime: v, node: n, disk: v.diskOf(n), stop: stop}
-	a := newApp(slices.Concat(Environment(c.Dir), c.Env), p, p)
+	a := mcprafttest.NewApp(slices.Concat(Environment(c.Dir), c.Env), p, p)
 	a.Listen = v.net.Host(n.host()).Listen
-	flags := &nodeconf.ConfigFlags{Files: []string{n.ConfigFile()}, Set: append(settings, "node.data_dir="+p.disk.dir)}
-	config, err := p.configure(a, flags)
+	config, err := p.configure(a, settings)
 	var running sync.WaitGroup
 	c.T.Cleanup(func() { // runs after the kill that Started registers
 		running.Wait()
@@ -93,14 +89,14 @@ func (v *virtual) StartNode(c *Cluster, n *Node, settings []string) *Process {
 		if err == nil {
 			err = serve(ctx, config)
 		}
-		p.exit(rootcmd.Exit(ctx, a, err))
+		p.exit(mcprafttest.Exit(ctx, a, err))
 	})
 	return p.Process
 }
 
 // configure returns the configuration of the server command, with the network and the disk replaced.
-func (p *virtualProcess) configure(a *cli.App, flags *nodeconf.ConfigFlags) (server.Config, error) {
-	c, _, err := node.Configure(a, flags)
+func (p *virtualProcess) configure(a *mcprafttest.App, settings []string) (server.Config, error) {
+	c, err := mcprafttest.ConfigureNode(a, p.node.ConfigFile(), append(settings, "node.data_dir="+p.disk.dir))
 	c.Node.FS, c.Node.OpenLog, c.Node.BallastBytes = p.disk.fs, p.disk.openLog, 0
 	c.Node.FreeDisk = func() (free, total uint64, err error) { return 50 << 30, 100 << 30, nil }
 	c.Node.Dial = func(ctx context.Context, addr string) (net.Conn, error) { return p.dial(ctx, "tcp", addr) }

@@ -4,10 +4,10 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/mcprafttest"
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/blob"
-	"github.com/mcpraft/mcpraft/internal/cmd/command/backup"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/auth"
@@ -40,19 +40,19 @@ func (c *Cluster) RestoreInMemory(label string) {
 }
 
 // RestoreWithPlan is like RestoreInMemory, with the given value of --keep-revocations. It returns the plan.
-func (c *Cluster) RestoreWithPlan(label string, keep bool) *backup.RecoveryReport {
+func (c *Cluster) RestoreWithPlan(label string, keep bool) *mcprafttest.RecoveryReport {
 	c.T.Helper()
 	_, err := c.Client(c.Leader()).FlushPITR(c.T.Context())
 	c.check(err)
 	c.LoseAll()
-	report := &backup.RecoveryReport{Kept: keep}
+	report := &mcprafttest.RecoveryReport{Kept: keep}
 	c.recover(c.Nodes[0], label, report)
 	c.StartAll()
 	return report
 }
 
 // recover builds the data directory of a node from the archive.
-func (c *Cluster) recover(n *Node, label string, report *backup.RecoveryReport) {
+func (c *Cluster) recover(n *Node, label string, report *mcprafttest.RecoveryReport) {
 	ctx, d := c.T.Context(), current.(*virtual).diskOf(n)
 	root, err := seal.LoadRing(filepath.Join(c.Dir, "keys"))
 	c.check(err)

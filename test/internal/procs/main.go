@@ -13,7 +13,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/cmd/cli"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/mcprafttest"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
@@ -85,9 +85,9 @@ func checkDefaultAddr() error {
 	if bytes.Contains(help, []byte(UnusableAddr)) {
 		return nil
 	}
-	l, err := net.Listen("tcp", cli.DefaultAddr)
+	l, err := net.Listen("tcp", mcprafttest.DefaultAddr())
 	if err != nil {
-		return fmt.Errorf("cannot test MCPRAFT_BINARY, because its commands could reach the program at %s: %w; stop that program, or unset MCPRAFT_BINARY", cli.DefaultAddr, err)
+		return fmt.Errorf("cannot test MCPRAFT_BINARY, because its commands could reach the program at %s: %w; stop that program, or unset MCPRAFT_BINARY", mcprafttest.DefaultAddr(), err)
 	}
 	return l.Close()
 }
