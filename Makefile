@@ -22,7 +22,7 @@ WHOLE_TREE := test format vet staticcheck apidiff actionlint
 NOT_UNIT := /test/(administration|dist|e2e|openapi|policy|proof|s3)(/|$$)|/test/sim$$
 UNIT      = $(call packages,./...,$(NOT_UNIT))
 # Packages that start goroutines.
-RACE      = $(call packages,./internal/...,/internal/cmd(/|$$)) ./raftnode/... ./server/... ./snapshot/... ./test/model/... ./test/transcripts
+RACE      = ./internal/... ./raftnode/... ./server/... ./snapshot/... ./test/model/... ./test/transcripts
 
 .DEFAULT_GOAL := help
 include test/make/check.mk test/make/install.mk test/make/tasks.mk test/make/proofs.mk test/make/bench.mk

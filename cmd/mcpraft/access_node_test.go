@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
-	"github.com/mcpraft/mcpraft/internal/cmd/command/cluster"
-	"github.com/mcpraft/mcpraft/internal/cmd/nodeconf"
-	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/command/cluster"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/nodeconf"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/rootcmd"
 	"github.com/mcpraft/mcpraft/internal/seal"
 )
 

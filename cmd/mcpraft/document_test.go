@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/cmd/cli"
-	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
-	"github.com/mcpraft/mcpraft/internal/cmd/command/access"
-	"github.com/mcpraft/mcpraft/internal/cmd/command/upstreams"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/command/access"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/command/upstreams"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 

@@ -3,9 +3,9 @@ package main
 import (
 	"strings"
 
-	"github.com/mcpraft/mcpraft/internal/cmd/cli"
-	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
-	"github.com/mcpraft/mcpraft/internal/cmd/command/access"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/command/access"
 )
 
 // parseOnly lists the examples that TestExamples checks against the command tree but does not

@@ -6,10 +6,10 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/command/upstreams"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/mcpconn"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/cmd/cli"
-	"github.com/mcpraft/mcpraft/internal/cmd/command/upstreams"
-	"github.com/mcpraft/mcpraft/internal/cmd/mcpconn"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/mcp"

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 

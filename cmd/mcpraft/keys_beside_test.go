@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
-	"github.com/mcpraft/mcpraft/internal/cmd/nodeconf"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/nodeconf"
 )
 
 func TestNoKeyLiesBesideWhatItProtects(t *testing.T) {

@@ -1,7 +1,7 @@
 // Command mcpraft runs a cluster node, and provides the tools to set up and repair nodes and the
 // client to operate a cluster.
 //
-// The commands are in internal/cmd. Results go to standard output and everything else to standard
+// The commands are in cmd/mcpraft/internal. Results go to standard output and everything else to standard
 // error. Each kind of failure has an exit code (see package internal/fault), so scripts do not need
 // to parse messages.
 package main
@@ -12,8 +12,8 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/mcpraft/mcpraft/internal/cmd/cli"
-	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/rootcmd"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
 )
 
 // TestNodeScripts runs the scripts in testdata/node, which are like those of TestFileScripts. Each

@@ -12,9 +12,9 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/mcpraft/mcpraft/internal/cmd/cli"
-	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
-	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/rootcmd"
 )
 
 // TestScripts runs the scripts in testdata/script: command lines and what they

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
-	"github.com/mcpraft/mcpraft/internal/cmd/command/backup"
-	"github.com/mcpraft/mcpraft/internal/cmd/nodeconf"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/command/backup"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/nodeconf"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
-	"github.com/mcpraft/mcpraft/internal/cmd/command/cluster"
-	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/command/cluster"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/rootcmd"
 )
 
 // TestTopShowsTheNodeAtWork looks at a real node, as a person and as a program.

@@ -148,37 +148,37 @@ var floors = map[string]int{
 	"cmd/mcpraft/trial":      7,
 	"server":                 7,
 
-	"internal/cmd/cli":   8,
-	"cmd/mcpraft-pkcs11": 8,
+	"cmd/mcpraft/internal/cli": 8,
+	"cmd/mcpraft-pkcs11":       8,
 
-	"internal/cmd/bundle":     9,
-	"internal/cmd/devnode":    9,
-	"internal/cmd/service":    9,
-	"internal/cmd/nodeconf":   9,
-	"internal/cmd/toolschema": 9,
+	"cmd/mcpraft/internal/bundle":     9,
+	"cmd/mcpraft/internal/devnode":    9,
+	"cmd/mcpraft/internal/service":    9,
+	"cmd/mcpraft/internal/nodeconf":   9,
+	"cmd/mcpraft/internal/toolschema": 9,
 
-	"internal/cmd/diagnose":  10,
-	"internal/cmd/kindcmd":   10,
-	"internal/cmd/mcpconn":   10,
-	"internal/cmd/manifest":  9,
-	"internal/cmd/workspace": 9,
+	"cmd/mcpraft/internal/diagnose":  10,
+	"cmd/mcpraft/internal/kindcmd":   10,
+	"cmd/mcpraft/internal/mcpconn":   10,
+	"cmd/mcpraft/internal/manifest":  9,
+	"cmd/mcpraft/internal/workspace": 9,
 
-	"internal/cmd/command/access":     11,
-	"internal/cmd/command/apply":      11,
-	"internal/cmd/command/backup":     11,
-	"internal/cmd/command/cluster":    11,
-	"internal/cmd/command/dev":        11,
-	"internal/cmd/command/guardrails": 11,
-	"internal/cmd/command/listings":   11,
-	"internal/cmd/command/keys":       11,
-	"internal/cmd/command/mcp":        11,
-	"internal/cmd/command/node":       11,
-	"internal/cmd/command/setup":      11,
-	"internal/cmd/command/provision":  11,
-	"internal/cmd/command/upstreams":  11,
+	"cmd/mcpraft/internal/command/access":     11,
+	"cmd/mcpraft/internal/command/apply":      11,
+	"cmd/mcpraft/internal/command/backup":     11,
+	"cmd/mcpraft/internal/command/cluster":    11,
+	"cmd/mcpraft/internal/command/dev":        11,
+	"cmd/mcpraft/internal/command/guardrails": 11,
+	"cmd/mcpraft/internal/command/listings":   11,
+	"cmd/mcpraft/internal/command/keys":       11,
+	"cmd/mcpraft/internal/command/mcp":        11,
+	"cmd/mcpraft/internal/command/node":       11,
+	"cmd/mcpraft/internal/command/setup":      11,
+	"cmd/mcpraft/internal/command/provision":  11,
+	"cmd/mcpraft/internal/command/upstreams":  11,
 
-	"internal/cmd/rootcmd": 12,
-	"cmd/mcpraft":          13,
+	"cmd/mcpraft/internal/rootcmd": 12,
+	"cmd/mcpraft":                  13,
 
 	"packaging/release": 0, // makes a release of any commit, so it knows nothing of this one
 }
@@ -290,8 +290,8 @@ func TestImportsPointDown(t *testing.T) {
 func TestCommandPackagesAreIndependent(t *testing.T) {
 	for _, p := range packages(t) {
 		for _, imp := range p.Imports {
-			if under(imp, module+"/internal/cmd/command") && p.name() != "internal/cmd/rootcmd" && !p.isTest() {
-				t.Errorf("%s imports %s: move the shared code to a package in internal/cmd", p.name(), imp)
+			if under(imp, module+"/cmd/mcpraft/internal/command") && p.name() != "cmd/mcpraft/internal/rootcmd" && !p.isTest() {
+				t.Errorf("%s imports %s: move the shared code to a package in cmd/mcpraft/internal", p.name(), imp)
 			}
 		}
 	}

@@ -27,7 +27,7 @@ PROCESS_TEST = MCPRAFT_BINARY='$(or $(MCPRAFT_BINARY),$(CURDIR)/bin/test/mcpraft
 .PHONY: test-binary
 test-binary:
 ifeq ($(MCPRAFT_BINARY),)
-	$(GO) build -ldflags '-w -X github.com/mcpraft/mcpraft/internal/cmd/cli.DefaultAddr=127.0.0.1:0' -o bin/test/mcpraft ./cmd/mcpraft
+	$(GO) build -ldflags '-w -X github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli.DefaultAddr=127.0.0.1:0' -o bin/test/mcpraft ./cmd/mcpraft
 endif
 
 # As root, the tests use packet-level network faults and disks that can fill up or lose unsynced

@@ -10,12 +10,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/cmd/cli"
-	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
-	"github.com/mcpraft/mcpraft/internal/cmd/command/backup"
-	"github.com/mcpraft/mcpraft/internal/cmd/command/node"
-	"github.com/mcpraft/mcpraft/internal/cmd/nodeconf"
-	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/command/backup"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/command/node"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/nodeconf"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/rootcmd"
 	"github.com/mcpraft/mcpraft/server"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )

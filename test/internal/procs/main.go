@@ -30,7 +30,7 @@ const parallel = "4"
 // linkerFlags replace the CLI's default address with one that refuses every connection. A test's command
 // that names no cluster then fails, even in a script, instead of reaching a developer's own node. The
 // Makefile builds MCPRAFT_BINARY with the same flags.
-const linkerFlags = "-w -X github.com/mcpraft/mcpraft/internal/cmd/cli.DefaultAddr=" + UnusableAddr
+const linkerFlags = "-w -X github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli.DefaultAddr=" + UnusableAddr
 
 // UnusableAddr is the default address of Binary.
 const UnusableAddr = "127.0.0.1:0"

@@ -1,0 +1,177 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+func newCallsCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "calls",
+		Short: "Find recent calls, and see why they failed",
+		Long: `Find tool calls, prompt requests and resource reads on all nodes, and see why they failed.
+Calls are read from the audit log, which requires the role auditor or admin.`,
+		Example: `  mcpraft calls ls --failed --since 1h`,
+	}
+	cmd.AddCommand(newCallsListCommand(a), newCallsShowCommand(a))
+	return cmd
+}
+
+func newCallsListCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "ls",
+		Short: "List calls with the cause of each failure, latest first",
+		Long: `List calls with the cause of each failure, latest first. The time is when the call ended, in your
+time zone. A call with the status "no result" is still running, or its node stopped.
+
+For the next step, run mcpraft calls show ID. For a spreadsheet, use -o csv.`,
+		Example: `  mcpraft calls ls --user alice@example.org --around 10:03 --failed
+  mcpraft calls ls --on server/crm --cause errors --since 1h
+  mcpraft calls ls --since 2026-05-12 --limit 10000 -o csv`,
+	}
+	cli.AllowCSV(cmd)
+	return asEventList(a, cmd, true)
+}
+
+// summaryOf returns the summary of a call, or a substitute if an older node sent none.
+func summaryOf(r *adminapi.AuditRow) *adminapi.CallSummary {
+	return cmp.Or(r.Call, &adminapi.CallSummary{Name: r.ResourceID, Status: endOf(r), Summary: r.Details.Reason})
+}
+
+// callerOf names the user of a call as the lists of tasks and approvals do.
+func callerOf(p *cli.Page, r *adminapi.AuditRow) string {
+	if s, err := record.ParseSubject(r.User); err == nil {
+		return p.User(adminapi.Principal(s.Principal()))
+	}
+	return actorOf(p, r)
+}
+
+func drawCalls(p *cli.Page, list []adminapi.AuditRow) {
+	layout, today := time.TimeOnly, time.Now().Format(time.DateOnly)
+	if slices.ContainsFunc(list, func(r adminapi.AuditRow) bool { return r.Timestamp.Local().Format(time.DateOnly) != today }) {
+		layout = time.DateTime
+	}
+	p.Table([]string{"ID", "TIME", "USER", "TOOL", "STATUS", "CAUSE"}, cli.Map(list, func(r adminapi.AuditRow) []string {
+		c := summaryOf(&r)
+		return []string{r.ID, r.Timestamp.Local().Format(layout), callerOf(p, &r), c.Name, c.Status, c.Summary}
+	}))
+}
+
+func drawCallsCSV(p *cli.Page, list []adminapi.AuditRow) {
+	header := []string{
+		"id", "time", "user", "user_name", "client", "action", "server", "name", "status", "outcome", "cause",
+		"upstream_status", "summary", "error_text", "ms", "node", "request_id",
+	}
+	p.Table(header, cli.Map(list, func(r adminapi.AuditRow) []string {
+		c, d := summaryOf(&r), &r.Details
+		return []string{
+			r.ID, r.Timestamp.Format(time.RFC3339Nano), r.User, callerOf(p, &r), d.Client, r.Action, c.Server, c.Name, c.Status, d.Outcome, c.Cause,
+			cli.NumberIf(uint64(d.UpstreamStatus)), c.Summary, d.ErrorText, strconv.FormatFloat(d.Took, 'f', -1, 64), c.Node, d.RequestID,
+		}
+	}))
+}
+
+func newCallsShowCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "show ID",
+		Short: "Show why a call failed, and what to do next",
+		Long: `Show why a call failed, and what to do next. ID is an ID from mcpraft calls ls, or a request or task ID
+that a client received in the last 24 hours. If several calls have that request ID, all are listed.
+With -o json, the result is always a list.`,
+		Example: `  mcpraft calls show n2-48172`,
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return askRules(a, cmd, func(ctx context.Context, c *adminapi.Client) error {
+				list, err := findCalls(ctx, c, args[0])
+				if err != nil {
+					return err
+				}
+				if len(list.Items) != 1 {
+					defer list.noteGaps(a)
+				}
+				if len(list.Items) == 0 {
+					return fault.New(fault.NotFound, "call %.80q not found", args[0]).
+						WithHint("for a request that is older than a day or is not a call, run: mcpraft audit ls --request %s", shell.Quote(args[0]))
+				}
+				return a.Show(list, func(p *cli.Page) {
+					if len(list.Items) == 1 {
+						drawCall(p, &list.Items[0])
+					} else {
+						drawCalls(p, list.Items)
+					}
+				})
+			})
+		},
+	}
+}
+
+// findCalls returns the call of the event id, or else the last day's calls with that request ID. The two
+// kinds of ID can have the same form.
+func findCalls(ctx context.Context, c *adminapi.Client, id string) (*eventList, error) {
+	r := adminapi.AuditRequest{Limit: adminapi.DefaultListLimit}
+	r.Calls, r.RequestID, r.Since = true, id, adminapi.TimeOf(time.Now().Add(-24*time.Hour))
+	row, _, err := c.AuditRow(ctx, &adminapi.AuditRowRequest{ID: id})
+	switch kind := fault.Of(err); {
+	case id != "" && (kind == fault.NotFound || kind == fault.Unavailable):
+	case kind == fault.Forbidden: // a search needs another permission than a single event
+		if list, _ := listEvents(ctx, c, r); list != nil && len(list.Items) > 0 {
+			return list, nil
+		}
+		return nil, err
+	case err != nil:
+		return nil, err
+	case row.Call == nil:
+		return nil, fault.New(fault.NotFound, "event %s is not a call, or the node is too old to explain it", row.ID).WithHint("run: mcpraft audit show %s", row.ID)
+	case row.Details.Outcome == "began": // it may have ended since it was listed
+		r.RequestID, r.User = row.Details.RequestID, row.User
+		r.Since, r.Until = adminapi.TimeOf(row.Timestamp), adminapi.TimeOf(row.Timestamp.Add(25*time.Hour))
+	default:
+		return &eventList{Items: []adminapi.AuditRow{row}}, nil
+	}
+	return listEvents(ctx, c, r)
+}
+
+func drawCall(p *cli.Page, r *adminapi.AuditRow) {
+	c, d := summaryOf(r), &r.Details
+	fields := [][2]string{
+		{"id", r.ID},
+		{cmp.Or(r.ResourceType, "tool"), c.Name},
+		{"status", c.Status},
+		{"cause", c.Summary + cli.TextIf(c.Cause != "", " ("+c.Cause+cli.Prefixed(", ", d.Subcause)+")")},
+		{"server's message", d.ErrorText},
+		{"time", r.Timestamp.Local().Format(time.DateTime + " MST")},
+		{"duration", cli.TextIf(d.Took > 0, cli.FormatMillis(&d.Took))},
+		{"user", callerOf(p, r)},
+		{"client", cmp.Or(p.Client(d.Client), r.UserAgent)},
+		{"from", r.IPAddress},
+		{"allowed by role", d.Role},
+		{"approval", d.Approval},
+		{"task", d.Task},
+		{"endpoint", d.Endpoint},
+		{"node", c.Node},
+		{"arguments", string(d.Arguments)},
+		{"request", d.RequestID},
+	}
+	p.Fields(slices.DeleteFunc(fields, func(f [2]string) bool { return f[1] == "" })...)
+	if len(d.Guardrails) > 0 {
+		p.Line("")
+		p.GuardrailDecisions(d.Guardrails)
+	}
+	if text, command, ok := strings.Cut(c.NextStep, "run: "); ok {
+		p.Line("\n%srun:\n  %s", text, command)
+	} else if text != "" {
+		p.Line("\n%s", text)
+	}
+}

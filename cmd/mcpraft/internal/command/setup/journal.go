@@ -1,0 +1,183 @@
+package setup
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/internal/fault"
+)
+
+const (
+	journalVersion  = 1
+	maxJournalBytes = 16 << 20
+)
+
+// A journal records the changes of setup. It holds the secrets of the original entries.
+type journal struct {
+	Version int               `json:"version"`
+	Started string            `json:"started,omitempty"` // digest of the inputs of the last service start
+	Audit   bool              `json:"audit,omitempty"`   // setup has chosen the audit settings, which the user can change
+	Tokens  map[string]string `json:"tokens"`            // by client
+	Changes []*change         `json:"changes"`
+
+	// Undone maps the names of restored stdio servers to their upstreams. A later move uses the same upstream,
+	// so that its rules apply again.
+	Undone map[string]string `json:"undone,omitempty"`
+
+	path string
+	text []byte   // as read; nil before the first run
+	held *os.File // the lock
+}
+
+// A change is an edit of one client entry. It is saved before the edit, so only the client's file
+// shows whether the edit took place.
+type change struct {
+	Client   string `json:"client"`
+	File     string `json:"file"`
+	Name     string `json:"name"`
+	Upstream string `json:"upstream,omitempty"` // "" for the entry that --merge adds
+	Original string `json:"original,omitempty"` // a document with only the original entry; "" if there was none
+
+	// Written holds the replacement, as a document like Original; "" if --merge removed the entry.
+	// Previous is the replacement before the last update, which an interruption can leave in the file.
+	Written  string `json:"written,omitempty"`
+	Previous string `json:"previous,omitempty"`
+
+	// Runs is runsInClient or runsInNode. It is "" for an entry of release 1514de36 that is not converted
+	// yet; see devnode.NeedsSetup.
+	Runs    string `json:"runs,omitempty"`
+	Sandbox bool   `json:"sandbox,omitempty"`
+
+	unconverted bool // a later run must try the conversion again
+}
+
+const (
+	runsInClient = "client"
+	runsInNode   = "node" // also for a server with a URL
+)
+
+// isMerged reports whether --merge has removed the entry.
+func (c *change) isMerged() bool { return c.Written == "" }
+
+func (c *change) wasStdio() bool {
+	e, listed, _ := c.client().Get([]byte(c.Original), c.Name)
+	return listed && e.URL == ""
+}
+
+func (c *change) client() clientfile.Client {
+	client, _ := clientfile.Lookup(c.Client) // readJournal has checked the name
+	return client
+}
+
+// matches reports whether the entry in doc equals one of the versions that c holds.
+func (c *change) matches(doc []byte, versions ...string) bool {
+	return slices.ContainsFunc(versions, func(version string) bool { return c.client().Same(doc, []byte(version), c.Name) })
+}
+
+func readJournal(path string) (*journal, error) {
+	j := &journal{Version: journalVersion, Tokens: make(map[string]string), Undone: make(map[string]string), path: path}
+	var err error
+	if j.text, err = cli.ReadPrivate(path, maxJournalBytes); errors.Is(err, fs.ErrNotExist) {
+		return j, nil
+	} else if err != nil {
+		return nil, err
+	}
+	unknown := func(c *change) bool { return c == nil || !slices.Contains(clientfile.Names(), c.Client) }
+	if json.Unmarshal(j.text, j) != nil || j.Version != journalVersion || j.Tokens == nil || j.Undone == nil || slices.ContainsFunc(j.Changes, unknown) {
+		return nil, fault.New(fault.Integrity, "cannot read %s: it is damaged, or a newer mcpraft wrote it", path).
+			WithHint("upgrade mcpraft or repair the file; do not delete it, because it holds your original client entries")
+	}
+	return j, nil
+}
+
+// lock excludes other runs until unlock. It fails if another run has saved the journal since it was read.
+func (j *journal) lock() (err error) {
+	if err := os.MkdirAll(filepath.Dir(j.path), 0o700); err != nil {
+		return err
+	}
+	if err := os.WriteFile(j.path+".lock", nil, 0o600); err != nil {
+		return err
+	}
+	j.held, err = lockFile(j.path + ".lock")
+	if now, _ := cli.ReadPrivate(j.path, maxJournalBytes); errors.Is(err, syscall.EWOULDBLOCK) || !bytes.Equal(now, j.text) {
+		return fault.New(fault.Conflict, "cannot continue: another setup command is changing this node").WithHint("wait for it to finish, and try again")
+	}
+	return err
+}
+
+func (j *journal) unlock() {
+	if j.held != nil {
+		j.held.Close()
+		j.held = nil
+	}
+}
+
+func (j *journal) save() error {
+	text, err := json.MarshalIndent(j, "", "  ")
+	if err != nil {
+		return err
+	}
+	if len(text) > maxJournalBytes {
+		return fault.New(fault.TooLarge, "cannot save the original entries: they exceed %d bytes", maxJournalBytes)
+	}
+	return writeDurably(j.path, text)
+}
+
+func (j *journal) find(file, name string) *change {
+	for _, c := range j.Changes {
+		if c.File == file && c.Name == name {
+			return c
+		}
+	}
+	return nil
+}
+
+func (j *journal) forget(c *change) {
+	j.Changes = slices.DeleteFunc(j.Changes, func(other *change) bool { return other == c })
+}
+
+// uses reports whether an entry is moved to the upstream.
+func (j *journal) uses(upstream string) bool {
+	return slices.ContainsFunc(j.Changes, func(c *change) bool { return c.Upstream == upstream })
+}
+
+// archive writes the original entry of c to a file that --purge retains, and returns its path.
+func (j *journal) archive(c *change) (string, error) {
+	name := fmt.Sprintf("%s-%.4x%s", c.Client, sha256.Sum256([]byte(c.Original)), filepath.Ext(c.File))
+	path := filepath.Join(filepath.Dir(j.path), "..", "backups", name)
+	return path, writeDurably(path, []byte(c.Original))
+}
+
+// lockFile locks an existing file without waiting. Closing the result, or exiting, releases the lock.
+func lockFile(path string) (*os.File, error) {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		f.Close()
+		return nil, fmt.Errorf("cannot lock %s: %w", path, err)
+	}
+	return f, nil
+}
+
+// writeDurably atomically writes a private file that survives a power failure.
+func writeDurably(path string, text []byte) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	if err := cli.WritePrivate(path, text); err != nil {
+		return err
+	}
+	return cli.SyncDirectory(filepath.Dir(path))
+}

@@ -1,0 +1,244 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/mcpconn"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// moveAll moves the servers, updates the entries of earlier runs and prints the report.
+func (r *run) moveAll(ctx context.Context, moves []*move) error {
+	g, err := r.node.gateway()
+	if err != nil {
+		return err
+	}
+	defer g.Admin.Close()
+	if err := r.node.awaitReady(ctx, g.Admin); err != nil {
+		return err
+	}
+	if err := r.chooseAuditSettings(ctx, g.Admin); err != nil {
+		return err
+	}
+	for _, group := range groupByUpstream(moves) {
+		err := r.move(ctx, g, group)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		for _, m := range group {
+			m.explain(err)
+		}
+	}
+	for _, c := range r.journal.Changes {
+		if !r.selects(c.Client) {
+			continue
+		}
+		if err := r.refresh(ctx, g.Admin, c); err != nil {
+			r.report.find(c.Client, c.Name).fail(err)
+		}
+	}
+	if err := cmp.Or(ctx.Err(), r.journal.save()); err != nil {
+		return err
+	}
+	r.report.URL = g.Bases[0]
+	lines := []string{"The node is running at " + r.report.URL + "."}
+	if len(r.journal.Changes) == 0 {
+		lines = append(lines, "Add a server with mcpraft upstreams add, and a client with mcpraft connect.")
+	}
+	return r.show(slices.Concat(lines, advice(moves), []string{"To reverse the setup, run: mcpraft setup --undo"})...)
+}
+
+// explain reports the error of a move, if there is one.
+func (m *move) explain(err error) {
+	switch {
+	case err == nil:
+	case m.former != nil && fault.Of(err) == fault.Precondition:
+		m.keep(err.Error() + m.discardHint())
+	case fault.Of(err) == fault.Unauthenticated && !m.isStdio() && len(m.server.Headers) == 0:
+		m.outcome.leave(reasonSignIn)
+	default:
+		if m.outcome.fail(err); m.former != nil {
+			m.former.unconverted = true
+		}
+	}
+}
+
+// testTimeout limits the test of a server, which can include its installation.
+const testTimeout = 3 * time.Minute
+
+// move tests the servers of one upstream through the node, and then replaces their entries.
+func (r *run) move(ctx context.Context, g *mcpconn.Gateway, group []*move) error {
+	first := group[0]
+	r.joinUnconverted(first)
+	a := mcpconn.Adoption{Server: first.server, Written: first.written, Shared: first.shared, Sandbox: first.sandbox, Discard: first.reset}
+	if first.former != nil {
+		a.Replaces = first.former.Upstream
+	} else if undone := r.journal.Undone[first.server.Name]; first.isStdio() && !r.journal.uses(undone) {
+		a.Replaces = undone
+	}
+	for _, m := range group {
+		r.app.Note("testing %s from %s", m.server.Name, m.client.Title)
+		if err := r.saveToken(ctx, g.Admin, m.client); err != nil {
+			return err
+		}
+	}
+	upstream, tools, patient := a.Replaces, make([]string, len(group)), *g
+	patient.Limit = testTimeout
+	a.Test = func(alias string) error {
+		upstream = alias
+		for i, m := range group {
+			if m.untested != "" {
+				continue
+			}
+			n, err := r.steps.Probe(ctx, &patient, m.client, alias, r.testEntry(m, alias))
+			if tools[i] = cli.Plural(n, "tool"); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	err := r.steps.Adopt(ctx, g, a)
+	switch kind := fault.Of(err); {
+	case first.former != nil || a.Replaces == "":
+	case kind == fault.NotFound:
+		a.Replaces = ""
+		err = r.steps.Adopt(ctx, g, a)
+	case kind == fault.Precondition: // another upstream would escape the rules of this one
+		share := cli.TextIf(!first.shared, "; to run it in the node again, add --share "+shell.Quote(first.server.Name))
+		err = fmt.Errorf("cannot use its earlier upstream %s: %w%s%s", a.Replaces, err, share, first.discardHint())
+	}
+	if err != nil {
+		return err
+	}
+	for i, m := range group {
+		m.explain(r.write(m, upstream, tools[i]))
+	}
+	return nil
+}
+
+// testEntry returns the entry of m as its client would run it from this shell.
+func (r *run) testEntry(m *move, alias string) clientfile.Entry {
+	e := r.node.entry(m.client, alias, m.inClient() && m.sandbox)
+	if !m.inClient() {
+		return e
+	}
+	e.Args, e.Dir, e.Env = slices.Concat(e.Args, []string{"--"}, commandLine(m.server.Entry)), m.server.Dir, make(map[string]string)
+	for _, variable := range r.app.Environ() {
+		name, value, _ := strings.Cut(variable, "=")
+		e.Env[name] = value
+	}
+	maps.Copy(e.Env, m.server.Env)
+	return e
+}
+
+// write replaces the entry of m, whose upstream has passed the test.
+func (r *run) write(m *move, upstream, tools string) (err error) {
+	c := &change{Client: m.client.Name, File: m.file, Name: m.server.Name, Upstream: upstream, Original: string(m.original), Runs: runsInNode, Sandbox: m.sandbox}
+	if m.inClient() {
+		c.Runs = runsInClient
+	}
+	former := cmp.Or(r.journal.find(c.File, c.Name), c).Upstream
+	if former == c.Upstream && m.former == nil && !strings.HasSuffix(c.Name, "2") {
+		former = strings.TrimSuffix(former, "-2") // the name was taken, for example before an undo
+	}
+	if m.merge {
+		err = r.mergeEntry(c, r.node.entry(m.client, "", false))
+	} else {
+		err = r.journal.replace(c, m.former, new(r.entryOf(c)))
+	}
+	if err != nil {
+		return err
+	}
+	if former != "" && !r.journal.uses(former) {
+		r.app.Note("upstream %s has another definition of %s, and no moved entry uses it; to remove it, run: mcpraft upstreams rm %[1]s", former, c.Name)
+	}
+	m.outcome.Result, m.outcome.Upstream, m.outcome.Detail = "moved", c.Upstream, m.describe(tools)
+	if m.former != nil {
+		m.outcome.Result = "converted"
+	}
+	r.edited(c)
+	return nil
+}
+
+func (r *run) entryOf(c *change) clientfile.Entry {
+	return r.node.entry(c.client(), c.Upstream, c.Runs == runsInClient && c.Sandbox)
+}
+
+// mergeEntry adds the entry for all servers if it is missing, and only then removes the entry of c.
+func (r *run) mergeEntry(c *change, all clientfile.Entry) error {
+	file, err := openFile(c.client(), c.File)
+	if err != nil {
+		return err
+	}
+	if added := (&change{Client: c.Client, File: c.File, Name: mergedEntry, Runs: runsInNode}); added.matches(file.Text, "") {
+		if err := r.journal.replace(added, nil, &all); err != nil {
+			return err
+		}
+	}
+	return r.journal.replace(c, nil, nil)
+}
+
+// refresh gives a moved entry the current token, port and binary. It reports an entry whose upstream is gone.
+func (r *run) refresh(ctx context.Context, admin *adminapi.Client, c *change) error {
+	if c.Runs == "" && !c.unconverted {
+		c.Runs = runsInNode
+	}
+	if err := r.saveToken(ctx, admin, c.client()); err != nil || c.isMerged() {
+		return err
+	}
+	found, changed, err := r.journal.update(c, r.entryOf(c))
+	if changed {
+		r.edited(c)
+	}
+	if err != nil || !found || c.Upstream == "" {
+		return err
+	}
+	if _, _, err = admin.Upstream(ctx, &adminapi.UpstreamRequest{Alias: c.Upstream}); fault.Of(err) == fault.NotFound {
+		return fmt.Errorf("upstream %s was removed; delete the entry, or run: mcpraft setup --undo %s", c.Upstream, c.Client)
+	}
+	return err
+}
+
+// edited records that a client needs a restart.
+func (r *run) edited(c *change) {
+	if !slices.Contains(r.report.Restart, c.Client) {
+		r.report.Restart = append(r.report.Restart, c.Client)
+	}
+}
+
+// chooseAuditSettings changes the audit settings once. A laptop's user is also its administrator, who needs the
+// text of errors, and has no other node to use when the disk is full.
+func (r *run) chooseAuditSettings(ctx context.Context, admin *adminapi.Client) error {
+	if r.journal.Audit {
+		return nil
+	}
+	now, info, err := admin.AuditSettings(ctx, new(adminapi.AuditSettingsRequest))
+	if err != nil {
+		return err
+	}
+	put := &adminapi.PutAuditSettingsRequest{WriteOptions: cli.IdempotentWrite(), AuditSettings: now.AuditSettings}
+	at := slices.IndexFunc(put.Rules, func(rule adminapi.AuditRule) bool { return len(rule.Subjects)+len(rule.On) == 0 })
+	if at < 0 {
+		at, put.Rules = len(put.Rules), append(put.Rules, adminapi.AuditRule{})
+	}
+	put.IfMatch, put.WhenFull, put.Rules[at].Errors = info.Revision, adminapi.AuditDrop, record.ErrorsText
+	if _, _, err := admin.PutAuditSettings(ctx, put); err != nil {
+		r.app.Note("cannot change the audit settings, so the next run tries again: %s", err)
+		return nil
+	}
+	if r.journal.Audit = true; r.journal.text != nil {
+		r.app.Note("the audit log now records error messages, and drops events if the disk is full; to change that, use mcpraft audit settings")
+	}
+	return nil
+}

@@ -1,0 +1,61 @@
+package upstreams
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/manifest"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// print writes the upstream as documents for apply, and saves nothing. Headers become a credential
+// that refers to a file, because documents contain no secrets.
+func (s *upstreamSave) print(cmd *cobra.Command, spec adminapi.UpstreamSpec) error {
+	switch {
+	case len(s.program) > 0:
+		return cli.UsageError(cmd, fmt.Errorf("--print cannot be used with a program after --: define it in the nodes' configuration, and pass its name with --command"))
+	case s.accounts != nil && spec.Transport == record.TransportStdio:
+		return cli.UsageError(cmd, fmt.Errorf("--print cannot be used with the accounts of a stdio server: declare the credential, and pass its name with --credential"))
+	case s.keyPair != "":
+		return cli.UsageError(cmd, fmt.Errorf("--print cannot be used with --client-cert: declare the credential, and pass its name with --client-credential"))
+	}
+	var documents []adminapi.Document
+	if len(s.headers) > 0 {
+		spec.Credential = managedCredentialNames(s.alias)[0]
+		credential := adminapi.CredentialDocument{CredentialSpec: headerCredential(s.headers).CredentialSpec, ValueFile: cli.FirstNonEmpty(s.secretFile, spec.Credential+".secret")}
+		documents = append(documents, documentOf(record.KindCredential, spec.Credential, credential))
+		s.app.Note("write the values of these headers, one per line, to %s next to the document: %s", credential.ValueFile, credential.Header)
+	}
+	if s.accounts != nil {
+		spec.Credential = managedAccountNames(s.alias)[0]
+		login, err := s.accounts.credential(s.alias, &spec, &adminapi.Credential{CredentialSpec: adminapi.CredentialSpec{Login: new(adminapi.LoginSpec)}})
+		if err != nil {
+			return err
+		}
+		credential := adminapi.CredentialDocument{CredentialSpec: login.CredentialSpec}
+		if login.Secret != "" {
+			credential.ValueFile = spec.Credential + ".secret"
+			s.app.Note("write the client secret to %s next to the document", credential.ValueFile)
+		}
+		documents = append(documents, documentOf(record.KindCredential, spec.Credential, credential))
+	}
+	spec.HostHeader, spec.ServerCA = cli.FirstNonEmpty(s.host, spec.HostHeader), cli.FirstNonEmpty(s.ca, spec.ServerCA)
+	documents = append(documents, documentOf(record.KindUpstream, s.alias, spec))
+	text, err := manifest.Format(documents)
+	if s.app.Flags.Output == cli.FormatJSON {
+		text, err = s.app.Encode(documents)
+	}
+	if err == nil {
+		_, err = s.app.Stdout.Write(text)
+	}
+	return err
+}
+
+func documentOf(kind, name string, spec any) adminapi.Document {
+	text, _ := json.Marshal(spec) // wire types always encode
+	return adminapi.Document{Kind: kind, Name: name, Spec: text}
+}

@@ -1,0 +1,174 @@
+package diagnose
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/devnode"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/turn"
+)
+
+// A ClusterView is the result of status.
+type ClusterView struct {
+	adminapi.ClusterStatus
+	dev bool // the cluster was started by mcpraft dev
+}
+
+// reportsHoldSince is the cluster version from which every node includes a hold in its status.
+const reportsHoldSince = 5
+
+// ClusterStatus fetches the status of the selected cluster.
+func ClusterStatus(a *cli.App, cmd *cobra.Command) (ClusterView, error) {
+	var view ClusterView
+	t, err := a.Target()
+	if err != nil {
+		return view, err
+	}
+	view.dev = t.Data != "" || strings.HasPrefix(t.Token, cli.DevTokenPrefix)
+	err = a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
+		view.ClusterStatus, _, err = c.ClusterStatus(ctx, &adminapi.ClusterStatusRequest{})
+		if fault.Of(err) == fault.NotFound { // the node runs the previous release
+			view.ClusterStatus, err = OlderStatus(ctx, c)
+		}
+		if err == nil && view.VersionHold == nil && view.Version > 0 && view.Version < reportsHoldSince {
+			if hold, _ := c.VersionHold(ctx, adminapi.ReadOptions{Consistency: adminapi.Any}); hold != nil { // the caller can lack the permission
+				view.AddVersionHold(hold.Created)
+			}
+		}
+		return err
+	})
+	if t.Data != "" && devnode.NeedsSetup(t.Data) {
+		view.Notices = append(view.Notices, earlierSetup+"; "+earlierSetupAdvice)
+	}
+	return view, err
+}
+
+// OlderStatus builds the cluster status from a node of release ae578aa, which knows the health of
+// the other members but not their message rates.
+func OlderStatus(ctx context.Context, c *adminapi.Client) (adminapi.ClusterStatus, error) {
+	status, info, err := c.Status(ctx, &adminapi.StatusRequest{})
+	if err != nil {
+		return adminapi.ClusterStatus{}, err
+	}
+	own := make([]*adminapi.Status, len(status.Members))
+	for i, m := range status.Members {
+		if m.Node == status.Node {
+			own[i] = &status
+		}
+	}
+	view := adminapi.ClusterStatusOf(status, info.Timeline, own, status.Committed)
+	if trouble := turn.Trouble(ctx, c, status.Members); len(trouble) > 0 {
+		view.Problems, view.Degraded = append(view.Problems, trouble...), true
+	}
+	r := &adminapi.UpstreamsRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}, Limit: adminapi.MaxListLimit}
+	if list, _, err := c.Upstreams(ctx, r); err == nil { // on error, still show the rest of the status
+		view.AddUpstreams(list.Items)
+	}
+	return view, nil
+}
+
+// Draw prints the status in human-readable form.
+func (view ClusterView) Draw(p *cli.Page) {
+	leader := "none"
+	if view.Leader != "" {
+		leader = fmt.Sprintf("%s, term %d", view.Leader, view.Term)
+	}
+	fields := [][2]string{
+		{"cluster", fmt.Sprintf("%s, id %s, timeline %s, version %d", cli.FirstNonEmpty(view.Cluster, "not initialized"), cli.FirstNonEmpty(view.ClusterID, "-"), cli.FirstNonEmpty(view.Timeline, "-"), view.Version)},
+		{"leader", leader},
+		{"sessions", fmt.Sprintf("%d live", view.Sessions)},
+		{"messages", fmt.Sprintf("%s per second over the last 10 s", PerSecond(view.Messages))},
+		{"upstreams", view.upstreams()},
+		{"access", view.access()},
+	}
+	if view.Protected != "" {
+		fields = append(fields, [2]string{"protected", view.Protected})
+	}
+	if text := view.sandboxes(); text != "" {
+		fields = append(fields, [2]string{"sandbox", text})
+	}
+	p.Fields(append(fields, [2]string{"reported by", view.Answered})...)
+	p.Line("")
+	var rows [][]string
+	for _, m := range view.Members {
+		rate := "?"
+		if m.Committed > 0 {
+			rate = PerSecond(m.Rate)
+		}
+		rows = append(rows, []string{m.Node, m.Role, cli.YesNo(m.Voter), m.State, cli.NumberIf(m.Applied), cli.FormatLag(m.Lag), rate, m.Admin, m.Version})
+	}
+	p.Table([]string{"NODE", "ROLE", "VOTER", "STATE", "APPLIED", "LAG", "MSG/S", "ADMIN", "VERSION"}, rows)
+	p.Line("")
+	for _, notice := range view.Notices {
+		p.Advise("notice: %s", notice)
+	}
+	for _, warning := range view.ClientWarnings {
+		p.Line("warning: %s", warning)
+	}
+	for _, start := range view.Starting {
+		p.Line("%s", start)
+	}
+	if !view.Degraded {
+		p.Line("%s", p.Paint(cli.Green, "healthy: nothing "+cli.TextIf(len(view.ClientWarnings) > 0, "else ")+"needs attention"))
+		return
+	}
+	p.Line("%s", p.Paint(cli.Yellow, "needs attention:"))
+	for _, problem := range view.Problems {
+		p.Advise("  - %s", problem)
+	}
+}
+
+// maxNamed limits how many upstreams status lists by name.
+const maxNamed = 8
+
+// upstreams returns the count and names of the upstreams.
+func (view ClusterView) upstreams() string {
+	if view.Upstreams == nil {
+		return "unknown"
+	}
+	text := strconv.Itoa(len(view.Upstreams))
+	if names := view.Upstreams; len(names) > maxNamed {
+		text += ": " + strings.Join(names[:maxNamed], ", ") + ", …"
+	} else if len(names) > 0 {
+		text += ": " + strings.Join(names, ", ")
+	}
+	if n := len(view.Failing); n > 0 {
+		text += fmt.Sprintf("; %d failing", n)
+	}
+	if n := len(view.Idle); n > 0 {
+		text += fmt.Sprintf("; %d idle", n)
+	}
+	if n := len(view.Disabled); n > 0 {
+		text += fmt.Sprintf("; %d disabled", n)
+	}
+	return text
+}
+
+// access describes the access mode. It omits the hint about open mode for dev clusters, where that
+// mode is expected.
+func (view ClusterView) access() string {
+	if view.Access == "" || view.Cluster == "" { // a node without a cluster reports the default mode
+		return "unknown"
+	}
+	text := view.Access + ": " + cli.DescribeMode(view.Access)
+	if view.Access == record.AccessOpen.String() && !view.dev {
+		text += "; see mcpraft auth mode --help"
+	}
+	return text
+}
+
+// PerSecond formats a rate, with one decimal for nonzero rates below 10.
+func PerSecond(rate float64) string {
+	if rate >= 10 || rate == 0 {
+		return strconv.FormatFloat(rate, 'f', 0, 64)
+	}
+	return strconv.FormatFloat(rate, 'f', 1, 64)
+}

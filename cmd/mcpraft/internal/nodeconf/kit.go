@@ -1,0 +1,91 @@
+package nodeconf
+
+import (
+	"fmt"
+	"os"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/savedfile"
+	"github.com/mcpraft/mcpraft/internal/seal"
+)
+
+const maxPassphraseBytes = 1024
+
+// KitFlags name the secret half of a recovery kit.
+type KitFlags struct{ File, passphraseFile string }
+
+// Add registers the recovery kit flags on cmd. usage is the help for --kit.
+func (k *KitFlags) Add(cmd *cobra.Command, usage string) {
+	cmd.Flags().StringVar(&k.File, "kit", "", usage)
+	_ = cmd.MarkFlagFilename("kit")
+	k.AddPassphrase(cmd)
+}
+
+// AddPassphrase registers the --passphrase-file flag on cmd.
+func (k *KitFlags) AddPassphrase(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&k.passphraseFile, "passphrase-file", "", "`FILE` with the passphrase of the recovery kit; empty: prompt at the terminal")
+	_ = cmd.MarkFlagFilename("passphrase-file")
+}
+
+// Open reads the kit. It returns nil if no kit was given.
+func (k *KitFlags) Open(a *cli.App) (*seal.Kit, error) {
+	if k.File == "" {
+		return nil, nil
+	}
+	text, err := config.ReadKit(k.File)
+	if err != nil {
+		return nil, err
+	}
+	kit, err := seal.ParseKit(text, func() (string, error) {
+		return k.passphrase(a, "Passphrase for the kit: ", "use --passphrase-file")
+	})
+	if err != nil {
+		return nil, fault.New(fault.Of(err), "%s: %v", k.File, err).WithHint("%s", fault.As(err).Hint)
+	}
+	return kit, nil
+}
+
+// passphrase reads the passphrase from the file, or prompts for it without echo. If neither is
+// possible, the error includes hint. Surrounding white space is trimmed so that both sources agree.
+func (k *KitFlags) passphrase(a *cli.App, prompt, hint string) (string, error) {
+	if k.passphraseFile != "" {
+		words, err := savedfile.Value(k.passphraseFile, maxPassphraseBytes)
+		if err != nil {
+			return "", fault.New(fault.Invalid, "--passphrase-file: %v", err)
+		}
+		return words, nil
+	}
+	terminal, ok := a.Stdin.(*os.File)
+	if !ok || !cli.IsTerminal(terminal) {
+		return "", fault.New(fault.Invalid, "cannot prompt for a passphrase: standard input is not a terminal").WithHint("%s", hint)
+	}
+	fmt.Fprint(a.Stderr, prompt)
+	words, err := term.ReadPassword(int(terminal.Fd()))
+	fmt.Fprintln(a.Stderr)
+	return savedfile.Trim(string(words)), err
+}
+
+const minPassphrase = 12
+
+// NewPassphrase reads and validates the passphrase for a new recovery kit.
+func (k *KitFlags) NewPassphrase(a *cli.App) (string, error) {
+	const hint = "use --passphrase-file or --no-passphrase"
+	words, err := k.passphrase(a, "Passphrase for the kit: ", hint)
+	if err != nil {
+		return "", err
+	}
+	if n := utf8.RuneCountInString(words); n < minPassphrase {
+		return "", fault.New(fault.Invalid, "passphrase is too short: got %d characters, must be at least %d", n, minPassphrase).WithHint("use several words, or pass --no-passphrase")
+	}
+	again, err := k.passphrase(a, "Confirm passphrase: ", hint)
+	if err == nil && again != words {
+		return "", fault.New(fault.Invalid, "the passphrases do not match; no kit was created")
+	}
+	return words, err
+}
