@@ -84,7 +84,7 @@ func TestOldestRowsOfChangesGo(t *testing.T) {
 
 func TestChangeEventsRemainUntilTheyAreCopied(t *testing.T) {
 	tx := changingMachine(t).begin()
-	defer tx.batch.Close()
+	defer pebbleBatch(tx.batch).Close()
 	tx.meta.ClusterVersion, tx.action, tx.actor = retainUncopiedSince, "tools.hide", testActor
 	for tx.changeLog().Next <= MaxChangeRows+10 {
 		tx.auditChange(tableHiddenTools, onCluster, nil, nil)
@@ -99,7 +99,7 @@ func TestChangeEventsRemainUntilTheyAreCopied(t *testing.T) {
 
 func TestUncopiedChangeEventsAreLimitedAndTheirLossIsCounted(t *testing.T) {
 	tx := changingMachine(t).begin()
-	defer tx.batch.Close()
+	defer pebbleBatch(tx.batch).Close()
 	tx.meta.ClusterVersion, tx.action, tx.actor = retainUncopiedSince, "tools.hide", testActor
 	for tx.changeLog().Next <= 2*MaxChangeRows+9 {
 		tx.auditChange(tableHiddenTools, onCluster, nil, nil)

@@ -10,7 +10,7 @@ import (
 // A filter that forgets a key makes a node create what already exists.
 func TestFilterHoldsEveryKeyThatCommandsRead(t *testing.T) {
 	m := smallState(t)
-	again, err := loadFilter(m.current.db)
+	again, err := loadFilter(pebbleDB(m.current.db))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -96,7 +96,7 @@ func dump(t testing.TB, m *Machine) []pair {
 	}
 	defer v.Close()
 	var pairs []pair
-	for kv, err := range scanRange(v.snap, replicatedLower, replicatedUpper) {
+	for kv, err := range scanRange(pebbleSnapshot(v.snap), replicatedLower, replicatedUpper) {
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -249,7 +249,7 @@ func drawCrash(rt *rapid.T, t testing.TB, around func(vfs.FS) vfs.FS, log []Entr
 				rt.Fatal(err)
 			}
 		case 1:
-			if err := m.current.db.Flush(); err != nil {
+			if err := pebbleDB(m.current.db).Flush(); err != nil {
 				rt.Fatal(err)
 			}
 		}

@@ -58,7 +58,7 @@ func TestRecoverSkipsNumbersAndTrimmingCrossesThem(t *testing.T) {
 		fill.PutGrants = append(fill.PutGrants, record.Grant{Subject: fmt.Sprint("user:i#", i), Role: record.RoleUser})
 	}
 	tx := m.begin() // one command of this size fits in no log entry
-	defer tx.batch.Close()
+	defer pebbleBatch(tx.batch).Close()
 	tx.actor = testActor
 	if err := tx.applyRecovered(fill); err != nil {
 		t.Fatal(err)

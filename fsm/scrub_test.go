@@ -26,7 +26,7 @@ func TestScrubSeesAWrongByteBelowItsChecksum(t *testing.T) {
 	}
 	p := dump(t, m)[3]
 	p.value[len(p.value)-1] ^= 1
-	if err := m.current.db.Set(p.key, p.value, pebble.NoSync); err != nil {
+	if err := pebbleDB(m.current.db).Set(p.key, p.value, pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
 	m.newest.invalidate() // it was taken before the damage
@@ -119,7 +119,7 @@ func TestOnlyDamageIsCalledDamage(t *testing.T) {
 	for i := range 200 {
 		accepted(t, m, &RegisterEntry{Entry: record.Entry{Type: record.TypeTool, Key: fmt.Sprint("tool-", i), Metadata: value}})
 	}
-	if err := m.current.db.Flush(); err != nil {
+	if err := pebbleDB(m.current.db).Flush(); err != nil {
 		t.Fatal(err)
 	}
 	for cause, want := range map[error]fault.Kind{

@@ -54,7 +54,7 @@ func TestAPageThatDoesNotVerifyIsDamageToPebble(t *testing.T) {
 	for i := range 300 {
 		accepted(t, m, &RegisterEntry{Entry: record.Entry{Type: record.TypeTool, Key: testID(i).String()}})
 	}
-	if err := m.current.db.Flush(); err != nil {
+	if err := pebbleDB(m.current.db).Flush(); err != nil {
 		t.Fatal(err)
 	}
 	dir := m.current.dir
