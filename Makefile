@@ -9,7 +9,7 @@ BIN     := bin/mcpraft
 LDFLAGS := -s -w
 
 # The commit of the latest release.
-RELEASE := 1514de36
+RELEASE := 56bdf714
 
 # make check runs two lanes of stages in parallel. Tests have deadlines, so they run one stage at a
 # time. Static checks have none, so they run at the lowest priority and use the remaining processor time.
