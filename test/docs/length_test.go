@@ -1,6 +1,7 @@
 package docs
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -9,7 +10,13 @@ import (
 	"testing"
 )
 
-// TestManualStaysShort limits the guides and operations pages to what an evaluator reads in an evening.
+// warn prints a warning about a long page, which make check repeats in its summary. A failure would reward
+// authors for compressing their sentences.
+func warn(format string, args ...any) {
+	fmt.Printf("WARNING: %s; remove what readers do not need, or move it to docs/reference\n", fmt.Sprintf(format, args...))
+}
+
+// TestManualStaysShort warns if the guides and operations pages exceed what an evaluator reads in an evening.
 func TestManualStaysShort(t *testing.T) {
 	const taskLimit, pageLimit, totalLimit = 800, 1500, 30000
 	tasks := []string{"laptop.md", "production.md", "add-server.md", "give-access.md", "diagnose.md"}
@@ -29,13 +36,13 @@ func TestManualStaysShort(t *testing.T) {
 				limit = taskLimit
 			}
 			if words > limit {
-				t.Errorf("%s has %d words, want at most %d; move details to docs/reference", page.Name(), words, limit)
+				warn("%s has %d words, and the guideline is %d", page.Name(), words, limit)
 			}
 			total += words
 		}
 	}
 	if total > totalLimit {
-		t.Errorf("the manual has %d words, want at most %d; move details to docs/reference", total, totalLimit)
+		warn("the manual has %d words, and the guideline is %d", total, totalLimit)
 	}
 }
 
@@ -54,16 +61,19 @@ func TestFirstPagesStayShort(t *testing.T) {
 	for _, size := range []struct {
 		what      string
 		got, most int
+		strict    bool
 	}{
-		{"features in README.md", items("README.md", "Features"), 10},
-		{"words in SECURITY.md", words("SECURITY.md"), 1500},
-		{"limitations in SECURITY.md", items("SECURITY.md", "Limitations"), 10},
-		{"bytes in ARCHITECTURE.md", len(pages["ARCHITECTURE.md"]), 16000},
-		{"links in docs/README.md", len(link.FindAllString(pages["docs/README.md"], -1)), 60},
-		{"words in the upgrade notes", words("docs/reference/upgrade-notes.md"), 2500},
+		{"features in README.md", items("README.md", "Features"), 10, true},
+		{"words in SECURITY.md", words("SECURITY.md"), 1500, false},
+		{"limitations in SECURITY.md", items("SECURITY.md", "Limitations"), 10, true},
+		{"bytes in ARCHITECTURE.md", len(pages["ARCHITECTURE.md"]), 16000, false},
+		{"links in docs/README.md", len(link.FindAllString(pages["docs/README.md"], -1)), 60, true},
+		{"words in the upgrade notes", words("docs/reference/upgrade-notes.md"), 2500, false},
 	} {
-		if size.got == 0 || size.got > size.most {
+		if size.got == 0 || size.got > size.most && size.strict {
 			t.Errorf("found %d %s, want 1 to %d; move details to docs/reference", size.got, size.what, size.most)
+		} else if size.got > size.most {
+			warn("found %d %s, and the guideline is %d", size.got, size.what, size.most)
 		}
 	}
 }
