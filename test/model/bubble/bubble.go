@@ -5,9 +5,11 @@ package bubble
 
 import (
 	"flag"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -26,7 +28,7 @@ func Run(t *testing.T, f func(t *testing.T)) {
 		return
 	}
 	t.Parallel()
-	args := []string{"-test.run=^" + t.Name() + "$"}
+	args := []string{"-test.run=^" + t.Name() + "$", fmt.Sprint("-test.short=", testing.Short()), fmt.Sprint("-test.cpu=", runtime.GOMAXPROCS(0))}
 	if end, ok := t.Deadline(); ok { // it says where it hangs before this process is ended
 		args = append(args, "-test.timeout="+(time.Until(end)-5*time.Second).String())
 	}
