@@ -145,7 +145,7 @@ func TestRowsAndStatedLossAddUpToTheCalls(t *testing.T) {
 			may = lostWithDisk
 		}
 		if before := killed[call.node].Sub(call.answered); before > may+busyMachine || before < -busyMachine {
-			t.Errorf("call %s has no row: it was answered %v before %s was killed", key, before, c.Nodes[call.node].ID)
+			clustertest.Violation(t, "call %s has no row: it was answered %v before %s was killed", key, before, c.Nodes[call.node].ID)
 		}
 	}
 	t.Logf("%d calls, %d with a row, %d answered within the stated loss, %d on their way", len(upstream.Calls), len(rows), lost, running)

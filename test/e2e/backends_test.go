@@ -284,7 +284,7 @@ func TestBackendsKeepTheirPromisesUnderKills(t *testing.T) {
 		opened := sum(backend, sessions)
 		t.Logf("%s: %d clients, %d sessions, told to wait %d times, at most %d ms from a failure to an answer", backend, each, opened, sum(backend, waited), longest)
 		if kept := opened == int64(each); kept == (backend == "memory") {
-			t.Errorf("%d clients of %s have opened %d sessions", each, backend, opened)
+			clustertest.Violation(t, "%d clients of %s have opened %d sessions", each, backend, opened)
 		}
 	}
 	upstream.CheckOnceEach(t)

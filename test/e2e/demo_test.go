@@ -18,7 +18,7 @@ func TestTheDemoLosesNothing(t *testing.T) {
 	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Errorf("%v\n%s", err, out) // the report can still show a violation
 	}
 	var report struct {
 		Clean  bool
@@ -31,7 +31,7 @@ func TestTheDemoLosesNothing(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	if !report.Clean || len(report.Events) == 0 || len(report.Trial.Kinds) != 3 {
-		t.Errorf("the demo says %s", out)
+		clustertest.Violation(t, "the demo says %s", out)
 	}
 	for kind, k := range report.Trial.Kinds {
 		if k.OK == 0 {

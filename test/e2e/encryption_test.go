@@ -118,7 +118,7 @@ func TestEncryptionGoesOnGetsNewKeysAndGoesOffUnderLoad(t *testing.T) {
 	before := encryptedFor(c, 1)
 	c.Says(0, "status", "encrypt aes_gcm, 3 of 3 nodes")
 	if found := fixture.Planted(t, c.DataDirs()...); len(found) > 0 {
-		t.Errorf("after the switch there are words in %v", found)
+		clustertest.Violation(t, "after the switch there are words in %v", found)
 	}
 
 	c.Says(0, "keys rotate")
@@ -152,7 +152,7 @@ func TestEncryptionGoesOnGetsNewKeysAndGoesOffUnderLoad(t *testing.T) {
 	c.Says(0, "audit verify")
 	report := calls.Report()
 	if sum := report.Sum(); !report.Clean() || sum.Failed > 0 || report.Sessions != 4 {
-		t.Errorf("of %d calls %d were lost, %d done twice, %d failed (%v); %d sessions for 4 clients", sum.Calls, sum.Lost, sum.Twice, sum.Failed, report.Reasons, report.Sessions)
+		clustertest.Violation(t, "of %d calls %d were lost, %d done twice, %d failed (%v); %d sessions for 4 clients", sum.Calls, sum.Lost, sum.Twice, sum.Failed, report.Reasons, report.Sessions)
 	}
 }
 
@@ -192,7 +192,7 @@ func TestNoPlantedWordIsOnAnEncryptedDisk(t *testing.T) {
 			}
 		}
 		if found := fixture.Planted(t, append(disks, backups)...); len(found) > 0 {
-			t.Errorf("%s there are words in %v", when, found)
+			clustertest.Violation(t, "%s there are words in %v", when, found)
 		}
 	}
 	clustertest.Eventually(t, "the audit log has the words of a call", func() bool {
@@ -262,7 +262,7 @@ func onlyListedFilesArePlain(t *testing.T, dir string) {
 		data, _ := os.ReadFile(filepath.Join(dir, name)) // nothing of a directory
 		sealed := bytes.HasPrefix(data, []byte("mcpraftF")) || bytes.HasPrefix(data, []byte("mcpraftE")) || inPieces.MatchString(name)
 		if len(data) > 0 && !sealed && !strings.Contains(list, "`"+strings.TrimSuffix(name, ".tmp")+"`") {
-			t.Errorf("%s is plain, and not in the list of what stays plain", name)
+			clustertest.Violation(t, "%s is plain, and not in the list of what stays plain", name)
 		}
 		return err
 	}); err != nil {
@@ -286,7 +286,7 @@ func TestADirectoryOfTheReleaseIsEncryptedAndGivenBack(t *testing.T) {
 	c.Register("during", fixture.PlantedMark)
 	n.Says("all data on this node is encrypted")
 	if found := fixture.Planted(t, n.DataDir()); len(found) > 0 {
-		t.Errorf("there are words in %v", found)
+		clustertest.Violation(t, "there are words in %v", found)
 	}
 	c.Says(0, "--addr "+n.Admin+" keys rotate") // the release must still open the ring
 

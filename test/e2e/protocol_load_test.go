@@ -79,7 +79,7 @@ func (l *modernLoad) call(tool string, arguments goclient.Object, want string) {
 	}
 	l.calls.Add(1)
 	if key, ok := arguments["key"].(string); ok && l.fake.Record(key).Starts != 1 {
-		l.c.T.Errorf("the modern client's call of %s: the upstream recorded %+v, want one start", tool, l.fake.Record(key))
+		clustertest.Violation(l.c.T, "the modern client's call of %s: the upstream recorded %+v, want one start", tool, l.fake.Record(key))
 	}
 }
 

@@ -230,7 +230,7 @@ func (w *writer) call(tool string, arguments map[string]any) bool {
 	case ctx.Err() != nil:
 		w.t.Errorf("%s was not answered within %v", tool, clustertest.Timeout)
 	case errors.Is(err, mcp.ErrConnectionClosed):
-		w.t.Errorf("%s: the client gave up its session: %v", tool, err)
+		clustertest.Violation(w.t, "%s: the client gave up its session: %v", tool, err)
 		w.cancel()
 	case err != nil:
 		w.t.Logf("%s failed: %v", tool, err)
@@ -276,13 +276,13 @@ func (w *writer) check(graph []string) {
 	for name, acked := range w.acked {
 		if acked && !seen[name] {
 			lost++
-			w.t.Errorf("%s was acknowledged, and is not there", name)
+			clustertest.Violation(w.t, "%s was acknowledged, and is not there", name)
 		}
 	}
 	for name := range seen {
 		if _, asked := w.acked[name]; !asked {
 			unasked++
-			w.t.Errorf("%s is there, and nobody asked for it", name)
+			clustertest.Violation(w.t, "%s is there, and nobody asked for it", name)
 		}
 	}
 	w.t.Logf("%d entities and files asked for, %d there; %d lost, %d unasked", len(w.acked), len(seen), lost, unasked)

@@ -35,6 +35,9 @@ func RunCLI(t *testing.T, home string, args ...string) (stdout, stderr string, c
 	t.Helper()
 	var out, errs Output
 	code = Command{Home: home, Args: args, Stdout: &out, Stderr: &errs}.Run(t.Context(), t)
+	if code != 0 {
+		logCrash(t, "mcpraft", errs.String())
+	}
 	return out.String(), errs.String(), code
 }
 

@@ -36,6 +36,7 @@ func (p *Process) Started(pid int, signal func(syscall.Signal) error) {
 	p.t.Cleanup(func() {
 		p.Kill()
 		if p.t.Failed() {
+			logCrash(p.t, p.Name, p.Output.String())
 			p.t.Logf("output of %s (pid %d):\n%s", p.Name, p.pid, LastLines(p.Output.String(), 60))
 		}
 	})

@@ -104,7 +104,7 @@ func (c *Cluster) SameDigest(nodes ...int) {
 	})
 	for _, d := range digests {
 		if d.Digest != digests[0].Digest {
-			c.T.Errorf("at index %d %s has digest %s, %s has %s", d.Index, d.Node, d.Digest, digests[0].Node, digests[0].Digest)
+			Violation(c.T, "at index %d %s has digest %s, %s has %s", d.Index, d.Node, d.Digest, digests[0].Node, digests[0].Digest)
 		}
 	}
 }

@@ -161,13 +161,15 @@ func RefreshUnderFaults(t *testing.T, watch *fakes.TokenWatch, issuer string, ve
 	}
 
 	if lost, reuses := phase("no faults", 2, func(int) {}); lost+reuses > 0 {
-		t.Fatal("without faults, no token may be sent twice and no login lost")
+		clustertest.Violation(t, "without faults, no token may be sent twice and no login lost")
+		t.FailNow()
 	}
 	for i, heard := range updates {
 		clustertest.Eventually(t, users[i].Name+" gets notifications", func() bool { return heard.Load() > 0 })
 	}
 	if lost, reuses := phase("restarts", 3, func(round int) { c.StopAndStart(round % 3) }); lost+reuses > 0 {
-		t.Fatal("in a rolling restart, no token may be sent twice and no login lost")
+		clustertest.Violation(t, "in a rolling restart, no token may be sent twice and no login lost")
+		t.FailNow()
 	}
 	lost, reuses := phase("kills and partitions", 2, func(round int) {
 		i := (c.Leader() + round/2%2) % 3
@@ -181,6 +183,6 @@ func RefreshUnderFaults(t *testing.T, watch *fakes.TokenWatch, issuer string, ve
 		c.Ready(i)
 	})
 	if lost > reuses || server.SharedSessions.Load() > 0 {
-		t.Errorf("%d logins were lost, but only %d refreshes were interrupted; %d requests used another user's session", lost, reuses, server.SharedSessions.Load())
+		clustertest.Violation(t, "%d logins were lost, but only %d refreshes were interrupted; %d requests used another user's session", lost, reuses, server.SharedSessions.Load())
 	}
 }
