@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -242,11 +243,16 @@ func (p pkg) isTest() bool {
 	return strings.HasPrefix(name, "test/") || strings.HasPrefix(name, "jepsen") || strings.HasSuffix(name, "test") || name == "internal/prereq"
 }
 
+// goList runs once for all tests.
+var goList = sync.OnceValues(func() ([]byte, error) {
+	cmd := exec.Command("go", "list", "-json=Dir,ImportPath,Doc,GoFiles,Imports", module+"/...")
+	cmd.Stderr = os.Stderr
+	return cmd.Output()
+})
+
 func packages(t *testing.T) []pkg {
 	t.Helper()
-	cmd := exec.Command("go", "list", "-json=Dir,ImportPath,Doc,GoFiles,Imports", module+"/...")
-	cmd.Stderr = t.Output()
-	out, err := cmd.Output()
+	out, err := goList()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}
