@@ -46,7 +46,8 @@ func nextRPM(t *testing.T) string {
 	return made(t, "next.rpm", `git clone -q "$2" .; git tag v0.9.1; make dist TAG=v0.9.1 PLATFORMS=linux/$3 RUNTIMES=none; cp dist/*.rpm "$1"`, clone, arch)
 }
 
-// previousRelease is the latest released commit.
+// previousRelease is the latest released commit whose cluster version is below fsm.MaxVersion, so that an
+// upgrade can hold and raise the version.
 const previousRelease = "1514de36"
 
 // previousPackage returns the deb that the previous release builds.

@@ -1,36 +1,20 @@
 package e2e
 
 import (
-	"bytes"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
-	"encoding/json"
-	"encoding/pem"
-	"fmt"
-	"io"
 	"io/fs"
-	"maps"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
-	"path"
 	"path/filepath"
 	"reflect"
 	"runtime"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
-	"time"
 
-	"github.com/golang-jwt/jwt/v5"
-
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
@@ -47,9 +31,9 @@ const (
 // sequence because they share the stored addresses.
 func TestStoredDataOf1514de36Opens(t *testing.T) {
 	t.Parallel()
-	services := startStoredServices(t)
+	services := startStoredServices(t, storedServers, storedDrainedReplica)
 	open := func(t *testing.T, archives ...string) fourthReleaseNode {
-		s := fourthReleaseNode{storedNode: newStoredNode(t, fourthRelease, archives...), services: services}
+		s := fourthReleaseNode{servedNode: servedNode{newStoredNode(t, fourthRelease, archives...), services}}
 		s.decode(s.read("client.json"), &s.held)
 		return s
 	}
@@ -64,19 +48,13 @@ func TestStoredDataOf1514de36Opens(t *testing.T) {
 	})
 	t.Run("backup", func(t *testing.T) {
 		s := open(t, "backup.tar.gz")
-		s.offline("pitr", "verify")
-		s.offline("snapshot", "restore", "--backup", strings.TrimSuffix(filepath.Base(s.manifests()[2]), ".json"), "--yes")
+		s.restoreLastBackup()
 		s.start("data")
 		s.checkRecords("calls") // a backup has no audit events of requests
 	})
 	t.Run("log", func(t *testing.T) {
 		s := open(t, "backup.tar.gz")
-		for _, manifest := range s.manifests()[1:] { // so that the restore replays every change
-			if err := os.Remove(manifest); err != nil {
-				t.Fatal(err)
-			}
-		}
-		s.offline("pitr", "restore", "--to-label", "complete", "--yes")
+		s.replayLog()
 		s.start("data")
 		s.checkRecords("calls")
 	})
@@ -85,136 +63,10 @@ func TestStoredDataOf1514de36Opens(t *testing.T) {
 	t.Run("init", func(t *testing.T) { open(t, "init.tar.gz").checkInitDirectory() })
 }
 
-// storedServices serves the MCP servers, the REST API and the registry of testdata/1514de36.
-type storedServices struct {
-	registryUp atomic.Bool // while false, no update check can replace the stored check
-
-	mu    sync.Mutex
-	calls []string // tool calls and REST requests
-}
-
-// startStoredServices waits for the stored addresses, which a concurrent run can hold.
-func startStoredServices(t *testing.T) *storedServices {
-	t.Helper()
-	services := new(storedServices)
-	for _, addr := range []string{storedServers, storedDrainedReplica} {
-		server := &httptest.Server{Config: &http.Server{Handler: services, ReadHeaderTimeout: clustertest.Timeout}}
-		clustertest.Eventually(t, "listening at "+addr, func() bool {
-			var err error
-			server.Listener, err = net.Listen("tcp", addr)
-			return err == nil
-		})
-		server.Start()
-		t.Cleanup(server.Close)
-	}
-	return services
-}
-
-func (f *storedServices) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	body, _ := io.ReadAll(r.Body) // fails only if the node has stopped
-	r.Body = io.NopCloser(bytes.NewReader(body))
-	var m struct{ Method string }
-	_ = json.Unmarshal(body, &m) // only MCP requests have a body
-	rest := strings.HasPrefix(r.URL.Path, "/api/")
-	if rest && r.Method != http.MethodHead || m.Method == "tools/call" {
-		f.mu.Lock()
-		f.calls = append(f.calls, fmt.Sprintf("%s %s%s auth=%s tenant=%s", r.Method, r.Host, r.RequestURI, r.Header.Get("Authorization"), r.Header.Get("X-Tenant")))
-		f.mu.Unlock()
-	}
-	w.Header().Set("Content-Type", "application/json")
-	switch {
-	case r.Method == http.MethodHead:
-	case rest:
-		fmt.Fprintf(w, `{"order":%q}`, strings.Repeat("x", 5000))
-	case strings.HasPrefix(r.URL.Path, "/v0.1/"):
-		f.serveRegistry(w, r)
-	case r.URL.Path == "/pool/mcp": // each replica knows only its own session
-		_, port, _ := net.SplitHostPort(r.Host)
-		switch session := r.Header.Get("Mcp-Session-Id"); {
-		case m.Method == "initialize" || session == "at-"+port:
-			w.Header().Set("Mcp-Session-Id", "at-"+port)
-			storedUpstream(w, r)
-		case session == "":
-			w.WriteHeader(http.StatusBadRequest)
-		default:
-			w.WriteHeader(http.StatusNotFound)
-		}
-	default:
-		storedUpstream(w, r)
-	}
-}
-
-func (f *storedServices) serveRegistry(w http.ResponseWriter, r *http.Request) {
-	const latest = "1.1.0"
-	entry := func(version string) string {
-		return fmt.Sprintf(`{"server":{"name":"org.example/tracker","description":"Issues","version":%q,"remotes":[
-			{"type":"streamable-http","url":"http://%s/tracker-{region}/mcp","variables":{"region":{"isRequired":true}}}]},
-			"_meta":{"io.modelcontextprotocol.registry/official":{"status":"active","isLatest":%t}}}`, version, storedServers, version == latest)
-	}
-	switch last := path.Base(r.URL.Path); {
-	case !f.registryUp.Load():
-		w.WriteHeader(http.StatusServiceUnavailable)
-	case r.Header.Get("Authorization") != "Bearer key-of-catalog":
-		w.WriteHeader(http.StatusUnauthorized)
-	case last == "versions":
-		fmt.Fprintf(w, `{"servers":[%s,%s],"metadata":{}}`, entry("1.0.0"), entry(latest))
-	case last == "latest":
-		fmt.Fprint(w, entry(latest))
-	default:
-		fmt.Fprint(w, entry(last))
-	}
-}
-
-// takeCalls returns the calls that have arrived since it was last called.
-func (f *storedServices) takeCalls() []string {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	calls := f.calls
-	f.calls = nil
-	return calls
-}
-
 // A fourthReleaseNode is a copy of testdata/1514de36.
 type fourthReleaseNode struct {
-	storedNode
-	services *storedServices
-	held     struct{ Session, Carol, Agent string }
-}
-
-// manifests returns the manifest files of the three backups, oldest first.
-func (s fourthReleaseNode) manifests() []string {
-	s.T.Helper()
-	files, err := filepath.Glob(filepath.Join(s.Dir, "backup/v1/*/manifest/*.json"))
-	if err != nil || len(files) != 3 {
-		s.T.Fatalf("the manifests are %v, %v", files, err)
-	}
-	return files
-}
-
-// tokenOf returns a JWT of the issuer corp. Without claims, it has no email address or groups.
-func (s fourthReleaseNode) tokenOf(user string, claims goclient.Object) string {
-	s.T.Helper()
-	now := time.Now()
-	all := jwt.MapClaims{"iss": "https://id.example.org", "aud": "gateway", "sub": user, "iat": now.Unix(), "exp": now.Add(time.Hour).Unix()}
-	maps.Copy(all, claims)
-	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, all).SignedString([]byte(s.read("etc/corp.secret")))
-	if err != nil {
-		s.T.Fatal(err)
-	}
-	return token
-}
-
-// wantSent is like wantCall, and checks that the services receive one request that contains request.
-// If request is empty, they must receive none.
-func (s fourthReleaseNode) wantSent(client *goclient.Raw, tool string, arguments goclient.Object, want, request string) string {
-	s.T.Helper()
-	s.services.takeCalls()
-	got := s.wantCall(client, tool, arguments, want)
-	calls := s.services.takeCalls()
-	if request == "" && len(calls) > 0 || request != "" && (len(calls) != 1 || !strings.Contains(calls[0], request)) {
-		s.T.Errorf("%s %v sent %q, want %q", tool, arguments, calls, request)
-	}
-	return got
+	servedNode
+	held struct{ Session, Carol, Agent string }
 }
 
 // checkRecords checks the state that the data directory and both restores must have.
@@ -309,67 +161,24 @@ func (s fourthReleaseNode) checkRegistryAPI() {
 	}
 }
 
-func (s fourthReleaseNode) get(transport http.RoundTripper, url string, header http.Header) (status int, body string, err error) {
-	request, err := http.NewRequestWithContext(s.T.Context(), http.MethodGet, url, http.NoBody)
-	if err != nil {
-		return 0, "", err
-	}
-	request.Header = header
-	response, err := (&http.Client{Transport: transport, Timeout: clustertest.Timeout}).Do(request)
-	if err != nil {
-		return 0, "", err
-	}
-	defer response.Body.Close()
-	data, err := io.ReadAll(response.Body)
-	return response.StatusCode, string(data), err
-}
-
 // checkLaptop starts the node that setup created, uses the entries of both clients, and undoes them. If
 // convert is set, it runs setup before the undo.
 func (s fourthReleaseNode) checkLaptop(convert bool) {
 	s.T.Helper()
-	const state, cursor, desktop = "laptop/.local/state/mcpraft/laptop/", "laptop/.cursor/mcp.json", "laptop/.config/Claude/claude_desktop_config.json"
+	const cursor, desktop = "laptop/.cursor/mcp.json", "laptop/.config/Claude/claude_desktop_config.json"
+	s.startLaptop(25502, cursor, desktop)
 	n := s.Nodes[0]
-	relocate := strings.NewReplacer("/srv/mcpraft/bin/mcpraft", procs.Binary, "/srv/mcpraft", s.Dir, "127.0.0.1:25502", n.MCP, "127.0.0.1:25503", n.Admin, "127.0.0.1:25504", n.Peer)
-	for _, file := range []string{cursor, desktop, "laptop/.config/mcpraft/contexts.yaml", state + "commands.yaml", state + "journal.json", state + "mcpraft.yaml"} {
-		s.WriteFile(file, relocate.Replace(s.read(file))+"\n")
-	}
-	home := filepath.Join(s.Dir, "laptop")
-	s.Env = []string{"HOME=" + home, "XDG_CONFIG_HOME=" + home + "/.config", "XDG_STATE_HOME=" + home + "/.local/state"}
-	run := func(input string, args ...string) string {
-		s.T.Helper()
-		cmd := exec.CommandContext(s.T.Context(), procs.Binary, args...)
-		cmd.Dir, cmd.Env, cmd.Stdin = home, append(clustertest.Environment(s.Dir), s.Env...), strings.NewReader(input)
-		out, err := cmd.CombinedOutput()
-		if err != nil {
-			s.T.Fatalf("%q: %v\n%s", args, err, out)
-		}
-		return string(out)
-	}
-	type entry = clientEntry
-	entries := func(file string) map[string]entry {
-		s.T.Helper()
-		var config struct{ MCPServers map[string]entry }
-		s.decode(s.read(file), &config)
-		return config.MCPServers
-	}
-
-	s.WriteFile("node.yaml", s.read(state+"mcpraft.yaml"))
-	s.Token = s.read(state + "token")
-	s.StartAll()
-	s.AwaitClusterVersion(fsm.MaxVersion)
 	for name, want := range map[string]string{"crm": "ran echo", "files": "key-of-files"} {
-		e := entries(cursor)[name]
+		e := s.entries(cursor)[name]
 		client := &goclient.Raw{UpstreamPath: goclient.UpstreamPath{Path: strings.TrimPrefix(e.URL, "http://"+n.MCP)}, Token: strings.TrimPrefix(e.Headers["Authorization"], "Bearer "), Era: goclient.LegacyEra}
 		client.Initialize(s.T, n.MCP)
 		s.wantCall(client, "echo", goclient.Object{}, want)
 	}
-	const initialize = `{"jsonrpc":"2.0","id":1,"method":"initialize","params":{"protocolVersion":"2025-11-25","capabilities":{},"clientInfo":{"name":"test","version":"1"}}}`
-	if got := run(initialize+"\n", entries(desktop)["files"].Args...); !strings.Contains(got, "serverInfo") {
+	if got := s.runOnLaptop(stdioInitialize, s.entries(desktop)["files"].Args...); !strings.Contains(got, "serverInfo") {
 		s.T.Errorf("the stdio entry returned %s", got)
 	}
 	const advice = "to convert them, run: mcpraft setup"
-	if got := run("", "status"); !strings.Contains(got, advice) {
+	if got := s.runOnLaptop("", "status"); !strings.Contains(got, advice) {
 		s.T.Errorf("status does not recommend the conversion:\n%s", got)
 	}
 	n.Kill()
@@ -378,28 +187,27 @@ func (s fourthReleaseNode) checkLaptop(convert bool) {
 		return
 	}
 	if convert {
-		node := procs.StartProgram(s.T, "setup", home, "env", append(slices.Clone(s.Env), procs.Binary, "setup", "--foreground", "--yes")...)
+		node := procs.StartProgram(s.T, "setup", s.laptopHome(), "env", append(slices.Clone(s.Env), procs.Binary, "setup", "--foreground", "--yes")...)
 		node.Says("converted", "press Ctrl-C")
-		const call = `{"jsonrpc":"2.0","id":2,"method":"tools/call","params":{"name":"echo","arguments":{}}}`
 		s.Env = append(s.Env, "KEY=key-of-the-client")
 		for _, file := range []string{cursor, desktop} {
-			e := entries(file)["files"]
-			if got := run(initialize+"\n"+call+"\n", e.Args...); e.Env["KEY"] != "key-of-files" || !strings.Contains(got, "key-of-the-client") {
+			e := s.entries(file)["files"]
+			if got := s.runOnLaptop(stdioInitialize+stdioEcho, e.Args...); e.Env["KEY"] != "key-of-files" || !strings.Contains(got, "key-of-the-client") {
 				s.T.Errorf("the converted entry %+v returned %s", e, got)
 			}
 		}
-		if got := run("", "status"); strings.Contains(got, advice) {
+		if got := s.runOnLaptop("", "status"); strings.Contains(got, advice) {
 			s.T.Errorf("status still recommends the conversion:\n%s", got)
 		}
 		node.Stop()
 	}
-	run("", "setup", "--undo")
-	files := entry{Command: "/bin/sh", Args: []string{s.Dir + "/etc/stdio.sh"}, Env: map[string]string{"KEY": "key-of-files"}}
-	for file, want := range map[string]map[string]entry{
+	s.runOnLaptop("", "setup", "--undo")
+	files := clientEntry{Command: "/bin/sh", Args: []string{s.Dir + "/etc/stdio.sh"}, Env: map[string]string{"KEY": "key-of-files"}}
+	for file, want := range map[string]map[string]clientEntry{
 		cursor:  {"files": files, "crm": {URL: "http://" + storedServers + "/crm/mcp"}},
 		desktop: {"files": files},
 	} {
-		if got := entries(file); !reflect.DeepEqual(got, want) {
+		if got := s.entries(file); !reflect.DeepEqual(got, want) {
 			s.T.Errorf("after setup --undo, %s has %+v, want %+v", file, got, want)
 		}
 	}
@@ -413,7 +221,7 @@ func (s fourthReleaseNode) checkInitDirectory() {
 	if out, err := unpack.CombinedOutput(); err != nil {
 		s.T.Fatalf("%v\n%s", err, out)
 	}
-	s.renewCertificates("prod/ca.crt", "prod/secrets/nodes/node-127-0-0-1.crt", "bundle/ca.crt", "bundle/node.crt")
+	s.renewCertificates("prod/ca.crt", "prod/secrets/ca.key", "prod/secrets/nodes/node-127-0-0-1.crt", "bundle/ca.crt", "bundle/node.crt")
 
 	n := s.Nodes[0]
 	s.WriteFile("node.yaml", strings.NewReplacer(
@@ -448,34 +256,5 @@ func (s fourthReleaseNode) checkInitDirectory() {
 	}
 	if _, err := os.Stat(filepath.Join(s.Dir, "prod/node-127-0-0-2.tar")); err != nil {
 		s.T.Error(err)
-	}
-}
-
-// renewCertificates moves the validity of certificates to the current date, and signs them again with
-// the stored CA. Their keys, names and extensions do not change.
-func (s fourthReleaseNode) renewCertificates(files ...string) {
-	s.T.Helper()
-	ca, err := tls.X509KeyPair([]byte(s.read("prod/ca.crt")), []byte(s.read("prod/secrets/ca.key")))
-	if err != nil {
-		s.T.Fatal(err)
-	}
-	start := time.Now().Add(-time.Hour)
-	for _, file := range files {
-		block, _ := pem.Decode([]byte(s.read(file)))
-		if block == nil {
-			s.T.Fatalf("%s has no certificate", file)
-		}
-		cert, err := x509.ParseCertificate(block.Bytes)
-		if err == nil {
-			err = cert.CheckSignatureFrom(ca.Leaf)
-		}
-		if err != nil {
-			s.T.Fatalf("%s: %v", file, err)
-		}
-		cert.NotBefore, cert.NotAfter, cert.ExtraExtensions = start, start.Add(cert.NotAfter.Sub(cert.NotBefore)), cert.Extensions
-		if block.Bytes, err = x509.CreateCertificate(rand.Reader, cert, ca.Leaf, cert.PublicKey, ca.PrivateKey); err != nil {
-			s.T.Fatalf("%s: %v", file, err)
-		}
-		s.WriteFile(file, string(pem.EncodeToMemory(block)))
 	}
 }

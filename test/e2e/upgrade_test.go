@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"net/http/httptest"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -19,7 +18,6 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/trial"
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/prereq"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/demo"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
@@ -27,7 +25,6 @@ import (
 	"github.com/mcpraft/mcpraft/test/internal/fakeserver"
 	"github.com/mcpraft/mcpraft/test/internal/fixture"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
-	"github.com/mcpraft/mcpraft/test/internal/procs"
 )
 
 // These are the commits of the releases from which clusters can be upgraded.
@@ -36,6 +33,9 @@ const (
 	secondRelease = "8e31d79c" // cluster version 2
 	thirdRelease  = "d6aab6e1" // cluster version 3
 	fourthRelease = "1514de36" // cluster version 4
+	fifthRelease  = "56bdf714" // cluster version 5
+
+	latestRelease = fifthRelease
 )
 
 // releaseBuilds builds each release at most once for all tests.
@@ -44,30 +44,7 @@ var releaseBuilds = map[string]func() (string, error){
 	secondRelease: buildOnce(secondRelease),
 	thirdRelease:  buildOnce(thirdRelease),
 	fourthRelease: buildOnce(fourthRelease),
-}
-
-func buildOnce(commit string) func() (string, error) {
-	return sync.OnceValues(func() (string, error) {
-		dir := filepath.Join(procs.Scratch, commit)
-		said, err := exec.Command("sh", "-ec", `mkdir "$1"; git -C ../.. archive "$0" | tar -x -C "$1"; cd "$1"; go build -o mcpraft ./cmd/mcpraft`, commit, dir).CombinedOutput()
-		if err != nil {
-			return "", fmt.Errorf("%w\n%s", err, said)
-		}
-		return filepath.Join(dir, "mcpraft"), nil
-	})
-}
-
-// buildRelease returns the binary of a release, built from the history of this repository.
-func buildRelease(t *testing.T, commit string) string {
-	t.Helper()
-	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", commit+"^{commit}").Run() != nil {
-		prereq.Missing(t, "the release to upgrade from, commit %s, is not in this clone: git fetch --unshallow", commit)
-	}
-	program, err := releaseBuilds[commit]()
-	if err != nil {
-		t.Fatalf("building commit %s: %v", commit, err)
-	}
-	return program
+	fifthRelease:  buildOnce(fifthRelease),
 }
 
 // TestUpgradeOfARunningClusterLosesNoCall replaces the nodes of each release by
@@ -341,6 +318,80 @@ func TestMixedClusterKeepsTheFeaturesOfTheFourthRelease(t *testing.T) {
 			}
 		}
 		c.SameDigest(0, 1, 2)
+	}
+}
+
+// TestMixedClusterKeepsTheFeaturesOfTheFifthRelease uses features of cluster version 5 through an
+// old and a new node, under an old and a new leader. It fails if a new node adds a field of a later
+// version to one of these changes, applies a change differently, or seals request states differently.
+func TestMixedClusterKeepsTheFeaturesOfTheFifthRelease(t *testing.T) {
+	t.Parallel()
+	old := buildRelease(t, fifthRelease)
+	c := clustertest.New(t, "e2e", 3)
+	c.Nodes[0].Program, c.Nodes[1].Program = old, old
+	trustCorp(c)
+	c.StartAll()
+	c.AwaitClusterVersion(5)
+	_, url := fakes.StartServer(t, fakeserver.Modern)
+	c.MustAll("upstreams add fake "+url, "audit settings --calls")
+	fixture.AwaitListed(c, 1)
+	shop := new(storedServices)
+	api := httptest.NewServer(shop)
+	t.Cleanup(api.Close)
+	c.WriteFile("shop.json", clustertest.ReadRepoFile(t, "test/e2e/testdata/56bdf714/etc/shop.json"))
+	c.WriteFile("no-blocks.yaml", "blocks: []")
+	commands := []string{
+		"upstreams add NAME " + api.URL + "/api --openapi shop.json --except exportOrders --set tenant=north --slashes project=encoded",
+		"upstreams add own-NAME --transport client",
+		"upstreams add off-NAME " + url + " --disabled",
+		"auth grant approver group:corp#NAME",
+		"token create NAME --role approver",
+		"auth block corp#blocked-NAME",
+		"users offboard corp#NAME --force --yes",
+		"cluster version hold",
+		"registry unregister resource mcpraft://version-hold",
+	}
+	client := &goclient.Raw{UpstreamPath: goclient.UpstreamPath{Path: "/mcp"}, Token: c.Token, Era: goclient.ModernEra}
+	for _, leader := range []int{0, 2} {
+		c.Lead(leader)
+		for _, nodes := range [][2]*clustertest.Node{{c.Nodes[1], c.Nodes[2]}, {c.Nodes[2], c.Nodes[1]}} {
+			first, second := nodes[0], nodes[1]
+			name := fmt.Sprintf("l%d-at-%s", leader, first.ID)
+			for _, command := range commands {
+				c.Must(append(strings.Fields(strings.ReplaceAll(command, "NAME", name)), "--addr", first.Admin)...)
+			}
+			c.Must("auth", "apply", "no-blocks.yaml", "--addr", second.Admin)
+			c.Says(0, "users show corp#"+name+" --addr "+second.Admin, "offboarded")
+
+			clustertest.Eventually(t, second.ID+" lists the REST tools", func() bool {
+				return strings.Contains(client.Must(t, second.MCP, "tools/list", goclient.Object{}).String(), name+"__addOrder")
+			})
+			r := client.Must(t, second.MCP, "tools/call", client.ToolCall(name+"__addOrder", goclient.Object{"body": goclient.Object{"item": "tea"}}))
+			if calls := shop.takeCalls(); len(calls) != 1 || !strings.Contains(calls[0], `"tenant":"north"`) {
+				t.Errorf("%s: the REST call returned %v and sent %q, want the constant", name, r, calls)
+			}
+
+			ask := client.ToolCall("fake__ask", goclient.Object{"key": name})
+			if r = client.Must(t, first.MCP, "tools/call", ask); !strings.Contains(r.String(), "mcpraft-state-1.") {
+				t.Fatalf("%s: the call returned %v, want a sealed request state", name, r)
+			}
+			if r = client.Complete(t, second.MCP, ask, r.Result); !r.Result.Has("Ada") {
+				t.Errorf("%s: the retry on %s returned %v", name, second.ID, r)
+			}
+
+			client.Must(t, first.MCP, "tools/call", client.ToolCall("off-"+name+"__echo", goclient.Object{}))
+			clustertest.Eventually(t, second.ID+" lists the subcause of the call", func() bool {
+				type details struct{ Subcause string }
+				type call struct {
+					Tool    string `json:"resource_id"`
+					Details details
+				}
+				var calls struct{ Items []call }
+				c.RunJSON(&calls, "calls", "ls", "--addr", second.Admin)
+				return slices.Contains(calls.Items, call{"off-" + name + "/echo", details{"disabled"}})
+			})
+			c.SameDigest(0, 1, 2)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -16,8 +17,9 @@ import (
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 )
 
-// TestHeldUpgradeCanBeUndone holds the version on nodes of the latest release, upgrades them, offboards a user,
-// downgrades them, and then upgrades them and raises the version.
+// TestHeldUpgradeCanBeUndone holds the version on nodes of the fourth release, upgrades them, offboards a user,
+// downgrades them, and then upgrades them and raises the version. It needs a release whose cluster version
+// is below fsm.MaxVersion.
 func TestHeldUpgradeCanBeUndone(t *testing.T) {
 	t.Parallel()
 	old := buildRelease(t, fourthRelease)
@@ -86,7 +88,7 @@ func TestHeldUpgradeCanBeUndone(t *testing.T) {
 	c.Says(0, "backup verify --level drill")
 
 	install("", 0, 1, 2)
-	c.Says(0, "cluster version raise --yes", "raised the cluster version from 4 to 5")
+	c.Says(0, "cluster version raise --yes", fmt.Sprint("raised the cluster version from 4 to ", fsm.MaxVersion))
 	c.AwaitClusterVersion(fsm.MaxVersion)
 	wantRetained()
 	c.Says(0, "users show corp#alice", "offboarded")
