@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -10,6 +11,8 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/rootcmd"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -86,6 +89,20 @@ func sets(settings ...string) (flags []string) {
 func (n *keyedNode) ask(v any, args ...string) {
 	n.t.Helper()
 	runJSON(n.t, v, append([]string{"--addr", n.addr, "--token", cmp.Or(n.token, clitest.Token)}, args...)...)
+}
+
+// takeBackup takes a backup. It waits for the node's own work on the backups, which can start at any time.
+func (n *keyedNode) takeBackup() (taken adminapi.Backup) {
+	n.t.Helper()
+	n.until("no other backup operation runs", func() bool {
+		a, stdout, stderr := clitest.NewApp()
+		code := rootcmd.Execute(n.t.Context(), a, []string{"--addr", n.addr, "--token", cmp.Or(n.token, clitest.Token), "backup", "run", "-o", "json"})
+		if code != fault.Conflict.Exit() && (code != 0 || json.Unmarshal(stdout.Bytes(), &taken) != nil) {
+			n.t.Fatalf("backup run: exit %d\n%s%s", code, stdout, stderr)
+		}
+		return code == 0
+	})
+	return taken
 }
 
 func (n *keyedNode) makeToken() {

@@ -19,7 +19,7 @@ func TestRefusalsForALostKeySayWhatIsLeft(t *testing.T) {
 	flags = slices.Concat(flags, n.kit(), sets("encryption.mode=encrypt", "backup.encryption.cipher=aes_gcm"))
 	stop := startServer(t, n.file, flags...)
 	n.until("the ring is sealed for the kit", func() bool { ring, _ := n.heads(); return ring != "" })
-	n.ask(new(any), "backup", "run")
+	n.takeBackup()
 	n.ask(new(any), "pitr", "flush")
 	stop()
 	with := func(command string) []string {

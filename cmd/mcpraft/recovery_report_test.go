@@ -106,8 +106,7 @@ func TestEveryRecoveryNamesRevocationsAndIsAudited(t *testing.T) {
 	n.run("audit settings --calls", "credentials add crm --value-file "+n.path("secret"), "token create leaked", "token create agent",
 		"auth roles put old --on server/old", "auth roles put crm --on server/crm,server/hr", "auth grant old anyone", "auth grant crm anyone")
 	n.anchored()
-	var taken adminapi.Backup
-	n.ask(&taken, "backup", "run")
+	taken := n.takeBackup()
 	n.run("snapshot save "+n.path("snapshot"), "pitr label before")
 	stop()
 	if err := os.CopyFS(n.path("behind"), os.DirFS(n.path("data"))); err != nil {
@@ -249,7 +248,8 @@ func TestArchiveSaysWhatNeedsTheKitOrIsPlain(t *testing.T) {
 		})
 	}
 	n.flags = slices.Concat(common, lost)
-	backedUp("a plain backup is taken", func(adminapi.PITR) bool { return true })
+	// The automatic first backup can precede the key ring, and then needs no key.
+	backedUp("a plain backup is taken", func(adminapi.PITR) bool { n.takeBackup(); return true })
 	n.flags = slices.Concat(common, lost, encrypted)
 	backedUp("the status reports the plain backup", func(s adminapi.PITR) bool { return s.BackupPlain })
 

@@ -44,11 +44,17 @@ func startServer(t *testing.T, file string, flags ...string) (stop func() int) {
 	drained := make(chan struct{})
 	go func() {
 		defer close(drained)
-		_, _ = io.Copy(io.Discard, lines)
+		for log.Scan() {
+			seen.WriteString(log.Text() + "\n")
+		}
+		_, _ = io.Copy(&seen, lines) // after a line that is too long for the scanner
 	}()
 	return func() int {
 		cancel()
 		<-drained
+		if t.Failed() {
+			t.Logf("output of the node:\n%s", &seen)
+		}
 		return <-exit
 	}
 }
