@@ -40,6 +40,9 @@ func mustApply(t *testing.T, m *Machine, index uint64, proposals ...Proposal) {
 
 // Rows beyond the bounds go, oldest first, by number and by size; those that are left are a chain.
 func TestOldestRowsOfChangesGo(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it fills the log of changes twice")
+	}
 	m := changingMachine(t)
 	index := uint64(1)
 	change := func(n int, p Proposal) {

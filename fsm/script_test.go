@@ -53,10 +53,12 @@ func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/scripts", func(t *testing.T, path string) {
 		s := &script{t: t, fs: vfs.NewMem(), met: met}
 		s.m = openTest(t, s.fs)
+		defer func() {
+			if err := s.m.Close(); err != nil && !s.faulted {
+				t.Error(err)
+			}
+		}()
 		datadriven.RunTest(t, path, s.run)
-		if err := s.m.Close(); err != nil && !s.faulted {
-			t.Error(err)
-		}
 	})
 	for _, row := range kinds {
 		if row.make == nil {
@@ -64,7 +66,8 @@ func TestScripts(t *testing.T) {
 		}
 		for _, r := range row.make().rejections() {
 			name := fmt.Sprintf("%s %v", row.name, r.kind)
-			if !met[name] {
+			skipped := testing.Short() && (row.name == "PutSignIn" || row.name == "PutConnection") // see run
+			if !met[name] && !skipped {
 				t.Errorf("no script meets the rejection %s", name)
 			}
 			delete(met, name)
@@ -115,6 +118,9 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	}
 	if d.Cmd == "fill" && d.HasArg("tasks") {
 		return s.fillTasks(d)
+	}
+	if d.Cmd == "fill" && testing.Short() && (d.HasArg("signins") || d.HasArg("connections")) {
+		t.Skip("the rest of the script needs 200,000 records")
 	}
 	if d.Cmd == "fill" {
 		return s.fill(d)

@@ -13,6 +13,10 @@ import (
 // every operation on the disk that the first start does, with several choices of
 // what the disk had kept by then.
 func TestPowerFailureOfAStartLeavesAStateThatOpens(t *testing.T) {
+	crashes := 4
+	if testing.Short() {
+		crashes = 1
+	}
 	for operation := int64(1); ; operation++ {
 		disk := vfs.NewCrashableMem()
 		rng := rand.New(rand.NewPCG(uint64(operation), 0))
@@ -20,7 +24,7 @@ func TestPowerFailureOfAStartLeavesAStateThatOpens(t *testing.T) {
 		var operations atomic.Int64
 		fs := errorfs.Wrap(disk, errorfs.InjectorFunc(func(errorfs.Op) error {
 			if operations.Add(1) == operation {
-				for range 4 {
+				for range crashes {
 					crashed = append(crashed, disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: rng}))
 				}
 			}

@@ -220,7 +220,11 @@ func TestNodesWithoutDataDoNotBeginAnewWhatHasBackups(t *testing.T) {
 		for _, name := range three {
 			c.host(name).start(3, three...)
 		}
-		time.Sleep(5 * time.Minute)
+		wait := 5 * time.Minute
+		if testing.Short() {
+			wait = 30 * time.Second
+		}
+		time.Sleep(wait)
 		for _, h := range c.hosts {
 			s := h.node.Status()
 			if !s.ClusterID.IsZero() || !raised(s.Alarms, AlarmFormer) || !strings.Contains(h.node.Health().Ready.Error(), "up to noon; restore them") {

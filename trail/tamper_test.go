@@ -383,7 +383,11 @@ func TestEveryTamperingIsFoundInItsPlace(t *testing.T) {
 		}
 	}
 	done := make(map[string]int)
-	for n := range uint64(*tamperings) {
+	count := uint64(*tamperings)
+	if testing.Short() {
+		count /= 5
+	}
+	for n := range count {
 		if *seed != 0 {
 			n = *seed - 1
 		}

@@ -64,6 +64,8 @@ func examplePages(t *testing.T) []string {
 // real node. Each Markdown file and each top-level command is a group with a new node:
 //
 //	go test ./cmd/mcpraft -run 'TestExamples/(docs-guides-audit.md|token)$' -v
+//
+// With -short, it checks only the README and the root help page. make examples runs all groups.
 func TestExamples(t *testing.T) {
 	root := exampleCommandTree()
 	groups := map[string][]example{"mcpraft": helpExamples(t, root)}
@@ -78,6 +80,10 @@ func TestExamples(t *testing.T) {
 		text, err := os.ReadFile("../../" + page)
 		must(t, err)
 		groups[strings.ReplaceAll(page, "/", "-")] = markdownExamples(page, string(text)) // -run splits at slashes
+	}
+
+	if testing.Short() {
+		maps.DeleteFunc(groups, func(name string, _ []example) bool { return name != "README.md" && name != "mcpraft" })
 	}
 
 	var running errgroup.Group

@@ -52,12 +52,19 @@ func TestBackupsAreRestoredWithEveryCombinationOfKeys(t *testing.T) {
 	modes, addrs := []string{"", "encrypt"}, clitest.FreeAddrs(t, 2*3*len(ways))
 	var all sync.WaitGroup
 	defer all.Wait()
-	for _, way := range ways {
-		for _, from := range modes {
+	for i, way := range ways {
+		for j, from := range modes {
+			to := modes
+			if testing.Short() { // each way once, and each pair of modes at least once
+				if j != i%2 {
+					continue
+				}
+				to = []string{modes[i/2%2]}
+			}
 			own := addrs[:3]
 			addrs = addrs[3:]
 			all.Go(func() {
-				t.Run(way.name+" from "+cmp.Or(from, "plain"), func(t *testing.T) { way.try(newKeyedNode(t, own), from, modes) })
+				t.Run(way.name+" from "+cmp.Or(from, "plain"), func(t *testing.T) { way.try(newKeyedNode(t, own), from, to) })
 			})
 		}
 	}
@@ -99,7 +106,7 @@ func (n *keyedNode) backUp(flags []string) {
 		return s.Backup != ""
 	})
 	n.ask(new(any), "registry", "register", "tool", "planted-before", "--location", "here")
-	n.ask(new(any), "backup", "run")
+	n.takeBackup()
 	n.ask(new(any), "registry", "register", "tool", "planted-after", "--location", "here")
 	n.ask(new(any), "pitr", "flush")
 }

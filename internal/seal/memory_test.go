@@ -18,6 +18,9 @@ func (zeros) Read(p []byte) (int, error) {
 // Everything that is allocated on the way, not only what is held, stays far below
 // the size of the object.
 func TestMemoryIsConstant(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it seals 64 MiB under every policy")
+	}
 	const size, limit = 64 << 20, 40 << 20
 	for name, p := range policies(t) {
 		r, w := io.Pipe()

@@ -273,6 +273,9 @@ func (f *filled) damages(name string) (list []damage) {
 			list = append(list, damage{"in its place: " + other, f.objects[other]})
 		}
 	}
+	if testing.Short() {
+		return few(list)
+	}
 	return list
 }
 
@@ -309,7 +312,7 @@ func policies(t *testing.T) map[string]seal.Policy {
 		"plain":   {},
 		"aes_gcm": {Compression: seal.Zstd, Cipher: seal.AESGCM, Ring: ring(seal.AESGCM)},
 	}
-	if !fips140.Enforced() {
+	if !fips140.Enforced() && !testing.Short() {
 		all["chacha"] = seal.Policy{Cipher: seal.ChaCha20Poly1305, Ring: ring(seal.ChaCha20Poly1305)}
 	}
 	return all
@@ -338,7 +341,7 @@ func TestEveryDamageOfEveryObjectIsFoundAndNamed(t *testing.T) {
 			}
 			t.Logf("%s: damages tried by kind of object: %v", protection, seen)
 			for _, kind := range []string{"manifest", "state", "hold", "verify", "wal", "label"} {
-				if seen[kind] < 8 {
+				if seen[kind] == 0 || seen[kind] < 8 && !testing.Short() {
 					t.Errorf("%s: %d damages of a %s tried", protection, seen[kind], kind)
 				}
 			}

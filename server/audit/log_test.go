@@ -405,6 +405,9 @@ func TestTheLeaderMovesRowsOfChanges(t *testing.T) {
 }
 
 func TestTheLeaderReportsLostChangeEvents(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it fills the log of changes twice")
+	}
 	bubble.Run(t, func(t *testing.T) {
 		w := newWorld(t, &record.AuditSettings{}, "n1")
 		defer w.end()

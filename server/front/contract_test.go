@@ -253,7 +253,7 @@ func until(t *testing.T, what string, holds func() bool) {
 
 // many is how many messages go each way. The race detector finds nothing in the rest that it has not in these.
 func many() int {
-	if info, _ := debug.ReadBuildInfo(); info != nil && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+	if info, _ := debug.ReadBuildInfo(); testing.Short() || info != nil && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		return 2_000
 	}
 	return 100_000

@@ -510,6 +510,9 @@ func TestNeverMoreThanTheLimitAndNoneIsRefusedInVain(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			runs := uint64(max(*simRuns, 3))
+			if testing.Short() {
+				runs = 1
+			}
 			var worst, under float64
 			var wrong, offered, alone, admitted, messages int
 			var longest time.Duration

@@ -167,7 +167,11 @@ func wantWords(t *testing.T, text any, words ...string) {
 
 // Commands of all kinds begin on all nodes at once, in many orders.
 func TestNeverTwoAreAway(t *testing.T) {
-	for seed := range uint64(50) {
+	seeds := uint64(50)
+	if testing.Short() {
+		seeds = 10
+	}
+	for seed := range seeds {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, 3+2*int(seed%2))
 			c.random, c.lossy = rand.New(rand.NewPCG(seed, 1)), true

@@ -32,6 +32,9 @@ func TestWaitingCallContinuesWhileItsAddressRemains(t *testing.T) {
 				if change.before == asStdio || change.before == asREST { // a REST API asks for no input
 					continue
 				}
+				if testing.Short() && i%2 != pass { // each field at one of the URLs
+					continue
+				}
 				t.Run(name+"/"+change.field, func(t *testing.T) {
 					alias := fmt.Sprint(name, i)
 					c.put(alias, change.before)

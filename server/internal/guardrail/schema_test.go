@@ -82,8 +82,11 @@ func validator(text []byte) (func(value []byte) error, error) {
 
 func TestRelaxedSchemaAcceptsEveryValidResult(t *testing.T) {
 	g, s := schemaGenerator{rand.New(rand.NewPCG(1, 2))}, newSchemas(setOf(t, `{"detect":["email"],"action":"redact"}`), nil)
-	checked := 0
-	for range 4000 {
+	checked, rounds := 0, 4000
+	if testing.Short() {
+		rounds = 400
+	}
+	for range rounds {
 		definitions := fmt.Sprintf(`{"a":%s,"b/c":%s}`, g.schema(2, false), g.schema(1, false))
 		schema := mcp.WithField([]byte(g.schema(3, true)), []byte(definitions), "$defs")
 		original, err := validator(schema)
@@ -108,7 +111,7 @@ func TestRelaxedSchemaAcceptsEveryValidResult(t *testing.T) {
 			}
 		}
 	}
-	if checked < 10_000 {
+	if checked < rounds*5/2 {
 		t.Errorf("only %d values were valid", checked)
 	}
 }
