@@ -7,22 +7,32 @@
 GO      ?= go
 BIN     := bin/mcpraft
 LDFLAGS := -s -w
+# The linker discards debug information, so the compiler does not need to generate it.
+COMPILE := -trimpath -gcflags=all=-dwarf=false
 
 # The commit of the latest release.
 RELEASE := 56bdf714
 
-# make check runs two lanes of stages in parallel. Tests have deadlines, so they run one stage at a
-# time. Static checks have none, so they run at the lowest priority and use the remaining processor time.
-FOREGROUND := test policy sim-short openapi test-bench crash race e2e conformance console services chart jepsen-smoke
-BACKGROUND := format vet staticcheck apidiff actionlint
+# make check starts with the cheap stages, and stops if one fails. It then runs two lanes in parallel.
+# Tests have deadlines, so they run one stage at a time. Static checks have none, so they run at the
+# lowest priority and use the remaining processor time.
+FIRST      := format docs arch
+FOREGROUND := test examples policy sim-short crash race e2e conformance console
+BACKGROUND := vet staticcheck apidiff actionlint
+# make check-all runs these lanes instead. A stage NAME-full includes NAME, and test-full includes examples.
+ALL_FOREGROUND := test-full policy sim-short openapi test-bench crash race-full e2e-full conformance console services chart jepsen-smoke
+ALL_BACKGROUND := $(BACKGROUND) vet-macos
 # These stages read the tests and test data of directories that they do not run.
-WHOLE_TREE := test format vet staticcheck apidiff actionlint
+WHOLE_TREE := $(FIRST) test test-full $(ALL_BACKGROUND)
 
 # Directories whose tests have another stage, or run on demand.
 NOT_UNIT := /test/(administration|dist|e2e|openapi|policy|proof|s3)(/|$$)|/test/sim$$
 UNIT      = $(call packages,./...,$(NOT_UNIT))
-# Packages that start goroutines.
-RACE      = ./internal/... ./raftnode/... ./server/... ./snapshot/... ./test/model/... ./test/transcripts
+# The packages on the path of a tool call, and all packages that start goroutines.
+CALL_PATH  := ./server ./server/front/... ./server/router ./server/session ./server/door ./server/upstream/... ./test/transcripts
+CONCURRENT := ./internal/... ./raftnode/... ./server/... ./snapshot/... ./test/model/... ./test/transcripts
+# The packages that have tests with the build tag failpoint.
+FAILPOINTS := ./internal/failpoint ./snapshot ./snapshot/recovery ./server/archive ./raftnode
 
 .DEFAULT_GOAL := help
 include test/make/check.mk test/make/install.mk test/make/tasks.mk test/make/proofs.mk test/make/bench.mk
@@ -31,8 +41,8 @@ include test/make/check.mk test/make/install.mk test/make/tasks.mk test/make/pro
 
 .PHONY: build
 build: ## build mcpraft and its PKCS#11 helper into bin/
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/mcpraft
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN)-pkcs11 ./cmd/mcpraft-pkcs11
+	CGO_ENABLED=0 $(GO) build $(COMPILE) -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/mcpraft
+	CGO_ENABLED=0 $(GO) build $(COMPILE) -ldflags '$(LDFLAGS)' -o $(BIN)-pkcs11 ./cmd/mcpraft-pkcs11
 
 .PHONY: run
 run: build ## build, start a three-node cluster on loopback and print the next steps
@@ -40,16 +50,22 @@ run: build ## build, start a three-node cluster on loopback and print the next s
 
 .PHONY: quick
 quick: ## test the router, the dispatcher and the transcripts, or the packages in PKG
-	$(GO) test -run '^Test' $(or $(PKG),./server/router ./server/door ./test/transcripts)
+	$(GO) test -short -run '^Test' $(or $(PKG),./server/router ./server/door ./test/transcripts)
 
-# Two processors run three packages at once, because the slowest packages wait for their nodes.
 .PHONY: test
-test: $(CI_PROGRAMS) ## run unit and property tests, and clusters in virtual time; needs only Go
-	@$(GO) test -timeout 20m $(if $(filter 2,$(shell nproc 2>/dev/null)),-p 3) $(UNIT)
+test: $(CI_PROGRAMS) ## run the unit, property and cluster tests with short iteration counts; needs only Go
+	@$(UNIT_TEST) -short $(UNIT)
 
-.PHONY: check
-check: check-runner ## run every stage of CI that has not passed with the same inputs; ALL=1 runs all stages
-	@$(RUN_STAGES)
+.PHONY: stress
+stress: $(if $(findstring test/e2e,$(PKG)),test-binary) ## repeat each test for TIME=1s in the changed packages, or in PKG=./fsm or PKG=all; also RUN=REGEXP, RACE=1
+	@$(GO) build -o bin/check/stress ./test/internal/stress
+	@$(STRESS)
+
+.PHONY: check check-all
+check: check-runner ## run every stage of CI that has not passed with the same inputs; ALL=1 skips no stage
+	@$(call run_stages,check-install,$(FOREGROUND),$(BACKGROUND))
+check-all: check-runner ## like check, with long iteration counts, every release and the slow suites
+	@$(call run_stages,check-all-install,$(ALL_FOREGROUND),$(ALL_BACKGROUND)) -target $@ -precompile test-tools
 
 # The packages whose tests accept -rewrite. The names in test/e2e change only with a release.
 GOLDEN = $(filter-out ./test/e2e/% ./test/proof/% ./test/chart/,$(sort $(dir $(addprefix ./,$(shell git grep -lE --untracked 'flag.Bool."rewrite"|/datadriven"' -- '*_test.go')))))
@@ -66,66 +82,65 @@ help-all: ## list all targets: also the stages, other tasks, checks on demand an
 	@$(call describe,)
 
 ##@ Stages of make check
-# A stage runs whole directories, and installs its own prerequisites.
+# A stage installs its own prerequisites.
+
+.PHONY: format
+format: ## check that gofumpt would change nothing
+	@unformatted=$$($(GO) tool -modfile=test/tools/tools.mod gofumpt -l .) && \
+	  test -z "$$unformatted" || { echo "not gofumpt-formatted:"; echo "$$unformatted"; exit 1; }
+
+# Without a package argument, go test also prints the warnings of tests that pass.
+.PHONY: docs
+docs: ## check the links, indexes and references of the documentation, and warn about long pages
+	cd test/docs && $(GO) test
+
+.PHONY: arch
+arch: ## check the layers, the owners of dependencies and the purity of the state machine
+	$(GO) test -count=1 ./test/arch
+
+.PHONY: examples
+examples: ## run every command of the manual and the help pages against real nodes
+	$(GO) test -run '^TestExamples$$' ./cmd/mcpraft
 
 .PHONY: policy
 policy: ## check random calls and random administration against their models, for about a minute
 	$(GO) test -count=1 ./test/policy ./test/administration
 
-.PHONY: e2e
-e2e: softhsm2 test-binary ## run end-to-end tests that start and kill real processes on loopback; needs the Git history
-	$(PROCESS_TEST) -timeout 25m ./test/e2e
+.PHONY: sim-short
+sim-short: ## run the shorter simulation that CI uses
+	SIM_SEEDS=$(or $(SEEDS),200) $(GO) test -count=1 -timeout 20m ./test/sim
 
-.PHONY: conformance
-conformance: peers test-binary ## run the official MCP conformance suite, clients and servers through three nodes, with and without node failures; needs npm
-	$(PROCESS_TEST) -timeout 20m ./test/e2e/peers
-
-.PHONY: console
-console: browser test-binary ## check the console's types and third-party modules, and test its pages in Chromium while nodes fail; needs npm
-	node test/console/check.mjs
-	node --test test/console/lib.test.mjs
-	$(PROCESS_TEST) -timeout 15m ./test/e2e/browser
-
-.PHONY: services redis observe s3
-services: redis-server prometheus versitygw test-binary ## test the cache, the dashboard, alerts and recovery with a real Redis, Prometheus and S3 server
-	promtool test rules docs/samples/alerts_test.yaml docs/samples/alerts_days_test.yaml
-	cd test/observe/schema && $(GO) test -count=1 .
-	$(PROCESS_TEST) -timeout 25m ./test/s3 ./test/e2e/services
-redis observe s3: services
-
-.PHONY: chart
-chart: $(call on_linux,iproute2) ## render the Helm chart; as root, also run its pods in network namespaces
-	cd test/chart && $(GO) test -count=1 -timeout 20m ./...
+# The other tests of these packages set no failpoint, and run in the stage test.
+CRASH_TESTS = $(shell grep -l '^//go:build failpoint' $(FAILPOINTS:=/*_test.go) | xargs sed -nE 's/^func ((Test|Fuzz)[[:alnum:]_]*).*/\1/p' | paste -sd'|' -)
 
 .PHONY: crash
 crash: ## use failpoints to crash at every step of save, archive, prune, restore and install
-	$(GO) test -tags failpoint ./internal/failpoint ./snapshot/... ./server/archive ./raftnode
+	$(GO) test -tags failpoint -run '^($(CRASH_TESTS))$$' $(FAILPOINTS)
 
-# With several threads, two timers of one synctest bubble can run at once and crash the race detector
-# (https://go.dev/issue/78156). One thread finds races too, because the detector looks for missing
-# synchronization and not for simultaneous accesses.
 .PHONY: race
-race: $(CI_PROGRAMS) ## test the concurrent packages with the race detector; needs a C compiler
-	$(GO) test -race -cpu 1 -timeout 30m $(RACE)
+race: $(CI_PROGRAMS) ## test the path of a tool call with the race detector; needs a C compiler
+	$(RACE_TEST) -short $(CALL_PATH)
 
-.PHONY: jepsen-smoke
-jepsen-smoke: ## inject a few faults once each and verify that each took effect; root enables more faults
-	rm -rf bin/jepsen-smoke
-	$(JEPSEN) selftest --hold 3s --quiet 2s --out bin/jepsen-smoke $(if $(JEPSEN_ROOT),--archive $(JEPSEN_ROOT),--network proxies) \
-	  --faults kill-leader,isolate-leader-one-way,split,pause,upstream-garbage,transfer,disk-full,power-loss-all,clock-jump
+.PHONY: e2e
+e2e: softhsm2 test-binary rerun ## test real processes, the upgrade from the latest release and every release's stored data; needs the Git history
+	$(RERUN_TEST) -short -timeout 25m ./test/e2e
 
-.PHONY: format
-format: ## check that gofumpt and go fix would change nothing
-	@unformatted=$$($(GO) tool -modfile=test/tools/tools.mod gofumpt -l .); \
-	  test -z "$$unformatted" || { echo "not gofumpt-formatted:"; echo "$$unformatted"; exit 1; }
-	@fixes=$$($(GO) fix -diff ./...) && test -z "$$fixes" || { echo "$$fixes"; exit 1; }
+.PHONY: conformance
+conformance: peers test-binary rerun ## run the official MCP conformance suite, clients and servers through three nodes, with and without node failures; needs npm
+	$(RERUN_TEST) -timeout 20m ./test/e2e/peers
+
+.PHONY: console
+console: browser test-binary rerun ## check the console's types and third-party modules, and test its pages in Chromium while nodes fail; needs npm
+	node test/console/check.mjs
+	node --test test/console/lib.test.mjs
+	$(RERUN_TEST) -timeout 15m ./test/e2e/browser
 
 .PHONY: vet
-vet: ## run go vet, with and without failpoints, and on the macOS build
+vet: ## run go vet with and without failpoints, and check that go fix would change nothing
 	$(GO) vet ./...
-	$(GO) vet -tags failpoint ./internal/failpoint ./snapshot/... ./server/archive ./raftnode
+	$(GO) vet -tags failpoint $(FAILPOINTS)
 	cd test/bench && $(GO) vet .
-	GO=$(GO) test/macos/vet.sh
+	@fixes=$$($(GO) fix -diff ./...) && test -z "$$fixes" || { echo "$$fixes"; exit 1; }
 
 .PHONY: staticcheck
 staticcheck: ## run staticcheck on all packages
@@ -139,9 +154,11 @@ apidiff: ## check that the exported Go API is compatible with the latest release
 actionlint: ## check the GitHub workflows
 	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 
-.PHONY: sim-short
-sim-short: ## run the shorter simulation that CI uses
-	SIM_SEEDS=$(or $(SEEDS),200) $(GO) test -count=1 -timeout 20m ./test/sim
+##@ More stages of make check-all
+
+.PHONY: test-full
+test-full: $(CI_PROGRAMS) ## like test, with long iteration counts and exhaustive sweeps
+	@$(UNIT_TEST) $(UNIT)
 
 .PHONY: openapi
 openapi: test/openapi/node_modules/.package-lock.json ## convert public example descriptions and check their tools; needs npm
@@ -150,3 +167,32 @@ openapi: test/openapi/node_modules/.package-lock.json ## convert public example 
 .PHONY: test-bench
 test-bench: ## run the unit tests of the benchmark harness
 	cd test/bench && $(GO) test .
+
+.PHONY: race-full
+race-full: $(CI_PROGRAMS) ## like race, for all concurrent packages and with long iteration counts
+	$(RACE_TEST) $(CONCURRENT)
+
+.PHONY: e2e-full
+e2e-full: softhsm2 test-binary rerun ## like e2e, with the binaries of all releases
+	$(RERUN_TEST) -timeout 40m ./test/e2e
+
+.PHONY: services redis observe s3
+services: redis-server prometheus versitygw test-binary rerun ## test the cache, the dashboard, alerts and recovery with a real Redis, Prometheus and S3 server
+	promtool test rules docs/samples/alerts_test.yaml docs/samples/alerts_days_test.yaml
+	cd test/observe/schema && $(GO) test -count=1 .
+	$(RERUN_TEST) -timeout 25m ./test/s3 ./test/e2e/services
+redis observe s3: services
+
+.PHONY: chart
+chart: $(call on_linux,iproute2) ## render the Helm chart; as root, also run its pods in network namespaces
+	cd test/chart && $(GO) test -count=1 -timeout 20m ./...
+
+.PHONY: jepsen-smoke
+jepsen-smoke: ## inject a few faults once each and verify that each took effect; root enables more faults
+	rm -rf bin/jepsen-smoke
+	$(JEPSEN) selftest --hold 3s --quiet 2s --out bin/jepsen-smoke $(if $(JEPSEN_ROOT),--archive $(JEPSEN_ROOT),--network proxies) \
+	  --faults kill-leader,isolate-leader-one-way,split,pause,upstream-garbage,transfer,disk-full,power-loss-all,clock-jump
+
+.PHONY: vet-macos
+vet-macos: ## run go vet on the macOS build
+	GO=$(GO) test/macos/vet.sh

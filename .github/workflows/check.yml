@@ -1,12 +1,14 @@
-# Runs the stages of `make check` as parallel jobs, and a smoke test on macOS.
+# Runs the stages of `make check` or `make check-all` as parallel jobs, and a smoke test on macOS.
 name: check
 on:
   push: {branches: [main]}
   pull_request:
   workflow_call:
+    inputs:
+      level: {description: check or check-all, type: string, default: check}
 permissions: {contents: read}
 concurrency:
-  group: check-${{ github.ref }}
+  group: check-${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
@@ -19,7 +21,9 @@ jobs:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
       - id: list
-        run: echo "list=$(make -s check-stages | jq -Rc 'split(" ")')" >> "$GITHUB_OUTPUT"
+        run: echo "list=$(make -s "$LEVEL-stages" | jq -Rc 'split(" ")')" >> "$GITHUB_OUTPUT"
+        env:
+          LEVEL: ${{ inputs.level || 'check' }}
 
   stage:
     name: ${{ matrix.stage }}
@@ -45,7 +49,10 @@ jobs:
             ~/.cache/go-build
           key: go-${{ matrix.stage }}-${{ hashFiles('go.sum', 'test/tools/*.sum') }}
       - run: git config --system --add safe.directory "$PWD"
-      - run: make "$STAGE"
+      - run: |
+          make "$STAGE" 2>&1 | tee "$RUNNER_TEMP/stage.log"
+          sed -nE 's/^(FLAKY|WARNING): /::warning title=\1::/p' "$RUNNER_TEMP/stage.log"
+        shell: bash # sets pipefail
         env:
           STAGE: ${{ matrix.stage }}
 

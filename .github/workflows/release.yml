@@ -7,6 +7,7 @@ permissions: {contents: read}
 jobs:
   check:
     uses: ./.github/workflows/check.yml
+    with: {level: check-all}
 
   release:
     needs: check

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Vets the macOS build of the released commands, on any system. `make vet` runs this script.
+# Vets the macOS build of the released commands, on any system. `make vet-macos` runs this script.
 set -eu
 cd "$(dirname "$0")/../.."
 go=${GO:-go}

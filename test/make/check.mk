@@ -14,15 +14,39 @@ RUN_ALL := $(CI)$(filter-out 0,$(ALL))
 # All checks build as a release does, so that they share one set of compiled packages. Only the race
 # detector needs cgo. The vet target replaces the checks of go test. Less frequent garbage collection
 # saves a quarter of the compiler's time.
-CHECKS := check-runner check-build check-install test-binary test-tools fips golden quick policy-proof administration-proof $(FOREGROUND) $(BACKGROUND)
+CHECKS := $(sort check-runner check-build check-install check-all-install rerun test-binary test-tools fips golden quick stress \
+  policy-proof administration-proof $(FIRST) $(FOREGROUND) $(ALL_FOREGROUND) $(ALL_BACKGROUND))
 $(CHECKS): export CGO_ENABLED := 0
-$(CHECKS): export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -vet=off -ldflags=-w $(if $(RUN_ALL),-count=1)
+$(CHECKS): export GOFLAGS := $(shell $(GO) env GOFLAGS) $(COMPILE) -vet=off -ldflags=-w $(if $(RUN_ALL),-count=1)
 $(CHECKS): export GOGC := 400
-race: export CGO_ENABLED := 1
+
+# Two processors run three packages at once, because the slowest packages wait for their nodes.
+UNIT_TEST = $(GO) test -timeout 30m $(if $(filter 2,$(shell nproc 2>/dev/null)),-p 3)
+
+# The tag selects the compressor of a release, which Pebble replaces with a C library under cgo. By default,
+# the race detector sleeps for a second when a process exits.
+RACE_ENV = CGO_ENABLED=1 GOFLAGS="$$GOFLAGS -tags=pebblegozstd" GORACE="atexit_sleep_ms=0 $$GORACE"
+# With several threads, two timers of one synctest bubble can run at once and crash the race detector
+# (https://go.dev/issue/78156). One thread finds races too, because the detector looks for missing
+# synchronization and not for simultaneous accesses.
+RACE_TEST = $(RACE_ENV) $(GO) test -race -cpu 1 -timeout 30m
 
 # All suites that start processes test one binary, unless MCPRAFT_BINARY names another. The binary's
 # default address is unusable, so that a test's CLI cannot reach a developer's own node.
-PROCESS_TEST = MCPRAFT_BINARY='$(or $(MCPRAFT_BINARY),$(CURDIR)/bin/test/mcpraft)' $(GO) test -count=1
+BINARY_ENV   = MCPRAFT_BINARY='$(or $(MCPRAFT_BINARY),$(CURDIR)/bin/test/mcpraft)'
+PROCESS_TEST = $(BINARY_ENV) $(GO) test -count=1
+# RERUN_TEST runs a failed test once more. Use it only for real processes and browsers.
+RERUN_TEST   = $(BINARY_ENV) bin/check/rerun $(GO) test -count=1
+
+# By default, make stress tests the changes that are not pushed yet.
+SINCE ?= $(or $(shell git rev-parse -q --verify --short '@{upstream}' 2>/dev/null || git rev-parse -q --verify --short origin/HEAD),HEAD)
+STRESS = $(BINARY_ENV) $(if $(filter-out 0,$(RACE)),$(RACE_ENV) bin/check/stress -race,bin/check/stress) -go '$(GO)' \
+  $(if $(TIME),-time '$(TIME)') $(if $(COUNT),-count '$(COUNT)') $(if $(RUN),-run '$(value RUN)') \
+  $(if $(PKG),,-since '$(SINCE)') $(or $(filter-out all,$(PKG)),$(UNIT))
+
+.PHONY: rerun
+rerun:
+	@$(GO) build -o bin/check/rerun ./test/internal/rerun
 
 .PHONY: test-binary
 test-binary:
@@ -35,28 +59,32 @@ endif
 JEPSEN := $(GO) run ./jepsen/cmd/jepsen
 JEPSEN_ROOT := $(if $(filter 0,$(shell id -u)),--disk 268435456 --fuse --shift-clocks --failpoints)
 
-# The recipe of check refers to MAKE only through this variable, so that make -n does not run it.
-RUN_STAGES = exec bin/check/runner $(if $(RUN_ALL),-all) -make '$(MAKE)' -go '$(GO)' \
-  -prepare 'check-build check-install' -precompile test-tools \
-  -foreground '$(FOREGROUND)' -background '$(BACKGROUND)' -whole-tree '$(WHOLE_TREE)'
+# run_stages installs with the target $(1), and runs the lanes $(2) and $(3). Recipes refer to MAKE only
+# through this variable, so that make -n does not run them.
+run_stages = exec bin/check/runner $(if $(RUN_ALL),-all) -make '$(MAKE)' -go '$(GO)' -first '$(FIRST)' \
+  -prepare 'check-build $(1)' -foreground '$(2)' -background '$(3)' -whole-tree '$(WHOLE_TREE)'
 
-.PHONY: check-runner check-build check-install check-foreground check-background check-stages
+.PHONY: check-runner check-build check-install check-all-install check-foreground check-background check-stages check-all-stages
 check-runner:
 	@$(GO) build -o bin/check/runner ./test/internal/check
 check-build:
 	$(GO) build ./...
 	$(MAKE) test-binary
-# Install before the first stage starts, because programs are inputs of the stages.
+# Install before the lanes start, because programs are inputs of the stages.
 check-install:
-	$(MAKE) -k -j1 softhsm2 redis-server prometheus $(call on_linux,iproute2) $(CI_PROGRAMS) browser peers test/openapi/node_modules/.package-lock.json
+	$(MAKE) -k -j1 softhsm2 $(CI_PROGRAMS) browser peers
+check-all-install:
+	$(MAKE) -k -j1 check-install redis-server prometheus $(call on_linux,iproute2) test/openapi/node_modules/.package-lock.json
 check-foreground:
-	$(MAKE) -j1 $(FOREGROUND)
+	$(MAKE) -j1 $(FIRST) $(FOREGROUND)
 check-background:
-	nice -n 19 $(MAKE) -j1 test-tools $(BACKGROUND)
+	nice -n 19 $(MAKE) -j1 $(BACKGROUND)
 check-stages:
-	@echo $(FOREGROUND) $(BACKGROUND)
+	@echo $(FIRST) $(FOREGROUND) $(BACKGROUND)
+check-all-stages:
+	@echo $(FIRST) $(ALL_FOREGROUND) $(ALL_BACKGROUND)
 
-# Compile what the last tests of make check need, before they need it.
+# Compile what the last tests of make check-all need, before they need it.
 .PHONY: test-tools
 test-tools: versitygw
 	cd test/chart && $(GO) list -export -deps -test . >/dev/null

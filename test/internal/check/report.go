@@ -34,6 +34,12 @@ type result struct {
 	inputs   inputs // at the start of the stage; empty if they are unknown
 }
 
+func (res result) succeeded() bool { return res.status == passed || res.status == skipped }
+
+func allSucceeded(results []result) bool {
+	return !slices.ContainsFunc(results, func(res result) bool { return !res.succeeded() })
+}
+
 // String returns the result's row in the report.
 func (res result) String() string {
 	duration := res.duration.Round(time.Second).String()
@@ -58,11 +64,15 @@ func row(stage, result, duration string) string {
 func (r *runner) report(results []result, prepared, total time.Duration) error {
 	var remaining []string
 	for _, res := range results {
-		if res.status != passed && res.status != skipped {
+		if !res.succeeded() && res.status != notRun {
 			remaining = append(remaining, res.stage)
 		}
 		if res.status == failed {
 			r.printf("\n=== %s failed: %v\n%s", res.stage, res.err, r.excerpt(res.stage))
+		} else if res.status == passed && r.getenv("CI") != "" { // the log is lost when the job ends
+			if log := r.excerpt(res.stage); strings.Contains(log, "\nFLAKY: ") {
+				r.printf("\n=== %s has a flaky test\n%s", res.stage, log)
+			}
 		}
 	}
 	r.printf("\n%s\n", row("STAGE", "RESULT", "DURATION"))
@@ -71,10 +81,28 @@ func (r *runner) report(results []result, prepared, total time.Duration) error {
 		r.printf("%s\n", res)
 	}
 	r.printf("%s\n", row("total", "", total.Round(time.Second).String()))
+	for _, res := range results {
+		if res.succeeded() { // a skipped stage still has the log of its last run
+			r.printNotices(res.stage)
+		}
+	}
 	if remaining != nil {
-		return fmt.Errorf("these stages did not pass: %s; read their logs in %s, and run make check again", strings.Join(remaining, ", "), stateDir)
+		return fmt.Errorf("these stages did not pass: %s; read their logs in %s, and run make %s again", strings.Join(remaining, ", "), stateDir, r.target)
+	}
+	if !allSucceeded(results) {
+		return fmt.Errorf("some stages did not run; run make %s again", r.target)
 	}
 	return nil
+}
+
+// printNotices prints the flaky tests and the warnings in a stage's log.
+func (r *runner) printNotices(stage string) {
+	log, _ := os.ReadFile(filepath.Join(r.root, logOf(stage))) // a deleted log has no notices
+	for line := range strings.Lines(string(log)) {
+		if strings.HasPrefix(line, "FLAKY: ") || strings.HasPrefix(line, "WARNING: ") {
+			r.printf("%s (%s)\n", strings.TrimSpace(line), logOf(stage))
+		}
+	}
 }
 
 // excerpt returns a stage's log without the packages that passed. It omits the middle of a long log,

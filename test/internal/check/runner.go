@@ -32,9 +32,10 @@ type runner struct {
 	root         string
 	env          []string
 	make, goTool string
+	target       string
 	all          bool
 
-	prepare, precompile, foreground, background, wholeTree []string
+	first, prepare, precompile, foreground, background, wholeTree []string
 
 	staleCache atomic.Bool // the cache of go test could not be cleared
 
@@ -60,25 +61,26 @@ func (r *runner) run(ctx context.Context) error {
 		return fmt.Errorf("cannot record the start of the run: %w; check the permissions of %s", err, stateDir)
 	}
 
-	r.printf("Building and installing prerequisites. The logs are in %s.\n", stateDir)
-	var wg sync.WaitGroup
-	for _, target := range r.prepare {
-		wg.Go(func() { r.runOptional(ctx, target, false) })
+	r.printf("The logs are in %s.\n", stateDir)
+	initial, initialErr := r.inputsOf(ctx, everyStage)
+	results := r.runLane(ctx, r.first, false)
+	prepareStart := time.Now()
+	if allSucceeded(results) {
+		r.runPreparation(ctx)
 	}
-	wg.Wait()
-	prepared := time.Since(start)
+	prepared := time.Since(prepareStart)
 
 	tree, treeErr := r.inputsOf(ctx, everyStage)
-	var foreground, background []result
-	wg.Go(func() { foreground = r.runLane(ctx, r.foreground, false) })
-	wg.Go(func() {
-		for _, target := range r.precompile {
-			r.runOptional(ctx, target, true)
+	if allSucceeded(results) && (initialErr != nil || tree.differs(initial)) { // an edit, or a newly installed program
+		results = r.runLane(ctx, r.first, false)
+	}
+	if allSucceeded(results) {
+		results = append(results, r.runLanes(ctx)...)
+	} else {
+		for _, stage := range slices.Concat(r.foreground, r.background) {
+			results = append(results, result{stage: stage, status: notRun})
 		}
-		background = r.runLane(ctx, r.background, true)
-	})
-	wg.Wait()
-	results := slices.Concat(foreground, background)
+	}
 	ctx = context.WithoutCancel(ctx) // an interrupted run can also have changed inputs
 	now, err := r.inputsOf(ctx, everyStage)
 	if err = cmp.Or(treeErr, err); err != nil {
@@ -94,6 +96,30 @@ func (r *runner) run(ctx context.Context) error {
 	return r.report(results, prepared, time.Since(start))
 }
 
+func (r *runner) runPreparation(ctx context.Context) {
+	r.printf("Building and installing prerequisites.\n")
+	var wg sync.WaitGroup
+	for _, target := range r.prepare {
+		wg.Go(func() { r.runOptional(ctx, target, false) })
+	}
+	wg.Wait()
+}
+
+// runLanes runs the foreground and background stages in parallel.
+func (r *runner) runLanes(ctx context.Context) []result {
+	var background []result
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for _, target := range r.precompile {
+			r.runOptional(ctx, target, true)
+		}
+		background = r.runLane(ctx, r.background, true)
+	})
+	foreground := r.runLane(ctx, r.foreground, false)
+	wg.Wait()
+	return append(foreground, background...)
+}
+
 // clearTestCache is called after an edit. The go command reads a test's inputs after the test, so it may have
 // cached a pass for the edited files.
 func (r *runner) clearTestCache(ctx context.Context) {
@@ -106,7 +132,7 @@ func (r *runner) clearTestCache(ctx context.Context) {
 // markOutdated withdraws each success that does not apply to the current inputs.
 func (r *runner) markOutdated(ctx context.Context, results []result) {
 	for i, res := range results {
-		if res.status == passed || res.status == skipped {
+		if res.succeeded() {
 			if now, err := r.inputsOf(ctx, res.stage); err != nil || res.inputs.content == "" {
 				results[i].status = unverified
 			} else if now.content != res.inputs.content {

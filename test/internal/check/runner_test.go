@@ -36,6 +36,10 @@ appends:
 blocks:
 	@sh -c 'trap "" INT; exec 3>bin/pipe; echo started >&3; exec tail -f /dev/null' & wait
 needs-bad: bad
+notices:
+	@printf 'first failure\nFLAKY: TestA\nWARNING: long page\n'
+breaks:
+	@touch bin/broken; echo >>a/a.go
 `
 
 func must(t *testing.T, err error) {
@@ -116,6 +120,29 @@ func TestAFailureStopsNoOtherStage(t *testing.T) {
 	r.env = append(r.env, "CI=true")
 	if out := expect(t.Context(), t, r, map[string]status{"needs-bad": failed}); !strings.Contains(out, "\n1150\n") {
 		t.Errorf("under CI, want the whole log:\n%s", out)
+	}
+}
+
+func TestAFailedFirstStageStopsTheRun(t *testing.T) {
+	t.Parallel()
+	r := newRunner(t, "fine")
+	r.first, r.prepare, r.background = []string{"bad", "suite"}, []string{"breaks"}, []string{"tree"}
+	expect(t.Context(), t, r, map[string]status{"bad": failed, "suite": passed, "fine": notRun, "tree": notRun})
+
+	r.first = []string{"suite"} // it passes, and the preparation then changes its inputs
+	expect(t.Context(), t, r, map[string]status{"suite": failed, "fine": notRun})
+}
+
+func TestTheSummaryNamesFlakyTestsAndWarnings(t *testing.T) {
+	t.Parallel()
+	r := newRunner(t, "notices")
+	r.env = append(r.env, "CI=true")
+	for _, want := range []status{passed, skipped} {
+		out := expect(t.Context(), t, r, map[string]status{"notices": want})
+		if !strings.HasSuffix(out, "s\nFLAKY: TestA (bin/check/notices.log)\nWARNING: long page (bin/check/notices.log)\n") ||
+			want == passed && !strings.Contains(out, "first failure") {
+			t.Errorf("want the first failure before the table, and the notices after it:\n%s", out)
+		}
 	}
 }
 

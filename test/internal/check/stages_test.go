@@ -6,39 +6,78 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// onDemand lists the directories whose tests are too slow or need too much for make check.
+// onDemand lists the directories whose tests are too slow or need too much for make check-all.
 var onDemand = []string{"test/dist", "test/proof"}
 
-// TestStagesSelectEveryTestByDirectory checks the recipes of this repository's stages.
-func TestStagesSelectEveryTestByDirectory(t *testing.T) {
+// TestStagesSelectEveryTest checks the recipes of this repository's stages.
+func TestStagesSelectEveryTest(t *testing.T) {
 	t.Parallel()
 	needPrograms(t)
 	// MAKEFLAGS can override the lists of stages.
 	env := slices.DeleteFunc(os.Environ(), func(entry string) bool { return strings.HasPrefix(entry, "MAKEFLAGS=") })
 	r := &runner{root: "../../..", env: env, make: "make"}
-	stages, err := r.output(t.Context(), r.make, "--no-print-directory", "check-stages")
-	must(t, err)
-
-	byName := regexp.MustCompile(`[\s'"=]--?(test\.)?(run|skip|short)\b`)
-	var patterns []string
-	for stage := range strings.FieldsSeq(stages) {
+	stagesOf := func(level string) []string {
+		out, err := r.output(t.Context(), r.make, "--no-print-directory", level+"-stages")
+		must(t, err)
+		return strings.Fields(out)
+	}
+	recipeOf := func(stage string) recipe {
 		rec, err := r.recipeOf(t.Context(), stage)
 		must(t, err)
-		if flag := byName.FindString(string(rec)); flag != "" {
-			t.Errorf("stage %s selects tests with %s: move the tests to their own directory", stage, flag[1:])
-		}
-		patterns = append(patterns, rec.patterns()...)
+		return rec
 	}
 
-	// The walk also makes go test repeat this test after a change to a makefile.
-	dirs := map[string]bool{}
-	must(t, fs.WalkDir(os.DirFS(r.root), ".", func(name string, entry fs.DirEntry, err error) error {
+	all := stagesOf("check-all")
+	for _, stage := range stagesOf("check") {
+		if !slices.Contains(all, stage) && !slices.Contains(all, stage+"-full") && stage != "examples" { // test-full includes it
+			t.Errorf("make check-all lacks the stage %s: add it to a lane in the Makefile", stage)
+		}
+	}
+	partial := regexp.MustCompile(`[\s'"=]--?(test\.)?(run|skip|short)\b`)
+	var complete []string
+	for _, stage := range slices.DeleteFunc(all, func(stage string) bool { return stage == "crash" }) {
+		rec := recipeOf(stage)
+		if flag := partial.FindString(string(rec)); flag != "" {
+			t.Errorf("stage %s selects tests with %s: move the tests to their own directory", stage, flag[1:])
+		}
+		complete = append(complete, rec.patterns()...)
+	}
+
+	unit, crash := recipeOf("test").patterns(), recipeOf("crash")
+	for dir, files := range testFiles(t, r.root) {
+		isOnDemand := slices.ContainsFunc(onDemand, func(parent string) bool { return within(dir, parent) })
+		switch inStage := includes(complete, dir); {
+		case !inStage && !isOnDemand:
+			t.Errorf("no stage runs the tests in %s: add the directory to a stage in the Makefile, or move it to test/proof", dir)
+		case inStage && isOnDemand:
+			t.Errorf("a stage runs %s, which is on demand: remove the directory from the stage in the Makefile", dir)
+		case !within(dir, "test") && !includes(unit, dir):
+			t.Errorf("make test omits the product package %s: correct NOT_UNIT in the Makefile", dir)
+		}
+		for _, name := range failpointTests(t, files) {
+			if !includes(crash.patterns(), dir) || !regexp.MustCompile(`[(|]`+name+`[|)]`).MatchString(string(crash)) {
+				t.Errorf("the stage crash omits %s in %s: correct FAILPOINTS or CRASH_TESTS in the Makefile", name, dir)
+			}
+		}
+	}
+}
+
+func includes(patterns []string, dir string) bool {
+	return slices.ContainsFunc(patterns, func(p string) bool { return matches(p, dir) })
+}
+
+// testFiles returns the paths of the test files in each directory below root. The walk also makes go test
+// repeat the test after a change to a makefile.
+func testFiles(t *testing.T, root string) map[string][]string {
+	files := make(map[string][]string)
+	must(t, fs.WalkDir(os.DirFS(root), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -47,18 +86,28 @@ func TestStagesSelectEveryTestByDirectory(t *testing.T) {
 			return fs.SkipDir
 		}
 		if strings.HasSuffix(name, "_test.go") {
-			dirs[path.Dir(name)] = true
+			files[path.Dir(name)] = append(files[path.Dir(name)], filepath.Join(root, name))
 		}
 		return nil
 	}))
-	for dir := range dirs {
-		inStage := slices.ContainsFunc(patterns, func(p string) bool { return matches(p, dir) })
-		isOnDemand := slices.ContainsFunc(onDemand, func(parent string) bool { return within(dir, parent) })
-		if !inStage && !isOnDemand {
-			t.Errorf("no stage runs the tests in %s: add the directory to a stage in the Makefile, or move it to test/proof", dir)
-		}
-		if inStage && isOnDemand {
-			t.Errorf("a stage runs %s, which is on demand: remove the directory from the stage in the Makefile", dir)
+	return files
+}
+
+var (
+	failpointTag = regexp.MustCompile(`^//go:build.*[ (]failpoint`)
+	testFunction = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Example)\w*)`)
+)
+
+// failpointTests returns the tests in files that need the build tag failpoint.
+func failpointTests(t *testing.T, files []string) (names []string) {
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		must(t, err)
+		if failpointTag.Match(text) {
+			for _, m := range testFunction.FindAllSubmatch(text, -1) {
+				names = append(names, string(m[1]))
+			}
 		}
 	}
+	return names
 }
