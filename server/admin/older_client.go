@@ -140,6 +140,9 @@ func (a *API) preserveUnknownFields(ctx context.Context, c *call, r request) err
 			return err
 		}
 	}
+	if put, ok := r.(*adminapi.PutUpstreamRequest); ok && c.rejectsExtendedOperations() {
+		return restoreOperations(view, put)
+	}
 	return nil
 }
 

@@ -1,0 +1,112 @@
+package admin
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/test/model/solo"
+)
+
+// The operations lack their closing braces, so that a case can add fields.
+const (
+	meOperation   = `{"name":"me","request":"GET /users/me"`
+	teamOperation = `{"name":"team","request":"GET /teams/{id}","arguments":{"id":{"in":"path"}}`
+	userOperation = `{"name":"user","request":"GET /users/{id}","arguments":{"id":{"in":"path"}}`
+
+	reducedOperations  = meOperation + `},` + teamOperation + `},` + userOperation + `}`
+	extendedOperations = meOperation + `,"response_headers":["X-Plan"]},` + teamOperation + `,"other_routes":[]},` + userOperation + `,"other_routes":["/users/me"]}`
+)
+
+var version4CLI = []string{"User-Agent", ownAgent, adminapi.HeaderClientVersion, "4"}
+
+func newRESTFixture(t *testing.T) *fixture {
+	replica := solo.New(t)
+	replica.Must(t, record.Principal{Issuer: record.NodeIssuer, Subject: solo.Node}, &fsm.SetClusterVersion{Version: fsm.MaxVersion})
+	return newFixture(t, replica)
+}
+
+func (f *fixture) putREST(t *testing.T, fields, operations string, header ...string) *httptest.ResponseRecorder {
+	t.Helper()
+	return f.do(t, http.MethodPut, "/v1/upstreams/a", `{"transport":"rest","url":"https://a.example",`+fields+`,"operations":[`+operations+`]}`, header...)
+}
+
+func (f *fixture) getREST(t *testing.T, header ...string) (operations, digest string) {
+	t.Helper()
+	var u struct {
+		Operations json.RawMessage
+		Digest     string `json:"operations_digest"`
+	}
+	body := f.do(t, http.MethodGet, "/v1/upstreams/a", "", header...).Body
+	if err := json.Unmarshal(body.Bytes(), &u); err != nil || u.Operations == nil {
+		t.Fatalf("GET returned %s (%v)", body, err)
+	}
+	return strings.Trim(string(u.Operations), "[]"), u.Digest
+}
+
+func TestVersion4CLIReadsEveryRestriction(t *testing.T) {
+	const file = `{"name":"file","request":"GET /files/{p}","other_routes":[],"arguments":{"p":{"in":"path",`
+	for name, c := range map[string]struct{ source, operations string }{
+		"route without a tool": {`{}`, userOperation + `,"other_routes":["/users/me"]}`},
+		"constant":             {`{}`, teamOperation + `,"other_routes":[],"fixed":{"tenant":"north"}}`},
+		"no slashes":           {`{}`, file + `"encoded_slashes":false}}}`},
+		"literal slashes":      {`{}`, file + `"slashes":true}}}`},
+		"resource name":        {`{}`, file + `"schema":{"pattern":"shelves/[^/]+"}}}}`},
+		"recorded constant":    {`{"set":{"path:id":"7"},"fixed_fields":true}`, extendedOperations},
+		"recorded slashes":     {`{"slashes":{"p":"none"}}`, extendedOperations},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newRESTFixture(t)
+			f.putREST(t, `"openapi":`+c.source, c.operations)
+			want, _ := f.getREST(t)
+			if got, _ := f.getREST(t, version4CLI...); got != want {
+				t.Errorf("the CLI reads %s, want %s", got, want)
+			}
+		})
+	}
+}
+
+func TestVersion4CLIPreservesOperationFieldsThatItDoesNotRead(t *testing.T) {
+	f := newRESTFixture(t)
+	etag := f.putREST(t, `"openapi":{}`, extendedOperations).Header().Get("ETag")
+	read, digest := f.getREST(t, version4CLI...)
+	if read != reducedOperations {
+		t.Errorf("the CLI reads %s", read)
+	}
+	put := f.putREST(t, `"openapi":{},"disabled":true,"operations_digest":"`+digest+`"`, read, append(version4CLI, "If-Match", etag)...)
+	if got, _ := f.getREST(t, adminapi.HeaderClientVersion, "4"); put.Code != http.StatusOK || got != extendedOperations {
+		t.Errorf("PUT returned %s, and a script reads %s", put.Body, got)
+	}
+}
+
+func TestConversionByVersion4CLILosesNoProtection(t *testing.T) {
+	const added = `,{"name":"zones","request":"GET /zones"}`
+	for name, c := range map[string]struct{ operations, problem string }{
+		"added tool":       {reducedOperations + added, ""},
+		"removed route":    {userOperation + `}`, "could select the removed tool me"},
+		"renamed tool":     {`{"name":"self","request":"GET /users/me"}`, "me would get another name"},
+		"moved name":       {`{"name":"me","request":"DELETE /users/me"}`, "me would move"},
+		"retired name":     {`{"name":"old","request":"GET /new"}`, "old would move"},
+		"excluded request": {`{"name":"keys2","request":"GET /keys"}`, "excludes GET /keys"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newRESTFixture(t)
+			etag := f.putREST(t, `"openapi":{"excluded":["GET /keys"],"retired":{"old":"GET /old"}}`, extendedOperations).Header().Get("ETag")
+			want := extendedOperations
+			if c.problem == "" {
+				want = strings.Replace(want, `,"other_routes":[]`, "", 1) + added
+			}
+			for range 2 { // a retry has the same result
+				put := f.putREST(t, `"openapi":{}`, c.operations, append(version4CLI, "If-Match", etag, adminapi.HeaderIdempotency, "one-conversion-key")...)
+				if got, _ := f.getREST(t); got != want || (put.Code == http.StatusOK) != (c.problem == "") || !strings.Contains(put.Body.String(), c.problem) {
+					t.Errorf("PUT returned %s, and the operations are %s", put.Body, got)
+				}
+			}
+		})
+	}
+}
