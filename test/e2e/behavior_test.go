@@ -1,0 +1,106 @@
+package e2e
+
+import (
+	"fmt"
+	"maps"
+	"path"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/mcpraft/mcpraft/test/internal/procs"
+)
+
+// TestBehaviorMatchesEarlierReleases runs testdata/behavior/script.txt with a release, with the current
+// binary, and with the release's CLI at a current node. That file explains how to add a step and how to
+// allow a difference.
+func TestBehaviorMatchesEarlierReleases(t *testing.T) {
+	t.Parallel()
+	steps := readBehaviorScript(t)
+	current := runBehaviorScript(t, steps, procs.Binary, procs.Binary)
+	for _, s := range steps {
+		if got := current[s.name]; got["code"] != s.code {
+			t.Errorf("step %s must return the code %d, but returned %s", s.name, s.code, encodeBehavior(got))
+		}
+	}
+	for _, commit := range []string{latestRelease, fourthRelease} {
+		t.Run(commit, func(t *testing.T) {
+			old := buildRelease(t, commit)
+			released := runBehaviorScript(t, steps, old, old)
+			oldCLI := runBehaviorScript(t, steps, procs.Binary, old)
+			found := differences{}
+			for _, s := range steps {
+				found.compare("new-cli "+s.name+" ", released[s.name], current[s.name])
+				found.compare("old-cli "+s.name+" ", released[s.name], oldCLI[s.name])
+			}
+			found.check(t, "allowed/"+commit+".txt")
+		})
+	}
+}
+
+// differences describes the values that have changed, by "RUN STEP PATH".
+type differences map[string]string
+
+// compare adds the parts of a JSON value that were removed or changed. It ignores new fields.
+func (d differences) compare(at string, before, after any) {
+	switch before := before.(type) {
+	case map[string]any:
+		if after, ok := after.(map[string]any); ok {
+			for name, value := range before {
+				if next, ok := after[name]; ok {
+					d.compare(at+"/"+name, value, next)
+				} else {
+					d[at+"/"+name] = fmt.Sprintf("was %s, and is missing", encodeBehavior(value))
+				}
+			}
+			return
+		}
+	case []any:
+		if after, ok := after.([]any); ok && len(after) == len(before) {
+			for i := range before {
+				d.compare(fmt.Sprint(at, "/", i), before[i], after[i])
+			}
+			return
+		}
+	}
+	if !reflect.DeepEqual(before, after) {
+		d[at] = fmt.Sprintf("was %s, and is %s", encodeBehavior(before), encodeBehavior(after))
+	}
+}
+
+// check fails the test unless a file lists exactly the differences in d, each below a reason.
+func (d differences) check(t *testing.T, file string) {
+	t.Helper()
+	hasReason := false
+	for _, line := range behaviorLines(t, file) {
+		if !strings.HasPrefix(line, " ") {
+			hasReason = line != ""
+			continue
+		}
+		fields := strings.Fields(line)
+		if len(fields) != 3 || !hasReason {
+			t.Fatalf("%s: invalid line %q: must be RUNS STEP PATH, below a reason", file, line)
+		}
+		for run := range strings.SplitSeq(fields[0], ",") {
+			key := run + " " + fields[1] + " " + fields[2]
+			if d[key] == "" {
+				t.Errorf("%s no longer differs; remove it from %s", key, path.Join(behaviorDir, file))
+			}
+			delete(d, key)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(d)) {
+		t.Errorf("%s %s", key, d[key])
+	}
+}
+
+func TestBehaviorComparisonAcceptsOnlyNewFields(t *testing.T) {
+	found := differences{}
+	found.compare("",
+		decodeBehavior(`{"same":[{"a":1}], "changed":[{"a":1}], "type":1, "removed":null, "longer":[1]}`),
+		decodeBehavior(`{"same":[{"a":1,"b":2}], "changed":[{"a":2}], "type":"1", "longer":[1,2], "added":1}`))
+	if want := []string{"/changed/0/a", "/longer", "/removed", "/type"}; !slices.Equal(slices.Sorted(maps.Keys(found)), want) {
+		t.Errorf("found %v, want %v", found, want)
+	}
+}

@@ -1,0 +1,3 @@
+kind: limit
+name: typo
+spec: {limt: 500, window: 1h}
