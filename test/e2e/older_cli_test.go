@@ -2,6 +2,8 @@ package e2e
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -143,4 +145,38 @@ func checkOlderCLI(t *testing.T, commit, program string) {
 			t.Errorf("the replaced token is %+v (%v)", after, err)
 		}
 	}
+}
+
+func TestFourthReleaseCLIUpdatesOnlyUnrestrictedRESTUpstreams(t *testing.T) {
+	t.Parallel()
+	program := buildRelease(t, fourthRelease)
+	api := httptest.NewServer(http.HandlerFunc(echoRESTRequest))
+	t.Cleanup(api.Close)
+	c := clustertest.Start(t, 1)
+	c.AwaitClusterVersion(fsm.MaxVersion)
+	old := func(code int, line string, words ...string) {
+		t.Helper()
+		cmd := exec.CommandContext(t.Context(), program, append(strings.Fields(line), "--addr", c.Nodes[0].Admin, "--token", c.Token)...)
+		cmd.Dir, cmd.Env = c.Dir, clustertest.Environment(c.Dir)
+		if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != code || !clustertest.ContainsAll(string(out), words...) {
+			t.Fatalf("%s: %v, want exit code %d and %q\n%s", line, err, code, words, out)
+		}
+	}
+	description := clustertest.ReadRepoFile(t, behaviorDir+"/files/shop.yaml")
+	c.WriteFile("shop.yaml", description)
+	c.Says(0, "upstreams add shop "+api.URL+" --openapi shop.yaml")
+
+	c.WriteFile("shop.yaml", description+"  /stock: {get: {operationId: getStock}}\n")
+	old(0, "upstreams set shop --openapi shop.yaml --wait 1m", "getStock")
+	old(0, "upstreams set shop --request-timeout 5m --wait 1m")
+	c.Says(0, "tools call shop__getStock", "GET /stock")
+	c.Says(0, "export", "other_routes")
+
+	// Without its tool, only other_routes protects /orders/export.
+	const restrict = "upstreams set shop --openapi shop.yaml --except exportOrders --wait 1m"
+	old(2, restrict, "removed tool exportOrders", "upgrade the CLI")
+	c.Says(0, restrict)
+	old(2, restrict, "other_routes", "upgrade the CLI")
+	old(0, "upstreams set shop --request-timeout 6m --wait 1m")
+	c.Says(1, "tools call shop__getOrder id=export", "another operation")
 }
