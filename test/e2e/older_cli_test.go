@@ -115,7 +115,7 @@ func checkOlderCLI(t *testing.T, commit, program string) {
 			t.Errorf("%q: %v\n%s", args, err, out)
 		}
 	}
-	version := map[string]int{firstRelease: 1, secondRelease: 2, thirdRelease: 3, fourthRelease: 4}[commit]
+	version := map[string]int{firstRelease: 1, secondRelease: 2, thirdRelease: 3, fourthRelease: 4, fifthRelease: 5}[commit]
 	for _, u := range olderUpdates {
 		if u.since > version || u.until != 0 && u.until < version {
 			continue
