@@ -141,7 +141,7 @@ func upgradeUnderLoad(t *testing.T, old string) {
 		report := run.Report()
 		t.Logf("%s: %+v", kind, report)
 		if sum := report.Sum(); !report.Clean() || sum.Failed > 0 || report.Sessions > 4 {
-			t.Errorf("%s: of %d calls %d were lost, %d done twice, %d failed (%v); %d sessions for 4 clients", kind, sum.Calls, sum.Lost, sum.Twice, sum.Failed, report.Reasons, report.Sessions)
+			clustertest.Violation(t, "%s: of %d calls %d were lost, %d done twice, %d failed (%v); %d sessions for 4 clients", kind, sum.Calls, sum.Lost, sum.Twice, sum.Failed, report.Reasons, report.Sessions)
 		}
 	}
 	c.SameDigest(0, 1, 2)
