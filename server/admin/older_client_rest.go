@@ -18,17 +18,30 @@ func (c *call) rejectsExtendedOperations() bool {
 	return c.version == rest.ExtendedSince-1 && c.agent == ownAgent
 }
 
-// reducibleOperations decodes converted operations whose version 5 fields restrict no call. It returns nil
-// for all other operations. A client must see every restriction, because it can save what it has read under
-// another name, or at a node that restores nothing.
-func reducibleOperations(specs []json.RawMessage, source *adminapi.OpenAPISource) []rest.Operation {
-	if source == nil || source.FixedFields || len(source.Slashes) > 0 {
+// reducibleOperations decodes converted operations that lose nothing in a conversion by that CLI: their only
+// version 5 fields are empty lists of other routes, and no selection hides a route. It returns nil for all
+// other operations. A client must see every restriction, because it can edit or copy what it has read.
+func reducibleOperations(specs []json.RawMessage, s *adminapi.OpenAPISource) []rest.Operation {
+	if s == nil || s.FixedFields || len(s.Slashes)+len(s.Excluded)+len(s.Retired) > 0 || hasSelection(s) {
 		return nil
 	}
-	if list := decodeOperations(specs); rest.CanReduce(list) {
-		return list
+	list, extended := decodeOperations(specs), false
+	for _, o := range list {
+		if len(o.OtherRoutes) == 0 {
+			extended, o.OtherRoutes = extended || o.OtherRoutes != nil, nil
+		}
+		if o.IsExtended() {
+			return nil
+		}
 	}
-	return nil
+	if !extended {
+		return nil
+	}
+	return list
+}
+
+func hasSelection(s *adminapi.OpenAPISource) bool {
+	return len(s.Tags)+len(s.Methods)+len(s.Only)+len(s.Except) > 0
 }
 
 // decodeOperations returns nil if an operation is malformed.
@@ -45,7 +58,8 @@ func decodeOperations(specs []json.RawMessage) []rest.Operation {
 // reduceOperations omits the version 5 fields from the operations of a response, if that is safe.
 func reduceOperations(spec *adminapi.UpstreamSpec) {
 	for i, o := range reducibleOperations(spec.Operations, spec.OpenAPI) {
-		spec.Operations[i], _ = strictjson.Marshal(o.Reduced()) // it was just decoded
+		o.OtherRoutes = nil
+		spec.Operations[i], _ = strictjson.Marshal(o) // it was just decoded
 	}
 }
 
@@ -60,62 +74,40 @@ func restoreOperations(view *fsm.View, r *adminapi.PutUpstreamRequest) error {
 		return err
 	}
 	specs, err := storedOperations(view, &old)
-	source := adminapi.UpstreamOf(&old).OpenAPI
-	had := reducibleOperations(specs, source)
+	had := reducibleOperations(specs, adminapi.UpstreamOf(&old).OpenAPI)
 	if err != nil || had == nil {
 		return err
 	}
-	converted := r.OpenAPI != nil && r.OperationsDigest == ""
-	if converted && r.IfMatch == old.Revision { // any other request is a replay, or fails
-		if problem := conversionProblem(had, next, source); problem != "" {
-			return fault.New(fault.Unsupported, "cannot update upstream %s with this CLI: %s", r.Alias, problem).
-				WithHint("upgrade the CLI, and run the command again")
+	// A request for another revision is a replay, or fails.
+	if converted := r.OpenAPI != nil && r.OperationsDigest == ""; converted && r.IfMatch == old.Revision {
+		if err := checkConversion(r, had, next); err != nil {
+			return err
 		}
 	}
-	byName := make(map[string]rest.Operation, len(had))
+	routes := make(map[string][]string, len(had))
 	for _, o := range had {
-		if converted && len(o.OtherRoutes) == 0 {
-			o.OtherRoutes = nil // unknown, because the description can have new routes
-		}
-		byName[o.Name] = o
+		routes[o.Name] = o.OtherRoutes
 	}
 	for i, o := range next {
-		if was := byName[o.Name]; was.IsExtended() && !o.IsExtended() {
-			o.OtherRoutes, o.ResponseHeaders = was.OtherRoutes, was.ResponseHeaders
+		if o.OtherRoutes == nil && routes[o.Name] != nil {
+			o.OtherRoutes = routes[o.Name]
 			r.Operations[i], _ = strictjson.Marshal(o) // it was just decoded
 		}
 	}
 	return nil
 }
 
-// conversionProblem describes a change that only a newer CLI makes safely, or returns "". Grants and
-// guardrails follow the name of a tool, so each name must stay with its request.
-func conversionProblem(had, next []rest.Operation, source *adminapi.OpenAPISource) string {
-	requests, names := map[string]string{}, map[string]string{}
-	for name, request := range source.Retired {
-		requests[name] = openapi.Identity(rest.Operation{Request: request})
-		names[requests[name]] = name
-	}
-	for _, o := range had {
-		requests[o.Name] = openapi.Identity(o)
-		names[requests[o.Name]] = o.Name
-	}
-	remains := map[string]bool{}
+// checkConversion rejects a conversion unless every tool remains with its name and request. Grants and
+// guardrails follow the name, and only a newer CLI protects the name and the route of an omitted tool. The
+// error names no tool, because the caller might not be allowed to read the upstream.
+func checkConversion(r *adminapi.PutUpstreamRequest, had, next []rest.Operation) error {
+	requests := make(map[string]string, len(next))
 	for _, o := range next {
-		switch request := openapi.Identity(o); {
-		case slices.Contains(source.Excluded, request):
-			return "the stored selection excludes " + request
-		case requests[o.Name] == request:
-			remains[o.Name] = true
-		case requests[o.Name] != "":
-			return "the tool " + o.Name + " would move to another request"
-		case names[request] != "":
-			return "the tool " + names[request] + " would get another name"
-		}
+		requests[o.Name] = openapi.Identity(o)
 	}
-	removed := slices.DeleteFunc(slices.Clone(had), func(o rest.Operation) bool { return remains[o.Name] })
-	if reachable := rest.StillReachable(next, removed); len(reachable) > 0 {
-		return "the arguments of another tool could select the removed tool " + reachable[0]
+	if hasSelection(r.OpenAPI) || slices.ContainsFunc(had, func(o rest.Operation) bool { return requests[o.Name] != openapi.Identity(o) }) {
+		// That CLI can replace the hint, so the message has the next step.
+		return fault.New(fault.Unsupported, "cannot update upstream %s with this CLI: the conversion omits, renames or moves a tool; upgrade the CLI", r.Alias)
 	}
-	return ""
+	return nil
 }

@@ -19,8 +19,8 @@ const (
 	teamOperation = `{"name":"team","request":"GET /teams/{id}","arguments":{"id":{"in":"path"}}`
 	userOperation = `{"name":"user","request":"GET /users/{id}","arguments":{"id":{"in":"path"}}`
 
-	reducedOperations  = meOperation + `},` + teamOperation + `},` + userOperation + `}`
-	extendedOperations = meOperation + `,"response_headers":["X-Plan"]},` + teamOperation + `,"other_routes":[]},` + userOperation + `,"other_routes":["/users/me"]}`
+	reducedOperations  = meOperation + `},` + teamOperation + `}`
+	extendedOperations = meOperation + `},` + teamOperation + `,"other_routes":[]}`
 )
 
 var version4CLI = []string{"User-Agent", ownAgent, adminapi.HeaderClientVersion, "4"}
@@ -55,8 +55,11 @@ func TestVersion4CLIReadsEveryRestriction(t *testing.T) {
 		"route without a tool": {`{}`, userOperation + `,"other_routes":["/users/me"]}`},
 		"constant":             {`{}`, teamOperation + `,"other_routes":[],"fixed":{"tenant":"north"}}`},
 		"no slashes":           {`{}`, file + `"encoded_slashes":false}}}`},
-		"literal slashes":      {`{}`, file + `"slashes":true}}}`},
-		"resource name":        {`{}`, file + `"schema":{"pattern":"shelves/[^/]+"}}}}`},
+		"route of a tool":      {`{}`, extendedOperations + `,` + userOperation + `,"other_routes":["/users/me"]}`},
+		"response header":      {`{}`, teamOperation + `,"other_routes":[],"response_headers":["X-Plan"]}`},
+		"excluded request":     {`{"excluded":["GET /keys/master"]}`, extendedOperations},
+		"retired name":         {`{"retired":{"old":"GET /old"}}`, extendedOperations},
+		"selection":            {`{"tags":["public"]}`, extendedOperations},
 		"recorded constant":    {`{"set":{"path:id":"7"},"fixed_fields":true}`, extendedOperations},
 		"recorded slashes":     {`{"slashes":{"p":"none"}}`, extendedOperations},
 	} {
@@ -86,23 +89,23 @@ func TestVersion4CLIPreservesOperationFieldsThatItDoesNotRead(t *testing.T) {
 
 func TestConversionByVersion4CLILosesNoProtection(t *testing.T) {
 	const added = `,{"name":"zones","request":"GET /zones"}`
-	for name, c := range map[string]struct{ operations, problem string }{
-		"added tool":       {reducedOperations + added, ""},
-		"removed route":    {userOperation + `}`, "could select the removed tool me"},
-		"renamed tool":     {`{"name":"self","request":"GET /users/me"}`, "me would get another name"},
-		"moved name":       {`{"name":"me","request":"DELETE /users/me"}`, "me would move"},
-		"retired name":     {`{"name":"old","request":"GET /new"}`, "old would move"},
-		"excluded request": {`{"name":"keys2","request":"GET /keys"}`, "excludes GET /keys"},
+	const rejected = "upgrade the CLI"
+	for name, c := range map[string]struct{ source, operations, problem string }{
+		"added tool":   {`{}`, reducedOperations + added, ""},
+		"removed tool": {`{}`, teamOperation + `}`, rejected},
+		"renamed tool": {`{}`, `{"name":"self","request":"GET /users/me"},` + teamOperation + `}`, rejected},
+		"moved name":   {`{}`, `{"name":"me","request":"DELETE /users/me"},` + teamOperation + `}`, rejected},
+		"selection":    {`{"except":["exportTeams"]}`, reducedOperations, rejected},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newRESTFixture(t)
-			etag := f.putREST(t, `"openapi":{"excluded":["GET /keys"],"retired":{"old":"GET /old"}}`, extendedOperations).Header().Get("ETag")
+			etag := f.putREST(t, `"openapi":{}`, extendedOperations).Header().Get("ETag")
 			want := extendedOperations
 			if c.problem == "" {
-				want = strings.Replace(want, `,"other_routes":[]`, "", 1) + added
+				want += added
 			}
 			for range 2 { // a retry has the same result
-				put := f.putREST(t, `"openapi":{}`, c.operations, append(version4CLI, "If-Match", etag, adminapi.HeaderIdempotency, "one-conversion-key")...)
+				put := f.putREST(t, `"openapi":`+c.source, c.operations, append(version4CLI, "If-Match", etag, adminapi.HeaderIdempotency, "one-conversion-key")...)
 				if got, _ := f.getREST(t); got != want || (put.Code == http.StatusOK) != (c.problem == "") || !strings.Contains(put.Body.String(), c.problem) {
 					t.Errorf("PUT returned %s, and the operations are %s", put.Body, got)
 				}

@@ -166,15 +166,16 @@ func TestFourthReleaseCLIUpdatesOnlyUnrestrictedRESTUpstreams(t *testing.T) {
 	c.WriteFile("shop.yaml", description)
 	c.Says(0, "upstreams add shop "+api.URL+" --openapi shop.yaml")
 
-	c.WriteFile("shop.yaml", description+"  /stock: {get: {operationId: getStock}}\n")
+	c.WriteFile("shop.yaml", description+"  /stock: {get: {operationId: getStock}}\n  /orders/export: {get: {operationId: exportOrders}}\n")
 	old(0, "upstreams set shop --openapi shop.yaml --wait 1m", "getStock")
 	old(0, "upstreams set shop --request-timeout 5m --wait 1m")
 	c.Says(0, "tools call shop__getStock", "GET /stock")
+	c.Says(1, "tools call shop__getOrder id=export", "another operation")
 	c.Says(0, "export", "other_routes")
 
 	// Without its tool, only other_routes protects /orders/export.
 	const restrict = "upstreams set shop --openapi shop.yaml --except exportOrders --wait 1m"
-	old(2, restrict, "removed tool exportOrders", "upgrade the CLI")
+	old(2, restrict, "omits", "upgrade the CLI")
 	c.Says(0, restrict)
 	old(2, restrict, "other_routes", "upgrade the CLI")
 	old(0, "upstreams set shop --request-timeout 6m --wait 1m")

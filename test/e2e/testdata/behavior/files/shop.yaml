@@ -14,8 +14,6 @@ paths:
         content:
           application/json:
             schema: {type: object, properties: {item: {type: string}}}
-  /orders/export:
-    get: {operationId: exportOrders}
   /orders/{id}:
     get:
       operationId: getOrder
