@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -28,7 +29,7 @@ const (
 	maxBatch = 100
 )
 
-var testName = regexp.MustCompile(`(?m)^(Test|Fuzz|Example)\w*$`)
+var testName = regexp.MustCompile(`(?m)^(Test|Fuzz|Example)\S*$`)
 
 // A stress is one run of the command. The flags in main describe its settings.
 type stress struct {
@@ -37,15 +38,18 @@ type stress struct {
 	maxRuns, workers             int
 	race                         bool
 
-	mu          sync.Mutex // guards the fields below
-	out         io.Writer
-	tests, runs int
-	failures    []string
+	mu                   sync.Mutex // guards the fields below
+	out                  io.Writer
+	tests, skipped, runs int
+	failures             []string
 }
 
 func (s *stress) run(ctx context.Context, patterns []string) error {
-	if s.maxRuns < 1 || s.workers < 1 {
-		return errors.New("invalid -count or -p: must be at least 1")
+	if s.maxRuns < 1 || s.workers < 1 || s.budget < 0 {
+		return errors.New("invalid TIME, COUNT or -p: must be positive")
+	}
+	if _, err := regexp.Compile(s.pattern); err != nil {
+		return fmt.Errorf("invalid RUN: must be a regular expression: %w", err)
 	}
 	dirs, err := s.packages(ctx, patterns)
 	if err != nil {
@@ -85,7 +89,7 @@ func (s *stress) run(ctx context.Context, patterns []string) error {
 	_ = workers.Wait() // the workers record their failures
 	packages.Wait()
 
-	fmt.Fprintf(s.out, "%d runs of %d tests passed.\n", s.runs, s.tests)
+	fmt.Fprintf(s.out, "Tests: %d, skipped: %d, failures: %d, passed runs: %d\n", s.tests, s.skipped, len(s.failures), s.runs)
 	switch {
 	case len(s.failures) > 0:
 		return fmt.Errorf("%s\nto repeat one test, run: make stress PKG=DIRECTORY RUN=TEST TIME=1m", strings.Join(s.failures, "\n"))
@@ -117,7 +121,7 @@ func (s *stress) repeat(ctx context.Context, dir, binary, name string) {
 	start := time.Now()
 	for runs, batch := 0, min(2, s.maxRuns); batch > 0; {
 		args := []string{
-			"-test.short", "-test.failfast", "-test.paniconexit0", "-test.run=^" + name + "$",
+			"-test.v", "-test.short", "-test.failfast", "-test.paniconexit0", "-test.run=^" + name + "$",
 			fmt.Sprint("-test.count=", batch), fmt.Sprint("-test.timeout=", s.budget+hangTimeout),
 		}
 		if s.race {
@@ -128,6 +132,11 @@ func (s *stress) repeat(ctx context.Context, dir, binary, name string) {
 			return
 		} else if err != nil {
 			s.fail(dir, name, fmt.Sprintf("failed within %d runs", runs+batch), fmt.Appendln(output, err))
+			return
+		} else if bytes.Contains(output, []byte("\n--- SKIP: "+name+" ")) {
+			s.mu.Lock()
+			s.skipped++
+			s.mu.Unlock()
 			return
 		}
 		s.mu.Lock()

@@ -22,6 +22,8 @@ var runs int
 
 func TestSteady(t *testing.T) {}
 
+func TestSkipped(t *testing.T) { t.Skip() }
+
 func TestFlaky(t *testing.T) {
 	if runs++; runs == 7 {
 		t.Fatal("the seventh run")
@@ -65,8 +67,8 @@ func TestRareFailuresAndBuildErrorsAreReported(t *testing.T) {
 func TestEveryTestRunsTwiceWithoutABudget(t *testing.T) {
 	s := newStress(t)
 	s.budget = 0
-	if err := s.run(t.Context(), []string{"./a"}); err != nil || s.runs != 4 {
-		t.Errorf("run returned %v after %d runs, want 4 runs", err, s.runs)
+	if err := s.run(t.Context(), []string{"./a"}); err != nil || s.runs != 4 || s.skipped != 1 {
+		t.Errorf("run returned %v after %d runs and %d skips, want 4 and 1", err, s.runs, s.skipped)
 	}
 }
 
