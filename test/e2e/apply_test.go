@@ -236,7 +236,7 @@ func TestExportReproducesARandomState(t *testing.T) {
 		for what, text := range outputs {
 			for name, secret := range s.secrets {
 				if strings.Contains(text, secret[strings.LastIndex(secret, "=")+1:]) { // of a URL, only the key
-					t.Errorf("the %s contains the secret of %s", what, name)
+					clustertest.Violation(t, "the %s contains the secret of %s", what, name)
 				}
 			}
 		}

@@ -106,7 +106,7 @@ func TestLoginsKeepUsersApart(t *testing.T) {
 	c.Says(0, "status")
 	for alias, s := range servers {
 		if n := s.SharedSessions.Load(); n > 0 {
-			t.Errorf("%s got %d requests in another user's session", alias, n)
+			clustertest.Violation(t, "%s got %d requests in another user's session", alias, n)
 		}
 	}
 }
@@ -286,11 +286,11 @@ func TestLoginsBelongToTheirUser(t *testing.T) {
 	}
 	for where, text := range outputs {
 		if _, leak, found := strings.Cut(text, oauthtest.SecretPrefix); found || text == "" {
-			t.Errorf("%s is empty or has a secret: %v %.200s", where, err, leak)
+			clustertest.Violation(t, "%s is empty or has a secret: %v %.200s", where, err, leak)
 		}
 	}
 	if found := fixture.Planted(t, append(c.DataDirs(), backups)...); len(found) > 0 {
-		t.Errorf("these files have a secret: %v", found)
+		clustertest.Violation(t, "these files have a secret: %v", found)
 	}
 }
 

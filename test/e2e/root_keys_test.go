@@ -61,7 +61,7 @@ func TestTheKitAloneBringsBackTheClusterAndAChosenSecond(t *testing.T) {
 		t.Helper()
 		c.Ready(0)
 		if _, talk, code := c.Run("--addr", c.Nodes[0].Admin, "--token", token, "auth", "whoami"); code != 0 || c.Location(0, "kept") != "here" {
-			t.Errorf("%s: an API token of before gives %d, %s; or a write is lost", when, code, talk)
+			clustertest.Violation(t, "%s: an API token of before gives %d, %s; or a write is lost", when, code, talk)
 		}
 	}
 	lose := func(name, next string) {
@@ -170,7 +170,7 @@ func TestRootKeysInSoftHSM(t *testing.T) {
 	moveToken(t, folder, away)
 	c.StopAndStart(0)
 	if c.Location(0, "kept") != fixture.PlantedMark || c.Location(0, "while-away") != fixture.PlantedMark || len(fixture.Planted(t, n.DataDir())) > 0 {
-		t.Error("with the second token alone a write is lost, or the disk is plain")
+		clustertest.Violation(t, "with the second token alone a write is lost, or the disk is plain")
 	}
 	c.Says(8, "keys test", "  failed", "  ok")
 	c.Says(5, "keys rotate", "is not responding") // the silent token would lose the ring

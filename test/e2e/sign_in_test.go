@@ -114,7 +114,7 @@ func TestSignInGivesTheSameRightsAsAJWT(t *testing.T) {
 	}
 	for _, secret := range []string{oauthtest.SecretPrefix, "mcpraft-access.", "mcpraft-refresh1."} {
 		if strings.Contains(everything.String(), secret) {
-			t.Errorf("the logs or the audit log contain %s", secret)
+			clustertest.Violation(t, "the logs or the audit log contain %s", secret)
 		}
 	}
 	if found := fixture.Planted(t, c.DataDirs()...); len(found) > 0 {

@@ -247,7 +247,7 @@ func TestACallIsFollowedThroughAllNodesIntoTheServer(t *testing.T) {
 	c.Nodes[0].Says("trace_id=" + traceID(1)) // a line of the log leads to its trace
 	for _, span := range c.Spans() {
 		if text := span.String(); strings.Contains(text, "hunter2") || strings.Contains(text, c.Token) {
-			t.Errorf("a span has a secret: %s", text)
+			clustertest.Violation(t, "a span has a secret: %s", text)
 		}
 	}
 

@@ -203,7 +203,7 @@ func TestOfficialReplicasRetainTheirSessions(t *testing.T) {
 	received := c.replicas[first].Output.String() + c.replicas[second].Output.String() + c.replicas[third].Output.String()
 	for key := range c.calls.Load() {
 		if n := strings.Count(received, fmt.Sprintf("call %d.", key+1)); n != 1 {
-			t.Errorf("call %d was received %d times", key+1, n)
+			clustertest.Violation(t, "call %d was received %d times", key+1, n)
 		}
 	}
 }

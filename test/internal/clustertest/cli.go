@@ -35,8 +35,8 @@ func RunCLI(t *testing.T, home string, args ...string) (stdout, stderr string, c
 	t.Helper()
 	var out, errs Output
 	code = Command{Home: home, Args: args, Stdout: &out, Stderr: &errs}.Run(t.Context(), t)
-	if code != 0 {
-		logCrash(t, "mcpraft", errs.String())
+	if report := crashReport(errs.String()); code != 0 && report != "" && !Virtual() { // a panic has the exit code of a usage error
+		Violation(t, "mcpraft reported a crash:\n%s", report)
 	}
 	return out.String(), errs.String(), code
 }

@@ -35,8 +35,12 @@ func (p *Process) Started(pid int, signal func(syscall.Signal) error) {
 	p.pid, p.signal = pid, signal
 	p.t.Cleanup(func() {
 		p.Kill()
+		if pid != 0 { // in virtual time, a crash ends the test, and tests inject the other panics
+			if report := crashReport(p.Output.String()); report != "" {
+				Violation(p.t, "%s reported a crash:\n%s", p.Name, report)
+			}
+		}
 		if p.t.Failed() {
-			logCrash(p.t, p.Name, p.Output.String())
 			p.t.Logf("output of %s (pid %d):\n%s", p.Name, p.pid, LastLines(p.Output.String(), 60))
 		}
 	})

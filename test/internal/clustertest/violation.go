@@ -3,6 +3,7 @@ package clustertest
 import (
 	"fmt"
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -13,13 +14,18 @@ func Violation(t testing.TB, format string, args ...any) {
 	t.Error("VIOLATION: " + fmt.Sprintf(format, args...))
 }
 
-// crashReport matches the first lines of a race report, a panic or a fatal error of the runtime.
-var crashReport = regexp.MustCompile(`.*(DATA RACE|\bpanic(:|=|ked\b)|fatal error:).*(\n.*){0,20}`)
+// crashMarker matches a race report, a fatal error of the runtime, or a panic, also if it was recovered.
+var crashMarker = regexp.MustCompile(`DATA RACE|\bpanic(ked)?\b|fatal error:`)
 
-// logCrash logs the first crash report in the output of a program. A test can discard or shorten that
-// output, and test/internal/rerun must see the report.
-func logCrash(t testing.TB, program, output string) {
-	if report := crashReport.FindString(output); report != "" {
-		t.Logf("%s reported:\n%s", program, report)
+// maxCrashReport limits the length of a crash report in bytes.
+const maxCrashReport = 4000
+
+// crashReport returns the first crash report in the output of a program, or an empty string.
+func crashReport(output string) string {
+	at := crashMarker.FindStringIndex(output)
+	if at == nil {
+		return ""
 	}
+	report := output[strings.LastIndexByte(output[:at[0]], '\n')+1:]
+	return report[:min(len(report), maxCrashReport)]
 }

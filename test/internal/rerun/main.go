@@ -28,11 +28,11 @@ var (
 	// final matches the reports of the race detector, the runtime, a node that has recovered from a panic,
 	// and clustertest.Violation.
 	final         = regexp.MustCompile(`DATA RACE|\bpanic(ked)?\b|fatal error:|VIOLATION`)
-	testResult    = regexp.MustCompile(`^--- (PASS|FAIL): (\w+) `)
+	testResult    = regexp.MustCompile(`--- (PASS|FAIL): (\S+) \(`) // it can follow output that has no newline
 	packageResult = regexp.MustCompile(`^(?:ok  |FAIL)\t(\S+)`)
 )
 
-// A test is a top-level test of a package.
+// A test is a test or subtest of a package.
 type test struct{ pkg, name string }
 
 func main() {
@@ -47,6 +47,7 @@ func main() {
 }
 
 func run(command []string, out io.Writer) error {
+	command = append(slices.Clone(command), "-failfast=false") // otherwise some tests might never run
 	output, err := execute(command, out)
 	if _, exited := errors.AsType[*exec.ExitError](err); !exited {
 		return err
@@ -56,16 +57,16 @@ func run(command []string, out io.Writer) error {
 		return fmt.Errorf("cannot rerun the tests: %w; fix the failure above", err)
 	}
 	var names []string
-	for _, t := range failed {
+	for _, t := range topLevel(failed) {
 		names = append(names, t.name)
 	}
 	fmt.Fprintf(out, "Running %s again.\n", strings.Join(names, ", "))
 	output, err = execute(slices.Concat(command, []string{"-v", "-run", "^(" + strings.Join(names, "|") + ")$"}), out)
 	passed := testsWith("PASS", output) // a test that skips itself has not passed
-	if err != nil || slices.ContainsFunc(failed, func(t test) bool { return !slices.Contains(passed, t) }) {
+	if err != nil || final.MatchString(output) || slices.ContainsFunc(failed, func(t test) bool { return !slices.Contains(passed, t) }) {
 		return errors.New("the rerun did not pass either; fix the failures above")
 	}
-	for _, t := range failed {
+	for _, t := range topLevel(failed) {
 		fmt.Fprintf(out, "FLAKY: %s in %s failed once and then passed\n", t.name, t.pkg)
 	}
 	return nil
@@ -99,10 +100,15 @@ func rerunnable(output string) ([]test, error) {
 	switch {
 	case len(failed) == 0 || !finished: // go test also ends with FAIL, unless it was killed
 		return nil, errors.New("the command failed outside a test")
-	case len(failed) > maxTests:
-		return nil, fmt.Errorf("%d tests failed, and the limit is %d", len(failed), maxTests)
+	case len(topLevel(failed)) > maxTests:
+		return nil, fmt.Errorf("%d tests failed, and the limit is %d", len(topLevel(failed)), maxTests)
 	}
 	return failed, nil
+}
+
+// topLevel returns tests without the subtests.
+func topLevel(tests []test) []test {
+	return slices.DeleteFunc(slices.Clone(tests), func(t test) bool { return strings.Contains(t.name, "/") })
 }
 
 // testsWith returns the tests that have the given result in the output of go test.

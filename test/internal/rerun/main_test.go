@@ -14,7 +14,7 @@ func TestOnlyOrdinaryFailuresAreRerun(t *testing.T) {
 	const (
 		failure = "--- FAIL: TestA (0.01s)\n    --- FAIL: TestA/sub (0.00s)\n"
 		end     = "FAIL\nFAIL\tm/a\t0.1s\nFAIL\n"
-		pass    = "--- PASS: TestA (0.01s)\nPASS\nok  \tm/a\t0.1s\n"
+		pass    = "--- PASS: TestA (0.01s)\n    --- PASS: TestA/sub (0.00s)\nPASS\nok  \tm/a\t0.1s\n"
 	)
 	for name, tc := range map[string]struct {
 		first, second string
@@ -24,6 +24,9 @@ func TestOnlyOrdinaryFailuresAreRerun(t *testing.T) {
 		"flaky":           {failure + end, pass, true, true},
 		"two failures":    {failure + end, failure + end, true, false},
 		"then a skip":     {failure + end, strings.Replace(pass, "PASS", "SKIP", 1), true, false},
+		"skipped subtest": {failure + end, strings.Replace(pass, "PASS: TestA/", "SKIP: TestA/", 1), true, false},
+		"then a panic":    {failure + end, "panic: nil map\n" + pass, true, false},
+		"no newline":      {"progress..." + failure + end, pass, true, true},
 		"race":            {"WARNING: DATA RACE\n" + failure + end, pass, false, false},
 		"panic of a node": {failure + "        panic: nil map\n" + end, pass, false, false},
 		"runtime error":   {failure + "        fatal error: concurrent map writes\n" + end, pass, false, false},
@@ -44,9 +47,9 @@ func TestOnlyOrdinaryFailuresAreRerun(t *testing.T) {
 			if err := run([]string{"sh", "-c", fakeGo, dir}, &out); (err == nil) != tc.ok {
 				t.Errorf("run returned %v", err)
 			}
-			want := "go test\n"
+			want := "go test -failfast=false\n"
 			if tc.rerun {
-				want += "go test -v -run ^(TestA)$\n"
+				want += "go test -failfast=false -v -run ^(TestA)$\n"
 			}
 			if calls, err := os.ReadFile(filepath.Join(dir, "calls")); string(calls) != want {
 				t.Errorf("the commands were %q (%v), want %q", calls, err, want)
