@@ -2,7 +2,6 @@ package admin
 
 import (
 	"encoding/json"
-	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -97,17 +96,35 @@ func restoreOperations(view *fsm.View, r *adminapi.PutUpstreamRequest) error {
 	return nil
 }
 
-// checkConversion rejects a conversion unless every tool remains with its name and request. Grants and
-// guardrails follow the name, and only a newer CLI protects the name and the route of an omitted tool. The
-// error names no tool, because the caller might not be allowed to read the upstream.
+// checkConversion rejects a conversion that only a newer CLI makes safely. Grants and guardrails follow the
+// name of a tool, so each name must stay with its request. The older CLI records no routes, so no path value
+// is allowed to reach more routes than before. The error names no tool, because the caller might not be
+// allowed to read the upstream.
 func checkConversion(r *adminapi.PutUpstreamRequest, had, next []rest.Operation) error {
-	requests := make(map[string]string, len(next))
-	for _, o := range next {
-		requests[o.Name] = openapi.Identity(o)
+	reject := func(problem string) error { // that CLI can replace a hint, so the message has the next step
+		return fault.New(fault.Unsupported, "cannot update upstream %s with this CLI: the conversion %s; upgrade the CLI", r.Alias, problem)
 	}
-	if hasSelection(r.OpenAPI) || slices.ContainsFunc(had, func(o rest.Operation) bool { return requests[o.Name] != openapi.Identity(o) }) {
-		// That CLI can replace the hint, so the message has the next step.
-		return fault.New(fault.Unsupported, "cannot update upstream %s with this CLI: the conversion omits, renames or moves a tool; upgrade the CLI", r.Alias)
+	if hasSelection(r.OpenAPI) {
+		return reject("has a selection")
+	}
+	missing := make(map[string]rest.Operation, len(had))
+	for _, o := range had {
+		missing[o.Name] = o
+	}
+	for _, o := range next {
+		was, known := missing[o.Name]
+		if known && openapi.Identity(was) == openapi.Identity(o) {
+			delete(missing, o.Name)
+		}
+		for name, a := range o.Arguments {
+			before := was.Arguments[name]
+			if a.In == rest.InPath && (before.In != rest.InPath || a.Slashes && !before.Slashes || a.Value == nil && before.Value != nil) {
+				return reject("adds or widens a path variable")
+			}
+		}
+	}
+	if len(missing) > 0 {
+		return reject("removes, renames or moves a tool")
 	}
 	return nil
 }

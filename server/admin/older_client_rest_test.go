@@ -91,11 +91,13 @@ func TestConversionByVersion4CLILosesNoProtection(t *testing.T) {
 	const added = `,{"name":"zones","request":"GET /zones"}`
 	const rejected = "upgrade the CLI"
 	for name, c := range map[string]struct{ source, operations, problem string }{
-		"added tool":   {`{}`, reducedOperations + added, ""},
-		"removed tool": {`{}`, teamOperation + `}`, rejected},
-		"renamed tool": {`{}`, `{"name":"self","request":"GET /users/me"},` + teamOperation + `}`, rejected},
-		"moved name":   {`{}`, `{"name":"me","request":"DELETE /users/me"},` + teamOperation + `}`, rejected},
-		"selection":    {`{"except":["exportTeams"]}`, reducedOperations, rejected},
+		"added tool":     {`{}`, reducedOperations + added, ""},
+		"added variable": {`{}`, reducedOperations + `,` + userOperation + `}`, rejected},
+		"slashes":        {`{}`, strings.Replace(reducedOperations, `"path"`, `"path","slashes":true`, 1), rejected},
+		"removed tool":   {`{}`, teamOperation + `}`, rejected},
+		"renamed tool":   {`{}`, `{"name":"self","request":"GET /users/me"},` + teamOperation + `}`, rejected},
+		"moved name":     {`{}`, `{"name":"me","request":"DELETE /users/me"},` + teamOperation + `}`, rejected},
+		"selection":      {`{"except":["exportTeams"]}`, reducedOperations, rejected},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newRESTFixture(t)

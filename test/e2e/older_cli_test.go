@@ -175,7 +175,7 @@ func TestFourthReleaseCLIUpdatesOnlyUnrestrictedRESTUpstreams(t *testing.T) {
 
 	// Without its tool, only other_routes protects /orders/export.
 	const restrict = "upstreams set shop --openapi shop.yaml --except exportOrders --wait 1m"
-	old(2, restrict, "omits", "upgrade the CLI")
+	old(2, restrict, "has a selection", "upgrade the CLI")
 	c.Says(0, restrict)
 	old(2, restrict, "other_routes", "upgrade the CLI")
 	old(0, "upstreams set shop --request-timeout 6m --wait 1m")
