@@ -15,7 +15,7 @@ func Violation(t testing.TB, format string, args ...any) {
 }
 
 // crashMarker matches a race report, a fatal error of the runtime, or a panic, also if it was recovered.
-var crashMarker = regexp.MustCompile(`DATA RACE|\bpanic(ked)?\b|fatal error:`)
+var crashMarker = regexp.MustCompile(`DATA RACE|\bpanic(ked)?\b|fatal error:|SIG(SEGV|BUS|ILL|ABRT):`)
 
 // maxCrashReport limits the length of a crash report in bytes.
 const maxCrashReport = 4000

@@ -27,7 +27,7 @@ const maxTests = 3
 var (
 	// final matches the reports of the race detector, the runtime, a node that has recovered from a panic,
 	// and clustertest.Violation.
-	final         = regexp.MustCompile(`DATA RACE|\bpanic(ked)?\b|fatal error:|VIOLATION`)
+	final         = regexp.MustCompile(`DATA RACE|\bpanic(ked)?\b|fatal error:|SIG(SEGV|BUS|ILL|ABRT):|VIOLATION`)
 	testResult    = regexp.MustCompile(`--- (PASS|FAIL): (\S+) \(`) // it can follow output that has no newline
 	packageResult = regexp.MustCompile(`^(?:ok  |FAIL)\t(\S+)`)
 )
