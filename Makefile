@@ -28,9 +28,10 @@ WHOLE_TREE := $(FIRST) test test-full $(ALL_BACKGROUND)
 # Directories whose tests have another stage, or run on demand.
 NOT_UNIT := /test/(administration|dist|e2e|openapi|policy|proof|s3)(/|$$)|/test/sim$$
 UNIT      = $(call packages,./...,$(NOT_UNIT))
-# The packages on the path of a tool call, and all packages that start goroutines.
-CALL_PATH  := ./server ./server/front/... ./server/router ./server/session ./server/door ./server/upstream/... ./test/transcripts
-CONCURRENT := ./internal/... ./raftnode/... ./server/... ./snapshot/... ./test/model/... ./test/transcripts
+# The packages on the path of a tool call, and all packages that start goroutines. The transcripts take
+# longest, so they start first.
+CALL_PATH  := ./test/transcripts ./server/upstream/... ./server ./server/front/... ./server/router ./server/session ./server/door
+CONCURRENT := ./test/transcripts ./raftnode/... ./server/... ./internal/... ./snapshot/... ./test/model/...
 # The packages that have tests with the build tag failpoint.
 FAILPOINTS := ./internal/failpoint ./snapshot ./snapshot/recovery ./server/archive ./raftnode
 
