@@ -23,7 +23,7 @@ export CGO_ENABLED=0 # as in a release; apidiff then type-checks the source and 
 git archive "$release" | tar -x -C "$old"
 (
 	cd "$old"
-	rm -rf test jepsen cmd/mcpraft/mcprafttest
+	rm -rf test jepsen cmd/mcpraft/mcprafttest internal/clustertest
 	$go list -e -f '{{if eq .Name "main"}}{{.Dir}}{{end}}' ./... | while read -r dir; do rm "$dir"/*.go; done
 	"$apidiff" -m -w api "$module"
 )
