@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/mcpraft/mcpraft/internal/prereq"
 )
 
 func TestMain(m *testing.M) {
@@ -43,7 +45,9 @@ func connect(t *testing.T, d Dialer) (near net.Conn, far *Conn) {
 func dropPackets(t *testing.T, c *Conn) {
 	c.control(func(fd int) {
 		program := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET}}
-		if err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, program); err != nil {
+		if err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, program); errors.Is(err, unix.EPERM) {
+			prereq.Missing(t, "this kernel does not let the user filter a TCP socket; run the test as root")
+		} else if err != nil {
 			t.Fatal(err)
 		}
 	})
