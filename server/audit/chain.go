@@ -51,7 +51,7 @@ func ParseChain(name string) (node string, number int) {
 // were lost, so open starts a new chain whose first event records the reason. It also starts a new
 // chain after a recovery, because the abandoned timeline may have continued the old chain further
 // than this disk shows.
-func (l *Log) open() (*chain, error) {
+func (l *Log) open(ctx context.Context) (*chain, error) {
 	if c := l.chain.Load(); c != nil {
 		return c, nil
 	}
@@ -63,7 +63,7 @@ func (l *Log) open() (*chain, error) {
 	if err != nil {
 		return nil, err
 	}
-	known, block, first, err := l.anchoredChains(number > 0)
+	known, block, first, err := l.anchoredChains(ctx, number > 0)
 	if err != nil {
 		return nil, err
 	}
@@ -127,8 +127,8 @@ func (l *Log) latestChain() (newest int, err error) {
 // anchoredChains returns the number and last block of this node's latest anchored chain, and the
 // lowest chain number that can be written. has reports whether this node has a chain on disk. If
 // not, its replica could be stale too, so anchoredChains uses a linearizable read.
-func (l *Log) anchoredChains(has bool) (newest int, block uint64, first int, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), openLimit)
+func (l *Log) anchoredChains(ctx context.Context, has bool) (newest int, block uint64, first int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, openLimit)
 	defer cancel()
 	o := raftnode.ReadOptions{Mode: raftnode.Linearizable}
 	if has {

@@ -170,14 +170,18 @@ func (l *Log) notifyWatchers() {
 func (l *Log) Run(ctx context.Context) error {
 	l.copies.closed.Store(false)
 	crew, ctx := supervise.NewCrew(ctx)
+	opening, stopOpening := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopOpening()
 	crew.Go(func() { l.follow(ctx) })
 	crew.Go(func() { l.watch(ctx) })
-	crew.Go(func() { l.write(ctx) })
+	crew.Go(func() { l.write(ctx, opening) })
 	crew.Go(func() { l.sync(ctx) })
 	crew.Go(func() { l.seal(ctx) })
 	crew.Go(func() { l.share(ctx) })
+	<-ctx.Done()
+	defer time.AfterFunc(finalWriteTimeout, stopOpening).Stop()
 	crew.Wait()
-	return l.close()
+	return l.close(opening)
 }
 
 // Intervals of periodic work. Events that arrive within writeEvery are written in one batch, which
@@ -189,15 +193,16 @@ const (
 	retryEvery = time.Second
 )
 
-// write appends queued events to the chain until ctx is done.
-func (l *Log) write(ctx context.Context) {
+// write appends queued events to the chain until ctx is done. opening limits the wait for the leader,
+// which a node needs to open its first chain. It outlasts ctx, so that the last events are written.
+func (l *Log) write(ctx, opening context.Context) {
 	select {
 	case <-l.settled:
 	case <-ctx.Done():
 		return
 	}
 	if n, err := l.latestChain(); err != nil || n > 0 {
-		open := func() error { _, err := l.open(); return err }
+		open := func() error { _, err := l.open(opening); return err }
 		for errors.Is(l.writing.do(open), errNoCluster) && ctx.Err() == nil { // watch reports other errors
 			pause(ctx, watchEvery)
 		}
@@ -210,7 +215,7 @@ func (l *Log) write(ctx context.Context) {
 			return
 		}
 		notes, lost := l.queue.take(spare)
-		l.save(ctx, notes, lost)
+		l.save(ctx, opening, notes, lost)
 		clear(notes)
 		spare = notes
 		pause(ctx, writeEvery)
@@ -219,7 +224,7 @@ func (l *Log) write(ctx context.Context) {
 
 // save writes the events for notes. It retries until the write succeeds, ctx is done, or the
 // settings allow dropping the events.
-func (l *Log) save(ctx context.Context, notes []rawEvent, lost uint64) {
+func (l *Log) save(ctx, opening context.Context, notes []rawEvent, lost uint64) {
 	r := l.rules.Load()
 	if r == nil {
 		return // this node never received the cluster's settings
@@ -247,8 +252,8 @@ func (l *Log) save(ctx context.Context, notes []rawEvent, lost uint64) {
 	if len(rows) == 0 {
 		return
 	}
-	err := l.append(rows)
-	for ; err != nil; err = l.append(rows) {
+	err := l.append(opening, rows)
+	for ; err != nil; err = l.append(opening, rows) {
 		if now := l.rules.Load(); ctx.Err() != nil || now != nil && now.Drop {
 			l.queue.countLost(count + lost)
 			l.metrics.dropped.Add(float64(count))
@@ -279,7 +284,7 @@ func (l *Log) nodeEvent(action string, d trail.Details) *trail.Row {
 
 var errDiskLow = errors.New("the disk is almost full, and the remaining space is reserved for the Raft log")
 
-func (l *Log) append(rows []*trail.Row) error {
+func (l *Log) append(ctx context.Context, rows []*trail.Row) error {
 	return l.writing.do(func() error {
 		if l.diskLow.Load() {
 			return errDiskLow
@@ -291,7 +296,7 @@ func (l *Log) append(rows []*trail.Row) error {
 			}
 			l.abandonChain(c)
 		}
-		c, err := l.open()
+		c, err := l.open(ctx)
 		if err == nil {
 			err = c.Append(rows...)
 		}
@@ -363,17 +368,21 @@ func (l *Log) sealNow() error {
 	return err
 }
 
-const finalCopyTimeout = 2 * time.Second // timeout for copying the last blocks at shutdown
+// Timeouts at shutdown. Their sum is less than the time that the supervisor allows for a stop.
+const (
+	finalWriteTimeout = 2 * time.Second // for opening a chain for the last events
+	finalCopyTimeout  = 2 * time.Second // for copying the last blocks
+)
 
 // close writes, seals and copies the remaining events, and closes all chains.
-func (l *Log) close() error {
+func (l *Log) close(opening context.Context) error {
 	for _, n := range l.unauthenticated.expiredSummaries(time.Now().Add(unauthenticatedWindow)) {
 		l.queue.put(&n)
 	}
 	notes, lost := l.queue.take(nil)
 	ended, end := context.WithCancel(context.Background())
 	end()
-	l.save(ended, notes, lost)
+	l.save(ended, opening, notes, lost)
 	err := l.sealNow()
 	ctx, cancel := context.WithTimeout(context.Background(), finalCopyTimeout)
 	defer cancel()

@@ -32,7 +32,7 @@ type world struct {
 	nodes map[string]*node
 	sent  int
 
-	seeded atomic.Bool
+	seeded, leaderless atomic.Bool
 }
 
 type node struct {
@@ -110,6 +110,14 @@ func (n *node) Status() raftnode.Status {
 		s.Alarms = append(s.Alarms, raftnode.Alarm{Name: name})
 	}
 	return s
+}
+
+func (n *node) Read(ctx context.Context, o raftnode.ReadOptions) (*fsm.View, raftnode.ReadInfo, error) {
+	if o.Mode == raftnode.Linearizable && n.leaderless.Load() {
+		<-ctx.Done()
+		return nil, raftnode.ReadInfo{}, ctx.Err()
+	}
+	return n.Replica.Read(ctx, o)
 }
 
 func (n *node) Handle(op uint16, h peer.Handler) { n.handlers[op] = h }
@@ -525,7 +533,7 @@ func BenchmarkRow(b *testing.B) {
 	}
 	for i := 0; b.Loop(); i++ {
 		if i%len(notes) == 0 {
-			l.save(b.Context(), notes, 0)
+			l.save(b.Context(), b.Context(), notes, 0)
 		}
 		if i%20_000 == 0 {
 			if err := l.sealNow(); err != nil {
