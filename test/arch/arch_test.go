@@ -67,6 +67,7 @@ var floors = map[string]int{
 	"internal/trace":      1,
 	"server/mcp":          1,
 
+	"server/internal/capacity":   1,
 	"server/internal/configgate": 1,
 	"server/internal/receipt":    2,
 	"server/internal/envelope":   3,
@@ -118,7 +119,7 @@ var floors = map[string]int{
 	"server/upstream/internal/demux":      2,
 	"server/upstream/internal/health":     0,
 	"server/upstream/internal/httpclient": 2,
-	"server/upstream/internal/membudget":  1,
+	"server/upstream/internal/membudget":  2,
 	"server/upstream/internal/peerproto":  3,
 	"server/upstream/internal/stdio":      2,
 

@@ -1,0 +1,80 @@
+package capacity
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/cause"
+	"github.com/mcpraft/mcpraft/internal/fault"
+)
+
+// A Limit names a resource that callers share, as errors, the alarm and docs/reference/overload.md do.
+type Limit string
+
+// The shared limits.
+const (
+	Requests            Limit = "requests in flight"
+	ControlMessages     Limit = "control messages"
+	Streams             Limit = "open streams"
+	ClientConnections   Limit = "client connections"
+	AdminConnections    Limit = "admin connections"
+	UpstreamConnections Limit = "upstream connections"
+	Dials               Limit = "connection attempts"
+	PoolSlots           Limit = "pool slots"
+	Processes           Limit = "processes" // the leader counts them for the cluster, so they have no Limiter
+	ForwardedCalls      Limit = "forwarded calls"
+	ForwardedStreams    Limit = "forwarded streams"
+	ForwardedInputs     Limit = "forwarded input requests"
+	Checks              Limit = "external checks"
+	Refreshes           Limit = "token refreshes"
+	RequestMemory       Limit = "memory for requests"
+	MediumResultMemory  Limit = "memory for medium results"
+	LargeResultMemory   Limit = "memory for large results"
+	InputMemory         Limit = "memory for input requests"
+	ResumptionMemory    Limit = "memory for resumable streams"
+)
+
+// Limits lists every shared limit. The isolation test requires a load for each.
+var Limits = []Limit{
+	Requests, ControlMessages, Streams, ClientConnections, AdminConnections, UpstreamConnections, Dials, PoolSlots,
+	Processes, ForwardedCalls, ForwardedStreams, ForwardedInputs, Checks, Refreshes,
+	RequestMemory, MediumResultMemory, LargeResultMemory, InputMemory, ResumptionMemory,
+}
+
+func (l Limit) inBytes() bool {
+	switch l {
+	case RequestMemory, MediumResultMemory, LargeResultMemory, InputMemory, ResumptionMemory:
+		return true
+	}
+	return false
+}
+
+// amount formats n units of l.
+func (l Limit) amount(n int64) string {
+	if l.inBytes() {
+		return fmt.Sprintf("%d MiB", n>>20)
+	}
+	return fmt.Sprint(n)
+}
+
+// RetryHint starts the hint of every rejection at a limit.
+const RetryHint = "the request did not run; try again in 1 s"
+
+// rejection returns the error for a holder whose share of l is in use. It names no other holder.
+func (l Limit) rejection() *fault.Error {
+	err := fault.New(fault.Overloaded, "this node has reached its limit on %s", l).WithHint(RetryHint).After(time.Second)
+	if l.inBytes() {
+		return err.WithDetail(cause.Detail, cause.NoMemory)
+	}
+	return err
+}
+
+// userRejection returns the error for a user who has reached the maximum n of one user.
+func (l Limit) userRejection(n int64) *fault.Error {
+	amount := l.amount(n)
+	if l.inBytes() {
+		amount += " of"
+	}
+	return fault.New(fault.Quota, "you already have the maximum of %s %s on this node", amount, l).
+		WithHint(RetryHint + ", or when earlier requests have ended").After(time.Second)
+}

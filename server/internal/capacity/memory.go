@@ -1,0 +1,181 @@
+package capacity
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// The largest size of each class of messages.
+const (
+	Small  = 64 << 10 // needs no memory beyond CallMemory, so it never waits
+	medium = 1 << 20
+	large  = 16 << 20
+)
+
+// ErrNoMemory reports that a message from an upstream was dropped.
+var ErrNoMemory = errors.New("memory budget exhausted")
+
+// A Reservation is the memory for a message on its way to a client. It is not safe for concurrent use.
+type Reservation struct {
+	node          *Node
+	who           Holder
+	medium, large Hold
+	size          int64
+	isLarge       bool
+}
+
+// NewReservation returns an empty reservation for the request u, which can be nil.
+func (n *Node) NewReservation(who Holder, u *Usage) *Reservation {
+	return &Reservation{node: n, who: who, medium: Hold{Owner: u}, large: Hold{Owner: u}}
+}
+
+// NewReservation returns an empty reservation for a message from upstream.
+func (u *Usage) NewReservation(upstream string) *Reservation {
+	return u.node.NewReservation(u.At(upstream), u)
+}
+
+// Covers reports whether a message of size bytes needs no more memory than r has. r can be nil.
+func (r *Reservation) Covers(size int64) bool {
+	return size <= Small || r != nil && (size <= r.size+Small || r.size >= large)
+}
+
+// Grow waits for the memory to continue reading a message that has reached size bytes. It reserves the whole
+// message: its declared size, or else the maximum of its class. Readers that each held a part while they waited
+// for more would block each other.
+func (r *Reservation) Grow(ctx context.Context, size, declared int64) error {
+	switch {
+	case declared > 0 && size <= declared+Small:
+		size = min(declared, large)
+	case size <= medium:
+		size = medium
+	default:
+		size = large
+	}
+	if size <= medium {
+		return r.update(size, false, r.node.MediumResults.Acquire(ctx, &r.medium, r.who, size))
+	}
+	return r.update(size, true, r.node.LargeResults.Acquire(ctx, &r.large, r.who, size))
+}
+
+// Set changes the reservation to size bytes without waiting, for a message that is already in memory.
+func (r *Reservation) Set(size int64) error {
+	if size <= Small {
+		r.Release()
+		return nil
+	}
+	if size <= medium && !r.isLarge && r.node.MediumResults.TryAcquire(&r.medium, r.who, size) {
+		return r.update(size, false, nil)
+	}
+	return r.update(size, true, r.node.LargeResults.AcquireNow(&r.large, r.who, size))
+}
+
+func (r *Reservation) update(size int64, isLarge bool, err error) error {
+	if err != nil {
+		return err
+	}
+	if r.size, r.isLarge = size, isLarge; isLarge {
+		r.medium.Release()
+	}
+	return nil
+}
+
+// Release frees the memory. r can be nil, and can be used again.
+func (r *Reservation) Release() {
+	if r != nil {
+		r.medium.Release()
+		r.large.Release()
+		r.size, r.isLarge = 0, false
+	}
+}
+
+// AdoptResult retains the reservation r, with which a result of size bytes was read, until the response is written.
+func (u *Usage) AdoptResult(r *Reservation, size int64) {
+	_ = r.Set(size) // if a conversion has enlarged the result and there is no room, r retains its size
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.node.retained.Add(r.size)
+	if u.results = append(u.results, r); u.references == 0 {
+		u.releaseResults()
+	}
+}
+
+// HoldResult is like AdoptResult for a result that arrived on a stream that calls share. Such a stream cannot wait
+// for one client, so the result must be dropped if HoldResult returns ErrNoMemory.
+func (u *Usage) HoldResult(upstream string, size int64) error {
+	if u == nil || size <= Small {
+		return nil
+	}
+	r := u.NewReservation(upstream)
+	if r.Set(size) != nil {
+		return ErrNoMemory
+	}
+	u.AdoptResult(r, size)
+	return nil
+}
+
+// HoldResponse is like HoldResult for the part of a response that the gateway has built, such as a list.
+func (u *Usage) HoldResponse(size int64) error {
+	if u == nil || size <= Small {
+		return nil
+	}
+	u.mu.Lock()
+	for _, r := range u.results {
+		size -= 4 * r.size // conversions and redactions can enlarge a result, which must not lose it
+	}
+	u.mu.Unlock()
+	if u.HoldResult("", size) != nil {
+		return LargeResultMemory.rejection()
+	}
+	return nil
+}
+
+// BeginRound frees the result of a call's previous request to its upstream.
+func (u *Usage) BeginRound() {
+	if u != nil && !u.Batch {
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		u.releaseResults()
+	}
+}
+
+func (u *Usage) releaseResults() {
+	for _, r := range u.results {
+		u.node.retained.Add(-r.size)
+		r.Release()
+	}
+	u.results = nil
+}
+
+// AwaitBacklog waits while who holds much of the memory for results, and has no room for another result. It
+// returns a rejection after timeout.
+func (n *Node) AwaitBacklog(ctx context.Context, who Holder, timeout time.Duration) error {
+	for _, class := range [...]struct {
+		*Limiter
+		size int64
+	}{{n.LargeResults, large}, {n.MediumResults, medium}} {
+		if !class.hasBacklog(who) {
+			continue
+		}
+		var probe Hold
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		err := class.Acquire(ctx, &probe, who, class.size)
+		cancel()
+		if probe.Release(); err != nil {
+			return class.c.Limit.rejection()
+		}
+		return nil
+	}
+	return nil
+}
+
+// hasBacklog reports whether who holds a quarter of the common part, or has several results waiting.
+func (l *Limiter) hasBacklog(who Holder) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.used[common] < l.c.Common/2 {
+		return false
+	}
+	a := l.accounts.of(who)
+	return a.held >= l.c.Common/4 || a.waiting >= fewWaiting
+}
