@@ -16,6 +16,7 @@ import (
 // Providers are subject to the same address and proxy rules as upstreams.
 func (s *dataPlane) buildAccounts(self record.Principal) {
 	s.accounts = connection.New(required(connection.Config{
+		Capacity:      s.capacity,
 		Replica:       s.node,
 		Keys:          s.auth.Keys(),
 		Alarms:        s.node,

@@ -1,58 +1,53 @@
 package server
 
 import (
+	"cmp"
 	"context"
+	"os"
+	"runtime/debug"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"golang.org/x/sync/semaphore"
+
+	"github.com/mcpraft/mcpraft/server/front"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 )
 
-// messageBytes limits the total size of the client and upstream messages that a node holds. One
-// principal's requests can use half of it (server/front), and pending server-to-client requests a
-// quarter (server/upstream).
-const messageBytes = 512 << 20
-
-// A messageBudget enforces messageBytes. It implements front.Budget and upstream.Budget.
-type messageBudget struct {
-	sem  *semaphore.Weighted
-	used atomic.Int64
+// resourcesOf returns what the limits of a node derive from. Call it after limitMemory.
+func resourcesOf(c *Config) capacity.Resources {
+	return capacity.Resources{
+		Requests:    cmp.Or(c.Gateway.Requests, front.DefaultRequests),
+		Memory:      debug.SetMemoryLimit(-1),
+		Descriptors: cmp.Or(c.descriptors, descriptors(os.ReadFile)),
+	}
 }
 
-func newMessageBudget(r prometheus.Registerer) *messageBudget {
-	b := &messageBudget{sem: semaphore.NewWeighted(messageBytes)}
+// messageBytes counts the bytes of messages for their metric. It implements front.Budget and upstream.Budget
+// without a limit, because package capacity enforces the limits.
+type messageBytes struct{ used atomic.Int64 }
+
+func newMessageBytes(r prometheus.Registerer, limits *capacity.Node) *messageBytes {
+	b := new(messageBytes)
 	r.MustRegister(
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "mcpraft_message_bytes",
 			Help: "Memory used by in-flight messages from clients and upstreams.",
-		}, func() float64 { return float64(b.used.Load()) }),
+		}, func() float64 { return float64(b.used.Load() + limits.RetainedBytes()) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "mcpraft_message_bytes_limit",
 			Help: "Limit of mcpraft_message_bytes. A message that would exceed it waits, and is rejected if no memory becomes free.",
-		}, func() float64 { return messageBytes }))
+		}, func() float64 { return float64(limits.MemoryLimit()) }))
 	return b
 }
 
-// TryAcquire reserves n bytes without blocking and reports whether it succeeded.
-func (b *messageBudget) TryAcquire(n int64) bool {
-	ok := b.sem.TryAcquire(n)
-	if ok {
-		b.used.Add(n)
-	}
-	return ok
+func (b *messageBytes) TryAcquire(n int64) bool {
+	b.used.Add(n)
+	return true
 }
 
-// Acquire reserves n bytes, blocking until they are available or ctx is done.
-func (b *messageBudget) Acquire(ctx context.Context, n int64) error {
-	err := b.sem.Acquire(ctx, n)
-	if err == nil {
-		b.used.Add(n)
-	}
-	return err
+func (b *messageBytes) Acquire(_ context.Context, n int64) error {
+	b.used.Add(n)
+	return nil
 }
 
-// Release returns n bytes to the budget.
-func (b *messageBudget) Release(n int64) {
-	b.used.Add(-n)
-	b.sem.Release(n)
-}
+func (b *messageBytes) Release(n int64) { b.used.Add(-n) }

@@ -55,6 +55,8 @@ type Config struct {
 	Log         *recent.Lines   // recent output of Logger; nil makes it unavailable
 	Waiting     func(why error) // called during New with the reason for a delay, then with nil; may be nil
 	Source      ConfigSource    // enables reloads and comparisons between nodes; may be nil
+
+	descriptors int64 // replaces the process's limit on file descriptors in tests
 }
 
 // Validate reports all errors in c, except for errors in c.Node.

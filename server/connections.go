@@ -5,13 +5,14 @@ import (
 	"maps"
 	"math"
 	"net"
-	"os"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
+
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 )
 
 // Shares of the process's file descriptors, in percent. The ports are limited because anyone who
@@ -23,13 +24,15 @@ const (
 	upstreamShare = 25 // see upstream.Config.ExtraConnections
 )
 
-// callMemory is the memory that one call in flight is assumed to take, with TLS on both sides.
-const callMemory = 160 << 10
-
 // extraConnections returns how far the pools of all upstreams may grow together: to their share of
 // the descriptors, and to as many calls as fit in half of the memory limit.
 func extraConnections(descriptors, memoryLimit int64) int {
-	return int(max(min(descriptors*upstreamShare/100, memoryLimit/2/callMemory, math.MaxInt32), 1))
+	return int(max(min(descriptors*upstreamShare/100, memoryLimit/2/capacity.CallMemory, math.MaxInt32), 1))
+}
+
+// adminConnections returns the bounds of the admin port. It needs no reserve, because its requests are short.
+func adminConnections(descriptors int64) capacity.Config {
+	return capacity.Config{Limit: capacity.AdminConnections, Common: descriptors * adminShare / 100}
 }
 
 // unknownDescriptors is the assumed descriptor limit if the system does not report one.
@@ -38,20 +41,11 @@ const unknownDescriptors = 10_240
 // limitLogInterval is the minimum interval between warnings that a port is full.
 const limitLogInterval = time.Minute
 
-// A share is a connection limit that several ports can have in common.
-type share struct {
-	limit int64
-	open  atomic.Int64
-}
-
-// newShare returns a share with the given percentage of the file descriptors.
-func newShare(percent int64) *share { return &share{limit: descriptors(os.ReadFile) * percent / 100} }
-
-// A boundedListener immediately closes connections that exceed its limit or that the firewall
-// denies.
+// A boundedListener immediately closes connections that the firewall denies, or for which its limiter can
+// make no room.
 type boundedListener struct {
 	net.Listener
-	*share
+	limiter    *capacity.Limiter   // several ports can have it in common
 	admits     func(net.Conn) bool // the firewall check; nil allows all
 	log        *slog.Logger
 	lastWarned time.Time // time of the last warning; owned by the accepting goroutine
@@ -61,8 +55,8 @@ type boundedListener struct {
 }
 
 // bounded wraps l with a connection limit and the firewall.
-func (s *dataPlane) bounded(l net.Listener, of *share) net.Listener {
-	b := &boundedListener{Listener: l, share: of, admits: s.firewall.Admits, log: s.log}
+func (s *dataPlane) bounded(l net.Listener, limiter *capacity.Limiter) net.Listener {
+	b := &boundedListener{Listener: l, limiter: limiter, admits: s.firewall.Admits, log: s.log}
 	s.firewall.Watch(b.recheck)
 	return b
 }
@@ -73,30 +67,36 @@ func (l *boundedListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		tcp, ok := nc.(*net.TCPConn)
-		if !ok {
-			return nc, nil // an in-memory connection uses no descriptor
+		c := &countedConn{Conn: nc, of: l}
+		if !l.allows(c) { // first, so that a denied address cannot displace a connection
+			_ = nc.Close()
+			continue
 		}
-		c := &countedConn{TCPConn: tcp, of: l}
 		if l.enter(c) {
-			if l.admits == nil || l.admits(tcp) { // after enter, so that recheck cannot miss the connection
-				return c, nil
+			if l.allows(c) { // again, because recheck may have missed the connection
+				return c.withSocket(), nil
 			}
 			_ = c.Close()
 			continue
 		}
-		_ = tcp.Close()
+		_ = nc.Close()
 		if now := time.Now(); now.Sub(l.lastWarned) >= limitLogInterval {
 			l.lastWarned = now
-			l.log.Warn("rejecting connections: connection limit reached", "addr", l.Addr().String(), "limit", l.limit)
+			open, _ := l.limiter.Counts()
+			l.log.Warn("rejecting connections: connection limit reached", "addr", l.Addr().String(), "limit", open)
 		}
 	}
 }
 
+// allows applies the firewall, which has no rules for in-memory connections.
+func (l *boundedListener) allows(c *countedConn) bool {
+	_, isTCP := c.Conn.(*net.TCPConn)
+	return !isTCP || l.admits == nil || l.admits(c.Conn)
+}
+
 // enter registers c as open. It returns false if the limit is reached.
 func (l *boundedListener) enter(c *countedConn) bool {
-	if l.open.Add(1) > l.limit {
-		l.open.Add(-1)
+	if c.hold = l.limiter.Accept(c.Conn); c.hold == nil {
 		return false
 	}
 	l.mu.Lock()
@@ -114,7 +114,7 @@ func (l *boundedListener) recheck() {
 	open := slices.Collect(maps.Keys(l.conns))
 	l.mu.Unlock()
 	for _, c := range open {
-		if !l.admits(c) {
+		if !l.allows(c) {
 			_ = c.Close()
 		}
 	}
@@ -122,20 +122,47 @@ func (l *boundedListener) recheck() {
 
 // A countedConn is a connection that counts against a boundedListener's limit.
 type countedConn struct {
-	*net.TCPConn
-	of     *boundedListener
-	closed atomic.Bool
+	net.Conn
+	of   *boundedListener
+	hold *capacity.Conn
 }
 
+// Capacity lets capacity.ConnOf find the hold.
+func (c *countedConn) Capacity() *capacity.Conn { return c.hold }
+
 func (c *countedConn) Close() error {
-	if !c.closed.Swap(true) {
-		c.of.mu.Lock()
-		delete(c.of.conns, c)
-		c.of.mu.Unlock()
-		// Free the slot first, so that a client that sees the close can reconnect immediately.
-		c.of.open.Add(-1)
+	c.of.mu.Lock()
+	delete(c.of.conns, c)
+	c.of.mu.Unlock()
+	c.hold.Release() // first, so that a client that sees the close can reconnect immediately
+	return c.Conn.Close()
+}
+
+// A countedSocket is a countedConn with the methods of its socket, such as CloseWrite and vectored writes.
+type countedSocket struct {
+	*net.TCPConn
+	counted *countedConn
+}
+
+func (c *countedConn) withSocket() net.Conn {
+	if tcp, ok := c.Conn.(*net.TCPConn); ok {
+		return &countedSocket{tcp, c}
 	}
-	return c.TCPConn.Close()
+	return c
+}
+
+func (c *countedSocket) Capacity() *capacity.Conn { return c.counted.hold }
+
+func (c *countedSocket) Close() error { return c.counted.Close() }
+
+// trackRequests is an http.Server.ConnState hook that protects connections with a request from being reclaimed.
+func trackRequests(nc net.Conn, state http.ConnState) {
+	switch state {
+	case http.StateActive:
+		_ = capacity.ConnOf(nc).Begin() // the client then sees a closed connection, as after an idle timeout
+	case http.StateIdle:
+		capacity.ConnOf(nc).End()
+	}
 }
 
 // descriptors returns the process's limit on open file descriptors.

@@ -4,13 +4,16 @@ import (
 	"log/slog"
 	"math"
 	"net"
+	"net/http"
 	"os"
 	"sync/atomic"
 	"testing"
+
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 )
 
 func TestAFullPortRefusesConnectionsUntilOneEnds(t *testing.T) {
-	l := &boundedListener{Listener: listen(t), share: &share{limit: 1}, log: slog.New(slog.DiscardHandler)}
+	l := &boundedListener{Listener: listen(t), limiter: capacity.NewLimiter(capacity.Config{Common: 1}), log: slog.New(slog.DiscardHandler)}
 	defer l.Close()
 	accepted := make(chan net.Conn)
 	go func() {
@@ -33,12 +36,13 @@ func TestAFullPortRefusesConnectionsUntilOneEnds(t *testing.T) {
 	}
 	dial()
 	first := <-accepted
+	trackRequests(first, http.StateActive)
 	if _, err := dial().Read(make([]byte, 1)); err == nil {
 		t.Error("a second connection is served")
 	}
 	first.Close()
 	first.Close() // net/http does
-	if n := l.open.Load(); n != 0 {
+	if n, _ := l.limiter.Counts(); n != 0 {
 		t.Errorf("%d are open when all are closed", n)
 	}
 	dial()
@@ -49,7 +53,7 @@ func TestAFullPortRefusesConnectionsUntilOneEnds(t *testing.T) {
 
 func TestAChangeOfTheFirewallClosesOpenConnections(t *testing.T) {
 	var closed atomic.Bool
-	l := &boundedListener{Listener: listen(t), share: &share{limit: 10}, admits: func(net.Conn) bool { return !closed.Load() }, log: slog.New(slog.DiscardHandler)}
+	l := &boundedListener{Listener: listen(t), limiter: capacity.NewLimiter(capacity.Config{Common: 10}), admits: func(net.Conn) bool { return !closed.Load() }, log: slog.New(slog.DiscardHandler)}
 	defer l.Close()
 	accepted := make(chan net.Conn, 1)
 	go func() { // ends with l
@@ -78,7 +82,7 @@ func TestAChangeOfTheFirewallClosesOpenConnections(t *testing.T) {
 			t.Error("a connection that is denied is served")
 		}
 	}
-	if n := l.open.Load(); n != 0 {
+	if n, _ := l.limiter.Counts(); n != 0 {
 		t.Errorf("%d are counted as open", n)
 	}
 }

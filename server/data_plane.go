@@ -29,6 +29,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/front"
 	"github.com/mcpraft/mcpraft/server/internal/approval"
 	"github.com/mcpraft/mcpraft/server/internal/authserver"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/internal/configgate"
 	"github.com/mcpraft/mcpraft/server/internal/connection"
 	"github.com/mcpraft/mcpraft/server/internal/connectpage"
@@ -55,6 +56,8 @@ type dataPlane struct {
 	log             *slog.Logger
 	registry        *prometheus.Registry
 	owner           dataPlaneOwner
+	resources       capacity.Resources
+	capacity        *capacity.Node
 	node            clusterNode
 	activity        *session.Activity
 	auth            *auth.Auth
@@ -139,6 +142,8 @@ type clusterNode interface {
 // newDataPlane creates the components that must exist before the node starts.
 func newDataPlane(c Config, owner dataPlaneOwner) *dataPlane {
 	s := &dataPlane{c: c, log: c.Logger, registry: prometheus.NewRegistry(), owner: owner, policyLoaded: make(chan struct{})}
+	s.resources = resourcesOf(&c)
+	s.capacity = capacity.NewNode(s.resources)
 	s.private.Set(c.Gateway.AllowPrivate)
 	s.proxied.Store(len(c.Gateway.Proxies) > 0)
 	s.processes = process.NewRunner(process.Config{Reaper: c.Gateway.Reaper, SandboxDir: c.Gateway.SandboxDir, Private: &s.private, LoginEnv: c.Gateway.LoginEnv, Logger: s.log})

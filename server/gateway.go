@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
-	"runtime/debug"
 	"sync"
 	"time"
 
@@ -110,8 +108,8 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 	if err != nil {
 		return err
 	}
-	budget := newMessageBudget(s.registry)
-	s.largeCalls = newLargeCalls(s.node, budget)
+	budget := newMessageBytes(s.registry, s.capacity)
+	s.largeCalls = newLargeCalls(s.node, s.capacity.RequestMemory)
 	upstreamRecords := newUpstreamCache(s.node)
 	s.sessions = session.New(required(session.Config{
 		Node:   s.largeCalls,
@@ -183,8 +181,9 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Tracer:  s.tracer,
 		Logger:  s.log,
 
+		Capacity:         s.capacity,
 		InputTimeout:     g.InputTimeout,
-		ExtraConnections: extraConnections(descriptors(os.ReadFile), debug.SetMemoryLimit(-1)),
+		ExtraConnections: extraConnections(s.resources.Descriptors, s.resources.Memory),
 	}, "TLS", "Dial", "Proxy", "Tracer"))
 	upstreamRecords.follow(s.node.Watch, s.upstreams.Changed)
 	s.registry.MustRegister(s.upstreams.Collector())
@@ -270,7 +269,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Pages:               s.portalPages(),
 		Registry:            s.listings.Serve,
 		OAuth:               s.oauthEndpoints(),
-		Requests:            g.Requests,
+		Capacity:            s.capacity,
 		StreamsPerPrincipal: g.StreamsPerPrincipal,
 		MaxRequestSize:      g.MaxRequestSize,
 		IdleTimeout:         g.IdleTimeout,

@@ -30,7 +30,8 @@ func (s *dataPlane) buildGuardrails(self record.Principal) {
 		issuerNames[i.PrincipalIssuer()] = i.Name
 	}
 	s.guardrails = guardrail.New(required(guardrail.Config{
-		Replica: s.node, Actor: self, ListedName: s.listedName, IssuerNames: issuerNames,
+		Capacity: s.capacity,
+		Replica:  s.node, Actor: self, ListedName: s.listedName, IssuerNames: issuerNames,
 		Secrets: func(ctx context.Context, alias string) []string {
 			return s.upstreams.SentSecrets(ctx, alias, upstream.Caller{})
 		},

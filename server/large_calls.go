@@ -11,7 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
-	"github.com/mcpraft/mcpraft/server/front"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/session"
 )
@@ -32,7 +32,7 @@ const (
 // The receiver fetches such a body in parts during the call, so no state outlives the call.
 type largeCalls struct {
 	session.Node
-	budget front.Budget
+	memory *capacity.Limiter
 
 	handlers sync.Map // peer.Handler by operation
 	bodies   sync.Map // []byte by ID, for the calls in flight
@@ -47,8 +47,8 @@ type largeBody struct {
 	Offset int    `cbor:"4,keyasint,omitempty"` // of the requested part
 }
 
-func newLargeCalls(node session.Node, budget front.Budget) *largeCalls {
-	l := &largeCalls{Node: node, budget: budget}
+func newLargeCalls(node session.Node, memory *capacity.Limiter) *largeCalls {
+	l := &largeCalls{Node: node, memory: memory}
 	node.Handle(opLargeCall, l.serveCall)
 	node.Handle(opLargePart, peer.HandlerOf(l.servePart))
 	return l
@@ -89,12 +89,13 @@ func (l *largeCalls) serveCall(ctx context.Context, from peer.From, reference []
 	if !ok || q.Size <= 0 || q.Size > mcp.Inbound.Relayed().Bytes {
 		return nil, fault.New(fault.TooLarge, "operation %d does not accept %d bytes", q.Op, q.Size)
 	}
+	var memory capacity.Hold
+	defer memory.Release()
 	defer l.serving.Add(-1)
-	if l.serving.Add(1) > largeCallsAtOnce || !l.budget.TryAcquire(int64(q.Size)) {
+	if l.serving.Add(1) > largeCallsAtOnce || l.memory.AcquireNow(&memory, capacity.Holder{}, int64(q.Size)) != nil {
 		return nil, fault.New(fault.Overloaded, "cannot forward the message: the other node is receiving too many large messages").
 			WithHint("send the message again in a moment").After(time.Second)
 	}
-	defer l.budget.Release(int64(q.Size))
 	body := make([]byte, 0, q.Size)
 	for q.Offset = 0; q.Offset < q.Size; q.Offset += largePartBytes {
 		part, err := peer.Ask[[]byte](ctx, l.Node.Call, from.Node, opLargePart, q)

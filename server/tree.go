@@ -77,6 +77,7 @@ func (s *dataPlane) superviseDataPlane() branches {
 	observability := one("observability")
 	observability.Add("audit", s.audit.Run, supervise.Permanent)
 	observability.Add("usage", s.usage.Run, supervise.Permanent)
+	observability.Add("overload", func(ctx context.Context) error { return s.capacity.Run(ctx, s.node) }, supervise.Permanent)
 
 	transport := one("transport")
 	transport.AddSupervisor(children)

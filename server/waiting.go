@@ -6,11 +6,13 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/mcpraft/mcpraft/server/admin"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 )
 
 // statusDrainTimeout is how long startup waits for pending status requests once it can continue.
@@ -44,7 +46,7 @@ func (w *waitingStart) setReason(why error) {
 // serve serves the status on port until stop is called, and leaves the port open. The firewall does
 // not apply, because its rules are in the state, which is not open yet.
 func (w *waitingStart) serve(port *net.TCPListener) (stop func()) {
-	var l net.Listener = &boundedListener{Listener: borrowedListener{port}, share: newShare(adminShare), log: w.c.Logger}
+	var l net.Listener = &boundedListener{Listener: borrowedListener{port}, limiter: capacity.NewLimiter(adminConnections(descriptors(os.ReadFile))), log: w.c.Logger}
 	if w.c.AdminTLS != nil {
 		l = tls.NewListener(l, w.c.AdminTLS)
 	}

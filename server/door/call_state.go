@@ -84,6 +84,10 @@ func (t *Target) CanSend() bool { return t.call.phase.leadsTo(sent) }
 // AwaitsInput reports whether the upstream has ended the latest round with an input_required result.
 func (t *Target) AwaitsInput() bool { return t.call.phase == awaitingInput }
 
+// MustFinish reports whether the call uses an approval or a claim, so that its client could not repeat it. It is
+// safe for concurrent use.
+func (t *Target) MustFinish() bool { return t.call.grant.Load() != nil || t.call.claim.Load() != nil }
+
 // Relayed reports whether the latest response comes from the upstream, and not from the gateway.
 func (t *Target) Relayed() bool { return t.call.relayed }
 

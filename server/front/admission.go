@@ -2,12 +2,14 @@ package front
 
 import (
 	"context"
+	"net"
 	"net/http"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -55,9 +57,19 @@ func (f *Front) recheckCaller(ctx context.Context, a *admission, source *http.Re
 type ticket struct {
 	principal record.Principal
 	cancel    context.CancelCauseFunc // cancels the handler's context
-	usage     *principalUsage         // the principal's usage; nil until a request slot is taken
+	conn      *capacity.Conn          // the network connection, which is in use meanwhile; can be nil
+	usage     *capacity.Usage         // set by requests.add
+	stream    *capacity.Hold          // nil unless it holds a stream slot
 	longLived bool                    // has taken a stream slot, and so is long-lived
-	streaming bool                    // still holds the stream slot
+}
+
+func (t *ticket) holder() capacity.Holder { return capacity.Holder{User: capacity.User(t.principal)} }
+
+// useConnection protects the connection of an authenticated request from being reclaimed.
+func (v *requestState) useConnection() error {
+	nc, _ := v.r.Context().Value(connectionKey{}).(net.Conn)
+	v.conn = capacity.ConnOf(nc)
+	return v.conn.Begin()
 }
 
 // enterSubscription takes a stream slot for a subscriptions/listen request of the given size. A

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 )
 
 // firstRead is the initial size of a body buffer. The buffer doubles up to the declared length, so
@@ -17,20 +18,21 @@ import (
 const firstRead = 32 << 10
 
 // A body is a request body and the memory reserved for it from the node's budget and the
-// principal's quota.
+// caller's share.
 type body struct {
 	data     []byte
 	limit    int // for read, in bytes
 	budget   Budget
-	owner    *principalUsage
+	usage    *capacity.Usage
+	declared int64 // the length, if it is known before the body is read
+	noWait   bool  // a wait would delay later messages of the connection
 	reserved int64
 }
 
-// release returns the reserved memory. The data may remain in use briefly afterward.
+// release returns the memory to the budget. The data may remain in use briefly afterward.
 func (b *body) release() {
 	if b.reserved > 0 {
 		b.budget.Release(b.reserved)
-		b.owner.bytes.Add(-b.reserved)
 		b.reserved = 0
 	}
 }
@@ -112,18 +114,22 @@ func (b *body) grow(ctx context.Context, size int) error {
 	return nil
 }
 
-// reserve takes more bytes from the budget and from the principal's quota.
+// reserve takes more bytes from the budget and from the caller's share. A body that has outgrown a small
+// message takes its whole length from the share, so that partly read bodies cannot block each other.
 func (b *body) reserve(ctx context.Context, more int64) error {
-	if err := b.owner.take(more); err != nil {
+	size := b.reserved + more
+	if size > capacity.Small {
+		size = max(size, b.declared)
+	}
+	if err := b.usage.HoldBody(size, !b.noWait); err != nil {
 		return err
 	}
 	if !b.budget.TryAcquire(more) {
 		waiting, cancel := context.WithTimeout(ctx, budgetTimeout)
 		defer cancel()
 		if err := b.budget.Acquire(waiting, more); err != nil {
-			b.owner.bytes.Add(-more)
 			return fault.New(fault.Overloaded, "this node has no memory left for messages").WithDetail(cause.Detail, cause.NoMemory).
-				WithHint("try again in a moment, or use another node").After(time.Second)
+				WithHint(capacity.RetryHint).After(time.Second)
 		}
 	}
 	b.reserved += more

@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/weburl"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/pipe"
 )
@@ -32,8 +33,6 @@ const (
 
 	// DefaultIdleTimeout exceeds the 600 s for which Google Cloud's load balancers reuse a connection.
 	DefaultIdleTimeout = 620 * time.Second
-
-	bytesPerPrincipal = 256 << 20 // request bodies per principal; half of the node's message budget
 
 	bodyTimeout     = 30 * time.Second // from the end of the headers to the end of the body
 	eventTimeout    = 10 * time.Second // for a client to read one event; extended by eventPace
@@ -68,6 +67,7 @@ type Config struct {
 	Authenticator Authenticator
 	Again         func(*exchange.Caller) bool // reports whether a cached caller is still valid without Authenticate; nil means true
 	Budget        Budget                      // for request bodies; shared with other holders of messages
+	Capacity      *capacity.Node              // the node's limits, which replace Requests; nil means limits for only this Front
 
 	// Loopback is true if the listener accepts only local connections. The Host header must then
 	// name this machine, which prevents DNS rebinding attacks, and local origins are allowed.
@@ -186,6 +186,9 @@ func (c Config) withDefaults() Config {
 	orElse(&c.Requests, DefaultRequests)
 	orElse(&c.Streams, DefaultStreams)
 	orElse(&c.StreamsPerPrincipal, DefaultStreamsPerPrincipal)
+	if c.Capacity == nil {
+		c.Capacity = capacity.NewNode(capacity.Resources{Requests: c.Requests})
+	}
 	if c.Challenge == nil {
 		c.Challenge = func(*http.Request, error) string { return "Bearer" }
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/pipe"
 )
@@ -35,9 +36,8 @@ const (
 type connection struct {
 	f       *Front
 	traffic *traffic
-	source  *http.Request   // the request that opened the connection; nil for TCP
-	slot    ticket          // its stream slot
-	usage   *principalUsage // the principal's usage
+	source  *http.Request // the request that opened the connection; nil for TCP
+	slot    ticket        // its stream slot
 	pipe    *pipe.Pipe
 
 	now atomic.Pointer[admission] // replaced only by the reader
@@ -64,7 +64,7 @@ type connection struct {
 
 // connect creates the connection of an admitted client and takes its slots. On success, the caller
 // must call release.
-func (f *Front) connect(a admission, source *http.Request, transport string) (*connection, error) {
+func (f *Front) connect(a admission, source *http.Request, conn *capacity.Conn, transport string) (*connection, error) {
 	c := &connection{f: f, traffic: f.metrics.traffic[transport], source: source, calls: make(map[mcp.ID]*call), idle: make(chan struct{}, 1)}
 	c.idleWorkers, c.subscribing = make(chan *call), make(chan struct{}, maxSubscribing)
 	c.ctx, c.end = context.WithCancelCause(context.Background())
@@ -73,7 +73,7 @@ func (f *Front) connect(a admission, source *http.Request, transport string) (*c
 	a.request = exchange.Request{ID: q.ID, Alias: q.Alias, Find: q.Find, Prefix: q.Prefix, Caller: q.Caller, Remote: q.Remote, Peer: q.Peer, Local: q.Local, Agent: q.Agent, Transport: transport, Connection: c, Header: q.Header}
 	a.request.Admission = &a
 	c.now.Store(&a)
-	c.slot.principal = q.Caller.Principal
+	c.slot.principal, c.slot.conn = q.Caller.Principal, conn
 	if err := f.c.Refuses(); err != nil {
 		return nil, err
 	}
@@ -84,7 +84,6 @@ func (f *Front) connect(a admission, source *http.Request, transport string) (*c
 		f.streams.releaseSlot(&c.slot)
 		return nil, err
 	}
-	c.usage = f.running.retain(c.slot.principal)
 	c.traffic.open.Inc()
 	f.wakeIfChanged(a.epoch)
 	return c, nil
@@ -94,7 +93,6 @@ func (f *Front) connect(a admission, source *http.Request, transport string) (*c
 func (c *connection) release() {
 	c.end(nil)
 	c.traffic.open.Dec()
-	c.f.running.release(c.slot.principal)
 	c.f.streams.releaseSlot(&c.slot)
 	c.f.connections.remove(c)
 }
@@ -102,11 +100,11 @@ func (c *connection) release() {
 // limits returns the limits of the connection's wire. Large messages reserve memory like request
 // bodies.
 func (c *connection) limits() pipe.Limits {
-	long := body{budget: c.f.c.Budget, owner: c.usage}
+	long := body{budget: c.f.c.Budget, usage: c.f.c.Capacity.NewUsage(c.ctx, c.slot.holder(), nil)}
 	return pipe.Limits{MaxMessage: c.f.c.MaxRequestSize, ReadTimeout: bodyTimeout, WriteTimeout: eventTimeout, Hold: func(bytes int) error {
 		if bytes < 0 {
 			long.release()
-			return nil
+			return long.usage.HoldBody(0, false)
 		}
 		return long.reserve(c.ctx, int64(bytes))
 	}}
@@ -235,7 +233,10 @@ func (c *connection) Send(e sse.Event) error {
 	b := buffers.Get().(*[]byte)
 	defer recycle(b)
 	*b = append(append((*b)[:0], e.Data...), '\n')
-	return c.Write(*b)
+	if err := c.Write(*b); err != nil || len(e.Data) <= capacity.Small {
+		return err
+	}
+	return c.pipe.Flush(c.ctx) // the sender is charged for the message until Send returns
 }
 
 // listen delivers the session's messages outside calls, and closes the connection when the session

@@ -45,8 +45,9 @@ func atDesk(t *testing.T, test func(*testing.T, *desk), change ...func(*Config))
 		d := &desk{script: newScript(t)}
 		d.Front = newFront(t, &d.fakeHandler, append(change, func(c *Config) { c.Budget = budget })...)
 		t.Cleanup(func() {
-			if !budget.TryAcquire(testBudget) || len(d.running.by) > 0 || d.streams.total != 0 {
-				t.Errorf("something is still held: %d principals, %d streams, or bytes", len(d.running.by), d.streams.total)
+			n := d.c.Capacity
+			if held := unitsInUse(n.Requests, n.ControlMessages, n.RequestMemory, n.MediumResults, n.LargeResults, d.streams.limiter); !budget.TryAcquire(testBudget) || held != 0 {
+				t.Errorf("something is still held: %d units of capacity, or bytes of the budget", held)
 			}
 		})
 		network := memnet.New()

@@ -26,6 +26,7 @@
 //  6. Authentication: 401 with a challenge and a readable reason. A blocked caller receives the
 //     reason in the response to its message.
 //  7. Limits, media type, body, envelope: 429, 503, 415, 413, 400.
+//     A full node still reads the body, and admits a message that ends or continues a call.
 //  8. The Handler.
 //
 // Clients usually repeat their headers. If the next request on a connection has identical headers,

@@ -59,7 +59,7 @@ func (v *requestState) serveEvents() error {
 
 // openEvents turns a GET request into a connection and serves it.
 func (v *requestState) openEvents() error {
-	c, err := v.f.connect(v.admission, v.r, transportSSE)
+	c, err := v.f.connect(v.admission, v.r, v.conn, transportSSE)
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (v *requestState) openEvents() error {
 func (v *requestState) postEvent() error {
 	ctx, cancel := v.context()
 	defer cancel(nil)
-	b, err := v.readBody()
+	b, err := v.readBody(ctx)
 	defer v.f.running.releaseSlot(&v.ticket)
 	defer b.release()
 	if err != nil {

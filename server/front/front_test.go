@@ -27,6 +27,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -883,7 +884,7 @@ func TestOnePrincipalLeavesHalfOfTheNodeToOthers(t *testing.T) {
 		return exchange.Answer{Message: mcp.Answer(m.ID(), nil)}, nil
 	}}, func(c *Config) { c.Requests, c.Authenticator = 4, new(revocableAuth) })
 	post := func(who string, headers ...string) outcome {
-		return s.do(t, "POST", "/mcp", ping, append(headers, "Authorization", "Bearer "+who)...)
+		return s.do(t, "POST", "/mcp", ping+strings.Repeat(" ", capacity.Small), append(headers, "Authorization", "Bearer "+who)...)
 	}
 	refused := func(why string) {
 		t.Helper()
@@ -898,18 +899,26 @@ func TestOnePrincipalLeavesHalfOfTheNodeToOthers(t *testing.T) {
 	call := func() { calls.Go(func() { post("greedy", "Mcp-Session-Id", "slow") }) }
 	call()
 	<-running
-	greedy := s.running.by[record.Principal{Issuer: "test", Subject: "greedy"}]
-	greedy.bytes.Add(bytesPerPrincipal)
+	var bodies capacity.Hold
+	s.c.Capacity.RequestMemory.TryAcquire(&bodies, capacity.Holder{User: capacity.User{Issuer: "test", Subject: "greedy"}}, 256<<20)
 	refused("256 MiB")
-	greedy.bytes.Add(-bytesPerPrincipal)
+	bodies.Release()
 	call()
 	<-running
 	refused("2 requests")
 	close(finish)
 	calls.Wait()
-	if o := post("greedy"); o.StatusCode != 200 || s.running.count() != 0 || len(s.running.by) != 0 {
-		t.Errorf("afterwards: %d %s, %d principals are known", o.StatusCode, o.text, len(s.running.by))
+	if o := post("greedy"); o.StatusCode != 200 || s.running.count() != 0 || unitsInUse(s.c.Capacity.Requests) != 0 {
+		t.Errorf("afterwards: %d %s, %d slots are held", o.StatusCode, o.text, unitsInUse(s.c.Capacity.Requests))
 	}
+}
+
+func unitsInUse(limiters ...*capacity.Limiter) (sum int64) {
+	for _, l := range limiters {
+		n, _ := l.Counts()
+		sum += n
+	}
+	return sum
 }
 
 func TestABrokenHandlerIsAnInternalError(t *testing.T) {

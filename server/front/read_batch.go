@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -103,7 +104,7 @@ func (b *readBatch) respond(g *mcp.Glance) bool {
 		return false
 	}
 	result, done := b.fastPath.Respond(g)
-	if !done || g.ID != nil && b.c.inFlight(g.ID) {
+	if !done || g.ID != nil && b.c.inFlight(g.ID) || len(result) > capacity.Small { // only a call is charged for memory
 		return false
 	}
 	if b.tally.method != g.Method || b.tally.request != (g.ID != nil) {

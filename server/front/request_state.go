@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -33,7 +34,8 @@ type requestState struct {
 	label      string              // metric label: the message's method, or else the HTTP method
 
 	ticket
-	revoked atomic.Pointer[fault.Error] // set when the stream is cut because its credentials are invalid
+	controlOnly bool                        // the request has no request slot; see enter
+	revoked     atomic.Pointer[fault.Error] // set when the stream is cut because its credentials are invalid
 
 	// The outcome.
 	probed   bool // a health check, which is neither counted nor audited
@@ -72,6 +74,14 @@ func (v *requestState) context() (context.Context, context.CancelCauseFunc) {
 func (v *requestState) Send(e sse.Event) error {
 	if v.request.JSONOnly {
 		return nil
+	}
+	if v.longLived && len(e.Data) > capacity.Small { // such as a replayed result, which no request holds
+		memory := v.f.c.Capacity.NewReservation(v.holder(), nil)
+		defer memory.Release()
+		if err := memory.Set(int64(len(e.Data))); err != nil {
+			v.cancel(err) // the client reconnects
+			return err
+		}
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -40,6 +40,9 @@ func (v *requestState) respond(a exchange.Answer) error {
 
 // respondBatch writes the responses to a batch.
 func (v *requestState) respondBatch(list []*mcp.Message) error {
+	if err := v.holdResponse(v.messages, sizeOf(list)); err != nil {
+		return err
+	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.streamed {
@@ -57,6 +60,13 @@ func (v *requestState) respondBatch(list []*mcp.Message) error {
 	v.setLimitHeaders()
 	v.json(http.StatusOK, batchOf(list))
 	return nil
+}
+
+func sizeOf(list []*mcp.Message) (bytes int) {
+	for _, m := range list {
+		bytes += len(m.Bytes())
+	}
+	return bytes
 }
 
 // batchOf encodes list as a JSON array. It returns nil if list is empty.
@@ -127,6 +137,9 @@ func (v *requestState) reject(err error) {
 	}
 	status := v.statusOf(e)
 	v.explain(e, status)
+	if e.Kind == fault.Overloaded {
+		v.closeIfOverShare()
+	}
 	if v.r.Method == http.MethodHead {
 		v.respondEmpty(status)
 		return

@@ -6,55 +6,47 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 )
 
 // streams counts long-lived streams, in total and per principal, and tracks all open event streams.
 type streams struct {
-	limit, each int
+	limit   int
+	limiter *capacity.Limiter
 
 	mu     sync.Mutex
-	total  int
-	by     map[record.Principal]int
 	open   map[*requestState]struct{}
 	ending error // why long-lived streams must end; nil until shutdown
 }
 
-func newStreams(limit, each int) *streams {
-	return &streams{limit: limit, each: each, by: make(map[record.Principal]int), open: make(map[*requestState]struct{})}
+func newStreams(c *Config) *streams {
+	limiter := c.Capacity.NewLimiter(capacity.Within(capacity.Streams, int64(c.Streams), int64(c.StreamsPerPrincipal)))
+	return &streams{limit: c.Streams, limiter: limiter, open: make(map[*requestState]struct{})}
 }
 
 // enter takes a slot for a GET stream, a subscription or a connection.
 func (s *streams) enter(t *ticket) error {
-	p := t.principal
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch {
-	case s.by[p] >= s.each:
-		return fault.New(fault.Quota, "you already have the maximum of %d open streams on this node", s.each).
-			WithHint("close the streams that you no longer read").After(5 * time.Second)
-	case s.total >= s.limit:
-		return fault.New(fault.Quota, "this node already has the maximum of %d open streams", s.limit).
-			WithHint("try another node").After(5 * time.Second)
+	if err := t.conn.Assign(t.holder()); err != nil {
+		return err
 	}
-	s.total++
-	s.by[p]++
-	t.longLived, t.streaming = true, true
+	slot := new(capacity.Hold)
+	switch err := s.limiter.AcquireNow(slot, t.holder(), 1); {
+	case fault.Of(err) == fault.Quota:
+		return fault.As(err).WithHint("close the streams that you no longer read").After(5 * time.Second)
+	case err != nil:
+		return fault.New(fault.Quota, "this node has reached its limit of %d open streams", s.limit).
+			WithHint("try again in 5 s, or try another node").After(5 * time.Second)
+	}
+	t.longLived, t.stream = true, slot
 	return nil
 }
 
 // releaseSlot releases the slot of t, if it has one.
 func (s *streams) releaseSlot(t *ticket) {
-	if !t.streaming {
-		return
-	}
-	t.streaming = false
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.total--
-	if s.by[t.principal]--; s.by[t.principal] == 0 {
-		delete(s.by, t.principal)
+	if t.stream != nil {
+		t.stream.Release()
+		t.stream = nil
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/pipe"
 )
@@ -90,8 +91,12 @@ func (s *TCPServer) serve(nc net.Conn, stranger *list.Element) {
 	a.request.Peer, a.request.Local = nc.RemoteAddr().String(), nc.LocalAddr()
 	id, err := f.admitTCP(wire, &a)
 	var c *connection
+	conn := capacity.ConnOf(nc)
 	if err == nil {
-		c, err = f.connect(a, nil, transportTCP)
+		err = conn.Begin()
+	}
+	if err == nil {
+		c, err = f.connect(a, nil, conn, transportTCP)
 	}
 	if err != nil {
 		defer s.remove(stranger, nil)

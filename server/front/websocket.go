@@ -57,7 +57,7 @@ func socketToken(r *http.Request) (string, error) {
 
 // upgrade turns the request into a WebSocket connection and serves it.
 func (v *requestState) upgrade() error {
-	c, err := v.f.connect(v.admission, v.r, transportWebSocket)
+	c, err := v.f.connect(v.admission, v.r, v.conn, transportWebSocket)
 	if err != nil {
 		return err
 	}

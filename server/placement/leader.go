@@ -282,12 +282,12 @@ func within(view *fsm.View, alias, wanted string, limit int) error {
 	switch {
 	case owned >= each:
 		return fault.New(fault.Quota, "upstream %q: you already use %d of the %d processes in its pool, which is the per-user limit", alias, owned, limit).
-			WithHint("end sessions that you do not use, or allow more processes: mcpraft upstreams set %s --pool-size %d", alias, 2*limit).WithDetail("upstream", alias).After(time.Second)
+			WithHint("the request did not run; try again after you end sessions that you do not use, or allow more processes: mcpraft upstreams set %s --pool-size %d", alias, 2*limit).WithDetail("upstream", alias).After(time.Second)
 	case n < limit:
 		return nil
 	}
 	return fault.New(fault.Overloaded, "upstream %q: all %d processes of its pool are in use", alias, limit).
-		WithHint("end sessions, or allow more processes: mcpraft upstreams set %s --pool-size %d", alias, 2*limit).WithDetail("upstream", alias).After(time.Second)
+		WithHint("the request did not run; try again after sessions have ended, or allow more processes: mcpraft upstreams set %s --pool-size %d", alias, 2*limit).WithDetail("upstream", alias).After(time.Second)
 }
 
 // give assigns a claim to the best node. t.deciding must be held.

@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/session"
@@ -72,7 +73,9 @@ func (r *Router) newBackgroundCall(ctx context.Context, q *exchange.Request, to 
 
 // start runs call in the background, and passes its outcome to the recipient at that time.
 func (b *backgroundCall) start(call func() (*mcp.Message, error)) {
+	release := capacity.UsageOf(b.ctx).Retain()
 	run := func(lifetime context.Context) {
+		defer release()
 		defer b.cancel(nil)
 		defer context.AfterFunc(lifetime, func() { b.cancel(errStopping()) })()
 		var answer *mcp.Message
@@ -86,6 +89,7 @@ func (b *backgroundCall) start(call func() (*mcp.Message, error)) {
 		b.finish(lifetime, answer, err)
 	}
 	if !b.r.background.run(run) {
+		release()
 		b.cancel(errStopping())
 		b.finish(b.ctx, nil, errStopping())
 	}

@@ -24,6 +24,7 @@ type modernCall struct {
 
 	// Set by relay.
 	profile    *profile
+	retries    bool // the request has the form of a retry
 	tasks      bool // the call can become a task
 	detachable bool // the upstream can ask for input, and the call is then detached
 
@@ -43,8 +44,13 @@ type modernCall struct {
 func (c *modernCall) relay() (_ exchange.Answer, err error) {
 	ctx, r, q, m := c.ctx, c.r, c.q, c.m
 	defer r.sessions.ExpectCall()() // a request for input needs a node that still accepts calls
+	if c.retries = mcp.IsRetry(m.Params()); !c.retries {
+		if err := admit(ctx, c.to); err != nil {
+			return exchange.Answer{}, err
+		}
+	}
 	if err := c.loadProfile(); err != nil {
-		if err = c.to.Reject(err); m.Outcome.Result == exchange.Lost && !mcp.IsRetry(m.Params()) { // only a handshake was lost
+		if err = c.to.Reject(err); m.Outcome.Result == exchange.Lost && !c.retries { // only a handshake was lost
 			m.Outcome.Result = exchange.Refused
 		}
 		return exchange.Answer{}, err
@@ -147,6 +153,9 @@ func (c *modernCall) fetchFirstProfile(opener upstream.Caller) (*profile, error)
 // call runs the call loop, in the background if the call can outlive the request.
 func (c *modernCall) call() (answer *mcp.Message, err error) {
 	round, err := c.rejoin()
+	if err == nil && c.retries && round == 0 { // it continues no call
+		err = admit(c.ctx, c.to)
+	}
 	switch {
 	case err != nil:
 	case c.tasks || c.detachable:

@@ -1,54 +1,40 @@
 package session
 
 import (
-	"sync"
-
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 )
 
 // A budget is the memory limit shared by all event rings of a node. One principal can use at most
-// half of it, so that responses for other principals can still be retained.
+// half of it, so that responses for other principals can still be retained. It raises no alarm, because
+// events are still sent at the limit.
 type budget struct {
-	limit int64
-	used  prometheus.Gauge
-
-	mu    sync.Mutex
-	bytes int64
-	by    map[record.Principal]int64 // bytes per principal; no zero entries
+	limit   int64
+	limiter *capacity.Limiter
+	used    prometheus.Gauge
 }
 
 func newBudget(limit int64, used prometheus.Gauge) budget {
-	return budget{limit: limit, used: used, by: make(map[record.Principal]int64)}
+	return budget{limit, capacity.NewLimiter(capacity.Within(capacity.ResumptionMemory, limit, limit/2)), used}
 }
 
-// take reserves n bytes for the streams of p and reports whether they were available.
-func (b *budget) take(p record.Principal, n int64) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.bytes+n > b.limit || b.by[p]+n > b.limit/2 {
+// add changes the size of the ring of st by n bytes, and reports whether they were available. st.mu must be held.
+func (b *budget) add(st *stream, n int64) bool {
+	if st.bytes+n == 0 {
+		st.memory.Release()
+	} else if !b.limiter.TryAcquire(&st.memory, capacity.Holder{User: capacity.User(st.principal)}, st.bytes+n) {
 		return false
 	}
-	b.bytes += n
-	b.by[p] += n
-	b.used.Set(float64(b.bytes))
+	st.bytes += n
+	b.used.Add(float64(n))
 	return true
 }
 
-// mostlyFree reports whether at least three quarters of the budget are unused.
-func (b *budget) mostlyFree() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.bytes <= b.limit/4
+func (b *budget) bytes() int64 {
+	used, _ := b.limiter.Counts()
+	return used
 }
 
-func (b *budget) free(p record.Principal, n int64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.bytes -= n
-	if b.by[p] -= n; b.by[p] == 0 {
-		delete(b.by, p)
-	}
-	b.used.Set(float64(b.bytes))
-}
+// mostlyFree reports whether at least three quarters of the budget are unused.
+func (b *budget) mostlyFree() bool { return b.bytes() <= b.limit/4 }

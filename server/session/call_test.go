@@ -582,7 +582,7 @@ func ringsAreBounded(t *testing.T, w *world) {
 		c.Finish(text)
 		ids = append(ids, client.lastID())
 	}
-	if used := n.events.bytes; used > 1<<20 {
+	if used := n.events.bytes(); used > 1<<20 {
 		t.Errorf("the rings of one principal hold %d bytes", used)
 	}
 	outcomes := make(map[bool]int)
@@ -643,9 +643,7 @@ func shortCallsLeaveRoom(t *testing.T, w *world) {
 		c.Finish(text)
 	}
 	held := func() int64 {
-		n.events.mu.Lock()
-		defer n.events.mu.Unlock()
-		return n.events.bytes
+		return n.events.bytes()
 	}
 	if used := held(); used == 0 || used > size/4 {
 		t.Errorf("short calls hold %d bytes, want some and at most %d", used, size/4)
@@ -663,7 +661,7 @@ func ringsExpire(t *testing.T, w *world) {
 	c.Finish(answerTo(call1))
 	time.Sleep(retentionPeriod + 2*sweepInterval)
 	synctest.Wait()
-	if used := a.events.bytes; used != 0 {
+	if used := a.events.bytes(); used != 0 {
 		t.Errorf("%d bytes are left", used)
 	}
 	got := new(wire)

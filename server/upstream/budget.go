@@ -6,6 +6,8 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
 
 const (
@@ -18,10 +20,6 @@ const (
 	// firstStreamRead is the initial buffer size for an event stream, whose events are read into
 	// another buffer.
 	firstStreamRead = 1 << 10
-
-	// maxServerRequestBytes is the part of the budget that pending server-to-client requests may
-	// use. They can wait a long time for a person, and must not starve other messages.
-	maxServerRequestBytes = DefaultBudget / 4
 )
 
 // A Budget limits the total size of all messages in flight on a node, including those of other
@@ -32,22 +30,45 @@ type Budget interface {
 	Release(bytes int64)
 }
 
-// reserveServerRequest acquires memory for a pending server-to-client request. It does not wait,
-// because a waiter blocks all other users of the budget.
-func (u *Upstreams) reserveServerRequest(size int64) error {
-	if u.serverRequestBytes.TryAcquire(size) {
-		if u.config.Budget.TryAcquire(size) {
-			return nil
-		}
-		u.serverRequestBytes.Release(size)
-	}
-	return fault.New(fault.Overloaded, "this node has no free memory to hold a request of %d bytes until the client responds", size).
-		WithDetail(cause.Detail, cause.NoMemory).
-		WithHint("try again after other requests complete, or send a smaller request").After(time.Second)
+// newMeter returns the meter for messages that belong to no single call. Unread results cannot take its share.
+func (up *upstream) newMeter() membudget.Meter {
+	o := &up.ups.config
+	return membudget.Meter{Budget: o.Budget, Node: o.Capacity, Holder: capacity.Holder{Upstream: up.rec.Alias, Separate: true}}
 }
 
-// releaseServerRequest releases memory acquired by reserveServerRequest.
-func (u *Upstreams) releaseServerRequest(size int64) {
-	u.config.Budget.Release(size)
-	u.serverRequestBytes.Release(size)
+// newMeter returns the meter for a response that only c reads. The upstream may have run the call, so it waits
+// for memory until the call times out. A batch cannot, because its own results may hold that memory.
+func (c *call) newMeter() membudget.Meter {
+	m := c.up.newMeter()
+	if d := c.delivery; d != nil && d.usage != nil {
+		m.Holder, m.Usage, m.NoTimeout = d.usage.At(c.up.rec.Alias), d.usage, !d.usage.Batch
+	}
+	return m
+}
+
+// maxPause limits how long one message pauses a stream that calls share.
+const maxPause = time.Second
+
+// pauseForSoleUser slows a shared stream down to the pace of its client, whose results would otherwise be
+// dropped. It does nothing if that would delay the calls of another user.
+func (up *upstream) pauseForSoleUser() {
+	if user, ok := up.limiter.calls.SoleUser(); ok {
+		_ = up.ups.config.Capacity.AwaitBacklog(up.ctx, capacity.Holder{User: user, Upstream: up.rec.Alias}, maxPause)
+	}
+}
+
+// reserveServerRequest acquires memory for a pending server-to-client request. It does not wait,
+// because that would block the upstream's stream.
+func (u *Upstreams) reserveServerRequest(who capacity.Holder, size int64) (release func(), err error) {
+	memory := new(capacity.Hold)
+	if u.config.Capacity.InputMemory.AcquireNow(memory, who, size) == nil && u.config.Budget.TryAcquire(size) {
+		return func() {
+			u.config.Budget.Release(size)
+			memory.Release()
+		}, nil
+	}
+	memory.Release()
+	return nil, fault.New(fault.Overloaded, "this node has no free memory to hold a request of %d bytes until the client responds", size).
+		WithDetail(cause.Detail, cause.NoMemory).
+		WithHint("try again after other requests complete, or send a smaller request").After(time.Second)
 }

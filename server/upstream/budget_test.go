@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/process"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/stdio"
@@ -29,23 +30,27 @@ func TestBlankLinesOfAProcessHoldNothingOfTheBudget(t *testing.T) {
 func TestWhatUpstreamsAskTakesAQuarterOfTheBudget(t *testing.T) {
 	budget := semaphore.NewWeighted(DefaultBudget)
 	u := New(Config{Budget: budget})
-	for range maxServerRequestBytes / MaxMessage {
-		if err := u.reserveServerRequest(MaxMessage); err != nil {
+	const quarter = DefaultBudget / 4
+	who := capacity.Holder{Upstream: "up"}
+	var release func()
+	for range quarter / MaxMessage {
+		var err error
+		if release, err = u.reserveServerRequest(who, MaxMessage); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := u.reserveServerRequest(1); fault.Of(err) != fault.Overloaded {
+	if _, err := u.reserveServerRequest(who, 1); fault.Of(err) != fault.Overloaded {
 		t.Errorf("beyond that: %v", err)
 	}
-	u.releaseServerRequest(MaxMessage)
-	if !budget.TryAcquire(DefaultBudget - maxServerRequestBytes + MaxMessage) {
+	release()
+	if !budget.TryAcquire(DefaultBudget - quarter + MaxMessage) {
 		t.Fatal("the rest is not free")
 	}
-	if err := u.reserveServerRequest(1); fault.Of(err) != fault.Overloaded {
+	if _, err := u.reserveServerRequest(who, 1); fault.Of(err) != fault.Overloaded {
 		t.Errorf("while others take the rest: %v", err)
 	}
 	budget.Release(1)
-	if err := u.reserveServerRequest(1); err != nil {
+	if _, err := u.reserveServerRequest(who, 1); err != nil {
 		t.Errorf("when there is room again: %v", err)
 	}
 }
@@ -54,7 +59,7 @@ func TestAQuestionThatNobodyIsToAnswerTakesNothingOfTheBudget(t *testing.T) {
 	u := New(Config{Budget: semaphore.NewWeighted(0)})
 	a := newServerRequests(&upstream{common: &common{ups: u}}, nil, nil, nil)
 	large := mcp.Request("1", mcp.ElicitationCreate, []byte(`{"message":"`+strings.Repeat("m", 2*membudget.MaxRead)+`"}`))
-	if held, answer, _ := a.reserveMemory(large); answer != nil || len(held.Bytes()) > membudget.MaxRead {
+	if held, answer, _ := a.reserveMemory(t.Context(), large); answer != nil || len(held.Bytes()) > membudget.MaxRead {
 		t.Errorf("%d bytes are held, to be answered: %v", len(held.Bytes()), answer != nil)
 	}
 }

@@ -2,7 +2,6 @@ package upstream
 
 import (
 	"cmp"
-	"container/list"
 	"context"
 	"fmt"
 	"sync"
@@ -12,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/trace"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
 
@@ -31,31 +31,26 @@ const (
 	grownPoolOverflow = 5120
 )
 
-const (
-	// maxWaiting is how many calls may wait for a slot, per upstream.
-	maxWaiting = 4096
-
-	// maxDefaultCalls limits the running and waiting calls of a default pool together. It is below
-	// the 8,192 requests that a node accepts by default, so that a hanging upstream leaves room
-	// for the others.
-	maxDefaultCalls = 7168
-)
+// poolReserve is the reserve of a default pool, in addition to its size. A configured pool has none, because its
+// size can be what the server accepts, and one user must be able to use all of it.
+const poolReserve = 128
 
 // defaultExtraConnections is used if Config.ExtraConnections is 0.
 const defaultExtraConnections = 8192
 
-// A callLimiter limits the concurrent calls to an upstream to the size of its pool. Waiting calls
-// are admitted in order. Messages that belong to a running call, such as cancellations and
-// responses to the upstream's requests, bypass the limiter: the call would otherwise wait for
-// itself.
+// A callLimiter limits the concurrent calls to an upstream to the size of its pool. Messages that
+// belong to a running call, such as cancellations and responses to the upstream's requests, bypass
+// the limiter: the call would otherwise wait for itself.
 type callLimiter struct {
-	extra *httpclient.ConnLimit // nil unless each call needs a connection
+	alias string
+	calls *capacity.Limiter
+
+	// These limits of the node are nil unless each call needs a connection.
+	extra       *httpclient.ConnLimit
+	connections *capacity.Limiter
 
 	mu sync.Mutex
 	poolLimits
-	running int
-	charged int       // running calls that are charged to extra
-	waiters list.List // of chan struct{}, closed on admission
 
 	rejected atomic.Uint64
 	yielded  atomic.Int64 // calls that have given up their slots; see callSlot
@@ -67,8 +62,8 @@ type poolLimits struct {
 	overflow    int
 	keepAlive   time.Duration
 	waitTimeout time.Duration
-	maxCalls    int    // running and waiting together
-	hint        string // for a rejected call; "" suggests a larger pool
+	reserve     int
+	hint        string // follows capacity.RetryHint for a rejected call; "" suggests a larger pool
 
 	// Calls and idle connections beyond these numbers are charged to callLimiter.extra.
 	guaranteedCalls, guaranteedIdle int
@@ -76,8 +71,24 @@ type poolLimits struct {
 
 // newLimiter returns the limiter for the transport and the pool of rec.
 func (u *Upstreams) newLimiter(rec *record.Upstream) *callLimiter {
-	return traitsOf(rec).transport.newLimiter(u, rec.Pool)
+	g := traitsOf(rec).transport.newLimiter(u, rec.Pool)
+	if g.alias = rec.Alias; g.extra != nil {
+		g.connections = u.config.Capacity.UpstreamConnections
+	}
+	g.calls = u.config.Capacity.NewLimiter(g.bounds())
+	return g
 }
+
+func (g *callLimiter) bounds() capacity.Config {
+	c := capacity.Config{Limit: capacity.PoolSlots, Of: upstreamLabel(g.alias), Common: int64(g.slots()), Reserve: int64(g.reserve), Wait: g.waitTimeout}
+	if g.extra != nil {
+		c.Parent, c.Guaranteed = g.extra, int64(g.guaranteedCalls)
+	}
+	return c
+}
+
+// upstreamLabel names an upstream in the overload alarm.
+func upstreamLabel(alias string) string { return fmt.Sprintf("upstream %q", alias) }
 
 // newCallLimiter returns a limiter for calls that share a process or a connection.
 func newCallLimiter(p record.Pool) *callLimiter {
@@ -88,9 +99,9 @@ func newCallLimiter(p record.Pool) *callLimiter {
 		waitTimeout: poolWait(p),
 	}}
 	if p.Size == 0 && p.MaxOverflow == 0 {
-		g.overflow = DefaultPoolOverflow
+		g.overflow, g.reserve = DefaultPoolOverflow, poolReserve
 	}
-	g.guaranteedCalls, g.guaranteedIdle, g.maxCalls = g.slots(), g.size, g.slots()+maxWaiting
+	g.guaranteedCalls, g.guaranteedIdle = g.slots(), g.size
 	return g
 }
 
@@ -102,7 +113,7 @@ func newHTTPCallLimiter(p record.Pool, extra *httpclient.ConnLimit) *callLimiter
 	if p.Size == 0 && p.MaxOverflow == 0 {
 		slots := min(grownPoolSize+grownPoolOverflow, g.guaranteedCalls+extra.Size())
 		g.size = min(grownPoolSize, g.guaranteedIdle+extra.Size()/4)
-		g.overflow, g.maxCalls = slots-g.size, maxDefaultCalls
+		g.overflow = slots - g.size
 	}
 	return g
 }
@@ -125,7 +136,7 @@ func (g *callLimiter) resize(to poolLimits) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.poolLimits = to
-	g.admitWaiters()
+	g.calls.Resize(g.bounds())
 }
 
 // poolWait returns how long a call waits for a slot.
@@ -138,9 +149,8 @@ func (l poolLimits) slots() int { return l.size + l.overflow }
 
 // counts returns the numbers of running and waiting calls.
 func (g *callLimiter) counts() (running, waiting int) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.running, g.waiters.Len()
+	used, waiting := g.calls.Counts()
+	return int(used), waiting
 }
 
 // inUse returns the number of running calls.
@@ -149,117 +159,83 @@ func (g *callLimiter) inUse() int {
 	return running
 }
 
-// tryAcquire takes a slot if one is free. If it returns true, the caller must call release.
-func (g *callLimiter) tryAcquire() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.admitWaiters() && g.takeSlot()
+// A poolSlot is what one request holds of a callLimiter. It must not be copied while it is in use.
+type poolSlot struct {
+	who              capacity.Holder // without the upstream
+	call, connection capacity.Hold
 }
 
-// acquire waits for a slot, at most for the pool's timeout. If it returns nil, the caller must call
-// release.
-func (g *callLimiter) acquire(ctx context.Context, alias string) error {
-	g.mu.Lock()
-	if g.admitWaiters() && g.takeSlot() {
-		g.mu.Unlock()
+// slotFor returns an empty slot for a request of c. u, which can be nil, lets the slot be reclaimed.
+func slotFor(c *Caller, u *capacity.Usage) poolSlot {
+	return poolSlot{
+		who:  capacity.Holder{User: capacity.User(c.Principal), Separate: c.Instance != nil}, // which continues a call
+		call: capacity.Hold{Owner: u}, connection: capacity.Hold{Owner: u},
+	}
+}
+
+// at returns the holder of s in a limiter that several upstreams share.
+func (s *poolSlot) at(alias string) capacity.Holder {
+	return capacity.Holder{User: s.who.User, Upstream: alias, Separate: s.who.Separate}
+}
+
+func (s *poolSlot) release() {
+	s.connection.Release()
+	s.call.Release()
+}
+
+// tryAcquire takes a slot if one is free. If it returns true, the caller must release s.
+func (g *callLimiter) tryAcquire(s *poolSlot) bool {
+	ok := g.calls.TryAcquire(&s.call, s.who, 1) && (g.connections == nil || g.connections.TryAcquire(&s.connection, s.at(g.alias), 1))
+	if !ok {
+		s.release()
+	}
+	return ok
+}
+
+// acquire waits for a slot, at most for the pool's timeout. If it returns nil, the caller must release s.
+func (g *callLimiter) acquire(ctx context.Context, s *poolSlot) error {
+	if g.tryAcquire(s) {
 		return nil
 	}
-	if running, waiting := g.running, g.waiters.Len(); waiting >= maxWaiting || running+waiting >= g.maxCalls {
-		defer g.mu.Unlock()
-		return g.overloadedError(alias, running, 0)
-	}
-	admitted := make(chan struct{})
-	waiter, wait := g.waiters.PushBack(admitted), g.waitTimeout
-	g.mu.Unlock()
-
-	defer trace.Wait(ctx, "a place in the pool").End(trace.Upstream, alias)
-	for left := wait; left > 0; {
-		select {
-		case <-admitted:
-			left = 0
-		case <-ctx.Done():
-			left = 0
-		case <-time.After(left):
-			left = max(g.limits().waitTimeout-wait, 0) // the timeout may have been raised
-			wait += left
+	defer trace.Wait(ctx, "a place in the pool").End(trace.Upstream, g.alias)
+	began := time.Now()
+	err := g.calls.Acquire(ctx, &s.call, s.who, 1)
+	if err != nil {
+		err = g.overloadedError(g.inUse(), time.Since(began))
+	} else if g.connections != nil {
+		if err = g.connections.Acquire(ctx, &s.connection, s.at(g.alias), 1); fault.Of(err) == fault.Overloaded {
+			err = fault.As(err).WithHint(capacity.RetryHint+moreResources).WithDetail("upstream", g.alias)
 		}
 	}
-
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	select {
-	case <-admitted:
-		if ctx.Err() != nil {
-			g.freeSlot()
-		}
-		return ctx.Err()
-	default:
-		g.waiters.Remove(waiter)
+	if err != nil && ctx.Err() == nil {
+		g.rejected.Add(1)
 	}
-	if ctx.Err() != nil {
-		return ctx.Err()
+	if err = cmp.Or(ctx.Err(), err); err != nil {
+		s.release()
 	}
-	return g.overloadedError(alias, g.running, wait)
+	return err
 }
 
-func (g *callLimiter) release() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.freeSlot()
-}
-
-// takeSlot counts one more running call if there is room. g.mu must be held.
-func (g *callLimiter) takeSlot() bool {
-	if g.running >= g.slots() {
-		return false
-	}
-	if g.running >= g.guaranteedCalls {
-		if !g.extra.TryAcquire() {
-			return false
-		}
-		g.charged++
-	}
-	g.running++
-	return true
-}
-
-// freeSlot gives a slot to the first waiting call, or releases it. g.mu must be held.
-func (g *callLimiter) freeSlot() {
-	if first := g.waiters.Front(); first != nil && g.running <= g.slots() {
-		close(g.waiters.Remove(first).(chan struct{}))
-		g.admitWaiters() // another upstream may have returned part of the connection limit
-		return
-	}
-	for g.running--; g.charged > max(g.running-g.guaranteedCalls, 0); g.charged-- {
-		g.extra.Release()
-	}
-}
-
-// admitWaiters admits calls while there is room, and reports whether none is left waiting. g.mu
-// must be held.
-func (g *callLimiter) admitWaiters() bool {
-	for g.waiters.Len() > 0 && g.takeSlot() {
-		close(g.waiters.Remove(g.waiters.Front()).(chan struct{}))
-	}
-	return g.waiters.Len() == 0
-}
+const moreResources = ", or give the node more file descriptors (ulimit -n) and memory: they limit the connections to all upstreams"
 
 // overloadedError returns the error for a call that got no slot while running calls were in flight.
-// g.mu must be held.
-func (g *callLimiter) overloadedError(alias string, running int, waited time.Duration) error {
-	g.rejected.Add(1)
+func (g *callLimiter) overloadedError(running int, waited time.Duration) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	alias := g.alias
+	waited = min(waited.Truncate(time.Millisecond), g.waitTimeout)
 	var hint string
 	switch {
 	case g.hint != "":
 		hint = g.hint
 	case g.extra != nil && (running < g.slots() || running >= g.guaranteedCalls+g.extra.Size()):
-		hint = "try again, or give the node more file descriptors (ulimit -n) and memory: they limit the connections to all upstreams"
+		hint = moreResources
 	case g.size < record.MaxPool:
-		hint = fmt.Sprintf("try again, or enlarge the pool: mcpraft upstreams set %s --pool-size %d", alias, min(2*g.slots(), record.MaxPool))
+		hint = fmt.Sprintf(", or enlarge the pool: mcpraft upstreams set %s --pool-size %d", alias, min(2*g.slots(), record.MaxPool))
 	default:
-		hint = "try again, or add nodes: each node has its own pool"
+		hint = ", or add nodes: each node has its own pool"
 	}
 	return fault.New(fault.Overloaded, "upstream %q: all %d pool slots were in use for %v", alias, running, waited).
-		WithHint("%s", hint).
+		WithHint("%s%s", capacity.RetryHint, hint).
 		WithDetail("upstream", alias).After(time.Second)
 }

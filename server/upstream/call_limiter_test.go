@@ -13,12 +13,22 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
 
-// fill takes all free slots of g and returns their number.
-func fill(g *callLimiter) (n int) {
-	for g.tryAcquire() {
-		n++
+// fill takes all slots of g that one user can get.
+func fill(g *callLimiter) (slots []*poolSlot) {
+	for s := slotOf("amy"); g.tryAcquire(s); s = slotOf("amy") {
+		slots = append(slots, s)
 	}
-	return n
+	return slots
+}
+
+func slotOf(user string) *poolSlot {
+	return new(slotFor(&Caller{Principal: record.Principal{Subject: user}}, nil))
+}
+
+func httpLimiter(pool record.Pool, extra *httpclient.ConnLimit) *callLimiter {
+	u := New(Config{})
+	u.extra = extra
+	return u.newLimiter(&record.Upstream{Alias: "up", Transport: record.TransportHTTP, Pool: pool})
 }
 
 func TestPoolSettingsAndTheNodeLimitConcurrentCalls(t *testing.T) {
@@ -38,13 +48,14 @@ func TestPoolSettingsAndTheNodeLimitConcurrentCalls(t *testing.T) {
 		{record.Pool{Size: 10000}, 50000, 10000, "--pool-size 16384"},
 		{record.Pool{Size: record.MaxPool}, 50000, record.MaxPool, "add nodes"},
 	} {
-		g := newHTTPCallLimiter(c.pool, httpclient.NewConnLimit(c.extra))
-		got := fill(g)
-		if hint := fault.As(g.overloadedError("up", got, 0)).Hint; got != c.want || !strings.Contains(hint, c.hint) {
+		g := httpLimiter(c.pool, httpclient.NewConnLimit(c.extra))
+		slots := fill(g)
+		got := len(slots)
+		if hint := fault.As(g.overloadedError(got, 0)).Hint; got != c.want || !strings.Contains(hint, c.hint) {
 			t.Errorf("%+v with %d extra connections: %d calls, want %d; hint: %s", c.pool, c.extra, got, c.want, hint)
 		}
-		for range got {
-			g.release()
+		for _, s := range slots {
+			s.release()
 		}
 		if g.extra.InUse() != 0 {
 			t.Errorf("%+v: %d extra connections were not returned", c.pool, g.extra.InUse())
@@ -55,21 +66,25 @@ func TestPoolSettingsAndTheNodeLimitConcurrentCalls(t *testing.T) {
 func TestAHangingUpstreamLeavesRoomForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		extra := httpclient.NewConnLimit(5000)
-		hanging, other := newHTTPCallLimiter(record.Pool{}, extra), newHTTPCallLimiter(record.Pool{}, extra)
+		hanging, other := httpLimiter(record.Pool{}, extra), httpLimiter(record.Pool{}, extra)
 		var calls sync.WaitGroup
+		slots := fill(hanging)
 		for range 8192 {
-			calls.Go(func() { _ = hanging.acquire(t.Context(), "hanging") })
+			calls.Go(func() { _ = hanging.acquire(t.Context(), slotOf("amy")) })
 		}
 		synctest.Wait()
-		if running, waiting := hanging.counts(); running != 5512 || running+waiting != maxDefaultCalls {
+		if running, waiting := hanging.counts(); running != 5512 || waiting != 4096 {
 			t.Errorf("%d calls run and %d wait", running, waiting)
 		}
-		if n := fill(other); n != DefaultPoolSize+DefaultPoolOverflow {
+		if n := len(fill(other)); n != DefaultPoolSize+DefaultPoolOverflow {
 			t.Errorf("another upstream gets %d slots", n)
 		}
+		if !hanging.tryAcquire(slotOf("bob")) {
+			t.Error("another user gets no slot")
+		}
 		calls.Wait()
-		hanging.release()
-		if n := fill(other); n != 1 {
+		slots[0].release()
+		if n := len(fill(other)); n != 1 {
 			t.Errorf("another upstream gets %d more slots after one was returned", n)
 		}
 	})
@@ -77,22 +92,22 @@ func TestAHangingUpstreamLeavesRoomForOthers(t *testing.T) {
 
 func TestWaitingCallsAreAdmittedInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newHTTPCallLimiter(record.Pool{Size: 1}, httpclient.NewConnLimit(1))
-		fill(g)
+		g := httpLimiter(record.Pool{Size: 1}, httpclient.NewConnLimit(1))
+		first := fill(g)[0]
 		canceled, cancel := context.WithCancel(t.Context())
 		var order []int
 		var calls sync.WaitGroup
 		for i, ctx := range []context.Context{t.Context(), canceled, t.Context(), t.Context()} {
 			calls.Go(func() {
-				if g.acquire(ctx, "up") == nil {
+				if s := slotOf("amy"); g.acquire(ctx, s) == nil {
 					order = append(order, i)
-					g.release()
+					s.release()
 				}
 			})
 			synctest.Wait()
 		}
 		cancel()
-		g.release()
+		first.release()
 		calls.Wait()
 		if running, waiting := g.counts(); !slices.Equal(order, []int{0, 2, 3}) || running+waiting != 0 {
 			t.Errorf("order %v; %d calls run and %d wait", order, running, waiting)
@@ -103,7 +118,7 @@ func TestWaitingCallsAreAdmittedInOrder(t *testing.T) {
 func TestTheDefaultPoolGuaranteesPartOfItsIdleConnections(t *testing.T) {
 	extra := httpclient.NewConnLimit(400)
 	want := httpclient.PoolConfig{Size: DefaultPoolSize + 100, Guaranteed: DefaultPoolSize, Limit: extra, KeepAlive: DefaultKeepAlive}
-	if got := newHTTPCallLimiter(record.Pool{}, extra).httpPool(); got != want {
+	if got := httpLimiter(record.Pool{}, extra).httpPool(); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

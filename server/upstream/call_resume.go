@@ -64,11 +64,15 @@ func (c *call) resume(ctx context.Context) (*body, error) {
 
 // requestStream opens an event stream with a GET request. c can be nil.
 func (up *upstream) requestStream(ctx context.Context, c *call, at *site, header http.Header) (b *body, err error) {
+	meter := up.newMeter()
+	if c != nil {
+		meter = c.newMeter()
+	}
 	err = up.withCurrentCredential(ctx, c, header, func(header http.Header) error {
 		up.recent.hold(ctx)
 		res, err := at.send(ctx, &httpclient.Request{Method: http.MethodGet, URL: at.url, Header: header, Idempotent: true})
 		if err == nil {
-			b, err = openStream(ctx, up.ups.config.Budget, res)
+			b, err = openStream(ctx, meter, res)
 		}
 		return err
 	})
@@ -77,11 +81,11 @@ func (up *upstream) requestStream(ctx context.Context, c *call, at *site, header
 
 // openStream returns the event stream in the response to a GET request. It does not wait for the
 // first event.
-func openStream(ctx context.Context, budget Budget, res *response) (*body, error) {
+func openStream(ctx context.Context, meter membudget.Meter, res *response) (*body, error) {
 	if res.Status == http.StatusOK && isMedia(res.Header.Get("Content-Type"), "text/event-stream") {
-		return &body{format: formatStream, response: res, meter: membudget.Meter{Budget: budget}}, nil
+		return &body{format: formatStream, response: res, meter: meter}, nil
 	}
-	b, err := openBody(ctx, budget, res)
+	b, err := openBody(ctx, meter, res)
 	if err != nil {
 		return nil, err
 	}

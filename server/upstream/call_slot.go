@@ -12,7 +12,8 @@ import (
 // then counts against the node's limit instead. If the node has no room, the call retains the slot.
 type callSlot struct {
 	Sink
-	up *upstream
+	up   *upstream
+	slot *poolSlot
 
 	mu      sync.Mutex // held while the slot is acquired again
 	asks    int
@@ -20,8 +21,8 @@ type callSlot struct {
 }
 
 // newCallSlot takes over an acquired slot. The returned sink replaces sink, which can be nil.
-func (up *upstream) newCallSlot(sink Sink) (*callSlot, Sink) {
-	s := &callSlot{Sink: sink, up: up}
+func (up *upstream) newCallSlot(slot *poolSlot, sink Sink) (*callSlot, Sink) {
+	s := &callSlot{Sink: sink, up: up, slot: slot}
 	if sink == nil {
 		return s, nil
 	}
@@ -34,14 +35,15 @@ func (s *callSlot) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error
 	if s.asks++; !s.yielded && (g.extra == nil || g.extra.TryAcquire()) {
 		s.yielded = true
 		g.yielded.Add(1)
-		g.release()
+		s.slot.call.Release()
+		s.slot.who.Separate = true // the reply must not wait behind new calls
 	}
 	s.mu.Unlock()
 	defer func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		// If the pool stays full, the call continues without a slot, because it has already started.
-		if s.asks--; s.asks == 0 && s.yielded && ctx.Err() == nil && g.acquire(ctx, s.up.rec.Alias) == nil {
+		if s.asks--; s.asks == 0 && s.yielded && ctx.Err() == nil && g.calls.Acquire(ctx, &s.slot.call, s.slot.who, 1) == nil {
 			s.endYield()
 		}
 	}()
@@ -62,7 +64,6 @@ func (s *callSlot) release() {
 	defer s.mu.Unlock()
 	if s.yielded {
 		s.endYield()
-	} else {
-		s.up.limiter.release()
 	}
+	s.slot.release()
 }

@@ -70,7 +70,7 @@ func TestAFullProcessIsNoReasonToRaiseItsPool(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if f := fault.As(up.limiter.overloadedError("up", up.limiter.slots(), 0)); strings.Contains(f.Hint, "--pool-size") != want {
+		if f := fault.As(up.limiter.overloadedError(up.limiter.slots(), 0)); strings.Contains(f.Hint, "--pool-size") != want {
 			t.Errorf("%s: %s", transport, f.Hint)
 		}
 	}

@@ -45,7 +45,7 @@ func (l *childLink) send(ctx context.Context, m *mcp.Message, _ http.Header, gat
 // runChild reads the output of the process until it exits.
 func (ch *channel) runChild(ctx context.Context, c *stdio.Child) {
 	defer ch.finish(nil)
-	m := &membudget.Meter{Budget: ch.up.ups.config.Budget}
+	m := new(ch.up.newMeter())
 	defer m.Release()
 	metered := membudget.NewReader(ctx, c.Proc, m)
 	metered.Persistent = true

@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
 
@@ -98,6 +99,8 @@ type Config struct {
 	// for a default pool, and up to 2,048 calls for a configured one. 0 means 8,192.
 	ExtraConnections int
 
+	Capacity *capacity.Node // the node's limits; nil means limits for only these upstreams
+
 	Budget  Budget        // limits message bytes in flight; nil means a private budget of DefaultBudget
 	Timeout time.Duration // request timeout unless the record sets one; 0 means DefaultTimeout
 	Longest time.Duration // total timeout of a request extended by progress; 0 means DefaultLongest
@@ -145,6 +148,9 @@ func (c Config) withDefaults() Config {
 	if c.Dial == nil {
 		c.Dial = outbound.Guard{AllowPrivate: c.AllowPrivate, Private: c.Private}.DialFunc(httpclient.DialTimeout)
 		c.dialProxy = netdial.Dialer{}.DialContext
+	}
+	if c.Capacity == nil {
+		c.Capacity = capacity.NewNode(capacity.Resources{})
 	}
 	if c.Budget == nil {
 		c.Budget = semaphore.NewWeighted(DefaultBudget)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/internal/receipt"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
@@ -24,6 +25,9 @@ type delivery struct {
 	pending *call // sent by tryFast and not yet answered; it holds a pool slot
 	renewed bool  // a session was reopened for this request; see renewIfLost
 
+	usage *capacity.Usage // of the client's request; can be nil
+	slot  poolSlot
+
 	receipt receipt.Receipt
 }
 
@@ -34,6 +38,17 @@ func newDelivery(c Caller, m *mcp.Message) *delivery {
 	d := deliveries.Get().(*delivery)
 	d.caller, d.message, d.receipt.Status = c, m, receipt.Unsent
 	return d
+}
+
+// chargeTo makes the request u, which can be nil, the owner of the slots and the result of d.
+func (d *delivery) chargeTo(u *capacity.Usage) {
+	u.BeginRound()
+	d.usage, d.slot = u, slotFor(&d.caller, u)
+	if method := d.message.Method(); method == mcp.TasksCancel || method == mcp.TasksUpdate {
+		d.slot.who.Separate = true
+	} else if concernsTask(d.message) { // polls must not take the share of cancellations
+		d.slot.who.Separate = false
+	}
 }
 
 // maySend is the only decision on a resend. It reads no error. A request that can run a tool is sent again
@@ -90,6 +105,7 @@ func (d *delivery) instanceError(alias string, reason error) error {
 // the context's error.
 func (u *Upstreams) Deliver(ctx context.Context, alias string, c Caller, m *mcp.Message, await Await) (*mcp.Message, receipt.Receipt, error) {
 	d := newDelivery(c, m)
+	d.chargeTo(capacity.UsageOf(ctx))
 	up, err := u.findForDelivery(ctx, alias, d)
 	if err != nil {
 		return nil, d.receipt, err
@@ -154,12 +170,12 @@ func (up *upstream) callLocal(ctx context.Context, d *delivery) (*mcp.Message, e
 	var started time.Time
 	if d.pending != nil {
 		started = d.pending.sentAt
-	} else if err := up.limiter.acquire(ctx, up.rec.Alias); err != nil {
+	} else if err := up.limiter.acquire(ctx, &d.slot); err != nil {
 		return nil, up.recordOutcome(err)
 	} else {
 		started = time.Now()
 	}
-	slot, sink := up.newCallSlot(d.sink)
+	slot, sink := up.newCallSlot(&d.slot, d.sink)
 	defer slot.release()
 	if !up.bindNamedReplica(d) {
 		return mcp.Failed(d.message.ID(), errReplicaState), nil

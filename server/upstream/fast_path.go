@@ -95,7 +95,7 @@ func (c *call) finishFast(ctx context.Context, result *mcp.Message) {
 	c.countAtReplica(result)
 	c.up.ups.openCalls.update(c, result)
 	c.path.release(ctx)
-	c.up.limiter.release()
+	c.delivery.slot.release()
 	c.up.metrics.observeDuration(c.sentAt)
 	c.up.metrics.countOutcome(nil)
 }
@@ -137,7 +137,7 @@ func (up *upstream) openPipePath(c *Caller) *path {
 func (p *path) sendFast(ctx context.Context, d *delivery) *call {
 	c, m := &d.caller, d.message
 	client, _ := p.site().client.(*httpclient.Client)
-	if client == nil && p.channel() == nil || p.localResponse(c, m) != nil || p.mayNameReplica(m) || !p.up.limiter.tryAcquire() {
+	if client == nil && p.channel() == nil || p.localResponse(c, m) != nil || p.mayNameReplica(m) || !p.up.limiter.tryAcquire(&d.slot) {
 		return nil
 	}
 	if out, err := p.newCall(ctx, c, m); err == nil && !out.needsGET() {
@@ -151,7 +151,7 @@ func (p *path) sendFast(ctx context.Context, d *delivery) *call {
 			return out
 		}
 	}
-	p.up.limiter.release()
+	d.slot.release()
 	return nil
 }
 
@@ -215,7 +215,7 @@ func (c *call) abort(err error) error {
 	}
 	c.sendCancellation(context.Background(), err)
 	c.path.release(context.Background())
-	c.up.limiter.release()
+	c.delivery.slot.release()
 	if fault.Of(err) == fault.Unavailable {
 		return fault.New(fault.OutcomeUnknown, "this node is stopping and has not received a response: the call may have been executed: %w", mcp.ErrNodeLost).
 			WithHint("check whether it took effect before you retry")

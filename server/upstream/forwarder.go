@@ -8,13 +8,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/internal/receipt"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 )
 
@@ -28,6 +28,7 @@ const (
 	// maxForwardedCalls limits the concurrent calls, notifications and session opens that this node
 	// forwards to other nodes. maxForwardedListens limits forwarded streams.
 	// maxForwardedServerRequests limits requests from local processes to clients on other nodes.
+	// Each limit also has a reserve.
 	// All of these can be long-lived, and they share the call capacity of a peer connection
 	// (docs/format/peer.md), so each must leave room for the others and for unrelated calls.
 	maxForwardedCalls          = 384
@@ -48,9 +49,9 @@ const (
 type forwarder struct {
 	ups            *Upstreams
 	endpoint       *peerproto.Endpoint
-	calls          *semaphore.Weighted // limits calls, notifications and session opens
-	listens        *semaphore.Weighted
-	serverRequests *semaphore.Weighted
+	calls          *capacity.Limiter // limits calls, notifications and session opens
+	listens        *capacity.Limiter
+	serverRequests *capacity.Limiter
 
 	serving     context.Context // ends the calls from other nodes at shutdown
 	stopServing context.CancelFunc
@@ -68,16 +69,21 @@ type forwardedOp struct {
 	onNotification func(m *mcp.Message)
 	onRequest      func(ctx context.Context, m *mcp.Message) (*mcp.Message, error) // nil rejects all requests
 	onStreamOpen   func(rejected []string)                                         // called when the stream is open; may be nil
-	ctx            context.Context
+	slot           capacity.Hold
 
 	confirmed bool // the rechecker has let the other node write the call; guarded by forwarder.mu
 }
 
 func newForwarder(u *Upstreams) *forwarder {
+	limits := u.config.Capacity
+	chunks := membudget.Meter{Budget: u.config.Budget, Node: limits, Holder: capacity.Holder{Separate: true}, NoTimeout: true}
 	r := &forwarder{
-		ups: u, calls: semaphore.NewWeighted(maxForwardedCalls), listens: semaphore.NewWeighted(maxForwardedListens), serverRequests: semaphore.NewWeighted(maxForwardedServerRequests),
-		endpoint: peerproto.NewEndpoint(u.config.Children.Self, u.config.Children.Peers, u.config.Budget, maxPeerBody),
-		lastID:   rand.Uint64(), inFlight: make(map[uint64]*forwardedOp),
+		ups:            u,
+		calls:          limits.NewLimiter(capacity.Config{Limit: capacity.ForwardedCalls, Common: maxForwardedCalls, Reserve: maxForwardedCalls / 4, Wait: DefaultPoolWait}),
+		listens:        limits.NewLimiter(capacity.Config{Limit: capacity.ForwardedStreams, Common: maxForwardedListens, Reserve: maxForwardedListens / 10}),
+		serverRequests: limits.NewLimiter(capacity.Config{Limit: capacity.ForwardedInputs, Common: maxForwardedServerRequests, Reserve: maxForwardedServerRequests / 4}),
+		endpoint:       peerproto.NewEndpoint(u.config.Children.Self, u.config.Children.Peers, chunks, maxPeerBody),
+		lastID:         rand.Uint64(), inFlight: make(map[uint64]*forwardedOp),
 	}
 	r.serving, r.stopServing = context.WithCancel(context.Background())
 	if u.config.Children.Peers == nil {
@@ -97,16 +103,9 @@ func newForwarder(u *Upstreams) *forwarder {
 	return r
 }
 
-// register adds an operation, waiting up to timeout for one of the slots. The other node refers to
-// the operation by the returned number. The caller must call end.
-func (r *forwarder) register(h *forwardedOp, slots *semaphore.Weighted, timeout time.Duration) (number uint64, end func(), err error) {
-	if !slots.TryAcquire(1) {
-		waiting, cancel := context.WithTimeout(h.ctx, timeout)
-		defer cancel()
-		if slots.Acquire(waiting, 1) != nil {
-			return 0, nil, fault.New(fault.Overloaded, "this node has too many operations in flight to upstreams that other nodes hold").After(time.Second)
-		}
-	}
+// register adds an operation, which has a slot. The other node refers to the operation by the returned
+// number. The caller must call end.
+func (r *forwarder) register(h *forwardedOp) (number uint64, end func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lastID++
@@ -116,16 +115,21 @@ func (r *forwarder) register(h *forwardedOp, slots *semaphore.Weighted, timeout 
 		r.mu.Lock()
 		delete(r.inFlight, number)
 		r.mu.Unlock()
-		slots.Release(1)
-	}, nil
+		h.slot.Release()
+	}
+}
+
+// holderOf returns the holder for an operation of c at up.
+func (up *upstream) holderOf(c *Caller) capacity.Holder {
+	return capacity.Holder{User: capacity.User(c.Principal), Upstream: up.rec.Alias}
 }
 
 func (r *forwarder) open(ctx context.Context, up *upstream, claim record.Claim, c *Caller) (Opened, error) {
-	_, end, err := r.register(&forwardedOp{ctx: ctx}, r.calls, 0) // a process may be slow to start
-	if err != nil {
+	var slot capacity.Hold // a process may be slow to start
+	if err := r.calls.AcquireNow(&slot, up.holderOf(c), 1); err != nil {
 		return Opened{}, err
 	}
-	defer end()
+	defer slot.Release()
 	a, err := peerproto.Call[peerproto.OpenResponse](ctx, r.endpoint, claim.Node, peerproto.OpOpen, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(up), Span: spanOf(ctx), Revision: up.settings().Revision})
 	if err != nil {
 		return Opened{}, err
@@ -137,14 +141,14 @@ func (r *forwarder) open(ctx context.Context, up *upstream, claim record.Claim, 
 // call makes one attempt to deliver d through another node.
 func (r *forwarder) call(ctx context.Context, up *upstream, node string, d *delivery) (*mcp.Message, error) {
 	c := &d.caller
-	h := &forwardedOp{node: node, ctx: ctx, onNotification: func(*mcp.Message) {}, rechecker: c.Rechecker}
+	h := &forwardedOp{node: node, slot: capacity.Hold{Owner: d.usage}, onNotification: func(*mcp.Message) {}, rechecker: c.Rechecker}
 	if d.sink != nil {
 		h.onNotification, h.onRequest = d.sink.Notification, d.sink.Ask
 	}
-	number, end, err := r.register(h, r.calls, DefaultPoolWait)
-	if err != nil {
-		return nil, err
+	if err := r.calls.Acquire(ctx, &h.slot, d.slot.at(up.rec.Alias), 1); err != nil {
+		return nil, cmp.Or(context.Cause(ctx), err)
 	}
+	number, end := r.register(h)
 	defer end()
 	if err := c.recheck(ctx); err != nil {
 		return nil, err
@@ -163,6 +167,9 @@ func (r *forwarder) call(ctx context.Context, up *upstream, node string, d *deli
 	}
 	if err := cmp.Or(context.Cause(ctx), err, a.Err()); err != nil {
 		return nil, err
+	}
+	if err := d.usage.HoldResult(up.rec.Alias, int64(len(a.Message))); err != nil {
+		return nil, up.budgetFault(err)
 	}
 	return mcp.Parse(a.Message, mcp.FromUpstream)
 }
@@ -189,12 +196,12 @@ func (r *forwarder) withdraw(number uint64) (confirmed bool) {
 var errOperationEnded = fault.New(fault.NotFound, "that operation has ended")
 
 func (r *forwarder) notify(ctx context.Context, up *upstream, claim record.Claim, c *Caller, m *mcp.Message) error {
-	_, end, err := r.register(&forwardedOp{ctx: ctx}, r.calls, 0) // a process may be slow to read it
-	if err != nil {
+	var slot capacity.Hold // a process may be slow to read it
+	if err := r.calls.AcquireNow(&slot, up.holderOf(c), 1); err != nil {
 		return err
 	}
-	defer end()
-	_, err = peerproto.Call[peerproto.Empty](ctx, r.endpoint, claim.Node, peerproto.OpNotify, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(up), Message: m.Bytes()})
+	defer slot.Release()
+	_, err := peerproto.Call[peerproto.Empty](ctx, r.endpoint, claim.Node, peerproto.OpNotify, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(up), Message: m.Bytes()})
 	return err
 }
 
@@ -213,17 +220,17 @@ func (r *forwarder) end(ctx context.Context, up *upstream, k sessionKey, c *Call
 
 // listen runs one stream through another node.
 func (r *forwarder) listen(ctx context.Context, up *upstream, claim record.Claim, l *listener) error {
-	h := &forwardedOp{node: claim.Node, ctx: ctx, onNotification: l.deliver, onRequest: l.watch.Ask, onStreamOpen: func(rejected []string) {
+	h := &forwardedOp{node: claim.Node, onNotification: l.deliver, onRequest: l.watch.Ask, onStreamOpen: func(rejected []string) {
 		l.rejectedURIs = rejected
 		l.streamOpened(true)
 	}}
-	number, end, err := r.register(h, r.listens, 0)
-	if err != nil {
+	if err := r.listens.AcquireNow(&h.slot, up.holderOf(l.caller), 1); err != nil {
 		return err
 	}
+	number, end := r.register(h)
 	defer end()
 	w := l.watch
-	_, err = peerproto.Call[peerproto.Empty](ctx, r.endpoint, claim.Node, peerproto.OpListen, &peerproto.Operation{
+	_, err := peerproto.Call[peerproto.Empty](ctx, r.endpoint, claim.Node, peerproto.OpListen, &peerproto.Operation{
 		Alias: up.rec.Alias, Caller: l.caller.toWire(up), ID: number,
 		Watch: peerproto.Watch{Tools: w.Tools, Prompts: w.Prompts, Resources: w.Resources, URIs: w.URIs, Asks: w.Ask != nil},
 	})

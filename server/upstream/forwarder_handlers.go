@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 )
@@ -51,7 +52,9 @@ func (r *forwarder) serveOpen(ctx context.Context, _ peer.From, q *peerproto.Ope
 func (r *forwarder) serveCall(ctx context.Context, from peer.From, q *peerproto.Operation) (any, error) {
 	r.running.Add(1)
 	defer r.running.Add(-1)
-	ctx, done := r.startSpan(ctx, q)
+	usage := r.ups.config.Capacity.NewUsage(ctx, capacity.Holder{User: capacity.User(q.Caller.Principal)}, nil)
+	defer context.AfterFunc(ctx, usage.Release) // registered on return, and runs when the result has been sent
+	ctx, done := r.startSpan(usage, q)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(r.serving, func() { // otherwise its connection would delay the shutdown without a limit
@@ -81,8 +84,13 @@ func (r *forwarder) deliverForwarded(ctx context.Context, from peer.From, q *pee
 	if d.message, err = mcp.Parse(clone(q.Message), mcp.FromUpstream.Relayed()); err != nil {
 		return nil, fault.New(fault.Invalid, "node %s sent an invalid message: %w", from.Node, err)
 	}
+	if d.chargeTo(capacity.UsageOf(ctx)); !d.slot.who.Separate {
+		if err := d.usage.AdmitForwarded(ctx, up.rec.Alias, int64(len(q.Message))); err != nil {
+			return nil, err
+		}
+	}
 	if q.ID != 0 {
-		remote := &remoteSink{forwarder: r, node: from.Node, operation: q.ID, ctx: ctx}
+		remote := &remoteSink{forwarder: r, node: from.Node, operation: q.ID, who: up.holderOf(c), ctx: ctx}
 		if d.sink = remote; q.Recheck {
 			c.Rechecker = remote
 		}
@@ -135,7 +143,7 @@ func (r *forwarder) serveListen(ctx context.Context, from peer.From, q *peerprot
 	if err != nil {
 		return peerproto.Empty{}, err
 	}
-	sink := &remoteSink{forwarder: r, node: from.Node, operation: q.ID, ctx: ctx}
+	sink := &remoteSink{forwarder: r, node: from.Node, operation: q.ID, who: up.holderOf(c), ctx: ctx}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	sink.onError = cancel
@@ -166,6 +174,7 @@ type remoteSink struct {
 	forwarder *forwarder
 	node      string
 	operation uint64 // operation ID on that node
+	who       capacity.Holder
 	ctx       context.Context
 	onError   context.CancelCauseFunc // called if a message cannot be relayed; nil ignores the loss
 }
@@ -199,11 +208,12 @@ func (s *remoteSink) Recheck(ctx context.Context) error {
 // Ask relays a request to the client on the other node. Such requests can wait a long time for a
 // person, so their number is limited.
 func (s *remoteSink) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
-	if !s.forwarder.serverRequests.TryAcquire(1) {
+	var slot capacity.Hold
+	if s.forwarder.serverRequests.AcquireNow(&slot, s.who, 1) != nil {
 		return nil, fault.New(fault.Overloaded, "this node's processes already have the maximum of %d pending requests to clients of other nodes", maxForwardedServerRequests).
 			WithHint("try again after some requests complete").After(time.Second)
 	}
-	defer s.forwarder.serverRequests.Release(1)
+	defer slot.Release()
 	data, err := peerproto.Call[[]byte](ctx, s.forwarder.endpoint, s.node, peerproto.OpServerRequest, &peerproto.Update{ID: s.operation, Message: m.Bytes()})
 	if err != nil {
 		return nil, err

@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 )
@@ -170,7 +171,7 @@ func TestQuestionsToClientsElsewhereLeaveRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := New(Config{Children: Children{Self: "n1", Peers: blockingPeers{make(handlerMap)}}})
 		ctx, cancel := context.WithCancel(t.Context())
-		far := &remoteSink{forwarder: u.forwarder, node: "n2", operation: 1, ctx: ctx}
+		far := &remoteSink{forwarder: u.forwarder, node: "n2", operation: 1, who: capacity.Holder{Upstream: "files"}, ctx: ctx}
 		var asking sync.WaitGroup
 		for range maxForwardedServerRequests {
 			asking.Go(func() { _, _ = far.Ask(ctx, mcp.Request("1", mcp.ElicitationCreate, nil)) })

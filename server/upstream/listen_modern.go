@@ -25,7 +25,7 @@ func (l *listener) listenModern(ctx context.Context, p *path) error {
 	if err != nil {
 		return err
 	}
-	b, err := openBody(ctx, p.up.ups.config.Budget, res)
+	b, err := openBody(ctx, p.up.newMeter(), res)
 	if err != nil {
 		return err
 	}

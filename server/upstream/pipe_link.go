@@ -55,7 +55,7 @@ type pipeLink struct {
 
 // newPipeLink returns a link without a pipe. The caller must set the pipe, close opened and call run.
 func newPipeLink(s *site, shared bool) *pipeLink {
-	l := &pipeLink{opened: make(chan struct{}), meter: membudget.Meter{Budget: s.up.ups.config.Budget}}
+	l := &pipeLink{opened: make(chan struct{}), meter: s.up.newMeter()}
 	l.ctx, l.stop = context.WithCancelCause(context.Background())
 	l.ch = newChannel(s, l, shared)
 	return l

@@ -73,8 +73,9 @@ type body struct {
 
 // openBody reads enough of res to detect its format, which for a stream is the first line. The
 // caller must close the body.
-func openBody(ctx context.Context, budget Budget, res *response) (*body, error) {
-	b := &body{response: res, meter: membudget.Meter{Budget: budget}}
+func openBody(ctx context.Context, meter membudget.Meter, res *response) (*body, error) {
+	meter.Declared = res.Length
+	b := &body{response: res, meter: meter}
 	if res.Status == http.StatusNoContent || res.Length == 0 {
 		return b, nil
 	}

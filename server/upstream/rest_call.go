@@ -72,12 +72,12 @@ func (c *call) restRequest(to *url.URL) *httpclient.Request {
 
 func (restTransport) tryFast(ctx context.Context, up *upstream, d *delivery) *mcp.Message {
 	tools := up.rest.tools.Load()
-	if tools == nil || d.message.Method() != mcp.ToolsCall || !up.limiter.tryAcquire() {
+	if tools == nil || d.message.Method() != mcp.ToolsCall || !up.limiter.tryAcquire(&d.slot) {
 		return nil
 	}
 	out, _, _ := up.newRESTCall(trace.Of(ctx).In(canceledContext), tools, d) // callOperation reports errors
 	if out == nil || !out.startREST() {
-		up.limiter.release()
+		d.slot.release()
 		return nil
 	}
 	return out.tryFinish(ctx)
@@ -170,7 +170,8 @@ func (restTransport) exchange(ctx context.Context, c *call) (*mcp.Message, error
 		return nil, err
 	}
 	defer res.Body.Close()
-	meter := membudget.Meter{Budget: c.up.ups.config.Budget}
+	meter := c.newMeter()
+	meter.Declared = res.Length
 	defer meter.Release()
 	got := rest.Response{Status: res.Status, Header: res.Header, Amended: amended}
 	if c.rest.Method != http.MethodHead && res.Status != http.StatusNotModified { // their length describes another response
@@ -183,6 +184,7 @@ func (restTransport) exchange(ctx context.Context, c *call) (*mcp.Message, error
 		}
 	}
 	reply := c.restAnswer(got)
+	meter.Retain(len(reply.Bytes()))
 	if unauthorized {
 		return nil, &rejection{status: res.Status, challenge: oauth.ChallengeOf(res.Header), result: reply}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/trace"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 )
@@ -36,7 +37,7 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, d *delivery, loc
 		claim, err := up.ups.config.Children.Claims.Find(waiting, up.claimName(k), up.rec.Command, up.maxChildren())
 		cancel()
 		if kind := fault.Of(err); kind == fault.Overloaded || kind == fault.Quota {
-			up.limiter.rejected.Add(1)
+			up.countFullProcessPool(c, kind)
 		}
 		if err != nil {
 			return none, up.routingError(ctx, err, last)
@@ -77,6 +78,15 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, d *delivery, loc
 	}
 }
 
+// countFullProcessPool records that c got no process. The kind Quota means that c has half of them.
+func (up *upstream) countFullProcessPool(c *Caller, kind fault.Kind) {
+	var largest capacity.User
+	if up.limiter.rejected.Add(1); kind == fault.Quota {
+		largest = capacity.User(c.Principal)
+	}
+	up.ups.config.Capacity.ReportFull(capacity.Processes, upstreamLabel(up.rec.Alias), largest)
+}
+
 func (up *upstream) forwardEvent() string {
 	if up.processes {
 		return "goes to the node that runs the program"
@@ -94,6 +104,12 @@ func (up *upstream) current(c *Caller) (*upstream, error) {
 		return nil, errRetired
 	}
 	return now, err
+}
+
+// isFullPool reports whether the node that holds an upstream has rejected a call for lack of a slot.
+func isFullPool(err error) bool {
+	f := fault.As(err)
+	return f != nil && f.Kind == fault.Overloaded && f.Details["upstream"] != "" && f.Details[mcp.DetailUpstreamStatus] == ""
 }
 
 // misrouted reports whether err means that an operation reached the wrong node or no node.
@@ -164,7 +180,12 @@ func (up *upstream) openHeld(ctx context.Context, k sessionKey, c *Caller) (Open
 func (up *upstream) callRouted(ctx context.Context, d *delivery) (*mcp.Message, error) {
 	return route(ctx, up, &d.caller, d, func(up *upstream, k sessionKey) (*mcp.Message, error) { return up.callHeld(ctx, k, d) },
 		func(up *upstream, claim record.Claim) (*mcp.Message, error) {
-			return up.ups.forwarder.call(ctx, up, claim.Node, d)
+			r := up.ups.forwarder
+			reply, err := r.call(ctx, up, claim.Node, d)
+			if isFullPool(err) && d.maySend() && r.calls.ReclaimAt(d.slot.at(up.rec.Alias), capacity.PoolSlots) {
+				return r.call(ctx, up, claim.Node, d)
+			}
+			return reply, err
 		})
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/internal/trace"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
@@ -75,7 +76,7 @@ func (a *serverRequests) start(stream context.Context, m *mcp.Message) {
 	}
 	a.cancels[m.ID()] = cancel
 	a.mu.Unlock()
-	m, handler, release := a.reserveMemory(m)
+	m, handler, release := a.reserveMemory(stream, m)
 	a.running.Go(func() {
 		defer release()
 		defer a.remove(life, m.ID())
@@ -87,7 +88,7 @@ func (a *serverRequests) start(stream context.Context, m *mcp.Message) {
 // m. Requests of up to membudget.MaxRead bytes are free, so they are handled even if the budget is
 // exhausted. If a larger request gets no memory or has no handler, reserveMemory retains only the
 // parts needed to reject it.
-func (a *serverRequests) reserveMemory(m *mcp.Message) (held *mcp.Message, handler demux.RequestHandler, release func()) {
+func (a *serverRequests) reserveMemory(ctx context.Context, m *mcp.Message) (held *mcp.Message, handler demux.RequestHandler, release func()) {
 	size := int64(len(m.Bytes()))
 	if size <= membudget.MaxRead {
 		return m, a.handler, func() {}
@@ -96,10 +97,11 @@ func (a *serverRequests) reserveMemory(m *mcp.Message) (held *mcp.Message, handl
 	if a.handler == nil {
 		return bare, nil, func() {}
 	}
-	if err := a.up.ups.reserveServerRequest(size); err != nil {
+	release, err := a.up.ups.reserveServerRequest(capacity.UsageOf(ctx).At(a.up.rec.Alias), size)
+	if err != nil {
 		return bare, func(context.Context, *mcp.Message) (*mcp.Message, error) { return nil, err }, func() {}
 	}
-	return m, a.handler, func() { a.up.ups.releaseServerRequest(size) }
+	return m, a.handler, release
 }
 
 func (a *serverRequests) reject(ctx context.Context, m *mcp.Message) {

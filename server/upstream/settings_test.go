@@ -94,7 +94,7 @@ func TestPoolChangeAppliesToWaitingCalls(t *testing.T) {
 		}
 		g, admitted := up.limiter, make(chan error, 1)
 		fill(g)
-		go func() { admitted <- g.acquire(t.Context(), "up") }()
+		go func() { admitted <- g.acquire(t.Context(), slotOf("amy")) }()
 		synctest.Wait()
 		set(record.Pool{Size: 1, Timeout: 60_000})
 		time.Sleep(2 * DefaultPoolWait)
@@ -105,10 +105,10 @@ func TestPoolChangeAppliesToWaitingCalls(t *testing.T) {
 
 		others := fill(g)
 		set(record.Pool{Size: 2})
-		go func() { admitted <- g.acquire(t.Context(), "up") }()
+		go func() { admitted <- g.acquire(t.Context(), slotOf("amy")) }()
 		synctest.Wait()
-		for range others {
-			g.release()
+		for _, s := range others {
+			s.release()
 		}
 		if err := <-admitted; err == nil || u.extra.InUse() != 0 {
 			t.Errorf("in a smaller pool that is full: %v, %d extra connections", err, u.extra.InUse())

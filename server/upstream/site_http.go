@@ -39,7 +39,7 @@ func (s *site) newClient() (*httpclient.Client, error) {
 	}
 	return httpclient.New(httpclient.Config{
 		URL: s.url, Host: up.rec.HostHeader, Dial: s.dial, TLS: s.tlsConfig(), Pool: up.limiter.httpPool(),
-		Proxy: proxy, DialProxy: o.dialProxy, ProxyTLS: o.TLS,
+		Proxy: proxy, DialProxy: o.dialProxy, ProxyTLS: o.TLS, Capacity: o.Capacity, Label: upstreamLabel(up.rec.Alias),
 		BeforeDial: func() { up.drainer.MakeRoom(up.limiter.limits().slots() - up.limiter.inUse()) },
 	}), nil
 }
@@ -162,7 +162,7 @@ func (up *upstream) post(ctx context.Context, at *site, to *url.URL, header http
 	if err != nil {
 		return err
 	}
-	b, err := openBody(ctx, up.ups.config.Budget, res)
+	b, err := openBody(ctx, up.newMeter(), res)
 	if err != nil {
 		return err
 	}

@@ -91,7 +91,7 @@ func (s *site) connectSSE(ctx context.Context, headers *headerSet) (*sseLink, er
 		}
 	}()
 	l := &sseLink{sent: headers.credential}
-	if l.body, err = openStream(opened, s.up.ups.config.Budget, res); err != nil {
+	if l.body, err = openStream(opened, s.up.newMeter(), res); err != nil {
 		return nil, err
 	}
 	l.events, l.metered = l.body.events(ctx)
@@ -199,7 +199,7 @@ func (l *sseLink) send(ctx context.Context, m *mcp.Message, header http.Header, 
 		res.Body.Close() // no body worth waiting for
 		return nil
 	}
-	b, err := openBody(ctx, up.ups.config.Budget, res)
+	b, err := openBody(ctx, up.newMeter(), res)
 	if err != nil {
 		return err
 	}

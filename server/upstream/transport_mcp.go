@@ -55,7 +55,7 @@ func (pipeTransport) newLimiter(_ *Upstreams, pool record.Pool) *callLimiter {
 		return newCallLimiter(pool)
 	}
 	g := newCallLimiter(record.Pool{Size: DefaultPipedCalls, Timeout: pool.Timeout})
-	g.hint = "try again: the server is slow or unresponsive"
+	g.reserve, g.hint = poolReserve, ": the server is slow or unresponsive"
 	return g
 }
 
@@ -69,7 +69,7 @@ type stdioTransport struct{ mcpTransport }
 // newLimiter ignores the pool size, which limits the processes that calls share.
 func (stdioTransport) newLimiter(_ *Upstreams, pool record.Pool) *callLimiter {
 	g := newCallLimiter(record.Pool{Timeout: pool.Timeout})
-	g.hint = "try again: the upstream's processes are slow or unresponsive"
+	g.hint = ": the upstream's processes are slow or unresponsive"
 	return g
 }
 

@@ -72,6 +72,9 @@ func (c *handoffConn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
+// NetConn returns the wrapped connection.
+func (c *handoffConn) NetConn() net.Conn { return c.Conn }
+
 // CloseWrite is called by net/http before it closes a connection on which the client is still
 // sending.
 func (c *handoffConn) CloseWrite() error {

@@ -18,6 +18,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 )
 
 const (
@@ -60,6 +61,8 @@ type Config struct {
 
 	Registerer prometheus.Registerer // nil disables metrics
 	Logger     *slog.Logger          // nil discards logs
+
+	Capacity *capacity.Node // for the overload alarm; can be nil
 }
 
 // A Manager gives one node access to the cluster's connections. It is safe for concurrent use.
@@ -73,9 +76,10 @@ type Manager struct {
 	prober  oauth.Prober
 	pinned  sync.Map // pins by upstream alias; see checkPinned
 
-	slots      chan struct{} // limits the refreshes in flight
+	slots      *capacity.Limiter // limits the refreshes in flight
 	refreshing sync.WaitGroup
-	stopping   chan struct{} // closed when Run no longer starts refreshes
+	stopping   context.Context // ends when Run no longer starts refreshes
+	stop       context.CancelFunc
 
 	wake  chan struct{} // capacity 1; outdated is not empty
 	sweep chan struct{} // capacity 1; a credential has changed
@@ -106,11 +110,12 @@ type entry struct {
 // New returns a Manager. It starts no goroutines.
 func New(c Config) *Manager {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
+	stopping, stop := context.WithCancel(context.Background())
 	return &Manager{
 		c: c, http: oauth.NewHTTPClient(c.Transport), newest: raftnode.NewPacedReader(c.Replica), metrics: newMetrics(c.Registerer),
 		alarm:    clientAlarm{logins: make(map[string]string)},
-		slots:    make(chan struct{}, maxRefreshes),
-		stopping: make(chan struct{}), wake: make(chan struct{}, 1), sweep: make(chan struct{}, 1),
+		slots:    c.Capacity.NewLimiter(capacity.Config{Limit: capacity.Refreshes, Common: maxRefreshes, Reserve: maxRefreshes / 4, Wait: capacity.NoTimeout}),
+		stopping: stopping, stop: stop, wake: make(chan struct{}, 1), sweep: make(chan struct{}, 1),
 		credentials: make(map[string]*record.Credential), entries: make(map[string]*entry), outdated: make(map[*entry]bool),
 	}
 }
@@ -195,7 +200,7 @@ func (m *Manager) Run(ctx context.Context) {
 	m.mu.Lock()
 	m.stopped = true
 	m.mu.Unlock()
-	close(m.stopping)
+	m.stop()
 	m.refreshing.Wait()
 	upkeep.Wait()
 	m.http.CloseIdleConnections()

@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 )
 
 const (
@@ -106,7 +107,7 @@ func (m *Manager) refreshFrom(key record.ConnectionKey, version uint64, cause re
 		select {
 		case <-changed:
 		case <-time.After(watchInterval):
-		case <-m.stopping:
+		case <-m.stopping.Done():
 			return errStopping
 		}
 	}
@@ -136,11 +137,12 @@ func (m *Manager) tryRefresh(s *snapshot, cause refreshCause) (sent bool, err er
 	if err != nil {
 		return false, err
 	}
-	select {
-	case m.slots <- struct{}{}:
-		defer func() { <-m.slots }()
-	case <-m.stopping:
+	var slot capacity.Hold
+	defer slot.Release()
+	if err := m.slots.Acquire(m.stopping, &slot, capacity.Holder{User: capacity.User(s.rec.Key.User), Upstream: s.rec.Upstream}, 1); errors.Is(err, context.Canceled) {
 		return false, errStopping
+	} else if err != nil {
+		return false, err
 	}
 	if now, err := m.snapshot(s.rec.Key); err != nil || now.rec.Version != s.rec.Version || now.rec.Refresh != s.rec.Refresh {
 		return false, err // changed during the wait for a slot
@@ -238,7 +240,7 @@ func (m *Manager) store(result *fsm.FinishRefresh) error {
 			return err
 		}
 		select {
-		case <-m.stopping:
+		case <-m.stopping.Done():
 			giveUp = cmp.Or(giveUp, time.Now().Add(storeAtStop))
 		default:
 		}

@@ -12,9 +12,6 @@ const (
 	failuresToOpen = 5               // consecutive failures that open the circuit breaker
 	openFor        = 5 * time.Second // after which one request of each user tests the service
 	maxFailedUsers = 10_000
-
-	maxInFlight     = 1024
-	maxUserInFlight = 256
 )
 
 // A breaker limits the requests to a service. A timeout or a 500 can be an outage, or the effect of one
@@ -25,19 +22,17 @@ type breaker struct {
 	failures int                            // since the last success
 	last     error                          // the last failure
 	retryAt  map[record.Principal]time.Time // for the users with such a failure
-	inFlight map[record.Principal]int
-	total    int // sum of inFlight
 }
 
-// acquire admits a request. Unless it returns an error, the caller must call release.
-func (b *breaker) acquire(user record.Principal) error {
+// admit returns an error if a request must not be sent. full means that it got no slot.
+func (b *breaker) admit(user record.Principal, full bool) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.total == maxInFlight || b.inFlight[user] == maxUserInFlight {
+	if full {
 		if b.failures < failuresToOpen { // the load is the cause, and a user can produce it
-			return rejection("too many of its checks are in flight; call again when earlier calls have ended")
+			return rejection("too many of its checks are in flight; call again in 1 s, or when earlier calls have ended")
 		}
-		return fmt.Errorf("%d checks are already in flight: %w", b.total, b.last)
+		return fmt.Errorf("too many checks are already in flight: %w", b.last)
 	}
 	if at, failed := b.retryAt[user]; failed && b.failures >= failuresToOpen {
 		if time.Now().Before(at) {
@@ -45,21 +40,7 @@ func (b *breaker) acquire(user record.Principal) error {
 		}
 		b.retryAt[user] = time.Now().Add(openFor)
 	}
-	if b.inFlight == nil {
-		b.inFlight = make(map[record.Principal]int)
-	}
-	b.inFlight[user]++
-	b.total++
 	return nil
-}
-
-func (b *breaker) release(user record.Principal) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.total--
-	if b.inFlight[user]--; b.inFlight[user] == 0 {
-		delete(b.inFlight, user)
-	}
 }
 
 // record counts the outcome of a request.

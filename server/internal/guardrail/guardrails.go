@@ -19,6 +19,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 )
 
 // Alarm is raised on a node while an external check fails there.
@@ -48,6 +49,8 @@ type Config struct {
 	}
 	Registerer prometheus.Registerer // nil disables metrics
 	Logger     *slog.Logger          // nil discards logs
+
+	Capacity *capacity.Node // for the overload alarm; can be nil
 }
 
 // Guardrails maintains a node's compiled guardrails. It is safe for concurrent use. A nil Guardrails
@@ -159,7 +162,7 @@ func (g *Guardrails) load(ctx context.Context) (*Set, error) {
 			if err != nil {
 				return nil, err
 			}
-			r = newRule(o.Name, o.Revision, spec.(*record.Guardrail))
+			r = newRule(g.c.Capacity, o.Name, o.Revision, spec.(*record.Guardrail))
 			r.updated = o.Updated
 			r.counters.bind(g.metrics, o.Name)
 		}

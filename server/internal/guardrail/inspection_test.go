@@ -29,7 +29,7 @@ func setOf(t testing.TB, specs ...string) *Set {
 		if err := json.Unmarshal([]byte(text), spec); err != nil || spec.Validate() != nil || Check(spec) != nil {
 			t.Fatal(text, err, spec.Validate(), Check(spec))
 		}
-		r := newRule(string(rune('a'+i)), 1, spec)
+		r := newRule(nil, string(rune('a'+i)), 1, spec)
 		r.counters.bind(s.g.metrics, r.Name)
 		s.rules, s.masks = append(s.rules, r), s.masks || spec.Detects()
 	}

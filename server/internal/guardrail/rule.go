@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/internal/condition"
 )
 
@@ -44,7 +45,7 @@ const (
 	stageTaint                 // last, because a blocked message carries no content
 )
 
-func newRule(name string, revision uint64, spec *record.Guardrail) *Rule {
+func newRule(node *capacity.Node, name string, revision uint64, spec *record.Guardrail) *Rule {
 	r := &Rule{
 		Name: name, Revision: revision, Guardrail: spec, in: spec.Inspects(), stage: stageDecide, when: condition.New(spec.When),
 		on: parseAll(spec.On, record.ParseResource), except: parseAll(spec.Except, record.ParseResource), who: parseAll(spec.Who, record.ParseSubject),
@@ -62,7 +63,7 @@ func newRule(name string, revision uint64, spec *record.Guardrail) *Rule {
 		r.credentials = slices.Contains(spec.Detect, detect.Credentials)
 	}
 	if spec.External() {
-		r.service = new(service)
+		r.service = newService(node, name)
 	}
 	return r
 }

@@ -12,10 +12,14 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/internal/webhook"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 )
 
 // Limits on external checks, for each guardrail and node.
 const (
+	maxInFlight     = 1024
+	maxUserInFlight = 256
+
 	maxPayload   = 4 << 20
 	maxResponse  = maxPayload + 64<<10
 	largePayload = 4 << 10 // the HTTP client needs several writes for more
@@ -23,8 +27,21 @@ const (
 
 // A service is the state of a guardrail's webhook or AuthZEN endpoint.
 type service struct {
+	slots   *capacity.Limiter
 	breaker breaker
 	failing atomic.Pointer[string] // the error of the last request; nil after a success
+}
+
+// newService returns the state for the guardrail name. node can be nil.
+func newService(node *capacity.Node, name string) *service {
+	return &service{slots: node.NewLimiter(capacity.Config{
+		Limit: capacity.Checks, Of: fmt.Sprintf("guardrail %q", name), Common: maxInFlight, Reserve: maxInFlight / 4, PerUser: maxUserInFlight,
+	})}
+}
+
+// acquire admits a request of user for a call to server. The caller must release slot, even after an error.
+func (s *service) acquire(slot *capacity.Hold, user record.Principal, server string) error {
+	return s.breaker.admit(user, s.slots.AcquireNow(slot, capacity.Holder{User: capacity.User(user), Upstream: server}, 1) != nil)
 }
 
 // errRejected marks an error that the message caused. It blocks the message even with on_error allow,
@@ -60,10 +77,11 @@ func (in *Inspection) askService(ctx context.Context, r *Rule, p *payload) (find
 	if in.call.Caller != nil {
 		user = in.call.Caller.Principal
 	}
-	if err := s.breaker.acquire(user); err != nil {
+	var slot capacity.Hold
+	defer slot.Release()
+	if err := s.acquire(&slot, user, in.call.Server); err != nil {
 		return finding{}, err
 	}
-	defer s.breaker.release(user)
 	timeout := cmp.Or(r.Timeout.Std(), record.DefaultCheckTimeout)
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/internal/webhook"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -163,10 +164,10 @@ func TestOneUsersArgumentsDoNotDisableTheCheck(t *testing.T) {
 }
 
 func TestOneUserCannotTakeAllSlots(t *testing.T) {
-	var b breaker
-	for b.acquire(record.Principal{Subject: "eve"}) == nil {
+	s := newService(nil, "check")
+	for s.acquire(new(capacity.Hold), record.Principal{Subject: "eve"}, "crm") == nil {
 	}
-	if err := b.acquire(ann.Principal); err != nil {
+	if err := s.acquire(new(capacity.Hold), ann.Principal, "crm"); err != nil {
 		t.Error(err)
 	}
 }
@@ -187,7 +188,7 @@ func TestCallerCannotSkipAWorkingCheck(t *testing.T) {
 		s.g.c.Transport = fakeService(func(r *http.Request) (string, error) { return c.response + `{"decision":"deny"}`, r.Context().Err() })
 		service := s.rules[0].service
 		for range c.inFlight {
-			_ = service.breaker.acquire(call.Caller.Principal)
+			_ = service.acquire(new(capacity.Hold), call.Caller.Principal, call.Server)
 		}
 		if _, err := s.Inspect(call).DecideRequest(c.ctx, toolCall(`{}`)); err == nil || service.failure() != "" {
 			t.Errorf("%s: error = %v, failure of the service = %q", name, err, service.failure())
@@ -196,13 +197,13 @@ func TestCallerCannotSkipAWorkingCheck(t *testing.T) {
 }
 
 func TestFullServiceIsUnavailableDuringAnOutage(t *testing.T) {
-	var b breaker
-	for b.acquire(ann.Principal) == nil {
+	s := newService(nil, "check")
+	for s.acquire(new(capacity.Hold), ann.Principal, "crm") == nil {
 	}
 	for range failuresToOpen {
-		b.record(record.Principal{Subject: "eve"}, io.EOF)
+		s.breaker.record(record.Principal{Subject: "eve"}, io.EOF)
 	}
-	if err := b.acquire(ann.Principal); err == nil || errors.Is(err, errRejected) {
+	if err := s.acquire(new(capacity.Hold), ann.Principal, "crm"); err == nil || errors.Is(err, errRejected) {
 		t.Errorf("error = %v, want a failure that on_error allow accepts", err)
 	}
 }

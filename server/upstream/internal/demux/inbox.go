@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -14,7 +15,7 @@ const (
 	InboxBytes = 16 << 20
 )
 
-// An Inbox queues the messages for one call or listener. It always has room for the response, and
+// An Inbox queues the messages for one call or listener. It has a separate place for the response, and
 // drops other messages when it is full. Any goroutine adds messages, and one goroutine consumes
 // them.
 type Inbox struct {
@@ -38,6 +39,28 @@ type Inbox struct {
 	messages    []*mcp.Message
 	queuedBytes int // in bytes
 	response    *mcp.Message
+	dropped     error // why the response was dropped, or nil
+
+	usage    *capacity.Usage // see ChargeTo
+	upstream string
+	memory   *capacity.Reservation // for queuedBytes; nil until they exceed a small message
+}
+
+// ChargeTo charges the messages of a call to its request u, or to nobody if u is nil. A message for which the
+// request gets no memory is dropped.
+func (in *Inbox) ChargeTo(u *capacity.Usage, upstream string) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.memory.Release()
+	in.usage, in.upstream, in.memory = u, upstream, nil
+}
+
+// reserve sets the memory for queued messages, and reports whether it was available. in.mu must be held.
+func (in *Inbox) reserve(bytes int) bool {
+	if in.memory == nil && in.usage != nil && bytes > capacity.Small {
+		in.memory = in.usage.NewReservation(in.upstream)
+	}
+	return in.memory == nil || in.memory.Set(int64(bytes)) == nil
 }
 
 // NewInbox returns an empty inbox that belongs to no mux.
@@ -51,7 +74,7 @@ func (in *Inbox) Put(m *mcp.Message) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	size := len(m.Bytes())
-	if len(in.messages) >= InboxSize || in.queuedBytes > 0 && in.queuedBytes+size > InboxBytes {
+	if len(in.messages) >= InboxSize || in.queuedBytes > 0 && in.queuedBytes+size > InboxBytes || !in.reserve(in.queuedBytes+size) {
 		return false
 	}
 	in.messages, in.queuedBytes = append(in.messages, m), in.queuedBytes+size
@@ -63,10 +86,19 @@ func (in *Inbox) Put(m *mcp.Message) bool {
 func (in *Inbox) finish(m *mcp.Message) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.response == nil {
-		in.response = m
-		in.wake()
+	if in.response != nil || in.dropped != nil {
+		return
 	}
+	if in.dropped = in.usage.HoldResult(in.upstream, int64(len(m.Bytes()))); in.dropped == nil {
+		in.response = m
+	}
+	in.wake()
+}
+
+func (in *Inbox) err() error {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.dropped
 }
 
 func (in *Inbox) wake() {
@@ -87,6 +119,7 @@ func (in *Inbox) Drain(take func(*mcp.Message)) *mcp.Message {
 		messages[i] = nil
 		in.mu.Lock()
 		in.queuedBytes -= len(m.Bytes())
+		in.reserve(in.queuedBytes)
 		in.mu.Unlock()
 	}
 	return reply

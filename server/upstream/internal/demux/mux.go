@@ -229,6 +229,7 @@ func (x *Mux) Unregister(id mcp.ID, in *Inbox) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	delete(x.calls, id)
+	in.ChargeTo(nil, "")
 	if !in.hasResponse {
 		x.abandoned++
 	}
@@ -252,7 +253,7 @@ func (x *Mux) Await(ctx context.Context, in *Inbox, take func(*mcp.Message)) (*m
 		if reply := in.Drain(take); reply != nil {
 			return reply, nil
 		}
-		if err != nil {
+		if err = cmp.Or(in.err(), err); err != nil {
 			return nil, err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/cookiejar"
 )
 
@@ -27,6 +28,9 @@ const (
 	// maxDials limits the connections to one URL that are being opened at once. Thousands of
 	// concurrent TLS handshakes would starve the rest of the node, including Raft.
 	maxDials = 256
+
+	// maxQueuedDials is the size of the largest pool, so that no call with a pool slot finds the queue full.
+	maxQueuedDials = 32_768
 )
 
 // A Config configures a client for one URL.
@@ -43,6 +47,9 @@ type Config struct {
 
 	// BeforeDial, if not nil, is called before each new connection is opened.
 	BeforeDial func()
+
+	Capacity *capacity.Node // for the overload alarm; can be nil
+	Label    string         // names the upstream in that alarm
 }
 
 // A Gate decides whether a request is still sent.

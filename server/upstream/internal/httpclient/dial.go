@@ -10,7 +10,8 @@ import (
 	"os"
 	"sync/atomic"
 	"syscall"
-	"time"
+
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 )
 
 // A DialFunc opens a connection, like net.Dialer.DialContext.
@@ -53,15 +54,12 @@ var ErrDialQueue = fmt.Errorf("waiting to dial: %w", os.ErrDeadlineExceeded)
 // limitDials makes dial wait while maxDials others are in progress, for at most DialTimeout.
 func (c *netTransport) limitDials(dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		select {
-		case c.dials <- struct{}{}:
-			defer func() { <-c.dials }()
-			return dial(ctx, network, addr)
-		case <-time.After(DialTimeout):
-			return nil, &NotSentError{Err: ErrDialQueue}
-		case <-ctx.Done():
-			return nil, &NotSentError{Err: context.Cause(ctx)}
+		var slot capacity.Hold
+		defer slot.Release()
+		if c.dials.Acquire(ctx, &slot, capacity.UsageOf(ctx).At(""), 1) != nil {
+			return nil, &NotSentError{Err: cmp.Or(context.Cause(ctx), ErrDialQueue)}
 		}
+		return dial(ctx, network, addr)
 	}
 }
 

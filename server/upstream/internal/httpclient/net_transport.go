@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/mcpraft/mcpraft/internal/kept"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 )
 
 // A netTransport sends HTTP/1.1 requests through net/http. It also limits and counts the
@@ -20,13 +21,14 @@ type netTransport struct {
 	proxy      *url.URL // nil for direct connections
 	hostHeader string   // the Host header; "" means the host of the URL
 	open       atomic.Int64
-	beforeDial func()        // may be nil
-	dials      chan struct{} // one element for each dial in progress
+	beforeDial func() // may be nil
+	dials      *capacity.Limiter
 }
 
 // newNetTransport returns the transport for config.
 func newNetTransport(config *Config) *netTransport {
-	c := &netTransport{proxy: config.Proxy, hostHeader: config.Host, beforeDial: config.BeforeDial, dials: make(chan struct{}, maxDials)}
+	c := &netTransport{proxy: config.Proxy, hostHeader: config.Host, beforeDial: config.BeforeDial}
+	c.dials = config.Capacity.NewLimiter(capacity.Config{Limit: capacity.Dials, Of: config.Label, Common: maxDials, Wait: DialTimeout, Waiters: maxQueuedDials})
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	dial := kept.Dial(c.countConns(config.Dial))

@@ -2,11 +2,11 @@ package membudget
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 )
 
 const (
@@ -27,37 +27,67 @@ type Budget interface {
 }
 
 // ErrExhausted is wrapped by the error for a message that got no memory in time.
-var ErrExhausted = errors.New("memory budget exhausted")
+var ErrExhausted = capacity.ErrNoMemory
 
 // A Meter tracks the memory that one reader holds from the budget. The memory is released after
 // each message.
 type Meter struct {
-	Budget   Budget
+	Budget Budget
+
+	Node      *capacity.Node // nil disables shares
+	Holder    capacity.Holder
+	Usage     *capacity.Usage // the request that receives the message; can be nil
+	Declared  int64           // an upper bound on the size of a message, if it is positive
+	NoTimeout bool            // only the context ends a wait for the share
+
 	acquired int64
+	share    *capacity.Reservation // nil until a message needs it
 }
 
 // Acquire acquires n more bytes, waiting up to acquireTimeout if necessary.
 func (m *Meter) Acquire(ctx context.Context, n int64) error {
-	if !m.Budget.TryAcquire(n) {
-		wait, cancel := context.WithTimeoutCause(ctx, acquireTimeout, ErrExhausted)
-		defer cancel()
-		err := m.Budget.Acquire(wait, n)
-		if err != nil && context.Cause(wait) == ErrExhausted {
+	covered := m.Node == nil || m.share.Covers(m.acquired+n)
+	if !covered || !m.Budget.TryAcquire(n) {
+		if err := m.await(ctx, n, covered); err != nil && ctx.Err() == nil {
 			return fault.New(fault.Overloaded, "in-flight messages on this node use all the memory reserved for them: %w", ErrExhausted).
 				WithDetail(cause.Detail, cause.NoMemory).After(time.Second)
-		}
-		if err != nil {
-			return err
+		} else if err != nil {
+			return ctx.Err()
 		}
 	}
 	m.acquired += n
 	return nil
 }
 
+func (m *Meter) await(ctx context.Context, n int64, covered bool) error {
+	limited, cancel := context.WithTimeout(ctx, acquireTimeout)
+	defer cancel()
+	if !m.NoTimeout {
+		ctx = limited
+	}
+	if !covered {
+		if m.share == nil {
+			m.share = m.Node.NewReservation(m.Holder, m.Usage)
+		}
+		if err := m.share.Grow(ctx, m.acquired+n, m.Declared); err != nil || m.Budget.TryAcquire(n) {
+			return err
+		}
+	}
+	return m.Budget.Acquire(limited, n)
+}
+
+// Retain leaves the message that was just read, a result of size bytes, charged to m.Usage after Release.
+func (m *Meter) Retain(size int) {
+	if m.Usage != nil && m.share != nil {
+		m.Usage.AdoptResult(m.share, int64(size))
+		m.share = nil
+	}
+}
+
 // Release releases all bytes that m holds.
 func (m *Meter) Release() {
-	if m.acquired > 0 {
+	if m.share.Release(); m.acquired > 0 {
 		m.Budget.Release(m.acquired)
-		m.acquired = 0
 	}
+	m.acquired, m.share = 0, nil
 }

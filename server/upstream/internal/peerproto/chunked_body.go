@@ -27,8 +27,8 @@ const (
 
 // chunkedBodies reassembles chunked bodies from other nodes.
 type chunkedBodies struct {
-	budget  membudget.Budget
-	maxSize int // of one body, in bytes
+	meter   membudget.Meter // holds nothing
+	maxSize int             // of one body, in bytes
 
 	mu         sync.Mutex
 	lastNumber uint64
@@ -130,7 +130,10 @@ func (p *chunkedBodies) begin(ctx context.Context, k chunkedBodyKey, size int) e
 	if size <= 0 || size > p.maxSize {
 		return fault.New(fault.TooLarge, "a message of %d bytes exceeds the limit of %d between nodes", size, p.maxSize)
 	}
-	c := &chunkedBody{meter: membudget.Meter{Budget: p.budget}, size: size}
+	c := &chunkedBody{meter: p.meter, size: size}
+	c.meter.Declared = int64(size)
+	ctx, cancel := context.WithTimeout(ctx, chunkedBodyTTL)
+	defer cancel()
 	if err := c.meter.Acquire(ctx, int64(size)); err != nil {
 		return err
 	}

@@ -27,10 +27,10 @@ type Endpoint struct {
 }
 
 // NewEndpoint returns the endpoint of the node self. Chunked bodies from other nodes are charged to
-// budget and limited to maxBody bytes each. If peers is nil, the endpoint must not be used.
-func NewEndpoint(self string, peers Transport, budget membudget.Budget, maxBody int) *Endpoint {
+// copies of meter, and limited to maxBody bytes each. If peers is nil, the endpoint must not be used.
+func NewEndpoint(self string, peers Transport, meter membudget.Meter, maxBody int) *Endpoint {
 	e := &Endpoint{self: self, peers: peers}
-	e.chunkedBodies = chunkedBodies{budget: budget, maxSize: maxBody, pending: make(map[chunkedBodyKey]*chunkedBody)}
+	e.chunkedBodies = chunkedBodies{meter: meter, maxSize: maxBody, pending: make(map[chunkedBodyKey]*chunkedBody)}
 	e.chunkedBodies.lastNumber = rand.Uint64() // peers may still hold chunks from a previous run of this node
 	if peers != nil {
 		peers.Handle(OpChunk, e.serveChunk)
@@ -42,18 +42,21 @@ func NewEndpoint(self string, peers Transport, budget membudget.Budget, maxBody 
 // name.
 const DetailNode = "node"
 
-// Handle registers h for op, with typed bodies. Large bodies are chunked in both directions.
+// Handle registers h for op, with typed bodies. Large bodies are chunked in both directions. The
+// context of h ends when the chunks of its response have been sent.
 func Handle[Q, A any](e *Endpoint, op uint16, h func(context.Context, peer.From, *Q) (A, error)) {
 	e.peers.Handle(op, func(ctx context.Context, from peer.From, body []byte) ([]byte, error) {
 		data, release, err := e.resolveBody(from.Node, body)
 		if err != nil {
 			return nil, err
 		}
-		defer release()
 		q := new(Q)
-		if err := record.DecodeMessage(data, q); err != nil {
+		err = record.DecodeMessage(data, q)
+		if release(); err != nil {
 			return nil, fault.New(fault.Invalid, "cannot decode operation %d from node %s: %w", op, from.Node, err)
 		}
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
 		a, err := h(ctx, from, q)
 		if err != nil {
 			return nil, err

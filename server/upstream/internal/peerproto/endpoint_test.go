@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
 
 // noPeers records the handlers of a node. Calls to other nodes fail.
@@ -33,7 +34,7 @@ func TestOperationNumbersStartAtTheFirstFreeNumber(t *testing.T) {
 // for one frame, and no way back.
 func TestAnOperationWhoseAnswerDoesNotArriveIsNotRepeated(t *testing.T) {
 	handlers := make(noPeers)
-	e := NewEndpoint("n1", handlers, semaphore.NewWeighted(16<<20), 16<<20)
+	e := NewEndpoint("n1", handlers, membudget.Meter{Budget: semaphore.NewWeighted(16 << 20)}, 16<<20)
 	const op = OpHealth + 1
 	Handle(e, op, func(context.Context, peer.From, *Operation) ([]byte, error) { return make([]byte, maxInlineBody), nil })
 	body, err := record.Encode(&Operation{Alias: "files"})
@@ -51,7 +52,7 @@ func TestAnOperationWhoseAnswerDoesNotArriveIsNotRepeated(t *testing.T) {
 func TestUnclaimedChunkedBodyReleasesItsMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		budget, handlers := semaphore.NewWeighted(16<<20), make(noPeers)
-		NewEndpoint("n1", handlers, budget, 16<<20)
+		NewEndpoint("n1", handlers, membudget.Meter{Budget: budget}, 16<<20)
 		body, err := record.Encode(&Chunk{Body: 9, Size: 16 << 20, Data: []byte("ab")})
 		if err != nil {
 			t.Fatal(err)
