@@ -440,7 +440,7 @@ func (n *Node) Handle(op uint16, h peer.Handler) {
 
 // Call invokes an operation on another node. See peer.Port.Call for its errors.
 func (n *Node) Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error) {
-	return n.port.Call(ctx, node, op, body)
+	return n.port.CallIn(ctx, classOf(op), node, op, body)
 }
 
 // Vacant reports whether node is known to have no running process. See peer.Port.Vacant.

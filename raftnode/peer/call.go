@@ -58,7 +58,7 @@ func (p *Port) Handle(op uint16, serve Handler, options ...HandleOption) {
 
 // Call invokes an operation on a node and waits for the response.
 //
-// All calls to a node share one connection. It is opened by the first call and redialed with
+// The call uses the node's main connection. It is opened by the first call and redialed with
 // backoff if it breaks. While the node is known to be down, calls fail immediately. The error is
 // the handler's *fault.Error or has one of these kinds:
 //   - Unreachable: there is no connection or the node is still starting, and the call did not run.
@@ -70,11 +70,16 @@ func (p *Port) Handle(op uint16, serve Handler, options ...HandleOption) {
 //
 // A call is never sent twice.
 func (p *Port) Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error) {
+	return p.CallIn(ctx, 0, node, op, body)
+}
+
+// CallIn is like Call, but does not wait behind the calls of other classes.
+func (p *Port) CallIn(ctx context.Context, class Class, node string, op uint16, body []byte) ([]byte, error) {
 	l, err := p.link(node)
 	if err != nil {
 		return nil, p.called(err)
 	}
-	c, err := l.connection(ctx)
+	c, err := l.connectionFor(ctx, class, len(body))
 	if err != nil {
 		return nil, p.called(err)
 	}
@@ -145,7 +150,7 @@ func (p *Port) frameOptions(h frame.Handler) frame.Options {
 		Handler:     h,
 		MaxBody:     p.o.Limits.MaxBody,
 		MaxInFlight: p.o.Limits.MaxInFlight,
-		MaxBuffered: 4 * p.o.Limits.MaxBody,
+		MaxBuffered: bufferedBodies * p.o.Limits.MaxBody,
 		IdleTimeout: p.o.Limits.SilentAfter,
 		Panicked: func(op uint16, value any, stack []byte) {
 			p.log.Error("peer call handler panicked", "op", op, "panic", value, "stack", string(stack))

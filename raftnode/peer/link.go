@@ -3,6 +3,7 @@ package peer
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -22,16 +23,17 @@ const (
 	redialPeriod = time.Minute
 )
 
-// A link manages the outgoing RPC connection to one node. The connection is dialed on demand, and
+// A link manages an outgoing RPC connection to one node. The connection is dialed on demand, and
 // one goroutine maintains it as long as calls keep arriving.
 //
 // Calls wait for the first dial, and for the first redial after a healthy connection ends. If that
 // dial fails, calls fail immediately with its error while the link redials in the background. A
 // node that is down therefore does not slow its callers.
 type link struct {
-	port *Port
-	node string
-	kick chan struct{} // capacity 1; cuts the backoff short
+	port  *Port
+	node  string
+	class Class         // 0 for the main link
+	kick  chan struct{} // capacity 1; cuts the backoff short
 
 	mu       sync.Mutex    // never held while blocking
 	running  bool          // the run goroutine is active
@@ -43,6 +45,8 @@ type link struct {
 	last     error         // last dial or connection error
 	addr     string        // last address dialed
 	rtt      time.Duration // of the last ping on up
+
+	classes map[classKey]*link // nil except in the main link; guarded by mu, which is locked before theirs
 }
 
 // link returns the link to a known node, creating it if necessary.
@@ -59,7 +63,7 @@ func (p *Port) link(node string) (*link, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.links[node] == nil {
-		p.links[node] = &link{port: p, node: node, kick: make(chan struct{}, 1)}
+		p.links[node] = &link{port: p, node: node, kick: make(chan struct{}, 1), classes: make(map[classKey]*link)}
 	}
 	return p.links[node], nil
 }
@@ -83,9 +87,12 @@ func (p *Port) resetBackoff(node string) {
 	p.mu.Lock()
 	l := p.links[node]
 	p.mu.Unlock()
-	if l == nil {
-		return
+	if l != nil {
+		l.resetBackoff()
 	}
+}
+
+func (l *link) resetBackoff() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.up != nil || l.failures == 0 {
@@ -180,6 +187,9 @@ func (l *link) dialled(c *connection, err error) (pause time.Duration) {
 		pause = l.failedLocked(err)
 	} else {
 		l.up, l.since, l.rtt = c, time.Now(), 0
+		for _, class := range l.classes {
+			class.resetBackoff()
+		}
 	}
 	if l.dialling != nil {
 		close(l.dialling)
@@ -191,13 +201,17 @@ func (l *link) dialled(c *connection, err error) (pause time.Duration) {
 // serve runs c until it closes. It returns a backoff delay if the connection was short-lived.
 func (l *link) serve(c *connection) (pause time.Duration) {
 	log := l.port.log.With("node", l.node, "addr", c.target.addr)
-	log.Info("connected to a peer")
+	level := slog.LevelInfo
+	if l.class != 0 {
+		log, level = log.With("class", l.class), slog.LevelDebug
+	}
+	log.Log(c.ctx, level, "connected to a peer")
 	defer c.end(nil)
 	var wg sync.WaitGroup
 	wg.Go(func() { l.watch(c) })
 	err := c.frames.Run(c.ctx)
 	wg.Wait()
-	log.Info("connection to a peer ended", "error", err)
+	log.Log(c.ctx, level, "connection to a peer ended", "error", err)
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -255,7 +269,9 @@ func (l *link) watch(c *connection) {
 	tick := time.NewTicker(l.port.o.Limits.PingInterval)
 	defer tick.Stop()
 	for {
-		l.ping(c)
+		if l.class == 0 {
+			l.ping(c)
+		}
 		select {
 		case <-tick.C:
 		case <-c.frames.Done():
