@@ -170,7 +170,7 @@ func (n *Node) logDirect(ctx context.Context, r *raft.Raft, stamp record.LogTime
 	if err != nil {
 		return commandResult{err: err}
 	}
-	one := newPending(ctx, p.Actor, encoded)
+	one := newPending(ctx, flowOf(p), encoded)
 	n.batcher.append(r, stamp, []*pending{one}, nil)
 	select {
 	case a := <-one.result:

@@ -33,7 +33,7 @@ func TestQueueTellsWhenEnoughWait(t *testing.T) {
 	push := func(n int) {
 		t.Helper()
 		for range n {
-			if err := q.push(newPending(t.Context(), alice, []byte("x"))); err != nil {
+			if err := q.push(newPending(t.Context(), flow{actor: alice}, []byte("x"))); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -80,6 +80,6 @@ func (n *Node) proposeInternal(ctx context.Context, term Term, c fsm.Command) er
 	if err != nil {
 		return err
 	}
-	a := n.submit(ctx, p.Actor, encoded)
+	a := n.submit(ctx, flowOf(p), encoded)
 	return cmp.Or(a.err, a.outcome.Err())
 }

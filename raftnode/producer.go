@@ -26,7 +26,7 @@ type producer struct {
 	floor uint64
 	done  [fsm.MaxUnacknowledged]bool // completion flags for (floor, last], indexed by sequence modulo length
 
-	// waiting holds proposers that are blocked on a full window, served round-robin by principal.
+	// waiting holds proposers that are blocked on a full window, served round-robin by flow.
 	// It is empty whenever the window has room.
 	waiting *queue
 }
@@ -44,8 +44,8 @@ type ticket struct {
 
 // begin issues the next sequence number. It blocks while the producer is not open or has
 // MaxUnacknowledged commands above its floor. It returns Overloaded if MaxQueued proposers are
-// already waiting for the window.
-func (p *producer) begin(ctx context.Context, actor record.Principal) (ticket, error) {
+// waiting for the window and f is the largest flow among them.
+func (p *producer) begin(ctx context.Context, f flow) (ticket, error) {
 	for {
 		p.mu.Lock()
 		ready := p.ready
@@ -63,7 +63,7 @@ func (p *producer) begin(ctx context.Context, actor record.Principal) (ticket, e
 			p.mu.Unlock()
 			return t, nil
 		}
-		w := newPending(ctx, actor, nil)
+		w := newPending(ctx, f, nil)
 		err := p.waiting.push(w)
 		p.mu.Unlock()
 		if err == nil {
@@ -75,17 +75,18 @@ func (p *producer) begin(ctx context.Context, actor record.Principal) (ticket, e
 	}
 }
 
-// awaitTicket blocks until w has a ticket, or until the producer is replaced and w must start over.
+// awaitTicket blocks until w has a ticket or is evicted, or until the producer is replaced and w must
+// start over.
 func (p *producer) awaitTicket(ctx context.Context, w *pending) error {
 	select {
-	case <-w.result:
+	case r := <-w.result:
+		return r.err
 	case <-ctx.Done():
 		if p.waiting.remove(w) {
 			return ctx.Err()
 		}
-		<-w.result // w was dequeued just before the cancellation
+		return (<-w.result).err // w was dequeued just before the cancellation
 	}
-	return nil
 }
 
 // available returns the number of sequence numbers available in the window.

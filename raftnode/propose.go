@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/trace"
 )
@@ -39,7 +38,7 @@ func (n *Node) Propose(ctx context.Context, r Request) (Receipt, error) {
 		n.metrics.countRejected(err)
 		return Receipt{}, err
 	}
-	t, err := n.producer.begin(ctx, r.Actor)
+	t, err := n.producer.begin(ctx, flowOf(p))
 	if err != nil {
 		err = n.notProposed(err)
 		n.metrics.countRejected(err)
@@ -52,7 +51,7 @@ func (n *Node) Propose(ctx context.Context, r Request) (Receipt, error) {
 		return Receipt{}, err
 	}
 	waiting := trace.Wait(ctx, "a majority to have its write")
-	a := n.submit(ctx, r.Actor, encoded)
+	a := n.submit(ctx, flowOf(p), encoded)
 	waiting.End()
 	if a.err != nil {
 		n.metrics.countRejected(a.err)
@@ -111,10 +110,10 @@ func errApplyBehind(commit, applied uint64, stalled bool) error {
 }
 
 // submit sends one command, retrying until it has a definite result or ctx is done.
-func (n *Node) submit(ctx context.Context, actor record.Principal, encoded []byte) commandResult {
+func (n *Node) submit(ctx context.Context, f flow, encoded []byte) commandResult {
 	unknown := false
 	for {
-		a := n.attempt(ctx, actor, encoded)
+		a := n.attempt(ctx, f, encoded)
 		unknown = unknown || a.unknown
 		switch {
 		case a.err == nil:
@@ -131,8 +130,8 @@ func (n *Node) submit(ctx context.Context, actor record.Principal, encoded []byt
 }
 
 // attempt enqueues one command and waits for its result.
-func (n *Node) attempt(ctx context.Context, actor record.Principal, encoded []byte) commandResult {
-	p := newPending(ctx, actor, encoded)
+func (n *Node) attempt(ctx context.Context, f flow, encoded []byte) commandResult {
+	p := newPending(ctx, f, encoded)
 	if err := n.queue.push(p); err != nil {
 		return commandResult{err: err}
 	}

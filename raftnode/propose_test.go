@@ -188,12 +188,12 @@ func TestProducerWaitsWhenItsWindowIsFull(t *testing.T) {
 		p := newProducer()
 		id, _ := p.current()
 		p.opened(id)
-		first, err := p.begin(t.Context(), alice)
+		first, err := p.begin(t.Context(), flow{actor: alice})
 		if err != nil {
 			t.Fatal(err)
 		}
 		for range fsm.MaxUnacknowledged - 1 {
-			k, err := p.begin(t.Context(), alice)
+			k, err := p.begin(t.Context(), flow{actor: alice})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -201,11 +201,11 @@ func TestProducerWaitsWhenItsWindowIsFull(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if k, err := p.begin(ctx, alice); err == nil {
+		if k, err := p.begin(ctx, flow{actor: alice}); err == nil {
 			t.Fatalf("sequence %d was given out %d above the floor %d", k.sequence, k.sequence-k.acked, k.acked)
 		}
 		p.end(first)
-		k, err := p.begin(t.Context(), alice)
+		k, err := p.begin(t.Context(), flow{actor: alice})
 		if err != nil || k.acked != fsm.MaxUnacknowledged {
 			t.Errorf("after the oldest was answered: %+v, %v; want everything acknowledged", k, err)
 		}
@@ -220,14 +220,14 @@ func TestPrincipalsTakeTurnsAtAFullWindow(t *testing.T) {
 		p.opened(id)
 		given := make([]ticket, fsm.MaxUnacknowledged)
 		for i := range given {
-			given[i], _ = p.begin(t.Context(), alice)
+			given[i], _ = p.begin(t.Context(), flow{actor: alice})
 		}
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		order := make(chan string, MaxQueued)
 		wait := func(actor record.Principal) {
 			go func() {
-				if _, err := p.begin(ctx, actor); err == nil {
+				if _, err := p.begin(ctx, flow{actor: actor}); err == nil {
 					order <- actor.Subject
 				}
 			}()
@@ -245,10 +245,10 @@ func TestPrincipalsTakeTurnsAtAFullWindow(t *testing.T) {
 			t.Errorf("the turns were of %s and %s", first, second)
 		}
 		for range MaxQueued - 9 {
-			go func() { _, _ = p.begin(ctx, alice) }()
+			go func() { _, _ = p.begin(ctx, flow{actor: alice}) }()
 		}
 		synctest.Wait()
-		_, err := p.begin(ctx, alice)
+		_, err := p.begin(ctx, flow{actor: alice})
 		wantKind(t, err, fault.Overloaded)
 		p.replace(id) // everybody begins anew
 		next, _ := p.current()
@@ -329,4 +329,43 @@ func TestStallOfTheStateIsRefusedBeforeAnythingIsAppended(t *testing.T) {
 		c.eventually("the end of the stall is seen", func() bool { return !h.node.stalled.Load() })
 		h.put("b")
 	})
+}
+
+func TestWritesPassAFullWindowAndQueue(t *testing.T) {
+	for name, r := range map[string]Request{
+		"another principal":      {Actor: principal("admin"), Command: register("new")},
+		"the principal's delete": {Actor: alice, Command: &fsm.UnregisterEntry{Type: record.TypeTool, Key: "old"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				h := form(t, nil).follower()
+				defer h.cluster.closeAll()
+				h.put("old")
+				ctx, stop := context.WithCancel(t.Context())
+				defer stop()
+				first, _ := h.node.producer.begin(ctx, flow{actor: alice})
+				for range fsm.MaxUnacknowledged - 1 {
+					_, _ = h.node.producer.begin(ctx, flow{actor: alice})
+				}
+				flood, result := make(chan error, MaxQueued), make(chan error, 1)
+				propose := func(r Request, result chan<- error) {
+					_, err := h.node.Propose(ctx, r)
+					result <- err
+				}
+				for range MaxQueued {
+					go propose(Request{Actor: alice, Command: register("flood")}, flood)
+				}
+				synctest.Wait()
+				go propose(r, result)
+				synctest.Wait()
+				h.node.producer.end(first) // two sequence numbers are enough
+				first.sequence++
+				h.node.producer.end(first)
+				if err := <-result; err != nil {
+					t.Fatal(err)
+				}
+				wantKind(t, <-flood, fault.Overloaded)
+			})
+		})
+	}
 }

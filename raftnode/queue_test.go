@@ -17,7 +17,7 @@ func TestQueueServesPrincipalsInTurn(t *testing.T) {
 	q := newQueue(100, 1<<20)
 	push := func(who string, n int) {
 		for i := range n {
-			if err := q.push(newPending(t.Context(), principal(who), fmt.Append(nil, who, i))); err != nil {
+			if err := q.push(newPending(t.Context(), flow{actor: principal(who)}, fmt.Append(nil, who, i))); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -35,17 +35,42 @@ func TestQueueServesPrincipalsInTurn(t *testing.T) {
 
 func TestQueueRefusesBeyondItsLimits(t *testing.T) {
 	q := newQueue(2, 10)
-	if err := q.push(newPending(t.Context(), alice, make([]byte, 11))); fault.Of(err) != fault.Overloaded {
+	if err := q.push(newPending(t.Context(), flow{actor: alice}, make([]byte, 11))); fault.Of(err) != fault.Overloaded {
 		t.Errorf("11 bytes into a queue of 10: %v", err)
 	}
 	for range 2 {
-		if err := q.push(newPending(t.Context(), alice, []byte("x"))); err != nil {
+		if err := q.push(newPending(t.Context(), flow{actor: alice}, []byte("x"))); err != nil {
 			t.Fatal(err)
 		}
 	}
-	err := q.push(newPending(t.Context(), alice, []byte("x")))
+	err := q.push(newPending(t.Context(), flow{actor: alice}, []byte("x")))
 	if fault.Of(err) != fault.Overloaded || fault.As(err).RetryAfter == 0 {
 		t.Errorf("a third command: %v", err)
+	}
+}
+
+func TestFullQueueEvictsFromTheFlowWithTheMostBytes(t *testing.T) {
+	q := newQueue(100, 100)
+	var all []*pending
+	push := func(who string, commands, size int) {
+		for range commands {
+			p := newPending(t.Context(), flow{actor: principal(who)}, make([]byte, size))
+			if err := q.push(p); err != nil {
+				t.Fatalf("%s: %v", who, err)
+			}
+			all = append(all, p)
+		}
+	}
+	push("large", 8, 10)
+	push("many", 20, 1)
+	push("admin", 1, 15)
+	for i, p := range all {
+		evicted := !q.remove(p)
+		if evicted != (i == 6 || i == 7) {
+			t.Errorf("command %d: evicted is %t", i, evicted)
+		} else if evicted {
+			wantKind(t, (<-p.result).err, fault.Overloaded)
+		}
 	}
 }
 
@@ -53,19 +78,28 @@ func TestQueueRefusesBeyondItsLimits(t *testing.T) {
 // twice, each lane is in order and the counts are right.
 func TestQueueKeepsItsPromises(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		q := newQueue(64, 1<<20)
+		q := newQueue(8, 1<<20)
 		waiting := make(map[string][]*pending)
 		count, next := 0, 0
 		rt.Repeat(map[string]func(*rapid.T){
 			"push": func(rt *rapid.T) {
 				who := rapid.SampledFrom([]string{"a", "b", "c"}).Draw(rt, "who")
-				p := newPending(t.Context(), principal(who), fmt.Append(nil, next))
+				p := newPending(t.Context(), flow{actor: principal(who)}, fmt.Append(nil, next))
 				next++
 				if err := q.push(p); err == nil {
 					waiting[who] = append(waiting[who], p)
 					count++
-				} else if count < 64 {
+				} else if count < 8 {
 					rt.Fatalf("refused with %d waiting: %v", count, err)
+				}
+				for other, list := range waiting {
+					if last := len(list) - 1; last >= 0 && len(list[last].result) > 0 {
+						if count <= 8 || len(list) <= len(waiting[who]) {
+							rt.Fatalf("%s evicted a command of %s", who, other)
+						}
+						waiting[other] = list[:last]
+						count--
+					}
 				}
 			},
 			"remove": func(rt *rapid.T) {
@@ -83,7 +117,7 @@ func TestQueueKeepsItsPromises(t *testing.T) {
 			},
 			"take": func(rt *rapid.T) {
 				for _, p := range q.take(rapid.IntRange(1, 10).Draw(rt, "n"), 1<<20) {
-					who := p.actor.Subject
+					who := p.flow.actor.Subject
 					if len(waiting[who]) == 0 || waiting[who][0] != p {
 						rt.Fatalf("took %s of %s out of order", p.encoded, who)
 					}
@@ -95,6 +129,15 @@ func TestQueueKeepsItsPromises(t *testing.T) {
 				if commands, _ := q.len(); commands != count {
 					rt.Fatalf("queue counts %d, want %d", commands, count)
 				}
+				for f, l := range q.byFlow {
+					size := 0
+					for _, p := range waiting[f.actor.Subject] {
+						size += len(p.encoded)
+					}
+					if l.commands != len(waiting[f.actor.Subject]) || l.bytes != size {
+						rt.Fatalf("flow %v counts %d commands and %d bytes", f, l.commands, l.bytes)
+					}
+				}
 			},
 		})
 	})
@@ -103,7 +146,7 @@ func TestQueueKeepsItsPromises(t *testing.T) {
 func TestTakeStaysWithinItsBytes(t *testing.T) {
 	q := newQueue(100, 1<<20)
 	for range 10 {
-		if err := q.push(newPending(t.Context(), alice, make([]byte, 100))); err != nil {
+		if err := q.push(newPending(t.Context(), flow{actor: alice}, make([]byte, 100))); err != nil {
 			t.Fatal(err)
 		}
 	}
