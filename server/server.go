@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,6 +25,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/console"
 	"github.com/mcpraft/mcpraft/server/custody"
+	"github.com/mcpraft/mcpraft/server/internal/bytecache"
 	"github.com/mcpraft/mcpraft/server/pulse"
 	"github.com/mcpraft/mcpraft/server/sink"
 	"github.com/mcpraft/mcpraft/server/turn"
@@ -73,6 +75,7 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	}
 	c = c.withDefaults()
 	limitMemory(c.MemoryLimit, c.Logger)
+	bytecache.SetMemoryLimit(debug.SetMemoryLimit(-1))
 	s := &Server{started: time.Now(), failed: make(chan struct{})}
 	s.dataPlane = newDataPlane(c, s)
 	s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

@@ -1,6 +1,7 @@
 package router
 
 import (
+	"bytes"
 	"sync"
 
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -83,14 +84,15 @@ func offered(raw []byte) []byte {
 	return mcp.WithoutField(raw, "extensions", mcp.ExtensionTasks)
 }
 
-// maxDeclarations limits the size of the declarations cache. Clients of the same product declare
+// maxDeclarationBytes limits the size of the declarations cache. Clients of the same product declare
 // the same capabilities.
-const maxDeclarations = 1024
+const maxDeclarationBytes = 1 << 20
 
 // declarations caches the results of declared, which every call of a session needs.
 type declarations struct {
 	mu    sync.RWMutex
-	known map[declaration][]byte
+	known map[declaration][]byte // not a bytecache.Cache, whose lookup would copy the capabilities
+	bytes int
 }
 
 type declaration struct {
@@ -109,11 +111,13 @@ func (d *declarations) of(raw []byte, path eras) []byte {
 	if ok {
 		return out
 	}
-	out = declared(raw, path)
+	out = bytes.Clone(declared(raw, path)) // raw can be a part of a large message
+	size := 256 + len(raw) + len(out)      // with the overhead of the map
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if len(d.known) >= maxDeclarations {
+	if d.bytes += size; d.bytes > maxDeclarationBytes {
 		clear(d.known)
+		d.bytes = size
 	}
 	d.known[declaration{string(raw), path}] = out
 	return out

@@ -30,7 +30,7 @@ type installation struct {
 
 func newInstallation(t *testing.T) *installation {
 	in := &installation{t: t, cluster: cluster.New(t, t.Context()), listings: make(map[string]*catalog.Slice)}
-	in.r = &Router{catalog: catalog.New(nil, nil), views: views{capacity: maxViews}}
+	in.r = &Router{catalog: catalog.New(nil, nil), views: views{Limit: maxViews}}
 	in.r.table = newTable(nil, func() stateSnapshot { return in.now }, in.r.view, nil)
 	in.virtual = record.Virtual{Name: "desk", Items: []record.VirtualItem{{Of: "tool/*/*"}}}
 	in.now.rules = new(access.Policy)
@@ -226,8 +226,8 @@ func TestTheWorkOfAChangeFollowsWhomItAffects(t *testing.T) {
 		if compared > test.compared || woken != test.woken || notified != test.notified {
 			t.Errorf("%s: %d subscriptions are compared, %d woken and %d notified, want %d, %d and %d", test.name, compared, woken, notified, test.compared, test.woken, test.notified)
 		}
-		if len(in.r.views.entries) > 0 {
-			t.Errorf("%s: %d views are built", test.name, len(in.r.views.entries))
+		if in.r.views.Len() > 0 {
+			t.Errorf("%s: %d views are built", test.name, in.r.views.Len())
 		}
 	}
 }

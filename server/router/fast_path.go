@@ -120,7 +120,7 @@ func (b *fastBatch) search(g *mcp.Glance) ([]byte, bool) {
 	}
 	if b.searches[era] == nil {
 		e := b.e.(find)
-		b.searches[era] = b.r.searches.put(searchKey{viewKey{unfiltered: e.unfiltered, by: e.by}, v.Modern()}, new(searches), searchBytes)
+		b.searches[era] = b.r.searches.Put(searchKey{viewKey{unfiltered: e.unfiltered, by: e.by}, v.Modern()}, new(searches), searchBytes)
 	}
 	known := b.searches[era]
 	if result := known.get(g.Arguments); result != nil {
@@ -134,9 +134,9 @@ func (b *fastBatch) search(g *mcp.Glance) ([]byte, bool) {
 }
 
 const (
-	maxSearches    = 4096    // entries per view; the cache is cleared when full
-	searchBytes    = 2 << 20 // bytes per view; the cache is cleared when full
-	allSearchBytes = 16 * searchBytes
+	maxSearches    = 4096                       // entries per view; the cache is cleared when full
+	searchBytes    = 2 << 20                    // bytes per view; the cache is cleared when full
+	allSearchBytes = 16 * (searchBytes + 1<<10) // 16 views and their keys
 )
 
 // A searchKey holds everything other than the arguments that a find_tools result depends on.

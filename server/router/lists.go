@@ -5,6 +5,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/bytecache"
 	"github.com/mcpraft/mcpraft/server/internal/guardrail"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -53,7 +54,7 @@ const (
 )
 
 // lists caches the encoded first page of each list of a view.
-type lists = store[pageKey, []byte]
+type lists = bytecache.Cache[pageKey, []byte]
 
 type pageKey struct {
 	view    *catalog.View
@@ -69,18 +70,18 @@ func (r *Router) page(k pageKey, cursor string) ([]byte, error) {
 	if cursor != "" {
 		return render(k, cursor)
 	}
-	if known, ok := r.lists.get(k); ok {
+	if known, ok := r.lists.Get(k); ok {
 		return known, nil
 	}
 	result, err := render(k, "")
 	if err != nil {
 		return nil, err
 	}
-	if _, again := r.requestedPages.get(k); !again && k.view.Bytes() <= maxRequestedPages {
-		r.requestedPages.put(k, struct{}{}, k.view.Bytes())
+	if _, again := r.requestedPages.Get(k); !again && r.requestedPages.Fits(k.view.Bytes()) {
+		r.requestedPages.Put(k, struct{}{}, k.view.Bytes())
 		return result, nil
 	}
-	return r.lists.put(k, result, cap(result)+k.view.Bytes()), nil // the key retains the view
+	return r.lists.Put(k, result, cap(result)+k.view.Bytes()), nil // the key retains the view
 }
 
 // render encodes a page. The catalog holds items from upstreams of all protocol versions, so tools

@@ -3,18 +3,20 @@ package router
 import (
 	"cmp"
 	"context"
-	"sync"
+	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/door"
+	"github.com/mcpraft/mcpraft/server/internal/bytecache"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
 const (
-	profileFor  = 30 * time.Second // lifetime of a cached profile
-	maxProfiles = 4096
+	profileFor      = 30 * time.Second // lifetime of a cached profile
+	maxProfileBytes = 4 << 20          // of the cache
+	profileBytes    = 128              // of a profile without its results
 )
 
 // A profile is an upstream's self-description, cached for modern callers. It is immutable.
@@ -30,35 +32,9 @@ type profile struct {
 func (p *profile) modern() bool { return p.version.Modern() }
 
 // profiles caches profiles by alias and upstream.Scope.
-type profiles struct {
-	mu   sync.Mutex
-	list map[profileKey]*profile // at most maxProfiles entries
-}
+type profiles = bytecache.Cache[profileKey, *profile]
 
 type profileKey struct{ alias, scope string }
-
-func newProfiles() *profiles { return &profiles{list: make(map[profileKey]*profile)} }
-
-func (p *profiles) get(key profileKey) *profile {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if known := p.list[key]; known != nil && time.Since(known.at) < profileFor {
-		return known
-	}
-	return nil
-}
-
-func (p *profiles) put(key profileKey, o *profile) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if _, ok := p.list[key]; !ok && len(p.list) >= maxProfiles {
-		for other := range p.list { // evict any entry; it is fetched again on demand
-			delete(p.list, other)
-			break
-		}
-	}
-	p.list[key] = o
-}
 
 // cachedProfile returns the caller's scope at an upstream, and its cached profile or nil.
 func (r *Router) cachedProfile(alias string, caller upstream.Caller) (*profile, upstream.Scope, error) {
@@ -66,7 +42,10 @@ func (r *Router) cachedProfile(alias string, caller upstream.Caller) (*profile, 
 	if err = cmp.Or(caller.Ticket.Check(), err); err != nil {
 		return nil, scope, err
 	}
-	return r.profiles.get(profileKey{alias, scope.Key}), scope, nil
+	if known, ok := r.profiles.Get(profileKey{alias, scope.Key}); ok && time.Since(known.at) < profileFor {
+		return known, scope, nil
+	}
+	return nil, scope, nil
 }
 
 // profile returns an upstream's profile, which is at most profileFor old.
@@ -87,7 +66,8 @@ func (r *Router) profile(ctx context.Context, alias string, caller upstream.Call
 	}
 	p := profileOf(&opened)
 	p.personal = scope.Personal
-	r.profiles.put(profileKey{alias, scope.Key}, p)
+	size := profileBytes + bytecache.Strings(alias, scope.Key) + cap(p.initialize) + cap(p.discover)
+	r.profiles.Replace(profileKey{strings.Clone(alias), scope.Key}, p, size)
 	return p, nil
 }
 

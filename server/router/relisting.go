@@ -47,10 +47,12 @@ func (w *sessionCall) awaitRelisting() bool {
 	}
 }
 
+const maxSpurious = 4096 // tracked upstreams
+
 // spuriousChanges tracks upstreams that report list changes although nothing changed.
 type spuriousChanges struct {
 	mu    sync.Mutex
-	since map[string]time.Time // by alias; at most maxProfiles entries
+	since map[string]time.Time // by alias; at most maxSpurious entries
 }
 
 func (i *spuriousChanges) of(alias string) bool {
@@ -62,7 +64,7 @@ func (i *spuriousChanges) of(alias string) bool {
 func (i *spuriousChanges) record(alias string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if i.since == nil || len(i.since) >= maxProfiles {
+	if i.since == nil || len(i.since) >= maxSpurious {
 		i.since = make(map[string]time.Time)
 	}
 	i.since[alias] = time.Now()

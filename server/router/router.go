@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/bytecache"
 	"github.com/mcpraft/mcpraft/server/internal/configgate"
 	"github.com/mcpraft/mcpraft/server/internal/envelope"
 	"github.com/mcpraft/mcpraft/server/internal/handoff"
@@ -112,15 +113,15 @@ type Router struct {
 	draining      context.Context // canceled by Drain
 	startDraining context.CancelFunc
 
-	profiles     *profiles
+	profiles     profiles
 	relisting    singleflight.Group // deduplicates upstream tool lookups; see checkMirrored
 	declarations *declarations
 
 	serverInfo     []byte // reported by aggregates
 	lists          lists
-	requestedPages store[pageKey, struct{}]
+	requestedPages bytecache.Cache[pageKey, struct{}]
 	views          views
-	searches       store[searchKey, *searches]
+	searches       bytecache.Cache[searchKey, *searches]
 	table          *table
 	changes        changes
 	idle           spuriousChanges
@@ -159,9 +160,9 @@ func New(c Config) *Router {
 		inputTimeout: cmp.Or(c.InputTimeout, DefaultInputTimeout),
 		promoteAfter: cmp.Or(c.PromoteAfter, DefaultPromoteAfter),
 		keys:         c.Tasks.Keys, ended: c.Ended, background: background{log: c.Logger},
-		profiles: newProfiles(), declarations: newDeclarations(),
-		serverInfo: serverInfoOf(c.Version), lists: lists{capacity: maxPages}, views: views{capacity: maxViews},
-		searches: store[searchKey, *searches]{capacity: allSearchBytes}, requestedPages: store[pageKey, struct{}]{capacity: maxRequestedPages},
+		profiles: profiles{Limit: maxProfileBytes}, declarations: newDeclarations(),
+		serverInfo: serverInfoOf(c.Version), lists: lists{Limit: maxPages}, views: views{Limit: maxViews},
+		searches: bytecache.Cache[searchKey, *searches]{Limit: allSearchBytes}, requestedPages: bytecache.Cache[pageKey, struct{}]{Limit: maxRequestedPages},
 	}
 	if c.Tasks.Node != nil {
 		r.tasks = task.New(c.Tasks)

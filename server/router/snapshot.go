@@ -2,8 +2,6 @@ package router
 
 import (
 	"context"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -11,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/bytecache"
 )
 
 // A stateSnapshot holds one version of the catalog and the access rules, which together determine
@@ -53,13 +52,10 @@ func (m stateSnapshot) unfilteredView(virtual string) (*catalog.View, bool) {
 	return m.catalog.Virtual(virtual)
 }
 
-const (
-	maxViews = 16 << 20 // size of the view cache, in bytes
-	keyBytes = 128      // overhead per cache entry
-)
+const maxViews = 16 << 20 // size of the view cache, in bytes
 
 // views caches filtered views. Callers with the same permissions share a view.
-type views = store[viewKey, *catalog.View]
+type views = bytecache.Cache[viewKey, *catalog.View]
 
 type viewKey struct {
 	unfiltered *catalog.View
@@ -74,7 +70,7 @@ func (r *Router) view(whole *catalog.View, by door.Sight) *catalog.View {
 		return whole
 	}
 	k := viewKey{unfiltered: whole, by: by}
-	if v, ok := r.views.get(k); ok {
+	if v, ok := r.views.Get(k); ok {
 		return v
 	}
 	return r.storeView(k, whole, whole.Only(by))
@@ -82,74 +78,9 @@ func (r *Router) view(whole *catalog.View, by door.Sight) *catalog.View {
 
 // storeView caches v, which is a part of the view from, and returns the cached view.
 func (r *Router) storeView(k viewKey, from, v *catalog.View) *catalog.View {
-	size := keyBytes
+	size := 0
 	if v != from {
-		size += v.Bytes()
+		size = v.Bytes()
 	}
-	return r.views.put(k, v, size)
-}
-
-// A store is a cache with a size limit in bytes.
-type store[K comparable, V any] struct {
-	capacity int
-
-	mu      sync.RWMutex
-	entries map[K]*stored[V]
-	bytes   int
-}
-
-type stored[V any] struct {
-	value V
-	bytes int
-	used  atomic.Bool // read since the last eviction pass
-}
-
-func (s *store[K, V]) get(k K) (value V, ok bool) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	v := s.entries[k]
-	if v == nil {
-		return value, false
-	}
-	if !v.used.Load() {
-		v.used.Store(true)
-	}
-	return v.value, true
-}
-
-// put caches v unless k is already present, and returns the value to use. It evicts entries that
-// have not been read recently.
-func (s *store[K, V]) put(k K, v V, bytes int) V {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if old := s.entries[k]; old != nil {
-		return old.value
-	}
-	if bytes > s.capacity {
-		return v
-	}
-	for s.bytes+bytes > s.capacity {
-		for other, old := range s.entries { // the second pass can evict any entry
-			if s.bytes+bytes <= s.capacity {
-				break
-			}
-			if !old.used.Swap(false) {
-				delete(s.entries, other)
-				s.bytes -= old.bytes
-			}
-		}
-	}
-	if s.entries == nil {
-		s.entries = make(map[K]*stored[V])
-	}
-	s.entries[k] = &stored[V]{value: v, bytes: bytes}
-	s.bytes += bytes
-	return v
-}
-
-// clear removes all entries.
-func (s *store[K, V]) clear() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.entries, s.bytes = nil, 0
+	return r.views.Put(k, v, size)
 }

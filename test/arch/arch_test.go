@@ -68,6 +68,7 @@ var floors = map[string]int{
 	"server/mcp":          1,
 
 	"server/internal/capacity":   1,
+	"server/internal/bytecache":  0,
 	"server/internal/configgate": 1,
 	"server/internal/receipt":    2,
 	"server/internal/envelope":   3,
