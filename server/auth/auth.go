@@ -194,6 +194,7 @@ func New(c Config) (*Auth, error) {
 		newest:  raftnode.NewPacedReader(c.Replica),
 		metrics: newMetrics(c.Registerer),
 	}
+	a.stepUps.last.Limit = maxStepUpBytes
 	a.keys.reread = c.Reread
 	if c.AwaitsRestore != nil {
 		a.keys.awaitsRestore = c.AwaitsRestore
@@ -286,11 +287,12 @@ func (a *Auth) Changed(changes []fsm.Change) {
 	}
 }
 
-// Run keeps the key ring and the issuers' keys up to date until ctx is done.
+// Run keeps the key ring and the issuers' keys up to date, and evicts expired tokens, until ctx is done.
 func (a *Auth) Run(ctx context.Context) error {
 	defer a.c.HTTP.CloseIdleConnections()
 	crew, ctx := supervise.NewCrew(ctx)
 	defer crew.Stop()
+	crew.Go(func() { a.cache.sweep(ctx) })
 	for _, v := range a.verifiers {
 		if v.remote != nil {
 			crew.Go(func() { v.remote.run(ctx, v.c.Refresh) })

@@ -1,18 +1,24 @@
 package auth
 
 import (
+	"context"
 	"crypto/sha256"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/bytecache"
 )
 
 const (
 	cacheShards   = 16
-	cachePerShard = 4096 // tokens; a full shard evicts an arbitrary entry
+	shardBytes    = 2 << 20
+	userShare     = 8       // in a full shard, a user with more than 1/userShare of it evicts only that user's tokens
+	grantBytes    = 1 << 10 // of a grant and its index entries, without its strings
+	sweepInterval = time.Minute
 )
 
 type tokenSum = [sha256.Size]byte
@@ -28,7 +34,8 @@ type shard struct {
 	mu     sync.RWMutex
 	grants map[tokenSum]grant
 	tokens map[string]tokenSum   // the API tokens in grants, by name
-	users  map[string][]tokenSum // by grant.user
+	users  map[string][]tokenSum // by grant.user, oldest first
+	bytes  int
 }
 
 // A grant describes a valid token: its caller and where it can be used.
@@ -43,10 +50,34 @@ type grant struct {
 
 	issued  issuance
 	refresh time.Time // when the cache drops it, so that its user is observed again; zero means never
+	bytes   int       // set by put
 }
 
 func (g *grant) reaches(endpoint string) bool {
 	return g.endpoints == nil || slices.Contains(g.endpoints, endpoint)
+}
+
+func (g *grant) current(now time.Time) bool {
+	return (g.caller.Expires.IsZero() || now.Before(g.caller.Expires)) && (g.refresh.IsZero() || now.Before(g.refresh))
+}
+
+// size estimates the memory that g retains.
+func (g *grant) size() int {
+	c := &g.caller
+	size := grantBytes + sha256.Size*cap(c.Addresses) + bytecache.Strings(g.user, c.Principal.Subject, c.ClientID)
+	for _, list := range [][]string{g.endpoints, c.Scopes, c.ScopeResources, c.Groups, c.Remarks} {
+		size += bytecache.Strings(list...)
+	}
+	for _, held := range c.Roles {
+		size += bytecache.Strings(held.Role) + bytecache.Strings(held.On...)
+	}
+	for _, creator := range c.Creators {
+		size += bytecache.Strings(creator.Issuer, creator.Subject)
+	}
+	if i := c.Identity; i != nil {
+		size += bytecache.Strings(i.Name, i.Username, i.Email, c.Email)
+	}
+	return size
 }
 
 // get returns the cached grant for a token, unless the token has expired.
@@ -55,12 +86,13 @@ func (c *cache) get(sum tokenSum, now time.Time) (grant, bool) {
 	s.mu.RLock()
 	g, ok := s.grants[sum]
 	s.mu.RUnlock()
-	return g, ok && (g.caller.Expires.IsZero() || now.Before(g.caller.Expires)) && (g.refresh.IsZero() || now.Before(g.refresh))
+	return g, ok && g.current(now)
 }
 
 // put caches g, unless anything was invalidated after generation was read. In that case g could be
 // stale.
 func (c *cache) put(generation uint64, sum tokenSum, g grant) {
+	g.bytes = g.size()
 	s := &c.shards[sum[0]%cacheShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,22 +102,63 @@ func (c *cache) put(generation uint64, sum tokenSum, g grant) {
 	if s.grants == nil {
 		s.grants, s.tokens, s.users = make(map[tokenSum]grant), make(map[string]tokenSum), make(map[string][]tokenSum)
 	}
-	if len(s.grants) >= cachePerShard {
-		for any, evicted := range s.grants {
-			delete(s.grants, any)
-			delete(s.tokens, evicted.token)
-			s.evictUser(evicted.user)
+	s.remove(sum)
+	s.evictToken(g.token) // its previous secret
+	limit := bytecache.Scale(shardBytes)
+	for victim := range s.grants { // an arbitrary entry
+		if s.bytes+g.bytes <= limit {
 			break
 		}
+		if own := s.users[g.user]; len(own)*g.bytes > limit/userShare {
+			victim = own[0]
+		}
+		s.remove(victim)
+	}
+	if s.bytes+g.bytes > limit {
+		return
 	}
 	if g.token != "" {
-		s.evictToken(g.token) // its previous secret
 		s.tokens[g.token] = sum
 	}
-	if _, known := s.grants[sum]; g.user != "" && !known {
+	if g.user != "" {
 		s.users[g.user] = append(s.users[g.user], sum)
 	}
 	s.grants[sum] = g
+	s.bytes += g.bytes
+}
+
+// remove removes a grant, if it is cached, and its index entries.
+func (s *shard) remove(sum tokenSum) {
+	g := s.grants[sum]
+	s.bytes -= g.bytes
+	delete(s.grants, sum)
+	delete(s.tokens, g.token)
+	if own := slices.DeleteFunc(s.users[g.user], func(other tokenSum) bool { return other == sum }); len(own) > 0 {
+		s.users[g.user] = own
+	} else {
+		delete(s.users, g.user)
+	}
+}
+
+// sweep removes expired grants until ctx is done.
+func (c *cache) sweep(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(aligned.Next(sweepInterval)):
+		}
+		for i := range c.shards {
+			s, now := &c.shards[i], time.Now()
+			s.mu.Lock()
+			for sum, g := range s.grants {
+				if !g.current(now) {
+					s.remove(sum)
+				}
+			}
+			s.mu.Unlock()
+		}
+	}
 }
 
 // evictToken removes the named API token. Other callers stay cached.
@@ -101,8 +174,7 @@ func (c *cache) evictToken(name string) {
 
 func (s *shard) evictToken(name string) {
 	if sum, ok := s.tokens[name]; ok {
-		delete(s.grants, sum)
-		delete(s.tokens, name)
+		s.remove(sum)
 	}
 }
 
@@ -120,10 +192,11 @@ func (c *cache) evictUsers(users map[string]bool) {
 }
 
 func (s *shard) evictUser(user string) {
-	for _, sum := range s.users[user] {
-		delete(s.grants, sum)
+	own := s.users[user]
+	delete(s.users, user) // first, so that remove does not change own
+	for _, sum := range own {
+		s.remove(sum)
 	}
-	delete(s.users, user)
 }
 
 // clear removes all entries. It blocks no longer than a map access.
@@ -132,7 +205,7 @@ func (c *cache) clear() {
 	for i := range c.shards {
 		s := &c.shards[i]
 		s.mu.Lock()
-		s.grants, s.tokens, s.users = nil, nil, nil
+		s.grants, s.tokens, s.users, s.bytes = nil, nil, nil, 0
 		s.mu.Unlock()
 	}
 }

@@ -32,7 +32,7 @@ func (v *verifier) groups(c claims) (groups, wrong, absent []string) {
 					problems = append(problems, problem)
 					continue
 				}
-				groups = append(groups, prefix+value)
+				groups = append(groups, strings.Clone(prefix+value)) // value can be a part of a long claim
 			}
 			if len(problems) > 0 {
 				wrong = append(wrong, fmt.Sprintf("in the claim %s, %s%s", name, problems[0], andMore(len(problems)-1)))

@@ -9,11 +9,12 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/bytecache"
 )
 
 const (
 	stepUpMinInterval = time.Minute // minimum time between challenges unless the caller gained scopes
-	maxStepUps        = 4096        // maximum number of callers tracked
+	maxStepUpBytes    = 2 << 20     // of the tracked callers
 	maxChallenge      = 4 << 10     // bytes of scopes per challenge; clients limit headers to 8-16 KiB
 )
 
@@ -58,8 +59,9 @@ func (a *Auth) NoteChallenge(who Challenged) { a.stepUps.first(who, time.Now()) 
 
 // stepUps tracks recent step-up challenges.
 type stepUps struct {
-	mu   sync.Mutex
-	last map[stepUpKey]*stepUp
+	mu    sync.Mutex
+	last  bytecache.Cache[stepUpKey, stepUp]
+	swept time.Time
 }
 
 // A stepUpKey identifies a principal using a particular client.
@@ -77,40 +79,21 @@ type stepUp struct {
 func (s *stepUps) first(c Challenged, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	key := stepUpKey{c.Who, c.Client}
-	last := s.last[key]
-	if last == nil || now.Sub(last.at) >= stepUpMinInterval {
-		s.evictIfFull(now)
-		s.last[key] = &stepUp{now, c.Scopes}
-		return true
+	expired := func(u stepUp) bool { return now.Sub(u.at) >= stepUpMinInterval }
+	if now.Sub(s.swept) >= stepUpMinInterval {
+		s.swept = now
+		s.last.DeleteFunc(expired)
 	}
-	more := slices.DeleteFunc(slices.Clone(c.Scopes), func(scope string) bool { return slices.Contains(last.with, scope) })
-	if len(more) == 0 {
-		return false
+	key, scopes := stepUpKey{c.Who, c.Client}, c.Scopes
+	if last, ok := s.last.Get(key); ok && !expired(last) {
+		more := slices.DeleteFunc(slices.Clone(c.Scopes), func(scope string) bool { return slices.Contains(last.with, scope) })
+		if len(more) == 0 {
+			return false
+		}
+		// Accumulate the scopes. Otherwise an issuer that grants one scope and drops another would make
+		// the client loop forever.
+		scopes = slices.Concat(last.with, more)
 	}
-	// Accumulate the scopes. Otherwise an issuer that grants one scope and drops another would make
-	// the client loop forever.
-	last.at, last.with = now, slices.Concat(last.with, more)
+	s.last.Replace(key, stepUp{now, scopes}, bytecache.Strings(c.Who.Issuer, c.Who.Subject, c.Client)+bytecache.Strings(scopes...))
 	return true
-}
-
-// evictIfFull evicts expired entries if the map is full, or an arbitrary entry if none has expired.
-func (s *stepUps) evictIfFull(now time.Time) {
-	if s.last == nil {
-		s.last = make(map[stepUpKey]*stepUp)
-	}
-	if len(s.last) < maxStepUps {
-		return
-	}
-	for key, one := range s.last {
-		if now.Sub(one.at) >= stepUpMinInterval {
-			delete(s.last, key)
-		}
-	}
-	for key := range s.last {
-		if len(s.last) < maxStepUps {
-			return
-		}
-		delete(s.last, key)
-	}
 }

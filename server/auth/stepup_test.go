@@ -74,18 +74,21 @@ func TestWhoCannotGetMoreScopesIsNotChallenged(t *testing.T) {
 }
 
 func TestChallengesRememberedAreBounded(t *testing.T) {
+	const size = 8 << 10
+	const maxStepUps = maxStepUpBytes / size
 	var s stepUps
+	s.last.Limit = maxStepUpBytes
 	now := time.Now()
 	for n := range maxStepUps + 10 {
-		c := Challenged{Client: fmt.Sprint(n)}
+		c := Challenged{Client: fmt.Sprint(n), Scopes: []string{strings.Repeat("s", size)}}
 		if !s.first(c, now) {
 			t.Fatalf("%d is not challenged", n)
 		}
 	}
-	if len(s.last) > maxStepUps {
-		t.Errorf("%d are remembered, the limit is %d", len(s.last), maxStepUps)
+	if s.last.Len() > maxStepUps {
+		t.Errorf("%d are remembered, the limit is %d", s.last.Len(), maxStepUps)
 	}
-	if s.first(Challenged{}, now.Add(stepUpMinInterval)); len(s.last) != 1 {
-		t.Errorf("%d are remembered when their time is over", len(s.last))
+	if s.first(Challenged{}, now.Add(stepUpMinInterval)); s.last.Len() != 1 {
+		t.Errorf("%d are remembered when their time is over", s.last.Len())
 	}
 }
