@@ -220,10 +220,7 @@ func (s *Sessions) reattach(ctx context.Context, l *Live, alias string, change f
 // ID subscribes to, according to the local replica. ok is false if the record cannot be read. The
 // lookup does not count as session activity.
 func (s *Sessions) Subscribed(recordID, alias string) (uris []string, ok bool) {
-	sh := s.shard(recordID)
-	sh.mu.Lock()
-	l := sh.live[recordID]
-	sh.mu.Unlock()
+	l, _ := s.shard(recordID).live.Get(recordID)
 	if l == nil {
 		var err error
 		if l, err = s.load(context.Background(), recordID, "", raftnode.ReadOptions{Mode: raftnode.Any}); l == nil {

@@ -29,6 +29,7 @@ var getStories = []clusterStory{
 	{"sessions are begun at a limited rate", creationIsLimited},
 	{"subscriptions of two nodes are both kept", subscriptionsAreKept},
 	{"memory of sessions is bounded", memoryIsBounded},
+	{"the end of an evicted session is reported", evictedSessionEnds},
 }
 
 func sessionIsEverywhere(t *testing.T, w *world) {
@@ -202,7 +203,7 @@ func invalidationRace(t *testing.T, w *world) {
 	synctest.Wait()
 	sh := a.shard(record0)
 	sh.mu.Lock()
-	delete(sh.live, record0)
+	sh.live.Delete(record0)
 	sh.mu.Unlock()
 	w.Change(func() {
 		a.OnRead = func() { w.append(record0, &fsm.MoveSession{ID: record0, To: record.Suspended, ByAdmin: true}) }
@@ -410,11 +411,31 @@ func subscriptionsAreKept(t *testing.T, w *world) {
 
 func memoryIsBounded(t *testing.T, w *world) {
 	synctest.Wait()
-	sh := &w.node("a").shards[0]
-	for i := range maxCachedSessions/shardCount + 100 {
-		sh.store(&Live{Record: record.Session{ID: fmt.Sprint(i)}}, sh.generation)
+	sh, capabilities := &w.node("a").shards[0], make([]byte, record.MaxCapabilities)
+	for i := range maxUsedSessions/shardCount + 100 {
+		sh.store(&Live{Record: record.Session{ID: fmt.Sprint(i), Capabilities: capabilities}}, sh.generation)
 	}
-	if n := len(sh.live); n != maxCachedSessions/shardCount {
+	if n := len(sh.used); n != maxUsedSessions/shardCount {
 		t.Errorf("%d sessions in a shard", n)
+	}
+	if n := sh.live.Len(); n == 0 || n*len(capabilities) > maxCachedBytes/shardCount {
+		t.Errorf("%d large records in a shard", n)
+	}
+}
+
+func evictedSessionEnds(t *testing.T, w *world) {
+	ended := make(chan string, 2)
+	w.die(w.node("a"))
+	w.start("a", func(c *Config) { c.Ended = func(r *record.Session) { ended <- r.ID } })
+	a := w.node("a")
+	id := a.get(a.begin(alice, mcp.V20250618), alice).Record.ID
+	synctest.Wait()
+	a.shard(id).live.Clear()
+	for _, to := range []record.SessionState{record.Terminating, record.Dead} {
+		w.append(id, &fsm.MoveSession{ID: id, To: to})
+		synctest.Wait()
+	}
+	if len(ended) != 1 || a.shard(id).used[id] {
+		t.Errorf("%d ends are reported; the ID is retained: %v", len(ended), a.shard(id).used[id])
 	}
 }

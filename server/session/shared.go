@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/singleflight"
@@ -13,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/bytecache"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -23,66 +23,36 @@ const transportShared = "shared"
 const sharedCreateWait = 2 * time.Second
 
 // After the creation of a shared session hits a session limit, it is not retried for rejectionTTL.
-// At most maxRejected such failures are cached.
+// maxRejectedBytes limits the cache of such failures.
 const (
-	rejectionTTL = 10 * time.Second
-	maxRejected  = 1 << 12
+	rejectionTTL     = 10 * time.Second
+	maxRejectedBytes = 1 << 20
 )
 
 // everyKey is rejected after the cluster has failed to create a session, so that not every caller waits
 // for a leader. Existing sessions stay in use.
 const everyKey = ""
 
-// maxSharedSessions limits the shared session IDs that a node caches. Others are looked up in the
+// maxSharedBytes limits the shared session IDs that a node caches. Others are looked up in the
 // replica on use.
-const maxSharedSessions = 1 << 16
+const maxSharedBytes = 4 << 20
 
 // sharedSessions caches the shared sessions that this node has used.
 type sharedSessions struct {
 	finding singleflight.Group
 
-	mu   sync.Mutex
-	ids  map[string]string    // key → client-facing session ID
-	full map[string]time.Time // key → retry time, after a limit was hit
-}
-
-func (c *sharedSessions) get(key string) string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.ids[key]
+	ids  bytecache.Cache[string, string]    // key → client-facing session ID
+	full bytecache.Cache[string, time.Time] // key → retry time, after a limit was hit
 }
 
 // recentlyRejected reports whether creating the session for key recently hit a limit.
 func (c *sharedSessions) recentlyRejected(key string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	until, ok := c.full[key]
-	if ok && time.Now().After(until) {
-		delete(c.full, key)
-		return false
-	}
-	return ok
+	until, ok := c.full.Get(key)
+	return ok && !time.Now().After(until)
 }
 
 func (c *sharedSessions) recordRejection(key string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.full) >= maxRejected {
-		clear(c.full)
-	}
-	c.full[key] = time.Now().Add(rejectionTTL)
-}
-
-func (c *sharedSessions) put(key, id string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.ids) >= maxSharedSessions {
-		for other := range c.ids { // evict any entry; it is cached again on use
-			delete(c.ids, other)
-			break
-		}
-	}
-	c.ids[key] = id
+	c.full.Replace(key, time.Now().Add(rejectionTTL), bytecache.Strings(key))
 }
 
 // Common returns the record ID and upstream state of the session that callers with the same
@@ -130,7 +100,7 @@ func (s *Sessions) sharedSession(ctx context.Context, caller, principal record.P
 	principal = sharedOwner(principal, alias)
 	like := record.Session{Principal: principal, Endpoint: alias, Capabilities: capabilities, Transport: transportShared}
 	key := principal.Issuer + "\x00" + principal.Subject + "\x00" + alias + "\x00" + string(capabilities)
-	if id := s.shared.get(key); id != "" {
+	if id, _ := s.shared.ids.Get(key); id != "" {
 		if l, err := s.Get(ctx, id, principal); fault.Of(err) != fault.NotFound {
 			return l, err
 		}
@@ -159,7 +129,7 @@ func (s *Sessions) sharedSession(ctx context.Context, caller, principal record.P
 		return nil, err
 	}
 	id, _ := found.(string)
-	s.shared.put(key, id)
+	s.shared.ids.Replace(key, id, bytecache.Strings(key, id))
 	return s.Get(ctx, id, principal)
 }
 
