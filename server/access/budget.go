@@ -1,6 +1,10 @@
 package access
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/mcpraft/mcpraft/server/internal/bytecache"
+)
 
 // maxItemSetBytes limits the total size of the item sets cached by all Rights on a node. A list
 // request checks every upstream, so without a shared limit the cache grows with callers times
@@ -12,7 +16,9 @@ const (
 	itemSetBytes = 160
 	partBytes    = 320
 	patternBytes = 64
-	heldBytes    = 256
+	heldBytes    = 80
+	rightsBytes  = 256
+	callerBytes  = 48
 )
 
 // An itemSetBudget counts the bytes of cached item sets. When they exceed maxItemSetBytes it evicts
@@ -32,13 +38,13 @@ func (b *itemSetBudget) charge(r *Rights, parts []part) {
 			b.owners = make(map[*Rights]struct{})
 		}
 		b.owners[r] = struct{}{}
-		b.bytes += heldBytes * len(r.roles) // owners retains r after its rules have changed
+		b.bytes += r.bytes // owners retains r after its rules have changed
 	}
 	b.bytes += itemSetBytes + partBytes*cap(parts)
 	for i := range parts {
 		b.bytes += parts[i].allow.bytes() + parts[i].on.bytes() + parts[i].deny.bytes()
 	}
-	if b.bytes > maxItemSetBytes {
+	if b.bytes > bytecache.Scale(maxItemSetBytes) {
 		for owner := range b.owners {
 			owner.evictItemSets()
 		}
@@ -51,6 +57,16 @@ func (n *names) bytes() int {
 	size := patternBytes * (len(n.exact) + len(n.prefixes) + len(n.globs))
 	if n.exact != nil {
 		size += partBytes
+	}
+	return size
+}
+
+// size estimates the memory that r retains without its item sets. rules is the result of r.rules, which
+// contains the caller's values in conditions.
+func (r *Rights) size(rules string) int {
+	size := rightsBytes + heldBytes*cap(r.roles) + 2*len(rules)
+	for _, h := range r.roles {
+		size += patternBytes * len(h.on)
 	}
 	return size
 }

@@ -20,6 +20,7 @@ type Rights struct {
 	roles  []heldRole
 	listed record.NameLookup
 	shared *sharing // nil if r is not shared, and its cache is unlimited
+	bytes  int      // see size; 0 if r is not shared
 
 	lastSplit atomic.Pointer[split]
 	itemSets  atomic.Pointer[map[itemSet][]part] // copy-on-write cache

@@ -39,7 +39,7 @@ func (s *sharing) same(r *Rights) *Rights {
 		maps.DeleteFunc(s.rights, func(_ string, p weak.Pointer[Rights]) bool { return p.Value() == nil })
 		s.sweepAt = max(2*len(s.rights), minSweep)
 	}
-	r.shared = s
+	r.shared, r.bytes = s, r.size(key)
 	s.rights[key] = weak.Make(r)
 	return r
 }

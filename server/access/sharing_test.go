@@ -88,3 +88,23 @@ func TestSharingDropsUnusedRights(t *testing.T) {
 		t.Errorf("%d entries remain", len(s.rights))
 	}
 }
+
+func TestPermissionsAreLimitedInBytes(t *testing.T) {
+	const callers, size = 200, 8 << 10
+	for when, shared := range map[string]bool{`args.team in caller.groups`: false, fmt.Sprintf(`args.team == "%2000d"`, 0): true} {
+		role := record.Role{Name: "team", Permissions: []string{record.MayCallTools}, Resources: []string{"*"}, When: when}
+		if err := CheckCondition(when); err != nil {
+			t.Fatal(err)
+		}
+		p := policyWith(t, []record.Role{role}, []record.Grant{{Subject: record.Anyone.String(), Role: "team"}})
+		for i, n := 0, 0; n < callers; i++ {
+			if c := person("ann", fmt.Sprintf("%*d", size, i)); c.Key()[0]%keyShards == 0 {
+				p.Of(c)
+				n++
+			}
+		}
+		if s := &p.known[0]; shared && (len(s.rights) != callers || s.bytes > callers*callerBytes+size) || !shared && len(s.rights)*size > shardBytes {
+			t.Errorf("shared %v: %d callers are cached in %d bytes", shared, len(s.rights), s.bytes)
+		}
+	}
+}
