@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"fmt"
 	"runtime"
 	"strconv"
 	"testing"
@@ -137,6 +138,17 @@ func TestMoreCallersThanThereIsRoomFor(t *testing.T) {
 	bob := exchange.Caller{Principal: record.Principal{Issuer: "corp", Subject: "bob"}}.Identified()
 	if _, err := l.Take(t.Context(), call(&bob, "tool/crm/pay")); RefusedOf(err) == nil || RefusedOf(err).Why != string(tooMany) {
 		t.Error(err)
+	}
+}
+
+func TestPlansAreLimitedInBytes(t *testing.T) {
+	const size = 256 << 10
+	p, c := newPlans(nil), alice.Identified()
+	for i := range 100 {
+		p.of(&Call{Caller: &c, On: record.Pattern{What: record.PatternResource, Name: fmt.Sprintf("%*d", size, i)}}, nil)
+	}
+	if n := p.known.Len(); n == 0 || n*size > maxPlanBytes {
+		t.Errorf("%d plans with long URIs are cached", n)
 	}
 }
 

@@ -3,18 +3,16 @@ package limit
 import (
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/bytecache"
 )
 
 // plans caches the counts that each kind of call uses, for one set of limits.
 type plans struct {
 	rules []*rule // sorted by name
-
-	mu         sync.RWMutex
-	young, old map[planKey][]counted
+	known bytecache.Cache[planKey, []counted]
 }
 
 // A planKey is the cache key of plans. Calls with the same key use the same counts.
@@ -32,11 +30,16 @@ type counted struct {
 	lease *lease // result of the last lookup; guarded by Limits.mu
 }
 
-// maxPlans is the capacity of each of the two cache generations, young and old.
-const maxPlans = 20_000
+// Sizes in bytes.
+const (
+	maxPlanBytes = 8 << 20 // of the cache
+	planKeyBytes = 64      // beyond the strings of a key
+	countedBytes = 48
+)
 
 func newPlans(rules map[string]*rule) *plans {
 	p := new(plans)
+	p.known.Limit = maxPlanBytes
 	for _, r := range rules {
 		p.rules = append(p.rules, r)
 	}
@@ -53,24 +56,18 @@ func (p *plans) of(c *Call, names record.NameLookup) []counted {
 			key.listed = tool.Listed()
 		}
 	}
-	p.mu.RLock()
-	list, ok := p.young[key]
-	p.mu.RUnlock()
+	list, ok := p.known.Get(key)
 	if ok {
 		return list
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if list, ok = p.old[key]; !ok {
-		for _, r := range p.rules {
-			if r.appliesTo(c, tool) {
-				list = append(list, counted{r, r.Name + " " + r.countOf(c), nil})
-			}
+	// The names can be parts of a request, which the key must not retain.
+	key.on.Server, key.on.Name, key.via = strings.Clone(c.On.Server), strings.Clone(c.On.Name), strings.Clone(c.Via)
+	size := planKeyBytes + bytecache.Strings(c.On.Server, c.On.Name, c.Via, key.listed)
+	for _, r := range p.rules {
+		if r.appliesTo(c, tool) {
+			id := r.Name + " " + r.countOf(c)
+			list, size = append(list, counted{r, id, nil}), size+countedBytes+len(id)
 		}
 	}
-	if p.young == nil || len(p.young) >= maxPlans {
-		p.young, p.old = make(map[planKey][]counted), p.young
-	}
-	p.young[key] = list
-	return list
+	return p.known.Put(key, list, size)
 }
