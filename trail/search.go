@@ -1,7 +1,6 @@
 package trail
 
 import (
-	"encoding/binary"
 	"errors"
 	"io"
 	"slices"
@@ -46,17 +45,19 @@ func Last(spans []Span) (last Head, err error) {
 
 // A Spot is the location of a block in a Segment.
 type Spot struct {
-	From, To int64 // times of the earliest and latest events, in Unix microseconds
-	offset   int64
+	From, To     int64 // times of the earliest and latest events, in Unix microseconds
+	offset, size int64
 }
 
 // A Segment provides concurrent random access to the blocks in one file of a chain. The data stays
 // readable until Close, even if the file is removed or rewritten.
 type Segment struct {
-	disk   Disk
-	reader *segmentReader
-	Spots  []Spot // the selected blocks, oldest first
-	Err    error  // corruption found in the file, if any
+	disk    Disk
+	reader  *segmentReader
+	batch   *Batch   // receives the next block
+	Spots   []Spot   // the selected blocks, oldest first
+	Batches []*Batch // the same blocks, grouped
+	Err     error    // corruption found in the file, if any
 }
 
 // OpenSegment reads all block headers of a segment and selects the blocks for which want returns
@@ -68,9 +69,7 @@ func (d Disk) OpenSegment(path string, want func(*Head) bool) (*Segment, error) 
 	}
 	s := &Segment{disk: d, reader: r, Err: err}
 	note := func(h *Head) bool {
-		if want(h) {
-			s.Spots = append(s.Spots, Spot{h.From, h.To, r.offset})
-		}
+		s.add(h, want(h))
 		return false
 	}
 	for {
@@ -84,19 +83,14 @@ func (d Disk) OpenSegment(path string, want func(*Head) bool) (*Segment, error) 
 
 // Read reads the block at p.
 func (s *Segment) Read(p Spot) (*Block, error) {
-	start := make([]byte, len(blockMagic)+8)
-	if _, err := s.reader.file.ReadAt(start, p.offset); err != nil {
-		return nil, err
-	}
-	lengths := start[len(blockMagic):]
-	size := int64(fixedHead) + int64(binary.BigEndian.Uint32(lengths)) + 4 + int64(binary.BigEndian.Uint32(lengths[4:]))
-	if size > s.reader.size-p.offset {
-		return nil, at(s.reader.path, p.offset, damaged("a block was altered after its header was read"))
-	}
-	raw := make([]byte, size)
+	raw := make([]byte, p.size)
 	if _, err := s.reader.file.ReadAt(raw, p.offset); err != nil {
 		return nil, err
 	}
+	return s.parse(p, raw)
+}
+
+func (s *Segment) parse(p Spot, raw []byte) (*Block, error) {
 	b, err := ParseBlock(raw)
 	if err == nil {
 		b, err = s.disk.open(b)

@@ -139,6 +139,7 @@ type segmentReader struct {
 	file        *os.File
 	buf         *bufio.Reader
 	blockOffset int64 // offset of the block last read
+	blockSize   int64 // length of that block
 	offset      int64 // offset of the next block
 	size        int64 // file size when it was opened
 	truncated   bool  // the file ends in the middle of its header or of a block
@@ -194,16 +195,16 @@ func (s *segmentReader) next(want func(*Head) bool) (*Block, error) {
 			}
 			return nil, err
 		}
-		if int64(head)+packed > left {
+		if s.blockSize = int64(head) + packed; s.blockSize > left {
 			return nil, s.cutOff()
 		}
 		if want != nil && !want(&h) {
-			if err := s.skip(int64(head) + packed); err != nil {
+			if err := s.skip(s.blockSize); err != nil {
 				return nil, err
 			}
 			continue
 		}
-		raw := make([]byte, int64(head)+packed)
+		raw := make([]byte, s.blockSize)
 		if _, err := io.ReadFull(s.buf, raw); err != nil {
 			return nil, s.unreadable(err)
 		}
