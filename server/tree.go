@@ -21,6 +21,7 @@ func (s *Server) supervision() *supervise.Supervisor {
 	t.registry.Add("commands", func(ctx context.Context) error { return s.commands.watch(ctx, s.node.Announce) }, supervise.Permanent)
 	t.observability.Add("readiness", s.watchReadiness, supervise.Permanent)
 	t.observability.Add("audit sinks", s.sinks.Run, supervise.Permanent)
+	t.observability.Add("audit index", s.auditReader.Run, supervise.Permanent)
 	t.observability.Add("turns", s.restartLocks.Run, supervise.Permanent)
 	t.observability.Add("certificates", s.certificates.run, supervise.Permanent)
 	s.superviseTracing(t.observability)

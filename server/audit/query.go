@@ -3,6 +3,7 @@ package audit
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -93,6 +94,8 @@ type Reader struct {
 	disk     trail.Disk
 	flush    func() error
 	checking chan struct{} // allows one verification at a time
+	slots    cpuSlots
+	index    *index
 
 	ownSearches    chan struct{} // limits CallsOf
 	searchingUsers sync.Map      // has a record.Principal key for each running CallsOf
@@ -104,6 +107,8 @@ type Reader struct {
 func NewReader(c ReaderConfig) *Reader {
 	r := &Reader{node: c.Node, self: c.Self, dir: c.Dir, disk: c.Disk, flush: c.Flush, Hash: c.Hash, checking: make(chan struct{}, 1)}
 	r.ownSearches = make(chan struct{}, maxOwnSearches)
+	r.slots = make(cpuSlots, max(runtime.GOMAXPROCS(0)/2, 1))
+	r.index = &index{free: maxIndexBytes, segments: make(map[string]*segmentIndex)}
 	if r.flush == nil {
 		r.flush = func() error { return nil }
 	}
@@ -132,6 +137,7 @@ func (r *Reader) search(q *Query) (*search, error) {
 		return nil, err
 	}
 	s := &search{order: order{q.Oldest}, matcher: m, after: q.After, limit: min(max(q.Limit, 1), MaxFound), dir: r.dir, disk: r.disk, opened: make(map[*trail.Segment]int)}
+	s.slots, s.index = r.slots, r.index
 	s.within()
 	return s, nil
 }
@@ -151,11 +157,13 @@ func (r *Reader) runSearch(ctx context.Context, s *search, q *Query) (*Answer, e
 	}
 	a := new(Answer)
 	for _, name := range names {
-		kept, err := s.addChain(name)
-		if err != nil {
-			s.damaged(err)
-		}
-		a.Kept = append(a.Kept, kept)
+		r.slots.do(context.WithoutCancel(ctx), func() { // a chain that is not in Kept would count as lost
+			kept, err := s.addChain(name)
+			if err != nil {
+				s.damaged(err)
+			}
+			a.Kept = append(a.Kept, kept)
+		})
 	}
 	rows, reached := s.run(ctx)
 	for i := range rows {

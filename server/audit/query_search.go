@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"math"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -53,19 +52,19 @@ func (o order) compare(a, b Position) int {
 	return cmp.Or(cmp.Compare(a.Time, b.Time), strings.Compare(a.Chain, b.Chain), cmp.Compare(a.Number, b.Number))
 }
 
-// A part is an entry in the search heap: either an event, or a segment, block or batch of change
+// A part is an entry in the search heap: either an event, or a segment or a batch of blocks or change
 // events that open expands into more parts. Nothing in a part comes before its Position.
 type part struct {
 	Position
 	row  *adminapi.AuditRow
 	open func() ([]part, error)
-	of   *trail.Segment // set for a block; blocks can be opened concurrently
+	of   *trail.Segment // set for a batch of blocks; these can be opened concurrently
 }
 
 // A search merges chains in time order, regardless of the order of events in the files. It
-// maintains a heap of parts and expands a segment or block only when it reaches the top. Memory use
-// is therefore limited to about one page of events for each block that overlaps the current
-// position.
+// maintains a heap of parts and expands a segment or batch only when it reaches the top. Memory use
+// is therefore limited to about one page of events for each block of the batches that overlap the
+// current position.
 type search struct {
 	order
 	*matcher
@@ -73,10 +72,12 @@ type search struct {
 	limit int
 	dir   string // contains the chains
 	disk  trail.Disk
+	slots cpuSlots
+	index *index
 
 	from, to int64                  // time range, inclusive
 	parts    []part                 // a heap
-	opened   map[*trail.Segment]int // number of each segment's blocks that are still in parts
+	opened   map[*trail.Segment]int // number of each segment's batches that are still in parts
 	damage   []string
 }
 
@@ -100,9 +101,12 @@ func (s *search) run(ctx context.Context) (rows []adminapi.AuditRow, reached *Po
 		next := s.parts[0]
 		if next.row == nil {
 			if ctx.Err() != nil {
+				if s.after != nil && s.compare(next.Position, *s.after) < 0 { // a part can start on an earlier page
+					return rows, s.after
+				}
 				return rows, &Position{Time: next.Time}
 			}
-			s.expand()
+			s.expand(ctx)
 			continue
 		}
 		if bytes += rowSize(next.row); len(rows) == s.limit || bytes > maxResultBytes && len(rows) > 0 {
@@ -122,25 +126,52 @@ func rowSize(r *adminapi.AuditRow) int {
 	return 512 + len(r.User) + len(r.ResourceID) + len(r.UserAgent) + len(d.Endpoint) + len(d.Client) + len(d.Arguments) + len(d.Before) + len(d.After) + len(d.ErrorText)
 }
 
-// expand replaces the top part with its contents. It opens up to GOMAXPROCS consecutive blocks in
-// parallel.
-func (s *search) expand() {
+// cpuSlots limits the cores that all searches of a node use together. A search holds a slot for one
+// step, and never while it waits for a client or a peer. Waiting steps run in order of arrival.
+type cpuSlots chan struct{}
+
+// do calls step in a slot. It returns false if ctx is done first.
+func (c cpuSlots) do(ctx context.Context, step func()) bool {
+	if ctx.Err() != nil {
+		return false
+	}
+	select {
+	case c <- struct{}{}:
+		defer func() { <-c }()
+		step()
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// expand replaces the top part with its contents, unless ctx is done first. It opens consecutive
+// batches in parallel.
+func (s *search) expand(ctx context.Context) {
 	next := []part{heap.Pop(s).(part)}
-	for next[0].of != nil && s.Len() > 0 && s.parts[0].of != nil && len(next) < runtime.GOMAXPROCS(0) {
+	for next[0].of != nil && s.Len() > 0 && s.parts[0].of != nil && len(next) < cap(s.slots) {
 		next = append(next, heap.Pop(s).(part))
 	}
 	type opened struct {
 		parts []part
 		err   error
+		ran   bool
 	}
 	results := make([]opened, len(next))
+	open := func(i int) {
+		results[i].ran = s.slots.do(ctx, func() { results[i].parts, results[i].err = next[i].open() })
+	}
 	var crew supervise.Crew
 	for i := 1; i < len(next); i++ {
-		crew.Go(func() { results[i].parts, results[i].err = next[i].open() })
+		crew.Go(func() { open(i) })
 	}
-	results[0].parts, results[0].err = next[0].open()
+	open(0)
 	crew.Wait()
 	for i, r := range results {
+		if !r.ran {
+			heap.Push(s, next[i])
+			continue
+		}
 		if r.err != nil {
 			s.damaged(r.err)
 		}
@@ -160,7 +191,7 @@ func (s *search) damaged(err error) {
 	}
 }
 
-// done releases one block of segment, and closes the segment after its last block.
+// done releases one batch of segment, and closes the segment after its last batch.
 func (s *search) done(segment *trail.Segment) {
 	if segment == nil {
 		return
@@ -232,16 +263,16 @@ func (s *search) addChain(name string) (Kept, error) {
 			to = spans[i+1].First.From + slack
 		}
 		if s.wanted(from, to) && (s.Chain == "" || s.Chain == trail.Changes || s.Chain == name) {
-			s.parts = append(s.parts, part{Position: s.first(from, to), open: func() ([]part, error) { return s.segment(name, span.Path) }})
+			s.parts = append(s.parts, part{Position: s.first(from, to), open: func() ([]part, error) { return s.segment(name, span) }})
 		}
 	}
 	last, err := trail.Last(spans)
 	return Kept{Chain: name, First: max(spans[0].First.Number, 1), Last: last.Number, To: last.To}, err
 }
 
-// segment opens a segment and returns a part for each block that could match.
-func (s *search) segment(chain, path string) ([]part, error) {
-	segment, err := s.disk.OpenSegment(path, func(h *trail.Head) bool {
+// segment opens a segment and returns a part for each batch that could match.
+func (s *search) segment(chain string, span trail.Span) ([]part, error) {
+	segment, err := s.disk.OpenSegment(span.Path, func(h *trail.Head) bool {
 		return s.wanted(h.From, h.To) && s.mayMatchBlock(h)
 	})
 	if err != nil {
@@ -250,17 +281,36 @@ func (s *search) segment(chain, path string) ([]part, error) {
 	if len(segment.Spots) == 0 {
 		return nil, errors.Join(segment.Err, segment.Close())
 	}
-	s.opened[segment] = len(segment.Spots)
-	parts := make([]part, 0, len(segment.Spots))
-	for _, spot := range segment.Spots {
-		parts = append(parts, part{Position: s.first(spot.From, spot.To), of: segment, open: func() ([]part, error) { return s.block(chain, segment, spot) }})
+	s.opened[segment] = len(segment.Batches)
+	indexed, filter := s.index.of(span), s.keyMatcher()
+	parts := make([]part, 0, len(segment.Batches))
+	for _, b := range segment.Batches {
+		parts = append(parts, part{Position: s.first(b.From, b.To), of: segment, open: func() (found []part, _ error) {
+			segment.ReadBatch(b, func(stored []byte, read blockReader) {
+				if entries, keys, ok := s.index.load(indexed, b, stored, read); !ok || filter.mayMatch(entries, keys) {
+					found = s.batch(chain, b, read)
+				}
+			})
+			return found, nil
+		}})
 	}
 	return parts, segment.Err
 }
 
-// block returns the matching events in a block. It can run concurrently with other calls to block.
-func (s *search) block(chain string, segment *trail.Segment, spot trail.Spot) ([]part, error) {
-	b, err := segment.Read(spot)
+// batch returns the matching events in b. It can run concurrently with other calls to batch.
+func (s *search) batch(chain string, b *trail.Batch, read blockReader) (parts []part) {
+	for _, spot := range b.Spots {
+		found, err := s.block(chain, read, spot)
+		if parts = append(parts, found...); err != nil { // only a page that reaches the block reports the error
+			parts = append(parts, part{Position: s.first(spot.From, spot.To), open: func() ([]part, error) { return nil, err }})
+		}
+	}
+	return parts
+}
+
+// block returns the matching events in a block.
+func (s *search) block(chain string, read blockReader, spot trail.Spot) ([]part, error) {
+	b, err := read(spot)
 	if err != nil {
 		return nil, err
 	}
@@ -312,7 +362,7 @@ func (s *search) changes(view *fsm.View, first, last uint64) ([]part, error) {
 		if change.Number > last {
 			break
 		}
-		if change.Erased == nil && s.changeContainsText(&change) {
+		if change.Erased == nil && s.match(new(rowWithoutValues(&change))) && s.changeContainsText(&change) {
 			parts = s.add(parts, RowOfChange(&change))
 		}
 	}

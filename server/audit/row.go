@@ -18,11 +18,8 @@ import (
 // the state, because it is the same event. Secrets that an earlier release stored are redacted
 // here, because stored events cannot change.
 func RowOf(chain string, r *trail.Row) adminapi.AuditRow {
-	if len(r.Details.Change) > 0 {
-		var change record.ChangeRow
-		if err := record.Unmarshal(r.Details.Change, &change); err == nil { // fails if a newer release wrote the event
-			return RowOfChange(&change)
-		}
+	if change := changeIn(r); change != nil {
+		return RowOfChange(change)
 	}
 	d := &r.Details
 	var decisions []adminapi.GuardrailDecision
@@ -68,6 +65,17 @@ func RowOf(chain string, r *trail.Row) adminapi.AuditRow {
 			ErrorText:      d.ErrorText,
 		},
 	}
+}
+
+// changeIn returns the change event that r holds, or nil.
+func changeIn(r *trail.Row) *record.ChangeRow {
+	if len(r.Details.Change) > 0 {
+		var change record.ChangeRow
+		if err := record.Unmarshal(r.Details.Change, &change); err == nil { // fails if a newer release wrote the event
+			return &change
+		}
+	}
+	return nil
 }
 
 func redactedID(kind, name string) string {

@@ -1,0 +1,59 @@
+package audit
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/aligned"
+	"github.com/mcpraft/mcpraft/trail"
+)
+
+// Run updates the index every minute until ctx is done, so that searches rarely have to build it.
+func (r *Reader) Run(ctx context.Context) error {
+	tick := aligned.NewTicker(time.Minute)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			r.index.prune()
+			r.prebuild(ctx)
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// prebuild indexes the finished segments of this node's chains, newest first, until the index is
+// full. It ignores errors, which searches report.
+func (r *Reader) prebuild(ctx context.Context) {
+	names, _ := trail.Chains(r.dir)
+	for _, name := range slices.DeleteFunc(names, func(name string) bool { return nodeOf(name) != r.self }) {
+		spans, _ := trail.Spans(filepath.Join(r.dir, name))
+		for _, span := range slices.Backward(spans[:max(len(spans)-1, 0)]) {
+			s := r.index.of(span)
+			if !s.prebuilt {
+				r.prebuildSegment(ctx, span.Path, s)
+			}
+			if r.index.evicted(s) {
+				break
+			}
+		}
+	}
+}
+
+func (r *Reader) prebuildSegment(ctx context.Context, path string, s *segmentIndex) {
+	var segment *trail.Segment
+	r.slots.do(ctx, func() { segment, _ = r.disk.OpenSegment(path, func(*trail.Head) bool { return true }) })
+	if segment == nil {
+		return
+	}
+	for _, b := range segment.Batches {
+		r.slots.do(ctx, func() {
+			segment.ReadBatch(b, func(stored []byte, read blockReader) { r.index.load(s, b, stored, read) })
+		})
+	}
+	s.prebuilt = true
+	_ = segment.Close() // read-only
+}
