@@ -1,9 +1,9 @@
 // The Calls page: one row for each call, with the cause of each failure.
-import { html, useState } from '../lib/html.js';
+import { html, useEffect, useState } from '../lib/html.js';
 import { path } from '../lib/api.js';
 import { callQuery, callsHref } from '../lib/calls.js';
 import { apiText } from '../lib/cluster.js';
-import { useData, usePages } from '../lib/data.js';
+import { every, useData, usePages } from '../lib/data.js';
 import { clock, plain, plural, timeZone, userName } from '../lib/format.js';
 import { useQuery } from '../lib/route.js';
 import { Button } from '../ui/actions.js';
@@ -23,7 +23,8 @@ export default function Calls() {
 	const query = callQuery(filters);
 	const [following, setFollowing] = useState(false);
 	const exporting = useSubmit();
-	const list = usePages('/v1/audit', query, { cursor: 'cursor', ms: following ? 3000 : undefined });
+	const list = usePages('/v1/audit', query, { cursor: 'cursor' });
+	useEffect(() => (following ? follow(list.reload) : undefined), [following, JSON.stringify(query), list.page]);
 	const listed = list.data?.items.find((/** @type {API.AuditRow} */ e) => e.id === filters.id);
 	const other = useData(!!filters.id && !!list.data && !listed && path`/v1/audit/rows/${filters.id}`);
 	const selected = listed ?? (other.data?.call && other.data);
@@ -39,6 +40,16 @@ export default function Calls() {
 			${[...missing, ...omitted].map((text) => html`<${Banner} tone="warn" title="The list is incomplete.">${apiText(text)}<//>`)}
 			<div class="calls ${selected ? 'cols start' : ''}"><${CallList} list=${list} filters=${filters} since=${query.since} />${selected && html`<${Call} of=${selected} />`}</div>`}<//>
 	<//>`;
+}
+
+/** follow repeats a search every three seconds, or less often if the search is slow. @param {() => Promise<void>} search */
+function follow(search) {
+	let pause = 0;
+	return every(() => pause, async () => {
+		const start = performance.now();
+		await search();
+		pause = Math.max(3000, 10 * (performance.now() - start));
+	});
 }
 
 /** summaryOf emphasizes the name of a rule, which could be read as part of the sentence. @param {{summary?: string}} call */
@@ -65,7 +76,7 @@ const columnsOf = (filters) => [
 function CallList({ list, filters, since }) {
 	const { items, next, searched, missing } = list.data;
 	const longer = !next && periods.find((_, i) => periods[i - 1]?.value === since);
-	const footer = html`<small class="grow">${plural(items.length, 'call')}${next && ` since ${clock(searched)}`}. ${!missing && 'All nodes were searched.'}</small>
+	const footer = html`<small class="grow">${plural(items.length, 'call')}${next && ` since ${clock(searched)}`}. ${next && items.length < 100 ? 'The list is incomplete.' : !missing && 'All nodes were searched.'}</small>
 		${longer && html`<a class="link" href=${callsHref({ ...filters, since: longer.value })}>Search earlier</a>`}
 		<${Pager} of=${list} previous="Newer" next="Older" />`;
 	if (items.length) return html`<${Card} footer=${footer}><${Table} label="Calls" items=${items} id=${(e) => e.id} columns=${columnsOf(filters)} /><//>`;

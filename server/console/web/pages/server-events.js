@@ -4,7 +4,7 @@ import { can, get } from '../lib/api.js';
 import { cluster } from '../lib/cluster.js';
 import { useLoad } from '../lib/data.js';
 import { plain, plural, sentence, userName } from '../lib/format.js';
-import { href } from '../lib/route.js';
+import { filterHref, href } from '../lib/route.js';
 import { Card, Icon, Time } from '../ui/basics.js';
 
 const maxEvents = 200;
@@ -13,10 +13,13 @@ const maxEvents = 200;
 
 /** Events lists the events, newest first. With brief, it shows three events and does not read the nodes' logs. @param {{server: API.Upstream, brief?: boolean}} props */
 export function Events({ server: u, brief }) {
-	const loaded = useLoad([u.alias, u.revision, u.catalogue?.listed, brief].join(), async () => [...(await auditEvents(u.alias)), ...(brief ? [] : await logEvents(u.alias))], 30_000).data ?? [];
+	const audit = useLoad([u.alias, u.revision].join(), () => auditEvents(u.alias)).data; // not polled, because it searches the whole log
+	const logged = useLoad(brief ? '' : [u.alias, u.revision, u.catalogue?.listed].join(), () => logEvents(u.alias), 30_000).data;
+	const loaded = [...(audit?.events ?? []), ...(logged ?? [])];
 	const isLoaded = (/** @type {Event} */ e) => loaded.some((other) => other.text === e.text && Math.abs(Date.parse(other.at) - Date.parse(e.at)) < 5000);
 	const events = [...loaded, ...recordEvents(u).filter((e) => e.at && !isLoaded(e))].sort((a, b) => Date.parse(b.at) - Date.parse(a.at)).reduce(collapse, []);
-	return html`<${Card} title=${brief ? 'Recent events' : 'Events'} aside=${brief && html`<a class="link" href="${href('servers', u.alias)}?tab=events">All events</a>`}>
+	const footer = audit?.incomplete && html`<small>The list is incomplete. <a class="link" href=${filterHref('audit', { resource: `server/${u.alias}` })}>Search the audit log</a></small>`;
+	return html`<${Card} footer=${footer} title=${brief ? 'Recent events' : 'Events'} aside=${brief && html`<a class="link" href="${href('servers', u.alias)}?tab=events">All events</a>`}>
 		<ul class="list">${events.slice(0, brief ? 3 : maxEvents).map((e) => html`<li><div class="row"><${Icon} name=${e.tone === 'off' ? 'edit' : e.tone} style=${e.tone === 'off' ? 'muted' : `${e.tone} tone`} />
 			<div class="grow">${sentence(e.text)}${e.times > 1 && ` (${e.times} times)`}<small class=${brief ? 'cut' : ''}>${plain(e.detail)}</small></div><small><${Time} at=${e.at} /></small></div></li>`)}</ul>
 	<//>`;
@@ -45,17 +48,20 @@ function recordEvents(u) {
 
 const auditedActions = { 'upstreams.put': ['settings saved', 'cannot save settings'], 'upstreams.remove': ['server removed', 'cannot remove the server'], 'definitions.judge': ['definitions reviewed', 'cannot review definitions'] };
 
-/** auditEvents returns the changes to a server. It omits a source that fails. @param {string} name @returns {Promise<Event[]>} */
+/** auditEvents returns the changes to a server. @param {string} name */
 async function auditEvents(name) {
 	const events = [];
+	const limit = 50;
+	let incomplete = false;
 	for (const [action, [done, failed]] of can('audit.read') ? Object.entries(auditedActions) : []) {
-		const { items } = await get('/v1/audit', { resource: `server/${name}`, action, limit: 50 }).catch(() => ({ items: [] }));
+		const { items, next, missing } = await get('/v1/audit', { resource: `server/${name}`, action, limit }).catch(() => ({ items: [], missing: true }));
+		incomplete ||= !!missing || (!!next && items.length < limit);
 		for (const row of items.filter((r) => !wasRetried(r, items))) {
 			const ok = row.details.outcome === 'ok';
 			events.push({ at: row.timestamp, tone: ok ? 'off' : 'bad', text: ok ? done : failed, detail: `By ${userName(row.user)}` });
 		}
 	}
-	return /** @type {Event[]} */ (events);
+	return { events: /** @type {Event[]} */ (events), incomplete };
 }
 
 /** wasRetried reports whether an event is an attempt of `upstreams add`, which retries until the nodes have loaded a new command. @param {API.AuditRow} event @param {API.AuditRow[]} all */
