@@ -168,11 +168,12 @@ func (l *randomLog) trim() {
 func (l *randomLog) damage() {
 	spans, err := trail.Spans(filepath.Join(l.dir, l.chain))
 	l.must(err)
-	path := spans[l.random.IntN(len(spans))].Path
-	data, err := os.ReadFile(path)
-	l.must(err)
-	data[100+l.random.IntN(len(data)-100)]++
-	l.must(os.WriteFile(path, data, 0o600))
+	for _, span := range spans {
+		data, err := os.ReadFile(span.Path)
+		l.must(err)
+		data[100+l.random.IntN(len(data)-100)]++
+		l.must(os.WriteFile(span.Path, data, 0o600))
+	}
 }
 
 // scan evaluates q without batches or the index.
@@ -202,6 +203,7 @@ func (l *randomLog) pages(q Query) (rows []adminapi.AuditRow, damage []string) {
 			rows = append(rows, f.Row)
 		}
 		if damage, q.After = append(damage, a.Missing...), a.Reached; q.After == nil {
+			slices.Sort(damage)
 			return rows, slices.Compact(damage)
 		}
 	}
@@ -223,8 +225,11 @@ func TestSearchesReturnTheSameAsAFullScan(t *testing.T) {
 			for _, step := range l.random.Perm(len(steps)) {
 				l.prebuild(t.Context())
 				steps[step]()
-				for range 10 {
+				for i := range 10 {
 					q := Query{Filter: l.filter(), Oldest: l.random.IntN(2) == 0, Limit: 1 + l.random.IntN(20)}
+					if i == 0 { // skips as many batches as possible, and must still report damage
+						q.Filter = Filter{IDs: []string{"none"}}
+					}
 					got, damage := l.pages(q)
 					want, wantDamage := l.scan(q)
 					if !reflect.DeepEqual(got, want) || q.Filter.Since == 0 && !slices.Equal(damage, wantDamage) {

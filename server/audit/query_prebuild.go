@@ -25,7 +25,7 @@ func (r *Reader) Run(ctx context.Context) error {
 	}
 }
 
-// prebuild indexes the finished segments of this node's chains, newest first, until the index is
+// prebuild indexes the finished segments of this node's chains, latest first, until the index is
 // full. It ignores errors, which searches report.
 func (r *Reader) prebuild(ctx context.Context) {
 	names, _ := trail.Chains(r.dir)
