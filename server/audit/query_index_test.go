@@ -244,9 +244,18 @@ func TestSearchesReturnTheSameAsAFullScan(t *testing.T) {
 	}
 }
 
-func TestIndexIsBuiltInTheBackgroundAndDropsErasedUsers(t *testing.T) {
+// inVirtualTime writes the log outside the bubble, because the first use of the compressor creates a
+// global channel.
+func inVirtualTime(t *testing.T, test func(*testing.T, *randomLog)) {
+	l := *newRandomLog(t, 1, "n1")
 	synctest.Test(t, func(t *testing.T) {
-		l := newRandomLog(t, 1, "n1")
+		l.t, l.slots = t, make(cpuSlots, cap(l.slots))
+		test(t, &l)
+	})
+}
+
+func TestIndexIsBuiltInTheBackgroundAndDropsErasedUsers(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, l *randomLog) {
 		go func() { _ = l.Run(t.Context()) }()
 		l.pages(Query{Limit: 1, Filter: Filter{Action: "none"}})
 		if _, err := l.writer.Erase(func(r *trail.Row) bool { return r.User == "user:a#u" || r.Resource == "erp/\x00" }); err != nil {
@@ -270,8 +279,7 @@ func TestIndexIsBuiltInTheBackgroundAndDropsErasedUsers(t *testing.T) {
 }
 
 func TestSearchesShareHalfOfTheCores(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := newRandomLog(t, 1, "n1")
+	inVirtualTime(t, func(t *testing.T, l *randomLog) {
 		l.keys.delay = time.Second
 		half := max(runtime.GOMAXPROCS(0)/2, 1)
 		var long sync.WaitGroup
