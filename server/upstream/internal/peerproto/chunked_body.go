@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
@@ -21,8 +23,13 @@ const (
 const (
 	chunkBytes       = 2 << 20 // chunk size
 	maxInlineBody    = 3 << 20 // larger bodies are chunked
-	maxChunkedBodies = 64      // incomplete or unconsumed bodies from other nodes
+	maxChunkedBodies = 1024    // incomplete or unconsumed bodies from other nodes
 	chunkedBodyTTL   = 30 * time.Second
+
+	// The receiver buffers an inline request until it responds, and rejects all requests above smallBody when
+	// 16 MiB are buffered. Beyond maxInlineInFlight, requests are chunked, so that hung calls fail no others.
+	smallBody         = 15 << 10
+	maxInlineInFlight = 8 << 20
 )
 
 // chunkedBodies reassembles chunked bodies from other nodes.
@@ -47,7 +54,7 @@ type chunkedBody struct {
 	expiry *time.Timer
 }
 
-// encodeBody encodes v as a request or response body for node. If v is too large for one frame,
+// encodeBody encodes v as a response body for node. If v is too large for one frame,
 // encodeBody sends it ahead in chunks and returns a reference.
 func (e *Endpoint) encodeBody(ctx context.Context, node string, v any) ([]byte, error) {
 	data, err := record.Encode(v)
@@ -55,23 +62,61 @@ func (e *Endpoint) encodeBody(ctx context.Context, node string, v any) ([]byte, 
 		return nil, err
 	}
 	if len(data) <= maxInlineBody {
-		return append(append(make([]byte, 0, len(data)+1), bodyInline), data...), nil
+		return inline(data), nil
 	}
+	return e.sendChunks(ctx, node, data)
+}
+
+// encodeRequest is like encodeBody for a request. The caller must subtract inFlight from e.inlineBytes when the
+// call has ended.
+func (e *Endpoint) encodeRequest(ctx context.Context, node string, v any) (body []byte, inFlight int64, err error) {
+	data, err := record.Encode(v)
+	size := int64(len(data))
+	if err != nil || size <= smallBody {
+		return inline(data), 0, err
+	}
+	if e.inlineBytes.Add(size) <= maxInlineInFlight && size <= maxInlineBody {
+		return inline(data), size, nil
+	}
+	e.inlineBytes.Add(-size)
+	body, err = e.sendChunks(ctx, node, data)
+	return body, 0, err
+}
+
+func inline(data []byte) []byte {
+	return append(append(make([]byte, 0, len(data)+1), bodyInline), data...)
+}
+
+// sendChunks sends data to node and returns a reference to it. The first chunk is small, because the receiver
+// buffers it while it waits for memory.
+func (e *Endpoint) sendChunks(ctx context.Context, node string, data []byte) ([]byte, error) {
 	e.chunkedBodies.mu.Lock()
 	e.chunkedBodies.lastNumber++
 	number := e.chunkedBodies.lastNumber
 	e.chunkedBodies.mu.Unlock()
-	for at := 0; at < len(data); at += chunkBytes {
-		p := Chunk{Body: number, Offset: at, Size: len(data), Data: data[at:min(at+chunkBytes, len(data))]}
-		body, err := record.Encode(&p)
-		if err != nil {
-			return nil, err
-		}
-		if _, err := e.peers.Call(ctx, node, OpChunk, body); err != nil {
+	for at, size := 0, smallBody; at < len(data); at, size = at+size, chunkBytes {
+		p := Chunk{Body: number, Offset: at, Size: len(data), Data: data[at:min(at+size, len(data))]}
+		if err := e.sendChunk(ctx, node, &p); err != nil {
 			return nil, err
 		}
 	}
 	return binary.BigEndian.AppendUint64([]byte{bodyChunked}, number), nil
+}
+
+// sendChunk sends p. Later chunks never wait at the receiver, and a few at a time fit in its buffer.
+func (e *Endpoint) sendChunk(ctx context.Context, node string, p *Chunk) error {
+	if p.Offset > 0 {
+		sending, _ := e.sending.LoadOrStore(node, semaphore.NewWeighted(maxInlineInFlight))
+		if err := sending.(*semaphore.Weighted).Acquire(ctx, int64(len(p.Data))); err != nil {
+			return err
+		}
+		defer sending.(*semaphore.Weighted).Release(int64(len(p.Data)))
+	}
+	body, err := record.Encode(p)
+	if err == nil {
+		_, err = e.peers.Call(ctx, node, OpChunk, body)
+	}
+	return err
 }
 
 // resolveBody is the inverse of encodeBody. The data is valid until release is called.

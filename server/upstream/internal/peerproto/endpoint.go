@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -24,6 +26,8 @@ type Endpoint struct {
 	self          string
 	peers         Transport
 	chunkedBodies chunkedBodies
+	inlineBytes   atomic.Int64 // see maxInlineInFlight
+	sending       sync.Map     // by node, a *semaphore.Weighted for the bytes of chunks in flight
 }
 
 // NewEndpoint returns the endpoint of the node self. Chunked bodies from other nodes are charged to
@@ -74,7 +78,8 @@ func Handle[Q, A any](e *Endpoint, op uint16, h func(context.Context, peer.From,
 // Call runs op on node and returns the decoded response.
 func Call[A any](ctx context.Context, e *Endpoint, node string, op uint16, q any) (A, error) {
 	var a A
-	body, err := e.encodeBody(ctx, node, q)
+	body, inFlight, err := e.encodeRequest(ctx, node, q)
+	defer e.inlineBytes.Add(-inFlight)
 	if err != nil {
 		return a, forwardingError(node, err)
 	}

@@ -2,6 +2,7 @@ package peerproto
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -65,5 +66,44 @@ func TestUnclaimedChunkedBodyReleasesItsMemory(t *testing.T) {
 		if !budget.TryAcquire(16 << 20) {
 			t.Errorf("its memory is held after %v", chunkedBodyTTL)
 		}
+	})
+}
+
+// loopback runs a node's own handlers. Like a peer connection, it buffers a request until the response.
+type loopback struct {
+	noPeers
+	buffer *semaphore.Weighted
+}
+
+func (l loopback) Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error) {
+	if size := int64(len(body)); size > 16<<10 && op != OpChunk { // the others use other connections
+		if !l.buffer.TryAcquire(size) {
+			return nil, fault.New(fault.Overloaded, "the buffer is full")
+		}
+		defer l.buffer.Release(size)
+	}
+	return l.noPeers[op](ctx, peer.From{Node: node}, body)
+}
+
+func TestHungRequestsDoNotFillTheBufferOfAConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 1 << 20
+		e := NewEndpoint("n1", loopback{make(noPeers), semaphore.NewWeighted(16 * size)}, membudget.Meter{Budget: semaphore.NewWeighted(4 * size)}, 2*size)
+		finish := make(chan struct{})
+		Handle(e, OpCall, func(_ context.Context, _ peer.From, q *[]byte) (int, error) {
+			<-finish
+			return len(*q), nil
+		})
+		var calls sync.WaitGroup
+		for range 20 {
+			calls.Go(func() {
+				if got, err := Call[int](t.Context(), e, "n1", OpCall, make([]byte, size)); got != size {
+					t.Errorf("the handler got %d bytes: %v", got, err)
+				}
+			})
+		}
+		synctest.Wait()
+		close(finish)
+		calls.Wait()
 	})
 }
