@@ -93,7 +93,6 @@ type dataPlane struct {
 	front           *front.Front
 	tracer          *trace.Tracer // nil if tracing is off
 	clients         []*port       // MCP ports: HTTP and, if enabled, TCP
-	posted          atomic.Int32  // see takePosted
 
 	// A reload changes these fields, and not c.
 	private outbound.PrivateAccess

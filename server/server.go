@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -75,9 +74,9 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	}
 	c = c.withDefaults()
 	limitMemory(c.MemoryLimit, c.Logger)
-	bytecache.SetMemoryLimit(debug.SetMemoryLimit(-1))
 	s := &Server{started: time.Now(), failed: make(chan struct{})}
 	s.dataPlane = newDataPlane(c, s)
+	bytecache.SetMemoryLimit(s.resources.Memory)
 	s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	s.registerSandboxMetrics()
 	c.Node.Commands, c.Node.Sandboxes = s.commands.names, s.commands.sandboxes

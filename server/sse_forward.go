@@ -15,10 +15,7 @@ import (
 // (docs/format/peer.md). Operation numbers are permanent.
 const opPosted = raftnode.FirstOp + 100
 
-const (
-	postedAtOnce  = 64 // forwarded messages that can wait on a node
-	postedTimeout = 5 * time.Second
-)
+const postedTimeout = 5 * time.Second
 
 func (s *dataPlane) forwardPosted(ctx context.Context, node string, p front.Posted) error {
 	if status := s.node.Status(); !slices.Contains(status.Voters, node) && !slices.Contains(status.Replicas, node) {
@@ -37,12 +34,7 @@ func (s *dataPlane) forwardPosted(ctx context.Context, node string, p front.Post
 }
 
 func (s *dataPlane) takePosted(ctx context.Context, _ peer.From, p front.Posted) (struct{}, error) {
-	defer s.posted.Add(-1)
-	if s.posted.Add(1) > postedAtOnce {
-		return struct{}{}, fault.New(fault.Overloaded, "%d HTTP+SSE messages are already queued on the node that holds the stream", postedAtOnce).
-			WithHint("send the message again in a moment").After(time.Second)
-	}
 	ctx, cancel := context.WithTimeout(ctx, postedTimeout)
 	defer cancel()
-	return struct{}{}, s.front.Deliver(ctx, p)
+	return struct{}{}, s.front.DeliverForwarded(ctx, p)
 }

@@ -11,11 +11,15 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/pipe"
 )
 
 // postWait is how long an HTTP+SSE message waits behind earlier messages.
 const postWait = 10 * time.Second
+
+// maxForwardedPosts limits the HTTP+SSE messages from other nodes that wait on this node.
+const maxForwardedPosts = 64
 
 // A Posted is a message that an HTTP+SSE client posted to any node. Its CBOR keys are permanent
 // (docs/format/peer.md).
@@ -122,6 +126,20 @@ func (f *Front) Deliver(ctx context.Context, p Posted) error {
 	default:
 		return ErrNoStream()
 	}
+}
+
+// DeliverForwarded is like Deliver for a message that another node has received.
+func (f *Front) DeliverForwarded(ctx context.Context, p Posted) error {
+	found, ok := f.events.Load(p.Stream)
+	if !ok || found.(eventStream).c.now.Load().request.Caller.Key() != p.Caller {
+		return ErrNoStream()
+	}
+	var slot capacity.Hold
+	defer slot.Release()
+	if err := f.forwardedPosts.AcquireNow(&slot, found.(eventStream).c.slot.holder(), 1); err != nil {
+		return err
+	}
+	return f.Deliver(ctx, p)
 }
 
 // ErrNoStream returns the error for an HTTP+SSE message whose stream does not exist.

@@ -25,6 +25,7 @@ const (
 	ForwardedCalls      Limit = "forwarded calls"
 	ForwardedStreams    Limit = "forwarded streams"
 	ForwardedInputs     Limit = "forwarded input requests"
+	ForwardedPosts      Limit = "forwarded HTTP+SSE messages"
 	Checks              Limit = "external checks"
 	Refreshes           Limit = "token refreshes"
 	RequestMemory       Limit = "memory for requests"
@@ -37,7 +38,7 @@ const (
 // Limits lists every shared limit. The isolation test requires a load for each.
 var Limits = []Limit{
 	Requests, ControlMessages, Streams, ClientConnections, AdminConnections, UpstreamConnections, Dials, PoolSlots,
-	Processes, ForwardedCalls, ForwardedStreams, ForwardedInputs, Checks, Refreshes,
+	Processes, ForwardedCalls, ForwardedStreams, ForwardedInputs, ForwardedPosts, Checks, Refreshes,
 	RequestMemory, MediumResultMemory, LargeResultMemory, InputMemory, ResumptionMemory,
 }
 
