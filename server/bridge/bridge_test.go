@@ -186,12 +186,12 @@ func TestMessagesArriveInTheirOrder(t *testing.T) {
 	lines, want := []string{hello, ready}, []string{"POST initialize", "POST s notifications/initialized"}
 	for i := range calls {
 		lines = append(lines, strings.Replace(call, `"id":1`, fmt.Sprintf(`"id":"c%d"`, i), 1),
-			fmt.Sprintf(`{"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":"c%d"}}`, i))
-		want = append(want, "POST s tools/call", "POST s notifications/cancelled")
+			`{"jsonrpc":"2.0","method":"notifications/roots/list_changed"}`)
+		want = append(want, "POST s tools/call", "POST s notifications/roots/list_changed")
 	}
 	c.say(append(lines, list)...)
 	c.wants(`"id":0`)
-	for line := c.hear(); !strings.Contains(line, `"id":2`); line = c.hear() { // calls may be answered before they are cancelled
+	for line := c.hear(); !strings.Contains(line, `"id":2`); line = c.hear() {
 		if !strings.Contains(line, `"id":"c`) {
 			t.Fatalf("heard %s", line)
 		}

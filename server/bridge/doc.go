@@ -13,6 +13,7 @@
 //   - A request that may have been executed is retried only if its method is safe to repeat.
 //     Otherwise the client receives an error stating that the outcome is unknown. Every request
 //     gets a response.
+//   - A request that the client has canceled is never sent or retried.
 //
 // Over any other transport from server/pipe, the bridge has one connection to one node and exits
 // when that connection closes.

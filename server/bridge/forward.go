@@ -70,7 +70,7 @@ func (w *httpWire) follow(ctx context.Context, e era, m *mcp.Message, resp *http
 	r := &responseReader{wire: w, id: m.ID(), each: each}
 	for empty := 0; ; empty++ {
 		answer, err := r.read(ctx, resp)
-		if !errors.Is(err, errConnectionClosed) || r.event == "" || !e.resumes() || empty == maxResumes {
+		if !errors.Is(err, errConnectionClosed) || r.event == "" || !e.resumes() || empty == maxResumes || w.isCanceled(m.ID()) {
 			return answer, err
 		}
 		if r.events > 0 {

@@ -50,14 +50,14 @@ func (l *legacy) header(m *mcp.Message) (http.Header, int) {
 func (l *legacy) resumes() bool { return true }
 
 // repair reopens the session if the gateway no longer has it.
-func (l *legacy) repair(ctx context.Context, m *mcp.Message, refusal *mcpclient.Refusal, state int) (bool, error) {
+func (l *legacy) repair(_ context.Context, m *mcp.Message, refusal *mcpclient.Refusal, state int) (bool, error) {
 	l.mu.Lock()
 	had := l.session != ""
 	l.mu.Unlock()
 	if refusal.Status != http.StatusNotFound || !had || m != nil && m.Method() == mcp.Initialize {
 		return false, nil
 	}
-	return true, l.renew(ctx, state)
+	return true, l.renew(l.wire.ctx, state) // the cancellation of m must not leave the session half restored
 }
 
 // forward sends a client request and records any state that a new session would need.
