@@ -39,11 +39,24 @@ const (
 	nameMask   = ^uint64(1<<32 - 1)
 )
 
+func (f *callStatusTable) slot(session string, request mcp.ID) (hash uint64, word *atomic.Uint64) {
+	hash = maphash.String(shardSeed, session) ^ 3*maphash.String(shardSeed, string(request))
+	return hash, &f.words[hash%uint64(len(f.words))]
+}
+
+// canceledEarly reports whether a cancellation has overtaken a request. The time since the transport began to
+// read the request does not count against cancelMemory.
+func (f *callStatusTable) canceledEarly(session string, request mcp.ID, began time.Time) bool {
+	hash, word := f.slot(session, request)
+	held := word.Load()
+	return held&(nameMask|statusMask) == hash&nameMask|uint64(cancelled) &&
+		(uint64(time.Since(f.start).Milliseconds())-held>>2)&timeMask < uint64(time.Since(began.Add(-cancelMemory)).Milliseconds())
+}
+
 // update atomically replaces a request's status with the result of next and returns the previous
 // status.
 func (f *callStatusTable) update(session string, request mcp.ID, next func(was callStatus) callStatus) (was callStatus) {
-	hash := maphash.String(shardSeed, session) ^ 3*maphash.String(shardSeed, string(request))
-	word := &f.words[hash%uint64(len(f.words))]
+	hash, word := f.slot(session, request)
 	now := uint64(time.Since(f.start).Milliseconds()) & timeMask
 	for {
 		old := word.Load()

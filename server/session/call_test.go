@@ -32,6 +32,8 @@ var streamStories = []clusterStory{
 	{"a call that is not opened yet is cancelled from any node", cancelUnopened},
 	{"a cancellation after the answer to a call that never was opened hits no other call", cancelUnopenedTooLate},
 	{"a call that was cancelled before it came must be opened", cancelledMustBeOpened},
+	{"a request is canceled however long it has waited", cancelArrival},
+	{"a request is not sent while its cancellation is handled", holdArrival},
 	{"a client that hangs up has not cancelled", disconnectIsNoCancel},
 	{"calls of a session are bounded", callsAreBounded},
 	{"questions of a call are bounded", asksAreBounded},

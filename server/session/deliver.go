@@ -143,7 +143,7 @@ func (s *Sessions) cancelCall(ctx context.Context, l *Live, m *mcp.Message) {
 	if !ok {
 		return
 	}
-	q := &cancelRequest{Session: l.Record.ID, Request: string(request)}
+	q := &cancelRequest{Session: l.Record.ID, Request: string(request), User: l.Record.Principal}
 	ctx = context.WithoutCancel(ctx) // the client may disconnect immediately
 	own := s.cancelLocal(q)
 	answers, _ := callPeers[cancelResponse](ctx, s, cancelPeerTimeout, opCancel, q)
@@ -183,26 +183,32 @@ func (s *Sessions) cancelLocal(q *cancelRequest) (a cancelResponse) {
 	sh := s.shard(q.Session)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	var opened []*Call
+	var running []context.CancelCauseFunc
 	if h := sh.hubs[q.Session]; h != nil {
 		for _, c := range h.calls {
 			if c.request == mcp.ID(q.Request) {
-				opened = append(opened, c)
+				running = append(running, c.cancel)
 			}
 		}
 	}
+	opened := len(running)
+	for r, e := range sh.arrivals {
+		if e.session == q.Session && e.request == mcp.ID(q.Request) && !e.opened && (e.user == q.User || q.User == record.Principal{}) {
+			running = append(running, r.cancelable().cancel)
+		}
+	}
 	s.callStatuses.update(q.Session, mcp.ID(q.Request), func(was callStatus) callStatus {
-		a.Running, a.Answered = len(opened), was == callFinished
-		if was == callStarted {
+		a.Running, a.Answered = len(running), was == callFinished
+		if was == callStarted && len(running) == opened { // otherwise it is among the arrivals
 			a.Running++
 		}
-		if len(opened) == 0 && (q.Act == cancelRunning && was == callStarted || q.Act == cancelRemember && was != callFinished) {
+		if len(running) == 0 && (q.Act == cancelRunning && was == callStarted || q.Act == cancelRemember && was != callFinished) {
 			return cancelled
 		}
 		return was
 	})
-	if len(opened) == 1 && a.Running == 1 && (q.Act == cancelRunning || q.Act == cancelRemember && !a.Answered) {
-		opened[0].cancel(Cancelled{})
+	if len(running) == 1 && a.Running == 1 && (q.Act == cancelRunning || q.Act == cancelRemember && !a.Answered) {
+		running[0](Cancelled{})
 	}
 	return a
 }

@@ -74,9 +74,10 @@ type (
 	}
 
 	cancelRequest struct {
-		Session string     `cbor:"1,keyasint"`
-		Request string     `cbor:"2,keyasint"` // JSON-RPC ID of the call, as JSON
-		Act     cancelKind `cbor:"4,keyasint,omitempty"`
+		Session string           `cbor:"1,keyasint"`
+		Request string           `cbor:"2,keyasint"` // JSON-RPC ID of the call, as JSON
+		Act     cancelKind       `cbor:"4,keyasint,omitempty"`
+		User    record.Principal `cbor:"5,keyasint,omitzero"` // owner of the session; older nodes omit it
 	}
 
 	cancelResponse struct {
