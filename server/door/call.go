@@ -46,6 +46,11 @@ func (d *Door) sendRound(ctx context.Context, by upstream.Caller, t *Target, awa
 	answer, err := d.pass(ctx, &r.by, t, func() (*mcp.Message, error) { return r.run(ctx, await) })
 	if r.transmitted && err != nil && t.of != nil {
 		r.correctOutcome()
+	} else if err != nil && t.of != nil && c.repeats == nil {
+		if canceled := c.canceled(); canceled != nil { // an interrupted check is not a denial
+			err = t.Reject(canceled)
+			r.correctOutcome()
+		}
 	}
 	if c.phase == unsent && isFree(err) {
 		c.refund()

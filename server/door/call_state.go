@@ -44,6 +44,7 @@ type callState struct {
 
 	claim     atomic.Pointer[task.Claim] // of the latest request under the guardrail action once
 	abandoned atomic.Bool                // its client has left, so it must not be sent anymore
+	writing   atomic.Bool                // the latest request may have been written
 	login     uint64                     // of the latest request; see Door.sender
 	repeats   *task.Task                 // the claim that the latest response comes from, or nil
 
@@ -57,7 +58,8 @@ type callState struct {
 	reportedCredentials atomic.Value // a string; see Door.RecordCredentials
 }
 
-// A Driver runs a client's call, and authorizes it again when time has passed.
+// A Driver runs a client's call, and authorizes it again when time has passed. If it has a method
+// Canceled() error, no request is written after that method has returned an error.
 type Driver interface {
 	// Await implements upstream.Await.
 	Await() (context.Context, upstream.Sink, error)

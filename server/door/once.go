@@ -141,14 +141,15 @@ func (t *Target) Revoke(cause error) {
 	}
 }
 
-// outlastClient returns replacements for ctx and await under which a request continues after its client
+// outlastClient returns replacements for ctx and await under which a sent request continues after its client
 // has canceled it or disconnected. Otherwise the client's retry would find no result.
 func (t *Target) outlastClient(ctx context.Context, claim *task.Claim, await upstream.Await) (context.Context, upstream.Await, context.CancelFunc) {
 	call, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	t.call.writing.Store(false)
 	follow := func(client context.Context) {
 		stop := context.AfterFunc(client, func() {
 			t.call.abandoned.Store(true)
-			if cause := context.Cause(client); t.call.stored.Load() || leavesNode(cause) {
+			if cause := context.Cause(client); !t.call.writing.Load() || t.call.stored.Load() || leavesNode(cause) {
 				cancel(cause) // a task ends only on purpose
 				return
 			}

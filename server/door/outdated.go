@@ -1,6 +1,7 @@
 package door
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -20,7 +21,7 @@ func (r *round) checkBeforeSend(ctx context.Context) (err error) {
 	c.secretsKnown = r.door.retainSecrets(ctx, r.by, t) && (c.secretsKnown || r.from == unsent && !mcp.IsRetry(r.request.Params()))
 	r.by.CredentialObserver = (*credentialRecorder)(t)
 	if c.driver != nil {
-		if err = c.driver.BeforeSend(ctx); t.usesUpstream() {
+		if err = cmp.Or(c.canceled(), c.driver.BeforeSend(ctx)); t.usesUpstream() {
 			r.by.Rechecker = r
 		}
 	}
@@ -35,7 +36,7 @@ func (r *round) checkBeforeSend(ctx context.Context) (err error) {
 func (r *round) Recheck(ctx context.Context) error {
 	c := r.target.call
 	now, err := r.door.inspect(ctx, &r.by, r.target, nil)
-	if err == nil && !c.abandoned.Load() && c.inspection.StillValid(ctx, now) && c.driver.Allowed(ctx) && r.sameUpstream() && (r.revision == 0 || !r.grant.ApproverBlocked()) {
+	if err == nil && c.canceled() == nil && !c.abandoned.Load() && c.inspection.StillValid(ctx, now) && c.driver.Allowed(ctx) && r.sameUpstream() && (r.revision == 0 || !r.grant.ApproverBlocked()) {
 		return nil
 	}
 	r.outdated.Store(true)

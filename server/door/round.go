@@ -124,7 +124,7 @@ func (r *round) run(ctx context.Context, await upstream.Await) (answer *mcp.Mess
 
 // admit checks the request state and the caller's account, and counts the call against its rate limits.
 func (r *round) admit(ctx context.Context) (err error) {
-	if err := r.openState(); err != nil {
+	if err := cmp.Or(r.target.call.canceled(), r.openState()); err != nil {
 		return err
 	}
 	r.scope, err = r.door.Scope(r.target.server, r.by)

@@ -169,6 +169,14 @@ func (c *callLoop) BeforeSend(context.Context) error {
 	return nil
 }
 
+// Canceled returns the reason why the call was canceled, or nil. The dispatcher calls it before each write.
+func (c *callLoop) Canceled() (err error) {
+	if m := c.to.Message(); m != nil && m.Cancellation != nil {
+		err = m.Cancellation.Settle()
+	}
+	return cmp.Or(err, context.Cause(c.ctx))
+}
+
 // BeforeReply implements door.Driver. A denial ends the call.
 func (c *callLoop) BeforeReply(ctx context.Context) error {
 	err := c.r.reauthorize(ctx, c.q, c.to, true)

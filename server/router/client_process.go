@@ -39,6 +39,9 @@ func (r *Router) listProcess(ctx context.Context, q *exchange.Request, m *exchan
 	if q.Process == "" {
 		return nil
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(untilCanceled(ctx, m), cancel)()
 	if l != nil {
 		caller, _, err = r.sessionCaller(q, q.Alias, l)
 	}

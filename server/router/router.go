@@ -212,6 +212,11 @@ func (r *Router) DrainCalls(calls context.Context) {
 
 // Post handles one message.
 func (r *Router) Post(ctx context.Context, q *exchange.Request, m *exchange.Message, s exchange.Stream) (exchange.Answer, error) {
+	if q.HasSession && m.Method() == mcp.Cancelled {
+		defer r.sessions.Hold(q, m.Message)()
+	}
+	r.arrive(ctx, q, m)
+	defer r.sessions.Leave(m)
 	return r.consistently(ctx, q, m, s, func(e endpoint, s exchange.Stream) (exchange.Answer, error) {
 		return r.post(ctx, q, e, m, s)
 	})

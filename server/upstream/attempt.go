@@ -1,7 +1,6 @@
 package upstream
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -51,7 +50,7 @@ func (p *path) prepare(ctx context.Context, d *delivery) (out *call, repaired bo
 			return nil, repaired, err
 		}
 	}
-	if err := cmp.Or(c.recheck(ctx), context.Cause(ctx)); err != nil {
+	if err := c.recheck(ctx); err != nil {
 		return nil, false, err
 	}
 	if out, err = p.newCall(ctx, c, m); err != nil {

@@ -137,7 +137,7 @@ func (u *Upstreams) findForDelivery(ctx context.Context, alias string, d *delive
 	if err = cmp.Or(c.Ticket.Check(), err); err != nil {
 		return nil, err
 	}
-	return up, c.recheck(ctx)
+	return up, c.recheckRules(ctx)
 }
 
 // deliver implements Deliver after the fast path.

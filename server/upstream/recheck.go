@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -10,7 +11,8 @@ import (
 // A call can wait for seconds between its checks and its send: for a pool slot, a process, a session, a
 // token, a connection or another node. The rules can change meanwhile.
 
-// A Rechecker checks a request again just before it is sent.
+// A Rechecker checks a request again just before it is sent. If it has a method BeforeWrite() error, that
+// method is called before every write outside the fast path, however short the wait was.
 type Rechecker interface {
 	// Recheck returns an error if the request must not be sent. It can be called concurrently with the
 	// Sink of the call.
@@ -20,8 +22,17 @@ type Rechecker interface {
 // recheckAfter is the wait from which a request is checked again.
 const recheckAfter = 100 * time.Millisecond
 
-// recheck calls the Rechecker of c if the request has waited.
+// recheck returns an error if the request must not be written, or forwarded to another node.
 func (c *Caller) recheck(ctx context.Context) error {
+	err := c.recheckRules(ctx)
+	if r, ok := c.Rechecker.(interface{ BeforeWrite() error }); ok && err == nil {
+		err = r.BeforeWrite()
+	}
+	return cmp.Or(err, context.Cause(ctx))
+}
+
+// recheckRules calls the Rechecker of c if the request has waited.
+func (c *Caller) recheckRules(ctx context.Context) error {
 	if c.Rechecker == nil || time.Since(c.Checked) < recheckAfter {
 		return nil
 	}

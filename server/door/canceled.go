@@ -1,0 +1,38 @@
+package door
+
+import (
+	"context"
+	"errors"
+
+	"github.com/mcpraft/mcpraft/internal/cause"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+// canceled returns an error if the call must send no further request. It asks the Driver, because the
+// context of a request with a claim outlasts its client.
+func (c *callState) canceled() (err error) {
+	if driver, ok := c.driver.(interface{ Canceled() error }); ok {
+		err = driver.Canceled()
+	}
+	if err == nil {
+		return nil
+	}
+	code := mcp.CauseOf(err)
+	switch {
+	case leavesNode(err):
+		code = cause.NodeLost
+	case code == cause.Internal, code == cause.InvalidRequest, errors.Is(err, context.Canceled): // by its client, session or task
+		code = cause.Canceled
+	default:
+		return err
+	}
+	return fault.New(fault.Timeout, "the request was not sent: %w", err).WithDetail(cause.Detail, code)
+}
+
+// BeforeWrite stops a request that was canceled while it waited for its upstream; see upstream.Rechecker.
+func (r *round) BeforeWrite() error {
+	c := r.target.call
+	c.writing.Store(true) // before the check, so that outlastClient never cancels a request that passes
+	return c.canceled()
+}
