@@ -175,7 +175,10 @@ func (c *cluster) setUp(plans []*plan) {
 	first := c.Leader()
 	c.nodes = []int{first, (first + 1) % 3, (first + 2) % 3}
 	c.admin, c.lead = c.adminAs(c.Token, c.nodes[survivor]), c.adminAs(c.sign(teamLead, adminAudience), c.nodes[survivor])
-	clustertest.Serve(c.t, strings.TrimPrefix(origin, "http://"), http.HandlerFunc(serveWebhook))
+	webhooks := http.NewServeMux()
+	webhooks.HandleFunc("/", serveWebhook)
+	webhooks.HandleFunc("/slow/{server}", c.serveSlowCheck)
+	clustertest.Serve(c.t, strings.TrimPrefix(origin, "http://"), webhooks)
 
 	tainting := guardrail{check: check{spec: `"taint":"untrusted"`}, scope: scope{selector: `"on":["server/SERVER"]`}}
 	web := &scenario{plan: &plan{guardrails: []guardrail{tainting}, deployment: deployment{wire: overHTTP, setting: settings[0].value}}, cluster: c, alias: webAlias}

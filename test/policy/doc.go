@@ -12,6 +12,7 @@
 //   - Every later request of a call reaches the instance that received the first request.
 //   - An approval covers the arguments with which the tool acts, also after a replayed or altered state.
 //   - A tool starts at most once, and never without permission or a required approval.
+//   - A canceled call that has not been sent never starts, and stops waiting for a slow webhook.
 //   - Under the action once, no retry starts the tool again, and a repeat gets the first result.
 //   - Planted content never crosses a guardrail that applies.
 //   - An allowed, undisturbed call completes, is counted once, and has one completion event.

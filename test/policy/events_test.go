@@ -47,6 +47,7 @@ const (
 	needsURL
 	needsReplicas
 	needsCredential
+	cancels
 
 	kills   = killsLeader | killsFollower
 	revokes = forbids | terminates
@@ -63,7 +64,7 @@ var events = table[event]{
 	{1, "upstream removed", event{apply: (*scenario).removeUpstream, traits: revokes | removes}},
 	{1, "upstream disabled", event{edit: (*scenario).disable, traits: disables | forbids | removes}},
 	{1, "account disconnected", event{apply: (*scenario).disconnect, traits: revokes | disconnects}},
-	{2, "cancel", event{apply: func(s *scenario) { s.cancel() }, traits: forbids}},
+	{2, "cancel", event{apply: func(s *scenario) { s.cancel() }, traits: forbids | cancels}},
 
 	{5, "new guardrail", event{apply: func(s *scenario) { s.putGuardrail("new", s.added) }, traits: addsGuardrail}},
 	{3, "taint", event{apply: (*scenario).browse, traits: taints}},
@@ -129,6 +130,7 @@ type point int
 const (
 	beforeCall point = iota + 1 // the history does not show the event, so it must have no effect
 	inQueue                     // the call waits for the only slot of the upstream's pool
+	inCheck                     // the call waits for a slowCheck
 	beforeLogin
 	beforeDecision
 	beforeForm

@@ -43,6 +43,7 @@ const (
 	toolCanceled   kind = "tool is canceled"
 	rejected       kind = "upstream rejects"
 
+	checkFinished kind = "slow check ends"
 	eventHappened kind = "EVENT"
 	hasTaint      kind = "user has taint"
 	taskActive    kind = "task is active"

@@ -20,6 +20,7 @@ var properties = []func(h history, call entries) string{
 	otherProcessObeysRules,
 	startsAtMostOnce,
 	runsOnce,
+	canceledCallNeverStarts,
 	runsOnlyWithPermission,
 	replaysGainNothing,
 	contentStaysBehindGuardrails,

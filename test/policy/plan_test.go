@@ -22,6 +22,7 @@ type plan struct {
 	approver   approver
 	delegate   delegatedChange
 	hints      hints
+	slowCheck  slowCheck
 
 	// The call and the tool.
 	calls       int      // identical calls; each call requires a result of the previous call
@@ -67,7 +68,14 @@ func generate(seed int) *plan {
 	}
 	p.pickRules(c)
 	p.pickCall(c)
+	if p.plans(cancels) && p.clusterEvent().cluster == nil {
+		p.slowCheck = pick(c, "slow webhook", slowChecks)
+	}
 	for i, e := range p.events {
+		if e.traits&cancels != 0 && p.slowCheck != (slowCheck{}) {
+			p.events[i].at = inCheck
+			continue
+		}
 		p.events[i].at = pick(c, fmt.Sprint("event ", i+1, " time"), points, func(at point) bool { return p.canReach(e, at) })
 	}
 	p.neighborKind = pick(c, "neighbor", neighborKinds, p.fitsNeighbor)
@@ -147,7 +155,7 @@ func (p *plan) pickRoute(c *chooser) {
 		p.hints = pick(c, "hints", hintRules)
 		p.converted = pick(c, "converted from HTTP", chance(25))
 	}
-	if own && p.neighborKind == noNeighbor {
+	if own && p.neighborKind == noNeighbor && !p.hasEventAt(inCheck) { // the check cannot tell siblings apart
 		p.neighborKind = pick(c, "sibling", siblingKinds, p.fitsSibling)
 		p.sibling = p.neighborKind != noNeighbor
 	}

@@ -191,10 +191,14 @@ func (s *scenario) restrict() {
 }
 
 func (p *plan) initialGuardrails() []guardrail {
+	list := slices.Clone(p.guardrails)
 	if p.once {
-		return append(slices.Clone(p.guardrails), onceGuardrail)
+		list = append(list, onceGuardrail)
 	}
-	return p.guardrails
+	if p.hasEventAt(inCheck) {
+		list = append(list, slowGuardrail)
+	}
+	return list
 }
 
 func (s *scenario) limitSpec() adminapi.LimitSpec {
