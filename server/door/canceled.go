@@ -9,7 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-// canceled returns an error if the call must send no further request. It asks the Driver, because the
+// canceled returns an error if the call must send no further request. It uses the Driver, because the
 // context of a request with a claim outlasts its client.
 func (c *callState) canceled() (err error) {
 	if driver, ok := c.driver.(interface{ Canceled() error }); ok {
