@@ -55,6 +55,7 @@ type connection struct {
 	open    atomic.Int32 // len(calls)
 	mu      sync.Mutex
 	calls   map[mcp.ID]*call // requests awaiting a response
+	batched map[mcp.ID]bool  // the requests in running batches that have not been canceled
 	running int              // running requests, excluding subscriptions
 	idle    chan struct{}    // capacity 1; signaled when running reaches 0
 

@@ -470,3 +470,24 @@ func TestOnlyWhoOpenedAStreamOfSSEPostsToIt(t *testing.T) {
 	events.hears("event: message")
 	events.hears(`"id":202,"result"`)
 }
+
+func TestARequestInABatchCanBeCanceled(t *testing.T) {
+	atDesk(t, func(t *testing.T, d *desk) {
+		canceled := make(chan struct{})
+		d.post = func(context.Context, *exchange.Request, *exchange.Message, exchange.Stream) (exchange.Answer, error) {
+			close(canceled)
+			return exchange.Answer{}, nil
+		}
+		d.batch = func(_ context.Context, _ *exchange.Request, list []*exchange.Message, _ exchange.Stream) ([]*mcp.Message, error) {
+			select {
+			case <-canceled:
+				return []*mcp.Message{mcp.Answer(list[0].ID(), nil)}, nil
+			case <-time.After(time.Minute):
+				return nil, context.DeadlineExceeded
+			}
+		}
+		c := d.connect()
+		c.say("["+asking(1, mcp.ToolsCall)+","+asking(2, mcp.ToolsCall)+"]", `{"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":2}}`)
+		c.hears(`"id":1,"result"`)
+	})
+}

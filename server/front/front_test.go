@@ -900,7 +900,7 @@ func TestOnePrincipalLeavesHalfOfTheNodeToOthers(t *testing.T) {
 	call()
 	<-running
 	var bodies capacity.Hold
-	s.c.Capacity.RequestMemory.TryAcquire(&bodies, capacity.Holder{User: capacity.User{Issuer: "test", Subject: "greedy"}}, 256<<20)
+	s.c.Capacity.RequestMemory.TryAcquire(&bodies, capacity.Holder{User: capacity.User{Issuer: "test", Subject: "greedy"}}, 256<<20-2*capacity.Small)
 	refused("256 MiB")
 	bodies.Release()
 	call()
