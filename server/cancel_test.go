@@ -24,18 +24,24 @@ func (c *guardedClient) startCall(id int64, tool, arguments string) (cancel func
 	}
 }
 
-func TestCallThatIsCanceledDuringItsCheckIsRefunded(t *testing.T) {
+func TestCallThatIsCanceledDuringItsCheckNeverStartsButCounts(t *testing.T) {
 	t.Parallel()
 	n := startGuardedNode(t, false, 0)
 	checking := make(chan struct{})
-	n.guardrail("slow", `{"on":["crm__send"],"webhook":"`+serveHungCheck(t, checking)+`","in":"arguments","timeout":"30s"}`)
+	n.guardrail("slow", `{"on":["crm__send"],"webhook":"`+serveHungCheck(t, checking)+`","in":"arguments","timeout":"30s","on_error":"allow"}`)
 	n.propose(&fsm.PutLimit{Limit: record.Limit{Name: "one", Window: 3_600_000, Limit: 1, Algorithm: record.TokenBucket}})
 	n.must(nil, adminapi.Info{}, n.server.limits.Load(t.Context()))
 	c := n.open(overWebSocket, n.token("ann"), nil)
 	cancel := c.startCall(-1, "send", `{}`)
 	<-checking
 	cancel()
-	n.eventually("the limit admits another call", func() bool { return strings.Contains(c.call("refund", `{}`), `"ran`) })
+	n.eventually("the call has ended", func() bool {
+		running, _ := n.server.capacity.Requests.Counts()
+		return running == 0
+	})
+	if got := c.call("refund", `{}`); !strings.Contains(got, "rate limit one") {
+		t.Errorf("the next call: %s", got)
+	}
 	n.expectCalls(`"send"`, 0)
 }
 

@@ -44,6 +44,7 @@ func (d *Door) sendRound(ctx context.Context, by upstream.Caller, t *Target, awa
 	}
 	r := &c.round
 	answer, err := d.pass(ctx, &r.by, t, func() (*mcp.Message, error) { return r.run(ctx, await) })
+	free := c.phase == unsent && isFree(err) // first, so that canceled calls cannot flood an external check
 	if r.transmitted && err != nil && t.of != nil {
 		r.correctOutcome()
 	} else if err != nil && t.of != nil && c.repeats == nil {
@@ -52,7 +53,7 @@ func (d *Door) sendRound(ctx context.Context, by upstream.Caller, t *Target, awa
 			r.correctOutcome()
 		}
 	}
-	if c.phase == unsent && isFree(err) {
+	if free {
 		c.refund()
 	}
 	if c.claim.Load() != nil { // the client may have left, and the audit log needs the true outcome
