@@ -412,13 +412,17 @@ func callsAreBounded(t *testing.T, w *world) {
 	a := w.node("a")
 	id := a.begin(alice, mcp.V20250618)
 	var calls []*Call
-	for i := range 2 * maxCalls {
-		a.Begin(a.get(id, alice), mcp.NumberID(int64(i))) // they cost nothing
-	}
-	for range maxCalls {
+	for range maxCalls + 1 { // their request slots limit them
 		calls = append(calls, a.call(id, call1, new(wire)))
 	}
-	_, err := a.OpenCall(w.ctx, a.get(id, alice), call1, new(wire), CallOptions{})
+	for range maxCalls {
+		c, _, _, err := a.Detach(w.ctx, alice, "files", nil, call1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		calls = append(calls, c)
+	}
+	_, _, _, err := a.Detach(w.ctx, alice, "files", nil, call1)
 	wantKind(t, err, fault.Quota, "a call too many")
 	for _, c := range calls {
 		c.Finish(answerTo(call1))

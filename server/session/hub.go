@@ -10,7 +10,7 @@ import (
 
 // Limits on a session's state on one node.
 const (
-	maxCalls       = 512 // in flight; counts only calls started with OpenCall
+	maxCalls       = 512 // detached calls; the others have request slots
 	hubIdleTimeout = 10 * time.Second
 )
 
