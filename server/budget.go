@@ -35,7 +35,7 @@ func newMessageBytes(r prometheus.Registerer, limits *capacity.Node) *messageByt
 		}, func() float64 { return float64(b.used.Load() + limits.RetainedBytes()) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "mcpraft_message_bytes_limit",
-			Help: "Limit of mcpraft_message_bytes. A message that would exceed it waits, and is rejected if no memory becomes free.",
+			Help: "Sum of the limits on the memory of requests, results and input requests. Each of them can be reached separately.",
 		}, func() float64 { return float64(limits.MemoryLimit()) }))
 	return b
 }

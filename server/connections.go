@@ -31,8 +31,8 @@ func extraConnections(descriptors, memoryLimit int64) int {
 }
 
 // adminConnections returns the bounds of the admin port. It needs no reserve, because its requests are short.
-func adminConnections(descriptors int64) capacity.Config {
-	return capacity.Config{Limit: capacity.AdminConnections, Common: descriptors * adminShare / 100}
+func adminConnections(descriptors int64) capacity.Bounds {
+	return capacity.Bounds{Limit: capacity.AdminConnections, Common: descriptors * adminShare / 100}
 }
 
 // unknownDescriptors is the assumed descriptor limit if the system does not report one.

@@ -13,7 +13,7 @@ import (
 )
 
 func TestAFullPortRefusesConnectionsUntilOneEnds(t *testing.T) {
-	l := &boundedListener{Listener: listen(t), limiter: capacity.NewLimiter(capacity.Config{Common: 1}), log: slog.New(slog.DiscardHandler)}
+	l := &boundedListener{Listener: listen(t), limiter: capacity.NewLimiter(capacity.Bounds{Common: 1}), log: slog.New(slog.DiscardHandler)}
 	defer l.Close()
 	accepted := make(chan net.Conn)
 	go func() {
@@ -53,7 +53,7 @@ func TestAFullPortRefusesConnectionsUntilOneEnds(t *testing.T) {
 
 func TestAChangeOfTheFirewallClosesOpenConnections(t *testing.T) {
 	var closed atomic.Bool
-	l := &boundedListener{Listener: listen(t), limiter: capacity.NewLimiter(capacity.Config{Common: 10}), admits: func(net.Conn) bool { return !closed.Load() }, log: slog.New(slog.DiscardHandler)}
+	l := &boundedListener{Listener: listen(t), limiter: capacity.NewLimiter(capacity.Bounds{Common: 10}), admits: func(net.Conn) bool { return !closed.Load() }, log: slog.New(slog.DiscardHandler)}
 	defer l.Close()
 	accepted := make(chan net.Conn, 1)
 	go func() { // ends with l

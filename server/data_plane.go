@@ -143,6 +143,7 @@ func newDataPlane(c Config, owner dataPlaneOwner) *dataPlane {
 	s := &dataPlane{c: c, log: c.Logger, registry: prometheus.NewRegistry(), owner: owner, policyLoaded: make(chan struct{})}
 	s.resources = resourcesOf(&c)
 	s.capacity = capacity.NewNode(s.resources)
+	s.capacity.UserID = s.describeUser
 	s.private.Set(c.Gateway.AllowPrivate)
 	s.proxied.Store(len(c.Gateway.Proxies) > 0)
 	s.processes = process.NewRunner(process.Config{Reaper: c.Gateway.Reaper, SandboxDir: c.Gateway.SandboxDir, Private: &s.private, LoginEnv: c.Gateway.LoginEnv, Logger: s.log})

@@ -3,6 +3,7 @@ package server
 import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/internal/users"
 )
 
@@ -25,4 +26,17 @@ func (s *dataPlane) buildUsers(self record.Principal) {
 // namesOf returns the names of a user and the user's client.
 func (s *dataPlane) namesOf(view *fsm.View, user record.Principal, client string) map[string]string {
 	return users.Names(view, s.issuerIDs(), map[record.Principal]bool{user: true}, map[string]bool{client: true})
+}
+
+// describeUser returns the ID of u in the form that commands accept.
+func (s *dataPlane) describeUser(u capacity.User) string {
+	if u.Issuer == record.TokenIssuer {
+		return "token " + u.Subject
+	}
+	for _, i := range s.c.Auth.Issuers {
+		if i.PrincipalIssuer() == u.Issuer {
+			return "user " + i.Name + "#" + u.Subject
+		}
+	}
+	return "user " + record.Principal(u).String()
 }

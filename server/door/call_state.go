@@ -42,6 +42,8 @@ type callState struct {
 	detached atomic.Bool // see Target.Detach
 	stored   atomic.Bool // see Target.TaintOnRead
 
+	followsTask atomic.Bool // the upstream runs the call as a task
+
 	claim     atomic.Pointer[task.Claim] // of the latest request under the guardrail action once
 	abandoned atomic.Bool                // its client has left, so it must not be sent anymore
 	writing   atomic.Bool                // the latest request may have been written
@@ -86,9 +88,11 @@ func (t *Target) CanSend() bool { return t.call.phase.leadsTo(sent) }
 // AwaitsInput reports whether the upstream has ended the latest round with an input_required result.
 func (t *Target) AwaitsInput() bool { return t.call.phase == awaitingInput }
 
-// MustFinish reports whether the call uses an approval or a claim, so that its client could not repeat it. It is
-// safe for concurrent use.
-func (t *Target) MustFinish() bool { return t.call.grant.Load() != nil || t.call.claim.Load() != nil }
+// MustFinish reports whether the call is an upstream's task, or uses an approval or a claim. It is safe
+// for concurrent use.
+func (t *Target) MustFinish() bool {
+	return t.call.followsTask.Load() || t.call.grant.Load() != nil || t.call.claim.Load() != nil
+}
 
 // Relayed reports whether the latest response comes from the upstream, and not from the gateway.
 func (t *Target) Relayed() bool { return t.call.relayed }

@@ -101,7 +101,7 @@ func (d *Door) ResumeTask(ctx context.Context, by upstream.Caller, t *Target, u 
 }
 
 func (d *Door) follow(ctx context.Context, by upstream.Caller, t *Target, u task.Upstream, description []byte, s upstream.Sink) (*mcp.Message, error) {
-	if s == nil {
+	if t.call.followsTask.Store(true); s == nil {
 		s = taskSink{}
 	}
 	by.Ticket, by.Rechecker = configgate.Ticket{}, nil // the call finishes under the configuration that allowed it

@@ -33,10 +33,10 @@ func (s *streams) enter(t *ticket) error {
 	slot := new(capacity.Hold)
 	switch err := s.limiter.AcquireNow(slot, t.holder(), 1); {
 	case fault.Of(err) == fault.Quota:
-		return fault.As(err).WithHint("close the streams that you no longer read").After(5 * time.Second)
+		return fault.As(err).WithHint("the stream was not opened; try again after you close the streams that you no longer read").After(5 * time.Second)
 	case err != nil:
 		return fault.New(fault.Quota, "this node has reached its limit of %d open streams", s.limit).
-			WithHint("try again in 5 s, or try another node").After(5 * time.Second)
+			WithHint("the stream was not opened; try again in 5 s, or try another node").After(5 * time.Second)
 	}
 	t.longLived, t.stream = true, slot
 	return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
@@ -108,6 +109,9 @@ func (c *callLoop) run(resume func() (*mcp.Message, error)) (answer *mcp.Message
 func (c *callLoop) outcome(answer *mcp.Message, err error) (*mcp.Message, error) {
 	if (answer == nil || !answer.NeedsInput()) && !c.continuesLater(err) {
 		c.r.door.Abandon(c.ctx, c.to)
+	}
+	if err != nil && c.to.Started() {
+		err = capacity.AfterStart(err)
 	}
 	m := c.to.Message()
 	switch c.denial = cmp.Or(c.denial, c.watch.denial()); {

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
@@ -45,9 +46,12 @@ func (c *modernCall) relay() (_ exchange.Answer, err error) {
 	ctx, r, q, m := c.ctx, c.r, c.q, c.m
 	defer r.sessions.ExpectCall()() // a request for input needs a node that still accepts calls
 	if c.retries = mcp.IsRetry(m.Params()); !c.retries {
-		if err := admit(ctx, c.to); err != nil {
-			return exchange.Answer{}, err
-		}
+		err = admit(ctx, c.to)
+	} else if err = capacity.UsageOf(ctx).Continue(c.to.Server()); err != nil {
+		err = c.to.Reject(err)
+	}
+	if err != nil {
+		return exchange.Answer{}, err
 	}
 	if err := c.loadProfile(); err != nil {
 		if err = c.to.Reject(err); m.Outcome.Result == exchange.Lost && !c.retries { // only a handshake was lost

@@ -46,14 +46,28 @@ func (c *call) newMeter() membudget.Meter {
 	return m
 }
 
-// maxPause limits how long one message pauses a stream that calls share.
-const maxPause = time.Second
+// These constants limit how long one message pauses a stream that calls share.
+const (
+	maxProcessPause    = 80 * time.Second // longer than the slowest client can take for a result
+	maxConnectionPause = 5 * time.Second  // pings are not read meanwhile
+	pauseStep          = 100 * time.Millisecond
+)
 
-// pauseForSoleUser slows a shared stream down to the pace of its client, whose results would otherwise be
-// dropped. It does nothing if that would delay the calls of another user.
-func (up *upstream) pauseForSoleUser() {
-	if user, ok := up.limiter.calls.SoleUser(); ok {
-		_ = up.ups.config.Capacity.AwaitBacklog(up.ctx, capacity.Holder{User: user, Upstream: up.rec.Alias}, maxPause)
+// pauseForSoleUser slows the stream down to the pace of its client, whose results would otherwise be
+// dropped. It ends when it would delay the calls of another user.
+func (ch *channel) pauseForSoleUser() {
+	up, process, left := ch.up, ch.childLink(), maxConnectionPause
+	if process != nil {
+		left = maxProcessPause
+	}
+	for ; left > 0; left -= pauseStep {
+		user, alone := up.limiter.calls.SoleUser()
+		if !alone || up.ups.config.Capacity.AwaitBacklog(up.ctx, capacity.Holder{User: user, Upstream: up.rec.Alias}, pauseStep) == nil {
+			return
+		}
+		if process != nil {
+			up.recordChildResponse(process.child) // otherwise a probe would time out behind this message
+		}
 	}
 }
 

@@ -79,8 +79,8 @@ func (u *Upstreams) newLimiter(rec *record.Upstream) *callLimiter {
 	return g
 }
 
-func (g *callLimiter) bounds() capacity.Config {
-	c := capacity.Config{Limit: capacity.PoolSlots, Of: upstreamLabel(g.alias), Common: int64(g.slots()), Reserve: int64(g.reserve), Wait: g.waitTimeout}
+func (g *callLimiter) bounds() capacity.Bounds {
+	c := capacity.Bounds{Limit: capacity.PoolSlots, Of: upstreamLabel(g.alias), Common: int64(g.slots()), Reserve: int64(g.reserve), Wait: g.waitTimeout}
 	if g.extra != nil {
 		c.Parent, c.Guaranteed = g.extra, int64(g.guaranteedCalls)
 	}
@@ -183,9 +183,13 @@ func (s *poolSlot) release() {
 	s.call.Release()
 }
 
+// countsConnections reports whether g.connections applies. It does not to a configured pool, whose size would
+// otherwise lose its meaning.
+func (g *callLimiter) countsConnections() bool { return g.connections != nil && g.limits().reserve > 0 }
+
 // tryAcquire takes a slot if one is free. If it returns true, the caller must release s.
 func (g *callLimiter) tryAcquire(s *poolSlot) bool {
-	ok := g.calls.TryAcquire(&s.call, s.who, 1) && (g.connections == nil || g.connections.TryAcquire(&s.connection, s.at(g.alias), 1))
+	ok := g.calls.TryAcquire(&s.call, s.who, 1) && (!g.countsConnections() || g.connections.TryAcquire(&s.connection, s.at(g.alias), 1))
 	if !ok {
 		s.release()
 	}
@@ -202,9 +206,13 @@ func (g *callLimiter) acquire(ctx context.Context, s *poolSlot) error {
 	err := g.calls.Acquire(ctx, &s.call, s.who, 1)
 	if err != nil {
 		err = g.overloadedError(g.inUse(), time.Since(began))
-	} else if g.connections != nil {
-		if err = g.connections.Acquire(ctx, &s.connection, s.at(g.alias), 1); fault.Of(err) == fault.Overloaded {
-			err = fault.As(err).WithHint(capacity.RetryHint+moreResources).WithDetail("upstream", g.alias)
+	} else if g.countsConnections() {
+		waiting, cancel := context.WithDeadline(ctx, began.Add(g.limits().waitTimeout))
+		defer cancel()
+		if g.connections.Acquire(waiting, &s.connection, s.at(g.alias), 1) != nil && ctx.Err() == nil {
+			if err = g.connections.AcquireNow(&s.connection, s.at(g.alias), 1); err != nil {
+				err = fault.As(err).WithHint(capacity.RetryHint+moreResources).WithDetail("upstream", g.alias)
+			}
 		}
 	}
 	if err != nil && ctx.Err() == nil {

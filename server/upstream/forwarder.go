@@ -69,6 +69,7 @@ type forwardedOp struct {
 	onNotification func(m *mcp.Message)
 	onRequest      func(ctx context.Context, m *mcp.Message) (*mcp.Message, error) // nil rejects all requests
 	onStreamOpen   func(rejected []string)                                         // called when the stream is open; may be nil
+	onResultSize   func(ctx context.Context, size int64)                           // may be nil
 	slot           capacity.Hold
 
 	confirmed bool // the rechecker has let the other node write the call; guarded by forwarder.mu
@@ -79,9 +80,9 @@ func newForwarder(u *Upstreams) *forwarder {
 	chunks := membudget.Meter{Budget: u.config.Budget, Node: limits, Holder: capacity.Holder{Separate: true}, NoTimeout: true}
 	r := &forwarder{
 		ups:            u,
-		calls:          limits.NewLimiter(capacity.Config{Limit: capacity.ForwardedCalls, Common: maxForwardedCalls, Reserve: maxForwardedCalls / 4, Wait: DefaultPoolWait}),
-		listens:        limits.NewLimiter(capacity.Config{Limit: capacity.ForwardedStreams, Common: maxForwardedListens, Reserve: maxForwardedListens / 10}),
-		serverRequests: limits.NewLimiter(capacity.Config{Limit: capacity.ForwardedInputs, Common: maxForwardedServerRequests, Reserve: maxForwardedServerRequests / 4}),
+		calls:          limits.NewLimiter(capacity.Bounds{Limit: capacity.ForwardedCalls, Common: maxForwardedCalls, Reserve: maxForwardedCalls / 4, Wait: DefaultPoolWait}),
+		listens:        limits.NewLimiter(capacity.Bounds{Limit: capacity.ForwardedStreams, Common: maxForwardedListens, Reserve: maxForwardedListens / 10}),
+		serverRequests: limits.NewLimiter(capacity.Bounds{Limit: capacity.ForwardedInputs, Common: maxForwardedServerRequests, Reserve: maxForwardedServerRequests / 4}),
 		endpoint:       peerproto.NewEndpoint(u.config.Children.Self, u.config.Children.Peers, chunks, maxPeerBody),
 		lastID:         rand.Uint64(), inFlight: make(map[uint64]*forwardedOp),
 	}
@@ -145,6 +146,10 @@ func (r *forwarder) call(ctx context.Context, up *upstream, node string, d *deli
 	if d.sink != nil {
 		h.onNotification, h.onRequest = d.sink.Notification, d.sink.Ask
 	}
+	var charged atomic.Bool
+	h.onResultSize = func(ctx context.Context, size int64) {
+		charged.Store(d.usage.AwaitResult(ctx, up.rec.Alias, size) == nil)
+	}
 	if err := r.calls.Acquire(ctx, &h.slot, d.slot.at(up.rec.Alias), 1); err != nil {
 		return nil, cmp.Or(context.Cause(ctx), err)
 	}
@@ -168,8 +173,8 @@ func (r *forwarder) call(ctx context.Context, up *upstream, node string, d *deli
 	if err := cmp.Or(context.Cause(ctx), err, a.Err()); err != nil {
 		return nil, err
 	}
-	if err := d.usage.HoldResult(up.rec.Alias, int64(len(a.Message))); err != nil {
-		return nil, up.budgetFault(err)
+	if !charged.Load() && d.usage.HoldResult(up.rec.Alias, int64(len(a.Message))) != nil {
+		return nil, up.budgetFault(capacity.ErrNoMemory)
 	}
 	return mcp.Parse(a.Message, mcp.FromUpstream)
 }
@@ -257,6 +262,10 @@ func (r *forwarder) serveUpdate(ctx context.Context, from peer.From, q *peerprot
 			return peerproto.Empty{}, err
 		}
 		return peerproto.Empty{}, r.confirm(q.ID)
+	}
+	if q.Kind == peerproto.UpdateResultSize && h.onResultSize != nil && q.Size > 0 {
+		h.onResultSize(ctx, min(q.Size, MaxMessage))
+		return peerproto.Empty{}, nil
 	}
 	if q.Kind == peerproto.UpdateStreamOpen {
 		if h.onStreamOpen != nil {

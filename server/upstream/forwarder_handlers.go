@@ -69,11 +69,26 @@ func (r *forwarder) serveCall(ctx context.Context, from peer.From, q *peerproto.
 	}
 	if done(err); err == nil {
 		data = reply.Bytes()
+		r.announceResult(ctx, from.Node, q.ID, len(data))
 	}
 	if q.WantsReceipt {
 		return peerproto.NewCallResponse(data, d.receipt, err), nil
 	}
 	return data, err
+}
+
+// minAnnounced is the size from which a result is worth another round trip.
+const minAnnounced = 256 << 10
+
+// announceResult waits until node has memory for a large result, which it would otherwise drop. An older node
+// responds with an error, and needs no announcement.
+func (r *forwarder) announceResult(ctx context.Context, node string, operation uint64, size int) {
+	if size >= minAnnounced {
+		ctx, cancel := context.WithTimeout(ctx, maxProcessPause)
+		defer cancel()
+		update := &peerproto.Update{ID: operation, Kind: peerproto.UpdateResultSize, Size: int64(size)}
+		_, _ = peerproto.Call[peerproto.Empty](ctx, r.endpoint, node, peerproto.OpUpdate, update)
+	}
 }
 
 func (r *forwarder) deliverForwarded(ctx context.Context, from peer.From, q *peerproto.Operation, d *delivery) (*mcp.Message, error) {

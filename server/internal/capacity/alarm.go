@@ -101,7 +101,7 @@ func (n *Node) check() (problems []string, active bool) {
 		if e.limiter != nil {
 			largest = e.limiter.inspect(e.who, e.n)
 		} else if e.who != (Holder{}) {
-			largest = []string{e.who.name() + " holds half"}
+			largest = []string{n.name(e.who) + " holds half"}
 		}
 		if e.last.Sub(e.since) < alarmAfter-time.Second || time.Since(e.since) < alarmAfter {
 			continue
@@ -130,8 +130,8 @@ func (l *Limiter) inspect(who Holder, n int64) (largest []string) {
 	for _, isUser := range []bool{true, false} {
 		name, most := "", int64(0)
 		for of, t := range l.accounts.totals {
-			if isUser == (of.Upstream == "") && (t.held > most || t.held == most && of.name() < name) {
-				name, most = of.name(), t.held
+			if isUser == (of.Upstream == "") && (t.held > most || t.held == most && l.node.name(of) < name) {
+				name, most = l.node.name(of), t.held
 			}
 		}
 		if most > 0 {
@@ -142,9 +142,12 @@ func (l *Limiter) inspect(who Holder, n int64) (largest []string) {
 }
 
 // name identifies a user only by ID, because names require the permission users.read and alarms do not.
-func (h Holder) name() string {
+func (n *Node) name(h Holder) string {
 	if h.Upstream != "" {
 		return fmt.Sprintf("upstream %.64q", h.Upstream)
+	}
+	if n.UserID != nil {
+		return safetext.Escape(n.UserID(h.User))
 	}
 	return "user " + safetext.Escape(h.User.Issuer+"#"+h.User.Subject)
 }

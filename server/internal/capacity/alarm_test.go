@@ -24,7 +24,7 @@ func TestTenSecondsAtALimitRaiseTheAlarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, a := NewNode(Resources{}), new(alarm)
 		go func() { _ = n.Run(t.Context(), a) }()
-		l := n.NewLimiter(Config{Limit: ForwardedCalls, Common: 3})
+		l := n.NewLimiter(Bounds{Limit: ForwardedCalls, Common: 3})
 		var holds [3]Hold
 		for i, who := range []Holder{at("amy", "crm"), at("bob", "crm"), at("bob", "wiki")} {
 			l.TryAcquire(&holds[i], who, 1)

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Config holds the bounds of a Limiter.
-type Config struct {
+// Bounds holds the sizes of a Limiter.
+type Bounds struct {
 	Limit Limit
 	Of    string // what the limiter belongs to, such as `upstream "wiki"`; "" for the node
 
@@ -24,8 +24,8 @@ type Config struct {
 }
 
 // Within returns the bounds for a limit that must not exceed total. An eighth of it is the reserve.
-func Within(limit Limit, total, perUser int64) Config {
-	return Config{Limit: limit, Common: total - total/8, Reserve: total / 8, PerUser: perUser}
+func Within(limit Limit, total, perUser int64) Bounds {
+	return Bounds{Limit: limit, Common: total - total/8, Reserve: total / 8, PerUser: perUser}
 }
 
 // A Parent is a limit that several limiters draw on.
@@ -39,7 +39,7 @@ type Limiter struct {
 	node *Node // nil disables the alarm
 
 	mu       sync.Mutex
-	c        Config
+	c        Bounds
 	used     [parts]int64
 	borrowed int64 // from c.Parent
 	accounts accounts
@@ -80,21 +80,21 @@ type Hold struct {
 }
 
 // NewLimiter returns a limiter that raises the alarm of n, which can be nil.
-func (n *Node) NewLimiter(c Config) *Limiter {
+func (n *Node) NewLimiter(c Bounds) *Limiter {
 	l := NewLimiter(c)
 	l.node = n
 	return l
 }
 
 // NewLimiter returns a limiter that raises no alarm.
-func NewLimiter(c Config) *Limiter {
+func NewLimiter(c Bounds) *Limiter {
 	l := &Limiter{c: c, accounts: accounts{byHolder: make(map[Holder]*account), totals: make(map[Holder]*tally)}}
 	l.holds.prev, l.holds.next = &l.holds, &l.holds
 	return l
 }
 
 // Resize replaces the bounds, also for waiters. Holds remain, even beyond a lower limit. c has the same Parent.
-func (l *Limiter) Resize(c Config) {
+func (l *Limiter) Resize(c Bounds) {
 	l.mu.Lock()
 	defer l.unlock()
 	l.c = c
@@ -138,7 +138,7 @@ func (l *Limiter) AcquireNow(h *Hold, who Holder, n int64) error {
 	return l.rejection(h, a, n)
 }
 
-// Acquire is like AcquireNow, but waits for up to Config.Wait. It returns ctx.Err() if ctx ends the wait.
+// Acquire is like AcquireNow, but waits for up to Bounds.Wait. It returns ctx.Err() if ctx ends the wait.
 func (l *Limiter) Acquire(ctx context.Context, h *Hold, who Holder, n int64) error {
 	l.mu.Lock()
 	defer l.unlock()
@@ -254,7 +254,7 @@ func (l *Limiter) remove(h *Hold) {
 }
 
 // overQuota reports whether the user's own requests leave no room for n units, which is HTTP 429 instead of
-// 503. Request bodies have no Config.PerUser, which would also stop replies.
+// 503. Request bodies have no Bounds.PerUser, which would also stop replies.
 func (l *Limiter) overQuota(h *Hold, a *account, n int64) bool {
 	switch l.c.Limit {
 	case RequestMemory:

@@ -44,7 +44,7 @@ func start(l *Limiter, who Holder, state State) (*work, error) {
 }
 
 func TestALoneHolderGetsTheCommonPartAndLeavesTheReserve(t *testing.T) {
-	l := NewLimiter(Config{Common: 512, Reserve: 128})
+	l := NewLimiter(Bounds{Common: 512, Reserve: 128})
 	if got := len(fill(l, at("amy", "crm"))); got != 512 {
 		t.Errorf("a lone holder got %d units", got)
 	}
@@ -74,7 +74,7 @@ func TestTwentyHungUpstreamsOrLoopingUsersLeaveRoom(t *testing.T) {
 
 func TestWaitersOfSmallHoldersGoFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := NewLimiter(Config{Common: 2, Wait: time.Minute, Waiters: 16})
+		l := NewLimiter(Bounds{Common: 2, Wait: time.Minute, Waiters: 16})
 		held := fill(l, at("amy", ""))
 		var order []string
 		var waiters sync.WaitGroup
@@ -97,7 +97,7 @@ func TestWaitersOfSmallHoldersGoFirst(t *testing.T) {
 }
 
 func TestReclaimTakesIdleWorkAndThenTheOldestCallOfTheLargestHolder(t *testing.T) {
-	l := NewLimiter(Config{Common: 20})
+	l := NewLimiter(Bounds{Common: 20})
 	small, _ := start(l, at("bob", "crm"), Abandoned)
 	connected, _ := start(l, at("amy", "crm"), InUse)
 	oldest, _ := start(l, at("amy", "crm"), Abandoned)
@@ -124,7 +124,7 @@ func TestReclaimTakesIdleWorkAndThenTheOldestCallOfTheLargestHolder(t *testing.T
 func TestAQueueThatMovesReclaimsNothing(t *testing.T) {
 	for delay, want := range map[time.Duration]bool{reclaimAfter / 2: false, 2 * reclaimAfter: true} {
 		synctest.Test(t, func(t *testing.T) {
-			l := NewLimiter(Config{Common: 2, Wait: BriefWait})
+			l := NewLimiter(Bounds{Common: 2, Wait: BriefWait})
 			abandoned, _ := start(l, at("amy", ""), Abandoned)
 			short, _ := start(l, at("bob", ""), InUse)
 			defer time.AfterFunc(delay, short.Release).Stop()
@@ -138,7 +138,7 @@ func TestAQueueThatMovesReclaimsNothing(t *testing.T) {
 func TestRandomUseStaysWithinTheBoundsAndReturnsEverything(t *testing.T) {
 	for seed := range uint64(10) {
 		synctest.Test(t, func(t *testing.T) {
-			c := Config{Common: 40, Reserve: 16, PerUser: 20, Wait: BriefWait}
+			c := Bounds{Common: 40, Reserve: 16, PerUser: 20, Wait: BriefWait}
 			l := NewLimiter(c)
 			var workers sync.WaitGroup
 			for worker := range uint64(40) {

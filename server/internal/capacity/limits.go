@@ -1,7 +1,9 @@
 package capacity
 
 import (
+	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/cause"
@@ -15,6 +17,7 @@ type Limit string
 const (
 	Requests            Limit = "requests in flight"
 	ControlMessages     Limit = "control messages"
+	Continuations       Limit = "continued calls"
 	Streams             Limit = "open streams"
 	ClientConnections   Limit = "client connections"
 	AdminConnections    Limit = "admin connections"
@@ -37,7 +40,7 @@ const (
 
 // Limits lists every shared limit. The isolation test requires a load for each.
 var Limits = []Limit{
-	Requests, ControlMessages, Streams, ClientConnections, AdminConnections, UpstreamConnections, Dials, PoolSlots,
+	Requests, ControlMessages, Continuations, Streams, ClientConnections, AdminConnections, UpstreamConnections, Dials, PoolSlots,
 	Processes, ForwardedCalls, ForwardedStreams, ForwardedInputs, ForwardedPosts, Checks, Refreshes,
 	RequestMemory, MediumResultMemory, LargeResultMemory, InputMemory, ResumptionMemory,
 }
@@ -61,9 +64,22 @@ func (l Limit) amount(n int64) string {
 // RetryHint starts the hint of every rejection at a limit.
 const RetryHint = "the request did not run; try again in 1 s"
 
+// AfterStart returns err for a call that has started. A rejection of a later request must not state that the call
+// did not run.
+func AfterStart(err error) error {
+	f, ok := errors.AsType[*fault.Error](err)
+	if !ok || !strings.HasPrefix(f.Hint, RetryHint) {
+		return err
+	}
+	return fault.New(fault.OutcomeUnknown, "cannot continue the call: %s", f.Message).
+		WithDetail(cause.Detail, cause.Of(f)).WithHint(mayHaveRun)
+}
+
+const mayHaveRun = "the call may have been executed; check whether it took effect before you retry"
+
 // rejection returns the error for a holder whose share of l is in use. It names no other holder.
 func (l Limit) rejection() *fault.Error {
-	err := fault.New(fault.Overloaded, "this node has reached its limit on %s", l).WithHint(RetryHint).After(time.Second)
+	err := fault.New(fault.Overloaded, "this node has no room for the request within its limit on %s", l).WithHint(RetryHint).After(time.Second)
 	if l.inBytes() {
 		return err.WithDetail(cause.Detail, cause.NoMemory)
 	}
@@ -72,10 +88,9 @@ func (l Limit) rejection() *fault.Error {
 
 // userRejection returns the error for a user who has reached the maximum n of one user.
 func (l Limit) userRejection(n int64) *fault.Error {
-	amount := l.amount(n)
+	err := fault.New(fault.Quota, "you already have the maximum of %d %s on this node", n, l)
 	if l.inBytes() {
-		amount += " of"
+		err = fault.New(fault.Quota, "your in-flight requests on this node already use the maximum of %s", l.amount(n))
 	}
-	return fault.New(fault.Quota, "you already have the maximum of %s %s on this node", amount, l).
-		WithHint(RetryHint + ", or when earlier requests have ended").After(time.Second)
+	return err.WithHint(RetryHint + ", or when earlier requests have ended").After(time.Second)
 }

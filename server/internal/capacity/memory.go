@@ -91,7 +91,10 @@ func (r *Reservation) Release() {
 
 // AdoptResult retains the reservation r, with which a result of size bytes was read, until the response is written.
 func (u *Usage) AdoptResult(r *Reservation, size int64) {
-	_ = r.Set(size) // if a conversion has enlarged the result and there is no room, r retains its size
+	_ = r.Set(size)            // if a conversion has enlarged the result and there is no room, r retains its size
+	if u.Batch && r.size > 0 { // its later results need the medium class to be read
+		_ = r.update(r.size, true, u.node.LargeResults.AcquireNow(&r.large, r.who, r.size))
+	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.node.retained.Add(r.size)
@@ -109,6 +112,19 @@ func (u *Usage) HoldResult(upstream string, size int64) error {
 	r := u.NewReservation(upstream)
 	if r.Set(size) != nil {
 		return ErrNoMemory
+	}
+	u.AdoptResult(r, size)
+	return nil
+}
+
+// AwaitResult is like HoldResult for a result that another node retains until there is room for it.
+func (u *Usage) AwaitResult(ctx context.Context, upstream string, size int64) error {
+	if u == nil || u.Batch { // its own results may hold the memory
+		return u.HoldResult(upstream, size)
+	}
+	r := u.NewReservation(upstream)
+	if err := r.Grow(ctx, size, size); err != nil {
+		return err
 	}
 	u.AdoptResult(r, size)
 	return nil
@@ -169,7 +185,8 @@ func (n *Node) AwaitBacklog(ctx context.Context, who Holder, timeout time.Durati
 	return nil
 }
 
-// hasBacklog reports whether who holds a quarter of the common part, or has several results waiting.
+// hasBacklog reports whether who has several results waiting, or holds a quarter of the common part while as much
+// is unread. The reservations of incomplete results alone are no backlog, because they can be mostly unused.
 func (l *Limiter) hasBacklog(who Holder) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -177,5 +194,5 @@ func (l *Limiter) hasBacklog(who Holder) bool {
 		return false
 	}
 	a := l.accounts.of(who)
-	return a.held >= l.c.Common/4 || a.waiting >= fewWaiting
+	return min(a.held, l.node.RetainedBytes()) >= l.c.Common/4 || a.waiting >= fewWaiting
 }

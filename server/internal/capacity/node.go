@@ -24,6 +24,7 @@ const (
 	minMemory     = 384 << 20  // at which a reserve still holds two of the largest results
 
 	maxControlMessages = 1024
+	maxContinuations   = 512
 
 	// BriefWait is how long a message that has not run waits for capacity.
 	BriefWait = 5 * time.Second
@@ -33,11 +34,14 @@ const (
 
 // A Node holds the limiters that several components of a node use, and raises the alarm for all its limiters.
 type Node struct {
-	Requests, ControlMessages, UpstreamConnections *Limiter
+	Requests, ControlMessages, Continuations, UpstreamConnections *Limiter
 
 	// Each kind of message has its own memory. A message thus never waits for memory that only its own
 	// progress could free, and a medium result never waits behind a large result.
 	RequestMemory, MediumResults, LargeResults, InputMemory *Limiter
+
+	// UserID, if not nil, formats a user for the alarm. Set it before Run.
+	UserID func(User) string
 
 	retained atomic.Int64 // see RetainedBytes
 
@@ -50,20 +54,21 @@ type Node struct {
 func NewNode(r Resources) *Node {
 	n := &Node{episodes: make(map[episodeKey]episode), began: make(chan struct{}, 1)}
 	n.Requests = n.NewLimiter(Within(Requests, int64(r.Requests), int64(r.Requests+1)/2))
-	n.ControlMessages = n.NewLimiter(Config{Limit: ControlMessages, Common: maxControlMessages / 2, Reserve: maxControlMessages / 2, Wait: BriefWait})
+	n.ControlMessages = n.NewLimiter(Bounds{Limit: ControlMessages, Common: maxControlMessages / 2, Reserve: maxControlMessages / 2, Wait: BriefWait})
+	n.Continuations = n.NewLimiter(Bounds{Limit: Continuations, Common: maxContinuations / 2, Reserve: maxContinuations / 2})
 
 	memory := max(cmp.Or(r.Memory, math.MaxInt64), minMemory)
 	connections := Within(UpstreamConnections, min(cmp.Or(r.Descriptors, math.MaxInt32)*40/100, memory/CallMemory), 0)
-	connections.Wait = BriefWait
+	connections.Wait = NoTimeout // the pool's timeout applies
 	n.UpstreamConnections = n.NewLimiter(connections)
 
 	if memory == math.MaxInt64 {
 		memory = assumedMemory
 	}
-	n.RequestMemory = n.NewLimiter(Config{Limit: RequestMemory, Common: memory / 6, Reserve: memory / 24, Wait: BriefWait})
-	n.MediumResults = n.NewLimiter(Config{Limit: MediumResultMemory, Common: memory / 24, Reserve: memory / 48, Wait: NoTimeout, Waiters: max(r.Requests, defaultWaiters)})
-	n.LargeResults = n.NewLimiter(Config{Limit: LargeResultMemory, Common: memory / 6, Reserve: memory / 12, Wait: NoTimeout, Waiters: max(r.Requests, defaultWaiters)})
-	n.InputMemory = n.NewLimiter(Config{Limit: InputMemory, Common: memory / 12, Reserve: memory / 48})
+	n.RequestMemory = n.NewLimiter(Bounds{Limit: RequestMemory, Common: memory / 6, Reserve: memory / 24, Wait: BriefWait})
+	n.MediumResults = n.NewLimiter(Bounds{Limit: MediumResultMemory, Common: memory / 24, Reserve: memory / 48, Wait: NoTimeout, Waiters: max(r.Requests, defaultWaiters)})
+	n.LargeResults = n.NewLimiter(Bounds{Limit: LargeResultMemory, Common: memory / 6, Reserve: memory / 12, Wait: NoTimeout, Waiters: max(r.Requests, defaultWaiters)})
+	n.InputMemory = n.NewLimiter(Bounds{Limit: InputMemory, Common: memory / 12, Reserve: memory / 48})
 	return n
 }
 

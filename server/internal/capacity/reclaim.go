@@ -82,8 +82,8 @@ func (l *Limiter) mayReclaim(c *candidate, h *Hold, a *account, n int64) bool {
 		return false
 	case l.exceedsUserMaximum(h, a, n):
 		return other.user == a.user
-	case a.Holder == Holder{}:
-		return true
+	case a.Holder == Holder{}: // it needs no token
+		return c.state != Abandoned || other.weight() > l.c.Reserve/8
 	case c.hold.part == reserve && a.held > l.c.Reserve/8:
 		return false
 	default: // a flood must not cancel the call of a user whose client is reconnecting

@@ -21,14 +21,15 @@ type Usage struct {
 	user User
 	conn *Conn // nil if the request does not have a connection to itself
 
-	mu            sync.Mutex
-	upstream      string
-	slot, control Hold
-	body          Hold
-	bodyBytes     int64
-	results       []*Reservation
-	references    int  // to the memory
-	ended         bool // the slots are released
+	mu         sync.Mutex
+	upstream   string
+	slot       Hold
+	control    Hold // from ControlMessages or Continuations, in place of slot
+	body       Hold
+	bodyBytes  int64
+	results    []*Reservation
+	references int  // to the memory
+	ended      bool // the slots are released
 
 	callsMu   sync.Mutex // limiters take it under their locks
 	calls     []Call
@@ -83,12 +84,12 @@ func (u *Usage) TryEnter() bool {
 }
 
 // EnterControl takes a slot for a message that may end or continue existing work. If the message turns out to
-// start new work, it needs Enter.
-func (u *Usage) EnterControl(wait bool) error {
-	if wait && u.node.ControlMessages.Acquire(u, &u.control, u.At(""), 1) == nil {
-		return nil
+// do more than end it, it needs Continue or Enter.
+func (u *Usage) EnterControl() error {
+	if u.node.ControlMessages.Acquire(u, &u.control, u.At(""), 1) != nil {
+		return ControlMessages.rejection()
 	}
-	return u.node.ControlMessages.AcquireNow(&u.control, u.At(""), 1)
+	return nil
 }
 
 // Enter takes a request slot, and counts the request's connection against the same share.
@@ -99,6 +100,25 @@ func (u *Usage) Enter() error {
 		return err
 	}
 	return u.node.Requests.AcquireNow(&u.slot, who, 1)
+}
+
+// Continue takes a slot for a request that continues a call at upstream, which is "" if it is not known yet. Such a
+// request passes at a full node. It can hang like a new call, so it must not retain a control slot.
+func (u *Usage) Continue(upstream string) error {
+	if u == nil {
+		return nil
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.control.Release()
+	if u.upstream = upstream; u.bodyBytes > Small {
+		u.node.RequestMemory.TryAcquire(&u.body, u.At(upstream), u.bodyBytes)
+	}
+	if u.TryEnter() {
+		return nil
+	}
+	u.slot.Release()
+	return u.node.Continuations.AcquireNow(&u.control, u.At(upstream), 1)
 }
 
 // HoldBody sets the memory of the request's body to size bytes. Until Admit, the body counts for no upstream,
@@ -231,7 +251,7 @@ func (u *Usage) Reclaim(limit Limit) bool {
 		return false
 	}
 	err := fault.New(fault.OutcomeUnknown, "the call was canceled, because its client had disconnected and the node reached its limit on %s", limit).
-		WithDetail(cause.Detail, cause.Overloaded).WithHint("the call may have been executed; check whether it took effect before you retry")
+		WithDetail(cause.Detail, cause.Overloaded).WithHint(mayHaveRun)
 	u.reclaimed.Store(err)
 	for _, c := range u.calls {
 		c.Cancel(err)

@@ -114,7 +114,7 @@ func New(c Config) *Manager {
 	return &Manager{
 		c: c, http: oauth.NewHTTPClient(c.Transport), newest: raftnode.NewPacedReader(c.Replica), metrics: newMetrics(c.Registerer),
 		alarm:    clientAlarm{logins: make(map[string]string)},
-		slots:    c.Capacity.NewLimiter(capacity.Config{Limit: capacity.Refreshes, Common: maxRefreshes, Reserve: maxRefreshes / 4, Wait: capacity.NoTimeout}),
+		slots:    c.Capacity.NewLimiter(capacity.Bounds{Limit: capacity.Refreshes, Common: maxRefreshes, Reserve: maxRefreshes / 4, Wait: capacity.NoTimeout}),
 		stopping: stopping, stop: stop, wake: make(chan struct{}, 1), sweep: make(chan struct{}, 1),
 		credentials: make(map[string]*record.Credential), entries: make(map[string]*entry), outdated: make(map[*entry]bool),
 	}

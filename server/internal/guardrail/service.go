@@ -34,7 +34,7 @@ type service struct {
 
 // newService returns the state for the guardrail name. node can be nil.
 func newService(node *capacity.Node, name string) *service {
-	return &service{slots: node.NewLimiter(capacity.Config{
+	return &service{slots: node.NewLimiter(capacity.Bounds{
 		Limit: capacity.Checks, Of: fmt.Sprintf("guardrail %q", name), Common: maxInFlight, Reserve: maxInFlight / 4, PerUser: maxUserInFlight,
 	})}
 }

@@ -28,7 +28,7 @@ type netTransport struct {
 // newNetTransport returns the transport for config.
 func newNetTransport(config *Config) *netTransport {
 	c := &netTransport{proxy: config.Proxy, hostHeader: config.Host, beforeDial: config.BeforeDial}
-	c.dials = config.Capacity.NewLimiter(capacity.Config{Limit: capacity.Dials, Of: config.Label, Common: maxDials, Wait: DialTimeout, Waiters: maxQueuedDials})
+	c.dials = config.Capacity.NewLimiter(capacity.Bounds{Limit: capacity.Dials, Of: config.Label, Common: maxDials, Wait: DialTimeout, Waiters: maxQueuedDials})
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	dial := kept.Dial(c.countConns(config.Dial))

@@ -89,6 +89,7 @@ type (
 		Kind    UpdateKind `cbor:"2,keyasint"`
 		Message []byte     `cbor:"3,keyasint,omitempty"` // for UpdateMessage
 		Refused []string   `cbor:"4,keyasint,omitempty"` // for UpdateStreamOpen: URIs whose subscriptions were rejected
+		Size    int64      `cbor:"5,keyasint,omitempty"` // for UpdateResultSize
 	}
 
 	// An UpdateKind is the type of an update.
@@ -129,6 +130,7 @@ const (
 	UpdateMessage    UpdateKind = 1 // a notification
 	UpdateStreamOpen UpdateKind = 2 // for OpListen: the stream is open
 	UpdateRecheck    UpdateKind = 3 // for OpCall: the call has waited; an error prevents its send
+	UpdateResultSize UpdateKind = 4 // for OpCall: a large result follows when the receiver has memory for it
 )
 
 // A Span is the trace context of a forwarded operation.
