@@ -196,7 +196,7 @@ func (b Backups) List(ctx context.Context) ([]Backup, error) {
 		}
 		list = append(list, backup)
 	}
-	slices.SortStableFunc(list, func(x, y Backup) int { return strings.Compare(x.ID, y.ID) })
+	slices.SortStableFunc(list, func(x, y Backup) int { return compareIDs(x.ID, y.ID) })
 	return list, nil
 }
 

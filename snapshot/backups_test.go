@@ -108,6 +108,7 @@ func TestListIsByTime(t *testing.T) {
 			want = append(want, save(t, b, index, 10).ID)
 			time.Sleep(time.Minute)
 		}
+		want = append(want, save(t, b, 99, 10).ID, save(t, b, 100, 10).ID) // in the same second
 		var got []string
 		for _, x := range list(t, b) {
 			got = append(got, x.ID)

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
@@ -24,7 +25,7 @@ const (
 
 // A Manifest describes one backup. It is written last and never changes.
 type Manifest struct {
-	ID          string       `json:"id"` // time, index and a random suffix; sorts by time
+	ID          string       `json:"id"` // time, index and a random suffix; see compareIDs
 	State       State        `json:"state"`
 	Created     time.Time    `json:"created"`          // by the clock of the node that took the backup
 	Creator     string       `json:"creator"`          // node and version; informational
@@ -206,4 +207,12 @@ func decode(data []byte, v any) error {
 
 func unreadable(err error) error {
 	return fault.New(fault.Integrity, "cannot parse it: %v", err)
+}
+
+// compareIDs orders backup IDs by time, and then by index. The index is not padded, so the longer of two IDs from
+// the same second is later.
+func compareIDs(x, y string) int {
+	timeX, _, _ := strings.Cut(x, "-")
+	timeY, _, _ := strings.Cut(y, "-")
+	return cmp.Or(strings.Compare(timeX, timeY), cmp.Compare(len(x), len(y)), strings.Compare(x, y))
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -55,7 +54,7 @@ func (r Retention) Plan(backups []Backup, now time.Time, zone *time.Location, ne
 		if c := a.Backup.Created.Compare(b.Backup.Created); c != 0 {
 			return c
 		}
-		return strings.Compare(a.Backup.ID, b.Backup.ID)
+		return compareIDs(a.Backup.ID, b.Backup.ID)
 	})
 	for i := range plan {
 		v := &plan[i]
