@@ -31,6 +31,7 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, d *delivery, loc
 	var none T
 	var last error
 	var lastNode string
+	var reclaimed bool
 	for until := time.Now().Add(up.failoverTimeout()); ; {
 		k, _ := up.keyFor(c)
 		waiting, cancel := context.WithDeadline(ctx, until)
@@ -56,7 +57,16 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, d *delivery, loc
 		if err != nil && ctx.Err() != nil && up.processes {
 			err = cmp.Or(up.startTimeoutError(ctx, claim), err)
 		}
-		if !misrouted(err) || d != nil && !d.maySend() {
+		if d != nil && !d.maySend() {
+			return done, err
+		}
+		if d != nil && !reclaimed && claim.Node == lastNode && isFullPool(err) { // only this node knows which of its clients have left
+			if reclaimed = up.ups.forwarder.calls.ReclaimAt(d.slot.at(up.rec.Alias), capacity.PoolSlots); reclaimed {
+				until = until.Add(time.Since(tried))
+				continue
+			}
+		}
+		if !misrouted(err) {
 			return done, err
 		}
 		if last == nil {
@@ -180,12 +190,7 @@ func (up *upstream) openHeld(ctx context.Context, k sessionKey, c *Caller) (Open
 func (up *upstream) callRouted(ctx context.Context, d *delivery) (*mcp.Message, error) {
 	return route(ctx, up, &d.caller, d, func(up *upstream, k sessionKey) (*mcp.Message, error) { return up.callHeld(ctx, k, d) },
 		func(up *upstream, claim record.Claim) (*mcp.Message, error) {
-			r := up.ups.forwarder
-			reply, err := r.call(ctx, up, claim.Node, d)
-			if isFullPool(err) && d.maySend() && r.calls.ReclaimAt(d.slot.at(up.rec.Alias), capacity.PoolSlots) {
-				return r.call(ctx, up, claim.Node, d)
-			}
-			return reply, err
+			return up.ups.forwarder.call(ctx, up, claim.Node, d)
 		})
 }
 
