@@ -1,6 +1,8 @@
 package server
 
 import (
+	"bufio"
+	"io"
 	"log/slog"
 	"math"
 	"net"
@@ -8,6 +10,7 @@ import (
 	"os"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/server/internal/capacity"
 )
@@ -49,6 +52,48 @@ func TestAFullPortRefusesConnectionsUntilOneEnds(t *testing.T) {
 	if third := <-accepted; third != nil {
 		third.Close()
 	}
+}
+
+func TestAFullAdminPortClosesAnIdleConnection(t *testing.T) {
+	t.Parallel()
+	c := testConfig(t, t.TempDir())
+	c.descriptors = 100
+	p := start(t, c)
+	limiter := p.server.admin.listener.(*boundedListener).limiter
+	served := func(nc net.Conn) bool {
+		_, _ = io.WriteString(nc, "HEAD /v1/status HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer "+secret+"\r\n\r\n") // the read fails too
+		_, err := http.ReadResponse(bufio.NewReader(nc), &http.Request{Method: http.MethodHead})
+		return err == nil
+	}
+	await := func(what string, done func() bool) {
+		for deadline := time.Now().Add(20 * time.Second); !done(); <-time.After(20 * time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatal("timed out waiting for", what)
+			}
+		}
+	}
+	var conns []net.Conn
+	for range adminShare + 1 {
+		await("a connection", func() bool {
+			nc, err := net.Dial("tcp", p.admin)
+			if err != nil {
+				t.Fatal(err)
+			}
+			conns = append(conns, nc)
+			return served(nc)
+		})
+	}
+	open := 0
+	for _, nc := range conns {
+		if served(nc) {
+			open++
+		}
+		nc.Close()
+	}
+	if open != adminShare {
+		t.Errorf("%d connections are open, want %d", open, adminShare)
+	}
+	await("all capacity", func() bool { used, _ := limiter.Counts(); return used == 0 })
 }
 
 func TestAChangeOfTheFirewallClosesOpenConnections(t *testing.T) {

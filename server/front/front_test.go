@@ -853,6 +853,30 @@ func TestAPrincipalHoldsSoManyStreams(t *testing.T) {
 	}
 }
 
+func TestFullStreamsLeaveAReserve(t *testing.T) {
+	s := newStreams(&Config{Streams: 64, StreamsPerPrincipal: 32})
+	var open []*ticket
+	fill := func(user string) (admitted int) {
+		for ; admitted <= s.limit; admitted++ {
+			k := new(ticket)
+			if k.principal.Subject = user; s.enter(k) != nil {
+				break
+			}
+			open = append(open, k)
+		}
+		return admitted
+	}
+	if got, want := [...]int{fill("ann"), fill("bob"), fill("bystander")}, [...]int{32, 24, 1}; got != want {
+		t.Errorf("the users have %v streams, want %v", got, want)
+	}
+	for _, k := range open {
+		s.releaseSlot(k)
+	}
+	if used, _ := s.limiter.Counts(); used != 0 {
+		t.Errorf("%d slots remain in use", used)
+	}
+}
+
 func TestAFullNodeRefusesAtOnce(t *testing.T) {
 	running, finish := make(chan struct{}), make(chan struct{})
 	s := serve(t, &fakeHandler{post: func(_ context.Context, _ *exchange.Request, m *exchange.Message, _ exchange.Stream) (exchange.Answer, error) {

@@ -1,0 +1,149 @@
+package server_test
+
+import (
+	"net/http"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+// inSmallWorlds runs test on a node with four request slots and no reserve, with several endpoints and upstreams.
+func inSmallWorlds(t *testing.T, name string, p plan, test func(*world, *client)) {
+	p.requests, p.upstreams, p.sessionMode = 4, 1, "per_principal"
+	for i := range 4 {
+		if testing.Short() && i == 2 {
+			return
+		}
+		p.wire, p.modernServer, p.combined = []string{"http", "tcp"}[i%2], i%3 != 0, i%2 == 0
+		t.Run(name, func(t *testing.T) {
+			t.Logf("%+v", p)
+			w := newWorld(t, p)
+			test(w, w.connect("ann", 1))
+			w.expectIdle()
+		})
+	}
+}
+
+func TestControlMessagesPassAtAFullNode(t *testing.T) {
+	inBubble(t, func() {
+		for _, transport := range []string{"http", "ws"} {
+			inSmallWorlds(t, "legacy", plan{transport: transport}, testLegacyControl)
+			inSmallWorlds(t, "modern", plan{transport: transport, modernClient: true}, testModernControl)
+		}
+	})
+}
+
+func (w *world) wantHung(want int64, when string) {
+	w.t.Helper()
+	time.Sleep(time.Second)
+	w.expect(w.hung.Load() == want, "%d calls run upstream %s, want %d", w.hung.Load(), when, want)
+}
+
+func testLegacyControl(w *world, ann *client) {
+	asking := ann.start(job{Ask: true})
+	w.connect("bob", 1).fill()
+	running := ann.fill()
+	ann.reply()
+	asking.want("finished")
+
+	ann.fill()
+	w.wantHung(4, "at the limit")
+	running[0].cancel()
+	w.wantHung(3, "after a cancellation")
+
+	if ann.fill(); ann.session != "" {
+		ann.roundTrip(new(call), http.MethodDelete, nil, "")
+		w.wantHung(2, "after the end of a session")
+	}
+}
+
+func testModernControl(w *world, ann *client) {
+	form := ann.start(job{Ask: true}).wait().Result
+	w.connect("bob", 1).fill()
+	running := ann.fill()
+	retry := func(state string) *call {
+		params := ann.params(job{Ask: true})
+		for key := range form.InputRequests {
+			params["inputResponses"] = object{key: accepted}
+		}
+		if state != "" {
+			params["requestState"] = state
+		}
+		return ann.request("tools/call", params, 0)
+	}
+	runs := w.runs.Load()
+	for _, forged := range []string{"", "state", form.RequestState[:len(form.RequestState)-8]} {
+		retry(forged).want(`"error"`)
+		w.expect(w.runs.Load() == runs, "a retry with the state %q has run", forged)
+	}
+	retry(form.RequestState).want("finished")
+	running[0].cancel()
+	w.wantHung(3, "after a cancellation")
+}
+
+// abandon disconnects k after its response has become a stream, and the node watches its connection.
+func abandon(k *call) *call {
+	time.Sleep(500 * time.Millisecond)
+	k.abort()
+	synctest.Wait()
+	return k
+}
+
+func TestOnlyAbandonedCallsAreReclaimed(t *testing.T) {
+	inBubble(t, func() {
+		p := plan{transport: "http", forwarded: true}
+		inSmallWorlds(t, "abandoned", p, testReclaiming)
+		for name, start := range map[string]func(*client) *call{
+			"resumed": func(c *client) *call { return abandon(hang(c)).resume() },
+			"resumed at another node": func(c *client) *call {
+				k := abandon(hang(c))
+				c.node = "n1"
+				defer func() { c.node = "n2" }()
+				return k.resume()
+			},
+			"once": func(c *client) *call {
+				c.addGuardrail(record.Guardrail{When: "args.job.Size == 1", Action: record.ActionOnce})
+				return abandon(c.start(job{Hang: true, Size: 1}))
+			},
+			"approved": func(c *client) *call {
+				c.addGuardrail(record.Guardrail{When: "args.job.Size == 1", Action: record.ActionApprove, By: record.BySelf})
+				k := c.start(job{Hang: true, Size: 1})
+				c.reply()
+				return abandon(k)
+			},
+		} {
+			inSmallWorlds(t, name, p, func(w *world, ann *client) {
+				k := start(ann)
+				w.wantHung(1, "at first")
+				time.Sleep(20 * time.Second) // exceeds the lease of a reader
+				w.expect(len(ann.fill()) == 1, "the call has lost its slot")
+				w.release()
+				time.Sleep(time.Second)
+				if k.pending() {
+					k.resume()
+				}
+				k.want("finished")
+			})
+		}
+	})
+}
+
+func testReclaiming(w *world, ann *client) {
+	bob, carol := w.connect("bob", 1), w.connect("carol", 1)
+	oldest, newer := abandon(hang(ann)), abandon(hang(ann))
+	hang(bob)
+	time.Sleep(20 * time.Second)
+	succeed(carol)
+	w.wantHung(3, "below the limit")
+
+	hang(bob)
+	succeed(carol)
+	w.wantHung(3, "after a call was reclaimed")
+	oldest.resume().want("outcome_unknown")
+	w.release()
+	newer.resume().want("finished")
+	time.Sleep(20 * time.Second)
+	w.expect(w.runs.Load() == 6, "6 calls ran %d times", w.runs.Load())
+}
