@@ -25,6 +25,7 @@ type Conn struct {
 	mu     sync.Mutex
 	hold   Hold
 	holder Holder
+	sorted time.Duration // when the hold last became the newest, as in lastEnd
 }
 
 const closedConn = -1 << 30
@@ -67,8 +68,11 @@ func (c *Conn) End() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.usage.Store(nil); c.requests.Load() > 0 {
-		c.lastEnd.Store(int64(time.Since(c.opened)) + 1)
-		c.limiter.TryAcquire(&c.hold, c.holder, 1) // orders the holds by idle time
+		now := time.Since(c.opened) + 1
+		if c.lastEnd.Store(int64(now)); now-c.sorted >= scanInterval { // orders the holds by idle time, closely enough
+			c.sorted = now
+			c.limiter.TryAcquire(&c.hold, c.holder, 1)
+		}
 		c.requests.Add(-1)
 	}
 }
@@ -86,6 +90,8 @@ func (c *Conn) assign(who Holder, reclaim bool) (err error) {
 	case c.requests.Load() < 0, c.holder == who:
 	case reclaim:
 		err = c.limiter.AcquireNow(&c.hold, who, 1)
+	case who.Upstream == "" && who.User == c.holder.User: // the next call usually has the same upstream
+		return nil
 	case !c.limiter.TryAcquire(&c.hold, who, 1):
 		err = c.limiter.c.Limit.rejection()
 	}
