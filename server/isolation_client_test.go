@@ -30,6 +30,7 @@ type client struct {
 	calls      sync.Map    // by request ID
 	incoming   latest      // the server's requests and notifications
 	handshake  *call
+	forms      []message // input_required results that await a retry
 }
 
 // latest holds the most recent message of some kind.
@@ -129,6 +130,18 @@ func (c *client) reply() {
 	c.send(new(call), object{"id": c.incoming.get().ID, "result": accepted}, 0)
 }
 
+// retry repeats the call of j, and accepts the requests of its result form.
+func (c *client) retry(j job, form message, state string) *call {
+	params := c.params(j)
+	for key := range form.Result.InputRequests {
+		params["inputResponses"] = object{key: accepted}
+	}
+	if state != "" {
+		params["requestState"] = state
+	}
+	return c.request("tools/call", params, 0)
+}
+
 func (c *client) send(k *call, m object, padding int) *call {
 	if c.pipe == nil {
 		method, _ := m["method"].(string)
@@ -180,8 +193,8 @@ type stallingReader struct {
 }
 
 func (r *stallingReader) Read(b []byte) (int, error) {
-	if r.bytes > 8<<10 && r.client.stalled.Load() {
-		<-r.ctx.Done()
+	for r.bytes > 8<<10 && r.client.stalled.Load() && r.ctx.Err() == nil {
+		time.Sleep(500 * time.Millisecond)
 	}
 	n, err := r.Reader.Read(b)
 	r.bytes += n

@@ -56,6 +56,10 @@ var loads = map[capacity.Limit]load{
 		calls: 660, start: withholdBody, probe: cancelBeyondShare, counted: true,
 		fit: func(p *plan) { p.requests, p.transport, p.modernClient, p.ending = 128, "http", false, "disconnect" },
 	},
+	capacity.Continuations: {
+		calls: 400, prepare: collectForms, start: answerForm, probe: retryBeyondShare, counted: true,
+		fit: func(p *plan) { p.requests, p.modernClient, p.modernServer, p.wire = 128, true, true, "http" },
+	},
 	capacity.Streams: { // of each user; front's TestFullStreamsLeaveAReserve lowers the node's 120,000
 		calls: 130, start: subscribe,
 		fit: func(p *plan) { p.streams, p.modernClient = 16, true },
@@ -169,7 +173,34 @@ func cancelBeyondShare(c *client) {
 	for _, k := range c.fill() {
 		k.cancel()
 	}
-	c.expect(c.hung.Load() == 0, "%d canceled calls still run", c.hung.Load())
+	c.wantHung(0, "after their cancellations") // a call on the fast path notices it within 250 ms
+}
+
+// hangAfterInput is a job that hangs in its second round.
+var hangAfterInput = job{Ask: true, Hang: true}
+
+func collectForms(w *world) {
+	for _, c := range w.clients {
+		for range 1 + 400/len(w.clients) {
+			c.forms = append(c.forms, c.start(hangAfterInput).wait())
+		}
+	}
+}
+
+func answerForm(c *client) *call {
+	form := c.forms[0]
+	c.forms = c.forms[1:]
+	return c.retry(hangAfterInput, form, form.Result.RequestState)
+}
+
+func retryBeyondShare(c *client) {
+	form := c.start(job{Ask: true}).wait()
+	running := c.fill()
+	c.retry(job{Ask: true}, form, form.Result.RequestState).want("finished")
+	for _, k := range running {
+		k.cancel()
+	}
+	time.Sleep(time.Second)
 }
 
 func subscribe(c *client) *call {

@@ -23,9 +23,9 @@ type object = map[string]any
 
 // A job holds the arguments of the only tool, "work".
 type job struct {
-	Hang, Ask, Notify bool `json:",omitempty"`
-	Size              int  // of the input request, or else of the result
-	padding           int  // of the call
+	Hang, Ask, Notify, Task bool `json:",omitempty"`
+	Size                    int  // of the input request, or else of the result
+	padding                 int  // of the call
 }
 
 // A message is a JSON-RPC message without its padding.
@@ -167,6 +167,8 @@ func (w *world) handle(ctx context.Context, session string, m message, send func
 		result["protocolVersion"], result["serverInfo"] = legacyVersion, object{"name": "tools", "version": "1"}
 	case m.Method == "server/discover" && w.modernServer:
 		result["supportedVersions"] = []string{modernVersion}
+	case m.Method == "tasks/get":
+		result = workingTask("complete")
 	case m.Method == "tools/list":
 		result = object{"tools": []object{{"name": "work", "inputSchema": object{"type": "object"}}}}
 	case m.Method != "ping":
@@ -176,6 +178,10 @@ func (w *world) handle(ctx context.Context, session string, m message, send func
 	send(encode(object{"id": m.ID, "result": result}, 0))
 }
 
+func workingTask(resultType string) object {
+	return object{"resultType": resultType, "taskId": "1", "status": "working", "pollIntervalMs": 1000}
+}
+
 func (w *world) work(ctx context.Context, session string, m message, send func([]byte)) {
 	j, run, wake := m.Params.Arguments.Job, w.runs.Add(1), make(chan message, 2)
 	w.awaited.Store(fmt.Sprintf("%s %s", session, m.ID), wake)
@@ -183,7 +189,9 @@ func (w *world) work(ctx context.Context, session string, m message, send func([
 	content := object{"type": "text", "text": "finished~"}
 	result := object{"content": []object{content}}
 	switch {
-	case j.Hang:
+	case j.Task:
+		result = workingTask("task")
+	case j.Hang && (!j.Ask || m.Params.InputResponses != nil):
 		if w.hang(ctx, wake).Method != "" {
 			return
 		}

@@ -206,7 +206,7 @@ func (w *world) expectIdle() {
 	w.expect(w.alarm() == "", "the alarm remains: %s", w.alarm())
 	for name, node := range w.nodes {
 		n := node.Capacity()
-		for i, l := range []*capacity.Limiter{n.Requests, n.ControlMessages, n.UpstreamConnections, n.RequestMemory, n.MediumResults, n.LargeResults, n.InputMemory} {
+		for i, l := range []*capacity.Limiter{n.Requests, n.ControlMessages, n.Continuations, n.UpstreamConnections, n.RequestMemory, n.MediumResults, n.LargeResults, n.InputMemory} {
 			used, waiting := l.Counts()
 			w.expect(used == 0 && waiting == 0, "%s: limiter %d has %d units in use and %d waiters", name, i, used, waiting)
 		}

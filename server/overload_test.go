@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"fmt"
 	"net/http"
 	"testing"
 	"testing/synctest"
@@ -60,25 +61,16 @@ func testLegacyControl(w *world, ann *client) {
 }
 
 func testModernControl(w *world, ann *client) {
-	form := ann.start(job{Ask: true}).wait().Result
+	form := ann.start(job{Ask: true}).wait()
 	w.connect("bob", 1).fill()
 	running := ann.fill()
-	retry := func(state string) *call {
-		params := ann.params(job{Ask: true})
-		for key := range form.InputRequests {
-			params["inputResponses"] = object{key: accepted}
-		}
-		if state != "" {
-			params["requestState"] = state
-		}
-		return ann.request("tools/call", params, 0)
-	}
+	state := form.Result.RequestState
 	runs := w.runs.Load()
-	for _, forged := range []string{"", "state", form.RequestState[:len(form.RequestState)-8]} {
-		retry(forged).want(`"error"`)
+	for _, forged := range []string{"", "state", state[:len(state)-8]} {
+		ann.retry(job{Ask: true}, form, forged).want(`"error"`)
 		w.expect(w.runs.Load() == runs, "a retry with the state %q has run", forged)
 	}
-	retry(form.RequestState).want("finished")
+	ann.retry(job{Ask: true}, form, state).want("finished")
 	running[0].cancel()
 	w.wantHung(3, "after a cancellation")
 }
@@ -125,6 +117,39 @@ func TestOnlyAbandonedCallsAreReclaimed(t *testing.T) {
 					k.resume()
 				}
 				k.want("finished")
+			})
+		}
+	})
+}
+
+func TestATaskAtAnUpstreamIsNotReclaimed(t *testing.T) {
+	inBubble(t, func() {
+		t.Run("modern server", func(t *testing.T) {
+			w := newWorld(t, plan{requests: 4, upstreams: 1, transport: "http", wire: "http", modernServer: true})
+			ann := w.connect("ann", 1)
+			abandon(ann.start(job{Task: true}))
+			w.expect(len(ann.fill()) == 1, "the task has lost its slot")
+		})
+	})
+}
+
+func TestALoneSlowReaderLosesNoResultOfAProcess(t *testing.T) {
+	inBubble(t, func() {
+		for _, forwarded := range []bool{false, true} {
+			t.Run(fmt.Sprint("forwarded=", forwarded), func(t *testing.T) {
+				w := newWorld(t, plan{upstreams: 1, transport: "http", wire: "stdio", forwarded: forwarded})
+				ann := w.connect("ann", 1)
+				ann.stalled.Store(true)
+				var calls []*call
+				for range 20 { // more than fit in the memory for large results
+					calls = append(calls, ann.start(job{Hang: true, Size: 4 * mib}))
+				}
+				w.release()
+				time.Sleep(8 * time.Second)
+				ann.stalled.Store(false)
+				for _, k := range calls {
+					k.want("finished")
+				}
 			})
 		}
 	})

@@ -192,3 +192,19 @@ func TestReadersOfUnknownLengthDoNotBlockEachOther(t *testing.T) {
 		timeout.Stop()
 	})
 }
+
+func TestTheResultsOfABatchLeaveMemoryToReadTheRest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), BriefWait)
+		defer cancel()
+		u := NewNode(Resources{}).NewUsage(ctx, at("amy", ""), nil)
+		u.Batch = true
+		for i := range 100 {
+			r := u.NewReservation("files")
+			if err := r.Grow(ctx, medium, -1); err != nil {
+				t.Fatalf("result %d: %v", i, err)
+			}
+			u.AdoptResult(r, medium)
+		}
+	})
+}
