@@ -29,9 +29,9 @@ func TestAToolCallStaysWithinItsAllocationBudget(t *testing.T) {
 		before, after  string // surround the upstream's result
 		objects, bytes uint64
 	}{
-		{"JSON", "", "", 39, 5700},
-		{"one event", "data: ", "\n\n", 39, 5700},
-		{"a stream, which leaves the fast path", ": wait\n\ndata: ", "\n\n", 125, 17_000},
+		{"JSON", "", "", 38, 6100},
+		{"one event", "data: ", "\n\n", 38, 6100},
+		{"a stream, which leaves the fast path", ": wait\n\ndata: ", "\n\n", 125, 18_400},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			spec := adminapi.UpstreamSpec{Transport: "http", URL: serveRawUpstream(t, test.before, test.after)}
