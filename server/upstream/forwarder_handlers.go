@@ -53,7 +53,8 @@ func (r *forwarder) serveCall(ctx context.Context, from peer.From, q *peerproto.
 	r.running.Add(1)
 	defer r.running.Add(-1)
 	usage := r.ups.config.Capacity.NewUsage(ctx, capacity.Holder{User: capacity.User(q.Caller.Principal)}, nil)
-	defer context.AfterFunc(ctx, usage.Release) // registered on return, and runs when the result has been sent
+	untilSent := ctx // ends when the result has been sent
+	defer func() { context.AfterFunc(untilSent, usage.Release) }()
 	ctx, done := r.startSpan(usage, q)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
