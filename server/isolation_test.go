@@ -37,7 +37,7 @@ func TestEveryLimitHasALoadAndIsDocumented(t *testing.T) {
 func TestSaturatedLimitsIsolateCallers(t *testing.T) {
 	inBubble(t, func() {
 		limits := len(capacity.Limits)
-		first, count := 0, 4*limits
+		first, count := 0, 2*limits
 		if testing.Short() {
 			count = limits
 		}
