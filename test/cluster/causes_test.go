@@ -275,7 +275,7 @@ func (c *faultyCluster) failures(t *testing.T) []failure {
 		fails("exits__good", cause.ProcessExited, mayHaveRun, "ended before it responded", "process of exits"),
 		fails("hasty__hang", cause.Timeout, mayHaveRun, "did not respond", "did not respond"),
 		twice(fails("small__hang", cause.Overloaded, notSent, "pool slots", "no capacity")),
-		beside((512<<20)/hoardBytes, none, func() {}, fails("crm__hoard", cause.NoMemory, mayHaveRun, "not enough memory", "no free memory")),
+		beside((512<<20)/hoardBytes, none, func() {}, fails("crm__hoard", cause.NoMemory, notSent, "memory for large results", "no free memory")),
 
 		fails("crm__limited", cause.Denied, "denied", "rate limit closed", "Rate limit closed"),
 		fails("crm__blocked", cause.Denied, "denied", "never", "Guardrail never blocked"),
