@@ -77,7 +77,8 @@ type forwardedOp struct {
 
 func newForwarder(u *Upstreams) *forwarder {
 	limits := u.config.Capacity
-	chunks := membudget.Meter{Budget: u.config.Budget, Node: limits, Holder: capacity.Holder{Separate: true}, NoTimeout: true}
+	// Chunks have separate memory, because an announced result holds the node's memory while it waits for them.
+	chunks := membudget.Meter{Budget: u.config.Budget, Node: capacity.NewNode(capacity.Resources{}), NoTimeout: true}
 	r := &forwarder{
 		ups:            u,
 		calls:          limits.NewLimiter(capacity.Bounds{Limit: capacity.ForwardedCalls, Common: maxForwardedCalls, Reserve: maxForwardedCalls / 4, Wait: DefaultPoolWait}),
