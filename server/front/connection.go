@@ -101,14 +101,24 @@ func (c *connection) release() {
 // limits returns the limits of the connection's wire. Large messages reserve memory like request
 // bodies.
 func (c *connection) limits() pipe.Limits {
-	long := body{budget: c.f.c.Budget, usage: c.f.c.Capacity.NewUsage(c.ctx, c.slot.holder(), nil)}
 	return pipe.Limits{MaxMessage: c.f.c.MaxRequestSize, ReadTimeout: bodyTimeout, WriteTimeout: eventTimeout, Hold: func(bytes int) error {
 		if bytes < 0 {
-			long.release()
-			return long.usage.HoldBody(0, false)
+			c.releaseLargeMessage()
+			return nil
 		}
-		return long.reserve(c.ctx, int64(bytes))
+		if c.large == nil {
+			c.large = &body{budget: c.f.c.Budget, usage: c.f.c.Capacity.NewUsage(c.ctx, c.slot.holder(), nil)}
+		}
+		return c.large.reserve(c.ctx, int64(bytes))
 	}}
+}
+
+func (c *connection) releaseLargeMessage() {
+	if c.large != nil {
+		c.large.release()
+		c.large.usage.Release()
+		c.large = nil
+	}
 }
 
 // serve handles messages until the connection ends, and then waits for its goroutines.
@@ -129,6 +139,7 @@ func (c *connection) serve(w pipe.Wire) {
 	default:
 		c.end(c.readError(err))
 	}
+	c.releaseLargeMessage() // a panic can have ended the reader
 	<-closed
 	c.endSession()
 	c.work.Wait()

@@ -1094,3 +1094,15 @@ func TestHTTP2IsChosenOnAHandedConnection(t *testing.T) {
 		transport.CloseIdleConnections()
 	}
 }
+
+func TestAReplayWithoutMemoryCanBeResumedAgain(t *testing.T) {
+	s := serve(t, &fakeHandler{listen: func(_ context.Context, _ *exchange.Request, to exchange.Stream) error {
+		_ = to.Send(sse.Event{ID: "2", HasID: true, Data: make([]byte, 2<<20)})
+		return nil
+	}})
+	for s.c.Capacity.LargeResults.TryAcquire(new(capacity.Hold), capacity.Holder{}, 1<<20) {
+	}
+	if o := s.do(t, "GET", "/mcp", "", "Mcp-Session-Id", "abc", "Last-Event-Id", "1"); !strings.Contains(o.text, "id: 1\n") || !strings.Contains(o.text, "retry: ") {
+		t.Errorf("the stream is %.100q", o.text)
+	}
+}

@@ -22,7 +22,8 @@ const (
 // A reader holds the state of the goroutine that reads a connection.
 type reader struct {
 	glance     mcp.Glance
-	unreadable int // consecutive invalid messages
+	unreadable int   // consecutive invalid messages
+	large      *body // the memory of the message that is being read, or nil
 }
 
 // A readBatch is the batch of messages from one read. Authentication and admission are decided once

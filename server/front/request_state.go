@@ -46,6 +46,7 @@ type requestState struct {
 	mu             sync.Mutex // guards the fields below, and w once the handler is called
 	streamed       bool       // the response is an event stream
 	ended          bool       // no more writes are allowed
+	sentID         bool       // an event had an ID
 	failed         error      // the error that prevents further writes
 	sent           int        // bytes sent
 	messagesSent   int        // messages sent
@@ -79,7 +80,8 @@ func (v *requestState) Send(e sse.Event) error {
 		memory := v.f.c.Capacity.NewReservation(v.holder(), nil)
 		defer memory.Release()
 		if err := memory.Set(int64(len(e.Data))); err != nil {
-			v.cancel(err) // the client reconnects
+			v.askToReconnect()
+			v.cancel(err)
 			return err
 		}
 	}
@@ -89,6 +91,19 @@ func (v *requestState) Send(e sse.Event) error {
 		return err
 	}
 	return v.write(e)
+}
+
+// askToReconnect makes the client resume the stream after the last event that it has received.
+func (v *requestState) askToReconnect() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	last := v.request.LastEventID
+	if v.sentID { // the client has a later ID
+		last = ""
+	}
+	if v.openLocked() == nil {
+		_ = v.write(exchange.ComeBack(last)) // the stream ends anyway
+	}
 }
 
 // open turns the response into an event stream, unless it already is one or can no longer be
@@ -150,6 +165,7 @@ func (v *requestState) writeEvent(e sse.Event, flush bool) error {
 	_ = v.rc.SetWriteDeadline(time.Time{}) // in HTTP/2, an expired deadline ends even an idle stream
 	recycle(b)
 	v.sent += n
+	v.sentID = v.sentID || e.HasID
 	if len(e.Data) > 0 {
 		v.messagesSent++
 	}

@@ -16,7 +16,7 @@ const (
 // ErrNoMemory reports that a message from an upstream was dropped.
 var ErrNoMemory = errors.New("memory budget exhausted")
 
-// A Reservation is the memory for a message on its way to a client. It is not safe for concurrent use.
+// A Reservation is the memory for a message in flight to a client. It is not safe for concurrent use.
 type Reservation struct {
 	node          *Node
 	who           Holder

@@ -40,7 +40,7 @@ type candidate struct {
 	weight int64
 }
 
-// reclaim ends other work until h can be granted, and reports whether it was. The units change hands at once,
+// reclaim ends other work until h can be granted, and reports whether it was. The units are free immediately,
 // because canceling a call at a hung upstream takes seconds. Work that is still ending can thus exceed the
 // limit, by a quarter at most.
 func (l *Limiter) reclaim(h *Hold, a *account, n int64) bool {

@@ -118,14 +118,16 @@ func (u *Usage) Continue(upstream string) error {
 		return nil
 	}
 	u.slot.Release()
-	return u.node.Continuations.AcquireNow(&u.control, u.At(upstream), 1)
+	if u.node.Continuations.AcquireNow(&u.control, u.At(upstream), 1) != nil {
+		return Continuations.rejection().WithHint("the request did not run, but earlier rounds of its call did; send the same request again in 1 s")
+	}
+	return nil
 }
 
 // HoldBody sets the memory of the request's body to size bytes. Until Admit, the body counts for no upstream,
 // so the user's hung calls cannot keep a reply from being read.
 func (u *Usage) HoldBody(size int64, wait bool) error {
 	if u.bodyBytes = size; size <= Small {
-		u.body.Release()
 		return nil
 	}
 	if wait && u.node.RequestMemory.Acquire(u, &u.body, u.At(""), size) == nil {
