@@ -680,6 +680,10 @@ func TestAnOldSessionThatIsForgottenBehindAStreamThatStandsIsOpenedAgain(t *test
 					}
 				})
 			}
+			if status == http.StatusBadRequest { // it does not show that the call did not run
+				_, err := b.call(user("a"), nil)
+				b.wantFault(err, fault.OutcomeUnknown)
+			}
 			b.ok(user("a"), nil)
 			b.wantSeen("initialize", 2)
 			b.wantSeen("GET", 2)

@@ -233,12 +233,15 @@ func TestASessionIsOpenedAgainHoweverTheUpstreamSaysThatItIsLost(t *testing.T) {
 	failure := func(status, code int, message string) func(*fakeRequest) {
 		return func(h *fakeRequest) { h.fail(status, code, message) }
 	}
+	// These responses do not show that the call did not run, so only the next call gets the new session.
+	ambiguous := []string{"403", "503 and nothing else", "200, no word of it", "200, another code", "400 that does not say so"}
 	for name, refuse := range map[string]func(*fakeRequest){
 		"401, as Rust says it":       text(401, "Unauthorized: Session not found"),
 		"401 and nothing else":       text(401, ""),
 		"403":                        failure(403, -32000, "Forbidden"),
 		"404 and another code":       failure(404, -32602, "Invalid session ID"),
 		"409":                        text(409, "session_expired"),
+		"400, from HTTP+SSE":         text(400, "No transport found for sessionId"),
 		"410":                        text(410, "gone"),
 		"422":                        text(422, `{"detail":"bad session"}`),
 		"500":                        text(500, "UnknownSessionError"),
@@ -273,6 +276,10 @@ func TestASessionIsOpenedAgainHoweverTheUpstreamSaysThatItIsLost(t *testing.T) {
 							refuse(h)
 						}
 					})
+				}
+				if slices.Contains(ambiguous, name) {
+					_, _ = b.call(user("a"), nil)
+					b.wantSeen("tools/call", 2)
 				}
 				b.ok(user("a"), nil)
 				if answer, err := b.request(user("a"), "resources/list", `{}`, nil); err != nil || answer.Kind() != mcp.KindResult {
@@ -366,7 +373,7 @@ func TestAnUpstreamThatRefusesAllButInitializeIsNotGreetedWithoutEnd(t *testing.
 		_, stop := b.hearing(user("a"), upstream.Watch{})
 		for range 20 {
 			_, err := b.call(user("a"), nil)
-			b.wantFault(err, fault.Unreachable, "denied this request")
+			b.wantFault(err, fault.OutcomeUnknown, "denied this request")
 		}
 		time.Sleep(time.Hour)
 		stop()
