@@ -8,9 +8,10 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/receipt"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
@@ -110,8 +111,9 @@ func (c *callLoop) outcome(answer *mcp.Message, err error) (*mcp.Message, error)
 	if (answer == nil || !answer.NeedsInput()) && !c.continuesLater(err) {
 		c.r.door.Abandon(c.ctx, c.to)
 	}
-	if err != nil && c.to.Started() {
-		err = capacity.AfterStart(err)
+	// A client can repeat a request with its input, but not the rounds that the gateway has sent for it.
+	if err != nil && !switched(err) && (c.rounds != nil && c.to.Started() || c.to.AwaitsInput() && fault.Of(err) == fault.Overloaded) {
+		err = receipt.Continued.Error(err)
 	}
 	m := c.to.Message()
 	switch c.denial = cmp.Or(c.denial, c.watch.denial()); {

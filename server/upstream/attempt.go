@@ -93,7 +93,6 @@ func (p *path) send(ctx context.Context, out *call, sink Sink) (reply *mcp.Messa
 		if r.mayHaveRun = !d.maySend(); d.caller.AtMostOnce && r.status == http.StatusTooManyRequests {
 			storeNow(p.lastThrottled())
 		}
-		r.final = d.caller.AtMostOnce
 		return nil, repaired, err
 	}
 	if _, unsent := errors.AsType[*httpclient.NotSentError](err); unsent && !p.up.overHTTP && ctx.Err() == nil {

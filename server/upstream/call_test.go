@@ -100,11 +100,11 @@ func TestOtherErrorsBecomeClearFaults(t *testing.T) {
 		says   string
 	}{
 		{401, fault.OutcomeUnknown, "credentials"},
-		{403, fault.Unreachable, "denied this request"},
-		{405, fault.Unreachable, "405"},
+		{403, fault.OutcomeUnknown, "denied this request"},
+		{405, fault.OutcomeUnknown, "405"},
 		{429, fault.Overloaded, "busy"},
 		{500, fault.OutcomeUnknown, "500"},
-		{503, fault.Overloaded, "busy"},
+		{503, fault.OutcomeUnknown, "busy"},
 	} {
 		onCall(t, func(h *fakeRequest) { http.Error(h, "plain \x1b[31mtext", test.status) }, func(b *fixture) {
 			_, err := b.call(user("a"), nil)

@@ -204,7 +204,7 @@ func TestErrorsDoNotRepeatCookies(t *testing.T) {
 	f.script("tools/call", func(h *fakeRequest) { http.Error(h, "bad route replica-s1", http.StatusTeapot) })
 	inBubble(t, f, func(b *fixture) {
 		_, err := b.call(user("a"), nil)
-		b.wantFault(err, fault.Unreachable, "bad route")
+		b.wantFault(err, fault.OutcomeUnknown, "bad route")
 		if strings.Contains(err.Error(), "replica-s1") {
 			b.Errorf("the error has the cookie: %v", err)
 		}

@@ -81,6 +81,20 @@ func (d *delivery) recordDeclined() {
 	}
 }
 
+// conclude makes the failure of a call agree with its receipt.
+func (d *delivery) conclude(reply *mcp.Message, err error) (*mcp.Message, error) {
+	progress := receipt.Written
+	switch {
+	case d.bound() && !concernsTask(d.message):
+		progress = receipt.Continued
+	case d.maySend():
+		return reply, err
+	case d.caller.AtMostOnce:
+		progress = receipt.WrittenOnce
+	}
+	return progress.Response(reply), progress.Error(err)
+}
+
 // recordForwarded adopts the receipt for an attempt on another node.
 func (d *delivery) recordForwarded(r receipt.Receipt) {
 	if r.Status != receipt.Unsent {
@@ -152,9 +166,7 @@ func (up *upstream) deliver(ctx context.Context, d *delivery, await Await) (repl
 	}
 	switch {
 	case d.bound():
-		if reply, err = up.callInstance(ctx, d); err != nil && fault.Of(err).Retryable() && !concernsTask(d.message) {
-			err = partlyRun(err)
-		}
+		reply, err = up.callInstance(ctx, d)
 	case d.pending == nil && up.needsHolder():
 		reply, err = up.callRouted(ctx, d)
 	default:
@@ -162,7 +174,7 @@ func (up *upstream) deliver(ctx context.Context, d *delivery, await Await) (repl
 			reply, err = up.callRouted(ctx, d)
 		}
 	}
-	return reply, attributeCancellation(ctx, err)
+	return d.conclude(reply, attributeCancellation(ctx, err))
 }
 
 // callLocal delivers d from this node, in a slot of the upstream's pool.
@@ -182,6 +194,7 @@ func (up *upstream) callLocal(ctx context.Context, d *delivery) (*mcp.Message, e
 	}
 	reply, err := up.sendUntilDelivered(ctx, d, sink)
 	up.metrics.observeDuration(started)
+	reply, err = d.conclude(reply, up.toFault(err)) // for the metric of outcomes
 	return reply, up.recordOutcome(err)
 }
 

@@ -15,13 +15,15 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
 
-// A tool controls the text, the code and often the HTTP status of its error. A rejection therefore shows that
-// the tool did not run only together with a separate, harmless request, the probe:
+// A tool controls the text, the code and often the HTTP status of its error, and a proxy can replace the response
+// of a server that has crashed. A written call therefore counts as not run only if both of these hold:
 //
-//   - The probe fails in the same way, in the same session or with the same token.
-//   - The probe shows a new era, new headers for the tool, or a new URL.
+//   - Its own response gives a reason that precedes any tool: an unknown session, a rejected token, a protocol
+//     error or a redirect.
+//   - A separate, harmless request, the probe, confirms that reason.
 //
-// An OAuth challenge is enough only where no probe can reproduce it; see tokenRejected and repair.
+// A probe alone shows only the state after the call, which is enough to repair it for the next call. An OAuth
+// challenge alone is enough only where no probe can reproduce it; see tokenRejected and repair.
 
 // repair examines the rejection of out. declined is set if the request had no effect. repaired is set if
 // the cause has been removed, so that another request can succeed.
@@ -100,20 +102,20 @@ var invalidToken = http.Header{"Authorization": {"Bearer invalid"}}
 func (c *call) tokenRejected(ctx context.Context, r *rejection) bool {
 	rejections := &c.up.secretRejections.count
 	defer rejections.Store(rejections.Load()) // a probe must not hide rejected calls from the status
-	if c.up.transport.probeToken(ctx, c, nil) == http.StatusUnauthorized {
-		return true
+	if probe := c.up.transport.probeToken(ctx, c, nil, r); probe.status == http.StatusUnauthorized {
+		return r.matches(probe) // otherwise the token ended while the tool ran
 	}
 	if r.challenge.Error != "invalid_token" && r.challenge.Metadata == "" {
 		return false
 	}
-	status := c.up.transport.probeToken(ctx, c, invalidToken)
+	status := c.up.transport.probeToken(ctx, c, invalidToken, nil).status
 	return status/100 == 2 || status == http.StatusNotFound || status == http.StatusMethodNotAllowed
 }
 
-func (mcpTransport) probeToken(ctx context.Context, c *call, instead http.Header) int {
+func (mcpTransport) probeToken(ctx context.Context, c *call, instead http.Header, _ *rejection) *rejection {
 	header := c.up.identityHeaders(c.path.sentCredential) // another call can have replaced the token since
 	maps.Copy(header, instead)
-	return c.path.probe(ctx, c.caller, mcp.ToolsList, header).status
+	return c.path.probe(ctx, c.caller, mcp.ToolsList, header)
 }
 
 // probe sends a harmless request over p, with the headers in override, and returns the upstream's rejection.
@@ -188,11 +190,15 @@ func (c *call) hadOutdatedHeaders() bool {
 }
 
 // unprocessedLike reports whether the request of r was not processed, given that a harmless request in
-// the same session got the rejection probe. A tool can fail just before its session ends, so the two
-// rejections must agree in everything that does not identify a request.
+// the same session got the rejection probe.
 func (r *rejection) unprocessedLike(probe *rejection) bool {
-	return r.sameStatusAndCode(probe) && r.hasID() == probe.hasID() && r.template() == probe.template() &&
-		(r.isUnknownSession() || !r.mayBeCrash())
+	return (r.isUnknownSession() || r.status == http.StatusNotFound || r.status == http.StatusGone || r.status == http.StatusUnauthorized) && r.matches(probe)
+}
+
+// matches reports whether two rejections agree in everything that does not identify a request. A tool can fail
+// just before its session or its token ends.
+func (r *rejection) matches(probe *rejection) bool {
+	return r.sameStatusAndCode(probe) && r.hasID() == probe.hasID() && r.template() == probe.template()
 }
 
 // hasID reports whether r is a JSON-RPC response to a specific request.
@@ -200,11 +206,11 @@ func (r *rejection) hasID() bool {
 	return r.failure != nil && r.failure.ID() != "" && r.failure.ID() != "null"
 }
 
-// template returns the message of r without the method, IDs and times.
+// template returns the message of r without the method, the path, IDs and times.
 func (r *rejection) template() string {
-	explicit := r.isUnknownSession()
-	return word.ReplaceAllStringFunc(withoutMethods.Replace(r.lowerMessage()), func(w string) string {
-		if strings.ContainsAny(w, "0123456789") && (explicit || len(w) >= minIDLength) {
+	explicit := r.isUnknownSession() || r.status == http.StatusUnauthorized
+	return word.ReplaceAllStringFunc(withoutMethods.Replace(r.lowerMessage()+strings.ToLower(r.compared)), func(w string) string {
+		if strings.ContainsAny(w, "0123456789") && (explicit || len(w) >= minIDLength) || strings.Contains(w, "/") || httpMethod.MatchString(w) {
 			return ""
 		}
 		return w
@@ -214,7 +220,10 @@ func (r *rejection) template() string {
 // minIDLength separates request IDs and times from error numbers.
 const minIDLength = 8
 
-var word = regexp.MustCompile(`[a-z0-9_:./+=-]+`)
+var (
+	word       = regexp.MustCompile(`[a-z0-9_:./+=-]+`)
+	httpMethod = regexp.MustCompile(`^(get|post|put|patch|delete)$`)
+)
 
 // withoutMethods removes the method, which some servers repeat in their error.
 var withoutMethods = strings.NewReplacer(mcp.ToolsCall, "", mcp.ToolsList, "", mcp.Ping, "")

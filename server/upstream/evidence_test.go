@@ -3,8 +3,10 @@ package upstream_test
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -53,7 +55,8 @@ func TestToolErrorThatResemblesTheRejectionOfItsLostSessionIsNotResent(t *testin
 		{"payment session expired", "Bad Request: No valid session ID provided", false},
 		{"error 5001", "error 4040", false},
 		{"unknown session in request 7 (tools/call)", "unknown session in request 8 (ping)", true},
-		{"rejected, trace 3f2a9c1e-77b0", "rejected, trace b81d04aa-face", true},
+		{"no session, trace 3f2a9c1e-77b0", "no session, trace b81d04aa-face", true},
+		{"rejected, trace 3f2a9c1e-77b0", "rejected, trace b81d04aa-face", false},
 	} {
 		t.Run(c.call, func(t *testing.T) {
 			f := legacy()
@@ -76,4 +79,45 @@ func TestHeaderMismatchOfAToolCausesNoResend(t *testing.T) {
 		_, _ = b.call(user("a"), nil)
 		b.wantSeen("tools/call", 1)
 	})
+}
+
+func TestCallIsNeitherResentNorRetryableAfterAProxysErrorPage(t *testing.T) {
+	const failure = `{"jsonrpc":"2.0","id":null,"error":{"code":-32000,"message":"later"}}`
+	for _, status := range []int{400, 403, 408, 409, 422, 500, 502, 503, 504} {
+		for _, page := range [][]string{{"down"}, {"down", "Retry-After", "5"}, {failure, "Retry-After", "5"}} {
+			twoURLs(t, legacy(), func(b *fixture, other *fake, _ func()) {
+				b.ok(plainUser("a"), nil)
+				b.fake.scriptWithProbes(rejectWith(status, page[0], page[1:]...))
+				answer, err := b.call(plainUser("a"), nil)
+				e := mcp.FromFault(err, "")
+				if err == nil {
+					e = answer.Err()
+				}
+				if b.wantSeen("tools/call", 2); len(other.seen("tools/call")) > 0 {
+					b.Errorf("HTTP %d %v: the call ran at the fallback URL too", status, page)
+				}
+				if e == nil || string(mcp.Field(e.Data, "gateway", "retryable")) != "false" || !strings.Contains(e.Message, "may have run") || strings.Contains(e.Message, "try again") {
+					b.Errorf("HTTP %d %v: got %+v", status, page, e)
+				}
+			})
+		}
+	}
+}
+
+func TestCallIsNotResentIfItsTokenEndsWhileItRuns(t *testing.T) {
+	f := legacy()
+	inBubble(t, f, func(b *fixture) {
+		b.change(func(u *record.Upstream) { u.Credential = "c" })
+		b.ok(plainUser("a"), nil)
+		f.scriptWithProbes(func(h *fakeRequest) {
+			if h.in.Header.Get("Authorization") == "Bearer token-0" {
+				rejectWith(401, "the token has expired")(h)
+			} else {
+				h.behave()
+			}
+		})
+		f.script("tools/call", rejectWith(401, "saved, but not shared"))
+		_, _ = b.call(plainUser("a"), nil)
+		b.wantSeen("tools/call", 2)
+	}, withTokens)
 }

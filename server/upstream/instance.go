@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -126,19 +125,9 @@ func (up *upstream) pathToSession(ctx context.Context, c *Caller) (*path, error)
 	return &path{up: up, session: former, state: &sessionState{site: at.forSession(), version: mcp.Version(c.Instance.Version), id: c.Instance.Session}}, nil
 }
 
-const checkEffect = "check whether it took effect before you call it again"
-
 func cannotContinue(alias string, reason error) error {
 	return fault.New(fault.OutcomeUnknown, "cannot continue the call to upstream %q: %v; the tool may have partly run", alias, reason).
-		WithDetail(cause.Detail, cause.Unavailable).WithDetail("upstream", alias).WithHint(checkEffect)
-}
-
-// partlyRun returns err for a later round, whose client must not take it for a call that was never sent.
-func partlyRun(err error) error {
-	f := *fault.As(err)
-	f.Kind, f.Hint, f.Details = fault.OutcomeUnknown, "the tool may have partly run; "+checkEffect, maps.Clone(f.Details)
-	f.RetryAfter = 0
-	return f.WithDetail(cause.Detail, mcp.CauseOf(err))
+		WithDetail(cause.Detail, cause.Unavailable).WithDetail("upstream", alias).WithHint(receipt.CheckEffect)
 }
 
 // concernsTask reports whether m is a request of the gateway about a task. Other methods with the same

@@ -131,10 +131,11 @@ type rejection struct {
 	challenge  oauth.Challenge
 	webPage    bool // the body is HTML
 
-	result *mcp.Message // from a REST API: what the caller receives unless the request is resent
+	// From a REST API.
+	result   *mcp.Message // what the caller receives unless the request is resent
+	compared string       // the start of the body, which can contain secrets; only for matches
 
 	mayHaveRun   bool // the request can have run a tool
-	final        bool // the request has used up its approval or claim, so a retry would not help
 	repeatedLoss bool // the request was not processed, because yet another session is lost; see sessionLosses
 }
 

@@ -14,7 +14,8 @@ import (
 )
 
 // rejectionFault converts a rejection into the error that the caller receives. Its kind is never
-// Unauthenticated or Forbidden, because clients would blame their own token.
+// Unauthenticated or Forbidden, because clients would blame their own token. delivery.conclude corrects the
+// kind and the hint if a tool may have run.
 func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...any) *fault.Error) *fault.Error {
 	alias := up.rec.Alias
 	if e := up.loginFault(r); e != nil {
@@ -43,11 +44,7 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 		e = f(fault.Unreachable, "upstream %q rejected the request", alias)
 	case r.status >= 300 && r.status < 400:
 		// The body of a redirect repeats an address that callers need not know.
-		kind := fault.Unreachable
-		if r.mayHaveRun {
-			kind = fault.OutcomeUnknown
-		}
-		return f(kind, "upstream %q redirects to another URL (HTTP %d)", alias, r.status).
+		return f(fault.Unreachable, "upstream %q redirects to another URL (HTTP %d)", alias, r.status).
 			WithDetail(cause.Detail, cause.Redirect).
 			WithHint("an administrator can register the final URL: mcpraft upstreams set %s --url URL", alias)
 	case r.status == http.StatusNotFound || r.status == http.StatusMethodNotAllowed || r.status == http.StatusGone:
@@ -57,12 +54,6 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 		e = f(fault.OutcomeUnknown, "upstream %q failed (HTTP %d)", alias, r.status)
 	default:
 		e = f(fault.Unreachable, "upstream %q rejected the request (HTTP %d)", alias, r.status)
-	}
-	if r.final || r.mayHaveRun && r.status == http.StatusUnauthorized {
-		e.Kind = fault.OutcomeUnknown
-	}
-	if r.final || r.mayHaveRun && (e.Kind == fault.OutcomeUnknown && r.status < 500 || r.status == http.StatusServiceUnavailable && !r.throttled()) {
-		e.Hint = strings.TrimPrefix(e.Hint+"; the tool may have run; "+checkEffect, "; ")
 	}
 	if r.proxy != "" && r.failure == nil && (r.status == http.StatusForbidden || r.status == http.StatusProxyAuthRequired || r.status >= 500) {
 		e.Message += "; the response may come from " + r.proxy
@@ -80,7 +71,7 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 	if reason != "" && !markup.MatchString(reason) {
 		e.WithDetail(mcp.DetailQuote, "true").Message += ": " + reason
 	}
-	if r.retryAfter > 0 && !r.final {
+	if r.retryAfter > 0 {
 		e.After(r.retryAfter).Hint = strings.TrimSuffix(tryAgainIn(r.retryAfter)+"; "+e.Hint, "; ")
 	}
 	return e

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/sse"
+	"github.com/mcpraft/mcpraft/server/internal/receipt"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
@@ -85,6 +87,8 @@ func TestRejectionReasonReachesCaller(t *testing.T) {
 	})
 }
 
+var delayInWords = regexp.MustCompile(`(try again in|the server requests a delay of) \d+ s`)
+
 func TestRetryAfterReachesCaller(t *testing.T) {
 	const failure = `{"jsonrpc":"2.0","id":null,"error":{"code":-32000,"message":"later","data":`
 	eachStep(t, func(b *fixture, script func(func(*fakeRequest))) {
@@ -96,7 +100,7 @@ func TestRetryAfterReachesCaller(t *testing.T) {
 				} {
 					script(rejectWith(status, body, "Retry-After", value, "Date", "Tue, 01 Jan 2030 00:00:00 GMT"))
 					e := b.callError()
-					if got := mcp.Field(e.Data, "gateway", "retry_after_ms"); string(got) != want || strings.Contains(e.Message, "try again in") != (want != "") {
+					if got := mcp.Field(e.Data, "gateway", "retry_after_ms"); string(got) != want || delayInWords.MatchString(e.Message) != (want != "") {
 						b.Errorf("HTTP %d, Retry-After %q, body %s: got %q %s", status, value, body, e.Message, e.Data)
 					}
 				}
@@ -155,7 +159,7 @@ func TestErrorEventEndsCall(t *testing.T) {
 			return sse.Event{Name: "error", Data: []byte(strings.Replace(data, "ID", string(h.m.ID()), 1))}
 		}
 		check := func(b *fixture) {
-			if got := b.callError().Message; !strings.HasSuffix(got, "no quota") || len(b.fake.seen("tools/call")) > 1 {
+			if got := b.callError().Message; !strings.HasSuffix(strings.TrimSuffix(got, "; the tool may have run; "+receipt.CheckEffect), "no quota") || len(b.fake.seen("tools/call")) > 1 {
 				b.Errorf("%s: got %q after %d calls", data, got, len(b.fake.seen("tools/call")))
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"net/url"
@@ -113,7 +114,7 @@ func (up *upstream) callOperation(ctx context.Context, tools *restTools, d *deli
 		out.gate = (*callerGate)(&d.caller)
 	}
 	// The base URL can reject every token, so a failed probe only causes one refresh.
-	if d.caller.AtMostOnce && !d.renewed && up.transport.probeToken(ctx, out, nil) == http.StatusUnauthorized && up.invalidateCredential(out.path.sentCredential) {
+	if d.caller.AtMostOnce && !d.renewed && up.transport.probeToken(ctx, out, nil, nil).status == http.StatusUnauthorized && up.invalidateCredential(out.path.sentCredential) {
 		d.renewed, err = true, &rejection{status: http.StatusUnauthorized}
 		out.endSpan(nil, err)
 		return nil, true, err
@@ -127,7 +128,7 @@ func (up *upstream) callOperation(ctx context.Context, tools *restTools, d *deli
 	declined, replaced := out.replaceToken(ctx, r, safe)
 	if declined && !safe { // the base URL proves nothing if it rejects the next token too
 		next, ended := up.credentialFor(ctx, &d.caller)
-		declined = ended != nil || up.transport.probeToken(ctx, out, up.identityHeaders(next)) != http.StatusUnauthorized
+		declined = ended != nil || up.transport.probeToken(ctx, out, up.identityHeaders(next), nil).status != http.StatusUnauthorized
 	}
 	repaired, d.renewed = replaced && !d.renewed, true
 	if up.account != nil && !repaired {
@@ -140,22 +141,34 @@ func (up *upstream) callOperation(ctx context.Context, tools *restTools, d *deli
 	return nil, repaired, err
 }
 
-// probeToken sends a HEAD request for the base URL, if c has a bearer token. Other keys do not expire.
-func (restTransport) probeToken(ctx context.Context, c *call, instead http.Header) int {
+// probeToken requests the base URL, if c has a bearer token. Other keys do not expire. It uses HEAD, and repeats
+// a rejected request with GET if the body is needed for the comparison with like.
+func (restTransport) probeToken(ctx context.Context, c *call, instead http.Header, like *rejection) *rejection {
 	header := maps.Clone(c.rest.keys.header)
 	if !strings.HasPrefix(header.Get("Authorization"), "Bearer ") {
-		return 0
+		return new(rejection)
 	}
 	maps.Copy(header, instead)
 	ctx, cancel := context.WithTimeout(ctx, sessionCheckTimeout)
 	defer cancel()
-	res, err := c.site.roundTrip(ctx, &httpclient.Request{Method: http.MethodHead, URL: c.site.url, Header: header, Idempotent: true})
-	if err != nil {
-		return 0
+	request := func(method string) *rejection {
+		res, err := c.site.roundTrip(ctx, &httpclient.Request{Method: method, URL: c.site.url, Header: header, Idempotent: true})
+		if err != nil {
+			return new(rejection)
+		}
+		defer res.Body.Close()
+		body, _ := io.ReadAll(io.LimitReader(res.Body, comparedBytes))
+		return &rejection{status: res.Status, compared: string(body)}
 	}
-	res.Body.Close()
-	return res.Status
+	probe := request(http.MethodHead)
+	if probe.status == http.StatusUnauthorized && like != nil && like.compared != "" {
+		return request(http.MethodGet)
+	}
+	return probe
 }
+
+// comparedBytes is how much of an API's rejection is compared with that of a probe.
+const comparedBytes = 4 << 10
 
 func (restTransport) exchange(ctx context.Context, c *call) (*mcp.Message, error) {
 	reading, stopReading := context.WithCancelCause(ctx)
@@ -186,7 +199,7 @@ func (restTransport) exchange(ctx context.Context, c *call) (*mcp.Message, error
 	reply := c.restAnswer(got)
 	meter.Retain(len(reply.Bytes()))
 	if unauthorized {
-		return nil, &rejection{status: res.Status, challenge: oauth.ChallengeOf(res.Header), result: reply}
+		return nil, &rejection{status: res.Status, challenge: oauth.ChallengeOf(res.Header), result: reply, compared: string(got.Body[:min(len(got.Body), comparedBytes)])}
 	}
 	return reply, nil
 }

@@ -154,7 +154,7 @@ func TestRESTWriteSurvivesAnExpiredToken(t *testing.T) {
 	for sends, c := range map[int]upstream.Caller{1: approved("a"), 2: user("a")} {
 		api := startREST(t, false, new(endlessTokens), func(w http.ResponseWriter, r *http.Request) {
 			if r.Header.Get("Authorization") == "Bearer token-0" {
-				w.WriteHeader(http.StatusUnauthorized)
+				http.Error(w, r.Method+" "+r.URL.Path+": the token has expired", http.StatusUnauthorized)
 			}
 		})
 		api.guardsBase.Store(true)
@@ -164,6 +164,19 @@ func TestRESTWriteSurvivesAnExpiredToken(t *testing.T) {
 		}
 		api.wantRequests(slices.Repeat([]string{"POST /v1/a"}, sends)...)
 	}
+}
+
+func TestRESTWriteIsNotResentIfItsTokenEndsWhileItRuns(t *testing.T) {
+	api := startREST(t, false, new(endlessTokens), func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost {
+			http.Error(w, "saved, but not shared", http.StatusUnauthorized)
+		} else if r.Header.Get("Authorization") == "Bearer token-0" {
+			http.Error(w, "the token has expired", http.StatusUnauthorized)
+		}
+	})
+	api.guardsBase.Store(true)
+	api.result("POST", `{"id":"a"}`)
+	api.wantRequests("POST /v1/a")
 }
 
 func TestRESTRedirectsStayBelowTheBaseURL(t *testing.T) {

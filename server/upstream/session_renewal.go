@@ -16,6 +16,7 @@ import (
 // but servers also use 400, 401, 403, 410, 500 and 503, or any JSON-RPC error with status 200.
 // Apart from a few unambiguous messages, the error alone is therefore not trusted. A session counts
 // as lost if the upstream rejects a ping in the same way as the call, and then opens a new session.
+// Whether the call is also resent is a separate question; see evidence.go.
 
 const (
 	// sessionCheckTimeout is the timeout for a request that checks whether a session is alive.
@@ -66,8 +67,8 @@ func (r *rejection) isUnknownSession() bool {
 		return false
 	}
 	text := letters(r.lowerMessage())
-	return r.uninitialized() || strings.Contains(text, "session") && containsAny(text,
-		"notfound", "notfind", "novalid", "invalid", "notvalid", "unknown", "expired", "terminated", "closed", "missing", "required", "notexist", "noactive", "nosession", "nosuch")
+	return r.uninitialized() || containsAny(text, "notransportfound", "noactivetransport", "sseconnectionnotestablished") || strings.Contains(text, "session") && containsAny(text,
+		"notfound", "notfind", "novalid", "invalid", "notvalid", "unknown", "expired", "terminated", "closed", "missing", "required", "notexist", "noactive", "nosession", "nosuch", "badsession")
 }
 
 // uninitialized reports whether the upstream is waiting for initialize, as it does after a restart.
@@ -130,7 +131,7 @@ func (p *path) renewIfLost(ctx context.Context, byTool bool, r *rejection) (rene
 		return false, false // there is no session to lose
 	case !r.mayConcernSession() || withinCheckPause(&d.lastFailedRenewal) || !explicit && withinCheckPause(&d.lastAlive):
 		return false, false
-	case p.renewed:
+	case p.renewed, !explicit && withinCheckPause(&p.state.renewedAt):
 		storeNow(&d.lastFailedRenewal)
 		return false, false
 	}
@@ -153,12 +154,6 @@ func (p *path) renewIfLost(ctx context.Context, byTool bool, r *rejection) (rene
 	return true, unprocessed
 }
 
-// mayBeCrash reports whether the status could mean that the request crashed the server. The
-// following ping would then get the same status.
-func (r *rejection) mayBeCrash() bool {
-	return r.status == http.StatusInternalServerError || r.status == http.StatusBadGateway || r.status == http.StatusGatewayTimeout
-}
-
 // probeLike tries to reproduce r with a harmless request. It returns the result of probe.
 func (p *path) probeLike(ctx context.Context, c *Caller, r *rejection) *rejection {
 	probe := p.probe(ctx, c, mcp.Ping, nil)
@@ -179,6 +174,7 @@ func (s *session) renew(ctx context.Context, c *Caller, st *sessionState) error 
 		if err != nil {
 			return nil, err
 		}
+		storeNow(&fresh.renewedAt)
 		s.markLost(ctx, st)
 		fresh = s.activate(ctx, c, fresh, true)
 		s.up.ups.spawn(func() { s.up.discard(st) })

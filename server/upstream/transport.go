@@ -26,9 +26,9 @@ type transport interface {
 	// the request. repaired is set if the cause of an error has been removed.
 	attempt(ctx context.Context, up *upstream, d *delivery, sink Sink) (_ *mcp.Message, repaired bool, _ error)
 
-	// probeToken sends a harmless request with the credential of c, or with the headers in instead. It
-	// returns the HTTP status, or 0 if there is no response.
-	probeToken(ctx context.Context, c *call, instead http.Header) int
+	// probeToken sends a harmless request with the credential of c, or with the headers in instead. The
+	// result has the status 0 if there is no response. like, if not nil, will be compared with the result.
+	probeToken(ctx context.Context, c *call, instead http.Header, like *rejection) *rejection
 
 	// exchange sends c once, unless tryFast has sent it, and waits for the response.
 	exchange(ctx context.Context, c *call) (*mcp.Message, error)

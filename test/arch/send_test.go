@@ -30,7 +30,7 @@ var senders = map[string][]string{
 	"(upstream.transport).tryFast":        {"Deliver"},
 	"(upstream.transport).attempt":        {"sendUntilDelivered"},
 	"(*upstream.path).send":               {"attempt"},
-	"(*upstream.delivery).maySend":        {"deliver", "route", "send", "sendUntilDelivered", "serveCall"},
+	"(*upstream.delivery).maySend":        {"conclude", "deliver", "route", "send", "sendUntilDelivered", "serveCall"},
 	"(*upstream.delivery).recordDeclined": {"callOperation", "send"},
 
 	// These functions infer from an error what only a receipt can state.

@@ -1,9 +1,7 @@
 package capacity
 
 import (
-	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/cause"
@@ -63,17 +61,6 @@ func (l Limit) amount(n int64) string {
 
 // RetryHint starts the hint of every rejection at a limit.
 const RetryHint = "the request did not run; try again in 1 s"
-
-// AfterStart returns err for a call that has started. A rejection of a later request must not state that the call
-// did not run.
-func AfterStart(err error) error {
-	f, ok := errors.AsType[*fault.Error](err)
-	if !ok || !strings.HasPrefix(f.Hint, RetryHint) {
-		return err
-	}
-	return fault.New(fault.OutcomeUnknown, "cannot continue the call: %s", f.Message).
-		WithDetail(cause.Detail, cause.Of(f)).WithHint(mayHaveRun)
-}
 
 const mayHaveRun = "the call may have been executed; check whether it took effect before you retry"
 
