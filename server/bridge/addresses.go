@@ -67,6 +67,7 @@ type retryState struct {
 	addresses *addressCache
 	until     time.Time
 	wait      time.Duration
+	once      bool // the request must not run twice
 }
 
 func (p *addressCache) sending() *retryState {
@@ -74,10 +75,14 @@ func (p *addressCache) sending() *retryState {
 }
 
 // send returns the response of the first node that accepts a request. It skips nodes that are
-// unreachable or respond with 503, which means that they did not execute the request.
+// unreachable, or whose own error states that they did not execute the request.
 func (s *retryState) send(ctx context.Context, method string, header http.Header, body []byte) (*http.Response, error) {
 	if process := s.addresses.process; process != "" {
 		header.Set(mcp.HeaderProcess, process)
+	}
+	check := mcpclient.Checked
+	if s.once {
+		check = mcpclient.CheckedCall
 	}
 	for {
 		endpoint, err := s.addresses.at(ctx)
@@ -85,13 +90,16 @@ func (s *retryState) send(ctx context.Context, method string, header http.Header
 			url := endpoint.URL()
 			var resp *http.Response
 			if resp, err = endpoint.Send(ctx, method, header, body); err == nil {
-				resp, err = mcpclient.Checked(resp)
+				resp, err = check(resp)
 			}
 			if err == nil {
 				return resp, nil
 			}
 			switch refusal := rejectionOf(err); {
-			case refusal != nil && refusal.Status == http.StatusServiceUnavailable:
+			case fromProxy(err):
+				endpoint.Next(url) // for the next request
+				return nil, err
+			case refusal != nil && refusal.Status == http.StatusServiceUnavailable && !isDisabled(refusal):
 				endpoint.Next(url) // not executed, so another node can take it
 			case refusal == nil && fault.Of(err) == fault.Unreachable:
 				s.addresses.invalidate(endpoint)
@@ -109,6 +117,16 @@ func (s *retryState) send(ctx context.Context, method string, header http.Header
 func rejectionOf(err error) *mcpclient.Refusal {
 	refusal, _ := errors.AsType[*mcpclient.Refusal](err)
 	return refusal
+}
+
+// fromProxy reports whether err is the unknown outcome for a response that no node has sent.
+func fromProxy(err error) bool {
+	return isOutcomeUnknown(err) && fault.As(err).Details[mcpclient.DetailStatus] != ""
+}
+
+// isDisabled reports whether r is the rejection for a disabled upstream, which every node would repeat.
+func isDisabled(r *mcpclient.Refusal) bool {
+	return r.Answer != nil && string(mcp.Field(r.Answer.Data, "details", "state")) == `"disabled"`
 }
 
 // shouldRetry reports whether to retry after err, and waits before returning true.

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/pipe"
 )
@@ -50,6 +51,7 @@ func TestACanceledCallIsNotRetried(t *testing.T) {
 				called <- struct{}{}
 				<-canceled
 				w.WriteHeader(status)
+				_, _ = w.Write(mcp.Failed("", mcp.FromFault(fault.New(fault.Unavailable, "stopping"), "")).Bytes())
 				return true
 			}
 			return false

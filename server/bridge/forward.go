@@ -30,6 +30,7 @@ type era interface {
 // forward sends a client request and returns the response. It passes any earlier messages to each.
 func (w *httpWire) forward(ctx context.Context, m *mcp.Message, e era, each func(*mcp.Message)) (*mcp.Message, error) {
 	s := w.addresses.sending()
+	s.once = !onlyReads(m.Method())
 	for mends := 0; ; {
 		header, state := e.header(m)
 		resp, err := s.send(ctx, http.MethodPost, header, m.Bytes())
@@ -49,7 +50,7 @@ func (w *httpWire) forward(ctx context.Context, m *mcp.Message, e era, each func
 			answer, err = w.follow(ctx, e, m, resp, each)
 		}
 		switch {
-		case !isOutcomeUnknown(err), w.isCanceled(m.ID()): // a canceled request gets no response
+		case !isOutcomeUnknown(err), fromProxy(err), w.isCanceled(m.ID()): // a canceled request gets no response
 			return answer, err
 		case !onlyReads(m.Method()):
 			return nil, unknown(m.Method())

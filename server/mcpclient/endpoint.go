@@ -197,3 +197,28 @@ func Checked(resp *http.Response) (*http.Response, error) {
 	}
 	return nil, r
 }
+
+// CheckedCall is like Checked for a request that must not run twice. A proxy can send its own error after it has
+// delivered the request, so only a node's error can show that the request did not run. Any other status that
+// would cause a retry is an unknown outcome, and not a *Refusal. HTTP 429 is the exception.
+func CheckedCall(resp *http.Response) (*http.Response, error) {
+	checked, err := Checked(resp)
+	r, rejected := errors.AsType[*Refusal](err)
+	if !rejected || !r.mayHideCall() {
+		return checked, err
+	}
+	return nil, fault.New(fault.OutcomeUnknown, "%s responded with %s, which is not the error of a node; the request may have been executed", resp.Request.URL.Redacted(), resp.Status).
+		WithHint("the request was not retried: check whether it took effect before you retry").WithDetail(DetailStatus, strconv.Itoa(r.Status))
+}
+
+// DetailStatus is the error detail key for the HTTP status that CheckedCall has received from a proxy.
+const DetailStatus = "status"
+
+// mayHideCall reports whether r invites a retry although no node has sent it. A node relays an upstream's own
+// JSON-RPC errors with HTTP 404, but never with a 5xx status.
+func (r *Refusal) mayHideCall() bool {
+	if r.Answer == nil {
+		return r.Status >= 500 || r.Status == http.StatusNotFound
+	}
+	return r.Status >= 500 && mcp.Field(r.Answer.Data, "gateway") == nil
+}
