@@ -45,6 +45,25 @@ func TestCallThatIsCanceledDuringItsCheckNeverStartsButCounts(t *testing.T) {
 	n.expectCalls(`"send"`, 0)
 }
 
+func TestCallNeverStartsIfItsSessionEndsDuringItsCheck(t *testing.T) {
+	t.Parallel()
+	n := startGuardedNode(t, false, 0)
+	checking := make(chan struct{})
+	n.guardrail("slow", `{"on":["crm__send"],"webhook":"`+serveHungCheck(t, checking)+`","in":"arguments","timeout":"30s","on_error":"allow"}`)
+	n.open(overWebSocket, n.token("ann"), nil).startCall(-1, "send", `{}`)
+	<-checking
+	sessions, _, err := n.admin.Sessions(t.Context(), &adminapi.SessionsRequest{})
+	if err != nil || len(sessions.Items) != 1 {
+		t.Fatalf("got %v, %v", sessions, err)
+	}
+	n.must(n.admin.KillSession(t.Context(), &adminapi.KillSessionRequest{ID: sessions.Items[0].ID}))
+	n.eventually("the call has ended", func() bool {
+		running, _ := n.server.capacity.Requests.Counts()
+		return running == 0
+	})
+	n.expectCalls(`"send"`, 0)
+}
+
 func TestCanceledMemberOfABatchNeverStarts(t *testing.T) {
 	t.Parallel()
 	n := startGuardedNode(t, false, 0)

@@ -83,6 +83,11 @@ func (s *Sessions) closeHub(session string, cause *fault.Error, calls bool) {
 	defer sh.mu.Unlock()
 	if calls { // for the calls that have not been opened yet
 		s.callStatuses.update(session, wholeSession, func(callStatus) callStatus { return cancelled })
+		for a, e := range sh.arrivals {
+			if e.session == session && !e.opened {
+				a.cancelable().cancel(cause)
+			}
+		}
 	}
 	h := sh.hubs[session]
 	if h == nil {
