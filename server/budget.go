@@ -28,15 +28,16 @@ type messageBytes struct{ used atomic.Int64 }
 
 func newMessageBytes(r prometheus.Registerer, limits *capacity.Node) *messageBytes {
 	b := new(messageBytes)
+	used := func() float64 { return float64(b.used.Load() + limits.RetainedBytes()) }
 	r.MustRegister(
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "mcpraft_message_bytes",
 			Help: "Memory used by in-flight messages from clients and upstreams.",
-		}, func() float64 { return float64(b.used.Load() + limits.RetainedBytes()) }),
+		}, used),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "mcpraft_message_bytes_limit",
-			Help: "Sum of the limits on the memory of requests, results and input requests. Each of them can be reached separately.",
-		}, func() float64 { return float64(limits.MemoryLimit()) }))
+			Help: "Limit of mcpraft_message_bytes. Requests and results have separate memory, so the limit falls when either fills, and the ratio reaches 1 when messages wait.",
+		}, func() float64 { return limits.MemoryLimit(used()) }))
 	return b
 }
 

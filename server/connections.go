@@ -19,9 +19,9 @@ import (
 // can reach one can open connections without a token. The rest is for storage, other nodes and the
 // guaranteed part of each upstream's pool.
 const (
-	mcpShare      = 60
-	adminShare    = 10
-	upstreamShare = 25 // see upstream.Config.ExtraConnections
+	unauthenticatedShare = 6 // of the TCP port; package capacity has the share of all clients
+	adminShare           = 10
+	upstreamShare        = 25 // see upstream.Config.ExtraConnections
 )
 
 // extraConnections returns how far the pools of all upstreams may grow together: to their share of

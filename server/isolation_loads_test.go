@@ -72,8 +72,8 @@ var loads = map[capacity.Limit]load{
 		fit: func(p *plan) { p.descriptors, p.transport, p.wire = 200, "http", "tcp" },
 	},
 	capacity.UpstreamConnections: {
-		calls: 170, start: hang, probe: succeed, counted: true,
-		fit: func(p *plan) { p.descriptors, p.wire = 400, "http" },
+		calls: 380, start: hang, probe: succeed, counted: true,
+		fit: func(p *plan) { p.descriptors, p.transport, p.wire = 400, "ws", "http" },
 	},
 	capacity.Dials: {
 		calls: 520, sessions: 2, start: hang, probe: succeed, perUpstream: true,

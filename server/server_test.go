@@ -345,7 +345,7 @@ func TestMetricsNeedTheTokenAndNameTheNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"mcpraft_raft_is_leader 1", "mcpraft_ready 1", `mcpraft_build_info{go="go`, "mcpraft_admin_requests_total", "go_goroutines", "process_cpu_seconds_total", "mcpraft_pebble_l0_files", "mcpraft_message_bytes 0", fmt.Sprint("mcpraft_message_bytes_limit ", float64(p.server.capacity.MemoryLimit()))} {
+	for _, want := range []string{"mcpraft_raft_is_leader 1", "mcpraft_ready 1", `mcpraft_build_info{go="go`, "mcpraft_admin_requests_total", "go_goroutines", "process_cpu_seconds_total", "mcpraft_pebble_l0_files", "mcpraft_message_bytes 0", fmt.Sprint("mcpraft_message_bytes_limit ", p.server.capacity.MemoryLimit(0))} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("/metrics has no %s", want)
 		}

@@ -23,6 +23,15 @@ const (
 	assumedMemory = 1536 << 20 // without a memory limit
 	minMemory     = 384 << 20  // at which a reserve still holds two of the largest results
 
+	// Small nodes give a lone user as much as released versions do. A node holds two copies of a request, so
+	// more than a third of its memory is unsafe.
+	minRequestMemory = 256 << 20
+	minInputMemory   = 128 << 20
+
+	// Shares of the file descriptors, in percent. Upstream connections can also use what clients leave free.
+	clientShare   = 60
+	upstreamShare = 40
+
 	maxControlMessages = 1024
 	maxContinuations   = 512
 
@@ -34,7 +43,7 @@ const (
 
 // A Node holds the limiters that several components of a node use, and raises the alarm for all its limiters.
 type Node struct {
-	Requests, ControlMessages, Continuations, UpstreamConnections *Limiter
+	Requests, ControlMessages, Continuations, ClientConnections, UpstreamConnections *Limiter
 
 	// Each kind of message has its own memory. A message thus never waits for memory that only its own
 	// progress could free, and a medium result never waits behind a large result.
@@ -58,26 +67,39 @@ func NewNode(r Resources) *Node {
 	n.Continuations = n.NewLimiter(Bounds{Limit: Continuations, Common: maxContinuations / 2, Reserve: maxContinuations / 2})
 
 	memory := max(cmp.Or(r.Memory, math.MaxInt64), minMemory)
-	connections := Within(UpstreamConnections, min(cmp.Or(r.Descriptors, math.MaxInt32)*40/100, memory/CallMemory), 0)
+	descriptors := cmp.Or(r.Descriptors, math.MaxInt32)
+	clients := Within(ClientConnections, descriptors*clientShare/100, 0)
+	n.ClientConnections = n.NewLimiter(clients)
+	connections := Within(UpstreamConnections, min(descriptors*upstreamShare/100, memory/CallMemory), 0)
 	connections.Wait = NoTimeout // the pool's timeout applies
+	connections.Parent, connections.Guaranteed = &spareUnits{of: n.ClientConnections}, connections.Common
+	connections.Common = min(connections.Common+clients.Common, memory/CallMemory-connections.Reserve)
 	n.UpstreamConnections = n.NewLimiter(connections)
 
 	if memory == math.MaxInt64 {
 		memory = assumedMemory
 	}
-	n.RequestMemory = n.NewLimiter(Bounds{Limit: RequestMemory, Common: memory / 6, Reserve: memory / 24, Wait: BriefWait})
+	n.RequestMemory = n.NewLimiter(Bounds{Limit: RequestMemory, Common: max(memory/6, min(minRequestMemory, memory/3)), Reserve: memory / 24, Wait: BriefWait})
 	n.MediumResults = n.NewLimiter(Bounds{Limit: MediumResultMemory, Common: memory / 24, Reserve: memory / 48, Wait: NoTimeout, Waiters: max(r.Requests, defaultWaiters)})
 	n.LargeResults = n.NewLimiter(Bounds{Limit: LargeResultMemory, Common: memory / 6, Reserve: memory / 12, Wait: NoTimeout, Waiters: max(r.Requests, defaultWaiters)})
-	n.InputMemory = n.NewLimiter(Bounds{Limit: InputMemory, Common: memory / 12, Reserve: memory / 48})
+	n.InputMemory = n.NewLimiter(Bounds{Limit: InputMemory, Common: max(memory/12, minInputMemory), Reserve: memory / 48})
 	return n
 }
 
-// MemoryLimit returns the sum of the limits on the memory of messages.
-func (n *Node) MemoryLimit() (bytes int64) {
+// MemoryLimit returns the limit for used bytes of messages. That is the sum of the limits on their memory, until
+// one common part is half full. The ratio of used to the result is then the utilization of that part, so an alert
+// on the ratio fires for any kind of message.
+func (n *Node) MemoryLimit(used float64) (bytes float64) {
+	var fullest float64
 	for _, l := range []*Limiter{n.RequestMemory, n.MediumResults, n.LargeResults, n.InputMemory} {
-		bytes += l.c.Common + l.c.Reserve // these limiters are never resized
+		held, _ := l.Counts()
+		bytes += float64(l.c.Common + l.c.Reserve) // these limiters are never resized
+		fullest = max(fullest, min(float64(held)/float64(l.c.Common), 1))
 	}
-	return bytes
+	if fullest < 0.5 || used <= 0 {
+		return bytes
+	}
+	return min(bytes, used/fullest)
 }
 
 // RetainedBytes returns the size of the results that have been read, and not yet written to their clients.
