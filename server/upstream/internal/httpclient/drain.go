@@ -86,11 +86,12 @@ func (d *Drainer) remove(cancel *context.CancelFunc) {
 }
 
 // MakeRoom abandons the oldest streams until at most limit remain. It is called before each dial
-// with the number of free slots, so that calls and drains together stay within the pool.
+// with the number of free slots, so that calls and drains together stay within the pool. That number is
+// negative while calls use the reserve, or reclaimed calls are ending.
 func (d *Drainer) MakeRoom(limit int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	excess := max(len(d.cancels)-limit, 0)
+	excess := max(len(d.cancels)-max(limit, 0), 0)
 	for _, cancel := range d.cancels[:excess] {
 		(*cancel)()
 	}
