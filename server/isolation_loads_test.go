@@ -115,7 +115,7 @@ var loads = map[capacity.Limit]load{
 		prepare: func(*world) { time.Sleep(tokenLifetime) },
 	},
 	capacity.RequestMemory: {
-		calls: 28, perUser: 23, start: starting(job{Hang: true, padding: 3 * mib}), probe: finishing(job{padding: 3 * mib}), counted: true,
+		calls: 50, perUser: 44, start: starting(job{Hang: true, padding: 3 * mib}), probe: finishing(job{padding: 3 * mib}), counted: true,
 		fit: func(p *plan) { p.transport = "http" },
 	},
 	capacity.MediumResultMemory: {
@@ -127,7 +127,7 @@ var loads = map[capacity.Limit]load{
 		fit: func(p *plan) { p.transport, p.wire = "http", "http" },
 	},
 	capacity.InputMemory: {
-		calls: 42, start: starting(job{Ask: true, Size: mib}), probe: finishing(job{Ask: true, Size: mib}), counted: true,
+		calls: 70, start: starting(job{Ask: true, Size: 2 * mib}), probe: finishing(job{Ask: true, Size: mib}), counted: true,
 		fit: func(p *plan) { p.perSession("http") },
 	},
 	capacity.ResumptionMemory: {
