@@ -102,6 +102,7 @@ func newForwarder(u *Upstreams) *forwarder {
 	peerproto.Handle(r.endpoint, peerproto.OpLog, r.serveLog)
 	peerproto.Handle(r.endpoint, peerproto.OpHealth, r.serveHealth)
 	peerproto.Handle(r.endpoint, peerproto.OpProgress, r.serveProgress)
+	peerproto.Handle(r.endpoint, peerproto.OpReclaim, r.serveReclaim)
 	return r
 }
 

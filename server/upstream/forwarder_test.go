@@ -51,6 +51,8 @@ func wireSamples() []wireSample {
 		{"298-processes-answer", &[]Process{{Slot: "0", PID: 4711, Restarts: 2, Failures: 1, Since: 1_700_000_000_000, LastExit: "exit status 1", Standby: true, Resident: 64 << 20}}},
 		{"299-log-answer", &Log{Lines: []LogLine{{Slot: "0", At: 1_700_000_000_000, Text: "ready"}}, Earlier: 3}},
 		{"300-health-answer", &[]Health{{Target: "https://x.example/mcp", InUse: true, Failing: true, Failures: 3, Since: 1_700_000_000_000, Heard: 1_600_000_000_000, Reason: "connection refused"}}},
+		{"302-reclaim", &peerproto.ReclaimRequest{Alias: "files", User: caller.Principal}},
+		{"302-reclaim-answer", &peerproto.ReclaimResponse{Reclaimed: true}},
 	}
 }
 
@@ -193,7 +195,7 @@ func FuzzOperations(f *testing.F) {
 		if err != nil {
 			f.Fatal(err)
 		}
-		for op := peerproto.OpOpen; op <= peerproto.OpHealth; op++ {
+		for op := peerproto.OpOpen; op <= peerproto.OpReclaim; op++ {
 			f.Add(op, append([]byte{inlineBody}, data...))
 		}
 	}

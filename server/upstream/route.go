@@ -60,8 +60,8 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, d *delivery, loc
 		if d != nil && !d.maySend() {
 			return done, err
 		}
-		if d != nil && !reclaimed && claim.Node == lastNode && isFullPool(err) { // only this node knows which of its clients have left
-			if reclaimed = up.ups.forwarder.calls.ReclaimAt(d.slot.at(up.rec.Alias), capacity.PoolSlots); reclaimed {
+		if d != nil && !reclaimed && isFullPool(err) {
+			if reclaimed = up.ups.forwarder.reclaim(ctx, d.slot.at(up.rec.Alias)); reclaimed {
 				until = until.Add(time.Since(tried))
 				continue
 			}
@@ -116,7 +116,7 @@ func (up *upstream) current(c *Caller) (*upstream, error) {
 	return now, err
 }
 
-// isFullPool reports whether the node that holds an upstream has rejected a call for lack of a slot.
+// isFullPool reports whether the node that holds an upstream, which can be this node, has rejected a call for lack of a slot.
 func isFullPool(err error) bool {
 	f := fault.As(err)
 	return f != nil && f.Kind == fault.Overloaded && f.Details["upstream"] != "" && f.Details[mcp.DetailUpstreamStatus] == ""

@@ -23,6 +23,7 @@ const (
 	OpHealth        = firstOp + 44 // get the receiving node's view of an upstream's health
 
 	OpProgress = firstOp + 45 // deliver a progress notification if the receiving node has its call
+	OpReclaim  = firstOp + 46 // cancel a forwarded call whose client has left
 )
 
 type (
@@ -113,6 +114,17 @@ type (
 	// A ProgressResponse is the response to OpProgress.
 	ProgressResponse struct {
 		Delivered bool `cbor:"1,keyasint,omitempty"`
+	}
+
+	// A ReclaimRequest is the request of OpReclaim.
+	ReclaimRequest struct {
+		Alias string           `cbor:"1,keyasint"`
+		User  record.Principal `cbor:"2,keyasint"` // who needs a slot
+	}
+
+	// A ReclaimResponse is the response to OpReclaim.
+	ReclaimResponse struct {
+		Reclaimed bool `cbor:"1,keyasint,omitempty"`
 	}
 
 	// A StatusRequest is the request of OpProcesses, OpLog and OpHealth.
