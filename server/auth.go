@@ -23,6 +23,8 @@ func (s *dataPlane) buildAuth(self record.Principal) (err error) {
 		Fresh:      s.access.Fresh,
 		Scopes:     func() []string { return s.access.Now().Scopes() },
 		Alarms:     s.node,
+		Peers:      s.node,
+		Dir:        s.c.Node.Dir,
 		Observe:    s.users.Observe,
 		FlushUsers: s.users.Flush,
 		Openers:    s.owner.rootKeys,

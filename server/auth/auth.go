@@ -22,6 +22,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/exchange"
 )
 
@@ -132,8 +133,13 @@ type Config struct {
 	// Openers is called before a root key loses access to the key ring. It is nil if there are no
 	// other nodes.
 	Openers Openers
-	// Alarms, if not nil, receives the alarm about a client that an identity provider rejects.
+	// Alarms, if not nil, receives the alarms about identity providers.
 	Alarms Alarms
+
+	// Peers and Dir, the node's data directory, let fetched issuer keys survive a restart. Unless both
+	// are set, the keys stay in memory.
+	Peers Peers
+	Dir   string
 }
 
 // An Auth authenticates callers. It is safe for concurrent use. To keep it up to date, call Run and
@@ -143,6 +149,7 @@ type Auth struct {
 	log       *slog.Logger
 	static    []staticSum
 	verifiers []*verifier // in configuration order
+	stores    []*keyStore
 	keys      *KeyRing
 	rotation  *Rotation
 	cache     cache
@@ -209,16 +216,20 @@ func New(c Config) (*Auth, error) {
 			Admin:     true,
 		}.Identified()})
 	}
-	alarm := &clientAlarm{alarms: c.Alarms, problems: make(map[string]string)}
+	clientAlarm := &issuerAlarm{name: raftnode.AlarmSignInClient, alarms: c.Alarms}
+	keysAlarm := &issuerAlarm{name: alarmIssuerKeys, alarms: c.Alarms}
 	for _, i := range c.Issuers {
 		v, err := newVerifier(i, c.PublicURL, c.HTTP, c.Logger)
 		if err != nil {
 			return nil, fmt.Errorf("issuer %s: %w", i.Name, err)
 		}
 		if v.remote != nil {
-			v.remote.changed, v.remote.seen = a.invalidateCache, a.metrics.refreshed(i.Name)
+			v.remote.changed, v.remote.seen, v.remote.alarm = a.invalidateCache, a.metrics.refreshed(i.Name), keysAlarm
+			if c.Peers != nil && c.Dir != "" {
+				a.stores = append(a.stores, newKeyStore(v.remote, c.Peers, keyFileOf(c.Dir, i.Issuer)))
+			}
 		}
-		v.idp.report = alarm.report
+		v.idp.report = func(issuer string, rejection error) { clientAlarm.set(issuer, clientProblem(issuer, rejection)) }
 		v.signIn = slices.Contains(c.SignIn.Issuers, i.Name)
 		a.verifiers = append(a.verifiers, v)
 	}
@@ -226,6 +237,9 @@ func New(c Config) (*Auth, error) {
 		a.servers = &servers{list: []string{c.PublicURL}}
 	}
 	a.keys.loads = a.invalidateCache
+	if c.Peers != nil {
+		c.Peers.Handle(opIssuerKeys, peer.HandlerOf(a.exchangeKeys))
+	}
 	return a, nil
 }
 
@@ -293,6 +307,10 @@ func (a *Auth) Run(ctx context.Context) error {
 	crew, ctx := supervise.NewCrew(ctx)
 	defer crew.Stop()
 	crew.Go(func() { a.cache.sweep(ctx) })
+	for _, s := range a.stores {
+		crew.Go(func() { s.save(ctx) })
+		crew.Go(func() { s.share(ctx) })
+	}
 	for _, v := range a.verifiers {
 		if v.remote != nil {
 			crew.Go(func() { v.remote.run(ctx, v.c.Refresh) })

@@ -33,5 +33,11 @@
 // first keys and rotates them on schedule. A new key is distributed to the nodes before it is used,
 // and the old key still verifies during a grace period.
 //
-// The package does not read files or register routes. The caller supplies secrets and addresses.
+// # Issuer keys
+//
+// Each node stores the keys that it has fetched in its data directory, and exchanges them with the
+// other nodes (docs/format/issuer-keys.md). They are not replicated state, because a restore would
+// bring withdrawn keys back.
+//
+// The package reads no other files and registers no routes. The caller supplies secrets and addresses.
 package auth

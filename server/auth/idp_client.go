@@ -4,17 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/url"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/oauth"
-	"github.com/mcpraft/mcpraft/raftnode"
 )
 
 // This file authenticates the gateway's client at an identity provider, and reports its problems.
@@ -112,36 +109,13 @@ func (v *verifier) checkIDTokenMethod(text string, refreshed bool) error {
 	return fault.New(kind, "cannot verify the ID token from %s: its algorithm %.20q is not one of the allowed methods (%s)", v.c.Name, method, strings.Join(v.c.Methods, ", ")).WithHint("%s", hint)
 }
 
-// Alarms raises and clears a node's alarms. *raftnode.Node implements it.
-type Alarms interface {
-	Raise(name, message string)
-	Clear(name string)
-}
-
-// A clientAlarm is active while an identity provider rejects this node's client. Each node has its own,
-// because each node reads the secret from its own file.
-type clientAlarm struct {
-	alarms Alarms // nil disables the alarm
-
-	mu       sync.Mutex
-	problems map[string]string // by issuer name
-}
-
-// report records that an issuer has rejected the client, or has accepted it if rejection is nil.
-func (a *clientAlarm) report(issuer string, rejection error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.alarms == nil || rejection == nil && a.problems[issuer] == "" {
-		return
+// clientProblem returns the alarm text for an issuer's rejection of this node's client, or "" if
+// rejection is nil. Each node has its own alarm, because each node reads the secret from its own file.
+func clientProblem(issuer string, rejection error) string {
+	if rejection == nil {
+		return ""
 	}
-	if delete(a.problems, issuer); rejection != nil {
-		a.problems[issuer] = fmt.Sprintf("issuer %s rejects the gateway's OAuth client, so users cannot sign in: %v; correct auth.issuers.%[1]s.login.client_secret_file, and restart the node", issuer, rejection)
-	}
-	if len(a.problems) == 0 {
-		a.alarms.Clear(raftnode.AlarmSignInClient)
-		return
-	}
-	a.alarms.Raise(raftnode.AlarmSignInClient, strings.Join(slices.Sorted(maps.Values(a.problems)), "; "))
+	return fmt.Sprintf("issuer %s rejects the gateway's OAuth client, so users cannot sign in: %v; correct auth.issuers.%[1]s.login.client_secret_file, and restart the node", issuer, rejection)
 }
 
 // CheckLogin is like CheckLoginAt, for a gateway on loopback.

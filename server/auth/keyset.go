@@ -115,8 +115,9 @@ func parseJWKs(text []byte) ([]jwkset.JWK, error) {
 	if err := rules.DecodeBytes(text, &set); err != nil {
 		return nil, err
 	}
+	errNone := errEmptySet
 	if set.Keys == nil {
-		set.Keys = []json.RawMessage{text}
+		set.Keys, errNone = []json.RawMessage{text}, errors.New(errEmptySet.Error()) // possibly an error response
 	}
 	if len(set.Keys) > maxKeySetKeys {
 		return nil, fmt.Errorf("%d keys, the limit is %d", len(set.Keys), maxKeySetKeys)
@@ -135,10 +136,13 @@ func parseJWKs(text []byte) ([]jwkset.JWK, error) {
 		keys = append(keys, k)
 	}
 	if len(keys) == 0 {
-		return nil, errors.Join(append(skipped, errors.New("no key that can verify a signature"))...)
+		return nil, errors.Join(append(skipped, errNone)...)
 	}
 	return keys, nil
 }
+
+// errEmptySet means that a well-formed JWK set has no usable key.
+var errEmptySet = errors.New("no key that can verify a signature")
 
 var errPrivate = errors.New("found a private or shared key instead of a public key: anyone who reads it can sign tokens")
 
