@@ -12,6 +12,7 @@ import (
 // Alarm names. No other names are used.
 const (
 	AlarmDisk     = "disk"       // the file system of the data directory is almost full
+	AlarmSlowDisk = "slow_disk"  // commits to the Raft log are persistently slow
 	AlarmClock    = "clock"      // the wall clock is far ahead of the other voters, or behind the log
 	AlarmDigest   = "digest"     // the nodes' state digests differ
 	AlarmDiverged = "diverged"   // this node's state is damaged or differs from the majority's

@@ -116,11 +116,13 @@ func (n *Node) reportOf(ctx context.Context, id string) (report, error) {
 }
 
 func (n *Node) report() report {
+	condition, _ := n.impairment()
 	return report{
 		Disk: n.ident.get().Disk, Process: n.ident.process,
 		Applied: n.fsm.Meta().Index, LastIndex: n.raft().LastIndex(),
 		Replica: n.ident.get().Replica || n.cfg.Replica,
 		Serving: n.serving() == nil, Alarms: n.alarms.list(), Full: n.disk.level() == diskCritical,
+		Condition: condition,
 	}
 }
 

@@ -56,6 +56,7 @@ type Node struct {
 	heal          chan struct{}         // capacity 1; requests a Raft restart
 	health        health
 	servingState  servingState
+	withdrawal    withdrawal
 	holdChecked   bool // by holdAfterUpgrade; only announce uses it
 
 	// Commands and reads.
@@ -336,6 +337,7 @@ func (n *Node) startLoops() {
 	for _, loop := range []func(context.Context){
 		n.leadership, n.observe, n.superviseRaft, n.endStartupTiming, n.dispatch, n.confirm.run, n.maintainFreshness,
 		n.announce, n.findCluster, n.watchLeader, n.watchDisk, n.watchClock, n.watchCertificates, n.compact,
+		n.probeDisk, n.watchCommits, n.watchCondition,
 	} {
 		n.tasks.Go(func() { loop(n.closing) })
 	}

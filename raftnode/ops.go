@@ -127,6 +127,7 @@ type (
 		Serving   bool      `cbor:"6,keyasint,omitempty"`
 		Alarms    []Alarm   `cbor:"7,keyasint,omitempty"`
 		Full      bool      `cbor:"8,keyasint,omitempty"` // the disk is full; an almost full disk only raises the alarm
+		Condition condition `cbor:"9,keyasint,omitempty"`
 	}
 
 	changeRequest struct {

@@ -56,6 +56,10 @@ type ReadOptions struct {
 	Mode         ReadMode
 	MinIndex     uint64        // wait until this index is applied (read-your-writes); 0 means no wait
 	MaxStaleness time.Duration // for Bounded; 0 means DefaultMaxStaleness
+
+	// Committed states that the cluster is known to have committed MinIndex, for example because the
+	// index is signed. A node that is cut off learns from such reads that the cluster continues.
+	Committed bool
 }
 
 // DefaultMaxStaleness is the limit for a bounded read that does not set MaxStaleness.

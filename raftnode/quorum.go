@@ -9,6 +9,15 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
+// CanRemove returns an error if Remove would leave the cluster without a quorum, as far as this node
+// can tell. It changes nothing.
+func (n *Node) CanRemove(ctx context.Context, node string) error {
+	if s, votes := n.voterOf(node); votes {
+		return n.canSpare(ctx, s.ID)
+	}
+	return nil
+}
+
 // canSpare returns an error if fewer than a majority of the voters other than id are reachable.
 func (n *Node) canSpare(ctx context.Context, id raft.ServerID) error {
 	var rest []raft.ServerID

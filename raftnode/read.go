@@ -29,6 +29,9 @@ func (n *Node) Read(ctx context.Context, o ReadOptions) (*fsm.View, ReadInfo, er
 		return nil, ReadInfo{}, err
 	}
 	index := o.MinIndex
+	if o.Committed && index > n.raft().LastIndex() {
+		n.withdrawal.missed.observe(index, n.Staleness() > maxLag)
+	}
 	if o.Mode == Linearizable {
 		p, err := n.confirmed(ctx)
 		if err != nil {

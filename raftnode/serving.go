@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -22,9 +24,12 @@ type servingState struct {
 // CanServe reports whether this node should receive traffic. Unlike Ready, it remains true when
 // the cluster loses its leader, because no other node could serve better. It is false for a node
 // that has not been ready since it started, whose replica can be of any age, and for a node that
-// knows of a leader and cannot follow it. A node that reaches no other voter cannot tell a
-// partition from their failure, and keeps serving. CanServe does not block.
+// knows of a leader and cannot follow it, or that is Withdrawn. A node that reaches no other voter
+// keeps serving until clients prove that the cluster continues without it. CanServe does not block.
 func (n *Node) CanServe() bool {
+	if n.Withdrawn() != nil {
+		return false
+	}
 	err := n.ready()
 	if err == nil {
 		return true
@@ -38,9 +43,10 @@ func (n *Node) CanServe() bool {
 // Removed reports whether this node has learned that it is no longer a member. It does not block.
 func (n *Node) Removed() bool { return n.servingState.removed.Load() && n.ready() != nil }
 
-// checkLag updates lagRounds. It contacts other nodes only while this node is not ready.
+// checkLag updates lagRounds. It contacts other nodes only while this node is not ready. A
+// leader never counts as lagging, because its followers would then lag too and no node would remain.
 func (n *Node) checkLag(ctx context.Context) {
-	if n.ready() == nil || !n.leaderExists(ctx) {
+	if n.ready() == nil || n.raft().State() == raft.Leader || !n.leaderExists(ctx) {
 		n.servingState.lagRounds.Store(0)
 	} else if n.servingState.lagRounds.Load() < maxLagRounds {
 		n.servingState.lagRounds.Add(1)

@@ -50,7 +50,7 @@ func (n *Node) successor(ctx context.Context, to string) (raft.ServerID, error) 
 }
 
 // bestVoter returns the other voter that is best able to lead, or "" if none is eligible. It
-// prefers the best disk level, then the most recent log.
+// prefers the best disk level, then a disk that is not slow, then the most recent log.
 func (n *Node) bestVoter(ctx context.Context) (best raft.ServerID, its report) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
@@ -62,11 +62,21 @@ func (n *Node) bestVoter(ctx context.Context) (best raft.ServerID, its report) {
 		if i < 0 || !answers[i].Serving || answers[i].lag(last) > 0 || raised(answers[i].Alarms, AlarmClock) {
 			continue // a node with a wrong clock would give leadership back
 		}
-		if r := answers[i]; best == "" || r.diskLevel() < its.diskLevel() || r.diskLevel() == its.diskLevel() && r.LastIndex > its.LastIndex {
+		if r := answers[i]; best == "" || r.leadsBetterThan(&its) {
 			best, its = id, r
 		}
 	}
 	return best, its
+}
+
+func (r *report) leadsBetterThan(other *report) bool {
+	if r.diskLevel() != other.diskLevel() {
+		return r.diskLevel() < other.diskLevel()
+	}
+	if slow := raised(r.Alarms, AlarmSlowDisk); slow != raised(other.Alarms, AlarmSlowDisk) {
+		return !slow
+	}
+	return r.LastIndex > other.LastIndex
 }
 
 // voterHasMoreSpace reports whether an eligible voter has a better disk level than own, this node's

@@ -38,8 +38,14 @@ groups:
         annotations:
           summary: The replicated state differs between nodes and no majority agrees. The cluster is read-only.
           action: Run `mcpraft status`, and see docs/operations/troubleshooting.md for how to recover from diverged state.
-      - alert: McpraftNodeAlarm # every alarm that McpraftDurabilityAlarm does not cover
-        expr: max by (cluster, instance, name) (mcpraft_raft_alarm{name!~"archive|backup|backup_age|backup_key|verify|prune|history|gap"}) > 0
+      - alert: McpraftSlowCommits # also for a disk that is slow only part of the time
+        expr: avg_over_time(mcpraft_raft_alarm{name="slow_disk"}[5m]) > 0.25
+        for: 1m
+        annotations:
+          summary: Commits to the Raft log of {{ $labels.instance }} take longer than 250 ms. If the other nodes are faster, they serve its traffic.
+          action: Run `mcpraft status` to see which nodes are affected. Stop other load on their disks, or move their data directories to faster disks.
+      - alert: McpraftNodeAlarm # every alarm that McpraftSlowCommits and McpraftDurabilityAlarm do not cover
+        expr: max by (cluster, instance, name) (mcpraft_raft_alarm{name!~"slow_disk|archive|backup|backup_age|backup_key|verify|prune|history|gap"}) > 0
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} has raised the alarm {{ $labels.name }}."

@@ -93,6 +93,21 @@ tests:
         eval_time: 7m
         exp_samples: [{labels: 'ALERTS{alertname="McpraftDurabilityAlarm", alertstate="firing", name="backup_age"}', value: 1}]
 
+  - name: McpraftSlowCommits fires for a lasting or recurring alarm, but not for one stall
+    interval: 1m
+    input_series:
+      - {series: 'mcpraft_raft_alarm{instance="node-1", name="slow_disk"}', values: 0x5 1x9 0x10}
+      - {series: 'mcpraft_raft_alarm{instance="node-2", name="slow_disk"}', values: 0x5 1 0 1 0 1 0 1 0x12}
+      - {series: 'mcpraft_raft_alarm{instance="node-3", name="slow_disk"}', values: 0x8 1 0x15}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 7m}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 11m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="McpraftSlowCommits", alertstate="firing", instance="node-1", name="slow_disk"}', value: 1}
+          - {labels: 'ALERTS{alertname="McpraftSlowCommits", alertstate="firing", instance="node-2", name="slow_disk"}', value: 1}
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 22m}
+
   - name: McpraftDiskFills follows the last hour's trend, not how full the disk is
     interval: 1m
     input_series:

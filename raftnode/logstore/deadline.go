@@ -25,6 +25,7 @@ type deadline struct {
 	path    string
 	metrics *Metrics
 	failure *failure
+	latency latencyMeter
 	hung    atomic.Bool // a deadline was missed, so the disk must not be used again
 
 	writes chan write
@@ -78,9 +79,9 @@ func (d *deadline) commit(w write) error {
 	if err := d.failure.get(); err != nil {
 		return err
 	}
-	start := time.Now()
+	d.latency.begin()
 	err := w.do()
-	d.metrics.commit.Observe(time.Since(start).Seconds())
+	d.metrics.commit.Observe(d.latency.end().Seconds())
 	if err != nil {
 		return d.failed(w.act, err)
 	}
