@@ -112,6 +112,8 @@ type dataPlaneOwner interface {
 	storeOptions() fsm.Options
 	// passes reports whether a health probe passes.
 	passes(probe string) bool
+	// sheds reports whether clients should move to other nodes.
+	sheds() bool
 	// rootKeys returns the IDs of each node's root keys.
 	rootKeys(context.Context) (map[string][]seal.KeyID, error)
 	// exported returns the last event of an audit chain that all required sinks have.

@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/internal/process"
+	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/auth"
@@ -112,7 +113,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 	s.largeCalls = newLargeCalls(s.node, s.capacity.RequestMemory)
 	upstreamRecords := newUpstreamCache(s.node)
 	s.sessions = session.New(required(session.Config{
-		Node:   s.largeCalls,
+		Node:   sessionNode{s.largeCalls},
 		Self:   s.c.Node.Node,
 		Actor:  self,
 		Keys:   s.auth.Keys(),
@@ -262,6 +263,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		PublicURL:           s.c.Auth.PublicURL,
 		Ready:               func() bool { return s.owner.passes(adminapi.Readyz) },
 		Live:                func() bool { return s.owner.passes(adminapi.Livez) },
+		Sheds:               s.owner.sheds,
 		Proxies:             g.Proxies,
 		Firewall:            s.firewall.Request,
 		Challenge:           s.auth.Challenge,
@@ -293,6 +295,15 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 	s.firewall.Watch(s.router.Recheck)
 	s.node.Watch(s.recheckCalls)
 	return nil
+}
+
+// sessionNode is the node of the sessions. Their indexes come from signed session IDs and from receipts,
+// so the cluster has committed them.
+type sessionNode struct{ session.Node }
+
+func (n sessionNode) Read(ctx context.Context, o raftnode.ReadOptions) (*fsm.View, raftnode.ReadInfo, error) {
+	o.Committed = true
+	return n.Node.Read(ctx, o)
 }
 
 // clusterSize implements placement.Config.Members.

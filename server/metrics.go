@@ -74,7 +74,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	out <- c.build
 	send(descUptime, time.Since(c.started).Seconds())
 	s := c.node.Status()
-	send(descReady, one(s.Ready))
+	send(descReady, one(s.Ready && c.node.Withdrawn() == nil))
 	send(descHasLeader, one(s.Leader != ""))
 	send(descIsLeader, one(s.Role == "leader"))
 	send(descTerm, float64(s.Term))

@@ -67,7 +67,9 @@ func (s *Server) Checks(probe string) []adminapi.Check {
 			drain.Detail = "this node is stopping"
 		}
 		replica := check("replica", health.Ready)
-		if probe == adminapi.Readyz && !replica.OK { // the detail still reports what the node lacks
+		if err := s.node.Withdrawn(); err != nil {
+			replica = check("replica", cmp.Or(health.Ready, err))
+		} else if probe == adminapi.Readyz && !replica.OK { // the detail still reports what the node lacks
 			replica.OK = s.node.CanServe() && s.access.Fresh() == nil
 		}
 		return []adminapi.Check{drain, check("node", health.Live), replica, check("keys", s.auth.Keys().Err()), check("catalogue", s.catalog.Err()), check("audit", s.audit.Refuses()), check("policy", s.policyErr())}
@@ -78,6 +80,9 @@ func (s *Server) Checks(probe string) []adminapi.Check {
 func (s *Server) passes(probe string) bool {
 	return !slices.ContainsFunc(s.Checks(probe), func(c adminapi.Check) bool { return !c.OK })
 }
+
+// sheds reports whether clients should move to other nodes.
+func (s *Server) sheds() bool { return s.node.Withdrawn() != nil || s.node.Removed() }
 
 // ready returns the reason why this node should receive no traffic, or nil if it is ready.
 func (s *Server) ready() error {

@@ -158,7 +158,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Directory:     agreed,
 		Node:          s.c.Node.Node,
 		Replica:       s.node,
-		Membership:    membership{s.node},
+		Membership:    drainingMembership{membership{s.node}, s},
 		Observer:      s,
 		Workers:       s.workers,
 		Authenticator: s.auth,
@@ -230,6 +230,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 	}
 	s.node.Duty("settings", s.watchSettings)
 	s.node.Handle(opOperation, peer.HandlerOf(s.executeOperation))
+	s.node.Handle(opDrain, peer.HandlerOf(s.serveDrain))
 	s.buildAdminPort()
 	s.tree = s.supervision()
 	required(s, "failure")

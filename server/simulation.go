@@ -78,6 +78,8 @@ func (s *Simulation) storeOptions() fsm.Options {
 
 func (*Simulation) passes(string) bool { return true }
 
+func (*Simulation) sheds() bool { return false }
+
 func (*Simulation) portalNode() connectpage.Node { return nil }
 
 func (*Simulation) rootKeys(context.Context) (map[string][]seal.KeyID, error) { return nil, nil }

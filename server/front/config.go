@@ -84,6 +84,10 @@ type Config struct {
 	// decide the health checks. A nil function means true.
 	Ready, Live func() bool
 
+	// Sheds reports whether HTTP responses should close their connection, because a load balancer that
+	// forwards connections diverts only new connections. It is called for every request, and can be nil.
+	Sheds func() bool
+
 	Proxies auth.Proxies // proxies that are trusted to report the client's address
 	// Firewall rejects requests from denied client addresses, as resolved through Proxies. Call
 	// Recheck when its rules change. If nil, all addresses are allowed.

@@ -78,6 +78,7 @@ type Placement struct {
 	until      time.Time     // when the lease expires; zero if there has been none
 	signaled   bool          // lease state last signaled on Changes
 	leaving    bool
+	paused     time.Time // see Pause
 }
 
 // New returns a Placement. It registers its peer RPC handlers and leader task with the node, and

@@ -159,6 +159,10 @@ func newMemberRemoveCommand(a *cli.App) *cobra.Command {
 removal is rejected unless a majority of the remaining voters is serving. On a terminal, the
 command asks for confirmation, also if the node has failed.
 
+A running node is drained first. It fails its readiness check for five seconds, and then
+finishes its calls within shutdown.drain. The command waits up to 30 seconds, and a shorter
+--timeout shortens the drain.
+
 The node's certificate remains valid unless you add --revoke. The other nodes then close
 its connections and reject its certificates, except those issued over five minutes later.
 The node still has the cluster's secrets. If it may be compromised, also follow the steps
@@ -177,6 +181,7 @@ for a compromised node in docs/operations/security.md.`,
 			case revoke: // released scripts do not pass --yes
 				a.Note("warning: standard input is not a terminal, so this will %s without confirmation; to confirm in a script, add --yes", what)
 			}
+			cli.SetIf(&a.Flags.Timeout, removalTimeout, !cmd.Flags().Changed("timeout"))
 			if revoke {
 				return revokeMember(a, cmd, args[0], yes, guard.dryRun)
 			}
@@ -191,6 +196,9 @@ for a compromised node in docs/operations/security.md.`,
 	cmd.Flags().BoolVar(&revoke, "revoke", false, "also revoke the node's certificates")
 	return cmd
 }
+
+// removalTimeout leaves the server time to drain the node.
+const removalTimeout = 30 * time.Second
 
 // A quorumGuard checks that removing a voter preserves the quorum.
 type quorumGuard struct {

@@ -1,0 +1,129 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
+)
+
+// opDrain drains a node before its removal (docs/format/peer.md).
+const opDrain = raftnode.FirstOp + 150
+
+const (
+	balancerDelay  = 5 * time.Second  // for load balancers to notice a failing readiness check
+	maxDrainWait   = 25 * time.Second // the longest admin operation
+	removalReserve = 3 * time.Second  // of a request's time, for the removal itself
+	drainCallSlack = time.Second      // for a drain request and its response to travel
+	drainPoll      = 50 * time.Millisecond
+
+	// removalGrace is how long a drained node remains unready. A removed node learns of its removal
+	// sooner, and any other node then returns to the load balancer.
+	removalGrace = 15 * time.Second
+)
+
+type drainRequest struct {
+	Millis int64 `cbor:"1,keyasint,omitempty"` // the time limit; 0 ends an earlier drain
+}
+
+// drainingMembership is a membership that drains a running node before it removes the node.
+type drainingMembership struct {
+	membership
+	server *Server
+}
+
+// Remove removes node even if the drain fails, because the node can be hung or run an older release.
+func (m drainingMembership) Remove(ctx context.Context, node string) error {
+	if !m.shouldDrain(ctx, node) {
+		return m.Node.Remove(ctx, node)
+	}
+	wait := maxDrainWait
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)-removalReserve)
+	}
+	if wait > 0 {
+		m.drain(ctx, node, wait)
+	}
+	err := ctx.Err()
+	if err == nil {
+		err = m.Node.Remove(ctx, node)
+	}
+	if err != nil && fault.Of(err) != fault.OutcomeUnknown && fault.Of(err) != fault.NotFound {
+		m.drain(context.WithoutCancel(ctx), node, 0)
+	}
+	return err
+}
+
+// shouldDrain reports whether node responds, and the cluster is likely to accept its removal.
+func (m drainingMembership) shouldDrain(ctx context.Context, node string) bool {
+	members, err := m.Node.Members(ctx)
+	return err == nil && m.CanRemove(ctx, node) == nil &&
+		slices.ContainsFunc(members, func(s raftnode.MemberStatus) bool { return s.Node == node && s.Reachable })
+}
+
+func (m drainingMembership) drain(ctx context.Context, node string, wait time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, wait+drainCallSlack)
+	defer cancel()
+	q := drainRequest{Millis: wait.Milliseconds()}
+	var err error
+	if node == m.server.c.Node.Node {
+		_, err = m.server.serveDrain(ctx, peer.From{}, q)
+	} else {
+		_, err = peer.Ask[struct{}](ctx, m.Call, node, opDrain, q)
+	}
+	if err != nil {
+		m.server.log.Warn("cannot drain a node before its removal", "member", node, "err", err)
+	}
+}
+
+// serveDrain makes this node unready, and returns when load balancers have noticed and its calls have
+// ended. The node rejects no request, and becomes ready again by itself unless it is removed.
+func (s *Server) serveDrain(ctx context.Context, _ peer.From, q drainRequest) (struct{}, error) {
+	if q.Millis <= 0 {
+		s.leave(0)
+		return struct{}{}, nil
+	}
+	wait := min(time.Duration(min(q.Millis, maxDrainWait.Milliseconds()))*time.Millisecond, balancerDelay+s.c.Drain)
+	s.log.Info("draining before the removal from the cluster", "limit", wait.String())
+	s.leave(wait + removalGrace)
+	calls, cancel := context.WithTimeout(context.WithoutCancel(ctx), wait) // a canceled handoff would end calls
+	defer cancel()
+	pause := func(d time.Duration) bool {
+		select {
+		case <-time.After(d):
+			return true
+		case <-calls.Done():
+		case <-ctx.Done():
+		}
+		return false
+	}
+	busy := func() bool { return s.front.Running() > 0 }
+	if pause(min(balancerDelay, wait*2/3)) {
+		// A removed node loses its lease and stops its processes, which also serve the other nodes.
+		if own, err := s.placement.Own(); err != nil || len(own) > 0 {
+			s.log.Info("handing over stdio servers and held connections; this node runs none until it restarts")
+			s.placement.Leave()
+			s.upstreams.LeaveWhile(calls, busy)
+		}
+	}
+	for busy() {
+		if !pause(drainPoll) {
+			break
+		}
+	}
+	if err := ctx.Err(); err != nil {
+		s.leave(0)
+		return struct{}{}, err
+	}
+	s.leave(removalGrace)
+	return struct{}{}, nil
+}
+
+// leave diverts requests and new processes to the other nodes for the time d.
+func (s *Server) leave(d time.Duration) {
+	s.node.Leave(d)
+	s.placement.Pause(d)
+}
