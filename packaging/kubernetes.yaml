@@ -196,7 +196,7 @@ spec:
             failureThreshold: 1800
           readinessProbe: # decides whether the pod is in the Service
             httpGet: {path: "/readyz", port: admin, scheme: HTTPS}
-            periodSeconds: 2
+            periodSeconds: 1
             timeoutSeconds: 2
             failureThreshold: 3
           livenessProbe: # never depends on a leader

@@ -80,7 +80,7 @@ spec:
             failureThreshold: 1800
           readinessProbe: # decides whether the pod is in the Service
             httpGet: {path: "/readyz{{ if eq (toString .Values.readyWithoutMajority) "false" }}?voter=true{{ end }}", port: admin, scheme: {{ $scheme }}}
-            periodSeconds: 2
+            periodSeconds: 1
             timeoutSeconds: 2
             failureThreshold: 3
           livenessProbe: # never depends on a leader
