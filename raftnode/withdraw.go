@@ -13,7 +13,7 @@ import (
 
 const (
 	conditionInterval = 500 * time.Millisecond
-	conditionTimeout  = 2 * time.Second // for the voters' reports, which can cross a slow link
+	conditionTimeout  = time.Second // for the voters' reports; a slower link counts as a partition
 
 	// maxLag is the staleness above which a node is behind. It is twice the staleness of an idle node,
 	// and less than the three seconds that a session lookup waits.

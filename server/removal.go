@@ -80,7 +80,7 @@ func (m drainingMembership) drain(ctx context.Context, node string, wait time.Du
 }
 
 // serveDrain makes this node unready, and returns when load balancers have noticed and its calls have
-// ended. The node rejects no request, and becomes ready again by itself unless it is removed.
+// ended. The node rejects no request, and becomes ready again unless it is removed.
 func (s *Server) serveDrain(ctx context.Context, _ peer.From, q drainRequest) (struct{}, error) {
 	if q.Millis <= 0 {
 		s.leave(0)
