@@ -88,7 +88,8 @@ func (s *Server) serveDrain(ctx context.Context, _ peer.From, q drainRequest) (s
 	}
 	wait := min(time.Duration(min(q.Millis, maxDrainWait.Milliseconds()))*time.Millisecond, balancerDelay+s.c.Drain)
 	s.log.Info("draining before the removal from the cluster", "limit", wait.String())
-	s.leave(wait + removalGrace)
+	s.node.Leave(wait + removalGrace)
+	s.placement.Pause(wait + removalGrace) // this node's processes can still restart
 	calls, cancel := context.WithTimeout(context.WithoutCancel(ctx), wait) // a canceled handoff would end calls
 	defer cancel()
 	pause := func(d time.Duration) bool {
@@ -104,9 +105,9 @@ func (s *Server) serveDrain(ctx context.Context, _ peer.From, q drainRequest) (s
 	if pause(min(balancerDelay, wait*2/3)) {
 		// A removed node loses its lease and stops its processes, which also serve the other nodes.
 		if own, err := s.placement.Own(); err != nil || len(own) > 0 {
-			s.log.Info("handing over stdio servers and held connections; this node runs none until it restarts")
-			s.placement.Leave()
-			s.upstreams.LeaveWhile(calls, busy)
+			s.log.Info("handing over stdio servers and held connections")
+			s.upstreams.PauseProcesses(wait + removalGrace)
+			s.upstreams.HandOver(calls, busy)
 		}
 	}
 	for busy() {
@@ -126,4 +127,5 @@ func (s *Server) serveDrain(ctx context.Context, _ peer.From, q drainRequest) (s
 func (s *Server) leave(d time.Duration) {
 	s.node.Leave(d)
 	s.placement.Pause(d)
+	s.upstreams.PauseProcesses(d)
 }

@@ -61,7 +61,8 @@ type childManager struct {
 	ups          *Upstreams
 	reconcileNow chan struct{} // capacity 1; triggers a check of the claims
 
-	leaving atomic.Bool // no more processes may start
+	stopping    atomic.Bool // see leaving
+	pausedUntil atomic.Pointer[time.Time]
 
 	table *stdio.Table
 
@@ -222,7 +223,7 @@ func (up *upstream) startFailed(sl *stdio.Slot, err error) error {
 func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, command process.Command, first bool) (*channel, *stdio.Child, error) {
 	o := &up.ups.config.Children
 	token, held := o.Claims.Held(name)
-	if !held || up.ups.children.leaving.Load() {
+	if !held || up.ups.children.leaving() {
 		return nil, nil, errNotHeld(name)
 	}
 	proc, err := o.Runner.Start(command, &sl.Log, func(t process.Trouble) {

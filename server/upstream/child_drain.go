@@ -68,7 +68,7 @@ func (ch *channel) stopWhenOutdated(k sessionKey) {
 			return
 		}
 	}
-	if !up.ups.children.leaving.Load() { // otherwise the deadline of Leave applies
+	if !up.ups.children.leaving() { // otherwise the deadline of Leave applies
 		ch.finishDrain()
 	}
 }

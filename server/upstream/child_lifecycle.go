@@ -298,11 +298,27 @@ func (u *Upstreams) Leave(ctx context.Context) { u.LeaveWhile(ctx, func() bool {
 // LeaveWhile is like Leave, for a node that can still have calls to send. While hasOwnCalls returns true, a busy
 // process accepts new calls from this node, because the next process might start only after they are abandoned.
 func (u *Upstreams) LeaveWhile(ctx context.Context, hasOwnCalls func() bool) {
+	u.children.stopping.Store(true)
+	u.HandOver(ctx, hasOwnCalls)
+}
+
+// PauseProcesses lets no process start on this node for the time d. It replaces the time of an earlier call.
+func (u *Upstreams) PauseProcesses(d time.Duration) {
+	u.children.pausedUntil.Store(new(time.Now().Add(d)))
+}
+
+// leaving reports whether no process is allowed to start.
+func (cs *childManager) leaving() bool {
+	until := cs.pausedUntil.Load()
+	return cs.stopping.Load() || until != nil && time.Now().Before(*until)
+}
+
+// HandOver is like LeaveWhile, for a node that may stay. Call PauseProcesses first.
+func (u *Upstreams) HandOver(ctx context.Context, hasOwnCalls func() bool) {
 	claims := u.config.Children.Claims
 	if claims == nil {
 		return
 	}
-	u.children.leaving.Store(true)
 	calls, cancel := ctx, context.CancelFunc(func() {})
 	if end, ok := ctx.Deadline(); ok {
 		calls, cancel = context.WithDeadline(ctx, end.Add(-handOffTime))
@@ -355,7 +371,7 @@ func (cs *childManager) handOff(ctx, calls context.Context, claim record.Claim, 
 
 // awaitHandOff delays a new call from another node while the process for k accepts only this node's calls.
 func (up *upstream) awaitHandOff(ctx context.Context, k sessionKey) error {
-	for cs := up.ups.children; up.processes && cs.leaving.Load(); {
+	for cs := up.ups.children; up.processes && cs.leaving(); {
 		if _, ok := cs.table.Slot(up.claimName(k)).Accepting(); !ok {
 			break
 		}

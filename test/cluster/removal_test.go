@@ -99,6 +99,39 @@ func TestAbandonedRemovalLeavesTheNodeReady(t *testing.T) {
 	})
 }
 
+func TestNodesRunProcessesAgainAfterAbandonedRemovals(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		c := newDrainCluster(t)
+		var holder atomic.Int64
+		c.WriteCommands(fmt.Sprintf("crm: {command: %q}\n", startLineServer(t, func(conn net.Conn, method string, _ []byte) string {
+			if method == mcp.ToolsCall {
+				holder.Store(int64(dialerOf(c, conn)))
+				time.Sleep(8 * time.Second) // beyond the start of the handover
+			}
+			return faultyResult(method)
+		})))
+		c.StartAll()
+		c.AwaitClusterVersion(fsm.MaxVersion)
+		c.Must("upstreams", "add", "crm", "--command", "crm")
+		client := &goclient.Raw{UpstreamPath: goclient.PathsOf("crm")[0], Token: c.Token, Era: goclient.ModernEra}
+		for range len(c.Nodes) + 1 {
+			client.Must(t, c.Nodes[0].MCP, "tools/call", client.ToolCall("good", nil))
+			node, other := c.Nodes[holder.Load()], int(holder.Load()+1)%3
+			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+			var work sync.WaitGroup
+			work.Go(func() { _, _ = client.Send(t.Context(), node.MCP, "tools/call", client.ToolCall("good", nil)) })
+			work.Go(func() { _, _, _ = c.Client(other).RemoveMember(ctx, &adminapi.RemoveMemberRequest{Node: node.ID}) })
+			time.Sleep(6 * time.Second)
+			cancel()
+			work.Wait()
+			time.Sleep(30 * time.Second)
+			if !clustertest.ContainsAll(node.Output.String(), "handing over") || !passes(t, node, adminapi.Readyz) {
+				t.Fatalf("%s has not handed over its process and returned", node.ID)
+			}
+		}
+	})
+}
+
 func TestRejectedRemovalDoesNotDrain(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T) {
 		c := clustertest.Start(t, 1)
