@@ -41,6 +41,19 @@ type Config struct {
 	Archive  bool              // keep an archive of the log, and backups
 	Settings map[string]string // KEY=VALUE over the configuration of every node
 	Child    []string          // program and arguments of a stdio server that nodes may run, before --node NAME
+
+	// Generated, if not nil, replaces Archive, Child and the configuration that this package writes.
+	Generated *Generated
+}
+
+// Generated describes nodes whose configuration comes from elsewhere, such as mcpraft init.
+type Generated struct {
+	Names []string    // one for each node
+	Token string      // of the administrator
+	TLS   *tls.Config // for the admin API
+
+	// Install writes the node's files into dir, and returns the text of its configuration.
+	Install func(n *Node, dir string) (string, error)
 }
 
 // A Cluster is some nodes.
@@ -62,6 +75,9 @@ func New(c Config) (*Cluster, error) {
 		return nil, err
 	}
 	l := &Cluster{c: c, token: "jepsen_" + rand.Text() + rand.Text(), ca: ca}
+	if c.Generated != nil {
+		l.token = c.Generated.Token
+	}
 	for file, text := range map[string]string{"token": l.token, "keys": string(seal.FormatKeys(key)), "ca.crt": string(ca.Pair().Cert)} {
 		if err := l.write(text, file); err != nil {
 			return nil, err
@@ -73,7 +89,11 @@ func New(c Config) (*Cluster, error) {
 		}
 	}
 	for i := range c.Nodes {
-		n, err := l.prepare(fmt.Sprintf("n%d", i+1))
+		id := fmt.Sprintf("n%d", i+1)
+		if c.Generated != nil {
+			id = c.Generated.Names[i]
+		}
+		n, err := l.prepare(id)
 		if err != nil {
 			return nil, err
 		}
@@ -110,12 +130,23 @@ func (l *Cluster) prepare(id string) (*Node, error) {
 	if err := n.makeClock(); err != nil {
 		return nil, err
 	}
-	n.client, err = adminapi.New(adminapi.Config{Addrs: []string{n.Admin}, Token: l.token, Timeout: 10 * time.Second})
+	admin := adminapi.Config{Addrs: []string{n.Admin}, Token: l.token, Timeout: 10 * time.Second}
+	if l.c.Generated != nil {
+		admin.TLS = l.c.Generated.TLS
+	}
+	n.client, err = adminapi.New(admin)
 	return n, err
 }
 
 // configure writes the files of a node.
 func (l *Cluster) configure(n *Node) error {
+	if l.c.Generated != nil {
+		config, err := l.c.Generated.Install(n, n.dir)
+		if err != nil {
+			return err
+		}
+		return l.write(config, n.Name, "node.yaml")
+	}
 	host, _, _ := strings.Cut(n.Peer, ":")
 	pair, err := l.ca.Issue(n.Name, []string{host}, 0)
 	if err != nil {

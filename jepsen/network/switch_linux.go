@@ -34,20 +34,20 @@ type port struct {
 	tun   *os.File
 }
 
-// The network of the nodes: the last byte is the place of a node, 254 the harness.
-const (
-	subnet    = "10.77.0."
-	maxPacket = 9000
-)
+// Subnet starts the addresses of a Switch. The last byte counts the nodes from 1, and is 254 for the
+// harness.
+const Subnet = "10.77.0."
+
+const maxPacket = 9000
 
 // NewSwitch makes the port of the harness. The caller's process must be isolated.
 func NewSwitch(seed uint64) (Network, error) {
 	s := &Switch{weather: NewWeather(seed), ports: make(map[netip.Addr]*port), names: make(map[string]*port)}
-	tun, err := openTun(subnet + "254")
+	tun, err := openTun(Subnet + "254")
 	if err != nil {
 		return nil, err
 	}
-	s.add(&port{name: Client, addr: netip.MustParseAddr(subnet + "254"), space: -1, tun: tun})
+	s.add(&port{name: Client, addr: netip.MustParseAddr(Subnet + "254"), space: -1, tun: tun})
 	return s, nil
 }
 
@@ -57,13 +57,13 @@ func (s *Switch) Weather() *Weather       { return s.weather }
 func (s *Switch) Started(_ string, _ int) {}
 
 func (s *Switch) Listen(ctx context.Context) (net.Listener, error) {
-	return new(net.ListenConfig).Listen(ctx, "tcp", subnet+"254:0")
+	return new(net.ListenConfig).Listen(ctx, "tcp", Subnet+"254:0")
 }
 
 // Join makes a namespace for a node.
 func (s *Switch) Join(node string) (Address, error) {
 	s.mu.Lock()
-	ip := fmt.Sprint(subnet, len(s.ports))
+	ip := fmt.Sprint(Subnet, len(s.ports))
 	s.mu.Unlock()
 	p := &port{name: node, addr: netip.MustParseAddr(ip)}
 	made := make(chan error, 1)
