@@ -82,7 +82,7 @@ func main() {
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		return errors.New("say what to measure: core, front, pipes, cache, logins, guardrails, tasks, durability or atrest (all of it), or one of them: see docs/benchmarks.md")
+		return errors.New("say what to measure: core, front, pipes, cache, logins, guardrails, tasks, durability or atrest (all of it), availability, or one of them: see docs/benchmarks.md")
 	}
 	name, args := args[0], args[1:]
 	switch name { // the processes of a benchmark are this binary again
@@ -106,6 +106,13 @@ func run(ctx context.Context, args []string) error {
 		return runProductionLoad(ctx)
 	case "pipeload":
 		return runPipeLoad(ctx, args)
+	case "availability-trial":
+		return runTrial(ctx, args)
+	case "availability-tools":
+		return runStdioTools(ctx)
+	}
+	if name == "availability" { // it has other flags, and prints a table
+		return benchAvailability(ctx, args)
 	}
 	var o options
 	flags := flag.NewFlagSet("bench "+name, flag.ContinueOnError)

@@ -3,6 +3,7 @@
 
 bench-core: BENCH = core ## benchmark the replicated core against etcd 3.7.3; prints JSON lines
 outage: BENCH = outage -kills $(or $(KILLS),20) ## measure the outage after kill -9 and SIGSTOP of the leader, against etcd 3.7.3 in the same harness; KILLS=20 each
+bench-availability: BENCH = availability -binaries bin/mcpraft,bin/mcpraft-$(RELEASE) $(ARGS) ## measure what users behind HAProxy see of each fault, also with the latest release; prints a Markdown table; needs root; ARGS='-faults hung -logs DIR'
 soak: BENCH = soak -duration $(or $(TIME),30m) $(ARGS) ## run a mixed load on three nodes for TIME=30m; fails unless memory, goroutines and file descriptors level off; ARGS='-profile DIR'
 bench-search: BENCH = search ## benchmark tool search; DATA=directory with tools.jsonl and queries; prints JSON lines
 bench-front: BENCH = front -python '$(BENCH_PYTHON)' ## benchmark the MCP listener against nginx, HAProxy and ToolHive vMCP; prints JSON lines; skips peers that are not installed
@@ -36,8 +37,14 @@ BENCH_PYTHON := $(if $(shell command -v micromamba),$(abspath bin/python/bin/pyt
 $(filter-out bench-search,$(BENCHES)): build
 bench-front bench-production: $(if $(BENCH_PYTHON),bin/python/installed)
 bench-cache: redis-server
+bench-availability: haproxy redis-server bin/mcpraft-$(RELEASE)
 bench-search: BENCH_ENV = MCPRAFT_SEARCH_DATA=$(abspath $(DATA))
 soak: BENCH_FIRST = $(GO) test . &&
+
+bin/mcpraft-$(RELEASE):
+	@git cat-file -e '$(RELEASE)^{commit}' || { echo "cannot build release $(RELEASE): it is not in this clone; run: git fetch --unshallow"; exit 1; }
+	source=$$(mktemp -d) && trap 'rm -rf "$$source"' EXIT && git archive $(RELEASE) | tar -x -C "$$source" && \
+	  CGO_ENABLED=0 $(GO) build -C "$$source" $(COMPILE) -o $(abspath $@) ./cmd/mcpraft
 
 # These benchmarks run with go test.
 
