@@ -89,7 +89,7 @@ func (s *Server) serveDrain(ctx context.Context, _ peer.From, q drainRequest) (s
 	wait := min(time.Duration(min(q.Millis, maxDrainWait.Milliseconds()))*time.Millisecond, balancerDelay+s.c.Drain)
 	s.log.Info("draining before the removal from the cluster", "limit", wait.String())
 	s.node.Leave(wait + removalGrace)
-	s.placement.Pause(wait + removalGrace) // this node's processes can still restart
+	s.placement.Pause(wait + removalGrace)                                 // this node's processes can still restart
 	calls, cancel := context.WithTimeout(context.WithoutCancel(ctx), wait) // a canceled handoff would end calls
 	defer cancel()
 	pause := func(d time.Duration) bool {

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/mcpraft/mcpraft/server/front/h1"
@@ -39,5 +40,5 @@ func (f *Front) netServer() *http.Server {
 type connectionKey struct{}
 
 func withConnection(ctx context.Context, nc net.Conn) context.Context {
-	return context.WithValue(ctx, connectionKey{}, nc)
+	return context.WithValue(context.WithValue(ctx, connectionKey{}, nc), handlersKey{}, new(atomic.Int32))
 }
