@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"sync"
 	"time"
@@ -21,6 +22,7 @@ type addressCache struct {
 	currentToken func() string // nil means token
 	process      string        // see HTTP.Process
 	roots        *tls.Config
+	dial         func(ctx context.Context, addr string) (net.Conn, error) // nil means the default dialer
 
 	mu       sync.Mutex
 	endpoint *mcpclient.Endpoint // nil until discovered
@@ -40,7 +42,7 @@ func (p *addressCache) at(ctx context.Context) (*mcpclient.Endpoint, error) {
 	if len(urls) == 0 {
 		return nil, fault.New(fault.Unreachable, "no node has an MCP port that can be reached from here")
 	}
-	p.endpoint = mcpclient.NewEndpoint(urls, p.token, p.roots).WithCurrentToken(p.currentToken)
+	p.endpoint = mcpclient.NewDialedEndpoint(urls, p.token, p.roots, p.dial).WithCurrentToken(p.currentToken)
 	return p.endpoint, nil
 }
 

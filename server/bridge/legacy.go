@@ -18,8 +18,8 @@ const maxSubscriptions = 1024
 // legacy holds the client's session and the state needed to reopen it.
 type legacy struct {
 	wire  *httpWire
-	once  sync.Once  // starts the GET stream
-	opens sync.Mutex // held while opening a session
+	once  sync.Once     // starts the GET stream
+	opens chan struct{} // capacity 1; full while a session opens, for which a mutex would stop virtual time
 
 	mu         sync.Mutex
 	hello      []byte // params of initialize; nil until the client initializes
@@ -63,8 +63,8 @@ func (l *legacy) repair(_ context.Context, m *mcp.Message, refusal *mcpclient.Re
 // forward sends a client request and records any state that a new session would need.
 func (l *legacy) forward(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
 	if m.Method() == mcp.Initialize {
-		l.opens.Lock()
-		defer l.opens.Unlock()
+		l.opens <- struct{}{}
+		defer func() { <-l.opens }()
 		l.end(ctx) // the client may be initializing again
 		return l.open(ctx, m)
 	}
@@ -137,8 +137,8 @@ func (l *legacy) adopt(m, answer *mcp.Message, session string) {
 // renew reopens the session with the client's original parameters and subscriptions, unless it has
 // already been reopened since generation state.
 func (l *legacy) renew(ctx context.Context, state int) error {
-	l.opens.Lock()
-	defer l.opens.Unlock()
+	l.opens <- struct{}{}
+	defer func() { <-l.opens }()
 	l.mu.Lock()
 	done, hello, version := l.generation != state, l.hello, l.version
 	l.mu.Unlock()

@@ -42,11 +42,11 @@ type Endpoint struct {
 // NewEndpoint returns an Endpoint for urls, which must not be empty. It sends nothing. If roots is
 // nil, the system's root CAs are used.
 func NewEndpoint(urls []string, token string, roots *tls.Config) *Endpoint {
-	return newEndpoint(urls, token, roots, nil)
+	return NewDialedEndpoint(urls, token, roots, nil)
 }
 
-// newEndpoint is like NewEndpoint, but opens connections with dial unless dial is nil.
-func newEndpoint(urls []string, token string, roots *tls.Config, dial func(context.Context, string) (net.Conn, error)) *Endpoint {
+// NewDialedEndpoint is like NewEndpoint, but opens connections with dial unless dial is nil.
+func NewDialedEndpoint(urls []string, token string, roots *tls.Config, dial func(context.Context, string) (net.Conn, error)) *Endpoint {
 	open := netdial.Dialer{Timeout: dialTimeout}.DialContext
 	if dial != nil {
 		open = func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, addr) }
