@@ -15,7 +15,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/task"
 )
 
 // A call that waits, for its upstream or for a person, ends when its token, its role, its upstream or its
@@ -191,11 +190,4 @@ func hasItem(v *catalog.View, kind record.PatternKind, to *door.Target) bool {
 func isRevocation(err error) bool {
 	kind := fault.Of(err)
 	return kind == fault.Unauthenticated || kind == fault.Forbidden || kind == fault.NotFound || exchange.DenialOf(err) != exchange.NotDenied
-}
-
-// isTaskRevoked checks a task that has no owner. Its roles are checked by its next poll, because they
-// depend on a token.
-func (r *Router) isTaskRevoked(t *task.Task) bool {
-	creator := exchange.Caller{Principal: t.Principal, ClientID: t.Request.Holder.Client, Creators: t.Request.Creators}
-	return r.access.Now().Blocked(&creator) != nil || r.door.Removed(t.Server) || r.disconnected(t.Server, t.Principal)
 }

@@ -166,7 +166,7 @@ func New(c Config) *Router {
 	}
 	if c.Tasks.Node != nil {
 		r.tasks = task.New(c.Tasks)
-		r.tasks.RevokeUnowned(r.isTaskRevoked)
+		r.tasks.RevokeUnowned(r.isTaskRevoked, r.cancelAtUpstream)
 		r.envelopes = envelope.New(c.Tasks.Keys, func() uint32 { return c.Tasks.Node.Meta().ClusterVersion }, r.inputTimeout)
 		r.door.SetEnvelopes(r.envelopes)
 		r.door.SetClaims(&task.Claims{Tasks: r.tasks, InputTimeout: r.inputTimeout, Lifetime: r.background.context, Go: r.background.run})

@@ -186,11 +186,7 @@ func (p *polledTask) adopt(ctx context.Context) bool {
 	}
 	q, to := outliving(p.q, p.to)
 	q.ID = cmp.Or(p.Request.ID, q.ID)
-	if !from.Destination.IsZero() {
-		to = r.door.ContinuingAt(to, from.Destination)
-	} else if from.Approval == 0 {
-		to = r.door.ContinuingSince(to, p.Created)
-	}
+	to = r.continuing(to, p.Task)
 	r.becameTask(to)
 	b := r.newBackgroundCall(context.WithoutCancel(ctx), q, to, upstream.Caller{})
 	var err error
@@ -206,6 +202,18 @@ func (p *polledTask) adopt(ctx context.Context) bool {
 		return b.continueFrom(request, from)
 	})
 	return true
+}
+
+// continuing binds to to the server that has received the call of t, if that call was sent.
+func (r *Router) continuing(to *door.Target, t *task.Task) *door.Target {
+	switch from := t.State.Checkpoint; {
+	case !from.Destination.IsZero():
+		return r.door.ContinuingAt(to, from.Destination)
+	case from.Approval == 0:
+		return r.door.ContinuingSince(to, t.Created)
+	default:
+		return to
+	}
 }
 
 // maxStoredCredentials limits the bytes of task.Checkpoint.Credentials.
@@ -237,7 +245,7 @@ func (b *backgroundCall) continueFrom(request task.Request, from task.Checkpoint
 	for until := time.Now().Add(restoreFor); err != nil && fault.Of(err).Retryable() && time.Now().Before(until) && pause(b.ctx, reopenPause) == nil; {
 		legacy, err = b.restoreCaller(b.ctx, request)
 	}
-	if err != nil && b.ctx.Err() != nil && from.UpstreamTask != "" { // the upstream still needs the cancellation
+	if err != nil && b.ctx.Err() != nil && from.InFlight() { // the upstream still needs the cancellation
 		ctx, stop := context.WithTimeout(context.WithoutCancel(b.ctx), restoreCanceledFor)
 		defer stop()
 		legacy, err = b.restoreCaller(ctx, request)

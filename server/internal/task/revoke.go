@@ -43,8 +43,9 @@ const (
 )
 
 // RevokeUnowned registers a leader task that cancels each task without an owner for which revoked
-// returns true. An owner checks its own tasks. revoked can be called concurrently.
-func (t *Tasks) RevokeUnowned(revoked func(*Task) bool) {
+// returns true, and then passes its last active version to ended. An owner checks its own tasks. Both
+// functions can be called concurrently, and ended must not block.
+func (t *Tasks) RevokeUnowned(revoked func(context.Context, *Task) (bool, error), ended func(*Task)) {
 	t.c.Node.Duty("revoked tasks", func(ctx context.Context, _ raftnode.Term) error {
 		for {
 			began := time.Now()
@@ -54,10 +55,18 @@ func (t *Tasks) RevokeUnowned(revoked func(*Task) bool) {
 			checks.SetLimit(revokesAtOnce)
 			for _, id := range ids {
 				checks.Go(func() error {
-					if task, _ := t.load(ctx, id, raftnode.ReadOptions{Mode: raftnode.Any}); task == nil || !revoked(task) {
+					task, _ := t.load(ctx, id, raftnode.ReadOptions{Mode: raftnode.Any})
+					if task == nil || !task.Owner.IsZero() {
 						return nil // a task that cannot be read cannot be continued either
 					}
-					return t.revoke(ctx, id)
+					if yes, err := revoked(ctx, task); !yes || err != nil {
+						return err
+					}
+					err := t.revoke(ctx, id)
+					if err == nil || mayHaveApplied(err) { // the next scan would not find the task
+						ended(task)
+					}
+					return err
 				})
 			}
 			if err := cmp.Or(checks.Wait(), err); err != nil {
