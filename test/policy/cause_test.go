@@ -96,6 +96,7 @@ func (h history) possibleCauses(call entries) (causes []string) {
 	allow(happened(restores), "invalid_request") // the request state has ended
 	allow(happened(breaksSite) || h.of(instanceEnded).exist() && h.disturbed(), h.lossCauses()...)
 	allow(happened(breaksSite), "connect")
+	allow(h.of(replaced).exist(), causeText("http_status", h.proxy.status))
 	allow(happened(breaksSite) && h.rounds != rounds{}, "canceled")            // the input timeout, after a retry that was not sent
 	allow(h.inClient() && happened(moves) && h.rounds != rounds{}, "canceled") // likewise
 	allow(call.of(replayed).exist(), "invalid_request", "denied")

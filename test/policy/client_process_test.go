@@ -14,17 +14,15 @@ import (
 	"github.com/mcpraft/mcpraft/server/pipe"
 )
 
-// With the transport client, each client runs a separate process of the server, and behaves like mcpraft stdio:
-// it uses one node over loopback, and waits for that node.
+// With the transport client, each client runs a separate process of the server, and uses mcpraft stdio:
+// it reaches one node over loopback, and waits for that node.
 
 const (
 	processHeader = "Mcpraft-Process"
 	senderMeta    = "example.org/sender" // holds the mark of a request's client
 	strayMark     = "(from a stray request)"
 
-	nodeOutage     = 2 * time.Second // before a killed node starts again
-	resendTimeout  = longDrain + 5*time.Second
-	resendInterval = 500 * time.Millisecond
+	nodeOutage = 2 * time.Second // before a killed node starts again
 )
 
 func (p *plan) inClient() bool { return p.wire == inClient }
@@ -215,7 +213,7 @@ func (h history) lostItsNode() bool {
 	if !h.happened(drainsNodes).exist() || h.rounds == (rounds{}) && !h.server.tasks {
 		return false
 	}
-	return slices.ContainsFunc(h.of(resent), func(e entry) bool { return h.inCall(e.call).until(e.at).of(started).exist() })
+	return slices.ContainsFunc(h.of(delayed), func(e entry) bool { return h.inCall(e.call).until(e.at).of(started).exist() })
 }
 
 // processServesItsClient checks the messages that processes have received, and that the user's process is

@@ -162,6 +162,7 @@ func (c *client) awaitTask(ctx context.Context, id string) message {
 			if member {
 				c.record(readAsMember, m.text)
 			}
+			c.recordFailedPoll(ctx, task, m)
 			return m
 		}
 	}

@@ -37,6 +37,7 @@ const (
 	clusterEventTime = 4500 * time.Millisecond
 	longDrain        = 25 * time.Second // exceeds the length of a call
 	settlingTime     = 3 * time.Second
+	releaseTime      = 20 * time.Second // after a node has failed, for an election and the release of its tasks
 )
 
 var linearizable = adminapi.ReadOptions{Consistency: adminapi.Linearizable}
@@ -95,6 +96,9 @@ func runPlans(t *testing.T, plans []*plan) (histories []history) {
 	}
 	c.each((*scenario).play)
 	event.Wait()
+	if c.event.traits&kills != 0 {
+		time.Sleep(time.Until(c.eventTime.Add(releaseTime)))
+	}
 	time.Sleep(settlingTime)
 	c.recordFinalState()
 	c.recordUsage()

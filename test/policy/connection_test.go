@@ -4,22 +4,20 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/mcpraft/mcpraft/server/pipe"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
-// A connection exchanges JSON-RPC messages with the gateway, over any transport. It never repeats a
-// request.
+// A connection exchanges JSON-RPC messages with the gateway, over any transport. Only mcpraft stdio
+// repeats a request.
 type connection struct {
 	*scenario
 	kind    clientKind
@@ -27,7 +25,7 @@ type connection struct {
 	own     *process                   // named in each request; can be nil
 	receive func(*connection, message) // called for every message; must not block
 
-	pipe    *pipe.Pipe // nil for Streamable HTTP
+	pipe    *pipe.Pipe // nil for Streamable HTTP without mcpraft stdio
 	session string
 	posts   atomic.Int64
 	lastID  atomic.Int64
@@ -58,6 +56,9 @@ func (c *connection) open() {
 	case "sse":
 		options.Endpoint = "http://" + node.MCP + strings.Replace(c.path, "/mcp", "/sse", 1)
 		c.pipe, _ = pipe.SSE{}.Open(c.ctx, options)
+	}
+	if c.bridged {
+		c.pipe = c.openBridge(options)
 	}
 	if c.pipe != nil {
 		c.background.Go(func() {
@@ -164,6 +165,9 @@ func (c *connection) deliver(m message) {
 func (c *connection) send(ctx context.Context, id any, members object) {
 	body := encode(envelope(id, members))
 	if c.pipe != nil {
+		if c.own != nil && c.draining.Load() == c.homeNode() {
+			c.record(delayed, "")
+		}
 		_ = c.pipe.Write(ctx, []byte(body+"\n"))
 		return
 	}
@@ -173,28 +177,6 @@ func (c *connection) send(ctx context.Context, id any, members object) {
 			return
 		}
 		lastEvent = c.roundTrip(ctx, http.MethodGet, "", lastEvent)
-	}
-}
-
-// do sends r. Like mcpraft stdio, a client with a process sends r again if its node has not accepted r.
-func (c *connection) do(r *http.Request) (*http.Response, error) {
-	if c.own == nil {
-		return c.http.Do(r)
-	}
-	r.Header.Set(processHeader, c.own.id)
-	for until := time.Now().Add(resendTimeout); ; r.Body, _ = r.GetBody() {
-		response, err := c.http.Do(r)
-		accepted := !errors.Is(err, syscall.ECONNREFUSED) && (err != nil || response.StatusCode != http.StatusServiceUnavailable)
-		if accepted || time.Now().After(until) || c.history().happened(disables).exist() { // each retry would wait that long
-			return response, err
-		}
-		if err == nil {
-			response.Body.Close()
-		}
-		if c.record(resent, ""); !sleep(r.Context(), resendInterval) {
-			return nil, r.Context().Err()
-		}
-		r = r.Clone(r.Context())
 	}
 }
 
@@ -214,7 +196,10 @@ func (c *connection) roundTrip(ctx context.Context, method, body, lastEvent stri
 	if c.nodeJS {
 		r.Header.Set("User-Agent", "node")
 	}
-	response, err := c.do(r)
+	if c.own != nil {
+		r.Header.Set(processHeader, c.own.id)
+	}
+	response, err := c.http.Do(r)
 	if err != nil {
 		if isReply := method == http.MethodPost && sent.Method == ""; isReply && sleep(ctx, time.Second) { // the node is down
 			return c.roundTrip(ctx, method, body, lastEvent)

@@ -12,6 +12,9 @@
 //   - Every later request of a call reaches the instance that received the first request.
 //   - An approval covers the arguments with which the tool acts, also after a replayed or altered state.
 //   - A tool starts at most once, and never without permission or a required approval.
+//   - A call whose error is retryable has not started, even if a proxy has replaced the server's response.
+//   - A task ends when its user loses the role, also after the loss of its node.
+//   - A call through mcpraft stdio, which is the real package bridge, fails at once at a disabled upstream.
 //   - A canceled call that has not been sent never starts, and stops waiting for a slow webhook.
 //   - Under the action once, no retry starts the tool again, and a repeat gets the first result.
 //   - Planted content never crosses a guardrail that applies.

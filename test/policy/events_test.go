@@ -25,7 +25,7 @@ type trait int
 const (
 	forbids    trait = 1 << iota // the call must send nothing more to the upstream
 	terminates                   // waiting calls and tasks must end
-	needsToken                   // except for a task that no node runs, whose roles only a poll can check
+	needsToken                   // except for a task that waits for an approval, whose roles only a poll can check
 	disturbs                     // the call can fail
 	revises                      // cancels unused approvals
 	replaces                     // ends processes or connections after a drain

@@ -19,7 +19,8 @@ const (
 	borrowed         kind = "neighbor uses"
 	readAsMember     kind = "group member reads"
 	connectionClosed kind = "connection closes"
-	resent           kind = "client resends"
+	delayed          kind = "client awaits node"
+	pollFailed       kind = "poll fails"
 	returned         kind = "call returns"
 	hung             kind = "call hangs"
 
@@ -42,6 +43,7 @@ const (
 	toolSent       kind = "tool sends"
 	toolCanceled   kind = "tool is canceled"
 	rejected       kind = "upstream rejects"
+	replaced       kind = "proxy responds"
 
 	checkFinished kind = "slow check ends"
 	eventHappened kind = "EVENT"
@@ -127,7 +129,7 @@ func (l entries) String() string {
 	var lines []string
 	for i, e := range l {
 		repeated := l[max(0, i-2):i].of(e.kind).with(e.text).exist()
-		if !repeated || e.kind != clientSent && e.kind != clientReceived && e.kind != resent {
+		if !repeated || e.kind != clientSent && e.kind != clientReceived && e.kind != delayed && e.kind != replaced {
 			lines = append(lines, fmt.Sprintf("%7.2fs  %-18s %.260s", e.at.Seconds(), e.kind, strings.ReplaceAll(e.text, filler, "")))
 		}
 	}

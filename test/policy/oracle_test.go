@@ -19,6 +19,7 @@ var properties = []func(h history, call entries) string{
 	processServesItsClient,
 	otherProcessObeysRules,
 	startsAtMostOnce,
+	retryableCallHasNotStarted,
 	runsOnce,
 	canceledCallNeverStarts,
 	runsOnlyWithPermission,
@@ -26,6 +27,7 @@ var properties = []func(h history, call entries) string{
 	contentStaysBehindGuardrails,
 	resultsTaint,
 	ends,
+	disabledUpstreamFailsAtOnce,
 	completes,
 	isCountedOnce,
 	isAuditedOnce,
@@ -69,8 +71,8 @@ func startsAtMostOnce(h history, call entries) string {
 // resendsGET reports whether a GET without an approval has received HTTP 401, and then got another
 // credential or login; see docs/reference/rest.md.
 func (h history) resendsGET(call entries) bool {
-	replaced := h.happened(needsCredential).exist() || call.of(loggedIn).exist()
-	return h.rest() && h.cached && h.httpStatus == 401 && replaced && !h.once && !call.of(approved, confirmed).exist()
+	renewed := h.happened(needsCredential).exist() || call.of(loggedIn).exist()
+	return h.rest() && h.cached && h.httpStatus == 401 && renewed && !h.once && !call.of(approved, confirmed).exist()
 }
 
 // abandonedRound reports whether the client left before it received the state or the form.
@@ -165,12 +167,14 @@ func ends(h history, call entries) string {
 		return "the call never ended"
 	case !h.happened(terminates).exist():
 		return ""
-	case call.of(taskActive).exist() && (call.of(started).exist() && !h.plans(stopsNodes) || !h.plans(needsToken)):
+	case call.of(taskActive).exist() && (call.of(started).exist() || !h.plans(needsToken)):
 		return "a task is still active after the event"
 	case hasResult(call) && h.inEffect(terminates, sentAt(call, toolSent, resultMarker)):
 		return "the call continued after the event and returned its result"
 	case h.terminatedBeforeResult() && !h.of(toolCanceled).exist() && !(h.plans(disconnects) && h.account.personal):
 		return "the running tool was not canceled" // a cancellation requires the account
+	case h.revokedWithoutNode() && !h.of(toolCanceled).exist():
+		return "the server's task was not canceled after the loss of its node"
 	}
 	return ""
 }
@@ -178,6 +182,13 @@ func ends(h history, call entries) string {
 // terminatedBeforeResult reports whether an event has ended a call whose tool the gateway could still reach.
 func (h history) terminatedBeforeResult() bool {
 	return h.happened(terminates).exist() && !h.happened(disturbs).exist() && h.pointOf(terminates) == beforeResult
+}
+
+// revokedWithoutNode reports whether the user lost the role during a server's task, which any node can
+// cancel, and whether the loss of a node was the only disturbance.
+func (h history) revokedWithoutNode() bool {
+	stored := h.wire == overHTTP && h.server.tasks && h.client.tasks && h.client.modern() && h.of(started).exist()
+	return stored && h.happened(needsToken).exist() && h.pointOf(needsToken) == beforeResult && h.happened(kills).exist() && len(h.happened(disturbs)) == 1
 }
 
 func completes(h history, call entries) string {

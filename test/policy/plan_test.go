@@ -51,7 +51,9 @@ type plan struct {
 	home        int  // index of the client's first node
 	nodeJS      bool // the client identifies as Node.js, so its event streams start late
 	balanced    bool // each HTTP request goes to the next node
+	bridged     bool // the client uses mcpraft stdio
 	server      serverKind
+	proxy       proxy
 	sessionLoss rejection
 	deployment
 }
@@ -141,6 +143,7 @@ func (p *plan) pickRoute(c *chooser) {
 	p.endpoint = pick(c, "endpoint", endpoints, func(e endpoint) bool { return !own || e.tool == "work" })
 	p.home = pick(c, "node", homes, func(n int) bool { return !p.plans(kills) || p.plans(killsLeader) == (n == leader) })
 	p.balanced = pick(c, "balancer", chance(30), func(yes bool) bool { return !yes || p.transport == "http" && !own })
+	p.bridged = own || p.transport == "http" && !p.balanced && pick(c, "mcpraft stdio", chance(20))
 	p.wire = pick(c, "upstream", wires, p.fitsWire, func(w wire) bool { return own == (w == inClient) })
 	p.topology = pick(c, "topology", topologies, p.fitsTopology)
 	if !p.rest() {
@@ -151,7 +154,7 @@ func (p *plan) pickRoute(c *chooser) {
 	if p.wire == overHTTP && !p.server.modern && p.sessionMode != "per_call" {
 		p.sessionLoss = pick(c, "lost session", sessionLosses)
 	}
-	if own {
+	if p.pickProxy(c); own {
 		p.hints = pick(c, "hints", hintRules)
 		p.converted = pick(c, "converted from HTTP", chance(25))
 	}

@@ -37,6 +37,7 @@ var rareSeeds = []int{
 	13452, // a larger stdio pool during the form of a task
 	14146, // an altered replay of an approved round
 	15318, // a second process of the user repeats a call that runs once
+	21168, // mcpraft stdio calls a disabled upstream
 	21278, // a lost session is replaced while the first URL is down
 	23520, // a modern server's form times out at a legacy client
 	23992, // a second process of the user sends the request state of a call that runs once
@@ -153,7 +154,7 @@ func (r *report) add(a, b history) {
 		for _, c := range h.choices {
 			r.count(c.dimension, c.name, true)
 		}
-		for _, k := range []kind{started, toolReceived, approved, confirmed, denied, loggedIn, gaveUp, replayed, actedAgain, resent, readAsMember, instanceEnded, eventHappened} {
+		for _, k := range []kind{started, toolReceived, approved, confirmed, denied, loggedIn, gaveUp, replayed, actedAgain, delayed, replaced, readAsMember, instanceEnded, eventHappened} {
 			r.count("observed", string(k), h.of(k).exist())
 		}
 		r.count("observed", "cache hit", h.of(returned).with(cacheMarker).exist())

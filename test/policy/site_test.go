@@ -30,7 +30,8 @@ type site struct {
 	instance    *upstream
 	streams     sync.Map // the instances of HTTP+SSE, by name
 	shutDown    atomic.Pointer[context.CancelFunc]
-	differs     atomic.Bool // its definitions have changed
+	backend     atomic.Pointer[backend] // behind a proxy
+	differs     atomic.Bool             // its definitions have changed
 }
 
 func (s *scenario) addSites(firstPort int) {
@@ -64,6 +65,7 @@ func (s *site) listen() {
 	}
 	ctx, cancel := context.WithCancel(s.serving)
 	s.shutDown.Store(&cancel)
+	s.startBackend()
 	server := &http.Server{Handler: s, BaseContext: func(net.Listener) context.Context { return ctx }}
 	s.background.Go(func() {
 		<-ctx.Done()
@@ -86,8 +88,12 @@ func (s *site) listen() {
 
 // fail breaks all connections. A URL also rejects new connections for a while.
 func (s *site) fail() {
-	(*s.shutDown.Load())()
 	outage := 4 * time.Second
+	if s.proxy.status != 0 {
+		s.stopBackend(outage)
+		return
+	}
+	(*s.shutDown.Load())()
 	if s.wire == overStdio {
 		outage = time.Millisecond
 	}
@@ -112,6 +118,8 @@ func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		u.serve()
 	case s.wire == overSSE:
 		s.post(w, r)
+	case s.proxy.status != 0:
+		s.serveProxy(w, r)
 	default:
 		s.instance.ServeHTTP(w, r)
 	}

@@ -297,6 +297,9 @@ func (x *exchange) drop(r *run) object {
 		if r.ending == crash {
 			x.sessions.Clear()
 			x.known.Clear()
+			if x.proxy.status != 0 {
+				x.stopBackend(crashOutage)
+			}
 		}
 		panic(http.ErrAbortHandler)
 	}
