@@ -170,7 +170,10 @@ func (a *serverRequests) sendReply(ctx context.Context, reply *mcp.Message) {
 		return
 	}
 	a.up.log.WarnContext(ctx, "cannot deliver a response to the upstream", "error", err)
-	if _, unsent := errors.AsType[*httpclient.NotSentError](err); unsent && a.clock != nil {
+	_, unsent := errors.AsType[*httpclient.NotSentError](err)
+	r, rejected := errors.AsType[*rejection](err)
+	fromProxy := rejected && r.failure == nil && (r.webPage || r.status >= 500) // a server can reject a reply that it no longer needs
+	if (unsent || fromProxy) && a.clock != nil {
 		a.clock.cancel(errReplyNotSent)
 	}
 }
