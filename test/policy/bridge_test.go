@@ -3,6 +3,7 @@ package policy
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/mcpraft/mcpraft/server/bridge"
 	"github.com/mcpraft/mcpraft/server/pipe"
@@ -23,6 +24,12 @@ func (c *connection) openBridge(o pipe.Options) *pipe.Pipe {
 	o.Dial = dialFrom(c.host)
 	p, _ := gateway.Open(c.ctx, o) // it sends nothing, so it cannot fail
 	return p
+}
+
+// outlastsBridge reports whether mcpraft stdio has given up on the client's only node, without sending the
+// request. It waits for 20 s, which is less than longDrain.
+func (c *client) outlastsBridge(m message) bool {
+	return c.inClient() && c.plans(drainsNodes) && strings.Contains(m.text, "connection refused") && strings.Contains(m.text, retryableMarker)
 }
 
 // disabledUpstreamFailsAtOnce checks that mcpraft stdio does not wait for an upstream that no node will serve.

@@ -86,6 +86,8 @@ func (c *client) call(ctx context.Context) message {
 		case c.plans(drainsNodes) && strings.Contains(m.text, "retry the request on another node") && sleep(ctx, pollInterval):
 			retry = sent
 			c.connect()
+		case c.outlastsBridge(m):
+			retry = sent
 		case retryRequest.MatchString(m.text):
 			sleep(ctx, pollInterval)
 		case strings.Contains(m.text, "/connections") && c.logIn():
@@ -155,7 +157,7 @@ func (c *client) awaitTask(ctx context.Context, id string) message {
 		case m.Error == disconnected.Error && c.conn.pipe != nil:
 			c.connect()
 		case m.Error == disconnected.Error, m.Result.Status == "working", strings.Contains(m.text, "send tasks/result again"):
-		case strings.Contains(m.text, "this node is stopping"):
+		case strings.Contains(m.text, "this node is stopping"), c.outlastsBridge(m):
 		case m.Result.Status == "input_required":
 			c.conn.request(ctx, "tasks/update", merge(task, c.fillAll(m)))
 		default:

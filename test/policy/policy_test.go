@@ -23,10 +23,14 @@ const (
 var rareSeeds = []int{
 	1416,  // a restore preserves a webhook
 	1684,  // a repeat sends the input for a canceled call
+	1738,  // a proxy hides a crash during a call
 	1844,  // a client's only node drains during a form
 	1984,  // HTTP 503 from an HTTP+SSE server, before a restore
+	2048,  // a proxy hides a crash on another route
 	2218,  // a client's process is detached while it is listed for a task
 	2482,  // a client's process is detached while it is listed for a guardrail
+	2538,  // the only node of mcpraft stdio drains for longer than it waits
+	2796,  // a proxy responds to the reply to a form
 	3344,  // the error of a stdio server's task looks like a secret
 	5754,  // a legacy server asks a modern client for input during a drain
 	6618,  // a larger stdio pool during an approved task
@@ -42,6 +46,7 @@ var rareSeeds = []int{
 	23520, // a modern server's form times out at a legacy client
 	23992, // a second process of the user sends the request state of a call that runs once
 	27918, // a modern call asks for input after a login during a drain
+	31106, // a task's user loses the role after its node has failed
 	31734, // a retry gets its form while an abandoned call on the connection awaits input
 	44346, // an abandoned retry waits for a client's process that has exited
 	64865, // a resumed tasks/result continues a task at a client's process
