@@ -62,7 +62,7 @@ func (p *Policy) mightAllowUser(view *fsm.View, c *exchange.Caller, act *Act) (b
 		Principal: c.Principal, ClientID: c.ClientID, Method: methodJWT,
 		Email: user.Identity.VerifiedEmail(), Groups: slices.Concat(seen.Groups, user.Profile.Groups),
 	}
-	if allowed := p.mightAllow(&holder, act); allowed || seen.Issued != 0 {
+	if allowed := p.mightAllow(&holder, act); allowed || user.FirstSeen != 0 {
 		return allowed, nil
 	}
 	for subject := range p.grants {

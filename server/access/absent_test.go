@@ -28,7 +28,7 @@ func TestRulesOutOnlyCallersThatNoRoleCanAllow(t *testing.T) {
 	}
 	for _, c := range []fsm.Command{
 		&fsm.SetClusterVersion{Version: fsm.MaxVersion},
-		&fsm.ObserveUsers{Observations: []fsm.Observation{seen("ann", "sales"), seen("bob", "support"), seen("cat"), seen("dan")}},
+		&fsm.ObserveUsers{Observations: []fsm.Observation{seen("ann", "sales"), seen("bob", "support"), seen("cat"), seen("dan"), seen("eve")}},
 		token("crm-bot", "server/crm"),
 		&fsm.ChangeAccess{
 			Settings: &record.AccessSettings{Mode: record.AccessEnforce},
@@ -58,6 +58,7 @@ func TestRulesOutOnlyCallersThatNoRoleCanAllow(t *testing.T) {
 		check(c, "wiki", true)
 	}
 	check(person("bob"), "crm", true)
+	check(person("eve"), "crm", true) // she has no groups
 	check(holder("revoked", actor), "crm", true)
 	check(holder("static"), "crm", false)
 }
