@@ -207,7 +207,7 @@ func CheckedCall(resp *http.Response) (*http.Response, error) {
 	if !rejected || !r.mayHideCall() {
 		return checked, err
 	}
-	return nil, fault.New(fault.OutcomeUnknown, "%s responded with %s, which is not the error of a node; the request may have been executed", resp.Request.URL.Redacted(), resp.Status).
+	return nil, fault.New(fault.OutcomeUnknown, "%s responded with %s instead of an error of the gateway; the request may have been executed", resp.Request.URL.Redacted(), resp.Status).
 		WithHint("the request was not retried: check whether it took effect before you retry").WithDetail(DetailStatus, strconv.Itoa(r.Status))
 }
 

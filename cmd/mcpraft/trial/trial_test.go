@@ -104,6 +104,7 @@ func TestASessionThatIsGoneIsOpenedAgainAndTheCallMade(t *testing.T) {
 	r := run(t, func(w http.ResponseWriter, r *http.Request, n int64, upstream http.Handler) {
 		if n == 2 {
 			w.WriteHeader(http.StatusNotFound)
+			_, _ = w.Write([]byte(`{"jsonrpc":"2.0","id":null,"error":{"code":-32602,"message":"session not found"}}`))
 			return
 		}
 		upstream.ServeHTTP(w, r)
