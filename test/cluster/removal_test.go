@@ -120,7 +120,8 @@ func TestNodesRunProcessesAgainAfterAbandonedRemovals(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 			var work sync.WaitGroup
 			work.Go(func() { _, _ = client.Send(t.Context(), node.MCP, "tools/call", client.ToolCall("good", nil)) })
-			work.Go(func() { _, _, _ = c.Client(other).RemoveMember(ctx, &adminapi.RemoveMemberRequest{Node: node.ID}) })
+			admin := c.ClientWith(adminapi.Config{Token: c.Token}, other)
+			work.Go(func() { _, _, _ = admin.RemoveMember(ctx, &adminapi.RemoveMemberRequest{Node: node.ID}) })
 			time.Sleep(6 * time.Second)
 			cancel()
 			work.Wait()
