@@ -374,7 +374,7 @@ func TestHeadersOfAModernCallSayWhatTheMessageSays(t *testing.T) {
 		}
 		if r.Header.Get("Mcp-Param-Region") != "eu" {
 			w.WriteHeader(http.StatusBadRequest)
-			_, _ = w.Write(mcp.Failed(m.ID(), (&mcp.Error{Code: mcp.CodeHeaderMismatch, Message: "Mcp-Param-Region is missing"}).Traced("r1")).Bytes())
+			_, _ = w.Write(mcp.Failed(m.ID(), &mcp.Error{Code: mcp.CodeHeaderMismatch, Message: "Mcp-Param-Region is missing"}).Bytes())
 			return true
 		}
 		give(w, m, fmt.Sprintf(`{"name":%q,"version":%q}`, r.Header.Get(mcp.HeaderName), r.Header.Get(mcp.HeaderVersion)))

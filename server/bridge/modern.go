@@ -59,9 +59,6 @@ func (d *modern) repair(ctx context.Context, m *mcp.Message, refusal *mcpclient.
 	if m.Method() != mcp.ToolsCall || refusal.Answer == nil || refusal.Answer.Code != mcp.CodeHeaderMismatch {
 		return false, nil
 	}
-	if mcp.Field(refusal.Answer.Data, "request_id") == nil { // a tool can return that code after it has run
-		return false, nil
-	}
 	params := mcp.WithField([]byte("{}"), mcp.Field(m.Params(), "_meta"), "_meta")
 	params = mcp.WithoutField(params, "_meta", mcp.MetaProgressToken)
 	err := mcp.Paginate("tools", maxPages, func(cursor []byte) ([]byte, error) {

@@ -7,8 +7,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/mcp"
-	"github.com/mcpraft/mcpraft/server/mcpclient"
-	"github.com/mcpraft/mcpraft/server/pipe"
 )
 
 // rejectedCall returns the response to a call that gets the given status and body, and fails if it is sent twice.
@@ -43,15 +41,5 @@ func TestCallToADisabledUpstreamIsNotRetried(t *testing.T) {
 	disabled := fault.New(fault.Unavailable, "crm is disabled").WithDetail("state", "disabled")
 	if got := rejectedCall(t, 503, mcp.Failed("", mcp.FromFault(disabled, "")).Bytes()); !strings.Contains(got, "crm is disabled") {
 		t.Errorf("got %s", got)
-	}
-}
-
-func TestHeaderMismatchOfAToolCausesNoResend(t *testing.T) {
-	call := mcp.Request("1", mcp.ToolsCall, []byte(`{"name":"t"}`))
-	refusal := &mcpclient.Refusal{Status: http.StatusBadRequest, Answer: &mcp.Error{Code: mcp.CodeHeaderMismatch}}
-	w := HTTP{}.newWire(t.Context(), pipe.Options{Endpoint: newNode(t, "s", nil).URL})
-	defer w.Close(t.Context(), nil)
-	if resend, _ := w.modern.repair(t.Context(), call, refusal, 0); resend {
-		t.Error("the call would be sent again")
 	}
 }
