@@ -3,6 +3,7 @@ package router
 import (
 	"context"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
@@ -29,10 +30,20 @@ func (r *Router) isTaskRevoked(ctx context.Context, t *task.Task) (bool, error) 
 		return false, nil
 	}
 	act := access.Act{On: t.Resource()}
-	if t.Endpoint != t.Server {
+	if t.Endpoint != t.Server && r.mayExpose(t.Endpoint, act.On) {
 		act.Via = t.Endpoint
 	}
 	return r.access.RulesOut(ctx, &creator, &act)
+}
+
+// mayExpose reports whether the virtual server via still includes the tool, or the catalog cannot tell yet.
+func (r *Router) mayExpose(via string, tool record.Pattern) bool {
+	view, ok := r.catalog.Now().Virtual(via)
+	if !ok {
+		return r.catalog.Err() != nil
+	}
+	s, listed := view.Slice(tool.Server)
+	return view.Virtual.Selects(tool.What, tool.Server, tool.Name) || listed && s.Tool(tool.Name) != nil
 }
 
 // cancelAtUpstream cancels the call of a revoked task that had no owner. It does not block, so a hung

@@ -42,6 +42,8 @@ const (
 	revokesAtOnce = 64
 )
 
+const rescanInterval = 10 * time.Second
+
 // RevokeUnowned registers a leader task that cancels each task without an owner for which revoked
 // returns true, and then passes its last active version to ended. An owner checks its own tasks. Both
 // functions can be called concurrently, and ended must not block.
@@ -76,7 +78,12 @@ func (t *Tasks) RevokeUnowned(revoked func(context.Context, *Task) (bool, error)
 			case <-pause:
 			case <-ctx.Done():
 			}
+			var again <-chan time.Time
+			if len(ids) > 0 { // a change of a user's groups wakes no watcher
+				again = time.After(rescanInterval)
+			}
 			select {
+			case <-again:
 			case <-t.recheck:
 			case <-ctx.Done():
 				return nil
