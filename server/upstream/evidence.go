@@ -221,7 +221,7 @@ func (r *rejection) template() string {
 const minIDLength = 8
 
 var (
-	word       = regexp.MustCompile(`[a-z0-9_:./+=-]+`)
+	word       = regexp.MustCompile(`[a-z0-9_:./\\+=-]+`)
 	httpMethod = regexp.MustCompile(`^(get|post|put|patch|delete)$`)
 )
 

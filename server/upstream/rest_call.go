@@ -148,7 +148,9 @@ func (restTransport) probeToken(ctx context.Context, c *call, instead http.Heade
 	if !strings.HasPrefix(header.Get("Authorization"), "Bearer ") {
 		return new(rejection)
 	}
-	maps.Copy(header, instead)
+	if maps.Copy(header, instead); like != nil && c.header["Accept"] != nil { // it can select the format of the rejection
+		header["Accept"] = c.header["Accept"]
+	}
 	ctx, cancel := context.WithTimeout(ctx, sessionCheckTimeout)
 	defer cancel()
 	request := func(method string) *rejection {

@@ -154,7 +154,7 @@ func TestRESTWriteSurvivesAnExpiredToken(t *testing.T) {
 	for sends, c := range map[int]upstream.Caller{1: approved("a"), 2: user("a")} {
 		api := startREST(t, false, new(endlessTokens), func(w http.ResponseWriter, r *http.Request) {
 			if r.Header.Get("Authorization") == "Bearer token-0" {
-				http.Error(w, r.Method+" "+r.URL.Path+": the token has expired", http.StatusUnauthorized)
+				http.Error(w, r.Method+" "+strings.ReplaceAll(r.URL.Path, "/", `\/`)+": the token has expired; "+r.Header.Get("Accept"), http.StatusUnauthorized)
 			}
 		})
 		api.guardsBase.Store(true)
