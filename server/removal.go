@@ -57,6 +57,11 @@ func (m drainingMembership) Remove(ctx context.Context, node string) error {
 	return err
 }
 
+// RemoveAtOnce removes node without a drain, which a compromised node could prolong.
+func (m drainingMembership) RemoveAtOnce(ctx context.Context, node string) error {
+	return m.Node.Remove(ctx, node)
+}
+
 // shouldDrain reports whether node responds, and the cluster is likely to accept its removal.
 func (m drainingMembership) shouldDrain(ctx context.Context, node string) bool {
 	members, err := m.Node.Members(ctx)
@@ -88,6 +93,13 @@ func (s *Server) serveDrain(ctx context.Context, _ peer.From, q drainRequest) (s
 	}
 	wait := min(time.Duration(min(q.Millis, maxDrainWait.Milliseconds()))*time.Millisecond, balancerDelay+s.c.Drain)
 	s.log.Info("draining before the removal from the cluster", "limit", wait.String())
+	number := s.drains.Add(1)
+	leave := func(d time.Duration) {
+		if s.drains.Load() == number { // otherwise a later removal has taken over
+			s.leave(d)
+		}
+	}
+	defer context.AfterFunc(ctx, func() { leave(0) })() // also during the handover
 	s.node.Leave(wait + removalGrace)
 	s.placement.Pause(wait + removalGrace)                                 // this node's processes can still restart
 	calls, cancel := context.WithTimeout(context.WithoutCancel(ctx), wait) // a canceled handoff would end calls
@@ -116,10 +128,10 @@ func (s *Server) serveDrain(ctx context.Context, _ peer.From, q drainRequest) (s
 		}
 	}
 	if err := ctx.Err(); err != nil {
-		s.leave(0)
+		leave(0)
 		return struct{}{}, err
 	}
-	s.leave(removalGrace)
+	leave(removalGrace)
 	return struct{}{}, nil
 }
 

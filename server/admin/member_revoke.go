@@ -28,7 +28,13 @@ func (a *API) removeAndRevoke(ctx context.Context, c *call, r *adminapi.RemoveMe
 	case a.c.Observer.Status().Node == r.Node: // it could not commit after its removal; clients try their next address
 		return fault.New(fault.Unavailable, "node %s cannot revoke itself", r.Node).WithHint("send the request to another node, with --addr")
 	}
-	if err := a.c.Membership.Remove(ctx, r.Node); err != nil && fault.Of(err) != fault.NotFound {
+	remove := a.c.Membership.Remove
+	if m, ok := a.c.Membership.(interface {
+		RemoveAtOnce(context.Context, string) error
+	}); ok {
+		remove = m.RemoveAtOnce
+	}
+	if err := remove(ctx, r.Node); err != nil && fault.Of(err) != fault.NotFound {
 		return err
 	}
 	_, _, err = a.propose(ctx, c, r.WriteOptions, r, &fsm.RevokeNode{Node: r.Node, Cutoff: record.LogTimeAt(time.Now())})

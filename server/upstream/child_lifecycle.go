@@ -313,7 +313,8 @@ func (cs *childManager) leaving() bool {
 	return cs.stopping.Load() || until != nil && time.Now().Before(*until)
 }
 
-// HandOver is like LeaveWhile, for a node that may stay. Call PauseProcesses first.
+// HandOver is like LeaveWhile, for a node that may stay. Call PauseProcesses first. If the pause ends, the node
+// retains the processes that are still busy.
 func (u *Upstreams) HandOver(ctx context.Context, hasOwnCalls func() bool) {
 	claims := u.config.Children.Claims
 	if claims == nil {
@@ -335,7 +336,7 @@ func (u *Upstreams) HandOver(ctx context.Context, hasOwnCalls func() bool) {
 	}
 	wg.Wait()
 	// A call can outlast the claim on its connection, for example if the upstream was disabled.
-	for u.forwarder.running.Load() > 0 && sleep(calls, handOffPollInterval) == nil {
+	for u.children.leaving() && u.forwarder.running.Load() > 0 && sleep(calls, handOffPollInterval) == nil {
 	}
 }
 
@@ -351,10 +352,14 @@ func (cs *childManager) handOff(ctx, calls context.Context, claim record.Claim, 
 		return
 	}
 	sl := cs.table.Slot(claim.Name)
-	for hasOwnCalls() {
+	// A drain is permanent, so a node that may stay relies on awaitHandOff to hold new calls.
+	for cs.leaving() && (hasOwnCalls() || !cs.stopping.Load()) {
 		if running, _ := sl.Accepting(); running == 0 || sleep(calls, handOffPollInterval) != nil {
 			break
 		}
+	}
+	if !cs.leaving() {
+		return
 	}
 	select {
 	case <-sl.Drain():

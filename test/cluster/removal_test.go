@@ -99,14 +99,14 @@ func TestAbandonedRemovalLeavesTheNodeReady(t *testing.T) {
 	})
 }
 
-func TestNodesRunProcessesAgainAfterAbandonedRemovals(t *testing.T) {
+func TestAbandonedRemovalsEndNoCallAndNoProcess(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T) {
 		c := newDrainCluster(t)
 		var holder atomic.Int64
 		c.WriteCommands(fmt.Sprintf("crm: {command: %q}\n", startLineServer(t, func(conn net.Conn, method string, _ []byte) string {
 			if method == mcp.ToolsCall {
 				holder.Store(int64(dialerOf(c, conn)))
-				time.Sleep(8 * time.Second) // beyond the start of the handover
+				time.Sleep(22 * time.Second) // beyond the end of the drain
 			}
 			return faultyResult(method)
 		})))
@@ -119,7 +119,11 @@ func TestNodesRunProcessesAgainAfterAbandonedRemovals(t *testing.T) {
 			node, other := c.Nodes[holder.Load()], int(holder.Load()+1)%3
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 			var work sync.WaitGroup
-			work.Go(func() { _, _ = client.Send(t.Context(), node.MCP, "tools/call", client.ToolCall("good", nil)) })
+			work.Go(func() {
+				if r, err := client.Send(t.Context(), node.MCP, "tools/call", client.ToolCall("good", nil)); err != nil || !r.Result.Has("done") {
+					t.Errorf("the running call returned %v and %v, want the result", r, err)
+				}
+			})
 			admin := c.ClientWith(adminapi.Config{Token: c.Token}, other)
 			work.Go(func() { _, _, _ = admin.RemoveMember(ctx, &adminapi.RemoveMemberRequest{Node: node.ID}) })
 			time.Sleep(6 * time.Second)
@@ -127,7 +131,7 @@ func TestNodesRunProcessesAgainAfterAbandonedRemovals(t *testing.T) {
 			work.Wait()
 			time.Sleep(30 * time.Second)
 			if !clustertest.ContainsAll(node.Output.String(), "handing over") || !passes(t, node, adminapi.Readyz) {
-				t.Fatalf("%s has not handed over its process and returned", node.ID)
+				t.Fatalf("%s has not begun the handover and returned", node.ID)
 			}
 		}
 	})
