@@ -102,6 +102,9 @@ func (c *cluster) readAll(clients []*client) {
 // converge waits until all nodes have applied the same, and compares.
 func (c *cluster) converge() {
 	deadline := time.Now().Add(healLimit)
+	for c.hasSlowDisk() && time.Now().Before(deadline) { // that alarm clears after seconds of fast writes
+		time.Sleep(20 * time.Millisecond)
+	}
 	for !c.equalIndexes() {
 		if time.Now().After(deadline) {
 			c.failf("the nodes did not reach one index within %v", healLimit)
@@ -121,6 +124,17 @@ func (c *cluster) converge() {
 			c.failf("%s has alarm %s in the end: %s", h.name, a.Name, a.Message)
 		}
 	}
+}
+
+func (c *cluster) hasSlowDisk() bool {
+	for _, h := range c.up() {
+		for _, a := range h.life.Load().node.Status().Alarms {
+			if a.Name == raftnode.AlarmSlowDisk {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (c *cluster) equalIndexes() bool {
