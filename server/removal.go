@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -88,20 +89,25 @@ func (m drainingMembership) drain(ctx context.Context, node string, wait time.Du
 // ended. The node rejects no request, and becomes ready again unless it is removed.
 func (s *Server) serveDrain(ctx context.Context, _ peer.From, q drainRequest) (struct{}, error) {
 	if q.Millis <= 0 {
-		s.leave(0)
+		if s.drains.Load() == 0 {
+			s.leave(0)
+		}
 		return struct{}{}, nil
 	}
 	wait := min(time.Duration(min(q.Millis, maxDrainWait.Milliseconds()))*time.Millisecond, balancerDelay+s.c.Drain)
 	s.log.Info("draining before the removal from the cluster", "limit", wait.String())
-	number := s.drains.Add(1)
-	leave := func(d time.Duration) {
-		if s.drains.Load() == number { // otherwise a later removal has taken over
-			s.leave(d)
-		}
+	s.drains.Add(1)
+	var ending sync.Once
+	end := func(d time.Duration) {
+		ending.Do(func() {
+			if s.drains.Add(-1) == 0 { // otherwise another removal still needs the drain
+				s.leave(d)
+			}
+		})
 	}
-	defer context.AfterFunc(ctx, func() { leave(0) })() // also during the handover
 	s.node.Leave(wait + removalGrace)
 	s.placement.Pause(wait + removalGrace)                                 // this node's processes can still restart
+	defer context.AfterFunc(ctx, func() { end(0) })()                      // also during the handover
 	calls, cancel := context.WithTimeout(context.WithoutCancel(ctx), wait) // a canceled handoff would end calls
 	defer cancel()
 	pause := func(d time.Duration) bool {
@@ -119,7 +125,11 @@ func (s *Server) serveDrain(ctx context.Context, _ peer.From, q drainRequest) (s
 		if own, err := s.placement.Own(); err != nil || len(own) > 0 {
 			s.log.Info("handing over stdio servers and held connections")
 			s.upstreams.PauseProcesses(wait + removalGrace)
-			s.upstreams.HandOver(calls, busy)
+			if ctx.Err() == nil {
+				s.upstreams.HandOver(calls, busy)
+			} else if s.drains.Load() == 0 { // the interruption can have preceded the pause
+				s.upstreams.PauseProcesses(0)
+			}
 		}
 	}
 	for busy() {
@@ -128,10 +138,10 @@ func (s *Server) serveDrain(ctx context.Context, _ peer.From, q drainRequest) (s
 		}
 	}
 	if err := ctx.Err(); err != nil {
-		leave(0)
+		end(0)
 		return struct{}{}, err
 	}
-	leave(removalGrace)
+	end(removalGrace)
 	return struct{}{}, nil
 }
 

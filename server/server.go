@@ -44,7 +44,7 @@ type Server struct {
 
 	node         *raftnode.Node // dataPlane.node, with its other methods
 	started      time.Time
-	drains       atomic.Uint64    // counts the drains before a removal
+	drains       atomic.Int64     // running drains before a removal
 	custody      *custody.Custody // key manager
 	archiver     *archive.Archiver
 	sinks        *sink.Sinks // audit log sinks

@@ -137,6 +137,25 @@ func TestAbandonedRemovalsEndNoCallAndNoProcess(t *testing.T) {
 	})
 }
 
+func TestAbandonedRemovalDoesNotEndTheDrainOfAnother(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		c := clustertest.Start(t, 3)
+		node, admin := c.Nodes[2], c.ClientWith(adminapi.Config{Token: c.Token}, 0)
+		c.Ready(2)
+		abandoned, cancel := context.WithCancel(t.Context())
+		var removals sync.WaitGroup
+		defer removals.Wait()
+		for _, ctx := range []context.Context{abandoned, t.Context()} {
+			removals.Go(func() { _, _, _ = admin.RemoveMember(ctx, &adminapi.RemoveMemberRequest{Node: node.ID}) })
+			time.Sleep(time.Second)
+		}
+		cancel()
+		if time.Sleep(time.Second); passes(t, node, adminapi.Readyz) {
+			t.Error("the node is ready during its drain")
+		}
+	})
+}
+
 func TestRejectedRemovalDoesNotDrain(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T) {
 		c := clustertest.Start(t, 1)
