@@ -61,6 +61,9 @@ const OffboardingSince = 5
 // ApproverSince is the cluster version from which the built-in role approver can be assigned.
 const ApproverSince = 5
 
+// FixedHeadersSince is the cluster version from which an upstream can send fixed headers with any credential.
+const FixedHeadersSince = 6
+
 // Newers lists the version gates for additions to existing commands. A new command has its version
 // in kinds instead. Only tests that simulate a newer release modify Newers.
 var Newers = []Newer{
@@ -244,6 +247,18 @@ var Newers = []Newer{
 	{CallRequestsSince, "a call record with its request", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutCalls)
 		return ok && slices.ContainsFunc(c.Calls, func(call record.Call) bool { return len(call.Request) > 0 })
+	}},
+	{FixedHeadersSince, "an upstream with fixed headers besides its credential", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutUpstream)
+		return ok && c.Upstream.HeaderCredential != ""
+	}},
+	{6, "an upstream that allows event webhooks", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutUpstream)
+		return ok && c.Upstream.EventWebhooks
+	}},
+	{6, "a login that omits the resource", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutCredential)
+		return ok && c.Credential.Login.OmitResource
 	}},
 }
 

@@ -38,6 +38,7 @@ type Login struct {
 	Params       []string `cbor:"10,keyasint,omitempty"` // more parameters of the authorization request, as NAME=VALUE
 	NamesIssuer  bool     `cbor:"11,keyasint,omitempty"` // authorization responses must have iss (RFC 9207)
 	Explicit     bool     `cbor:"15,keyasint,omitempty"` // an administrator gave the endpoints, so Issuer is optional
+	OmitResource bool     `cbor:"16,keyasint,omitempty"` // the provider rejects a resource indicator, so discovery must not set one
 
 	// These fields are set when a command is applied.
 	Generation     uint64    `cbor:"12,keyasint,omitempty"` // only connections of this generation are valid
@@ -52,7 +53,7 @@ func (l Login) IsZero() bool {
 }
 
 func (l *Login) hasProvider() bool {
-	return l.Issuer+l.AuthorizeURL+l.RevokeURL+l.RegisterURL+l.RedirectURL+l.Registration+l.AuthMethod != "" || l.NamesIssuer || l.Explicit
+	return l.Issuer+l.AuthorizeURL+l.RevokeURL+l.RegisterURL+l.RedirectURL+l.Registration+l.AuthMethod != "" || l.NamesIssuer || l.Explicit || l.OmitResource
 }
 
 // HasConnections reports whether c needs a Connection for each call.

@@ -4,7 +4,9 @@ package record
 const KindServer = string(PatternServer)
 
 // References returns the credentials that u sends.
-func (u *Upstream) References() []ObjectID { return credentialsNamed(u.Credential, u.ClientCredential) }
+func (u *Upstream) References() []ObjectID {
+	return credentialsNamed(u.Credential, u.ClientCredential, u.HeaderCredential)
+}
 
 // References returns the credential that c belongs to.
 func (c *Connection) References() []ObjectID { return credentialsNamed(c.Key.Credential) }

@@ -46,9 +46,9 @@ var upstreamFields = []struct {
 	{ClassAddress, never, []string{"Transport", "HostHeader", "ServerName", "Command"}},
 	{ClassAddress, ifBalanced, []string{"URL", "FallbackURLs"}},
 	{ClassRoute, never, []string{"Balance", "Operations", "ServerCA"}}, // another CA can let a host impersonate the server
-	{ClassIdentity, never, []string{"Credential", "ClientCredential", "SecretRef"}},
+	{ClassIdentity, never, []string{"Credential", "ClientCredential", "HeaderCredential", "SecretRef"}},
 	{ClassRestriction, never, []string{"Disabled", "SessionMode", "RequireSandbox", "ForwardHeaders"}},
-	{ClassRestriction, always, []string{"Pin", "Cache", "WithholdIncompatible"}},
+	{ClassRestriction, always, []string{"Pin", "Cache", "WithholdIncompatible", "EventWebhooks"}},
 	{ClassTuning, never, []string{"IdentityHeader", "Plain", "ProtocolVersion"}},
 	{ClassTuning, ifBalanced, []string{"Weights"}},
 	{ClassTuning, ifStdio, []string{"HealthCheck", "Recovery"}},

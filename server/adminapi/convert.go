@@ -60,6 +60,8 @@ func UpstreamOf(u *record.Upstream) Upstream {
 			OperationsDigest: u.Operations.Digest,
 
 			WithholdIncompatible: u.WithholdIncompatible,
+			HeaderCredential:     u.HeaderCredential,
+			EventWebhooks:        u.EventWebhooks,
 		},
 		Created:  TimeOf(u.Created.Time()),
 		Updated:  TimeOf(u.Updated.Time()),

@@ -23,6 +23,7 @@ type Setup struct {
 	Client       oauth.Client
 	Registration string
 	ServerCA     string // PEM certificates that are also trusted for the server's host
+	OmitResource bool   // send no resource indicator
 
 	AuthorizeURL, TokenURL string // if TokenURL is set, nothing is discovered
 }
@@ -73,6 +74,9 @@ func (m *Manager) Configure(ctx context.Context, s Setup, old *record.Credential
 		Issuer: p.Server.Issuer, AuthorizeURL: p.Server.AuthorizeURL, RevokeURL: p.Server.RevokeURL, RedirectURL: redirect,
 		Registration: cmp.Or(s.Registration, m.registrationFor(ctx, s, p.Server)), Params: p.Params, NamesIssuer: p.Server.NamesIssuer,
 	}}
+	if s.OmitResource {
+		c.Resource, c.Login.OmitResource = "", true
+	}
 	client, err := m.obtainClient(ctx, s, p.Server, &c, old)
 	if err != nil {
 		return c, err

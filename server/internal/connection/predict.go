@@ -31,6 +31,9 @@ func (m *Manager) Predict(s Setup, old *record.Credential) (record.Credential, e
 		c.ClientID, l.Registration = s.Client.ID, record.RegistrationManual
 	}
 	c.Resource, l.Issuer, l.RedirectURL = cmp.Or(s.Resource, c.Resource), cmp.Or(s.Issuer, l.Issuer), m.CallbackURL(s.Alias)
+	if l.OmitResource = s.OmitResource; l.OmitResource {
+		c.Resource = ""
+	}
 	l.Registration, l.AuthMethod = cmp.Or(s.Registration, l.Registration), cmp.Or(s.Client.AuthMethod, l.AuthMethod)
 	if l.Registration == record.RegistrationDynamic {
 		l.RegisterURL = cmp.Or(l.RegisterURL, Undiscovered)
