@@ -196,9 +196,9 @@ func TestEmbeddedJSONStaysValid(t *testing.T) {
 		t.Fatal(err)
 	}
 	for text, want := range map[string]string{
-		`{"id": 4111111111111111, "n": 1}`:                 `{"id": "[redacted:card]", "n": 1}`,
+		`{"cc": 4111111111111111, "n": 1}`:                 `{"cc": "[redacted:card]", "n": 1}`,
 		"Rows:\n[4111111111111111]\n{\"a\":20190.5}\n2019": "Rows:\n[\"[redacted:card]\"]\n{\"a\":\"[redacted:pattern]0.5\"}\n[redacted:pattern]",
-		`{"a":"{\"id\":4111111111111111}"}`:                `{"a":"{\"id\":\"[redacted:card]\"}"}`,
+		`{"a":"{\"cc\":4111111111111111}"}`:                `{"a":"{\"cc\":\"[redacted:card]\"}"}`,
 		`{"a":"\ud83d\ude00 \u00e9 ann\u0040a.example\n"}`: `{"a":"😀 é [redacted:email]\n"}`,
 		`["4111\u00a01111\u00a01111\u00a01111"]`:           `["[redacted:card]"]`,
 		`["a\nEMP-1", "pass\"word\\1", "it\u2019s"]`:       `["a\n[redacted:pattern]", "[redacted:credential]", "it[redacted:pattern]s"]`,
@@ -206,7 +206,7 @@ func TestEmbeddedJSONStaysValid(t *testing.T) {
 		`{"pin": "12"}`:                                    `{"[redacted:pattern]": "[redacted:pattern]"}`,
 		`{"a":"token:1"}tail end`:                          `{"a":"[redacted:pattern]"}[redacted:pattern] end`,
 		`{"card_number":4131034282458809939}`:              `{"card_number":"[redacted:card]"}`,
-		`ID[12] {"id": 4111111111111111`:                   `[redacted:pattern] {"id": [redacted:card]`,
+		`ID[12] {"cc": 4111111111111111`:                   `[redacted:pattern] {"cc": [redacted:card]`,
 	} {
 		if got := redactString(t, set, text); got != want {
 			t.Errorf("%s became %s, want %s", text, got, want)
