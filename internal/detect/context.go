@@ -23,12 +23,13 @@ var (
 	cardWords = &vocabulary{
 		words: []string{
 			"card", "cards", "cardholder", "cardno", "cardnum", "cardnumber", "cc", "ccn", "ccnum", "credit", "creditcard", "cvc", "cvv", "debit", "pan",
-			"jcb", "maestro", "mastercard", "rupay", "unionpay", "visa",
+			"amex", "jcb", "maestro", "mastercard", "rupay", "unionpay", "visa",
 			"carta", "cartao", "carte", "kaart", "karta", "karte", "kartennummer", "kreditkarte", "tarjeta",
 		},
 		parts: []string{"карт", "Карт", "卡", "カード", "카드"},
 	}
-	mailWords = &vocabulary{words: []string{"bcc", "cc", "contact", "email", "emails", "mail", "mailto", "recipient", "sender"}}
+	paymentWords = &vocabulary{words: []string{"account", "acct", "billing", "exp", "expiration", "expiry", "num", "number", "pay", "payment", "payments"}}
+	mailWords    = &vocabulary{words: []string{"bcc", "cc", "contact", "email", "emails", "mail", "mailto", "recipient", "sender"}}
 )
 
 // near reports whether a word of v describes the value text[start:end].
@@ -36,7 +37,8 @@ func (s *Scan) near(text []byte, start, end int, v *vocabulary) bool {
 	header, _, isTable := bytes.Cut(text[:min(start, nearHeader)], []byte("\n"))
 	return s.Ambiguous || !s.spend(nearBefore+nearAfter) ||
 		v.in(text[max(0, start-nearBefore):start]) || v.in(text[end:min(end+nearAfter, len(text))]) || isTable && v.in(header) ||
-		start < nearBefore && v.in(s.before[max(0, len(s.before)-(nearBefore-start)):])
+		start < nearBefore && v.in(s.before[max(0, len(s.before)-(nearBefore-start)):]) ||
+		len(text)-end < nearAfter && v.in(s.after[:min(len(s.after), nearAfter-(len(text)-end))])
 }
 
 // in reports whether text has a word of v, also as part of a name such as cardNumber or cc_no.

@@ -98,6 +98,26 @@ func TestInvisible(t *testing.T) {
 	})
 }
 
+func TestIDsAreNotCards(t *testing.T) {
+	const card = "4111111111111111"
+	ids := strings.Repeat("4111111111111112, ", 8)
+	want := map[string]string{}
+	for _, format := range []string{
+		`{"id":%s}`, `{"id": "%s"}`, `{\"order_id\":\"%s\"}`, `{"paymentId":%s}`, `{"orderIDs":["1","%s"]}`, `/orders?id=%s`, `ID: %s`,
+		`{"order":%s}`, `{"orders": [7, %s]}`, ids + "%s",
+	} {
+		want[fmt.Sprintf(format, card)] = ""
+	}
+	for _, format := range []string{
+		`{"card":%s}`, `{"card":{"id":"%s"}}`, `{"number":%s}`, `{"payment":{"n":%s}}`, `{"n":%s,"exp":"12/28"}`, `{"note":"%s"}`,
+		`paid: %s`, `{"id":7,"text":"use %s"}`, `[["ann",%s]]`, "ann,%s,x", strings.Repeat("%[1]s, ", 9), ids + "use %s",
+	} {
+		want[fmt.Sprintf(format, card)] = fmt.Sprintf(format, "<card>")
+	}
+	want[`{"id":"4111 1111 1111 1111"}`] = `{"id":"<card>"}`
+	checkRedacted(t, newSet(t, []string{Card}), want)
+}
+
 func TestCard(t *testing.T) {
 	checkRedacted(t, newSet(t, []string{Card}), map[string]string{
 		"4111111111111111":               "<card>",
@@ -139,7 +159,7 @@ func TestAmbiguousValuesNeedAWord(t *testing.T) {
 		"ann@wiki.acme":                         "",
 		"E-mail: ann@wiki.acme":                 "E-mail: <email>",
 	})
-	if spans, _ := set.Scan().FindAfter([]byte(`{"card":{"number":`), []byte(long)); len(spans) != 1 {
+	if spans, _ := set.Scan().FindBetween([]byte(`{"card":{"number":`), []byte(long), nil); len(spans) != 1 {
 		t.Errorf("after the name of a member: %v", spans)
 	}
 }

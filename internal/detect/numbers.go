@@ -104,7 +104,7 @@ func (s *Scan) matchCard(text []byte, i, n int) (start, end int) {
 		at += n
 		if len(digits) >= 12 && isIssued(digits) && passesLuhn(digits) && isolated(text, i, at) {
 			// Few cards have 12 or 19 digits, but many IDs do, and a tenth of them pass the Luhn check.
-			if n != 12 && n != maxDigits && !isSeries(digits) {
+			if n != 12 && n != maxDigits && !isSeries(digits) && (n < 12 || !s.looksLikeID(text, i, at)) {
 				start, end = i, at
 			} else if s.namedCard || s.near(text, i, at, cardWords) {
 				start, end, s.namedCard = i, at, true

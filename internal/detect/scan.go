@@ -61,6 +61,7 @@ type Scan struct {
 	namedCard       bool // an ambiguous number was called a card, so the next can be in the same list
 
 	before  []byte // the text before the current string
+	after   []byte // the text after it
 	spans   []Span // matches in the current string
 	lowered []byte // see lower
 }
@@ -85,12 +86,13 @@ func (s *Set) Scan(credentials ...string) *Scan {
 // Find returns the matches in text, sorted by offset. Overlapping matches become one span with the
 // label of the first. If nothing matches, Find returns nil and does not allocate. After the Scan
 // exceeds a limit, every call returns ErrLimit and no spans.
-func (s *Scan) Find(text []byte) ([]Span, error) { return s.FindAfter(nil, text) }
+func (s *Scan) Find(text []byte) ([]Span, error) { return s.FindBetween(nil, text, nil) }
 
-// FindAfter is like Find. before is the part of the message that precedes text, such as the name of
-// a member. It is not searched, but it can show that an ambiguous value is a match.
-func (s *Scan) FindAfter(before, text []byte) ([]Span, error) {
-	s.before = before
+// FindBetween is like Find. before and after are the parts of the message around text, such as the name
+// of a member and the quotes of a string. They are not searched, but they can show whether an ambiguous
+// value is a match.
+func (s *Scan) FindBetween(before, text, after []byte) ([]Span, error) {
+	s.before, s.after = before, after
 	spans := s.search(text)
 	if bytes.IndexByte(text, esc) >= 0 { // a highlighted part splits a value
 		plain, cuts := withoutColors(text)

@@ -15,8 +15,8 @@ const maxEmbedding = 4
 
 // find returns the matches in text. The text is searched as it is, because a match can cover a name
 // and its value. Strings with escapes in embedded JSON are also searched in their decoded form.
-func (s *scanner) find(before, text []byte, depth int) []detect.Span {
-	spans, err := s.scan.FindAfter(before, text)
+func (s *scanner) find(before, text, after []byte, depth int) []detect.Span {
+	spans, err := s.scan.FindBetween(before, text, after)
 	if s.err = err; err != nil || depth == maxEmbedding || !s.scan.NeedsDecoding(text) {
 		return spans
 	}
@@ -28,7 +28,7 @@ func (s *scanner) find(before, text []byte, depth int) []detect.Span {
 			}
 			decoded = strictjson.AppendText(decoded[:0], token)
 			e := escaped{token: token, at: 1}
-			for _, span := range s.find(text[:start], decoded, depth+1) {
+			for _, span := range s.find(text[:start+1], decoded, text[start+len(token):], depth+1) {
 				spans = append(spans, detect.Span{Start: start + e.encodedAt(span.Start), End: start + e.encodedAt(span.End), Label: span.Label})
 			}
 			if s.err != nil {

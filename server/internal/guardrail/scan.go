@@ -121,7 +121,11 @@ func (s *scanner) decode(quoted []byte) []byte {
 // match scans the token that starts at from and has the given value. fixed names the kind of token if
 // it cannot be redacted.
 func (s *scanner) match(from int, value []byte, at place, fixed string) {
-	spans := s.find(s.text[:from], value, 0)
+	before := s.text[:from]
+	if s.text[from] == '"' {
+		before = s.text[:from+1]
+	}
+	spans := s.find(before, value, s.text[s.at:], 0)
 	if len(spans) == 0 {
 		return
 	}

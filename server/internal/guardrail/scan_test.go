@@ -256,6 +256,25 @@ func TestBracketsAreSearchedOnce(t *testing.T) {
 	}
 }
 
+func TestIDsAreNotCardsInValuesOrInText(t *testing.T) {
+	set, err := detect.New([]string{detect.Card}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for format, isCard := range map[string]bool{
+		`{"id":%s}`: false, `{"order_id":"%s"}`: false, `{"order":%s}`: false, `{"orders":[1,%s]}`: false,
+		`{"note":"%s"}`: true, `{"number":%s}`: true, `{"n":%s,"cvv":123}`: true, `{"rows":[["ann",%s]]}`: true,
+	} {
+		value := fmt.Sprintf(format, "4111111111111111")
+		for _, text := range [][]byte{[]byte(value), mcp.Quote(value)} {
+			s := scanner{scan: set.Scan()}
+			if _, err := s.run(text, inData); err != nil || (s.counts != nil) != isCard {
+				t.Errorf("%s: found %v, %v", text, s.counts, err)
+			}
+		}
+	}
+}
+
 func TestNameOfAMemberMakesANumberACard(t *testing.T) {
 	s := setOf(t, `{"detect":["card"],"action":"redact"}`)
 	for name, want := range map[string]bool{"id": false, "cardNumber": true} {
