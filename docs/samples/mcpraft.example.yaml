@@ -136,8 +136,7 @@ auth:
     check_interval: 15m
     # How long a replaced refresh token stays valid. If several processes of a client
     # share a sign-in, set it above the longest time for which a process is idle. A
-    # stolen token is detected that much later. 0: two minutes, for only the last
-    # replaced token. From 0s to 168h.
+    # stolen token is detected that much later. 0: two minutes. From 0s to 168h.
     refresh_grace: 0s
     # URLs at which mcpraft login reaches the admin API, such as a load balancer's, in
     # addition to the nodes' admin addresses. The CLI's token goes to no other address.

@@ -19,7 +19,7 @@ type SignIn struct {
 	CIMD          bool     `yaml:"cimd" help:"Accept client ID metadata documents. Set it to false if the nodes have no internet access; clients then use dynamic registration."`
 	TokenLifetime Duration `yaml:"token_lifetime" min:"1s" max:"1h" help:"Lifetime of an access token."`
 	CheckInterval Duration `yaml:"check_interval" min:"1s" max:"15m" help:"When a client refreshes its token, ask the issuer about the user if the last check is older than this."`
-	RefreshGrace  Duration `yaml:"refresh_grace" min:"0s" max:"168h" help:"How long a replaced refresh token stays valid. If several processes of a client share a sign-in, set it above the longest time for which a process is idle. A stolen token is detected that much later. 0: two minutes, for only the last replaced token."`
+	RefreshGrace  Duration `yaml:"refresh_grace" min:"0s" max:"168h" help:"How long a replaced refresh token stays valid. If several processes of a client share a sign-in, set it above the longest time for which a process is idle. A stolen token is detected that much later. 0: two minutes."`
 	AdminURLs     []string `yaml:"admin_urls" help:"URLs at which mcpraft login reaches the admin API, such as a load balancer's, in addition to the nodes' admin addresses. The CLI's token goes to no other address."`
 
 	Clients map[string]SignInClient `yaml:"clients" help:"Clients that do not register themselves: one entry per client, at most 256."`

@@ -11,23 +11,22 @@ import (
 // run in several processes send one token many times.
 const refreshGrace = 2 * time.Minute
 
-// configuredGrace returns the grace period that the operator has set for a client, or 0.
-func (s *Server) configuredGrace(client string) time.Duration {
+// grace returns the grace period of a client.
+func (s *Server) grace(client string) time.Duration {
 	declared, _ := s.declared(client)
-	return cmp.Or(declared.RefreshGrace, s.c.RefreshGrace)
+	return cmp.Or(declared.RefreshGrace, s.c.RefreshGrace, refreshGrace)
 }
 
 // withinGrace reports whether the previous refresh token of in still gets its successor. A new leader
 // adds a short period: an outage can hide a rotation from the client that asked for it.
 func (s *Server) withinGrace(in *record.SignIn) bool {
-	grace := cmp.Or(s.configuredGrace(in.Client), refreshGrace)
+	grace := s.grace(in.Client)
 	return time.Since(in.Refreshed.Time()) <= grace || time.Since(s.c.LeaderChanged()) <= min(grace, refreshGrace)
 }
 
 // rotationDue reports whether a refresh replaces the current token of in. A record holds only one
-// previous token, so a token is not replaced during a configured grace period. Otherwise a busy process
+// previous token, so a token is not replaced during the grace period. Otherwise a busy process
 // would invalidate the token of an idle process.
 func (s *Server) rotationDue(in *record.SignIn) bool {
-	grace := s.configuredGrace(in.Client)
-	return grace == 0 || in.Previous.IsZero() || time.Since(in.Refreshed.Time()) > grace
+	return in.Previous.IsZero() || time.Since(in.Refreshed.Time()) > s.grace(in.Client)
 }

@@ -155,7 +155,12 @@ func TestAReplacedRefreshTokenEndsTheSignInAfterTheGracePeriod(t *testing.T) {
 		w.wantCaller(second.Access, "unauthenticated")
 
 		first, other := w.signIn("ann"), w.signIn("ann")
-		third := w.wantOK(w.refresh(w.wantOK(w.refresh(first.Refresh)).Refresh))
+		second = w.wantOK(w.refresh(w.wantOK(w.refresh(first.Refresh)).Refresh))
+		if idle := w.wantOK(w.refresh(first.Refresh)); idle.Refresh != second.Refresh {
+			t.Errorf("after two refreshes by another process, got %s, want %s", idle.Refresh, second.Refresh)
+		}
+		time.Sleep(refreshGrace + time.Second)
+		third := w.wantOK(w.refresh(second.Refresh))
 		w.want("an older token", w.refresh(first.Refresh), invalidGrant)
 		w.wantCaller(third.Access, "unauthenticated")
 		w.wantCaller(other.Access, "ann")
