@@ -131,7 +131,7 @@ func (m *secondMonth) tryUpgrade(previous, next string) {
 	m.followPage(readPage(m.t, "operations/upgrade.md"), "Try an upgrade")
 	m.desk.must("mcpraft backup run")
 	m.installPackage(next)
-	m.desk.says("mcpraft status", "cluster version is held at 4")
+	m.desk.says("mcpraft status", "cluster version is held at 5")
 	m.desk.must("mcpraft users offboard $1 --reason 'left the company' --yes", "corp#"+oauthtest.Subject("alice"))
 	m.wantOffboarded()
 	m.installPackage(previous)
