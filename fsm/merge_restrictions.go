@@ -43,6 +43,10 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 		own.WithholdIncompatible = true
 		m.restrict("withholds incompatible tools", put(), "upstreams", "set", own.Alias, "--withhold-incompatible")
 	}
+	if own.EventWebhooks && !later.EventWebhooks {
+		own.EventWebhooks = false
+		m.restrict("no longer allows event webhooks", put(), "upstreams", "set", own.Alias, "--unset", "event-webhooks")
+	}
 	if !containsAll(later.ForwardHeaders, own.ForwardHeaders) {
 		own.ForwardHeaders = slices.DeleteFunc(own.ForwardHeaders, func(name string) bool { return !slices.Contains(later.ForwardHeaders, name) })
 		repeat := []string{"upstreams", "set", own.Alias}
@@ -95,6 +99,7 @@ func authenticationArguments(own, later *record.Upstream) (args []string) {
 	for _, f := range [][3]string{
 		{"credential", own.Credential, later.Credential},
 		{"client-credential", own.ClientCredential, later.ClientCredential},
+		{"header-credential", own.HeaderCredential, later.HeaderCredential},
 		{"secret", own.SecretRef, later.SecretRef},
 		{"identity-header", own.IdentityHeader, later.IdentityHeader},
 		{"server-name", own.ServerName, later.ServerName},

@@ -64,6 +64,9 @@ const ApproverSince = 5
 // FixedHeadersSince is the cluster version from which an upstream can send fixed headers with any credential.
 const FixedHeadersSince = 6
 
+// OmitResourceSince is the cluster version from which a login can omit the resource indicator.
+const OmitResourceSince = 6
+
 // Newers lists the version gates for additions to existing commands. A new command has its version
 // in kinds instead. Only tests that simulate a newer release modify Newers.
 var Newers = []Newer{
@@ -256,7 +259,7 @@ var Newers = []Newer{
 		c, ok := p.Command.(*PutUpstream)
 		return ok && c.Upstream.EventWebhooks
 	}},
-	{6, "a login that omits the resource", func(p *Proposal) bool {
+	{OmitResourceSince, "a login that omits the resource", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutCredential)
 		return ok && c.Credential.Login.OmitResource
 	}},

@@ -160,6 +160,9 @@ func (c *Credential) validateLogin(p *problems) {
 		return
 	}
 	p.httpURL("token_url", c.TokenURL)
+	if l.OmitResource && c.Resource != "" {
+		p.add("resource", "cannot be used with login.omit_resource")
+	}
 	if !l.Explicit || l.Issuer != "" {
 		p.httpURL("login.issuer", l.Issuer)
 	}

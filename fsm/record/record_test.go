@@ -183,6 +183,7 @@ func samples() map[string]any {
 			Source: "corp", Name: "com.example/wiki", Version: "1.0.0", Digest: "sha256:00", Variant: "npm:wiki", Inputs: map[string]string{"region": "eu"},
 		}},
 		"upstream-withhold": &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", WithholdIncompatible: true},
+		"upstream-headers":  &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", HeaderCredential: "fixed-wiki", EventWebhooks: true},
 		"upstream-balance":  &Upstream{Alias: "crm", Transport: TransportHTTP, URL: "https://a.example/mcp", FallbackURLs: []string{"https://b.example/mcp"}, Balance: BalanceURLs, Weights: []uint32{95, 5}},
 		"virtual": &Virtual{
 			Name: "support", Title: "Support desk", Instructions: "Look for the customer first.", Items: []VirtualItem{
@@ -330,6 +331,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if withhold := field.Name == "WithholdIncompatible"; withhold || name == "upstream-withhold" {
 				skip = (name == "upstream-withhold") != withhold
+			}
+			if headers := field.Name == "HeaderCredential" || field.Name == "EventWebhooks"; headers || name == "upstream-headers" {
+				skip = (name == "upstream-headers") != headers
 			}
 			if origin := field.Type == reflect.TypeFor[*UpstreamOrigin](); origin || name == "upstream-origin" {
 				skip = (name == "upstream-origin") != origin

@@ -11,6 +11,12 @@ func (u *Upstream) validateIdentity(p *problems) {
 	if u.IdentifiesCallers() && (u.Transport == TransportStdio || u.Transport == TransportTCP) {
 		p.add("transport", "%s has no headers, so it cannot be used with identity_header or forward_headers", u.Transport)
 	}
+	if u.HeaderCredential != "" {
+		p.name("header_credential", u.HeaderCredential, MaxName)
+		if u.Transport == TransportStdio || u.Transport == TransportTCP {
+			p.add("header_credential", "cannot be used with transport %s, which has no headers; remove the fixed headers first", u.Transport)
+		}
+	}
 	check := func(field, name string) {
 		p.text(field, name, MaxName, true)
 		if strings.ContainsFunc(name, func(r rune) bool { return !isHeaderRune(r) }) {

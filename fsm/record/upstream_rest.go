@@ -126,6 +126,9 @@ func (u *Upstream) validateREST(p *problems) {
 	if u.SessionMode+u.ProtocolVersion != "" {
 		p.add("transport", "rest cannot be used with session_mode or protocol_version, which apply to MCP servers")
 	}
+	if u.EventWebhooks {
+		p.add("event_webhooks", "cannot be used with transport rest, which has no events")
+	}
 	if u.MaxResult != 0 && (u.MaxResult < MinResultLimit || u.MaxResult > MaxResultLimit) {
 		p.add("max_result", "must be from 1KiB to 16MiB")
 	}
