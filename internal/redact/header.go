@@ -18,6 +18,9 @@ var (
 	uuidValue = regexp.MustCompile(`^(?i)[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$`)
 )
 
+// IsKeyHeader reports whether the name of a header suggests that it authenticates its sender.
+func IsKeyHeader(header string) bool { return sensitivityOf(header) != public }
+
 // IsSetting reports whether a header is known to hold a setting, such as a version or a tenant, and no secret.
 func IsSetting(header, value string) bool {
 	words := wordsOf(header)

@@ -7,9 +7,11 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/redact"
 )
 
 // Credentials provides the cluster's credentials, keyed by the name in a record's Credential. Both
@@ -27,7 +29,54 @@ type Credentials interface {
 type credential struct {
 	header string
 	value  string
-	stored *credential // in a result of withSender, the part that it did not add
+
+	extended bool        // it is a result of with
+	main     *credential // if extended, the credential to which headers were added; nil if there is none
+}
+
+// with returns c, which may be nil, plus those of the headers that c does not have.
+func (c *credential) with(names, values []string) *credential {
+	all := &credential{extended: true, main: c.withoutAdditions()}
+	var have []string
+	if c != nil {
+		have = record.HeaderNames(c.header)
+		all.header, all.value = strings.Join(have, ",")+",", c.value+"\n"
+	}
+	for i, name := range names[:min(len(names), len(values))] {
+		if !slices.ContainsFunc(have, func(other string) bool { return strings.EqualFold(name, other) }) {
+			have = append(have, name)
+			all.header, all.value = all.header+name+",", all.value+values[i]+"\n"
+		}
+	}
+	if len(have) == 0 {
+		return nil
+	}
+	all.header, all.value = strings.TrimSuffix(all.header, ","), strings.TrimSuffix(all.value, "\n")
+	return all
+}
+
+// withoutAdditions returns the part of c that with did not add. Both can be nil.
+func (c *credential) withoutAdditions() *credential {
+	if c != nil && c.extended {
+		return c.main
+	}
+	return c
+}
+
+// mayAuthenticate reports whether c, which may be nil, has anything besides settings such as a tenant.
+func (c *credential) mayAuthenticate() bool {
+	if c == nil {
+		return false
+	}
+	values := strings.Split(c.value, "\n")
+	for i, name := range record.HeaderNames(c.header) {
+		value := values[min(i, len(values)-1)]
+		looksSecret := redact.IsKeyHeader(name) || redact.LooksRandom(value) || redact.Text(value) != value || strings.HasPrefix(value, "Bearer ")
+		if strings.HasPrefix(name, record.QueryPrefix) || looksSecret && !redact.IsSetting(name, value) {
+			return true
+		}
+	}
+	return false
 }
 
 func (c *credential) equal(o *credential) bool {
@@ -54,9 +103,16 @@ func (up *upstream) credentialFor(ctx context.Context, c *Caller) (*credential, 
 }
 
 // storedCredential returns the token of the upstream's account, or else the credential that its
-// record names. It retains the value for SentSecrets.
+// record names, plus its fixed headers. It retains the value for SentSecrets.
 func (up *upstream) storedCredential(ctx context.Context) (*credential, error) {
 	cred, err := up.loadCredential(ctx)
+	if err == nil && up.rec.HeaderCredential != "" {
+		var fixed *credential
+		if fixed, err = up.fixedHeaders(ctx); err != nil {
+			return nil, err
+		}
+		cred = cred.with(record.HeaderNames(fixed.header), strings.Split(fixed.value, "\n"))
+	}
 	if cred != nil {
 		up.recent.add(cred.value)
 	}
@@ -73,11 +129,30 @@ func (up *upstream) loadCredential(ctx context.Context) (*credential, error) {
 	if connected, _, err := up.mode(); err != nil || connected {
 		return nil, err // a probe or an anonymous listing
 	}
-	if up.ups.config.Credentials == nil {
-		return nil, fault.New(fault.Unavailable, "upstream %q requires credential %q, but this node has no cluster credentials", up.rec.Alias, up.rec.Credential)
+	return up.clusterCredential(ctx, up.rec.Credential, &up.lastCredential)
+}
+
+// fixedHeaders returns the headers that accompany the upstream's credential. They can restrict what the
+// server allows, so no request is sent without them.
+func (up *upstream) fixedHeaders(ctx context.Context) (*credential, error) {
+	fixed, err := up.clusterCredential(ctx, up.rec.HeaderCredential, &up.lastHeaders)
+	if err == nil && strings.HasPrefix(fixed.header, record.QueryPrefix) { // it was replaced after the upstream was saved
+		return nil, fault.New(fault.Unavailable, "upstream %q cannot use credential %q for its fixed headers: it is a query key", up.rec.Alias, up.rec.HeaderCredential).
+			WithHint("an administrator can replace it with a header: mcpraft credentials add --help")
 	}
-	cred, err := credentialOf(up.ups.config.Credentials.Get(ctx, up.rec.Credential))
-	last := up.lastCredential.Load()
+	if err == nil && up.piped() && up.dialedHeaders.first.CompareAndSwap(nil, fixed) {
+		up.dialedHeaders.changes.Add(1) // they may have been replaced while they were loaded
+	}
+	return fixed, err
+}
+
+// clusterCredential returns the value of a credential that is not an account, and stores it in latest.
+func (up *upstream) clusterCredential(ctx context.Context, name string, latest *atomic.Pointer[credential]) (*credential, error) {
+	if up.ups.config.Credentials == nil {
+		return nil, fault.New(fault.Unavailable, "upstream %q requires credential %q, but this node has no cluster credentials", up.rec.Alias, name)
+	}
+	cred, err := credentialOf(up.ups.config.Credentials.Get(ctx, name))
+	last := latest.Load()
 	if err != nil || cred.equal(last) {
 		return cred, err
 	}
@@ -85,7 +160,7 @@ func (up *upstream) loadCredential(ctx context.Context) (*credential, error) {
 	if now, err := up.ups.config.Lookup(up.rec.Alias); last != nil && err == nil && len(up.settings().Compare(&now).Removed) > 0 {
 		return last, nil
 	}
-	up.lastCredential.Store(cred)
+	latest.Store(cred)
 	return cred, nil
 }
 
@@ -99,10 +174,7 @@ func credentialOf(header, value string, err error) (*credential, error) {
 // invalidateCredential invalidates a rejected credential and reports whether to retry with a new
 // value.
 func (up *upstream) invalidateCredential(cred *credential) bool {
-	if cred != nil && up.rec.IdentifiesCallers() {
-		cred = cred.stored
-	}
-	switch {
+	switch cred = cred.withoutAdditions(); {
 	case up.rec.Credential == "":
 		up.ups.config.Secrets.invalidate(up.rec.SecretRef)
 		return false

@@ -151,7 +151,7 @@ func (p *path) sendProbe(ctx context.Context, c *Caller, method string, override
 // use up a strict rate limit, so it is omitted for a while after the server has throttled a verified call.
 func (p *path) needsVerification() bool {
 	hasSession := p.state != nil && (p.state.id != "" || p.state.channel != nil)
-	return p.up.overHTTP && (hasSession || p.up.rec.Credential != "" || !p.site().responded.Load()) &&
+	return p.up.overHTTP && (hasSession || p.up.rec.Credential != "" || p.up.rec.HeaderCredential != "" || !p.site().responded.Load()) &&
 		time.Since(time.Unix(0, p.lastThrottled().Load())) > throttledPause
 }
 

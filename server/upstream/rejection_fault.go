@@ -113,18 +113,26 @@ func (up *upstream) credentialFault(r *rejection, f func(fault.Kind, string, ...
 	because := func(code, format string, args ...any) *fault.Error {
 		return f(fault.Unreachable, format, args...).WithDetail(cause.Detail, code)
 	}
+	// A server that asks for authentication has not rejected a header that only holds a setting.
+	asks, main := r.status == http.StatusUnauthorized || r.challenge.Metadata != "", up.lastCredential.Load()
+	onlySettings := asks && main != nil && !main.mayAuthenticate()
+	rejected := func(credential string) *fault.Error {
+		return because(cause.CredentialRejected, "upstream %q rejected this gateway's credentials (HTTP %d)", alias, r.status).
+			WithHint("an administrator can replace credential %q: mcpraft credentials add --help", credential)
+	}
 	switch {
 	case up.account != nil:
 		return because(cause.CredentialRejected, "upstream %q denied the request of the connected account (HTTP %d)", alias, r.status)
 	case connected:
 		return because(cause.CredentialMissing, "upstream %q cannot be listed without an account (HTTP %d)", alias, r.status).
 			WithHint("an administrator can connect one: mcpraft upstreams login %s%s", alias, map[bool]string{true: " --catalog"}[personal])
-	case up.rec.Credential != "":
-		return because(cause.CredentialRejected, "upstream %q rejected this gateway's credentials (HTTP %d)", alias, r.status).
-			WithHint("an administrator can replace credential %q: mcpraft credentials add --help", up.rec.Credential)
+	case up.rec.Credential != "" && !onlySettings:
+		return rejected(up.rec.Credential)
 	case up.rec.SecretRef != "":
 		return because(cause.CredentialRejected, "upstream %q rejected this gateway's credentials (HTTP %d)", alias, r.status).
 			WithHint("an administrator can update the file of upstream secret %q on every node", up.rec.SecretRef)
+	case up.lastHeaders.Load().mayAuthenticate():
+		return rejected(up.rec.HeaderCredential)
 	case up.rec.ClientCredential != "":
 		return because(cause.CredentialRejected, "upstream %q does not accept the client certificate %q (HTTP %d)", alias, up.rec.ClientCredential, r.status).
 			WithHint("%s, or add the token that it requires with --header", up.clientCertificateHint())
@@ -137,6 +145,9 @@ func (up *upstream) credentialFault(r *rejection, f func(fault.Kind, string, ...
 	case r.status == http.StatusForbidden && up.era.Load() != nil: // it has accepted other requests
 		return f(fault.Unreachable, "upstream %q denied this request (HTTP %d)", alias, r.status).
 			WithHint("an administrator can check what the server allows; the gateway sends it no credentials")
+	case onlySettings:
+		return because(cause.CredentialMissing, "upstream %q requires credentials, but none are configured besides the headers %s (HTTP %d)", alias, main.header, r.status).
+			WithHint("an administrator can run: mcpraft upstreams set %s --login personal, or for a key --header 'NAME: VALUE'", alias)
 	default:
 		return because(cause.CredentialMissing, "upstream %q requires credentials, but none are configured (HTTP %d)", alias, r.status).
 			WithHint("an administrator can add credentials: mcpraft upstreams set %s --header 'Authorization: Bearer TOKEN'", alias)

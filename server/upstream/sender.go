@@ -96,14 +96,7 @@ func (up *upstream) withSender(cred *credential, c *Caller) (*credential, error)
 		q = up.senderOf(&Caller{Principal: cmp.Or(up.user, record.Catalogue)})
 	}
 	var names, values []string
-	if cred != nil {
-		names, values = record.HeaderNames(cred.header), strings.Split(cred.value, "\n")
-	}
-	add := func(name, value string) {
-		if !slices.ContainsFunc(names, func(other string) bool { return strings.EqualFold(name, other) }) {
-			names, values = append(names, name), append(values, value)
-		}
-	}
+	add := func(name, value string) { names, values = append(names, name), append(values, value) }
 	if name := up.rec.IdentityHeader; name != "" {
 		token, err := up.assertionFor(&q.Caller)
 		if err != nil {
@@ -117,10 +110,7 @@ func (up *upstream) withSender(cred *credential, c *Caller) (*credential, error)
 	for _, name := range slices.Sorted(maps.Keys(q.Header)) {
 		add(name, q.Header[name][0])
 	}
-	if len(names) == 0 {
-		return nil, nil
-	}
-	return &credential{header: strings.Join(names, ","), value: strings.Join(values, "\n"), stored: cred}, nil
+	return cred.with(names, values), nil
 }
 
 func (up *upstream) assertionFor(c *exchange.Caller) (string, error) {

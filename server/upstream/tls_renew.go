@@ -16,9 +16,16 @@ type clientCertificate struct {
 	replaced atomic.Bool                     // the credential's certificate differs from first
 }
 
-// CredentialChanged reconnects the upstreams that present the named credential as their client
-// certificate, if the certificate has changed. An empty name means any credential. It does not
-// block.
+// handshakeHeaders tracks the fixed headers that an upstream's WebSockets have sent when they opened.
+type handshakeHeaders struct {
+	first    atomic.Pointer[credential]
+	changes  atomic.Uint64 // counts writes of the credential
+	compared atomic.Uint64 // the value of changes at the last comparison
+}
+
+// CredentialChanged reconnects the upstreams that send the named credential only when they connect, as
+// their client certificate or their fixed headers, if it has changed. An empty name means any credential.
+// It does not block.
 func (u *Upstreams) CredentialChanged(name string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -27,7 +34,27 @@ func (u *Upstreams) CredentialChanged(name string) {
 			up.certificate.changes.Add(1)
 			u.Changed(alias)
 		}
+		if used := up.rec.HeaderCredential; used != "" && up.piped() && (name == "" || name == used) {
+			up.dialedHeaders.changes.Add(1)
+			u.Changed(alias)
+		}
 	}
+}
+
+// headersReplaced is like certificateReplaced, for the fixed headers of a WebSocket.
+func (up *upstream) headersReplaced() bool {
+	h := &up.dialedHeaders
+	first, changes := h.first.Load(), h.changes.Load()
+	if first == nil || changes == h.compared.Load() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(up.ctx, probeTimeout)
+	defer cancel()
+	if now, err := up.fixedHeaders(ctx); err == nil && !now.equal(first) {
+		return true
+	}
+	h.compared.Store(changes)
+	return false
 }
 
 // loadCertificate returns the client certificate for a handshake.

@@ -44,7 +44,7 @@ func (u *Upstreams) Try(ctx context.Context, t Trial) (TrialResult, error) {
 	}
 	config.Sessions, config.Accounts, config.ListChanged, config.Metrics, config.Logger, config.Children = nil, nil, nil, nil, nil, Children{}
 	if t.Secret != "" {
-		rec.Credential, config.Credentials = "unsaved", &t
+		rec.Credential, config.Credentials = unsavedCredential, trialCredentials{&t, config.Credentials}
 	}
 	var opened sync.Map // *upstream by *sessionState, including those of handshakes that failed later
 	config.initialized = func(up *upstream, st *sessionState) { opened.Store(st, up) }
@@ -62,6 +62,22 @@ func (u *Upstreams) Try(ctx context.Context, t Trial) (TrialResult, error) {
 		up.(*upstream).deleteSession(ctx, st.(*sessionState))
 	}
 	return result, err
+}
+
+// unsavedCredential stands for the secret of a Trial. No stored credential has this name.
+const unsavedCredential = "(unsaved)"
+
+// trialCredentials provides the secret of a Trial, and the stored fixed headers that accompany it.
+type trialCredentials struct {
+	*Trial
+	stored Credentials // may be nil
+}
+
+func (c trialCredentials) Get(ctx context.Context, name string) (header, value string, err error) {
+	if name == unsavedCredential || c.stored == nil {
+		return c.Trial.Get(ctx, name)
+	}
+	return c.stored.Get(ctx, name)
 }
 
 // Get implements Credentials.

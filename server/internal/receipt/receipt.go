@@ -78,6 +78,10 @@ func AddressID(a record.UpstreamAddress) record.ID {
 
 // IdentityID returns a hash of the names of the credentials of u, which is the same in every release and never 0.
 func IdentityID(u *record.Upstream) uint64 {
-	sum := sha256.Sum256([]byte(u.Credential + "\x00" + u.ClientCredential + "\x00" + u.SecretRef))
+	names := u.Credential + "\x00" + u.ClientCredential + "\x00" + u.SecretRef
+	if u.HeaderCredential != "" {
+		names += "\x00" + u.HeaderCredential
+	}
+	sum := sha256.Sum256([]byte(names))
 	return binary.BigEndian.Uint64(sum[:]) | 1
 }
