@@ -108,7 +108,9 @@ func (p *Plan) trace(input string, isEntered bool) (missed *Field, reached bool)
 	case missed != nil || reached:
 		return missed, reached
 	case p.options.OmitHeaders && !p.IsPackage():
-		return &Field{Problem: "the URL does not use it, and no header is sent together with the upstream's login or credential", fix: "omit the input"}, false
+		return &Field{Problem: "the URL does not use it, and no header is sent: " + headersOmitted, fix: "omit the input"}, false
+	case p.options.HasCredential:
+		return &Field{Problem: "neither the URL nor a header that accompanies the upstream's credential uses it", fix: "omit the input"}, false
 	}
 	return &Field{Problem: "this variant has no such input", fix: "omit the input"}, false
 }

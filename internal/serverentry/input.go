@@ -38,6 +38,7 @@ type field struct {
 	setting  bool // a header or a variable
 	supplied bool // see Options.Supplied
 	replaced bool // see Options.Replaced
+	optional bool // it needs no value even if the entry requires one
 	argument bool // braces are literal unless they name one of variables
 	repeated bool
 }
@@ -111,7 +112,7 @@ func (b *builder) input(v *value, f field, name string, in model.Input) string {
 		v.Secret = v.Secret || secret
 	case in.Default != "" && !given && !withheld:
 		text = in.Default
-	case (in.IsRequired || withheld) && !f.supplied, withheld && f.setting && !f.replaced && slices.Contains(b.options.stale, name):
+	case (in.IsRequired && !f.optional || withheld) && !f.supplied, withheld && f.setting && !f.replaced && slices.Contains(b.options.stale, name):
 		hidden := secret || withheld && f.setting
 		text, missing = "{"+name+"}", !hidden || !b.options.DeferSecrets
 		v.state, v.Secret = incomplete, v.Secret || hidden

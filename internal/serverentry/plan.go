@@ -14,6 +14,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/redact"
 )
 
 // Options are the administrator's choices for a plan.
@@ -44,7 +45,12 @@ type Options struct {
 	// KeyHeader names the header in which the upstream sends personal keys.
 	KeyHeader string
 
-	OmitHeaders  bool // the upstream has another credential, such as a login
+	// HasCredential is set if the upstream has another credential, such as a login. That credential sets
+	// CredentialHeaders, and replaces each key of the entry for which the administrator gives no value.
+	HasCredential     bool
+	CredentialHeaders []string
+
+	OmitHeaders  bool // the upstream cannot send any header of the entry
 	DeferSecrets bool // required secrets can be missing, because the plan is only printed
 
 	marks map[string]string // of the withheld inputs; see Plan.mark
@@ -203,15 +209,20 @@ func (b *builder) header(h model.KeyValueInput) {
 		b.fail("%.80q is not a valid header name", h.Name)
 	case slices.Contains(transportHeaders, name):
 		b.drop(h.Name, "the node sets this header")
-	case b.options.OmitHeaders && strings.EqualFold(h.Name, b.options.KeyHeader):
+	case strings.EqualFold(h.Name, b.options.KeyHeader):
 		b.Fields = append(b.Fields, Field{Name: h.Name, Use: Sent})
 		if h.Value != "" {
 			b.warn("personal keys do not use the entry's template for %s, which is: %s", h.Name, h.Value)
 		}
+	case hasHeader(b.options.CredentialHeaders, name), b.options.HasCredential && b.isUnfilledKey(h):
+		b.drop(h.Name, "the upstream uses a login, a personal key or a stored credential instead")
 	case b.options.OmitHeaders:
-		b.drop(h.Name, "the upstream uses a login, a personal key or a stored credential instead of the entry's headers")
+		b.drop(h.Name, headersOmitted)
 	default:
 		v := b.setting(h)
+		if b.options.HasCredential && h.IsRequired && len(v.lacking) > 0 && !hasHeader(b.options.Supplied, name) {
+			b.warn("the entry's %s is not sent: it is required, but needs a value for the input %s", h.Name, strings.Join(v.lacking, " and "))
+		}
 		if strings.ContainsFunc(v.Value, unicode.IsControl) {
 			b.fail("the header %s contains a control character", h.Name)
 		}
@@ -219,6 +230,23 @@ func (b *builder) header(h model.KeyValueInput) {
 			b.warn("the header Authorization has no scheme; most servers expect 'Bearer TOKEN'")
 		}
 	}
+}
+
+// headersOmitted is the reason for Options.OmitHeaders.
+const headersOmitted = "the upstream has another credential, and fixed headers need cluster version 6 and no --header-credential"
+
+func hasHeader(names []string, header string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, header) })
+}
+
+// isUnfilledKey reports whether h carries a secret, and the administrator has no value for it.
+func (b *builder) isUnfilledKey(h model.KeyValueInput) bool {
+	isKey, given := h.IsSecret || redact.IsKeyHeader(h.Name), b.options.Inputs[h.Name] != "" || hasHeader(b.options.Supplied, h.Name)
+	for _, match := range placeholder.FindAllString(h.Value, -1) {
+		name := strings.Trim(match, "${}")
+		isKey, given = isKey || isSecret(name, h.Variables[name], ""), given || b.options.Inputs[name] != ""
+	}
+	return isKey && !given
 }
 
 // setting adds a header or a variable if it has a value.
@@ -229,7 +257,7 @@ func (b *builder) setting(s model.KeyValueInput) value {
 		return value{state: omitted}
 	}
 	f := field{name: s.Name, Input: s.Input, variables: s.Variables, setting: true, supplied: slices.ContainsFunc(b.options.Supplied, same)}
-	f.replaced = slices.ContainsFunc(b.options.Replaced, same)
+	f.replaced, f.optional = slices.ContainsFunc(b.options.Replaced, same), b.options.HasCredential
 	v := b.resolve(f)
 	if entry := b.account(f, v); f.replaced {
 		if entry.Use == Fixed && v.Fixed {
