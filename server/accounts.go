@@ -6,6 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/outbound"
+	"github.com/mcpraft/mcpraft/server/credential"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/authserver"
 	"github.com/mcpraft/mcpraft/server/internal/connection"
@@ -16,19 +17,21 @@ import (
 // Providers are subject to the same address and proxy rules as upstreams.
 func (s *dataPlane) buildAccounts(self record.Principal) {
 	s.accounts = connection.New(required(connection.Config{
-		Capacity:      s.capacity,
-		Replica:       s.node,
-		Keys:          s.auth.Keys(),
-		Alarms:        s.node,
-		Issuers:       s.auth,
-		Actor:         self,
-		Node:          s.c.Node.Node,
-		Process:       s.node.Status().Process,
-		PublicURL:     s.c.Auth.PublicURL,
-		Transport:     s.transport(),
-		TransportWith: func(roots *x509.CertPool) http.RoundTripper { return s.transport().WithRoots(roots) },
-		Registerer:    s.registry,
-		Logger:        s.log,
+		Capacity:  s.capacity,
+		Replica:   s.node,
+		Keys:      s.auth.Keys(),
+		Alarms:    s.node,
+		Issuers:   s.auth,
+		Actor:     self,
+		Node:      s.c.Node.Node,
+		Process:   s.node.Status().Process,
+		PublicURL: s.c.Auth.PublicURL,
+		Transport: credential.OriginTransport{Base: s.transport()},
+		TransportWith: func(roots *x509.CertPool) http.RoundTripper {
+			return credential.OriginTransport{Base: s.transport().WithRoots(roots)}
+		},
+		Registerer: s.registry,
+		Logger:     s.log,
 	}))
 	s.node.Watch(s.accounts.Changed)
 	s.node.Duty("connections", s.accounts.Maintain)

@@ -27,6 +27,8 @@ func (a *API) loginCredential(ctx context.Context, r *adminapi.PutCredentialRequ
 		return c, fault.New(fault.Invalid, "invalid credential: kind %s requires login", r.Kind).WithHint("use mcpraft upstreams add with --login or --personal-key")
 	case r.TokenURL != "" && r.Kind != record.CredentialLogin:
 		return c, fault.New(fault.Invalid, "invalid token_url: kind %s does not take one", r.Kind).WithHint("to choose the provider, set login.issuer")
+	case (l.OmitResource || l.HeaderCredential != "") && r.Kind != record.CredentialLogin:
+		return c, fault.New(fault.Invalid, "invalid credential: login.omit_resource and login.header_credential require kind login")
 	case r.Kind == record.CredentialKey && (r.Secret+r.ClientID+r.Resource+l.Issuer != "" || len(r.Scopes) > 0):
 		return c, fault.New(fault.Invalid, "invalid credential: kind key cannot be used with a secret or with OAuth settings")
 	case r.Kind == record.CredentialExchange && a.c.SignInURL == "":
@@ -104,8 +106,12 @@ func (a *API) discoverLogin(ctx context.Context, r *adminapi.PutCredentialReques
 		return none, err
 	}
 	var tooOld error
-	if version := view.Meta().ClusterVersion; version < fsm.LoginsSince { // checked early, so that no client is registered in vain
-		tooOld = view.ExplainHold(fault.New(fault.Unsupported, "a login needs cluster version %d, and the cluster has version %d", fsm.LoginsSince, version).WithHint("upgrade all nodes first"))
+	what, needed := "a login", uint32(fsm.LoginsSince)
+	if l.OmitResource {
+		what, needed = "a login that omits the resource", fsm.OmitResourceSince
+	}
+	if version := view.Meta().ClusterVersion; version < needed { // checked early, so that no client is registered in vain
+		tooOld = view.ExplainHold(fault.New(fault.Unsupported, "%s needs cluster version %d, and the cluster has version %d", what, needed, version).WithHint("upgrade all nodes first"))
 	}
 	old, err := optional(view.Credential(0, r.Name))
 	named, unread := optional(view.Upstream(0, l.Upstream))
@@ -113,6 +119,7 @@ func (a *API) discoverLogin(ctx context.Context, r *adminapi.PutCredentialReques
 	if err := cmp.Or(err, unread, tooOld); err != nil {
 		return none, err
 	}
+	fixed := cmp.Or(l.HeaderCredential, inheritedHeaders(r, &named))
 	if named.Credential != r.Name {
 		named.URL, named.ServerCA = "", "" // the caller may not be allowed to use that upstream's key
 	}
@@ -134,12 +141,21 @@ func (a *API) discoverLogin(ctx context.Context, r *adminapi.PutCredentialReques
 	if !ok {
 		return none, redactedURLError("token_url", r.IfMatch, old.Revision)
 	}
-	return a.configureLogin(ctx, connection.Setup{
+	if a.discovers(r.Name) {
+		if ctx, err = a.withFixedHeaders(ctx, address, fixed); err != nil {
+			return none, err
+		}
+	}
+	c, err := a.configureLogin(ctx, connection.Setup{
 		Query: oauth.Query{URL: address, Issuer: l.Issuer, Resource: r.Resource, Scopes: r.Scopes, Params: l.Params},
 		Name:  r.Name, Alias: l.Upstream, Registration: l.Registration, ServerCA: cmp.Or(ca, named.ServerCA),
 		Client:       oauth.Client{ID: r.ClientID, Secret: r.Secret, AuthMethod: l.AuthMethod},
-		AuthorizeURL: l.AuthorizeURL, TokenURL: tokenURL,
+		AuthorizeURL: l.AuthorizeURL, TokenURL: tokenURL, OmitResource: l.OmitResource,
 	}, &old)
+	if l.OmitResource { // also with explicit endpoints
+		c.Resource, c.Login.OmitResource = "", true
+	}
+	return c, err
 }
 
 func checkSecureOrigins(origins []string) error {
@@ -162,7 +178,7 @@ func (a *API) checkAccounts(ctx context.Context, caller *call, u *record.Upstrea
 	if err := upstream.ValidHeader(u.IdentityHeader); err != nil {
 		return fault.New(fault.Invalid, "invalid identity_header: %v", err)
 	}
-	if u.Credential == "" || u.Validate() != nil { // the state machine reports those errors
+	if u.Credential+u.HeaderCredential == "" || u.Validate() != nil { // the state machine reports those errors
 		return nil
 	}
 	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
@@ -170,8 +186,13 @@ func (a *API) checkAccounts(ctx context.Context, caller *call, u *record.Upstrea
 		return err
 	}
 	defer view.Close()
-	forwarded := func(header string) bool {
-		return slices.ContainsFunc(u.ForwardHeaders, func(name string) bool { return strings.EqualFold(name, header) })
+	forwarded := func(header string) bool { return hasHeader(u.ForwardHeaders, header) }
+	switch fixed, err := fixedHeaderNames(view, u); {
+	case err != nil:
+		return err
+	case !u.Disabled && (hasHeader(fixed, u.IdentityHeader) || slices.ContainsFunc(fixed, forwarded)):
+		return fault.New(fault.Invalid, "invalid upstream: identity_header and forward_headers must differ from the fixed headers %s", strings.Join(fixed, ", ")).
+			WithHint("use another header, or remove the fixed header with --unset header=NAME")
 	}
 	c, err := optional(view.Credential(0, u.Credential))
 	switch {
@@ -182,7 +203,7 @@ func (a *API) checkAccounts(ctx context.Context, caller *call, u *record.Upstrea
 			WithHint("give an MCP server a key in a header, or a login whose provider publishes metadata")
 	case u.Transport == record.TransportStdio && c.Kind != record.CredentialKey:
 		return fault.New(fault.Invalid, "invalid credential: a stdio server takes only personal API keys").WithHint("use --personal-key")
-	case c.Name != "" && slices.ContainsFunc(record.HeaderNames(c.SentIn()), func(name string) bool { return strings.EqualFold(name, u.IdentityHeader) }):
+	case c.Name != "" && hasHeader(record.HeaderNames(c.SentIn()), u.IdentityHeader):
 		return fault.New(fault.Invalid, "invalid identity_header: credential %s is sent in the header %s", c.Name, u.IdentityHeader).WithHint("use another header, such as X-Mcpraft-Identity")
 	case c.Name != "" && slices.ContainsFunc(record.HeaderNames(c.SentIn()), forwarded):
 		return fault.New(fault.Invalid, "invalid forward_headers: credential %s is sent in one of these headers", c.Name).WithHint("do not forward %s", c.Header)

@@ -20,7 +20,7 @@ func credentialDocument(c *record.Credential) any {
 		return spec
 	}
 	l := &c.Login
-	spec.Login = &adminapi.LoginSpec{Personal: l.Personal, Origins: l.Origins, Issuer: l.Issuer, Registration: l.Registration, Params: l.Params}
+	spec.Login = &adminapi.LoginSpec{Personal: l.Personal, Origins: l.Origins, Issuer: l.Issuer, Registration: l.Registration, Params: l.Params, OmitResource: l.OmitResource}
 	if l.Issuer == connection.Undiscovered { // in a plan
 		spec.Login.Issuer = ""
 	}
@@ -121,15 +121,21 @@ func (p *planner) completeLogin(name string, r *adminapi.PutCredentialRequest) e
 		}
 		if r.Kind == record.CredentialLogin && cmp.Or(l.Upstream, u.Alias) == u.Alias {
 			l.Upstream, l.ServerURL, l.ServerCA = u.Alias, cmp.Or(l.ServerURL, u.URL), cmp.Or(l.ServerCA, u.ServerCA)
+			if l.ServerURL == u.URL {
+				l.HeaderCredential = cmp.Or(l.HeaderCredential, u.HeaderCredential)
+			}
 		}
 	}
 	return nil
 }
 
+// discovers reports whether saving the named login contacts its server and its provider.
+func (a *API) discovers(credential string) bool { return a.plan == nil || a.plan.discover[credential] }
+
 // configureLogin is Manager.Configure, except in a plan that has not been accepted yet, which must
 // not contact a provider or register a client.
 func (a *API) configureLogin(ctx context.Context, s connection.Setup, old *record.Credential) (record.Credential, error) {
-	if a.plan == nil || a.plan.discover[s.Name] || s.TokenURL != "" { // explicit endpoints need no request
+	if a.discovers(s.Name) || s.TokenURL != "" { // explicit endpoints need no request
 		return a.c.Connections.Configure(ctx, s, old)
 	}
 	return a.c.Connections.Predict(s, old)

@@ -165,11 +165,16 @@ func preserve(spec any, old *stored, version int) error {
 		}
 		if spec.(*adminapi.UpstreamSpec).Transport != record.TransportREST {
 			had.Operations, had.OpenAPI, had.MaxResult = nil, nil, 0
+		} else {
+			had.EventWebhooks = false
 		}
 	case *adminapi.CredentialSpec:
 		if next := spec.(*adminapi.CredentialSpec); next.Kind != had.Kind || next.Header != "" {
 			had.Query, had.User, had.Basic = nil, "", false
 		}
+		fitLogin(spec.(*adminapi.CredentialSpec), had)
+	case *adminapi.CredentialDocument:
+		fitLogin(&spec.(*adminapi.CredentialDocument).CredentialSpec, &had.CredentialSpec)
 	case *record.Guardrail:
 		if version < 4 {
 			fitGuardrail(spec.(*record.Guardrail), had)
@@ -179,8 +184,32 @@ func preserve(spec any, old *stored, version int) error {
 	if d, ok := spec.(*adminapi.UpstreamDocument); ok {
 		spec = &d.UpstreamSpec
 	}
-	if next, ok := spec.(*adminapi.UpstreamSpec); ok && version < 4 && len(next.Weights) > 0 {
+	next, ok := spec.(*adminapi.UpstreamSpec)
+	if ok && version < fsm.FixedHeadersSince && next.HeaderCredential != "" {
+		if err := checkSameOrigins(next, recordOf[record.Upstream](old)); err != nil {
+			return err
+		}
+	}
+	if ok && version < 4 && len(next.Weights) > 0 {
 		return fitWeights(next, recordOf[record.Upstream](old))
+	}
+	return nil
+}
+
+// fitLogin clears the fields of had that next rules out.
+func fitLogin(next, had *adminapi.CredentialSpec) {
+	if had.Login != nil && (next.Kind != had.Kind || next.Resource != "") {
+		had.Login.OmitResource = false
+	}
+}
+
+// checkSameOrigins rejects a new origin from a client that does not know the fixed headers that it would receive.
+func checkSameOrigins(next *adminapi.UpstreamSpec, old *record.Upstream) error {
+	u := next.Record(old.Alias)
+	u.URL, u.HostHeader = cmp.Or(u.URL, old.URL), "" // url_file leaves URL empty
+	if origin := (&record.Login{Origins: old.Origins()}).Unpinned(&u); origin != "" {
+		return fault.New(fault.Invalid, "invalid upstream: %s would receive the fixed headers of %s", origin, old.Alias).
+			WithHint("upgrade the client, or send header_credential")
 	}
 	return nil
 }

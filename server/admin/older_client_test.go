@@ -103,6 +103,27 @@ func TestPreservedWeightsFollowTheirURLs(t *testing.T) {
 	}
 }
 
+func TestPreservedHeadersStayAtTheirOrigin(t *testing.T) {
+	had := &record.Upstream{Transport: record.TransportHTTP, URL: "https://a.example/mcp", HeaderCredential: "tenant", EventWebhooks: true}
+	for address, accepted := range map[string]bool{"https://a.example/v2": true, "https://b.example/mcp": false, "http://a.example/mcp": false} {
+		next := adminapi.UpstreamSpec{Transport: record.TransportHTTP, URL: address}
+		err := preserve(&next, newStored("", 1, upstreamDocument(had), had), 5)
+		if (err == nil) != accepted || next.HeaderCredential != "tenant" || !next.EventWebhooks {
+			t.Errorf("%s: got %+v, %v", address, next, err)
+		}
+	}
+}
+
+func TestOmittedResourceIsPreservedUnlessOneIsGiven(t *testing.T) {
+	had := &record.Credential{Kind: record.CredentialLogin, Login: record.Login{OmitResource: true}}
+	for resource, want := range map[string]bool{"": true, "https://a.example": false} {
+		next := adminapi.CredentialSpec{Kind: record.CredentialLogin, Resource: resource, Login: new(adminapi.LoginSpec)}
+		if err := preserve(&next, newStored("", 1, credentialDocument(had), had), 5); err != nil || next.Login.OmitResource != want {
+			t.Errorf("resource %q: got %+v, %v", resource, next.Login, err)
+		}
+	}
+}
+
 func TestEveryKindPreservesUnknownFields(t *testing.T) {
 	f := newFixture(t, solo.New(t))
 	for _, k := range f.api.kinds {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/redact"
@@ -129,6 +130,7 @@ type planEntryRequest struct {
 	Variant     int               `json:"variant,omitempty"`
 	Inputs      map[string]string `json:"inputs,omitempty"`
 	OmitHeaders bool              `json:"omit_headers,omitempty"`
+	Login       bool              `json:"login,omitempty"`
 }
 
 type entryPlan struct {
@@ -151,7 +153,15 @@ func (a *API) planEntry(ctx context.Context, c *call, r *planEntryRequest) (resu
 			return result, info, nil
 		}
 	}
-	if result.Plan, err = e.Plan(serverentry.Options{Variant: r.Variant, Inputs: r.Inputs, OmitHeaders: r.OmitHeaders}); err == nil {
+	o := serverentry.Options{Variant: r.Variant, Inputs: r.Inputs, OmitHeaders: r.OmitHeaders}
+	if r.Login {
+		supported, err := a.allSupport(ctx, fsm.FixedHeadersSince)
+		if err != nil {
+			return result, info, err
+		}
+		o.HasCredential, o.CredentialHeaders, o.OmitHeaders = true, []string{"Authorization"}, o.OmitHeaders || !supported
+	}
+	if result.Plan, err = e.Plan(o); err == nil {
 		result.Plan.Origin.Source = found.Source
 		err = result.Plan.Account(r.Inputs)
 	}

@@ -85,7 +85,11 @@ func (a *API) requestedOperations(ctx context.Context, r *adminapi.PutUpstreamRe
 	if err != nil {
 		return nil, err
 	}
-	return encodeOperations(specs, upstream.ReservedParameters(u, credential.SentIn()))
+	fixed, err := fixedHeaderNames(view, u)
+	if err != nil {
+		return nil, err
+	}
+	return encodeOperations(specs, upstream.ReservedParameters(u, strings.Join(append(fixed, credential.SentIn()), ",")))
 }
 
 // checkOperationVersion rejects operations that some node would drop.

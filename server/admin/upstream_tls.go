@@ -59,10 +59,10 @@ func describeKeyPair(r *adminapi.PutCredentialRequest) (subject string, expires 
 	return strings.ToValidUTF8(printable[:min(len(printable), record.MaxCertificateSubject)], ""), record.LogTimeAt(pair.Leaf.NotAfter)
 }
 
-// checkCredentialKinds rejects a client certificate in place of a header, and the reverse. A
-// credential can be created or replaced later, so nodes check the kind again when they use it.
+// checkCredentialKinds rejects a client certificate in place of a header, the reverse, and fixed headers of
+// another kind. A credential can be created or replaced later, so nodes check the kind again when they use it.
 func (a *API) checkCredentialKinds(ctx context.Context, r *adminapi.PutUpstreamRequest) error {
-	if r.Credential == "" && r.ClientCredential == "" {
+	if r.Credential+r.ClientCredential+r.HeaderCredential == "" {
 		return nil
 	}
 	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
@@ -77,6 +77,10 @@ func (a *API) checkCredentialKinds(ctx context.Context, r *adminapi.PutUpstreamR
 	if c, err := view.Credential(0, r.ClientCredential); err == nil && c.Kind != record.CredentialCertificate {
 		return fault.New(fault.Invalid, "invalid client_credential: %s is not a client certificate", c.Name).
 			WithHint("use --credential %s (in the API: credential)", c.Name)
+	}
+	if c, err := view.Credential(0, r.HeaderCredential); err == nil && c.Kind != record.CredentialHeader && !r.Disabled {
+		return fault.New(fault.Invalid, "invalid header_credential: %s has kind %s, not header", c.Name, c.Kind).
+			WithHint("pass the headers with --header, or store them with: mcpraft credentials add NAME --header HEADER --value-file FILE")
 	}
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -28,6 +27,9 @@ func (d *delegate) testUpstream(r *adminapi.TestUpstreamRequest) error {
 	put := asPut(r)
 	err := d.putUpstream(put)
 	r.UpstreamSpec = put.UpstreamSpec // the test must use the URLs that were checked
+	if err == nil && r.Secret != "" { // it could override a fixed header
+		err = d.checkLiftHeaders(new(r.Record(r.Alias)))
+	}
 	return err
 }
 
@@ -52,7 +54,8 @@ func (a *API) testUpstream(ctx context.Context, c *call, r *adminapi.TestUpstrea
 		result.Error, result.Hint = e.Message, e.Hint
 	}
 	if found.Status == http.StatusUnauthorized && !found.NeedsLogin && a.c.Connections != nil { // the metadata can be at a well-known URL
-		result.NeedsLogin = a.c.Connections.HasProvider(ctx, trial.Upstream.URL)
+		ctx, err := a.withFixedHeaders(ctx, trial.Upstream.URL, trial.Upstream.HeaderCredential)
+		result.NeedsLogin = err == nil && a.c.Connections.HasProvider(ctx, trial.Upstream.URL)
 	}
 	if result.NeedsLogin {
 		result.Hint = "set up an OAuth login, or provide a token that the server accepts"
@@ -101,9 +104,7 @@ func (a *API) trialOf(ctx context.Context, c *call, r *adminapi.TestUpstreamRequ
 
 // checkTrialSecret validates the unsaved header and secret in r, if they are set.
 func checkTrialSecret(r *adminapi.TestUpstreamRequest) error {
-	sent := func(name string) bool {
-		return slices.ContainsFunc(record.HeaderNames(r.Header), func(header string) bool { return strings.EqualFold(header, name) })
-	}
+	sent := func(name string) bool { return hasHeader(record.HeaderNames(r.Header), name) }
 	switch {
 	case r.Header+r.Secret == "":
 		return nil

@@ -40,6 +40,14 @@ type LoginSpec struct {
 	// stored. The default is the CA of Upstream, if that upstream uses the credential.
 	ServerCA string `cbor:"20,keyasint,omitempty" json:"server_ca,omitempty" since:"4"`
 
+	// HeaderCredential names the fixed headers that discovery sends to the origin of ServerURL. It is not
+	// stored. The default is that of Upstream, if that upstream uses the credential and has the origin.
+	HeaderCredential string `cbor:"23,keyasint,omitempty" json:"header_credential,omitempty" since:"6"`
+
+	// OmitResource is for a provider that rejects resource indicators. The credential's Resource then only
+	// confirms the server's metadata, and is not stored.
+	OmitResource bool `cbor:"22,keyasint,omitempty" json:"omit_resource,omitempty" since:"6"`
+
 	Issuer       string   `cbor:"5,keyasint,omitempty" json:"issuer,omitempty"`
 	Registration string   `cbor:"6,keyasint,omitempty" json:"registration,omitempty"` // preregistered, cimd or dynamic
 	AuthMethod   string   `cbor:"7,keyasint,omitempty" json:"auth_method,omitempty"`  // client_secret_basic, client_secret_post or none
@@ -105,7 +113,7 @@ func loginSpecOf(c *record.Credential) *LoginSpec {
 	l := &c.Login
 	return &LoginSpec{
 		Personal: l.Personal, Origins: l.Origins, Issuer: l.Issuer, Registration: l.Registration, AuthMethod: l.AuthMethod, Params: l.Params,
-		Explicit: l.Explicit, AuthorizeURL: l.AuthorizeURL, RevokeURL: l.RevokeURL, RedirectURL: l.RedirectURL,
+		OmitResource: l.OmitResource, Explicit: l.Explicit, AuthorizeURL: l.AuthorizeURL, RevokeURL: l.RevokeURL, RedirectURL: l.RedirectURL,
 		Generation: l.Generation, CatalogUser: optionalUser(l.Catalog), ClientRejected: TimeAt(l.ClientRejected),
 	}
 }

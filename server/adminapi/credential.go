@@ -49,6 +49,10 @@ type PutCredentialRequest struct {
 type NewCredential struct {
 	CredentialSpec
 	Secret string `cbor:"17,keyasint" json:"secret"` // the header values (one per line), the OAuth client secret, or a PEM certificate chain and key; at most 16 KiB
+
+	// KeepFrom names up to two credentials of kind header. Each header that has no line in Secret takes its
+	// value from the first of them that has the header. It is not stored.
+	KeepFrom []string `cbor:"33,keyasint,omitempty" json:"keep_from,omitempty" since:"6"`
 }
 
 // CredentialsRequest lists credentials, sorted by name.

@@ -64,6 +64,8 @@ var values = map[string]map[string][]string{
 			`"operations":[{"name":"list","request":"GET /refunds"}]`,
 		},
 		"withhold_incompatible": {`"withhold_incompatible":true`},
+		"header_credential":     {`"header_credential":"key"`, `"header_credential":null`},
+		"event_webhooks":        {`"event_webhooks":true`, `"event_webhooks":null`},
 	},
 	"virtual": {
 		"title":        {`"title":"Desk"`},

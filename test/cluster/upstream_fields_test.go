@@ -44,6 +44,8 @@ var fieldChanges = []fieldChange{
 	{"Operations", asREST, `"operations":[{"name":"read","request":"GET /b"}]`},
 	{"Credential", ``, `"credential":"two"`},
 	{"ClientCredential", ``, `"client_credential":"certificate"`},
+	{"HeaderCredential", ``, `"header_credential":"two"`},
+	{"HeaderCredential", `"header_credential":"two"`, `"header_credential":""`},
 	{"SecretRef", `"credential":""`, `"secret_ref":"local"`},
 	{"Disabled", ``, `"disabled":true`},
 	{"SessionMode", `"session_mode":"shared"`, `"session_mode":"per_principal"`},
@@ -63,6 +65,7 @@ var fieldChanges = []fieldChange{
 	{"MaxResult", asREST, `"max_result":"2KiB"`},
 	{"OpenAPI", asREST, `"openapi":{"version":"2"}`},
 	{"WithholdIncompatible", ``, `"withhold_incompatible":true`},
+	{"EventWebhooks", `"event_webhooks":true`, `"event_webhooks":false`},
 	{"Metadata", ``, `"metadata":{"team":"sales"}`},
 	{"Origin", ``, `"origin":{"name":"com.example/crm","version":"1.0.0"}`},
 }

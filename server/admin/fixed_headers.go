@@ -1,0 +1,176 @@
+package admin
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/credential"
+)
+
+// maxKeepFrom allows for both of an upstream's credentials that can have headers.
+const maxKeepFrom = 2
+
+// hasHeader reports whether names has a header, in any letter case.
+func hasHeader(names []string, header string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, header) })
+}
+
+// fixedHeaderNames returns the names of the fixed headers of u, or nil if their credential does not exist.
+func fixedHeaderNames(view *fsm.View, u *record.Upstream) ([]string, error) {
+	if u.HeaderCredential == "" {
+		return nil, nil
+	}
+	c, err := optional(view.Credential(0, u.HeaderCredential))
+	if err != nil || c.Name == "" {
+		return nil, err
+	}
+	return record.HeaderNames(c.Header), nil
+}
+
+// openHeaders returns the names and values in a credential of kind header. field names it in the request.
+func (a *API) openHeaders(ctx context.Context, field, name string) (none credential.Header, err error) {
+	if a.plan != nil { // the plan may store it later
+		for _, d := range a.plan.documents {
+			if spec, ok := d.spec.(*adminapi.CredentialDocument); ok && d.Name == name && spec.Kind == record.CredentialHeader && d.Secret != "" {
+				return credential.Header{Name: spec.Header, Value: d.Secret}, nil
+			}
+		}
+	}
+	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return none, err
+	}
+	defer view.Close()
+	c, err := optional(view.Credential(0, name))
+	switch {
+	case err != nil:
+		return none, err
+	case c.Kind != record.CredentialHeader:
+		return none, fault.New(fault.Invalid, "invalid %s: there is no credential %.80q of kind header", field, name).WithHint("to list the credentials, run: mcpraft credentials ls")
+	case a.c.Keys == nil:
+		return none, fault.New(fault.Unsupported, "this node does not support %s", field)
+	}
+	values, err := a.c.Keys.Open(record.PurposeCredential, []byte(c.Name), c.Secret)
+	return credential.Header{Name: c.Header, Value: string(values)}, err
+}
+
+// keepValues appends to the secret of r the values that r.KeepFrom provides. No client can read them, so
+// only a node can carry a header into another credential.
+func (a *API) keepValues(ctx context.Context, r *adminapi.PutCredentialRequest) error {
+	if len(r.KeepFrom) == 0 {
+		return nil
+	}
+	if r.Kind != record.CredentialHeader || len(r.KeepFrom) > maxKeepFrom {
+		return fault.New(fault.Invalid, "invalid keep_from: must have at most %d names, and requires kind header", maxKeepFrom)
+	}
+	var storedNames, storedValues, values []string
+	for _, from := range r.KeepFrom {
+		h, err := a.openHeaders(ctx, "keep_from", from)
+		if err != nil {
+			return err
+		}
+		names, lines := record.HeaderNames(h.Name), strings.Split(h.Value, "\n")
+		n := min(len(names), len(lines))
+		storedNames, storedValues = append(storedNames, names[:n]...), append(storedValues, lines[:n]...)
+	}
+	if r.Secret != "" {
+		values = strings.Split(r.Secret, "\n")
+	}
+	names := record.HeaderNames(r.Header)
+	for _, name := range names[min(len(values), len(names)):] {
+		i := slices.IndexFunc(storedNames, func(stored string) bool { return strings.EqualFold(stored, name) })
+		if i < 0 {
+			return fault.New(fault.Invalid, "invalid keep_from: none of its credentials has the header %.80q", name).WithHint("add the value of that header to the secret")
+		}
+		values = append(values, storedValues[i])
+	}
+	r.Secret = strings.Join(values, "\n")
+	return nil
+}
+
+// withFixedHeaders returns a context in which OAuth discovery sends the headers of the named credential to the
+// origin of server. An empty name means none.
+func (a *API) withFixedHeaders(ctx context.Context, server, name string) (context.Context, error) {
+	if name == "" {
+		return ctx, nil
+	}
+	h, err := a.openHeaders(ctx, "header_credential", name)
+	return credential.ForOrigin(ctx, server, h), err
+}
+
+// inheritedHeaders returns the fixed headers that the login of r can send without a permission of its own: those
+// of the upstream u, if u uses the login and has the origin.
+func inheritedHeaders(r *adminapi.PutCredentialRequest, u *record.Upstream) string {
+	if u.Credential != r.Name || (&record.Login{Origins: u.Origins()}).Unpinned(&record.Upstream{URL: r.Login.ServerURL}) != "" {
+		return ""
+	}
+	return u.HeaderCredential
+}
+
+// checkControls denies the request unless the caller is allowed to replace the values of a credential.
+func (d *delegate) checkControls(credential string) error {
+	if err := d.require(d.backing, adminapi.OpPutCredential.String(), credentialNamed(credential)); err != nil {
+		return err
+	}
+	return d.checkCredentialUsers(credential)
+}
+
+// checkLiftHeaders denies a change after which the server of u could be called without its fixed headers,
+// which can restrict it, unless the caller could also replace their values.
+func (d *delegate) checkLiftHeaders(u *record.Upstream) error {
+	if u.HeaderCredential == "" {
+		return nil
+	}
+	err := d.checkControls(u.HeaderCredential)
+	if fault.Of(err) != fault.Forbidden {
+		return err
+	}
+	return fault.New(fault.Forbidden, "permission denied: this change would avoid the fixed headers of %s, and you are not allowed to change their credential", d.upstreamCalled(u.Alias)).
+		WithHint("ask an administrator to make the change")
+}
+
+// checkHeaderUse checks the stored headers that r copies or sends, and the fixed headers that it would override.
+func (d *delegate) checkHeaderUse(r *adminapi.PutCredentialRequest) error {
+	used := slices.Clone(r.KeepFrom)
+	if l := r.Login; l != nil && l.HeaderCredential != "" {
+		named, err := optional(d.view.Upstream(0, l.Upstream))
+		if err != nil {
+			return err
+		}
+		if l.HeaderCredential != inheritedHeaders(r, &named) {
+			used = append(used, l.HeaderCredential)
+		}
+	}
+	for _, name := range used[:min(len(used), maxKeepFrom+1)] { // the handler rejects more
+		if err := d.checkControls(name); err != nil {
+			return err
+		}
+	}
+	old, err := optional(d.view.Credential(0, r.Name))
+	if err != nil {
+		return err
+	}
+	added := slices.DeleteFunc(record.HeaderNames((&record.Credential{Header: r.Header, Query: r.Query}).SentIn()), func(name string) bool {
+		return old.Name != "" && hasHeader(record.HeaderNames(old.SentIn()), name)
+	})
+	aliases, err := d.upstreamsUsing(r.Name)
+	for _, alias := range aliases {
+		u, err := d.view.Upstream(0, alias)
+		if err != nil {
+			return err
+		}
+		fixed, err := fixedHeaderNames(d.view, &u)
+		if err == nil && u.Credential == r.Name && slices.ContainsFunc(added, func(name string) bool { return hasHeader(fixed, name) }) {
+			err = d.checkLiftHeaders(&u)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return err
+}
