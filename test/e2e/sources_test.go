@@ -166,7 +166,7 @@ func testEntryInputs(l procs.Laptop) {
 	write("1.0.0")
 	const add = "upstreams add db --disabled --yes --from db.json"
 	l.Run(0, add+" --print", "form: Bearer {token}")
-	l.Run(0, add+" --print --personal-key Authorization", "X-Readonly is not sent")
+	l.Run(0, add+" --print --personal-key Authorization", "header_credential: fixed-db", "X-Readonly: true")
 	l.Run(2, add+" --variant 2 --input dsn=a --env DSN=b", "cannot use input dsn")
 	l.Run(0, add+" --variant 2 --sandbox off --input dsn=app:planted-1@db --input replica=app:planted-2@db")
 	upgrade("1.1.0")

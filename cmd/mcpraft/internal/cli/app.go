@@ -16,6 +16,9 @@ import (
 // UnsetVariableHint is the hint for an unexpectedly empty value.
 const UnsetVariableHint = "check for an unset shell variable"
 
+// EmptyRemedy is the annotation of a flag that states what to do instead of giving it an empty value.
+const EmptyRemedy = "empty_remedy"
+
 // RetypeHint is the hint for a name that contains an unexpected character.
 const RetypeHint = "remove the character, or type the name again instead of pasting it"
 

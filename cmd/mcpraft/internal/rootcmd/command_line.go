@@ -163,6 +163,8 @@ func emptyFlag(cmd *cobra.Command, f *pflag.Flag, partly bool) error {
 	}
 	remedy := "omit the flag"
 	switch {
+	case len(f.Annotations[cli.EmptyRemedy]) > 0:
+		remedy = f.Annotations[cli.EmptyRemedy][0]
 	case cmd.Flags().Lookup("no-"+f.Name) != nil:
 		remedy = "remove the setting with --no-" + f.Name
 	case cmd.Flags().Lookup("unset") != nil && cmd.LocalFlags().Lookup(f.Name) != nil:

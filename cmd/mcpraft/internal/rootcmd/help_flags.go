@@ -30,8 +30,8 @@ var (
 		{"Key", "previous-keys kit passphrase-file key-file new-keys"},
 	}
 	upstreamGroups = []flagGroup{
-		{"Credential", "credential secret personal-key identity-header forward-header"},
-		{"OAuth Login", "scope issuer client-id client-secret-file client-auth-method registration resource audience auth-param authorize-url token-url"},
+		{"Credential", "credential secret header-credential personal-key identity-header forward-header"},
+		{"OAuth Login", "scope issuer client-id client-secret-file client-auth-method registration resource omit-resource audience auth-param authorize-url token-url"},
 		{"Registry Entry", "source variant input input-file command-file allow-runtime-arguments"},
 		{"Stdio Server", "command env-file isolation recovery"},
 		{"Sandbox", "sandbox read write allow-host network-mode allow-partial require-sandbox"},

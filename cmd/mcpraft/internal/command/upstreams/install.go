@@ -12,6 +12,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/serverentry"
@@ -79,7 +80,7 @@ type installation struct {
 
 	// These fields are set for an upgrade.
 	before    [][2]string // the summary of the running version
-	sealed    []string    // the headers that stay in the upstream's credential
+	sealed    []string    // the headers that stay in the upstream's credentials
 	inherited []string    // the program whose variables command has
 }
 
@@ -139,7 +140,22 @@ func (in *installation) runAdd(ctx context.Context, c *adminapi.Client) (err err
 		in.command.Sandbox, in.spec.Pin = defaultSandbox(), cmp.Or(in.spec.Pin, record.PinChanges)
 		return in.installPackage(ctx, c)
 	}
+	in.describeCredential(ctx, c)
 	return in.installRemote(ctx, c)
+}
+
+// describeCredential tells the plan of a remote about a credential besides the entry's headers.
+func (in *installation) describeCredential(ctx context.Context, c *adminapi.Client) {
+	s, o := in.save, &in.options
+	if s.withCredential = true; !s.hasOtherCredential(&in.spec) {
+		return
+	}
+	if s.accounts != nil {
+		o.KeyHeader = s.accounts.key
+	}
+	o.HasCredential, o.CredentialHeaders = true, s.credentialHeaderNames(ctx, c, &in.spec)
+	status, _, err := c.Status(ctx, new(adminapi.StatusRequest)) // on error, the cluster checks its version itself
+	o.OmitHeaders = s.hasForeignHeaders(&in.spec) || err == nil && status.ClusterVersion < fsm.FixedHeadersSince
 }
 
 func (in *installation) readEntry() error {
@@ -165,10 +181,6 @@ func (in *installation) installRemote(ctx context.Context, c *adminapi.Client) e
 	s := in.save
 	if flag := firstChanged(in.cmd, append([]string{"env", "env-file", "command-file"}, s.sandbox.given...)...); flag != "" {
 		return cli.UsageError(in.cmd, fmt.Errorf("--%s applies only to a package, and variant %d is a remote; select a package with --variant", flag, in.options.Variant))
-	}
-	in.options.OmitHeaders = s.accounts != nil || in.spec.Credential+in.spec.SecretRef != "" && in.sealed == nil
-	if s.accounts != nil {
-		in.options.KeyHeader = s.accounts.key
 	}
 	in.options.DeferSecrets = in.more.print
 	in.options.Supplied, in.options.Replaced = append(namesOf(s.headers), in.sealed...), namesOf(s.headers)

@@ -83,6 +83,7 @@ func (in *installation) summary(spec *adminapi.UpstreamSpec, c *config.Command, 
 	add("entry", describeOrigin(spec.Origin))
 	add("url", spec.URL+cli.TextIf(spec.Transport == record.TransportSSE, " (sse)"))
 	add("credential", spec.Credential+spec.SecretRef)
+	add("headers", spec.HeaderCredential)
 	for _, h := range headers {
 		add("header", h.name+": "+shown(h.name, h.value))
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"reflect"
 	"slices"
 	"strings"
@@ -23,6 +24,9 @@ const keyInEnv = "env"
 // keyAsBasic is the value of --personal-key for basic authentication.
 const keyAsBasic = "basic"
 
+// offlineAccess is the scope that requests a refresh token.
+const offlineAccess = "offline_access"
+
 // accountFlags are the flags of add and set that make an upstream use connected accounts.
 type accountFlags struct {
 	mode       string // of --login
@@ -33,12 +37,14 @@ type accountFlags struct {
 	clientID, secret, authMethod, registration, issuer, resource, audience string
 	scopes, params                                                         []string
 	authorizeURL, tokenURL                                                 string
+
+	omitResource, hasOmitResource bool // the second is set if the flag was given
 }
 
 var loginModes = []string{adminapi.LoginPersonal, adminapi.LoginShared, adminapi.LoginExchange}
 
 // providerFlags are the flags that describe the provider and the client of a login.
-var providerFlags = []string{"client-id", "client-secret-file", "client-auth-method", "registration", "issuer", "resource", "audience", "scope", "auth-param", "authorize-url", "token-url"}
+var providerFlags = []string{"client-id", "client-secret-file", "client-auth-method", "registration", "issuer", "resource", "omit-resource", "audience", "scope", "auth-param", "authorize-url", "token-url"}
 
 func (l *accountFlags) add(cmd *cobra.Command) {
 	f := cmd.Flags()
@@ -52,9 +58,13 @@ func (l *accountFlags) add(cmd *cobra.Command) {
 	f.StringVar(&l.authorizeURL, "authorize-url", "", "login: authorization endpoint `URL` of a REST API without OAuth metadata; requires a client secret")
 	f.StringVar(&l.tokenURL, "token-url", "", "login: token endpoint `URL` of that API")
 	f.StringVar(&l.resource, "resource", "", "login: resource indicator `URL` of the tokens (default: from the server's metadata)")
+	f.BoolVar(&l.omitResource, "omit-resource", false, "login: send no resource indicator, for a provider that rejects it")
 	f.StringVar(&l.audience, "audience", "", "login: `AUDIENCE` of the tokens; the same as --auth-param audience=AUDIENCE")
-	f.StringArrayVar(&l.scopes, "scope", nil, "login: `SCOPE` to request (default: the scopes that the server names); repeatable")
+	f.StringArrayVar(&l.scopes, "scope", nil, "login: `SCOPE` to request (default: the scopes that the server names); offline_access alone is added to a login's scopes; repeatable")
 	f.StringArrayVar(&l.params, "auth-param", nil, "login: additional `NAME=VALUE` parameter of the authorization request; repeatable")
+	for _, name := range providerFlags { // --unset does not accept them
+		_ = f.SetAnnotation(name, cli.EmptyRemedy, []string{"omit the flag" + cli.TextIf(name == "resource", "; to send no resource, use --omit-resource")})
+	}
 	for name, values := range map[string][]string{
 		"login":              loginModes,
 		"registration":       {record.RegistrationManual, record.RegistrationDocument, record.RegistrationDynamic},
@@ -68,7 +78,7 @@ func (l *accountFlags) add(cmd *cobra.Command) {
 func (l *accountFlags) read(a *cli.App, cmd *cobra.Command) (_ *accountFlags, err error) {
 	given := cmd.Flags().Changed
 	provider := slices.IndexFunc(providerFlags, given)
-	other := slices.IndexFunc([]string{"header", "credential", "secret"}, given)
+	l.hasOmitResource = given("omit-resource")
 	keyName := strings.TrimPrefix(l.key, record.QueryPrefix)
 	switch {
 	case !given("login") && !given("personal-key") && provider < 0:
@@ -79,8 +89,8 @@ func (l *accountFlags) read(a *cli.App, cmd *cobra.Command) (_ *accountFlags, er
 		err = fmt.Errorf("invalid --personal-key: must be only the name of a header or variable; each user enters the key later")
 	case given("personal-key") && (given("login") || provider >= 0):
 		err = fmt.Errorf("--personal-key cannot be used with --login or its flags")
-	case other >= 0:
-		err = fmt.Errorf("--login and --personal-key cannot be used with --header, --credential or --secret: only one credential is sent to the server")
+	case given("credential") || given("secret"):
+		err = fmt.Errorf("--login and --personal-key cannot be used with --credential or --secret: only one credential is sent to the server")
 	case given("client-secret-file"):
 		l.secret, err = readSecret(a, l.secretFile)
 	}
@@ -100,7 +110,9 @@ func (s *upstreamSave) saveAccounts(ctx context.Context, c *adminapi.Client, spe
 	to := new(spec.Record(s.alias))
 	s.deferred = nil
 	var old adminapi.Credential
-	if slices.Contains(managedAccountNames(s.alias), spec.Credential) {
+	// Flags that only adjust a login also apply to one with another name, such as a declared login.
+	managed := slices.Contains(managedAccountNames(s.alias), spec.Credential)
+	if managed || spec.Credential != "" && s.accounts.mode+s.accounts.key == "" {
 		if old, _, err = c.Credential(ctx, &adminapi.CredentialRequest{Name: spec.Credential}); err != nil {
 			return false, err
 		}
@@ -113,6 +125,10 @@ func (s *upstreamSave) saveAccounts(ctx context.Context, c *adminapi.Client, spe
 	r := &adminapi.PutCredentialRequest{Name: old.Name}
 	if r.NewCredential, err = s.accounts.credential(s.alias, spec, &old); err != nil {
 		return false, err
+	}
+	if r.Kind == record.CredentialLogin {
+		r.Login.HeaderCredential = spec.HeaderCredential
+		cli.SetIf(&r.Login.Upstream, path.Base(path.Dir(old.Login.RedirectURL)), !managed && !created) // several upstreams can share it
 	}
 	if r.IfMatch = old.Revision; created {
 		if err := removeCredential(ctx, c, r.Name); err != nil { // left over from an interrupted change
@@ -214,7 +230,7 @@ func (l *accountFlags) credential(alias string, spec *adminapi.UpstreamSpec, old
 			old = &adminapi.Credential{CredentialSpec: adminapi.CredentialSpec{Login: new(adminapi.LoginSpec)}}
 		}
 		c.Kind, c.Secret, c.ClientID = record.CredentialExchange, l.secret, l.clientID
-		c.Scopes, c.Resource = orList(l.scopes, old.Scopes), cmp.Or(l.resource, old.Resource)
+		c.Scopes, c.Resource = orList(l.scopes, old.Scopes), cli.TextIf(!l.omitResource, cmp.Or(l.resource, old.Resource))
 		c.Login = &adminapi.LoginSpec{Origins: was.Origins, Params: l.paramsOr(old.Login.Params), Issuer: l.issuer, Registration: l.registration, AuthMethod: l.authMethod}
 		return c, nil
 	case l.mode == "" && old.Kind != record.CredentialLogin:
@@ -224,7 +240,12 @@ func (l *accountFlags) credential(alias string, spec *adminapi.UpstreamSpec, old
 		return c, fault.New(fault.Invalid, "--client-secret-file requires --client-id").WithHint("omit both flags to let the gateway register a client")
 	}
 	c.Kind, c.Secret, c.Scopes = record.CredentialLogin, l.secret, orList(l.scopes, old.Scopes)
+	if slices.Equal(l.scopes, []string{offlineAccess}) { // it grants no access, so it cannot replace the other scopes
+		c.Scopes = slices.Compact(slices.Sorted(slices.Values(slices.Concat(old.Scopes, l.scopes))))
+	}
 	c.Login = &adminapi.LoginSpec{
+		OmitResource: l.omitResource || was.OmitResource && !l.hasOmitResource && l.resource == "",
+
 		Personal: l.mode == adminapi.LoginPersonal || l.mode == "" && was.Personal, Origins: was.Origins, Upstream: alias, ServerURL: spec.URL,
 		Issuer: cmp.Or(l.issuer, was.Issuer), Registration: l.registration, AuthMethod: l.authMethod, Params: l.paramsOr(was.Params),
 	}
@@ -283,7 +304,7 @@ func loginFields(c adminapi.Credential) [][2]string {
 		{"authorization url", l.AuthorizeURL},
 		{"token url", c.TokenURL},
 		{"revocation url", cmp.Or(l.RevokeURL, "-")},
-		{"resource", cmp.Or(c.Resource, "-")},
+		{"resource", cmp.Or(c.Resource, cli.TextIf(l.OmitResource, "omitted"), "-")},
 		{"scopes", cmp.Or(strings.Join(c.Scopes, " "), "-")},
 		{"client", fmt.Sprintf("%s (%s, %s)", c.ClientID, l.Registration, l.AuthMethod)},
 		{"redirect uri", l.RedirectURL},

@@ -40,8 +40,8 @@ the version, prompts for required inputs, shows the URL or program, and asks for
 A package defaults to --pin changes and a strict sandbox that allows any host.
 
 --header values are sealed in the cluster, as with credentials add, and removed with the
-server. Prefer a header to a key in the URL, which is hidden in listings but stored
-unsealed.
+server. They accompany a login or any other credential. Prefer a header to a key in the
+URL, which is hidden in listings but stored unsealed.
 
 --login is for a server that requires OAuth. The cluster discovers its provider, obtains a
 client, and pins both. With --personal-key, each user enters an API key instead. Users then
@@ -146,7 +146,7 @@ standard error. A server that does not respond stays registered and is retried.`
 				}
 				return save.show(ctx, c, done, spec, &more)
 			})
-			return withAddHint(err, args[0], save.file != "")
+			return withAddHint(err, args[0], save.file != "" && spec.Transport == record.TransportStdio && !spec.EventWebhooks)
 		},
 	}
 	f := cmd.Flags()
@@ -261,6 +261,7 @@ func specFlags(f *pflag.FlagSet, spec *adminapi.UpstreamSpec) {
 	f.Var(specSize{&spec.MaxResult}, "max-result", "REST: `SIZE` at which results are truncated, from 1KiB to 16MiB (default 64KiB)")
 	f.Lookup("max-result").DefValue = ""
 	f.StringVar(&spec.Credential, "credential", spec.Credential, "`NAME` of a cluster credential (mcpraft credentials) to send to the server")
+	f.StringVar(&spec.HeaderCredential, "header-credential", spec.HeaderCredential, "`NAME` of a cluster credential whose headers accompany any other credential, instead of --header")
 	f.StringVar(&spec.SecretRef, "secret", spec.SecretRef, "`NAME` of a credential in the nodes' configuration to send to the server")
 	f.StringVar(&spec.Recovery, "recovery", spec.Recovery, "stdio: how to recover a failed process: restart (on the same node, the default), relocate (to another node) or takeover (by a standby process on another node)")
 	f.StringVar(&spec.RequireSandbox, "require-sandbox", spec.RequireSandbox, "stdio: run the server only on nodes that fully enforce this sandbox `LEVEL`: shield, strict or off (the default)")
@@ -274,6 +275,7 @@ func specFlags(f *pflag.FlagSet, spec *adminapi.UpstreamSpec) {
 	duration(&spec.Pool.KeepAlive, "pool-keep-alive", "how long to keep an idle connection or process; the next request starts a stopped process (default 90s for connections, 2h for unshared processes; shared processes keep running)")
 	f.StringVar(&spec.Pin, "pin", spec.Pin, "how to handle new or changed tools: report (allow them and list them in mcpraft tools review, the default), changes (hold them for approval), everything (also hold the initial tools) or off (do not track them)")
 	f.BoolVar(&spec.WithholdIncompatible, "withhold-incompatible", spec.WithholdIncompatible, "hide tools whose input schema would make a model provider reject the whole request (default: list them, with a warning)")
+	f.BoolVar(&spec.EventWebhooks, "event-webhooks", spec.EventWebhooks, "let clients subscribe to events that the server posts directly to their URLs, which bypasses roles, guardrails and offboarding; requires a full administrator")
 	f.BoolVar(&spec.Disabled, "disabled", spec.Disabled, "save the upstream as disabled, so that it receives no requests")
 }
 

@@ -142,6 +142,8 @@ func (r *importRun) identical(ctx context.Context, u adminapi.Upstream, from wor
 	switch {
 	case spec.Transport != u.Transport, spec.HostHeader != u.HostHeader, u.URL != s.URL && u.Metadata[urlDigestKey] != urlDigest(s.URL):
 		return false
+	case u.HeaderCredential != "": // a move creates none
+		return false
 	case len(headers) == 0:
 		return u.Credential+u.SecretRef == ""
 	}

@@ -56,11 +56,12 @@ type apiImport struct {
 	slashes   map[string]string
 	stdin     []byte // set converts again after a concurrent change
 
-	credential adminapi.CredentialSpec // the stored credential that the upstream will use, if it is readable
-	result     *openapi.Result
-	suggested  []string // the URLs from the description that will receive credentials
-	changes    []operationChange
-	narrowed   []string // the stored constants that --set limits to one location
+	credential   adminapi.CredentialSpec // the stored credential that the upstream will use, if it is readable
+	fixedHeaders []string                // the names in its header credential, if that is readable
+	result       *openapi.Result
+	suggested    []string // the URLs from the description that will receive credentials
+	changes      []operationChange
+	narrowed     []string // the stored constants that --set limits to one location
 }
 
 // newAPIImport returns nil without --openapi, unless set has --slashes.

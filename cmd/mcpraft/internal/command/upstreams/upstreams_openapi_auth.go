@@ -19,10 +19,14 @@ import (
 // readCredential reads the settings of the upstream's credential, except for --print, which needs no
 // cluster. Without them, the node still rejects an argument that would overwrite the credential.
 func (i *apiImport) readCredential(spec *adminapi.UpstreamSpec) error {
-	if spec.Credential == "" || i.flags.print {
+	if spec.Credential+spec.HeaderCredential == "" || i.flags.print {
 		return nil
 	}
 	return i.app.WithClient(i.cmd, func(ctx context.Context, c *adminapi.Client) error {
+		fixed, _ := readHeaders(ctx, c, spec.HeaderCredential) // on error, the node checks them
+		if i.fixedHeaders = fixed.kept; spec.Credential == "" {
+			return nil
+		}
 		stored, _, err := c.Credential(ctx, &adminapi.CredentialRequest{Name: spec.Credential})
 		if i.credential = stored.CredentialSpec; fault.Of(err) == fault.Forbidden {
 			return nil
@@ -34,7 +38,7 @@ func (i *apiImport) readCredential(spec *adminapi.UpstreamSpec) error {
 // reserved returns the parameters that the gateway adds to the upstream's requests.
 func (i *apiImport) reserved(spec *adminapi.UpstreamSpec) rest.Reserved {
 	r := rest.Reserved{
-		Headers: slices.Concat(record.HeaderNames(i.credential.Header), spec.ForwardHeaders, []string{spec.IdentityHeader}),
+		Headers: slices.Concat(record.HeaderNames(i.credential.Header), i.fixedHeaders, spec.ForwardHeaders, []string{spec.IdentityHeader}),
 		Query:   slices.Clone(i.credential.Query),
 	}
 	for _, h := range i.headers {
@@ -53,7 +57,7 @@ func (i *apiImport) reserved(spec *adminapi.UpstreamSpec) rest.Reserved {
 
 func (i *apiImport) sendsCredentials(spec *adminapi.UpstreamSpec) bool {
 	return i.accounts != nil || len(i.headers)+len(spec.ForwardHeaders) > 0 ||
-		cmp.Or(spec.Credential, spec.SecretRef, spec.ClientCredential, spec.IdentityHeader, i.keyPair) != ""
+		cmp.Or(spec.Credential, spec.SecretRef, spec.ClientCredential, spec.HeaderCredential, spec.IdentityHeader, i.keyPair) != ""
 }
 
 // scheme returns the first scheme of the description that has one of the kinds, or nil.

@@ -25,9 +25,18 @@ func (s *upstreamSave) print(cmd *cobra.Command, spec adminapi.UpstreamSpec) err
 	}
 	var documents []adminapi.Document
 	if len(s.headers) > 0 {
-		spec.Credential = managedCredentialNames(s.alias)[0]
-		credential := adminapi.CredentialDocument{CredentialSpec: headerCredential(s.headers).CredentialSpec, ValueFile: cli.FirstNonEmpty(s.secretFile, spec.Credential+".secret")}
-		documents = append(documents, documentOf(record.KindCredential, spec.Credential, credential))
+		name := managedCredentialNames(s.alias)[0]
+		switch {
+		case !s.hasOtherCredential(&spec):
+			spec.Credential = name
+		case s.hasForeignHeaders(&spec):
+			return s.errForeignHeaders(&spec)
+		default:
+			name = managedFixedNames(s.alias)[0]
+			spec.HeaderCredential = name
+		}
+		credential := adminapi.CredentialDocument{CredentialSpec: headerCredential(s.headers).CredentialSpec, ValueFile: cli.FirstNonEmpty(s.secretFile, name+".secret")}
+		documents = append(documents, documentOf(record.KindCredential, name, credential))
 		s.app.Note("write the values of these headers, one per line, to %s next to the document: %s", credential.ValueFile, credential.Header)
 	}
 	if s.accounts != nil {

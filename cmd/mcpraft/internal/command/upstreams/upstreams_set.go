@@ -30,7 +30,11 @@ func newUpstreamsSetCommand(a *cli.App) *cobra.Command {
 		Long: `Change the specified fields of an MCP server. Other fields are preserved, including
 concurrent changes by other users. The flags are the same as for add.
 --unset resets a field to its default. It takes a flag name, or a single environment
-variable or metadata key.
+variable, header or metadata key.
+
+--header adds a header or replaces its value. The headers stay when the server gets a login
+or another credential, except for keys such as Authorization and X-Api-Key. A new key in
+--header replaces the credential, unless the command also gives that credential.
 
 --login and its related flags change only the settings that they name. A new provider,
 OAuth client, resource, origin or kind of account disconnects all accounts, so the command
@@ -61,6 +65,9 @@ server, and --env sets its individual environment variables. --read, --write and
 			metadata, err := cli.ParsePairs(cmd, "meta", more.metadata)
 			if err != nil {
 				return err
+			}
+			if slices.Contains(unset, "omit-resource") && !cmd.Flags().Changed("omit-resource") {
+				_ = cmd.Flags().Set("omit-resource", "false") // a valid value
 			}
 			save, err := newUpstreamSave(a, cmd, &more, args[0], program)
 			if err != nil {
@@ -114,7 +121,7 @@ server, and --env sets its individual environment variables. --read, --write and
 	specFlags(f, &given)
 	f.StringVar(&url, "url", "", "primary `URL` of the server")
 	f.StringArrayVar(&fallbacks, "fallback-url", nil, "`URL` of a fallback or another replica, replacing all URLs except the first; repeatable")
-	f.StringSliceVar(&unset, "unset", nil, "reset the field of this `FLAG` to its default, such as request-timeout, env=NAME or meta=KEY; repeatable")
+	f.StringSliceVar(&unset, "unset", nil, "reset the field of this `FLAG` to its default, such as request-timeout, env=NAME, header=NAME or meta=KEY; repeatable")
 	more.add(a, cmd)
 	f.BoolVar(&more.openAPI.dryRun, "dry-run", false, "with --openapi or --slashes: show how the operations would change, and save nothing")
 	f.Uint64Var(&more.ifRevision, "if-revision", 0, "update only if the upstream is at this `REVISION`")
@@ -136,7 +143,7 @@ func setFields(cmd *cobra.Command, u *adminapi.UpstreamSpec, unset []string, sav
 	fields, defaults := pflag.NewFlagSet("", pflag.ContinueOnError), pflag.NewFlagSet("", pflag.ContinueOnError)
 	specFlags(fields, u)
 	specFlags(defaults, &adminapi.UpstreamSpec{Transport: record.TransportHTTP, Pin: "report", RequireSandbox: record.SandboxOff})
-	save.unsetEnv, save.sandbox.unset = nil, nil
+	save.unsetEnv, save.unsetHeaders, save.sandbox.unset, save.unsetAllHeaders = nil, nil, nil, false
 	for _, name := range unset {
 		flag, key, single := strings.Cut(name, "=")
 		field := fields.Lookup(flag)
@@ -157,8 +164,17 @@ func setFields(cmd *cobra.Command, u *adminapi.UpstreamSpec, unset []string, sav
 			u.FallbackURLs = nil
 		case flag == "forward-header":
 			u.ForwardHeaders = nil
-		case flag == "header", flag == "login", flag == "personal-key":
-			cli.SetIf(&u.Credential, "", flag == "header" != slices.Contains(managedAccountNames(save.alias), u.Credential))
+		case flag == "header" && single:
+			save.unsetHeaders = append(save.unsetHeaders, key)
+		case flag == "header": // without fixed headers, it also removes a stored credential
+			isOwn, isLogin := slices.Contains(managedCredentialNames(save.alias), u.Credential), slices.Contains(managedAccountNames(save.alias), u.Credential)
+			cli.SetIf(&u.Credential, "", isOwn || !isLogin && u.HeaderCredential == "" && !save.unsetAllHeaders)
+			u.HeaderCredential, save.unsetAllHeaders = "", true
+		case flag == "login", flag == "personal-key":
+			cli.SetIf(&u.Credential, "", slices.Contains(managedAccountNames(save.alias), u.Credential))
+		case name == "omit-resource": // the same as --omit-resource=false
+		case flag == "resource":
+			return cli.UsageError(cmd, errors.New("cannot unset --resource; to send no resource, use --omit-resource"))
 		case slices.Contains(providerFlags, flag):
 			return cli.UsageError(cmd, fmt.Errorf("cannot unset --%s alone; to discover all settings again, which disconnects all accounts, use --unset login with --login MODE", flag))
 		case flag == "from":
@@ -168,7 +184,7 @@ func setFields(cmd *cobra.Command, u *adminapi.UpstreamSpec, unset []string, sav
 		case flag == "client-cert" || flag == "client-key":
 			u.ClientCredential = ""
 		case field == nil || single:
-			return cli.UsageError(cmd, fmt.Errorf("invalid --unset %q: must be a flag name, env=NAME or meta=KEY", name))
+			return cli.UsageError(cmd, fmt.Errorf("invalid --unset %q: must be a flag name, env=NAME, header=NAME or meta=KEY", name))
 		default:
 			if err := field.Value.Set(defaults.Lookup(flag).Value.String()); err != nil {
 				return err
@@ -198,12 +214,10 @@ func (s *upstreamSave) edit(ctx context.Context, c *adminapi.Client, ifRevision 
 		now = old.UpstreamSpec
 		now.Metadata = maps.Clone(now.Metadata)
 		err = errors.Join(fields(&now), s.checkProgramWritable(&now))
-		if err == nil {
-			err = s.checkNoHeadersLost(ctx, c, now.Credential)
-		}
 		if err != nil {
 			return done, now, err
 		}
+		s.carryHeaders = !s.unsetAllHeaders
 		done, err = s.put(ctx, c, old, now, old.Revision)
 		if fault.Of(err) != fault.Precondition || ifRevision != 0 {
 			return done, now, err

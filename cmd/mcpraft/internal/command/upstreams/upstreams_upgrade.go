@@ -141,11 +141,17 @@ func (in *installation) upgradeRemote(ctx context.Context, c *adminapi.Client) e
 	if err := in.completeURL(ctx); err != nil {
 		return err
 	}
-	hasHeaders := slices.Contains(managedCredentialNames(old.Alias), old.Credential)
-	hasOther := old.Credential != "" && !hasHeaders || old.SecretRef != ""
+	in.describeCredential(ctx, c)
+	var sealedIn []*string // the fields of in.spec that name the upstream's own headers
+	if slices.Contains(managedCredentialNames(old.Alias), old.Credential) {
+		sealedIn = append(sealedIn, &in.spec.Credential)
+	}
 	bare := record.Upstream{Transport: old.Transport, URL: old.URL, Balance: old.Balance, Credential: old.Credential}
+	if slices.Contains(managedFixedNames(old.Alias), old.HeaderCredential) {
+		sealedIn, bare.HeaderCredential = append(sealedIn, &in.spec.HeaderCredential), old.HeaderCredential
+	}
 	settings := bare.Compare(new(old.Record(old.Alias)))
-	isBound := hasOther || settings.Has(record.ClassAddress|record.ClassRoute|record.ClassIdentity) || old.IdentityHeader != "" || len(old.ForwardHeaders) > 0
+	isBound := in.options.HasCredential || old.EventWebhooks || settings.Has(record.ClassAddress|record.ClassRoute|record.ClassIdentity) || old.IdentityHeader != "" || len(old.ForwardHeaders) > 0
 	from, to := originOf(old.URL), originOf(in.plan.URL)
 	if from != to {
 		in.withhold(in.hiddenInputs()...)
@@ -153,17 +159,23 @@ func (in *installation) upgradeRemote(ctx context.Context, c *adminapi.Client) e
 	switch {
 	case from != to && isBound:
 		return in.needsReplacement("its credentials or connection settings are for " + from + ", and the new version is at " + to)
-	case hasOther && len(in.save.headers) > 0:
-		return cli.UsageError(in.cmd, errors.New("--header cannot be used, because the upstream has another credential"))
-	case from != to && hasHeaders:
+	case from != to && len(sealedIn) > 0:
 		in.app.Note("the server moves from %s to %s, which does not receive the stored headers", from, to)
-		in.spec.Credential = ""
-	case hasHeaders:
-		if err := in.retainHeaders(ctx, c); err != nil {
+		in.dropHeaders(sealedIn)
+	case len(sealedIn) > 0:
+		if err := in.retainHeaders(ctx, c, sealedIn); err != nil {
 			return err
 		}
 	}
 	return in.installRemote(ctx, c)
+}
+
+// dropHeaders clears the fields that name the upstream's sealed headers.
+func (in *installation) dropHeaders(sealedIn []*string) {
+	for _, credential := range sealedIn {
+		*credential = ""
+	}
+	in.save.unsetAllHeaders = true
 }
 
 // completeURL asks only for the inputs of the URL, which decides whether the stored headers still apply.
@@ -185,12 +197,15 @@ func (in *installation) completeURL(ctx context.Context) error {
 
 // retainHeaders leaves the sealed headers in use, unless any header changes. They cannot be read back,
 // so a change needs all values again.
-func (in *installation) retainHeaders(ctx context.Context, c *adminapi.Client) error {
-	credential, _, err := c.Credential(ctx, &adminapi.CredentialRequest{Name: in.old.Credential})
-	if err != nil {
-		return err
+func (in *installation) retainHeaders(ctx context.Context, c *adminapi.Client, sealedIn []*string) error {
+	var sealed []string
+	for _, credential := range sealedIn {
+		stored, err := readHeaders(ctx, c, *credential)
+		if err != nil {
+			return err
+		}
+		sealed = append(sealed, stored.kept...)
 	}
-	sealed := record.HeaderNames(credential.Header)
 	in.options.Supplied = sealed
 	if err := in.replan(); err != nil {
 		return err
@@ -202,7 +217,8 @@ func (in *installation) retainHeaders(ctx context.Context, c *adminapi.Client) e
 		return nil
 	}
 	in.app.Note("the headers are sealed again, so their secrets are needed")
-	in.spec.Credential, in.options.Supplied = "", nil
+	in.dropHeaders(sealedIn)
+	in.options.Supplied = nil
 	if err := in.replan(); err != nil {
 		return err
 	}

@@ -1,0 +1,234 @@
+package upstreams
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/redact"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// An upstream has two places for headers. Without another credential, they are its credential, which every
+// cluster version supports. Otherwise they are its header credential. A header whose name suggests a key
+// stands for an account, so it accompanies another credential only if one command gives both.
+
+// A headerList is the content of a credential of kind header. Stored values cannot be read back, so a node
+// copies those that stay.
+type headerList struct {
+	given []header
+	kept  []string
+	from  []string // the credentials that have the values of kept
+
+	current string // the credential that has exactly this content, if known
+}
+
+func (l *headerList) has(name string) bool {
+	return containsFold(l.kept, name) || containsFold(namesOf(l.given), name)
+}
+
+func (l *headerList) remove(name string) {
+	if l.has(name) {
+		l.kept = slices.DeleteFunc(l.kept, func(other string) bool { return strings.EqualFold(name, other) })
+		l.given, l.current = slices.DeleteFunc(l.given, func(h header) bool { return strings.EqualFold(name, h.name) }), ""
+	}
+}
+
+func (l *headerList) set(h header) {
+	l.remove(h.name)
+	l.given, l.current = append(l.given, h), ""
+}
+
+// readHeaders returns the content of the named credential. It is empty for an empty name.
+func readHeaders(ctx context.Context, c *adminapi.Client, name string) (headerList, error) {
+	if name == "" {
+		return headerList{}, nil
+	}
+	stored, _, err := c.Credential(ctx, &adminapi.CredentialRequest{Name: name})
+	if err != nil && fault.Of(err) != fault.NotFound {
+		return headerList{}, err
+	}
+	if stored.Kind != record.CredentialHeader {
+		return headerList{current: name}, nil
+	}
+	return headerList{kept: record.HeaderNames(stored.Header), from: []string{name}, current: name}, nil
+}
+
+// seal stores l under one of the managed names, unless old already has its content. It returns "" for an empty list.
+func (l *headerList) seal(ctx context.Context, c *adminapi.Client, managed []string, old string) (name string, created bool, err error) {
+	credential := headerCredential(l.given)
+	switch {
+	case l.current != "" || len(l.given)+len(l.kept) == 0:
+		return l.current, false, nil
+	case len(l.kept) > 0:
+		credential.Header, credential.KeepFrom = strings.Join(append(namesOf(l.given), l.kept...), ","), l.from
+	case isSealedAs(ctx, c, managed, old, credential):
+		return old, false, nil
+	}
+	if name = spareName(managed, old); slices.Contains(l.from, name) { // a flag has selected it
+		name = spareName(managed, name)
+	}
+	err = createCredential(ctx, c, name, credential)
+	if err != nil && strings.Contains(err.Error(), `unknown field "keep_from"`) {
+		err = fault.New(fault.Unsupported, "cannot retain the sealed headers %s: the node runs an earlier release", strings.Join(l.kept, ", ")).
+			WithHint("upgrade all nodes first, or add --unset header to send only the headers that this command gives")
+	}
+	return name, err == nil, err
+}
+
+// hasOtherCredential reports whether the upstream will have a credential besides its own headers.
+func (s *upstreamSave) hasOtherCredential(spec *adminapi.UpstreamSpec) bool {
+	return s.accounts != nil || spec.SecretRef != "" || spec.Credential != "" && !slices.Contains(managedCredentialNames(s.alias), spec.Credential)
+}
+
+// hasForeignHeaders reports whether an administrator maintains the header credential of spec separately.
+func (s *upstreamSave) hasForeignHeaders(spec *adminapi.UpstreamSpec) bool {
+	return spec.HeaderCredential != "" && !slices.Contains(managedFixedNames(s.alias), spec.HeaderCredential)
+}
+
+// credentialHeaderNames returns the headers that the other credential sets, as far as the caller can read them.
+// For any others, the node resolves a conflict in the same way.
+func (s *upstreamSave) credentialHeaderNames(ctx context.Context, c *adminapi.Client, spec *adminapi.UpstreamSpec) []string {
+	switch l := s.accounts; {
+	case l != nil && (l.key == "" || l.key == keyAsBasic):
+		return []string{"Authorization"}
+	case l != nil:
+		return []string{l.key}
+	case spec.Credential == "" || spec.SecretRef != "":
+		return nil
+	}
+	stored, _, err := c.Credential(ctx, &adminapi.CredentialRequest{Name: spec.Credential})
+	if err != nil || len(stored.Query) > 0 {
+		return nil
+	}
+	return record.HeaderNames(stored.Header)
+}
+
+// arrangeHeaders returns the headers that become the credential of spec, and those that accompany it. It sets the
+// fields of spec that do not depend on them. If other is set, the upstream has another credential, and own is empty.
+func (s *upstreamSave) arrangeHeaders(ctx context.Context, c *adminapi.Client, old, spec *adminapi.UpstreamSpec) (own, fixed headerList, other bool, err error) {
+	managed, other := managedCredentialNames(s.alias), s.hasOtherCredential(spec)
+	own.current, fixed.current = cli.TextIf(slices.Contains(managed, spec.Credential), spec.Credential), spec.HeaderCredential
+	if other && s.carryHeaders && slices.Contains(managed, old.Credential) {
+		own.current = old.Credential
+	}
+	if len(s.headers)+len(s.unsetHeaders) == 0 && (!other || own.current == "") {
+		return own, fixed, other, nil
+	}
+	if own, err = readHeaders(ctx, c, own.current); err == nil {
+		fixed, err = readHeaders(ctx, c, fixed.current)
+	}
+	if err != nil {
+		return own, fixed, other, fault.As(err).WithHint("the stored headers must be read to retain them; to remove them instead, add --unset header")
+	}
+	for _, name := range s.unsetHeaders {
+		if !own.has(name) && !fixed.has(name) {
+			s.app.Note("warning: %s has no sealed header %s", s.alias, name)
+		}
+		own.remove(name)
+		fixed.remove(name)
+	}
+	var taken []string
+	if other {
+		taken = s.credentialHeaderNames(ctx, c, spec)
+	}
+	isKey := func(h header) bool {
+		return !fixed.has(h.name) && (redact.IsKeyHeader(h.name) || containsFold(taken, h.name))
+	}
+	if i := slices.IndexFunc(s.headers, isKey); i >= 0 && other && !s.withCredential {
+		s.app.Note("the header %s replaces the credential %s; to send both, give --header together with --login, --personal-key, --credential or --secret", s.headers[i].name, spec.Credential+spec.SecretRef)
+		other, spec.SecretRef = false, ""
+	}
+	if other {
+		for _, name := range own.kept {
+			if !isKey(header{name: name}) && !fixed.has(name) {
+				fixed.kept, fixed.current = append(fixed.kept, name), ""
+			}
+		}
+		fixed.from, own = append(fixed.from, own.from...), headerList{}
+		cli.SetIf(&spec.Credential, "", slices.Contains(managed, spec.Credential))
+	}
+	for _, h := range s.headers {
+		switch {
+		case other && containsFold(taken, h.name):
+			s.app.Note("warning: --header %s is not sent, because the credential of %s sets that header", h.name, s.alias)
+		case !other && (spec.HeaderCredential == "" || s.hasForeignHeaders(spec) || own.has(h.name) || isKey(h)):
+			own.set(h)
+		default:
+			fixed.set(h)
+		}
+	}
+	for _, l := range []headerList{own, fixed} {
+		if origin := s.newOrigin(old, spec); origin != "" && l.current == "" && len(l.kept) > 0 { // any of them can be a key for the old server
+			err = fault.New(fault.Invalid, "cannot carry the sealed headers %s of %s to %s", strings.Join(l.kept, ", "), s.alias, origin).
+				WithHint("give them again with --header, or remove them with --unset header")
+		}
+	}
+	if fixed.current == "" && s.hasForeignHeaders(spec) {
+		err = s.errForeignHeaders(spec)
+	}
+	return own, fixed, other, err
+}
+
+// newOrigin returns an origin that spec adds to an existing upstream, or "".
+func (s *upstreamSave) newOrigin(old, spec *adminapi.UpstreamSpec) string {
+	before, after := old.Record(s.alias), spec.Record(s.alias)
+	after.HostHeader = "" // it does not change the receiver
+	return cli.TextIf(old.URL != "", (&record.Login{Origins: before.Origins()}).Unpinned(&after))
+}
+
+func (s *upstreamSave) errForeignHeaders(spec *adminapi.UpstreamSpec) error {
+	return fault.New(fault.Invalid, "cannot change the fixed headers of %s: it takes them from credential %s", s.alias, spec.HeaderCredential).
+		WithHint("replace that credential with mcpraft credentials add, or use --unset header and give all headers with --header")
+}
+
+// saveHeaders stores the headers of the upstream, and names their credentials in spec. It returns the credentials
+// that it has created, even with an error.
+func (s *upstreamSave) saveHeaders(ctx context.Context, c *adminapi.Client, old, spec *adminapi.UpstreamSpec) (created []string, err error) {
+	own, fixed, other, err := s.arrangeHeaders(ctx, c, old, spec)
+	seal := func(l *headerList, managed []string, old string, field *string) {
+		var isNew bool
+		if *field, isNew, err = l.seal(ctx, c, managed, old); isNew {
+			created, s.keptHeaders = append(created, *field), append(s.keptHeaders, l.kept...)
+		}
+	}
+	if s.keptHeaders = nil; err == nil && !other {
+		seal(&own, managedCredentialNames(s.alias), old.Credential, &spec.Credential)
+	}
+	if err == nil {
+		seal(&fixed, managedFixedNames(s.alias), old.HeaderCredential, &spec.HeaderCredential)
+	}
+	return created, err
+}
+
+// noteHeaders reports the stored headers that a saved change has carried over, and those that it has dropped
+// without being told to. It must run before the credentials of old are removed.
+func (s *upstreamSave) noteHeaders(ctx context.Context, c *adminapi.Client, old, spec *adminapi.UpstreamSpec) {
+	if len(s.keptHeaders) > 0 {
+		s.app.Note("%s still sends these headers with every user's calls: %s; to remove one, run: mcpraft upstreams set %[1]s --unset header=NAME", s.alias, strings.Join(s.keptHeaders, ", "))
+	}
+	if origin := s.newOrigin(old, spec); origin != "" && spec.HeaderCredential != "" && spec.HeaderCredential == old.HeaderCredential {
+		s.app.Note("%s now receives the headers in credential %s; to remove them, run: mcpraft upstreams set %s --unset header", origin, spec.HeaderCredential, s.alias)
+	}
+	replaced := []string{cli.TextIf(old.Credential != spec.Credential, old.Credential), cli.TextIf(old.HeaderCredential != spec.HeaderCredential, old.HeaderCredential)}
+	if s.unsetAllHeaders || replaced[0]+replaced[1] == "" {
+		return
+	}
+	// Reading a credential needs another permission. On error, the note names too many headers or none.
+	own, _ := readHeaders(ctx, c, spec.Credential)
+	fixed, _ := readHeaders(ctx, c, spec.HeaderCredential)
+	var lost []string
+	for _, credential := range replaced {
+		had, _ := readHeaders(ctx, c, credential)
+		sealedHere := slices.Contains(append(managedCredentialNames(s.alias), old.HeaderCredential), credential)
+		lost = append(lost, slices.DeleteFunc(had.kept, func(name string) bool {
+			return own.has(name) || fixed.has(name) || containsFold(s.unsetHeaders, name) || containsFold(lost, name) || !sealedHere && redact.IsKeyHeader(name)
+		})...)
+	}
+	if len(lost) > 0 {
+		s.app.Note("%s no longer sends its stored values of these headers: %s; if the server needs one, pass it with --header, together with the flag of any other credential", s.alias, strings.Join(lost, ", "))
+	}
+}
