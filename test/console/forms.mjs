@@ -85,6 +85,13 @@ await check('edit a server', {
 await check('switch a server to a stored credential', {
 	hash: '#/servers/crm', open: button('Edit'), values: { auth: 'Stored credential', credential: 'key' }, want: /"credential":"key"/, undo: 'mcpraft upstreams set crm --header "X-Token: $SECRET"',
 });
+const addWithHeaders = `mcpraft upstreams add code ${demoURL} --header "X-Token: $SECRET" --header 'X-Readonly: true'`;
+await shell(addWithHeaders);
+await check('keep the headers of a server that gets another credential', {
+	hash: '#/servers/code', open: button('Edit'), values: { auth: 'Stored credential', credential: 'key' }, want: /"header":"X-Readonly"/, undo: `mcpraft upstreams rm code && ${addWithHeaders}`,
+	yaml: false, // a document cannot refer to a stored value
+});
+await shell('mcpraft upstreams rm code');
 await check('add a server with OAuth', {
 	hash: '#/servers', open: allSettings, values: { name: 'notes', url: await oauthServer(), auth: 'OAuth, per user', scopes: 'read' }, undo: 'mcpraft upstreams rm notes', want: /login-notes/,
 });

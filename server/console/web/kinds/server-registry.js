@@ -57,7 +57,7 @@ function Entry({ entry, back }) {
 	const review = (/** @type {Choice} */ next) => submit(async () => {
 		setChoice(next);
 		const inputs = Object.fromEntries(Object.entries(next.inputs).filter(([, value]) => value));
-		const body = { source: entry.source, name: entry.name, version: entry.version, variant: next.variant, inputs, omit_headers: next.auth !== 'none' };
+		const body = { source: entry.source, name: entry.name, version: entry.version, variant: next.variant, inputs, login: next.auth !== 'none' };
 		setResult({ ...(await call('POST', '/v1/search/plan', { body })), planned: next });
 	});
 	useEffect(() => void review(choice), []);
@@ -109,8 +109,9 @@ function Remote({ plan, choice, edit, review }) {
 
 /** @param {string} name @param {Choice} choice @param {API.EntryPlan} plan */
 async function save(name, { auth }, { variant, url, origin, settings }) {
-	const headers = settings && { auth: 'header', header: settings.map((h) => h.name).join(), secret: settings.map((h) => h.value).join('\n') };
-	const draft = { name, spec: { transport: variant.type, url, origin, auth, ...headers }, old: null };
+	const headers = settings && { header: settings.map((h) => h.name).join(), secret: settings.map((h) => h.value).join('\n') };
+	const sealed = headers && (auth === 'none' ? { auth: 'header', ...headers } : { fixed_headers: headers });
+	const draft = { name, spec: { transport: variant.type, url, origin, auth, ...sealed }, old: null };
 	const result = await server.save(draft);
 	invalidate();
 	closeDialog();

@@ -22,7 +22,7 @@ const identity = (/** @type {string[]} */ names) => ({ enum: names, labels: Obje
 const clientFields = ['transport', 'auth', 'request_timeout', 'failover_timeout', 'pool', 'disabled', 'metadata'];
 
 /** split separates the fields of the server from those of its credential. @param {any} spec */
-const split = ({ auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect, ...server }) => ({ server, account: { auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect } });
+const split = ({ auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect, keep_headers, fixed_headers, ...server }) => ({ server, account: { auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect } });
 
 /** originsOf returns the only destinations to which a login's tokens can be sent. @param {any} spec */
 function originsOf({ transport, command, url, fallback_urls = [], host_header }) {
@@ -50,9 +50,9 @@ function credentialOf({ name, spec, old }) {
 	const current = old?.object.credential;
 	const names = ownCredentials(spec.auth === 'header' ? 'header' : 'login', name);
 	const inPlace = !changed || (hasAccounts(spec) && names.includes(current) && !moved);
-	const { issuer, params } = (inPlace && old.object.stored?.login) || {};
+	const { issuer, params, omit_resource } = (inPlace && old.object.stored?.login) || {};
 	const stored = old?.object.stored;
-	const login = { personal: spec.auth !== 'shared', issuer, params, authorize_url: account.authorize_url };
+	const login = { personal: spec.auth !== 'shared', issuer, params, omit_resource, authorize_url: account.authorize_url };
 	const specs = {
 		header: { kind: 'header', header: account.header },
 		key: { kind: 'key', header: account.header, ...(!account.header && { query: stored?.query, basic: stored?.basic }), login: { personal: true } },
@@ -60,6 +60,28 @@ function credentialOf({ name, spec, old }) {
 	};
 	const credential = specs[spec.auth] ?? { kind: 'login', token_url: account.token_url, client_id: account.client_id, scopes: account.scopes, resource: inPlace ? old.object.stored?.resource : undefined, login };
 	return { name: inPlace ? current : names.find((n) => n !== current), spec: credential, secret: account.secret ?? account.client_secret, changed, inPlace };
+}
+
+/** keyHeader matches the name of a header that probably stands for an account. The form only uses it for a proposal. */
+const keyHeader = /authori[sz]ation|cookie|credential|passw|secret|token|(key|auth|jwt|session|signature)s?$/i;
+
+/**
+ * fixedHeadersOf returns the credential with the headers that will accompany the server's credential. body is set if the form creates it.
+ * A node copies the values that stay, because no client can read them.
+ * @param {Draft} draft @returns {Promise<{name?: string, body?: object}>}
+ */
+async function fixedHeadersOf({ name, spec, old }) {
+	const current = spec.header_credential;
+	const names = ownCredentials('fixed', name);
+	const spare = names.find((n) => n !== current && n !== old?.object.header_credential);
+	if (spec.fixed_headers) return { name: spare, body: { kind: 'header', ...spec.fixed_headers } };
+	if (!spec.keep_headers) return { name: current };
+	if (current && !names.includes(current)) {
+		throw new APIError(`cannot keep the headers: the server takes its fixed headers from credential ${current}`, { hint: 'Add them to that credential, and clear "Headers to keep".' });
+	}
+	const had = current ? ((await get(path`/v1/credentials/${current}`)).header ?? 'Authorization').split(',') : [];
+	const added = spec.keep_headers.filter((h) => !had.some((other) => other.toLowerCase() === h.toLowerCase()));
+	return { name: spare, body: { kind: 'header', header: [...had, ...added].join(), keep_from: [current, old.object.credential].filter(Boolean) } };
 }
 
 /** save writes the credential, and then the server. It removes the credential that is no longer needed. @param {Draft} draft */
@@ -72,18 +94,24 @@ async function save(draft) {
 		throw new APIError('this change disconnects all accounts', { hint: 'To confirm, select "Allow disconnecting accounts".' });
 	}
 	if (credential.changed && spec.auth === 'header' && !credential.secret) throw new APIError('invalid secret: must be entered to change the header', { code: 'invalid' });
-	if (created) await removeOwnCredential(name, credential.name); // left by an interrupted change
-	if (credential.changed) {
-		const login = hasAccounts(spec) ? { ...credential.spec.login, origins: originsOf(spec), disconnect: spec.disconnect, ...(isOAuth(spec) && { upstream: name, server_url: spec.url }) } : undefined;
-		await call('PUT', path`/v1/credentials/${credential.name}`, { body: { ...credential.spec, login, secret: credential.secret }, revision: created ? undefined : old.object.stored?.revision });
-	}
-	try { // A request retains these three fields if it omits them.
-		const body = { pin: 'report', cache: [], require_sandbox: 'off', ...serverSpec(draft) };
+	const fixed = await fixedHeadersOf(draft);
+	const fresh = [created && credential.name, fixed.body && fixed.name].filter(Boolean);
+	for (const n of fresh) await removeOwnCredential(name, n); // left by an interrupted change
+	try {
+		if (fixed.body) await call('PUT', path`/v1/credentials/${fixed.name}`, { body: fixed.body });
+		if (credential.changed) {
+			const discovery = isOAuth(spec) && { upstream: name, server_url: spec.url, header_credential: fixed.name };
+			const login = hasAccounts(spec) ? { ...credential.spec.login, origins: originsOf(spec), disconnect: spec.disconnect, ...discovery } : undefined;
+			await call('PUT', path`/v1/credentials/${credential.name}`, { body: { ...credential.spec, login, secret: credential.secret }, revision: created ? undefined : old.object.stored?.revision });
+		}
+		// A request retains the first three fields if it omits them.
+		const body = { pin: 'report', cache: [], require_sandbox: 'off', ...serverSpec(draft), header_credential: fixed.name };
 		await call('PUT', path`/v1/upstreams/${name}`, { body, revision: old?.revision });
 	} catch (error) {
-		if (created) await removeOwnCredential(name, credential.name);
+		for (const n of fresh) await removeOwnCredential(name, n);
 		throw error;
 	}
+	if (old && old.object.header_credential !== fixed.name) await removeOwnCredential(name, old.object.header_credential);
 	if (old && old.object.credential !== credential.name) await removeOwnCredential(name, old.object.credential);
 	return created;
 }
@@ -117,6 +145,10 @@ export const server = {
 			credential: { when: (v) => v.auth === 'credential', mandatory: true, description: '', ...(stored && identity(stored)) },
 			header: { type: 'string', title: 'Header', placeholder: 'Authorization', when: (v) => isRemote(v) && ['header', 'key'].includes(v.auth) },
 			secret: { type: 'string', title: 'Secret', writeOnly: true, mandatory: old?.auth !== 'header', when: (v) => v.auth === 'header', description: `The complete header value, such as "Bearer KEY".${old?.auth === 'header' ? ' Leave it empty to keep the stored secret.' : ''}` },
+			keep_headers: {
+				type: 'array', items: { type: 'string' }, title: 'Headers to keep', when: (v) => old?.auth === 'header' && v.auth !== 'header' && isRemote(v),
+				description: `The server now receives ${old?.header ?? 'Authorization'}. Only the headers in this list stay, and they accompany the calls of every user.`,
+			},
 			client_id: { type: 'string', title: 'Client ID', when: isOAuth, description: 'Only if the provider requires a client that you have registered.' },
 			client_secret: { type: 'string', title: 'Client secret', writeOnly: true, when: (v) => isOAuth(v) && !!v.client_id },
 			authorize_url: { type: 'string', title: 'Authorization URL', when: (v) => isOAuth(v) && isREST(v), description: 'Only if the API publishes no OAuth metadata. It requires a client ID and a secret.' },
@@ -134,15 +166,19 @@ export const server = {
 		const stored = u.credential && (await get(path`/v1/credentials/${u.credential}`).catch(() => null)); // needs another permission
 		const own = stored && (authOf(u) === 'header' || ownCredentials('login', name).includes(u.credential));
 		if (!own) return { ...u, auth: u.credential ? 'credential' : 'none' };
+		const keep_headers = stored.kind === 'header' ? stored.header?.split(',').filter((h) => !keyHeader.test(h)) : undefined;
 		const endpoints = stored.login?.explicit && { authorize_url: stored.login.authorize_url, token_url: stored.token_url };
-		return { ...u, ...endpoints, auth: authOf(u), stored, header: stored.header, scopes: stored.scopes, client_id: stored.login?.registration === 'preregistered' ? stored.client_id : undefined };
+		return { ...u, ...endpoints, keep_headers, auth: authOf(u), stored, header: stored.header, scopes: stored.scopes, client_id: stored.login?.registration === 'preregistered' ? stored.client_id : undefined };
 	},
 	save,
 	command: (draft) => serverCommand(draft, credentialOf(draft).changed),
 	documents(draft) {
 		const { name, spec, secret, changed } = credentialOf(draft);
 		const source = secret || (changed && spec?.kind === 'header') ? { value_env: secretVariable } : spec?.kind === 'header' || draft.old?.object.stored?.login?.auth_method?.startsWith('client_secret') && spec?.client_id ? { keep_secret: true } : {};
-		return [...(spec ? [{ kind: 'credential', name, spec: { ...spec, ...source } }] : []), { kind: 'upstream', name: draft.name, spec: serverSpec(draft) }];
+		const { keep_headers, header_credential } = draft.spec;
+		const kept = keep_headers && !header_credential && { kind: 'credential', name: ownCredentials('fixed', draft.name)[0], spec: { kind: 'header', header: keep_headers.join(), value_file: 'headers.secret' } };
+		const upstream = { kind: 'upstream', name: draft.name, spec: { ...serverSpec(draft), ...(kept && { header_credential: kept.name }) } };
+		return [...(spec ? [{ kind: 'credential', name, spec: { ...spec, ...source } }] : []), ...(kept ? [kept] : []), upstream];
 	},
 	test: (draft) => isRemote(draft.spec) && can('upstreams.test') && (async () => {
 		const { header, secret } = draft.spec;

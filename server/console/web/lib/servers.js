@@ -19,7 +19,7 @@ export const authMethods = {
 	credential: ['Stored credential', 'A credential from the Credentials page.'],
 };
 
-/** ownCredentials returns the two alternating names of a credential that exists only for one server. The CLI uses the same names. @param {'header' | 'login' | 'cert'} type @param {string} server */
+/** ownCredentials returns the two alternating names of a credential that exists only for one server. The CLI uses the same names. @param {'header' | 'fixed' | 'login' | 'cert'} type @param {string} server */
 export const ownCredentials = (type, server) => [`${type}-${server}`, `${type}2-${server}`];
 
 /** authOf returns a key of authMethods. @param {API.Upstream} u */
@@ -74,6 +74,6 @@ export async function setDisabled(name, disabled) {
 
 /** removeOwnCredential removes a credential if it exists only for this server. The cluster rejects the removal if the credential is in use. @param {string} server @param {string | undefined} name */
 export async function removeOwnCredential(server, name) {
-	const own = /** @type {const} */ (['header', 'login', 'cert']).some((type) => ownCredentials(type, server).includes(name));
+	const own = /** @type {const} */ (['header', 'fixed', 'login', 'cert']).some((type) => ownCredentials(type, server).includes(name));
 	if (own && can('credentials.remove')) await call('DELETE', path`/v1/credentials/${name}`).catch(() => {});
 }

@@ -27,7 +27,7 @@ export default function Credentials({ path: [name] }) {
 
 function CredentialList() {
 	const servers = useAll(can('upstreams.list') && '/v1/upstreams').data?.items ?? [];
-	const usersOf = (/** @type {API.Credential} */ c) => servers.filter((u) => [u.credential, u.client_credential].includes(c.name));
+	const usersOf = (/** @type {API.Credential} */ c) => servers.filter((u) => [u.credential, u.client_credential, u.header_credential].includes(c.name));
 	return html`<${List} of=${useAll('/v1/credentials')} label="Credentials" noun="credential" command="mcpraft credentials ls" id=${(c) => c.name}
 		empty=${html`<${Empty} icon="key" tone="info" title="No credentials yet" actions=${html`<${Button} action=${createAction('credential')} />`} command="mcpraft credentials add NAME --value-file key.txt">
 			Store an API key, an OAuth client or a certificate that servers require.<//>`}

@@ -48,7 +48,7 @@ export function otherActions(u) {
 			text: `Clients lose access to ${tools}.${u.login ? ' All accounts are disconnected.' : ''} You cannot undo this action.`, command: command('mcpraft', 'upstreams', 'rm', name),
 			async run() {
 				await call('DELETE', path`/v1/upstreams/${name}`, { revision: u.revision });
-				for (const credential of [u.credential, u.client_credential]) await removeOwnCredential(name, credential);
+				for (const credential of [u.credential, u.client_credential, u.header_credential]) await removeOwnCredential(name, credential);
 				if (route.get().path[1] === name) location.hash = '#/servers';
 			},
 		}),

@@ -145,6 +145,8 @@ function Settings({ server: u }) {
 		['Required sandbox', u.transport === 'stdio' && sentence(u.require_sandbox || 'off')],
 		['Incompatible tools', u.withhold_incompatible ? 'Withheld' : 'Listed'],
 		['Client certificate', u.client_credential],
+		['Fixed headers', u.header_credential && `Credential ${u.header_credential}`],
+		['Event webhooks', u.event_webhooks && 'Allowed; their events bypass roles, guardrails and offboarding'],
 		['Identity header', plain(u.identity_header)],
 		['Forwarded headers', plain(u.forward_headers?.join(', '))],
 		['Metadata', plain(Object.entries(u.metadata ?? {}).map((entry) => entry.join('=')).join(', '))],
