@@ -27,12 +27,5 @@ func (s *dataPlane) taskStorage(self record.Principal) router.TaskStorage {
 // auditOutlived records a call that has ended after its client's request.
 func (s *dataPlane) auditOutlived(m *exchange.Message) {
 	s.front.Outlived(m)
-	path := "/mcp"
-	if q := m.Request; q.Alias != "" {
-		path = "/servers/" + q.Alias + path
-	}
-	if m.Request.Find {
-		path += "/find"
-	}
-	s.messageEnded(m, http.MethodPost, path)
+	s.messageEnded(m, http.MethodPost, m.Request.Path())
 }

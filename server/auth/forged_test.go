@@ -447,6 +447,9 @@ func TestATokenForOneEndpointOpensNoOther(t *testing.T) {
 		{audience + "/mcp/find", "/mcp"},
 		{audience + "/servers/a/mcp/find/", "/servers/a/mcp"},
 		{audience + "/mcp/find/find", ""},
+		{audience + "/mcp/stateless", "/mcp"},
+		{audience + "/servers/a/mcp/find/stateless/", "/servers/a/mcp"},
+		{audience + "/mcp/stateless/stateless", ""},
 		{audience + ".evil.example/mcp", ""},
 		{audience + "/elsewhere", ""},
 		{"/mcp", ""},
@@ -458,8 +461,10 @@ func TestATokenForOneEndpointOpensNoOther(t *testing.T) {
 			var opened []string
 			for _, path := range []string{"/mcp", "/servers/a/mcp", "/servers/b/mcp"} {
 				_, err := f.Authenticate(t.Context(), "", token, path)
-				if _, search := f.Authenticate(t.Context(), "", token, path+"/find"); (search == nil) != (err == nil) {
-					t.Errorf("a token for %v at %s: %v, at /find: %v", c.aud, path, err, search)
+				for _, suffix := range []string{"/find", "/stateless", "/find/stateless"} {
+					if _, other := f.Authenticate(t.Context(), "", token, path+suffix); (other == nil) != (err == nil) {
+						t.Errorf("a token for %v at %s: %v, at %s: %v", c.aud, path, err, suffix, other)
+					}
 				}
 				if err == nil {
 					opened = append(opened, path)

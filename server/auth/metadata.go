@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/internal/weburl"
+	"github.com/mcpraft/mcpraft/server/exchange"
 )
 
 const (
@@ -79,9 +80,11 @@ func endpoint(path string) string {
 	return ""
 }
 
-// listedAt maps the path of a tool search endpoint to the endpoint that lists the same tools. The
-// two have the same permissions, so a token for either is valid for both.
-func listedAt(path string) string { return strings.TrimSuffix(path, "/find") }
+// listedAt maps the path of a tool search endpoint or a stateless endpoint to the plain endpoint with the
+// same tools. They have the same permissions, so a token for any of them is valid for all.
+func listedAt(path string) string {
+	return strings.TrimSuffix(strings.TrimSuffix(path, exchange.StatelessSuffix), "/find")
+}
 
 // Metadata returns the handler for requests that clients send before they have a token: everything
 // under /.well-known/, and /register, /authorize and /token, where older clients look for an

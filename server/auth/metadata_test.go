@@ -80,7 +80,7 @@ func TestMetadataListsTheScopesThatGrantsAskFor(t *testing.T) {
 
 func TestMetadataIsThatOfTheEndpoint(t *testing.T) {
 	f := newFixture(t, corp(t), small())
-	for _, path := range []string{"", "/mcp", "/mcp/", "/servers/demo/mcp", "/servers/demo/mcp/", "/mcp/find", "/servers/demo/mcp/find"} {
+	for _, path := range []string{"", "/mcp", "/mcp/", "/servers/demo/mcp", "/servers/demo/mcp/", "/mcp/find", "/servers/demo/mcp/find", "/mcp/stateless", "/servers/demo/mcp/find/stateless"} {
 		w := ask(f.Auth, http.MethodGet, resourcePath+path)
 		var got struct {
 			Resource string   `json:"resource"`

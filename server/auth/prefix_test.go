@@ -19,7 +19,7 @@ func TestMetadataAndAudiencesHaveThePrefix(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, path := range []string{"/mcp", "/mcp/", "/mcp/find", "/servers/a/mcp"} {
+		for _, path := range []string{"/mcp", "/mcp/", "/mcp/find", "/servers/a/mcp", "/mcp/stateless", "/servers/a/mcp/stateless"} {
 			for _, sent := range []string{path, prefix + path} {
 				got := a.Challenge(httptest.NewRequest(http.MethodPost, sent, nil), fault.New(fault.Unauthenticated, "no"))
 				if want := `resource_metadata="` + public + resourcePath + path + `"`; !strings.Contains(got, want) {

@@ -57,9 +57,31 @@ type Request struct {
 	// Admission, if not nil, can check the sender's token again after a long wait.
 	Admission Admission
 
+	// Stateless is true if the path ends in StatelessSuffix.
+	Stateless bool
+
 	// JSONOnly is true if the client does not accept event streams. Nothing can then precede the
 	// response, so server-to-client requests must be rejected.
 	JSONOnly bool
+}
+
+// StatelessSuffix can follow the path of any endpoint. server/discover then succeeds even if an upstream
+// is legacy, so that a client without sessions can connect. Nothing else differs.
+const StatelessSuffix = "/stateless"
+
+// Path returns the path of the request's endpoint over Streamable HTTP, without Prefix.
+func (q *Request) Path() string {
+	path := "/mcp"
+	if q.Alias != "" {
+		path = "/servers/" + q.Alias + path
+	}
+	if q.Find {
+		path += "/find"
+	}
+	if q.Stateless {
+		path += StatelessSuffix
+	}
+	return path
 }
 
 // Cutoffs checks everything that ends a credential, except for its expiry.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/weburl"
+	"github.com/mcpraft/mcpraft/server/exchange"
 )
 
 // A resourceKind is the kind of resource at a path.
@@ -74,7 +75,7 @@ func resourceKindOf(path string) (p resourceKind, alias string, find bool) {
 	if path == portalPath || path == "/connections" || strings.HasPrefix(path, "/connections/") {
 		return pages, "", false
 	}
-	path, find = strings.CutSuffix(path, "/find")
+	path, find = strings.CutSuffix(strings.TrimSuffix(path, exchange.StatelessSuffix), "/find")
 	if rest, ok := strings.CutPrefix(path, "/servers/"); ok {
 		slash := strings.IndexByte(rest, '/')
 		if slash <= 0 {
@@ -88,6 +89,11 @@ func resourceKindOf(path string) (p resourceKind, alias string, find bool) {
 		}
 	}
 	return resourceNone, "", false
+}
+
+// isStateless reports whether the path of an endpoint ends in exchange.StatelessSuffix.
+func isStateless(path string) bool {
+	return strings.HasSuffix(strings.TrimSuffix(path, "/"), exchange.StatelessSuffix)
 }
 
 // resourceKindNames holds the path segment that follows the server name for each kind.

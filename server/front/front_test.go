@@ -973,6 +973,7 @@ func TestASlashAtTheEndIsNoDifference(t *testing.T) {
 		"/mcp": 200, "/mcp/": 200, "/servers/a/mcp": 200, "/servers/a/mcp/": 200, "/servers/a-9/mcp": 200,
 		"/servers//mcp": 404, "/servers/a/b/mcp": 404, "/servers/mcp": 404, "/servers/a": 404, "/mcp/x": 404, "/MCP": 404, "//mcp": 404,
 		"/mcp/find/x": 404, "/mcp/find/find": 404, "/find": 404, "/servers/a/find": 404, "/mcp//find": 404,
+		"/mcp/stateless/": 200, "/mcp/stateless/find": 404, "/mcp/stateless/stateless": 404, "/stateless": 404, "/servers/a/stateless": 404,
 	} {
 		if o := s.do(t, "POST", path, ping); o.StatusCode != want {
 			t.Errorf("%s: %d, want %d", path, o.StatusCode, want)

@@ -31,7 +31,7 @@ func (pathAuth) Authenticate(ctx context.Context, _, token, path string) (exchan
 // reaches the node. A response has the endpoint as the authenticator and the handler saw it.
 func eachIngress(t *testing.T, test func(t *testing.T, s *site, prefix, sent string)) {
 	h := &fakeHandler{post: func(_ context.Context, q *exchange.Request, m *exchange.Message, _ exchange.Stream) (exchange.Answer, error) {
-		seen := fmt.Sprint(q.Caller.Principal.Subject, " ", q.Prefix+pathOf(endpoint, q.Alias, q.Find))
+		seen := fmt.Sprint(q.Caller.Principal.Subject, " ", q.Prefix+q.Path())
 		return exchange.Answer{Message: mcp.Answer(m.ID(), mcp.WithField(nil, mcp.Quote(seen), "seen"))}, nil
 	}}
 	for _, prefix := range []string{"/gateway", "/a/b", "/user/a@b", "/mcp", "/servers", "/servers/a/mcp", "/sse", "/find", "/health"} {
@@ -45,7 +45,7 @@ func eachIngress(t *testing.T, test func(t *testing.T, s *site, prefix, sent str
 	}
 }
 
-var endpointPaths = []string{"/mcp", "/mcp/find", "/servers/a/mcp", "/servers/mcp/mcp", "/servers/servers/mcp/find"}
+var endpointPaths = []string{"/mcp", "/mcp/find", "/servers/a/mcp", "/servers/mcp/mcp", "/servers/servers/mcp/find", "/mcp/stateless", "/servers/stateless/mcp/find/stateless"}
 
 func TestPrefixIsOptionalOverHTTP(t *testing.T) {
 	eachIngress(t, func(t *testing.T, s *site, prefix, sent string) {

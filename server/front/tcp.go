@@ -147,6 +147,7 @@ func (f *Front) admitTCP(wire *pipe.Conn, a *admission) (mcp.ID, error) {
 		return e.ID, e
 	}
 	a.path, a.request.Prefix = f.route(o.Endpoint), f.prefix
+	a.request.Stateless = isStateless(a.path)
 	if a.resource, a.request.Alias, a.request.Find = resourceKindOf(a.path); a.resource != endpoint {
 		return o.ID, f.noSuchResource(o.Endpoint[:min(len(o.Endpoint), maxShownPath)])
 	}

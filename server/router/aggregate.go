@@ -113,10 +113,10 @@ func (e aggregate) open(_ context.Context, _ *exchange.Message, d *session.Draft
 	return mcp.WithField(result, mcp.Quote(string(d.Protocol)), "protocolVersion"), nil
 }
 
-func (e aggregate) discover(context.Context, upstream.Caller) ([]byte, error) {
-	result := mcp.WithField(e.joinedResult(), supportedVersions(allModern(e.view())), "supportedVersions")
+func (e aggregate) discover(context.Context, upstream.Caller) ([]byte, bool, error) {
+	result := mcp.WithField(e.joinedResult(), allVersions, "supportedVersions")
 	result = mcp.WithField(result, []byte(listTTL), "ttlMs")
-	return completed(mcp.Discover, result, e.r.infoOf(e.unfiltered)), nil
+	return completed(mcp.Discover, result, e.r.infoOf(e.unfiltered)), allModern(e.view()), nil
 }
 
 // setLevelTimeout is the timeout for messages that are sent to all upstreams of a session.

@@ -3,6 +3,7 @@ package router
 import (
 	"cmp"
 	"context"
+	"net/http"
 
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/exchange"
@@ -10,40 +11,45 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
-// discover handles server/discover. A request from this same cluster receives only a minimal result
-// with the cluster's mark, because the upstream being probed may be this gateway.
+// discover handles server/discover. A result identifies a modern server, so it always lists the modern
+// protocol version. A request from this same cluster receives only a minimal result with the cluster's mark,
+// because the upstream being probed may be this gateway.
 func (r *Router) discover(ctx context.Context, q *exchange.Request, e endpoint, m *exchange.Message, caller upstream.Caller) (exchange.Answer, error) {
 	if catalog.IsMarked(m.Params(), r.mark()) {
 		return exchange.Answer{Message: mcp.Answer(m.ID(), catalog.Marked(discovery(new(profile)), r.mark()))}, nil
 	}
 	caller.Ticket = m.Ticket
-	result, err := e.discover(ctx, caller)
+	result, modern, err := e.discover(ctx, caller)
 	if err = cmp.Or(m.Ticket.Check(), err); err != nil {
 		return r.notCalled(q, e, m, err)
 	}
 	if r.tasks.Enabled() {
 		result = mcp.WithField(result, []byte("{}"), "capabilities", "extensions", mcp.ExtensionTasks)
-		if declaresTasksExtension(caller.Capabilities) { // a session would not have the extension
-			result = mcp.WithField(result, allVersions, "supportedVersions")
-		}
+		modern = modern || declaresTasksExtension(caller.Capabilities) // a session would not have the extension
+	}
+	if !modern && !q.Stateless {
+		return fallBackToSession(q, m), nil
 	}
 	return exchange.Answer{Message: mcp.Answer(m.ID(), catalog.Marked(result, r.mark()))}, nil
 }
 
-// Lists of protocol versions, as JSON.
-var (
-	allVersions    = marshal(mcp.Versions())
-	legacyVersions = marshal(mcp.LegacyVersions())
-)
+var allVersions = marshal(mcp.Versions())
 
-// supportedVersions returns the protocol versions to advertise. A legacy server can have state for
-// each session, and can send requests outside calls. Only legacy versions are advertised for such a
-// server, so that clients of both eras open a session. Modern requests are still served.
-func supportedVersions(modern bool) []byte {
-	if modern {
-		return allVersions
-	}
-	return legacyVersions
+// codeLegacyServer is the error with which servers of the legacy SDKs reject a request outside a session.
+const codeLegacyServer = -32000
+
+// fallBackToSession rejects server/discover as a legacy server does, so that a client of both eras opens a
+// session. A legacy upstream can have state for each session, and can send requests outside calls. Other
+// modern requests are still served.
+func fallBackToSession(q *exchange.Request, m *exchange.Message) exchange.Answer {
+	path := q.Prefix + q.Path() + exchange.StatelessSuffix
+	a := reject(q, m, &mcp.Error{
+		Code:    codeLegacyServer,
+		Message: "a server at this endpoint predates " + string(mcp.V20260728) + ": send initialize, or connect to " + path + " if the client cannot",
+		Data:    mcp.WithField([]byte(`{"gateway":{"reason":"legacy_upstream","retryable":false}}`), mcp.Quote(path), "gateway", "stateless_path"),
+	})
+	a.Status, m.FallsBack = http.StatusBadRequest, true
+	return a
 }
 
 // discovery returns the server/discover result for an upstream. For a legacy upstream, it is
@@ -63,7 +69,7 @@ func discovery(p *profile) []byte {
 		capabilities = []byte("{}")
 	}
 	result = mcp.WithField(withoutHiddenText(result), offered(capabilities), "capabilities")
-	result = mcp.WithField(result, supportedVersions(p.modern()), "supportedVersions")
+	result = mcp.WithField(result, allVersions, "supportedVersions")
 	return completed(mcp.Discover, result, p.serverInfo)
 }
 

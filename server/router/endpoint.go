@@ -67,8 +67,8 @@ type endpoint interface {
 	// state to d.
 	open(ctx context.Context, m *exchange.Message, d *session.Draft) ([]byte, error)
 
-	// discover returns the result of server/discover.
-	discover(ctx context.Context, caller upstream.Caller) ([]byte, error)
+	// discover returns the result of server/discover, and whether all upstreams support the modern era.
+	discover(ctx context.Context, caller upstream.Caller) (result []byte, modern bool, err error)
 
 	// setLevel sets the log level of a session and calls note to persist it.
 	setLevel(ctx context.Context, q *exchange.Request, m *exchange.Message, l *session.Live, s exchange.Stream, note func(context.Context) error) (exchange.Answer, error)

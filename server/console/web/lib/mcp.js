@@ -5,6 +5,7 @@ import { capabilities, post, readReply } from './mcp-http.js';
 import { callInSession } from './mcp-session.js';
 
 const protocolVersion = '2026-07-28';
+const legacyServer = '-32000'; // the error of server/discover at an endpoint that needs a session
 const maxRounds = 20; // of server-to-client requests in one call
 const maxPages = 100; // of a list
 
@@ -77,8 +78,7 @@ export async function list(server, member, { signal, until } = {}) {
  */
 export async function callTool(server, tool, args, { signal, onNotification, prompt, trace }) {
 	const traceHeaders = trace && { Traceparent: `00-${trace}-${randomHex(8)}-01` };
-	const { result: discovered } = await request(server, 'server/discover', {}, { signal });
-	if (!discovered.supportedVersions?.includes(protocolVersion)) return callInSession(server, tool, args, { signal, onNotification, prompt, traceHeaders });
+	if (!(await isModern(server, signal))) return callInSession(server, tool, args, { signal, onNotification, prompt, traceHeaders });
 	const more = { signal, onNotification, headers: { ...argumentHeaders(tool.inputSchema, args), ...traceHeaders }, token: 'console' };
 	let params = { name: tool.name, arguments: args };
 	let elapsed = 0;
@@ -92,6 +92,17 @@ export async function callTool(server, tool, args, { signal, onNotification, pro
 		params = { name: tool.name, arguments: args, inputResponses: Object.fromEntries(responses), requestState: reply.result.requestState };
 	}
 	throw new APIError(`The server requested input ${maxRounds} times without returning a result.`, { hint: 'Check the logs of the server.' });
+}
+
+/** isModern reports whether a server works without a session. @param {string} server @param {AbortSignal} signal */
+async function isModern(server, signal) {
+	try {
+		const { result } = await request(server, 'server/discover', {}, { signal });
+		return Boolean(result.supportedVersions?.includes(protocolVersion)); // nodes of earlier releases omit the version
+	} catch (error) {
+		if (error instanceof APIError && error.code === legacyServer) return false;
+		throw error;
+	}
 }
 
 /** randomHex returns n random bytes in hexadecimal, for trace and span IDs. @param {number} n */
