@@ -3,6 +3,7 @@ package audit
 import (
 	"cmp"
 	"context"
+	"net/url"
 	"slices"
 	"time"
 
@@ -44,6 +45,11 @@ var actions = map[string]action{
 	mcp.TasksResult:         {"tasks.result", "", "", true},
 	mcp.TasksUpdate:         {"tasks.update", "", "", true},
 	mcp.TasksCancel:         {"tasks.cancel", "", "", true},
+	mcp.EventsList:          {"events.list", "", "", true},
+	mcp.EventsPoll:          {"events.poll", "", "", true},
+	mcp.EventsStream:        {"events.stream", "", "", true},
+	mcp.EventsSubscribe:     {"events.subscribe", "", "", true},
+	mcp.EventsUnsubscribe:   {"events.unsubscribe", "", "", true},
 }
 
 // Actions for messages and requests that have no entry in actions.
@@ -165,8 +171,8 @@ func rawEventOf(m *exchange.Message, act action) rawEvent {
 	if m.Message != nil {
 		n.bytes = len(m.Bytes())
 	}
-	if act == other { // the action does not name the method, so the arguments do
-		n.large = &largeMessage{arguments: mcp.WithField(nil, mcp.Quote(m.Method()), "method")}
+	if subject := subjectOf(m.Message, act); subject != nil {
+		n.large = &largeMessage{arguments: subject}
 		n.large.kind, n.large.name = n.targetName()
 		n.message = nil
 	}
@@ -175,6 +181,24 @@ func rawEventOf(m *exchange.Message, act action) rawEvent {
 		n.large.kind, n.large.name = n.targetName()
 	}
 	return n
+}
+
+// subjectOf returns the arguments of the audit event for an extension's message, whose action and resource do
+// not show what it uses. It returns nil for other messages. The path of a webhook's URL can be a secret.
+func subjectOf(m *mcp.Message, act action) []byte {
+	if act == other {
+		return mcp.WithField(nil, mcp.Quote(m.Method()), "method")
+	}
+	if m == nil || !mcp.NamesEvent(m.Method()) {
+		return nil
+	}
+	name, _ := mcp.Text(mcp.Field(m.Params(), "name"))
+	subject := mcp.WithField(nil, mcp.Quote(resourceID("", name)), "event")
+	target, _ := mcp.Text(mcp.Field(m.Params(), "delivery", "url"))
+	if u, err := url.Parse(target); err == nil && u.Host != "" {
+		subject = mcp.WithField(subject, mcp.Quote(truncate(u.Host, maxResource)), "webhook_host")
+	}
+	return subject
 }
 
 // rejectionArguments returns the arguments of the event for a rejected token, or nil if r is nil.

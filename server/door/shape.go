@@ -1,6 +1,7 @@
 package door
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"unicode"
@@ -30,18 +31,18 @@ const (
 	shapeExtension
 )
 
-// requestShapes and notificationShapes list every method that MCP lets a client send. The router
-// serves the task requests itself, and resolves subscriptions/listen to its resources.
+// requestShapes and notificationShapes list every method that MCP or a known extension lets a client send.
+// The router serves the task requests itself, and resolves subscriptions/listen to its resources.
 var (
-	requestShapes = map[string]shape{
+	requestShapes = withExtensionRequests(map[string]shape{
 		mcp.ToolsCall: shapeItem, mcp.PromptsGet: shapeItem, mcp.Complete: shapeItem,
-		mcp.ResourcesRead: shapeItem, mcp.ResourcesSub: shapeItem, mcp.SkillsGet: shapeItem,
+		mcp.ResourcesRead: shapeItem, mcp.ResourcesSub: shapeItem,
 
 		mcp.Initialize: shapeControl, mcp.Discover: shapeControl, mcp.Ping: shapeControl,
 		mcp.SetLevel: shapeControl, mcp.SubscriptionsListen: shapeControl, mcp.ResourcesUnsub: shapeControl,
 		mcp.ToolsList: shapeControl, mcp.PromptsList: shapeControl,
-		mcp.ResourcesList: shapeControl, mcp.TemplatesList: shapeControl, mcp.SkillsList: shapeControl,
-	}
+		mcp.ResourcesList: shapeControl, mcp.TemplatesList: shapeControl,
+	})
 	notificationShapes = map[string]shape{
 		mcp.Initialized: shapeControl, mcp.Cancelled: shapeControl, mcp.Progress: shapeControl,
 		mcp.RootsListChanged: shapeControl,
@@ -80,7 +81,7 @@ func reserved(method string) bool {
 }
 
 var foldedMethods = func() (list []string) {
-	for _, method := range mcp.Methods() {
+	for _, method := range slices.AppendSeq(mcp.Methods(), maps.Keys(requestShapes)) {
 		list = append(list, folded(method))
 	}
 	return list

@@ -86,6 +86,7 @@ func MissingCapability(required []byte) *Error {
 
 // IDs of the official extensions.
 const (
+	ExtensionEvents = "io.modelcontextprotocol/events"
 	ExtensionSkills = "io.modelcontextprotocol/skills"
 	ExtensionTasks  = "io.modelcontextprotocol/tasks"
 	ExtensionUI     = "io.modelcontextprotocol/ui"

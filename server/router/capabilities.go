@@ -78,7 +78,7 @@ func (r *Router) offersTasks(e endpoint, d *session.Draft) bool {
 	return d.Tasks || mcp.Field(d.Capabilities, "tasks") != nil
 }
 
-// offered returns capabilities without tasks, which the gateway offers itself.
+// offered returns a client's capabilities without tasks, which the gateway offers itself.
 func offered(raw []byte) []byte {
 	raw = mcp.WithoutField(raw, "tasks")
 	return mcp.WithoutField(raw, "extensions", mcp.ExtensionTasks)

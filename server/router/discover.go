@@ -68,7 +68,7 @@ func discovery(p *profile) []byte {
 	if capabilities == nil {
 		capabilities = []byte("{}")
 	}
-	result = mcp.WithField(withoutHiddenText(result), offered(capabilities), "capabilities")
+	result = mcp.WithField(withoutHiddenText(result), capabilities, "capabilities")
 	result = mcp.WithField(result, allVersions, "supportedVersions")
 	return completed(mcp.Discover, result, p.serverInfo)
 }

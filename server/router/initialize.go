@@ -99,12 +99,11 @@ func object(value []byte) []byte {
 }
 
 // initialized converts an upstream's initialize result for the client. It sets the negotiated
-// protocol version v and removes unsupported capabilities.
+// protocol version v.
 func initialized(result []byte, v mcp.Version) []byte {
 	if result == nil {
 		result = []byte("{}")
 	}
 	result = catalog.Introduced(withoutHiddenText(result))
-	result = mcp.WithField(result, offered(mcp.Field(result, "capabilities")), "capabilities")
 	return mcp.WithField(result, mcp.Quote(string(v)), "protocolVersion")
 }

@@ -8,29 +8,13 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/shell"
 	"github.com/mcpraft/mcpraft/server/catalog"
+	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
 // joinedCapabilities are the capabilities of an aggregate. All are always advertised, because
 // upstreams come and go but a client reads capabilities only once.
 const joinedCapabilities = `{"completions":{},"logging":{},"prompts":{"listChanged":true},"resources":{"listChanged":true,"subscribe":true},"tools":{"listChanged":true}}`
-
-// mergedCapabilities adds the MCP Apps extension, with the settings of the first upstream that
-// offers it, and the skills extension, without the optional directoryRead. Any other extension or
-// experimental capability has methods that cannot be routed, or describes one upstream only.
-func mergedCapabilities(v *catalog.View) []byte {
-	merged := []byte(joinedCapabilities)
-	for s := range v.Slices() {
-		settings := mcp.Field(s.Capabilities, "extensions", mcp.ExtensionUI)
-		if settings != nil && mcp.Field(merged, "extensions", mcp.ExtensionUI) == nil {
-			merged = mcp.WithField(merged, settings, "extensions", mcp.ExtensionUI)
-		}
-		if s.ServesSkills() {
-			merged = mcp.WithField(merged, []byte("{}"), "extensions", mcp.ExtensionSkills)
-		}
-	}
-	return merged
-}
 
 // NoAccess is the prefix of the instructions for a caller that is not allowed to use anything.
 const NoAccess = "You do not have access to any tools at this endpoint. "
@@ -39,7 +23,7 @@ const NoAccess = "You do not have access to any tools at this endpoint. "
 // is not allowed to use anything receives an explanation, because an empty list gives no reason.
 func (e aggregate) joinedResult() []byte {
 	v := e.view()
-	result := mcp.WithField(nil, mergedCapabilities(v), "capabilities")
+	result := mcp.WithField(nil, door.WithExtensions([]byte(joinedCapabilities), v), "capabilities")
 	said, _ := v.Instructions()
 	if places := e.usableVirtuals(); len(places) > 0 {
 		said = NoAccess + "Connect to " + strings.Join(places, " or ") + " instead."
