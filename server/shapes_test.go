@@ -43,6 +43,8 @@ type messageShape struct {
 	only                 string // "single", "search", "legacy" or "modern"; "" means everywhere
 }
 
+const webhook = `{"name":"invalid","delivery":{"mode":"webhook","url":"https://a.example","secret":"whsec_a"}}`
+
 var messageShapes = []messageShape{
 	{name: "call", method: mcp.ToolsCall, params: `{"name":"NAME"}`, event: "tools.call tool/crm/WHO"},
 	{name: "prompt", method: mcp.PromptsGet, params: `{"name":"NAME"}`, event: "prompts.get prompt/crm/WHO"},
@@ -74,6 +76,22 @@ var messageShapes = []messageShape{
 	{name: "read without an id", method: mcp.ResourcesRead, params: `{"uri":"URI","x":"invalid"}`, noID: true, event: "resources.read resource/crm/note://WHO", invalid: true},
 	{name: "name in a list", method: mcp.ToolsCall, params: `{"name":["invalid"]}`, event: "tools.call tool/", only: "single legacy", invalid: true},
 	{name: "name in another case", method: mcp.ToolsCall, params: `{"name":"DENIED ","arguments":{"x":"invalid"}}`, event: "tools.call tool/crm/DENIED ", only: "single legacy", invalid: true},
+
+	{name: "event types", method: mcp.EventsList, params: `{"for":"WHO"}`, event: "events.list server/crm", only: "single"},
+	{name: "poll", method: mcp.EventsPoll, params: `{"name":"WHO"}`, event: "events.poll server/crm", only: "single"},
+	{name: "push", method: mcp.EventsStream, params: `{"name":"WHO"}`, event: "events.stream server/crm", only: "single"},
+	{name: "end of a webhook", method: mcp.EventsUnsubscribe, params: `{"name":"WHO","delivery":{"url":"https://a.example"}}`, event: "events.unsubscribe server/crm", only: "single"},
+	{name: "poll without an id", method: mcp.EventsPoll, params: `{"name":"invalid"}`, noID: true, event: "events.poll server/crm", only: "single", invalid: true},
+	{name: "event types in another case", method: "Events/List", params: `{"for":"invalid"}`, event: "other server/crm", only: "single", invalid: true},
+	{name: "webhook", method: mcp.EventsSubscribe, params: webhook, event: "events.subscribe server/crm", only: "single", invalid: true},
+	{name: "webhook at an aggregate", method: mcp.EventsSubscribe, params: webhook, event: "events.subscribe /", only: "joined", invalid: true},
+	{name: "webhook without an id", method: mcp.EventsSubscribe, params: webhook, noID: true, event: "events.subscribe server/crm", only: "single", invalid: true},
+	{name: "webhook as a notification", method: "notifications/events/subscribe", params: webhook, noID: true, event: "other server/crm", only: "single legacy", invalid: true},
+	{name: "webhook in another spelling", method: "Events.Subscribe", params: webhook, event: "other server/crm", only: "single", invalid: true},
+	{name: "webhook with a suffix", method: "events/subscribe?v=2", params: `{"name":"invalid"}`, event: "other server/crm", only: "single", invalid: true},
+	{name: "webhook in an escaped method", method: "%65vents/subscribe", params: webhook, event: "other server/crm", only: "single", invalid: true},
+	{name: "webhook in a poll", method: mcp.EventsPoll, params: `{"name":"invalid","Delivery":{"url":"https://a.example"}}`, event: "events.poll server/crm", only: "single", invalid: true},
+	{name: "extension for other events", method: "calendar/events/search", params: `{"for":"WHO"}`, event: "other server/crm", only: "single"},
 
 	{name: "extension request", method: "vendor/run", params: `{"for":"WHO"}`, event: "other server/crm", only: "single"},
 	{name: "extension notification", method: "notifications/vendor", params: `{"for":"WHO"}`, noID: true, event: "other server/crm", only: "single legacy"},

@@ -151,7 +151,7 @@ func (b *bridge) await(m *mcp.Message) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	a := b.awaited[m.ID()]
-	if a.times == 0 && m.Method() != mcp.SubscriptionsListen {
+	if a.times == 0 && !mcp.IsSubscription(m.Method()) {
 		b.calls++
 	}
 	b.awaited[m.ID()] = pendingRequest{cmp.Or(a.method, m.Method()), a.times + 1}
@@ -166,7 +166,7 @@ func (b *bridge) finish(id mcp.ID) {
 		b.awaited[id] = pendingRequest{a.method, a.times - 1}
 	case a.times == 1:
 		delete(b.awaited, id)
-		if a.method != mcp.SubscriptionsListen {
+		if !mcp.IsSubscription(a.method) {
 			b.calls--
 		}
 	}

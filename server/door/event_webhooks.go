@@ -36,6 +36,9 @@ func (d *Door) eventSettings(q *exchange.Request, settings []byte) []byte {
 
 // checkDelivery denies a message whose events the gateway would not relay.
 func (d *Door) checkDelivery(t *Target) error {
+	if t.request.Method() == mcp.EventsStream && t.of.Request.JSONOnly {
+		return mcp.InvalidRequest("cannot stream events to a client that accepts only JSON; accept text/event-stream, or use %s", mcp.EventsPoll)
+	}
 	if !requestsWebhook(t.request) || d.allowsWebhooks(t.server) {
 		return nil
 	}

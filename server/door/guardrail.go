@@ -185,7 +185,7 @@ func (d *Door) checkResponse(ctx context.Context, t *Target, method string, answ
 		return answer, nil
 	}
 	i := inspector{d, t.call.round.by, t, &t.call.history}
-	checked, err := i.check(ctx, answer, func(in *guardrail.Inspection) (*mcp.Message, error) { return in.Response(ctx, method, answer) })
+	checked, err := i.response(ctx, method, answer)
 	if blocked, ok := errors.AsType[*guardrail.Blocked](err); ok {
 		return t.withhold(blockedResponse(answer.ID(), method, blocked, guardrail.Executed)), nil
 	}

@@ -52,6 +52,21 @@ func (i *inspector) toClient(ctx context.Context, m *mcp.Message) (*mcp.Message,
 	return i.checkAll(ctx, i.parallel(m), m.WithOrigins(nil), func(in *guardrail.Inspection, m *mcp.Message) (*mcp.Message, error) { return in.Event(ctx, m) })
 }
 
+// response checks the upstream's response to a request with the given method.
+func (i *inspector) response(ctx context.Context, method string, answer *mcp.Message) (*mcp.Message, error) {
+	whole := func(m *mcp.Message) (*mcp.Message, error) {
+		return i.check(ctx, m, func(in *guardrail.Inspection) (*mcp.Message, error) { return in.Response(ctx, method, m) })
+	}
+	switch {
+	case method == mcp.EventsPoll:
+		return i.checkPoll(ctx, answer, whole)
+	case method == mcp.EventsStream && answer.Err() == nil: // its result has no content
+		return answer.WithResult(i.target.withSubscriptionID(nil)), nil
+	default:
+		return whole(answer)
+	}
+}
+
 // toUpstream checks the client's reply to a request with the given method, and authorizes it.
 func (i *inspector) toUpstream(ctx context.Context, method string, m *mcp.Message, others ...inspector) (*mcp.Message, error) {
 	checked, err := i.checkAll(ctx, others, m, func(in *guardrail.Inspection, m *mcp.Message) (*mcp.Message, error) { return in.Reply(ctx, method, m) })
@@ -106,7 +121,10 @@ func (i *inspector) recheckBeforeSend(ctx context.Context, method string, reply 
 // and translated.
 func (t *Target) inspected(ctx context.Context, s upstream.Sink, err error) (context.Context, upstream.Sink, error) {
 	if c := t.call; s != nil {
-		s = &inspectingSink{t.sink(s), ctx, inspector{c.round.door, c.round.by, t, &c.history}}
+		checked := &inspectingSink{t.sink(s), ctx, inspector{c.round.door, c.round.by, t, &c.history}}
+		if s = checked; t.request != nil && t.request.Method() == mcp.EventsStream {
+			ctx, s = relayEvents(checked)
+		}
 	}
 	return ctx, s, err
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/capacity"
-	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
 // An admission holds the endpoint, headers and caller of a request or a new connection.
@@ -72,11 +71,11 @@ func (v *requestState) useConnection() error {
 	return v.conn.Begin()
 }
 
-// enterSubscription takes a stream slot for a subscriptions/listen request of the given size. A
+// enterSubscription takes a stream slot for a subscription with the given method and size. A
 // subscription can last for hours, so it counts against the stream limit.
-func (f *Front) enterSubscription(t *ticket, bytes int) error {
+func (f *Front) enterSubscription(t *ticket, method string, bytes int) error {
 	if bytes > maxSubscription {
-		return fault.New(fault.TooLarge, "a %s request must have at most %d bytes", mcp.SubscriptionsListen, maxSubscription).
+		return fault.New(fault.TooLarge, "a %s request must have at most %d bytes", method, maxSubscription).
 			WithHint("subscribe to the rest in a separate request")
 	}
 	return f.streams.enter(t)

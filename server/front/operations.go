@@ -85,7 +85,7 @@ func (o *operations) observe(method string, m *exchange.Message) {
 	if m.Outcome.Denial != exchange.NotDenied && m.Outcome.IsDenial() {
 		o.denials[m.Outcome.Denial].NoteDenied()
 	}
-	if m.Message == nil || m.Kind() != mcp.KindRequest || method == mcp.SubscriptionsListen {
+	if m.Message == nil || m.Kind() != mcp.KindRequest || mcp.IsSubscription(m.Method()) {
 		return
 	}
 	o.all.Observe(m.Took)

@@ -26,7 +26,7 @@ func (f *Front) traced(ctx context.Context, h http.Header, messages []*exchange.
 		if c, ok := m.Request.Connection.(*connection); ok && c.source != nil {
 			header = c.traceContext(m)
 		}
-		if !t.Enabled() && header == (trace.Context{}) || m.Method() == mcp.SubscriptionsListen {
+		if !t.Enabled() && header == (trace.Context{}) || mcp.IsSubscription(m.Method()) {
 			continue
 		}
 		if t.Enabled() {

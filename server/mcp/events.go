@@ -34,3 +34,8 @@ func NamesEvent(method string) bool {
 func IsEventNotification(method string) bool {
 	return strings.HasPrefix(method, "notifications/events/")
 }
+
+// IsSubscription reports whether a request with the given method stays open to carry notifications.
+func IsSubscription(method string) bool {
+	return method == SubscriptionsListen || method == EventsStream
+}

@@ -106,7 +106,7 @@ func TakesInput(method string) bool {
 // no such member.
 func NameField(method string) string {
 	switch method {
-	case ToolsCall, PromptsGet:
+	case ToolsCall, PromptsGet, EventsPoll, EventsStream, EventsSubscribe, EventsUnsubscribe:
 		return "name"
 	case ResourcesRead:
 		return "uri"

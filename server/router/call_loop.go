@@ -116,7 +116,11 @@ func (c *callLoop) outcome(answer *mcp.Message, err error) (*mcp.Message, error)
 		err = receipt.Continued.Error(err)
 	}
 	m := c.to.Message()
-	switch c.denial = cmp.Or(c.denial, c.watch.denial()); {
+	c.denial = cmp.Or(c.denial, c.watch.denial())
+	if ended := c.endOfEvents(); ended != nil {
+		return ended, nil
+	}
+	switch {
 	case c.denial == nil:
 		if m != nil && err != nil {
 			m.Unfinished = c.continuesLater(err)
@@ -155,7 +159,9 @@ func (c *callLoop) Await() (context.Context, upstream.Sink, error) {
 		return nil, nil, err
 	}
 	if c.watch == nil {
-		c.watch = c.r.inFlight.add(ctx, c)
+		if c.watch = c.r.inFlight.add(ctx, c); c.streamsEvents() {
+			c.endWithRequest()
+		}
 	}
 	return c.watch.ctx, sink, nil
 }

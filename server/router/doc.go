@@ -27,6 +27,7 @@
 //	approval.go      the wait for an approval
 //	reauthorize.go   the check after each wait
 //	revocation.go    the end of waiting calls that are no longer allowed
+//	event_stream.go  the end of an events/stream request
 //	call_resume.go   calls that another node has started
 //
 // Notifications outside calls are delivered on a session's GET stream (stream.go) or through

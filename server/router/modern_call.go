@@ -276,7 +276,7 @@ func (c *modernCall) stopTimer() {
 }
 
 // Notification forwards the notifications that are allowed on a modern request's stream: progress,
-// and log messages at the requested level.
+// log messages at the requested level, and the events of events/stream.
 func (c *modernCall) Notification(m *mcp.Message) {
 	switch m.Method() {
 	case mcp.Progress: // a retry has another token than the call, or none
@@ -290,7 +290,9 @@ func (c *modernCall) Notification(m *mcp.Message) {
 			return
 		}
 	default:
-		return
+		if c.m.Method() != mcp.EventsStream || !mcp.IsEventNotification(m.Method()) {
+			return
+		}
 	}
 	c.send(sse.Event{Data: m.Bytes()})
 }

@@ -15,7 +15,7 @@ import (
 // withoutNulls returns result without its null members. For a modern client, null structured
 // content is valid and is preserved.
 func withoutNulls(method string, result []byte, modern bool) []byte {
-	if !bytes.Contains(result, []byte("null")) {
+	if !bytes.Contains(result, []byte("null")) || mcp.NamesEvent(method) { // null means no cursor, or no expiry
 		return result
 	}
 	if _, field, ok := catalog.ListOf(method); ok && string(mcp.Field(result, field)) == "null" {

@@ -132,7 +132,7 @@ func errorForModern(q *exchange.Request, m *mcp.Message, caps mcp.ClientCapabili
 		return failure(m, &mcp.Error{Code: mcp.CodeInvalidParams, Message: e.Message, Data: e.Data})
 	case e.Code == mcp.CodeURLElicitation && mcp.TakesInput(m.Method()):
 		return urlsForModern(q, m, caps, e)
-	case e.Code == mcp.CodeMissingCapability || !reserved(e.Code):
+	case e.Code == mcp.CodeMissingCapability || !reserved(e.Code) || isEventsError(m.Method(), e.Code):
 		return answer
 	default:
 		return failure(m, withRequestID(q, foreignCode(e)))
@@ -149,7 +149,7 @@ func errorForLegacy(q *exchange.Request, m *mcp.Message, path eras, answer *mcp.
 		return failure(m, withRequestID(q, &mcp.Error{Code: mcp.CodeInternal, Message: e.Message + ": " + requiredBy(e), Data: e.Data}))
 	case path.differ() && e.Code == mcp.CodeInvalidParams && m.Method() == mcp.ResourcesRead && mcp.Field(e.Data, "uri") != nil:
 		return failure(m, &mcp.Error{Code: mcp.CodeResourceNotFound, Message: e.Message, Data: e.Data})
-	case e.Code == mcp.CodeURLElicitation && !path.differ() || !reserved(e.Code):
+	case e.Code == mcp.CodeURLElicitation && !path.differ() || !reserved(e.Code) || isEventsError(m.Method(), e.Code):
 		return answer
 	default:
 		return failure(m, withRequestID(q, foreignCode(e)))

@@ -15,6 +15,8 @@ type callSlot struct {
 	up   *upstream
 	slot *poolSlot
 
+	streamsEvents bool // the request is events/stream
+
 	mu      sync.Mutex // held while the slot is acquired again
 	asks    int
 	yielded bool
@@ -29,16 +31,29 @@ func (up *upstream) newCallSlot(slot *poolSlot, sink Sink) (*callSlot, Sink) {
 	return s, s
 }
 
-func (s *callSlot) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
+// Notification gives up the slot of an event stream permanently, because the stream can last for hours.
+func (s *callSlot) Notification(m *mcp.Message) {
+	if s.streamsEvents && m.Method() == mcp.EventsActive {
+		s.yield()
+	}
+	s.Sink.Notification(m)
+}
+
+func (s *callSlot) yield() {
 	g := s.up.limiter
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	if s.asks++; !s.yielded && (g.extra == nil || g.extra.TryAcquire()) {
 		s.yielded = true
 		g.yielded.Add(1)
 		s.slot.call.Release()
 		s.slot.who.Separate = true // the reply must not wait behind new calls
 	}
-	s.mu.Unlock()
+}
+
+func (s *callSlot) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
+	g := s.up.limiter
+	s.yield()
 	defer func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()

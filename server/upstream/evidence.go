@@ -58,8 +58,8 @@ func (p *path) repair(ctx context.Context, out *call, r *rejection) (declined, r
 		return out.replaceToken(ctx, r, harmless)
 	case r.status == http.StatusUnauthorized:
 		return declined, false
-	case p.era != nil && p.era.modern && r.code() == mcp.CodeHeaderMismatch && out.method == mcp.ToolsCall:
-		repaired = p.state == nil && p.up.tools.refresh(ctx, p, out.caller) == nil && out.hadOutdatedHeaders()
+	case p.era != nil && p.era.modern && r.code() == mcp.CodeHeaderMismatch && p.up.headerCache(out.method) != nil:
+		repaired = p.state == nil && p.up.headerCache(out.method).refresh(ctx, p, out.caller) == nil && out.hadOutdatedHeaders()
 	case p.eraContradictedBy(r) && out.caller.Instance == nil:
 		repaired = p.up.eraChanged(ctx, p.era)
 		return repaired && (harmless || r.hasModernCode() || r.sameStatusAndCode(p.probe(ctx, out.caller, mcp.ToolsList, nil))), repaired

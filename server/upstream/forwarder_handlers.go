@@ -107,6 +107,11 @@ func (r *forwarder) deliverForwarded(ctx context.Context, from peer.From, q *pee
 	}
 	if q.ID != 0 {
 		remote := &remoteSink{forwarder: r, node: from.Node, operation: q.ID, who: up.holderOf(c), ctx: ctx}
+		if d.message.Method() == mcp.EventsStream { // a later cursor must not skip a lost event
+			ctx, remote.onError = context.WithCancelCause(ctx)
+			remote.ctx = ctx
+			defer remote.onError(nil)
+		}
 		if d.sink = remote; q.Recheck {
 			c.Rechecker = remote
 		}

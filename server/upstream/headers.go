@@ -110,11 +110,12 @@ func (p *path) modernHeader(base http.Header, method string, params []byte) http
 		return h // let the upstream report the malformed body
 	}
 	h[mcp.HeaderName] = []string{mcp.EncodeHeader(name)}
-	if method != mcp.ToolsCall {
+	cache := p.up.headerCache(method)
+	if cache == nil {
 		return h
 	}
 	arguments := mcp.Field(params, "arguments")
-	for _, param := range p.up.tools.params(name) {
+	for _, param := range cache.params(name) {
 		if value, ok := param.Value(arguments); ok {
 			h[param.Name()] = []string{mcp.EncodeHeader(value)}
 		}

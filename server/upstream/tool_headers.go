@@ -18,6 +18,8 @@ const (
 // A toolHeaderCache caches which tool arguments a modern upstream mirrors in headers, according to
 // its latest listing. It learns from the tools/list results that pass through, and lists the tools
 // itself when an unknown tool is called.
+//
+// The arguments of event types are mirrored in the same way, and have a second cache.
 type toolHeaderCache struct {
 	listing singleFlight[struct{}]
 
@@ -26,6 +28,27 @@ type toolHeaderCache struct {
 	complete bool // all pages have been seen since the last change
 
 	notBefore time.Time // prepare does not list until then, because the upstream rejected a listing
+}
+
+// headerCache returns the cache for the name in a request with the given method, or nil if the method mirrors no
+// arguments.
+func (up *upstream) headerCache(method string) *toolHeaderCache {
+	switch {
+	case method == mcp.ToolsCall:
+		return &up.tools
+	case mcp.NamesEvent(method):
+		return &up.eventTypes
+	default:
+		return nil
+	}
+}
+
+// listOf returns the method that lists the items of t, and the member of its result that holds them.
+func (up *upstream) listOf(t *toolHeaderCache) (method, member string) {
+	if t == &up.eventTypes {
+		return mcp.EventsList, "events"
+	}
+	return mcp.ToolsList, "tools"
 }
 
 // params returns the header arguments of a tool, or nil if the tool was not listed.
@@ -71,12 +94,13 @@ func (t *toolHeaderCache) refresh(ctx context.Context, p *path, c *Caller) (err 
 }
 
 func (t *toolHeaderCache) list(ctx context.Context, p *path, c *Caller) error {
-	err := mcp.Paginate("tools", maxToolPages, func(cursor []byte) ([]byte, error) {
+	method, member := p.up.listOf(t)
+	err := mcp.Paginate(member, maxToolPages, func(cursor []byte) ([]byte, error) {
 		var params []byte
 		if cursor != nil {
 			params = mcp.WithField(nil, cursor, "cursor")
 		}
-		reply, err := p.roundTrip(ctx, c, mcp.Request(mcp.NumberID(0), mcp.ToolsList, params))
+		reply, err := p.roundTrip(ctx, c, mcp.Request(mcp.NumberID(0), method, params))
 		if err != nil {
 			return nil, p.up.toFault(err)
 		}
@@ -96,7 +120,8 @@ func (t *toolHeaderCache) list(ctx context.Context, p *path, c *Caller) error {
 // cachePage caches one page of tools/list. It returns the page without the tools that violate the
 // x-mcp-header rules, which clients must not see.
 func (t *toolHeaderCache) cachePage(up *upstream, result []byte, first bool) []byte {
-	tools := mcp.Field(result, "tools")
+	_, member := up.listOf(t)
+	tools := mcp.Field(result, member)
 	found := make(map[string][]mcp.HeaderParam)
 	var kept [][]byte
 	dropped := 0
@@ -117,7 +142,7 @@ func (t *toolHeaderCache) cachePage(up *upstream, result []byte, first bool) []b
 		return result
 	}
 	list := append([]byte{'['}, bytes.Join(kept, []byte{','})...)
-	return mcp.WithField(result, append(list, ']'), "tools")
+	return mcp.WithField(result, append(list, ']'), member)
 }
 
 // addPage adds one page to the cache. A page that is the whole list replaces the cache.

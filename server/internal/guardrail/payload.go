@@ -143,6 +143,13 @@ func hasFreeText(p *payload) bool {
 			}
 		}
 		return false
+	case mcp.EventsActive, mcp.EventsHeartbeat:
+		for m := range strictjson.Members(p.text) {
+			if name, _ := mcp.Text(m.Name); name != "cursor" && name != "truncated" && name != "heartbeatMs" || m.Value[0] == '{' || m.Value[0] == '[' {
+				return true
+			}
+		}
+		return false
 	case mcp.ResourceUpdated, mcp.ToolsListChanged, mcp.PromptsListChanged, mcp.ResourcesListChanged, mcp.Ping:
 		for m := range strictjson.Members(p.text) {
 			switch name, _ := mcp.Text(m.Name); {
@@ -163,7 +170,7 @@ func hasFreeText(p *payload) bool {
 
 // hasArguments reports whether p is a request whose content is its arguments.
 func (p *payload) hasArguments() bool {
-	return p.kind == kindRequest && (p.method == mcp.ToolsCall || p.method == mcp.PromptsGet)
+	return p.kind == kindRequest && (p.method == mcp.ToolsCall || p.method == mcp.PromptsGet || mcp.NamesEvent(p.method))
 }
 
 // content returns the part of p that a size limit and an external check see.

@@ -63,6 +63,10 @@ const (
 	inLog
 	inNotification
 	inTask
+	inEventRequest
+	inEventDelivery
+	inEvent
+	inEventPosition
 
 	// Members whose place depends on another member of their object.
 	inMedia  // the data of a content block
@@ -133,6 +137,13 @@ var members = func() (all [places]map[string]place) {
 		inLog:          {{inKeyword: "level", inData: "logger data"}},
 		inNotification: {{inURI: "uri", inData: "name", inFixed: "elicitationId"}},
 		inTask:         {{inNumber: "ttl"}},
+
+		inEventRequest: {request, {
+			inFixed: "name", inData: "arguments", inOpaque: "cursor", inNumber: "maxAgeMs maxEvents heartbeatMs ttlMs", inEventDelivery: "delivery",
+		}},
+		inEventDelivery: {{inFixed: "mode url", inOpaque: "secret"}},
+		inEvent:         {{inFixed: "eventId name", inKeyword: "timestamp", inData: "data", inOpaque: "cursor"}},
+		inEventPosition: {result, {inOpaque: "cursor", inData: "events truncated hasMore", inNumber: "nextPollMs heartbeatMs"}},
 	} {
 		all[at] = map[string]place{"_meta": inData}
 		for _, g := range groups {
@@ -158,6 +169,14 @@ var methodPlaces = map[string]struct{ params, result place }{
 	mcp.SamplingCreate:    {inSampling, inMessage},
 	mcp.RootsList:         {inResult, inRootsResult},
 
+	mcp.EventsPoll:        {inEventRequest, inEventPosition},
+	mcp.EventsStream:      {inEventRequest, inResult},
+	mcp.EventsSubscribe:   {inEventRequest, inEventPosition},
+	mcp.EventsUnsubscribe: {inEventRequest, inResult},
+	mcp.EventOccurred:     {params: inEvent},
+	mcp.EventsActive:      {params: inEventPosition},
+	mcp.EventsHeartbeat:   {params: inEventPosition},
+
 	mcp.Progress:            {params: inProgress},
 	mcp.LogMessage:          {params: inLog},
 	mcp.ResourceUpdated:     {params: inNotification},
@@ -167,7 +186,7 @@ var methodPlaces = map[string]struct{ params, result place }{
 // paramsFromServer returns the place of the params of a server's request or notification.
 func paramsFromServer(method string) place {
 	switch at := methodPlaces[method].params; at {
-	case inToolCall, inRead, inCompletionRequest: // only clients send these methods
+	case inToolCall, inRead, inCompletionRequest, inEventRequest: // only clients send these methods
 		return inData
 	default:
 		return at

@@ -1,6 +1,7 @@
 package demux
 
 import (
+	"errors"
 	"sync"
 	"sync/atomic"
 
@@ -23,7 +24,7 @@ type Inbox struct {
 	AwaitsInput atomic.Pointer[func() bool]
 
 	level          int            // requested log severity; 0 if none
-	isSubscription bool           // belongs to a subscriptions/listen request
+	isSubscription bool           // belongs to a subscriptions/listen or events/stream request
 	origin         any            // see Mux.Register
 	handler        RequestHandler // forwards requests to a listener's client; may be nil
 	ready          chan struct{}  // capacity 1; signals new messages
@@ -80,6 +81,19 @@ func (in *Inbox) Put(m *mcp.Message) bool {
 	in.messages, in.queuedBytes = append(in.messages, m), in.queuedBytes+size
 	in.wake()
 	return true
+}
+
+// ErrEventsDropped ends an event stream whose inbox is full.
+var ErrEventsDropped = errors.New("the client reads its events too slowly")
+
+// putOrFail is like Put, but ends the request if m does not fit. A later cursor would skip the event.
+func (in *Inbox) putOrFail(m *mcp.Message) {
+	if in.err() == nil && !in.Put(m) {
+		in.mu.Lock()
+		defer in.mu.Unlock()
+		in.dropped = ErrEventsDropped
+		in.wake()
+	}
 }
 
 // finish stores the final message. It ignores later calls.

@@ -82,9 +82,13 @@ func (x *Mux) Dispatch(m *mcp.Message) (taken bool) {
 		in := x.subscription(m)
 		if m.Method() == mcp.Cancelled {
 			in.finish(m)
+		} else if mcp.IsEventNotification(m.Method()) {
+			in.putOrFail(m)
 		} else {
 			x.put(in, m)
 		}
+	case mcp.IsEventNotification(m.Method()) && mcp.Meta(m.Params(), mcp.MetaSubscriptionID) != nil:
+		// Its stream has ended, and no other request was authorized to receive it.
 	case IsChangeNotification(m) && (x.shared || len(x.listeners) > 0):
 		for _, in := range x.listeners {
 			x.put(in, m)
@@ -163,8 +167,8 @@ func IsChangeNotification(m *mcp.Message) bool {
 	return false
 }
 
-// subscription returns the inbox of the subscriptions/listen request that m belongs to or cancels,
-// or nil. x.mu must be held.
+// subscription returns the inbox of the subscriptions/listen or events/stream request that m belongs to or
+// cancels, or nil. x.mu must be held.
 func (x *Mux) subscription(m *mcp.Message) *Inbox {
 	raw := mcp.Meta(m.Params(), mcp.MetaSubscriptionID)
 	if raw == nil && m.Method() == mcp.Cancelled {
@@ -209,7 +213,7 @@ func (x *Mux) put(in *Inbox, m *mcp.Message) {
 }
 
 // Register registers a call and returns the inbox for its messages. level is the log severity that
-// the caller requested, or 0. listens is set for subscriptions/listen. If origin is not nil, it is among
+// the caller requested, or 0. listens is set for a subscription. If origin is not nil, it is among
 // the Origins of each message that the call can have caused. The caller must call Unregister.
 func (x *Mux) Register(id mcp.ID, level int, listens bool, origin any) *Inbox {
 	in := NewInbox()
