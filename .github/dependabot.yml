@@ -1,7 +1,7 @@
 version: 2
 updates:
   - package-ecosystem: gomod
-    directories: [/, /test/bench, /test/chart, /test/observe/schema]
+    directories: [/, /test/bench, /test/chart, /test/frameworks/mcpgo, /test/observe/schema]
     schedule: {interval: weekly}
     groups:
       go:
@@ -9,7 +9,7 @@ updates:
         # These modules define stored data, so review them separately (docs/adr/0007-library-versions.md).
         exclude-patterns: ["*/raft*", "*/pebble*", "*/bbolt", "*/cbor*"]
   - package-ecosystem: npm
-    directories: [/test/console, /test/peers, /test/proof/setup, /test/proof/setup/agents, /test/signin]
+    directories: [/test/console, /test/frameworks, /test/peers, /test/proof/setup, /test/proof/setup/agents, /test/signin]
     schedule: {interval: monthly}
     groups:
       npm: {update-types: [minor, patch]}

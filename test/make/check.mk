@@ -74,7 +74,7 @@ check-build:
 check-install:
 	$(MAKE) -k -j1 softhsm2 $(CI_PROGRAMS) browser peers
 check-all-install:
-	$(MAKE) -k -j1 check-install redis-server prometheus $(call on_linux,iproute2) test/openapi/node_modules/.package-lock.json
+	$(MAKE) -k -j1 check-install framework-clients redis-server prometheus $(call on_linux,iproute2) test/openapi/node_modules/.package-lock.json
 check-foreground:
 	$(MAKE) -j1 $(FIRST) $(FOREGROUND)
 check-background:

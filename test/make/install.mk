@@ -45,6 +45,19 @@ test/peers/bin/everything-server: test/tools/peers.mod test/tools/peers.sum
 	$(GO) build -modfile=test/tools/peers.mod -o $@ github.com/modelcontextprotocol/go-sdk/conformance/everything-server
 	@touch $@
 
+.PHONY: framework-clients
+framework-clients: test/frameworks/node_modules/.package-lock.json test/frameworks/bin/mcpgo
+
+# The frameworks run with the Node.js of test/peers.
+test/frameworks/node_modules/.package-lock.json: test/frameworks/package-lock.json
+	@command -v npm >/dev/null || { echo "make frameworks needs npm: install Node.js 20 or newer"; exit 1; }
+	npm --prefix test/frameworks ci --ignore-scripts --loglevel=error
+	@touch $@
+
+test/frameworks/bin/mcpgo: $(wildcard test/frameworks/mcpgo/*)
+	cd test/frameworks/mcpgo && $(GO) build -o ../bin/mcpgo .
+	@touch $@
+
 .PHONY: versitygw
 versitygw:
 	$(GO) tool -modfile=test/tools/s3.mod -n versitygw >/dev/null
