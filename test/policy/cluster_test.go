@@ -118,6 +118,13 @@ func runPlans(t *testing.T, plans []*plan) (histories []history) {
 			h.neighbor = s.neighbor.history().entries
 		}
 	}
+
+	c.each((*scenario).subscribe)
+	for i, s := range c.scenarios {
+		if s.subscriber != nil {
+			histories[i].subscriber = s.subscriber.history().entries
+		}
+	}
 	return histories
 }
 
@@ -198,6 +205,7 @@ func (c *cluster) setUp(plans []*plan) {
 		narrow := p.role
 		narrow.when = narrow.when.and(p.hints.role)
 		s.addRole(&narrowed, narrow)
+		s.addSubscriber(&access)
 		if s.addAccess(&access); p.neighborKind != noNeighbor {
 			if s.addNeighbor(); !p.sibling {
 				s.neighbor.addAccess(&access)

@@ -163,6 +163,7 @@ func sendsHeaders(p *plan) bool {
 // upstreamSpec returns the initial settings of the upstream.
 func (s *scenario) upstreamSpec() upstreamSpec {
 	u := upstreamSpec{Transport: string(s.wire), SessionMode: s.sessionMode, Weights: slices.Clone(s.topology.weights)}
+	u.EventWebhooks = s.delivery.allowsWebhooks
 	if !s.inClient() {
 		s.pointAt(&u, 0)
 	}

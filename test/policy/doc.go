@@ -22,6 +22,8 @@
 //     A planned change, such as a larger pool, a reload or a rolling restart, is no disturbance.
 //   - A failed call has a cause in the audit log, and the history explains that cause.
 //   - Usage history equals the upstream's count, also across tasks, approvals and a rolling restart.
+//   - Polled and pushed events obey the same rules, and a stream ends with its user's role. A webhook
+//     subscription reaches only an upstream that allows it.
 //   - Equivalent calls get the same decision. Seeds 2n and 2n+1 differ only in their route.
 //
 // By default, the test runs a fixed range of seeds. Two variables select other seeds:

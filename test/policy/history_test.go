@@ -98,8 +98,9 @@ func (l entries) exist() bool { return len(l) > 0 }
 type history struct {
 	*plan
 	entries
-	afterward entries // the effects of a late replay, which the audit log and the usage history omit
-	neighbor  entries
+	afterward  entries // the effects of a late replay, which the audit log and the usage history omit
+	neighbor   entries
+	subscriber entries
 }
 
 // happened returns the observations of the events that have one of the traits.
@@ -120,6 +121,9 @@ func (h history) String() string {
 	text := fmt.Sprintf("seed %d: %s\n%v", h.seed, strings.Join(choices, "; "), slices.Concat(h.entries, h.afterward))
 	if h.neighbor.exist() {
 		text += fmt.Sprint("\nthe neighbor:\n", h.neighbor)
+	}
+	if h.subscriber.exist() {
+		text += fmt.Sprint("\nthe subscriber:\n", h.subscriber)
 	}
 	return text
 }

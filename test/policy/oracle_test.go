@@ -33,6 +33,7 @@ var properties = []func(h history, call entries) string{
 	isAuditedOnce,
 	hasTheRightCause,
 	usageMatchesUpstream,
+	eventsObeyPolicy,
 }
 
 // violation returns the first property that h violates, or "".

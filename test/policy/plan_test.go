@@ -55,6 +55,7 @@ type plan struct {
 	server      serverKind
 	proxy       proxy
 	sessionLoss rejection
+	delivery    delivery
 	deployment
 }
 
@@ -161,6 +162,9 @@ func (p *plan) pickRoute(c *chooser) {
 	if own && p.neighborKind == noNeighbor && !p.hasEventAt(inCheck) { // the check cannot tell siblings apart
 		p.neighborKind = pick(c, "sibling", siblingKinds, p.fitsSibling)
 		p.sibling = p.neighborKind != noNeighbor
+	}
+	if !own && !p.rest() {
+		p.delivery = pick(c, "event delivery", deliveries)
 	}
 }
 

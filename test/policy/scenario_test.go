@@ -53,6 +53,8 @@ type scenario struct {
 	neighbor     *scenario   // can be nil
 	neighborOnly atomic.Bool // the user is not calling
 
+	subscriber *scenario // can be nil
+
 	sites       []*site
 	latestSite  atomic.Pointer[site]
 	connections atomic.Int64

@@ -143,6 +143,8 @@ func (x *exchange) dispatch() {
 		x.respond(object{"tools": []object{x.tool("work"), x.tool("probe"), x.tool("slow")}})
 	case x.Method == "tools/call":
 		x.callTool()
+	case strings.HasPrefix(x.Method, "events/"):
+		x.serveEvents()
 	case strings.HasPrefix(x.Method, "tasks/"):
 		x.serveTask()
 	default:

@@ -55,7 +55,7 @@
 //	files numbers its events                  so that streams can be resumed
 //	files sends progress on the GET stream    as the Python SDK 1.28 does
 //	files also accepts initialize             as a server of the Python SDK 2 does
-//	files is pinned to 2025-11-25, has a timeout of 3s
+//	files is pinned to 2025-11-25, has a timeout of 3s, allows event webhooks
 //	files goes down, is back, restarts, is disabled, is enabled, is removed
 //	files is away for 10s                     and a minute passes until everybody has found it again
 //	files is upgraded to 2026-07-28

@@ -275,6 +275,10 @@ var sentences = []sentence{
 		s.cluster.Upgrade()
 		return s.register(record.Upstream{Alias: part[1], URL: "http://" + part[1] + "/mcp", ProtocolVersion: part[2]})
 	}),
+	form(`(\S+) allows event webhooks`, func(s *stage, part []string) error {
+		s.cluster.Upgrade()
+		return s.register(record.Upstream{Alias: part[1], URL: "http://" + part[1] + "/mcp", EventWebhooks: true})
+	}),
 	form(`(\S+) leads to (\S+)`, func(s *stage, part []string) error {
 		return s.register(record.Upstream{Alias: part[1], URL: "http://" + part[2], SecretRef: loopCredential})
 	}),
