@@ -15,7 +15,7 @@ const created = events.registerEvent("ticket.created", {
   inputSchema: z.object({ team: z.string().meta({ "x-mcp-header": "Team" }) }),
   payloadSchema: ticket,
   emitOnly: true,
-  match: (_context, args, event) => event.data.team === args.team,
+  match: (_context, event, args) => event.data.team === args.team,
 });
 
 function newServer() {

@@ -8,7 +8,7 @@ import { EventsClientExtension } from "@modelcontextprotocol/client/ext/events";
 
 const [token, ...urls] = process.argv.slice(2);
 const name = "ticket.created";
-setTimeout(() => assert.fail("an event did not arrive"), 120_000).unref();
+setTimeout(() => assert.fail("an event did not arrive"), 60_000).unref();
 
 for (const url of urls) {
   const events = new EventsClientExtension({ pollIntervalFloorMs: 100 });

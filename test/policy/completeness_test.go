@@ -24,6 +24,7 @@ var exemptions = map[string]string{
 	"Field OpenAPI":          "only API clients read it",
 	"Field Plain":            "it only permits a URL, and all sites have loopback addresses",
 	"Field SecretRef":        "it sends a fixed header, as the generated Credential does",
+	"Field HeaderCredential": "see SecretRef",
 	"Field ServerName":       "the sites have no TLS, whose handshake ends before a request is written",
 	"Field ServerCA":         "see ServerName",
 	"Field ClientCredential": "see ServerName",
