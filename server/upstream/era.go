@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -24,6 +25,9 @@ const (
 
 	// discoverTTL is how long Open caches the result of server/discover.
 	discoverTTL = time.Minute
+
+	// A provisional era is probed again after a pause that doubles within these bounds.
+	minReviewPause, maxReviewPause = time.Minute, time.Hour
 )
 
 // An era describes the protocol to use with an upstream. It is immutable. Each process of a stdio
@@ -39,6 +43,9 @@ type era struct {
 
 	// legacyUnknown is set if the probe for initialize support was inconclusive.
 	legacyUnknown bool
+
+	// provisional is set for a legacy era if the failure of the probe could have been temporary.
+	provisional bool
 }
 
 // sessionless reports whether requests in era e need no session.
@@ -84,11 +91,23 @@ func (up *upstream) currentEra(ctx context.Context) (*era, error) {
 func (up *upstream) setEra(e *era) bool {
 	old := up.era.Swap(e)
 	up.foundSSE.Store(e.connectionBased)
+	if e.provisional {
+		up.ups.spawn(func() { up.review(e) })
+	}
 	changed := old == nil || !old.same(e)
 	if changed && (old != nil || !up.perUser() || up.user == record.Catalogue) { // not once for each user
 		up.log.Info("upstream probed", "modern", e.modern, "legacy", !e.modern || e.legacy != nil, "connected", e.connectionBased, "version", string(e.version))
 	}
 	return changed
+}
+
+// review probes until the upstream gives a definite response, or its era is no longer the provisional era e.
+func (up *upstream) review(e *era) {
+	for pause := minReviewPause; sleep(up.ctx, pause) == nil && up.era.Load() == e; pause = min(2*pause, maxReviewPause) {
+		if fresh, _ := up.probe(up.ctx, e); fresh != nil && !fresh.provisional && up.era.Load() == e { // after a failure, e remains
+			up.setEra(fresh)
+		}
+	}
 }
 
 // eraChanged probes again after a response contradicted old, and reports whether the era has
@@ -131,15 +150,36 @@ func (up *upstream) probe(ctx context.Context, known *era) (*era, error) {
 }
 
 func (mcpTransport) detectEra(ctx context.Context, up *upstream, known *era) (*era, error) {
+	reached := false // the probe was sent, and the upstream has not asked for a delay
 	e, err := up.negotiate(func(version mcp.Version) ([]byte, error) {
 		at, err := up.siteFor(ctx, nil)
 		if err != nil {
 			return nil, err
 		}
-		return up.discoverAt(ctx, at, version)
+		result, err := up.discoverAt(ctx, at, version)
+		_, unsent := errors.AsType[*httpclient.NotSentError](err)
+		r, rejected := errors.AsType[*rejection](err)
+		reached = !unsent && !(rejected && r.retryAfter > 0)
+		return result, err
 	})
+	// Only a result of server/discover proves the modern era. Proxies reject unknown methods in any way.
+	if unproven := err != nil || e != nil && e.modern && e.discover == nil; unproven && reached && up.pinned() == "" && !up.piped() && ctx.Err() == nil {
+		switch {
+		case known != nil && known.provisional:
+			return nil, err
+		case known != nil:
+		case err != nil && up.oneSession(): // the server may accept only the caller's initialize
+			return nil, nil
+		default:
+			if legacy, failure := up.tryInitialize(ctx); legacy != nil {
+				return legacy, nil
+			} else if err != nil {
+				return nil, cmp.Or(failure, err)
+			}
+		}
+	}
 	if e != nil && e.modern && e.legacy == nil && up.pinned() == "" {
-		accepts, certain := known != nil && known.legacy != nil, known != nil && !known.legacyUnknown
+		accepts, certain := known != nil && known.legacy != nil, known != nil && known.modern && !known.legacyUnknown
 		if !certain {
 			accepts, certain = up.acceptsInitialize(ctx)
 		}
@@ -154,6 +194,29 @@ func (mcpTransport) detectEra(ctx context.Context, up *upstream, known *era) (*e
 		each.connectionBased = up.piped()
 	}
 	return e, err
+}
+
+// tryInitialize opens and ends a legacy session after a failed probe, and returns the era if that works.
+// Otherwise it returns the upstream's rejection, unless the error of the probe explains more.
+func (up *upstream) tryInitialize(ctx context.Context) (*era, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, min(up.settings().timeout, probeTimeout), errTimeout)
+	defer cancel()
+	st, err := up.handshakeFor(ctx, new(Caller))
+	if err == nil {
+		if st.channel != nil {
+			st.channel.close()
+		}
+		up.deleteSession(ctx, st)
+	}
+	switch r, rejected := errors.AsType[*rejection](err); {
+	case up.connectionBased(): // the handshake has found HTTP+SSE
+		return &era{connectionBased: true, detectedAt: time.Now()}, nil
+	case err == nil:
+		return &era{detectedAt: time.Now(), provisional: true}, nil
+	case rejected && r.inconclusive():
+		return nil, err
+	}
+	return nil, nil
 }
 
 // acceptsInitialize opens and ends a legacy session at an upstream that lists only modern versions.
@@ -252,8 +315,8 @@ func eraFromRejection(r *rejection, version mcp.Version) (*era, error) {
 		return nil, nil
 	case r.hasModernCode():
 		return &era{modern: true, version: version, detectedAt: time.Now()}, nil
-	default:
-		return &era{detectedAt: time.Now()}, nil
+	default: // without a JSON-RPC error, the response can come from a proxy during a deployment
+		return &era{detectedAt: time.Now(), provisional: r.failure == nil}, nil
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
 func TestModernUpstreamIsProbedOnceAndHasNoSessions(t *testing.T) {
@@ -61,7 +62,7 @@ func TestInconclusiveProbeIsNotRemembered(t *testing.T) {
 	inBubble(t, f, func(b *fixture) {
 		_, err := b.call(user("a"), nil)
 		b.wantFault(err, fault.Unreachable, "credentials")
-		b.wantSeen("initialize", 0)
+		b.wantSeen("initialize", 1)
 		f.script("server/discover", nil)
 		b.ok(user("a"), nil)
 		b.wantSeen("server/discover", 2)
@@ -79,6 +80,67 @@ func TestProbeThatFailsByServerErrorFallsBackToInitialize(t *testing.T) {
 		b.wantSeen("server/discover", 2)
 		b.wantSeen("initialize", 2)
 	})
+}
+
+func TestInitializeDecidesAfterAnyFailedProbe(t *testing.T) {
+	for name, respond := range map[string]func(*fakeRequest){
+		"401": rejectWith(401, ""), "403": rejectWith(403, "<html>Blocked</html>"), "429": rejectWith(429, ""),
+		"a modern error code": func(h *fakeRequest) { h.fail(http.StatusBadRequest, mcp.CodeHeaderMismatch, "no") },
+		"no response":         (*fakeRequest).gone,
+	} {
+		f := legacy()
+		f.script("server/discover", respond)
+		inBubble(t, f, func(b *fixture) {
+			modernCaller := user("")
+			modernCaller.Modern = true
+			b.ok(user("a"), nil)
+			b.ok(modernCaller, nil)
+			if n := len(f.seen("server/discover")); n != 1 {
+				b.Errorf("%s: %d probes for two calls", name, n)
+			}
+			time.Sleep(24 * time.Hour)
+			b.ok(user("b"), nil)
+			if n := len(f.seen("server/discover")); n > 32 {
+				b.Errorf("%s: %d probes in a day", name, n)
+			}
+		})
+	}
+}
+
+func TestRejectedInitializeExplainsMoreThanTheProbe(t *testing.T) {
+	f := legacy()
+	f.script("server/discover", rejectWith(403, "<html>Blocked</html>"))
+	f.script("initialize", rejectWith(401, ""))
+	inBubble(t, f, func(b *fixture) {
+		_, err := b.call(user("a"), nil)
+		b.wantFault(err, fault.Unreachable, "requires credentials")
+	})
+}
+
+func TestTemporaryRejectionDoesNotFixTheEra(t *testing.T) {
+	for _, status := range []int{401, 403, 404} {
+		f := modern()
+		f.version, f.sessions = "2025-11-25", true
+		f.script("initialize", func(h *fakeRequest) { h.initialize() })
+		f.script("notifications/initialized", func(h *fakeRequest) { h.WriteHeader(http.StatusAccepted) })
+		f.script("server/discover", rejectWith(status, ""))
+		inBubble(t, f, func(b *fixture) {
+			wantModern := func(c upstream.Caller, want bool) {
+				b.Helper()
+				if opened, err := b.ups.Open(b.Context(), "up", c); err != nil || opened.Modern != want {
+					b.Errorf("HTTP %d: opened %+v, %v", status, opened, err)
+				}
+			}
+			modernCaller := user("")
+			modernCaller.Modern = true
+			wantModern(modernCaller, false)
+			time.Sleep(2 * time.Minute)
+			f.script("server/discover", nil)
+			time.Sleep(2 * time.Minute)
+			wantModern(modernCaller, true)
+			wantModern(user("a"), false)
+		})
+	}
 }
 
 func TestGarbageToTheProbeFallsBackToInitialize(t *testing.T) {
