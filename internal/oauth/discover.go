@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/oauthex"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/redact"
 )
 
 // A Challenge is the Bearer challenge in an MCP server's WWW-Authenticate header (RFC 6750).
@@ -122,10 +124,14 @@ func findResource(ctx context.Context, client *http.Client, server *url.URL, nam
 	}
 	for _, address := range addresses {
 		m := new(resourceMetadata)
-		switch err := fetchJSON(ctx, client, address, m); {
-		case errors.Is(err, errNoDocument) && (named == "" || q.Issuer != ""):
+		err := fetchJSON(ctx, client, address, m)
+		if err == nil && m.Resource == "" {
+			err = fmt.Errorf("%w: %s names no resource", errNoDocument, redact.URL(address))
+		}
+		switch {
+		case errors.Is(err, errNoDocument) && (named == "" || q.Issuer != ""), errors.Is(err, errFailing) && q.Issuer != "":
 			continue
-		case errors.Is(err, errNoDocument):
+		case errors.Is(err, errNoDocument), errors.Is(err, errFailing):
 			return nil, fault.New(fault.Unreachable, "cannot read the server's OAuth metadata: %v", err).WithHint("pass the provider's URL with --issuer")
 		case IsUntrusted(err):
 			return nil, fault.New(fault.Unreachable, "cannot read the server's OAuth metadata: %v", err).
@@ -133,7 +139,7 @@ func findResource(ctx context.Context, client *http.Client, server *url.URL, nam
 		case err != nil:
 			return nil, fault.New(fault.Unreachable, "cannot read the server's OAuth metadata: %v", err).
 				WithHint("check the server's URL; a private address also needs upstreams.allow_private")
-		case !Covers(m.Resource, server.String()) && (m.Resource == "" || m.Resource != q.Resource):
+		case !Covers(m.Resource, server.String()) && m.Resource != q.Resource:
 			return nil, fault.New(fault.Invalid, "the server's OAuth metadata is for the resource %.200q, not for %s", m.Resource, server).
 				WithHint("the server would receive tokens for that resource; if both belong to the same service, pass it with --resource")
 		case len(m.Issuers) == 0:

@@ -162,3 +162,10 @@ func ClientAccepted(err error) bool {
 	e, ok := errors.AsType[*Error](err)
 	return err == nil || ok && e.cause == causeGrant
 }
+
+// Decided reports whether err is a response of a token endpoint that does not report an outage. Its
+// cause can still be unknown.
+func Decided(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && !e.temporary && !IsOutageStatus(e.Status) && codeCauses[e.Code] != causeOutage
+}

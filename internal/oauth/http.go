@@ -55,6 +55,9 @@ func isLoopback(host string) bool {
 // errNoDocument marks a metadata URL that has no document, so that the next URL can be tried.
 var errNoDocument = errors.New("no metadata")
 
+// errFailing marks a metadata URL whose status does not show whether it has a document.
+var errFailing = errors.New("failed with")
+
 // fetchJSON decodes the JSON document at address into v.
 func fetchJSON(ctx context.Context, client *http.Client, address string, v any) error {
 	if err := CheckURL(address); err != nil {
@@ -80,7 +83,7 @@ func fetchJSON(ctx context.Context, client *http.Client, address string, v any) 
 	case res.StatusCode/100 == 4 && res.StatusCode != http.StatusTooManyRequests:
 		return fmt.Errorf("%w: %s responded with HTTP %d", errNoDocument, shown, res.StatusCode)
 	case res.StatusCode != http.StatusOK:
-		return fmt.Errorf("%s responded with HTTP %d", shown, res.StatusCode)
+		return fmt.Errorf("%s %w HTTP %d", shown, errFailing, res.StatusCode)
 	}
 	body, err := io.ReadAll(io.LimitReader(res.Body, maxMetadataBytes+1))
 	switch {

@@ -38,7 +38,7 @@ func SignInProvider(s *Server, more []string) *Provider {
 
 // RequestsRefreshToken reports whether a login with p requests a refresh token.
 func (p *Provider) RequestsRefreshToken() bool {
-	return slices.Contains(p.Scopes, offlineAccess) || slices.Contains(p.Params, "access_type=offline")
+	return slices.Contains(p.Scopes, OfflineAccess) || slices.Contains(p.Params, "access_type=offline")
 }
 
 // HasCompleteIDTokens reports whether an issuer's userinfo endpoint adds nothing to its ID tokens.
@@ -48,7 +48,7 @@ func HasCompleteIDTokens(issuer string) bool { return IsEntra(issuer) || IsGoogl
 // AdaptSignInRefresh adds what an issuer needs in a refresh request to return an ID token. more is
 // as for SignInProvider.
 func AdaptSignInRefresh(form url.Values, issuer string, more []string) {
-	AdaptRefresh(form, issuer, append([]string{"openid", "profile", offlineAccess}, more...))
+	AdaptRefresh(form, issuer, append([]string{"openid", "profile", OfflineAccess}, more...))
 }
 
 // ExchangeGrant returns the form that exchanges a user's access token for another token: Entra ID's

@@ -15,6 +15,8 @@ const (
 	baselineAge  = time.Minute
 	maxBaselines = 1024 // a full cache is cleared
 
+	authorizationTimeout = 2 * time.Second // a user's login waits for the probe
+
 	// maxTemporary is how long a provider that serves other users can call one user's failure temporary.
 	maxTemporary = 15 * time.Minute
 )
@@ -133,6 +135,27 @@ func (at Endpoint) probe(ctx context.Context, as Client) error {
 	defer cancel()
 	_, err := RequestToken(ctx, at.HTTP, at.URL, as, CodeGrant("mcpraft-probe", rand.Text()+rand.Text(), at.Redirect))
 	return err
+}
+
+// ProbeAuthorization sends an authorization request without a user. Both results are false if the endpoint
+// does not respond. Some providers show errors with HTTP 200, so only a difference between two requests
+// proves anything.
+func ProbeAuthorization(ctx context.Context, client *http.Client, address string) (accepted, rejected bool) {
+	ctx, cancel := context.WithTimeout(ctx, authorizationTimeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
+	if err != nil {
+		return false, false
+	}
+	req.Header.Set("User-Agent", "mcpraft")
+	res, err := client.Do(req)
+	if err != nil {
+		return false, false
+	}
+	defer res.Body.Close()
+	to, err := res.Location()
+	rejected = res.StatusCode >= 400 || err == nil && to.Query().Has("error")
+	return !rejected, rejected && res.StatusCode != http.StatusTooManyRequests
 }
 
 // baselineOf returns the response of an endpoint to wrong credentials. ok is false during an outage.

@@ -9,7 +9,8 @@ import (
 // This file has the workarounds for providers that deviate from the specifications. The guide
 // docs/guides/logins.md lists them.
 
-const offlineAccess = "offline_access"
+// OfflineAccess is the scope with which OpenID Connect requests a refresh token.
+const OfflineAccess = "offline_access"
 
 // GoogleIssuer is the issuer URL of Google.
 const GoogleIssuer = "https://accounts.google.com"
@@ -52,19 +53,19 @@ func (p *Provider) adapt(q Query) {
 	}
 	s := p.Server
 	if IsGoogle(s.Issuer) {
-		p.Scopes = slices.DeleteFunc(p.Scopes, func(scope string) bool { return scope == offlineAccess })
+		p.Scopes = slices.DeleteFunc(p.Scopes, func(scope string) bool { return scope == OfflineAccess })
 		setDefault("access_type", "offline")
 		setDefault("prompt", "consent")
 		return
 	}
 	// Alone, offline_access would replace the provider's default scopes.
-	if len(p.Scopes) > 0 && slices.Contains(s.Scopes, offlineAccess) && !slices.Contains(p.Scopes, offlineAccess) {
-		p.Scopes = append(p.Scopes, offlineAccess)
+	if len(p.Scopes) > 0 && slices.Contains(s.Scopes, OfflineAccess) && !slices.Contains(p.Scopes, OfflineAccess) {
+		p.Scopes = append(p.Scopes, OfflineAccess)
 	}
 	switch {
 	case IsEntra(s.Issuer): // prompt=consent would require an administrator in many tenants
 		p.Resource, s.ChallengeMethods = q.Resource, []string{"S256"}
-	case slices.Contains(p.Scopes, offlineAccess): // OpenID Connect Core, section 11
+	case slices.Contains(p.Scopes, OfflineAccess): // OpenID Connect Core, section 11
 		setDefault("prompt", "consent")
 	}
 }

@@ -163,7 +163,12 @@ func TestRequestToken(t *testing.T) {
 
 func TestRegister(t *testing.T) {
 	register := func(response string) (Client, error) {
-		return Register(context.Background(), NewHTTPClient(web{"https://id.example/r": response}), "https://id.example/r", "https://gw.example/cb", AuthNone, nil)
+		w := web{"https://id.example/r": response, "https://id.example/t": `401||{"error":"invalid_client"}`}
+		at := Endpoint{HTTP: NewHTTPClient(w), URL: "https://id.example/t", Redirect: "https://gw.example/cb"}
+		return Register(context.Background(), at, "https://id.example/r", []string{AuthNone, AuthBasic}, nil)
+	}
+	if c, err := register(`202||{"client_id":"c","client_secret":"s"}`); c != (Client{"c", "s", AuthBasic}) {
+		t.Errorf("a secret that was not requested, but is required: got %+v, %v", c, err)
 	}
 	hydra := `201||{"client_id":"c","client_secret":"s","token_endpoint_auth_method":"client_secret_post","contacts":null,"jwks":{},"client_secret_expires_at":0}`
 	if c, err := register(hydra); c != (Client{"c", "s", AuthPost}) {

@@ -34,31 +34,55 @@ func (s *Server) SecretMethod() string {
 	return AuthBasic
 }
 
-// RegistrationMethod returns the authentication method to ask for when registering at s. It prefers
+// RegistrationMethods returns the authentication methods to ask for when registering at s. It prefers
 // a public client, because secrets from dynamic registration often expire, which ends every login.
-func (s *Server) RegistrationMethod() string {
+func (s *Server) RegistrationMethods() []string {
 	if slices.Contains(s.AuthMethods, AuthNone) {
-		return AuthNone
+		return []string{AuthNone, s.SecretMethod()}
 	}
-	return s.SecretMethod()
+	return []string{s.SecretMethod(), AuthNone}
 }
 
-// Register creates a client by dynamic registration (RFC 7591). Errors are *fault.Error.
-func Register(ctx context.Context, client *http.Client, endpoint, redirect, authMethod string, scopes []string) (Client, error) {
+// Register creates a client by dynamic registration (RFC 7591) at endpoint, for the redirect URI of at. It
+// asks for each of methods until the provider accepts one. Errors are *fault.Error.
+func Register(ctx context.Context, at Endpoint, endpoint string, methods, scopes []string) (Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
-	r, err := oauthex.RegisterClient(ctx, endpoint, ClientMetadata(redirect, authMethod, scopes), client)
-	if err != nil {
-		return Client{}, registrationError(err, redirect)
+	var first error
+	for _, method := range methods {
+		r, err := oauthex.RegisterClient(ctx, endpoint, ClientMetadata(at.Redirect, method, scopes), NewHTTPClient(successAsCreated{at.HTTP.Transport}))
+		if err != nil {
+			first = cmp.Or(first, err)
+			continue
+		}
+		c := Client{ID: r.ClientID, Secret: r.ClientSecret, AuthMethod: cmp.Or(r.TokenEndpointAuthMethod, method)}
+		public := Client{ID: c.ID, AuthMethod: AuthNone}
+		switch {
+		case c.Secret != "" && r.TokenEndpointAuthMethod == "" && method == AuthNone: // the provider may have ignored the request
+			if c.AuthMethod = methods[len(methods)-1]; c.AuthMethod != AuthNone && !ClientAccepted(at.probe(ctx, public)) {
+				return c, nil
+			}
+			return public, nil
+		case c.Secret == "" || c.AuthMethod == AuthNone:
+			return public, nil
+		case c.AuthMethod != AuthBasic && c.AuthMethod != AuthPost:
+			first = cmp.Or(first, errors.New("it requires an unsupported client authentication method"))
+		default:
+			return c, nil
+		}
 	}
-	c := Client{ID: r.ClientID, Secret: r.ClientSecret, AuthMethod: cmp.Or(r.TokenEndpointAuthMethod, authMethod)}
-	switch {
-	case c.Secret == "" || c.AuthMethod == AuthNone:
-		c.Secret, c.AuthMethod = "", AuthNone
-	case c.AuthMethod != AuthBasic && c.AuthMethod != AuthPost:
-		return Client{}, registrationError(errors.New("it requires an unsupported client authentication method"), redirect)
+	return Client{}, registrationError(first, at.Redirect)
+}
+
+// successAsCreated makes package oauthex accept a registration with any status of success.
+type successAsCreated struct{ http.RoundTripper }
+
+func (t successAsCreated) RoundTrip(r *http.Request) (*http.Response, error) {
+	res, err := t.RoundTripper.RoundTrip(r)
+	if err == nil && res.StatusCode/100 == 2 {
+		res.StatusCode = http.StatusCreated
 	}
-	return c, nil
+	return res, err
 }
 
 func registrationError(err error, redirect string) error {

@@ -52,6 +52,12 @@ func ServerMetadataURLs(issuer string) []string {
 	})
 }
 
+// OffersOfflineAccess reports whether the metadata of issuer lists the scope OfflineAccess.
+func OffersOfflineAccess(ctx context.Context, client *http.Client, issuer string) bool {
+	s, err := findServer(ctx, client, issuer, issuer)
+	return err == nil && slices.Contains(s.Scopes, OfflineAccess)
+}
+
 // AuthOptions converts parameters of the form NAME=VALUE for an authorization request.
 func AuthOptions(params []string) (options []oauth2.AuthCodeOption) {
 	for _, param := range params {

@@ -43,14 +43,15 @@ type Token struct {
 	Access, Type string
 	Refresh      string        // "" if none was issued
 	ID           string        // the OpenID Connect ID token, or ""
+	Scope        string        // the granted scopes, or "" if the response does not list them
 	Lifetime     time.Duration // of Access; 0 if unknown
 }
 
 // Check returns an error unless the access token can be sent as a bearer token.
 func (t *Token) Check() error {
+	// Providers give bearer tokens many names, so the server decides about any type that needs no proof of possession.
 	switch strings.ToLower(t.Type) {
-	case "", "bearer", "bearertoken", "user", "bot": // Apigee uses the third, and Slack the last two
-	default:
+	case "dpop", "pop", "mac", "n_a":
 		return fmt.Errorf("the token endpoint returned a token of type %.40q, but only Bearer is supported", t.Type)
 	}
 	if t.Access == "" || len(t.Access) > MaxTokenBytes || strings.ContainsFunc(t.Access, func(r rune) bool { return r <= ' ' || r >= 0x7f }) {
@@ -77,7 +78,7 @@ func RequestToken(ctx context.Context, client *http.Client, endpoint string, as 
 	}
 	t := Token{
 		Access: fields.Get("access_token"), Type: fields.Get("token_type"), Refresh: fields.Get("refresh_token"),
-		ID: fields.Get("id_token"), Lifetime: lifetime(fields, time.Now()),
+		ID: fields.Get("id_token"), Scope: fields.Get("scope"), Lifetime: lifetime(fields, time.Now()),
 	}
 	switch {
 	case t.Access == "" && t.Refresh != "": // the grant is valid, so the next request can succeed

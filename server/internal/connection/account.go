@@ -216,12 +216,12 @@ func (a *Account) Header(ctx context.Context, alias string) (name, value string,
 		}
 		now := time.Now()
 		a.entry.lastUse.Store(now.Unix())
-		from, until := s.refreshWindow()
+		from, _ := s.refreshWindow()
 		forced := a.entry.rejected.Load() == s.rec.Version
-		expired := s.value == "" || !until.IsZero() && now.After(until)
+		expired := s.expired(now)
 		switch {
 		case !s.rec.Tokens.Refreshable && expired:
-			return "", "", a.m.accountError(alias, s, false, "has expired")
+			return "", "", explainExpiry(a.m.accountError(alias, s, false, "has expired"), alias, s)
 		case s.value != "" && (waited || !s.rec.Tokens.Refreshable): // a token that is too short-lived is still tried
 		case expired || forced:
 			if waited {
@@ -259,10 +259,14 @@ func (a *Account) awaitRefresh(ctx context.Context, alias string, s *snapshot, f
 		return nil
 	}
 	a.entry.rejected.CompareAndSwap(s.rec.Version, 0) // the token has not expired, so later calls try it again
-	return refreshError(alias, r.failure)
+	e := refreshError(alias, r.failure)
+	if s.credential.Login.Registration == record.RegistrationDynamic { // a provider that has forgotten the client can seem to be down
+		e.Hint += "; if the error persists, " + a.m.accountError(alias, s, false, "").Hint
+	}
+	return e
 }
 
-func refreshError(alias, reason string) error {
+func refreshError(alias, reason string) *fault.Error {
 	return fault.New(fault.Unavailable, "cannot refresh the access token for upstream %q: %s", alias, reason).
 		WithDetail(cause.Detail, cause.CredentialUnusable).WithHint("try again; the account stays connected").After(time.Second)
 }
@@ -300,5 +304,5 @@ func (a *Account) Unauthorized(alias string, catalog bool) *fault.Error {
 	if err != nil {
 		return fault.As(err)
 	}
-	return a.m.accountError(alias, s, catalog, "was rejected by the server (HTTP 401)")
+	return explainExpiry(a.m.accountError(alias, s, catalog, "was rejected by the server (HTTP 401)"), alias, s)
 }

@@ -1,50 +1,129 @@
 package connection
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
-// A clientAlarm holds this node's causes of raftnode.AlarmLoginClient. A rejection during a refresh is
-// in the replicated state, and the leader reports it. A rejection during a login is only in the memory
-// of one node, because a failed login commits nothing.
-type clientAlarm struct {
+const (
+	// alarmSettings is raised if the settings of a login do not suit its provider.
+	alarmSettings = "login_settings"
+
+	// suspicionAge is how long an alarm reports logins that users may simply have abandoned.
+	suspicionAge = time.Hour
+)
+
+// loginAlarms holds this node's causes of raftnode.AlarmLoginClient and alarmSettings. A rejection of the
+// client during a refresh is in the replicated state, and the leader reports it. Any other problem is only
+// in the memory of one node, because a failed login commits nothing.
+type loginAlarms struct {
 	mu        sync.Mutex // never held while blocking
 	refreshes []string
-	logins    map[string]string // by credential name
+	problems  map[string]problem // by credential name
+	shown     map[string]bool    // by alarm name
+}
+
+// A problem lasts until its credential changes, or a login at this node succeeds.
+type problem struct {
+	alarm, message string
+	until          time.Time // set for a suspicion, which also ends by itself
 }
 
 // setRejectedRefreshes replaces the problems that the leader has found.
 func (m *Manager) setRejectedRefreshes(problems []string) {
-	m.changeClientAlarm(func(a *clientAlarm) { a.refreshes = problems })
+	m.changeAlarms(func(a *loginAlarms) { a.refreshes = problems })
 }
 
-// reportRejectedLogin raises the alarm for the client of t.
-func (m *Manager) reportRejectedLogin(t *Target) {
-	alias, c := t.Upstream.Alias, &t.Credential
-	m.changeClientAlarm(func(a *clientAlarm) {
-		a.logins[c.Name] = fmt.Sprintf("the provider of upstream %s rejects the gateway's OAuth client, so users cannot log in; run: %s", alias, clientHint(alias, c))
+// reportRejectedClient raises the alarm for the client of t, which command replaces.
+func (m *Manager) reportRejectedClient(t *Target, command string) {
+	m.report(t.Credential.Name, problem{
+		alarm:   raftnode.AlarmLoginClient,
+		message: fmt.Sprintf("the provider of upstream %s rejects the gateway's OAuth client, so users cannot log in; run: %s", t.Upstream.Alias, command),
 	})
 }
 
-// clearRejectedLogin is called when the provider accepts a credential's client, or the credential changes.
-func (m *Manager) clearRejectedLogin(credential string) {
-	m.changeClientAlarm(func(a *clientAlarm) { delete(a.logins, credential) })
+func (m *Manager) reportRejectedResource(c *record.Credential, alias string) {
+	m.report(c.Name, problem{
+		alarm:   alarmSettings,
+		message: fmt.Sprintf("the provider of upstream %s rejects the parameter resource; to request tokens without it, run: %s", alias, resourceHint(alias)),
+	})
 }
 
-func (m *Manager) changeClientAlarm(change func(*clientAlarm)) {
+// reportUnfinished raises the alarm for logins that fail for an unknown reason.
+func (m *Manager) reportUnfinished(t *Target) {
+	alias, c := t.Upstream.Alias, &t.Credential
+	message := fmt.Sprintf("a user's last %d logins at upstream %s did not finish; see the error that the provider shows", maxUnfinished, alias)
+	if c.Resource != "" {
+		message += "; if it rejects the parameter resource, run: " + resourceHint(alias)
+	}
+	if c.Login.Registration == record.RegistrationDynamic {
+		message += "; if it rejects the client, run: " + registerHint(alias, c)
+	}
+	m.report(c.Name, problem{alarm: alarmSettings, message: message, until: time.Now().Add(suspicionAge)})
+}
+
+// checkRefreshable raises the alarm if a new login ends with its first token, and a scope would prevent that.
+func (m *Manager) checkRefreshable(ctx context.Context, t *Target, login *record.Connection) {
+	alias, c := t.Upstream.Alias, &t.Credential
+	if command := offlineHint(alias, c, login); command != "" && login.Tokens.Expires != 0 && oauth.OffersOfflineAccess(ctx, m.httpFor(c, alias), c.Login.Issuer) {
+		_, _ = m.connectionOf(ctx, t) // waits for the login, which can change the credential and would then clear the alarm
+		m.report(c.Name, problem{
+			alarm:   alarmSettings,
+			message: fmt.Sprintf("the provider of upstream %s issues no refresh token, so each login ends with its first access token; run: %s", alias, command),
+		})
+	}
+}
+
+// report records the problem of a credential. A suspicion does not replace a known problem.
+func (m *Manager) report(credential string, p problem) {
+	m.changeAlarms(func(a *loginAlarms) {
+		if old, ok := a.problems[credential]; !ok || p.until.IsZero() || !old.until.IsZero() {
+			a.problems[credential] = p
+		}
+	})
+}
+
+func (m *Manager) clearProblem(credential string) {
+	m.changeAlarms(func(a *loginAlarms) { delete(a.problems, credential) })
+}
+
+func (m *Manager) expireProblems() {
+	m.changeAlarms(func(a *loginAlarms) {
+		maps.DeleteFunc(a.problems, func(_ string, p problem) bool { return !p.until.IsZero() && time.Now().After(p.until) })
+	})
+}
+
+// blamesClient reports whether this node has seen the provider reject the client of a credential.
+func (a *loginAlarms) blamesClient(credential string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.problems[credential].alarm == raftnode.AlarmLoginClient
+}
+
+func (m *Manager) changeAlarms(change func(*loginAlarms)) {
 	a := &m.alarm
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	before := len(a.refreshes) + len(a.logins)
 	change(a)
-	if problems := slices.Concat(a.refreshes, slices.Sorted(maps.Values(a.logins))); before+len(problems) > 0 {
-		m.setAlarm(raftnode.AlarmLoginClient, problems)
+	messages := map[string][]string{raftnode.AlarmLoginClient: slices.Clone(a.refreshes), alarmSettings: nil}
+	for _, credential := range slices.Sorted(maps.Keys(a.problems)) {
+		p := a.problems[credential]
+		messages[p.alarm] = append(messages[p.alarm], p.message)
+	}
+	for name, list := range messages {
+		if a.shown[name] || len(list) > 0 {
+			m.setAlarm(name, list)
+		}
+		a.shown[name] = len(list) > 0
 	}
 }
 

@@ -142,30 +142,28 @@ func (m *Manager) obtainClient(ctx context.Context, s Setup, server *oauth.Serve
 		return given, fault.New(fault.Unsupported, "issuer %s does not support dynamic client registration", l.Issuer).
 			WithHint("create a client there with the redirect URI %s, and pass it with --client-id and --client-secret-file", l.RedirectURL)
 	}
-	web := m.httpTrusting(s.URL, s.ServerCA)
-	if was.RegisterURL == l.RegisterURL && was.RedirectURL == l.RedirectURL && was.ClientRejected == 0 && sameEndpoints &&
-		len(union(old.Scopes, c.Scopes)) == len(old.Scopes) { // a client is registered for its scopes
-		stored, err := m.client(old)
-		if err != nil {
-			return stored, err
-		}
-		return m.workingClient(ctx, oauth.Endpoint{HTTP: web, URL: c.TokenURL, Client: stored, Redirect: l.RedirectURL}, old)
+	at := oauth.Endpoint{HTTP: m.httpTrusting(s.URL, s.ServerCA), URL: c.TokenURL, Redirect: l.RedirectURL}
+	reusable := was.RegisterURL == l.RegisterURL && was.RedirectURL == l.RedirectURL && was.ClientRejected == 0 && sameEndpoints &&
+		len(union(old.Scopes, c.Scopes)) == len(old.Scopes) // a client is registered for its scopes
+	if !reusable {
+		return oauth.Register(ctx, at, l.RegisterURL, server.RegistrationMethods(), c.Scopes)
 	}
-	return oauth.Register(ctx, web, l.RegisterURL, l.RedirectURL, server.RegistrationMethod(), c.Scopes)
-}
-
-// workingClient returns the dynamic client of c, or a new client if the provider has forgotten it. It
-// asks the token endpoint, because a provider does not redirect the browser back for an unknown client.
-func (m *Manager) workingClient(ctx context.Context, at oauth.Endpoint, c *record.Credential) (_ oauth.Client, err error) {
-	stored, l := at.Client, &c.Login
-	if l.ClientRejected == 0 && !oauth.ClientRejected(m.prober.Check(ctx, at)) {
+	stored, err := m.client(old)
+	if at.Client = stored; err != nil {
+		return stored, err
+	}
+	response := m.prober.Check(ctx, at)
+	if oauth.ClientAccepted(response) && !m.alarm.blamesClient(c.Name) {
 		return stored, nil
 	}
-	at.Client, err = oauth.Register(ctx, at.HTTP, l.RegisterURL, l.RedirectURL, l.AuthMethod, c.Scopes)
-	if err == nil && l.ClientRejected == 0 && oauth.ClientRejected(m.prober.Check(ctx, at)) {
-		return stored, nil // the provider responds like that to every client
+	fresh, err := oauth.Register(ctx, at, l.RegisterURL, server.RegistrationMethods(), c.Scopes)
+	switch {
+	case err != nil && oauth.ClientRejected(response):
+		return stored, err
+	case err == nil && m.compareClients(ctx, c, at, fresh) != noDifference:
+		return fresh, nil
 	}
-	return at.Client, err
+	return stored, nil
 }
 
 func (m *Manager) setClient(c *record.Credential, client oauth.Client) (err error) {

@@ -17,5 +17,6 @@
 //   - The response to a refresh is proposed until it commits, also during a graceful shutdown.
 //   - Only the provider's rejection of a refresh token ends a login. An outage does not, and
 //     neither does an expired secret of a preregistered client.
+//   - A login replaces a dynamic client only if no account works with it; see checkProvider.
 //   - No method returns a token to anything but an upstream request, and no error contains one.
 package connection

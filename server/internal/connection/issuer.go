@@ -31,7 +31,7 @@ var issuerCredential = &record.Credential{Name: record.IssuerCredential, Kind: r
 
 // SaveIdentity stores the tokens and profile of a user who has just signed in at the identity provider.
 func (m *Manager) SaveIdentity(ctx context.Context, user record.Principal, profile record.Profile, token oauth.Token, propose Proposer) error {
-	if err := m.changes.take(user); err != nil {
+	if err := m.countChange(user); err != nil {
 		return err
 	}
 	if token.Check() != nil || len(token.Refresh) > oauth.MaxTokenBytes {

@@ -109,31 +109,39 @@ func (m *Manager) Begin(ctx context.Context, t *Target, to Destination) (address
 		return "", nil, fault.New(fault.Precondition, "upstream %s has the redirect URI %s, but the gateway's public URL is now %s", t.Upstream.Alias, pinned, m.c.PublicURL).
 			WithHint("an administrator can run: mcpraft upstreams set %s --login %s", t.Upstream.Alias, modeOf(&t.Credential))
 	}
-	if err := m.changes.take(t.User); err != nil {
+	if err := m.countChange(t.User); err != nil {
 		return "", nil, err
-	}
-	// The CLI and the console log in right after they save a credential, which has checked its client.
-	if l := &t.Credential.Login; l.ClientRejected != 0 || to == (Destination{}) || time.Since(t.Credential.Updated.Time()) > time.Minute {
-		if err := m.replaceForgottenClient(ctx, t); err != nil {
-			return "", nil, err
-		}
 	}
 	old, err := m.connectionOf(ctx, t)
 	if err != nil {
 		return "", nil, err
 	}
-	c := &t.Credential
+	// The CLI and the console log in right after they save a credential, which has checked its client.
+	c, unfinished := &t.Credential, m.attempts.begin(t, old.Login)
+	if c.Login.ClientRejected != 0 || unfinished > 0 || to == (Destination{}) || time.Since(c.Updated.Time()) > time.Minute {
+		if err := m.checkProvider(ctx, t, unfinished); err != nil {
+			return "", nil, err
+		}
+		if old, err = m.connectionOf(ctx, t); err != nil { // a new client invalidates it
+			return "", nil, err
+		}
+	}
 	a = &Attempt{
 		Alias: t.Upstream.Alias, User: t.User, Credential: c.Name, Generation: c.Login.Generation, Catalog: t.Catalog, Replaces: old.Login,
 		State: m.newState(callback, to), Verifier: oauth2.GenerateVerifier(), Scopes: m.scopesFor(c, &old), Expires: time.Now().Add(attemptAge),
 	}
 	a.Extra = without(a.Scopes, c.Scopes)
+	return authorizationURL(c, a), a, nil
+}
+
+// authorizationURL returns the authorization request of an attempt.
+func authorizationURL(c *record.Credential, a *Attempt) string {
 	options := append(oauth.AuthOptions(c.Login.Params), oauth2.S256ChallengeOption(a.Verifier))
 	if c.Resource != "" {
 		options = append(options, oauth2.SetAuthURLParam("resource", c.Resource))
 	}
 	flow := oauth2.Config{ClientID: c.ClientID, RedirectURL: c.Login.RedirectURL, Scopes: a.Scopes, Endpoint: oauth2.Endpoint{AuthURL: c.Login.AuthorizeURL}}
-	return flow.AuthCodeURL(a.State, options...), a, nil
+	return flow.AuthCodeURL(a.State, options...)
 }
 
 // CallbackAlias returns the alias in the redirect URI of a login credential. Other upstreams can use
@@ -160,39 +168,11 @@ func (m *Manager) checkCallback(ctx context.Context, t *Target) error {
 	})
 }
 
-// replaceForgottenClient registers a dynamic client again if the provider has forgotten it, and
-// reloads the credential of t. The old client's connections become invalid.
-func (m *Manager) replaceForgottenClient(ctx context.Context, t *Target) error {
-	c := &t.Credential
-	if c.Login.Registration != record.RegistrationDynamic {
-		return nil
-	}
-	at, err := m.endpointOf(c, t.Upstream.Alias)
-	if err != nil {
-		return err
-	}
-	client, err := m.workingClient(ctx, at, c)
-	if err != nil || client == at.Client {
-		return err
-	}
-	err = m.setClient(c, client)
-	if err == nil {
-		err = m.propose(ctx, &fsm.PutCredential{Credential: *c, IfRevision: c.Revision})
-	}
-	if err != nil && fault.Of(err) != fault.Precondition { // otherwise another login registered first
-		return err
-	}
-	return m.read(ctx, raftnode.Linearizable, func(view *fsm.View) (err error) {
-		*c, err = view.Credential(0, c.Name)
-		return err
-	})
-}
-
 // Finish redeems the code in the provider's response and stores the connection. t must be the
 // current target for a.Alias and the user who presents the attempt.
 func (m *Manager) Finish(ctx context.Context, t *Target, a *Attempt, response url.Values, propose Proposer) error {
 	failed := func(kind fault.Kind, reason any) error {
-		return fault.New(kind, "cannot connect to %s: %v", a.Alias, reason).WithHint("start the login again")
+		return fault.New(kind, "cannot connect to %s: %v", a.Alias, reason).WithHint("%s", retryHint(t, reason))
 	}
 	c := &t.Credential
 	issuer := cmp.Or(c.Login.Issuer, response.Get("iss")) // without metadata, only the redirect URI identifies the provider
@@ -215,18 +195,33 @@ func (m *Manager) Finish(ctx context.Context, t *Target, a *Attempt, response ur
 	if old.Login != a.Replaces {
 		return failed(fault.Conflict, "this login, or another one, has already finished")
 	}
-	tokens, err := m.redeem(ctx, t, a, code, history{Replaced: m.withReplaced(&old), Extra: a.Extra})
+	asked := time.Now()
+	token, err := m.redeem(ctx, t, a, code)
 	if err != nil {
 		return err
 	}
-	return propose(ctx, &fsm.PutConnection{Catalog: a.Catalog, Connection: record.Connection{Key: t.Key(), Generation: a.Generation, Tokens: tokens, Scopes: a.Scopes, Upstream: a.Alias}})
+	now := record.Connection{Key: t.Key(), Generation: a.Generation, Scopes: a.Scopes, Upstream: a.Alias}
+	if now.Tokens, err = m.tokensOf(t.Key(), token, asked, history{Replaced: m.withReplaced(&old), Extra: a.Extra}); err != nil {
+		return err
+	}
+	if token.Refresh == "" && len(now.Scopes) == 0 { // a request for offline_access must repeat the provider's default scopes
+		if now.Scopes = union(strings.Fields(token.Scope)); len(now.Scopes) >= record.MaxCredentialScopes || now.Validate() != nil {
+			now.Scopes = nil
+		}
+	}
+	if err := propose(ctx, &fsm.PutConnection{Catalog: a.Catalog, Connection: now}); err != nil {
+		return err
+	}
+	m.checkRefreshable(ctx, t, &now)
+	return nil
 }
 
-func (m *Manager) redeem(ctx context.Context, t *Target, a *Attempt, code string, h history) (record.Tokens, error) {
+// redeem returns the tokens for a code.
+func (m *Manager) redeem(ctx context.Context, t *Target, a *Attempt, code string) (none oauth.Token, err error) {
 	c := &t.Credential
 	at, err := m.endpointOf(c, t.Upstream.Alias)
 	if err != nil {
-		return record.Tokens{}, err
+		return none, err
 	}
 	form := oauth.CodeGrant(code, a.Verifier, c.Login.RedirectURL)
 	if c.Resource != "" {
@@ -234,41 +229,28 @@ func (m *Manager) redeem(ctx context.Context, t *Target, a *Attempt, code string
 	}
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
-	asked := time.Now()
 	token, err := m.prober.RequestToken(ctx, at, form)
 	if err == nil {
-		m.clearRejectedLogin(c.Name)
+		m.clearProblem(c.Name)
 		err = token.Check()
 	}
 	if err == nil && len(token.Refresh) > oauth.MaxTokenBytes {
 		err = errors.New("the refresh token is too large")
 	}
 	if err == nil {
-		return m.tokensOf(t.Key(), token, asked, h)
+		return token, nil
 	}
 	if denied := m.forgetDeniedScopes(ctx, t, a, err); denied != nil {
-		return record.Tokens{}, denied
+		return none, denied
 	}
-	e := fault.New(fault.Unreachable, "cannot connect to %s: %s", a.Alias, reasonOf(err)).WithHint("start the login again")
+	e := fault.New(fault.Unreachable, "cannot connect to %s: %s", a.Alias, reasonOf(err)).WithHint("%s", retryHint(t, err))
 	if token.Access != "" {
 		e.Hint = "the gateway cannot use this provider's tokens; an administrator can set up API keys instead, with --personal-key"
 	} else if oauth.ClientRejected(err) {
-		m.reportRejectedLogin(t)
+		m.reportRejectedClient(t, clientHint(a.Alias, c))
 		e.Hint = "the provider does not accept the gateway's client; an administrator can correct it: " + clientHint(a.Alias, c)
 	}
-	return record.Tokens{}, e
-}
-
-// clientHint returns the command that replaces the client of a credential.
-func clientHint(alias string, c *record.Credential) string {
-	command := "mcpraft upstreams set " + alias + " --login " + modeOf(c)
-	switch c.Login.Registration {
-	case record.RegistrationManual:
-		command += " --client-secret-file FILE"
-	case record.RegistrationDocument: // Configure would reuse the client
-		command += " --unset login"
-	}
-	return command
+	return none, e
 }
 
 func modeOf(c *record.Credential) string {
@@ -290,7 +272,7 @@ func (m *Manager) SaveKey(ctx context.Context, t *Target, key string, propose Pr
 	case key == "" || len(key) > oauth.MaxTokenBytes || strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r >= 0x7f }):
 		return fault.New(fault.Invalid, "invalid API key: must be one line of 1 to %d printable ASCII characters", oauth.MaxTokenBytes)
 	}
-	if err := m.changes.take(t.User); err != nil {
+	if err := m.countChange(t.User); err != nil {
 		return err
 	}
 	tokens, err := m.tokensOf(t.Key(), oauth.Token{Access: key}, time.Now(), history{})
@@ -300,22 +282,28 @@ func (m *Manager) SaveKey(ctx context.Context, t *Target, key string, propose Pr
 	return propose(ctx, &fsm.PutConnection{Catalog: t.Catalog, Connection: record.Connection{Key: t.Key(), Generation: t.Credential.Login.Generation, Tokens: tokens, Upstream: t.Upstream.Alias}})
 }
 
-// A changeLimiter counts each user's logins in fixed one-minute windows.
-type changeLimiter struct {
-	mu     sync.Mutex
-	minute int64
-	counts map[record.Principal]int
+// countChange returns an error if user has made too many logins.
+func (m *Manager) countChange(user record.Principal) error {
+	if m.changes.take(user, maxChanges, time.Minute) {
+		return nil
+	}
+	return fault.New(fault.Quota, "too many logins: the limit is %d per minute", maxChanges).WithHint("try again in a minute").After(time.Minute)
 }
 
-func (l *changeLimiter) take(user record.Principal) error {
+// A windowLimiter counts events by key in fixed windows.
+type windowLimiter[K comparable] struct {
+	mu     sync.Mutex
+	start  time.Time
+	counts map[K]int
+}
+
+// take counts an event, and reports whether it is within the limit.
+func (l *windowLimiter[K]) take(key K, limit int, window time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now := time.Now()
-	if minute := now.Unix() / 60; minute != l.minute || len(l.counts) >= fsm.MaxConnections {
-		l.minute, l.counts = minute, make(map[record.Principal]int)
+	if start := time.Now().Truncate(window); !start.Equal(l.start) || len(l.counts) >= fsm.MaxConnections {
+		l.start, l.counts = start, make(map[K]int)
 	}
-	if l.counts[user]++; l.counts[user] > maxChanges {
-		return fault.New(fault.Quota, "too many logins: the limit is %d per minute", maxChanges).WithHint("try again in a minute").After(time.Minute)
-	}
-	return nil
+	l.counts[key]++
+	return l.counts[key] <= limit
 }

@@ -71,10 +71,13 @@ type Manager struct {
 	http    *http.Client
 	newest  *raftnode.PacedReader
 	metrics *metrics
-	changes changeLimiter
-	alarm   clientAlarm
+	changes windowLimiter[record.Principal]
+	alarm   loginAlarms
 	prober  oauth.Prober
 	pinned  sync.Map // pins by upstream alias; see checkPinned
+
+	attempts      attemptCounter
+	registrations windowLimiter[string] // by credential name
 
 	slots      *capacity.Limiter // limits the refreshes in flight
 	refreshing sync.WaitGroup
@@ -113,7 +116,7 @@ func New(c Config) *Manager {
 	stopping, stop := context.WithCancel(context.Background())
 	return &Manager{
 		c: c, http: oauth.NewHTTPClient(c.Transport), newest: raftnode.NewPacedReader(c.Replica), metrics: newMetrics(c.Registerer),
-		alarm:    clientAlarm{logins: make(map[string]string)},
+		alarm:    loginAlarms{problems: make(map[string]problem), shown: make(map[string]bool)},
 		slots:    c.Capacity.NewLimiter(capacity.Bounds{Limit: capacity.Refreshes, Common: maxRefreshes, Reserve: maxRefreshes / 4, Wait: capacity.NoTimeout}),
 		stopping: stopping, stop: stop, wake: make(chan struct{}, 1), sweep: make(chan struct{}, 1),
 		credentials: make(map[string]*record.Credential), entries: make(map[string]*entry), outdated: make(map[*entry]bool),
@@ -127,9 +130,10 @@ func (m *Manager) Changed(list []fsm.Change) {
 		switch c.Noun {
 		case fsm.ChangedConnection:
 			m.invalidate(c.Key)
+			m.attempts.changed(c.Key)
 		case fsm.ChangedCredential:
 			m.invalidateCredential(c.Key)
-			m.clearRejectedLogin(c.Key)
+			m.clearProblem(c.Key)
 		case fsm.ChangedAll:
 			m.invalidateCredential("")
 		}
@@ -188,6 +192,7 @@ func (m *Manager) Run(ctx context.Context) {
 	upkeep.Go(func() {
 		for sleep(ctx, upkeepInterval) == nil {
 			m.recordUse(ctx)
+			m.expireProblems()
 		}
 	})
 	for ctx.Err() == nil {

@@ -38,13 +38,18 @@ const (
 	refreshExpired  refreshCause = "expired"
 	refreshRejected refreshCause = "rejected"
 	refreshCheck    refreshCause = "check" // the identity provider has to confirm the user
+	refreshTest     refreshCause = "test"  // a login has to know whether the account works with the current client
 )
 
 // A refresh is this node's attempt to get a connection past one version of its tokens, either by
 // sending the refresh token or by waiting for the node that does.
 type refresh struct {
-	done    chan struct{}
-	failure string // set before done is closed; "" if the tokens were replaced or the account ended
+	cause refreshCause
+	done  chan struct{}
+
+	// These fields are set before done is closed.
+	failure  string // "" if the tokens were replaced or the account ended
+	response error  // the provider's error, if this node has sent the refresh token
 }
 
 // startRefresh returns the refresh of e, and starts it if none is in progress.
@@ -54,7 +59,7 @@ func (m *Manager) startRefresh(e *entry, version uint64, cause refreshCause) *re
 	if e.refresh != nil || cause == refreshEarly && time.Now().Before(e.retryAt) {
 		return e.refresh
 	}
-	r := &refresh{done: make(chan struct{})}
+	r := &refresh{cause: cause, done: make(chan struct{})}
 	if m.stopped || m.entries[e.key.Encode()] != e {
 		r.failure = "this node is stopping, or the account was disconnected"
 		close(r.done)
@@ -64,7 +69,7 @@ func (m *Manager) startRefresh(e *entry, version uint64, cause refreshCause) *re
 	e.holders++
 	m.refreshing.Go(func() {
 		defer m.release(e)
-		if err := supervise.Contain(func() error { return m.refreshFrom(e.key, version, cause) }); err != nil {
+		if err := supervise.Contain(func() error { return m.refreshFrom(e.key, version, r) }); err != nil {
 			r.failure = reasonOf(err)
 		}
 		m.mu.Lock()
@@ -82,7 +87,7 @@ var errStopping = errors.New("this node is stopping")
 
 // refreshFrom returns nil once the connection's tokens are no longer at version, or the user has to
 // log in. It sends the refresh token at most once.
-func (m *Manager) refreshFrom(key record.ConnectionKey, version uint64, cause refreshCause) error {
+func (m *Manager) refreshFrom(key record.ConnectionKey, version uint64, r *refresh) error {
 	sent, failuresBefore := false, uint32(0)
 	for until := time.Now().Add(fsm.RefreshTakeover + requestTimeout); time.Now().Before(until); {
 		e, changed := m.hold(key)
@@ -97,7 +102,7 @@ func (m *Manager) refreshFrom(key record.ConnectionKey, version uint64, cause re
 			return errors.New(state.Reason)
 		}
 		if !sent && (due || m.abandoned(state)) {
-			if sent, err = m.tryRefresh(s, cause); err != nil {
+			if sent, err = m.tryRefresh(s, r); err != nil {
 				return err
 			}
 			if sent { // this replica may not have the result yet
@@ -128,7 +133,7 @@ func (m *Manager) abandoned(r *record.Refresh) (gone bool) {
 }
 
 // tryRefresh sends the refresh token of s and stores the result, unless another process is first.
-func (m *Manager) tryRefresh(s *snapshot, cause refreshCause) (sent bool, err error) {
+func (m *Manager) tryRefresh(s *snapshot, r *refresh) (sent bool, err error) {
 	old, err := m.open(&s.rec)
 	if err != nil {
 		return false, err
@@ -149,7 +154,7 @@ func (m *Manager) tryRefresh(s *snapshot, cause refreshCause) (sent bool, err er
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout) // not a caller's, which could end early
 	defer cancel()
-	err = m.propose(ctx, &fsm.BeginRefresh{Key: s.rec.Key, Version: s.rec.Version, Node: m.c.Node, Process: m.c.Process, Forced: cause == refreshRejected})
+	err = m.propose(ctx, &fsm.BeginRefresh{Key: s.rec.Key, Version: s.rec.Version, Node: m.c.Node, Process: m.c.Process, Forced: r.cause == refreshRejected})
 	if k := fault.Of(err); k == fault.Conflict || k == fault.Precondition || k == fault.NotFound {
 		return false, nil
 	}
@@ -170,8 +175,14 @@ func (m *Manager) tryRefresh(s *snapshot, cause refreshCause) (sent bool, err er
 			form.Set("resource", s.credential.Resource)
 		}
 		oauth.AdaptRefresh(form, s.credential.Login.Issuer, s.rec.Scopes)
-		token, err = m.prober.RequestToken(ctx, at, form)
-		result, err = m.resultOf(s, old, token, asked, err)
+		token, r.response = m.prober.RequestToken(ctx, at, form)
+		result, err = m.resultOf(s, old, token, asked, r.response)
+		if r.cause == refreshTest && (result.ClientRejected || !s.expired(time.Now())) { // one user's login must not end another user's account
+			result.NeedsLogin, result.ClientRejected = false, false
+		}
+		if e, ok := errors.AsType[*oauth.Error](r.response); ok && e.Code == "invalid_target" && s.credential.Resource != "" {
+			m.reportRejectedResource(s.credential, s.rec.Upstream)
+		}
 	}
 	if err != nil {
 		return true, err

@@ -117,6 +117,12 @@ func (s *snapshot) refreshWindow() (from, until time.Time) {
 	return expires.Add(-life / 5), expires.Add(-min(life/20, 10*time.Second)) // it must survive the trip
 }
 
+// expired reports whether the access token is missing, or too old to be sent.
+func (s *snapshot) expired(now time.Time) bool {
+	_, until := s.refreshWindow()
+	return s.value == "" || !until.IsZero() && now.After(until)
+}
+
 // secrets is the plaintext of record.Tokens.Sealed (docs/format/connections.md).
 type secrets struct {
 	Access  string `cbor:"1,keyasint,omitempty"` // the access token or API key
