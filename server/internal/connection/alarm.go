@@ -1,6 +1,7 @@
 package connection
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -35,6 +36,7 @@ type loginAlarms struct {
 // A problem lasts until its credential changes, or a login at this node succeeds.
 type problem struct {
 	alarm, message string
+	ofRefreshes    bool      // a login does not end it
 	until          time.Time // set for a suspicion, which also ends by itself
 }
 
@@ -51,10 +53,11 @@ func (m *Manager) reportRejectedClient(t *Target, command string) {
 	})
 }
 
-func (m *Manager) reportRejectedResource(c *record.Credential, alias string) {
+func (m *Manager) reportRejectedResource(c *record.Credential, alias string, inRefresh bool) {
 	m.report(c.Name, problem{
-		alarm:   alarmSettings,
-		message: fmt.Sprintf("the provider of upstream %s rejects the parameter resource; to request tokens without it, run: %s", alias, resourceHint(alias)),
+		ofRefreshes: inRefresh,
+		alarm:       alarmSettings,
+		message:     fmt.Sprintf("the provider of upstream %s rejects the parameter resource; to request tokens without it, run: %s", alias, resourceHint(alias)),
 	})
 }
 
@@ -92,8 +95,13 @@ func (m *Manager) report(credential string, p problem) {
 	})
 }
 
-func (m *Manager) clearProblem(credential string) {
-	m.changeAlarms(func(a *loginAlarms) { delete(a.problems, credential) })
+// clearProblem is called after a successful login, or after a change to the credential.
+func (m *Manager) clearProblem(credential string, changed bool) {
+	m.changeAlarms(func(a *loginAlarms) {
+		if changed || !a.problems[credential].ofRefreshes {
+			delete(a.problems, credential)
+		}
+	})
 }
 
 func (m *Manager) expireProblems() {
@@ -115,8 +123,8 @@ func (m *Manager) changeAlarms(change func(*loginAlarms)) {
 	defer a.mu.Unlock()
 	change(a)
 	messages := map[string][]string{raftnode.AlarmLoginClient: slices.Clone(a.refreshes), alarmSettings: nil}
-	for _, credential := range slices.Sorted(maps.Keys(a.problems)) {
-		p := a.problems[credential]
+	suspicionsLast := func(p, q problem) int { return cmp.Or(p.until.Compare(q.until), strings.Compare(p.message, q.message)) }
+	for _, p := range slices.SortedFunc(maps.Values(a.problems), suspicionsLast) {
 		messages[p.alarm] = append(messages[p.alarm], p.message)
 	}
 	for name, list := range messages {

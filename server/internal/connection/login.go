@@ -231,7 +231,7 @@ func (m *Manager) redeem(ctx context.Context, t *Target, a *Attempt, code string
 	defer cancel()
 	token, err := m.prober.RequestToken(ctx, at, form)
 	if err == nil {
-		m.clearProblem(c.Name)
+		m.clearProblem(c.Name, false)
 		err = token.Check()
 	}
 	if err == nil && len(token.Refresh) > oauth.MaxTokenBytes {

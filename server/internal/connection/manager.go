@@ -133,7 +133,7 @@ func (m *Manager) Changed(list []fsm.Change) {
 			m.attempts.changed(c.Key)
 		case fsm.ChangedCredential:
 			m.invalidateCredential(c.Key)
-			m.clearProblem(c.Key)
+			m.clearProblem(c.Key, true)
 		case fsm.ChangedAll:
 			m.invalidateCredential("")
 		}

@@ -48,6 +48,12 @@ func (m *Manager) checkProvider(ctx context.Context, t *Target, unfinished int) 
 	if err != nil {
 		return err
 	}
+	plain := *c
+	plain.Resource = ""
+	if c.Resource != "" && (unfinished > 0 || !m.hasAccount(probing, c)) && prefers(probing, at, &plain, c) {
+		m.reportRejectedResource(c, t.Upstream.Alias, false)
+		return nil
+	}
 	if c.Login.Registration == record.RegistrationDynamic {
 		client, err := m.chooseClient(probing, t, at, unfinished)
 		if err != nil {
@@ -59,13 +65,6 @@ func (m *Manager) checkProvider(ctx context.Context, t *Target, unfinished int) 
 	}
 	if unfinished >= maxUnfinished {
 		m.reportUnfinished(t)
-	}
-	if c.Resource != "" && (unfinished > 0 || !m.hasAccount(probing, c)) {
-		plain := *c
-		plain.Resource = ""
-		if prefers(probing, at, &plain, c) {
-			m.reportRejectedResource(c, t.Upstream.Alias)
-		}
 	}
 	return nil
 }

@@ -181,7 +181,7 @@ func (m *Manager) tryRefresh(s *snapshot, r *refresh) (sent bool, err error) {
 			result.NeedsLogin, result.ClientRejected = false, false
 		}
 		if e, ok := errors.AsType[*oauth.Error](r.response); ok && e.Code == "invalid_target" && s.credential.Resource != "" {
-			m.reportRejectedResource(s.credential, s.rec.Upstream)
+			m.reportRejectedResource(s.credential, s.rec.Upstream, true)
 		}
 	}
 	if err != nil {
