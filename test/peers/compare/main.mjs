@@ -104,7 +104,7 @@ async function compare(gateway, step, direct) {
     const ours = await attempt(gateway, step);
     const denied = step.tool || step.user === "mallory";
     if (ours === direct || direct === "fails" && !denied || direct !== "fails" && ours === "works") return;
-    if (ours === "works after a login" && !step.bystander && !step.repeats && gateway.commands.length > 0) return; // a repair can disconnect users
+    if (ours === "works after a login" && !step.repeats && repairs > 0) return; // a repair can disconnect users
     if (denied || step.bystander || repairs === maxRepairs || !await gateway.repair()) throw new Error(`${step.name}: directly it ${direct}, but through the gateway it ${ours}`);
     if (step.repeats) {
       await attempt(gateway, step);
