@@ -56,6 +56,7 @@ type format interface {
 	value(doc []byte, name string) (any, error) // the decoded entry, or nil
 	copy(doc, from []byte, name string) ([]byte, error)
 	putWith(doc []byte, name string, e Entry, more map[string]any) ([]byte, error)
+	putValue(doc []byte, name string, entry map[string]any) ([]byte, error)
 }
 
 // An Entry is one MCP server in a client's configuration: a URL with headers, or a command. ${NAME}
@@ -103,7 +104,7 @@ func All() []Client {
 				}
 				return filepath.Join(s.Home, ".claude.json")
 			},
-			format: jsonFormat{list: "mcpServers", typed: true},
+			format: jsonFormat{list: "mcpServers", typed: true, projects: true},
 		},
 		{
 			Name: "claude-desktop", Title: "Claude Desktop", Desktop: true, Trusts: node, After: "restart Claude Desktop",
@@ -228,6 +229,33 @@ func (c Client) Paths(s System) []string {
 		return []string{c.path(s)}
 	}
 	return c.paths(s)
+}
+
+// InProject returns a Client that reads and edits the entries that the user's file has for one project, as
+// "claude mcp add" writes them. With dir "", it selects the entries that apply in every project.
+func (c Client) InProject(dir string) Client {
+	if f, ok := c.format.(jsonFormat); ok && f.projects {
+		f.project = dir
+		c.format = f
+	}
+	return c
+}
+
+// Entries returns the entries in doc that c can edit, including those that need [Client.InProject].
+func (c Client) Entries(doc []byte) ([]Named, error) {
+	text, err := savedfile.Text(doc)
+	if err != nil {
+		return nil, unread(err)
+	}
+	list, err := c.InProject("").format.read(text)
+	if f, ok := c.format.(jsonFormat); ok && f.projects && err == nil {
+		_, object, _ := parse(text) // read has parsed it
+		if projects := child(object, "projects"); projects != nil {
+			more, _ := ofProjects(projects)
+			list = append(list, more...)
+		}
+	}
+	return list, err
 }
 
 // Get returns the named entry in doc and whether it exists.

@@ -105,47 +105,31 @@ func (m *members) toolNames(key string, value any) (names []string) {
 	return names
 }
 
-// excludeFileWide adds the exclusions that clients store outside the entries, where tool names are
-// prefixed with the server name.
+// excludeFileWide adds the denials that clients store outside the entries.
 func excludeFileWide(servers []Named, file *hujson.Object) {
-	top := func(key string) any {
-		if i := member(file, key); i >= 0 {
-			return plain(&file.Members[i].Value)
-		}
-		return nil
-	}
-	tools, _ := top("tools").(map[string]any)
-	permissions, _ := top("permissions").(map[string]any)
-	var names []string
-	for _, value := range []any{top("excludeTools"), top("amp.tools.disable"), tools["exclude"], permissions["deny"]} {
-		list, _ := value.([]any)
-		for _, item := range list {
-			names = append(names, fmt.Sprint(item))
+	settings := make(map[string]any)
+	for i := range file.Members {
+		if key := file.Members[i].Name.Value.(hujson.Literal).String(); key != "projects" { // which can be megabytes
+			settings[key] = plain(&file.Members[i].Value)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(tools)) {
-		if tools[name] == false { // opencode
-			names = append(names, name)
-		}
-	}
-	for i := range servers {
-		for _, name := range names {
-			if own, ok := unqualifiedName(servers[i].Name, name); ok {
-				servers[i].Tools.Exclude = append(servers[i].Tools.Exclude, own)
-			}
+	for _, rule := range rulesIn(settings) {
+		for i := range servers {
+			servers[i].Tools.Apply(rule, servers[i].Name)
 		}
 	}
 }
 
-// unqualifiedName strips the server prefix from a client's qualified tool name.
-func unqualifiedName(server, qualified string) (string, bool) {
-	if qualified == "mcp__"+server || qualified == server+"*" {
-		return "*", true
+// Apply adds the tools of a server that rule denies to Exclude. It reports whether f then has the whole
+// effect of the rule.
+func (f *ToolFilter) Apply(rule Rule, server string) bool {
+	if !rule.Denies {
+		return false
 	}
-	for _, prefix := range []string{"mcp__" + server + "__", "mcp_" + server + "_", server + "__", server + "_"} {
-		if own, ok := strings.CutPrefix(qualified, prefix); ok && own != "" {
-			return own, true
+	for _, tool := range rule.Tools(server) {
+		if !slices.Contains(f.Exclude, tool) {
+			f.Exclude = append(f.Exclude, tool)
 		}
 	}
-	return "", false
+	return true
 }

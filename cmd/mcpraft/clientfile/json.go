@@ -18,6 +18,25 @@ type jsonFormat struct {
 	typed bool   // entries have a "type" field
 
 	opencode bool // entries have the form of opencodeEntry
+
+	projects bool   // the file also has a list for each project
+	project  string // the directory of the project whose list to use, or ""
+}
+
+// parents returns the keys of the objects that contain the list.
+func (f jsonFormat) parents() []string {
+	if f.project == "" {
+		return nil
+	}
+	return []string{"projects", f.project}
+}
+
+// child returns the named member of object if it is an object, or else nil.
+func child(object *hujson.Object, name string) (found *hujson.Object) {
+	if i := member(object, name); i >= 0 {
+		found, _ = object.Members[i].Value.Value.(*hujson.Object)
+	}
+	return found
 }
 
 // A jsonEntry is the JSON form of an Entry.
@@ -77,6 +96,11 @@ func member(object *hujson.Object, name string) int {
 // listOf returns the object that holds the entries, or nil if the key is missing, null or an empty
 // array.
 func (f jsonFormat) listOf(object *hujson.Object) (*hujson.Object, error) {
+	for _, key := range f.parents() {
+		if object = child(object, key); object == nil {
+			return nil, nil
+		}
+	}
 	i := member(object, f.list)
 	if i < 0 {
 		return nil, nil
@@ -148,14 +172,18 @@ func (f jsonFormat) putWith(doc []byte, name string, e Entry, more map[string]an
 	if f.typed || f.opencode {
 		delete(more, "type") // entry writes it
 	}
-	return f.putText(doc, name, func(step string) ([]byte, error) {
-		text, err := indented(f.entry(e), step+step, step)
+	return f.putText(doc, name, func(indent, step string) ([]byte, error) {
+		text, err := indented(f.entry(e), indent, step)
 		if err != nil || len(more) == 0 {
 			return text, err
 		}
-		rest, err := indented(more, step+step, step)
+		rest, err := indented(more, indent, step)
 		return slices.Concat(bytes.TrimSpace(text[:len(text)-1]), []byte(","), bytes.TrimPrefix(rest, []byte("{"))), err
 	})
+}
+
+func (f jsonFormat) putValue(doc []byte, name string, entry map[string]any) ([]byte, error) {
+	return f.putText(doc, name, func(indent, step string) ([]byte, error) { return indented(entry, indent, step) })
 }
 
 // find returns the syntax tree of the named entry, or nil.
@@ -184,29 +212,33 @@ func (f jsonFormat) copy(doc, from []byte, name string) ([]byte, error) {
 	if entry == nil {
 		return doc, err
 	}
-	return f.putText(doc, name, func(string) ([]byte, error) { return entry.Pack(), nil })
+	return f.putText(doc, name, func(_, _ string) ([]byte, error) { return entry.Pack(), nil })
 }
 
-// putText stores the entry that encode returns for the file's indentation step.
-func (f jsonFormat) putText(doc []byte, name string, encode func(step string) ([]byte, error)) ([]byte, error) {
+// putText stores the entry that encode returns for its indentation and the file's indentation step.
+func (f jsonFormat) putText(doc []byte, name string, encode func(indent, step string) ([]byte, error)) ([]byte, error) {
 	tree, object, err := parse(doc)
 	if err != nil {
 		return nil, err
 	}
-	list, err := f.listOf(object)
-	if err != nil {
+	if _, err := f.listOf(object); err != nil {
 		return nil, err
 	}
 	step := indentOf(object)
-	if list == nil {
-		list = &hujson.Object{AfterExtra: hujson.Extra("\n" + step)}
-		if i := member(object, f.list); i >= 0 {
-			object.Members[i].Value.Value = list
-		} else {
-			insert(object, f.list, list, step, "")
+	list, closing := object, ""
+	for _, key := range append(f.parents(), f.list) {
+		inner := child(list, key)
+		if inner == nil {
+			inner = &hujson.Object{AfterExtra: hujson.Extra("\n" + closing + step)}
+			if i := member(list, key); i >= 0 {
+				list.Members[i].Value.Value = inner
+			} else {
+				insert(list, key, inner, closing+step, closing)
+			}
 		}
+		list, closing = inner, closing+step
 	}
-	text, err := encode(step)
+	text, err := encode(closing+step, step)
 	if err != nil {
 		return nil, err
 	}
@@ -218,7 +250,7 @@ func (f jsonFormat) putText(doc []byte, name string, encode func(step string) ([
 		list.Members[i].Value.Value = value.Value
 		return tree.Pack(), nil
 	}
-	insert(list, name, value.Value, strings.Repeat(step, 2), step)
+	insert(list, name, value.Value, closing+step, closing)
 	return tree.Pack(), nil
 }
 

@@ -62,6 +62,35 @@ func (c Client) RedirectCommand(doc, from []byte, name string, line []string) ([
 	})
 }
 
+// Reconnect returns doc with the entry name connected to the same server as the entry source of the document
+// from, which belongs to the client of. Like [Client.Redirect], it retains the other settings of the entry.
+func (c Client) Reconnect(doc []byte, name string, of Client, from []byte, source string) ([]byte, error) {
+	e, _, err := of.Get(from, source)
+	if err != nil {
+		return nil, err
+	}
+	if of.Name != c.Name { // the keys differ
+		return c.Redirect(doc, name, e)
+	}
+	from, _ = savedfile.Text(from) // Get has read it
+	original, _ := of.format.value(from, source)
+	return editPreservingEncoding(doc, func(text []byte) ([]byte, error) {
+		old, err := c.format.value(text, name)
+		if err != nil {
+			return nil, err
+		}
+		entry, _ := original.(map[string]any)
+		maps.DeleteFunc(entry, func(key string, _ any) bool { return !isConnectionKey(key, nil) })
+		settings, _ := old.(map[string]any)
+		for key, value := range settings {
+			if entry != nil && !isConnectionKey(key, nil) {
+				entry[key] = value
+			}
+		}
+		return c.format.putValue(text, name, entry)
+	})
+}
+
 // Copy returns doc with the named entry of the document from, including its comments and unknown
 // keys. If doc is nil, the result is a document with only that entry.
 func (c Client) Copy(doc, from []byte, name string) ([]byte, error) {

@@ -55,11 +55,9 @@ func serversIn(object *hujson.Object) (all []Named, found bool) {
 		}
 		all, found = append(all, list...), found || ok
 	}
-	if i := member(object, "projects"); i >= 0 {
-		if projects, ok := object.Members[i].Value.Value.(*hujson.Object); ok {
-			list, ok := ofProjects(projects)
-			all, found = append(all, list...), found || ok
-		}
+	if projects := child(object, "projects"); projects != nil {
+		list, ok := ofProjects(projects)
+		all, found = append(all, list...), found || ok
 	}
 	if !found {
 		return parseBareList(object)

@@ -2,11 +2,14 @@ package clientfile
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
@@ -24,7 +27,7 @@ const tomlList = "mcp_servers"
 func (tomlFormat) read(doc []byte) ([]Named, error) {
 	var file map[string]any
 	if err := toml.Unmarshal(doc, &file); err != nil {
-		return nil, notTOML(err)
+		return nil, notTOML(doc, err)
 	}
 	servers, _ := file[tomlList].(map[string]any)
 	var all []Named
@@ -34,8 +37,24 @@ func (tomlFormat) read(doc []byte) ([]Named, error) {
 	return all, nil
 }
 
-func notTOML(err error) error {
-	return fault.New(fault.Invalid, "cannot parse the file as TOML: %v", err).WithHint("fix the file and try again; it was not modified")
+// notTOML describes an error in doc. The parser reports only the first byte of a character outside ASCII.
+func notTOML(doc []byte, err error) error {
+	reason, hint := strings.TrimPrefix(err.Error(), "toml: "), "fix the file"
+	if e, ok := errors.AsType[*toml.DecodeError](err); ok {
+		line, column := e.Position()
+		var rest []byte
+		if lines := bytes.SplitN(doc, []byte("\n"), line+1); line > 0 && line <= len(lines) {
+			rest = lines[line-1][min(max(column-1, 0), len(lines[line-1])):]
+		}
+		switch r, size := utf8.DecodeRune(rest); {
+		case r == '\u00a0' || r == '\u202f':
+			reason, hint = fmt.Sprintf("unexpected no-break space (%U)", r), "put an ordinary space in the file"
+		case size > 1:
+			reason = fmt.Sprintf("unexpected character %#U", r)
+		}
+		reason = fmt.Sprintf("line %d: %s", line, reason)
+	}
+	return fault.New(fault.Invalid, "cannot parse the file as TOML: %s", reason).WithHint("%s and try again; it was not modified", hint)
 }
 
 func (f tomlFormat) put(doc []byte, name string, e Entry) ([]byte, error) {
@@ -43,7 +62,16 @@ func (f tomlFormat) put(doc []byte, name string, e Entry) ([]byte, error) {
 }
 
 func (f tomlFormat) putWith(doc []byte, name string, e Entry, more map[string]any) ([]byte, error) {
-	block := bytes.NewBuffer(tomlBlock(name, e))
+	return f.putKeys(doc, name, tomlBlock(name, e), more)
+}
+
+func (f tomlFormat) putValue(doc []byte, name string, entry map[string]any) ([]byte, error) {
+	return f.putKeys(doc, name, fmt.Appendf(nil, "[%s.%s]\n", tomlList, tomlKey(name)), entry)
+}
+
+// putKeys stores a table that starts with head and continues with the keys in more.
+func (f tomlFormat) putKeys(doc []byte, name string, head []byte, more map[string]any) ([]byte, error) {
+	block := bytes.NewBuffer(head)
 	for _, key := range slices.Sorted(maps.Keys(more)) {
 		if err := toml.NewEncoder(block).SetTablesInline(true).Encode(map[string]any{key: more[key]}); err != nil {
 			return nil, err
@@ -55,7 +83,7 @@ func (f tomlFormat) putWith(doc []byte, name string, e Entry, more map[string]an
 func (tomlFormat) value(doc []byte, name string) (any, error) {
 	var file map[string]any
 	if err := toml.Unmarshal(doc, &file); err != nil {
-		return nil, notTOML(err)
+		return nil, notTOML(doc, err)
 	}
 	servers, _ := file[tomlList].(map[string]any)
 	return servers[name], nil
@@ -123,7 +151,7 @@ func (tomlFormat) tables(doc []byte, name string) (from, to int, err error) {
 		}
 	}
 	if err := p.Error(); err != nil {
-		return 0, 0, notTOML(err)
+		return 0, 0, notTOML(doc, cmp.Or(toml.Unmarshal(doc, new(any)), err)) // only the decoder knows the line
 	}
 	return from, lastContentEnd(doc, from, to), nil
 }
@@ -157,7 +185,7 @@ func lastContentEnd(doc []byte, from, to int) int {
 func checkOnlyServerChanged(before, after []byte, name string) error {
 	was, err := without(before, name)
 	if err != nil {
-		return notTOML(err)
+		return notTOML(before, err)
 	}
 	is, err := without(after, name)
 	if err == nil && reflect.DeepEqual(was, is) {
