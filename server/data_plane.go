@@ -35,6 +35,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/connectpage"
 	"github.com/mcpraft/mcpraft/server/internal/guardrail"
 	"github.com/mcpraft/mcpraft/server/internal/handoff"
+	"github.com/mcpraft/mcpraft/server/internal/lastseen"
 	"github.com/mcpraft/mcpraft/server/internal/listings"
 	"github.com/mcpraft/mcpraft/server/internal/sources"
 	"github.com/mcpraft/mcpraft/server/internal/usage"
@@ -82,6 +83,7 @@ type dataPlane struct {
 	placement       *placement.Placement
 	processes       *process.Runner
 	upstreams       *upstream.Upstreams
+	lastSeen        *lastseen.Store
 	gate            *configgate.Gate // holds back messages while a new configuration is loaded
 	door            *door.Door       // dispatcher to the upstreams
 	cache           *cache.Cache

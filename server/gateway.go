@@ -188,6 +188,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 	}, "TLS", "Dial", "Proxy", "Tracer"))
 	upstreamRecords.follow(s.node.Watch, s.upstreams.Changed)
 	s.registry.MustRegister(s.upstreams.Collector())
+	s.watchClientProcesses()
 	s.buildCache(upstreamRecords.get)
 	s.gate = &configgate.Gate{Source: s.node, Load: s.readConfiguration}
 	s.door = door.New(required(door.Config{

@@ -60,7 +60,8 @@ func (s *dataPlane) portalPages() func(http.ResponseWriter, *http.Request, strin
 // approvalLink returns the page on which a person decides an approval. During an upgrade it is in the
 // console, because the load balancer can choose a node that has no portal.
 func (s *dataPlane) approvalLink(id record.ApprovalID) string {
-	if s.c.Gateway.ConsoleURL != "" || s.node.ClusterVersion() < portalSince {
+	noSignIn := s.c.Gateway.ClientProcesses && len(s.issuerIDs()) == 0 // a laptop's owner cannot use the portal
+	if s.c.Gateway.ConsoleURL != "" || noSignIn || s.node.ClusterVersion() < portalSince {
 		return s.consoleLink(id.String())
 	}
 	return s.publicURL() + connectpage.ApprovalPath(id)

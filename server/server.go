@@ -212,6 +212,8 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Approvals:       s.approvals,
 		HasConsoleURL:   s.c.Gateway.ConsoleURL != "" || s.publicURL() != s.listenerURL(),
 
+		Laptop: s.c.Gateway.ClientProcesses, LastSeen: s.lastSeen,
+
 		RegistryNamespace: s.registryNamespace(),
 
 		NodeConfigs:      s.nodeConfigs(),

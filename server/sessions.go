@@ -12,9 +12,9 @@ import (
 // sessionsDir returns the directory of the "node" session backend.
 func (s *dataPlane) sessionsDir() string { return s.node.Files().PathJoin(s.c.Node.Dir, "sessions") }
 
-// sealedSessions returns the session directories for data key rotation. A directory that was set
-// aside as damaged cannot be resealed and must not stay under the old keys, so it is emptied. Its
-// alarm remains active.
+// sealedSessions returns the session directories and the last tool lists for data key rotation. A
+// directory that was set aside as damaged cannot be resealed and must not stay under the old keys, so
+// it is emptied. Its alarm remains active.
 func (s *dataPlane) sealedSessions() []atrest.Part {
 	keys, disk := s.node.DataKeys(), s.node.Files()
 	if keys == nil {
@@ -31,7 +31,7 @@ func (s *dataPlane) sealedSessions() []atrest.Part {
 		}
 		return err
 	}
-	return []atrest.Part{keys.Files(s.sessionsDir()), {Measure: func(atrest.Tally) {}, Reseal: empty}}
+	return []atrest.Part{keys.Files(s.sessionsDir(), s.lastSeenFile()), {Measure: func(atrest.Tally) {}, Reseal: empty}}
 }
 
 func (s *Server) storeOptions() fsm.Options {

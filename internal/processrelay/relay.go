@@ -25,6 +25,9 @@ const (
 	longestDelay = time.Second
 )
 
+// HeaderCommand has the command line of the process, for display, escaped like a query parameter.
+const HeaderCommand = "Mcpraft-Process-Command"
+
 // NewID returns a new ID for a process.
 func NewID() string { return "1." + rand.Text() }
 

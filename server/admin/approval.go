@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -38,6 +39,26 @@ func (c *call) mayConfirm() bool {
 // confirms reports whether a is the caller's own request, and asks for the caller's confirmation.
 func (c *call) confirms(view *fsm.View, a *record.Approval) bool {
 	return c.mayConfirm() && a.Self && a.Requester.Principal == c.caller.Principal && !view.PredatesUser(0, c.caller.Principal, a.Created)
+}
+
+// ownerConfirms reports whether the caller is a laptop's owner, whose consent to found counts as the requester's
+// confirmation. The owner's clients act for the owner, but under names of their own. Only the bootstrap token
+// qualifies, and only for tokens that it has created without a user of an identity provider. If found also
+// needs an approver, the owner's first decision counts as that of an approver, as on any other node.
+func (a *API) ownerConfirms(c *call, view *fsm.View, found *record.Approval) bool {
+	owner, requester := c.caller.Principal, found.Requester
+	_, unconfirmed := found.Missing()
+	isOwner := a.c.Laptop && c.caller.Method == auth.MethodToken && c.caller.Token == "" && slices.Contains(a.c.Standing, owner)
+	isOwnClient := requester.Principal.Issuer == record.TokenIssuer && slices.Equal(requester.Creators, []record.Principal{owner})
+	if !isOwner || !isOwnClient || !unconfirmed || fsm.AwaitsConsent(found, approval.PartyOf(&c.caller)) {
+		return false
+	}
+	for m, err := range view.Members() {
+		if err != nil || m.Node != a.c.Node { // a cluster is not one user's
+			return false
+		}
+	}
+	return true
 }
 
 func (a *API) approvals(ctx context.Context, c *call, r *adminapi.ApprovalsRequest) (none adminapi.Page[adminapi.Approval], info adminapi.Info, err error) {
@@ -126,6 +147,7 @@ func (a *API) decideApproval(ctx context.Context, c *call, r *adminapi.DecideApp
 		return shown, info, err
 	}
 	found, err := approvalFor(c, view, r.ID)
+	asOwner := err == nil && r.Decision == adminapi.DecisionAllow && a.ownerConfirms(c, view, &found)
 	if view.Close(); err != nil {
 		return shown, info, err
 	}
@@ -135,6 +157,9 @@ func (a *API) decideApproval(ctx context.Context, c *call, r *adminapi.DecideApp
 	command := &fsm.DecideApproval{ID: found.ID, Binding: found.Binding, Decision: record.Decision{By: approval.PartyOf(&c.caller), Allow: r.Decision == adminapi.DecisionAllow, Reason: r.Reason}}
 	if len(r.Reason) <= record.MaxReason { // the audit log cannot be changed later; a longer reason is rejected
 		masked := a.c.Guardrails.MaskComment(r.Reason)
+		if asOwner { // the audit event names the owner as the actor
+			command.Decision.By, masked = found.Requester, strings.TrimSuffix("confirmed by the laptop's owner: "+masked, ": ")
+		}
 		command.Decision.Reason = strings.ToValidUTF8(masked[:min(len(masked), record.MaxReason)], "")
 	}
 	if r.Binding != "" {

@@ -43,6 +43,14 @@ type clientProcesses struct {
 	mu    sync.Mutex
 	links map[processKey]*pipeLink
 	added chan struct{} // closed by the next add; nil if no caller waits
+
+	watch func(*exchange.Request) (received func([]byte), ended func()) // can be nil
+}
+
+// WatchClientProcesses makes Attach call watch for each connection. received gets each message of the process
+// and must not block. Call WatchClientProcesses before the first Attach.
+func (u *Upstreams) WatchClientProcesses(watch func(*exchange.Request) (received func(message []byte), ended func())) {
+	u.clientProcesses.watch = watch
 }
 
 // add registers l. It replaces a link whose end the node has not noticed yet.
@@ -122,7 +130,18 @@ func (u *Upstreams) Attach(ctx context.Context, q *exchange.Request, accept func
 		l.stop(nil)
 		return err
 	}
-	l.pipe = pipe.Start(wire, pipe.Options{Limits: l.limits(), Deliver: l.deliver})
+	deliver := l.deliver
+	if watch := u.clientProcesses.watch; watch != nil {
+		received, ended := watch(q)
+		defer ended()
+		deliver = func(block [][]byte) {
+			for _, message := range block {
+				received(message)
+			}
+			l.deliver(block)
+		}
+	}
+	l.pipe = pipe.Start(wire, pipe.Options{Limits: l.limits(), Deliver: deliver})
 	close(l.opened)
 	l.ch.site.pipes.Add(1)
 	u.clientProcesses.add(up.processKey(c), l)

@@ -127,6 +127,7 @@ var floors = map[string]int{
 	"server/internal/condition":   3,
 	"server/internal/guardrail":   4,
 	"server/internal/approval":    4,
+	"server/internal/lastseen":    4,
 	"server/internal/listings":    4,
 	"server/internal/sources":     4,
 	"server/internal/task":        4,

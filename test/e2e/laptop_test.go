@@ -130,7 +130,7 @@ func TestAMovedServerStaysAChildOfItsClient(t *testing.T) {
 	clustertest.Eventually(t, "the audit log explains the failure", func() bool {
 		return strings.Contains(l.Run(0, "calls ls -o json"), "open blocked: no such file")
 	})
-	l.Lacks(l.Run(0, "tools ls"), "files__")
+	l.Lacks(l.Run(0, "tools ls --context laptop-cursor"), "files__") // lists only /mcp
 	l.Run(5, "connect codex --server files --print", "mcpraft setup codex")
 
 	_ = w.session.Close()

@@ -28,6 +28,13 @@ func (a *App) NoteOmitted(aliases []string) {
 	}
 }
 
+// NoteLastSeen reports that a result has the tools of upstreams that run in their clients, unless aliases is empty.
+func (a *App) NoteLastSeen(aliases []string) {
+	if len(aliases) > 0 {
+		a.Note("these servers run in their clients, so /mcp lacks them, and their tools are from the last list that the node saw: %s", strings.Join(aliases, ", "))
+	}
+}
+
 // NoteUnchecked reports whether a tool pattern applies to an upstream that runs in its clients. If so, it
 // prints that the node cannot check the pattern.
 func (a *App) NoteUnchecked(ctx context.Context, c *adminapi.Client, pattern string) bool {

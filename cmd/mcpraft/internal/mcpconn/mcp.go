@@ -80,8 +80,9 @@ func FindItem(ctx context.Context, c *mcpclient.Client, method, member, name str
 }
 
 // upstreams returns the upstreams named in args, or all enabled upstreams if args is empty. In that
-// case, it omits and reports the upstreams that run in their clients.
-func (g *Gateway) upstreams(ctx context.Context, args []string) (list []adminapi.Upstream, err error) {
+// case, it omits and reports the upstreams that run in their clients, unless seen is set and the node has
+// seen their tools.
+func (g *Gateway) upstreams(ctx context.Context, args []string, seen bool) (list []adminapi.Upstream, err error) {
 	for _, alias := range args {
 		u, _, err := g.Admin.Upstream(ctx, &adminapi.UpstreamRequest{Alias: alias})
 		if err != nil {
@@ -97,7 +98,7 @@ func (g *Gateway) upstreams(ctx context.Context, args []string) (list []adminapi
 			return nil, err
 		}
 		for _, u := range page.Items {
-			if !u.Disabled && u.Transport == record.TransportClient {
+			if !u.Disabled && u.Transport == record.TransportClient && (!seen || u.LastSeen == nil) {
 				omitted = append(omitted, u.Alias)
 			} else if !u.Disabled {
 				list = append(list, u)
@@ -116,7 +117,7 @@ func (g *Gateway) aliases(ctx context.Context, args []string) ([]string, error) 
 	if len(args) > 0 {
 		return args, nil
 	}
-	list, err := g.upstreams(ctx, nil)
+	list, err := g.upstreams(ctx, nil, false)
 	if fault.Of(err) == fault.Forbidden { // an MCP-only token must use the aggregate endpoint
 		return []string{""}, nil
 	}
@@ -127,7 +128,7 @@ func (g *Gateway) aliases(ctx context.Context, args []string) ([]string, error) 
 // all servers. view converts each item; columns and row define the table. Upstreams with stale or
 // missing listings are reported and set the exit code.
 func ShowNamed[T any](ctx context.Context, g *Gateway, args []string, method, member string, view func(item []byte) T, columns []string, row func(T) []string) error {
-	upstreams, err := g.upstreams(ctx, args)
+	upstreams, err := g.upstreams(ctx, args, method == mcp.ToolsList)
 	alone := "" // server whose endpoint is queried directly, if any
 	switch kind := fault.Of(err); {
 	case err == nil:
@@ -164,6 +165,22 @@ func ShowNamed[T any](ctx context.Context, g *Gateway, args []string, method, me
 	if err != nil && fault.Of(err) != fault.Unsupported {
 		return err
 	}
+	var seen []string
+	for _, u := range upstreams {
+		if u.LastSeen == nil || u.Disabled || method != mcp.ToolsList {
+			continue
+		}
+		tools, err := ListTools(ctx, g.Admin, []string{u.Alias}, new(false))
+		if err != nil {
+			return err
+		}
+		for _, t := range tools {
+			item, _ := mcp.Marshal(t) // plain data always encodes
+			list = append(list, view(item))
+		}
+		seen, has[u.Alias] = append(seen, u.Alias), true
+	}
+	g.App.NoteLastSeen(seen)
 	if err := g.App.Show(list, func(p *cli.Page) {
 		var rows [][]string
 		for _, v := range list {

@@ -28,6 +28,9 @@ export const authOf = (u) => u.login?.mode ?? (ownCredentials('header', u.alias)
 /** addressOf returns the URL or the command of a server. @param {API.Upstream} u */
 export const addressOf = (u) => (u.transport === 'stdio' ? `stdio: ${u.command}` : inClients(u) ? transports.client : u.url);
 
+/** toolCount returns the number of a server's tools that clients see, or undefined if it is unknown. @param {API.Upstream} u */
+export const toolCount = (u) => (u.catalogue ?? u.last_seen)?.tools;
+
 /** @typedef {{tone: import('../ui/basics.js').Tone, icon?: string, label: string, reason?: string, since?: string}} ServerStatus */
 
 /** statusOf returns the status of a server, with the reason if it is not healthy. @param {API.Upstream} u @returns {ServerStatus} */
@@ -53,7 +56,7 @@ export function statusOf(u) {
 			return { tone: 'warn', label: 'Degraded', since: c?.failed, reason: c?.error };
 	}
 	if (u.recent_errors) return { tone: 'warn', label: 'Has errors', reason: `${plural(u.recent_errors, 'failed call')} in the last minute` };
-	if (inClients(u)) return { tone: 'info', label: 'Runs in clients', reason: 'Each client starts its own process, so only the clients know its tools and health' };
+	if (inClients(u)) return { tone: 'info', label: 'Runs in clients', reason: 'Each client starts its own process, so only the clients know its health' };
 	if (c?.unapproved || c?.held) return { tone: 'warn', label: 'Needs review', reason: `${plural(c.unapproved || c.held, 'definition')} to review` };
 	if (c?.truncated) return { tone: 'warn', label: 'Degraded', reason: 'The server lists more items than the gateway accepts' };
 	if (u.idle) return { tone: 'off', icon: 'clock', label: 'Idle', reason: u.responded ? `Last responded ${relative(u.responded)}` : 'No response recorded yet' };
@@ -64,7 +67,7 @@ export function statusOf(u) {
 export const needsAttention = (u) => ['bad', 'warn'].includes(statusOf(u).tone);
 
 /** specOf removes the read-only fields from a server, and its operations, which their digest retains. @param {API.Upstream} u @returns {API.UpstreamSpec} */
-export const specOf = ({ alias, created, updated, revision, catalogue, processes, holder, health, recent_errors, responded, idle, state, sandboxes, restart_requests, login, operations, ...spec }) => spec;
+export const specOf = ({ alias, created, updated, revision, catalogue, last_seen, processes, holder, health, recent_errors, responded, idle, state, sandboxes, restart_requests, login, operations, ...spec }) => spec;
 
 /** setDisabled disables or enables a server. A list omits some fields, so it reads the server first. @param {string} name @param {boolean} disabled */
 export async function setDisabled(name, disabled) {

@@ -7,6 +7,7 @@ import { useAll } from '../lib/data.js';
 import { number, plain, plural, sentence, userName } from '../lib/format.js';
 import { useMetrics } from '../lib/metrics.js';
 import { docs, filterHref, href } from '../lib/route.js';
+import { toolCount } from '../lib/servers.js';
 import { useStore } from '../lib/store.js';
 import { denialText, errorsOf, trafficColumns } from '../lib/traffic.js';
 import { createAction } from '../kinds/actions.js';
@@ -30,7 +31,7 @@ export default function Overview() {
 	const items = servers.data?.items;
 	const withErrors = metrics.data?.servers.filter((use) => use.has_errors).map((use) => use.name).sort().join() ?? '';
 	useEffect(() => void (items && servers.reload()), [withErrors]); // the list must not lag behind the tiles
-	const description = items && `${plural(items.length, 'server')} and ${plural(items.reduce((sum, u) => sum + (u.catalogue?.tools ?? 0), 0), 'tool')}.`;
+	const description = items && `${plural(items.length, 'server')} and ${plural(items.reduce((sum, u) => sum + (toolCount(u) ?? 0), 0), 'tool')}.`;
 	return html`<${Page} title="Overview" description=${description ?? 'The state of the gateway.'} actions=${html`${can('metrics.show') && html`<${RangePicker} />`}<${Button} style="primary" action=${createAction('upstream')} />`}>
 		<${Attention} status=${status} servers=${servers} />
 		${items?.length === 0 && html`<${Card}><${Empty} icon="server" tone="info" title="No servers yet" actions=${html`<${Button} action=${createAction('upstream')} />`}>

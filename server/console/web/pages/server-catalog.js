@@ -1,8 +1,9 @@
 // The tools, prompts and resources of one server.
 import { html } from '../lib/html.js';
 import { useAll, useLoad } from '../lib/data.js';
-import { command, plain, plural, summary } from '../lib/format.js';
+import { command, plain, plural, relative, summary } from '../lib/format.js';
 import { list } from '../lib/mcp.js';
+import { inClients } from '../lib/servers.js';
 import { useTraffic } from '../lib/traffic.js';
 import { Card } from '../ui/basics.js';
 import { Empty, Loaded } from '../ui/page.js';
@@ -13,27 +14,27 @@ import { ToolList, toolTable } from './tools.js';
 /** @typedef {{server: API.Upstream}} Props */
 
 /** version changes when the catalog of a server does. @param {API.Upstream} u */
-const version = (u) => JSON.stringify([u.disabled, u.catalogue?.listed, u.catalogue?.tools, u.catalogue?.held]);
+const version = (u) => JSON.stringify([u.disabled, u.catalogue?.listed, u.catalogue?.tools, u.catalogue?.held, u.last_seen]);
 
 /** @param {Props & {noun: string}} props */
 const None = ({ server: u, noun }) => html`<${Empty} icon="tool" title="No ${noun}s">
-	${u.disabled ? 'The server is disabled.' : u.catalogue?.listed ? `The server lists no ${noun}s that you can use.` : 'The server has not responded yet.'}<//>`;
+	${u.disabled ? 'The server is disabled.' : inClients(u) && !u.last_seen ? 'No client has listed them yet.' : u.catalogue?.listed || u.last_seen ? `The server lists no ${noun}s that you can use.` : 'The server has not responded yet.'}<//>`;
 
 /** @param {Props} props */
-const ToolsOf = ({ server }) => html`<${ToolList} of=${useAll('/v1/tools', { server: server.alias })} server=${server.alias} empty=${html`<${None} server=${server} noun="tool" />`} />`;
+const ToolsOf = ({ server }) => html`<${ToolList} of=${useAll('/v1/tools', { server: server.alias })} server=${server.alias} runs=${!inClients(server)} empty=${html`<${None} server=${server} noun="tool" />`} />`;
 
 /** @param {Props} props */
-export const Tools = ({ server }) => html`<${Review} server=${server} /><${ToolsOf} key=${version(server)} server=${server} />`;
+export const Tools = ({ server }) => html`${!inClients(server) && html`<${Review} server=${server} />`}<${ToolsOf} key=${version(server)} server=${server} />`;
 
 /** @param {Props} props */
 function BusiestTools({ server }) {
-	const { columns, ...table } = toolTable(useTraffic('tools'), 'own');
+	const { columns, ...table } = toolTable(useTraffic('tools'), 'own', !inClients(server));
 	return html`<${Loaded} of=${useAll('/v1/tools', { server: server.alias })} what="tools" inCard>${({ items }) => (!items.length ? html`<${None} server=${server} noun="tool" />`
 		: html`<${Table} ...${table} items=${items} sortBy="Calls/min" limit=${8} columns=${columns.filter((c) => c && ['Tool', 'Calls/min', 'p99', 'Tokens'].includes(c.title))} />`)}<//>`;
 }
 
 /** TopTools is the card on a server's overview. @param {Props} props */
-export const TopTools = ({ server }) => html`<${Card} title="Tools" aside=${server.catalogue?.tokens > 0 && html`<small>${plural(server.catalogue.tokens, 'token')} of model context</small>`}>
+export const TopTools = ({ server }) => html`<${Card} title="Tools" aside=${server.last_seen ? html`<small>As a client listed them ${relative(server.last_seen.at)}</small>` : server.catalogue?.tokens > 0 && html`<small>${plural(server.catalogue.tokens, 'token')} of model context</small>`}>
 	<${BusiestTools} key=${version(server)} server=${server} /><//>`;
 
 /** Items lists what the user can use through MCP. @param {Props & {noun: string, members: ('prompts' | 'resources' | 'resourceTemplates')[]}} props */

@@ -8,7 +8,7 @@ import { duration, number, plain, plural, relative, sentence } from '../lib/form
 import { useMetrics } from '../lib/metrics.js';
 import { virtualsOf } from '../lib/reach.js';
 import { href, redirect, useQuery } from '../lib/route.js';
-import { addressOf, authMethods, authOf, inClients, statusOf, transports } from '../lib/servers.js';
+import { addressOf, authMethods, authOf, inClients, statusOf, toolCount, transports } from '../lib/servers.js';
 import { editAction, ManagedBanner, Owner, ownerOf, yamlAction } from '../kinds/actions.js';
 import { Button, Menu } from '../ui/actions.js';
 import { Banner, Card, Code, Facts, Time } from '../ui/basics.js';
@@ -32,7 +32,7 @@ import { UpdateBanner } from './server-updates.js';
 /** @param {API.Upstream} u */
 const tabsOf = (u) => [
 	{ name: 'overview', title: 'Overview', View: Summary },
-	can('tools.list') && { name: 'tools', title: 'Tools', count: u.catalogue?.tools, View: Tools },
+	can('tools.list') && { name: 'tools', title: 'Tools', count: toolCount(u), View: Tools },
 	{ name: 'prompts', title: 'Prompts', count: u.catalogue?.prompts, View: Prompts },
 	{ name: 'resources', title: 'Resources', count: (u.catalogue?.resources ?? 0) + (u.catalogue?.templates ?? 0), View: Resources },
 	{ name: 'access', title: 'Access', View: Access },
@@ -41,7 +41,7 @@ const tabsOf = (u) => [
 	{ name: 'cache', title: 'Cache', View: Cache },
 	{ name: 'events', title: 'Events', View: Events },
 	{ name: 'settings', title: 'Settings', View: Settings },
-].filter((tab) => tab && (!inClients(u) || ['overview', 'access', 'events', 'settings'].includes(tab.name))).map((tab) => ({ ...tab, href: `${href('servers', u.alias)}?tab=${tab.name}` }));
+].filter((tab) => tab && (!inClients(u) || ['overview', 'tools', 'access', 'events', 'settings'].includes(tab.name))).map((tab) => ({ ...tab, href: `${href('servers', u.alias)}?tab=${tab.name}` }));
 
 /** @param {{name: string}} props */
 export function Server({ name }) {
@@ -91,7 +91,7 @@ function Summary({ server }) {
 	return html`${can('metrics.show') && html`<${Loaded} of=${metrics} what="metrics">${() => html`<${TrafficTiles} ...${props} />`}<//>`}
 		<${Replicas} server=${server} />
 		<div class="cols">
-			<div class="stack">${can('tools.list') && !inClients(server) && html`<${TopTools} server=${server} />`}${props && html`<${ErrorPlot} ...${props} />`}<${Events} server=${server} brief /></div>
+			<div class="stack">${can('tools.list') && html`<${TopTools} server=${server} />`}${props && html`<${ErrorPlot} ...${props} />`}<${Events} server=${server} brief /></div>
 			<div class="stack">
 				${endpoint && html`<${Card} title="Endpoint" aside=${html`<a class="link" href="#/overview">Connect a client</a>`}>
 					<div class="field pad"><${Code} label="endpoint" text=${endpoint} /><small>Clients at this URL see only this server.</small></div><//>`}
@@ -106,13 +106,14 @@ const reviewModes = { report: 'Changes are reported', changes: 'Changes require 
 
 /** @param {Props} props */
 function Details({ server: u }) {
-	const pools = useData(can('pools.list') && '/v1/pools', undefined, 10_000).data;
+	const pools = useData(can('pools.list') && !inClients(u) && '/v1/pools', undefined, 10_000).data;
 	const pool = pools?.items.find((p) => p.alias === u.alias);
 	const virtuals = virtualsOf(useAll(can('virtuals.list') && '/v1/virtuals').data?.items ?? [], u.alias);
 	const owner = ownerOf('upstream', u.alias);
 	return html`<${Card} title="Details"><${Facts} of=${[
 		['Transport', transports[u.transport]],
-		['Protocol version', plain(u.catalogue?.protocol ?? '–')],
+		['Command', u.last_seen?.command && html`<code>${plain(u.last_seen.command)}</code>`],
+		['Protocol version', !inClients(u) && plain(u.catalogue?.protocol ?? '–')],
 		['Authentication', u.secret_ref ? `Node credential ${u.secret_ref}` : authOf(u) === 'credential' ? `Credential ${u.credential}` : authMethods[authOf(u)][0]],
 		['Sessions', inClients(u) ? 'Each client has its own process' : sessionModes[u.session_mode || (u.transport === 'stdio' ? 'shared' : 'per_session')]],
 		['Connection holder', u.holder],

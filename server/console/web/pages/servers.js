@@ -3,7 +3,7 @@ import { html } from '../lib/html.js';
 import { useAll } from '../lib/data.js';
 import { number, plain, sentence } from '../lib/format.js';
 import { href } from '../lib/route.js';
-import { addressOf, authMethods, authOf, needsAttention, statusOf } from '../lib/servers.js';
+import { addressOf, authMethods, authOf, needsAttention, statusOf, toolCount } from '../lib/servers.js';
 import { trafficColumns, useTraffic } from '../lib/traffic.js';
 import { createAction, editAction, exportAction, ownerColumn } from '../kinds/actions.js';
 import { Button } from '../ui/actions.js';
@@ -44,7 +44,7 @@ function ServerList() {
 					<div><a href=${href('servers', u.alias)}><b>${u.alias}</b></a><small class="cut">${plain(addressOf(u))}</small></div></div>` },
 				{ title: 'Status', sort: (u) => statusOf(u).label, cell: (u) => html`<${ServerBadge} server=${u} /><${UpdateBadge} update=${updates.get(u.alias)} /><small class="cut">${sentence(statusOf(u).reason)}</small>` },
 				{ title: 'Authentication', style: 'extra', cell: (u) => (u.secret_ref ? 'Node credential' : authMethods[authOf(u)][0]) },
-				{ title: 'Tools', style: 'num wide', sort: (u) => u.catalogue?.tools ?? 0, cell: (u) => number(u.catalogue?.tools) },
+				{ title: 'Tools', style: 'num wide', sort: (u) => toolCount(u) ?? 0, cell: (u) => number(toolCount(u)) },
 				...(traffic ? trafficColumns((u) => traffic.get(u.alias)) : []),
 				ownerColumn('upstream', (u) => u.alias),
 			]} />

@@ -28,18 +28,18 @@ const hideAction = { label: 'Hide tools', icon: 'off', needs: 'tools.hide', run:
 	command: ({ pattern }) => command('mcpraft', 'tools', 'hide', pattern || 'PATTERN'), run: ({ pattern }) => setHidden(pattern, true), done: 'The tools are hidden.',
 }) };
 
-/** toolTable returns the properties of a table of tools. @param {Map<string, API.UseNumbers> | undefined} traffic @param {'name' | 'own'} nameField */
-export const toolTable = (traffic, nameField) => ({
+/** toolTable returns the properties of a table of tools. @param {Map<string, API.UseNumbers> | undefined} traffic @param {'name' | 'own'} nameField @param {boolean} runs whether the console can call the tools */
+export const toolTable = (traffic, nameField, runs = true) => ({
 	label: 'Tools',
 	id: (/** @type {API.Tool} */ t) => t[nameField],
 	actions: (/** @type {API.Tool} */ t) => [
-		!t.hidden && !t.held && !t.withheld && { label: 'Run tool', icon: 'play', href: href('servers', t.server, t.own) },
+		runs && !t.hidden && !t.held && !t.withheld && { label: 'Run tool', icon: 'play', href: href('servers', t.server, t.own) },
 		{ label: 'Check access', icon: 'user', needs: 'access.explain', href: `#/access/check?on=${encodeURIComponent(t.name)}` },
 		toggleAction(t.name, !!t.hidden),
 	],
 	columns: [
 		{ title: 'Tool', sort: (t) => t[nameField], cell: (/** @type {API.Tool} */ t) => html`<div class="cut">
-				${t.hidden || t.held || t.withheld ? html`<code>${plain(t[nameField])}</code>` : html`<a href=${href('servers', t.server, t.own)}><code>${plain(t[nameField])}</code></a>`}</div>
+				${!runs || t.hidden || t.held || t.withheld ? html`<code>${plain(t[nameField])}</code>` : html`<a href=${href('servers', t.server, t.own)}><code>${plain(t[nameField])}</code></a>`}</div>
 			${t.hidden && html`<${Badge} tone="off" title="Hidden by ${principal(t.hidden.by)} ${relative(t.hidden.at)}">Hidden<//>`}${t.held && html`<${Badge} tone="warn">Needs review<//>`}${t.withheld && html`<${Badge} tone="off" title="Model providers reject its input schema">Withheld<//>`}
 			<small class="cut" title=${summary(t.description)}>${summary(t.description || t.title)}</small>` },
 		nameField === 'name' && { title: 'Server', style: 'wide', sort: (t) => t.server, cell: (t) => html`<a href=${href('servers', t.server)}>${t.server}</a>` },
@@ -54,8 +54,8 @@ const groups = [
 	{ value: 'review', label: 'Needs review', has: (t) => !!t.held },
 ];
 
-/** ToolList is a filtered list of all tools, or of the tools of one server. @param {{of: import('../lib/data.js').Data<any>, server?: string, empty: any}} props */
-export const ToolList = ({ of, server, empty }) => html`<${List} ...${toolTable(useTraffic('tools'), server ? 'own' : 'name')} of=${of} noun="tool" groups=${groups} empty=${empty}
+/** ToolList is a filtered list of all tools, or of the tools of one server. @param {{of: import('../lib/data.js').Data<any>, server?: string, runs?: boolean, empty: any}} props */
+export const ToolList = ({ of, server, runs, empty }) => html`<${List} ...${toolTable(useTraffic('tools'), server ? 'own' : 'name', runs)} of=${of} noun="tool" groups=${groups} empty=${empty}
 	filterLabel="Filter by name or description" text=${(t) => `${t.name} ${t.title ?? ''} ${t.description ?? ''}`} command=${command('mcpraft', 'tools', 'ls', ...(server ? ['--server', server] : []))} />`;
 
 /** @param {{path: string[]}} props */

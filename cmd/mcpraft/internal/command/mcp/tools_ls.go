@@ -86,11 +86,10 @@ context the tools use, per server, or per tool if you specify SERVER.`,
 // listAllTools prints the tools, including hidden ones, of the upstream in args or of all
 // upstreams.
 func listAllTools(ctx context.Context, a *cli.App, c *adminapi.Client, args []string) error {
-	list, err := mcpconn.ListTools(ctx, c, args, nil)
+	list, err := listWithLastSeen(ctx, a, c, args, nil)
 	if err != nil {
 		return err
 	}
-	a.NoteOmitted(cli.ClientUpstreams(ctx, c, args...))
 	return a.Show(list, func(p *cli.Page) {
 		var rows [][]string
 		for _, t := range list {
@@ -98,6 +97,29 @@ func listAllTools(ctx context.Context, a *cli.App, c *adminapi.Client, args []st
 		}
 		p.Table([]string{"NAME", "HIDDEN BY", "DESCRIPTION"}, rows)
 	})
+}
+
+// listWithLastSeen is like mcpconn.ListTools, and includes the upstreams that run in their clients.
+func listWithLastSeen(ctx context.Context, a *cli.App, c *adminapi.Client, args []string, hidden *bool) ([]adminapi.Tool, error) {
+	list, err := mcpconn.ListTools(ctx, c, args, hidden)
+	if err != nil {
+		return nil, err
+	}
+	var seen, omitted []string
+	for _, alias := range cli.ClientUpstreams(ctx, c, args...) {
+		if len(args) == 0 {
+			more, _ := mcpconn.ListTools(ctx, c, []string{alias}, hidden) // on error, the server is reported as omitted
+			list = append(list, more...)
+		}
+		if slices.ContainsFunc(list, func(t adminapi.Tool) bool { return t.Server == alias }) {
+			seen = append(seen, alias)
+		} else {
+			omitted = append(omitted, alias)
+		}
+	}
+	a.NoteLastSeen(seen)
+	a.NoteOmitted(omitted)
+	return list, nil
 }
 
 // hiddenBy describes who hid a tool and when, or that it is held. It returns "" for a visible tool.
@@ -124,11 +146,10 @@ type serverSize struct {
 // sizeTools prints the token cost of visible tools, largest first. It lists each upstream, or each
 // tool of the upstream in args.
 func sizeTools(ctx context.Context, a *cli.App, c *adminapi.Client, args []string) error {
-	tools, err := mcpconn.ListTools(ctx, c, args, new(bool))
+	tools, err := listWithLastSeen(ctx, a, c, args, new(bool))
 	if err != nil {
 		return err
 	}
-	a.NoteOmitted(cli.ClientUpstreams(ctx, c, args...))
 	slices.SortStableFunc(tools, func(a, b adminapi.Tool) int { return cmp.Compare(b.Tokens, a.Tokens) })
 	servers := []serverSize{} // non-nil, to encode as []
 	tokens := 0
