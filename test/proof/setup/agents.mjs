@@ -1,5 +1,5 @@
 // Checks that real clients get the same tool result before and after mcpraft setup, and that they can use the
-// entry of mcpraft connect.
+// entry of mcpraft connect. Also checks Claude Code's entries for one project, and its rules.
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
@@ -64,13 +64,20 @@ default_tools_approval_mode = "approve"
 };
 const names = Object.keys(clients);
 
-/** probe runs one conversation, and returns the tool result that the model has received. @param {string} name @param {string} step */
-async function probe(name, step) {
+/** @param {string} program */
+const binaryOf = (program) => path.join(import.meta.dirname, 'agents/node_modules/.bin', program);
+
+/** converse runs one conversation, and returns the client's output. @param {string} name @param {string} step */
+function converse(name, step) {
 	console.log(`${step}: ${name}`);
 	const [program, ...flags] = clients[name].command;
 	Object.assign(call, { text: randomUUID(), result: undefined });
-	const file = path.join(import.meta.dirname, 'agents/node_modules/.bin', program);
-	const output = await run([file, ...flags], { cwd: project, env: { FROM_THE_SHELL: '1', ...clients[name].env } });
+	return run([binaryOf(program), ...flags], { cwd: project, env: { FROM_THE_SHELL: '1', ...clients[name].env } });
+}
+
+/** probe returns the tool result that the model has received in one conversation. @param {string} name @param {string} step */
+async function probe(name, step) {
+	const output = await converse(name, step);
 	const result = call.result?.match(new RegExp(`\\{"text":"${call.text}".*\\}`)); // some clients wrap the result in other text
 	assert(result, `${name} did not pass the tool's result to the model: ${call.result ?? output}`);
 	return JSON.parse(result[0]).probe;
@@ -115,6 +122,30 @@ for (const name of connected) {
 	await probe(name, 'connect');
 }
 await expectCalls([...names, ...connected], clientOf);
+
+/** claude runs a command of Claude Code in the project. @param {string[]} words */
+const claude = (...words) => run([binaryOf('claude'), ...words], { cwd: project });
+
+/** setUpClaude returns the outcome of the probe entry. @param {string[]} flags */
+const setUpClaude = async (...flags) => JSON.parse(await mcpraft('setup', 'claude-code', '--yes', '-o', 'json', ...flags)).servers[0];
+
+// A merge leaves a server whose tool the client denies.
+const settings = path.join(home, '.claude/settings.json');
+write(settings, { permissions: { deny: ['mcp__probe__probe'] } });
+assert.match((await setUpClaude('--merge', '--share', 'probe')).detail, /mcp__probe__probe in permissions.deny/);
+await converse('claude-code', 'denied');
+assert(!call.result?.includes(call.text), 'the denied tool has run');
+fs.rmSync(settings);
+
+// By default, claude mcp add writes an entry for the current project.
+await claude('mcp', 'remove', '--scope', 'user', 'probe');
+await claude('mcp', 'add', 'probe', '--env', `PROBE_SETTING=${env.PROBE_SETTING}`, '--', command, ...args);
+const added = await setUpClaude();
+assert.deepEqual([added.project, added.result], [project, 'moved']);
+assert.deepEqual(await probe('claude-code', 'moved in a project'), moved['claude-code']);
+await expectCalls([...names, ...connected, 'claude-code'], clientOf);
+await mcpraft('setup', '--undo', 'claude-code');
+assert.doesNotMatch(await claude('mcp', 'get', 'probe'), /laptop-claude-code/);
 
 await node.stop('SIGINT');
 report(direct, moved);

@@ -18,6 +18,7 @@ import (
 func IsOwnEntry(e clientfile.Entry) bool {
 	self, err := os.Executable()
 	program := strings.HasPrefix(filepath.Base(e.Command), "mcpraft") || err == nil && e.Command == self
+	program = program || FirstNonEmpty(e.Args...) == "stdio" && slices.Contains(e.Args, "--config-home") // the binary had another name
 	return TokenName(EntryToken(e)) != "" || program && slices.Contains(e.Args, "stdio")
 }
 

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/devnode"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -45,8 +44,12 @@ func ClusterStatus(a *cli.App, cmd *cobra.Command) (ClusterView, error) {
 		}
 		return err
 	})
-	if t.Data != "" && devnode.NeedsSetup(t.Data) {
-		view.Notices = append(view.Notices, earlierSetup+"; "+earlierSetupAdvice)
+	if t.Data != "" && t.Context == cli.LaptopContext {
+		for _, section := range Laptop(a) {
+			for _, f := range section.Findings {
+				view.Notices = append(view.Notices, f.Text+cli.Prefixed("; ", f.Advice))
+			}
+		}
 	}
 	return view, err
 }

@@ -57,7 +57,7 @@ var flagGroups = map[string][]flagGroup{
 		{"S3", "s3-endpoint s3-access-key-file s3-secret-key-file"},
 	}),
 	"mcpraft pitr restore":      withCommon("config latest to-time to-label to-index keep-revocations dry-run yes", restoreGroups),
-	"mcpraft setup":             withCommon("dry-run foreground undo bundle yes", nil),
+	"mcpraft setup":             withCommon("dry-run move leave foreground undo bundle yes", nil),
 	"mcpraft snapshot restore":  withCommon("config latest-backup backup keep-revocations dry-run yes", restoreGroups),
 	"mcpraft upstreams add":     withCommon("header login env from openapi pin print wait yes", upstreamGroups),
 	"mcpraft upstreams set":     withCommon("url header login env openapi pin unset wait yes", upstreamGroups),

@@ -86,6 +86,13 @@ func (l launchd) Start(ctx context.Context, restart bool) error {
 	return fault.As(err).WithHint("allow mcpraft to run in the background in System Settings > General > Login Items, and try again")
 }
 
+func (l launchd) Wake(ctx context.Context) error {
+	if l.loaded(ctx) {
+		return run(ctx, "launchctl", "kickstart", l.target())
+	}
+	return run(ctx, "launchctl", "bootstrap", l.domain(), l.File())
+}
+
 func (l launchd) Stop(ctx context.Context) error {
 	// bootout fails for an agent that is not loaded, and can return before the agent has exited.
 	_ = run(ctx, "launchctl", "bootout", l.target())

@@ -4,6 +4,7 @@ package service
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"runtime"
@@ -29,12 +30,18 @@ type Manager interface {
 	// is set.
 	Start(ctx context.Context, restart bool) error
 
+	// Wake starts an installed service without waiting for it, and changes none of its settings.
+	Wake(ctx context.Context) error
+
 	// Stop stops and unregisters the service. The caller then removes File.
 	Stop(ctx context.Context) error
 
 	// LogCommand returns a command line that shows the service's log.
 	LogCommand() string
 }
+
+// Laptop is the name of the service that mcpraft setup installs.
+const Laptop = "mcpraft-laptop"
 
 // New returns this system's manager for the named service. dir is a private directory of the service.
 func New(name, home, dir string) Manager {
@@ -51,7 +58,12 @@ const commandTimeout = 3 * time.Minute
 func run(ctx context.Context, command ...string) error {
 	limited, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	out, err := exec.CommandContext(limited, command[0], command[1:]...).CombinedOutput()
+	cmd := exec.CommandContext(limited, command[0], command[1:]...)
+	if runtime.GOOS == "linux" && os.Getenv("XDG_RUNTIME_DIR") == "" { // systemctl needs it, and MCP clients do not pass it on
+		cmd.Env = append(os.Environ(), fmt.Sprint("XDG_RUNTIME_DIR=/run/user/", os.Getuid()))
+	}
+	cmd.WaitDelay = time.Second
+	out, err := cmd.CombinedOutput()
 	text := strings.TrimSpace(string(out))
 	if err == nil || ctx.Err() != nil {
 		return ctx.Err()

@@ -63,6 +63,10 @@ func (s systemd) Start(ctx context.Context, restart bool) error {
 	return systemctl(ctx, "start", s.unit)
 }
 
+func (s systemd) Wake(ctx context.Context) error {
+	return systemctl(ctx, "start", "--no-block", s.unit)
+}
+
 func (s systemd) Stop(ctx context.Context) error {
 	// Linking makes the other commands succeed for a unit that an interrupted run did not register.
 	for _, args := range [][]string{{"link", s.File()}, {"stop", s.unit}, {"disable", s.unit}} {

@@ -1,6 +1,7 @@
 // Package workspace interprets an MCP client's configuration as the client does: its variables, its
 // relative paths and the switches that disable servers. Call [Open], then [Workspace.Disable] and
-// [Workspace.Expand]. docs/reference/cli-conventions.md names the source of each client's rules.
+// [Workspace.Expand]. [Scan] reads the entries of all clients, and [ReadRules] their tool rules.
+// docs/reference/cli-conventions.md names the source of each client's rules.
 package workspace
 
 import (
@@ -36,6 +37,7 @@ type Workspace struct {
 
 	client   client
 	settings any    // the file, if it is JSON
+	path     string // absolute
 	dir      string // the file's directory
 	home     string
 	getenv   func(string) string
@@ -47,10 +49,10 @@ var projectDirs = []string{".vscode", ".cursor", ".gemini", ".continue", ".codex
 // Open returns the workspace of a file with the content text. The file "-" is standard input.
 func Open(file string, text []byte, home string, getenv func(string) string) Workspace {
 	path, _ := filepath.Abs(file) // without a working directory, the file has no project
-	w := Workspace{dir: filepath.Dir(path), home: home, getenv: getenv}
+	w := Workspace{path: path, dir: filepath.Dir(path), home: home, getenv: getenv}
 	w.settings, _ = decode(text) // TOML and YAML files have no switches outside their entries
 	if file == "-" {
-		w.client = w.detect("", "", text)
+		w.client, w.path = w.detect("", "", text), "standard input"
 		return w
 	}
 	name, parent := filepath.Base(path), filepath.Base(w.dir)

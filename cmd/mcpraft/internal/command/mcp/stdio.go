@@ -45,7 +45,8 @@ is faster, but does not fail over.
 With a COMMAND, it also runs that stdio server as its child, for the upstream that
 --server names. The server has the directory, environment and lifetime that the client
 would give it, and all of its messages pass through the node on this machine.
-mcpraft setup writes such entries.
+mcpraft setup writes such entries. If the service of that node is stopped when the
+command starts, the command starts it.
 
 Logs are written to standard error.`,
 		Example: `  mcpraft stdio
@@ -75,7 +76,9 @@ Logs are written to standard error.`,
 				a = a.WithConfigHome(configHome)
 			}
 			t, err := a.Target()
-			if err != nil {
+			if fault.Of(err) == fault.NotFound && strings.HasPrefix(a.Flags.Context, cli.LaptopContext+"-") {
+				return fault.As(err).WithHint("to repair the entry, run: mcpraft setup; to restore the original entry, add --undo")
+			} else if err != nil {
 				return err
 			}
 			e, o := cli.Endpoint{Server: at.Server, Find: at.Tools == cli.ToolsFind}, pipe.Options{Header: pipe.Bearer(t.Token)}
@@ -85,10 +88,10 @@ Logs are written to standard error.`,
 				}
 			}
 			if len(command) > 0 {
-				return runClientProcess(cmd.Context(), a, anyNode(a, t, e), o, command, sandbox)
+				return runClientProcess(cmd.Context(), a, wakeLaptop(cmd.Context(), a, t, anyNode(a, t, e)), o, command, sandbox)
 			}
 			if node == "" {
-				return bridge.Run(cmd.Context(), a.Stdin, a.Stdout, anyNode(a, t, e), o)
+				return bridge.Run(cmd.Context(), a.Stdin, a.Stdout, wakeLaptop(cmd.Context(), a, t, anyNode(a, t, e)), o)
 			}
 			transport, err := transportTo(node)
 			if err != nil {

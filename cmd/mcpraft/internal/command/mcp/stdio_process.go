@@ -55,6 +55,7 @@ func runClientProcess(ctx context.Context, a *cli.App, gateway bridge.HTTP, o pi
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()
+	shown := shownCommand(command)
 	gateway.Process, gateway.Find = processrelay.NewID(), firstOnly(gateway.Find)
 	input, feed := io.Pipe()
 	go func() { // ends with the process, like the reader in bridge.Run
@@ -69,7 +70,7 @@ func runClientProcess(ctx context.Context, a *cli.App, gateway bridge.HTTP, o pi
 	})
 	running.Go(func() {
 		defer close(outputDone)
-		processrelay.Run(ctx, processrelay.Config{Stdin: server.stdin, Stdout: server.stdout, Connect: attach(gateway, o), Noise: a.Stderr, Logger: gateway.Logger})
+		processrelay.Run(ctx, processrelay.Config{Stdin: server.stdin, Stdout: server.stdout, Connect: attach(gateway, o, shown), Noise: a.Stderr, Logger: gateway.Logger})
 	})
 	running.Go(func() {
 		defer close(exited)
@@ -112,7 +113,7 @@ func firstOnly(find func(context.Context) ([]string, error)) func(context.Contex
 }
 
 // attach returns a function that opens the connection for the process of gateway.
-func attach(gateway bridge.HTTP, base pipe.Options) func(context.Context, pipe.Options) (*pipe.Pipe, error) {
+func attach(gateway bridge.HTTP, base pipe.Options, command string) func(context.Context, pipe.Options) (*pipe.Pipe, error) {
 	return func(ctx context.Context, o pipe.Options) (*pipe.Pipe, error) {
 		ctx, cancel := context.WithTimeout(ctx, viaTimeout)
 		defer cancel()
@@ -122,6 +123,7 @@ func attach(gateway bridge.HTTP, base pipe.Options) func(context.Context, pipe.O
 		}
 		o.Endpoint, o.TLS, o.Header = "ws"+strings.TrimPrefix(urls[0], "http"), base.TLS, pipe.Bearer(gateway.CurrentToken())
 		o.Header.Set(mcp.HeaderProcess, gateway.Process)
+		o.Header.Set(processrelay.HeaderCommand, command)
 		return pipe.WebSocket{}.Open(ctx, o)
 	}
 }

@@ -39,12 +39,51 @@ func advice(moves []*move) []string {
 	return []string{"Stdio servers that run in a client are not part of /mcp. You can choose for each server:", shareEffects, sandboxEffects}
 }
 
-// choices holds the flags that select a placement. Each names entries or upstreams.
+// A place identifies an entry in any file of a client.
+type place struct {
+	Client  string `json:"client"`
+	Project string `json:"project,omitempty"`
+	Name    string `json:"name"`
+}
+
+// A choice is the user's decision about an entry.
+type choice struct {
+	place
+	Choice string `json:"choice"`
+}
+
+const choiceLeave, choiceMove = "leave", "move"
+
+func (j *journal) choose(at place, what string) {
+	j.Choices = append(slices.DeleteFunc(j.Choices, func(c choice) bool { return c.place == at }), choice{at, what})
+}
+
+// choiceFor returns the user's decision about an entry, or "". It records a decision that the flags make.
+func (r *run) choiceFor(at place) string {
+	r.choices.entries = append(r.choices.entries, at.Name)
+	if slices.Contains(r.choices.leave, at.Name) {
+		r.journal.choose(at, choiceLeave)
+	} else if slices.Contains(r.choices.move, at.Name) {
+		r.journal.choose(at, choiceMove)
+	}
+	for _, c := range r.journal.Choices {
+		if c.place == at {
+			return c.Choice
+		}
+	}
+	return ""
+}
+
+// choices holds the flags that name servers. Those that select a placement name entries or upstreams.
 type choices struct {
 	share, sandbox, reset []string
+	move, leave           []string
 
-	used []string
+	used    []string // the names of stdio servers
+	entries []string // the names of all entries
 }
+
+func (c *choices) all() []string { return slices.Concat(c.names(), c.move, c.leave) }
 
 func (c *choices) names() []string { return slices.Concat(c.share, c.sandbox, c.reset) }
 
@@ -68,6 +107,11 @@ func (c *choices) shares(names ...string) bool {
 
 // check returns an error if a flag has named no server.
 func (c *choices) check() error {
+	for _, name := range slices.Concat(c.move, c.leave) {
+		if !slices.Contains(c.entries, name) {
+			return fault.New(fault.NotFound, "no selected client has an entry for the server %q", name).WithHint("to list the servers, run: mcpraft setup --dry-run")
+		}
+	}
 	for _, name := range c.names() {
 		if name == "" || !slices.Contains(c.used, name) {
 			return fault.New(fault.NotFound, "no selected client has a separate entry for the stdio server %q", name).

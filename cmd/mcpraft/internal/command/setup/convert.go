@@ -7,7 +7,6 @@ import (
 	"runtime"
 	"slices"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/mcpconn"
@@ -18,37 +17,28 @@ import (
 // A conversion changes the placement of a stdio server that has been moved. Release 1514de36 shared every such
 // server without asking, so its moves are converted to the default.
 
-// planAgain reports the entry of c, which is already moved, and returns true if m must convert it.
-func (r *run) planAgain(m *move, c *change, entry clientfile.Entry, file *cli.ClientFile) (converts bool) {
+// planAgain reports the entry of c, which is already moved, and returns true if m must convert or adopt it.
+func (r *run) planAgain(m *move, c *change, file *cli.ClientFile) (converts bool) {
 	m.outcome.Result, m.outcome.Upstream = resultMoved, c.Upstream
-	if !c.wasStdio() {
+	var have placement
+	if c.wasStdio() {
+		have = r.placementOf(c)
+		names := []string{c.Name, cli.TextIf(!c.Adopted, c.Upstream)}
+		if m.placement, m.chosen, m.reset = r.choices.of(have, names...); c.Runs == "" && !r.choices.shares(names...) {
+			m.placement, _, _ = r.choices.of(placement{}, names...)
+		}
+	}
+	if !c.Adopted && m.placement == have && (!m.reset || !m.shared) {
+		m.outcome.Detail = cli.TextIf(c.wasStdio(), have.String())
 		return false
 	}
-	line := cli.WrappedCommand(entry)
-	if line != nil && slices.Contains(entry.Args[:len(entry.Args)-len(line)], "--sandbox") { // the user may have added it
-		c.Sandbox = true
-	}
-	have := r.placementOf(c)
-	if m.placement, m.chosen, m.reset = r.choices.of(have, c.Name, c.Upstream); c.Runs == "" && !r.choices.shares(c.Name, c.Upstream) {
-		m.placement, _, _ = r.choices.of(placement{}, c.Name, c.Upstream)
-	}
-	if m.placement == have && (!m.reset || !m.shared) {
-		m.outcome.Detail = have.String()
-		return false
-	}
-	m.former = c
-	var err error
-	switch {
-	case line != nil && !c.matches(file.Text, c.Written, c.Previous): // the user has edited the server's entry
-		m.original, err = m.client.RedirectCommand(m.original, m.original, c.Name, line)
-	case line == nil && c.versionOf(entry) == "":
+	m.former, m.merge, m.original = c, false, []byte(c.Original) // the scan has applied the user's edits to it
+	if cli.WrappedCommand(m.written) == nil && c.versionOf(m.written) == "" {
 		m.keep("its entry was edited")
 		return false
-	default:
-		m.original = []byte(c.Original)
 	}
 	servers, unresolved := r.steps.Resolve(r.node.app, c.File, m.original)
-	if err = cmp.Or(err, unresolved, file.Writable()); err != nil || len(servers) != 1 {
+	if err := cmp.Or(unresolved, file.Writable()); err != nil || len(servers) != 1 {
 		m.outcome.fail(fmt.Errorf("cannot convert it: %w", cmp.Or(err, fmt.Errorf("the journal has %d entries for it", len(servers)))))
 		c.unconverted = true
 		return false
@@ -61,7 +51,9 @@ func (r *run) planAgain(m *move, c *change, entry clientfile.Entry, file *cli.Cl
 		m.keep(reason)
 		return false
 	}
-	m.outcome.Result, m.outcome.Detail = "would be converted", m.describe("")
+	if m.outcome.Result = "would be converted"; c.Adopted {
+		m.outcome.Result = "would be adopted"
+	}
 	return true
 }
 
@@ -85,7 +77,7 @@ func (r *run) earlierChoice(m *move, name string) (p placement) {
 		have := r.placementOf(c)
 		original, _, _ := c.client().Get([]byte(c.Original), name)
 		p.sandbox = p.sandbox || have.sandbox
-		p.shared = p.shared || have.shared && (c.File == m.file || sameConnection(original, m.written))
+		p.shared = p.shared || have.shared && (c.File == m.file && c.Project == m.outcome.Project || sameConnection(original, m.written))
 	}
 	return p
 }
@@ -108,20 +100,22 @@ func (m *move) keep(reason string) {
 		m.former.unconverted = true
 		return
 	}
-	m.outcome.Result, m.outcome.Detail = resultMoved, "still shared: "+reason
+	if m.outcome.Result, m.outcome.Detail = resultMoved, "still shared: "+reason; m.adopts() {
+		m.outcome.Detail = "its calls still count as " + m.former.Upstream + ": " + reason
+	}
 }
 
 // withoutConflicts removes the conversions that would break another entry of the same upstream.
 func (r *run) withoutConflicts(moves []*move) []*move {
 	all := slices.Clone(moves)
 	return slices.DeleteFunc(moves, func(m *move) bool {
-		if m.former == nil || m.inClient() && m.former.Runs == runsInClient { // the upstream does not change
+		if m.former == nil || m.adopts() || m.inClient() && m.former.Runs == runsInClient { // the upstream does not change
 			return false
 		}
 		for _, c := range r.journal.Changes {
 			at := slices.IndexFunc(all, func(other *move) bool { return other.former == c })
 			switch {
-			case c.Upstream != m.former.Upstream:
+			case c.Upstream != m.former.Upstream, at >= 0 && all[at].adopts():
 				continue
 			case c.isMerged():
 				m.keep("the merged entry of " + c.Client + " uses it")
@@ -159,10 +153,12 @@ func (c *change) isInUse() bool {
 // groupByUpstream puts the conversions of one upstream together, because they succeed or fail together.
 func groupByUpstream(moves []*move) (groups [][]*move) {
 	moves = slices.Clone(moves) // conversions come first, because a new entry can then join their upstream
-	slices.SortStableFunc(moves, func(a, b *move) int { return mcpconn.CompareBool(a.former == nil, b.former == nil) })
+	slices.SortStableFunc(moves, func(a, b *move) int {
+		return mcpconn.CompareBool(a.former == nil || a.adopts(), b.former == nil || b.adopts())
+	})
 	for _, m := range moves {
 		at := slices.IndexFunc(groups, func(group []*move) bool {
-			return m.former != nil && group[0].former != nil && group[0].former.Upstream == m.former.Upstream
+			return m.former != nil && group[0].former != nil && !m.adopts() && !group[0].adopts() && group[0].former.Upstream == m.former.Upstream
 		})
 		if at < 0 {
 			groups = append(groups, []*move{m})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/workspace"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -31,7 +32,7 @@ func (j *journal) replace(c, former *change, to *clientfile.Entry) error {
 		return err
 	}
 	c.Previous = c.Written
-	if old := j.find(c.File, c.Name); old != nil {
+	if old := j.find(c.File, c.Project, c.Name); old != nil {
 		if former != nil {
 			c.Previous = cmp.Or(former.versionOf(entry), former.Written)
 		} else if old.Original != "" && !old.matches(file.Text, old.Original) { // the user has written a new definition
@@ -41,8 +42,12 @@ func (j *journal) replace(c, former *change, to *clientfile.Entry) error {
 		}
 		j.forget(old)
 	}
-	j.Changes = append(j.Changes, c)
-	return j.commit(file, after)
+	j.Changes, c.Pending = append(j.Changes, c), true
+	if err := j.commit(file, after); err != nil {
+		return err
+	}
+	c.Pending = false
+	return j.save()
 }
 
 // update points the entry of c to another binary or context. found is false if the entry no longer leads
@@ -53,7 +58,7 @@ func (j *journal) update(c *change, to clientfile.Entry) (found, changed bool, e
 		return false, false, err
 	}
 	entry, _, _ := c.client().Get(file.Text, c.Name) // openFile has parsed the file
-	version, server := c.versionOf(entry), cli.WrappedCommand(entry)
+	version, server, w := c.versionOf(entry), cli.WrappedCommand(entry), workspace.WrapperOf(entry)
 	var after []byte
 	switch line := commandLine(to); {
 	case c.Runs == runsInClient && server != nil: // the user owns the rest of the entry
@@ -63,6 +68,15 @@ func (j *journal) update(c *change, to clientfile.Entry) (found, changed bool, e
 		c.Previous = cmp.Or(version, c.Written)
 		if _, err = c.redirect(file.Text, to); err == nil {
 			after, err = c.client().RedirectCommand(file.Text, file.Text, c.Name, line)
+		}
+	case w != nil && w.ConfigHome != "" && server == nil && c.Runs != runsInClient && w.Server == c.Upstream: // the user owns the other flags and keys
+		if line = repoint(entry, to); slices.Equal(line, commandLine(entry)) {
+			return true, false, nil
+		}
+		var written []byte
+		if after, err = c.client().RedirectCommand(file.Text, file.Text, c.Name, line); err == nil {
+			written, err = c.client().Copy(nil, after, c.Name)
+			c.Previous, c.Written = c.Written, cmp.Or(string(written), c.Written)
 		}
 	case version == "" || c.Runs != runsInClient && sameConnection(entry, to):
 		return version != "", false, nil
@@ -74,6 +88,17 @@ func (j *journal) update(c *change, to clientfile.Entry) (found, changed bool, e
 		err = j.commit(file, after)
 	}
 	return true, err == nil, err
+}
+
+// repoint returns the command line of e with the binary and the context of to.
+func repoint(e, to clientfile.Entry) []string {
+	line := append([]string{to.Command}, e.Args...)
+	for _, flag := range []string{"--context", "--config-home"} {
+		if at := slices.Index(line[:len(line)-1], flag); at >= 0 {
+			line[at+1] = workspace.FlagValue(to.Args, flag)
+		}
+	}
+	return line
 }
 
 func commandLine(e clientfile.Entry) []string { return append([]string{e.Command}, e.Args...) }

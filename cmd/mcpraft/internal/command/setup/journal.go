@@ -22,7 +22,8 @@ const (
 	maxJournalBytes = 16 << 20
 )
 
-// A journal records the changes of setup. It holds the secrets of the original entries.
+// A journal records the changes of setup. It holds the secrets of the original entries. The clients' files
+// take precedence; see run.scan.
 type journal struct {
 	Version int               `json:"version"`
 	Started string            `json:"started,omitempty"` // digest of the inputs of the last service start
@@ -34,6 +35,9 @@ type journal struct {
 	// so that its rules apply again.
 	Undone map[string]string `json:"undone,omitempty"`
 
+	// Choices holds the entries that the user has chosen to leave or to move.
+	Choices []choice `json:"choices,omitempty"`
+
 	path string
 	text []byte   // as read; nil before the first run
 	held *os.File // the lock
@@ -44,6 +48,7 @@ type journal struct {
 type change struct {
 	Client   string `json:"client"`
 	File     string `json:"file"`
+	Project  string `json:"project,omitempty"` // the directory to which the file limits the entry
 	Name     string `json:"name"`
 	Upstream string `json:"upstream,omitempty"` // "" for the entry that --merge adds
 	Original string `json:"original,omitempty"` // a document with only the original entry; "" if there was none
@@ -58,7 +63,17 @@ type change struct {
 	Runs    string `json:"runs,omitempty"`
 	Sandbox bool   `json:"sandbox,omitempty"`
 
+	// Pending is set while setup or its undo edits the entry. Without it, an original entry in the file
+	// is one that the user has restored.
+	Pending bool `json:"pending,omitempty"`
+
+	// Adopted is set for an entry that setup has found but not written, until it has an upstream of its own.
+	Adopted bool `json:"adopted,omitempty"`
+
+	Values string `json:"values,omitempty"` // see move.values
+
 	unconverted bool // a later run must try the conversion again
+	lost        bool // the original entry is unknown; such a change is not saved
 }
 
 const (
@@ -76,8 +91,10 @@ func (c *change) wasStdio() bool {
 
 func (c *change) client() clientfile.Client {
 	client, _ := clientfile.Lookup(c.Client) // readJournal has checked the name
-	return client
+	return client.InProject(c.Project)
 }
+
+func (c *change) place() place { return place{c.Client, c.Project, c.Name} }
 
 // matches reports whether the entry in doc equals one of the versions that c holds.
 func (c *change) matches(doc []byte, versions ...string) bool {
@@ -95,7 +112,7 @@ func readJournal(path string) (*journal, error) {
 	unknown := func(c *change) bool { return c == nil || !slices.Contains(clientfile.Names(), c.Client) }
 	if json.Unmarshal(j.text, j) != nil || j.Version != journalVersion || j.Tokens == nil || j.Undone == nil || slices.ContainsFunc(j.Changes, unknown) {
 		return nil, fault.New(fault.Integrity, "cannot read %s: it is damaged, or a newer mcpraft wrote it", path).
-			WithHint("upgrade mcpraft or repair the file; do not delete it, because it holds your original client entries")
+			WithHint("upgrade mcpraft, or repair the file; if you rename it instead, the undo cannot restore merged entries or entries with a URL and headers")
 	}
 	return j, nil
 }
@@ -123,7 +140,9 @@ func (j *journal) unlock() {
 }
 
 func (j *journal) save() error {
-	text, err := json.MarshalIndent(j, "", "  ")
+	saved := *j
+	saved.Changes = slices.DeleteFunc(slices.Clone(j.Changes), func(c *change) bool { return c.lost })
+	text, err := json.MarshalIndent(saved, "", "  ")
 	if err != nil {
 		return err
 	}
@@ -133,9 +152,9 @@ func (j *journal) save() error {
 	return writeDurably(j.path, text)
 }
 
-func (j *journal) find(file, name string) *change {
+func (j *journal) find(file, project, name string) *change {
 	for _, c := range j.Changes {
-		if c.File == file && c.Name == name {
+		if c.File == file && c.Project == project && c.Name == name {
 			return c
 		}
 	}
@@ -144,6 +163,13 @@ func (j *journal) find(file, name string) *change {
 
 func (j *journal) forget(c *change) {
 	j.Changes = slices.DeleteFunc(j.Changes, func(other *change) bool { return other == c })
+}
+
+// release forgets the change of an entry that no longer leads to the node.
+func (j *journal) release(c *change) {
+	if j.forget(c); c.wasStdio() && !c.Adopted {
+		j.Undone[c.Name] = c.Upstream
+	}
 }
 
 // uses reports whether an entry is moved to the upstream.

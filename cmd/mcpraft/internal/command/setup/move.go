@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -31,6 +32,9 @@ func (r *run) moveAll(ctx context.Context, moves []*move) error {
 	if err := r.chooseAuditSettings(ctx, g.Admin); err != nil {
 		return err
 	}
+	for _, c := range r.leaving {
+		r.restore(ctx, c, r.report.find(c.place()))
+	}
 	for _, group := range groupByUpstream(moves) {
 		err := r.move(ctx, g, group)
 		if ctx.Err() != nil {
@@ -45,9 +49,18 @@ func (r *run) moveAll(ctx context.Context, moves []*move) error {
 			continue
 		}
 		if err := r.refresh(ctx, g.Admin, c); err != nil {
-			r.report.find(c.Client, c.Name).fail(err)
+			r.report.find(c.place()).fail(err)
+		} else if err := r.refreshValues(ctx, c); err != nil {
+			r.report.find(c.place()).fail(err)
 		}
 	}
+	page, _, _ := g.Admin.Upstreams(ctx, &adminapi.UpstreamsRequest{Limit: adminapi.MaxListLimit}) // on error, the journal has those of setup
+	for _, u := range page.Items {
+		if u.Transport != record.TransportClient {
+			r.upstreams = append(r.upstreams, u.Alias)
+		}
+	}
+	r.warnOfRules(r.files, moves)
 	if err := cmp.Or(ctx.Err(), r.journal.save()); err != nil {
 		return err
 	}
@@ -65,7 +78,7 @@ func (m *move) explain(err error) {
 	case err == nil:
 	case m.former != nil && fault.Of(err) == fault.Precondition:
 		m.keep(err.Error() + m.discardHint())
-	case fault.Of(err) == fault.Unauthenticated && !m.isStdio() && len(m.server.Headers) == 0:
+	case fault.Of(err) == fault.Unauthenticated && m.former == nil && !m.isStdio() && !hasCredential(m.server.Entry):
 		m.outcome.leave(reasonSignIn)
 	default:
 		if m.outcome.fail(err); m.former != nil {
@@ -82,7 +95,8 @@ func (r *run) move(ctx context.Context, g *mcpconn.Gateway, group []*move) error
 	first := group[0]
 	r.joinUnconverted(first)
 	a := mcpconn.Adoption{Server: first.server, Written: first.written, Shared: first.shared, Sandbox: first.sandbox, Discard: first.reset}
-	if first.former != nil {
+	converts := first.former != nil && !first.adopts()
+	if converts || first.adopts() && first.chosen && first.former.Upstream == first.server.Name {
 		a.Replaces = first.former.Upstream
 	} else if undone := r.journal.Undone[first.server.Name]; first.isStdio() && !r.journal.uses(undone) {
 		a.Replaces = undone
@@ -110,7 +124,7 @@ func (r *run) move(ctx context.Context, g *mcpconn.Gateway, group []*move) error
 	}
 	err := r.steps.Adopt(ctx, g, a)
 	switch kind := fault.Of(err); {
-	case first.former != nil || a.Replaces == "":
+	case converts || a.Replaces == "":
 	case kind == fault.NotFound:
 		a.Replaces = ""
 		err = r.steps.Adopt(ctx, g, a)
@@ -144,11 +158,12 @@ func (r *run) testEntry(m *move, alias string) clientfile.Entry {
 
 // write replaces the entry of m, whose upstream has passed the test.
 func (r *run) write(m *move, upstream, tools string) (err error) {
-	c := &change{Client: m.client.Name, File: m.file, Name: m.server.Name, Upstream: upstream, Original: string(m.original), Runs: runsInNode, Sandbox: m.sandbox}
+	c := &change{Client: m.client.Name, File: m.file, Project: m.server.Project, Name: m.server.Name, Upstream: upstream, Original: string(m.original)}
+	c.Runs, c.Sandbox, c.Values = runsInNode, m.sandbox, m.values()
 	if m.inClient() {
 		c.Runs = runsInClient
 	}
-	former := cmp.Or(r.journal.find(c.File, c.Name), c).Upstream
+	former := cmp.Or(r.journal.find(c.File, c.Project, c.Name), c).Upstream
 	if former == c.Upstream && m.former == nil && !strings.HasSuffix(c.Name, "2") {
 		former = strings.TrimSuffix(former, "-2") // the name was taken, for example before an undo
 	}
@@ -160,11 +175,19 @@ func (r *run) write(m *move, upstream, tools string) (err error) {
 	if err != nil {
 		return err
 	}
-	if former != "" && !r.journal.uses(former) {
+	if m.adopts() && !r.journal.uses(former) {
+		r.app.Note("no moved entry uses upstream %s now; to remove it, run: mcpraft upstreams rm %[1]s", former)
+	} else if former != "" && !r.journal.uses(former) {
 		r.app.Note("upstream %s has another definition of %s, and no moved entry uses it; to remove it, run: mcpraft upstreams rm %[1]s", former, c.Name)
 	}
 	m.outcome.Result, m.outcome.Upstream, m.outcome.Detail = "moved", c.Upstream, m.describe(tools)
-	if m.former != nil {
+	switch {
+	case m.adopts() && former != upstream:
+		m.outcome.Result = "adopted"
+		r.report.warn(fmt.Sprintf("%s: %s now uses upstream %s, so the roles and guardrails for %s do not apply to it", c.Client, c.Name, upstream, former))
+	case m.adopts():
+		m.outcome.Result = "adopted"
+	case m.former != nil:
 		m.outcome.Result = "converted"
 	}
 	r.edited(c)
@@ -181,7 +204,8 @@ func (r *run) mergeEntry(c *change, all clientfile.Entry) error {
 	if err != nil {
 		return err
 	}
-	if added := (&change{Client: c.Client, File: c.File, Name: mergedEntry, Runs: runsInNode}); added.matches(file.Text, "") {
+	added := &change{Client: c.Client, File: c.File, Name: mergedEntry, Runs: runsInNode}
+	if have := r.journal.mergedEntry(c.File); (have == nil || !have.isInUse()) && added.matches(file.Text, "") {
 		if err := r.journal.replace(added, nil, &all); err != nil {
 			return err
 		}
@@ -208,6 +232,41 @@ func (r *run) refresh(ctx context.Context, admin *adminapi.Client, c *change) er
 		return fmt.Errorf("upstream %s was removed; delete the entry, or run: mcpraft setup --undo %s", c.Upstream, c.Client)
 	}
 	return err
+}
+
+// refreshValues gives the upstream of an entry with a URL the current values of the entry's variables. It does so
+// only if they have changed or --move names the entry, because the user can also change the upstream directly.
+func (r *run) refreshValues(ctx context.Context, c *change) error {
+	m := new(move)
+	if m.written, _, _ = c.client().Get([]byte(c.Original), c.Name); m.written.URL == "" || c.Adopted {
+		return nil
+	}
+	servers, err := r.steps.Resolve(r.node.app, c.File, []byte(c.Original))
+	if err != nil || len(servers) != 1 || len(servers[0].Unresolved)+len(servers[0].Omitted) > 0 {
+		return nil // this shell lacks a variable, so the stored value remains
+	}
+	m.server = servers[0].Named
+	switch values := m.values(); {
+	case values == "" || values == c.Values:
+		return nil
+	case c.Values == "" && !slices.Contains(r.choices.move, c.Name): // an earlier release has moved it
+		r.report.find(c.place()).Detail = "it has the values that its variables had at the move; to store the current values from now on, run: mcpraft setup --move " + shell.Quote(c.Name)
+		return nil
+	}
+	args := []string{"upstreams", "set", c.Upstream}
+	if m.server.URL != m.written.URL {
+		args = append(args, "--url="+m.server.URL)
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.server.Headers)) {
+		args = append(args, "--header="+name+": "+m.server.Headers[name])
+	}
+	app := isolated(r.app)
+	app.Stdin, app.Stdout = strings.NewReader(""), io.Discard
+	if err := r.steps.Serve(ctx, app, slices.Concat(args, []string{"--context", cli.LaptopContext})); err != nil {
+		return fmt.Errorf("cannot use the new values of its variables: %w", err)
+	}
+	c.Values, r.report.find(c.place()).Detail = m.values(), "stored the new values of its variables"
+	return nil
 }
 
 // edited records that a client needs a restart.

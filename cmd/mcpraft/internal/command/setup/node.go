@@ -49,7 +49,7 @@ func findNode(a *cli.App) (*node, error) {
 		return nil, fault.New(fault.Forbidden, "cannot run as root: %s belongs to another user", home).WithHint("run the command without sudo")
 	}
 	n := &node{app: isolated(a), home: home, dir: filepath.Join(state, "laptop")}
-	n.service = service.New("mcpraft-laptop", home, n.dir)
+	n.service = service.New(service.Laptop, home, n.dir)
 	n.binary, err = cli.StableExecutable()
 	return n, err
 }
@@ -119,6 +119,10 @@ func (n *node) configure() error {
 	}
 	return n.app.EditContexts(func(contexts *cli.Contexts) bool {
 		contexts.Saved[cli.LaptopContext] = n.context
+		if dev := contexts.Saved[cli.DevContext]; contexts.Current == cli.DevContext && dev.CommandFile != "" && !dev.Answers() {
+			contexts.Current = cli.LaptopContext
+			n.app.Note("selected context %s, because the cluster of context %s is stopped", cli.LaptopContext, cli.DevContext)
+		}
 		if contexts.Current = cli.FirstNonEmpty(contexts.Current, cli.LaptopContext); contexts.Current != cli.LaptopContext {
 			n.app.Note("context %s stays selected; to manage this node, run: mcpraft context use %s", contexts.Current, cli.LaptopContext)
 		}

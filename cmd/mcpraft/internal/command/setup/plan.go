@@ -2,11 +2,11 @@ package setup
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"slices"
 	"strings"
 
@@ -32,83 +32,116 @@ type move struct {
 	placement
 	untested string // why only the client can start the server, or ""
 
+	doubts []string // see findDoubts
+	named  bool     // the user has chosen to move it, despite any doubts
+
 	former        *change // nil unless the server has been moved before
 	chosen, reset bool    // a flag names the server; --reset names it
 }
 
 func (m *move) isStdio() bool { return m.server.URL == "" }
 
+// adopts reports whether m gives an upstream of its own to an entry that the user has copied or renamed.
+func (m *move) adopts() bool { return m.former != nil && m.former.Adopted }
+
 func (m *move) inClient() bool { return m.isStdio() && !m.shared }
 
-// plan reads the clients' files and returns the servers to move. It reports all other entries.
-func (r *run) plan() (moves []*move, err error) {
-	for _, client := range clientfile.All() {
-		if !r.selects(client.Name) {
+// plan returns the servers in the clients' files to move. It reports all other entries.
+func (r *run) plan(ctx context.Context) (moves []*move, err error) {
+	system := workspace.System(r.app)
+	for _, f := range r.files {
+		paths := f.Client.Paths(system)
+		if !r.selects(f.Client.Name) {
 			continue
 		}
-		paths := client.Paths(clientfile.System{OS: runtime.GOOS, Home: r.node.home, Getenv: r.app.Getenv})
-		if err := r.app.RunsOnWindows(client, paths[0]); err != nil && len(r.clients) > 0 {
-			r.report.add(client.Name, "").fail(err.WithHint("setup changes only clients in WSL; to use this node from Windows, run: mcpraft connect %s", client.Name))
+		if err := r.app.RunsOnWindows(f.Client, f.Path); err != nil && len(r.clients) > 0 && f.Path == paths[0] {
+			r.report.add(place{Client: f.Client.Name}).fail(err.WithHint("setup changes only clients in WSL; to use this node from Windows, run: mcpraft connect %s", f.Client.Name))
 		}
-		for _, path := range paths {
-			found, err := r.planFile(client, path, paths)
-			if err != nil {
-				r.report.add(client.Name, "").fail(err)
-			}
-			moves = append(moves, found...)
+		if !slices.Contains(paths, f.Path) { // the client reads it only with other variables
+			continue
 		}
+		found, err := r.planFile(f)
+		if err != nil {
+			r.report.add(place{Client: f.Client.Name}).fail(err)
+		}
+		moves = append(moves, found...)
 	}
 	for _, c := range r.journal.Changes {
 		if r.selects(c.Client) && c.isMerged() {
-			o := r.report.add(c.Client, c.Name)
+			o := r.report.add(c.place())
 			o.Result, o.Upstream, o.Detail = resultMoved, c.Upstream, "merged"+cli.TextIf(c.wasStdio(), ", and therefore shared")
+			r.planLeave(c, o)
 		}
 	}
-	return r.withoutConflicts(moves), r.choices.check()
+	return withoutDoubts(ctx, r.withoutConflicts(moves)), r.choices.check()
 }
 
-// planFile returns the moves for the file at path, which is one of the client's files.
-func (r *run) planFile(client clientfile.Client, path string, files []string) (moves []*move, err error) {
-	file, err := openFile(client, path)
+// planLeave reports whether the user has chosen to leave the moved entry of c, and plans to restore it.
+func (r *run) planLeave(c *change, o *outcome) bool {
+	if r.choiceFor(c.place()); !slices.Contains(r.choices.leave, c.Name) {
+		return false
+	}
+	o.Result, o.Upstream, o.Detail = "would be restored", c.Upstream, ""
+	r.leaving = append(r.leaving, c)
+	return true
+}
+
+// planFile returns the moves for one file.
+func (r *run) planFile(f workspace.File) (moves []*move, err error) {
+	if f.Err != nil {
+		return nil, f.Err
+	}
+	servers, err := r.steps.Resolve(r.node.app, f.Path, f.Text)
 	if err != nil {
 		return nil, err
 	}
-	servers, err := r.steps.Resolve(r.node.app, path, file.Text)
-	if err != nil {
-		return nil, err
-	}
-	merge, err := r.merges(client, path, file.Text)
+	merge, err := r.merges(f)
 	if err != nil {
 		return nil, err
 	}
 	for _, s := range servers {
-		m := &move{client: client, file: path, merge: merge, outcome: r.report.add(client.Name, s.Name)}
-		entry, listed, _ := client.Get(file.Text, s.Name) // openFile has parsed the file
-		m.original, err = client.Copy(nil, file.Text, s.Name)
-		if c := r.journal.find(path, s.Name); c != nil && s.Project == "" && cli.IsOwnEntry(entry) {
-			if r.planAgain(m, c, entry, file) {
+		at, client := place{f.Client.Name, s.Project, s.Name}, f.Client.InProject(s.Project)
+		m := &move{client: client, file: f.Path, merge: merge && s.Project == "", outcome: r.report.add(at)}
+		listed := slices.IndexFunc(f.Entries, func(e clientfile.Named) bool { return e.Name == s.Name && e.Project == s.Project })
+		if listed >= 0 {
+			m.written = f.Entries[listed].Entry
+		}
+		if c := r.journal.find(f.Path, s.Project, s.Name); c != nil && cli.IsOwnEntry(m.written) {
+			if !r.planLeave(c, m.outcome) && r.planAgain(m, c, f.ClientFile) {
 				moves = append(moves, m)
 			}
 			continue
 		}
-		if m.written = entry; s.Project == "" && listed && entry.URL == "" {
+		if listed >= 0 && m.written.URL == "" {
 			m.placement, m.chosen, m.reset = r.choices.of(r.earlierChoice(m, s.Name), s.Name)
 		}
+		choice := r.choiceFor(at)
+		if m.chosen && choice == choiceLeave {
+			choice = choiceMove
+			r.journal.choose(at, choice)
+		}
+		m.named = choice == choiceMove || m.chosen && !m.merge // --merge needs --share, which must not drop rules
+		m.original, err = client.Copy(nil, f.Text, s.Name)
 		switch reason := m.resolve(s, r.node.home); {
+		case choice == choiceLeave:
+			m.outcome.leave("you chose to leave it, or restored it" + moveHint(s.Name, client))
 		case reason != "":
 			m.outcome.leave(reason)
-		case !listed:
+		case listed < 0:
 			m.outcome.leave("it is not in the client's list of servers")
 		case err != nil:
 			m.outcome.leave(err.Error())
-		case isDuplicate(client, file.Text, s.Name):
+		case isDuplicate(client, f.Text, s.Name):
 			m.outcome.leave("the file has two entries with this name")
-		case isElsewhere(client, path, files, s.Name):
+		case r.isElsewhere(f, s.Name):
 			m.outcome.leave("another file of the client has an entry with this name")
-		case file.Writable() != nil:
-			m.outcome.fail(file.Writable())
+		case f.Writable() != nil:
+			m.outcome.fail(f.Writable())
 		default:
-			m.outcome.Result, m.outcome.Detail = "would be moved", m.describe("")
+			if m.findDoubts(r.rulesOf(client.Name)); merge && !m.merge && !m.inClient() {
+				m.doubts = append(m.doubts, "the merged entry would offer it in every project")
+			}
+			m.outcome.Result = "would be moved"
 			moves = append(moves, m)
 		}
 	}
@@ -123,47 +156,46 @@ func (m *move) resolve(s workspace.Expansion, home string) (reasonToStay string)
 	}
 	bridge := slices.ContainsFunc(append([]string{s.Command}, s.Args...), func(word string) bool { return strings.HasPrefix(filepath.Base(word), "mcp-remote") })
 	switch {
-	case s.Project != "":
-		return "it belongs to the project " + s.Project
 	case s.Odd != "" && (len(s.Unresolved) == 0 || s.Disabled || s.Command == "" || cli.IsOwnEntry(m.written)):
 		return s.Odd
 	case has("oauth", "auth", "oauth_resource", "scopes", "headersHelper"):
 		return reasonSignIn
 	case has("sandbox", "sandboxEnabled", "dev"):
 		return "it uses the client's sandbox or debugger"
-	case m.merge && (s.Tools.Restricted || len(s.Tools.Exclude) > 0 || has("tools")):
-		return "it has tool rules, which --merge would drop"
 	case m.merge && m.inClient():
 		return "--merge would share it, which changes its behavior; to accept that, add --share " + shell.Quote(s.Name)
 	case s.Odd != "":
 		m.untested = s.Odd
 	case bridge && !slices.Contains(s.Args, "--header"):
 		m.untested = reasonSignIn
-	case m.isStdio() && usesRelativePath(s.Entry):
+	case m.isStdio() && s.Project == "" && usesRelativePath(s.Entry):
 		m.untested = "it uses a relative path"
+	}
+	if s.Project != "" && !filepath.IsAbs(s.Dir) {
+		m.server.Dir = filepath.Join(s.Project, s.Dir)
 	}
 	if m.server.Tools = (clientfile.ToolFilter{}); m.inClient() { // the client still applies its filter
 		return ""
 	}
-	m.server.Dir = cmp.Or(s.Dir, home)
+	m.server.Dir = cmp.Or(m.server.Dir, home)
 	return m.untested
 }
 
 // describe returns the detail of the outcome. tools is the result of the test, or "".
 func (m *move) describe(tools string) string {
 	parts := []string{tools, cli.TextIf(m.isStdio(), m.placement.String()), cli.Prefixed("not tested: ", m.untested)}
+	if m.merge {
+		parts = append(parts, cli.Prefixed("the merged entry lacks ", strings.Join(m.server.Unread, ", ")))
+	}
+	parts = append(parts, m.doubts...)
 	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), "; ")
 }
 
-// isElsewhere reports whether one of files other than path has an entry with the name, which the client merges.
-func isElsewhere(client clientfile.Client, path string, files []string, name string) bool {
-	return slices.ContainsFunc(files, func(other string) bool {
-		file, err := openFile(client, other)
-		if err != nil || other == path {
-			return false // planFile reports an error
-		}
-		_, listed, _ := client.Get(file.Text, name)
-		return listed
+// isElsewhere reports whether another file that the client merges with f has an entry with the name.
+func (r *run) isElsewhere(f workspace.File, name string) bool {
+	paths := f.Client.Paths(workspace.System(r.app))
+	return slices.ContainsFunc(r.files, func(other workspace.File) bool {
+		return other.Path != f.Path && slices.Contains(paths, other.Path) && slices.ContainsFunc(other.Entries, func(e clientfile.Named) bool { return e.Name == name })
 	})
 }
 
@@ -176,32 +208,40 @@ func isDuplicate(client clientfile.Client, doc []byte, name string) bool {
 
 // merges reports whether a client gets one entry for all servers. A client retains its first choice,
 // because with both kinds of entry it would list tools twice.
-func (r *run) merges(client clientfile.Client, path string, doc []byte) (bool, error) {
-	c := r.journal.find(path, mergedEntry)
-	merged := c != nil && c.Upstream == ""
-	entry, taken, _ := client.Get(doc, mergedEntry) // openFile has parsed the file
+func (r *run) merges(f workspace.File) (bool, error) {
+	c := r.journal.mergedEntry(f.Path)
+	var entry clientfile.Entry
+	var taken bool
+	if c != nil {
+		entry, taken, _ = f.Client.Get(f.Text, c.Name) // the scan has parsed the file
+	} else if r.merge {
+		entry, taken, _ = f.Client.Get(f.Text, mergedEntry)
+	}
 	switch {
-	case !merged && !r.merge:
+	case c == nil && !r.merge:
 		return false, nil
-	case !merged && slices.ContainsFunc(r.journal.Changes, func(c *change) bool { return c.File == path }):
-		return false, fmt.Errorf("cannot merge servers that are already moved; first run: mcpraft setup --undo %s", client.Name)
-	case taken && (!merged || c.versionOf(entry) == "" || entry.Disabled):
-		return false, fmt.Errorf("cannot merge: %s has another entry named %q; rename or remove it", path, mergedEntry)
+	case c == nil && slices.ContainsFunc(r.journal.Changes, func(c *change) bool { return c.File == f.Path && c.Project == "" }):
+		return false, fmt.Errorf("cannot merge servers that are already moved; first run: mcpraft setup --undo %s", f.Client.Name)
+	case taken && (c == nil || c.versionOf(entry) == "" || entry.Disabled):
+		return false, fmt.Errorf("cannot merge: %s has another entry named %q; rename or remove it", f.Path, mergedEntry)
 	}
 	return true, nil
 }
 
-// openFile reads a client's file through any symbolic link, and checks its syntax.
+// mergedEntry returns the change that has added the entry for all servers to a file, or nil.
+func (j *journal) mergedEntry(file string) *change {
+	for _, c := range j.Changes {
+		if c.File == file && c.Project == "" && c.Upstream == "" {
+			return c
+		}
+	}
+	return nil
+}
+
+// openFile reads a client's file again.
 func openFile(client clientfile.Client, path string) (*cli.ClientFile, error) {
-	if target, err := filepath.EvalSymlinks(path); err == nil {
-		path = target
-	}
-	file, err := cli.OpenClientFile(path)
-	if err != nil {
-		return nil, err
-	}
-	_, _, err = client.Get(file.Text, "")
-	return file, cli.FileError(path, err)
+	f := workspace.Read(client, path)
+	return f.ClientFile, f.Err
 }
 
 const reasonSignIn = "it signs in through the client"

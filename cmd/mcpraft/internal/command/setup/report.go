@@ -28,6 +28,7 @@ type report struct {
 	Directory string        `json:"directory"`
 	URL       string        `json:"url,omitempty"`
 	Servers   []*outcome    `json:"servers"`
+	Warnings  []string      `json:"warnings,omitempty"`     // the rules that no longer apply
 	Restart   []string      `json:"restart,omitempty"`      // the clients whose files changed
 	Expires   adminapi.Time `json:"tokens_expire,omitzero"` // of the first client token
 }
@@ -35,6 +36,7 @@ type report struct {
 // An outcome is the result for one entry, or for a whole file if Server is empty.
 type outcome struct {
 	Client   string `json:"client"`
+	Project  string `json:"project,omitempty"`
 	Server   string `json:"server,omitempty"`
 	Upstream string `json:"upstream,omitempty"`
 	Result   string `json:"result"`
@@ -50,20 +52,26 @@ func (o *outcome) fail(err error) {
 	}
 }
 
-func (r *report) add(client, server string) *outcome {
-	o := &outcome{Client: client, Server: server}
+func (r *report) warn(text string) {
+	if !slices.Contains(r.Warnings, text) {
+		r.Warnings = append(r.Warnings, text)
+	}
+}
+
+func (r *report) add(at place) *outcome {
+	o := &outcome{Client: at.Client, Project: at.Project, Server: at.Name}
 	r.Servers = append(r.Servers, o)
 	return o
 }
 
 // find returns the outcome of an entry or of its whole file, and adds it if there is none.
-func (r *report) find(client, server string) *outcome {
+func (r *report) find(at place) *outcome {
 	for _, o := range r.Servers {
-		if o.Client == client && (o.Server == server || o.Server == "") {
+		if o.Client == at.Client && (o.Server == at.Name && o.Project == at.Project || o.Server == "") {
 			return o
 		}
 	}
-	return r.add(client, server)
+	return r.add(at)
 }
 
 func (o *outcome) needsAttention() bool { return o.Result == resultFailed || o.Result == resultSkipped }
@@ -81,10 +89,14 @@ func (r *run) show(summary ...string) error {
 	var lines []string
 	for _, o := range r.report.Servers {
 		below := o.needsAttention() || len(o.Detail) > maxTableDetail
-		rows = append(rows, []string{o.Client, o.Server, o.Upstream, o.Result, cli.TextIf(!below, o.Detail)})
+		server := o.Server + cli.Prefixed(" in ", o.Project)
+		rows = append(rows, []string{o.Client, server, o.Upstream, o.Result, cli.TextIf(!below, o.Detail)})
 		if below {
-			lines = append(lines, cli.TextIf(o.needsAttention(), "Unchanged in ")+o.Client+cli.Prefixed(": ", o.Server)+": "+o.Detail)
+			lines = append(lines, cli.TextIf(o.needsAttention(), "Unchanged in ")+o.Client+cli.Prefixed(": ", server)+": "+o.Detail)
 		}
+	}
+	for _, warning := range r.report.Warnings {
+		lines = append(lines, "Warning for "+warning)
 	}
 	if len(r.report.Restart) > 0 && !r.dryRun {
 		lines = append(lines, "Restart these clients: "+strings.Join(r.report.Restart, ", ")+".")

@@ -34,7 +34,7 @@ type Steps struct {
 	// Probe opens a session with the settings in e, as the client would, and counts the tools.
 	Probe func(ctx context.Context, g *mcpconn.Gateway, c clientfile.Client, alias string, e clientfile.Entry) (int, error)
 
-	// Serve runs the command line of a node until ctx is done.
+	// Serve runs a command line of mcpraft, such as that of a node, until it ends or ctx is done.
 	Serve func(ctx context.Context, a *cli.App, args []string) error
 }
 
@@ -50,11 +50,16 @@ type run struct {
 	node    *node
 	journal *journal
 	report  report
+
+	files     []workspace.File           // as before any change
+	rules     map[string]workspace.Rules // by client; see rulesOf
+	leaving   []*change                  // the moved entries that --leave names
+	upstreams []string                   // the aliases at /mcp, once the servers are moved
 }
 
 // Command returns the setup command.
 func Command(a *cli.App, steps Steps) *cobra.Command {
-	r := &run{app: a, steps: steps}
+	r := &run{app: a, steps: steps, rules: make(map[string]workspace.Rules)}
 	cmd := &cobra.Command{
 		Use:   "setup [CLIENT...]",
 		Short: "Install a permanent node and move your clients' servers behind it",
@@ -64,17 +69,22 @@ CLIENT is ` + strings.Join(clientfile.Names(), ", ") + `; the default is all of 
 
 Each server is tested through the node. Its entry is then replaced under the same name, so
 tool names and the client's permission rules stay valid. A stdio server stays a child of its
-client, with the same directory, variables and lifetime. Servers that belong to a project or
-sign in through the client are not moved. Neither is a server that fails the test, and the
-exit code is then 8.
+client, with the same directory, variables and lifetime. A server that fails the test is not
+moved, and the exit code is then 8.
+
+A server is also left, with the reason, if it could behave differently: its entry has a key
+that mcpraft does not know, its URL or headers use a variable, or it can need the client's
+sign-in. --move NAME moves such a server, and --leave NAME leaves or restores any server. Both
+choices are remembered, and restoring an entry yourself counts as --leave.
 
 Two choices change a stdio server, and are remembered until --reset:
 ` + shareEffects + `
 ` + sandboxEffects + `
 
-Run the command again to resume after an interruption, move new entries, or convert an earlier
-installation after an upgrade. --undo restores the original entries and removes the service.
-If you name clients, it restores only their entries.
+Run the command again to resume after an interruption, to move new entries, to give a copied
+or renamed entry its own upstream, or after you have upgraded or moved mcpraft. --undo restores
+the original entries and removes the service. If you name clients, it restores only their
+entries.
 
 With --bundle, the command instead installs a production node from the output of mcpraft
 init. It needs root and the deb or rpm. It validates the files, installs them in
@@ -104,7 +114,7 @@ The command stops if it would discard an edit to an installed file.`,
 			}
 			defer r.journal.unlock()
 			r.report = report{DryRun: r.dryRun, Directory: r.node.dir, Servers: []*outcome{}}
-			if r.undo {
+			if r.files = r.scan(); r.undo {
 				return r.uninstall(cmd.Context())
 			}
 			return r.install(cmd.Context())
@@ -117,6 +127,8 @@ The command stops if it would discard an edit to an installed file.`,
 	flags.StringArrayVar(&r.choices.share, "share", nil, "run the stdio server with this `NAME` once, in the node, for all clients (repeatable)")
 	flags.StringArrayVar(&r.choices.sandbox, "sandbox", nil, "keep the stdio server with this `NAME` from reading mcpraft's tokens and data (repeatable; Linux)")
 	flags.StringArrayVar(&r.choices.reset, "reset", nil, "run the stdio server with this `NAME` as its original entry did (repeatable)")
+	flags.StringArrayVar(&r.choices.move, "move", nil, "move the server with this `NAME`, although setup would leave it (repeatable)")
+	flags.StringArrayVar(&r.choices.leave, "leave", nil, "leave the server with this `NAME` in its client, and restore it if it is moved (repeatable)")
 	flags.BoolVar(&r.foreground, "foreground", false, "run the node in this terminal instead of installing a service")
 	flags.BoolVar(&r.undo, "undo", false, "restore the original entries and remove the service")
 	flags.BoolVar(&r.purge, "purge", false, "with --undo, also delete the node's data")
@@ -133,8 +145,10 @@ func (r *run) checkFlags() error {
 		return errors.New("--purge requires --undo for all clients")
 	case r.undo && (r.merge || r.foreground):
 		return errors.New("--undo cannot be used with --merge or --foreground")
-	case r.undo && len(r.choices.names()) > 0:
-		return errors.New("--undo cannot be used with --share, --sandbox or --reset")
+	case r.undo && len(r.choices.all()) > 0:
+		return errors.New("--undo cannot be used with --share, --sandbox, --reset, --move or --leave")
+	case slices.ContainsFunc(slices.Concat(r.choices.names(), r.choices.move), func(name string) bool { return slices.Contains(r.choices.leave, name) }):
+		return errors.New("--leave cannot name a server that another flag names")
 	case len(r.choices.sandbox) > 0 && runtime.GOOS != "linux":
 		return errors.New("--sandbox requires Linux")
 	case global.Addr+global.Token != "", global.Context != "" && global.Context != cli.LaptopContext:
@@ -165,11 +179,12 @@ func (r *run) install(ctx context.Context) error {
 				WithHint("to run the node in a terminal instead, run: mcpraft setup --foreground")
 		}
 	}
-	moves, err := r.plan()
+	moves, err := r.plan(ctx)
 	if err != nil {
 		return err
 	}
 	if r.dryRun {
+		r.warnOfRules(r.files, moves)
 		return r.show(append(advice(moves), "Nothing was changed. The node's files would be in "+r.node.dir+".")...)
 	}
 	if slices.ContainsFunc(moves, func(m *move) bool { return m.client.Name == claudeDesktop }) {

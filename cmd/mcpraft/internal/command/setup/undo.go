@@ -9,9 +9,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/mcpconn"
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/redact"
+	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 // uninstall restores the clients' entries, which needs no node. It removes the service last, and only
@@ -21,14 +25,17 @@ func (r *run) uninstall(ctx context.Context) error {
 	if r.selects(claudeDesktop) && slices.ContainsFunc(r.journal.Changes, func(c *change) bool { return c.Client == claudeDesktop }) {
 		r.app.Note(quitClaudeDesktop)
 	}
+	installed := exists(n.dir)
 	switch {
-	case !exists(n.dir):
+	case !installed && len(r.journal.Changes) == 0:
 		return r.show("Nothing to undo: " + n.dir + " does not exist.")
 	case r.dryRun:
-		r.restoreAll()
+		r.restoreAll(ctx)
 		return r.show("Nothing was changed.")
 	case r.purge && n.inForeground():
 		return fault.New(fault.Conflict, "cannot delete the data: the node is running in a terminal").WithHint("press Ctrl-C there, and try again")
+	case !installed: // the directory will hold only this run's journal
+		r.purge = true
 	case r.purge:
 		if err := r.app.Confirm("delete the node's servers, credentials and audit log in "+n.dir, cli.LaptopContext, r.yes); err != nil {
 			return err
@@ -37,7 +44,13 @@ func (r *run) uninstall(ctx context.Context) error {
 	if err := r.journal.lock(); err != nil {
 		return err
 	}
-	complete := r.restoreAll()
+	for _, c := range r.journal.Changes { // after an interruption, a restored entry must not count as the user's choice
+		c.Pending = c.Pending || r.selects(c.Client)
+	}
+	if err := r.journal.save(); err != nil {
+		return err
+	}
+	complete := r.restoreAll(ctx)
 	if err := r.journal.save(); err != nil {
 		return err
 	}
@@ -55,31 +68,59 @@ func (r *run) uninstall(ctx context.Context) error {
 }
 
 // restoreAll restores the entries of the selected clients, and reports whether it could edit every file.
-func (r *run) restoreAll() (complete bool) {
+func (r *run) restoreAll(ctx context.Context) (complete bool) {
 	complete = true
 	changes := slices.Clone(r.journal.Changes)
 	slices.SortStableFunc(changes, func(a, b *change) int { // a merged entry stays until its servers are back
-		return mcpconn.CompareBool(a.Original == "", b.Original == "")
+		return mcpconn.CompareBool(a.Upstream == "", b.Upstream == "")
 	})
 	for _, c := range changes {
-		if !r.selects(c.Client) || c.Original == "" && !complete {
+		if !r.selects(c.Client) || c.Upstream == "" && !complete {
 			continue
 		}
-		o := r.report.add(c.Client, c.Name)
-		o.Upstream = c.Upstream
-		if err := r.restore(c, o); err != nil {
-			o.fail(err)
-			complete = false
-			continue
-		}
-		if r.journal.forget(c); c.wasStdio() {
-			r.journal.Undone[c.Name] = c.Upstream
-		}
+		complete = r.restore(ctx, c, r.report.add(c.place())) && complete
 	}
 	return complete
 }
 
-func (r *run) restore(c *change, o *outcome) error {
+// restore restores the entry of c, and reports whether it no longer needs the node.
+func (r *run) restore(ctx context.Context, c *change, o *outcome) bool {
+	o.Upstream = c.Upstream
+	if err := r.restoreEntry(ctx, c, o); err != nil {
+		o.fail(err)
+		return false
+	}
+	r.journal.release(c)
+	return true
+}
+
+// recoverOriginal rebuilds the original entry of c from its upstream, if that has nothing but a URL.
+func (r *run) recoverOriginal(ctx context.Context, c *change) error {
+	unknown := fault.New(fault.Precondition, "cannot restore it: the journal lacks its original entry").
+		WithHint("replace it with the original in %s, or delete it; mcpraft upstreams ls lists the servers while the node is running", c.File)
+	g, err := r.node.gateway()
+	if err != nil {
+		return unknown
+	}
+	defer g.Admin.Close()
+	u, _, err := g.Admin.Upstream(ctx, &adminapi.UpstreamRequest{Alias: c.Upstream})
+	if err != nil || u.Transport != record.TransportHTTP || u.Credential+u.HeaderCredential+u.SecretRef+u.HostHeader != "" || strings.Contains(u.URL, redact.Mask) || len(u.Metadata) > 0 {
+		return unknown
+	}
+	original, err := c.client().Redirect([]byte(c.Written), c.Name, clientfile.Entry{URL: u.URL})
+	c.Original, c.lost = string(original), err != nil
+	return err
+}
+
+func (r *run) restoreEntry(ctx context.Context, c *change, o *outcome) error {
+	if c.lost {
+		if err := r.recoverOriginal(ctx, c); err != nil {
+			return err
+		}
+	}
+	if c.Upstream == "" {
+		r.warnOfUnmergedRules(c)
+	}
 	modified, err := c.restore(r.dryRun)
 	if err != nil {
 		return err

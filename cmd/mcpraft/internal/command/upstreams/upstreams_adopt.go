@@ -35,7 +35,9 @@ func Resolve(a *cli.App, path string, text []byte) (resolved []workspace.Expansi
 	}
 	for _, s := range servers {
 		var i imported
-		x, _ := r.resolve(r.from, s, &i) // the reason includes the error
+		from := r.from
+		from.Folder = cmp.Or(s.Project, from.Folder)
+		x, _ := r.resolve(from, s, &i) // the reason includes the error
 		x.Odd = i.Reason
 		resolved = append(resolved, x)
 	}

@@ -14,6 +14,15 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
+// applyRules adds the tools that the client always denies to the filter of s. It returns the other rules for s,
+// which the cluster cannot express.
+func (r *importRun) applyRules(s *clientfile.Named) workspace.Rules {
+	project := cli.FirstNonEmpty(s.Project, r.from.Folder)
+	return slices.DeleteFunc(r.rules.For(s.Name, project), func(rule workspace.Rule) bool {
+		return (rule.Project == "" || rule.Project == project) && s.Tools.Apply(rule.Rule, s.Name)
+	})
+}
+
 // hidingSteps returns the requests that make a client's tool filter apply to an upstream. The last
 // rule that matches a tool decides, so their order matters.
 func hidingSteps(alias string, f clientfile.ToolFilter) (steps []adminapi.HideToolsSpec) {

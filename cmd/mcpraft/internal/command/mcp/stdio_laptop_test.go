@@ -1,0 +1,18 @@
+package mcp
+
+import (
+	"net/url"
+	"strings"
+	"testing"
+)
+
+func TestTheShownCommandHasNoSecrets(t *testing.T) {
+	const random = "q8Zr2LmX0vT7bNc4Yd1K"
+	got, _ := url.QueryUnescape(shownCommand([]string{
+		"npx", "-y", "@scope/server@1.2.3", "/srv/data", "--token", "hunter2", "--password=hunter2", "postgres://me:hunter2@db/shop",
+		"-e", "API_KEY=hunter2", "--header", "Authorization: Bearer hunter2", random, "--x=" + random,
+	}))
+	if !strings.HasPrefix(got, "npx -y @scope/server@1.2.3 /srv/data --token") || strings.Contains(got, "hunter2") || strings.Contains(got, random) {
+		t.Errorf("got %s", got)
+	}
+}

@@ -1,0 +1,80 @@
+package setup
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/workspace"
+)
+
+// rulesOf returns the tool rules of a client. It reads them once, before any entry changes.
+func (r *run) rulesOf(client string) workspace.Rules {
+	if _, read := r.rules[client]; !read {
+		r.rules[client] = workspace.ReadRules(client, workspace.System(r.app), "")
+	}
+	return r.rules[client]
+}
+
+// warnOfRules names the rules that miss a tool in an entry for all servers. Such an entry also serves the
+// upstreams that other entries and other clients use, so leaving a server is not enough.
+func (r *run) warnOfRules(files []workspace.File, moves []*move) {
+	for _, f := range files {
+		var entries []string
+		for _, e := range f.Entries {
+			if cli.IsOwnEntry(e.Entry) && e.URL == "" && workspace.FlagValue(e.Args, "--server") == "" {
+				entries = append(entries, e.Name)
+			}
+		}
+		if len(entries) == 0 && slices.ContainsFunc(moves, func(m *move) bool { return m.merge && m.file == f.Path }) {
+			entries = []string{mergedEntry}
+		}
+		for _, entry := range entries {
+			for _, s := range r.served(f, moves) {
+				for _, rule := range r.rulesOf(f.Client.Name).Missed(s.name, s.upstream, entry) {
+					r.report.warn(f.Client.Name + ": " + rule.Advice(s.name, s.upstream))
+				}
+			}
+		}
+	}
+}
+
+// A servedName is a name under which a client can know the server of an upstream at /mcp.
+type servedName struct{ name, upstream string }
+
+func (r *run) served(f workspace.File, moves []*move) (names []servedName) {
+	add := func(name, upstream string, original clientfile.Entry) {
+		names = append(names, servedName{name, upstream})
+		for _, e := range f.Entries { // the same server under another name
+			if e.URL == original.URL && e.Command == original.Command && slices.Equal(e.Args, original.Args) {
+				names = append(names, servedName{e.Name, upstream})
+			}
+		}
+	}
+	for _, c := range r.journal.Changes {
+		if original, _, _ := c.client().Get([]byte(c.Original), c.Name); c.Upstream != "" && c.Runs != runsInClient {
+			add(c.Name, c.Upstream, original)
+		}
+	}
+	for _, m := range moves {
+		if r.dryRun && !m.inClient() {
+			add(m.server.Name, cmp.Or(m.outcome.Upstream, workspace.AliasOf(m.server.Name)), m.written)
+		}
+	}
+	for _, alias := range r.upstreams {
+		for _, e := range f.Entries {
+			if workspace.AliasOf(e.Name) == alias && !slices.ContainsFunc(names, func(s servedName) bool { return s.name == e.Name }) {
+				names = append(names, servedName{e.Name, alias})
+			}
+		}
+	}
+	return names
+}
+
+// warnOfUnmergedRules names the rules for an entry for all servers, whose tools get their earlier names back.
+func (r *run) warnOfUnmergedRules(c *change) {
+	for _, rule := range r.rulesOf(c.Client).For(c.Name, c.Project) {
+		r.report.warn(c.Client + ": " + rule.String() + " does not apply to the restored entries; add a rule for their tool names to the client")
+	}
+}
