@@ -21,6 +21,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/workspace"
+	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/internal/shell"
 )
@@ -154,8 +155,9 @@ func isMetadata(ctx context.Context, address string) (bool, error) {
 	if err != nil {
 		return false, nil
 	}
-	request.Close, request.Header = true, http.Header{"Accept": {"application/json"}, "User-Agent": {"mcpraft"}}
-	response, err := http.DefaultClient.Do(request)
+	request.Header = http.Header{"Accept": {"application/json"}, "User-Agent": {"mcpraft"}}
+	client := http.Client{Transport: &http.Transport{DialContext: netdial.Dialer{}.DialContext, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}}
+	response, err := client.Do(request)
 	if e, ok := errors.AsType[*net.OpError](err); err != nil && ctx.Err() != nil && (!ok || e.Op != "dial") {
 		return false, fmt.Errorf("no response within %v", metadataTimeout)
 	} else if err != nil {
