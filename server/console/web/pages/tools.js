@@ -56,7 +56,7 @@ const groups = [
 
 /** ToolList is a filtered list of all tools, or of the tools of one server. @param {{of: import('../lib/data.js').Data<any>, server?: string, runs?: boolean, empty: any}} props */
 export const ToolList = ({ of, server, runs, empty }) => html`<${List} ...${toolTable(useTraffic('tools'), server ? 'own' : 'name', runs)} of=${of} noun="tool" groups=${groups} empty=${empty}
-	filterLabel="Filter by name or description" text=${(t) => `${t.name} ${t.title ?? ''} ${t.description ?? ''}`} command=${command('mcpraft', 'tools', 'ls', ...(server ? ['--server', server] : []))} />`;
+	filterLabel="Filter by name or description" text=${(t) => `${t.name} ${t.title ?? ''} ${t.description ?? ''}`} command=${command('mcpraft', 'tools', 'ls', ...(server ? [server] : []))} />`;
 
 /** @param {{path: string[]}} props */
 export default function Tools({ path: [tab = 'all'] }) {
