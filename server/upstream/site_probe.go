@@ -60,7 +60,7 @@ func (mcpTransport) checkHealth(ctx context.Context, s *site) {
 			return
 		}
 		// A server that knows only initialize may reject server/discover this way.
-	} else if up := s.up; up.overHTTP && !e.connectionBased && up.pinned() == "" && !up.settings().checks.probes {
+	} else if up := s.up; up.overHTTP && !e.connectionBased && !e.provisional && up.pinned() == "" && !up.settings().checks.probes {
 		// Most responses show a recovery, and this request opens no session.
 		_, err := up.discoverAt(ctx, s, mcp.ModernVersions()[0])
 		if _, rejected := errors.AsType[*rejection](err); !rejected || !s.health.HasFailures() {

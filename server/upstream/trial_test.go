@@ -68,10 +68,12 @@ func TestATrialDetectsTheModernEra(t *testing.T) {
 func TestATrialReportsARequiredLoginWithoutTheSecret(t *testing.T) {
 	for challenge, needsLogin := range map[string]bool{`Bearer`: false, `Bearer resource_metadata="https://up.example/meta"`: true} {
 		inBubble(t, legacy(), func(b *fixture) {
-			b.fake.script("server/discover", func(h *fakeRequest) {
-				h.Header().Set("WWW-Authenticate", challenge)
-				http.Error(h, "unknown key "+h.in.Header.Get("Authorization"), http.StatusUnauthorized)
-			})
+			for _, method := range []string{"server/discover", "initialize"} {
+				b.fake.script(method, func(h *fakeRequest) {
+					h.Header().Set("WWW-Authenticate", challenge)
+					http.Error(h, "unknown key "+h.in.Header.Get("Authorization"), http.StatusUnauthorized)
+				})
+			}
 			got, err := b.ups.Try(b.Context(), upstream.Trial{Upstream: b.rec, Secret: "planted-value"})
 			if err == nil || got.NeedsLogin != needsLogin || strings.Contains(err.Error(), "planted") || fault.As(err).Hint != "provide a credential that the server accepts" {
 				b.Errorf("%s: got %+v, %v", challenge, got, err)
