@@ -122,7 +122,7 @@ func (m *Manager) Begin(ctx context.Context, t *Target, to Destination) (address
 		if err := m.checkProvider(ctx, t, unfinished); err != nil {
 			return "", nil, err
 		}
-		if old, err = m.connectionOf(ctx, t); err != nil { // a new client invalidates it
+		if old, err = m.connectionOf(ctx, t); err != nil { // a new client can invalidate it
 			return "", nil, err
 		}
 	}

@@ -167,12 +167,16 @@ func (m *Manager) hasAccount(ctx context.Context, c *record.Credential) (found b
 
 // mayHaveWorkingAccount reports whether a new client could end an account that works. An account works unless
 // the provider rejects its refresh. If the client is known to fail, the user's own account does not count,
-// because the login replaces it.
+// because the login replaces it. Neither does an access token that outlasts the client, and is never refreshed.
 func (m *Manager) mayHaveWorkingAccount(ctx context.Context, t *Target, found difference) bool {
 	var newest []*record.Connection
-	works, untested := false, false
+	works, untested, retained := false, false, false
+	_ = m.read(ctx, raftnode.Any, func(view *fsm.View) error { // on error, every account counts
+		retained = view.Meta().ClusterVersion >= fsm.RenewedClientsSince
+		return nil
+	})
 	err := m.eachAccount(ctx, &t.Credential, func(c *record.Connection) bool {
-		if found != noDifference && c.Key == t.Key() {
+		if found != noDifference && (c.Key == t.Key() || retained && !c.Tokens.Refreshable) {
 			return true
 		}
 		unexpired := c.Tokens.Expires == 0 || time.Now().Before(c.Tokens.Expires.Time())
@@ -209,7 +213,7 @@ func (m *Manager) refreshFails(ctx context.Context, c *record.Connection, found 
 	}
 }
 
-// replaceClient stores a new client in c, which invalidates its connections, and reloads c.
+// replaceClient stores a new client in c, and reloads c. See fsm.RenewedClientsSince for its connections.
 func (m *Manager) replaceClient(ctx context.Context, c *record.Credential, client oauth.Client) error {
 	err := m.setClient(c, client)
 	if err == nil {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/oauthtest"
@@ -106,6 +107,27 @@ func TestLoginsDoNotEndAnotherUsersAccount(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestAccessTokensOutlastAForgottenClient(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.replica.Must(t, admin, &fsm.SetClusterVersion{Version: fsm.RenewedClientsSince})
+		w.login("ann")
+		w.provider.ForgetClients()
+		w.login("bob")
+		w.check(w.call(0, "ann"))
+		time.Sleep(2 * time.Hour)
+		if err := w.call(0, "ann"); err == nil || !strings.Contains(err.Error(), "needs a new login") {
+			t.Errorf("after the token has expired: %v", err)
+		}
+		w.login("ann")
+		w.check(w.call(0, "bob"))
+
+		w.change(func(c *record.Credential) { c.ClientID, c.Login.Generation = "other", 0 }) // as an administrator does
+		if w.call(0, "bob") == nil {
+			t.Error("the account is still connected")
+		}
+	})
 }
 
 func TestAClientThatCannotBeReplacedIsReported(t *testing.T) {
