@@ -11,6 +11,8 @@ import (
 type Endpoint struct {
 	Server string // upstream or virtual server; "" for all upstreams
 	Find   bool   // offer tool search instead of a tool list
+
+	Stateless bool // accept server/discover even if an upstream is legacy
 }
 
 // AggregatePath is the path of the endpoint that combines all upstreams.
@@ -24,6 +26,9 @@ func (e Endpoint) Path() string {
 	}
 	if e.Find {
 		path += "/find"
+	}
+	if e.Stateless {
+		path += "/stateless"
 	}
 	return path
 }

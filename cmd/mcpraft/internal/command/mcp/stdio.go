@@ -26,7 +26,7 @@ const viaTimeout = 10 * time.Second
 func newStdioCommand(a *cli.App) *cobra.Command {
 	var at cli.EndpointFlags
 	var node, configHome string
-	var sandbox bool
+	var sandbox, stateless bool
 	cmd := &cobra.Command{
 		Use:   "stdio [-- COMMAND [ARG...]]",
 		Short: "Connect an MCP client to the cluster over standard input and output",
@@ -81,7 +81,7 @@ Logs are written to standard error.`,
 			} else if err != nil {
 				return err
 			}
-			e, o := cli.Endpoint{Server: at.Server, Find: at.Tools == cli.ToolsFind}, pipe.Options{Header: pipe.Bearer(t.Token)}
+			e, o := cli.Endpoint{Server: at.Server, Find: at.Tools == cli.ToolsFind, Stateless: stateless}, pipe.Options{Header: pipe.Bearer(t.Token)}
 			if node != "" || !t.IsPlainMCP() { // the system's roots take megabytes
 				if o.TLS, err = t.MCPTLS(); err != nil {
 					return err
@@ -107,6 +107,7 @@ Logs are written to standard error.`,
 	at.Add(a, cmd, cli.ToolsAll)
 	cmd.Flags().StringVar(&node, "via", "", "use one connection to the node at this `URL`: tcp://, tls://, ws:// or wss://, with host and port (default: HTTP, to any node)")
 	cmd.Flags().BoolVar(&sandbox, "sandbox", false, "keep the command from reading mcpraft's tokens and data (Linux)")
+	cmd.Flags().BoolVar(&stateless, "stateless", false, "serve a client that supports only protocol version 2026-07-28, even if a server is older")
 	cmd.Flags().StringVar(&configHome, "config-home", "", "read the context from mcpraft/contexts.yaml in this `DIR`, and ignore the MCPRAFT_* variables")
 	return cmd
 }
