@@ -235,7 +235,7 @@ func TestLoginOmitsTheResourceUntilItGetsOne(t *testing.T) {
 		for _, step := range [][2]string{
 			{"--omit-resource", `"omit_resource": true`},
 			{"--login personal", `"omit_resource": true`},
-			{"--scope offline_access", `"read"`},
+			{"--scope read --scope offline_access", `"omit_resource": true`},
 			{"--unset omit-resource", `"resource": "http`},
 			{"--omit-resource", `"omit_resource": true`},
 			{"--resource " + address, `"resource": "http`},

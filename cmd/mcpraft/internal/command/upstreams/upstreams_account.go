@@ -24,9 +24,6 @@ const keyInEnv = "env"
 // keyAsBasic is the value of --personal-key for basic authentication.
 const keyAsBasic = "basic"
 
-// offlineAccess is the scope that requests a refresh token.
-const offlineAccess = "offline_access"
-
 // accountFlags are the flags of add and set that make an upstream use connected accounts.
 type accountFlags struct {
 	mode       string // of --login
@@ -60,7 +57,7 @@ func (l *accountFlags) add(cmd *cobra.Command) {
 	f.StringVar(&l.resource, "resource", "", "login: resource indicator `URL` of the tokens (default: from the server's metadata)")
 	f.BoolVar(&l.omitResource, "omit-resource", false, "login: send no resource indicator, for a provider that rejects it")
 	f.StringVar(&l.audience, "audience", "", "login: `AUDIENCE` of the tokens; the same as --auth-param audience=AUDIENCE")
-	f.StringArrayVar(&l.scopes, "scope", nil, "login: `SCOPE` to request (default: the scopes that the server names); offline_access alone is added to a login's scopes; repeatable")
+	f.StringArrayVar(&l.scopes, "scope", nil, "login: `SCOPE` to request (default: the scopes that the server names); repeatable")
 	f.StringArrayVar(&l.params, "auth-param", nil, "login: additional `NAME=VALUE` parameter of the authorization request; repeatable")
 	for _, name := range providerFlags { // --unset does not accept them
 		_ = f.SetAnnotation(name, cli.EmptyRemedy, []string{"omit the flag" + cli.TextIf(name == "resource", "; to send no resource, use --omit-resource")})
@@ -240,9 +237,6 @@ func (l *accountFlags) credential(alias string, spec *adminapi.UpstreamSpec, old
 		return c, fault.New(fault.Invalid, "--client-secret-file requires --client-id").WithHint("omit both flags to let the gateway register a client")
 	}
 	c.Kind, c.Secret, c.Scopes = record.CredentialLogin, l.secret, orList(l.scopes, old.Scopes)
-	if slices.Equal(l.scopes, []string{offlineAccess}) { // it grants no access, so it cannot replace the other scopes
-		c.Scopes = slices.Compact(slices.Sorted(slices.Values(slices.Concat(old.Scopes, l.scopes))))
-	}
 	c.Login = &adminapi.LoginSpec{
 		OmitResource: l.omitResource || was.OmitResource && !l.hasOmitResource && l.resource == "",
 
