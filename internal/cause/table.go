@@ -121,7 +121,7 @@ var table = map[string]text{
 		"Repeat the call after it is approved.",
 	},
 
-	AwaitingConfirmation: {"The call was not sent, because its caller had not confirmed it yet", "Only the caller can confirm it. For the approval's current state, " + showApproval, "Confirm the call under Approvals, and then repeat it."},
+	AwaitingConfirmation: {"The call was not sent, because its caller had not confirmed it yet", "Only the caller, or the owner of a laptop, can confirm it. For the approval's current state, " + showApproval, "Confirm the call under Approvals, and then repeat it."},
 	ApprovalDenied:       {"The approval was denied", "To see who denied it and why, " + showApproval, "Do not repeat the call. The reason is under Approvals."},
 	ApprovalExpired:      {"The approval expired", "Calling again requests a new approval. To see this approval, " + showApproval, requestAgain},
 	ApprovalCanceled:     {"The approval was canceled by a change of the configuration", "Calling again requests a new approval. To see this approval, " + showApproval, requestAgain},
