@@ -168,15 +168,16 @@ func hasFreeText(p *payload) bool {
 	}
 }
 
-// hasArguments reports whether p is a request whose content is its arguments.
+// hasArguments reports whether p is a request with arguments, which conditions read and guardrails can change.
 func (p *payload) hasArguments() bool {
 	return p.kind == kindRequest && (p.method == mcp.ToolsCall || p.method == mcp.PromptsGet || mcp.NamesEvent(p.method))
 }
 
-// content returns the part of p that a size limit and an external check see.
+// content returns the part of p that a size limit and an external check see. A request for events
+// names no item, so a check needs all of its params to know the event type and the delivery target.
 func (p *payload) content() []byte {
 	switch {
-	case p.hasArguments():
+	case p.hasArguments() && !mcp.NamesEvent(p.method):
 		if arguments := mcp.Field(p.text, "arguments"); arguments != nil && string(arguments) != "null" {
 			return arguments
 		}

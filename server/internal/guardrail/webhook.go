@@ -149,6 +149,9 @@ func (p *payload) replaceContent(content []byte) ([]byte, error) {
 		if (strictjson.Rules{Depth: mcp.Inbound.Depth}).Valid(content) != nil {
 			return nil, fmt.Errorf("invalid response: payload must have at most %d levels of nesting", mcp.Inbound.Depth)
 		}
+		if mcp.NamesEvent(p.method) {
+			return p.replaceEventArguments(content)
+		}
 		return mcp.WithField(p.text, content, "arguments"), nil
 	case p.kind == kindRequest:
 		return nil, errors.New("invalid response: only the arguments of a tool or prompt can be changed")
@@ -157,6 +160,16 @@ func (p *payload) replaceContent(content []byte) ([]byte, error) {
 		return nil, errors.New("invalid response: payload must be the same type of message as in the request")
 	}
 	return content, nil
+}
+
+// replaceEventArguments returns the text of p, a request for events, with the arguments in params.
+func (p *payload) replaceEventArguments(params []byte) ([]byte, error) {
+	rest := func(object []byte) []byte { return strictjson.Canonical(mcp.WithoutField(object, "arguments")) }
+	arguments := mcp.Field(params, "arguments")
+	if !bytes.HasPrefix(arguments, []byte("{")) || !bytes.Equal(rest(params), rest(p.content())) {
+		return nil, errors.New("invalid response: only the arguments of a request for events can be changed, and they must be a JSON object")
+	}
+	return mcp.WithField(p.text, arguments, "arguments"), nil
 }
 
 // displayReason returns a service's reason as one short line.

@@ -67,6 +67,32 @@ func TestServiceResponses(t *testing.T) {
 	}
 }
 
+func TestChecksSeeTheWholeRequestForEvents(t *testing.T) {
+	const changes = `{"webhook":"https://a.example","in":"arguments","may_change":true}`
+	params := `{"name":"paid","arguments":{"a":1},"filter":"` + strings.Repeat("x", 256) + `"}`
+	for _, c := range []struct{ spec, payload, outcome, want string }{
+		{`{"max_size":"256B","action":"block","in":"arguments"}`, "", "blocked", "the limit is 256"},
+		{changes, params, "allowed", `"arguments":{"a":1}`},
+		{changes, strings.Replace(params, "1", "2", 1), "changed", `"arguments":{"a":2}`},
+		{changes, strings.Replace(params, "paid", "hired", 1), "blocked", "only the arguments"},
+		{changes, strings.Replace(params, `{"a":1}`, "7", 1), "blocked", "only the arguments"},
+	} {
+		s := setOf(t, c.spec)
+		s.g.c.Transport = fakeService(func(r *http.Request) (string, error) {
+			body, err := io.ReadAll(r.Body)
+			if got := mcp.Field(body, "payload"); string(got) != params {
+				t.Errorf("the service received %s", got)
+			}
+			return `{"decision":"allow","payload":` + c.payload + `}`, err
+		})
+		call := Call{Caller: ann, Server: "crm", What: record.PatternServer}
+		test := s.Try(t.Context(), call, nil, mcp.Request(mcp.NumberID(1), mcp.EventsPoll, []byte(params)), nil)
+		if got, _ := strictjson.Marshal(test); test.Outcome != c.outcome || !strings.Contains(string(got), c.want) {
+			t.Errorf("%s with %.40s: got %s, want %s with %.40s", c.spec, c.payload, got, c.outcome, c.want)
+		}
+	}
+}
+
 // The golden requests are those in docs/format/guardrails.md.
 func TestServiceRequests(t *testing.T) {
 	const caller = `{"issuer":"https://idp.example","issuer_name":"corp","user":"ann","auth":"jwt","groups":["sales"]}`
