@@ -104,13 +104,15 @@ func TestIDsAreNotCards(t *testing.T) {
 	want := map[string]string{}
 	for _, format := range []string{
 		`{"id":%s}`, `{"id": "%s"}`, `{\"order_id\":\"%s\"}`, `{"paymentId":%s}`, `{"orderIDs":["1","%s"]}`, `/orders?id=%s`, `ID: %s`,
-		`{"order":%s}`, `{"orders": [7, %s]}`, ids + "%s",
+		`{"order":%s}`, `{"orders": [7, %s]}`, ids + "%s", "{\n  \"a\": 1,\n  \"order\": %s\n}", `{\n  \"order\": %s}`, `{"span":%s}`,
 	} {
 		want[fmt.Sprintf(format, card)] = ""
 	}
 	for _, format := range []string{
 		`{"card":%s}`, `{"card":{"id":"%s"}}`, `{"number":%s}`, `{"payment":{"n":%s}}`, `{"n":%s,"exp":"12/28"}`, `{"note":"%s"}`,
 		`paid: %s`, `{"id":7,"text":"use %s"}`, `[["ann",%s]]`, "ann,%s,x", strings.Repeat("%[1]s, ", 9), ids + "use %s",
+		`{"CCNumber":%s}`, `{"debitcard": %s}`, `{"creditcards":[7,%s]}`, `{\"kreditkartennummer\":%s}`, `{"accountnumber":%s}`,
+		`Ann wrote, "use this one": %s`, `"ann": %s`, strings.Repeat("%[1]s, ", 8) + "4111111111111112" + strings.Repeat(", %[1]s", 6),
 	} {
 		want[fmt.Sprintf(format, card)] = fmt.Sprintf(format, "<card>")
 	}

@@ -10,9 +10,13 @@ import (
 // escaped, because JSON is often embedded in a string.
 var (
 	beforeID         = lazyRegexp(`(?:(?:^|[^A-Za-z])(?i:ids?)|[a-z](?:Id|ID)s?)\\*["']?\s*[:=]\s*(?:\[[\s\d,"\\]*)?\\*["']?$`)
-	beforeJSONNumber = lazyRegexp(`"\s*:\s*(?:\[[\s\d,]*)?$`)
+	beforeJSONNumber = lazyRegexp(`[{,](?:\s|\\+[nrt])*\\*"[^"\s]*"\s*:\s*$|"\s*:\s*\[[\s\d,]*$`)
 	beforeListItem   = lazyRegexp(`^[\d"\\]*,?\s*(?:[\d"\\]+,\s*)+\\*"?$`)
 )
+
+// paymentName matches the end of a member's name that can describe a card. It needs no word boundaries, because
+// names such as debitcard and CCNumber have none.
+var paymentName = lazyRegexp(`(?i)(?:"(?:cc|pan)|card|kart|kaart|credit|debit|account|acct|number|nummer|numero|payment)[^"]*"\s*:[\s\d,\[]*$`)
 
 func lazyRegexp(pattern string) func() *regexp.Regexp {
 	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(pattern) })
@@ -20,7 +24,7 @@ func lazyRegexp(pattern string) func() *regexp.Regexp {
 
 // looksLikeID reports whether the place of the digits text[start:end] suggests an ID: they are the
 // value of a name such as id or orderId, a JSON number that nothing relates to a payment, or an item in
-// a long list of numbers that are not all card numbers.
+// a long list of numbers that are not card numbers.
 func (s *Scan) looksLikeID(text []byte, start, end int) bool {
 	if !s.spend(nearBefore) {
 		return false
@@ -32,13 +36,19 @@ func (s *Scan) looksLikeID(text []byte, start, end int) bool {
 	case beforeID().Match(before):
 		return true
 	case beforeJSONNumber().Match(before):
-		return !s.near(text, start, end, paymentWords)
+		return !paymentName().Match(before) && !s.near(text, start, end, paymentWords)
 	case len(before) == nearBefore && beforeListItem().Match(before):
+		cards, others := 0, 0
 		for item := range bytes.FieldsFuncSeq(before, func(r rune) bool { return r < '0' || r > '9' }) {
-			if len(item) == end-start && !(isIssued(item) && passesLuhn(item)) {
-				return true
+			switch {
+			case len(item) != end-start:
+			case isIssued(item) && passesLuhn(item):
+				cards++
+			default:
+				others++
 			}
 		}
+		return others > 1 || others == 1 && cards < 2 // a list of cards can have a mistyped number
 	}
 	return false
 }
