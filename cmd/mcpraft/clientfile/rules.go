@@ -49,7 +49,7 @@ var unsafeInName = regexp.MustCompile(`[^A-Za-z0-9_-]`)
 func (r Rule) Tools(server string) []string {
 	const otherServer = "\x00__\x00"
 	for _, name := range []string{server, unsafeInName.ReplaceAllString(server, "_"), strings.ReplaceAll(server, "-", "_")} {
-		if r.matcher != "" && strings.Contains(r.matcher, name) {
+		if r.matcher != "" && (strings.Contains(r.matcher, name) || startsName(r.matcher, name)) {
 			return []string{"*"}
 		}
 		for _, prefix := range r.prefixes {
@@ -64,6 +64,25 @@ func (r Rule) Tools(server string) []string {
 		}
 	}
 	return nil
+}
+
+var (
+	// serverPart matches the server in a hook's matcher, which is a group or a word, and a separator that ends it.
+	serverPart   = regexp.MustCompile(`mcp__?(?:\((?:\?:)?([^()]*)\)|([A-Za-z0-9][\w-]*))(__)?`)
+	literalStart = regexp.MustCompile(`^[\w-]+`)
+)
+
+// startsName reports whether a hook's matcher selects servers by a prefix of name, as mcp__git.* does.
+func startsName(matcher, name string) bool {
+	for _, match := range serverPart.FindAllStringSubmatch(matcher, -1) {
+		for server := range strings.SplitSeq(match[1]+match[2], "|") {
+			start := literalStart.FindString(server)
+			if isWhole := start == server && match[3] != ""; start != "" && !isWhole && strings.HasPrefix(name, start) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Selects reports whether r selects the server of e by its Address.
@@ -225,6 +244,9 @@ func rulesIn(settings any) (rules []Rule) {
 			if matcher := fmt.Sprint(value); strings.Contains(strings.ToLower(matcher), "mcp") {
 				rules = append(rules, Rule{Key: key, Text: matcher, matcher: matcher})
 			}
+		})
+		visit("hooks/"+event+"/*/hooks/*/if", func(key, _ string, name any) { // has the syntax of a permission
+			rules = append(rules, nameRule(key, fmt.Sprint(name), false, false))
 		})
 	}
 	for _, path := range []string{"deniedMcpServers/*/serverName", "disabledMcpServers/*", "disabledMcpjsonServers/*", "mcp/excluded/*", "excludeMCPServers/*"} { // Claude Code and Gemini CLI

@@ -10,7 +10,17 @@ func TestARuleAppliesOnlyIfItDependsOnTheServersName(t *testing.T) {
 	deny := func(name string) string {
 		return `{"permissions": {"allow": ["mcp__my_crm__a"], "deny": ["` + name + `"]}}`
 	}
+	hook := func(matcher string) string { return `{"hooks": {"PreToolUse": [{"matcher": "` + matcher + `"}]}}` }
 	for text, want := range map[string]string{
+		hook("mcp__my.*"):            "false [*]",
+		hook("Bash|mcp__(db|my).*"):  "false [*]",
+		hook("mcp__(db|my.*)__wipe"): "false [*]",
+		hook("mcp__(db|my)__wipe"):   "",
+		hook("mcp__my__.*"):          "",
+		hook("mcp__.*__wipe"):        "",
+
+		`{"hooks": {"PreToolUse": [{"hooks": [{"if": "mcp__my_crm__wipe"}, {"if": "Bash(rm *)"}]}]}}`: "false [wipe]",
+
 		deny("mcp__my_crm__wipe"):      "true [wipe]",
 		deny("mcp__my_crm"):            "true [*]",
 		deny("mcp__my*"):               "true [*]",
