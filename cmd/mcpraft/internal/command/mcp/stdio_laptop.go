@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -54,20 +55,49 @@ func wakeLaptop(ctx context.Context, a *cli.App, t cli.Target, gateway bridge.HT
 // maxShownCommand limits the command line that the node receives, in bytes.
 const maxShownCommand = 512
 
-// shownCommand returns the value of processrelay.HeaderCommand. The client has expanded its variables, so it
-// masks every argument that could be a secret.
-func shownCommand(command []string) string {
+var (
+	flagName   = regexp.MustCompile(`^(-[A-Za-z]{1,3}|--([a-z][a-z-]*)?)$`)
+	assignment = regexp.MustCompile(`^(-{0,2}[A-Za-z][A-Za-z_.-]*)=([^=].*)$`)
+	wholeURL   = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*://[^\s"'<>\\|]+$`)
+
+	// plainWord matches a path, a small number, a variable's name, or the name of a package, an image or a script.
+	plainWord = regexp.MustCompile(`^((~|\.\.?)?(/[\pL\d ._@-]*)*|\d{1,5}|[A-Z]+(_[A-Z]+)+|` +
+		`(@[a-z\d._-]+/[a-z\d._-]+|[a-z][a-z._/-]*)((@|:|==)(latest|v?\d[\d.]*))?)$`)
+)
+
+// shownCommand returns the value of processrelay.HeaderCommand. The client has expanded its variables, and a
+// password can have any form, so it masks every argument that is not evidently harmless.
+func shownCommand(command, environ []string) string {
+	var secrets []string
+	for _, variable := range environ {
+		if name, value, _ := strings.Cut(variable, "="); len(value) > 3 && !filepath.IsAbs(value) && redact.IsSecret(name, value) {
+			secrets = append(secrets, value)
+		}
+	}
+	masked := func(name, value string) string {
+		switch {
+		case slices.ContainsFunc(secrets, func(secret string) bool { return strings.Contains(value, secret) }):
+		case wholeURL.MatchString(value):
+			return redact.URL(value)
+		case flagName.MatchString(value):
+			return value
+		case strings.EqualFold(name, "-p"), strings.EqualFold(name, "-k"), redact.IsKeyHeader(name):
+		case plainWord.MatchString(value) && (filepath.IsAbs(value) || !redact.LooksRandom(value)):
+			return value
+		}
+		return redact.Mask
+	}
 	list := cli.Map(command, func(word string) any { return word })
 	redact.Value(list)
-	words := cli.Map(list, func(item any) string {
-		word, _ := item.(string)
-		if name, value, found := strings.Cut(word, "="); found && redact.LooksRandom(value) {
-			return name + "=" + redact.Mask
-		} else if redact.LooksRandom(word) && !filepath.IsAbs(word) {
-			return redact.Mask
+	words := slices.Clone(command)
+	for i := 1; i < len(words); i++ {
+		word, _ := list[i].(string)
+		if parts := assignment.FindStringSubmatch(word); parts != nil {
+			words[i] = parts[1] + "=" + masked(parts[1], parts[2])
+		} else {
+			words[i] = masked(cli.TextIf(flagName.MatchString(command[i-1]), command[i-1]), word)
 		}
-		return redact.URLsIn(word)
-	})
+	}
 	line := shell.Join(words...)
 	return url.QueryEscape(line[:min(len(line), maxShownCommand)])
 }

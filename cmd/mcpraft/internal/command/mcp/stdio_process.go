@@ -55,7 +55,7 @@ func runClientProcess(ctx context.Context, a *cli.App, gateway bridge.HTTP, o pi
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()
-	shown := shownCommand(command)
+	shown := shownCommand(command, a.Environ())
 	gateway.Process, gateway.Find = processrelay.NewID(), firstOnly(gateway.Find)
 	input, feed := io.Pipe()
 	go func() { // ends with the process, like the reader in bridge.Run
