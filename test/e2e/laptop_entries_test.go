@@ -213,3 +213,45 @@ func TestSetupSelectsItsContextInPlaceOfAStoppedDev(t *testing.T) {
 	l.SetUp("press Ctrl-C").Says("selected context laptop")
 	l.Run(0, "status", "laptop")
 }
+
+func TestARenamedEntryRetainsItsRestrictions(t *testing.T) {
+	l, _ := laptopWithServer(t)
+	url := hostedServer(t, nil) + "/mcp"
+	editEntries(l, func(e map[string]map[string]any) { e["crm"] = map[string]any{"url": url} })
+	l.Run(0, "setup --yes")
+	l.Run(0, "tools hide crm__wipe")
+	l.Run(0, "guardrails put mine --on files__getenv --action approve --by self")
+	editEntries(l, func(e map[string]map[string]any) {
+		e["notes"], e["sales"] = e["files"], e["crm"]
+		delete(e, "crm")
+	})
+	l.Lacks(l.Run(0, "setup", "still count as crm", "hides tool/crm/wipe", "still count as files", "guardrail mine"), "adopted")
+	l.Run(0, "setup --move sales", "sales sales adopted", "still count as files")
+}
+
+func TestLeavingAMergedServerNamesItsRules(t *testing.T) {
+	l := procs.Laptop{T: t, Home: t.TempDir()}
+	l.SetUp("press Ctrl-C")
+	l.Write(".claude.json", fmt.Sprintf(`{"mcpServers": {"crm": {"type": "http", "url": "%s/mcp"}}}`, hostedServer(t, nil)))
+	l.Run(0, "setup --yes --merge")
+	l.Run(8, "setup --leave mcpraft", "the merged servers need it")
+	l.Write(".claude/settings.json", `{"permissions": {"deny": ["mcp__crm__wipe"]}}`)
+	l.Run(0, "setup --leave crm", "crm crm restored", "tools hide crm__wipe")
+}
+
+func TestTheVariablesOfAnEntryStayWithItsClient(t *testing.T) {
+	l, _ := laptopWithServer(t)
+	url := hostedServer(t, nil) + "/mcp"
+	l.Write("key", "first")
+	l.Write("opencode/opencode.json", `{"mcp": {"crm": {"type": "remote", "url": "`+url+`", "headers": {"Authorization": "Bearer {file:~/key}"}}}}`)
+	editEntries(l, func(e map[string]map[string]any) {
+		e["crm"] = map[string]any{"url": url, "headers": map[string]string{"Authorization": "Bearer first"}}
+	})
+	l.Run(0, "setup --yes --move crm")
+	l.Write("key", "second")
+	l.Run(8, "setup", "crm of cursor has the same upstream")
+	l.Write("opencode/opencode.json", strings.Replace(l.Read("opencode/opencode.json"), `"crm":`, `"sales":`, 1))
+	if l.Run(0, "setup --undo"); !strings.Contains(l.Read("opencode/opencode.json"), "{file:~/key}") {
+		t.Errorf("the file is\n%s", l.Read("opencode/opencode.json"))
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/mcpconn"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/workspace"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/shell"
@@ -93,6 +95,14 @@ const testTimeout = 3 * time.Minute
 // move tests the servers of one upstream through the node, and then replaces their entries.
 func (r *run) move(ctx context.Context, g *mcpconn.Gateway, group []*move) error {
 	first := group[0]
+	if first.adopts() && !slices.Contains(r.choices.move, first.server.Name) {
+		if lost, err := restrictionsOf(ctx, g.Admin, first.former.Upstream, workspace.AliasOf(first.server.Name)); err != nil {
+			return err
+		} else if len(lost) > 0 {
+			first.keep("an upstream of its own would escape " + strings.Join(lost, ", ") + moveHint(first.server.Name, first.client))
+			return nil
+		}
+	}
 	r.joinUnconverted(first)
 	a := mcpconn.Adoption{Server: first.server, Written: first.written, Shared: first.shared, Sandbox: first.sandbox, Discard: first.reset}
 	converts := first.former != nil && !first.adopts()
@@ -184,7 +194,7 @@ func (r *run) write(m *move, upstream, tools string) (err error) {
 	switch {
 	case m.adopts() && former != upstream:
 		m.outcome.Result = "adopted"
-		r.report.warn(fmt.Sprintf("%s: %s now uses upstream %s, so the roles and guardrails for %s do not apply to it", c.Client, c.Name, upstream, former))
+		r.report.warn(fmt.Sprintf("%s: %s now uses upstream %s, so the roles and guardrails for %s do not apply to it, and its hidden tools are visible", c.Client, c.Name, upstream, former))
 	case m.adopts():
 		m.outcome.Result = "adopted"
 	case m.former != nil:
@@ -237,21 +247,28 @@ func (r *run) refresh(ctx context.Context, admin *adminapi.Client, c *change) er
 // refreshValues gives the upstream of an entry with a URL the current values of the entry's variables. It does so
 // only if they have changed or --move names the entry, because the user can also change the upstream directly.
 func (r *run) refreshValues(ctx context.Context, c *change) error {
-	m := new(move)
-	if m.written, _, _ = c.client().Get([]byte(c.Original), c.Name); m.written.URL == "" || c.Adopted {
-		return nil
+	m, resolved := r.withCurrentValues(c)
+	if !resolved || c.Adopted {
+		return nil // if this shell lacks a variable, the stored value remains
 	}
-	servers, err := r.steps.Resolve(r.node.app, c.File, []byte(c.Original))
-	if err != nil || len(servers) != 1 || len(servers[0].Unresolved)+len(servers[0].Omitted) > 0 {
-		return nil // this shell lacks a variable, so the stored value remains
-	}
-	m.server = servers[0].Named
 	switch values := m.values(); {
 	case values == "" || values == c.Values:
 		return nil
 	case c.Values == "" && !slices.Contains(r.choices.move, c.Name): // an earlier release has moved it
 		r.report.find(c.place()).Detail = "it has the values that its variables had at the move; to store the current values from now on, run: mcpraft setup --move " + shell.Quote(c.Name)
 		return nil
+	case r.usesDefault(m.written) && !slices.Contains(r.choices.move, c.Name):
+		r.report.find(c.place()).Detail = "it retains its stored values, because a variable is not set; to store the default, run: mcpraft setup --move " + shell.Quote(c.Name)
+		return nil
+	}
+	for _, other := range r.journal.Changes { // the new values can belong to another account
+		if other.Upstream != c.Upstream || other.Original == "" {
+			continue
+		}
+		if o, _ := r.withCurrentValues(other); !sameConnection(o.server.Entry, m.server.Entry) {
+			return fmt.Errorf("cannot use the new values of its variables: %s of %s has the same upstream, and other values; to separate them, run: mcpraft setup %s --leave %s, and then the same with --move",
+				other.Name, other.Client, c.Client, shell.Quote(c.Name))
+		}
 	}
 	args := []string{"upstreams", "set", c.Upstream}
 	if m.server.URL != m.written.URL {
@@ -267,6 +284,29 @@ func (r *run) refreshValues(ctx context.Context, c *change) error {
 	}
 	c.Values, r.report.find(c.place()).Detail = m.values(), "stored the new values of its variables"
 	return nil
+}
+
+// withCurrentValues returns the original entry of c with the values of this shell. resolved is false unless the
+// entry has a URL, and each of its variables has a value.
+func (r *run) withCurrentValues(c *change) (m *move, resolved bool) {
+	m = new(move)
+	if m.written, _, _ = c.client().Get([]byte(c.Original), c.Name); m.written.URL == "" {
+		return m, false
+	}
+	servers, err := r.steps.Resolve(r.node.app, c.File, []byte(c.Original))
+	if err != nil || len(servers) != 1 {
+		return m, false
+	}
+	m.server = servers[0].Named
+	return m, len(servers[0].Unresolved)+len(servers[0].Omitted) == 0
+}
+
+var withDefault = regexp.MustCompile(`(\w+)\s*:-`)
+
+// usesDefault reports whether the URL or a header of e has a ${NAME:-DEFAULT} that this shell does not set.
+func (r *run) usesDefault(e clientfile.Entry) bool {
+	references := withDefault.FindAllStringSubmatch(fmt.Sprint(e.URL, e.Headers), -1)
+	return slices.ContainsFunc(references, func(match []string) bool { return r.node.app.Getenv(match[1]) == "" })
 }
 
 // edited records that a client needs a restart.

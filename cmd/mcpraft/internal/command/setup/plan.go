@@ -81,6 +81,10 @@ func (r *run) planLeave(c *change, o *outcome) bool {
 	if r.choiceFor(c.place()); !slices.Contains(r.choices.leave, c.Name) {
 		return false
 	}
+	if c.Upstream == "" && slices.ContainsFunc(r.journal.Changes, func(other *change) bool { return other.File == c.File && other.isMerged() }) {
+		o.fail(fmt.Errorf("cannot remove it: the merged servers need it; to restore them, run: mcpraft setup %s --undo", c.Client))
+		return true
+	}
 	o.Result, o.Upstream, o.Detail = "would be restored", c.Upstream, ""
 	r.leaving = append(r.leaving, c)
 	return true

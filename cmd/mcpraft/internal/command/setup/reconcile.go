@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/mcpconn"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/workspace"
 )
 
@@ -85,6 +86,9 @@ func (c *change) derive(doc []byte, w *workspace.Wrapper, source *change) bool {
 func (r *run) adopt(c *change, doc []byte, w *workspace.Wrapper, earlier []*change) (sources []*change) {
 	sources = slices.DeleteFunc(slices.Clone(earlier), func(other *change) bool {
 		return other.Upstream != w.Server || w.Server == "" && other.Client != c.Client
+	})
+	slices.SortStableFunc(sources, func(a, b *change) int { // another client's original has other keys and variables
+		return cmp.Or(mcpconn.CompareBool(a.File != c.File, b.File != c.File), mcpconn.CompareBool(a.Project != c.Project, b.Project != c.Project))
 	})
 	c.Upstream, c.Runs, c.Sandbox = w.Server, runsInNode, w.Sandbox
 	var source *change

@@ -2,11 +2,17 @@ package setup
 
 import (
 	"cmp"
+	"context"
+	"encoding/json"
 	"slices"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/mcpconn"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/workspace"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 // rulesOf returns the tool rules of a client. It reads them once, before any entry changes.
@@ -52,7 +58,7 @@ func (r *run) served(f workspace.File, moves []*move) (names []servedName) {
 			}
 		}
 	}
-	for _, c := range r.journal.Changes {
+	for _, c := range slices.Concat(r.journal.Changes, r.leaving) { // a restored server's upstream remains
 		if original, _, _ := c.client().Get([]byte(c.Original), c.Name); c.Upstream != "" && c.Runs != runsInClient {
 			add(c.Name, c.Upstream, original)
 		}
@@ -77,4 +83,33 @@ func (r *run) warnOfUnmergedRules(c *change) {
 	for _, rule := range r.rulesOf(c.Client).For(c.Name, c.Project) {
 		r.report.warn(c.Client + ": " + rule.String() + " does not apply to the restored entries; add a rule for their tool names to the client")
 	}
+}
+
+// restrictionsOf names the hidden tools and the guardrails of an upstream that would not apply to the same
+// server under the alias to.
+func restrictionsOf(ctx context.Context, admin *adminapi.Client, upstream, to string) (lost []string, err error) {
+	escapes := func(pattern string) bool {
+		p, _ := record.ParsePattern(pattern) // the others select all servers
+		return p.MatchServer(upstream) && !p.MatchServer(to)
+	}
+	hidden, err := mcpconn.ListTools(ctx, admin, []string{upstream}, new(true))
+	if fault.Of(err) == fault.NotFound {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	for _, t := range hidden {
+		if t.Hidden != nil && escapes(t.Hidden.Of) {
+			lost = append(lost, "the rule that hides "+t.Hidden.Of)
+		}
+	}
+	guardrails, _, err := admin.Objects(ctx, record.GuardrailKind, "", adminapi.MaxListLimit, adminapi.ReadOptions{}) // one page has all
+	for _, o := range guardrails.Items {
+		var g record.Guardrail
+		if json.Unmarshal(o.Spec, &g) != nil || slices.ContainsFunc(g.On, escapes) {
+			lost = append(lost, "guardrail "+o.Name)
+		}
+	}
+	slices.Sort(lost)
+	return slices.Compact(lost), err
 }
