@@ -52,25 +52,31 @@ func (d *Door) checkDelivery(t *Target) error {
 }
 
 // requestsWebhook reports whether a lenient server could take m for a webhook subscription: its method starts with
-// events/subscribe in any spelling, or mentions events and has a delivery target. Ending a
-// subscription stays possible after webhooks are turned off.
+// events/subscribe in any spelling, or mentions events and has a delivery target. A method about subscribers needs
+// such a target too. Ending a subscription stays possible after webhooks are turned off.
 func requestsWebhook(m *mcp.Message) bool {
 	method := folded(m.Method())
 	if unescaped, err := url.PathUnescape(m.Method()); err == nil {
 		method = folded(unescaped)
 	}
 	switch {
-	case strings.HasPrefix(method, "eventssubscribe"):
+	case strings.HasPrefix(method, "eventssubscribe") && !strings.Contains(strings.ToLower(m.Method()), "subscriber"):
 		return true
 	case !strings.Contains(method, "events"), m.Method() == mcp.EventsUnsubscribe:
 		return false
 	}
 	for member := range strictjson.Members(m.Params()) {
-		if name, _ := mcp.Text(member.Name); folded(name) == "delivery" && string(member.Value) != "null" {
+		if name, _ := mcp.Text(member.Name); folded(name) == "delivery" && canNameTarget(member.Value) {
 			return true
 		}
 	}
 	return false
+}
+
+// canNameTarget reports whether a JSON value mentions a webhook or a URL, or has an escape that could hide one.
+func canNameTarget(value []byte) bool {
+	value = bytes.ToLower(value)
+	return bytes.ContainsAny(value, `/\`) || bytes.Contains(value, []byte("webhook")) || bytes.Contains(value, []byte("url"))
 }
 
 // filterEventTypes leaves only the delivery modes that the gateway relays in a response to events/list, and removes

@@ -19,7 +19,7 @@ type extension struct {
 	single func(d *Door, q *exchange.Request, settings []byte) []byte
 	joined func(s *catalog.Slice, settings []byte) []byte
 
-	// requests lists the methods that the dispatcher sends. It denies other spellings of them.
+	// requests lists the methods that the dispatcher sends. It denies them in another case.
 	requests map[string]shape
 
 	// check, if not nil, can deny a message of shapeExtension that the client's roles allow.

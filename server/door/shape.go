@@ -1,7 +1,6 @@
 package door
 
 import (
-	"maps"
 	"slices"
 	"strings"
 	"unicode"
@@ -71,17 +70,23 @@ func shapeOf(m *mcp.Message) shape {
 }
 
 // reserved reports whether an upstream could take method for one that MCP defines. That includes
-// other spellings, and every method in the tools namespace, which could run a hidden tool.
+// other spellings, and every method in the tools namespace, which could run a hidden tool. An extension
+// reserves its methods only in another case, because names such as events.list are common among vendors.
 func reserved(method string) bool {
 	unusual := func(r rune) bool { return r <= ' ' || r > '~' }
 	if strings.ContainsFunc(method, unusual) || strings.HasPrefix(strings.ToLower(method), "tools/") {
 		return true
 	}
+	for known := range requestShapes {
+		if strings.EqualFold(known, method) {
+			return true
+		}
+	}
 	return slices.Contains(foldedMethods, folded(method))
 }
 
 var foldedMethods = func() (list []string) {
-	for _, method := range slices.AppendSeq(mcp.Methods(), maps.Keys(requestShapes)) {
+	for _, method := range mcp.Methods() {
 		list = append(list, folded(method))
 	}
 	return list
