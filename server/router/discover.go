@@ -48,7 +48,7 @@ func fallBackToSession(q *exchange.Request, m *exchange.Message) exchange.Answer
 		Message: "a server at this endpoint predates " + string(mcp.V20260728) + ": send initialize, or connect to " + path + " if the client cannot",
 		Data:    mcp.WithField([]byte(`{"gateway":{"reason":"legacy_upstream","retryable":false}}`), mcp.Quote(path), "gateway", "stateless_path"),
 	})
-	a.Status, m.FallsBack = http.StatusBadRequest, true
+	a.Status, m.Outcome.FallsBack = http.StatusBadRequest, true
 	return a
 }
 
