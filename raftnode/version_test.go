@@ -143,7 +143,7 @@ func TestHoldKeepsTheVersionUntilItIsRemoved(t *testing.T) {
 					upgrade(name)
 					time.Sleep(time.Second)
 				}
-				gated := &fsm.PutUpstream{Upstream: record.Upstream{Alias: "a", Transport: record.TransportClient}}
+				gated := &fsm.PutUpstream{Upstream: record.Upstream{Alias: "a", Transport: record.TransportHTTP, URL: "https://a.example", EventWebhooks: true}}
 				err := propose(gated)
 				wantKind(t, err, fault.Unsupported)
 				if hint := fault.As(err).Hint; hint != record.VersionHoldHint(fsm.MaxVersion-1) {

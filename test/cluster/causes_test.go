@@ -45,7 +45,7 @@ func startFaultyCluster(t *testing.T, settings ...string) *faultyCluster {
 	c.address, c.BeforeDial = server.URL, c.network.beforeDial
 	c.WriteCommands(fmt.Sprintf("exits: {command: %q}\nmissing: {command: \"127.0.0.1:1\"}\n", startFaultyProgram(t, &c.messages)))
 	c.StartNodes()
-	c.AwaitClusterVersion(fsm.SubcausesSince)
+	c.AwaitClusterVersion(fsm.MaxVersion)
 	c.user = c.User("ann")
 	c.MustAll("audit settings --calls", "upstreams add crm "+c.address)
 	return c
