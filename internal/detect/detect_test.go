@@ -116,6 +116,8 @@ func TestIDsAreNotCards(t *testing.T) {
 	} {
 		want[fmt.Sprintf(format, card)] = fmt.Sprintf(format, "<card>")
 	}
+	far := `{"cards":[{"note":"` + strings.Repeat("x", 2000) + `","no":`
+	want[far+card] = far + "<card>"
 	want[`{"id":"4111 1111 1111 1111"}`] = `{"id":"<card>"}`
 	checkRedacted(t, newSet(t, []string{Card}), want)
 }

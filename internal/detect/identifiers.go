@@ -36,7 +36,7 @@ func (s *Scan) looksLikeID(text []byte, start, end int) bool {
 	case beforeID().Match(before):
 		return true
 	case beforeJSONNumber().Match(before):
-		return !paymentName().Match(before) && !s.near(text, start, end, paymentWords)
+		return !paymentName().Match(before) && !s.near(text, start, end, paymentWords) && !s.followsCardWord(text[:start])
 	case len(before) == nearBefore && beforeListItem().Match(before):
 		cards, others := 0, 0
 		for item := range bytes.FieldsFuncSeq(before, func(r rune) bool { return r < '0' || r > '9' }) {
@@ -51,4 +51,14 @@ func (s *Scan) looksLikeID(text []byte, start, end int) bool {
 		return others > 1 || others == 1 && cards < 2 // a list of cards can have a mistyped number
 	}
 	return false
+}
+
+// followsCardWord reports whether a word such as cards can name an object or a list that continues after
+// preceding. Such a name is at the start of the message, or at the start of a record.
+func (s *Scan) followsCardWord(preceding []byte) bool {
+	const record = 1 << 10
+	hasWord := func(text []byte) bool {
+		return cardWords.in(text[:min(len(text), nearHeader)]) || cardWords.in(text[max(0, len(text)-record):])
+	}
+	return !s.spend(2*(nearHeader+record)) || hasWord(preceding) || hasWord(s.before)
 }
