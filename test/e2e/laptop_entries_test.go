@@ -239,6 +239,19 @@ func TestLeavingAMergedServerNamesItsRules(t *testing.T) {
 	l.Run(0, "setup --leave crm", "crm crm restored", "tools hide crm__wipe")
 }
 
+func TestMergingAfterAnUndoWidensNothingSilently(t *testing.T) {
+	l := procs.Laptop{T: t, Home: t.TempDir()}
+	l.SetUp("press Ctrl-C")
+	entry := func() string { return fmt.Sprintf(`{"type": "http", "url": "%s/mcp"}`, hostedServer(t, nil)) }
+	l.Write(".claude.json", fmt.Sprintf(`{"mcpServers": {"crm": %s, "wiki": %s}, "projects": {%q: {"mcpServers": {"prod": %s}}}}`, entry(), entry(), l.Home, entry()))
+	l.Write(".claude/settings.json", `{"permissions": {"deny": ["mcp__crm__wipe"]}}`)
+	l.Run(0, "setup --yes --move crm")
+	l.Run(0, "setup claude-code --undo")
+	l.Run(0, "setup --yes --merge", "crm - left", "mcpraft upstreams rm prod")
+	l.Run(0, "upstreams rm prod --yes")
+	l.Lacks(l.Run(0, "setup"), "upstreams rm")
+}
+
 func TestTheVariablesOfAnEntryStayWithItsClient(t *testing.T) {
 	l, _ := laptopWithServer(t)
 	url := hostedServer(t, nil) + "/mcp"

@@ -124,7 +124,8 @@ func (r *run) planFile(f workspace.File) (moves []*move, err error) {
 			choice = choiceMove
 			r.journal.choose(at, choice)
 		}
-		m.named = choice == choiceMove || m.chosen && !m.merge // --merge needs --share, which must not drop rules
+		// --merge can drop rules, which neither --share nor an earlier choice has accepted.
+		m.named = !m.merge && (choice == choiceMove || m.chosen) || slices.Contains(r.choices.move, s.Name)
 		m.original, err = client.Copy(nil, f.Text, s.Name)
 		switch reason := m.resolve(s, r.node.home); {
 		case choice == choiceLeave:

@@ -41,6 +41,11 @@ func (r *run) warnOfRules(files []workspace.File, moves []*move) {
 				for _, rule := range r.rulesOf(f.Client.Name).Missed(s.name, s.upstream, entry) {
 					r.report.warn(f.Client.Name + ": " + rule.Advice(s.name, s.upstream))
 				}
+				inProject := func(e clientfile.Named) bool { return e.Name == s.name && e.Project != "" }
+				if !r.journal.uses(s.upstream) && slices.Contains(r.upstreams, s.upstream) && slices.ContainsFunc(f.Entries, inProject) {
+					r.report.warn(f.Client.Name + ": the entry " + entry + " offers the upstream " + s.upstream + " in every project; " +
+						"if that is the server of a single project, run: mcpraft upstreams rm " + s.upstream)
+				}
 			}
 		}
 	}
