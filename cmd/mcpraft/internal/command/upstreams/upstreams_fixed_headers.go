@@ -58,25 +58,26 @@ func readHeaders(ctx context.Context, c *adminapi.Client, name string) (headerLi
 }
 
 // seal stores l under one of the managed names, unless old already has its content. It returns "" for an empty list.
-func (l *headerList) seal(ctx context.Context, c *adminapi.Client, managed []string, old string) (name string, created bool, err error) {
+// created is the revision of a new credential, or 0.
+func (l *headerList) seal(ctx context.Context, c *adminapi.Client, managed []string, old string) (name string, created uint64, err error) {
 	credential := headerCredential(l.given)
 	switch {
 	case l.current != "" || len(l.given)+len(l.kept) == 0:
-		return l.current, false, nil
+		return l.current, 0, nil
 	case len(l.kept) > 0:
 		credential.Header, credential.KeepFrom = strings.Join(append(namesOf(l.given), l.kept...), ","), l.from
 	case isSealedAs(ctx, c, managed, old, credential):
-		return old, false, nil
+		return old, 0, nil
 	}
 	if name = spareName(managed, old); slices.Contains(l.from, name) { // a flag has selected it
 		name = spareName(managed, name)
 	}
-	err = createCredential(ctx, c, name, credential)
+	created, err = createCredential(ctx, c, name, credential)
 	if err != nil && strings.Contains(err.Error(), `unknown field "keep_from"`) {
 		err = fault.New(fault.Unsupported, "cannot retain the sealed headers %s: the node runs an earlier release", strings.Join(l.kept, ", ")).
 			WithHint("upgrade all nodes first, or add --unset header to send only the headers that this command gives")
 	}
-	return name, err == nil, err
+	return name, created, err
 }
 
 // hasOtherCredential reports whether the upstream will have a credential besides its own headers.
@@ -185,14 +186,15 @@ func (s *upstreamSave) errForeignHeaders(spec *adminapi.UpstreamSpec) error {
 		WithHint("replace that credential with mcpraft credentials add, or use --unset header and give all headers with --header")
 }
 
-// saveHeaders stores the headers of the upstream, and names their credentials in spec. It returns the credentials
-// that it has created, even with an error.
-func (s *upstreamSave) saveHeaders(ctx context.Context, c *adminapi.Client, old, spec *adminapi.UpstreamSpec) (created []string, err error) {
+// saveHeaders stores the headers of the upstream, and names their credentials in spec. It returns the revisions
+// of the credentials that it has created, even with an error.
+func (s *upstreamSave) saveHeaders(ctx context.Context, c *adminapi.Client, old, spec *adminapi.UpstreamSpec) (created map[string]uint64, err error) {
+	created = make(map[string]uint64)
 	own, fixed, other, err := s.arrangeHeaders(ctx, c, old, spec)
 	seal := func(l *headerList, managed []string, old string, field *string) {
-		var isNew bool
-		if *field, isNew, err = l.seal(ctx, c, managed, old); isNew {
-			created, s.keptHeaders = append(created, *field), append(s.keptHeaders, l.kept...)
+		var revision uint64
+		if *field, revision, err = l.seal(ctx, c, managed, old); revision != 0 {
+			created[*field], s.keptHeaders = revision, append(s.keptHeaders, l.kept...)
 		}
 	}
 	if s.keptHeaders = nil; err == nil && !other {
@@ -204,11 +206,44 @@ func (s *upstreamSave) saveHeaders(ctx context.Context, c *adminapi.Client, old,
 	return created, err
 }
 
+// confirmHeaders runs after old was saved as the revision saved. A concurrent command chooses the same spare names,
+// and may have removed or replaced a sealed credential. The credentials of old then have the only copy of their
+// values, so confirmHeaders restores old, and reports a concurrent change.
+func confirmHeaders(ctx context.Context, c *adminapi.Client, old *adminapi.Upstream, saved uint64, sealed map[string]uint64) error {
+	for name, revision := range sealed {
+		now, _, err := c.Credential(ctx, &adminapi.CredentialRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}, Name: name})
+		if fault.Of(err) != fault.NotFound && (err != nil || now.Revision == revision) { // reading needs another permission
+			continue
+		}
+		r := &adminapi.PutUpstreamRequest{WriteOptions: cli.IdempotentWrite(), Alias: old.Alias, UpstreamSpec: old.UpstreamSpec}
+		r.IfMatch = saved
+		if _, _, err := c.PutUpstream(ctx, r); err != nil && fault.Of(err) != fault.Precondition {
+			return fault.New(fault.Conflict, "another command has replaced the headers of %s, and its settings cannot be restored: %s", old.Alias, fault.As(err).Message).
+				WithHint("set all of its headers again with --header")
+		}
+		return fault.New(fault.Precondition, "another command has changed the headers of %s at the same time", old.Alias).
+			WithHint("check its revision with mcpraft upstreams show %s, and run the command again", old.Alias)
+	}
+	return nil
+}
+
+// replaceHint returns the flag with which the given headers would replace the credential that they begin to
+// accompany, or "" if that does not apply. Earlier releases always replaced it.
+func (s *upstreamSave) replaceHint(old, spec *adminapi.UpstreamSpec) string {
+	if s.withCredential || len(s.headers) == 0 || old.HeaderCredential != "" || spec.HeaderCredential == "" || !s.hasOtherCredential(spec) {
+		return ""
+	}
+	return "to replace the credential instead, add --unset " + cli.FirstNonEmpty(cli.TextIf(spec.SecretRef != "", "secret"), "credential")
+}
+
 // noteHeaders reports the stored headers that a saved change has carried over, and those that it has dropped
 // without being told to. It must run before the credentials of old are removed.
 func (s *upstreamSave) noteHeaders(ctx context.Context, c *adminapi.Client, old, spec *adminapi.UpstreamSpec) {
 	if len(s.keptHeaders) > 0 {
 		s.app.Note("%s still sends these headers with every user's calls: %s; to remove one, run: mcpraft upstreams set %[1]s --unset header=NAME", s.alias, strings.Join(s.keptHeaders, ", "))
+	}
+	if hint := s.replaceHint(old, spec); hint != "" {
+		s.app.Note("%s still sends its credential %s, together with the headers; %s", s.alias, spec.Credential+spec.SecretRef, hint)
 	}
 	if origin := s.newOrigin(old, spec); origin != "" && spec.HeaderCredential != "" && spec.HeaderCredential == old.HeaderCredential {
 		s.app.Note("%s now receives the headers in credential %s; to remove them, run: mcpraft upstreams set %s --unset header", origin, spec.HeaderCredential, s.alias)
