@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -8,6 +9,8 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauth"
+	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/credential"
 )
@@ -112,6 +115,13 @@ func inheritedHeaders(r *adminapi.PutCredentialRequest, u *record.Upstream) stri
 	return u.HeaderCredential
 }
 
+// leavesUpstream reports whether the discovery of l could send the fixed headers of u to another server, which
+// can be at another path of the same origin. issuer is the stored issuer of the login.
+func leavesUpstream(l *adminapi.LoginSpec, u *record.Upstream, issuer string) bool {
+	address, _ := redact.Restore(l.ServerURL, u.URL)
+	return !slices.Contains(u.URLs(), address) || l.Issuer != issuer && oauth.SameOrigin(l.Issuer, address)
+}
+
 // checkControls denies the request unless the caller is allowed to replace the values of a credential.
 func (d *delegate) checkControls(credential string) error {
 	if err := d.require(d.backing, adminapi.OpPutCredential.String(), credentialNamed(credential)); err != nil {
@@ -123,10 +133,17 @@ func (d *delegate) checkControls(credential string) error {
 // checkLiftHeaders denies a change after which the server of u could be called without its fixed headers,
 // which can restrict it, unless the caller could also replace their values.
 func (d *delegate) checkLiftHeaders(u *record.Upstream) error {
-	if u.HeaderCredential == "" {
-		return nil
+	var err error
+	if u.HeaderCredential != "" {
+		err = d.checkControls(u.HeaderCredential)
 	}
-	err := d.checkControls(u.HeaderCredential)
+	if err == nil && (u.Credential == "header-"+u.Alias || u.Credential == "header2-"+u.Alias) { // they have no other credential to accompany
+		var own record.Credential
+		own, err = optional(d.view.Credential(0, u.Credential))
+		if slices.ContainsFunc(record.HeaderNames(own.Header), func(name string) bool { return !redact.IsKeyHeader(name) }) {
+			err = d.checkControls(u.Credential)
+		}
+	}
 	if fault.Of(err) != fault.Forbidden {
 		return err
 	}
@@ -136,24 +153,25 @@ func (d *delegate) checkLiftHeaders(u *record.Upstream) error {
 
 // checkHeaderUse checks the stored headers that r copies or sends, and the fixed headers that it would override.
 func (d *delegate) checkHeaderUse(r *adminapi.PutCredentialRequest) error {
+	old, err := optional(d.view.Credential(0, r.Name))
+	if err != nil {
+		return err
+	}
 	used := slices.Clone(r.KeepFrom)
-	if l := r.Login; l != nil && l.HeaderCredential != "" {
+	if l := r.Login; l != nil {
 		named, err := optional(d.view.Upstream(0, l.Upstream))
 		if err != nil {
 			return err
 		}
-		if l.HeaderCredential != inheritedHeaders(r, &named) {
-			used = append(used, l.HeaderCredential)
+		inherited := inheritedHeaders(r, &named)
+		if sent := cmp.Or(l.HeaderCredential, inherited); sent != "" && (sent != inherited || leavesUpstream(l, &named, old.Login.Issuer)) {
+			used = append(used, sent)
 		}
 	}
 	for _, name := range used[:min(len(used), maxKeepFrom+1)] { // the handler rejects more
 		if err := d.checkControls(name); err != nil {
 			return err
 		}
-	}
-	old, err := optional(d.view.Credential(0, r.Name))
-	if err != nil {
-		return err
 	}
 	added := slices.DeleteFunc(record.HeaderNames((&record.Credential{Header: r.Header, Query: r.Query}).SentIn()), func(name string) bool {
 		return old.Name != "" && hasHeader(record.HeaderNames(old.SentIn()), name)

@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/http/httputil"
+	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -92,7 +95,7 @@ func TestNoChangeOfTheCredentialDropsAHeaderSilently(t *testing.T) {
 			{"--unset header --header X-Tenant:east", "Authorization:stored X-Tenant:east", ""},
 			{"--credential tenant", "X-Tenant:north", ""},
 			{"--credential token --unset header-credential", "Authorization:stored", "X-Tenant"},
-			{"--header X-Mode:write", "Authorization:stored X-Mode:write", ""},
+			{"--header X-Mode:write", "Authorization:stored X-Mode:write", "add --unset credential"},
 		} {
 			c.Says(0, "upstreams set crm "+step.flags, step.note)
 			log.await(t, "/mcp", step.sent)
@@ -107,6 +110,48 @@ func TestNoChangeOfTheCredentialDropsAHeaderSilently(t *testing.T) {
 		c.Says(0, "upstreams rm crm")
 		if left := c.Must("credentials", "ls", "-q"); strings.Contains(left, "crm") {
 			t.Errorf("credentials remain: %s", left)
+		}
+	})
+}
+
+func TestAConcurrentCommandLosesNoHeader(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		c := startHeaderCluster(t)
+		node := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: c.Nodes[0].Admin})
+		node.Transport = goclient.Direct
+		for i, replaces := range []bool{false, true} { // how far the other command gets with the spare credential
+			alias := fmt.Sprint("crm", i)
+			c.Says(0, "upstreams add "+alias+" https://"+alias+".example/mcp --disabled --header X-Api-Key:k")
+			reached, resume := make(chan struct{}), make(chan struct{})
+			var paused atomic.Bool
+			_, address := serveLogged(t, func(string) http.Handler {
+				return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					if r.Method == http.MethodPut && r.URL.Path == "/v1/upstreams/"+alias && paused.CompareAndSwap(false, true) {
+						close(reached)
+						<-resume
+					}
+					node.ServeHTTP(w, r)
+				})
+			})
+			var other sync.WaitGroup
+			other.Go(func() {
+				defer close(resume)
+				select {
+				case <-reached:
+				case <-t.Context().Done():
+					return
+				}
+				c.Run("credentials", "rm", "header2-"+alias)
+				if replaces {
+					c.Run("credentials", "add", "header2-"+alias, "--header", "X-Other", "--value-file", filepath.Join(c.Dir, "north"))
+				}
+			})
+			t.Cleanup(other.Wait)
+			c.Says(0, "upstreams set "+alias+" --header X-Readonly:true --addr "+address)
+			c.Says(0, "credentials show header2-"+alias, "X-Readonly", "X-Api-Key")
+			if !paused.Load() {
+				t.Error("the command has not used the proxy")
+			}
 		}
 	})
 }
@@ -191,6 +236,7 @@ func TestDelegateCannotAvoidFixedHeadersOrAllowWebhooks(t *testing.T) {
 		cli.Says(0, "credentials add team-key"+file)
 		c.Says(0, "upstreams add team-a https://a.example/mcp --disabled --credential team-key --header-credential tenant")
 		c.Says(0, "upstreams add team-w https://w.example/mcp --disabled --event-webhooks")
+		c.MustAll("upstreams add team-r https://r.example/mcp --disabled --header X-Readonly:true", "upstreams add team-k https://k.example/mcp --disabled --header X-Api-Key:k")
 		c.Says(0, "upstreams show team-w", "event webhooks")
 		var key struct{ Revision uint64 }
 		c.RunJSON(&key, "credentials", "show", "team-key")
@@ -200,6 +246,10 @@ func TestDelegateCannotAvoidFixedHeadersOrAllowWebhooks(t *testing.T) {
 			"upstreams set team-a --header-credential team-key",
 			"upstreams set team-a --url https://b.example/mcp",
 			"upstreams rm team-a",
+			"upstreams set team-r --unset header",
+			"upstreams set team-r --unset header --credential team-key",
+			"upstreams rm team-r",
+			"upstreams add team-b https://r.example/mcp --disabled",
 			"upstreams add team-b https://a.example/mcp --disabled",
 			"upstreams add team-b https://b.example/mcp --disabled --header-credential tenant",
 			replace + " --header X-Tenant",
@@ -209,8 +259,11 @@ func TestDelegateCannotAvoidFixedHeadersOrAllowWebhooks(t *testing.T) {
 		} {
 			cli.Says(4, line, "permission denied")
 		}
+		c.Says(0, "upstreams add team-l http://127.0.0.1:1/mcp --disabled --credential team-copy --header-credential tenant")
 		for _, body := range []string{
 			`{"kind":"header","header":"X-Tenant","keep_from":["tenant"]}`,
+			`{"kind":"login","login":{"upstream":"team-l","server_url":"http://127.0.0.1:1/other","origins":["http://127.0.0.1:1"]}}`,
+			`{"kind":"login","login":{"upstream":"team-l","server_url":"http://127.0.0.1:1/mcp","origins":["http://127.0.0.1:1"],"issuer":"http://127.0.0.1:1/other"}}`,
 			`{"kind":"login","login":{"upstream":"team-a","server_url":"https://b.example","origins":["https://b.example"],"header_credential":"tenant"}}`,
 		} {
 			r, _ := http.NewRequestWithContext(t.Context(), http.MethodPut, "http://"+c.Nodes[0].Admin+"/v1/credentials/team-copy", strings.NewReader(body))
@@ -220,7 +273,7 @@ func TestDelegateCannotAvoidFixedHeadersOrAllowWebhooks(t *testing.T) {
 				t.Errorf("%s: %v, %v", body, res, err)
 			}
 		}
-		cli.MustAll(replace, "upstreams set team-a --request-timeout 1m", "upstreams set team-w --request-timeout 1m", "upstreams set team-w --event-webhooks=false",
+		cli.MustAll(replace, "upstreams rm team-k", "upstreams set team-a --request-timeout 1m", "upstreams set team-w --request-timeout 1m", "upstreams set team-w --event-webhooks=false",
 			"upstreams add team-c https://c.example/mcp --disabled --credential team-key --header X-A:1", "upstreams set team-c --header X-B:2", "upstreams rm team-c")
 	})
 }
