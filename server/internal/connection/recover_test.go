@@ -130,6 +130,30 @@ func TestAccessTokensOutlastAForgottenClient(t *testing.T) {
 	})
 }
 
+func TestAnOldRefreshTokenDoesNotDiscreditTheNewClient(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.replica.Must(t, admin, &fsm.SetClusterVersion{Version: fsm.RenewedClientsSince})
+		w.login("ann")
+		time.Sleep(2 * time.Hour)
+		w.provider.ForgetClients()
+		w.login("bob")
+		w.provider.Intercept(func(out http.ResponseWriter, r *http.Request, next http.HandlerFunc) {
+			if r.PostFormValue("grant_type") != "refresh_token" {
+				next(out, r)
+				return
+			}
+			oauthtest.Respond(out, http.StatusUnauthorized, map[string]any{"error": "invalid_client"})
+		})
+		time.Sleep(time.Minute)
+		if err := w.call(0, "ann"); err == nil || !strings.Contains(err.Error(), "needs a new login") {
+			t.Errorf("got %v", err)
+		}
+		if w.target("bob").Credential.Login.ClientRejected != 0 {
+			t.Error("the new client counts as rejected")
+		}
+	})
+}
+
 func TestAClientThatCannotBeReplacedIsReported(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		alarm := w.watchAlarm(raftnode.AlarmLoginClient)

@@ -177,6 +177,10 @@ func (m *Manager) tryRefresh(s *snapshot, r *refresh) (sent bool, err error) {
 		oauth.AdaptRefresh(form, s.credential.Login.Issuer, s.rec.Scopes)
 		token, r.response = m.prober.RequestToken(ctx, at, form)
 		result, err = m.resultOf(s, old, token, asked, r.response)
+		if result.ClientRejected && s.mayPredateClient() && oauth.ClientAccepted(m.prober.Check(ctx, at)) {
+			result.ClientRejected = false // the provider only rejects it for this token
+			result.NeedsLogin = r.cause != refreshTest
+		}
 		if r.cause == refreshTest && (result.ClientRejected || !s.expired(time.Now())) { // one user's login must not end another user's account
 			result.NeedsLogin, result.ClientRejected = false, false
 		}

@@ -123,6 +123,11 @@ func (s *snapshot) expired(now time.Time) bool {
 	return s.value == "" || !until.IsZero() && now.After(until)
 }
 
+// mayPredateClient reports whether the tokens may belong to a dynamic client that has been replaced.
+func (s *snapshot) mayPredateClient() bool {
+	return s.credential.Login.Registration == record.RegistrationDynamic && s.rec.Tokens.Issued < s.credential.Updated
+}
+
 // secrets is the plaintext of record.Tokens.Sealed (docs/format/connections.md).
 type secrets struct {
 	Access  string `cbor:"1,keyasint,omitempty"` // the access token or API key
