@@ -212,7 +212,7 @@ func (s *upstreamSave) saveHeaders(ctx context.Context, c *adminapi.Client, old,
 func confirmHeaders(ctx context.Context, c *adminapi.Client, old *adminapi.Upstream, saved uint64, sealed map[string]uint64) error {
 	for name, revision := range sealed {
 		now, _, err := c.Credential(ctx, &adminapi.CredentialRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}, Name: name})
-		if fault.Of(err) != fault.NotFound && (err != nil || now.Revision == revision) { // reading needs another permission
+		if fault.Of(err) != fault.NotFound && (err != nil || now.Revision <= revision) { // reading needs another permission
 			continue
 		}
 		r := &adminapi.PutUpstreamRequest{WriteOptions: cli.IdempotentWrite(), Alias: old.Alias, UpstreamSpec: old.UpstreamSpec}
