@@ -95,6 +95,8 @@ func TestNoChangeOfTheCredentialDropsAHeaderSilently(t *testing.T) {
 			{"--unset header --header X-Tenant:east", "Authorization:stored X-Tenant:east", ""},
 			{"--credential tenant", "X-Tenant:north", ""},
 			{"--credential token --unset header-credential", "Authorization:stored", "X-Tenant"},
+			{"--header X-Badge:c", "X-Badge:c", "replaces the credential token"},
+			{"--credential token --unset header", "Authorization:stored", ""},
 			{"--header X-Mode:write", "Authorization:stored X-Mode:write", "add --unset credential"},
 		} {
 			c.Says(0, "upstreams set crm "+step.flags, step.note)

@@ -139,7 +139,10 @@ func (s *upstreamSave) arrangeHeaders(ctx context.Context, c *adminapi.Client, o
 	isKey := func(h header) bool {
 		return !fixed.has(h.name) && (redact.IsKeyHeader(h.name) || containsFold(taken, h.name))
 	}
-	if i := slices.IndexFunc(s.headers, isKey); i >= 0 && other && !s.withCredential {
+	// A key can have any name. Scripts rely on it to replace a stored credential, unless the upstream has fixed headers.
+	isPlain := old.HeaderCredential+spec.HeaderCredential == "" && !slices.Contains(managedAccountNames(s.alias), spec.Credential)
+	replaces := func(h header) bool { return isKey(h) || isPlain && !redact.IsSetting(h.name, h.value) }
+	if i := slices.IndexFunc(s.headers, replaces); i >= 0 && other && !s.withCredential {
 		s.app.Note("the header %s replaces the credential %s; to send both, give --header together with --login, --personal-key, --credential or --secret", s.headers[i].name, spec.Credential+spec.SecretRef)
 		other, spec.SecretRef = false, ""
 	}
