@@ -44,7 +44,7 @@ func TestSetupMovesServersAndUndoRestoresThem(t *testing.T) {
 			}
 		}
 	}
-	l.Run(0, "setup --foreground --dry-run", "cursor crm - would be moved", "not tested: it uses a relative path", "project /p")
+	l.Run(0, "setup --foreground --dry-run", "cursor crm - would be moved", "not tested: it uses a relative path", "files in /p - left its directory /p does not exist")
 	l.Run(2, "setup --foreground", "--yes")
 	l.Run(0, "setup --undo", "Nothing to undo")
 
