@@ -59,7 +59,7 @@ func (i *inspector) response(ctx context.Context, method string, answer *mcp.Mes
 	}
 	switch {
 	case method == mcp.EventsPoll:
-		return i.checkPoll(ctx, answer, whole)
+		return new(*i).checkPoll(ctx, answer, whole) // the copy keeps i off the heap for all other calls
 	case method == mcp.EventsStream && answer.Err() == nil: // its result has no content
 		return answer.WithResult(i.target.withSubscriptionID(nil)), nil
 	default:
