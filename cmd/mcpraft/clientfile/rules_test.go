@@ -42,14 +42,14 @@ func TestARuleAppliesOnlyIfItDependsOnTheServersName(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := ""
+		var got strings.Builder
 		for _, r := range rules {
 			if tools := r.Tools("my.crm"); tools != nil {
-				got += fmt.Sprint(r.Denies, " ", tools)
+				fmt.Fprint(&got, r.Denies, " ", tools)
 			}
 		}
-		if got != want {
-			t.Errorf("%s: got %q, want %q", text, got, want)
+		if got.String() != want {
+			t.Errorf("%s: got %q, want %q", text, got.String(), want)
 		}
 	}
 }
