@@ -29,7 +29,8 @@ export { loadForm } from './kinds.js';
 export function Editor({ kind, noun, verb, name: oldName, form: { definition, schema, object, isAdvanced, named }, focus, proposal, reload }) {
 	const old = useMemo(() => object && { spec: toSpec(schema, object).spec, revision: object.revision, object }, []);
 	const [name, setName] = useState(oldName ?? proposal?.name ?? '');
-	const [values, setValues] = useState(old?.spec ?? proposal?.values ?? definition.initial ?? {});
+	// old.spec lacks the fields that appear only after a change, so the object proposes their values.
+	const [values, setValues] = useState(old ? { ...object.proposed, ...old.spec } : proposal?.values ?? definition.initial ?? {});
 	const [attempts, setAttempts] = useState(0);
 	const [tested, setTested] = useState({ report: proposal?.report });
 	const saving = useSubmit();

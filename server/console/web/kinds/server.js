@@ -168,7 +168,7 @@ export const server = {
 		if (!own) return { ...u, auth: u.credential ? 'credential' : 'none' };
 		const keep_headers = stored.kind === 'header' ? stored.header?.split(',').filter((h) => !keyHeader.test(h)) : undefined;
 		const endpoints = stored.login?.explicit && { authorize_url: stored.login.authorize_url, token_url: stored.token_url };
-		return { ...u, ...endpoints, keep_headers, auth: authOf(u), stored, header: stored.header, scopes: stored.scopes, client_id: stored.login?.registration === 'preregistered' ? stored.client_id : undefined };
+		return { ...u, ...endpoints, proposed: { keep_headers }, auth: authOf(u), stored, header: stored.header, scopes: stored.scopes, client_id: stored.login?.registration === 'preregistered' ? stored.client_id : undefined };
 	},
 	save,
 	command: (draft) => serverCommand(draft, credentialOf(draft).changed),
