@@ -158,8 +158,9 @@ func (mcpTransport) detectEra(ctx context.Context, up *upstream, known *era) (*e
 		}
 		result, err := up.discoverAt(ctx, at, version)
 		_, unsent := errors.AsType[*httpclient.NotSentError](err)
+		_, local := errors.AsType[localError](err)
 		r, rejected := errors.AsType[*rejection](err)
-		reached = !unsent && !(rejected && r.retryAfter > 0)
+		reached = !unsent && !local && !(rejected && r.retryAfter > 0)
 		return result, err
 	})
 	// Only a result of server/discover proves the modern era. Proxies reject unknown methods in any way.
@@ -349,11 +350,19 @@ func (up *upstream) discoverAt(ctx context.Context, at *site, version mcp.Versio
 	return p.discover(ctx, limit)
 }
 
+// A localError means that this node could not build a probe, for example because it cannot load a credential.
+// It shows nothing about the upstream.
+type localError struct{ error }
+
+func (e localError) Unwrap() error { return e.error }
+
 // discover sends server/discover with the timeout limit. It returns a JSON-RPC error as a
 // *rejection, regardless of the HTTP status.
 func (p *path) discover(ctx context.Context, limit time.Duration) ([]byte, error) {
-	_, reply, err := p.sendHandshake(ctx, &Caller{Modern: true}, mcp.Request(mcp.NumberID(0), mcp.Discover, p.up.ups.withClusterName(nil)), limit)
-	if err != nil {
+	sent, reply, err := p.sendHandshake(ctx, &Caller{Modern: true}, mcp.Request(mcp.NumberID(0), mcp.Discover, p.up.ups.withClusterName(nil)), limit)
+	if err != nil && sent == nil {
+		return nil, localError{err}
+	} else if err != nil {
 		return nil, err
 	}
 	if reply.Kind() == mcp.KindFailure {

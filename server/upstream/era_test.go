@@ -1,10 +1,12 @@
 package upstream_test
 
 import (
+	"context"
 	"net/http"
 	"testing"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
@@ -104,6 +106,28 @@ func TestInitializeDecidesAfterAnyFailedProbe(t *testing.T) {
 				b.Errorf("%s: %d probes in a day", name, n)
 			}
 		})
+	}
+}
+
+// lateKey is a credential that is unavailable at first, as it is before a node has loaded the cluster's keys.
+type lateKey struct{ rotatingKey }
+
+func (k *lateKey) Get(context.Context, string) (header, value string, err error) {
+	if k.Add(1) == 1 {
+		return "", "", fault.New(fault.Unavailable, "the keys are not loaded")
+	}
+	return "X-Key", "key", nil
+}
+
+func TestAProbeThatFailsAtTheNodeOpensNoSession(t *testing.T) {
+	for _, mode := range []string{"", record.ModeShared} {
+		inBubble(t, legacy(), func(b *fixture) {
+			b.change(func(r *record.Upstream) { r.Credential, r.SessionMode = "c", mode })
+			_, err := b.call(user("a"), nil)
+			b.wantFault(err, fault.Unavailable, "the keys are not loaded")
+			b.wantSeen("initialize", 0)
+			b.ok(user("a"), nil)
+		}, func(c *upstream.Config) { c.Credentials = new(lateKey) })
 	}
 }
 
