@@ -116,10 +116,10 @@ func inheritedHeaders(r *adminapi.PutCredentialRequest, u *record.Upstream) stri
 }
 
 // leavesUpstream reports whether the discovery of l could send the fixed headers of u to another server, which
-// can be at another path of the same origin. issuer is the stored issuer of the login.
-func leavesUpstream(l *adminapi.LoginSpec, u *record.Upstream, issuer string) bool {
+// can be at another path of the same origin. A stored issuer is no exception, because the caller may have stored it.
+func leavesUpstream(l *adminapi.LoginSpec, u *record.Upstream) bool {
 	address, _ := redact.Restore(l.ServerURL, u.URL)
-	return !slices.Contains(u.URLs(), address) || l.Issuer != issuer && oauth.SameOrigin(l.Issuer, address)
+	return !slices.Contains(u.URLs(), address) || oauth.SameOrigin(l.Issuer, address)
 }
 
 // checkControls denies the request unless the caller is allowed to replace the values of a credential.
@@ -164,7 +164,7 @@ func (d *delegate) checkHeaderUse(r *adminapi.PutCredentialRequest) error {
 			return err
 		}
 		inherited := inheritedHeaders(r, &named)
-		if sent := cmp.Or(l.HeaderCredential, inherited); sent != "" && (sent != inherited || leavesUpstream(l, &named, old.Login.Issuer)) {
+		if sent := cmp.Or(l.HeaderCredential, inherited); sent != "" && (sent != inherited || leavesUpstream(l, &named)) {
 			used = append(used, sent)
 		}
 	}
