@@ -28,8 +28,9 @@ var (
 		},
 		parts: []string{"карт", "Карт", "卡", "カード", "카드"},
 	}
-	paymentWords = &vocabulary{words: []string{"account", "acct", "billing", "exp", "expiration", "expiry", "num", "number", "pay", "payment", "payments"}}
-	mailWords    = &vocabulary{words: []string{"bcc", "cc", "contact", "email", "emails", "mail", "mailto", "recipient", "sender"}}
+	paymentWords     = &vocabulary{words: []string{"account", "acct", "billing", "exp", "expiration", "expiry", "num", "number", "pay", "payment", "payments"}}
+	paymentListWords = &vocabulary{words: []string{"billing", "payment", "payments"}}
+	mailWords        = &vocabulary{words: []string{"bcc", "cc", "contact", "email", "emails", "mail", "mailto", "recipient", "sender"}}
 )
 
 // near reports whether a word of v describes the value text[start:end].

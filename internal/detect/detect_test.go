@@ -116,8 +116,14 @@ func TestIDsAreNotCards(t *testing.T) {
 	} {
 		want[fmt.Sprintf(format, card)] = fmt.Sprintf(format, "<card>")
 	}
-	far := `{"cards":[{"note":"` + strings.Repeat("x", 2000) + `","no":`
-	want[far+card] = far + "<card>"
+	for _, list := range []string{"cards", "payment_methods"} {
+		filler := strings.Repeat("x", 2000)
+		far := `{"note":"` + filler + `","` + list + `":[{"note":"` + filler + `","no":`
+		want[far+card] = far + "<card>"
+		if spans, _ := newSet(t, []string{Card}).Scan().FindBetween([]byte(far), []byte(card), nil); len(spans) != 1 {
+			t.Errorf("a value in %s: got %v", list, spans)
+		}
+	}
 	want[`{"id":"4111 1111 1111 1111"}`] = `{"id":"<card>"}`
 	checkRedacted(t, newSet(t, []string{Card}), want)
 }

@@ -36,7 +36,7 @@ func (s *Scan) looksLikeID(text []byte, start, end int) bool {
 	case beforeID().Match(before):
 		return true
 	case beforeJSONNumber().Match(before):
-		return !paymentName().Match(before) && !s.near(text, start, end, paymentWords) && !s.followsCardWord(text[:start])
+		return !paymentName().Match(before) && !s.near(text, start, end, paymentWords) && !s.mentionsCards(text)
 	case len(before) == nearBefore && beforeListItem().Match(before):
 		cards, others := 0, 0
 		for item := range bytes.FieldsFuncSeq(before, func(r rune) bool { return r < '0' || r > '9' }) {
@@ -53,12 +53,16 @@ func (s *Scan) looksLikeID(text []byte, start, end int) bool {
 	return false
 }
 
-// followsCardWord reports whether a word such as cards can name an object or a list that continues after
-// preceding. Such a name is at the start of the message, or at the start of a record.
-func (s *Scan) followsCardWord(preceding []byte) bool {
-	const record = 1 << 10
-	hasWord := func(text []byte) bool {
-		return cardWords.in(text[:min(len(text), nearHeader)]) || cardWords.in(text[max(0, len(text)-record):])
+// mentionsCards reports whether text or an earlier part of the message has a word such as cards. The name of a
+// list can be at any distance from its items. Each part is searched once, unless JSON is embedded in a string.
+func (s *Scan) mentionsCards(text []byte) bool {
+	const overlap = 32 // a word can span the end of the previous search
+	hasWord := func(part []byte) bool { return !s.spend(len(part)) || cardWords.in(part) || paymentListWords.in(part) }
+	before := s.before
+	if n := len(s.searched); n > overlap && n <= len(before) && &before[0] == &s.searched[0] {
+		before = before[n-overlap:]
 	}
-	return !s.spend(2*(nearHeader+record)) || hasWord(preceding) || hasWord(s.before)
+	s.aboutCards = s.aboutCards || hasWord(before) || !s.searchedText && hasWord(text)
+	s.searched, s.searchedText = s.before, true
+	return s.aboutCards
 }

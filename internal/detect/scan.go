@@ -60,6 +60,11 @@ type Scan struct {
 	late            bool // the deadline has passed
 	namedCard       bool // an ambiguous number was called a card, so the next can be in the same list
 
+	// See mentionsCards.
+	aboutCards   bool
+	searched     []byte // the value of before at the last search
+	searchedText bool   // the current string has been searched
+
 	before  []byte // the text before the current string
 	after   []byte // the text after it
 	spans   []Span // matches in the current string
@@ -92,7 +97,7 @@ func (s *Scan) Find(text []byte) ([]Span, error) { return s.FindBetween(nil, tex
 // of a member and the quotes of a string. They are not searched, but they can show whether an ambiguous
 // value is a match.
 func (s *Scan) FindBetween(before, text, after []byte) ([]Span, error) {
-	s.before, s.after = before, after
+	s.before, s.after, s.searchedText = before, after, false
 	spans := s.search(text)
 	if bytes.IndexByte(text, esc) >= 0 { // a highlighted part splits a value
 		plain, cuts := withoutColors(text)
