@@ -252,6 +252,19 @@ func TestMergingAfterAnUndoWidensNothingSilently(t *testing.T) {
 	l.Lacks(l.Run(0, "setup"), "upstreams rm")
 }
 
+func TestMergingAfterAnUndoNamesNumberedUpstreams(t *testing.T) {
+	l := procs.Laptop{T: t, Home: t.TempDir()}
+	l.SetUp("press Ctrl-C")
+	servers := func(name string) string {
+		return fmt.Sprintf(`"mcpServers": {%q: {"type": "http", "url": "%s/mcp"}}`, name, hostedServer(t, nil))
+	}
+	l.Write(".claude.json", fmt.Sprintf(`{%s, "projects": {%q: {%s}, %q: {%s}}}`, servers("docs"), t.TempDir(), servers("db"), t.TempDir(), servers("db")))
+	l.Write(".claude/settings.json", `{"permissions": {"deny": ["mcp__db__wipe"]}}`)
+	l.Run(0, "setup --yes", "db-2")
+	l.Run(0, "setup claude-code --undo")
+	l.Run(0, "setup --yes --merge", "tools hide db-2__wipe", "upstreams rm db-2")
+}
+
 func TestTheVariablesOfAnEntryStayWithItsClient(t *testing.T) {
 	l, _ := laptopWithServer(t)
 	url := hostedServer(t, nil) + "/mcp"

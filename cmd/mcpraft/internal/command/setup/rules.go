@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
@@ -77,10 +79,21 @@ func (r *run) served(f workspace.File, moves []*move) (names []servedName) {
 		for _, e := range f.Entries {
 			if workspace.AliasOf(e.Name) == alias && !slices.ContainsFunc(names, func(s servedName) bool { return s.name == e.Name }) {
 				names = append(names, servedName{e.Name, alias})
+			} else if mayBelongTo(alias, e.Name) && !r.journal.uses(alias) { // an undo has left the upstream behind
+				names = append(names, servedName{e.Name, alias})
 			}
 		}
 	}
 	return names
+}
+
+var numberedAlias = regexp.MustCompile(`^(.+?)-+\d+$`)
+
+// mayBelongTo reports whether setup could have chosen alias for an entry with the name. If an alias is taken,
+// setup appends a number, and shortens the alias as far as necessary.
+func mayBelongTo(alias, name string) bool {
+	plain, numbered := workspace.AliasOf(name), numberedAlias.FindStringSubmatch(alias)
+	return alias == plain || numbered != nil && (numbered[1] == plain || len(alias) >= record.MaxAlias-1 && strings.HasPrefix(plain, numbered[1]))
 }
 
 // warnOfUnmergedRules names the rules for an entry for all servers, whose tools get their earlier names back.
