@@ -279,7 +279,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		MaxRequestSize:      g.MaxRequestSize,
 		IdleTimeout:         g.IdleTimeout,
 		Refuses:             s.mcpRejection,
-		Starting:            s.earlyErr,
+		Starting:            s.startingErr,
 		Ended:               s.messageEnded,
 		Notes:               s.audit.NotesEach,
 		Lists:               s.lists,

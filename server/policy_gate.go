@@ -41,10 +41,24 @@ func (s *dataPlane) mcpRejection() error {
 	if err := s.policyErr(); err != nil {
 		return err
 	}
-	if err := s.earlyErr(); err != nil {
+	if err := s.startingErr(); err != nil {
 		return err
 	}
 	return s.audit.Refuses()
+}
+
+// startingErr returns an error while the MCP ports can serve only health probes. Without the cluster's
+// keys, valid session IDs, task IDs and cookies would be rejected as forged. The error omits why the
+// keys are missing, because the caller is not authenticated yet.
+func (s *dataPlane) startingErr() error {
+	if err := s.earlyErr(); err != nil || s.auth.Keys().Loaded() {
+		return err
+	}
+	if err := s.policyErr(); err != nil { // a new cluster lacks both, and this error names the missing members
+		return err
+	}
+	return fault.New(fault.Unavailable, "cannot serve MCP yet: this node has not loaded the cluster's keys").
+		WithHint("try again, or use another node; with the bootstrap token in MCPRAFT_TOKEN, the status command shows the cause").After(time.Second)
 }
 
 // earlyErr returns an error while a port that has opened early, to report the wait for a restore, cannot

@@ -1,13 +1,17 @@
 package server
 
 import (
+	"context"
+	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/mcpclient"
 )
 
@@ -58,5 +62,65 @@ func TestNodeServesNoMCPUntilItEnforcesItsSeeds(t *testing.T) {
 	}
 	if err := open(); err != nil {
 		t.Errorf("initialize after the seeds: %v", err)
+	}
+}
+
+// The node restarts with another root key, so its keys cannot load until it has reread the key file.
+func TestNodeServesNoMCPWhileItLoadsItsKeys(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	first := testConfig(t, dir)
+	p := start(t, first)
+	const initialize = `{"jsonrpc":"2.0","id":1,"method":"initialize","params":{"protocolVersion":"2025-11-25","capabilities":{},"clientInfo":{"name":"test","version":"1"}}}`
+	const ping = `{"jsonrpc":"2.0","id":2,"method":"ping"}`
+	send := func(method, session, body string) *http.Response {
+		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+p.mcp+"/mcp", strings.NewReader(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Header = http.Header{"Authorization": {"Bearer " + secret}, "Accept": {"application/json, text/event-stream"}, "Content-Type": {"application/json"}}
+		if session != "" {
+			r.Header.Set(mcp.HeaderSession, session)
+		}
+		res, err := http.DefaultClient.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		res.Body.Close()
+		return res
+	}
+	session := send(http.MethodPost, "", initialize).Header.Get(mcp.HeaderSession)
+	p.end(t)
+
+	other, err := seal.NewKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	reading, finishRead := context.WithCancel(t.Context())
+	defer finishRead()
+	c := testConfig(t, dir)
+	c.Node.Credentials = first.Node.Credentials
+	c.Auth.Root = seal.NewRing(other)
+	c.Auth.Reread = func() (seal.Ring, error) {
+		<-reading.Done()
+		return rootKeys, nil
+	}
+	p = run(t, c)
+	<-p.server.policyLoaded
+	// HTTP 404 would tell the client that its session has ended.
+	for _, r := range []struct{ method, session, body string }{
+		{http.MethodPost, "", initialize}, {http.MethodPost, session, ping}, {http.MethodGet, session, ""}, {http.MethodDelete, session, ""},
+	} {
+		if got := send(r.method, r.session, r.body).StatusCode; got != http.StatusServiceUnavailable {
+			t.Errorf("%s %s before the keys: got HTTP %d, want 503", r.method, r.body, got)
+		}
+	}
+
+	finishRead()
+	if err := p.server.Ready(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if got := send(http.MethodPost, session, ping).StatusCode; got != http.StatusOK {
+		t.Errorf("ping after the keys: got HTTP %d, want 200", got)
 	}
 }

@@ -217,6 +217,10 @@ func (k *KeyRing) Ready(ctx context.Context) error {
 	}
 }
 
+// Loaded reports whether this node has keys. Unlike Err, it ignores a failed reload, after which the
+// previous keys remain in use.
+func (k *KeyRing) Loaded() bool { return k.keys.Load() != nil }
+
 // Err returns an error if this node has no keys or cannot load the latest keys.
 func (k *KeyRing) Err() error {
 	if p := k.problem.Load(); p != nil && fault.Of(*p) != fault.NotFound {

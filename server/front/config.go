@@ -126,8 +126,8 @@ type Config struct {
 	MaxRequestSize int           // bytes per message, up to mcp.MaxInbound; 0 means MaxBody
 	IdleTimeout    time.Duration // between two requests of an HTTP connection; 0 means DefaultIdleTimeout
 
-	// Starting, if not nil, returns an error while the node lacks the cluster's policy. Every request
-	// except a health probe then gets that error.
+	// Starting, if not nil, returns an error while the node lacks the cluster's policy or keys. Every
+	// request except a health probe then gets that error.
 	Starting func() error
 
 	// Refuses returns the reason why no messages are accepted now, or nil. Ended is called for each
