@@ -75,7 +75,11 @@ func (s *Server) legacyRequest(m *message, session string, declared capabilities
 		if asTask && support == "" || !asTask && support == required {
 			return nil, nil, errMethod
 		}
-		c := s.start(m, declared)
+		cancelKey := session + string(m.ID)
+		if asTask { // only tasks/cancel ends a task
+			cancelKey = ""
+		}
+		c := s.start(m, declared, cancelKey)
 		if c == nil {
 			return nil, nil, errParams
 		}
@@ -83,7 +87,6 @@ func (s *Server) legacyRequest(m *message, session string, declared capabilities
 			c.update(func() { c.isTask, s.calls[session+c.id] = true, c }) // only this session can use the task
 			return object{"task": c.legacyTask()}, nil, nil
 		}
-		c.update(func() { s.calls[session+string(m.ID)] = c })
 		return nil, c, nil
 	case "tasks/get", "tasks/result", "tasks/cancel":
 		switch c := s.find(session + m.Params.TaskID); {

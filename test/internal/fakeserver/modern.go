@@ -86,7 +86,7 @@ func (s *Server) modernCall(ctx context.Context, m *message, hasTasks bool) (obj
 	id, round, _ := strings.Cut(m.Params.RequestState, "/")
 	c := s.find(id)
 	if m.Params.RequestState == "" {
-		c = s.start(m, m.Params.Meta.Capabilities)
+		c = s.start(m, m.Params.Meta.Capabilities, "")
 	}
 	if c == nil || strings.Trim(round, "0123456789") != "" {
 		return nil, errParams

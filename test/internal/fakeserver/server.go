@@ -154,8 +154,9 @@ type request struct {
 	response json.RawMessage // nil while the request is open
 }
 
-// start runs the tool or prompt that m names. It returns nil if there is none.
-func (s *Server) start(m *message, declared capabilities) *call {
+// start runs the tool or prompt that m names. It returns nil if there is none. If cancelKey is not
+// empty, find returns the call for it from the moment that Record counts the start.
+func (s *Server) start(m *message, declared capabilities, cancelKey string) *call {
 	tool, ok := tools[m.Params.Name]
 	if m.Method == "prompts/get" {
 		tool, ok = prompt, m.Params.Name == promptName
@@ -173,6 +174,9 @@ func (s *Server) start(m *message, declared capabilities) *call {
 		c.record = cmp.Or(s.records[key], &Record{})
 		c.record.Starts++
 		s.records[key], s.calls[c.id] = c.record, c
+		if cancelKey != "" {
+			s.calls[cancelKey] = c
+		}
 	})
 	go func() { c.end(tool.run(c)) }()
 	return c
