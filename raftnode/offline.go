@@ -30,6 +30,8 @@ type OfflineConfig struct {
 	ReadLog func(dir string, keys logstore.Sealer) (LogReader, error) // opens the log under dir read-only (keys may be nil); nil means bbolt
 	OpenLog func(dir string) (logstore.Base, error)                   // creates a log under dir; nil means bbolt
 	Now     func() time.Time                                          // dates the new directory; nil means time.Now
+
+	FreeDisk func() (free, total uint64, err error) // returns the space on Dir's file system; nil means statfs
 }
 
 // A LogReader reads a stopped node's log.
@@ -54,6 +56,9 @@ func (c OfflineConfig) withDefaults() OfflineConfig {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
+	if dir := c.Dir; c.FreeDisk == nil {
+		c.FreeDisk = func() (uint64, uint64, error) { return statfs(dir) }
+	}
 	return c
 }
 
@@ -68,7 +73,7 @@ type Offline struct {
 
 // OpenOffline opens a stopped node's data directory. It returns Conflict if the node is running and
 // NotFound if the directory holds no node data. It never changes whether the directory is
-// encrypted.
+// encrypted. On a full disk, it deletes the ballast file.
 func OpenOffline(c OfflineConfig) (*Offline, error) {
 	o, err := lockOffline(c.withDefaults())
 	if err != nil {
@@ -104,6 +109,9 @@ func readIdentity(fs vfs.FS, dir string) (rec identityRecord, err error) {
 
 // open loads the data keys, if any, and opens the log.
 func (o *Offline) open() error {
+	if err := o.c.ensureSpace(); err != nil {
+		return err
+	}
 	sealedFor, err := o.ident.sealedFor()
 	if err != nil {
 		return err
@@ -117,6 +125,24 @@ func (o *Offline) open() error {
 	}
 	o.log, err = o.c.ReadLog(o.c.FS.PathJoin(o.c.Dir, logDir), sealer)
 	return err
+}
+
+// minOfflineSpace is the free space that opening the state needs for its manifest. The database
+// cannot report a failed write of the manifest as an error.
+const minOfflineSpace = 64 << 10
+
+// ensureSpace deletes the ballast file if the disk is full, as a starting node does. It returns an
+// error if that is not enough.
+func (c OfflineConfig) ensureSpace() error {
+	d := &disk{fs: c.FS, dir: c.Dir, free: c.FreeDisk}
+	if err := d.releaseBallastIfFull(); err != nil {
+		return err
+	}
+	if free, total, err := c.FreeDisk(); err == nil && total > 0 && free < minOfflineSpace {
+		return fault.New(fault.Unavailable, "cannot open data directory %s: the disk is full", c.Dir).
+			WithHint("free up space or enlarge the volume, and run the command again; do not delete files in the data directory")
+	}
+	return nil
 }
 
 func openDataKeys(p atrest.Place, sealedFor []seal.KeyID, roots seal.Ring) (*atrest.Store, error) {

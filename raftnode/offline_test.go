@@ -52,6 +52,43 @@ func TestARestoreTakesThePlaceOfANodeThatOnlyWaited(t *testing.T) {
 	})
 }
 
+func TestOpenOfflineOnAFullDisk(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newCluster(t, func(c *Config) { c.BallastBytes = 1 << 20 })
+		defer c.closeAll()
+		h := c.host("n1")
+		hasBallast := func() bool { _, err := h.fs.Stat("data/" + ballastFile); return err == nil }
+		h.start(1)
+		c.eventually("a ballast", hasBallast)
+		h.close()
+		open := func(withBallast, without uint64) error {
+			config := h.offlineConfig()
+			config.FreeDisk = func() (free, total uint64, err error) {
+				if hasBallast() {
+					return withBallast, 1 << 30, nil
+				}
+				return without, 1 << 30, nil
+			}
+			o, err := OpenOffline(config)
+			if err != nil {
+				return err
+			}
+			return o.Close()
+		}
+
+		if err := open(1<<29, 1<<29); err != nil || !hasBallast() {
+			t.Errorf("with free space: error %v, ballast retained: %v", err, hasBallast())
+		}
+		if err := open(0, 1<<20); err != nil || hasBallast() {
+			t.Errorf("with only the ballast's space: error %v, ballast retained: %v", err, hasBallast())
+		}
+		wantKind(t, open(0, 0), fault.Unavailable)
+		if err := open(1<<29, 1<<29); err != nil {
+			t.Errorf("after space was freed: %v", err)
+		}
+	})
+}
+
 func (h *host) lastPosition(t *testing.T) recovery.Position {
 	t.Helper()
 	o, err := h.offline()
