@@ -65,7 +65,7 @@ func TestProductionSurvivesItsSecondMonth(t *testing.T) {
 	m.planned("add a stdio server", m.addStdioServer)
 	m.planned("hold, upgrade, offboard and downgrade", func() { m.tryUpgrade(previous, next) })
 	m.planned("upgrade and raise", func() {
-		m.installPackage(next)
+		m.installPackage(next, "healthy")
 		wantWords(t, p.desk.must("mcpraft cluster version raise --yes"), fmt.Sprint("to ", fsm.MaxVersion))
 		m.wantOffboarded()
 	})
@@ -107,8 +107,9 @@ func (m *secondMonth) addStdioServer() {
 	m.desk.says(throughBalancer+"files__key", "key-of-files")
 }
 
-// installPackage installs a package on all members at once, and waits until they run it.
-func (m *secondMonth) installPackage(deb string) {
+// installPackage installs a package on all members at once, and waits until they run it and the status
+// includes verdict.
+func (m *secondMonth) installPackage(deb, verdict string) {
 	m.t.Helper()
 	before := make(map[*machine]string)
 	for _, n := range m.members {
@@ -120,7 +121,7 @@ func (m *secondMonth) installPackage(deb string) {
 			m.t.Fatalf("%s was not restarted", n.name)
 		}
 	}
-	m.awaitThreeVoters()
+	m.awaitVerdict(verdict)
 }
 
 func (m *secondMonth) tryUpgrade(previous, next string) {
@@ -130,11 +131,11 @@ func (m *secondMonth) tryUpgrade(previous, next string) {
 
 	m.followPage(readPage(m.t, "operations/upgrade.md"), "Try an upgrade")
 	m.desk.must("mcpraft backup run")
-	m.installPackage(next)
+	m.installPackage(next, "healthy")
 	m.desk.says("mcpraft status", "cluster version is held at 5")
 	m.desk.must("mcpraft users offboard $1 --reason 'left the company' --yes", "corp#"+oauthtest.Subject("alice"))
 	m.wantOffboarded()
-	m.installPackage(previous)
+	m.installPackage(previous, "no problems found") // these nodes cannot report every problem that the CLI knows
 	m.wantOffboarded()
 	m.desk.says(throughBalancer+"files__key", "key-of-files")
 }
