@@ -3,6 +3,7 @@ package router
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/door"
@@ -15,7 +16,7 @@ import (
 // upstream. If the query fails, the call proceeds with local state, because sessions must work
 // without a leader.
 func (r *Router) beforeFirstUse(ctx context.Context, l *session.Live, to *door.Target) (*session.Live, error) {
-	if l.Protocol(to.Server()) != "" || !r.lookups.first(l.Record.ID, to.Server()) {
+	if l.Protocol(to.Server()) != "" || !r.lookups.first(l.Record.ID, to.Server(), l.TTL()) {
 		return l, nil
 	}
 	now, err := r.sessions.Newest(ctx, l)
@@ -34,22 +35,28 @@ const maxLookups = 1 << 16
 
 // lookups records the session and upstream pairs that beforeFirstUse has queried. It is needed
 // because sessions never record state for a shared or stateless upstream.
+//
+// A node is not told of every session that ends, so the entries have two generations. An entry is
+// dropped if it is not used for a whole generation.
 type lookups struct {
-	mu   sync.Mutex
-	done map[[2]string]struct{} // keyed by session ID and upstream alias
+	mu            sync.Mutex
+	recent, older map[[2]string]struct{} // keyed by session ID and upstream alias
+	since         time.Time              // start of the recent generation
 }
 
-// first reports whether this is the first call for the session and upstream.
-func (u *lookups) first(session, alias string) bool {
+// first reports whether this is the first call for the session and upstream. ttl is the time after which an
+// idle session ends, and the minimum length of a generation that is not full.
+func (u *lookups) first(session, alias string, ttl time.Duration) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	key := [2]string{session, alias}
-	if _, ok := u.done[key]; ok {
+	if _, ok := u.recent[key]; ok {
 		return false
 	}
-	if u.done == nil || len(u.done) >= maxLookups {
-		u.done = make(map[[2]string]struct{})
+	_, known := u.older[key]
+	if u.recent == nil || len(u.recent) >= maxLookups/2 || time.Since(u.since) > ttl {
+		u.older, u.recent, u.since = u.recent, make(map[[2]string]struct{}), time.Now()
 	}
-	u.done[key] = struct{}{}
-	return true
+	u.recent[key] = struct{}{}
+	return !known
 }

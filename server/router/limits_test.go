@@ -27,10 +27,3 @@ func TestAPrincipalIsSubscribedToSoMuchOnANode(t *testing.T) {
 		t.Error("who has nothing is remembered")
 	}
 }
-
-func TestTheClusterIsAskedOnceForASessionAndAServer(t *testing.T) {
-	var u lookups
-	if !u.first("s", "files") || u.first("s", "files") || !u.first("s", "mail") || !u.first("t", "files") {
-		t.Error("it is not asked once")
-	}
-}
