@@ -143,6 +143,7 @@ type segmentReader struct {
 	offset      int64 // offset of the next block
 	size        int64 // file size when it was opened
 	truncated   bool  // the file ends in the middle of its header or of a block
+	offered     Head  // passed to the filter of next; a local variable would be allocated for each block
 
 	failure error // I/O error that stopped the reading
 }
@@ -198,7 +199,7 @@ func (s *segmentReader) next(want func(*Head) bool) (*Block, error) {
 		if s.blockSize = int64(head) + packed; s.blockSize > left {
 			return nil, s.cutOff()
 		}
-		if want != nil && !want(&h) {
+		if s.offered = h; want != nil && !want(&s.offered) {
 			if err := s.skip(s.blockSize); err != nil {
 				return nil, err
 			}

@@ -176,3 +176,21 @@ func TestEveryChangedByteIsFound(t *testing.T) {
 		}
 	}
 }
+
+// Every search skips through the newest segment, which can have hundreds of thousands of blocks.
+func TestSkippingABlockAllocatesOnlyItsFilter(t *testing.T) {
+	const blocks = 200
+	dir := t.TempDir()
+	write(t, openWriter(t, dir), blocks, 1)
+	path, _ := newestSegment(t, dir)
+	allocations := testing.AllocsPerRun(5, func() {
+		s, err := Plain.OpenSegment(path, func(*Head) bool { return false })
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Close()
+	})
+	if allocations > blocks*3/2 {
+		t.Errorf("got %.0f allocations for %d blocks, want about one for each", allocations, blocks)
+	}
+}
