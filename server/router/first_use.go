@@ -36,8 +36,8 @@ const maxLookups = 1 << 16
 // lookups records the session and upstream pairs that beforeFirstUse has queried. It is needed
 // because sessions never record state for a shared or stateless upstream.
 //
-// A node is not told of every session that ends, so the entries have two generations. An entry is
-// dropped if it is not used for a whole generation.
+// Sessions can end without a notification to this node, so entries expire instead. They are stored in two
+// generations, and an entry is dropped if it is not used for a whole generation.
 type lookups struct {
 	mu            sync.Mutex
 	recent, older map[[2]string]struct{} // keyed by session ID and upstream alias

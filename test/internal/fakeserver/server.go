@@ -154,8 +154,8 @@ type request struct {
 	response json.RawMessage // nil while the request is open
 }
 
-// start runs the tool or prompt that m names. It returns nil if there is none. If cancelKey is not
-// empty, find returns the call for it from the moment that Record counts the start.
+// start runs the tool or prompt that m names. It returns nil if there is none. It stores the call
+// under cancelKey, unless that is empty, before Record counts the start.
 func (s *Server) start(m *message, declared capabilities, cancelKey string) *call {
 	tool, ok := tools[m.Params.Name]
 	if m.Method == "prompts/get" {
