@@ -73,7 +73,7 @@ type Offline struct {
 
 // OpenOffline opens a stopped node's data directory. It returns Conflict if the node is running and
 // NotFound if the directory holds no node data. It never changes whether the directory is
-// encrypted. On a full disk, it deletes the ballast file.
+// encrypted.
 func OpenOffline(c OfflineConfig) (*Offline, error) {
 	o, err := lockOffline(c.withDefaults())
 	if err != nil {
@@ -109,9 +109,6 @@ func readIdentity(fs vfs.FS, dir string) (rec identityRecord, err error) {
 
 // open loads the data keys, if any, and opens the log.
 func (o *Offline) open() error {
-	if err := o.c.ensureSpace(); err != nil {
-		return err
-	}
 	sealedFor, err := o.ident.sealedFor()
 	if err != nil {
 		return err
@@ -125,24 +122,6 @@ func (o *Offline) open() error {
 	}
 	o.log, err = o.c.ReadLog(o.c.FS.PathJoin(o.c.Dir, logDir), sealer)
 	return err
-}
-
-// minOfflineSpace is the free space that opening the state needs for its manifest. The database
-// cannot report a failed write of the manifest as an error.
-const minOfflineSpace = 64 << 10
-
-// ensureSpace deletes the ballast file if the disk is full, as a starting node does. It returns an
-// error if that is not enough.
-func (c OfflineConfig) ensureSpace() error {
-	d := &disk{fs: c.FS, dir: c.Dir, free: c.FreeDisk}
-	if err := d.releaseBallastIfFull(); err != nil {
-		return err
-	}
-	if free, total, err := c.FreeDisk(); err == nil && total > 0 && free < minOfflineSpace {
-		return fault.New(fault.Unavailable, "cannot open data directory %s: the disk is full", c.Dir).
-			WithHint("free up space or enlarge the volume, and run the command again; do not delete files in the data directory")
-	}
-	return nil
 }
 
 func openDataKeys(p atrest.Place, sealedFor []seal.KeyID, roots seal.Ring) (*atrest.Store, error) {
@@ -277,7 +256,7 @@ func (o *Offline) Adopt(a Adoption) (Adopted, error) {
 // recoveredMeta returns the metadata of a recovered state, which also verifies that the state can
 // be opened.
 func recoveredMeta(fs vfs.FS, dir string) (fsm.Meta, error) {
-	m, err := fsm.Open(dir, fsm.Options{FS: fs})
+	m, err := fsm.OpenReadOnly(dir, fsm.Options{FS: fs})
 	if err != nil {
 		return fsm.Meta{}, err
 	}

@@ -52,7 +52,7 @@ func TestARestoreTakesThePlaceOfANodeThatOnlyWaited(t *testing.T) {
 	})
 }
 
-func TestOpenOfflineOnAFullDisk(t *testing.T) {
+func TestOnlyARecoveryOnAFullDiskDeletesTheBallast(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, func(c *Config) { c.BallastBytes = 1 << 20 })
 		defer c.closeAll()
@@ -61,30 +61,26 @@ func TestOpenOfflineOnAFullDisk(t *testing.T) {
 		h.start(1)
 		c.eventually("a ballast", hasBallast)
 		h.close()
-		open := func(withBallast, without uint64) error {
-			config := h.offlineConfig()
-			config.FreeDisk = func() (free, total uint64, err error) {
-				if hasBallast() {
-					return withBallast, 1 << 30, nil
-				}
-				return without, 1 << 30, nil
-			}
-			o, err := OpenOffline(config)
-			if err != nil {
-				return err
-			}
-			return o.Close()
+		var free uint64
+		config := h.offlineConfig()
+		config.FreeDisk = func() (uint64, uint64, error) { return free, 1 << 30, nil }
+		o, err := OpenOffline(config)
+		if err != nil {
+			t.Fatal(err)
 		}
+		defer o.Close()
 
-		if err := open(1<<29, 1<<29); err != nil || !hasBallast() {
-			t.Errorf("with free space: error %v, ballast retained: %v", err, hasBallast())
-		}
-		if err := open(0, 1<<20); err != nil || hasBallast() {
-			t.Errorf("with only the ballast's space: error %v, ballast retained: %v", err, hasBallast())
-		}
-		wantKind(t, open(0, 0), fault.Unavailable)
-		if err := open(1<<29, 1<<29); err != nil {
-			t.Errorf("after space was freed: %v", err)
+		for _, free = range []uint64{1 << 29, 0} {
+			s, err := o.Stage()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got, want := hasBallast(), free > 0; got != want {
+				t.Errorf("ballast retained with %d bytes free: %v, want %v", free, got, want)
+			}
+			if err := s.Close(); err != nil {
+				t.Fatal(err)
+			}
 		}
 	})
 }

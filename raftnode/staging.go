@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/mcpraft/mcpraft/internal/failpoint"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -90,13 +91,18 @@ func (o *Offline) Stage() (*Staging, error) {
 	return s, s.prepare()
 }
 
+// prepare creates the scratch space. On a full disk, it deletes the ballast file, as a starting node does.
 func (s *Staging) prepare() error {
 	names, err := contents(s.c, s.c.Dir)
 	if err = errors.Join(err, s.c.checkMovable(names)); err != nil {
 		return err
 	}
-	if err = s.c.FS.RemoveAll(s.path(stagingDir)); err == nil {
+	d := &disk{fs: s.c.FS, dir: s.c.Dir, free: s.c.FreeDisk}
+	if err = errors.Join(s.c.FS.RemoveAll(s.path(stagingDir)), d.releaseBallastIfFull()); err == nil {
 		err = s.c.FS.MkdirAll(s.path(stagingDir), 0o700)
+	}
+	if errors.Is(err, syscall.ENOSPC) {
+		return fault.New(fault.Conflict, "cannot create scratch space: %w", err).WithHint("free up space on the volume or enlarge it, and run the same command again")
 	}
 	if errors.Is(err, os.ErrPermission) {
 		return ForeignDirectory(s.c.Dir, err)

@@ -131,7 +131,7 @@ func (p *Plan) Inspect(ctx context.Context, scratch string, use func(*fsm.View) 
 	if _, err := p.Run(ctx, Target{Dir: scratch}); err != nil {
 		return err
 	}
-	m, err := fsm.Open(scratch, fsm.Options{FS: fs})
+	m, err := fsm.OpenReadOnly(scratch, fsm.Options{FS: fs})
 	if err != nil {
 		return err
 	}

@@ -64,7 +64,7 @@ type Plan struct {
 // NewPlan reads the survivor's state and log and returns a recovery plan. If an entry cannot be
 // decoded, the error names it.
 func NewPlan(ctx context.Context, s Survivor) (_ *Plan, err error) {
-	m, err := fsm.Open(s.State, fsm.Options{FS: s.FS})
+	m, err := fsm.OpenReadOnly(s.State, fsm.Options{FS: s.FS})
 	if err != nil {
 		return nil, err
 	}
@@ -211,7 +211,7 @@ func (t Target) bootstrapMeta(m fsm.Meta, timeline record.Timeline) fsm.Meta {
 
 // copyDir copies the state from one directory to another, applying change to its Meta.
 func copyDir(fs vfs.FS, from, to string, change func(fsm.Meta) fsm.Meta) (err error) {
-	m, err := fsm.Open(from, fsm.Options{FS: fs})
+	m, err := fsm.OpenReadOnly(from, fsm.Options{FS: fs})
 	if err != nil {
 		return err
 	}

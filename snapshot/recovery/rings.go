@@ -12,7 +12,7 @@ import (
 // KeyRings returns the key ring in the state of s, followed by the key rings proposed in its log
 // after that state, oldest first.
 func KeyRings(s Survivor) (rings []record.KeyRing, err error) {
-	m, err := fsm.Open(s.State, fsm.Options{FS: s.FS})
+	m, err := fsm.OpenReadOnly(s.State, fsm.Options{FS: s.FS})
 	if err != nil {
 		return nil, err
 	}

@@ -99,7 +99,7 @@ func (p *bootstrapTarget) report(h *recovery.History, cluster record.ID) (r Reco
 // bootstrap fills the data directory with the state that recover builds. recover receives a file
 // system that encrypts if the node is configured to. finish is called with the state directory before
 // anything else modifies it.
-func (p *bootstrapTarget) bootstrap(s *raftnode.Staging, dryRun bool, recover func(recovery.Target, vfs.FS) (recovery.Restored, error), finish func(vfs.FS, string) error) (done recovery.Restored, err error) {
+func (p *bootstrapTarget) bootstrap(a *cli.App, s *raftnode.Staging, dryRun bool, recover func(recovery.Target, vfs.FS) (recovery.Restored, error), finish func(vfs.FS, string) error) (done recovery.Restored, err error) {
 	fs, founding := vfs.Default, raftnode.Founding{State: s.StateDir(), Node: p.node, Disk: raftnode.NewDisk()}
 	if settings := p.encryption.Settings(p.keys.ring); settings.Mode == atrest.Encrypt {
 		if _, err := settings.Roots.SealObject("trial", nil); err != nil { // fail before the restore, not after
@@ -110,6 +110,7 @@ func (p *bootstrapTarget) bootstrap(s *raftnode.Staging, dryRun bool, recover fu
 		}
 		fs = founding.Keys.FS()
 	}
+	fs = exitIfFull(a, s, fs)
 	_, err = install(s, dryRun, founding, p.formerAudit, func(target recovery.Target) (err error) {
 		if done, err = recover(target, fs); err != nil {
 			return err
@@ -139,7 +140,7 @@ func install(s *raftnode.Staging, dryRun bool, f raftnode.Founding, audit former
 		err = addKeys(s.NewDir())
 	}
 	if err != nil && strings.Contains(err.Error(), syscall.ENOSPC.Error()) { // the layers below report it as damage, in text only
-		return "", fault.New(fault.Conflict, "cannot restore: %v", err).WithHint("enlarge the data volume, or move its previous.N directories to another disk")
+		return "", diskFullError(err)
 	}
 	if err != nil {
 		return "", err

@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"strconv"
 	"time"
 
@@ -166,10 +164,7 @@ func statusOf(o *raftnode.Offline) (OfflineStatus, error) {
 // statePosition returns the applied position of the state machine in dir, or zero if it does not
 // exist.
 func statePosition(disk vfs.FS, dir string) (recovery.Position, error) {
-	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-		return recovery.Position{}, nil
-	}
-	m, err := fsm.Open(dir, fsm.Options{FS: disk})
+	m, err := fsm.OpenReadOnly(dir, fsm.Options{FS: disk})
 	if err != nil {
 		return recovery.Position{}, err
 	}
@@ -285,7 +280,8 @@ func forceNewCluster(ctx context.Context, a *cli.App, o *raftnode.Offline, dir s
 		return NewCluster{}, err
 	}
 	defer func() { err = errors.Join(err, staging.Close()) }()
-	plan, err := planNewCluster(ctx, o, flags.skip)
+	disk := exitIfFull(a, staging, o.FS())
+	plan, err := planNewCluster(ctx, o, disk, flags.skip)
 	if err != nil {
 		return NewCluster{}, err
 	}
@@ -313,7 +309,7 @@ func forceNewCluster(ctx context.Context, a *cli.App, o *raftnode.Offline, dir s
 		if done, err = plan.Run(ctx, target); err != nil {
 			return err
 		}
-		return result.finish(ctx, "offline force-new-cluster", at, o.FS(), done.Dir)
+		return result.finish(ctx, "offline force-new-cluster", at, disk, done.Dir)
 	}, func(to string) error {
 		return errors.Join(nodeconf.CarryKeys(nodeconf.OwnKeyFile, dir, to), nodeconf.CarryKeys(nodeconf.RecoveredFile, dir, to))
 	})
@@ -323,14 +319,14 @@ func forceNewCluster(ctx context.Context, a *cli.App, o *raftnode.Offline, dir s
 	return result, err
 }
 
-func planNewCluster(ctx context.Context, o *raftnode.Offline, skip uint64) (*recovery.Plan, error) {
+func planNewCluster(ctx context.Context, o *raftnode.Offline, disk vfs.FS, skip uint64) (*recovery.Plan, error) {
 	tail, err := o.Tail()
 	if err != nil {
 		return nil, err
 	}
 	return recovery.NewPlan(ctx, recovery.Survivor{
 		State:   o.StateDir(),
-		FS:      o.FS(),
+		FS:      disk,
 		Log:     recovery.Position{Term: tail.LastTerm, Index: tail.LastIndex},
 		Entries: o.Entries,
 		Skip:    skip,

@@ -175,7 +175,7 @@ func restorePoint(ctx context.Context, a *cli.App, r *pointRestore) (_ RestoredP
 	}
 	began := time.Now()
 	var reached recovery.Reached
-	if _, err = r.bootstrapTarget.bootstrap(staging, r.dryRun, func(target recovery.Target, fs vfs.FS) (recovery.Restored, error) {
+	if _, err = r.bootstrapTarget.bootstrap(a, staging, r.dryRun, func(target recovery.Target, fs vfs.FS) (recovery.Restored, error) {
 		p := a.Progress(string(recovery.StageBase), 0)
 		defer p.End()
 		reached, err = plan.Run(ctx, target, record.LogTimeAt(time.Now()), recovery.ReplayOptions{

@@ -156,7 +156,7 @@ func restore(ctx context.Context, a *cli.App, path string, r *snapshotRestore) (
 	if err := a.Confirm(what, result.Cluster, r.yes || r.dryRun); err != nil {
 		return RestoredCluster{}, err
 	}
-	done, err := r.bootstrapTarget.bootstrap(staging, r.dryRun, func(target recovery.Target, fs vfs.FS) (done recovery.Restored, err error) {
+	done, err := r.bootstrapTarget.bootstrap(a, staging, r.dryRun, func(target recovery.Target, fs vfs.FS) (done recovery.Restored, err error) {
 		err = source.open(func(c recovery.Copy) error {
 			c.FS = fs
 			done, err = recovery.Restore(ctx, c, target, record.LogTimeAt(time.Now()))
