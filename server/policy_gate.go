@@ -48,8 +48,8 @@ func (s *dataPlane) mcpRejection() error {
 }
 
 // startingErr returns an error while the MCP ports can serve only health probes. Without the cluster's
-// keys, valid session IDs, task IDs and cookies would be rejected as forged. The error omits why the
-// keys are missing, because the caller is not authenticated yet.
+// latest keys, valid session IDs, task IDs and cookies would be rejected as forged, and revoked ones
+// accepted. The error omits why the keys are missing, because the caller is not authenticated yet.
 func (s *dataPlane) startingErr() error {
 	if err := s.earlyErr(); err != nil || s.auth.Keys().Loaded() {
 		return err
@@ -57,7 +57,7 @@ func (s *dataPlane) startingErr() error {
 	if err := s.policyErr(); err != nil { // a new cluster lacks both, and this error names the missing members
 		return err
 	}
-	return fault.New(fault.Unavailable, "cannot serve MCP yet: this node has not loaded the cluster's keys").
+	return fault.New(fault.Unavailable, "cannot serve MCP yet: this node has not loaded the cluster's latest keys").
 		WithHint("try again, or use another node; with the bootstrap token in MCPRAFT_TOKEN, the status command shows the cause").After(time.Second)
 }
 

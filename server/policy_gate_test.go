@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
@@ -108,13 +109,16 @@ func TestNodeServesNoMCPWhileItLoadsItsKeys(t *testing.T) {
 	p = run(t, c)
 	<-p.server.policyLoaded
 	// HTTP 404 would tell the client that its session has ended.
-	for _, r := range []struct{ method, session, body string }{
-		{http.MethodPost, "", initialize}, {http.MethodPost, session, ping}, {http.MethodGet, session, ""}, {http.MethodDelete, session, ""},
-	} {
-		if got := send(r.method, r.session, r.body).StatusCode; got != http.StatusServiceUnavailable {
-			t.Errorf("%s %s before the keys: got HTTP %d, want 503", r.method, r.body, got)
+	wantUnavailable := func(when string) {
+		for _, r := range []struct{ method, session, body string }{
+			{http.MethodPost, "", initialize}, {http.MethodPost, session, ping}, {http.MethodGet, session, ""}, {http.MethodDelete, session, ""},
+		} {
+			if got := send(r.method, r.session, r.body).StatusCode; got != http.StatusServiceUnavailable {
+				t.Errorf("%s %s %s: got HTTP %d, want 503", r.method, r.body, when, got)
+			}
 		}
 	}
+	wantUnavailable("before the keys")
 
 	finishRead()
 	if err := p.server.Ready(t.Context()); err != nil {
@@ -123,4 +127,12 @@ func TestNodeServesNoMCPWhileItLoadsItsKeys(t *testing.T) {
 	if got := send(http.MethodPost, session, ping).StatusCode; got != http.StatusOK {
 		t.Errorf("ping after the keys: got HTTP %d, want 200", got)
 	}
+
+	// A key ring that the node cannot open might have revoked the session.
+	unreadable := &fsm.PutKeyRing{Ring: record.KeyRing{Sealed: []byte("damaged")}, IfRevision: p.server.auth.Keys().Revision()}
+	if _, err := p.server.node.Propose(t.Context(), raftnode.Request{Actor: record.Principal{Issuer: "test", Subject: "admin"}, Command: unreadable}); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "the failed reload", func() bool { return p.server.auth.Keys().Err() != nil && !p.server.auth.Keys().Loaded() })
+	wantUnavailable("with outdated keys")
 }

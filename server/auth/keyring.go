@@ -49,7 +49,7 @@ type KeyRing struct {
 	wake   chan struct{}
 	loaded chan struct{} // closed after the first successful load
 	once   sync.Once
-	loads  func() // called after new keys are loaded
+	loads  func() // called after new keys are loaded, or the keys become outdated
 
 	awaitsRestore func() error // see Config.AwaitsRestore
 
@@ -67,6 +67,7 @@ type keys struct {
 	signers  []assertionKey // the current key first
 	report   Report
 	replaced chan struct{} // closed when a newer revision is loaded
+	outdated atomic.Bool   // the replica has a newer revision that this node failed to open
 }
 
 // NewKeyRing returns a KeyRing for a node with the given root keys. It is empty until Run loads the
@@ -119,27 +120,34 @@ func (k *KeyRing) report(err error) {
 	k.log.Error("cannot load the key ring", "err", err)
 }
 
-// load reads and opens the record. On error, the previous keys remain in use.
+// load reads and opens the record. If it cannot open a new revision, the previous keys become outdated.
 func (k *KeyRing) load(ctx context.Context) error {
 	stored, err := readRing(ctx, k.reader, raftnode.Any)
 	if err != nil {
 		return err
 	}
-	if old := k.keys.Load(); old != nil && old.revision == stored.Revision {
+	old := k.keys.Load()
+	if old != nil && old.revision == stored.Revision {
+		old.outdated.Store(false)
 		k.problem.Store(nil)
 		return nil
 	}
+	var loaded *keys
 	r, err := k.open(stored)
-	if err != nil {
-		return err
+	if err == nil {
+		loaded, err = newKeys(r, stored.Revision)
 	}
-	loaded, err := newKeys(r, stored.Revision)
 	if err != nil {
+		k.report(err) // first, because errNoKeys needs the cause
+		if old != nil && !old.outdated.Swap(true) {
+			k.loads()
+		}
 		return err
 	}
 	loaded.replaced = make(chan struct{})
 	loaded.report = reportOf(r, stored.Sealed, loaded.replaced)
-	if old := k.keys.Swap(loaded); old != nil {
+	k.keys.Store(loaded)
+	if old != nil {
 		close(old.replaced)
 	}
 	k.problem.Store(nil)
@@ -217,9 +225,32 @@ func (k *KeyRing) Ready(ctx context.Context) error {
 	}
 }
 
-// Loaded reports whether this node has keys. Unlike Err, it ignores a failed reload, after which the
-// previous keys remain in use.
-func (k *KeyRing) Loaded() bool { return k.keys.Load() != nil }
+// Loaded reports whether this node has keys that can authenticate a client. Outdated keys cannot,
+// because the revision that the node failed to open may revoke them.
+func (k *KeyRing) Loaded() bool {
+	known := k.keys.Load()
+	return known != nil && !known.outdated.Load()
+}
+
+// CatchUp waits until the keys are at least as new as the local replica was at the call.
+func (k *KeyRing) CatchUp(ctx context.Context) error {
+	stored, err := readRing(ctx, k.reader, raftnode.Any)
+	if err == nil {
+		err = k.Ready(ctx)
+	}
+	for err == nil {
+		known := k.keys.Load()
+		if known.revision >= stored.Revision {
+			break
+		}
+		select {
+		case <-known.replaced:
+		case <-ctx.Done():
+			err = fmt.Errorf("cannot load the latest keys: %w", ctx.Err())
+		}
+	}
+	return err
+}
 
 // Err returns an error if this node has no keys or cannot load the latest keys.
 func (k *KeyRing) Err() error {
@@ -314,10 +345,10 @@ func (k *KeyRing) Seal(purpose string, aad, plaintext []byte) ([]byte, error) {
 // Open returns the plaintext of a value from Seal. After Grace, a retired key opens only the values
 // in the replicated state, so that a stolen key cannot forge cookies for longer than that. The
 // error is Forbidden if the key is gone or expired, Integrity if the value does not verify, and
-// Unavailable if this node has no keys.
+// Unavailable if this node has no keys. Outdated keys open only the values in the replicated state.
 func (k *KeyRing) Open(purpose string, aad, sealed []byte) ([]byte, error) {
 	known := k.keys.Load()
-	if known == nil {
+	if known == nil || !isStored(purpose) && known.outdated.Load() {
 		return nil, k.errNoKeys()
 	}
 	if !isStored(purpose) && known.sealedByExpiredKey(sealed) {

@@ -110,6 +110,38 @@ func TestNodeWithAnotherKeyFileSaysSoAndKeepsWhatItHas(t *testing.T) {
 	}
 }
 
+func TestOutdatedKeysAuthenticateNoSignIn(t *testing.T) {
+	f := newFixture(t)
+	token, err := f.SealAccessToken(AccessToken{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := f.rotation.Revoke(t.Context(), admin); err != nil {
+		t.Fatal(err)
+	}
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if f.keys.CatchUp(ended) == nil {
+		t.Error("CatchUp succeeded before the keys were loaded")
+	}
+
+	f.keys.root.Store(new(rootRing(t)))
+	wantKind(t, f.keys.load(t.Context()), fault.Forbidden)
+	_, err = f.OpenAccessToken(token)
+	wantKind(t, err, fault.Unavailable)
+	if f.keys.Loaded() {
+		t.Error("the outdated keys count as loaded")
+	}
+
+	f.keys.root.Store(&f.root)
+	f.read(t)
+	_, err = f.OpenAccessToken(token)
+	wantKind(t, err, fault.Unauthenticated)
+	if err := f.keys.CatchUp(t.Context()); err != nil || !f.keys.Loaded() {
+		t.Errorf("after the reload: CatchUp returned %v, and Loaded %v", err, f.keys.Loaded())
+	}
+}
+
 // at is a moment of a life that begins in 2026.
 func at(d time.Duration) record.LogTime {
 	return record.LogTimeAt(time.Date(2026, 5, 12, 14, 0, 0, 0, time.UTC)).Add(d)

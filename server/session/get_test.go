@@ -117,6 +117,39 @@ func notFoundNeedsProof(t *testing.T, w *world) {
 	wantKind(t, err, fault.NotFound, "a session of another timeline")
 }
 
+// lateKeys verify nothing until CatchUp has succeeded.
+type lateKeys struct {
+	testKeys
+	failure error
+	loaded  bool
+}
+
+func (k *lateKeys) Revision() uint64 { return 1 }
+
+func (k *lateKeys) CatchUp(context.Context) error {
+	k.loaded = k.failure == nil
+	return k.failure
+}
+
+func (k *lateKeys) Verify(purpose string, mac []byte, parts ...[]byte) bool {
+	return k.loaded && k.testKeys.Verify(purpose, mac, parts...)
+}
+
+func TestGetWaitsForTheKeyOfASession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		w := newWorld(t, ctx, record.BackendReplicated, "a")
+		keys := &lateKeys{failure: context.DeadlineExceeded}
+		b := w.start("b", func(c *Config) { c.Keys = keys })
+		id := w.node("a").begin(alice, mcp.V20250618)
+		_, err := b.Get(ctx, id, alice)
+		wantKind(t, err, fault.Unavailable, "a session whose key does not load")
+		keys.failure = nil
+		b.get(id, alice)
+	})
+}
+
 func knownSessionNeedsNoLeader(t *testing.T, w *world) {
 	id := w.node("a").begin(alice, mcp.V20250618)
 	w.Change(func() { w.Leaderless = true })

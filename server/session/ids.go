@@ -1,6 +1,7 @@
 package session
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/base32"
 	"encoding/base64"
@@ -22,6 +23,8 @@ type Keys interface {
 // changingKeys are Keys that can be replaced, as the cluster's key ring can. Revision changes with them.
 type changingKeys interface {
 	Revision() uint64
+	// CatchUp waits until the keys are at least as new as the local replica.
+	CatchUp(ctx context.Context) error
 }
 
 // A Sealer encrypts upstream session IDs for storage in the replicated state. The cluster's key
