@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -40,6 +41,36 @@ func TestADiskThatWasFullForAMomentEndsTheNodeInWords(t *testing.T) {
 	for _, err := range []error{err, <-told} {
 		if !strings.Contains(err.Error(), "cannot write the state: no space left on device") {
 			t.Error(err)
+		}
+	}
+}
+
+// A smallDisk reports free bytes of available space.
+type smallDisk struct {
+	vfs.FS
+	free uint64
+}
+
+func (d smallDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: d.free}, nil
+}
+
+func TestWALReservesSpaceOnlyIfThereIsPlenty(t *testing.T) {
+	for free, want := range map[uint64]bool{2 << 20: false, 1 << 30: true} {
+		var reserved bool
+		disk := smallDisk{free: free, FS: errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+			reserved = reserved || op.Kind == errorfs.OpFilePreallocate
+			return nil
+		}))}
+		f, err := walFS{disk, &store{o: &Options{FS: disk}}}.Create("000001.log", vfs.WriteCategoryUnspecified)
+		if err == nil {
+			err = errors.Join(f.Preallocate(0, 1<<20), f.Close())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if reserved != want {
+			t.Errorf("with %d bytes free, reserved space: %v, want %v", free, reserved, want)
 		}
 	}
 }
