@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
@@ -87,7 +88,13 @@ func recoverKeys(ctx context.Context, c *config.Config, kit *seal.Kit) (done rec
 	if err != nil {
 		return done, err
 	}
-	defer func() { err = errors.Join(err, o.Close()) }()
+	defer func() {
+		if errors.Is(err, syscall.ENOSPC) {
+			err = fault.New(fault.Conflict, "cannot save the recovered keys: %w", err).
+				WithHint("free up space on the volume, for example by deleting the file ballast in %s, and run the same command again", c.Node.DataDir)
+		}
+		err = errors.Join(err, o.Close())
+	}()
 	grants, err := ringGrants(o, roots.OpeningKit(kit))
 	if err != nil {
 		return done, err
