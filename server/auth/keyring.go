@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -225,7 +226,7 @@ func (k *KeyRing) Ready(ctx context.Context) error {
 	}
 }
 
-// Loaded reports whether this node has keys that can authenticate a client. Outdated keys cannot,
+// Loaded reports whether this node has keys that can issue and verify credentials. Outdated keys cannot,
 // because the revision that the node failed to open may revoke them.
 func (k *KeyRing) Loaded() bool {
 	known := k.keys.Load()
@@ -267,13 +268,15 @@ func (k *KeyRing) Err() error {
 	return nil
 }
 
+var errReloaded = errors.New("they have just been reloaded")
+
 // errNoKeys wraps Err as fault.Unavailable, so that a client does not mistake this node's missing
 // keys for a problem with its credentials.
 func (k *KeyRing) errNoKeys() error {
 	if err := k.awaitsRestore(); err != nil {
 		return err
 	}
-	return fault.New(fault.Unavailable, "this node cannot use the cluster's keys: %w", k.Err()).
+	return fault.New(fault.Unavailable, "this node cannot use the cluster's keys: %w", cmp.Or(k.Err(), errReloaded)).
 		WithHint("use another node, or try again; with the bootstrap token in MCPRAFT_TOKEN, the status command shows the cause").After(time.Second)
 }
 
@@ -338,6 +341,9 @@ func (k *KeyRing) Seal(purpose string, aad, plaintext []byte) ([]byte, error) {
 	known := k.keys.Load()
 	if known == nil {
 		return nil, k.Err()
+	}
+	if known.outdated.Load() {
+		return nil, k.errNoKeys()
 	}
 	return known.sealing.Seal(purpose, aad, plaintext)
 }

@@ -110,7 +110,7 @@ func TestNodeWithAnotherKeyFileSaysSoAndKeepsWhatItHas(t *testing.T) {
 	}
 }
 
-func TestOutdatedKeysAuthenticateNoSignIn(t *testing.T) {
+func TestOutdatedKeysAreNotUsedForCredentials(t *testing.T) {
 	f := newFixture(t)
 	token, err := f.SealAccessToken(AccessToken{})
 	if err != nil {
@@ -128,6 +128,10 @@ func TestOutdatedKeysAuthenticateNoSignIn(t *testing.T) {
 	f.keys.root.Store(new(rootRing(t)))
 	wantKind(t, f.keys.load(t.Context()), fault.Forbidden)
 	_, err = f.OpenAccessToken(token)
+	wantKind(t, err, fault.Unavailable)
+	_, err = f.keys.Seal("p", nil, []byte("secret"))
+	wantKind(t, err, fault.Unavailable)
+	_, err = f.NewToken("ci")
 	wantKind(t, err, fault.Unavailable)
 	if f.keys.Loaded() {
 		t.Error("the outdated keys count as loaded")
@@ -315,6 +319,31 @@ func TestNodeThatIsNotRestartedYetTakesTheNewKeyFileWhenAnotherUsesIt(t *testing
 	if look(f.rotation) != before+1 {
 		t.Error("it seals the ring once more")
 	}
+}
+
+func TestNewKeyFileIsUsedOnlyWhenEveryMemberHasIt(t *testing.T) {
+	f := newFixture(t)
+	f.replica.Must(t, self, &fsm.SetClusterVersion{Version: forAllSince})
+	both, member := seal.NewRing(append(f.root.Keys(), newerKey(t))...), f.root
+	leader := NewRotation(RotationConfig{
+		Replica: f.replica, Keys: NewKeyRing(both, f.replica, nil), Actor: self,
+		Openers: func(context.Context) (map[string][]seal.KeyID, error) {
+			return map[string][]seal.KeyID{"n1": both.Openers(), "n2": member.Openers()}, nil
+		},
+	})
+	reconcile := func() (memberErr error) {
+		t.Helper()
+		if _, err := leader.reconcile(t.Context(), 1, clock{record.LogTimeAt(time.Now()), time.Now()}); err != nil {
+			t.Fatal(err)
+		}
+		return f.keys.load(t.Context())
+	}
+
+	if err := reconcile(); err != nil || leader.Waiting() == nil {
+		t.Fatalf("while n2 has the old file, it gets %v, and the leader waits for %v", err, leader.Waiting())
+	}
+	member = both
+	wantKind(t, reconcile(), fault.Forbidden) // the old file alone no longer opens the ring
 }
 
 // A node that says nothing would go on with keys that others have replaced.

@@ -130,12 +130,17 @@ func (r *Rotation) reconcile(ctx context.Context, term raftnode.Term, c clock) (
 			err = fault.New(fault.Unavailable, "some of the leader's root keys %v are not responding", wanted).WithHint("to see the cause, run: mcpraft keys test")
 		}
 	}
+	if err == nil && what == "" && oneFile(root) && view.Meta().ClusterVersion >= forAllSince {
+		// Only the key file has changed. A member without the new file would stop serving.
+		had, _ := seal.SealedFor(stored.Sealed) // cannot fail: the ring was already opened
+		err = r.allOpen(ctx, wanted, had)
+	}
 	if err != nil && stored.Sealed == nil {
-		r.waiting.Store(&err)
+		r.waiting.Store(new(err))
 		return initialPollInterval, nil
 	}
 	if err != nil {
-		if r.waiting.Swap(&err) == nil {
+		if r.waiting.Swap(new(err)) == nil {
 			r.c.Logger.Warn("key ring update postponed", "reason", err)
 		}
 		return rootsPollInterval, nil

@@ -53,6 +53,9 @@ func (k *KeyRing) HashToken(name, secret string) (Secret, error) {
 	if known == nil {
 		return Secret{}, k.Err()
 	}
+	if known.outdated.Load() {
+		return Secret{}, k.errNoKeys()
+	}
 	return Secret{
 		Text:  tokenPrefix + name + "_" + secret,
 		Hash:  known.current.tokenHash(name, secret),
