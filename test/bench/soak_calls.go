@@ -120,10 +120,23 @@ func (op operation) cancelCall(ctx context.Context) error {
 	}
 	if op.session == "" {
 		disconnect()
+	} else if err := op.awaitTaskID(ctx, key); err != nil {
+		return err
 	} else if err := op.deliver(ctx, http.MethodPost, notification); err != nil {
 		return err
 	}
 	return op.awaitRecord(ctx, key, fakeserver.Record{Starts: 1, Canceled: 1})
+}
+
+// awaitTaskID waits until the gateway knows the task that the modern server creates for a session's call.
+// An earlier cancellation only disconnects, which does not end a task.
+func (op operation) awaitTaskID(ctx context.Context, key string) error {
+	return waitFor(ctx, settleTimeout, func() error {
+		if server := op.fake(); server == string(fakeserver.Modern) && !op.servers.fakes[server].Polled(key) {
+			return errors.New("the gateway has not polled the task")
+		}
+		return nil
+	})
 }
 
 // completeTask polls a task until it has its result. On a busy machine, the call can end before it

@@ -67,6 +67,7 @@ func (s *Server) modernRequest(r *http.Request, m *message) (object, *rpcError) 
 		case c == nil:
 			return nil, errParams
 		case m.Method == "tasks/get":
+			c.update(func() { s.polled[c.record] = true })
 			return c.modernTask(true), nil
 		case m.Method == "tasks/update":
 			c.deliver(m)

@@ -44,6 +44,7 @@ type Server struct {
 
 	mu       sync.Mutex // also guards all calls and requests
 	records  map[string]*Record
+	polled   map[*Record]bool
 	calls    map[string]*call    // by call ID; legacy calls also by session and request or task ID
 	requests map[string]*request // by ID
 	sessions map[string]capabilities
@@ -54,6 +55,7 @@ func New(ctx context.Context, mode Mode) *Server {
 	return &Server{
 		mode: mode, ctx: ctx,
 		records: map[string]*Record{}, calls: map[string]*call{}, requests: map[string]*request{}, sessions: map[string]capabilities{},
+		polled: map[*Record]bool{},
 	}
 }
 
@@ -62,6 +64,14 @@ func (s *Server) Record(key string) Record {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return *cmp.Or(s.records[key], &Record{})
+}
+
+// Polled reports whether a client has requested the status of a modern task with the key, and so knows
+// its ID.
+func (s *Server) Polled(key string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.polled[s.records[key]]
 }
 
 type (
