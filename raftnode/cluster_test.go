@@ -105,7 +105,7 @@ func (h *host) config(expect int, join ...string) Config {
 		},
 		BootstrapExpect: expect,
 		CacheBytes:      1 << 20, MemTableBytes: 1 << 20,
-		FreeDisk:  func() (uint64, uint64, error) { h.mu.Lock(); defer h.mu.Unlock(); return h.free, 100, nil },
+		FreeDisk:  func() (uint64, uint64, error) { h.mu.Lock(); defer h.mu.Unlock(); return h.free << 20, 100 << 20, nil },
 		WallClock: func() time.Time { h.mu.Lock(); defer h.mu.Unlock(); return time.Now().Add(h.ahead) },
 		Fatal:     func(err error) { h.mu.Lock(); defer h.mu.Unlock(); h.fatals = append(h.fatals, err) },
 		Logger:    slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: logLevel()})).With("on", h.name),

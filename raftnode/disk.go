@@ -162,7 +162,7 @@ func (n *Node) diskChanged(level diskLevel, percent float64) {
 }
 
 // balance deletes the ballast file when the disk is full, to leave space for recovery. It recreates
-// the file once there is enough free space.
+// the file once there is enough free space, unless the file itself would make the disk almost full.
 func (d *disk) balance(level diskLevel, percent float64) error {
 	if d.ballast == 0 {
 		return nil
@@ -176,6 +176,11 @@ func (d *disk) balance(level diskLevel, percent float64) error {
 	}
 	if _, err := d.fs.Stat(path); !errors.Is(err, os.ErrNotExist) {
 		return err
+	}
+	free, total, err := d.free()
+	left := freePercent(free-min(free, uint64(d.ballast)), total, cmp.Or(d.basis, largeDisk))
+	if err == nil && levelAt(left-hysteresisPercent) != diskOK {
+		return nil
 	}
 	return d.fill(path)
 }

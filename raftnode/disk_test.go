@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
@@ -433,4 +434,22 @@ func TestStateIsScrubbedAgainAndAgain(t *testing.T) {
 			t.Errorf("alarms of a sound state: %+v", list)
 		}
 	})
+}
+
+// Otherwise the node would delete and recreate the file every second, and reject requests in between.
+func TestBallastIsNotRecreatedIfItWouldFillTheDisk(t *testing.T) {
+	const total, ballast = 8 << 20, 1 << 20
+	for free, want := range map[uint64]bool{ballast: false, ballast + total/20: false, 2 * ballast: true} {
+		d := &disk{fs: vfs.NewMem(), ballast: ballast, free: func() (uint64, uint64, error) { return free, total, nil }}
+		level, percent, err := d.measure()
+		if err == nil {
+			err = d.balance(level, percent)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := d.fs.Stat(ballastFile); (err == nil) != want {
+			t.Errorf("with %d bytes free, recreated: %v, want %v", free, err == nil, want)
+		}
+	}
 }
