@@ -45,9 +45,10 @@ type Limiter struct {
 	accounts accounts
 	holds    Hold // the root of a ring, oldest first
 
-	queued  []*account // the accounts with waiters
-	waiting int
-	turn    uint64
+	queued   []*account // the accounts with waiters
+	waiting  int
+	resizing int // waiters that already hold units, which count as free for them
+	turn     uint64
 
 	candidates []*candidate // see reclaim
 	nextScan   time.Time

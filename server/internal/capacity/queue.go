@@ -36,6 +36,10 @@ func (l *Limiter) await(ctx context.Context, h *Hold, a *account, n int64) error
 	w := &waiter{hold: h, n: n, granted: make(chan struct{})}
 	l.enqueue(a, w)
 	defer l.dequeue(a, w)
+	if h.part != none {
+		l.resizing++
+		defer func() { l.resizing-- }()
+	}
 	for began := time.Now(); ; {
 		pause := min(l.c.Wait-time.Since(began), reclaimAfter)
 		l.unlock()
@@ -84,7 +88,7 @@ func (l *Limiter) dequeue(a *account, w *waiter) {
 // admitWaiters grants holds while the oldest waiter of some account fits. The smallest holder goes first, and
 // holders of one size alternate.
 func (l *Limiter) admitWaiters() {
-	for {
+	for l.waiting > 0 && l.mayAdmit() {
 		var next *account
 		var first *waiter
 		for _, a := range l.queued {
@@ -103,4 +107,10 @@ func (l *Limiter) admitWaiters() {
 		l.dequeue(next, first)
 		close(first.granted)
 	}
+}
+
+// mayAdmit returns false if no waiter can fit. It takes constant time, because every operation of a full
+// limiter would otherwise examine thousands of waiters.
+func (l *Limiter) mayAdmit() bool {
+	return l.resizing > 0 || l.used[reserve] < l.c.Reserve || l.commonHasRoom(1)
 }
