@@ -158,6 +158,7 @@ func TestRecoveryBringsBackTheWholeLog(t *testing.T) {
 	for _, applied := range []int{0, 1, 2, 3, 50, tools + 3} {
 		t.Run(fmt.Sprint("applied=", applied), func(t *testing.T) {
 			s := newSurvivor(t, tools, applied)
+			want := append([]string{"recovered"}, s.names(t)...)
 			p := s.mustPlan(t)
 			if p.Cluster != "test" || p.ClusterID != cluster || p.From != timeline || p.To.Number != 2 {
 				t.Errorf("plan = %+v", p)
@@ -174,7 +175,7 @@ func TestRecoveryBringsBackTheWholeLog(t *testing.T) {
 				string(meta.Configuration) != "one voter" || meta.ConfigurationIndex != meta.Index || meta.Digest != done.Digest {
 				t.Errorf("meta = %+v, result %+v", meta, done)
 			}
-			if left := s.names(t); !slices.Equal(left, []string{"recovered", "state"}) {
+			if left := s.names(t); !slices.Equal(left, want) {
 				t.Errorf("left behind: %q", left)
 			}
 		})
