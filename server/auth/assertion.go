@@ -48,7 +48,7 @@ func newAssertionKey(of *ringKey) assertionKey {
 // (docs/guides/caller-identity.md).
 func (a *Auth) Assert(audience string, c *exchange.Caller) (string, error) {
 	known := a.keys.keys.Load()
-	if known == nil {
+	if known == nil || known.outdated.Load() {
 		return "", a.keys.errNoKeys()
 	}
 	now := time.Now()
@@ -74,7 +74,7 @@ func (a *Auth) Assert(audience string, c *exchange.Caller) (string, error) {
 // upstreams can learn it before it is used.
 func (k *KeyRing) assertionKeySet() ([]byte, error) {
 	known := k.keys.Load()
-	if known == nil {
+	if known == nil || known.outdated.Load() {
 		return nil, k.errNoKeys()
 	}
 	var set []map[string]string

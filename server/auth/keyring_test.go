@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/test/model/solo"
 )
 
@@ -132,6 +133,10 @@ func TestOutdatedKeysAreNotUsedForCredentials(t *testing.T) {
 	_, err = f.keys.Seal("p", nil, []byte("secret"))
 	wantKind(t, err, fault.Unavailable)
 	_, err = f.NewToken("ci")
+	wantKind(t, err, fault.Unavailable)
+	_, err = f.Assert("https://upstream.example", &exchange.Caller{})
+	wantKind(t, err, fault.Unavailable)
+	_, err = f.keys.assertionKeySet()
 	wantKind(t, err, fault.Unavailable)
 	if f.keys.Loaded() {
 		t.Error("the outdated keys count as loaded")
