@@ -31,11 +31,11 @@ func (s *dataPlane) buildAuth(self record.Principal) (err error) {
 		Admitted:   s.users.Admitted,
 		CheckUser:  s.checkUser,
 		FlushUsers: s.users.Flush,
-		Openers:    s.owner.rootKeys,
+		Members:    s.owner.rootKeys,
 		Challenged: func(who auth.Challenged) { s.challenges.share(who) },
 
 		AwaitsRestore: s.node.AwaitsRestore,
-	}, "Options"))
+	}, "Options", "Openers"))
 	if err != nil {
 		return err
 	}

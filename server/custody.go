@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/mcpraft/mcpraft/internal/atrest"
-	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/custody"
 )
 
@@ -28,6 +28,4 @@ func (s *Server) buildKeyManager() {
 	s.node.Duty("key ring", s.auth.Rotation().Run)
 }
 
-func (s *Server) rootKeys(ctx context.Context) (map[string][]seal.KeyID, error) {
-	return s.custody.Openers(ctx)
-}
+func (s *Server) rootKeys(ctx context.Context) []auth.Member { return s.custody.Members(ctx) }

@@ -15,7 +15,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/internal/process"
-	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/access"
@@ -120,8 +119,8 @@ type dataPlaneOwner interface {
 	passes(probe string) bool
 	// sheds reports whether clients should move to other nodes.
 	sheds() bool
-	// rootKeys returns the IDs of each node's root keys.
-	rootKeys(context.Context) (map[string][]seal.KeyID, error)
+	// rootKeys returns each node's root keys.
+	rootKeys(context.Context) []auth.Member
 	// exported returns the last event of an audit chain that all required sinks have.
 	exported(chain string) uint64
 	// portalNode returns the rest of the node for the portal, or nil if there is no portal.

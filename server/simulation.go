@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/exchange"
@@ -82,7 +81,7 @@ func (*Simulation) sheds() bool { return false }
 
 func (*Simulation) portalNode() connectpage.Node { return nil }
 
-func (*Simulation) rootKeys(context.Context) (map[string][]seal.KeyID, error) { return nil, nil }
+func (*Simulation) rootKeys(context.Context) []auth.Member { return nil }
 
 func (*Simulation) exported(string) uint64 { return math.MaxUint64 }
 

@@ -117,6 +117,7 @@ type NodeKeys struct {
 	Head       []byte     `cbor:"9,keyasint,omitempty" json:"-"`                      // sealed header of the node's data keys
 	PlainBytes int64      `cbor:"10,keyasint,omitempty" json:"plain_bytes,omitempty"` // approximate number of unencrypted bytes, if the node has data keys
 	BackupKeys []string   `cbor:"11,keyasint,omitempty" json:"backup_keys,omitempty"` // IDs of the keys in backup.encryption.key_files
+	Replaced   []string   `cbor:"12,keyasint,omitempty" json:"-"`                     // keys in Opens for which the same key file has a later key
 }
 
 // A RootKey describes a root key in a node's configuration.

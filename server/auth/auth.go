@@ -137,8 +137,10 @@ type Config struct {
 	// FlushUsers, if not nil, commits the observations so far.
 	FlushUsers func(context.Context) error
 
-	// Openers is called before a root key loses access to the key ring. It is nil if there are no
-	// other nodes.
+	// Members is called before a revocation, and before a root key loses access to the key ring. It is nil
+	// if there are no other nodes.
+	Members Members
+	// Deprecated: Use Members.
 	Openers Openers
 	// Alarms, if not nil, receives the alarms about identity providers.
 	Alarms Alarms
@@ -226,7 +228,7 @@ func New(c Config) (*Auth, error) {
 		a.keys.awaitsRestore = c.AwaitsRestore
 	}
 	a.rotation = NewRotation(RotationConfig{
-		Replica: c.Replica, Keys: a.keys, Actor: c.Actor, Period: c.Rotation, Openers: c.Openers, Logger: c.Logger,
+		Replica: c.Replica, Keys: a.keys, Actor: c.Actor, Period: c.Rotation, Members: c.Members, Openers: c.Openers, Logger: c.Logger,
 	})
 	for _, s := range c.Static {
 		a.static = append(a.static, staticSum{sha256.Sum256([]byte(s.Secret)), exchange.Caller{

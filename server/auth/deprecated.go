@@ -2,10 +2,13 @@ package auth
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/exchange"
 )
@@ -53,4 +56,25 @@ func (g AdminGate) Authenticate(ctx context.Context, token string) (record.Princ
 			WithHint("create a token with: mcpraft token create NAME --admin")
 	}
 	return caller.Principal, nil
+}
+
+// Openers returns the IDs of each cluster member's root keys, or an error if they cannot be
+// determined.
+//
+// Deprecated: Use [Members].
+type Openers func(ctx context.Context) (map[string][]seal.KeyID, error)
+
+// members implements Members. A nil Openers has no members.
+func (o Openers) members(ctx context.Context) (members []Member) {
+	if o == nil {
+		return nil
+	}
+	opens, err := o(ctx)
+	if err != nil {
+		return []Member{{Err: err}}
+	}
+	for _, node := range slices.Sorted(maps.Keys(opens)) {
+		members = append(members, Member{Node: node, Opens: opens[node]})
+	}
+	return members
 }

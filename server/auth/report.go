@@ -55,7 +55,7 @@ func reportOf(r ring, sealed []byte, replaced <-chan struct{}) Report {
 // NoteKit records that actor verified that the given recovery kit opens the cluster's data. It can
 // be called on any node.
 func (r *Rotation) NoteKit(ctx context.Context, actor record.Principal, kit seal.KeyID) (raftnode.Receipt, error) {
-	return r.change(ctx, actor, "kit verified", func(opened *ring, stored record.KeyRing, now record.LogTime) error {
+	return r.change(ctx, actor, "kit verified", r.rootsForUpdate, func(opened *ring, stored record.KeyRing, now record.LogTime) error {
 		if ids, _ := seal.SealedFor(stored.Sealed); !seal.IsForAll(stored.Sealed) || !slices.Contains(ids, kit) {
 			return fault.New(fault.Precondition, "the key ring is not sealed for kit %v", kit).
 				WithHint("set keys.recovery_file to the kit's public key on every node, and do a rolling restart")

@@ -2,7 +2,6 @@ package auth
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
 
@@ -16,21 +15,60 @@ import (
 // key from a key file.
 const forAllSince = 2
 
-// Openers returns the IDs of each cluster member's root keys, or an error if they cannot be
-// determined.
-type Openers func(ctx context.Context) (map[string][]seal.KeyID, error)
+// A Member describes the root keys of a cluster member.
+type Member struct {
+	Node     string
+	Opens    []seal.KeyID // the keys that work, including those that the member gets by rereading its key files
+	Replaced []seal.KeyID // the keys for which the same key file has a later key
+	Err      error        // why the member's keys are unknown
+}
+
+// Members queries the root keys of every cluster member.
+type Members func(ctx context.Context) []Member
 
 // oneFile reports whether root seals only for a single key from a key file.
 func oneFile(root seal.Ring) bool { return len(root.Wanted()) == 1 && len(root.Recipients()) == 1 }
 
-// rootsFor returns the root keys to seal the next ring for. These are this node's keys; rootsFor
-// returns an error if using them would lock out a member. former is the sealed ring being replaced,
-// or nil for the first ring.
+// rootsFor returns this node's root keys, to seal the next ring for. It returns an error if that could
+// lock out a member. former is the sealed ring being replaced, or nil for the first ring.
 func (r *Rotation) rootsFor(ctx context.Context, version uint32, former []byte) (seal.Ring, error) {
-	root := *r.c.Keys.root.Load()
-	if oneFile(root) && !seal.IsForAll(former) {
-		return root, nil // a node that lacks a newly added key rereads its key file
+	return checkRoots(*r.c.Keys.root.Load(), version, former, func() []Member { return r.c.Members(ctx) })
+}
+
+// rootsForUpdate is like rootsFor, but does not let a new key file delay a change to the ring's content.
+// A ring that is sealed for a single key retains that key until every member has the new file.
+func (r *Rotation) rootsForUpdate(ctx context.Context, version uint32, former []byte) (seal.Ring, error) {
+	root, err := r.rootsFor(ctx, version, former)
+	if err != nil && former != nil && !seal.IsForAll(former) {
+		id, _ := seal.SealedBy(former) // cannot fail: the ring was already opened
+		if key, ok := root.Find(id); ok {
+			return seal.NewRing(key), nil
+		}
 	}
+	return root, err
+}
+
+// rootsForRevocation is like rootsFor, but assumes that a replaced root key was stolen. It therefore
+// uses the latest keys of the key files, and returns an error if a member has a later key.
+//
+// A failed member must not prevent a revocation, so members that do not respond are ignored. The exception
+// is a ring that is sealed for a key that this node lacks, because that key could be the later one.
+func (r *Rotation) rootsForRevocation(ctx context.Context, version uint32, former []byte) (seal.Ring, error) {
+	root, members := r.c.Keys.latestRoots(), r.c.Members(ctx)
+	had, _ := seal.SealedFor(former) // cannot fail: the ring was already opened
+	if len(without(had, append(root.Openers(), root.Wanted()...))) == 0 {
+		members = slices.DeleteFunc(members, func(m Member) bool { return m.Err != nil })
+	}
+	root, err := checkRoots(root, version, former, func() []Member { return members })
+	if err != nil {
+		return root, err
+	}
+	return root, noneReplaced(members, root.Wanted())
+}
+
+// checkRoots returns root if the ring that replaces former can be sealed for it. It calls members only if
+// a root key would lose access.
+func checkRoots(root seal.Ring, version uint32, former []byte, members func() []Member) (seal.Ring, error) {
 	var had []seal.KeyID
 	if former != nil {
 		var err error
@@ -38,11 +76,11 @@ func (r *Rotation) rootsFor(ctx context.Context, version uint32, former []byte) 
 			return root, err
 		}
 	}
-	if version < forAllSince {
+	if version < forAllSince && (!oneFile(root) || seal.IsForAll(former)) {
 		return oneKeyOf(root, had)
 	}
 	answering := root.Answering()
-	leaves := slices.DeleteFunc(had, func(id seal.KeyID) bool { return slices.Contains(answering, id) })
+	leaves := without(had, answering)
 	if len(leaves) == 0 {
 		return root, nil
 	}
@@ -51,7 +89,16 @@ func (r *Rotation) rootsFor(ctx context.Context, version uint32, former []byte) 
 			return root, fault.New(fault.Unavailable, "root key %v currently opens the key ring, but is not responding", id).WithHint("to see the cause, run: mcpraft keys test")
 		}
 	}
-	return root, r.allOpen(ctx, answering, leaves)
+	all := members()
+	if err := noneReplaced(all, without(answering, had)); err != nil {
+		return root, err
+	}
+	return root, allOpen(all, root, answering, leaves)
+}
+
+// without returns the IDs that are not in omit.
+func without(ids, omit []seal.KeyID) []seal.KeyID {
+	return slices.DeleteFunc(slices.Clone(ids), func(id seal.KeyID) bool { return slices.Contains(omit, id) })
 }
 
 // oneKeyOf returns the key that the ring is already sealed for, which nodes of the previous release
@@ -71,25 +118,40 @@ func errVersion() error {
 		WithHint("upgrade all nodes; the cluster version then increases automatically")
 }
 
-// allOpen returns an error unless every member has at least one of the root keys in next. leaves
+// noneReplaced returns an error if a member's key file has replaced one of the root keys in ids.
+func noneReplaced(members []Member, ids []seal.KeyID) error {
+	for _, m := range members {
+		for _, id := range ids {
+			if slices.Contains(m.Replaced, id) {
+				return fault.New(fault.Unavailable, "cannot seal the key ring for root key %v: the key file of %s has a later key", id, m.Node).
+					WithHint("copy the key file of %s to every other node, and restart the nodes one at a time", m.Node)
+			}
+		}
+	}
+	return nil
+}
+
+// allOpen returns an error unless every member has at least one of next, which are keys of root. leaves
 // lists the keys being removed.
-func (r *Rotation) allOpen(ctx context.Context, next, leaves []seal.KeyID) error {
-	if r.c.Openers == nil {
-		return nil
+func allOpen(members []Member, root seal.Ring, next, leaves []seal.KeyID) error {
+	var locked []string
+	hint := "add one of these keys to keys.root on each listed node, and restart the node"
+	for _, m := range members {
+		switch {
+		case m.Err != nil:
+			return fault.New(fault.Unavailable, "cannot remove %v from the key ring until every member has reported its root keys: %v", leaves, m.Err).
+				WithHint("start that node, or remove it with mcpraft cluster remove")
+		case len(without(next, m.Opens)) == len(next):
+			locked = append(locked, m.Node)
+		case len(root.Recipients()) == 1 && slices.ContainsFunc(root.Keys(), func(k seal.Key) bool { return slices.Contains(leaves, k.ID()) }):
+			hint = "copy the key file of " + m.Node + " to each listed node, and restart the node"
+		}
 	}
-	members, err := r.c.Openers(ctx)
-	if err != nil {
-		return fault.New(fault.Unavailable, "cannot remove %v from the key ring until every member has reported its root keys: %v", leaves, err).
-			WithHint("start that node, or remove it with mcpraft cluster remove")
-	}
-	locked := slices.DeleteFunc(slices.Sorted(maps.Keys(members)), func(node string) bool {
-		return slices.ContainsFunc(next, func(id seal.KeyID) bool { return slices.Contains(members[node], id) })
-	})
 	if len(locked) == 0 {
 		return nil
 	}
 	return fault.New(fault.Unavailable, "cannot remove %v from the key ring: %s would have none of the root keys %v", leaves, strings.Join(locked, ", "), next).
-		WithHint("add one of these keys to keys.root on each listed node, and restart the node")
+		WithHint("%s", hint)
 }
 
 // outdated reports whether one of this node's root keys no longer opens the ring even though the

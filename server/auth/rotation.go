@@ -28,8 +28,11 @@ type RotationConfig struct {
 	Keys    *KeyRing         // this node's key ring, which supplies the root keys
 	Actor   record.Principal // this node
 	Period  time.Duration    // how long a key is used; 0 means DefaultRotation
-	Openers Openers          // if nil, other members' root keys are not checked
+	Members Members          // if nil, other members' root keys are not checked
 	Logger  *slog.Logger     // nil discards logs
+
+	// Deprecated: Use Members.
+	Openers Openers
 }
 
 // A Rotation creates the cluster's keys and rotates them on schedule.
@@ -45,6 +48,9 @@ type Rotation struct {
 func NewRotation(c RotationConfig) *Rotation {
 	if c.Period == 0 {
 		c.Period = DefaultRotation
+	}
+	if c.Members == nil {
+		c.Members = c.Openers.members
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -124,16 +130,15 @@ func (r *Rotation) reconcile(ctx context.Context, term raftnode.Term, c clock) (
 		r.waiting.Store(nil)
 		return wait, nil
 	}
-	root, err := r.rootsFor(ctx, view.Meta().ClusterVersion, stored.Sealed)
+	roots := r.rootsForUpdate
+	if what == "" {
+		roots = r.rootsFor
+	}
+	root, err := roots(ctx, view.Meta().ClusterVersion, stored.Sealed)
 	if err == nil && what == "" && sealedAsWanted(stored, root.Answering()) { // resealing would change nothing
 		if err = errVersion(); view.Meta().ClusterVersion >= forAllSince {
 			err = fault.New(fault.Unavailable, "some of the leader's root keys %v are not responding", wanted).WithHint("to see the cause, run: mcpraft keys test")
 		}
-	}
-	if err == nil && what == "" && oneFile(root) && view.Meta().ClusterVersion >= forAllSince {
-		// Only the key file has changed. A member without the new file would stop serving.
-		had, _ := seal.SealedFor(stored.Sealed) // cannot fail: the ring was already opened
-		err = r.allOpen(ctx, wanted, had)
 	}
 	if err != nil && stored.Sealed == nil {
 		r.waiting.Store(new(err))
@@ -218,7 +223,7 @@ func (r *Rotation) put(ctx context.Context, term uint64, actor record.Principal,
 // new key becomes current after Settle. Now can be called on any node. It returns fault.Conflict if
 // a rotation is in progress.
 func (r *Rotation) Now(ctx context.Context, actor record.Principal) (raftnode.Receipt, error) {
-	return r.change(ctx, actor, "rotated", func(opened *ring, _ record.KeyRing, now record.LogTime) error {
+	return r.change(ctx, actor, "rotated", r.rootsForUpdate, func(opened *ring, _ record.KeyRing, now record.LogTime) error {
 		if next := opened.upcoming(); next != nil {
 			return fault.New(fault.Conflict, "a rotation to key %d is in progress", next.ID).WithHint("a rotation finishes within %v of its start", Settle)
 		}
@@ -228,15 +233,18 @@ func (r *Rotation) Now(ctx context.Context, actor record.Principal) (raftnode.Re
 
 // Revoke replaces the current key on behalf of actor, and expires all earlier keys, including an
 // upcoming key. Both happen in one log entry, so an interruption cannot leave an earlier key valid.
-// Revoke can be called on any node.
+// Revoke can be called on any node. It returns fault.Precondition if the members' key files differ.
 func (r *Rotation) Revoke(ctx context.Context, actor record.Principal) (raftnode.Receipt, error) {
-	return r.change(ctx, actor, "revoked", func(opened *ring, _ record.KeyRing, now record.LogTime) error {
+	return r.change(ctx, actor, "revoked", r.rootsForRevocation, func(opened *ring, _ record.KeyRing, now record.LogTime) error {
 		return opened.revoke(now)
 	})
 }
 
+// A rootsFunc selects the root keys to seal the next ring for.
+type rootsFunc func(ctx context.Context, version uint32, former []byte) (seal.Ring, error)
+
 // change reads the latest key ring, applies edit, and proposes the result.
-func (r *Rotation) change(ctx context.Context, actor record.Principal, what string, edit func(*ring, record.KeyRing, record.LogTime) error) (raftnode.Receipt, error) {
+func (r *Rotation) change(ctx context.Context, actor record.Principal, what string, roots rootsFunc, edit func(*ring, record.KeyRing, record.LogTime) error) (raftnode.Receipt, error) {
 	none := raftnode.Receipt{}
 	view, _, err := r.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
 	if err != nil {
@@ -254,7 +262,7 @@ func (r *Rotation) change(ctx context.Context, actor record.Principal, what stri
 	if err := edit(&opened, stored, view.Meta().LogTime); err != nil {
 		return none, err
 	}
-	root, err := r.rootsFor(ctx, view.Meta().ClusterVersion, stored.Sealed)
+	root, err := roots(ctx, view.Meta().ClusterVersion, stored.Sealed)
 	if err != nil {
 		return none, fault.New(fault.Precondition, "cannot change the key ring now: %v", err).WithHint("%s", fault.As(err).Hint)
 	}

@@ -59,6 +59,7 @@ type Custody struct {
 	c           Config
 	probePassed chan struct{} // capacity 1; signaled when all root keys pass a probe
 
+	reading   chan struct{} // semaphore, so that a hung file system blocks only one report
 	probing   chan struct{} // semaphore that allows one probe at a time
 	mu        sync.Mutex
 	probed    time.Time
@@ -67,7 +68,10 @@ type Custody struct {
 
 // New returns a Custody and registers its handler for requests from other nodes.
 func New(c Config) *Custody {
-	k := &Custody{c: c, probePassed: make(chan struct{}, 1), probing: make(chan struct{}, 1), probeErrs: make([]error, len(c.Roots.Entries))}
+	k := &Custody{
+		c: c, probePassed: make(chan struct{}, 1), reading: make(chan struct{}, 1), probing: make(chan struct{}, 1),
+		probeErrs: make([]error, len(c.Roots.Entries)),
+	}
 	c.Node.Handle(opKeys, peer.HandlerOf(k.serve))
 	return k
 }

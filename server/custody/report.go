@@ -40,7 +40,9 @@ func (k *Custody) serve(ctx context.Context, _ peer.From, q keysRequest) (admina
 	if q.Test {
 		k.probe(ctx)
 	}
-	return k.localReport(q.Measure), ctx.Err()
+	n := k.localReport(q.Measure)
+	k.reportKeyFiles(ctx, &n)
+	return n, ctx.Err()
 }
 
 // Protection returns the encryption summary for this node's status. It returns nil if the node has
@@ -179,30 +181,6 @@ func (k *Custody) Keys(ctx context.Context, test bool) (adminapi.Keys, error) {
 		keys.Ring = append(keys.Ring, keyOf(strconv.FormatUint(uint64(key.ID), 10), seal.AESGCM, mode, key.Created.Time()))
 	}
 	return keys, ctx.Err()
-}
-
-// Openers implements auth.Openers.
-func (k *Custody) Openers(ctx context.Context) (map[string][]seal.KeyID, error) {
-	members := make(map[string][]seal.KeyID)
-	for _, n := range k.nodes(ctx, keysRequest{}) {
-		if n.Problem != "" {
-			return nil, fault.New(fault.Unavailable, "%s did not respond: %s", n.Node, n.Problem)
-		}
-		members[n.Node] = usable(n)
-	}
-	return members, nil
-}
-
-// usable returns the IDs of a node's root keys, except those that failed their last probe or have
-// not been probed yet.
-func usable(n adminapi.NodeKeys) (ids []seal.KeyID) {
-	for _, text := range n.Opens {
-		failed := slices.ContainsFunc(n.Roots, func(r adminapi.RootKey) bool { return r.ID == text && (r.Problem != "" || r.Probed == 0) })
-		if id, err := seal.ParseKeyID(text); err == nil && !failed {
-			ids = append(ids, id)
-		}
-	}
-	return ids
 }
 
 // Sealed lists the data protected by the root keys and the backup keys: the key ring, the data keys
