@@ -74,6 +74,17 @@ func (k Key) Cipher() Cipher { return k.cipher }
 // Created returns the creation time of k in UTC, truncated to the second.
 func (k Key) Created() time.Time { return k.created }
 
+// After returns k with a creation time that is later than that of all other keys. A key file seals with
+// its latest key, so a new key would otherwise be unused if it has the same second or a slower clock.
+func (k Key) After(others []Key) Key {
+	for _, other := range others {
+		if !k.created.After(other.created) {
+			k.created = other.created.Add(time.Second)
+		}
+	}
+	return k
+}
+
 // Due reports whether k is at least the given number of days old at now and should be rotated. It
 // returns false if days is 0.
 func (k Key) Due(now time.Time, days int) bool {

@@ -32,6 +32,8 @@ func NewKey(file, cipher string, add bool) (seal.Key, error) {
 	if err != nil {
 		return seal.Key{}, err
 	}
+	earlier, _ := seal.ReadKeyFile(file) // AddToKeyFile reports the error
+	key = key.After(earlier)
 	return key, seal.AddToKeyFile(file, key)
 }
 
