@@ -47,10 +47,10 @@ func (f walFile) Write(p []byte) (int, error) {
 // preallocationShare is the inverse of the largest share of the free space that a WAL reserves.
 const preallocationShare = 8
 
-// Preallocate does nothing on a disk with little free space. Pebble reserves more than a memtable for
-// each WAL, and ext4 retains a partial reservation, so an empty WAL could fill the disk.
+// Preallocate does nothing unless the disk has plenty of free space. Pebble reserves more than a memtable
+// for each WAL, and ext4 retains a partial reservation, so an empty WAL could fill the disk.
 func (f walFile) Preallocate(offset, length int64) error {
-	if disk, err := f.store.o.FS.GetDiskUsage(f.store.dir); err == nil && disk.AvailBytes/preallocationShare < uint64(length) {
+	if disk, err := f.store.o.FS.GetDiskUsage(f.store.dir); err != nil || disk.AvailBytes/preallocationShare < uint64(length) {
 		return nil
 	}
 	return f.File.Preallocate(offset, length)

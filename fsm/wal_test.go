@@ -45,18 +45,21 @@ func TestADiskThatWasFullForAMomentEndsTheNodeInWords(t *testing.T) {
 	}
 }
 
-// A smallDisk reports free bytes of available space.
+// A smallDisk reports free bytes of available space, or an error if free is 0.
 type smallDisk struct {
 	vfs.FS
 	free uint64
 }
 
 func (d smallDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	if d.free == 0 {
+		return vfs.DiskUsage{}, vfs.ErrUnsupported
+	}
 	return vfs.DiskUsage{AvailBytes: d.free}, nil
 }
 
 func TestWALReservesSpaceOnlyIfThereIsPlenty(t *testing.T) {
-	for free, want := range map[uint64]bool{2 << 20: false, 1 << 30: true} {
+	for free, want := range map[uint64]bool{0: false, 2 << 20: false, 1 << 30: true} {
 		var reserved bool
 		disk := smallDisk{free: free, FS: errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 			reserved = reserved || op.Kind == errorfs.OpFilePreallocate

@@ -62,6 +62,8 @@ type disk struct {
 	basis   uint64 // see Config.DiskBasis
 	free    func() (free, total uint64, err error)
 	now     atomic.Int32
+
+	noRoom bool // the last call of balance found no room to recreate the ballast; only watchDisk uses it
 }
 
 func (d *disk) level() diskLevel { return diskLevel(d.now.Load()) }
@@ -140,8 +142,12 @@ func (n *Node) watchDisk(ctx context.Context) {
 				n.log.Warn("cannot transfer leadership", "error", err)
 			}
 		}
+		reported := n.disk.noRoom
 		if err := n.disk.balance(after, percent); err != nil {
 			n.log.Warn("ballast", "error", err)
+		}
+		if n.disk.noRoom && !reported {
+			n.log.Warn("cannot create the ballast file, so no space is reserved for a recovery; free up disk space", "bytes", n.disk.ballast)
 		}
 		if sleep(ctx, aligned.Next(diskInterval)) != nil {
 			return
@@ -162,7 +168,7 @@ func (n *Node) diskChanged(level diskLevel, percent float64) {
 }
 
 // balance deletes the ballast file when the disk is full, to leave space for recovery. It recreates
-// the file once there is enough free space, unless the file itself would make the disk almost full.
+// the file once there is enough free space, unless the file itself could make the disk almost full.
 func (d *disk) balance(level diskLevel, percent float64) error {
 	if d.ballast == 0 {
 		return nil
@@ -179,7 +185,7 @@ func (d *disk) balance(level diskLevel, percent float64) error {
 	}
 	free, total, err := d.free()
 	left := freePercent(free-min(free, uint64(d.ballast)), total, cmp.Or(d.basis, largeDisk))
-	if err == nil && levelAt(left-hysteresisPercent) != diskOK {
+	if d.noRoom = err != nil || levelAt(left-hysteresisPercent) != diskOK; d.noRoom {
 		return nil
 	}
 	return d.fill(path)

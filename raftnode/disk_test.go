@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
@@ -452,4 +453,30 @@ func TestBallastIsNotRecreatedIfItWouldFillTheDisk(t *testing.T) {
 			t.Errorf("with %d bytes free, recreated: %v, want %v", free, err == nil, want)
 		}
 	}
+	d := &disk{fs: vfs.NewMem(), ballast: ballast, free: func() (uint64, uint64, error) { return 0, 0, syscall.EIO }}
+	level, percent, _ := d.measure()
+	if err := d.balance(level, percent); err != nil || !d.noRoom {
+		t.Errorf("with unknown free space, balance returned %v, and postponed the ballast: %v", err, d.noRoom)
+	}
+}
+
+func TestFullDiskInTheLastStepOfARestoreIsAConflict(t *testing.T) {
+	full := false
+	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if full && op.Kind == errorfs.OpRename {
+			return syscall.ENOSPC
+		}
+		return nil
+	}))
+	s, err := StageRestore(OfflineConfig{Dir: "data", FS: fs})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	if err := errors.Join(s.Begin(), fs.MkdirAll(fs.PathJoin(s.NewDir(), stateDir), 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	full = true
+	_, err = s.Commit()
+	wantKind(t, err, fault.Conflict)
 }

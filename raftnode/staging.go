@@ -170,6 +170,10 @@ func (s *Staging) Commit() (_ Adopted, err error) {
 	if err == nil {
 		err = s.moveIn(s.NewDir())
 	}
+	if errors.Is(err, syscall.ENOSPC) {
+		return Adopted{}, fault.New(fault.Conflict, "cannot install the restored data in %s: %w", s.c.Dir, err).
+			WithHint("free up space on the volume or enlarge it, and run the same command again")
+	}
 	if err != nil {
 		return Adopted{}, fault.New(fault.Of(err), "cannot install the restored data in %s: %w", s.c.Dir, err).WithHint("fix the cause, and run the same command again")
 	}
