@@ -170,6 +170,17 @@ func (r Ring) Recipients() []Key {
 	return list
 }
 
+// Replaced returns the IDs of the keys of key files that are not recipients.
+func (r Ring) Replaced() (ids []KeyID) {
+	wanted := r.Wanted()
+	for _, k := range r.Keys() {
+		if !slices.Contains(wanted, k.id) {
+			ids = append(ids, k.id)
+		}
+	}
+	return ids
+}
+
 // Find returns the key with the given ID.
 func (r Ring) Find(id KeyID) (Key, bool) {
 	for _, file := range r.files {

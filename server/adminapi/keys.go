@@ -118,6 +118,7 @@ type NodeKeys struct {
 	PlainBytes int64      `cbor:"10,keyasint,omitempty" json:"plain_bytes,omitempty"` // approximate number of unencrypted bytes, if the node has data keys
 	BackupKeys []string   `cbor:"11,keyasint,omitempty" json:"backup_keys,omitempty"` // IDs of the keys in backup.encryption.key_files
 	Replaced   []string   `cbor:"12,keyasint,omitempty" json:"-"`                     // keys in Opens for which the same key file has a later key
+	Unsafe     string     `cbor:"13,keyasint,omitempty" json:"-"`                     // why the node prevents a revocation
 }
 
 // A RootKey describes a root key in a node's configuration.

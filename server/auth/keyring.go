@@ -158,44 +158,6 @@ func (k *KeyRing) load(ctx context.Context) error {
 	return nil
 }
 
-// open unseals the record. A node that restarted with a newer key file could have sealed it, so open
-// rereads the key files if the record is sealed for other root keys. It switches to their keys only if
-// the record uses them, because a new root key must not be used until every node has it.
-func (k *KeyRing) open(stored record.KeyRing) (ring, error) {
-	loaded := *k.root.Load()
-	r, err := openRing(loaded, stored)
-	if err == nil && !sealedAsWanted(stored, loaded.Wanted()) { // opened by an earlier key, a token or a KMS
-		if latest := k.latestRoots(); sealedAsWanted(stored, latest.Wanted()) {
-			k.root.Store(&latest)
-		}
-	}
-	if k.reread == nil || fault.Of(err) != fault.Forbidden {
-		return r, err
-	}
-	root, again := k.reread()
-	if again != nil {
-		return r, fmt.Errorf("%w; rereading the key file also failed: %v", err, again) //nolint:errorlint // the kind is that of the first
-	}
-	if r, err = openRing(root, stored); err == nil {
-		k.root.Store(&root)
-	}
-	return r, err
-}
-
-// latestRoots returns the root keys, including keys that were added to the key files after they were
-// loaded. It ignores the files if they are unreadable or have lost a key, which raises an alarm elsewhere.
-func (k *KeyRing) latestRoots() seal.Ring {
-	loaded := *k.root.Load()
-	if k.reread == nil {
-		return loaded
-	}
-	latest, err := k.reread()
-	if err != nil || slices.ContainsFunc(loaded.Recipients(), func(key seal.Key) bool { return !latest.Has(key.ID()) }) {
-		return loaded
-	}
-	return latest
-}
-
 // readRing reads the key ring record. It returns fault.NotFound until the leader has created the
 // record.
 func readRing(ctx context.Context, reader Reader, mode raftnode.ReadMode) (record.KeyRing, error) {

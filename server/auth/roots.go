@@ -20,6 +20,7 @@ type Member struct {
 	Node     string
 	Opens    []seal.KeyID // the keys that work, including those that the member gets by rereading its key files
 	Replaced []seal.KeyID // the keys for which the same key file has a later key
+	Unsafe   error        // why a revocation could leave new keys sealed for a replaced key
 	Err      error        // why the member's keys are unknown
 }
 
@@ -52,14 +53,23 @@ func (r *Rotation) rootsForUpdate(ctx context.Context, version uint32, former []
 // uses the latest keys of the key files, and returns an error if a member has a later key.
 //
 // A failed member must not prevent a revocation, so members that do not respond are ignored. The exception
-// is a ring that is sealed for a key that this node lacks, because that key could be the later one.
+// is an exchange of a key that this node lacks for one that it has, because that could be a step back.
 func (r *Rotation) rootsForRevocation(ctx context.Context, version uint32, former []byte) (seal.Ring, error) {
-	root, members := r.c.Keys.latestRoots(), r.c.Members(ctx)
+	root, err := r.c.Keys.latestRoots()
+	if err != nil {
+		return root, err
+	}
+	members := r.c.Members(ctx)
+	for _, m := range members {
+		if m.Unsafe != nil {
+			return root, fault.New(fault.Unavailable, "%s: %v", m.Node, m.Unsafe).WithHint("fix the cause on that node, and run the command again")
+		}
+	}
 	had, _ := seal.SealedFor(former) // cannot fail: the ring was already opened
-	if len(without(had, append(root.Openers(), root.Wanted()...))) == 0 {
+	if len(without(root.Wanted(), had)) == 0 || len(without(had, append(root.Openers(), root.Wanted()...))) == 0 {
 		members = slices.DeleteFunc(members, func(m Member) bool { return m.Err != nil })
 	}
-	root, err := checkRoots(root, version, former, func() []Member { return members })
+	root, err = checkRoots(root, version, former, func() []Member { return members })
 	if err != nil {
 		return root, err
 	}
@@ -124,11 +134,16 @@ func noneReplaced(members []Member, ids []seal.KeyID) error {
 		for _, id := range ids {
 			if slices.Contains(m.Replaced, id) {
 				return fault.New(fault.Unavailable, "cannot seal the key ring for root key %v: the key file of %s has a later key", id, m.Node).
-					WithHint("copy the key file of %s to every other node, and restart the nodes one at a time", m.Node)
+					WithHint("%s", shareKeysHint(m.Node))
 			}
 		}
 	}
 	return nil
+}
+
+// shareKeysHint does not advise replacing a file, which could hold the only copy of a disk's root key.
+func shareKeysHint(from string) string {
+	return "add the missing lines of the key file of " + from + " to the key file of every other node, and restart the nodes one at a time"
 }
 
 // allOpen returns an error unless every member has at least one of next, which are keys of root. leaves
@@ -144,7 +159,7 @@ func allOpen(members []Member, root seal.Ring, next, leaves []seal.KeyID) error 
 		case len(without(next, m.Opens)) == len(next):
 			locked = append(locked, m.Node)
 		case len(root.Recipients()) == 1 && slices.ContainsFunc(root.Keys(), func(k seal.Key) bool { return slices.Contains(leaves, k.ID()) }):
-			hint = "copy the key file of " + m.Node + " to each listed node, and restart the node"
+			hint = shareKeysHint(m.Node)
 		}
 	}
 	if len(locked) == 0 {

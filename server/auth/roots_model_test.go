@@ -33,6 +33,7 @@ type keyFileNode struct {
 	*Rotation
 	name       string
 	generation int // of the file on its disk
+	unreadable bool
 	hung       bool
 }
 
@@ -42,14 +43,20 @@ func (c *keyFileCluster) roots(n *keyFileNode) seal.Ring {
 
 func (c *keyFileCluster) restart(n *keyFileNode) {
 	keys := NewKeyRing(c.roots(n), c.replica, nil)
-	keys.reread = func() (seal.Ring, error) { return c.roots(n), nil }
+	n.unreadable = false
+	keys.reread = func() (seal.Ring, error) {
+		if n.unreadable {
+			return seal.Ring{}, fault.New(fault.Invalid, "the file is world-readable").WithHint("run chmod")
+		}
+		return c.roots(n), nil
+	}
 	n.Rotation = NewRotation(RotationConfig{Replica: c.replica, Keys: keys, Actor: self, Members: c.members})
 }
 
 func (c *keyFileCluster) members(context.Context) (members []Member) {
 	for _, n := range c.nodes {
-		m := Member{Node: n.name, Opens: c.roots(n).Openers(), Replaced: seal.NewRing(c.keys[:n.generation]...).Openers()}
-		if n.hung {
+		m := n.c.Keys.Member()
+		if m.Node = n.name; n.hung {
 			m = Member{Node: n.name, Err: errors.New(n.name + " did not respond")}
 		}
 		members = append(members, m)
@@ -110,7 +117,7 @@ func (c *keyFileCluster) revoke(t *rapid.T, n *keyFileNode) {
 	after, _ := c.sealed(t)
 	same := before <= n.generation
 	for _, other := range c.nodes {
-		same = same && (other.hung || other.generation == n.generation)
+		same = same && (other.hung || other.generation == n.generation && !other.unreadable)
 		if err == nil && !other.hung && after < other.generation {
 			t.Fatalf("the new keys are sealed for generation %d, but %s has %d", after, other.name, other.generation)
 		}
@@ -153,6 +160,7 @@ func TestKeyFileRotationLocksOutNoNodeAndReusesNoReplacedKey(t *testing.T) {
 					"install": func(t *rapid.T) { n := c.draw(t); n.generation = min(n.generation+1, len(keys)-1) },
 					"restart": func(t *rapid.T) { c.restart(c.draw(t)) },
 					"hang":    func(t *rapid.T) { c.draw(t).hung = rapid.Bool().Draw(t, "hung") },
+					"chmod":   func(t *rapid.T) { c.draw(t).unreadable = rapid.IntRange(0, 3).Draw(t, "mode") == 3 },
 					"revoke":  c.change(true, c.revoke),
 					"lead": c.change(false, func(t *rapid.T, n *keyFileNode) {
 						c.now = c.now.Add(rapid.SampledFrom([]time.Duration{0, 2 * Settle, DefaultRotation}).Draw(t, "elapsed"))
@@ -167,7 +175,7 @@ func TestKeyFileRotationLocksOutNoNodeAndReusesNoReplacedKey(t *testing.T) {
 
 				// The rotation finishes when every node has the file, and only the leader has restarted.
 				for _, n := range c.nodes {
-					n.generation, n.hung = len(keys)-1, false
+					n.generation, n.unreadable, n.hung = len(keys)-1, false, false
 				}
 				c.restart(c.nodes[0])
 				c.lead(t, c.nodes[0])

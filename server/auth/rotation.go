@@ -233,7 +233,8 @@ func (r *Rotation) Now(ctx context.Context, actor record.Principal) (raftnode.Re
 
 // Revoke replaces the current key on behalf of actor, and expires all earlier keys, including an
 // upcoming key. Both happen in one log entry, so an interruption cannot leave an earlier key valid.
-// Revoke can be called on any node. It returns fault.Precondition if the members' key files differ.
+// Revoke can be called on any node. It returns fault.Precondition if the new keys could be sealed for
+// a replaced root key, or if a member could not open them.
 func (r *Rotation) Revoke(ctx context.Context, actor record.Principal) (raftnode.Receipt, error) {
 	return r.change(ctx, actor, "revoked", r.rootsForRevocation, func(opened *ring, _ record.KeyRing, now record.LogTime) error {
 		return opened.revoke(now)

@@ -2,17 +2,20 @@ package custody
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/rootkey"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/auth"
 )
 
 // reportKeyFiles adds the keys that were added to the key files after the node started. The node rereads
-// the files as soon as the key ring needs such a key, so it does not have to restart first.
+// the files as soon as the key ring needs such a key, so it does not have to restart first. Its data keys,
+// however, remain sealed for the root keys that it started with.
 func (k *Custody) reportKeyFiles(ctx context.Context, n *adminapi.NodeKeys) {
 	select {
 	case k.reading <- struct{}{}:
@@ -20,35 +23,56 @@ func (k *Custody) reportKeyFiles(ctx context.Context, n *adminapi.NodeKeys) {
 	case <-ctx.Done():
 		return
 	}
-	latest, err := k.c.Roots.Reread() // the probe reports errors and lost keys
-	var current, all []seal.KeyID
-	for i, e := range k.c.Roots.Entries {
-		if err == nil && latest.Entries[i].ID() != e.ID() && seal.NewRing(latest.Entries[i].Keys()...).Has(e.ID()) {
-			e = latest.Entries[i]
-			n.Roots = append(n.Roots, adminapi.RootKey{ID: e.ID().String(), Name: e.Name, Kind: e.Kind, Where: e.Where, Probed: adminapi.TimeOf(time.Now())})
+	m := k.c.Ring.Member()
+	files, _ := k.c.Roots.Reread() // m has the error
+	describeFiles(n, m, files.Entries)
+}
+
+// describeFiles completes n, which lists the root keys that the node started with.
+func describeFiles(n *adminapi.NodeKeys, m auth.Member, files []rootkey.Entry) {
+	n.Opens, n.Replaced = texts(m.Opens), texts(m.Replaced)
+	encrypts := slices.ContainsFunc(n.DataKeys, func(key adminapi.Key) bool { return key.Mode == "encrypt" })
+	for i, started := range n.Roots {
+		if !slices.Contains(n.Replaced, started.ID) {
+			continue
 		}
-		current, all = append(current, e.ID()), append(all, seal.NewRing(e.Keys()...).Openers()...)
+		if encrypts {
+			n.Unsafe = "its disk is still encrypted with the replaced root key " + started.ID + " (restart the node)"
+		}
+		if i < len(files) && files[i].ID().String() != started.ID {
+			added := started
+			added.ID, added.Probed, added.Problem = files[i].ID().String(), adminapi.TimeOf(time.Now()), ""
+			n.Roots = append(n.Roots, added)
+		}
 	}
-	for _, id := range all {
-		if !slices.Contains(n.Opens, id.String()) {
-			n.Opens = append(n.Opens, id.String())
-		}
-		if !slices.Contains(current, id) {
-			n.Replaced = append(n.Replaced, id.String())
-		}
+	if m.Unsafe != nil {
+		n.Unsafe = formatError(m.Unsafe, "to see the cause, run: mcpraft keys test")
 	}
 }
 
 // Members implements auth.Members.
 func (k *Custody) Members(ctx context.Context) (members []auth.Member) {
 	for _, n := range k.nodes(ctx, keysRequest{}) {
-		m := auth.Member{Node: n.Node, Opens: usable(n), Replaced: parseIDs(n.Replaced)}
+		m := auth.Member{Node: n.Node, Opens: usable(n), Replaced: replaced(n)}
+		if n.Unsafe != "" {
+			m.Unsafe = errors.New(n.Unsafe)
+		}
 		if n.Problem != "" {
 			m.Err = fault.New(fault.Unavailable, "%s did not respond: %s", n.Node, n.Problem)
 		}
 		members = append(members, m)
 	}
 	return members
+}
+
+// replaced returns the root keys that a node's key files have replaced. Release 0.5 does not report them,
+// but lists the keys of a file first, starting with the latest.
+func replaced(n adminapi.NodeKeys) []seal.KeyID {
+	files := slices.DeleteFunc(slices.Clone(n.Roots), func(r adminapi.RootKey) bool { return r.Kind != "file" })
+	if inFile := len(n.Opens) - (len(n.Roots) - 1); len(n.Replaced) == 0 && len(files) == 1 && inFile > 1 {
+		return parseIDs(n.Opens[1:inFile])
+	}
+	return parseIDs(n.Replaced)
 }
 
 // Openers implements auth.Openers.

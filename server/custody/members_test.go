@@ -1,62 +1,56 @@
 package custody
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/mcpraft/mcpraft/internal/rootkey"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/auth"
 )
 
 func TestReportIncludesKeysAddedToAKeyFile(t *testing.T) {
-	old, err := seal.NewKey()
-	if err != nil {
+	old, oldErr := seal.NewKey()
+	next, nextErr := seal.NewKey()
+	path := filepath.Join(t.TempDir(), "keys")
+	if err := errors.Join(oldErr, nextErr, os.WriteFile(path, seal.FormatKeys(old, next.After([]seal.Key{old})), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	next, err := seal.NewKey()
+	file, err := rootkey.File("key_file", path)
 	if err != nil {
 		t.Fatal(err)
-	}
-	if seal.NewRing(old, next).Keys()[0].ID() == old.ID() { // created in the same second
-		old, next = next, old
 	}
 	for name, c := range map[string]struct {
-		atStart, now    []byte
-		opens, replaced []seal.KeyID
-		roots           int
+		started  seal.Key
+		dataKeys []adminapi.Key
+		roots    int
+		unsafe   bool
 	}{
-		"unchanged":       {seal.FormatKeys(old), seal.FormatKeys(old), []seal.KeyID{old.ID()}, nil, 1},
-		"added":           {seal.FormatKeys(old), seal.FormatKeys(old, next), []seal.KeyID{old.ID(), next.ID()}, []seal.KeyID{old.ID()}, 2},
-		"after a restart": {seal.FormatKeys(old, next), seal.FormatKeys(old, next), []seal.KeyID{next.ID(), old.ID()}, []seal.KeyID{old.ID()}, 1},
-		"reverted":        {seal.FormatKeys(old, next), seal.FormatKeys(old), []seal.KeyID{next.ID(), old.ID()}, []seal.KeyID{old.ID()}, 1},
-		"overwritten":     {seal.FormatKeys(old), seal.FormatKeys(next), []seal.KeyID{old.ID()}, nil, 1},
-		"damaged":         {seal.FormatKeys(old), []byte("damaged"), []seal.KeyID{old.ID()}, nil, 1},
+		"not restarted":            {old, nil, 2, false},
+		"not restarted, encrypted": {old, []adminapi.Key{{Mode: "encrypt"}}, 2, true},
+		"restarted, encrypted":     {next, []adminapi.Key{{Mode: "encrypt"}}, 1, false},
 	} {
-		path := filepath.Join(t.TempDir(), "keys")
-		write := func(text []byte) {
-			if err := os.WriteFile(path, text, 0o600); err != nil {
-				t.Fatal(err)
-			}
+		n := adminapi.NodeKeys{DataKeys: c.dataKeys, Roots: []adminapi.RootKey{{ID: c.started.ID().String(), Kind: "file", Probed: 1}}}
+		m := auth.Member{Opens: []seal.KeyID{old.ID(), next.ID()}, Replaced: []seal.KeyID{old.ID()}}
+		describeFiles(&n, m, []rootkey.Entry{file})
+		if !slices.Equal(usable(n), m.Opens) || !slices.Equal(replaced(n), m.Replaced) || len(n.Roots) != c.roots || (n.Unsafe != "") != c.unsafe {
+			t.Errorf("%s: got %+v, want %d root keys, and unsafe: %v", name, n, c.roots, c.unsafe)
 		}
-		write(c.atStart)
-		entry, err := rootkey.File("key_file", path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		write(c.now)
-		k := &Custody{reading: make(chan struct{}, 1)}
-		k.c.Roots.Entries = []rootkey.Entry{entry}
-		n := adminapi.NodeKeys{
-			Opens: texts(k.c.Roots.Ring().Openers()),
-			Roots: []adminapi.RootKey{{ID: entry.ID().String(), Probed: adminapi.TimeOf(time.Now())}},
-		}
-		k.reportKeyFiles(t.Context(), &n)
-		if !slices.Equal(usable(n), c.opens) || !slices.Equal(parseIDs(n.Replaced), c.replaced) || len(n.Roots) != c.roots {
-			t.Errorf("%s: got %+v, want %v usable, %v replaced and %d root keys", name, n, c.opens, c.replaced, c.roots)
-		}
+	}
+}
+
+func TestReplacedKeysOfThePreviousRelease(t *testing.T) {
+	old, next, kms := seal.KeyID{1}, seal.KeyID{2}, seal.KeyID{3}
+	n := adminapi.NodeKeys{Opens: texts([]seal.KeyID{next, old, kms}), Roots: []adminapi.RootKey{{Kind: "vault"}, {Kind: "file"}}}
+	if got := replaced(n); !slices.Equal(got, []seal.KeyID{old}) {
+		t.Errorf("with a key file and a KMS, got %v, want %v", got, old)
+	}
+	n.Opens = texts([]seal.KeyID{next, kms})
+	if got := replaced(n); got != nil {
+		t.Errorf("with one key in the file, got %v", got)
 	}
 }

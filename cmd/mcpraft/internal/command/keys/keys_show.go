@@ -108,7 +108,10 @@ func keyNotes(n *adminapi.NodeKeys) (notes []string) {
 	if n.PlainBytes > 0 {
 		notes = append(notes, cli.FormatSize(n.PlainBytes)+" on the disk of "+n.Node+" are not encrypted")
 	}
-	for _, r := range n.Roots {
+	for i, r := range n.Roots {
+		if slices.ContainsFunc(n.Roots[:i], func(earlier adminapi.RootKey) bool { return earlier.Name == r.Name }) {
+			notes = append(notes, n.Node+" has not restarted since key "+r.ID+" was added to "+r.Name)
+		}
 		if r.Problem != "" {
 			notes = append(notes, n.Node+" cannot use "+r.Name+": "+r.Problem)
 		}

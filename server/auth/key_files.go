@@ -1,0 +1,73 @@
+package auth
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
+)
+
+// open unseals the record. A node with a newer key file could have sealed it, so open rereads the key
+// files if the record is sealed for other root keys. It switches to their keys only if the record uses
+// them, because a new root key must not be used until every node has it.
+func (k *KeyRing) open(stored record.KeyRing) (ring, error) {
+	loaded := *k.root.Load()
+	r, err := openRing(loaded, stored)
+	if k.reread == nil || err == nil && sealedAsWanted(stored, loaded.Wanted()) {
+		return r, err
+	}
+	files, again := k.reread()
+	switch {
+	case again != nil && err != nil:
+		return r, fmt.Errorf("%w; rereading the key file also failed: %v", err, again) //nolint:errorlint // the kind is that of the first
+	case again != nil || !hasNewKey(files, loaded):
+	case err == nil: // an earlier key, a token or a KMS opened the record
+		if sealedAsWanted(stored, files.Wanted()) {
+			k.root.Store(&files)
+		}
+	default:
+		if r, err = openRing(files, stored); err == nil {
+			k.root.Store(&files)
+		}
+	}
+	return r, err
+}
+
+// hasNewKey reports whether files contains a key that loaded lacks.
+func hasNewKey(files, loaded seal.Ring) bool {
+	return len(without(files.Openers(), loaded.Openers())) > 0
+}
+
+// latestRoots returns the root keys, including keys that were added to the key files after they were
+// loaded. If the files could hold a later key that this node cannot use, it returns the loaded keys and
+// an error.
+func (k *KeyRing) latestRoots() (seal.Ring, error) {
+	loaded := *k.root.Load()
+	if k.reread == nil {
+		return loaded, nil
+	}
+	files, err := k.reread()
+	switch {
+	case fault.Of(err) == fault.NotFound, err == nil && !hasNewKey(files, loaded):
+		return loaded, nil
+	case err != nil:
+		return loaded, err
+	}
+	for _, key := range loaded.Recipients() {
+		if !files.Has(key.ID()) {
+			return loaded, fault.New(fault.Conflict, "a key file has a new key, but no longer contains key %v", key.ID()).
+				WithHint("restore the previous file, and add a key with mcpraft keys generate FILE --add")
+		}
+	}
+	return files, nil
+}
+
+// Member describes the root keys of this node, except for its name. It reads the key files.
+func (k *KeyRing) Member() Member {
+	loaded := k.root.Load()
+	latest, err := k.latestRoots()
+	union := func(a, b []seal.KeyID) []seal.KeyID { return slices.Concat(a, without(b, a)) }
+	return Member{Opens: union(loaded.Openers(), latest.Openers()), Replaced: union(loaded.Replaced(), latest.Replaced()), Unsafe: err}
+}

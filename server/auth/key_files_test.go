@@ -1,0 +1,70 @@
+package auth
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
+)
+
+// A testKMS wraps a key by returning it unchanged, unless the KMS is down.
+type testKMS struct{ down bool }
+
+func (k testKMS) Wrap(ctx context.Context, key []byte) ([]byte, error) { return k.Unwrap(ctx, key) }
+
+func (k testKMS) Unwrap(_ context.Context, key []byte) ([]byte, error) {
+	if k.down {
+		return nil, errors.New("the KMS is down")
+	}
+	return key, nil
+}
+
+func TestNodeRereadsItsKeyFileWhileTheKMSIsDown(t *testing.T) {
+	old := rootRing(t)
+	both := seal.NewRing(append(old.Keys(), newerKey(t))...)
+	stored, err := NewRing(both.WithRoot(seal.NewRoot("kms", testKMS{})), record.LogTime(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	down := seal.NewRoot("kms", testKMS{down: true})
+	keys := NewKeyRing(old.WithRoot(down), nil, nil)
+	keys.reread = func() (seal.Ring, error) { return both.WithRoot(down), nil }
+	if _, err := keys.open(stored); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestRevocationFailsIfTheKeyFileCouldHaveAnUnusableKey(t *testing.T) {
+	for name, c := range map[string]struct {
+		file seal.Ring
+		err  error
+		want fault.Kind
+	}{
+		"overwritten": {seal.NewRing(newerKey(t)), nil, fault.Precondition},
+		"damaged":     {seal.Ring{}, fault.New(fault.Invalid, "invalid line"), fault.Precondition},
+		"deleted":     {seal.Ring{}, fault.New(fault.NotFound, "no such file"), 0},
+	} {
+		f := newFixture(t)
+		f.keys.reread = func() (seal.Ring, error) { return c.file, c.err }
+		if _, err := f.rotation.Revoke(t.Context(), admin); fault.Of(err) != c.want {
+			t.Errorf("%s: Revoke returned %v, want %v", name, err, c.want)
+		}
+	}
+}
+
+func TestRevocationRemovesARootKeyWhileAMemberIsDown(t *testing.T) {
+	file := rootRing(t)
+	stored, err := NewRing(file.WithRoot(seal.NewRoot("kms", testKMS{})), record.LogTime(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := NewRotation(RotationConfig{Keys: NewKeyRing(file, nil, nil), Members: func(context.Context) []Member {
+		return []Member{{Node: "n1", Opens: file.Openers()}, {Node: "n2", Err: errors.New("n2 did not respond")}}
+	}})
+	if _, err := r.rootsForRevocation(t.Context(), forAllSince, stored.Sealed); err != nil {
+		t.Error(err)
+	}
+}
