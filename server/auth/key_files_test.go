@@ -3,6 +3,7 @@ package auth
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -10,15 +11,17 @@ import (
 	"github.com/mcpraft/mcpraft/internal/seal"
 )
 
-// A testKMS wraps a key by returning it unchanged, unless the KMS is down.
+// A testKMS wraps a key by reversing it, unless the KMS is down.
 type testKMS struct{ down bool }
 
 func (k testKMS) Wrap(ctx context.Context, key []byte) ([]byte, error) { return k.Unwrap(ctx, key) }
 
 func (k testKMS) Unwrap(_ context.Context, key []byte) ([]byte, error) {
 	if k.down {
-		return nil, errors.New("the KMS is down")
+		return nil, fault.New(fault.Unavailable, "the KMS is down")
 	}
+	key = slices.Clone(key)
+	slices.Reverse(key)
 	return key, nil
 }
 
