@@ -125,14 +125,24 @@ func (s *Store) FS() vfs.FS { return s.fs }
 func (s *Store) Sealing() bool { return s.settings.Mode != Decrypt }
 
 // save writes set, sealed for the root keys that respond, and then makes it the active set.
-func (s *Store) save(set keySet) error {
+//
+// If that removes a root key, save also creates a data key. The removed key could be stolen, and it still
+// opens every earlier copy of KeysFile.
+func (s *Store) save(set keySet) (err error) {
 	s.saving.Lock()
 	defer s.saving.Unlock()
+	wanted := s.settings.Roots.Wanted()
+	removes := slices.ContainsFunc(set.sealedFor, func(id seal.KeyID) bool { return !slices.Contains(wanted, id) })
+	if removes && s.settings.Mode == Encrypt && set.current().ID() == s.target() {
+		if set, err = set.with(s.settings.Cipher); err != nil {
+			return err
+		}
+	}
 	if err := s.place.write(s.settings.Roots, &set); err != nil {
 		return err
 	}
 	s.set.Store(&set)
-	s.refreshed = seal.SameKeys(set.sealedFor, s.settings.Roots.Wanted())
+	s.refreshed = seal.SameKeys(set.sealedFor, wanted)
 	return nil
 }
 

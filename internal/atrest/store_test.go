@@ -320,6 +320,33 @@ func TestDataKeysOpenOnlyWhereTheyBelong(t *testing.T) {
 	}
 }
 
+func TestRemovingARootKeyReplacesTheDataKey(t *testing.T) {
+	disk := vfs.NewMem()
+	s := created(disk, false)
+	put(s.FS(), "data/state/file", text(100))
+	next := must(seal.NewKey()).After(roots.Keys())
+	for _, step := range []struct {
+		name     string
+		roots    seal.Ring
+		replaces bool
+	}{
+		{"a second file", roots.WithFile(must(seal.NewKey())), false},
+		{"without that file", roots, true},
+		{"a later key", seal.NewRing(append(roots.Keys(), next)...), true},
+		{"without the replaced key", seal.NewRing(next), false},
+	} {
+		before := s.target()
+		s = must(Open(placeOn(disk), Settings{Mode: Encrypt, Roots: step.roots}))
+		check(t, errors.Join(s.Refresh(t.Context()), settle(s)))
+		if retained := s.Report().Keys[0].ID() == before; retained == step.replaces {
+			t.Errorf("%s: the data key was retained: %v", step.name, retained)
+		}
+		if !bytes.Equal(must(get(s.FS(), "data/state/file")), text(100)) {
+			t.Errorf("%s: the file changed", step.name)
+		}
+	}
+}
+
 func TestPiecesOpenOnlyInTheirPlace(t *testing.T) {
 	s := created(vfs.NewMem(), false)
 	sealed := must(s.Seal(nil, []byte("planted"), []byte("entry 1")))
