@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -145,6 +146,29 @@ func TestAKeyFileThatIsGoneFailsItsProbe(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantError(t, "gone", e.Probe(t.Context()), fault.NotFound, key.ID().String())
+}
+
+func TestMissingKeyFileDoesNotHideANewKeyInAnother(t *testing.T) {
+	var s Set
+	for _, name := range []string{"missing", "extended"} {
+		path := filepath.Join(t.TempDir(), name)
+		key, _ := seal.NewKey()
+		if err := seal.AddToKeyFile(path, key); err != nil {
+			t.Fatal(err)
+		}
+		e, err := File(name, path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Entries = append(s.Entries, e)
+	}
+	added, _ := seal.NewKey()
+	if err := errors.Join(os.Remove(s.Entries[0].Where), seal.AddToKeyFile(s.Entries[1].Where, added)); err != nil {
+		t.Fatal(err)
+	}
+	if now, err := s.Reread(); err != nil || !now.Ring().Has(added.ID()) || !now.Ring().Has(s.Entries[0].ID()) {
+		t.Errorf("Reread returned the keys %v and the error %v", now.Ring().Openers(), err)
+	}
 }
 
 func FuzzAnswer(f *testing.F) {

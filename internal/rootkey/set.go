@@ -75,14 +75,18 @@ func (s Set) Ring() (r seal.Ring) {
 	return r
 }
 
-// Reread returns a copy of s with its key files reloaded.
-func (s Set) Reread() (_ Set, err error) {
+// Reread returns a copy of s with its key files reloaded. A missing file retains its keys, so that it
+// does not hide a new key in another file.
+func (s Set) Reread() (Set, error) {
 	s.Entries = slices.Clone(s.Entries)
 	for i, e := range s.Entries {
 		if e.root != nil {
 			continue
 		}
-		if s.Entries[i], err = File(e.Name, e.Where); err != nil {
+		switch now, err := File(e.Name, e.Where); {
+		case err == nil:
+			s.Entries[i] = now
+		case fault.Of(err) != fault.NotFound:
 			return Set{}, err
 		}
 	}
