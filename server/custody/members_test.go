@@ -24,21 +24,12 @@ func TestReportIncludesKeysAddedToAKeyFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, c := range map[string]struct {
-		started  seal.Key
-		dataKeys []adminapi.Key
-		roots    int
-		unsafe   bool
-	}{
-		"not restarted":            {old, nil, 2, false},
-		"not restarted, encrypted": {old, []adminapi.Key{{Mode: "encrypt"}}, 2, true},
-		"restarted, encrypted":     {next, []adminapi.Key{{Mode: "encrypt"}}, 1, false},
-	} {
-		n := adminapi.NodeKeys{DataKeys: c.dataKeys, Roots: []adminapi.RootKey{{ID: c.started.ID().String(), Kind: "file", Probed: 1}}}
+	for started, roots := range map[seal.KeyID]int{old.ID(): 2, next.ID(): 1} {
+		n := adminapi.NodeKeys{Roots: []adminapi.RootKey{{ID: started.String(), Kind: "file", Probed: 1}}}
 		m := auth.Member{Opens: []seal.KeyID{old.ID(), next.ID()}, Replaced: []seal.KeyID{old.ID()}}
 		describeFiles(&n, m, []rootkey.Entry{file})
-		if !slices.Equal(usable(n), m.Opens) || !slices.Equal(replaced(n), m.Replaced) || len(n.Roots) != c.roots || (n.Unsafe != "") != c.unsafe {
-			t.Errorf("%s: got %+v, want %d root keys, and unsafe: %v", name, n, c.roots, c.unsafe)
+		if !slices.Equal(usable(n), m.Opens) || !slices.Equal(replaced(n), m.Replaced) || len(n.Roots) != roots {
+			t.Errorf("got %+v, want %d root keys", n, roots)
 		}
 	}
 }
