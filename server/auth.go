@@ -32,6 +32,7 @@ func (s *dataPlane) buildAuth(self record.Principal) (err error) {
 		CheckUser:  s.checkUser,
 		FlushUsers: s.users.Flush,
 		Members:    s.owner.rootKeys,
+		Trial:      s.owner.tryKeyRing,
 		Challenged: func(who auth.Challenged) { s.challenges.share(who) },
 
 		AwaitsRestore: s.node.AwaitsRestore,

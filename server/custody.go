@@ -29,3 +29,7 @@ func (s *Server) buildKeyManager() {
 }
 
 func (s *Server) rootKeys(ctx context.Context) []auth.Member { return s.custody.Members(ctx) }
+
+func (s *Server) tryKeyRing(ctx context.Context, head []byte) error {
+	return s.custody.Trial(ctx, head)
+}

@@ -83,6 +83,8 @@ func (*Simulation) portalNode() connectpage.Node { return nil }
 
 func (*Simulation) rootKeys(context.Context) []auth.Member { return nil }
 
+func (*Simulation) tryKeyRing(context.Context, []byte) error { return nil }
+
 func (*Simulation) exported(string) uint64 { return math.MaxUint64 }
 
 // unverifiedTokens accepts every token whose caller is not blocked.

@@ -170,12 +170,14 @@ func (r Ring) Recipients() []Key {
 	return list
 }
 
-// Replaced returns the IDs of the keys of key files that are not recipients.
+// Replaced returns the IDs of the keys for which a key file has a later key. Such a key is still a
+// recipient if it is the latest key of another file.
 func (r Ring) Replaced() (ids []KeyID) {
-	wanted := r.Wanted()
-	for _, k := range r.Keys() {
-		if !slices.Contains(wanted, k.id) {
-			ids = append(ids, k.id)
+	for _, file := range r.files {
+		for _, k := range file {
+			if k.id != file[0].id {
+				ids = append(ids, k.id)
+			}
 		}
 	}
 	return ids

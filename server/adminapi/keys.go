@@ -117,8 +117,9 @@ type NodeKeys struct {
 	Head       []byte     `cbor:"9,keyasint,omitempty" json:"-"`                      // sealed header of the node's data keys
 	PlainBytes int64      `cbor:"10,keyasint,omitempty" json:"plain_bytes,omitempty"` // approximate number of unencrypted bytes, if the node has data keys
 	BackupKeys []string   `cbor:"11,keyasint,omitempty" json:"backup_keys,omitempty"` // IDs of the keys in backup.encryption.key_files
-	Replaced   []string   `cbor:"12,keyasint,omitempty" json:"-"`                     // keys in Opens for which the same key file has a later key
+	Replaced   []string   `cbor:"12,keyasint,omitempty" json:"replaced,omitempty"`    // keys in Opens for which the same key file has a later key
 	Unsafe     string     `cbor:"13,keyasint,omitempty" json:"-"`                     // why the node prevents a revocation
+	Locked     string     `cbor:"14,keyasint,omitempty" json:"-"`                     // why the node cannot decrypt the requested key ring header
 }
 
 // A RootKey describes a root key in a node's configuration.

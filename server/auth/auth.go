@@ -140,6 +140,9 @@ type Config struct {
 	// Members is called before a revocation, and before a root key loses access to the key ring. It is nil
 	// if there are no other nodes.
 	Members Members
+	// Trial is called before a change to a key ring that is sealed for a hardware token or a KMS. It is nil
+	// if there are no other nodes.
+	Trial Trial
 	// Deprecated: Use Members.
 	Openers Openers
 	// Alarms, if not nil, receives the alarms about identity providers.
@@ -228,7 +231,7 @@ func New(c Config) (*Auth, error) {
 		a.keys.awaitsRestore = c.AwaitsRestore
 	}
 	a.rotation = NewRotation(RotationConfig{
-		Replica: c.Replica, Keys: a.keys, Actor: c.Actor, Period: c.Rotation, Members: c.Members, Openers: c.Openers, Logger: c.Logger,
+		Replica: c.Replica, Keys: a.keys, Actor: c.Actor, Period: c.Rotation, Members: c.Members, Trial: c.Trial, Openers: c.Openers, Logger: c.Logger,
 	})
 	for _, s := range c.Static {
 		a.static = append(a.static, staticSum{sha256.Sum256([]byte(s.Secret)), exchange.Caller{

@@ -49,10 +49,7 @@ func (k *KeyRing) latestRoots() (seal.Ring, error) {
 		return loaded, nil
 	}
 	files, err := k.reread()
-	switch {
-	case fault.Of(err) == fault.NotFound, err == nil && !hasNewKey(files, loaded):
-		return loaded, nil
-	case err != nil:
+	if err != nil || !hasNewKey(files, loaded) {
 		return loaded, err
 	}
 	for _, key := range loaded.Recipients() {
@@ -70,4 +67,13 @@ func (k *KeyRing) Member() Member {
 	latest, err := k.latestRoots()
 	union := func(a, b []seal.KeyID) []seal.KeyID { return slices.Concat(a, without(b, a)) }
 	return Member{Opens: union(loaded.Openers(), latest.Openers()), Replaced: union(loaded.Replaced(), latest.Replaced()), Unsafe: err}
+}
+
+// TryHead is this node's part of a [Trial]. It returns nil if the node is already locked out.
+func (k *KeyRing) TryHead(head []byte) error {
+	if !k.Loaded() {
+		return nil
+	}
+	root, _ := k.latestRoots() // an error leaves the loaded keys
+	return root.OpensHead(head)
 }

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
@@ -44,16 +46,14 @@ func TestRevocationFailsIfTheKeyFileCouldHaveAnUnusableKey(t *testing.T) {
 	for name, c := range map[string]struct {
 		file seal.Ring
 		err  error
-		want fault.Kind
 	}{
-		"overwritten": {seal.NewRing(newerKey(t)), nil, fault.Precondition},
-		"damaged":     {seal.Ring{}, fault.New(fault.Invalid, "invalid line"), fault.Precondition},
-		"deleted":     {seal.Ring{}, fault.New(fault.NotFound, "no such file"), 0},
+		"overwritten": {seal.NewRing(newerKey(t)), nil},
+		"damaged":     {seal.Ring{}, fault.New(fault.Invalid, "invalid line")},
 	} {
 		f := newFixture(t)
 		f.keys.reread = func() (seal.Ring, error) { return c.file, c.err }
-		if _, err := f.rotation.Revoke(t.Context(), admin); fault.Of(err) != c.want {
-			t.Errorf("%s: Revoke returned %v, want %v", name, err, c.want)
+		if _, err := f.rotation.Revoke(t.Context(), admin); fault.Of(err) != fault.Precondition {
+			t.Errorf("%s: Revoke returned %v, want a failed precondition", name, err)
 		}
 	}
 }
@@ -69,5 +69,27 @@ func TestRevocationRemovesARootKeyWhileAMemberIsDown(t *testing.T) {
 	}})
 	if _, err := r.rootsForRevocation(t.Context(), forAllSince, stored.Sealed); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestRevocationFailsIfAnotherFileSealsWithAReplacedKey(t *testing.T) {
+	f := newFixture(t)
+	f.replica.Must(t, self, &fsm.SetClusterVersion{Version: forAllSince})
+	old := f.keys.root.Load().Keys()
+	f.keys.root.Store(new(seal.NewRing(newerKey(t), old[0]).WithFile(old...)))
+	if _, err := f.rotation.Revoke(t.Context(), admin); err == nil || !strings.Contains(err.Error(), "latest key of another") {
+		t.Errorf("Revoke returned %v", err)
+	}
+}
+
+func TestHintNamesAMemberThatHasTheNewKey(t *testing.T) {
+	old := rootRing(t)
+	root := seal.NewRing(append(old.Keys(), newerKey(t))...).WithRoot(seal.NewRoot("kms", testKMS{}))
+	kms := root.Wanted()[1]
+	err := allOpen([]Member{
+		{Node: "n1", Opens: root.Openers()}, {Node: "n2", Opens: old.Openers()}, {Node: "n3", Opens: append(old.Openers(), kms)},
+	}, root, root.Wanted(), old.Wanted())
+	if err == nil || fault.As(err).Hint != shareKeysHint("n1") {
+		t.Errorf("got %+v, want a hint about the file of n1", err)
 	}
 }

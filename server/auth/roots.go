@@ -27,6 +27,20 @@ type Member struct {
 // Members queries the root keys of every cluster member.
 type Members func(ctx context.Context) []Member
 
+// A Trial makes the members decrypt head, which is the header of a sealed ring. It returns an error if a
+// member has the current keys and responds, but cannot decrypt head.
+type Trial func(ctx context.Context, head []byte) error
+
+// try checks that the members can open sealed, if that could depend on a hardware token or a KMS. Key IDs do
+// not show that, because a node can seal for such a key while the key is unavailable. The members cache the
+// result, so an outage that starts after the trial does not lock them out.
+func (r *Rotation) try(ctx context.Context, root seal.Ring, sealed []byte) error {
+	if r.c.Trial == nil || len(root.Wanted()) == len(root.Recipients())+len(root.Kits()) {
+		return nil
+	}
+	return r.c.Trial(ctx, seal.ValueHead(sealed))
+}
+
 // oneFile reports whether root seals only for a single key from a key file.
 func oneFile(root seal.Ring) bool { return len(root.Wanted()) == 1 && len(root.Recipients()) == 1 }
 
@@ -58,6 +72,12 @@ func (r *Rotation) rootsForRevocation(ctx context.Context, version uint32, forme
 	root, err := r.c.Keys.latestRoots()
 	if err != nil {
 		return root, err
+	}
+	for _, key := range root.Recipients() {
+		if slices.Contains(root.Replaced(), key.ID()) {
+			return root, fault.New(fault.Unavailable, "root key %v was replaced in one key file, but is the latest key of another", key.ID()).
+				WithHint("run mcpraft keys generate FILE --add for that file too, and copy it to every node")
+		}
 	}
 	members := r.c.Members(ctx)
 	for _, m := range members {
@@ -96,7 +116,8 @@ func checkRoots(root seal.Ring, version uint32, former []byte, members func() []
 	}
 	for _, id := range leaves {
 		if slices.Contains(root.Wanted(), id) {
-			return root, fault.New(fault.Unavailable, "root key %v currently opens the key ring, but is not responding", id).WithHint("to see the cause, run: mcpraft keys test")
+			return root, fault.New(fault.Unavailable, "root key %v currently opens the key ring, but is not responding", id).
+				WithHint("to see the cause, run: mcpraft keys test; if the nodes have another root key, you can instead remove this key from keys.root and restart them one at a time")
 		}
 	}
 	all := members()
@@ -150,6 +171,8 @@ func shareKeysHint(from string) string {
 // lists the keys being removed.
 func allOpen(members []Member, root seal.Ring, next, leaves []seal.KeyID) error {
 	var locked []string
+	files := root.Recipients()
+	extended := len(files) == 1 && len(without(leaves, root.Replaced())) < len(leaves)
 	hint := "add one of these keys to keys.root on each listed node, and restart the node"
 	for _, m := range members {
 		switch {
@@ -158,7 +181,7 @@ func allOpen(members []Member, root seal.Ring, next, leaves []seal.KeyID) error 
 				WithHint("start that node, or remove it with mcpraft cluster remove")
 		case len(without(next, m.Opens)) == len(next):
 			locked = append(locked, m.Node)
-		case len(root.Recipients()) == 1 && slices.ContainsFunc(root.Keys(), func(k seal.Key) bool { return slices.Contains(leaves, k.ID()) }):
+		case extended && slices.Contains(m.Opens, files[0].ID()):
 			hint = shareKeysHint(m.Node)
 		}
 	}

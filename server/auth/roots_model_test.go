@@ -25,6 +25,8 @@ type keyFileCluster struct {
 	replica *solo.Replica
 	keys    []seal.Key
 	others  func(seal.Ring) seal.Ring // adds the root keys that all nodes have besides the file
+	hasKMS  bool
+	kms     testKMS
 	nodes   []*keyFileNode
 	now     time.Time
 }
@@ -32,16 +34,24 @@ type keyFileCluster struct {
 type keyFileNode struct {
 	*Rotation
 	name       string
-	generation int // of the file on its disk
+	generation int        // of the file on its disk
+	kms        *seal.Root // has the node's cache
 	unreadable bool
 	hung       bool
 }
 
 func (c *keyFileCluster) roots(n *keyFileNode) seal.Ring {
-	return c.others(seal.NewRing(c.keys[:n.generation+1]...))
+	root := c.others(seal.NewRing(c.keys[:n.generation+1]...))
+	if c.hasKMS {
+		return root.WithRoot(n.kms)
+	}
+	return root
 }
 
+// restart first ends an outage of the KMS, because a node waits for a minute after a failed request.
 func (c *keyFileCluster) restart(n *keyFileNode) {
+	c.kms.down, n.kms = false, seal.NewRoot("kms", &c.kms)
+	c.roots(n).Answering()
 	keys := NewKeyRing(c.roots(n), c.replica, nil)
 	n.unreadable = false
 	keys.reread = func() (seal.Ring, error) {
@@ -50,7 +60,19 @@ func (c *keyFileCluster) restart(n *keyFileNode) {
 		}
 		return c.roots(n), nil
 	}
-	n.Rotation = NewRotation(RotationConfig{Replica: c.replica, Keys: keys, Actor: self, Members: c.members})
+	n.Rotation = NewRotation(RotationConfig{Replica: c.replica, Keys: keys, Actor: self, Members: c.members, Trial: c.trial})
+}
+
+func (c *keyFileCluster) trial(_ context.Context, head []byte) error {
+	for _, n := range c.nodes {
+		if n.hung {
+			continue
+		}
+		if err := n.c.Keys.TryHead(head); err != nil {
+			return fault.As(err).WithHint("start the KMS")
+		}
+	}
+	return nil
 }
 
 func (c *keyFileCluster) members(context.Context) (members []Member) {
@@ -86,7 +108,8 @@ func (c *keyFileCluster) lead(t *rapid.T, n *keyFileNode) {
 }
 
 // change returns an action that runs do on a serving node. The change must not return the ring to an
-// earlier key or lock out a node. Only a revocation is allowed to lock out a node that is hung.
+// earlier key or lock out a node. A node that is hung can be locked out by a revocation, or for the duration
+// of a KMS outage.
 func (c *keyFileCluster) change(revokes bool, do func(*rapid.T, *keyFileNode)) func(*rapid.T) {
 	return func(t *rapid.T) {
 		before, served := c.sealed(t)
@@ -100,7 +123,7 @@ func (c *keyFileCluster) change(revokes bool, do func(*rapid.T, *keyFileNode)) f
 			t.Fatalf("the ring went from generation %d back to %d", before, after)
 		}
 		for _, other := range served {
-			if !slices.Contains(serving, other) && (!revokes || !other.hung) {
+			if !slices.Contains(serving, other) && !(other.hung && (revokes || c.kms.down)) {
 				t.Fatalf("%s is locked out", other.name)
 			}
 		}
@@ -145,10 +168,11 @@ func TestKeyFileRotationLocksOutNoNodeAndReusesNoReplacedKey(t *testing.T) {
 		"alone":           func(r seal.Ring) seal.Ring { return r },
 		"with a kit":      func(r seal.Ring) seal.Ring { return r.WithKit(kit.Public()) },
 		"with a root key": func(r seal.Ring) seal.Ring { return r.WithFile(spare) },
+		"with a KMS":      func(r seal.Ring) seal.Ring { return r },
 	} {
 		t.Run(name, func(parent *testing.T) {
 			rapid.Check(parent, func(t *rapid.T) {
-				c := &keyFileCluster{replica: solo.New(parent), keys: keys, others: others, now: time.Now()}
+				c := &keyFileCluster{replica: solo.New(parent), keys: keys, others: others, hasKMS: name == "with a KMS", now: time.Now()}
 				c.replica.Must(parent, self, &fsm.SetClusterVersion{Version: forAllSince})
 				for _, name := range []string{"n1", "n2", "n3"} {
 					n := &keyFileNode{name: name}
@@ -161,6 +185,7 @@ func TestKeyFileRotationLocksOutNoNodeAndReusesNoReplacedKey(t *testing.T) {
 					"restart": func(t *rapid.T) { c.restart(c.draw(t)) },
 					"hang":    func(t *rapid.T) { c.draw(t).hung = rapid.Bool().Draw(t, "hung") },
 					"chmod":   func(t *rapid.T) { c.draw(t).unreadable = rapid.IntRange(0, 3).Draw(t, "mode") == 3 },
+					"outage":  func(t *rapid.T) { c.kms.down = c.hasKMS && rapid.Bool().Draw(t, "down") },
 					"revoke":  c.change(true, c.revoke),
 					"lead": c.change(false, func(t *rapid.T, n *keyFileNode) {
 						c.now = c.now.Add(rapid.SampledFrom([]time.Duration{0, 2 * Settle, DefaultRotation}).Draw(t, "elapsed"))

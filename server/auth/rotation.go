@@ -29,6 +29,7 @@ type RotationConfig struct {
 	Actor   record.Principal // this node
 	Period  time.Duration    // how long a key is used; 0 means DefaultRotation
 	Members Members          // if nil, other members' root keys are not checked
+	Trial   Trial            // if nil, other members do not try to open a new ring
 	Logger  *slog.Logger     // nil discards logs
 
 	// Deprecated: Use Members.
@@ -145,17 +146,31 @@ func (r *Rotation) reconcile(ctx context.Context, term raftnode.Term, c clock) (
 		return initialPollInterval, nil
 	}
 	if err != nil {
-		if r.waiting.Swap(new(err)) == nil {
-			r.c.Logger.Warn("key ring update postponed", "reason", err)
-		}
-		return rootsPollInterval, nil
+		return r.postpone(err), nil
 	}
-	_, err = r.put(ctx, uint64(term), r.c.Actor, root, content, stored.Revision, cmp.Or(what, "sealed anew"))
+	sealed, err := sealRing(root, content)
+	if err != nil {
+		return 0, err
+	}
+	if stored.Sealed != nil {
+		if err := r.try(ctx, root, sealed); err != nil {
+			return r.postpone(err), nil
+		}
+	}
+	_, err = r.put(ctx, uint64(term), r.c.Actor, sealed, content, stored.Revision, cmp.Or(what, "sealed anew"))
 	if !seal.SameKeys(root.Answering(), wanted) {
 		wait = min(wait, rootsPollInterval)
 	}
 	r.waiting.Store(nil)
 	return wait, err
+}
+
+// postpone records why the ring cannot change, and returns the time until the next attempt.
+func (r *Rotation) postpone(reason error) time.Duration {
+	if r.waiting.Swap(&reason) == nil {
+		r.c.Logger.Warn("key ring update postponed", "reason", reason)
+	}
+	return rootsPollInterval
 }
 
 // due returns the content that the ring should have at now, a description of the change ("" if
@@ -202,11 +217,7 @@ func hashKeys(view *fsm.View) (map[uint32]bool, error) {
 	return used, nil
 }
 
-func (r *Rotation) put(ctx context.Context, term uint64, actor record.Principal, root seal.Ring, content ring, revision uint64, what string) (raftnode.Receipt, error) {
-	sealed, err := sealRing(root, content)
-	if err != nil {
-		return raftnode.Receipt{}, err
-	}
+func (r *Rotation) put(ctx context.Context, term uint64, actor record.Principal, sealed []byte, content ring, revision uint64, what string) (raftnode.Receipt, error) {
 	limited, cancel := context.WithTimeout(ctx, proposalTimeout)
 	defer cancel()
 	receipt, err := r.c.Replica.Propose(limited, raftnode.Request{
@@ -265,7 +276,18 @@ func (r *Rotation) change(ctx context.Context, actor record.Principal, what stri
 	}
 	root, err := roots(ctx, view.Meta().ClusterVersion, stored.Sealed)
 	if err != nil {
-		return none, fault.New(fault.Precondition, "cannot change the key ring now: %v", err).WithHint("%s", fault.As(err).Hint)
+		return none, errNotNow(err)
 	}
-	return r.put(ctx, 0, actor, root, opened, stored.Revision, what)
+	sealed, err := sealRing(root, opened)
+	if err != nil {
+		return none, err
+	}
+	if err := r.try(ctx, root, sealed); err != nil {
+		return none, errNotNow(err)
+	}
+	return r.put(ctx, 0, actor, sealed, opened, stored.Revision, what)
+}
+
+func errNotNow(reason error) error {
+	return fault.New(fault.Precondition, "cannot change the key ring now: %v", reason).WithHint("%s", fault.As(reason).Hint)
 }

@@ -1,9 +1,11 @@
 package custody
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -31,15 +33,8 @@ func (k *Custody) reportKeyFiles(ctx context.Context, n *adminapi.NodeKeys) {
 // describeFiles completes n, which lists the root keys that the node started with.
 func describeFiles(n *adminapi.NodeKeys, m auth.Member, files []rootkey.Entry) {
 	n.Opens, n.Replaced = texts(m.Opens), texts(m.Replaced)
-	encrypts := slices.ContainsFunc(n.DataKeys, func(key adminapi.Key) bool { return key.Mode == "encrypt" })
 	for i, started := range n.Roots {
-		if !slices.Contains(n.Replaced, started.ID) {
-			continue
-		}
-		if encrypts {
-			n.Unsafe = "its disk is still encrypted with the replaced root key " + started.ID + " (restart the node)"
-		}
-		if i < len(files) && files[i].ID().String() != started.ID {
+		if slices.Contains(n.Replaced, started.ID) && i < len(files) && files[i].ID().String() != started.ID {
 			added := started
 			added.ID, added.Probed, added.Problem = files[i].ID().String(), adminapi.TimeOf(time.Now()), ""
 			n.Roots = append(n.Roots, added)
@@ -63,6 +58,27 @@ func (k *Custody) Members(ctx context.Context) (members []auth.Member) {
 		members = append(members, m)
 	}
 	return members
+}
+
+// Trial implements auth.Trial. It first finds the members that respond, so that a hung member neither delays
+// the trial for long nor is confused with a member whose KMS hangs.
+func (k *Custody) Trial(ctx context.Context, head []byte) error {
+	var responding, problems []string
+	for _, n := range k.nodes(ctx, keysRequest{}) {
+		if n.Problem == "" {
+			responding = append(responding, n.Node)
+		}
+	}
+	for _, n := range k.query(ctx, responding, keysRequest{Head: head}) {
+		if problem := cmp.Or(n.Problem, n.Locked); problem != "" {
+			problems = append(problems, n.Node+" could not decrypt the new keys: "+problem)
+		}
+	}
+	if len(problems) == 0 {
+		return ctx.Err()
+	}
+	return fault.New(fault.Unavailable, "%s", strings.Join(problems, "; ")).
+		WithHint("run mcpraft keys test, and repair the root keys that fail; if only one node is affected, you can stop that node instead")
 }
 
 // replaced returns the root keys that a node's key files have replaced. Release 0.5 does not report them,

@@ -32,8 +32,9 @@ const (
 const keyLength, ivLength = 256, 96
 
 type keysRequest struct {
-	Test    bool `cbor:"1,keyasint,omitempty"` // probe the root keys first
-	Measure bool `cbor:"2,keyasint,omitempty"` // count the bytes under each data key
+	Test    bool   `cbor:"1,keyasint,omitempty"` // probe the root keys first
+	Measure bool   `cbor:"2,keyasint,omitempty"` // count the bytes under each data key
+	Head    []byte `cbor:"3,keyasint,omitempty"` // decrypt this header of a key ring
 }
 
 func (k *Custody) serve(ctx context.Context, _ peer.From, q keysRequest) (adminapi.NodeKeys, error) {
@@ -42,6 +43,11 @@ func (k *Custody) serve(ctx context.Context, _ peer.From, q keysRequest) (admina
 	}
 	n := k.localReport(q.Measure)
 	k.reportKeyFiles(ctx, &n)
+	if q.Head != nil && ctx.Err() == nil {
+		if err := k.c.Ring.TryHead(q.Head); err != nil {
+			n.Locked = err.Error()
+		}
+	}
 	return n, ctx.Err()
 }
 
@@ -135,14 +141,18 @@ func texts(ids []seal.KeyID) (list []string) {
 
 // nodes queries all members concurrently and returns the results sorted by node name.
 func (k *Custody) nodes(ctx context.Context, q keysRequest) []adminapi.NodeKeys {
+	status := k.c.Node.Status()
+	return k.query(ctx, slices.Compact(slices.Sorted(slices.Values(slices.Concat(status.Voters, status.Replicas, []string{k.c.Self})))), q)
+}
+
+// query queries the named members concurrently and returns the results in the same order.
+func (k *Custody) query(ctx context.Context, names []string, q keysRequest) []adminapi.NodeKeys {
 	limit := peerTimeout
-	if q.Test {
+	if q.Test || q.Head != nil {
 		limit = testTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	status := k.c.Node.Status()
-	names := slices.Compact(slices.Sorted(slices.Values(slices.Concat(status.Voters, status.Replicas, []string{k.c.Self}))))
 	list := make([]adminapi.NodeKeys, len(names))
 	var crew supervise.Crew
 	for i, name := range names {
