@@ -182,3 +182,59 @@ func TestRootKeysInSoftHSM(t *testing.T) {
 		t.Errorf("a wrong PIN gives %d, want one refusal without it:\n%s", code, talk)
 	}
 }
+
+// kmsScript is a root key program that wraps a key by encoding it. It fails while the file $0.down exists.
+const kmsScript = `#!/bin/sh
+read -r request
+if [ -e "$0.down" ]; then echo '{"error":"the KMS is down"}'; exit 1; fi
+data=${request#*'"data":"'}
+case $request in *'"unwrap"'*) flag=-d ;; esac
+echo "{\"data\":\"$(printf %s "${data%%'"'*}" | base64 $flag)\"}"
+`
+
+func TestKeyRotationDuringAKMSOutageLocksOutNoNode(t *testing.T) {
+	t.Parallel()
+	c := clustertest.New(t, "e2e", 3)
+	kms := filepath.Join(c.Dir, "kms")
+	c.WriteFile("kms", kmsScript)
+	c.Settings = []string{fixture.NoKeyFile, "keys.root.kms.program.command=[/bin/sh, " + kms + "]", "keys.root.kms.program.key=root"}
+	c.StartAll()
+	for i := range c.Nodes {
+		c.Ready(i)
+	}
+	c.Says(0, "keys test") // every node can now seal without a request
+	c.WriteFile("kms.down", "")
+	rejected := 0
+	for _, n := range c.Nodes { // the others have cached the secret of the node that sealed the ring
+		if _, talk, code := c.Run("--addr", n.Admin, "keys", "rotate", "--revoke", "--yes"); code == 5 && strings.Contains(talk, "the KMS is down") {
+			rejected++
+		}
+	}
+	if rejected != 2 {
+		t.Errorf("%d nodes rejected the revocation, want 2", rejected)
+	}
+	for i := range c.Nodes {
+		c.Ready(i)
+	}
+	if err := os.Remove(kms + ".down"); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range c.Nodes {
+		c.Says(0, "--addr "+n.Admin+" keys rotate --revoke --yes")
+	}
+}
+
+func TestRevocationNamesTheDisksThatAReplacedKeyDecrypts(t *testing.T) {
+	t.Parallel()
+	c := clustertest.New(t, "e2e", 1)
+	c.Settings = []string{fixture.Encrypt, fixture.NoKeyFile, rootFile(c, "main")}
+	c.StartAll()
+	old := encryptedFor(c, 1).SealedFor[0]
+	c.Offline("keys", "generate", filepath.Join(c.Dir, "main"), "--add")
+	c.Says(0, "keys rotate --revoke --yes", old+" still decrypts the disk of n1")
+	c.StopAndStart(0)
+	encryptedFor(c, 1)
+	if out := c.Says(0, "keys show"); strings.Contains(out, old) {
+		t.Errorf("the old key remains after a restart:\n%s", out)
+	}
+}

@@ -73,5 +73,23 @@ func revokeKeys(ctx context.Context, a *cli.App, c *adminapi.Client, yes bool) e
 		return err
 	}
 	a.Note("a node that cannot reach the leader still accepts the earlier keys; to check the nodes, run: mcpraft status")
+	warnAfterRevocation(ctx, a, c)
 	return nil
+}
+
+// warnAfterRevocation reports the nodes at which a replaced root key could still be of use.
+func warnAfterRevocation(ctx context.Context, a *cli.App, c *adminapi.Client) {
+	keys, err := c.Keys(ctx)
+	if err != nil {
+		a.Note("cannot check the nodes' root keys: %v; to try again, run: mcpraft keys show", err)
+		return
+	}
+	for _, n := range keys.Nodes {
+		if n.Problem != "" {
+			a.Note("%s did not respond; if only its key file has a new key, add that key to the other nodes' files and revoke again", n.Node)
+		}
+	}
+	for _, note := range exposedDisks(&keys) {
+		a.Note("%s", note)
+	}
 }

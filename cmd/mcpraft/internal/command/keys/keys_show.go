@@ -51,6 +51,7 @@ func drawKeys(p *cli.Page, keys *adminapi.Keys) {
 		}
 		notes = append(notes, keyNotes(&n)...)
 	}
+	notes = append(notes, exposedDisks(keys)...)
 	p.Table([]string{"PURPOSE", "ID", "ALGORITHM", "KEY BITS", "IV BITS", "MODE", "AGE", "SEALS", "STATE"}, rows)
 	if len(notes) > 0 {
 		p.Line("")
@@ -118,6 +119,19 @@ func keyNotes(n *adminapi.NodeKeys) (notes []string) {
 	}
 	if n.Waiting != "" {
 		notes = append(notes, "the leader, "+n.Node+", is not updating the key ring: "+n.Waiting)
+	}
+	return notes
+}
+
+// exposedDisks returns a remark for each disk that is sealed for a key that some node's key file has replaced.
+func exposedDisks(keys *adminapi.Keys) (notes []string) {
+	for _, n := range keys.Nodes {
+		for _, id := range n.SealedFor {
+			if slices.ContainsFunc(keys.Nodes, func(other adminapi.NodeKeys) bool { return slices.Contains(other.Replaced, id) }) {
+				notes = append(notes, "the replaced root key "+id+" still decrypts the disk of "+n.Node+
+					"; when that node's key file has the new key and mcpraft keys test passes, restart the node")
+			}
+		}
 	}
 	return notes
 }
