@@ -127,14 +127,15 @@ func (s *Store) Sealing() bool { return s.settings.Mode != Decrypt }
 // save writes set, sealed for the root keys that respond, and then makes it the active set.
 //
 // If that removes a root key, save also creates a data key. The removed key could be stolen, and it still
-// opens every earlier copy of KeysFile.
+// opens every earlier copy of KeysFile. The limit on data keys does not prevent the removal, which can be
+// part of a recovery.
 func (s *Store) save(set keySet) (err error) {
 	s.saving.Lock()
 	defer s.saving.Unlock()
 	wanted := s.settings.Roots.Wanted()
 	removes := slices.ContainsFunc(set.sealedFor, func(id seal.KeyID) bool { return !slices.Contains(wanted, id) })
-	if removes && s.settings.Mode == Encrypt && set.current().ID() == s.target() {
-		if set, err = set.with(s.settings.Cipher); err != nil {
+	if removes && set.current().ID() == s.target() && len(set.keys) < maxKeys {
+		if set, err = set.with(set.current().Cipher()); err != nil {
 			return err
 		}
 	}

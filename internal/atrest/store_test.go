@@ -327,16 +327,18 @@ func TestRemovingARootKeyReplacesTheDataKey(t *testing.T) {
 	next := must(seal.NewKey()).After(roots.Keys())
 	for _, step := range []struct {
 		name     string
+		mode     Mode
 		roots    seal.Ring
 		replaces bool
 	}{
-		{"a second file", roots.WithFile(must(seal.NewKey())), false},
-		{"without that file", roots, true},
-		{"a later key", seal.NewRing(append(roots.Keys(), next)...), true},
-		{"without the replaced key", seal.NewRing(next), false},
+		{"a second file", Encrypt, roots.WithFile(must(seal.NewKey())), false},
+		{"without that file", Encrypt, roots, true},
+		{"a later key", Encrypt, seal.NewRing(append(roots.Keys(), next)...), true},
+		{"without the replaced key", Encrypt, seal.NewRing(next), false},
+		{"an offline recovery", "", roots.Opening(seal.NewRing(next)), true},
 	} {
 		before := s.target()
-		s = must(Open(placeOn(disk), Settings{Mode: Encrypt, Roots: step.roots}))
+		s = must(Open(placeOn(disk), Settings{Mode: step.mode, Roots: step.roots}))
 		check(t, errors.Join(s.Refresh(t.Context()), settle(s)))
 		if retained := s.Report().Keys[0].ID() == before; retained == step.replaces {
 			t.Errorf("%s: the data key was retained: %v", step.name, retained)
