@@ -10,27 +10,26 @@ import (
 )
 
 // open unseals the record. A node with a newer key file could have sealed it, so open rereads the key
-// files if the record is sealed for other root keys. It switches to their keys only if the record uses
-// them, because a new root key must not be used until every node has it.
+// files if the record is sealed for other root keys. It does so first, because a hardware token or a KMS
+// can hang while this node still accepts revoked keys. It switches to the files' keys only if the record
+// uses one of their new keys, because a new root key must not be used until every node has it.
 func (k *KeyRing) open(stored record.KeyRing) (ring, error) {
 	loaded := *k.root.Load()
-	r, err := openRing(loaded, stored)
-	if k.reread == nil || err == nil && sealedAsWanted(stored, loaded.Wanted()) {
-		return r, err
+	if k.reread == nil || sealedAsWanted(stored, loaded.Wanted()) {
+		return openRing(loaded, stored)
 	}
 	files, again := k.reread()
-	switch {
-	case again != nil && err != nil:
+	sealedFor, _ := seal.SealedFor(stored.Sealed) // openRing reports a malformed record
+	if again == nil && slices.ContainsFunc(without(sealedFor, loaded.Openers()), files.Has) {
+		r, err := openRing(files, stored)
+		if err == nil {
+			k.root.Store(&files)
+		}
+		return r, err
+	}
+	r, err := openRing(loaded, stored)
+	if err != nil && again != nil {
 		return r, fmt.Errorf("%w; rereading the key file also failed: %v", err, again) //nolint:errorlint // the kind is that of the first
-	case again != nil || !hasNewKey(files, loaded):
-	case err == nil: // an earlier key, a token or a KMS opened the record
-		if sealedAsWanted(stored, files.Wanted()) {
-			k.root.Store(&files)
-		}
-	default:
-		if r, err = openRing(files, stored); err == nil {
-			k.root.Store(&files)
-		}
 	}
 	return r, err
 }

@@ -6,35 +6,48 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/test/model/solo"
 )
 
-// A testKMS wraps a key by reversing it, unless the KMS is down.
-type testKMS struct{ down bool }
+// A testKMS wraps a key by reversing it and combining it with the version, unless the KMS is down.
+type testKMS struct {
+	down     bool
+	version  byte   // changes when the key is recreated
+	observer func() // called for each request; can be nil
+}
 
 func (k testKMS) Wrap(ctx context.Context, key []byte) ([]byte, error) { return k.Unwrap(ctx, key) }
 
 func (k testKMS) Unwrap(_ context.Context, key []byte) ([]byte, error) {
+	if k.observer != nil {
+		k.observer()
+	}
 	if k.down {
 		return nil, fault.New(fault.Unavailable, "the KMS is down")
 	}
 	key = slices.Clone(key)
 	slices.Reverse(key)
+	for i := range key {
+		key[i] ^= k.version
+	}
 	return key, nil
 }
 
-func TestNodeRereadsItsKeyFileWhileTheKMSIsDown(t *testing.T) {
+func TestNodeRereadsItsKeyFileBeforeItWaitsForTheKMS(t *testing.T) {
 	old := rootRing(t)
 	both := seal.NewRing(append(old.Keys(), newerKey(t))...)
 	stored, err := NewRing(both.WithRoot(seal.NewRoot("kms", testKMS{})), record.LogTime(1))
 	if err != nil {
 		t.Fatal(err)
 	}
-	down := seal.NewRoot("kms", testKMS{down: true})
+	down := seal.NewRoot("kms", testKMS{down: true, observer: func() { t.Error("the node sent a request to the KMS") }})
 	keys := NewKeyRing(old.WithRoot(down), nil, nil)
 	keys.reread = func() (seal.Ring, error) { return both.WithRoot(down), nil }
 	if _, err := keys.open(stored); err != nil {
@@ -91,5 +104,35 @@ func TestHintNamesAMemberThatHasTheNewKey(t *testing.T) {
 	}, root, root.Wanted(), old.Wanted())
 	if err == nil || fault.As(err).Hint != shareKeysHint("n1") {
 		t.Errorf("got %+v, want a hint about the file of n1", err)
+	}
+}
+
+func TestFailedTrialDoesNotDelayTheResealForARecreatedKey(t *testing.T) {
+	for name, elapsed := range map[string]time.Duration{"no other change": 0, "a postponed rotation": DefaultRotation} {
+		kms, replica := &testKMS{}, solo.New(t)
+		replica.Must(t, self, &fsm.SetClusterVersion{Version: forAllSince})
+		root := seal.NewRoot("kms", kms)
+		r := NewRotation(RotationConfig{
+			Replica: replica, Keys: NewKeyRing(seal.Ring{}.WithRoot(root), replica, nil), Actor: self,
+			Trial: func(context.Context, []byte) error { return errors.New("the KMS is down at n2") },
+		})
+		lead := func(elapsed time.Duration) {
+			if _, err := r.reconcile(t.Context(), 1, clock{record.LogTimeAt(time.Now().Add(elapsed)), time.Now()}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		lead(0)
+		if lead(elapsed); (r.Waiting() != nil) != (elapsed > 0) {
+			t.Fatalf("%s: Waiting returned %v", name, r.Waiting())
+		}
+		kms.version++
+		if err := root.Probe(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		lead(elapsed)
+		stored, err := readRing(t.Context(), replica, raftnode.Any)
+		if err := errors.Join(err, Opens(seal.Ring{}.WithRoot(seal.NewRoot("kms", kms)), stored)); err != nil {
+			t.Errorf("%s: a restarted node cannot open the ring: %v", name, err)
+		}
 	}
 }

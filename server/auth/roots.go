@@ -76,7 +76,7 @@ func (r *Rotation) rootsForRevocation(ctx context.Context, version uint32, forme
 	for _, key := range root.Recipients() {
 		if slices.Contains(root.Replaced(), key.ID()) {
 			return root, fault.New(fault.Unavailable, "root key %v was replaced in one key file, but is the latest key of another", key.ID()).
-				WithHint("run mcpraft keys generate FILE --add for that file too, and copy it to every node")
+				WithHint("find that file with mcpraft keys show, run mcpraft keys generate FILE --add for it, and copy it to every node")
 		}
 	}
 	members := r.c.Members(ctx)
@@ -116,8 +116,7 @@ func checkRoots(root seal.Ring, version uint32, former []byte, members func() []
 	}
 	for _, id := range leaves {
 		if slices.Contains(root.Wanted(), id) {
-			return root, fault.New(fault.Unavailable, "root key %v currently opens the key ring, but is not responding", id).
-				WithHint("to see the cause, run: mcpraft keys test; if the nodes have another root key, you can instead remove this key from keys.root and restart them one at a time")
+			return root, fault.New(fault.Unavailable, "root key %v currently opens the key ring, but is not responding", id).WithHint("to see the cause, run: mcpraft keys test")
 		}
 	}
 	all := members()
@@ -193,12 +192,8 @@ func allOpen(members []Member, root seal.Ring, next, leaves []seal.KeyID) error 
 }
 
 // outdated reports whether one of this node's root keys no longer opens the ring even though the
-// ring is sealed for it. It skips the check while the rotation is blocked, because Run then polls
-// frequently.
+// ring is sealed for it.
 func (r *Rotation) outdated(ctx context.Context, stored record.KeyRing) bool {
-	if r.waiting.Load() != nil {
-		return false
-	}
 	ids := r.c.Keys.root.Load().Outdated(ctx, seal.ValueHead(stored.Sealed))
 	if len(ids) > 0 {
 		r.c.Logger.Warn("a root key cannot open the key ring; resealing the key ring for it. If the key was recreated, it cannot open older backups: take a new backup", "keys", ids)

@@ -124,7 +124,8 @@ func (r *Rotation) reconcile(ctx context.Context, term raftnode.Term, c clock) (
 		return 0, err
 	}
 	wanted := r.c.Keys.root.Load().Wanted()
-	if what == "" && r.outdated(ctx, stored) {
+	outdated := what == "" && r.Waiting() == nil && r.outdated(ctx, stored) // Run polls frequently while it waits
+	if outdated {
 		what = "sealed anew"
 	}
 	if what == "" && sealedAsWanted(stored, wanted) {
@@ -152,8 +153,9 @@ func (r *Rotation) reconcile(ctx context.Context, term raftnode.Term, c clock) (
 	if err != nil {
 		return 0, err
 	}
-	if stored.Sealed != nil {
-		if err := r.try(ctx, root, sealed); err != nil {
+	// An outdated ring could be lost when the nodes restart, which is worse than a lockout during an outage.
+	if stored.Sealed != nil && !outdated {
+		if err := r.try(ctx, root, sealed); err != nil && !r.outdated(ctx, stored) {
 			return r.postpone(err), nil
 		}
 	}

@@ -78,7 +78,7 @@ func (k *Custody) Trial(ctx context.Context, head []byte) error {
 		return ctx.Err()
 	}
 	return fault.New(fault.Unavailable, "%s", strings.Join(problems, "; ")).
-		WithHint("run mcpraft keys test, and repair the root keys that fail; if only one node is affected, you can stop that node instead")
+		WithHint("run mcpraft keys test, and repair the root keys that fail")
 }
 
 // replaced returns the root keys that a node's key files have replaced. Release 0.5 does not report them,
