@@ -81,12 +81,12 @@ func revokeKeys(ctx context.Context, a *cli.App, c *adminapi.Client, yes bool) e
 func warnAfterRevocation(ctx context.Context, a *cli.App, c *adminapi.Client) {
 	keys, err := c.Keys(ctx)
 	if err != nil {
-		a.Note("cannot check the nodes' root keys: %v; to try again, run: mcpraft keys show", err)
+		a.Note("cannot check whether a replaced root key still decrypts a disk: %v; a user with the permission keys.show can check with: mcpraft keys show", err)
 		return
 	}
 	for _, n := range keys.Nodes {
 		if n.Problem != "" {
-			a.Note("%s did not respond; if only its key file has a new key, add that key to the other nodes' files and revoke again", n.Node)
+			a.Note("%s did not respond, so its key file and its disk were not checked; when it responds, run mcpraft keys show, and revoke again if it has a later key", n.Node)
 		}
 	}
 	for _, note := range exposedDisks(&keys) {
