@@ -30,6 +30,6 @@ func (s *Server) buildKeyManager() {
 
 func (s *Server) rootKeys(ctx context.Context) []auth.Member { return s.custody.Members(ctx) }
 
-func (s *Server) tryKeyRing(ctx context.Context, head []byte) error {
-	return s.custody.Trial(ctx, head)
+func (s *Server) tryKeyRing(ctx context.Context, head []byte, urgent bool) error {
+	return s.custody.Trial(ctx, head, urgent)
 }

@@ -83,7 +83,7 @@ func (*Simulation) portalNode() connectpage.Node { return nil }
 
 func (*Simulation) rootKeys(context.Context) []auth.Member { return nil }
 
-func (*Simulation) tryKeyRing(context.Context, []byte) error { return nil }
+func (*Simulation) tryKeyRing(context.Context, []byte, bool) error { return nil }
 
 func (*Simulation) exported(string) uint64 { return math.MaxUint64 }
 

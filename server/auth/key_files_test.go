@@ -107,29 +107,45 @@ func TestHintNamesAMemberThatHasTheNewKey(t *testing.T) {
 	}
 }
 
-func TestFailedTrialDoesNotDelayTheResealForARecreatedKey(t *testing.T) {
-	for name, elapsed := range map[string]time.Duration{"no other change": 0, "a postponed rotation": DefaultRotation} {
+func TestLeaderResealsForARecreatedKeyWhileItWaitsForSomethingElse(t *testing.T) {
+	for name, c := range map[string]struct {
+		elapsed time.Duration
+		spare   *testKMS
+	}{
+		"nothing":              {},
+		"a postponed rotation": {elapsed: DefaultRotation},
+		"another root key":     {spare: &testKMS{down: true}},
+	} {
 		kms, replica := &testKMS{}, solo.New(t)
 		replica.Must(t, self, &fsm.SetClusterVersion{Version: forAllSince})
-		root := seal.NewRoot("kms", kms)
-		r := NewRotation(RotationConfig{
-			Replica: replica, Keys: NewKeyRing(seal.Ring{}.WithRoot(root), replica, nil), Actor: self,
-			Trial: func(context.Context, []byte) error { return errors.New("the KMS is down at n2") },
-		})
+		root, majority := seal.NewRoot("kms", kms), false
+		keys := NewKeyRing(seal.Ring{}.WithRoot(root), replica, nil)
+		r := NewRotation(RotationConfig{Replica: replica, Keys: keys, Actor: self, Trial: func(_ context.Context, _ []byte, urgent bool) error {
+			if urgent && majority {
+				return nil
+			}
+			return errors.New("the KMS is down at n2")
+		}})
 		lead := func(elapsed time.Duration) {
 			if _, err := r.reconcile(t.Context(), 1, clock{record.LogTimeAt(time.Now().Add(elapsed)), time.Now()}); err != nil {
 				t.Fatal(err)
 			}
 		}
 		lead(0)
-		if lead(elapsed); (r.Waiting() != nil) != (elapsed > 0) {
+		if c.spare != nil {
+			keys.root.Store(new(keys.root.Load().WithRoot(seal.NewRoot("spare", c.spare))))
+		}
+		if lead(c.elapsed); (r.Waiting() == nil) != (name == "nothing") {
 			t.Fatalf("%s: Waiting returned %v", name, r.Waiting())
 		}
 		kms.version++
 		if err := root.Probe(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		lead(elapsed)
+		r.Wake()
+		lead(c.elapsed)
+		majority = true
+		lead(c.elapsed)
 		stored, err := readRing(t.Context(), replica, raftnode.Any)
 		if err := errors.Join(err, Opens(seal.Ring{}.WithRoot(seal.NewRoot("kms", kms)), stored)); err != nil {
 			t.Errorf("%s: a restarted node cannot open the ring: %v", name, err)

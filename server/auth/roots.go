@@ -29,16 +29,20 @@ type Members func(ctx context.Context) []Member
 
 // A Trial makes the members decrypt head, which is the header of a sealed ring. It returns an error if a
 // member has the current keys and responds, but cannot decrypt head.
-type Trial func(ctx context.Context, head []byte) error
+//
+// urgent is set if a restart of all nodes could lose the current ring. That is worse than locking out a
+// member, so a majority of the responding members is then enough. This node alone is not, because the key
+// could have been recreated only in its own token.
+type Trial func(ctx context.Context, head []byte, urgent bool) error
 
 // try checks that the members can open sealed, if that could depend on a hardware token or a KMS. Key IDs do
 // not show that, because a node can seal for such a key while the key is unavailable. The members cache the
 // result, so an outage that starts after the trial does not lock them out.
-func (r *Rotation) try(ctx context.Context, root seal.Ring, sealed []byte) error {
+func (r *Rotation) try(ctx context.Context, root seal.Ring, sealed []byte, urgent bool) error {
 	if r.c.Trial == nil || len(root.Wanted()) == len(root.Recipients())+len(root.Kits()) {
 		return nil
 	}
-	return r.c.Trial(ctx, seal.ValueHead(sealed))
+	return r.c.Trial(ctx, seal.ValueHead(sealed), urgent)
 }
 
 // oneFile reports whether root seals only for a single key from a key file.
@@ -76,7 +80,7 @@ func (r *Rotation) rootsForRevocation(ctx context.Context, version uint32, forme
 	for _, key := range root.Recipients() {
 		if slices.Contains(root.Replaced(), key.ID()) {
 			return root, fault.New(fault.Unavailable, "root key %v was replaced in one key file, but is the latest key of another", key.ID()).
-				WithHint("find that file with mcpraft keys show, run mcpraft keys generate FILE --add for it, and copy it to every node")
+				WithHint("find that file with mcpraft keys test, run mcpraft keys generate FILE --add for it, and copy it to every node")
 		}
 	}
 	members := r.c.Members(ctx)
@@ -192,10 +196,20 @@ func allOpen(members []Member, root seal.Ring, next, leaves []seal.KeyID) error 
 }
 
 // outdated reports whether one of this node's root keys no longer opens the ring even though the
-// ring is sealed for it.
+// ring is sealed for it. A positive result lasts until the ring changes. While the rotation is blocked, Run
+// polls frequently, so outdated then sends requests only after a call of Wake.
 func (r *Rotation) outdated(ctx context.Context, stored record.KeyRing) bool {
+	switch woken := r.woken.Swap(false); {
+	case stored.Sealed == nil:
+		return false
+	case stored.Revision == r.stale.Load():
+		return true
+	case !woken && r.Waiting() != nil:
+		return false
+	}
 	ids := r.c.Keys.root.Load().Outdated(ctx, seal.ValueHead(stored.Sealed))
 	if len(ids) > 0 {
+		r.stale.Store(stored.Revision)
 		r.c.Logger.Warn("a root key cannot open the key ring; resealing the key ring for it. If the key was recreated, it cannot open older backups: take a new backup", "keys", ids)
 	}
 	return len(ids) > 0

@@ -63,7 +63,7 @@ func (c *keyFileCluster) restart(n *keyFileNode) {
 	n.Rotation = NewRotation(RotationConfig{Replica: c.replica, Keys: keys, Actor: self, Members: c.members, Trial: c.trial})
 }
 
-func (c *keyFileCluster) trial(_ context.Context, head []byte) error {
+func (c *keyFileCluster) trial(_ context.Context, head []byte, _ bool) error {
 	for _, n := range c.nodes {
 		if n.hung {
 			continue

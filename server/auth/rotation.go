@@ -43,6 +43,8 @@ type Rotation struct {
 	wake   chan struct{}
 
 	waiting atomic.Pointer[error]
+	woken   atomic.Bool   // Wake was called after the last check for an outdated ring
+	stale   atomic.Uint64 // the revision of the ring that was found to be outdated
 }
 
 // NewRotation returns a Rotation for c.
@@ -61,6 +63,7 @@ func NewRotation(c RotationConfig) *Rotation {
 
 // Wake makes Run check the key ring again. It does not block.
 func (r *Rotation) Wake() {
+	r.woken.Store(true)
 	select {
 	case r.wake <- struct{}{}:
 	default:
@@ -124,8 +127,8 @@ func (r *Rotation) reconcile(ctx context.Context, term raftnode.Term, c clock) (
 		return 0, err
 	}
 	wanted := r.c.Keys.root.Load().Wanted()
-	outdated := what == "" && r.Waiting() == nil && r.outdated(ctx, stored) // Run polls frequently while it waits
-	if outdated {
+	outdated := r.outdated(ctx, stored)
+	if what == "" && outdated {
 		what = "sealed anew"
 	}
 	if what == "" && sealedAsWanted(stored, wanted) {
@@ -153,9 +156,8 @@ func (r *Rotation) reconcile(ctx context.Context, term raftnode.Term, c clock) (
 	if err != nil {
 		return 0, err
 	}
-	// An outdated ring could be lost when the nodes restart, which is worse than a lockout during an outage.
-	if stored.Sealed != nil && !outdated {
-		if err := r.try(ctx, root, sealed); err != nil && !r.outdated(ctx, stored) {
+	if stored.Sealed != nil {
+		if err := r.try(ctx, root, sealed, outdated); err != nil {
 			return r.postpone(err), nil
 		}
 	}
@@ -284,7 +286,7 @@ func (r *Rotation) change(ctx context.Context, actor record.Principal, what stri
 	if err != nil {
 		return none, err
 	}
-	if err := r.try(ctx, root, sealed); err != nil {
+	if err := r.try(ctx, root, sealed, false); err != nil {
 		return none, errNotNow(err)
 	}
 	return r.put(ctx, 0, actor, sealed, opened, stored.Revision, what)

@@ -179,6 +179,7 @@ func (k *Custody) probe(ctx context.Context) bool {
 	k.mu.Lock()
 	k.probed, k.probeErrs = time.Now(), found
 	k.mu.Unlock()
+	k.c.Rotation.Wake() // a key can have been recreated while another key is failing
 	var failing []string
 	for i, err := range found {
 		if err != nil {
@@ -193,7 +194,6 @@ func (k *Custody) probe(ctx context.Context) bool {
 		return false
 	}
 	k.c.Node.Clear(raftnode.AlarmRootKey)
-	k.c.Rotation.Wake()
 	select {
 	case k.probePassed <- struct{}{}:
 	default:

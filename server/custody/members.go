@@ -62,7 +62,7 @@ func (k *Custody) Members(ctx context.Context) (members []auth.Member) {
 
 // Trial implements auth.Trial. It first finds the members that respond, so that a hung member neither delays
 // the trial for long nor is confused with a member whose KMS hangs.
-func (k *Custody) Trial(ctx context.Context, head []byte) error {
+func (k *Custody) Trial(ctx context.Context, head []byte, urgent bool) error {
 	var responding, problems []string
 	for _, n := range k.nodes(ctx, keysRequest{}) {
 		if n.Problem == "" {
@@ -74,11 +74,11 @@ func (k *Custody) Trial(ctx context.Context, head []byte) error {
 			problems = append(problems, n.Node+" could not decrypt the new keys: "+problem)
 		}
 	}
-	if len(problems) == 0 {
+	if len(problems) == 0 || urgent && 2*len(problems) < len(responding) {
 		return ctx.Err()
 	}
 	return fault.New(fault.Unavailable, "%s", strings.Join(problems, "; ")).
-		WithHint("run mcpraft keys test, and repair the root keys that fail")
+		WithHint("run mcpraft keys test, and repair the root keys that fail; if none fails, make sure that the nodes' tokens or KMSs hold the same key")
 }
 
 // replaced returns the root keys that a node's key files have replaced. Release 0.5 does not report them,

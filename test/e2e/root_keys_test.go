@@ -183,27 +183,70 @@ func TestRootKeysInSoftHSM(t *testing.T) {
 	}
 }
 
-// kmsScript is a root key program that wraps a key by encoding it. It fails while the file $0.down exists.
-const kmsScript = `#!/bin/sh
-read -r request
-if [ -e "$0.down" ]; then echo '{"error":"the KMS is down"}'; exit 1; fi
-data=${request#*'"data":"'}
-case $request in *'"unwrap"'*) flag=-d ;; esac
-echo "{\"data\":\"$(printf %s "${data%%'"'*}" | base64 $flag)\"}"
+// kmsScript is a root key program that wraps a secret by encoding it after the four letters in the file
+// $0.key. It fails if that file is empty.
+const kmsScript = `read -r request
+key=$(cat "$0.key") data=${request#*'"data":"'}
+data=${data%%'"'*}
+if [ -z "$key" ]; then echo '{"error":"the KMS is down"}'; exit 1; fi
+case $request in
+*'"unwrap"'*)
+	if [ "$data" = "${data#"$key"}" ]; then echo '{"error":"wrong key"}'; exit 1; fi
+	data=$(printf %s "${data#"$key"}" | base64 -d) ;;
+*) data=$key$(printf %s "$data" | base64) ;;
+esac
+echo "{\"data\":\"$data\"}"
 `
 
-func TestKeyRotationDuringAKMSOutageLocksOutNoNode(t *testing.T) {
-	t.Parallel()
-	c := clustertest.New(t, "e2e", 3)
-	kms := filepath.Join(c.Dir, "kms")
-	c.WriteFile("kms", kmsScript)
-	c.Settings = []string{fixture.NoKeyFile, "keys.root.kms.program.command=[/bin/sh, " + kms + "]", "keys.root.kms.program.key=root"}
-	c.StartAll()
+// startWithKMS starts three nodes whose only root key is kmsScript. setKey changes the key that the given
+// nodes see.
+func startWithKMS(t *testing.T) (c *clustertest.Cluster, setKey func(key string, nodes ...int)) {
+	c = clustertest.New(t, "e2e", 3)
+	setKey = func(key string, nodes ...int) {
+		for _, i := range nodes {
+			c.WriteFile("next.key", key)
+			clustertest.MoveFile(t, filepath.Join(c.Dir, "next.key"), filepath.Join(c.Dir, fmt.Sprint("kms", i, ".key")))
+		}
+	}
+	setKey("same", 0, 1, 2)
+	for i := range c.Nodes {
+		script := fmt.Sprint("kms", i)
+		c.WriteFile(script, kmsScript)
+		c.Settings = []string{fixture.NoKeyFile, "keys.root.kms.program.command=[/bin/sh, " + filepath.Join(c.Dir, script) + "]", "keys.root.kms.program.key=root"}
+		c.Start(i)
+	}
 	for i := range c.Nodes {
 		c.Ready(i)
 	}
+	return c, setKey
+}
+
+func TestKeyThatOnlyTheLeaderHasRecreatedLocksOutNoNode(t *testing.T) {
+	t.Parallel()
+	c, setKey := startWithKMS(t)
+	leader := c.Leader()
+	waits := func() bool { return strings.Contains(c.Says(0, "keys show"), "wrong key") }
+	setKey("next", leader)
+	c.Says(0, "keys test")
+	clustertest.Eventually(t, "the leader waits", waits)
+	for i := range c.Nodes {
+		c.Ready(i)
+	}
+
+	setKey("next", (leader+1)%3)
+	clustertest.Eventually(t, "the leader reseals the ring for a majority", func() bool { return !waits() })
+	setKey("next", (leader+2)%3)
+	c.StopAndStart(leader)
+	for i := range c.Nodes {
+		c.Ready(i)
+	}
+}
+
+func TestKeyRotationDuringAKMSOutageLocksOutNoNode(t *testing.T) {
+	t.Parallel()
+	c, setKey := startWithKMS(t)
 	c.Says(0, "keys test") // every node can now seal without a request
-	c.WriteFile("kms.down", "")
+	setKey("", 0, 1, 2)
 	rejected := 0
 	for _, n := range c.Nodes { // the others have cached the secret of the node that sealed the ring
 		if _, talk, code := c.Run("--addr", n.Admin, "keys", "rotate", "--revoke", "--yes"); code == 5 && strings.Contains(talk, "the KMS is down") {
@@ -216,9 +259,7 @@ func TestKeyRotationDuringAKMSOutageLocksOutNoNode(t *testing.T) {
 	for i := range c.Nodes {
 		c.Ready(i)
 	}
-	if err := os.Remove(kms + ".down"); err != nil {
-		t.Fatal(err)
-	}
+	setKey("same", 0, 1, 2)
 	for _, n := range c.Nodes {
 		c.Says(0, "--addr "+n.Admin+" keys rotate --revoke --yes")
 	}
