@@ -224,19 +224,29 @@ func startWithKMS(t *testing.T) (c *clustertest.Cluster, setKey func(key string,
 func TestKeyThatOnlyTheLeaderHasRecreatedLocksOutNoNode(t *testing.T) {
 	t.Parallel()
 	c, setKey := startWithKMS(t)
-	leader := c.Leader()
-	waits := func() bool { return strings.Contains(c.Says(0, "keys show"), "wrong key") }
-	setKey("next", leader)
+	whileLeading := func(what string, done func() bool) {
+		clustertest.Eventually(t, what, func() bool {
+			if c.Leader() != 0 {
+				c.Run("cluster", "leader", "transfer", "--to", "n1")
+			}
+			return done()
+		})
+	}
+	setKey("next", 0)
 	c.Says(0, "keys test")
-	clustertest.Eventually(t, "the leader waits", waits)
+	whileLeading("the leader waits", func() bool { return strings.Contains(c.Says(0, "keys show"), "wrong key") })
 	for i := range c.Nodes {
 		c.Ready(i)
 	}
 
-	setKey("next", (leader+1)%3)
-	clustertest.Eventually(t, "the leader reseals the ring for a majority", func() bool { return !waits() })
-	setKey("next", (leader+2)%3)
-	c.StopAndStart(leader)
+	setKey("next", 1)
+	last := c.Client(2)
+	whileLeading("the leader reseals the ring for a majority", func() bool {
+		health, _ := last.Health(t.Context(), adminapi.Readyz)
+		return strings.Contains(fmt.Sprint(health), "wrong key")
+	})
+	setKey("next", 2)
+	c.StopAndStart(0)
 	for i := range c.Nodes {
 		c.Ready(i)
 	}
