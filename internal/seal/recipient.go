@@ -1,8 +1,6 @@
 package seal
 
 import (
-	"bytes"
-	"context"
 	"crypto/hmac"
 	"encoding/binary"
 	"errors"
@@ -129,35 +127,6 @@ func (rec recipient) unwrapBy(open func(wrapped []byte) (Key, error), salt []byt
 		return nil, damaged("cannot decrypt the key in its header with key %v", rec.id)
 	}
 	return key, nil
-}
-
-// Outdated returns the roots of r that work but cannot open an object that is sealed for them,
-// because the key was recreated under the same name or has dropped old versions. head is the result
-// of ReadHead. Outdated sends requests to each root.
-//
-// The kind of an error does not distinguish a changed key from an outage: a program may report both
-// with an exit code. A root is outdated only if it fails both before and after a successful
-// request.
-func (r Ring) Outdated(ctx context.Context, head []byte) (ids []KeyID) {
-	h, err := readHeader(bytes.NewReader(head))
-	if err != nil {
-		return nil
-	}
-	for _, root := range r.roots {
-		i := slices.IndexFunc(h.recipients, func(rec recipient) bool { return rec.id == root.id })
-		if _, err := root.envelope(rootPause); err != nil || i < 0 {
-			continue
-		}
-		again := func(wrapped []byte) (Key, error) { return root.openUncached(ctx, wrapped) }
-		fails := func() bool {
-			_, err := h.recipients[i].unwrapBy(again, h.salt[:])
-			return err != nil && ctx.Err() == nil
-		}
-		if fails() && root.opensCurrent(ctx) && fails() {
-			ids = append(ids, root.id)
-		}
-	}
-	return ids
 }
 
 // opener returns the function that opens envelopes for the root key or kit with the given ID, or

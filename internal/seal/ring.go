@@ -58,6 +58,18 @@ func (r Ring) Opening(other Ring) Ring {
 	return r
 }
 
+// Uncached returns a copy of r whose roots have empty caches, as after a restart.
+func (r Ring) Uncached() Ring {
+	r.roots = r.Roots()
+	for i, root := range r.roots {
+		r.roots[i] = NewRoot(root.name, root.wrapper)
+	}
+	return r
+}
+
+// Roots returns the root keys of r that are in hardware tokens or KMSs.
+func (r Ring) Roots() []*Root { return slices.Clone(r.roots) }
+
 // Kits returns the recovery kits for which r seals.
 func (r Ring) Kits() []PublicKit { return slices.Clone(r.kits) }
 

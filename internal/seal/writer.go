@@ -50,6 +50,11 @@ func (p Policy) NewWriter(w io.Writer, context string) (*Writer, error) {
 	if err != nil {
 		return nil, err
 	}
+	return h.newWriter(w, key)
+}
+
+// newWriter writes h to w, and returns a Writer for the content. key is the object key.
+func (h *header) newWriter(w io.Writer, key []byte) (*Writer, error) {
 	a, err := h.chunkAEAD(key)
 	if err != nil {
 		return nil, err

@@ -1,0 +1,118 @@
+package seal
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+)
+
+// Outdated returns the roots of r that work but cannot open an object that is sealed for them,
+// because the key was recreated under the same name or has dropped old versions. head is the result
+// of ReadHead. Outdated sends requests to each root.
+//
+// The kind of an error does not distinguish a changed key from an outage: a program may report both
+// with an exit code. A root is outdated only if it fails both before and after a successful
+// request.
+func (r Ring) Outdated(ctx context.Context, head []byte) (ids []KeyID) {
+	h, err := readHeader(bytes.NewReader(head))
+	if err != nil {
+		return nil
+	}
+	for _, root := range r.roots {
+		if _, err := root.envelope(rootPause); err != nil || !slices.Contains(h.ids(), root.id) {
+			continue
+		}
+		again := func(wrapped []byte) (Key, error) { return root.openUncached(ctx, wrapped) }
+		opens := func(rec recipient) bool {
+			if rec.id != root.id {
+				return false
+			}
+			_, err := rec.unwrapBy(again, h.salt[:])
+			return err == nil
+		}
+		fails := func() bool { return !slices.ContainsFunc(h.recipients, opens) && ctx.Err() == nil }
+		if fails() && root.opensCurrent(ctx) && fails() {
+			ids = append(ids, root.id)
+		}
+	}
+	return ids
+}
+
+// Rewrap returns a copy of a value from SealForAll that the current keys of the roots in ids can open.
+// It copies the entries of all other recipients, so it needs none of their keys.
+//
+// If retain is set, Rewrap also copies the earlier entries of those roots, so every key that opened the
+// value opens the result. In a full header, a new entry replaces the oldest entry of its root.
+func (r Ring) Rewrap(purpose string, aad, sealed []byte, ids []KeyID, retain bool) ([]byte, error) {
+	plaintext, err := r.Open(purpose, aad, sealed)
+	if err != nil {
+		return nil, err
+	}
+	h, err := readHeader(bytes.NewReader(ValueHead(sealed)))
+	if err != nil {
+		return nil, err
+	}
+	key, err := h.open(r, valueContext(purpose, aad))
+	if err != nil {
+		return nil, err
+	}
+	if !retain {
+		h.recipients = slices.DeleteFunc(h.recipients, func(rec recipient) bool { return slices.Contains(ids, rec.id) })
+	}
+	for _, root := range r.roots {
+		if slices.Contains(ids, root.id) {
+			if err := h.addRoot(root, key); err != nil {
+				return nil, err
+			}
+		}
+	}
+	// The object key can be reused, because the chunk key is derived from the new authenticator.
+	if h.auth, err = h.authenticator(key, valueContext(purpose, aad)); err != nil {
+		return nil, err
+	}
+	out := bytes.NewBuffer([]byte{valueForAll})
+	w, err := h.newWriter(out, key)
+	if err != nil {
+		return nil, err
+	}
+	_, err = w.Write(plaintext)
+	err = errors.Join(err, w.Close())
+	return out.Bytes(), err
+}
+
+// addRoot wraps the object key for root. The entry comes last, so that a node which has cached an earlier
+// entry sends no request.
+func (h *header) addRoot(root *Root, key []byte) error {
+	e, err := root.envelope(rootPause)
+	if err != nil {
+		return err
+	}
+	if len(h.recipients) == MaxRecipients {
+		oldest := slices.Index(h.ids(), root.id)
+		if oldest < 0 {
+			return damaged("its header has no room for key %v", root.id)
+		}
+		h.recipients = slices.Delete(h.recipients, oldest, oldest+1)
+	}
+	h.recipients, err = e.appendRecipient(h.recipients, kindRoot, root.id, key, h.salt[:])
+	return err
+}
+
+// Recreated returns the roots of r for which a value retains an earlier entry after Rewrap.
+func (r Ring) Recreated(sealed []byte) (ids []KeyID) {
+	entries, _ := SealedFor(sealed) // a malformed value has no entries
+	count := make(map[KeyID]int)
+	for _, id := range entries {
+		count[id]++
+	}
+	for _, root := range r.roots {
+		count[root.id]-- // two roots can have the same name
+	}
+	for _, root := range r.roots {
+		if count[root.id] > 0 {
+			ids = append(ids, root.id)
+		}
+	}
+	return ids
+}
