@@ -30,6 +30,8 @@ func (s *Server) buildKeyManager() {
 
 func (s *Server) rootKeys(ctx context.Context) []auth.Member { return s.custody.Members(ctx) }
 
-func (s *Server) tryKeyRing(ctx context.Context, head []byte, urgent bool) error {
-	return s.custody.Trial(ctx, head, urgent)
+func (s *Server) tryKeyRing(ctx context.Context, head []byte, uncached bool) []auth.TrialResult {
+	return s.custody.Trial(ctx, head, uncached)
 }
+
+func (s *Server) probeRootKeys(ctx context.Context) bool { return s.custody.Probe(ctx) }

@@ -83,7 +83,9 @@ func (*Simulation) portalNode() connectpage.Node { return nil }
 
 func (*Simulation) rootKeys(context.Context) []auth.Member { return nil }
 
-func (*Simulation) tryKeyRing(context.Context, []byte, bool) error { return nil }
+func (*Simulation) tryKeyRing(context.Context, []byte, bool) []auth.TrialResult { return nil }
+
+func (*Simulation) probeRootKeys(context.Context) bool { return true }
 
 func (*Simulation) exported(string) uint64 { return math.MaxUint64 }
 

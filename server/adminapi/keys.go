@@ -120,6 +120,7 @@ type NodeKeys struct {
 	Replaced   []string   `cbor:"12,keyasint,omitempty" json:"replaced,omitempty"`    // keys in Opens for which the same key file has a later key
 	Unsafe     string     `cbor:"13,keyasint,omitempty" json:"-"`                     // why the node prevents a revocation
 	Locked     string     `cbor:"14,keyasint,omitempty" json:"-"`                     // why the node cannot decrypt the requested key ring header
+	Tried      bool       `cbor:"15,keyasint,omitempty" json:"-"`                     // the node tried to decrypt that header
 }
 
 // A RootKey describes a root key in a node's configuration.

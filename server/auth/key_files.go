@@ -67,12 +67,3 @@ func (k *KeyRing) Member() Member {
 	union := func(a, b []seal.KeyID) []seal.KeyID { return slices.Concat(a, without(b, a)) }
 	return Member{Opens: union(loaded.Openers(), latest.Openers()), Replaced: union(loaded.Replaced(), latest.Replaced()), Unsafe: err}
 }
-
-// TryHead is this node's part of a [Trial]. It returns nil if the node is already locked out.
-func (k *KeyRing) TryHead(head []byte) error {
-	if !k.Loaded() {
-		return nil
-	}
-	root, _ := k.latestRoots() // an error leaves the loaded keys
-	return root.OpensHead(head)
-}

@@ -3,42 +3,14 @@ package auth
 import (
 	"context"
 	"errors"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
-	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/test/model/solo"
 )
-
-// A testKMS wraps a key by reversing it and combining it with the version, unless the KMS is down.
-type testKMS struct {
-	down     bool
-	version  byte   // changes when the key is recreated
-	observer func() // called for each request; can be nil
-}
-
-func (k testKMS) Wrap(ctx context.Context, key []byte) ([]byte, error) { return k.Unwrap(ctx, key) }
-
-func (k testKMS) Unwrap(_ context.Context, key []byte) ([]byte, error) {
-	if k.observer != nil {
-		k.observer()
-	}
-	if k.down {
-		return nil, fault.New(fault.Unavailable, "the KMS is down")
-	}
-	key = slices.Clone(key)
-	slices.Reverse(key)
-	for i := range key {
-		key[i] ^= k.version
-	}
-	return key, nil
-}
 
 func TestNodeRereadsItsKeyFileBeforeItWaitsForTheKMS(t *testing.T) {
 	old := rootRing(t)
@@ -104,51 +76,5 @@ func TestHintNamesAMemberThatHasTheNewKey(t *testing.T) {
 	}, root, root.Wanted(), old.Wanted())
 	if err == nil || fault.As(err).Hint != shareKeysHint("n1") {
 		t.Errorf("got %+v, want a hint about the file of n1", err)
-	}
-}
-
-func TestLeaderResealsForARecreatedKeyWhileItWaitsForSomethingElse(t *testing.T) {
-	for name, c := range map[string]struct {
-		elapsed time.Duration
-		spare   *testKMS
-	}{
-		"nothing":              {},
-		"a postponed rotation": {elapsed: DefaultRotation},
-		"another root key":     {spare: &testKMS{down: true}},
-	} {
-		kms, replica := &testKMS{}, solo.New(t)
-		replica.Must(t, self, &fsm.SetClusterVersion{Version: forAllSince})
-		root, majority := seal.NewRoot("kms", kms), false
-		keys := NewKeyRing(seal.Ring{}.WithRoot(root), replica, nil)
-		r := NewRotation(RotationConfig{Replica: replica, Keys: keys, Actor: self, Trial: func(_ context.Context, _ []byte, urgent bool) error {
-			if urgent && majority {
-				return nil
-			}
-			return errors.New("the KMS is down at n2")
-		}})
-		lead := func(elapsed time.Duration) {
-			if _, err := r.reconcile(t.Context(), 1, clock{record.LogTimeAt(time.Now().Add(elapsed)), time.Now()}); err != nil {
-				t.Fatal(err)
-			}
-		}
-		lead(0)
-		if c.spare != nil {
-			keys.root.Store(new(keys.root.Load().WithRoot(seal.NewRoot("spare", c.spare))))
-		}
-		if lead(c.elapsed); (r.Waiting() == nil) != (name == "nothing") {
-			t.Fatalf("%s: Waiting returned %v", name, r.Waiting())
-		}
-		kms.version++
-		if err := root.Probe(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		r.Wake()
-		lead(c.elapsed)
-		majority = true
-		lead(c.elapsed)
-		stored, err := readRing(t.Context(), replica, raftnode.Any)
-		if err := errors.Join(err, Opens(seal.Ring{}.WithRoot(seal.NewRoot("kms", kms)), stored)); err != nil {
-			t.Errorf("%s: a restarted node cannot open the ring: %v", name, err)
-		}
 	}
 }

@@ -42,7 +42,12 @@ func (k *KeyRing) Openers() []seal.KeyID { return k.root.Load().Openers() }
 
 func reportOf(r ring, sealed []byte, replaced <-chan struct{}) Report {
 	report := Report{Head: seal.ValueHead(sealed), Replaced: replaced}
-	report.SealedFor, _ = seal.SealedFor(sealed) // cannot fail: the ring was already opened
+	entries, _ := seal.SealedFor(sealed) // cannot fail: the ring was already opened
+	for _, id := range entries {
+		if !slices.Contains(report.SealedFor, id) { // a recreated key has several entries
+			report.SealedFor = append(report.SealedFor, id)
+		}
+	}
 	for _, key := range r.Keys {
 		report.Keys = append(report.Keys, KeyReport{key.ID, key.Created, key.Used, key.Retired})
 	}
@@ -55,7 +60,7 @@ func reportOf(r ring, sealed []byte, replaced <-chan struct{}) Report {
 // NoteKit records that actor verified that the given recovery kit opens the cluster's data. It can
 // be called on any node.
 func (r *Rotation) NoteKit(ctx context.Context, actor record.Principal, kit seal.KeyID) (raftnode.Receipt, error) {
-	return r.change(ctx, actor, "kit verified", r.rootsForUpdate, func(opened *ring, stored record.KeyRing, now record.LogTime) error {
+	return r.change(ctx, actor, "kit verified", func(opened *ring, stored record.KeyRing, now record.LogTime) error {
 		if ids, _ := seal.SealedFor(stored.Sealed); !seal.IsForAll(stored.Sealed) || !slices.Contains(ids, kit) {
 			return fault.New(fault.Precondition, "the key ring is not sealed for kit %v", kit).
 				WithHint("set keys.recovery_file to the kit's public key on every node, and do a rolling restart")

@@ -27,31 +27,17 @@ type Member struct {
 // Members queries the root keys of every cluster member.
 type Members func(ctx context.Context) []Member
 
-// A Trial makes the members decrypt head, which is the header of a sealed ring. It returns an error if a
-// member has the current keys and responds, but cannot decrypt head.
-//
-// urgent is set if a restart of all nodes could lose the current ring. That is worse than locking out a
-// member, so a majority of the responding members is then enough. This node alone is not, because the key
-// could have been recreated only in its own token.
-type Trial func(ctx context.Context, head []byte, urgent bool) error
-
-// try checks that the members can open sealed, if that could depend on a hardware token or a KMS. Key IDs do
-// not show that, because a node can seal for such a key while the key is unavailable. The members cache the
-// result, so an outage that starts after the trial does not lock them out.
-func (r *Rotation) try(ctx context.Context, root seal.Ring, sealed []byte, urgent bool) error {
-	if r.c.Trial == nil || len(root.Wanted()) == len(root.Recipients())+len(root.Kits()) {
-		return nil
-	}
-	return r.c.Trial(ctx, seal.ValueHead(sealed), urgent)
-}
-
 // oneFile reports whether root seals only for a single key from a key file.
 func oneFile(root seal.Ring) bool { return len(root.Wanted()) == 1 && len(root.Recipients()) == 1 }
 
 // rootsFor returns this node's root keys, to seal the next ring for. It returns an error if that could
 // lock out a member. former is the sealed ring being replaced, or nil for the first ring.
 func (r *Rotation) rootsFor(ctx context.Context, version uint32, former []byte) (seal.Ring, error) {
-	return checkRoots(*r.c.Keys.root.Load(), version, former, func() []Member { return r.c.Members(ctx) })
+	root, err := checkRoots(*r.c.Keys.root.Load(), version, former, func() []Member { return r.c.Members(ctx) })
+	if err != nil {
+		return root, err
+	}
+	return root, refreshRoots(ctx, root, former, root.Recreated(former))
 }
 
 // rootsForUpdate is like rootsFor, but does not let a new key file delay a change to the ring's content.
@@ -68,7 +54,8 @@ func (r *Rotation) rootsForUpdate(ctx context.Context, version uint32, former []
 }
 
 // rootsForRevocation is like rootsFor, but assumes that a replaced root key was stolen. It therefore
-// uses the latest keys of the key files, and returns an error if a member has a later key.
+// uses the latest keys of the key files, tokens and KMSs, and returns an error if a member's key file has a
+// later key.
 //
 // A failed member must not prevent a revocation, so members that do not respond are ignored. The exception
 // is an exchange of a key that this node lacks for one that it has, because that could be a step back.
@@ -82,6 +69,9 @@ func (r *Rotation) rootsForRevocation(ctx context.Context, version uint32, forme
 			return root, fault.New(fault.Unavailable, "root key %v was replaced in one key file, but is the latest key of another", key.ID()).
 				WithHint("find that file with mcpraft keys test, run mcpraft keys generate FILE --add for it, and copy it to every node")
 		}
+	}
+	if err := refreshRoots(ctx, root, former, root.Wanted()); err != nil {
+		return root, err
 	}
 	members := r.c.Members(ctx)
 	for _, m := range members {
@@ -193,26 +183,6 @@ func allOpen(members []Member, root seal.Ring, next, leaves []seal.KeyID) error 
 	}
 	return fault.New(fault.Unavailable, "cannot remove %v from the key ring: %s would have none of the root keys %v", leaves, strings.Join(locked, ", "), next).
 		WithHint("%s", hint)
-}
-
-// outdated reports whether one of this node's root keys no longer opens the ring even though the
-// ring is sealed for it. A positive result lasts until the ring changes. While the rotation is blocked, Run
-// polls frequently, so outdated then sends requests only after a call of Wake.
-func (r *Rotation) outdated(ctx context.Context, stored record.KeyRing) bool {
-	switch woken := r.woken.Swap(false); {
-	case stored.Sealed == nil:
-		return false
-	case stored.Revision == r.stale.Load():
-		return true
-	case !woken && r.Waiting() != nil:
-		return false
-	}
-	ids := r.c.Keys.root.Load().Outdated(ctx, seal.ValueHead(stored.Sealed))
-	if len(ids) > 0 {
-		r.stale.Store(stored.Revision)
-		r.c.Logger.Warn("a root key cannot open the key ring; resealing the key ring for it. If the key was recreated, it cannot open older backups: take a new backup", "keys", ids)
-	}
-	return len(ids) > 0
 }
 
 // sealedAsWanted reports whether the ring is sealed for exactly the given keys.

@@ -63,16 +63,15 @@ func (c *keyFileCluster) restart(n *keyFileNode) {
 	n.Rotation = NewRotation(RotationConfig{Replica: c.replica, Keys: keys, Actor: self, Members: c.members, Trial: c.trial})
 }
 
-func (c *keyFileCluster) trial(_ context.Context, head []byte, _ bool) error {
+func (c *keyFileCluster) trial(_ context.Context, head []byte, uncached bool) (results []TrialResult) {
 	for _, n := range c.nodes {
 		if n.hung {
-			continue
-		}
-		if err := n.c.Keys.TryHead(head); err != nil {
-			return fault.As(err).WithHint("start the KMS")
+			results = append(results, TrialResult{Node: n.name, Err: errors.New("timeout")})
+		} else {
+			results = append(results, TrialResult{Node: n.name, Responded: true, Err: n.c.Keys.TryHead(head, uncached)})
 		}
 	}
-	return nil
+	return results
 }
 
 func (c *keyFileCluster) members(context.Context) (members []Member) {

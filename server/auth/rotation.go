@@ -18,6 +18,7 @@ import (
 const (
 	rotationPollInterval = time.Hour              // maximum interval between checks
 	rootsPollInterval    = 2 * time.Second        // interval until the ring is sealed for this node's root keys
+	trialPollInterval    = 10 * time.Second       // interval after a failed trial, which sends requests to every member's KMS
 	initialPollInterval  = 100 * time.Millisecond // interval until a new cluster has a version
 	proposalTimeout      = 10 * time.Second
 )
@@ -30,6 +31,7 @@ type RotationConfig struct {
 	Period  time.Duration    // how long a key is used; 0 means DefaultRotation
 	Members Members          // if nil, other members' root keys are not checked
 	Trial   Trial            // if nil, other members do not try to open a new ring
+	Probe   Probe            // if nil, no member runs an earlier release
 	Logger  *slog.Logger     // nil discards logs
 
 	// Deprecated: Use Members.
@@ -43,8 +45,7 @@ type Rotation struct {
 	wake   chan struct{}
 
 	waiting atomic.Pointer[error]
-	woken   atomic.Bool   // Wake was called after the last check for an outdated ring
-	stale   atomic.Uint64 // the revision of the ring that was found to be outdated
+	woken   atomic.Bool // Wake was called after the last check for an outdated ring
 }
 
 // NewRotation returns a Rotation for c.
@@ -122,15 +123,14 @@ func (r *Rotation) reconcile(ctx context.Context, term raftnode.Term, c clock) (
 	if err != nil && fault.Of(err) != fault.NotFound {
 		return 0, err
 	}
+	if changed, err := r.repair(ctx, term, view.Meta().ClusterVersion, stored); changed || err != nil {
+		return 0, err
+	}
 	content, what, wait, err := r.due(view, stored, c.now())
 	if err != nil {
 		return 0, err
 	}
 	wanted := r.c.Keys.root.Load().Wanted()
-	outdated := r.outdated(ctx, stored)
-	if what == "" && outdated {
-		what = "sealed anew"
-	}
 	if what == "" && sealedAsWanted(stored, wanted) {
 		r.waiting.Store(nil)
 		return wait, nil
@@ -150,15 +150,17 @@ func (r *Rotation) reconcile(ctx context.Context, term raftnode.Term, c clock) (
 		return initialPollInterval, nil
 	}
 	if err != nil {
-		return r.postpone(err), nil
+		r.postpone(err)
+		return rootsPollInterval, nil
 	}
 	sealed, err := sealRing(root, content)
 	if err != nil {
 		return 0, err
 	}
 	if stored.Sealed != nil {
-		if err := r.try(ctx, root, sealed, outdated); err != nil {
-			return r.postpone(err), nil
+		if err := r.try(ctx, root, stored.Sealed, sealed, false); err != nil {
+			r.postpone(err)
+			return trialPollInterval, nil
 		}
 	}
 	_, err = r.put(ctx, uint64(term), r.c.Actor, sealed, content, stored.Revision, cmp.Or(what, "sealed anew"))
@@ -169,12 +171,11 @@ func (r *Rotation) reconcile(ctx context.Context, term raftnode.Term, c clock) (
 	return wait, err
 }
 
-// postpone records why the ring cannot change, and returns the time until the next attempt.
-func (r *Rotation) postpone(reason error) time.Duration {
+// postpone records why the ring cannot change.
+func (r *Rotation) postpone(reason error) {
 	if r.waiting.Swap(&reason) == nil {
 		r.c.Logger.Warn("key ring update postponed", "reason", reason)
 	}
-	return rootsPollInterval
 }
 
 // due returns the content that the ring should have at now, a description of the change ("" if
@@ -238,7 +239,7 @@ func (r *Rotation) put(ctx context.Context, term uint64, actor record.Principal,
 // new key becomes current after Settle. Now can be called on any node. It returns fault.Conflict if
 // a rotation is in progress.
 func (r *Rotation) Now(ctx context.Context, actor record.Principal) (raftnode.Receipt, error) {
-	return r.change(ctx, actor, "rotated", r.rootsForUpdate, func(opened *ring, _ record.KeyRing, now record.LogTime) error {
+	return r.change(ctx, actor, "rotated", func(opened *ring, _ record.KeyRing, now record.LogTime) error {
 		if next := opened.upcoming(); next != nil {
 			return fault.New(fault.Conflict, "a rotation to key %d is in progress", next.ID).WithHint("a rotation finishes within %v of its start", Settle)
 		}
@@ -251,16 +252,15 @@ func (r *Rotation) Now(ctx context.Context, actor record.Principal) (raftnode.Re
 // Revoke can be called on any node. It returns fault.Precondition if the new keys could be sealed for
 // a replaced root key, or if a member could not open them.
 func (r *Rotation) Revoke(ctx context.Context, actor record.Principal) (raftnode.Receipt, error) {
-	return r.change(ctx, actor, "revoked", r.rootsForRevocation, func(opened *ring, _ record.KeyRing, now record.LogTime) error {
+	return r.change(ctx, actor, changeRevoked, func(opened *ring, _ record.KeyRing, now record.LogTime) error {
 		return opened.revoke(now)
 	})
 }
 
-// A rootsFunc selects the root keys to seal the next ring for.
-type rootsFunc func(ctx context.Context, version uint32, former []byte) (seal.Ring, error)
+const changeRevoked = "revoked"
 
-// change reads the latest key ring, applies edit, and proposes the result.
-func (r *Rotation) change(ctx context.Context, actor record.Principal, what string, roots rootsFunc, edit func(*ring, record.KeyRing, record.LogTime) error) (raftnode.Receipt, error) {
+// change reads the latest key ring, applies edit, and proposes the result. what describes the change.
+func (r *Rotation) change(ctx context.Context, actor record.Principal, what string, edit func(*ring, record.KeyRing, record.LogTime) error) (raftnode.Receipt, error) {
 	none := raftnode.Receipt{}
 	view, _, err := r.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
 	if err != nil {
@@ -278,6 +278,10 @@ func (r *Rotation) change(ctx context.Context, actor record.Principal, what stri
 	if err := edit(&opened, stored, view.Meta().LogTime); err != nil {
 		return none, err
 	}
+	roots := r.rootsForUpdate
+	if what == changeRevoked {
+		roots = r.rootsForRevocation
+	}
 	root, err := roots(ctx, view.Meta().ClusterVersion, stored.Sealed)
 	if err != nil {
 		return none, errNotNow(err)
@@ -286,7 +290,7 @@ func (r *Rotation) change(ctx context.Context, actor record.Principal, what stri
 	if err != nil {
 		return none, err
 	}
-	if err := r.try(ctx, root, sealed, false); err != nil {
+	if err := r.try(ctx, root, stored.Sealed, sealed, what == changeRevoked); err != nil {
 		return none, errNotNow(err)
 	}
 	return r.put(ctx, 0, actor, sealed, opened, stored.Revision, what)

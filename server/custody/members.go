@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -62,23 +61,39 @@ func (k *Custody) Members(ctx context.Context) (members []auth.Member) {
 
 // Trial implements auth.Trial. It first finds the members that respond, so that a hung member neither delays
 // the trial for long nor is confused with a member whose KMS hangs.
-func (k *Custody) Trial(ctx context.Context, head []byte, urgent bool) error {
-	var responding, problems []string
+func (k *Custody) Trial(ctx context.Context, head []byte, uncached bool) (results []auth.TrialResult) {
+	var responding []string
 	for _, n := range k.nodes(ctx, keysRequest{}) {
 		if n.Problem == "" {
 			responding = append(responding, n.Node)
+		} else {
+			results = append(results, auth.TrialResult{Node: n.Node, Err: errors.New(n.Problem)})
 		}
 	}
-	for _, n := range k.query(ctx, responding, keysRequest{Head: head}) {
-		if problem := cmp.Or(n.Problem, n.Locked); problem != "" {
-			problems = append(problems, n.Node+" could not decrypt the new keys: "+problem)
-		}
+	for _, n := range k.query(ctx, responding, keysRequest{Head: head, Uncached: uncached}) {
+		results = append(results, auth.TrialResult{Node: n.Node, Responded: true, Err: trialError(n)})
 	}
-	if len(problems) == 0 || urgent && 2*len(problems) < len(responding) {
-		return ctx.Err()
+	return results
+}
+
+// trialError returns the result of a trial on a node. Release 0.5 ignores the request.
+func trialError(n adminapi.NodeKeys) error {
+	if problem := cmp.Or(n.Problem, n.Locked); problem != "" {
+		return errors.New(problem)
 	}
-	return fault.New(fault.Unavailable, "%s", strings.Join(problems, "; ")).
-		WithHint("run mcpraft keys test, and repair the root keys that fail; if none fails, make sure that the nodes' tokens or KMSs hold the same key")
+	if !n.Tried {
+		return fault.New(fault.Unsupported, "it runs an earlier release")
+	}
+	return nil
+}
+
+// Probe implements auth.Probe.
+func (k *Custody) Probe(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, seal.RootTimeout)
+	defer cancel()
+	return !slices.ContainsFunc(k.nodes(ctx, keysRequest{Test: true}), func(n adminapi.NodeKeys) bool {
+		return n.Problem != "" || slices.ContainsFunc(n.Roots, func(r adminapi.RootKey) bool { return r.Problem != "" })
+	})
 }
 
 // replaced returns the root keys that a node's key files have replaced. Release 0.5 does not report them,

@@ -32,9 +32,10 @@ const (
 const keyLength, ivLength = 256, 96
 
 type keysRequest struct {
-	Test    bool   `cbor:"1,keyasint,omitempty"` // probe the root keys first
-	Measure bool   `cbor:"2,keyasint,omitempty"` // count the bytes under each data key
-	Head    []byte `cbor:"3,keyasint,omitempty"` // decrypt this header of a key ring
+	Test     bool   `cbor:"1,keyasint,omitempty"` // probe the root keys first
+	Measure  bool   `cbor:"2,keyasint,omitempty"` // count the bytes under each data key
+	Head     []byte `cbor:"3,keyasint,omitempty"` // decrypt this header of a key ring
+	Uncached bool   `cbor:"4,keyasint,omitempty"` // decrypt Head as after a restart
 }
 
 func (k *Custody) serve(ctx context.Context, _ peer.From, q keysRequest) (adminapi.NodeKeys, error) {
@@ -44,7 +45,8 @@ func (k *Custody) serve(ctx context.Context, _ peer.From, q keysRequest) (admina
 	n := k.localReport(q.Measure)
 	k.reportKeyFiles(ctx, &n)
 	if q.Head != nil && ctx.Err() == nil {
-		if err := k.c.Ring.TryHead(q.Head); err != nil {
+		n.Tried = true
+		if err := k.c.Ring.TryHead(q.Head, q.Uncached); err != nil {
 			n.Locked = err.Error()
 		}
 	}

@@ -210,46 +210,67 @@ func startWithKMS(t *testing.T) (c *clustertest.Cluster, setKey func(key string,
 	}
 	setKey("same", 0, 1, 2)
 	for i := range c.Nodes {
-		script := fmt.Sprint("kms", i)
-		c.WriteFile(script, kmsScript)
-		c.Settings = []string{fixture.NoKeyFile, "keys.root.kms.program.command=[/bin/sh, " + filepath.Join(c.Dir, script) + "]", "keys.root.kms.program.key=root"}
+		c.WriteFile(fmt.Sprint("kms", i), kmsScript)
+	}
+	startKMSNodes(c)
+	return c, setKey
+}
+
+// startKMSNodes starts each node with its copy of kmsScript, and waits until all nodes are ready.
+func startKMSNodes(c *clustertest.Cluster) {
+	c.T.Helper()
+	for i := range c.Nodes {
+		script := filepath.Join(c.Dir, fmt.Sprint("kms", i))
+		c.Settings = []string{fixture.NoKeyFile, "keys.root.kms.program.command=[/bin/sh, " + script + "]", "keys.root.kms.program.key=root"}
 		c.Start(i)
 	}
 	for i := range c.Nodes {
 		c.Ready(i)
 	}
-	return c, setKey
+}
+
+// awaitKeys makes n1 the leader, and waits until the output of keys show satisfies done.
+func awaitKeys(c *clustertest.Cluster, what string, done func(out string) bool) {
+	c.T.Helper()
+	clustertest.Eventually(c.T, what, func() bool {
+		if c.Leader() != 0 {
+			c.Run("cluster", "leader", "transfer", "--to", "n1")
+			return false
+		}
+		return done(c.Says(0, "keys show"))
+	})
 }
 
 func TestKeyThatOnlyTheLeaderHasRecreatedLocksOutNoNode(t *testing.T) {
 	t.Parallel()
 	c, setKey := startWithKMS(t)
-	whileLeading := func(what string, done func() bool) {
-		clustertest.Eventually(t, what, func() bool {
-			if c.Leader() != 0 {
-				c.Run("cluster", "leader", "transfer", "--to", "n1")
-			}
-			return done()
-		})
-	}
 	setKey("next", 0)
 	c.Says(0, "keys test")
-	whileLeading("the leader waits", func() bool { return strings.Contains(c.Says(0, "keys show"), "wrong key") })
-	for i := range c.Nodes {
-		c.Ready(i)
-	}
+	awaitKeys(c, "the leader waits", func(out string) bool { return strings.Contains(out, "n3 could not decrypt the new keys") })
+	c.KillAll()
+	startKMSNodes(c)
 
-	setKey("next", 1)
-	last := c.Client(2)
-	whileLeading("the leader reseals the ring for a majority", func() bool {
-		health, _ := last.Health(t.Context(), adminapi.Readyz)
-		return strings.Contains(fmt.Sprint(health), "wrong key")
-	})
-	setKey("next", 2)
-	c.StopAndStart(0)
+	setKey("next", 1, 2)
+	c.Says(0, "keys test")
+	awaitKeys(c, "the leader removes the earlier key", func(out string) bool { return !strings.Contains(out, "could not decrypt") })
 	for i := range c.Nodes {
 		c.Ready(i)
 	}
+}
+
+func TestRecreatedKeyLosesNoRingWhileMembersFail(t *testing.T) {
+	t.Parallel()
+	c, setKey := startWithKMS(t)
+	awaitKeys(c, "n1 leads", func(string) bool { return true })
+	c.Nodes[2].Stop()
+	setKey("next", 0, 2)
+	setKey("", 1)
+	c.Run("keys", "test")
+	awaitKeys(c, "the leader waits", func(out string) bool { return strings.Contains(out, "n2 could not decrypt") })
+	c.Ready(1)
+	c.KillAll()
+	setKey("next", 1)
+	startKMSNodes(c)
 }
 
 func TestKeyRotationDuringAKMSOutageLocksOutNoNode(t *testing.T) {
