@@ -124,6 +124,10 @@ func (c *kmsCluster) change(revokes bool, do func(*rapid.T, *kmsNode)) func(*rap
 			if !slices.Contains(after.serving, other) && !excused {
 				t.Fatalf("%s is locked out", other.name)
 			}
+			lost := slices.Contains(before.versions, other.kms.version) && !slices.Contains(after.versions, other.kms.version)
+			if lost && len(before.versions) > 1 && c.others.Empty() && !excused {
+				t.Fatalf("%s depends on its cache", other.name)
+			}
 		}
 	}
 }
@@ -157,7 +161,7 @@ func TestRecreatedKeyLosesNoRingAndLocksOutNoNode(t *testing.T) {
 		for _, version := range []uint32{retainsEntriesSince - 1, retainsEntriesSince} {
 			t.Run(fmt.Sprint(name, ", version ", version), func(parent *testing.T) {
 				rapid.Check(parent, func(t *rapid.T) {
-					c := &kmsCluster{replica: solo.New(parent), version: version, others: others, now: time.Now()}
+					c := &kmsCluster{replica: solo.New(sequenceTB{parent, t}), version: version, others: others, now: time.Now()}
 					c.replica.Must(parent, self, &fsm.SetClusterVersion{Version: version})
 					c.run(t)
 				})
@@ -173,7 +177,14 @@ func (c *kmsCluster) run(t *rapid.T) {
 		c.restart(n)
 	}
 	c.lead(t, c.nodes[0])
+	c.state(t) // loads the ring on every node
 	node, version := rapid.SampledFrom(c.nodes), rapid.ByteMax(kmsVersions-1)
+	if rapid.Bool().Draw(t, "two entries") { // few random sequences stay in this state
+		c.nodes[1].kms.version, c.nodes[2].kms.version = 1, version.Draw(t, "version")
+		c.nodes[0].hung = true
+		c.test(t, c.nodes[1])
+		c.nodes[0].hung = false
+	}
 	t.Repeat(map[string]func(*rapid.T){
 		"recreate": func(t *rapid.T) {
 			v := version.Draw(t, "version")

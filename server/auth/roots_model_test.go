@@ -19,6 +19,15 @@ import (
 	"github.com/mcpraft/mcpraft/test/model/solo"
 )
 
+// A sequenceTB runs cleanups after each generated sequence. Shrinking a failure otherwise retains thousands of
+// replicas.
+type sequenceTB struct {
+	testing.TB
+	sequence *rapid.T
+}
+
+func (s sequenceTB) Cleanup(f func()) { s.sequence.Cleanup(f) }
+
 // A keyFileCluster models three nodes while an administrator rotates their key file. Generation n of the
 // file contains keys[:n+1].
 type keyFileCluster struct {
@@ -171,7 +180,7 @@ func TestKeyFileRotationLocksOutNoNodeAndReusesNoReplacedKey(t *testing.T) {
 	} {
 		t.Run(name, func(parent *testing.T) {
 			rapid.Check(parent, func(t *rapid.T) {
-				c := &keyFileCluster{replica: solo.New(parent), keys: keys, others: others, hasKMS: name == "with a KMS", now: time.Now()}
+				c := &keyFileCluster{replica: solo.New(sequenceTB{parent, t}), keys: keys, others: others, hasKMS: name == "with a KMS", now: time.Now()}
 				c.replica.Must(parent, self, &fsm.SetClusterVersion{Version: forAllSince})
 				for _, name := range []string{"n1", "n2", "n3"} {
 					n := &keyFileNode{name: name}
