@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -436,4 +437,11 @@ func FuzzRestore(f *testing.F) {
 		}
 		checkDigest(t, m)
 	})
+}
+
+func TestSnapshotThatAKeyRejectsIsNotCalledDamaged(t *testing.T) {
+	_, err := newStreamReader(iotest.ErrReader(fault.New(fault.Forbidden, "wrong key"))).header()
+	if fault.Of(err) != fault.Integrity || strings.Contains(err.Error(), "damaged") || !strings.Contains(fault.As(err).Hint, "--kit") {
+		t.Errorf("got %+v", err)
+	}
 }

@@ -192,7 +192,10 @@ func (s *streamReader) read(n int) ([]byte, error) {
 		s.buf = make([]byte, n)
 	}
 	b := s.buf[:n]
-	if _, err := io.ReadFull(s.r, b); err != nil {
+	if _, err := io.ReadFull(s.r, b); fault.Of(err) == fault.Forbidden { // still Integrity, so that a restore tries another backup
+		return nil, fault.New(fault.Integrity, "cannot decrypt the snapshot: %w", err).
+			WithHint("nothing was changed; if the root key was recreated, pass the recovery kit with --kit")
+	} else if err != nil {
 		return nil, damaged("it is truncated: %w", err)
 	}
 	s.sha.Write(b)
