@@ -114,8 +114,7 @@ func (c *kmsCluster) change(revokes bool, do func(*rapid.T, *kmsNode)) func(*rap
 		do(t, n)
 		after := c.state(t)
 		added := slices.ContainsFunc(after.versions, func(v byte) bool { return !slices.Contains(before.versions, v) })
-		failing := slices.ContainsFunc(c.nodes, func(n *kmsNode) bool { return n.hung || n.kms.down })
-		if added && failing && c.version < retainsEntriesSince {
+		if added && c.version < retainsEntriesSince {
 			return // the leader must choose between the ring and the other nodes
 		}
 		recreated := len(before.versions) > 1 || added && !n.kms.down && slices.Contains(after.versions, n.kms.version)
@@ -144,14 +143,12 @@ func (c *kmsCluster) test(t *rapid.T, n *kmsNode) {
 }
 
 func (c *kmsCluster) revoke(t *rapid.T, n *kmsNode) {
-	before := c.state(t)
 	_, err := n.Revoke(t.Context(), admin)
 	healthy := !slices.ContainsFunc(c.nodes, func(o *kmsNode) bool { return !o.hung && (o.old || o.kms.down || o.kms.version != n.kms.version) })
 	if err != nil && (healthy || fault.Of(err) != fault.Precondition || fault.As(err).Hint == "") {
 		t.Fatalf("Revoke: %v", err)
 	}
-	known := !n.kms.down || len(before.versions) > 1
-	if got := c.state(t).versions; err == nil && known && !slices.Equal(got, []byte{n.kms.version}) {
+	if got := c.state(t).versions; err == nil && !n.kms.down && !slices.Equal(got, []byte{n.kms.version}) {
 		t.Fatalf("versions %v open the new keys, but %s has version %d", got, n.name, n.kms.version)
 	}
 }

@@ -245,7 +245,7 @@ func TestKeyThatOnlyTheLeaderHasRecreatedLocksOutNoNode(t *testing.T) {
 	t.Parallel()
 	c, setKey := startWithKMS(t)
 	setKey("next", 0)
-	c.Says(0, "keys test")
+	c.Run("keys", "test") // fails if n1 is not the leader
 	awaitKeys(c, "the leader waits", func(out string) bool { return strings.Contains(out, "n3 could not decrypt the new keys") })
 	c.KillAll()
 	startKMSNodes(c)
