@@ -33,7 +33,6 @@ func (s *dataPlane) buildAuth(self record.Principal) (err error) {
 		FlushUsers: s.users.Flush,
 		Members:    s.owner.rootKeys,
 		Trial:      s.owner.tryKeyRing,
-		Probe:      s.owner.probeRootKeys,
 		Challenged: func(who auth.Challenged) { s.challenges.share(who) },
 
 		AwaitsRestore: s.node.AwaitsRestore,

@@ -33,5 +33,3 @@ func (s *Server) rootKeys(ctx context.Context) []auth.Member { return s.custody.
 func (s *Server) tryKeyRing(ctx context.Context, head []byte, uncached bool) []auth.TrialResult {
 	return s.custody.Trial(ctx, head, uncached)
 }
-
-func (s *Server) probeRootKeys(ctx context.Context) bool { return s.custody.Probe(ctx) }

@@ -123,8 +123,6 @@ type dataPlaneOwner interface {
 	rootKeys(context.Context) []auth.Member
 	// tryKeyRing implements auth.Trial.
 	tryKeyRing(ctx context.Context, head []byte, uncached bool) []auth.TrialResult
-	// probeRootKeys implements auth.Probe.
-	probeRootKeys(context.Context) bool
 	// exported returns the last event of an audit chain that all required sinks have.
 	exported(chain string) uint64
 	// portalNode returns the rest of the node for the portal, or nil if there is no portal.

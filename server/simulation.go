@@ -85,8 +85,6 @@ func (*Simulation) rootKeys(context.Context) []auth.Member { return nil }
 
 func (*Simulation) tryKeyRing(context.Context, []byte, bool) []auth.TrialResult { return nil }
 
-func (*Simulation) probeRootKeys(context.Context) bool { return true }
-
 func (*Simulation) exported(string) uint64 { return math.MaxUint64 }
 
 // unverifiedTokens accepts every token whose caller is not blocked.

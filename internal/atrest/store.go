@@ -124,18 +124,24 @@ func (s *Store) FS() vfs.FS { return s.fs }
 // Sealing reports whether new data is sealed.
 func (s *Store) Sealing() bool { return s.settings.Mode != Decrypt }
 
-// save writes set, sealed for the root keys that respond, and then makes it the active set.
-//
-// If that removes a root key, save also creates a data key. The removed key could be stolen, and it still
-// opens every earlier copy of KeysFile. The limit on data keys does not prevent the removal, which can be
-// part of a recovery.
+// replaceExposedKey returns set with a new current key, for use when a root key is removed or recreated. The
+// earlier root key could be stolen, and it still opens every earlier copy of KeysFile. The limit on data keys
+// is not an error, because the change can be part of a recovery.
+func (s *Store) replaceExposedKey(set keySet) (keySet, error) {
+	if set.current().ID() != s.target() || len(set.keys) >= maxKeys {
+		return set, nil
+	}
+	return set.with(set.current().Cipher())
+}
+
+// save writes set, sealed for the root keys that respond, and then makes it the active set. If that removes a
+// root key, save also creates a data key.
 func (s *Store) save(set keySet) (err error) {
 	s.saving.Lock()
 	defer s.saving.Unlock()
 	wanted := s.settings.Roots.Wanted()
-	removes := slices.ContainsFunc(set.sealedFor, func(id seal.KeyID) bool { return !slices.Contains(wanted, id) })
-	if removes && set.current().ID() == s.target() && len(set.keys) < maxKeys {
-		if set, err = set.with(set.current().Cipher()); err != nil {
+	if slices.ContainsFunc(set.sealedFor, func(id seal.KeyID) bool { return !slices.Contains(wanted, id) }) {
+		if set, err = s.replaceExposedKey(set); err != nil {
 			return err
 		}
 	}
@@ -174,7 +180,17 @@ func (s *Store) Refresh(ctx context.Context) error {
 	s.saving.Lock()
 	refreshed := s.refreshed
 	s.saving.Unlock()
-	if s.removed.Load() || refreshed && len(s.settings.Roots.Outdated(ctx, s.set.Load().head)) == 0 {
+	if s.removed.Load() {
+		return nil
+	}
+	if len(s.settings.Roots.Outdated(ctx, s.set.Load().head)) > 0 {
+		set, err := s.replaceExposedKey(*s.set.Load())
+		if err != nil {
+			return err
+		}
+		return s.saveDeferrable(set)
+	}
+	if refreshed {
 		return nil
 	}
 	return s.saveDeferrable(*s.set.Load())

@@ -147,10 +147,13 @@ func (h *header) open(ring Ring, context string) (key []byte, err error) {
 	return key, nil
 }
 
+// ids returns the distinct IDs of the recipients.
 func (h *header) ids() []KeyID {
 	var ids []KeyID
 	for _, r := range h.recipients {
-		ids = append(ids, r.id)
+		if !slices.Contains(ids, r.id) {
+			ids = append(ids, r.id)
+		}
 	}
 	return ids
 }

@@ -43,7 +43,8 @@ func (r Ring) Outdated(ctx context.Context, head []byte) (ids []KeyID) {
 // It copies the entries of all other recipients, so it needs none of their keys.
 //
 // If retain is set, Rewrap also copies the earlier entries of those roots, so every key that opened the
-// value opens the result. In a full header, a new entry replaces the oldest entry of its root.
+// value opens the result. In a full header, a new entry replaces the latest entry of its root,
+// because other nodes are the most likely to depend on the first entry.
 func (r Ring) Rewrap(purpose string, aad, sealed []byte, ids []KeyID, retain bool) ([]byte, error) {
 	plaintext, err := r.Open(purpose, aad, sealed)
 	if err != nil {
@@ -88,12 +89,13 @@ func (h *header) addRoot(root *Root, key []byte) error {
 	if err != nil {
 		return err
 	}
-	if len(h.recipients) == MaxRecipients {
-		oldest := slices.Index(h.ids(), root.id)
-		if oldest < 0 {
+	for i := len(h.recipients) - 1; len(h.recipients) == MaxRecipients; i-- {
+		if i < 0 {
 			return damaged("its header has no room for key %v", root.id)
 		}
-		h.recipients = slices.Delete(h.recipients, oldest, oldest+1)
+		if h.recipients[i].id == root.id {
+			h.recipients = slices.Delete(h.recipients, i, i+1)
+		}
 	}
 	h.recipients, err = e.appendRecipient(h.recipients, kindRoot, root.id, key, h.salt[:])
 	return err
@@ -101,10 +103,10 @@ func (h *header) addRoot(root *Root, key []byte) error {
 
 // Recreated returns the roots of r for which a value retains an earlier entry after Rewrap.
 func (r Ring) Recreated(sealed []byte) (ids []KeyID) {
-	entries, _ := SealedFor(sealed) // a malformed value has no entries
+	h, _ := readHeader(bytes.NewReader(ValueHead(sealed))) // any other value has no entries
 	count := make(map[KeyID]int)
-	for _, id := range entries {
-		count[id]++
+	for _, rec := range h.recipients {
+		count[rec.id]++
 	}
 	for _, root := range r.roots {
 		count[root.id]-- // two roots can have the same name

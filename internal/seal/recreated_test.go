@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 )
 
 // A keyVersion is a Wrapper that rejects the envelopes of other versions.
@@ -40,13 +41,16 @@ func TestRewrapRetainsTheOtherRecipients(t *testing.T) {
 				t.Errorf("retain = %v: the %s returned %q, %v", retain, name, got, err)
 			}
 		}
+		if ids := sure(SealedFor(rewrapped)); len(ids) != len(first.Wanted()) {
+			t.Errorf("retain = %v: sealed for %v", retain, ids)
+		}
 		if outdated, recreated := next.Outdated(t.Context(), ValueHead(rewrapped)), next.Recreated(rewrapped); outdated != nil || (recreated != nil) != retain {
 			t.Errorf("retain = %v: %v are outdated, and %v are recreated", retain, outdated, recreated)
 		}
 	}
 }
 
-func TestRewrapReplacesTheOldestEntryOfAFullHeader(t *testing.T) {
+func TestRewrapRetainsTheFirstEntryOfAFullHeader(t *testing.T) {
 	file := NewRing(sure(NewKey()))
 	sealed := sure(withVersion(file, 0).SealForAll("ring", nil, nil))
 	for v := range keyVersion(MaxRecipients - 1) {
@@ -55,7 +59,7 @@ func TestRewrapReplacesTheOldestEntryOfAFullHeader(t *testing.T) {
 	}
 	sure(file.Open("ring", nil, sealed))
 	for v := range keyVersion(MaxRecipients) {
-		if _, err := withVersion(Ring{}, v).Open("ring", nil, sealed); (err == nil) != (v > 0) {
+		if _, err := withVersion(Ring{}, v).Open("ring", nil, sealed); (err == nil) != (v != MaxRecipients-2) {
 			t.Errorf("version %d: %v", v, err)
 		}
 	}
@@ -80,4 +84,28 @@ func TestGoldenValueOfARecreatedKey(t *testing.T) {
 			t.Errorf("version %d: %q, %v", v, got, err)
 		}
 	}
+}
+
+func TestHungProbeDoesNotBlockTheCache(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &failingUnwrap{fail: func([]byte) error { return nil }}
+		root := NewRoot("kms", w)
+		r := Ring{}.WithRoot(root)
+		sealed := sure(r.SealObject("c", nil))
+		release := make(chan struct{})
+		defer close(release)
+		w.fail = func([]byte) error { <-release; return nil }
+		go root.Probe(t.Context())
+		synctest.Wait()
+		if !root.mu.TryLock() {
+			t.Fatal("the probe holds the lock of the cache")
+		}
+		root.mu.Unlock()
+		sure(r.OpenObject("c", sealed))
+		ctx, cancel := context.WithTimeout(t.Context(), RootTimeout)
+		defer cancel()
+		if root.Probe(ctx) == nil {
+			t.Error("a second probe passed")
+		}
+	})
 }

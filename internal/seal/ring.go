@@ -63,6 +63,7 @@ func (r Ring) Uncached() Ring {
 	r.roots = r.Roots()
 	for i, root := range r.roots {
 		r.roots[i] = NewRoot(root.name, root.wrapper)
+		r.roots[i].requests = root.requests
 	}
 	return r
 }
@@ -121,9 +122,9 @@ func (r Ring) Openers() []KeyID {
 	return ids
 }
 
-// SameKeys reports whether a and b contain the same IDs, in any order.
+// SameKeys reports whether a and b contain the same IDs, in any order and however often.
 func SameKeys(a, b []KeyID) bool {
-	return len(a) == len(b) && !slices.ContainsFunc(a, func(id KeyID) bool { return !slices.Contains(b, id) })
+	return !slices.ContainsFunc(slices.Concat(a, b), func(id KeyID) bool { return slices.Contains(a, id) != slices.Contains(b, id) })
 }
 
 // NewRing returns a ring that treats keys as a single key file.

@@ -2,6 +2,7 @@ package seal
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -39,7 +40,11 @@ type Root struct {
 	name    string
 	wrapper Wrapper
 
-	mu        sync.Mutex // held during requests, so that concurrent callers share one request
+	requests chan struct{} // semaphore that allows one request at a time, so that a wrong PIN is tried once
+
+	// mu is held during the requests that sealing and opening need, so that concurrent callers share one
+	// request. It is not held during tests, so that a hung test does not block the cache.
+	mu        sync.Mutex
 	current   envelope
 	createdAt time.Time
 	failure   error // error from the last attempt to wrap
@@ -58,7 +63,7 @@ type envelope struct {
 // and must never change.
 func NewRoot(name string, w Wrapper) *Root {
 	sum := sha256.Sum256([]byte("mcpraft root 1 " + name))
-	return &Root{id: KeyID(sum[:8]), name: name, wrapper: w, opened: make(map[[sha256.Size]byte]Key)}
+	return &Root{id: KeyID(sum[:8]), name: name, wrapper: w, requests: make(chan struct{}, 1), opened: make(map[[sha256.Size]byte]Key)}
 }
 
 // ID returns the ID that identifies r in object headers.
@@ -70,15 +75,31 @@ func (r *Root) String() string { return r.name }
 // Probe tests the Wrapper, bypassing the cache. It returns nil if the Wrapper can open data sealed
 // from now on. To check data sealed earlier, use Ring.Outdated.
 func (r *Root) Probe(ctx context.Context) error {
+	old := r.inUse()
+	var confirmErr error
+	if old.wrapped != nil {
+		if confirmErr = r.confirm(ctx, old); confirmErr == nil {
+			return nil
+		}
+	}
+	e, err := r.newEnvelope(ctx)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.current.wrapped == nil {
-		return r.renew(ctx)
+	if bytes.Equal(old.wrapped, r.current.wrapped) { // otherwise, another caller has renewed it
+		r.use(e, err)
 	}
-	if err := r.confirm(ctx, r.current); err != nil && r.renew(ctx) != nil {
-		return err
+	if err != nil {
+		return cmp.Or(confirmErr, err)
 	}
 	return nil
+}
+
+// inUse returns the envelope for new objects without renewing it. It is empty if the Wrapper has never
+// produced an envelope.
+func (r *Root) inUse() envelope {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.current
 }
 
 // envelope returns the envelope for new objects, renewing it when due. While the Wrapper is
@@ -89,7 +110,7 @@ func (r *Root) envelope(pause time.Duration) (envelope, error) {
 	defer r.mu.Unlock()
 	due := r.current.wrapped == nil || time.Since(r.createdAt) > secretLifetime
 	if due && (r.failure == nil || time.Since(r.failedAt) >= pause) {
-		_ = r.renew(context.Background()) // the error is stored in r.failure
+		r.use(r.newEnvelope(context.Background()))
 	}
 	if r.current.wrapped == nil {
 		return envelope{}, r.failure
@@ -98,42 +119,36 @@ func (r *Root) envelope(pause time.Duration) (envelope, error) {
 }
 
 // hasEnvelope reports whether the Wrapper has ever produced an envelope for r.
-func (r *Root) hasEnvelope() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.current.wrapped != nil
-}
+func (r *Root) hasEnvelope() bool { return r.inUse().wrapped != nil }
 
 // opensCurrent reports whether the Wrapper can currently unwrap the envelope in use.
-func (r *Root) opensCurrent(ctx context.Context) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.confirm(ctx, r.current) == nil
-}
+func (r *Root) opensCurrent(ctx context.Context) bool { return r.confirm(ctx, r.inUse()) == nil }
 
-func (r *Root) renew(ctx context.Context) (err error) {
-	defer func() { r.failure, r.failedAt = err, time.Now() }()
+// newEnvelope wraps a new secret.
+func (r *Root) newEnvelope(ctx context.Context) (e envelope, err error) {
 	var secret [keyBytes]byte
 	rand.Read(secret[:])
-	var e envelope
 	if e.key, err = newKey(AESGCM, time.Time{}, secret); err != nil {
-		return err
+		return e, err
 	}
 	if e.wrapped, err = r.call(ctx, r.wrapper.Wrap, secret[:]); err != nil {
-		return err
+		return e, err
 	}
 	if len(e.wrapped) == 0 || len(e.wrapped) > MaxEnvelope {
-		return r.protocolError("it wrapped %d bytes into %d, expected 1 to %d", keyBytes, len(e.wrapped), MaxEnvelope)
+		return e, r.protocolError("it wrapped %d bytes into %d, expected 1 to %d", keyBytes, len(e.wrapped), MaxEnvelope)
 	}
 	if bytes.Contains(e.wrapped, secret[:]) {
-		return r.protocolError("the wrapped data contains the unencrypted secret")
+		return e, r.protocolError("the wrapped data contains the unencrypted secret")
 	}
-	if err := r.confirm(ctx, e); err != nil { // never seal for a key that cannot unwrap
-		return err
+	return e, r.confirm(ctx, e) // never seal for a key that cannot unwrap
+}
+
+// use records the result of newEnvelope. r.mu must be held.
+func (r *Root) use(e envelope, err error) {
+	if r.failure, r.failedAt = err, time.Now(); err == nil {
+		r.current, r.createdAt = e, time.Now()
+		r.remember(e)
 	}
-	r.current, r.createdAt = e, time.Now()
-	r.remember(e)
-	return nil
 }
 
 func (r *Root) confirm(ctx context.Context, e envelope) error {
@@ -161,10 +176,8 @@ func (r *Root) open(wrapped []byte) (Key, error) {
 // openUncached is like open but bypasses the cache, except for the current envelope, which Probe
 // checks.
 func (r *Root) openUncached(ctx context.Context, wrapped []byte) (Key, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if bytes.Equal(wrapped, r.current.wrapped) {
-		return r.current.key, nil
+	if current := r.inUse(); bytes.Equal(wrapped, current.wrapped) {
+		return current.key, nil
 	}
 	return r.unwrap(ctx, wrapped)
 }
@@ -189,6 +202,12 @@ func (r *Root) remember(e envelope) {
 
 // call sends one request to the Wrapper. Its errors name r and have kind Unavailable or Forbidden.
 func (r *Root) call(ctx context.Context, request func(context.Context, []byte) ([]byte, error), data []byte) ([]byte, error) {
+	select {
+	case r.requests <- struct{}{}:
+		defer func() { <-r.requests }()
+	case <-ctx.Done():
+		return nil, fault.New(fault.Unavailable, "root key %s: an earlier request has not finished: %v", r.name, ctx.Err())
+	}
 	ctx, cancel := context.WithTimeout(ctx, RootTimeout)
 	defer cancel()
 	answer, err := request(ctx, data)

@@ -143,9 +143,6 @@ type Config struct {
 	// Trial is called before a change to a key ring that is sealed for a hardware token or a KMS. It is nil
 	// if there are no other nodes.
 	Trial Trial
-	// Probe is called before the key ring is resealed for a recreated root key, if a member could run an
-	// earlier release. It is nil if there are no other nodes.
-	Probe Probe
 	// Deprecated: Use Members.
 	Openers Openers
 	// Alarms, if not nil, receives the alarms about identity providers.
@@ -234,8 +231,7 @@ func New(c Config) (*Auth, error) {
 		a.keys.awaitsRestore = c.AwaitsRestore
 	}
 	a.rotation = NewRotation(RotationConfig{
-		Replica: c.Replica, Keys: a.keys, Actor: c.Actor, Period: c.Rotation, Logger: c.Logger,
-		Members: c.Members, Trial: c.Trial, Probe: c.Probe, Openers: c.Openers,
+		Replica: c.Replica, Keys: a.keys, Actor: c.Actor, Period: c.Rotation, Members: c.Members, Trial: c.Trial, Openers: c.Openers, Logger: c.Logger,
 	})
 	for _, s := range c.Static {
 		a.static = append(a.static, staticSum{sha256.Sum256([]byte(s.Secret)), exchange.Caller{

@@ -43,10 +43,10 @@ func (c *kmsCluster) restart(n *kmsNode) {
 	n.kms.down, n.root = false, seal.NewRoot("kms", &n.kms)
 	keys := NewKeyRing(c.others.WithRoot(n.root), c.replica, nil)
 	keys.root.Load().Answering()
-	n.Rotation = NewRotation(RotationConfig{Replica: c.replica, Keys: keys, Actor: self, Trial: c.trial, Probe: c.probe})
+	n.Rotation = NewRotation(RotationConfig{Replica: c.replica, Keys: keys, Actor: self, Trial: c.trial})
 }
 
-func (c *kmsCluster) trial(_ context.Context, head []byte, uncached bool) (results []TrialResult) {
+func (c *kmsCluster) trial(ctx context.Context, head []byte, uncached bool) (results []TrialResult) {
 	for _, n := range c.nodes {
 		result := TrialResult{Node: n.name, Responded: !n.hung}
 		switch {
@@ -55,21 +55,11 @@ func (c *kmsCluster) trial(_ context.Context, head []byte, uncached bool) (resul
 		case n.old:
 			result.Err = fault.New(fault.Unsupported, "it runs an earlier release")
 		default:
-			result.Err = n.c.Keys.TryHead(head, uncached)
+			result.Err = n.c.Keys.TryHead(ctx, head, uncached)
 		}
 		results = append(results, result)
 	}
 	return results
-}
-
-// probe models mcpraft keys test.
-func (c *kmsCluster) probe(ctx context.Context) bool {
-	ok := true
-	for _, n := range c.nodes {
-		ok = !n.hung && n.root.Probe(ctx) == nil && ok
-		n.Wake()
-	}
-	return ok
 }
 
 // A kmsState is the stored ring and the keys and nodes that can open it.
@@ -105,7 +95,8 @@ func (c *kmsCluster) lead(t *rapid.T, n *kmsNode) {
 
 // change returns an action that runs do on a serving node. The change can lock out only a node whose trial
 // result is unknown, and only a revocation can do so after a key was recreated.
-func (c *kmsCluster) change(revokes bool, do func(*rapid.T, *kmsNode)) func(*rapid.T) {
+func (c *kmsCluster) change(action string, do func(*rapid.T, *kmsNode)) func(*rapid.T) {
+	revokes, leads := action == "revoke", action == "lead"
 	return func(t *rapid.T) {
 		before, n := c.state(t), rapid.SampledFrom(c.nodes).Draw(t, "node")
 		if n.hung || n.old || !slices.Contains(before.serving, n) || len(n.c.Keys.Report().Keys) >= maxRingKeys-1 {
@@ -114,7 +105,10 @@ func (c *kmsCluster) change(revokes bool, do func(*rapid.T, *kmsNode)) func(*rap
 		do(t, n)
 		after := c.state(t)
 		added := slices.ContainsFunc(after.versions, func(v byte) bool { return !slices.Contains(before.versions, v) })
-		if added && c.version < retainsEntriesSince {
+		if after.stored.Revision != before.stored.Revision && !n.kms.down && !slices.Contains(after.versions, n.kms.version) {
+			t.Fatalf("%s has version %d, but sealed the ring for versions %v", n.name, n.kms.version, after.versions)
+		}
+		if added && leads && c.version < retainsEntriesSince {
 			return // the leader must choose between the ring and the other nodes
 		}
 		recreated := len(before.versions) > 1 || added && !n.kms.down && slices.Contains(after.versions, n.kms.version)
@@ -124,7 +118,7 @@ func (c *kmsCluster) change(revokes bool, do func(*rapid.T, *kmsNode)) func(*rap
 				t.Fatalf("%s is locked out", other.name)
 			}
 			lost := slices.Contains(before.versions, other.kms.version) && !slices.Contains(after.versions, other.kms.version)
-			if lost && len(before.versions) > 1 && c.others.Empty() && !excused {
+			if lost && len(before.versions) > 1 && !excused && (c.others.Empty() || !other.kms.down) {
 				t.Fatalf("%s depends on its cache", other.name)
 			}
 		}
@@ -133,7 +127,11 @@ func (c *kmsCluster) change(revokes bool, do func(*rapid.T, *kmsNode)) func(*rap
 
 // test models mcpraft keys test while n is the leader.
 func (c *kmsCluster) test(t *rapid.T, n *kmsNode) {
-	c.probe(t.Context())
+	for _, other := range c.nodes {
+		if !other.hung && other.root.Probe(t.Context()) == nil {
+			other.Wake()
+		}
+	}
 	for range 2 { // the second step can remove an earlier entry
 		c.lead(t, n)
 		if !n.kms.down && !slices.Contains(c.state(t).versions, n.kms.version) {
@@ -145,7 +143,8 @@ func (c *kmsCluster) test(t *rapid.T, n *kmsNode) {
 func (c *kmsCluster) revoke(t *rapid.T, n *kmsNode) {
 	_, err := n.Revoke(t.Context(), admin)
 	healthy := !slices.ContainsFunc(c.nodes, func(o *kmsNode) bool { return !o.hung && (o.old || o.kms.down || o.kms.version != n.kms.version) })
-	if err != nil && (healthy || fault.Of(err) != fault.Precondition || fault.As(err).Hint == "") {
+	outage := !c.others.Empty() && !slices.ContainsFunc(c.nodes, func(o *kmsNode) bool { return !o.kms.down })
+	if err != nil && (healthy || outage || fault.Of(err) != fault.Precondition || fault.As(err).Hint == "") {
 		t.Fatalf("Revoke: %v", err)
 	}
 	if got := c.state(t).versions; err == nil && !n.kms.down && !slices.Equal(got, []byte{n.kms.version}) {
@@ -193,13 +192,13 @@ func (c *kmsCluster) run(t *rapid.T) {
 		"hang":    func(t *rapid.T) { node.Draw(t, "node").hung = rapid.Bool().Draw(t, "hung") },
 		"outage":  func(t *rapid.T) { node.Draw(t, "node").kms.down = rapid.Bool().Draw(t, "down") },
 		"probe":   func(t *rapid.T) { _ = node.Draw(t, "node").root.Probe(t.Context()) }, // fails during an outage
-		"test":    c.change(false, c.test),
-		"revoke":  c.change(true, c.revoke),
-		"lead": c.change(false, func(t *rapid.T, n *kmsNode) {
+		"test":    c.change("lead", c.test),
+		"revoke":  c.change("revoke", c.revoke),
+		"lead": c.change("lead", func(t *rapid.T, n *kmsNode) {
 			c.now = c.now.Add(rapid.SampledFrom([]time.Duration{0, 2 * Settle, DefaultRotation}).Draw(t, "elapsed"))
 			c.lead(t, n)
 		}),
-		"rotate": c.change(false, func(t *rapid.T, n *kmsNode) {
+		"rotate": c.change("rotate", func(t *rapid.T, n *kmsNode) {
 			if _, err := n.Now(t.Context(), admin); err != nil && fault.As(err).Hint == "" {
 				t.Fatalf("Now: %v", err)
 			}

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -70,7 +72,6 @@ func TestLeaderResealsForARecreatedKeyWhileItWaitsForSomethingElse(t *testing.T)
 				Trial: func(context.Context, []byte, bool) []TrialResult {
 					return []TrialResult{{Node: "n2", Responded: true, Err: errors.New("the KMS is down")}}
 				},
-				Probe: func(context.Context) bool { return false },
 			})
 			lead := func(elapsed time.Duration) {
 				if _, err := r.reconcile(t.Context(), 1, clock{record.LogTimeAt(time.Now().Add(elapsed)), time.Now()}); err != nil {
@@ -113,7 +114,63 @@ func TestRingChangesDuringAnUpgradeUnlessAKeyWasRecreated(t *testing.T) {
 		t.Fatal(err)
 	}
 	kms.version++
-	if _, err := r.Revoke(t.Context(), admin); err == nil || fault.As(err).Hint != "upgrade that node" {
+	if _, err := r.Revoke(t.Context(), admin); err == nil || !strings.Contains(err.Error(), "n2 could need the earlier key") {
 		t.Errorf("after the key was recreated, Revoke returned %+v", err)
 	}
+}
+
+func TestTwoEntriesOfOneKeyDoNotHideAnotherRootKey(t *testing.T) {
+	kms, spare, replica := &testKMS{}, &testKMS{down: true}, solo.New(t)
+	replica.Must(t, self, &fsm.SetClusterVersion{Version: retainsEntriesSince})
+	root := seal.Ring{}.WithRoot(seal.NewRoot("kms", kms))
+	keys := NewKeyRing(root, replica, nil)
+	r := NewRotation(RotationConfig{Replica: replica, Keys: keys, Actor: self})
+	lead := func() {
+		r.refreshRoots(t.Context())
+		if _, err := r.reconcile(t.Context(), 1, clock{record.LogTimeAt(time.Now()), time.Now()}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	lead()
+	keys.root.Store(new(root.WithRoot(seal.NewRoot("spare", spare))))
+	kms.version++
+	lead()
+	spare.down = false
+	lead()
+	stored, err := readRing(t.Context(), replica, raftnode.Any)
+	if err := errors.Join(err, Opens(seal.Ring{}.WithRoot(seal.NewRoot("spare", spare)), stored)); err != nil {
+		t.Error(err)
+	}
+}
+
+// A slowKMS delays each request of a testKMS.
+type slowKMS struct {
+	testKMS
+	delay time.Duration
+}
+
+func (k *slowKMS) Unwrap(ctx context.Context, wrapped []byte) ([]byte, error) {
+	select {
+	case <-time.After(k.delay):
+		return k.testKMS.Unwrap(ctx, wrapped)
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func TestRefreshWaitsForASlowKMSOnlyIfTheDeadlineAllows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		kms := new(slowKMS)
+		r := NewRotation(RotationConfig{Keys: NewKeyRing(seal.Ring{}.WithRoot(seal.NewRoot("kms", kms)), nil, nil)})
+		r.refreshRoots(t.Context())
+		kms.delay, kms.version = seal.RootTimeout-time.Second, 1
+		ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
+		defer cancel()
+		if failed := r.refreshRoots(ctx); failed == nil || ctx.Err() != nil {
+			t.Errorf("with a deadline, %v failed, and the request ended with %v", failed, ctx.Err())
+		}
+		if failed := r.refreshRoots(t.Context()); failed != nil {
+			t.Errorf("without a deadline, %v failed", failed)
+		}
+	})
 }

@@ -42,12 +42,7 @@ func (k *KeyRing) Openers() []seal.KeyID { return k.root.Load().Openers() }
 
 func reportOf(r ring, sealed []byte, replaced <-chan struct{}) Report {
 	report := Report{Head: seal.ValueHead(sealed), Replaced: replaced}
-	entries, _ := seal.SealedFor(sealed) // cannot fail: the ring was already opened
-	for _, id := range entries {
-		if !slices.Contains(report.SealedFor, id) { // a recreated key has several entries
-			report.SealedFor = append(report.SealedFor, id)
-		}
-	}
+	report.SealedFor, _ = seal.SealedFor(sealed) // cannot fail: the ring was already opened
 	for _, key := range r.Keys {
 		report.Keys = append(report.Keys, KeyReport{key.ID, key.Created, key.Used, key.Retired})
 	}

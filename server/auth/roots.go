@@ -33,11 +33,7 @@ func oneFile(root seal.Ring) bool { return len(root.Wanted()) == 1 && len(root.R
 // rootsFor returns this node's root keys, to seal the next ring for. It returns an error if that could
 // lock out a member. former is the sealed ring being replaced, or nil for the first ring.
 func (r *Rotation) rootsFor(ctx context.Context, version uint32, former []byte) (seal.Ring, error) {
-	root, err := checkRoots(*r.c.Keys.root.Load(), version, former, func() []Member { return r.c.Members(ctx) })
-	if err != nil {
-		return root, err
-	}
-	return root, refreshRoots(ctx, root, former, root.Recreated(former))
+	return checkRoots(*r.c.Keys.root.Load(), version, former, func() []Member { return r.c.Members(ctx) })
 }
 
 // rootsForUpdate is like rootsFor, but does not let a new key file delay a change to the ring's content.
@@ -54,8 +50,7 @@ func (r *Rotation) rootsForUpdate(ctx context.Context, version uint32, former []
 }
 
 // rootsForRevocation is like rootsFor, but assumes that a replaced root key was stolen. It therefore
-// uses the latest keys of the key files, tokens and KMSs, and returns an error if a member's key file has a
-// later key.
+// uses the latest keys of the key files, and returns an error if a member has a later key.
 //
 // A failed member must not prevent a revocation, so members that do not respond are ignored. The exception
 // is an exchange of a key that this node lacks for one that it has, because that could be a step back.
@@ -69,9 +64,6 @@ func (r *Rotation) rootsForRevocation(ctx context.Context, version uint32, forme
 			return root, fault.New(fault.Unavailable, "root key %v was replaced in one key file, but is the latest key of another", key.ID()).
 				WithHint("find that file with mcpraft keys test, run mcpraft keys generate FILE --add for it, and copy it to every node")
 		}
-	}
-	if err := refreshRoots(ctx, root, former, root.Wanted()); err != nil {
-		return root, err
 	}
 	members := r.c.Members(ctx)
 	for _, m := range members {

@@ -72,12 +72,12 @@ func (c *keyFileCluster) restart(n *keyFileNode) {
 	n.Rotation = NewRotation(RotationConfig{Replica: c.replica, Keys: keys, Actor: self, Members: c.members, Trial: c.trial})
 }
 
-func (c *keyFileCluster) trial(_ context.Context, head []byte, uncached bool) (results []TrialResult) {
+func (c *keyFileCluster) trial(ctx context.Context, head []byte, uncached bool) (results []TrialResult) {
 	for _, n := range c.nodes {
 		if n.hung {
 			results = append(results, TrialResult{Node: n.name, Err: errors.New("timeout")})
 		} else {
-			results = append(results, TrialResult{Node: n.name, Responded: true, Err: n.c.Keys.TryHead(head, uncached)})
+			results = append(results, TrialResult{Node: n.name, Responded: true, Err: n.c.Keys.TryHead(ctx, head, uncached)})
 		}
 	}
 	return results

@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -31,7 +32,6 @@ type RotationConfig struct {
 	Period  time.Duration    // how long a key is used; 0 means DefaultRotation
 	Members Members          // if nil, other members' root keys are not checked
 	Trial   Trial            // if nil, other members do not try to open a new ring
-	Probe   Probe            // if nil, no member runs an earlier release
 	Logger  *slog.Logger     // nil discards logs
 
 	// Deprecated: Use Members.
@@ -45,7 +45,7 @@ type Rotation struct {
 	wake   chan struct{}
 
 	waiting atomic.Pointer[error]
-	woken   atomic.Bool // Wake was called after the last check for an outdated ring
+	woken   atomic.Bool // Wake or refreshRoots was called after the last check for an outdated ring
 }
 
 // NewRotation returns a Rotation for c.
@@ -130,7 +130,11 @@ func (r *Rotation) reconcile(ctx context.Context, term raftnode.Term, c clock) (
 	if err != nil {
 		return 0, err
 	}
-	wanted := r.c.Keys.root.Load().Wanted()
+	loaded := r.c.Keys.root.Load()
+	wanted := loaded.Wanted()
+	if what == "" && loaded.Recreated(stored.Sealed) != nil {
+		what = "sealed anew"
+	}
 	if what == "" && sealedAsWanted(stored, wanted) {
 		r.waiting.Store(nil)
 		return wait, nil
@@ -153,12 +157,16 @@ func (r *Rotation) reconcile(ctx context.Context, term raftnode.Term, c clock) (
 		r.postpone(err)
 		return rootsPollInterval, nil
 	}
+	var failed []seal.KeyID
+	if stored.Sealed != nil {
+		failed = r.refreshRoots(ctx)
+	}
 	sealed, err := sealRing(root, content)
 	if err != nil {
 		return 0, err
 	}
 	if stored.Sealed != nil {
-		if err := r.try(ctx, root, stored.Sealed, sealed, false); err != nil {
+		if err := r.try(ctx, proposal{root, stored.Sealed, sealed, failed, false}); err != nil {
 			r.postpone(err)
 			return trialPollInterval, nil
 		}
@@ -282,15 +290,19 @@ func (r *Rotation) change(ctx context.Context, actor record.Principal, what stri
 	if what == changeRevoked {
 		roots = r.rootsForRevocation
 	}
+	var failed []seal.KeyID
+	var crew supervise.Crew // so that the waits for a hung KMS and a hung member overlap
+	crew.Go(func() { failed = r.refreshRoots(ctx) })
 	root, err := roots(ctx, view.Meta().ClusterVersion, stored.Sealed)
-	if err != nil {
+	if crew.Wait(); err != nil {
 		return none, errNotNow(err)
 	}
 	sealed, err := sealRing(root, opened)
 	if err != nil {
 		return none, err
 	}
-	if err := r.try(ctx, root, stored.Sealed, sealed, what == changeRevoked); err != nil {
+	if err := r.try(ctx, proposal{root, stored.Sealed, sealed, failed, what == changeRevoked}); err != nil {
+		r.Wake() // the stored ring could need a repair
 		return none, errNotNow(err)
 	}
 	return r.put(ctx, 0, actor, sealed, opened, stored.Revision, what)

@@ -57,7 +57,7 @@ type Config struct {
 // A Custody is the key manager of one node. It is safe for concurrent use.
 type Custody struct {
 	c           Config
-	probePassed chan struct{} // capacity 1; signaled when all root keys pass a probe
+	probePassed chan struct{} // capacity 1; signaled when a root key passes a probe
 
 	reading   chan struct{} // semaphore, so that a hung file system blocks only one report
 	probing   chan struct{} // semaphore that allows one probe at a time
@@ -144,61 +144,6 @@ func (k *Custody) reseal(ctx context.Context, ring auth.Report) error {
 	}
 	k.c.Logger.Info(done, "took", time.Since(began).Round(time.Millisecond).String())
 	return nil
-}
-
-// watchRoots probes the root keys periodically, so that a lost key is detected before the next
-// restart.
-func (k *Custody) watchRoots(ctx context.Context) {
-	for {
-		pause := probeEvery
-		if !k.probe(ctx) {
-			pause = probeFailing
-		}
-		if !wait(ctx, pause, nil, nil) {
-			return
-		}
-	}
-}
-
-// probe tests all root keys concurrently and reports whether all of them work.
-func (k *Custody) probe(ctx context.Context) bool {
-	select {
-	case k.probing <- struct{}{}:
-		defer func() { <-k.probing }()
-	case <-ctx.Done():
-		return false
-	}
-	found := make([]error, len(k.c.Roots.Entries))
-	var crew supervise.Crew
-	for i, e := range k.c.Roots.Entries {
-		crew.Go(func() { found[i] = e.Probe(ctx) })
-	}
-	if crew.Wait(); ctx.Err() != nil {
-		return false
-	}
-	k.mu.Lock()
-	k.probed, k.probeErrs = time.Now(), found
-	k.mu.Unlock()
-	k.c.Rotation.Wake() // a key can have been recreated while another key is failing
-	var failing []string
-	for i, err := range found {
-		if err != nil {
-			failing = append(failing, k.c.Roots.Entries[i].Name+" is not usable: "+formatError(err, "to retry, run: mcpraft keys test"))
-		}
-	}
-	if len(failing) == len(found) && len(found) > 0 {
-		failing = append(failing, "the node keeps running, but could not start again")
-	}
-	if len(failing) > 0 {
-		k.c.Node.Raise(raftnode.AlarmRootKey, strings.Join(failing, "; "))
-		return false
-	}
-	k.c.Node.Clear(raftnode.AlarmRootKey)
-	select {
-	case k.probePassed <- struct{}{}:
-	default:
-	}
-	return true
 }
 
 // watchRing checks the recovery kit and the file left by keys recover, periodically and whenever

@@ -82,18 +82,9 @@ func trialError(n adminapi.NodeKeys) error {
 		return errors.New(problem)
 	}
 	if !n.Tried {
-		return fault.New(fault.Unsupported, "it runs an earlier release")
+		return fault.New(fault.Unsupported, "the node runs an earlier release")
 	}
 	return nil
-}
-
-// Probe implements auth.Probe.
-func (k *Custody) Probe(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, seal.RootTimeout)
-	defer cancel()
-	return !slices.ContainsFunc(k.nodes(ctx, keysRequest{Test: true}), func(n adminapi.NodeKeys) bool {
-		return n.Problem != "" || slices.ContainsFunc(n.Roots, func(r adminapi.RootKey) bool { return r.Problem != "" })
-	})
 }
 
 // replaced returns the root keys that a node's key files have replaced. Release 0.5 does not report them,

@@ -3,6 +3,7 @@ package custody
 import (
 	"context"
 	"crypto/fips140"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -46,7 +47,7 @@ func (k *Custody) serve(ctx context.Context, _ peer.From, q keysRequest) (admina
 	k.reportKeyFiles(ctx, &n)
 	if q.Head != nil && ctx.Err() == nil {
 		n.Tried = true
-		if err := k.c.Ring.TryHead(q.Head, q.Uncached); err != nil {
+		if err := k.c.Ring.TryHead(ctx, q.Head, q.Uncached); err != nil {
 			n.Locked = err.Error()
 		}
 	}
@@ -105,6 +106,9 @@ func (k *Custody) localReport(measure bool) adminapi.NodeKeys {
 		root := adminapi.RootKey{ID: e.ID().String(), Name: e.Name, Kind: e.Kind, Where: e.Where, Probed: adminapi.TimeOf(k.probed)}
 		if k.probeErrs[i] != nil {
 			root.Problem = formatError(k.probeErrs[i], "to retry, run: mcpraft keys test")
+		}
+		if errors.Is(k.probeErrs[i], errRingOutdated) {
+			n.Unsafe = "root key " + e.Name + " " + errRingOutdated.Error() + "; the revocation needs mcpraft keys test to pass on this node"
 		}
 		n.Roots = append(n.Roots, root)
 	}

@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"bytes"
+	"encoding/base64"
 	"fmt"
 	"os"
 	"os/exec"
@@ -200,7 +202,7 @@ echo "{\"data\":\"$data\"}"
 
 // startWithKMS starts three nodes whose only root key is kmsScript. setKey changes the key that the given
 // nodes see.
-func startWithKMS(t *testing.T) (c *clustertest.Cluster, setKey func(key string, nodes ...int)) {
+func startWithKMS(t *testing.T, settings ...string) (c *clustertest.Cluster, setKey func(key string, nodes ...int)) {
 	c = clustertest.New(t, "e2e", 3)
 	setKey = func(key string, nodes ...int) {
 		for _, i := range nodes {
@@ -212,16 +214,16 @@ func startWithKMS(t *testing.T) (c *clustertest.Cluster, setKey func(key string,
 	for i := range c.Nodes {
 		c.WriteFile(fmt.Sprint("kms", i), kmsScript)
 	}
-	startKMSNodes(c)
+	startKMSNodes(c, settings...)
 	return c, setKey
 }
 
 // startKMSNodes starts each node with its copy of kmsScript, and waits until all nodes are ready.
-func startKMSNodes(c *clustertest.Cluster) {
+func startKMSNodes(c *clustertest.Cluster, settings ...string) {
 	c.T.Helper()
 	for i := range c.Nodes {
 		script := filepath.Join(c.Dir, fmt.Sprint("kms", i))
-		c.Settings = []string{fixture.NoKeyFile, "keys.root.kms.program.command=[/bin/sh, " + script + "]", "keys.root.kms.program.key=root"}
+		c.Settings = append([]string{fixture.NoKeyFile, "keys.root.kms.program.command=[/bin/sh, " + script + "]", "keys.root.kms.program.key=root"}, settings...)
 		c.Start(i)
 	}
 	for i := range c.Nodes {
@@ -271,6 +273,41 @@ func TestRecreatedKeyLosesNoRingWhileMembersFail(t *testing.T) {
 	c.KillAll()
 	setKey("next", 1)
 	startKMSNodes(c)
+}
+
+func TestKeysTestFailsUntilARecreatedKeyDecryptsTheRing(t *testing.T) {
+	t.Parallel()
+	c, setKey := startWithKMS(t, fixture.Encrypt)
+	before := encryptedFor(c, 1).Nodes[0].DataKeys[0].ID
+	follower := (c.Leader() + 1) % len(c.Nodes)
+	setKey("next", follower)
+	c.Says(8, "keys test", "cannot decrypt the key ring")
+	c.Says(5, "keys rotate --revoke --yes", "cannot decrypt the key ring")
+
+	setKey("next", 0, 1, 2)
+	clustertest.Eventually(t, "the test passes", func() bool { _, _, code := c.Run("keys", "test"); return code == 0 })
+	c.KillAll()
+	startKMSNodes(c, fixture.Encrypt)
+	if encryptedFor(c, 1).Nodes[0].DataKeys[0].ID == before {
+		t.Error("the data key that the earlier key decrypts is still in use")
+	}
+}
+
+func TestRevocationMakesEveryNodeUseARecreatedKey(t *testing.T) {
+	t.Parallel()
+	c, setKey := startWithKMS(t, fixture.Encrypt)
+	c.Says(0, "keys test")
+	setKey("next", 0, 1, 2)
+	c.Says(0, "keys rotate --revoke --yes")
+	clustertest.Eventually(t, "every disk is sealed for the new key", func() bool {
+		return !slices.ContainsFunc(c.Nodes, func(n *clustertest.Node) bool {
+			keys, _ := os.ReadFile(filepath.Join(n.DataDir(), "storage.keys"))
+			envelope, _ := base64.StdEncoding.DecodeString("next")
+			return !bytes.Contains(keys, envelope)
+		})
+	})
+	c.KillAll()
+	startKMSNodes(c, fixture.Encrypt)
 }
 
 func TestKeyRotationDuringAKMSOutageLocksOutNoNode(t *testing.T) {

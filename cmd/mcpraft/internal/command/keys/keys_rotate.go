@@ -23,7 +23,8 @@ If the keys were stolen, add --revoke. The new key then takes effect immediately
 earlier keys expire. This ends every MCP session, browser session and access token. Stored
 secrets, API tokens and refresh tokens keep working, and so do open streams that use an
 API token or a JWT. A node that cannot reach the leader uses the earlier keys until it
-reconnects.
+reconnects. If you have recreated a root key in a token or a KMS, first run mcpraft keys
+test until it passes.
 
 Each node that encrypts its disk creates a new data key immediately and re-encrypts its
 files in the background. Run mcpraft status to see the progress. Root keys do not change.`,
@@ -86,7 +87,12 @@ func warnAfterRevocation(ctx context.Context, a *cli.App, c *adminapi.Client) {
 	}
 	for _, n := range keys.Nodes {
 		if n.Problem != "" {
-			a.Note("%s did not respond, so its key file and its disk were not checked; when it responds, run mcpraft keys show, and revoke again if it has a later key", n.Node)
+			a.Note("%s did not respond, so its key file and its disk were not checked; when it responds, run mcpraft keys show, and revoke again if its key file has a later key", n.Node)
+		}
+		for _, root := range n.Roots {
+			if root.Problem != "" && root.Kind != "file" {
+				a.Note("root key %s fails on %s; if that key was recreated, the earlier key could decrypt the new keys: revoke again when mcpraft keys test passes", root.Name, n.Node)
+			}
 		}
 	}
 	for _, note := range exposedDisks(&keys) {
