@@ -118,7 +118,7 @@ func (c *kmsCluster) change(action string, do func(*rapid.T, *kmsNode)) func(*ra
 				t.Fatalf("%s is locked out", other.name)
 			}
 			lost := slices.Contains(before.versions, other.kms.version) && !slices.Contains(after.versions, other.kms.version)
-			if lost && len(before.versions) > 1 && !excused && (c.others.Empty() || !other.kms.down) {
+			if lost && len(before.versions) > 1 && !excused && c.others.Empty() {
 				t.Fatalf("%s depends on its cache", other.name)
 			}
 		}
