@@ -183,7 +183,7 @@ func (s *Store) Refresh(ctx context.Context) error {
 	if s.removed.Load() {
 		return nil
 	}
-	if len(s.settings.Roots.Outdated(ctx, s.set.Load().head)) > 0 {
+	if s.hasOutdatedRoot(ctx) {
 		set, err := s.replaceExposedKey(*s.set.Load())
 		if err != nil {
 			return err
@@ -194,6 +194,16 @@ func (s *Store) Refresh(ctx context.Context) error {
 		return nil
 	}
 	return s.saveDeferrable(*s.set.Load())
+}
+
+// hasOutdatedRoot reports whether a root key was recreated. It checks such a key twice, because a KMS that fails
+// intermittently could otherwise cause a needless re-encryption of the disk.
+func (s *Store) hasOutdatedRoot(ctx context.Context) bool {
+	head := s.set.Load().head
+	outdated := s.settings.Roots.Outdated(ctx, head)
+	return slices.ContainsFunc(s.settings.Roots.Roots(), func(root *seal.Root) bool {
+		return slices.Contains(outdated, root.ID()) && root.Check(ctx, head) != nil
+	})
 }
 
 // Follow creates a new data key if generation differs from the generation of the current key. The

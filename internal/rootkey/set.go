@@ -41,6 +41,9 @@ func (e Entry) ID() seal.KeyID {
 // Keys returns the keys of a key file, latest first.
 func (e Entry) Keys() []seal.Key { return e.keys }
 
+// Root returns the key in a hardware token or a KMS, or nil for a key file.
+func (e Entry) Root() *seal.Root { return e.root }
+
 // Probe returns an error if the node could not use e at its next start.
 func (e Entry) Probe(ctx context.Context) error {
 	if e.root != nil {

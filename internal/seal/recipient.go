@@ -79,6 +79,11 @@ func (e envelope) appendRecipient(list []recipient, k kind, id KeyID, key, salt 
 func (r Ring) unwrap(h *header) ([]byte, error) {
 	var failures []error
 	for _, k := range []kind{kindFile, kindKit, kindRoot} {
+		if k == kindRoot {
+			if key := r.unwrapCached(h); key != nil {
+				return key, nil
+			}
+		}
 		for _, rec := range h.recipients {
 			if rec.kind != k || !r.Has(rec.id) {
 				continue
@@ -102,6 +107,38 @@ func (r Ring) unwrap(h *header) ([]byte, error) {
 	}
 	first := fault.As(failures[0])
 	return nil, fault.New(first.Kind, "%v", errors.Join(failures...)).WithHint("%s", first.Hint)
+}
+
+var errNotCached = errors.New("the secret is not cached")
+
+// unwrapCached returns the object key in h if one of the roots has cached its entry, and nil otherwise.
+func (r Ring) unwrapCached(h *header) []byte {
+	for _, root := range r.roots {
+		key, err := h.unwrapEntries(root.id, func(wrapped []byte) (Key, error) {
+			if k, ok := root.cached(wrapped); ok {
+				return k, nil
+			}
+			return Key{}, errNotCached
+		})
+		if err == nil {
+			return key
+		}
+	}
+	return nil
+}
+
+// unwrapEntries returns the object key from the first entry for id that opens. The error has kind NotFound if h has
+// no such entry.
+func (h *header) unwrapEntries(id KeyID, open func(wrapped []byte) (Key, error)) (key []byte, err error) {
+	err = fault.New(fault.NotFound, "the data is not sealed for root key %v", id)
+	for _, rec := range h.recipients {
+		if rec.id == id {
+			if key, err = rec.unwrapBy(open, h.salt[:]); err == nil {
+				break
+			}
+		}
+	}
+	return key, err
 }
 
 func (r Ring) unwrapFor(rec recipient, salt []byte) ([]byte, error) {

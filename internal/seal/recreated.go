@@ -2,42 +2,9 @@ package seal
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"slices"
 )
-
-// Outdated returns the roots of r that work but cannot open an object that is sealed for them,
-// because the key was recreated under the same name or has dropped old versions. head is the result
-// of ReadHead. Outdated sends requests to each root.
-//
-// The kind of an error does not distinguish a changed key from an outage: a program may report both
-// with an exit code. A root is outdated only if it fails both before and after a successful
-// request.
-func (r Ring) Outdated(ctx context.Context, head []byte) (ids []KeyID) {
-	h, err := readHeader(bytes.NewReader(head))
-	if err != nil {
-		return nil
-	}
-	for _, root := range r.roots {
-		if _, err := root.envelope(rootPause); err != nil || !slices.Contains(h.ids(), root.id) {
-			continue
-		}
-		again := func(wrapped []byte) (Key, error) { return root.openUncached(ctx, wrapped) }
-		opens := func(rec recipient) bool {
-			if rec.id != root.id {
-				return false
-			}
-			_, err := rec.unwrapBy(again, h.salt[:])
-			return err == nil
-		}
-		fails := func() bool { return !slices.ContainsFunc(h.recipients, opens) && ctx.Err() == nil }
-		if fails() && root.opensCurrent(ctx) && fails() {
-			ids = append(ids, root.id)
-		}
-	}
-	return ids
-}
 
 // Rewrap returns a copy of a value from SealForAll that the current keys of the roots in ids can open.
 // It copies the entries of all other recipients, so it needs none of their keys.
@@ -82,8 +49,7 @@ func (r Ring) Rewrap(purpose string, aad, sealed []byte, ids []KeyID, retain boo
 	return out.Bytes(), err
 }
 
-// addRoot wraps the object key for root. The entry comes last, so that a node which has cached an earlier
-// entry sends no request.
+// addRoot wraps the object key for root.
 func (h *header) addRoot(root *Root, key []byte) error {
 	e, err := root.envelope(rootPause)
 	if err != nil {
@@ -101,9 +67,9 @@ func (h *header) addRoot(root *Root, key []byte) error {
 	return err
 }
 
-// Recreated returns the roots of r for which a value retains an earlier entry after Rewrap.
-func (r Ring) Recreated(sealed []byte) (ids []KeyID) {
-	h, _ := readHeader(bytes.NewReader(ValueHead(sealed))) // any other value has no entries
+// Recreated returns the roots of r for which a header retains an earlier entry after Rewrap.
+func (r Ring) Recreated(head []byte) (ids []KeyID) {
+	h, _ := readHeader(bytes.NewReader(head)) // a nil header has no entries
 	count := make(map[KeyID]int)
 	for _, rec := range h.recipients {
 		count[rec.id]++

@@ -44,7 +44,7 @@ func TestRewrapRetainsTheOtherRecipients(t *testing.T) {
 		if ids := sure(SealedFor(rewrapped)); len(ids) != len(first.Wanted()) {
 			t.Errorf("retain = %v: sealed for %v", retain, ids)
 		}
-		if outdated, recreated := next.Outdated(t.Context(), ValueHead(rewrapped)), next.Recreated(rewrapped); outdated != nil || (recreated != nil) != retain {
+		if outdated, recreated := next.Outdated(t.Context(), ValueHead(rewrapped)), next.Recreated(ValueHead(rewrapped)); outdated != nil || (recreated != nil) != retain {
 			t.Errorf("retain = %v: %v are outdated, and %v are recreated", retain, outdated, recreated)
 		}
 	}
@@ -68,7 +68,7 @@ func TestRewrapRetainsTheFirstEntryOfAFullHeader(t *testing.T) {
 func TestTwoRootsWithOneNameAreNotRecreated(t *testing.T) {
 	r := withVersion(withVersion(Ring{}, 0), 1)
 	sealed := sure(r.SealForAll("ring", nil, nil))
-	if ids := slices.Concat(r.Recreated(sealed), r.Outdated(t.Context(), ValueHead(sealed))); ids != nil {
+	if ids := slices.Concat(r.Recreated(ValueHead(sealed)), r.Outdated(t.Context(), ValueHead(sealed))); ids != nil {
 		t.Errorf("got %v", ids)
 	}
 }

@@ -58,16 +58,6 @@ func (r Ring) Opening(other Ring) Ring {
 	return r
 }
 
-// Uncached returns a copy of r whose roots have empty caches, as after a restart.
-func (r Ring) Uncached() Ring {
-	r.roots = r.Roots()
-	for i, root := range r.roots {
-		r.roots[i] = NewRoot(root.name, root.wrapper)
-		r.roots[i].requests = root.requests
-	}
-	return r
-}
-
 // Roots returns the root keys of r that are in hardware tokens or KMSs.
 func (r Ring) Roots() []*Root { return slices.Clone(r.roots) }
 

@@ -173,13 +173,12 @@ func (r *Root) open(wrapped []byte) (Key, error) {
 	return k, err
 }
 
-// openUncached is like open but bypasses the cache, except for the current envelope, which Probe
-// checks.
-func (r *Root) openUncached(ctx context.Context, wrapped []byte) (Key, error) {
-	if current := r.inUse(); bytes.Equal(wrapped, current.wrapped) {
-		return current.key, nil
-	}
-	return r.unwrap(ctx, wrapped)
+// cached returns the key in a wrapped secret if that needs no request.
+func (r *Root) cached(wrapped []byte) (Key, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	k, ok := r.opened[sha256.Sum256(wrapped)]
+	return k, ok
 }
 
 func (r *Root) unwrap(ctx context.Context, wrapped []byte) (Key, error) {

@@ -131,6 +131,7 @@ type RootKey struct {
 	Where   string `cbor:"4,keyasint" json:"where"`
 	Probed  Time   `cbor:"5,keyasint,omitempty" json:"probed,omitzero"`
 	Problem string `cbor:"6,keyasint,omitempty" json:"problem,omitempty"` // the error from the last probe
+	Usable  bool   `cbor:"7,keyasint,omitempty" json:"-"`                 // the key works despite Problem
 }
 
 // Values of Sealed.Kind.

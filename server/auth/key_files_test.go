@@ -19,7 +19,7 @@ func TestNodeRereadsItsKeyFileBeforeItWaitsForTheKMS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	down := seal.NewRoot("kms", testKMS{down: true, observer: func() { t.Error("the node sent a request to the KMS") }})
+	down := seal.NewRoot("kms", testKMS{down: true, observer: func() error { t.Error("the node sent a request to the KMS"); return nil }})
 	keys := NewKeyRing(old.WithRoot(down), nil, nil)
 	keys.reread = func() (seal.Ring, error) { return both.WithRoot(down), nil }
 	if _, err := keys.open(stored); err != nil {

@@ -20,6 +20,9 @@ import (
 // key. A leader of release 0.5 would replace them with its cached secret, which the earlier key could have wrapped.
 const retainsEntriesSince = 6
 
+// refreshTimeout limits refreshRoots during a command, because a hung KMS must not prevent a revocation.
+const refreshTimeout = 2 * time.Second
+
 // A Trial makes every member call [KeyRing.TryHead], and returns the results.
 type Trial func(ctx context.Context, head []byte, uncached bool) []TrialResult
 
@@ -33,34 +36,26 @@ type TrialResult struct {
 // TryHead returns an error if this node could not open a ring with the given header. It caches the result, so
 // an outage that starts afterward does not lock out the node.
 //
-// If uncached is set, the node must be able to open that ring after a restart, and with each of its tokens and
-// KMSs that work. Otherwise, a node that is already locked out passes.
+// If uncached is set, the node must be able to open that ring after a restart. Otherwise, a node that is already
+// locked out passes.
 func (k *KeyRing) TryHead(ctx context.Context, head []byte, uncached bool) error {
-	root, _ := k.latestRoots() // an error leaves the loaded keys
-	if uncached {
-		restarted := root.Uncached()
-		if ids := restarted.Outdated(ctx, head); len(ids) > 0 {
-			return fault.New(fault.Forbidden, "its token or KMS holds a different key for root key %v", ids[0])
-		}
-		if err := restarted.OpensHead(head); err != nil {
-			return err
-		}
-	} else if !k.Loaded() {
+	if !uncached && !k.Loaded() {
 		return nil
 	}
-	return root.OpensHead(head)
+	root, _ := k.latestRoots() // an error leaves the loaded keys
+	return root.TryHead(ctx, head, uncached)
+}
+
+// StoredHead returns the header of the ring in the local replica, even if this node cannot open that ring. It
+// returns nil if there is no such header.
+func (k *KeyRing) StoredHead(ctx context.Context) []byte {
+	stored, _ := readRing(ctx, k.reader, raftnode.Any) // Err reports a ring that cannot be read
+	return seal.ValueHead(stored.Sealed)
 }
 
 // refreshRoots probes this node's tokens and KMSs, and returns the keys that failed. A root otherwise reuses one
 // secret for a day, which an earlier key of the same name could have wrapped.
-//
-// A hung KMS must not prevent a revocation, so the probes get only a part of the time until the deadline.
 func (r *Rotation) refreshRoots(ctx context.Context) (failed []seal.KeyID) {
-	if deadline, ok := ctx.Deadline(); ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/3)
-		defer cancel()
-	}
 	roots := r.c.Keys.root.Load().Roots()
 	errs := make([]error, len(roots))
 	var crew supervise.Crew
@@ -85,6 +80,24 @@ type proposal struct {
 	revocation   bool
 }
 
+// recreated returns the root keys for which the stored ring has the entry of an earlier key.
+//
+// If such a key is down on this node, next could be sealed for the earlier key. That is an error, except in a
+// revocation, which can rely on another root key.
+func (p proposal) recreated(ctx context.Context) (ids []seal.KeyID, _ error) {
+	head := seal.ValueHead(p.stored)
+	for _, root := range p.root.Roots() {
+		switch down := slices.Contains(p.failed, root.ID()); {
+		case !slices.Contains(p.root.Recreated(head), root.ID()):
+		case down && !p.revocation:
+			return nil, fault.New(fault.Unavailable, "root key %v was recreated, and is not responding", root.ID()).WithHint("to see the cause, run: mcpraft keys test")
+		case down, !root.OpensAll(ctx, head):
+			ids = append(ids, root.ID())
+		}
+	}
+	return ids, nil
+}
+
 // try checks that the members can open the next ring.
 //
 // It ignores the members whose result is unknown, unless a key was recreated and they could depend on the earlier
@@ -93,9 +106,9 @@ func (r *Rotation) try(ctx context.Context, p proposal) error {
 	if r.c.Trial == nil || len(p.root.Roots()) == 0 {
 		return nil
 	}
-	recreated := p.root.Recreated(p.stored)
-	if i := slices.IndexFunc(recreated, func(id seal.KeyID) bool { return slices.Contains(p.failed, id) }); i >= 0 && !p.revocation {
-		return fault.New(fault.Unavailable, "root key %v was recreated, and is not responding", recreated[i]).WithHint("to see the cause, run: mcpraft keys test")
+	recreated, err := p.recreated(ctx)
+	if err != nil {
+		return err
 	}
 	var problems []string
 	var unknown *TrialResult
@@ -113,7 +126,8 @@ func (r *Rotation) try(ctx context.Context, p proposal) error {
 	}
 	switch {
 	case ctx.Err() != nil:
-		return fault.New(fault.Unavailable, "the members' root keys were not checked in time: %v", ctx.Err()).WithHint("run the command again with --timeout 1m")
+		return fault.New(fault.Unavailable, "the members did not decrypt the new keys in time").
+			WithHint("run mcpraft keys test; if the root keys are slow, add --timeout 25s, and if they are down, try each node with --addr")
 	case len(problems) > 0:
 		return fault.New(fault.Unavailable, "%s", strings.Join(problems, "; ")).
 			WithHint("run mcpraft keys test, and repair the root keys that fail; if none fails, make sure that the nodes' tokens or KMSs hold the same key")

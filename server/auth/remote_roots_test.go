@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -21,13 +20,15 @@ import (
 // program, it reports an outage and a wrong key with the same kind of error.
 type testKMS struct {
 	down     bool
-	version  byte   // changes when the key is recreated
-	observer func() // called for each request; can be nil
+	version  byte         // changes when the key is recreated
+	observer func() error // called for each request, which it can fail; can be nil
 }
 
 func (k testKMS) Wrap(_ context.Context, key []byte) ([]byte, error) {
 	if k.observer != nil {
-		k.observer()
+		if err := k.observer(); err != nil {
+			return nil, err
+		}
 	}
 	if k.down {
 		return nil, errors.New("the KMS is down")
@@ -90,10 +91,10 @@ func TestLeaderResealsForARecreatedKeyWhileItWaitsForSomethingElse(t *testing.T)
 			r.Wake()
 			lead(c.elapsed)
 			stored, err := readRing(t.Context(), replica, raftnode.Any)
-			if err := errors.Join(err, Opens(seal.Ring{}.WithRoot(root).Uncached(), stored)); err != nil {
+			if err := errors.Join(err, Opens(seal.Ring{}.WithRoot(seal.NewRoot("kms", kms)), stored)); err != nil {
 				t.Errorf("%s, version %d: a restarted node cannot open the ring: %v", name, version, err)
 			}
-			if !c.before.Empty() && Opens(c.before.Uncached(), stored) != nil {
+			if !c.before.Empty() && Opens(c.before, stored) != nil {
 				t.Errorf("%s, version %d: the other root key lost the ring", name, version)
 			}
 		}
@@ -143,34 +144,37 @@ func TestTwoEntriesOfOneKeyDoNotHideAnotherRootKey(t *testing.T) {
 	}
 }
 
-// A slowKMS delays each request of a testKMS.
-type slowKMS struct {
-	testKMS
-	delay time.Duration
-}
-
-func (k *slowKMS) Unwrap(ctx context.Context, wrapped []byte) ([]byte, error) {
-	select {
-	case <-time.After(k.delay):
-		return k.testKMS.Unwrap(ctx, wrapped)
-	case <-ctx.Done():
-		return nil, ctx.Err()
+func TestKeyThatOnlySeemedRecreatedDoesNotWaitForAMember(t *testing.T) {
+	kms, replica := &testKMS{}, solo.New(t)
+	replica.Must(t, self, &fsm.SetClusterVersion{Version: retainsEntriesSince})
+	roots := func() seal.Ring { return seal.Ring{}.WithRoot(seal.NewRoot("kms", kms)) }
+	keys := NewKeyRing(roots(), replica, nil)
+	r := NewRotation(RotationConfig{Replica: replica, Keys: keys, Actor: self, Trial: func(context.Context, []byte, bool) []TrialResult {
+		return []TrialResult{{Node: "n3", Err: errors.New("timeout")}}
+	}})
+	lead := func() (recreated []seal.KeyID) {
+		if _, err := r.reconcile(t.Context(), 1, clock{record.LogTimeAt(time.Now()), time.Now()}); err != nil {
+			t.Fatal(err)
+		}
+		return roots().Recreated(keys.StoredHead(t.Context()))
 	}
-}
-
-func TestRefreshWaitsForASlowKMSOnlyIfTheDeadlineAllows(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		kms := new(slowKMS)
-		r := NewRotation(RotationConfig{Keys: NewKeyRing(seal.Ring{}.WithRoot(seal.NewRoot("kms", kms)), nil, nil)})
-		r.refreshRoots(t.Context())
-		kms.delay, kms.version = seal.RootTimeout-time.Second, 1
-		ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
-		defer cancel()
-		if failed := r.refreshRoots(ctx); failed == nil || ctx.Err() != nil {
-			t.Errorf("with a deadline, %v failed, and the request ended with %v", failed, ctx.Err())
+	lead()
+	restarted := roots()
+	keys.root.Store(&restarted)
+	if err := errors.Join(keys.load(t.Context()), restarted.Roots()[0].Probe(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	requests := 0
+	kms.observer = func() error {
+		if requests++; requests == 1 || requests == 3 {
+			return errors.New("throttled")
 		}
-		if failed := r.refreshRoots(t.Context()); failed != nil {
-			t.Errorf("without a deadline, %v failed", failed)
-		}
-	})
+		return nil
+	}
+	if lead() == nil {
+		t.Fatal("two failed requests did not cause a second entry")
+	}
+	if lead() != nil || r.Waiting() != nil {
+		t.Errorf("the second entry remains, and the leader waits for %v", r.Waiting())
+	}
 }

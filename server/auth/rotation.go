@@ -132,7 +132,7 @@ func (r *Rotation) reconcile(ctx context.Context, term raftnode.Term, c clock) (
 	}
 	loaded := r.c.Keys.root.Load()
 	wanted := loaded.Wanted()
-	if what == "" && loaded.Recreated(stored.Sealed) != nil {
+	if what == "" && loaded.Recreated(seal.ValueHead(stored.Sealed)) != nil {
 		what = "sealed anew"
 	}
 	if what == "" && sealedAsWanted(stored, wanted) {
@@ -292,7 +292,11 @@ func (r *Rotation) change(ctx context.Context, actor record.Principal, what stri
 	}
 	var failed []seal.KeyID
 	var crew supervise.Crew // so that the waits for a hung KMS and a hung member overlap
-	crew.Go(func() { failed = r.refreshRoots(ctx) })
+	crew.Go(func() {
+		limited, cancel := context.WithTimeout(ctx, refreshTimeout)
+		defer cancel()
+		failed = r.refreshRoots(limited)
+	})
 	root, err := roots(ctx, view.Meta().ClusterVersion, stored.Sealed)
 	if crew.Wait(); err != nil {
 		return none, errNotNow(err)

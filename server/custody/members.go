@@ -59,19 +59,11 @@ func (k *Custody) Members(ctx context.Context) (members []auth.Member) {
 	return members
 }
 
-// Trial implements auth.Trial. It first finds the members that respond, so that a hung member neither delays
-// the trial for long nor is confused with a member whose KMS hangs.
+// Trial implements auth.Trial.
 func (k *Custody) Trial(ctx context.Context, head []byte, uncached bool) (results []auth.TrialResult) {
-	var responding []string
-	for _, n := range k.nodes(ctx, keysRequest{}) {
-		if n.Problem == "" {
-			responding = append(responding, n.Node)
-		} else {
-			results = append(results, auth.TrialResult{Node: n.Node, Err: errors.New(n.Problem)})
-		}
-	}
-	for _, n := range k.query(ctx, responding, keysRequest{Head: head, Uncached: uncached}) {
-		results = append(results, auth.TrialResult{Node: n.Node, Responded: true, Err: trialError(n)})
+	nodes, responding := k.queryResponding(ctx, keysRequest{Head: head, Uncached: uncached})
+	for _, n := range nodes {
+		results = append(results, auth.TrialResult{Node: n.Node, Responded: slices.Contains(responding, n.Node), Err: trialError(n)})
 	}
 	return results
 }
@@ -115,7 +107,9 @@ func (k *Custody) Openers(ctx context.Context) (map[string][]seal.KeyID, error) 
 // not been probed yet.
 func usable(n adminapi.NodeKeys) []seal.KeyID {
 	return slices.DeleteFunc(parseIDs(n.Opens), func(id seal.KeyID) bool {
-		return slices.ContainsFunc(n.Roots, func(r adminapi.RootKey) bool { return r.ID == id.String() && (r.Problem != "" || r.Probed == 0) })
+		return slices.ContainsFunc(n.Roots, func(r adminapi.RootKey) bool {
+			return r.ID == id.String() && (r.Problem != "" && !r.Usable || r.Probed == 0)
+		})
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,10 +18,12 @@ import (
 // A probe that finds a recreated key waits for the reseal.
 const (
 	resealTimeout      = 5 * time.Second
+	checksPerReseal    = 4 // extends the timeout for a slow KMS
 	resealPollInterval = 50 * time.Millisecond
 )
 
-var errRingOutdated = errors.New("works, but cannot decrypt the key ring")
+var errResealPending error = fault.New(fault.Unavailable, "the key was recreated, and the key ring is still sealed for the earlier key too").
+	WithHint("to see what the leader waits for, run: mcpraft keys show")
 
 // watchRoots probes the root keys periodically, so that a lost key is detected before the next restart. It also
 // probes them when the key ring changes, because another node could have found a recreated key. This node would
@@ -59,10 +62,14 @@ func (k *Custody) probe(ctx context.Context) bool {
 	var failing []string
 	for i, err := range found {
 		if err != nil {
-			failing = append(failing, k.c.Roots.Entries[i].Name+" is not usable: "+formatError(err, "to retry, run: mcpraft keys test"))
+			state := " is not usable: "
+			if opensAfterRestart(err) {
+				state = ": "
+			}
+			failing = append(failing, k.c.Roots.Entries[i].Name+state+formatError(err, "to retry, run: mcpraft keys test"))
 		}
 	}
-	if len(failing) == len(found) && len(found) > 0 {
+	if len(found) > 0 && !slices.ContainsFunc(found, opensAfterRestart) {
 		failing = append(failing, "the node keeps running, but could not start again")
 	}
 	if len(failing) > 0 {
@@ -73,8 +80,8 @@ func (k *Custody) probe(ctx context.Context) bool {
 	return true
 }
 
-// probeKey returns an error if this node could not start again with only the root key e. If the key was
-// recreated, it waits until the key ring and the data keys are resealed for the new key.
+// probeKey tests the root key e. If e is in a token or a KMS, it must also decrypt its entries in the key ring and
+// the data keys. If it was recreated, probeKey waits until both are sealed only for the new key.
 func (k *Custody) probeKey(ctx context.Context, e rootkey.Entry) error {
 	if err := e.Probe(ctx); err != nil {
 		return err
@@ -84,31 +91,62 @@ func (k *Custody) probeKey(ctx context.Context, e rootkey.Entry) error {
 	case k.probePassed <- struct{}{}:
 	default:
 	}
-	root := rootkey.Set{Entries: []rootkey.Entry{e}}.Ring()
-	if !awaitReseal(ctx, root, func() []byte { return k.c.Ring.Report().Head }) {
-		return fault.New(fault.Forbidden, "the key %w", errRingOutdated).
-			WithHint("if the key was recreated, give every node the same key, and run mcpraft keys test again; do not restart this node before the test passes")
+	root := e.Root()
+	if root == nil {
+		return nil
 	}
-	if keys := k.c.Node.DataKeys(); keys != nil && !awaitReseal(ctx, root, func() []byte { return keys.Report().Head }) {
-		return fault.New(fault.Forbidden, "the key works, but cannot decrypt this node's data keys").
-			WithHint("fix the problems that mcpraft status reports, and run mcpraft keys test again; do not restart this node before the test passes")
+	const noRestart = "do not restart this node before mcpraft keys test passes"
+	ring := awaitReseal(ctx, func() []byte { return k.c.Ring.StoredHead(ctx) }, func(head []byte) error {
+		err := root.Check(ctx, head)
+		if err == nil && slices.Contains(k.c.Roots.Ring().Recreated(head), root.ID()) {
+			return errResealPending
+		}
+		return err
+	})
+	if errors.Is(ring, seal.ErrOutdated) {
+		return fault.New(fault.Forbidden, "cannot decrypt the key ring: %w", ring).
+			WithHint("if the key was recreated, make sure that every node has the same key; " + noRestart)
 	}
-	return nil
+	if keys := k.c.Node.DataKeys(); keys != nil {
+		disk := awaitReseal(ctx, func() []byte { return keys.Report().Head }, func(head []byte) error { return root.Check(ctx, head) })
+		if disk != nil {
+			return fault.New(fault.Forbidden, "cannot decrypt this node's data keys: %v", disk).
+				WithHint("fix the problems that mcpraft status reports; " + noRestart)
+		}
+	}
+	return ring
 }
 
-// awaitReseal reports whether the header that head returns is not outdated for root, or is replaced with such a
-// header within resealTimeout.
-func awaitReseal(ctx context.Context, root seal.Ring, head func() []byte) bool {
+// awaitReseal returns the result of check for the header that head returns. If a reseal would fix the error, it
+// waits for a new header and checks again. A header without an entry for the key passes, because the key is new.
+func awaitReseal(ctx context.Context, head func() []byte, check func(head []byte) error) error {
 	var deadline time.Time
-	for checked := head(); len(root.Outdated(ctx, checked)) > 0; checked = head() {
+	for {
+		began, checked := time.Now(), head()
+		err := check(checked)
+		if fault.Of(err) == fault.NotFound {
+			return nil
+		}
+		if !errors.Is(err, seal.ErrOutdated) && !errors.Is(err, errResealPending) {
+			return err
+		}
 		if deadline.IsZero() {
-			deadline = time.Now().Add(resealTimeout)
+			deadline = time.Now().Add(resealTimeout + checksPerReseal*time.Since(began))
 		}
 		for bytes.Equal(checked, head()) {
 			if time.Now().After(deadline) || !wait(ctx, resealPollInterval, nil, nil) {
-				return false
+				return err
 			}
 		}
 	}
-	return true
+}
+
+// opensAfterRestart reports whether a root key with the given probe result would let this node start again.
+func opensAfterRestart(err error) bool { return err == nil || errors.Is(err, errResealPending) }
+
+// preventsRevocation reports whether the results of a probe show that this node has a recreated root key that cannot
+// decrypt the key ring, and no other key. The new keys could then be sealed only for a key that no longer exists.
+func preventsRevocation(found []error) bool {
+	return !slices.ContainsFunc(found, opensAfterRestart) &&
+		slices.ContainsFunc(found, func(err error) bool { return errors.Is(err, seal.ErrOutdated) })
 }

@@ -3,10 +3,10 @@ package custody
 import (
 	"context"
 	"crypto/fips140"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -25,8 +25,9 @@ const opKeys = raftnode.FirstOp + 120
 
 // Timeouts for requests to other nodes.
 const (
-	peerTimeout = 3 * time.Second
-	testTimeout = peerTimeout + 2*seal.RootTimeout // allows for one wrap and one unwrap
+	peerTimeout  = 3 * time.Second
+	trialTimeout = peerTimeout + 2*seal.RootTimeout // allows for two requests
+	testTimeout  = peerTimeout + 8*seal.RootTimeout // allows for two probes of four requests
 )
 
 // Key and nonce lengths in bits.
@@ -48,7 +49,7 @@ func (k *Custody) serve(ctx context.Context, _ peer.From, q keysRequest) (admina
 	if q.Head != nil && ctx.Err() == nil {
 		n.Tried = true
 		if err := k.c.Ring.TryHead(ctx, q.Head, q.Uncached); err != nil {
-			n.Locked = err.Error()
+			n.Locked = strings.ReplaceAll(err.Error(), "\n", "; ")
 		}
 	}
 	return n, ctx.Err()
@@ -106,11 +107,12 @@ func (k *Custody) localReport(measure bool) adminapi.NodeKeys {
 		root := adminapi.RootKey{ID: e.ID().String(), Name: e.Name, Kind: e.Kind, Where: e.Where, Probed: adminapi.TimeOf(k.probed)}
 		if k.probeErrs[i] != nil {
 			root.Problem = formatError(k.probeErrs[i], "to retry, run: mcpraft keys test")
-		}
-		if errors.Is(k.probeErrs[i], errRingOutdated) {
-			n.Unsafe = "root key " + e.Name + " " + errRingOutdated.Error() + "; the revocation needs mcpraft keys test to pass on this node"
+			root.Usable = opensAfterRestart(k.probeErrs[i])
 		}
 		n.Roots = append(n.Roots, root)
+	}
+	if preventsRevocation(k.probeErrs) && k.c.Ring.Loaded() {
+		n.Unsafe = "a root key works, but cannot decrypt the key ring; mcpraft keys test must pass on this node first"
 	}
 	k.mu.Unlock()
 	keys := k.c.Node.DataKeys()
@@ -151,11 +153,29 @@ func (k *Custody) nodes(ctx context.Context, q keysRequest) []adminapi.NodeKeys 
 	return k.query(ctx, slices.Compact(slices.Sorted(slices.Values(slices.Concat(status.Voters, status.Replicas, []string{k.c.Self})))), q)
 }
 
+// queryResponding is like nodes, for a request that uses the root keys. It first finds the members that respond,
+// so that a hung member neither delays the result for long nor is confused with a member whose KMS hangs. It also
+// returns their names.
+func (k *Custody) queryResponding(ctx context.Context, q keysRequest) (list []adminapi.NodeKeys, responding []string) {
+	list = k.nodes(ctx, keysRequest{})
+	for _, n := range list {
+		if n.Problem == "" {
+			responding = append(responding, n.Node)
+		}
+	}
+	for _, result := range k.query(ctx, responding, q) {
+		list[slices.IndexFunc(list, func(n adminapi.NodeKeys) bool { return n.Node == result.Node })] = result
+	}
+	return list, responding
+}
+
 // query queries the named members concurrently and returns the results in the same order.
 func (k *Custody) query(ctx context.Context, names []string, q keysRequest) []adminapi.NodeKeys {
 	limit := peerTimeout
-	if q.Test || q.Head != nil {
+	if q.Test {
 		limit = testTimeout
+	} else if q.Head != nil {
+		limit = trialTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -184,7 +204,12 @@ func (k *Custody) query(ctx context.Context, names []string, q keysRequest) []ad
 // Keys returns the keys of the key ring and of every node. If test is set, each node first probes
 // its root keys.
 func (k *Custody) Keys(ctx context.Context, test bool) (adminapi.Keys, error) {
-	keys := adminapi.Keys{Ring: []adminapi.Key{}, Nodes: k.nodes(ctx, keysRequest{Test: test, Measure: !test})}
+	keys := adminapi.Keys{Ring: []adminapi.Key{}}
+	if test {
+		keys.Nodes, _ = k.queryResponding(ctx, keysRequest{Test: true})
+	} else {
+		keys.Nodes = k.nodes(ctx, keysRequest{Measure: true})
+	}
 	ring := k.c.Ring.Report()
 	keys.SealedFor = texts(ring.SealedFor)
 	for _, key := range ring.Keys {

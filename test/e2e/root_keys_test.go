@@ -222,13 +222,17 @@ func startWithKMS(t *testing.T, settings ...string) (c *clustertest.Cluster, set
 func startKMSNodes(c *clustertest.Cluster, settings ...string) {
 	c.T.Helper()
 	for i := range c.Nodes {
-		script := filepath.Join(c.Dir, fmt.Sprint("kms", i))
-		c.Settings = append([]string{fixture.NoKeyFile, "keys.root.kms.program.command=[/bin/sh, " + script + "]", "keys.root.kms.program.key=root"}, settings...)
-		c.Start(i)
+		startKMSNode(c, i, settings...)
 	}
 	for i := range c.Nodes {
 		c.Ready(i)
 	}
+}
+
+func startKMSNode(c *clustertest.Cluster, i int, settings ...string) {
+	script := filepath.Join(c.Dir, fmt.Sprint("kms", i))
+	c.Settings = append([]string{fixture.NoKeyFile, "keys.root.kms.program.command=[/bin/sh, " + script + "]", "keys.root.kms.program.key=root"}, settings...)
+	c.Start(i)
 }
 
 // awaitKeys makes n1 the leader, and waits until the output of keys show satisfies done.
@@ -243,18 +247,26 @@ func awaitKeys(c *clustertest.Cluster, what string, done func(out string) bool) 
 	})
 }
 
+func awaitKeysTest(c *clustertest.Cluster) {
+	c.T.Helper()
+	clustertest.Eventually(c.T, "keys test passes", func() bool { _, _, code := c.Run("keys", "test"); return code == 0 })
+}
+
 func TestKeyThatOnlyTheLeaderHasRecreatedLocksOutNoNode(t *testing.T) {
 	t.Parallel()
 	c, setKey := startWithKMS(t)
 	setKey("next", 0)
-	c.Run("keys", "test") // fails if n1 is not the leader
+	c.Run("keys", "test") // fails until every node has the key
 	awaitKeys(c, "the leader waits", func(out string) bool { return strings.Contains(out, "n3 could not decrypt the new keys") })
 	c.KillAll()
 	startKMSNodes(c)
+	c.Says(8, "keys test", "still sealed for the earlier key")
 
 	setKey("next", 1, 2)
-	c.Says(0, "keys test")
-	awaitKeys(c, "the leader removes the earlier key", func(out string) bool { return !strings.Contains(out, "could not decrypt") })
+	awaitKeysTest(c)
+	if out := c.Says(0, "keys show"); strings.Contains(out, "not updating") {
+		t.Errorf("the leader waits:\n%s", out)
+	}
 	for i := range c.Nodes {
 		c.Ready(i)
 	}
@@ -285,12 +297,46 @@ func TestKeysTestFailsUntilARecreatedKeyDecryptsTheRing(t *testing.T) {
 	c.Says(5, "keys rotate --revoke --yes", "cannot decrypt the key ring")
 
 	setKey("next", 0, 1, 2)
-	clustertest.Eventually(t, "the test passes", func() bool { _, _, code := c.Run("keys", "test"); return code == 0 })
+	awaitKeysTest(c)
 	c.KillAll()
 	startKMSNodes(c, fixture.Encrypt)
 	if encryptedFor(c, 1).Nodes[0].DataKeys[0].ID == before {
 		t.Error("the data key that the earlier key decrypts is still in use")
 	}
+}
+
+func TestRootKeyIsRemovedAfterAnotherKeyWasRecreated(t *testing.T) {
+	t.Parallel()
+	c, setKey := startWithKMS(t)
+	c.KillAll()
+	startKMSNodes(c, rootFile(c, "spare"))
+	awaitKeys(c, "the ring is sealed for the file", func(out string) bool { return strings.Count(out, "  key ring") == 2 })
+	c.KillAll()
+	for i := range 2 {
+		startKMSNode(c, i)
+	}
+	c.Ready(0)
+	c.Ready(1)
+	setKey("next", 0, 1, 2)
+	clustertest.Eventually(t, "the ring has both entries on both nodes", func() bool {
+		out, _, _ := c.Run("keys", "test")
+		return strings.Count(out, "still sealed for the earlier key") == 2
+	})
+	startKMSNode(c, 2)
+	awaitKeysTest(c)
+}
+
+func TestKeysTestFailsOnANodeThatIsLockedOut(t *testing.T) {
+	t.Parallel()
+	c, setKey := startWithKMS(t)
+	c.Nodes[2].Stop()
+	setKey("next", 2)
+	startKMSNode(c, 2)
+	clustertest.Eventually(t, "keys test fails on n3", func() bool {
+		out, _, _ := c.Run("keys", "test")
+		return strings.Contains(out, "n3, kms: cannot decrypt the key ring")
+	})
+	c.Says(0, "keys rotate --revoke --yes")
 }
 
 func TestRevocationMakesEveryNodeUseARecreatedKey(t *testing.T) {

@@ -2,6 +2,7 @@ package keys
 
 import (
 	"context"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -89,13 +90,15 @@ func warnAfterRevocation(ctx context.Context, a *cli.App, c *adminapi.Client) {
 		if n.Problem != "" {
 			a.Note("%s did not respond, so its key file and its disk were not checked; when it responds, run mcpraft keys show, and revoke again if its key file has a later key", n.Node)
 		}
-		for _, root := range n.Roots {
-			if root.Problem != "" && root.Kind != "file" {
-				a.Note("root key %s fails on %s; if that key was recreated, the earlier key could decrypt the new keys: revoke again when mcpraft keys test passes", root.Name, n.Node)
-			}
-		}
+	}
+	if slices.ContainsFunc(keys.Nodes, hasTokenOrKMS) {
+		a.Note("if you recreated a key in a token or a KMS, and mcpraft keys test has not passed since, revoke again after it passes")
 	}
 	for _, note := range exposedDisks(&keys) {
 		a.Note("%s", note)
 	}
+}
+
+func hasTokenOrKMS(n adminapi.NodeKeys) bool {
+	return slices.ContainsFunc(n.Roots, func(r adminapi.RootKey) bool { return r.Kind != "file" })
 }

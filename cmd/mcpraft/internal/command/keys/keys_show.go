@@ -141,8 +141,9 @@ func newKeysTestCommand(a *cli.App) *cobra.Command {
 		Use:   "test",
 		Short: "Test every root key on every node",
 		Long: `Test each root key on every node now. Nodes also run this test every hour. A hardware
-token or KMS must unwrap what it wrapped, and a key file must still exist. The exit
-code is 8 if a key fails or a node does not respond.`,
+token or KMS must unwrap what it wrapped, and must decrypt the key ring and the node's
+data keys if they are sealed for it. A key file must still exist. The exit code is
+8 if a key fails or a node does not respond.`,
 		Example: `  mcpraft keys test`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
