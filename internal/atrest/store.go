@@ -200,9 +200,10 @@ func (s *Store) Refresh(ctx context.Context) error {
 // intermittently could otherwise cause a needless re-encryption of the disk.
 func (s *Store) hasOutdatedRoot(ctx context.Context) bool {
 	head := s.set.Load().head
+	s.settings.Roots.Answering() // Outdated skips a root that has not been used yet
 	outdated := s.settings.Roots.Outdated(ctx, head)
 	return slices.ContainsFunc(s.settings.Roots.Roots(), func(root *seal.Root) bool {
-		return slices.Contains(outdated, root.ID()) && root.Check(ctx, head) != nil
+		return slices.Contains(outdated, root.ID()) && errors.Is(root.Check(ctx, head), seal.ErrOutdated)
 	})
 }
 

@@ -60,17 +60,37 @@ func (r *Root) OpensAll(ctx context.Context, head []byte) bool {
 	})
 }
 
-// Outdated returns the roots of r for which Check returns ErrOutdated. It skips the roots that have never responded.
+// Outdated returns roots of r for which Check returns ErrOutdated. It returns as soon as it has found one, so that a
+// hung root does not delay the result. It skips the roots that have never responded, or failed their last probe.
 func (r Ring) Outdated(ctx context.Context, head []byte) (ids []KeyID) {
 	if head == nil {
 		return nil
 	}
-	for _, root := range r.roots {
-		if _, err := root.envelope(rootPause); err == nil && errors.Is(root.Check(ctx, head), ErrOutdated) {
-			ids = append(ids, root.id)
+	roots := slices.DeleteFunc(r.Roots(), func(root *Root) bool { return !root.works() })
+	for i, err := range untilOne(ctx, roots, ErrOutdated, func(ctx context.Context, root *Root) error { return root.Check(ctx, head) }) {
+		if errors.Is(err, ErrOutdated) {
+			ids = append(ids, roots[i].id)
 		}
 	}
 	return ids
+}
+
+// untilOne calls try for all roots concurrently, and returns the results. When a result is wanted, it cancels the
+// other calls.
+func untilOne(ctx context.Context, roots []*Root, wanted error, try func(context.Context, *Root) error) []error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	errs := make([]error, len(roots))
+	var wg sync.WaitGroup
+	for i, root := range roots {
+		wg.Go(func() {
+			if errs[i] = try(ctx, root); errors.Is(errs[i], wanted) {
+				cancel()
+			}
+		})
+	}
+	wg.Wait()
+	return errs
 }
 
 // TryHead is like OpensHead, but sends its requests concurrently, so that a hung root does not delay the others.
@@ -88,18 +108,8 @@ func (r Ring) TryHead(ctx context.Context, head []byte, uncached bool) error {
 	if len(r.roots) == 0 {
 		return err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	errs := make([]error, len(r.roots))
-	var wg sync.WaitGroup
-	for i, root := range r.roots {
-		wg.Go(func() {
-			if errs[i] = root.openEntries(ctx, &h, envelope{}); errs[i] == nil {
-				cancel()
-			}
-		})
-	}
-	if wg.Wait(); slices.Contains(errs, nil) {
+	errs := untilOne(ctx, r.roots, nil, func(ctx context.Context, root *Root) error { return root.openEntries(ctx, &h, envelope{}) })
+	if slices.Contains(errs, nil) {
 		return nil
 	}
 	return errors.Join(errs...)

@@ -40,13 +40,67 @@ func TestHungRootDelaysNeitherATrialNorTheOpenAfterIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sealed := sure(withVersion(Ring{}.WithRoot(NewRoot("first", new(inverter))), 0).SealForAll("ring", nil, nil))
 		for _, uncached := range []bool{false, true} {
-			r, began := withVersion(Ring{}.WithRoot(NewRoot("first", hungWrapper{})), 0), time.Now()
+			hung := NewRoot("first", hungWrapper{})
+			defer hung.Stop()
+			r, began := withVersion(Ring{}.WithRoot(hung), 0), time.Now()
 			if err := r.TryHead(t.Context(), ValueHead(sealed), uncached); err != nil {
 				t.Fatal(err)
 			}
 			if sure(r.Open("ring", nil, sealed)); time.Since(began) != 0 {
 				t.Errorf("uncached = %v: the node waited for the hung root", uncached)
 			}
+		}
+	})
+}
+
+// A stallingWrapper is an inverter whose Unwrap takes the given time, unless it is interrupted.
+type stallingWrapper struct {
+	inverter
+	stall       time.Duration
+	interrupted bool
+}
+
+func (w *stallingWrapper) Unwrap(ctx context.Context, b []byte) ([]byte, error) {
+	select {
+	case <-time.After(w.stall):
+		return w.inverter.Unwrap(ctx, b)
+	case <-ctx.Done():
+		w.interrupted = true
+		return nil, ctx.Err()
+	}
+}
+
+func TestOnlyStopInterruptsARequestThatItsCallerAbandoned(t *testing.T) {
+	for _, stop := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := &stallingWrapper{stall: RootTimeout / 2}
+			root := NewRoot("token", w)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			if began := time.Now(); root.Probe(ctx) == nil || time.Since(began) != time.Second {
+				t.Errorf("the probe passed, or returned after %v", time.Since(began))
+			}
+			if !stop {
+				time.Sleep(RootTimeout)
+			}
+			if root.Stop(); w.interrupted != stop {
+				t.Errorf("stop = %v, but interrupted = %v", stop, w.interrupted)
+			}
+		})
+	}
+}
+
+func TestHungRootDoesNotDelayFindingAnOutdatedRoot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		head := ValueHead(sure(withVersion(Ring{}.WithRoot(NewRoot("first", new(inverter))), 0).SealForAll("ring", nil, nil)))
+		w := new(stallingWrapper)
+		hung := NewRoot("first", w)
+		defer hung.Stop()
+		r := withVersion(Ring{}.WithRoot(hung), 1)
+		r.Answering()
+		w.stall = time.Hour
+		if began, ids := time.Now(), r.Outdated(t.Context(), head); len(ids) != 1 || time.Since(began) != 0 {
+			t.Errorf("found %v after %v", ids, time.Since(began))
 		}
 	})
 }

@@ -32,6 +32,7 @@ func TestRewrapRetainsTheOtherRecipients(t *testing.T) {
 	first := withVersion(file.WithKit(kit.Public()), 0)
 	sealed := sure(first.SealForAll("ring", nil, []byte("secret")))
 	next := withVersion(Ring{}, 1).Granted(sure(first.Grant(sealed)))
+	next.Answering()
 	for _, retain := range []bool{true, false} {
 		rewrapped := sure(next.Rewrap("ring", nil, sealed, next.Outdated(t.Context(), ValueHead(sealed)), retain))
 		for name, r := range map[string]Ring{

@@ -41,13 +41,13 @@ type Root struct {
 	wrapper Wrapper
 
 	requests chan struct{} // semaphore that allows one request at a time, so that a wrong PIN is tried once
+	sharing  sync.Mutex    // held during the requests for sealing and opening, so that concurrent callers share them
 
-	// mu is held during the requests that sealing and opening need, so that concurrent callers share one
-	// request. It is not held during tests, so that a hung test does not block the cache.
-	mu        sync.Mutex
+	mu        sync.Mutex // never held during a request, so that a hung request does not block the cache
+	stop      func()     // implements Stop for the latest request
 	current   envelope
 	createdAt time.Time
-	failure   error // error from the last attempt to wrap
+	failure   error // error from the last attempt to wrap, unless a probe has passed since
 	failedAt  time.Time
 	opened    map[[sha256.Size]byte]Key
 }
@@ -79,16 +79,13 @@ func (r *Root) Probe(ctx context.Context) error {
 	var confirmErr error
 	if old.wrapped != nil {
 		if confirmErr = r.confirm(ctx, old); confirmErr == nil {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			r.failure = nil
 			return nil
 		}
 	}
-	e, err := r.newEnvelope(ctx)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if bytes.Equal(old.wrapped, r.current.wrapped) { // otherwise, another caller has renewed it
-		r.use(e, err)
-	}
-	if err != nil {
+	if err := r.renew(ctx, old); err != nil {
 		return cmp.Or(confirmErr, err)
 	}
 	return nil
@@ -106,16 +103,36 @@ func (r *Root) inUse() envelope {
 // unavailable, it returns the previous envelope. After a failure, it does not call the Wrapper
 // again until pause has elapsed.
 func (r *Root) envelope(pause time.Duration) (envelope, error) {
+	state := func() (current envelope, due bool, err error) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if r.current.wrapped == nil {
+			err = r.failure
+		}
+		due = r.current.wrapped == nil || time.Since(r.createdAt) > secretLifetime
+		return r.current, due && (r.failure == nil || time.Since(r.failedAt) >= pause), err
+	}
+	if current, due, err := state(); !due {
+		return current, err
+	}
+	r.sharing.Lock()
+	defer r.sharing.Unlock()
+	current, due, err := state()
+	if !due {
+		return current, err
+	}
+	err = r.renew(context.Background(), current)
+	if current = r.inUse(); current.wrapped == nil {
+		return current, err
+	}
+	return current, nil
+}
+
+// works reports whether the Wrapper has produced an envelope, and has not failed since its last success.
+func (r *Root) works() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	due := r.current.wrapped == nil || time.Since(r.createdAt) > secretLifetime
-	if due && (r.failure == nil || time.Since(r.failedAt) >= pause) {
-		r.use(r.newEnvelope(context.Background()))
-	}
-	if r.current.wrapped == nil {
-		return envelope{}, r.failure
-	}
-	return r.current, nil
+	return r.current.wrapped != nil && r.failure == nil
 }
 
 // hasEnvelope reports whether the Wrapper has ever produced an envelope for r.
@@ -143,12 +160,19 @@ func (r *Root) newEnvelope(ctx context.Context) (e envelope, err error) {
 	return e, r.confirm(ctx, e) // never seal for a key that cannot unwrap
 }
 
-// use records the result of newEnvelope. r.mu must be held.
-func (r *Root) use(e envelope, err error) {
+// renew replaces old with a new envelope, unless another caller has already replaced it.
+func (r *Root) renew(ctx context.Context, old envelope) error {
+	e, err := r.newEnvelope(ctx)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !bytes.Equal(old.wrapped, r.current.wrapped) || err != nil && ctx.Err() != nil {
+		return err
+	}
 	if r.failure, r.failedAt = err, time.Now(); err == nil {
 		r.current, r.createdAt = e, time.Now()
 		r.remember(e)
 	}
+	return err
 }
 
 func (r *Root) confirm(ctx context.Context, e envelope) error {
@@ -161,13 +185,15 @@ func (r *Root) confirm(ctx context.Context, e envelope) error {
 
 // open returns the key in a wrapped secret, from the cache if possible.
 func (r *Root) open(wrapped []byte) (Key, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if k, ok := r.opened[sha256.Sum256(wrapped)]; ok {
+	r.sharing.Lock()
+	defer r.sharing.Unlock()
+	if k, ok := r.cached(wrapped); ok {
 		return k, nil
 	}
 	k, err := r.unwrap(context.Background(), wrapped)
 	if err == nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
 		r.remember(envelope{k, wrapped})
 	}
 	return k, err
@@ -200,15 +226,58 @@ func (r *Root) remember(e envelope) {
 }
 
 // call sends one request to the Wrapper. Its errors name r and have kind Unavailable or Forbidden.
+//
+// If ctx ends first, call returns, but the request continues until RootTimeout or Stop. Interrupting it could
+// destroy a software token that is rewriting its file, or hide that a PIN was wrong.
 func (r *Root) call(ctx context.Context, request func(context.Context, []byte) ([]byte, error), data []byte) ([]byte, error) {
+	if ctx.Err() != nil {
+		return nil, r.errGaveUp(ctx)
+	}
 	select {
 	case r.requests <- struct{}{}:
-		defer func() { <-r.requests }()
 	case <-ctx.Done():
-		return nil, fault.New(fault.Unavailable, "root key %s: an earlier request has not finished: %v", r.name, ctx.Err())
+		return nil, r.errGaveUp(ctx)
 	}
-	ctx, cancel := context.WithTimeout(ctx, RootTimeout)
-	defer cancel()
+	running, cancel := context.WithTimeout(context.WithoutCancel(ctx), RootTimeout)
+	var answer []byte
+	var err error
+	done := make(chan struct{})
+	r.mu.Lock()
+	r.stop = func() {
+		if ctx.Err() != nil {
+			cancel()
+			<-done
+		}
+	}
+	r.mu.Unlock()
+	go func() {
+		defer close(done)
+		defer func() { cancel(); <-r.requests }()
+		answer, err = r.send(running, request, data)
+	}()
+	select {
+	case <-done:
+		return answer, err
+	case <-ctx.Done():
+		return nil, r.errGaveUp(ctx)
+	}
+}
+
+func (r *Root) errGaveUp(ctx context.Context) error {
+	return fault.New(fault.Unavailable, "root key %s did not respond in time: %v", r.name, ctx.Err())
+}
+
+// Stop cancels a request that is still running although its caller has returned, and waits until it ends.
+func (r *Root) Stop() {
+	r.mu.Lock()
+	stop := r.stop
+	r.mu.Unlock()
+	if stop != nil {
+		stop()
+	}
+}
+
+func (r *Root) send(ctx context.Context, request func(context.Context, []byte) ([]byte, error), data []byte) ([]byte, error) {
 	answer, err := request(ctx, data)
 	if err == nil {
 		return answer, nil

@@ -46,10 +46,10 @@ func (k *KeyRing) TryHead(ctx context.Context, head []byte, uncached bool) error
 	return root.TryHead(ctx, head, uncached)
 }
 
-// StoredHead returns the header of the ring in the local replica, even if this node cannot open that ring. It
-// returns nil if there is no such header.
-func (k *KeyRing) StoredHead(ctx context.Context) []byte {
-	stored, _ := readRing(ctx, k.reader, raftnode.Any) // Err reports a ring that cannot be read
+// StoredHead returns the header of the stored ring, even if this node cannot open that ring. It returns nil if
+// there is no such header, or the read fails.
+func (k *KeyRing) StoredHead(ctx context.Context, mode raftnode.ReadMode) []byte {
+	stored, _ := readRing(ctx, k.reader, mode) // Err reports a ring that cannot be read
 	return seal.ValueHead(stored.Sealed)
 }
 
@@ -130,7 +130,7 @@ func (r *Rotation) try(ctx context.Context, p proposal) error {
 			WithHint("run mcpraft keys test; if the root keys are slow, add --timeout 25s, and if they are down, try each node with --addr")
 	case len(problems) > 0:
 		return fault.New(fault.Unavailable, "%s", strings.Join(problems, "; ")).
-			WithHint("run mcpraft keys test, and repair the root keys that fail; if none fails, make sure that the nodes' tokens or KMSs hold the same key")
+			WithHint("run mcpraft keys test, and make sure that the tokens or KMSs of all nodes work and hold the same key")
 	case unknown == nil || recreated == nil:
 		return nil
 	}

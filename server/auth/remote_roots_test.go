@@ -156,7 +156,7 @@ func TestKeyThatOnlySeemedRecreatedDoesNotWaitForAMember(t *testing.T) {
 		if _, err := r.reconcile(t.Context(), 1, clock{record.LogTimeAt(time.Now()), time.Now()}); err != nil {
 			t.Fatal(err)
 		}
-		return roots().Recreated(keys.StoredHead(t.Context()))
+		return roots().Recreated(keys.StoredHead(t.Context(), raftnode.Any))
 	}
 	lead()
 	restarted := roots()

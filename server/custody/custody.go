@@ -59,18 +59,19 @@ type Custody struct {
 	c           Config
 	probePassed chan struct{} // capacity 1; signaled when a root key passes a probe
 
-	reading   chan struct{} // semaphore, so that a hung file system blocks only one report
-	probing   chan struct{} // semaphore that allows one probe at a time
-	mu        sync.Mutex
-	probed    time.Time
-	probeErrs []error // result of the last probe for each root key
+	reading     chan struct{} // semaphore, so that a hung file system blocks only one report
+	probing     chan struct{} // semaphore that allows one probe at a time
+	mu          sync.Mutex
+	probed      time.Time
+	probeErrs   []error  // result of the last probe for each root key
+	probedHeads [][]byte // header of the loaded key ring when each result was recorded
 }
 
 // New returns a Custody and registers its handler for requests from other nodes.
 func New(c Config) *Custody {
 	k := &Custody{
 		c: c, probePassed: make(chan struct{}, 1), reading: make(chan struct{}, 1), probing: make(chan struct{}, 1),
-		probeErrs: make([]error, len(c.Roots.Entries)),
+		probeErrs: make([]error, len(c.Roots.Entries)), probedHeads: make([][]byte, len(c.Roots.Entries)),
 	}
 	c.Node.Handle(opKeys, peer.HandlerOf(k.serve))
 	return k
@@ -85,6 +86,9 @@ func (k *Custody) Run(ctx context.Context) error {
 		crew.Go(func() { k.resealLoop(ctx) })
 	}
 	crew.Wait()
+	for _, root := range k.c.Roots.Ring().Roots() {
+		root.Stop()
+	}
 	return nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 // A probe that finds a recreated key waits for the reseal.
@@ -21,6 +22,8 @@ const (
 	checksPerReseal    = 4 // extends the timeout for a slow KMS
 	resealPollInterval = 50 * time.Millisecond
 )
+
+const maxTestRounds = 3
 
 var errResealPending error = fault.New(fault.Unavailable, "the key was recreated, and the key ring is still sealed for the earlier key too").
 	WithHint("to see what the leader waits for, run: mcpraft keys show")
@@ -51,13 +54,19 @@ func (k *Custody) probe(ctx context.Context) bool {
 	found := make([]error, len(k.c.Roots.Entries))
 	var crew supervise.Crew
 	for i, e := range k.c.Roots.Entries {
-		crew.Go(func() { found[i] = k.probeKey(ctx, e) })
+		crew.Go(func() {
+			if found[i] = k.probeKey(ctx, e); ctx.Err() == nil { // recorded now, because another key could hang
+				k.mu.Lock()
+				defer k.mu.Unlock()
+				k.probeErrs[i], k.probedHeads[i] = found[i], k.c.Ring.Report().Head
+			}
+		})
 	}
 	if crew.Wait(); ctx.Err() != nil {
 		return false
 	}
 	k.mu.Lock()
-	k.probed, k.probeErrs = time.Now(), found
+	k.probed = time.Now()
 	k.mu.Unlock()
 	var failing []string
 	for i, err := range found {
@@ -96,7 +105,7 @@ func (k *Custody) probeKey(ctx context.Context, e rootkey.Entry) error {
 		return nil
 	}
 	const noRestart = "do not restart this node before mcpraft keys test passes"
-	ring := awaitReseal(ctx, func() []byte { return k.c.Ring.StoredHead(ctx) }, func(head []byte) error {
+	ring := awaitReseal(ctx, func() []byte { return k.c.Ring.StoredHead(ctx, raftnode.Any) }, func(head []byte) error {
 		err := root.Check(ctx, head)
 		if err == nil && slices.Contains(k.c.Roots.Ring().Recreated(head), root.ID()) {
 			return errResealPending
@@ -109,16 +118,20 @@ func (k *Custody) probeKey(ctx context.Context, e rootkey.Entry) error {
 	}
 	if keys := k.c.Node.DataKeys(); keys != nil {
 		disk := awaitReseal(ctx, func() []byte { return keys.Report().Head }, func(head []byte) error { return root.Check(ctx, head) })
-		if disk != nil {
+		if errors.Is(disk, seal.ErrOutdated) {
 			return fault.New(fault.Forbidden, "cannot decrypt this node's data keys: %v", disk).
 				WithHint("fix the problems that mcpraft status reports; " + noRestart)
+		}
+		if disk != nil {
+			return disk
 		}
 	}
 	return ring
 }
 
 // awaitReseal returns the result of check for the header that head returns. If a reseal would fix the error, it
-// waits for a new header and checks again. A header without an entry for the key passes, because the key is new.
+// checks again when the header changes, and once more at the timeout in case the KMS had failed intermittently. A
+// header without an entry for the key passes, because the key is new.
 func awaitReseal(ctx context.Context, head func() []byte, check func(head []byte) error) error {
 	var deadline time.Time
 	for {
@@ -127,14 +140,14 @@ func awaitReseal(ctx context.Context, head func() []byte, check func(head []byte
 		if fault.Of(err) == fault.NotFound {
 			return nil
 		}
-		if !errors.Is(err, seal.ErrOutdated) && !errors.Is(err, errResealPending) {
-			return err
-		}
 		if deadline.IsZero() {
 			deadline = time.Now().Add(resealTimeout + checksPerReseal*time.Since(began))
 		}
-		for bytes.Equal(checked, head()) {
-			if time.Now().After(deadline) || !wait(ctx, resealPollInterval, nil, nil) {
+		if !errors.Is(err, seal.ErrOutdated) && !errors.Is(err, errResealPending) || !began.Before(deadline) {
+			return err
+		}
+		for bytes.Equal(checked, head()) && time.Now().Before(deadline) {
+			if !wait(ctx, resealPollInterval, nil, nil) {
 				return err
 			}
 		}
@@ -144,9 +157,41 @@ func awaitReseal(ctx context.Context, head func() []byte, check func(head []byte
 // opensAfterRestart reports whether a root key with the given probe result would let this node start again.
 func opensAfterRestart(err error) bool { return err == nil || errors.Is(err, errResealPending) }
 
-// preventsRevocation reports whether the results of a probe show that this node has a recreated root key that cannot
-// decrypt the key ring, and no other key. The new keys could then be sealed only for a key that no longer exists.
-func preventsRevocation(found []error) bool {
-	return !slices.ContainsFunc(found, opensAfterRestart) &&
-		slices.ContainsFunc(found, func(err error) bool { return errors.Is(err, seal.ErrOutdated) })
+// preventsRevocation reports whether this node has a recreated root key that cannot decrypt the key ring in use, and
+// no other key. The new keys could then be sealed only for a key that no longer exists. k.mu must be held.
+func (k *Custody) preventsRevocation() bool {
+	if !k.c.Ring.Loaded() || slices.ContainsFunc(k.probeErrs, opensAfterRestart) {
+		return false
+	}
+	for i, err := range k.probeErrs {
+		if errors.Is(err, seal.ErrOutdated) && bytes.Equal(k.probedHeads[i], k.c.Ring.Report().Head) {
+			return true
+		}
+	}
+	return false
+}
+
+// latestHead waits until the local replica has the cluster's latest key ring, and returns its header. It returns nil
+// if the node has no token or KMS, or the leader does not respond.
+func (k *Custody) latestHead(ctx context.Context) []byte {
+	if len(k.c.Roots.Ring().Roots()) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	return k.c.Ring.StoredHead(ctx, raftnode.Linearizable)
+}
+
+// testNodes makes every member probe its root keys. A probe can cause a reseal after other members have checked the
+// earlier header, so testNodes repeats the test if the header changes.
+func (k *Custody) testNodes(ctx context.Context) (nodes []adminapi.NodeKeys) {
+	after := k.latestHead(ctx)
+	for range maxTestRounds {
+		before := after
+		nodes, _ = k.queryResponding(ctx, keysRequest{Test: true})
+		if after = k.latestHead(ctx); bytes.Equal(before, after) {
+			break
+		}
+	}
+	return nodes
 }

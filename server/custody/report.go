@@ -26,7 +26,7 @@ const opKeys = raftnode.FirstOp + 120
 // Timeouts for requests to other nodes.
 const (
 	peerTimeout  = 3 * time.Second
-	trialTimeout = peerTimeout + 2*seal.RootTimeout // allows for two requests
+	trialTimeout = peerTimeout + 2*seal.RootTimeout // allows for one request, and one that is already running
 	testTimeout  = peerTimeout + 8*seal.RootTimeout // allows for two probes of four requests
 )
 
@@ -42,6 +42,7 @@ type keysRequest struct {
 
 func (k *Custody) serve(ctx context.Context, _ peer.From, q keysRequest) (adminapi.NodeKeys, error) {
 	if q.Test {
+		k.latestHead(ctx)
 		k.probe(ctx)
 	}
 	n := k.localReport(q.Measure)
@@ -111,7 +112,7 @@ func (k *Custody) localReport(measure bool) adminapi.NodeKeys {
 		}
 		n.Roots = append(n.Roots, root)
 	}
-	if preventsRevocation(k.probeErrs) && k.c.Ring.Loaded() {
+	if k.preventsRevocation() {
 		n.Unsafe = "a root key works, but cannot decrypt the key ring; mcpraft keys test must pass on this node first"
 	}
 	k.mu.Unlock()
@@ -206,7 +207,7 @@ func (k *Custody) query(ctx context.Context, names []string, q keysRequest) []ad
 func (k *Custody) Keys(ctx context.Context, test bool) (adminapi.Keys, error) {
 	keys := adminapi.Keys{Ring: []adminapi.Key{}}
 	if test {
-		keys.Nodes, _ = k.queryResponding(ctx, keysRequest{Test: true})
+		keys.Nodes = k.testNodes(ctx)
 	} else {
 		keys.Nodes = k.nodes(ctx, keysRequest{Measure: true})
 	}

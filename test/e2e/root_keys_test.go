@@ -326,6 +326,18 @@ func TestRootKeyIsRemovedAfterAnotherKeyWasRecreated(t *testing.T) {
 	awaitKeysTest(c)
 }
 
+func TestKeysTestChecksTheHeaderThatItCausedTheLeaderToWrite(t *testing.T) {
+	t.Parallel()
+	c, setKey := startWithKMS(t)
+	c.KillAll()
+	startKMSNodes(c, rootFile(c, "spare"))
+	awaitKeys(c, "the ring is sealed for the file", func(out string) bool { return strings.Count(out, "  key ring") == 2 })
+	awaitKeysTest(c)
+	setKey("next", 0)
+	c.Says(8, "keys test", "cannot decrypt the key ring")
+	c.Says(0, "keys rotate --revoke --yes")
+}
+
 func TestKeysTestFailsOnANodeThatIsLockedOut(t *testing.T) {
 	t.Parallel()
 	c, setKey := startWithKMS(t)

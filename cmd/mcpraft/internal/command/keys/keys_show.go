@@ -114,7 +114,7 @@ func keyNotes(n *adminapi.NodeKeys) (notes []string) {
 			notes = append(notes, n.Node+" has not restarted since key "+r.ID+" was added to "+r.Name)
 		}
 		if r.Problem != "" {
-			notes = append(notes, n.Node+" cannot use "+r.Name+": "+r.Problem)
+			notes = append(notes, r.Name+" failed its test on "+n.Node+": "+r.Problem)
 		}
 	}
 	if n.Waiting != "" {
@@ -143,7 +143,8 @@ func newKeysTestCommand(a *cli.App) *cobra.Command {
 		Long: `Test each root key on every node now. Nodes also run this test every hour. A hardware
 token or KMS must unwrap what it wrapped, and must decrypt the key ring and the node's
 data keys if they are sealed for it. A key file must still exist. The exit code is
-8 if a key fails or a node does not respond.`,
+8 if a key fails, a node does not respond, or the key ring is still sealed for the
+earlier version of a recreated key.`,
 		Example: `  mcpraft keys test`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
