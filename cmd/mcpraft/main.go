@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/rootcmd"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
 )
 
 func main() {
@@ -25,7 +26,9 @@ func main() {
 	if err := failpoint.FromEnvironment(); err != nil {
 		os.Exit(rootcmd.Exit(ctx, a, fault.New(fault.Invalid, "%v", err)))
 	}
-	os.Exit(rootcmd.Execute(ctx, a, os.Args[1:]))
+	code := rootcmd.Execute(ctx, a, os.Args[1:])
+	seal.FinishRequests()
+	os.Exit(code)
 }
 
 // untilSignal returns a context that is canceled on SIGINT, SIGTERM or, unless it is ignored

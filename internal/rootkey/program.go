@@ -25,7 +25,6 @@ const MaxAnswer = 64 << 10
 const (
 	maxMessageBytes = 300 // maximum bytes of a program's or server's message to include in an error
 	outputDelay     = time.Second
-	cancelGrace     = time.Second // time for a running program to finish after its request is canceled
 )
 
 // Values of Request.Op.
@@ -85,7 +84,7 @@ func (p *Program) call(ctx context.Context, op string, data []byte) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
-	running, stop := withCancelGrace(ctx)
+	running, stop := context.WithCancel(ctx)
 	defer stop()
 	stdout, stderr := &limitedBuffer{overflow: stop}, &limitedBuffer{overflow: stop}
 	cmd := exec.CommandContext(running, p.Command[0], p.Command[1:]...)
@@ -112,24 +111,6 @@ func (p *Program) call(ctx context.Context, op string, data []byte) ([]byte, err
 		return nil, fault.New(fault.Forbidden, "%s was called for key %q but responded for a different key", name, p.Key).WithHint(hintProtocol)
 	}
 	return answer.Data, nil
-}
-
-// withCancelGrace returns a context that ends at the deadline of ctx, or cancelGrace after ctx is
-// canceled. A node that stops must not kill a healthy program: SoftHSM truncates and rewrites the
-// token's file at every login, and a kill between the two steps destroys the token.
-func withCancelGrace(ctx context.Context) (context.Context, context.CancelFunc) {
-	if ctx.Err() != nil {
-		return context.WithCancel(ctx)
-	}
-	running, stop := context.WithCancel(context.WithoutCancel(ctx))
-	release := context.AfterFunc(ctx, func() {
-		if errors.Is(ctx.Err(), context.Canceled) {
-			time.AfterFunc(cancelGrace, stop)
-		} else {
-			stop()
-		}
-	})
-	return running, func() { release(); stop() }
 }
 
 const hintProtocol = "see docs/format/root-program.md for the required input and output"

@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -115,24 +114,6 @@ func TestAnUnreadableVaultTokenIsRetryable(t *testing.T) {
 	v := &Vault{Token: func() (string, error) { return "", fault.New(fault.Invalid, "vault.token is empty") }}
 	_, err := v.Unwrap(t.Context(), secret)
 	wantError(t, "empty file", err, fault.Unavailable, "vault.token is empty")
-}
-
-func TestACanceledProgramGetsTimeToFinish(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithCancel(t.Context())
-		running, stop := withCancelGrace(ctx)
-		defer stop()
-		cancel()
-		if synctest.Wait(); running.Err() != nil {
-			t.Error("the program is killed immediately")
-		}
-		<-running.Done()
-		late, stop := withCancelGrace(ctx)
-		defer stop()
-		if late.Err() == nil {
-			t.Error("a program starts after the cancellation")
-		}
-	})
 }
 
 func TestAKeyFileThatIsGoneFailsItsProbe(t *testing.T) {

@@ -41,7 +41,7 @@ func TestHungRootDelaysNeitherATrialNorTheOpenAfterIt(t *testing.T) {
 		sealed := sure(withVersion(Ring{}.WithRoot(NewRoot("first", new(inverter))), 0).SealForAll("ring", nil, nil))
 		for _, uncached := range []bool{false, true} {
 			hung := NewRoot("first", hungWrapper{})
-			defer hung.Stop()
+			defer time.Sleep(2 * RootTimeout) // ends the request
 			r, began := withVersion(Ring{}.WithRoot(hung), 0), time.Now()
 			if err := r.TryHead(t.Context(), ValueHead(sealed), uncached); err != nil {
 				t.Fatal(err)
@@ -70,24 +70,30 @@ func (w *stallingWrapper) Unwrap(ctx context.Context, b []byte) ([]byte, error) 
 	}
 }
 
-func TestOnlyStopInterruptsARequestThatItsCallerAbandoned(t *testing.T) {
-	for _, stop := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			w := &stallingWrapper{stall: RootTimeout / 2}
-			root := NewRoot("token", w)
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			defer cancel()
-			if began := time.Now(); root.Probe(ctx) == nil || time.Since(began) != time.Second {
-				t.Errorf("the probe passed, or returned after %v", time.Since(began))
-			}
-			if !stop {
-				time.Sleep(RootTimeout)
-			}
-			if root.Stop(); w.interrupted != stop {
-				t.Errorf("stop = %v, but interrupted = %v", stop, w.interrupted)
-			}
-		})
-	}
+func TestRequestFinishesAfterItsCallerReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &stallingWrapper{stall: RootTimeout / 2}
+		root := NewRoot("token", w)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if began := time.Now(); root.Probe(ctx) == nil || time.Since(began) != time.Second {
+			t.Errorf("the probe passed, or returned after %v", time.Since(began))
+		}
+		if err := root.Probe(t.Context()); err != nil || w.interrupted {
+			t.Errorf("the next probe returned %v, and interrupted = %v", err, w.interrupted)
+		}
+	})
+}
+
+func TestSealingSharesTheFailureOfARunningProbe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hung := NewRoot("kms", hungWrapper{})
+		go hung.Probe(t.Context())
+		synctest.Wait()
+		if began, ids := time.Now(), (Ring{}).WithRoot(hung).Answering(); ids != nil || time.Since(began) != RootTimeout {
+			t.Errorf("got %v after %v", ids, time.Since(began))
+		}
+	})
 }
 
 func TestHungRootDoesNotDelayFindingAnOutdatedRoot(t *testing.T) {
@@ -95,7 +101,7 @@ func TestHungRootDoesNotDelayFindingAnOutdatedRoot(t *testing.T) {
 		head := ValueHead(sure(withVersion(Ring{}.WithRoot(NewRoot("first", new(inverter))), 0).SealForAll("ring", nil, nil)))
 		w := new(stallingWrapper)
 		hung := NewRoot("first", w)
-		defer hung.Stop()
+		defer time.Sleep(2 * RootTimeout) // ends the request
 		r := withVersion(Ring{}.WithRoot(hung), 1)
 		r.Answering()
 		w.stall = time.Hour

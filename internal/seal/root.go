@@ -7,11 +7,8 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
-	"errors"
 	"sync"
 	"time"
-
-	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
 // A Wrapper uses a key that this process never sees, such as a key in a hardware token or KMS. An
@@ -40,11 +37,11 @@ type Root struct {
 	name    string
 	wrapper Wrapper
 
-	requests chan struct{} // semaphore that allows one request at a time, so that a wrong PIN is tried once
-	sharing  sync.Mutex    // held during the requests for sealing and opening, so that concurrent callers share them
+	// Both are semaphores.
+	requests chan struct{} // held during each request, so that a wrong PIN is tried once
+	sharing  chan struct{} // held while the cache is filled, so that concurrent callers share the result
 
 	mu        sync.Mutex // never held during a request, so that a hung request does not block the cache
-	stop      func()     // implements Stop for the latest request
 	current   envelope
 	createdAt time.Time
 	failure   error // error from the last attempt to wrap, unless a probe has passed since
@@ -63,7 +60,10 @@ type envelope struct {
 // and must never change.
 func NewRoot(name string, w Wrapper) *Root {
 	sum := sha256.Sum256([]byte("mcpraft root 1 " + name))
-	return &Root{id: KeyID(sum[:8]), name: name, wrapper: w, requests: make(chan struct{}, 1), opened: make(map[[sha256.Size]byte]Key)}
+	return &Root{
+		id: KeyID(sum[:8]), name: name, wrapper: w, opened: make(map[[sha256.Size]byte]Key),
+		requests: make(chan struct{}, 1), sharing: make(chan struct{}, 1),
+	}
 }
 
 // ID returns the ID that identifies r in object headers.
@@ -85,7 +85,14 @@ func (r *Root) Probe(ctx context.Context) error {
 			return nil
 		}
 	}
-	if err := r.renew(ctx, old); err != nil {
+	if err := r.acquire(ctx, r.sharing); err != nil {
+		return cmp.Or(confirmErr, err)
+	}
+	defer func() { <-r.sharing }()
+	if !bytes.Equal(old.wrapped, r.inUse().wrapped) {
+		return nil // another caller has just renewed and confirmed the envelope
+	}
+	if err := r.renew(ctx); err != nil {
 		return cmp.Or(confirmErr, err)
 	}
 	return nil
@@ -115,13 +122,13 @@ func (r *Root) envelope(pause time.Duration) (envelope, error) {
 	if current, due, err := state(); !due {
 		return current, err
 	}
-	r.sharing.Lock()
-	defer r.sharing.Unlock()
+	r.sharing <- struct{}{}
+	defer func() { <-r.sharing }()
 	current, due, err := state()
 	if !due {
 		return current, err
 	}
-	err = r.renew(context.Background(), current)
+	err = r.renew(context.Background())
 	if current = r.inUse(); current.wrapped == nil {
 		return current, err
 	}
@@ -160,14 +167,14 @@ func (r *Root) newEnvelope(ctx context.Context) (e envelope, err error) {
 	return e, r.confirm(ctx, e) // never seal for a key that cannot unwrap
 }
 
-// renew replaces old with a new envelope, unless another caller has already replaced it.
-func (r *Root) renew(ctx context.Context, old envelope) error {
+// renew replaces the envelope in use. r.sharing must be held.
+func (r *Root) renew(ctx context.Context) error {
 	e, err := r.newEnvelope(ctx)
+	if err != nil && ctx.Err() != nil {
+		return err // not a failure of the Wrapper
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !bytes.Equal(old.wrapped, r.current.wrapped) || err != nil && ctx.Err() != nil {
-		return err
-	}
 	if r.failure, r.failedAt = err, time.Now(); err == nil {
 		r.current, r.createdAt = e, time.Now()
 		r.remember(e)
@@ -185,8 +192,8 @@ func (r *Root) confirm(ctx context.Context, e envelope) error {
 
 // open returns the key in a wrapped secret, from the cache if possible.
 func (r *Root) open(wrapped []byte) (Key, error) {
-	r.sharing.Lock()
-	defer r.sharing.Unlock()
+	r.sharing <- struct{}{}
+	defer func() { <-r.sharing }()
 	if k, ok := r.cached(wrapped); ok {
 		return k, nil
 	}
@@ -223,76 +230,4 @@ func (r *Root) remember(e envelope) {
 		clear(r.opened)
 	}
 	r.opened[sha256.Sum256(e.wrapped)] = e.key
-}
-
-// call sends one request to the Wrapper. Its errors name r and have kind Unavailable or Forbidden.
-//
-// If ctx ends first, call returns, but the request continues until RootTimeout or Stop. Interrupting it could
-// destroy a software token that is rewriting its file, or hide that a PIN was wrong.
-func (r *Root) call(ctx context.Context, request func(context.Context, []byte) ([]byte, error), data []byte) ([]byte, error) {
-	if ctx.Err() != nil {
-		return nil, r.errGaveUp(ctx)
-	}
-	select {
-	case r.requests <- struct{}{}:
-	case <-ctx.Done():
-		return nil, r.errGaveUp(ctx)
-	}
-	running, cancel := context.WithTimeout(context.WithoutCancel(ctx), RootTimeout)
-	var answer []byte
-	var err error
-	done := make(chan struct{})
-	r.mu.Lock()
-	r.stop = func() {
-		if ctx.Err() != nil {
-			cancel()
-			<-done
-		}
-	}
-	r.mu.Unlock()
-	go func() {
-		defer close(done)
-		defer func() { cancel(); <-r.requests }()
-		answer, err = r.send(running, request, data)
-	}()
-	select {
-	case <-done:
-		return answer, err
-	case <-ctx.Done():
-		return nil, r.errGaveUp(ctx)
-	}
-}
-
-func (r *Root) errGaveUp(ctx context.Context) error {
-	return fault.New(fault.Unavailable, "root key %s did not respond in time: %v", r.name, ctx.Err())
-}
-
-// Stop cancels a request that is still running although its caller has returned, and waits until it ends.
-func (r *Root) Stop() {
-	r.mu.Lock()
-	stop := r.stop
-	r.mu.Unlock()
-	if stop != nil {
-		stop()
-	}
-}
-
-func (r *Root) send(ctx context.Context, request func(context.Context, []byte) ([]byte, error), data []byte) ([]byte, error) {
-	answer, err := request(ctx, data)
-	if err == nil {
-		return answer, nil
-	}
-	kind, hint := fault.Forbidden, ""
-	if fault.Of(err) == fault.Unavailable || ctx.Err() != nil {
-		kind = fault.Unavailable
-	}
-	if e, ok := errors.AsType[*fault.Error](err); ok {
-		hint = e.Hint
-	}
-	return nil, fault.New(kind, "root key %s: %v", r.name, err).WithHint("%s", hint)
-}
-
-func (r *Root) protocolError(format string, args ...any) error {
-	return fault.New(fault.Forbidden, "cannot use root key %s: "+format, append([]any{r.name}, args...)...).
-		WithHint("fix the program or its server; see docs/format/root-program.md for the required responses")
 }

@@ -86,9 +86,6 @@ func (k *Custody) Run(ctx context.Context) error {
 		crew.Go(func() { k.resealLoop(ctx) })
 	}
 	crew.Wait()
-	for _, root := range k.c.Roots.Ring().Roots() {
-		root.Stop()
-	}
 	return nil
 }
 

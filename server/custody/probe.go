@@ -183,15 +183,22 @@ func (k *Custody) latestHead(ctx context.Context) []byte {
 }
 
 // testNodes makes every member probe its root keys. A probe can cause a reseal after other members have checked the
-// earlier header, so testNodes repeats the test if the header changes.
+// earlier header, so testNodes repeats a test that passed if the header changed.
 func (k *Custody) testNodes(ctx context.Context) (nodes []adminapi.NodeKeys) {
 	after := k.latestHead(ctx)
 	for range maxTestRounds {
 		before := after
 		nodes, _ = k.queryResponding(ctx, keysRequest{Test: true})
+		if slices.ContainsFunc(nodes, failedTest) {
+			break
+		}
 		if after = k.latestHead(ctx); bytes.Equal(before, after) {
 			break
 		}
 	}
 	return nodes
+}
+
+func failedTest(n adminapi.NodeKeys) bool {
+	return n.Problem != "" || slices.ContainsFunc(n.Roots, func(r adminapi.RootKey) bool { return r.Problem != "" })
 }

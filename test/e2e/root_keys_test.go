@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -186,8 +187,9 @@ func TestRootKeysInSoftHSM(t *testing.T) {
 }
 
 // kmsScript is a root key program that wraps a secret by encoding it after the four letters in the file
-// $0.key. It fails if that file is empty.
+// $0.key. It fails if that file is empty. If the file $0.slow exists, it records there when it starts and ends.
 const kmsScript = `read -r request
+if [ -e "$0.slow" ]; then echo start >>"$0.slow"; sleep 2; echo end >>"$0.slow"; fi
 key=$(cat "$0.key") data=${request#*'"data":"'}
 data=${data%%'"'*}
 if [ -z "$key" ]; then echo '{"error":"the KMS is down"}'; exit 1; fi
@@ -336,6 +338,23 @@ func TestKeysTestChecksTheHeaderThatItCausedTheLeaderToWrite(t *testing.T) {
 	setKey("next", 0)
 	c.Says(8, "keys test", "cannot decrypt the key ring")
 	c.Says(0, "keys rotate --revoke --yes")
+}
+
+func TestNodeThatStopsWaitsForItsRootKeyProgram(t *testing.T) {
+	t.Parallel()
+	c, _ := startWithKMS(t)
+	c.WriteFile("kms2.slow", "")
+	count := func(word string) int {
+		text, _ := os.ReadFile(filepath.Join(c.Dir, "kms2.slow"))
+		return strings.Count(string(text), word)
+	}
+	var test sync.WaitGroup
+	defer test.Wait()
+	test.Go(func() { c.Run("keys", "test") })
+	clustertest.Eventually(t, "the program starts", func() bool { return count("start") > 0 })
+	if c.Nodes[2].Stop(); count("start") != count("end") {
+		t.Errorf("the program started %d times, but ended %d times", count("start"), count("end"))
+	}
 }
 
 func TestKeysTestFailsOnANodeThatIsLockedOut(t *testing.T) {
