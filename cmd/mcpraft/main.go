@@ -27,7 +27,7 @@ func main() {
 		os.Exit(rootcmd.Exit(ctx, a, fault.New(fault.Invalid, "%v", err)))
 	}
 	code := rootcmd.Execute(ctx, a, os.Args[1:])
-	seal.FinishRequests()
+	seal.FinishRequests(func() { a.Note("waiting for a request to a root key to finish") })
 	os.Exit(code)
 }
 

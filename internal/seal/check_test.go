@@ -86,14 +86,18 @@ func TestRequestFinishesAfterItsCallerReturns(t *testing.T) {
 }
 
 func TestSealingSharesTheFailureOfARunningProbe(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		hung := NewRoot("kms", hungWrapper{})
-		go hung.Probe(t.Context())
-		synctest.Wait()
-		if began, ids := time.Now(), (Ring{}).WithRoot(hung).Answering(); ids != nil || time.Since(began) != RootTimeout {
-			t.Errorf("got %v after %v", ids, time.Since(began))
-		}
-	})
+	for _, wait := range []time.Duration{time.Second, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			hung := NewRoot("kms", hungWrapper{})
+			ctx, cancel := context.WithTimeout(t.Context(), wait)
+			defer cancel()
+			go hung.Probe(ctx)
+			synctest.Wait()
+			if began, ids := time.Now(), (Ring{}).WithRoot(hung).Answering(); ids != nil || time.Since(began) != RootTimeout {
+				t.Errorf("the probe waits for %v: got %v after %v", wait, ids, time.Since(began))
+			}
+		})
+	}
 }
 
 func TestHungRootDoesNotDelayFindingAnOutdatedRoot(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
@@ -11,9 +12,15 @@ import (
 // inFlight is locked for reading during each request to a Wrapper.
 var inFlight sync.RWMutex
 
-// FinishRequests waits up to RootTimeout for the requests to all Wrappers, and blocks later requests forever. A
-// process must call it before it exits, because a service manager could otherwise kill a running root key program.
-func FinishRequests() { inFlight.Lock() }
+// FinishRequests waits until the requests to all Wrappers end or time out, and blocks later requests forever. It
+// calls waiting first if a request is running. A process must call it before it exits, because a service manager
+// could otherwise kill a running root key program.
+func FinishRequests(waiting func()) {
+	if !inFlight.TryLock() {
+		waiting()
+		inFlight.Lock()
+	}
+}
 
 // call sends one request to the Wrapper. Its errors name r and have kind Unavailable or Forbidden.
 //
@@ -30,7 +37,13 @@ func (r *Root) call(ctx context.Context, request func(context.Context, []byte) (
 	go func() {
 		defer close(done)
 		defer func() { inFlight.RUnlock(); <-r.requests }()
-		answer, err = r.send(context.WithoutCancel(ctx), request, data)
+		running, cancel := context.WithTimeout(context.WithoutCancel(ctx), RootTimeout)
+		defer cancel()
+		if answer, err = r.send(running, request, data); err != nil && running.Err() != nil && ctx.Err() != nil {
+			r.mu.Lock() // no caller is left to record that the Wrapper hangs
+			defer r.mu.Unlock()
+			r.failure, r.failedAt = err, time.Now()
+		}
 	}()
 	select {
 	case <-done:
@@ -53,8 +66,6 @@ func (r *Root) acquire(ctx context.Context, semaphore chan<- struct{}) error {
 }
 
 func (r *Root) send(ctx context.Context, request func(context.Context, []byte) ([]byte, error), data []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, RootTimeout)
-	defer cancel()
 	answer, err := request(ctx, data)
 	if err == nil {
 		return answer, nil

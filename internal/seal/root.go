@@ -124,6 +124,8 @@ func (r *Root) envelope(pause time.Duration) (envelope, error) {
 	}
 	r.sharing <- struct{}{}
 	defer func() { <-r.sharing }()
+	r.requests <- struct{}{} // waits for an abandoned request, which can record a failure
+	<-r.requests
 	current, due, err := state()
 	if !due {
 		return current, err

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -183,13 +184,13 @@ func (k *Custody) latestHead(ctx context.Context) []byte {
 }
 
 // testNodes makes every member probe its root keys. A probe can cause a reseal after other members have checked the
-// earlier header, so testNodes repeats a test that passed if the header changed.
+// earlier header, so testNodes repeats the test if the header changed.
 func (k *Custody) testNodes(ctx context.Context) (nodes []adminapi.NodeKeys) {
 	after := k.latestHead(ctx)
 	for range maxTestRounds {
 		before := after
 		nodes, _ = k.queryResponding(ctx, keysRequest{Test: true})
-		if slices.ContainsFunc(nodes, failedTest) {
+		if failsEverywhere(nodes) {
 			break
 		}
 		if after = k.latestHead(ctx); bytes.Equal(before, after) {
@@ -199,6 +200,19 @@ func (k *Custody) testNodes(ctx context.Context) (nodes []adminapi.NodeKeys) {
 	return nodes
 }
 
-func failedTest(n adminapi.NodeKeys) bool {
-	return n.Problem != "" || slices.ContainsFunc(n.Roots, func(r adminapi.RootKey) bool { return r.Problem != "" })
+// failsEverywhere reports whether a root key failed on every member that responded. Such a key could hang, so
+// another round would take long and fail again.
+func failsEverywhere(nodes []adminapi.NodeKeys) bool {
+	responding, failures := 0, make(map[string]int)
+	for _, n := range nodes {
+		if n.Problem == "" {
+			responding++
+		}
+		for _, r := range n.Roots {
+			if r.Problem != "" {
+				failures[r.ID]++
+			}
+		}
+	}
+	return slices.Contains(slices.Collect(maps.Values(failures)), responding)
 }
