@@ -109,6 +109,7 @@ func TestADataDirectoryWhoseMakingCrashesIsMadeAgain(t *testing.T) {
 			c := newCluster(t, nil)
 			old := c.host("n1")
 			old.start(1)
+			c.ready(old.name)
 			old.put("kept")
 			c.eventually("the cluster has its id", func() bool { return !old.node.fsm.Meta().ClusterID.IsZero() })
 			old.close()
@@ -170,6 +171,7 @@ func TestARestoreOverAWaitingNodeSurvivesACrashAtEveryStep(t *testing.T) {
 		h.start(0)
 		h.close()
 		old.start(1)
+		c.ready(old.name)
 		old.put("kept")
 		old.close()
 		for i, disk := range crashesOf(h, func() { h.found(old) }) {
@@ -191,6 +193,7 @@ func TestMovingTheDataOfANodeSurvivesACrashAtEveryStep(t *testing.T) {
 		defer c.closeAll()
 		h := c.host("n1")
 		h.start(1)
+		c.ready(h.name)
 		h.put("kept")
 		h.close()
 		intact := h.fs
