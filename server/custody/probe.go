@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -158,6 +157,9 @@ func awaitReseal(ctx context.Context, head func() []byte, check func(head []byte
 // opensAfterRestart reports whether a root key with the given probe result would let this node start again.
 func opensAfterRestart(err error) bool { return err == nil || errors.Is(err, errResealPending) }
 
+// isDown reports whether a root key with the given probe result did not respond.
+func isDown(err error) bool { return !opensAfterRestart(err) && fault.Of(err) == fault.Unavailable }
+
 // preventsRevocation reports whether this node has a recreated root key that cannot decrypt the key ring in use, and
 // no other key. The new keys could then be sealed only for a key that no longer exists. k.mu must be held.
 func (k *Custody) preventsRevocation() bool {
@@ -183,36 +185,31 @@ func (k *Custody) latestHead(ctx context.Context) []byte {
 	return k.c.Ring.StoredHead(ctx, raftnode.Linearizable)
 }
 
-// testNodes makes every member probe its root keys. A probe can cause a reseal after other members have checked the
-// earlier header, so testNodes repeats the test if the header changed.
-func (k *Custody) testNodes(ctx context.Context) (nodes []adminapi.NodeKeys) {
-	after := k.latestHead(ctx)
+// testNodes makes every member probe its root keys.
+func (k *Custody) testNodes(ctx context.Context) []adminapi.NodeKeys {
+	return repeatAfterReseal(func() []byte { return k.latestHead(ctx) }, func() []adminapi.NodeKeys {
+		nodes, _ := k.queryResponding(ctx, keysRequest{Test: true})
+		return nodes
+	})
+}
+
+// repeatAfterReseal returns the result of test. A probe can cause a reseal after other members have checked the
+// earlier header, so it repeats the test if the header changed. It stops if a key is down on any member,
+// because the test would fail again, and a hung key would delay each round.
+func repeatAfterReseal(head func() []byte, test func() []adminapi.NodeKeys) (nodes []adminapi.NodeKeys) {
+	after := head()
 	for range maxTestRounds {
 		before := after
-		nodes, _ = k.queryResponding(ctx, keysRequest{Test: true})
-		if failsEverywhere(nodes) {
+		if nodes = test(); slices.ContainsFunc(nodes, hasKeyDown) {
 			break
 		}
-		if after = k.latestHead(ctx); bytes.Equal(before, after) {
+		if after = head(); bytes.Equal(before, after) {
 			break
 		}
 	}
 	return nodes
 }
 
-// failsEverywhere reports whether a root key failed on every member that responded. Such a key could hang, so
-// another round would take long and fail again.
-func failsEverywhere(nodes []adminapi.NodeKeys) bool {
-	responding, failures := 0, make(map[string]int)
-	for _, n := range nodes {
-		if n.Problem == "" {
-			responding++
-		}
-		for _, r := range n.Roots {
-			if r.Problem != "" {
-				failures[r.ID]++
-			}
-		}
-	}
-	return slices.Contains(slices.Collect(maps.Values(failures)), responding)
+func hasKeyDown(n adminapi.NodeKeys) bool {
+	return slices.ContainsFunc(n.Roots, func(r adminapi.RootKey) bool { return r.Down })
 }
