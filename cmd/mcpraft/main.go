@@ -27,7 +27,14 @@ func main() {
 		os.Exit(rootcmd.Exit(ctx, a, fault.New(fault.Invalid, "%v", err)))
 	}
 	code := rootcmd.Execute(ctx, a, os.Args[1:])
-	seal.FinishRequests(func() { a.Note("waiting for a request to a root key to finish") })
+	seal.FinishRequests(func() {
+		const message = "waiting for a request to a root key to finish"
+		if a.Log != nil {
+			a.Log.Info(message)
+		} else {
+			a.Note(message)
+		}
+	})
 	os.Exit(code)
 }
 

@@ -3,6 +3,7 @@ package e2e
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -342,7 +343,7 @@ func TestKeysTestChecksTheHeaderThatItCausedTheLeaderToWrite(t *testing.T) {
 
 func TestNodeThatStopsWaitsForItsRootKeyProgram(t *testing.T) {
 	t.Parallel()
-	c, _ := startWithKMS(t)
+	c, _ := startWithKMS(t, "log.format=json")
 	c.WriteFile("kms2.slow", "")
 	count := func(word string) int {
 		text, _ := os.ReadFile(filepath.Join(c.Dir, "kms2.slow"))
@@ -354,6 +355,11 @@ func TestNodeThatStopsWaitsForItsRootKeyProgram(t *testing.T) {
 	clustertest.Eventually(t, "the program starts", func() bool { return count("start") > 0 })
 	if c.Nodes[2].Stop(); count("start") != count("end") {
 		t.Errorf("the program started %d times, but ended %d times", count("start"), count("end"))
+	}
+	for line := range strings.Lines(c.Nodes[2].Output.String()) {
+		if !json.Valid([]byte(line)) {
+			t.Errorf("the log has a line that is not JSON: %s", line)
+		}
 	}
 }
 

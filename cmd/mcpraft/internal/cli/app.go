@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"time"
 
@@ -28,6 +29,9 @@ type App struct {
 	// Abort reports an error and ends the process, for work that cannot be interrupted. It is nil if
 	// the command shares its process.
 	Abort func(error)
+
+	// Log is set by a command that writes a log to Stderr, so that later messages have the same format.
+	Log *slog.Logger
 
 	Stdin   io.Reader
 	Stdout  io.Writer // only the command's result

@@ -73,6 +73,7 @@ func serve(ctx context.Context, a *cli.App, flags *nodeconf.ConfigFlags, anew bo
 		return err
 	}
 	log := c.Logger
+	a.Log = log
 	if anew {
 		c.Node.MayFound = nil
 	}
