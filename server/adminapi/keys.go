@@ -132,7 +132,8 @@ type RootKey struct {
 	Probed  Time   `cbor:"5,keyasint,omitempty" json:"probed,omitzero"`
 	Problem string `cbor:"6,keyasint,omitempty" json:"problem,omitempty"` // the error from the last probe
 	Usable  bool   `cbor:"7,keyasint,omitempty" json:"-"`                 // the key works despite Problem
-	Down    bool   `cbor:"8,keyasint,omitempty" json:"-"`                 // the token or KMS did not respond
+
+	Recreated bool `cbor:"8,keyasint,omitempty" json:"-"` // a reseal of the key ring could fix Problem
 }
 
 // Values of Sealed.Kind.

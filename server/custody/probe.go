@@ -143,7 +143,7 @@ func awaitReseal(ctx context.Context, head func() []byte, check func(head []byte
 		if deadline.IsZero() {
 			deadline = time.Now().Add(resealTimeout + checksPerReseal*time.Since(began))
 		}
-		if !errors.Is(err, seal.ErrOutdated) && !errors.Is(err, errResealPending) || !began.Before(deadline) {
+		if !needsReseal(err) || !began.Before(deadline) {
 			return err
 		}
 		for bytes.Equal(checked, head()) && time.Now().Before(deadline) {
@@ -157,8 +157,10 @@ func awaitReseal(ctx context.Context, head func() []byte, check func(head []byte
 // opensAfterRestart reports whether a root key with the given probe result would let this node start again.
 func opensAfterRestart(err error) bool { return err == nil || errors.Is(err, errResealPending) }
 
-// isDown reports whether a root key with the given probe result did not respond.
-func isDown(err error) bool { return !opensAfterRestart(err) && fault.Of(err) == fault.Unavailable }
+// needsReseal reports whether a reseal could fix the given probe result.
+func needsReseal(err error) bool {
+	return errors.Is(err, seal.ErrOutdated) || errors.Is(err, errResealPending)
+}
 
 // preventsRevocation reports whether this node has a recreated root key that cannot decrypt the key ring in use, and
 // no other key. The new keys could then be sealed only for a key that no longer exists. k.mu must be held.
@@ -194,13 +196,13 @@ func (k *Custody) testNodes(ctx context.Context) []adminapi.NodeKeys {
 }
 
 // repeatAfterReseal returns the result of test. A probe can cause a reseal after other members have checked the
-// earlier header, so it repeats the test if the header changed. It stops if a key is down on any member,
-// because the test would fail again, and a hung key would delay each round.
+// earlier header, so it repeats the test if the header changed. It stops at a failure that a reseal cannot
+// fix, because the test would fail again, and a hung key or member would delay each round.
 func repeatAfterReseal(head func() []byte, test func() []adminapi.NodeKeys) (nodes []adminapi.NodeKeys) {
 	after := head()
 	for range maxTestRounds {
 		before := after
-		if nodes = test(); slices.ContainsFunc(nodes, hasKeyDown) {
+		if nodes = test(); slices.ContainsFunc(nodes, failsAfterReseal) {
 			break
 		}
 		if after = head(); bytes.Equal(before, after) {
@@ -210,6 +212,6 @@ func repeatAfterReseal(head func() []byte, test func() []adminapi.NodeKeys) (nod
 	return nodes
 }
 
-func hasKeyDown(n adminapi.NodeKeys) bool {
-	return slices.ContainsFunc(n.Roots, func(r adminapi.RootKey) bool { return r.Down })
+func failsAfterReseal(n adminapi.NodeKeys) bool {
+	return n.Problem != "" || slices.ContainsFunc(n.Roots, func(r adminapi.RootKey) bool { return r.Problem != "" && !r.Recreated })
 }

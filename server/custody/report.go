@@ -108,7 +108,7 @@ func (k *Custody) localReport(measure bool) adminapi.NodeKeys {
 		root := adminapi.RootKey{ID: e.ID().String(), Name: e.Name, Kind: e.Kind, Where: e.Where, Probed: adminapi.TimeOf(k.probed)}
 		if k.probeErrs[i] != nil {
 			root.Problem = formatError(k.probeErrs[i], "to retry, run: mcpraft keys test")
-			root.Usable, root.Down = opensAfterRestart(k.probeErrs[i]), isDown(k.probeErrs[i])
+			root.Usable, root.Recreated = opensAfterRestart(k.probeErrs[i]), needsReseal(k.probeErrs[i])
 		}
 		n.Roots = append(n.Roots, root)
 	}
