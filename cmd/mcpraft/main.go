@@ -30,7 +30,7 @@ func main() {
 	seal.FinishRequests(func() {
 		const message = "waiting for a request to a root key to finish"
 		if a.Log != nil {
-			a.Log.Info(message)
+			a.Log.Warn(message)
 		} else {
 			a.Note(message)
 		}
