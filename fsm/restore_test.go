@@ -440,8 +440,10 @@ func FuzzRestore(f *testing.F) {
 }
 
 func TestSnapshotThatAKeyRejectsIsNotCalledDamaged(t *testing.T) {
-	_, err := newStreamReader(iotest.ErrReader(fault.New(fault.Forbidden, "wrong key"))).header()
-	if fault.Of(err) != fault.Integrity || strings.Contains(err.Error(), "damaged") || !strings.Contains(fault.As(err).Hint, "--kit") {
-		t.Errorf("got %+v", err)
+	for _, kind := range []fault.Kind{fault.Forbidden, fault.Unavailable, fault.Timeout} {
+		_, err := newStreamReader(iotest.ErrReader(fault.New(kind, "wrong key"))).header()
+		if fault.Of(err) != fault.Integrity || strings.Contains(err.Error(), "damaged") || !strings.Contains(fault.As(err).Hint, "--kit") {
+			t.Errorf("%v: got %+v", kind, err)
+		}
 	}
 }

@@ -192,14 +192,23 @@ func (s *streamReader) read(n int) ([]byte, error) {
 		s.buf = make([]byte, n)
 	}
 	b := s.buf[:n]
-	if _, err := io.ReadFull(s.r, b); fault.Of(err) == fault.Forbidden { // still Integrity, so that a restore tries another backup
-		return nil, fault.New(fault.Integrity, "cannot decrypt the snapshot: %w", err).
-			WithHint("nothing was changed; if the root key was recreated, pass the recovery kit with --kit")
-	} else if err != nil {
-		return nil, damaged("it is truncated: %w", err)
+	if _, err := io.ReadFull(s.r, b); err != nil {
+		return nil, readError(err)
 	}
 	s.sha.Write(b)
 	return b, nil
+}
+
+// readError describes a failed read. Its kind is always Integrity, so that a restore tries another backup.
+func readError(err error) error {
+	const useKit = "if the root key was recreated, pass the recovery kit with --kit"
+	switch fault.Of(err) {
+	case fault.Forbidden:
+		return fault.New(fault.Integrity, "cannot decrypt the snapshot: %w", err).WithHint("nothing was changed; " + useKit)
+	case fault.Unavailable, fault.Timeout: // a root key program can report a wrong key as a temporary failure
+		return fault.New(fault.Integrity, "cannot read the snapshot: %w", err).WithHint("nothing was changed; try again, or " + useKit)
+	}
+	return damaged("it is truncated: %w", err)
 }
 
 func (s *streamReader) header() (m Meta, err error) {

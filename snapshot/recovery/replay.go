@@ -128,7 +128,7 @@ func (p *PointPlan) replay(ctx context.Context, dir string, o ReplayOptions, don
 			}
 			return use(m)
 		})
-		if err == nil || loaded || fault.Of(err) != fault.Integrity {
+		if err == nil || loaded || fault.Of(err) != fault.Integrity || ctx.Err() != nil {
 			return err
 		}
 		damages = append(damages, err)
