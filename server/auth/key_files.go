@@ -1,12 +1,14 @@
 package auth
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/raftnode"
 )
 
 // open unseals the record. A node with a newer key file could have sealed it, so open rereads the key
@@ -58,6 +60,14 @@ func (k *KeyRing) latestRoots() (seal.Ring, error) {
 		}
 	}
 	return files, nil
+}
+
+// LacksRootKey reports whether this node is locked out because the stored ring is sealed for none of ids, which
+// are the node's root keys. A node that has opened the ring with the result of keys recover is not locked out.
+func (k *KeyRing) LacksRootKey(ctx context.Context, ids []seal.KeyID) bool {
+	stored, _ := readRing(ctx, k.reader, raftnode.Any) // Err reports a ring that cannot be read
+	sealedFor, err := seal.SealedFor(stored.Sealed)    // fails if the cluster has no ring yet
+	return err == nil && !k.Loaded() && len(without(sealedFor, ids)) == len(sealedFor)
 }
 
 // Member describes the root keys of this node, except for its name. It reads the key files.

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/test/model/solo"
 )
 
 func TestNodeRereadsItsKeyFileBeforeItWaitsForTheKMS(t *testing.T) {
@@ -76,5 +78,20 @@ func TestHintNamesAMemberThatHasTheNewKey(t *testing.T) {
 	}, root, root.Wanted(), old.Wanted())
 	if err == nil || fault.As(err).Hint != shareKeysHint("n1") {
 		t.Errorf("got %+v, want a hint about the file of n1", err)
+	}
+}
+
+func TestNodeLacksARootKeyOnlyIfTheRingIsSealedForOthers(t *testing.T) {
+	root, other, replica := rootRing(t), rootRing(t), solo.New(t)
+	lacks := func(r seal.Ring) bool { return NewKeyRing(r, replica, nil).LacksRootKey(t.Context(), r.Openers()) }
+	if lacks(other) {
+		t.Error("a node lacks a root key before the ring exists")
+	}
+	r := NewRotation(RotationConfig{Replica: replica, Keys: NewKeyRing(root, replica, nil), Actor: self})
+	if _, err := r.reconcile(t.Context(), 1, clock{record.LogTimeAt(time.Now()), time.Now()}); err != nil {
+		t.Fatal(err)
+	}
+	if lacks(root) || !lacks(other) {
+		t.Errorf("got %v for the ring's key and %v for another key, want false and true", lacks(root), lacks(other))
 	}
 }

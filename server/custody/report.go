@@ -1,6 +1,7 @@
 package custody
 
 import (
+	"cmp"
 	"context"
 	"crypto/fips140"
 	"fmt"
@@ -33,6 +34,8 @@ const (
 // Key and nonce lengths in bits.
 const keyLength, ivLength = 256, 96
 
+const noRootKey = "the key ring is not sealed for any root key of this node (give it the root keys of the other nodes, and restart it)"
+
 type keysRequest struct {
 	Test     bool   `cbor:"1,keyasint,omitempty"` // probe the root keys first
 	Measure  bool   `cbor:"2,keyasint,omitempty"` // count the bytes under each data key
@@ -47,6 +50,11 @@ func (k *Custody) serve(ctx context.Context, _ peer.From, q keysRequest) (admina
 	}
 	n := k.localReport(q.Measure)
 	k.reportKeyFiles(ctx, &n)
+	if q.Test && k.c.Ring.LacksRootKey(ctx, parseIDs(n.Opens)) { // not a probe result, because a reseal can use these keys
+		for i, root := range n.Roots {
+			n.Roots[i].Problem = cmp.Or(root.Problem, noRootKey)
+		}
+	}
 	if q.Head != nil && ctx.Err() == nil {
 		n.Tried = true
 		if err := k.c.Ring.TryHead(ctx, q.Head, q.Uncached); err != nil {

@@ -376,6 +376,27 @@ func TestKeysTestFailsOnANodeThatIsLockedOut(t *testing.T) {
 	c.Says(0, "keys rotate --revoke --yes")
 }
 
+func TestKeysTestFailsOnANodeThatHasOnlyAnotherRootKey(t *testing.T) {
+	t.Parallel()
+	c, _ := startWithKMS(t)
+	for name, settings := range map[string][]string{
+		"kms":   {fixture.NoKeyFile, "keys.root.kms.program.command=[/bin/sh, " + filepath.Join(c.Dir, "kms2") + "]", "keys.root.kms.program.key=typo"},
+		"other": {fixture.NoKeyFile, rootFile(c, "other")},
+	} {
+		c.Nodes[2].Stop()
+		c.Settings = settings
+		c.Start(2)
+		clustertest.Eventually(t, "keys test fails on n3", func() bool {
+			out, _, code := c.Run("keys", "test")
+			return code == 8 && strings.Contains(out, "n3, "+name+": the key ring is not sealed for any root key")
+		})
+	}
+	c.Nodes[2].Stop()
+	startKMSNode(c, 2)
+	awaitKeysTest(c)
+	c.Ready(2)
+}
+
 func TestRevocationMakesEveryNodeUseARecreatedKey(t *testing.T) {
 	t.Parallel()
 	c, setKey := startWithKMS(t, fixture.Encrypt)
