@@ -385,6 +385,14 @@ func TestAnInconclusiveCheckHasNoResult(t *testing.T) {
 	if check, err := b.Verify(t.Context(), manifest, LevelDecode, nil); check != nil || fault.Of(err) != fault.Unreachable {
 		t.Errorf("with a broken connection: %+v, %v", check, err)
 	}
+	restore := func(r io.Reader) error {
+		_, err := io.Copy(io.Discard, r)
+		return fault.New(fault.Integrity, "cannot read the snapshot: %w", err)
+	}
+	m.Inject(blobtest.Fault{Op: blobtest.Get, After: 30, Err: blobtest.ErrBroken})
+	if check, err := b.Verify(t.Context(), manifest, LevelDecode, restore); check != nil || !errors.Is(err, blobtest.ErrBroken) {
+		t.Errorf("with a broken connection during a restore: %+v, %v", check, err)
+	}
 	if check, err := b.Verify(t.Context(), manifest, LevelDrill, nil); check != nil || fault.Of(err) != fault.Invalid {
 		t.Errorf("a drill: %+v, %v", check, err)
 	}
