@@ -439,10 +439,10 @@ func FuzzRestore(f *testing.F) {
 	})
 }
 
-func TestSnapshotThatAKeyRejectsIsNotCalledDamaged(t *testing.T) {
-	for _, kind := range []fault.Kind{fault.Forbidden, fault.Unavailable, fault.Timeout} {
+func TestSnapshotThatCannotBeReadIsNotCalledDamaged(t *testing.T) {
+	for kind, hint := range map[fault.Kind]string{fault.Forbidden: "--kit", fault.Unavailable: "--kit", fault.Timeout: "--kit", fault.Unreachable: "try again"} {
 		_, err := newStreamReader(iotest.ErrReader(fault.New(kind, "wrong key"))).header()
-		if fault.Of(err) != fault.Integrity || strings.Contains(err.Error(), "damaged") || !strings.Contains(fault.As(err).Hint, "--kit") {
+		if fault.Of(err) != fault.Integrity || strings.Contains(err.Error(), "damaged") || !strings.Contains(fault.As(err).Hint, hint) {
 			t.Errorf("%v: got %+v", kind, err)
 		}
 	}

@@ -183,7 +183,7 @@ func newStreamReader(r io.Reader) *streamReader {
 
 func damaged(format string, args ...any) error {
 	return fault.New(fault.Integrity, "snapshot is damaged: "+format, args...).
-		WithHint("nothing was changed; take another snapshot or backup")
+		WithHint("nothing was changed; use another snapshot or backup")
 }
 
 // read reads n bytes into s.buf and adds them to the stream hash.
@@ -201,12 +201,14 @@ func (s *streamReader) read(n int) ([]byte, error) {
 
 // readError describes a failed read. Its kind is always Integrity, so that a restore tries another backup.
 func readError(err error) error {
-	const useKit = "if the root key was recreated, pass the recovery kit with --kit"
+	const useKit = "if the root key was recreated, a restore needs the recovery kit (--kit)"
 	switch fault.Of(err) {
 	case fault.Forbidden:
 		return fault.New(fault.Integrity, "cannot decrypt the snapshot: %w", err).WithHint("nothing was changed; " + useKit)
 	case fault.Unavailable, fault.Timeout: // a root key program can report a wrong key as a temporary failure
-		return fault.New(fault.Integrity, "cannot read the snapshot: %w", err).WithHint("nothing was changed; try again, or " + useKit)
+		return fault.New(fault.Integrity, "cannot read the snapshot: %w", err).WithHint("nothing was changed; try again; " + useKit)
+	case fault.Unreachable:
+		return fault.New(fault.Integrity, "cannot read the snapshot: %w", err).WithHint("nothing was changed; try again")
 	}
 	return damaged("it is truncated: %w", err)
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -148,4 +149,27 @@ func TestARestoreThatCannotSealLeavesNothing(t *testing.T) {
 	if left, _ := filepath.Glob(n.path("data*")); len(left) > 0 {
 		t.Errorf("it has left %v", left)
 	}
+}
+
+func TestRestoreOfADamagedBackupNamesAnEarlierBackup(t *testing.T) {
+	t.Parallel()
+	n := newKeyedNode(t, clitest.FreeAddrs(t, 3))
+	flags := sets("backup.destination.type=local", "backup.destination.path="+n.path("backups"))
+	n.backUp(flags)
+	config := append([]string{"--config", n.file}, flags...)
+	var list struct{ Items []adminapi.Backup }
+	runJSON(t, &list, append([]string{"backup", "ls"}, config...)...)
+	slices.SortFunc(list.Items, func(a, b adminapi.Backup) int { return cmp.Compare(b.Index, a.Index) })
+	latest, earlier := list.Items[0].ID, list.Items[1].ID
+	if err := filepath.WalkDir(n.path("backups"), func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() || filepath.Base(filepath.Dir(path)) != latest || filepath.Ext(path) == ".json" {
+			return err
+		}
+		return os.Truncate(path, 100)
+	}); err != nil {
+		t.Fatal(err)
+	}
+	restore := slices.Concat([]string{"snapshot", "restore", "--dry-run", "--into", n.path("restored")}, config)
+	fails(t, 7, "use --backup "+earlier, append(restore, "--latest-backup")...)
+	runJSON(t, new(any), append(restore, "--backup", earlier)...)
 }

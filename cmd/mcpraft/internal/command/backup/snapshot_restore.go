@@ -224,8 +224,26 @@ func backupSource(ctx context.Context, a *cli.App, r *snapshotRestore) (restoreS
 		defer func() { err = errors.Join(err, stream.Close()) }()
 		p := a.Progress("restored", b.Size)
 		defer p.End()
-		return use(recovery.Copy{State: b.State, Stream: io.TeeReader(stream, p), Next: h.Next()})
+		return withEarlierBackupHint(h, b, use(recovery.Copy{State: b.State, Stream: io.TeeReader(stream, p), Next: h.Next()}))
 	}}, nil
+}
+
+// withEarlierBackupHint adds the backup before failed to the hint of an Integrity error. It returns other errors unchanged.
+func withEarlierBackupHint(h *recovery.History, failed snapshot.Backup, err error) error {
+	if fault.Of(err) != fault.Integrity {
+		return err
+	}
+	before := h.List[:slices.IndexFunc(h.List, func(b snapshot.Backup) bool { return b.ID == failed.ID })]
+	for _, b := range slices.Backward(before) {
+		if b.Good() && h.HasKey(b.Manifest) == nil {
+			hint := fmt.Sprintf("to restore the earlier backup from %s, use --backup %s", logTime(b.State.LogTime), b.ID)
+			if own := fault.As(err).Hint; own != "" {
+				hint = own + "; " + hint
+			}
+			return fault.New(fault.Integrity, "%v", err).WithHint("%s", hint)
+		}
+	}
+	return err
 }
 
 // chooseBackup returns the backup with the given ID, or the latest good backup if id is "".
