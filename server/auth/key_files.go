@@ -62,12 +62,15 @@ func (k *KeyRing) latestRoots() (seal.Ring, error) {
 	return files, nil
 }
 
-// LacksRootKey reports whether this node is locked out because the stored ring is sealed for none of ids, which
-// are the node's root keys. A node that has opened the ring with the result of keys recover is not locked out.
-func (k *KeyRing) LacksRootKey(ctx context.Context, ids []seal.KeyID) bool {
+// StoredSealedFor returns the IDs of the root keys that can open the stored ring. It also works on a node that
+// lacks these keys, and returns nil if the cluster has no ring yet.
+func (k *KeyRing) StoredSealedFor(ctx context.Context) []seal.KeyID {
 	stored, _ := readRing(ctx, k.reader, raftnode.Any) // Err reports a ring that cannot be read
-	sealedFor, err := seal.SealedFor(stored.Sealed)    // fails if the cluster has no ring yet
-	return err == nil && !k.Loaded() && len(without(sealedFor, ids)) == len(sealedFor)
+	sealedFor, err := seal.SealedFor(stored.Sealed)
+	if err != nil {
+		return nil
+	}
+	return sealedFor
 }
 
 // Member describes the root keys of this node, except for its name. It reads the key files.

@@ -81,17 +81,17 @@ func TestHintNamesAMemberThatHasTheNewKey(t *testing.T) {
 	}
 }
 
-func TestNodeLacksARootKeyOnlyIfTheRingIsSealedForOthers(t *testing.T) {
-	root, other, replica := rootRing(t), rootRing(t), solo.New(t)
-	lacks := func(r seal.Ring) bool { return NewKeyRing(r, replica, nil).LacksRootKey(t.Context(), r.Openers()) }
-	if lacks(other) {
-		t.Error("a node lacks a root key before the ring exists")
+func TestNodeWithAnotherRootKeyReportsTheKeysOfTheStoredRing(t *testing.T) {
+	root, replica := rootRing(t), solo.New(t)
+	locked := NewKeyRing(rootRing(t), replica, nil)
+	if got := locked.StoredSealedFor(t.Context()); got != nil {
+		t.Errorf("got %v before the ring exists", got)
 	}
 	r := NewRotation(RotationConfig{Replica: replica, Keys: NewKeyRing(root, replica, nil), Actor: self})
 	if _, err := r.reconcile(t.Context(), 1, clock{record.LogTimeAt(time.Now()), time.Now()}); err != nil {
 		t.Fatal(err)
 	}
-	if lacks(root) || !lacks(other) {
-		t.Errorf("got %v for the ring's key and %v for another key, want false and true", lacks(root), lacks(other))
+	if got := locked.StoredSealedFor(t.Context()); !seal.SameKeys(got, root.Openers()) {
+		t.Errorf("got %v, want %v", got, root.Openers())
 	}
 }

@@ -16,17 +16,19 @@ import (
 
 // reportKeyFiles adds the keys that were added to the key files after the node started. The node rereads
 // the files as soon as the key ring needs such a key, so it does not have to restart first. Its data keys,
-// however, remain sealed for the root keys that it started with.
-func (k *Custody) reportKeyFiles(ctx context.Context, n *adminapi.NodeKeys) {
+// however, remain sealed for the root keys that it started with. It returns the root keys with the
+// current contents of the files, or an empty set if it cannot read them.
+func (k *Custody) reportKeyFiles(ctx context.Context, n *adminapi.NodeKeys) (files rootkey.Set) {
 	select {
 	case k.reading <- struct{}{}:
 		defer func() { <-k.reading }()
 	case <-ctx.Done():
-		return
+		return files
 	}
 	m := k.c.Ring.Member()
-	files, _ := k.c.Roots.Reread() // m has the error
+	files, _ = k.c.Roots.Reread() // m has the error
 	describeFiles(n, m, files.Entries)
+	return files
 }
 
 // describeFiles completes n, which lists the root keys that the node started with.

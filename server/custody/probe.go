@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -152,6 +154,25 @@ func awaitReseal(ctx context.Context, head func() []byte, check func(head []byte
 			}
 		}
 	}
+}
+
+// missingRootKey describes why roots could not open the key ring or the data keys at the next start, or returns "".
+// It compares only key IDs, because probeKey tests the keys themselves.
+func (k *Custody) missingRootKey(ctx context.Context, roots seal.Ring) string {
+	const problem = "%s not sealed for any root key of this node, only for %v (add one of these keys to the key file, " +
+		"or to keys.root and restart the node; remove no key until this test passes)"
+	lacks := func(ids []seal.KeyID) bool { return len(ids) > 0 && !slices.ContainsFunc(ids, roots.Has) }
+	_, err := os.Stat(k.c.Recovered)
+	recovered := err == nil && k.c.Ring.Loaded() // the file opens the key ring until it is resealed
+	if ids := k.c.Ring.StoredSealedFor(ctx); !recovered && lacks(ids) {
+		return fmt.Sprintf(problem, "the key ring is", ids)
+	}
+	if keys := k.c.Node.DataKeys(); keys != nil {
+		if ids := keys.Report().SealedFor; lacks(ids) {
+			return fmt.Sprintf(problem, "the data keys are", ids)
+		}
+	}
+	return ""
 }
 
 // opensAfterRestart reports whether a root key with the given probe result would let this node start again.

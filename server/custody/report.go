@@ -34,8 +34,6 @@ const (
 // Key and nonce lengths in bits.
 const keyLength, ivLength = 256, 96
 
-const noRootKey = "the key ring is not sealed for any root key of this node (give it the root keys of the other nodes, and restart it)"
-
 type keysRequest struct {
 	Test     bool   `cbor:"1,keyasint,omitempty"` // probe the root keys first
 	Measure  bool   `cbor:"2,keyasint,omitempty"` // count the bytes under each data key
@@ -49,10 +47,11 @@ func (k *Custody) serve(ctx context.Context, _ peer.From, q keysRequest) (admina
 		k.probe(ctx)
 	}
 	n := k.localReport(q.Measure)
-	k.reportKeyFiles(ctx, &n)
-	if q.Test && k.c.Ring.LacksRootKey(ctx, parseIDs(n.Opens)) { // not a probe result, because a reseal can use these keys
+	files := k.reportKeyFiles(ctx, &n)
+	if q.Test && len(files.Entries) > 0 {
+		problem := k.missingRootKey(ctx, files.Ring()) // not a probe result, because a reseal can use these keys
 		for i, root := range n.Roots {
-			n.Roots[i].Problem = cmp.Or(root.Problem, noRootKey)
+			n.Roots[i].Problem = cmp.Or(root.Problem, problem)
 		}
 	}
 	if q.Head != nil && ctx.Err() == nil {

@@ -397,6 +397,40 @@ func TestKeysTestFailsOnANodeThatHasOnlyAnotherRootKey(t *testing.T) {
 	c.Ready(2)
 }
 
+func TestKeysTestFailsIfAKeyInUseWasDeletedFromTheKeyFile(t *testing.T) {
+	t.Parallel()
+	c := clustertest.New(t, "e2e", 3)
+	c.Settings = []string{fixture.NoKeyFile, rootFile(c, "main")}
+	c.StartAll()
+	awaitKeysTest(c)
+	read := func(name string) []byte {
+		data, err := os.ReadFile(filepath.Join(c.Dir, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return data
+	}
+	own := filepath.Join(c.Dir, "own")
+	write := func(data []byte) {
+		if err := os.WriteFile(own, data, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	old := read("main")
+	write(old)
+	c.Offline("keys", "generate", own, "--add") // only n3 has the new key, so the ring stays sealed for the old key
+	both := read("own")
+	c.Settings = []string{fixture.NoKeyFile, "keys.root.main.file=" + own}
+	c.StopAndStart(2)
+	awaitKeysTest(c)
+
+	oldKey := old[bytes.LastIndexByte(bytes.TrimSpace(old), '\n')+1:]
+	write(bytes.Replace(both, oldKey, nil, 1))
+	c.Says(8, "keys test", "n3, main: the key ring is not sealed for any root key")
+	write(both)
+	awaitKeysTest(c)
+}
+
 func TestRevocationMakesEveryNodeUseARecreatedKey(t *testing.T) {
 	t.Parallel()
 	c, setKey := startWithKMS(t, fixture.Encrypt)

@@ -142,9 +142,11 @@ func newKeysTestCommand(a *cli.App) *cobra.Command {
 		Short: "Test every root key on every node",
 		Long: `Test each root key on every node now. Nodes also run this test every hour. A hardware
 token or KMS must unwrap what it wrapped, and must decrypt the key ring and the node's
-data keys if they are sealed for it. A key file must still exist. The exit code is
-8 if a key fails, a node does not respond or has none of the key ring's root keys, or
-the reseal for a recreated key has not finished.`,
+data keys if they are sealed for it. A key file must still exist. Each node needs at
+least one of the keys that the key ring is sealed for.
+
+The exit code is 8 if a check fails, a node does not respond, or the reseal for a
+recreated key has not finished.`,
 		Example: `  mcpraft keys test`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
