@@ -2,6 +2,7 @@ package custody
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -159,20 +160,26 @@ func awaitReseal(ctx context.Context, head func() []byte, check func(head []byte
 // missingRootKey describes why roots could not open the key ring or the data keys at the next start, or returns "".
 // It compares only key IDs, because probeKey tests the keys themselves.
 func (k *Custody) missingRootKey(ctx context.Context, roots seal.Ring) string {
-	const problem = "%s not sealed for any root key of this node, only for %v (add one of these keys to the key file, " +
-		"or to keys.root and restart the node; remove no key until this test passes)"
-	lacks := func(ids []seal.KeyID) bool { return len(ids) > 0 && !slices.ContainsFunc(ids, roots.Has) }
-	_, err := os.Stat(k.c.Recovered)
-	recovered := err == nil && k.c.Ring.Loaded() // the file opens the key ring until it is resealed
-	if ids := k.c.Ring.StoredSealedFor(ctx); !recovered && lacks(ids) {
-		return fmt.Sprintf(problem, "the key ring is", ids)
+	check := func(subject string, ids []seal.KeyID) string {
+		if len(ids) == 0 || slices.ContainsFunc(ids, roots.Has) {
+			return ""
+		}
+		ids = slices.DeleteFunc(slices.Clone(ids), func(id seal.KeyID) bool { return k.c.Roots.Kit != nil && id == k.c.Roots.Kit.ID() })
+		return fmt.Sprintf("%s not sealed for any root key of this node (add one of the keys %v to the key file, "+
+			"or to keys.root and restart the node; remove no key until this test passes)", subject, ids)
+	}
+	var recovered, ring, disk string
+	file, _ := os.ReadFile(k.c.Recovered) // exists only between keys recover and the reseal
+	if info, err := seal.Inspect(bytes.NewReader(file)); err == nil {
+		recovered = check(k.c.Recovered+" is", info.Keys)
+	}
+	if file == nil || !k.c.Ring.Loaded() { // otherwise the file opens the key ring
+		ring = check("the key ring is", k.c.Ring.StoredSealedFor(ctx))
 	}
 	if keys := k.c.Node.DataKeys(); keys != nil {
-		if ids := keys.Report().SealedFor; lacks(ids) {
-			return fmt.Sprintf(problem, "the data keys are", ids)
-		}
+		disk = check("the data keys are", keys.Report().SealedFor)
 	}
-	return ""
+	return cmp.Or(recovered, ring, disk)
 }
 
 // opensAfterRestart reports whether a root key with the given probe result would let this node start again.

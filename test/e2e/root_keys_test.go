@@ -400,9 +400,10 @@ func TestKeysTestFailsOnANodeThatHasOnlyAnotherRootKey(t *testing.T) {
 func TestKeysTestFailsIfAKeyInUseWasDeletedFromTheKeyFile(t *testing.T) {
 	t.Parallel()
 	c := clustertest.New(t, "e2e", 3)
-	c.Settings = []string{fixture.NoKeyFile, rootFile(c, "main")}
-	c.StartAll()
-	awaitKeysTest(c)
+	c.Says(0, "keys kit create kit --no-passphrase")
+	use := func(name string) {
+		c.Settings = []string{fixture.NoKeyFile, "keys.recovery_file=" + filepath.Join(c.Dir, "kit.pub"), rootFile(c, name)}
+	}
 	read := func(name string) []byte {
 		data, err := os.ReadFile(filepath.Join(c.Dir, name))
 		if err != nil {
@@ -410,25 +411,38 @@ func TestKeysTestFailsIfAKeyInUseWasDeletedFromTheKeyFile(t *testing.T) {
 		}
 		return data
 	}
-	own := filepath.Join(c.Dir, "own")
-	write := func(data []byte) {
-		if err := os.WriteFile(own, data, 0o600); err != nil {
+	write := func(name string, data []byte) {
+		if err := os.WriteFile(filepath.Join(c.Dir, name), data, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	old := read("main")
-	write(old)
-	c.Offline("keys", "generate", own, "--add") // only n3 has the new key, so the ring stays sealed for the old key
-	both := read("own")
-	c.Settings = []string{fixture.NoKeyFile, "keys.root.main.file=" + own}
-	c.StopAndStart(2)
-	awaitKeysTest(c)
+	// deleteKey starts n3 with one more key in the named file, and then deletes the earlier key for a while.
+	deleteKey := func(name, subject string) {
+		t.Helper()
+		old := read(name)
+		c.Offline("keys", "generate", filepath.Join(c.Dir, name), "--add")
+		both := read(name)
+		use(name)
+		c.Start(2)
+		awaitKeysTest(c)
+		oldKey := old[bytes.LastIndexByte(bytes.TrimSpace(old), '\n')+1:]
+		write(name, bytes.Replace(both, oldKey, nil, 1))
+		c.Says(8, "keys test", subject+" is not sealed for any root key", "add one of the keys ["+string(bytes.Fields(oldKey)[0])+"]")
+		write(name, both)
+		awaitKeysTest(c)
+	}
 
-	oldKey := old[bytes.LastIndexByte(bytes.TrimSpace(old), '\n')+1:]
-	write(bytes.Replace(both, oldKey, nil, 1))
-	c.Says(8, "keys test", "n3, main: the key ring is not sealed for any root key")
-	write(both)
+	use("main")
+	c.StartAll()
 	awaitKeysTest(c)
+	c.Nodes[2].Stop()
+	write("copy", read("main"))
+	deleteKey("copy", "n3, copy: the key ring") // only n3 has the new key, so the ring stays sealed for the old key
+
+	c.Nodes[2].Stop()
+	use("other")
+	c.Says(0, "keys recover --kit kit"+c.ConfigFlags(2))
+	deleteKey("other", "recovered.keys")
 }
 
 func TestRevocationMakesEveryNodeUseARecreatedKey(t *testing.T) {
