@@ -203,6 +203,8 @@ func (s *streamReader) read(n int) ([]byte, error) {
 func readError(err error) error {
 	const useKit = "if the root key was recreated, a restore needs the recovery kit (--kit)"
 	switch fault.Of(err) {
+	case fault.Integrity:
+		return damaged("%v", err)
 	case fault.Forbidden:
 		return fault.New(fault.Integrity, "cannot decrypt the snapshot: %w", err).WithHint("nothing was changed; " + useKit)
 	case fault.Unavailable, fault.Timeout: // a root key program can report a wrong key as a temporary failure

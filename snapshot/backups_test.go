@@ -3,6 +3,8 @@ package snapshot
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -390,11 +392,48 @@ func TestAnInconclusiveCheckHasNoResult(t *testing.T) {
 		return fault.New(fault.Integrity, "cannot read the snapshot: %w", err)
 	}
 	m.Inject(blobtest.Fault{Op: blobtest.Get, After: 30, Err: blobtest.ErrBroken})
-	if check, err := b.Verify(t.Context(), manifest, LevelDecode, restore); check != nil || !errors.Is(err, blobtest.ErrBroken) {
+	if check, err := b.Verify(t.Context(), manifest, LevelDecode, restore); check != nil || fault.Of(err) != fault.Unreachable {
 		t.Errorf("with a broken connection during a restore: %+v, %v", check, err)
 	}
 	if check, err := b.Verify(t.Context(), manifest, LevelDrill, nil); check != nil || fault.Of(err) != fault.Invalid {
 		t.Errorf("a drill: %+v, %v", check, err)
+	}
+}
+
+// A kms is a seal.Wrapper that reports every failure as temporary, as a root key program does by default.
+type kms struct{ down bool }
+
+func (k kms) Wrap(_ context.Context, secret []byte) ([]byte, error) {
+	sum := sha256.Sum256(secret)
+	return hex.AppendEncode(sum[:], secret), nil
+}
+
+func (k kms) Unwrap(ctx context.Context, wrapped []byte) ([]byte, error) {
+	secret, _ := hex.AppendDecode(nil, wrapped[min(len(wrapped), sha256.Size):])
+	if again, _ := k.Wrap(ctx, secret); k.down || !bytes.Equal(again, wrapped) {
+		return nil, fault.New(fault.Unavailable, "the KMS failed")
+	}
+	return secret, nil
+}
+
+func TestCorruptHeaderIsNotMistakenForAnOutageOfTheKMS(t *testing.T) {
+	store := blobtest.NewMemory()
+	with := func(k kms) Backups {
+		return newBackups(store, seal.Policy{Cipher: seal.AESGCM, Ring: seal.Ring{}.WithRoot(seal.NewRoot("kms", k))})
+	}
+	m := save(t, with(kms{}), 1, 10)
+	if check, err := with(kms{down: true}).Verify(t.Context(), m, LevelDecode, nil); check != nil || fault.Of(err) != fault.Unavailable {
+		t.Errorf("during an outage: %+v, %v", check, err)
+	}
+	name := with(kms{}).file(m.ID, m.Files[0].Name)
+	intact := store.Bytes(name)
+	for i := range intact {
+		corrupt := bytes.Clone(intact)
+		corrupt[i] ^= 1
+		store.Set(name, corrupt)
+		if check, err := with(kms{}).Verify(t.Context(), m, LevelDecode, nil); check == nil || check.Passed() {
+			t.Fatalf("with byte %d changed: %+v, %v", i, check, err)
+		}
 	}
 }
 

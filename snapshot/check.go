@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -48,42 +49,41 @@ func (c Check) Took() time.Duration { return time.Duration(c.TookMS) * time.Mill
 // Verify checks a backup at LevelFiles or LevelDecode. At LevelDecode it passes the state to
 // decode, if not nil, which should read all of it and return an error if it does not decode.
 // Corruption is reported both in the Check and as an Integrity error. For any other error the Check
-// is nil, even if decode reports a failure of the destination or a key as an Integrity error.
+// is nil.
 func (b Backups) Verify(ctx context.Context, m Manifest, level Level, decode func(io.Reader) error) (*Check, error) {
 	begin := time.Now()
-	var state countingReader
-	err := b.verify(ctx, m, level, &state, decode)
-	if err != nil && (fault.Of(err) != fault.Integrity || state.unreadable) {
+	read, err := b.verify(ctx, m, level, decode)
+	err = cmp.Or(ReadFailure(err), err)
+	if err != nil && fault.Of(err) != fault.Integrity {
 		return nil, err
 	}
-	c := &Check{Level: level, At: begin.UTC().Truncate(time.Second), TookMS: time.Since(begin).Milliseconds(), Bytes: state.n}
+	c := &Check{Level: level, At: begin.UTC().Truncate(time.Second), TookMS: time.Since(begin).Milliseconds(), Bytes: read}
 	if err != nil {
 		c.Problem = err.Error()
 	}
 	return c, err
 }
 
-// verify reads the state of the backup through counted.
-func (b Backups) verify(ctx context.Context, m Manifest, level Level, counted *countingReader, decode func(io.Reader) error) error {
+func (b Backups) verify(ctx context.Context, m Manifest, level Level, decode func(io.Reader) error) (read int64, err error) {
 	if level != LevelFiles && level != LevelDecode {
-		return fault.New(fault.Invalid, "verification level %q is not supported here for a backup", level)
+		return 0, fault.New(fault.Invalid, "verification level %q is not supported here for a backup", level)
 	}
 	if err := b.verifyFiles(ctx, m); err != nil || level == LevelFiles {
-		return err
+		return 0, err
 	}
 	state, err := b.Open(ctx, m)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer state.Close()
-	counted.r = state
+	counted := &countingReader{r: state}
 	if decode != nil {
 		if err := decode(counted); err != nil {
-			return err
+			return counted.n, err
 		}
 	}
 	_, err = io.Copy(io.Discard, counted) // the hash is checked at EOF
-	return err
+	return counted.n, err
 }
 
 // verifyFiles checks that every file exists and has the expected size.
@@ -129,16 +129,12 @@ func (b Backups) LogCheck(ctx context.Context) (*Check, error) {
 }
 
 type countingReader struct {
-	r          io.Reader
-	n          int64
-	unreadable bool // a read failed for a reason other than corruption
+	r io.Reader
+	n int64
 }
 
 func (c *countingReader) Read(p []byte) (int, error) {
 	n, err := c.r.Read(p)
 	c.n += int64(n)
-	if err != nil && err != io.EOF && fault.Of(err) != fault.Integrity {
-		c.unreadable = true
-	}
 	return n, err
 }

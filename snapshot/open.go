@@ -51,8 +51,19 @@ type fileReader struct {
 	Part
 	body   io.ReadCloser
 	stored hash.Hash
+	err    error // first error from body
 	plain  io.Reader
 	read   int64
+}
+
+// Read reads and hashes the stored bytes. It repeats an error, because a broken connection could otherwise look like
+// the end of a truncated file.
+func (f *fileReader) Read(p []byte) (n int, err error) {
+	if f.err == nil {
+		n, f.err = f.body.Read(p)
+		f.stored.Write(p[:n])
+	}
+	return n, f.err
 }
 
 func (r *stateReader) Read(p []byte) (n int, err error) {
@@ -63,7 +74,22 @@ func (r *stateReader) Read(p []byte) (n int, err error) {
 	if n > 0 {
 		return n, nil
 	}
+	if r.err != nil && r.err != io.EOF && fault.Of(r.err) != fault.Integrity {
+		return 0, readFailure{r.err}
+	}
 	return 0, r.err
+}
+
+// A readFailure is an error from a stateReader that does not indicate corruption.
+type readFailure struct{ error }
+
+func (f readFailure) Unwrap() error { return f.error }
+
+// ReadFailure returns the failure of the destination or of a key that prevented a backup from being read. It returns
+// nil if err has another cause. A restore reports such a failure as an Integrity error, although the backup may be intact.
+func ReadFailure(err error) error {
+	f, _ := errors.AsType[readFailure](err)
+	return f.error
 }
 
 // read reads from the open file, or advances to the next file.
@@ -95,20 +121,20 @@ func (r *stateReader) begin(f Part) error {
 		return err
 	}
 	r.open = &fileReader{Part: f, body: body, stored: sha256.New()}
-	r.open.plain, err = r.backups.Policy.Ring.NewReader(io.TeeReader(body, r.open.stored), r.backups.context(r.manifest.ID, f.Name))
+	r.open.plain, err = r.backups.Policy.Ring.NewReader(r.open, r.backups.context(r.manifest.ID, f.Name))
 	if err != nil {
 		return r.explain(err)
 	}
 	return nil
 }
 
-// explain distinguishes a file that needs another binary or key from one whose header was corrupted
-// to look that way. It does so by checking the hash in the manifest.
+// explain distinguishes a file that needs another binary, another key or a working KMS from one whose
+// header was corrupted to look that way. It does so by checking the hash in the manifest.
 func (r *stateReader) explain(err error) error {
-	if k := fault.Of(err); k != fault.Unsupported && k != fault.Forbidden {
+	if fault.Of(err) == fault.Integrity {
 		return r.damage(err)
 	}
-	if _, readErr := io.Copy(r.open.stored, r.open.body); readErr != nil {
+	if _, readErr := io.Copy(io.Discard, r.open); readErr != nil {
 		return readErr
 	}
 	if Hash(r.open.stored.Sum(nil)) != r.open.SHA256 {

@@ -170,6 +170,6 @@ func TestRestoreOfADamagedBackupNamesAnEarlierBackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	restore := slices.Concat([]string{"snapshot", "restore", "--dry-run", "--into", n.path("restored")}, config)
-	fails(t, 7, "use --backup "+earlier, append(restore, "--latest-backup")...)
+	fails(t, 7, "use --backup "+earlier+" as the only source", append(restore, "--latest-backup")...)
 	runJSON(t, new(any), append(restore, "--backup", earlier)...)
 }

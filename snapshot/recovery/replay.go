@@ -146,7 +146,7 @@ func (p *PointPlan) withBase(ctx context.Context, dir string, base snapshot.Back
 	defer state.Close()
 	err = Copy{State: base.State, Stream: io.TeeReader(state, o.counting(StageBase, base.Size)), FS: o.FS}.load(dir, use)
 	if fault.Of(err) == fault.Integrity {
-		err = fault.New(fault.Integrity, "backup %s: %v", base.ID, err).WithHint("%s", fault.As(err).Hint)
+		err = fault.New(fault.Integrity, "backup %s: %w", base.ID, err).WithHint("%s", fault.As(err).Hint)
 	}
 	return err
 }

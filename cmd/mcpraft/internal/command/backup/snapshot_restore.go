@@ -228,19 +228,16 @@ func backupSource(ctx context.Context, a *cli.App, r *snapshotRestore) (restoreS
 	}}, nil
 }
 
-// withEarlierBackupHint adds the backup before failed to the hint of an Integrity error. It returns other errors unchanged.
+// withEarlierBackupHint replaces the hint with the backup before failed, if err reports that failed is corrupt.
 func withEarlierBackupHint(h *recovery.History, failed snapshot.Backup, err error) error {
-	if fault.Of(err) != fault.Integrity {
+	if fault.Of(err) != fault.Integrity || snapshot.ReadFailure(err) != nil {
 		return err
 	}
 	before := h.List[:slices.IndexFunc(h.List, func(b snapshot.Backup) bool { return b.ID == failed.ID })]
 	for _, b := range slices.Backward(before) {
 		if b.Good() && h.HasKey(b.Manifest) == nil {
-			hint := fmt.Sprintf("to restore the earlier backup from %s, use --backup %s", logTime(b.State.LogTime), b.ID)
-			if own := fault.As(err).Hint; own != "" {
-				hint = own + "; " + hint
-			}
-			return fault.New(fault.Integrity, "%v", err).WithHint("%s", hint)
+			return fault.New(fault.Integrity, "%v", err).
+				WithHint("nothing was changed; to restore the earlier backup from %s, use --backup %s as the only source", logTime(b.State.LogTime), b.ID)
 		}
 	}
 	return err
@@ -250,7 +247,7 @@ func withEarlierBackupHint(h *recovery.History, failed snapshot.Backup, err erro
 func chooseBackup(h *recovery.History, id string) (snapshot.Backup, error) {
 	for _, b := range slices.Backward(h.List) {
 		if b.ID == id || id == "" && b.Good() {
-			return b, b.Damage
+			return b, withEarlierBackupHint(h, b, b.Damage)
 		}
 	}
 	if id == "" {
