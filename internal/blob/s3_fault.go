@@ -50,7 +50,8 @@ func (s *S3) fault(ctx context.Context, name string, err error) error {
 	if r.Code == minio.AuthorizationHeaderMalformed && r.Region != "" {
 		hint = "set region: " + r.Region
 	}
-	return fault.New(kind, "%s rejected the request for %s: %s (%s, status %d)", s, name, redact.Message(r.Message), r.Code, r.StatusCode).WithHint("%s", hint)
+	return fault.New(kind, "%s rejected the request for %s: %s (%s, status %d)", s, name, redact.Message(r.Message), r.Code, r.StatusCode).
+		WithHint("%s", hint).WithDetail("s3_code", r.Code)
 }
 
 // s3Kind maps an S3 error response to a kind and a hint.
@@ -69,7 +70,7 @@ func s3Kind(r minio.ErrorResponse) (k fault.Kind, hint string) {
 	case "AuthorizationHeaderMalformed", "PermanentRedirect":
 		return fault.Invalid, "check region and endpoint: the bucket is in a different location"
 	case conditionalRequestConflict, operationAborted:
-		return fault.Unavailable, "another request for the same object is in progress; the operation will be retried"
+		return fault.Unavailable, "another request for the same object is in progress; try again"
 	case minio.NotImplemented:
 		return fault.Unsupported, "the server does not support this operation; upgrade it or use another server"
 	}
@@ -85,10 +86,10 @@ func s3Kind(r minio.ErrorResponse) (k fault.Kind, hint string) {
 	case http.StatusPreconditionFailed, http.StatusConflict:
 		return fault.Conflict, ""
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
-		return fault.Overloaded, "the operation will be retried"
+		return fault.Overloaded, "try again later; scheduled operations retry automatically"
 	}
 	if r.StatusCode >= http.StatusInternalServerError {
-		return fault.Unavailable, "the operation will be retried"
+		return fault.Unavailable, "try again later; scheduled operations retry automatically"
 	}
 	return fault.Invalid, ""
 }

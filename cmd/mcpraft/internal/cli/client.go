@@ -124,6 +124,7 @@ func (t Target) Explain(err error) error {
 	revision := e.Details["revision"]
 	nobody := e.Kind == fault.Unreachable && e.Details["code"] == "" && e.Details["addr"] == "" // otherwise a node responded, about an upstream or another node
 	switch {
+	case e.Details["s3_code"] != "": // the destination rejected the node's request, so the caller's token is not the cause
 	case revision != "" && (e.Kind == fault.Conflict || e.Kind == fault.Precondition) && (e.Hint == "" || e.Details["addr"] != ""): // a node's hint refers to HTTP headers
 		e.Hint = "to update the current revision, add --if-revision " + revision
 	case e.Kind == fault.NoLeader && e.Hint == "":

@@ -56,3 +56,11 @@ func TestHintToStartAClusterIsForNodesOnly(t *testing.T) {
 		t.Errorf("when an upstream cannot be reached the hint is %q", err.Hint)
 	}
 }
+
+func TestCredentialsThatS3RejectsAreNotBlamedOnTheToken(t *testing.T) {
+	target := Target{Addresses: []string{DefaultAddr}, Token: "valid", TokenFrom: "a file"}
+	rejected := fault.New(fault.Unauthenticated, "rejected").WithHint("update the credential files").WithDetail("s3_code", "ExpiredToken")
+	if err := fault.As(target.Explain(rejected)); err.Hint != "update the credential files" {
+		t.Errorf("got the hint %q", err.Hint)
+	}
+}
