@@ -39,6 +39,8 @@ type Options struct {
 	KitRequired  bool
 	PlainBackups bool   // backups are enabled but not encrypted
 	Recovered    string // file left by keys recover; removed once the key ring opens without it
+
+	RecoveredContext string // context with which Recovered is sealed
 }
 
 // Config holds the settings and dependencies of a Custody.

@@ -158,7 +158,7 @@ func awaitReseal(ctx context.Context, head func() []byte, check func(head []byte
 }
 
 // missingRootKey describes why roots could not open the key ring or the data keys at the next start, or returns "".
-// It compares only key IDs, because probeKey tests the keys themselves.
+// For these two it compares only key IDs, because probeKey tests the keys themselves.
 func (k *Custody) missingRootKey(ctx context.Context, roots seal.Ring) string {
 	check := func(subject string, ids []seal.KeyID) string {
 		if len(ids) == 0 || slices.ContainsFunc(ids, roots.Has) {
@@ -170,8 +170,9 @@ func (k *Custody) missingRootKey(ctx context.Context, roots seal.Ring) string {
 	}
 	var recovered, ring, disk string
 	file, _ := os.ReadFile(k.c.Recovered) // exists only between keys recover and the reseal
-	if info, err := seal.Inspect(bytes.NewReader(file)); err == nil {
-		recovered = check(k.c.Recovered+" is", info.Keys)
+	if file != nil {
+		info, _ := seal.Inspect(bytes.NewReader(file)) // openRecovered reports a malformed file
+		recovered = cmp.Or(check(k.c.Recovered+" is", info.Keys), k.openRecovered(ctx, roots, file))
 	}
 	if file == nil || !k.c.Ring.Loaded() { // otherwise the file opens the key ring
 		ring = check("the key ring is", k.c.Ring.StoredSealedFor(ctx))
@@ -180,6 +181,19 @@ func (k *Custody) missingRootKey(ctx context.Context, roots seal.Ring) string {
 		disk = check("the data keys are", keys.Report().SealedFor)
 	}
 	return cmp.Or(recovered, ring, disk)
+}
+
+// openRecovered describes why roots could not open the file left by keys recover after a restart, or returns "".
+func (k *Custody) openRecovered(ctx context.Context, roots seal.Ring, file []byte) string {
+	err := roots.TryHead(ctx, file, true)
+	if err == nil {
+		_, err = roots.OpenObject(k.c.RecoveredContext, file)
+	}
+	if err == nil {
+		return ""
+	}
+	return formatError(fmt.Errorf("cannot decrypt %s: %v", k.c.Recovered, err), //nolint:errorlint // drops the hint of err
+		"stop this node, and run mcpraft keys recover again")
 }
 
 // opensAfterRestart reports whether a root key with the given probe result would let this node start again.

@@ -48,7 +48,7 @@ func (k *Custody) serve(ctx context.Context, _ peer.From, q keysRequest) (admina
 	}
 	n := k.localReport(q.Measure)
 	files := k.reportKeyFiles(ctx, &n)
-	if q.Test && len(files.Entries) > 0 {
+	if q.Test && len(files.Entries) > 0 && slices.ContainsFunc(n.Roots, func(r adminapi.RootKey) bool { return r.Problem == "" }) {
 		problem := k.missingRootKey(ctx, files.Ring()) // not a probe result, because a reseal can use these keys
 		for i, root := range n.Roots {
 			n.Roots[i].Problem = cmp.Or(root.Problem, problem)

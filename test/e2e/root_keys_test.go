@@ -443,6 +443,14 @@ func TestKeysTestFailsIfAKeyInUseWasDeletedFromTheKeyFile(t *testing.T) {
 	use("other")
 	c.Says(0, "keys recover --kit kit"+c.ConfigFlags(2))
 	deleteKey("other", "recovered.keys")
+	if err := os.Truncate(filepath.Join(c.Nodes[2].DataDir(), "recovered.keys"), 0); err != nil {
+		t.Fatal(err)
+	}
+	c.Says(8, "keys test", "run mcpraft keys recover again")
+	c.Nodes[2].Stop()
+	c.Says(0, "keys recover --kit kit"+c.ConfigFlags(2))
+	c.Start(2)
+	awaitKeysTest(c)
 }
 
 func TestRevocationMakesEveryNodeUseARecreatedKey(t *testing.T) {

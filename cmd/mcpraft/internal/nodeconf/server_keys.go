@@ -40,7 +40,7 @@ func RingKeys(c *config.Config, roots rootkey.Set) (root seal.Ring, reread func(
 // KeyManagerOptions returns the key manager's options for the configuration c.
 func KeyManagerOptions(c *config.Config, roots rootkey.Set, log *slog.Logger) custody.Options {
 	o := custody.Options{
-		Roots: roots, KitRequired: c.Keys.Backup, Recovered: filepath.Join(c.Node.DataDir, RecoveredFile),
+		Roots: roots, KitRequired: c.Keys.Backup, Recovered: filepath.Join(c.Node.DataDir, RecoveredFile), RecoveredContext: RecoveredContext,
 		PlainBackups: c.Backup.Destination.Type != "none" && c.Backup.Encryption.Cipher == seal.None.String(),
 	}
 	if ring, err := seal.LoadRing(c.Backup.Encryption.KeyFiles...); err == nil { // on error, there is no destination or the start fails
