@@ -440,9 +440,9 @@ func FuzzRestore(f *testing.F) {
 }
 
 func TestSnapshotThatCannotBeReadIsNotCalledDamaged(t *testing.T) {
-	for kind, hint := range map[fault.Kind]string{fault.Forbidden: "--kit", fault.Unavailable: "--kit", fault.Timeout: "--kit", fault.Unreachable: "try again"} {
-		_, err := newStreamReader(iotest.ErrReader(fault.New(kind, "wrong key"))).header()
-		if fault.Of(err) != fault.Integrity || strings.Contains(err.Error(), "damaged") || !strings.Contains(fault.As(err).Hint, hint) {
+	for _, kind := range []fault.Kind{fault.Forbidden, fault.Unauthenticated, fault.Overloaded, fault.Unavailable, fault.Timeout, fault.Unreachable} {
+		_, err := newStreamReader(iotest.ErrReader(fault.New(kind, "rejected").WithHint("fix the source"))).header()
+		if fault.Of(err) != fault.Integrity || strings.Contains(err.Error(), "damaged") || !strings.Contains(fault.As(err).Hint, "fix the source") {
 			t.Errorf("%v: got %+v", kind, err)
 		}
 	}

@@ -3,6 +3,7 @@ package fsm
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"hash"
@@ -201,18 +202,14 @@ func (s *streamReader) read(n int) ([]byte, error) {
 
 // readError describes a failed read. Its kind is always Integrity, so that a restore tries another backup.
 func readError(err error) error {
-	const useKit = "if the root key was recreated, a restore needs the recovery kit (--kit)"
 	switch fault.Of(err) {
+	case fault.Internal:
+		return damaged("it is truncated: %w", err)
 	case fault.Integrity:
 		return damaged("%v", err)
-	case fault.Forbidden:
-		return fault.New(fault.Integrity, "cannot decrypt the snapshot: %w", err).WithHint("nothing was changed; " + useKit)
-	case fault.Unavailable, fault.Timeout: // a root key program can report a wrong key as a temporary failure
-		return fault.New(fault.Integrity, "cannot read the snapshot: %w", err).WithHint("nothing was changed; try again; " + useKit)
-	case fault.Unreachable:
-		return fault.New(fault.Integrity, "cannot read the snapshot: %w", err).WithHint("nothing was changed; try again")
 	}
-	return damaged("it is truncated: %w", err)
+	return fault.New(fault.Integrity, "cannot read the snapshot: %w", err).
+		WithHint("nothing was changed; %s", cmp.Or(fault.As(err).Hint, "try again"))
 }
 
 func (s *streamReader) header() (m Meta, err error) {
@@ -311,8 +308,12 @@ func (s *streamReader) trailer() error {
 	if !bytes.Equal(b, want) {
 		return damaged("its SHA-256")
 	}
-	if _, err := s.r.ReadByte(); err != io.EOF {
+	switch _, err := s.r.ReadByte(); err {
+	case nil:
 		return damaged("unexpected data after the trailer")
+	case io.EOF:
+		return io.EOF
+	default:
+		return readError(err)
 	}
-	return io.EOF
 }

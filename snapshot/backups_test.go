@@ -422,7 +422,7 @@ func TestCorruptHeaderIsNotMistakenForAnOutageOfTheKMS(t *testing.T) {
 		return newBackups(store, seal.Policy{Cipher: seal.AESGCM, Ring: seal.Ring{}.WithRoot(seal.NewRoot("kms", k))})
 	}
 	m := save(t, with(kms{}), 1, 10)
-	if check, err := with(kms{down: true}).Verify(t.Context(), m, LevelDecode, nil); check != nil || fault.Of(err) != fault.Unavailable {
+	if check, err := with(kms{down: true}).Verify(t.Context(), m, LevelDecode, nil); check != nil || fault.Of(err) != fault.Unavailable || !IsKeyFailure(err) {
 		t.Errorf("during an outage: %+v, %v", check, err)
 	}
 	name := with(kms{}).file(m.ID, m.Files[0].Name)

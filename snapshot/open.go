@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -138,9 +139,26 @@ func (r *stateReader) explain(err error) error {
 		return readErr
 	}
 	if Hash(r.open.stored.Sum(nil)) != r.open.SHA256 {
-		err = r.damage(fault.New(fault.Integrity, "SHA-256 mismatch: the data was modified"))
+		return r.damage(fault.New(fault.Integrity, "SHA-256 mismatch: the data was modified"))
 	}
-	return err
+	if fault.Of(err) == fault.Unsupported {
+		return err
+	}
+	hint := cmp.Or(fault.As(err).Hint, "try again when the root keys work")
+	return keyFailure{fault.New(fault.Of(err), "cannot decrypt backup %s: %v", r.manifest.ID, err).
+		WithHint("%s; if a root key was recreated, restoring this backup needs the recovery kit (--kit)", hint)}
+}
+
+// A keyFailure reports that a file matches its manifest, but no key decrypted it.
+type keyFailure struct{ error }
+
+func (f keyFailure) Unwrap() error { return f.error }
+
+// IsKeyFailure reports whether err occurred because no key decrypted an intact backup. The failure may be permanent,
+// because a root key program can report a recreated key in the same way as an outage.
+func IsKeyFailure(err error) bool {
+	_, ok := errors.AsType[keyFailure](err)
+	return ok
 }
 
 // finish checks a fully read file against the manifest.

@@ -68,10 +68,13 @@ func (b *Backups) testRecovery(ctx context.Context, backups snapshot.Backups, m 
 			return err
 		})
 	}
+	if failure := snapshot.ReadFailure(err); failure != nil && !snapshot.IsKeyFailure(failure) {
+		return 0, failure
+	}
 	if fault.Of(err) == fault.Integrity {
 		hint := "points in time between the two backups are lost, later points are not; to list the damaged objects, run `mcpraft pitr verify`"
-		if snapshot.ReadFailure(err) != nil {
-			hint = "repeat the drill when the destination and the root keys work; if a root key was recreated, points in time between the two backups need the recovery kit"
+		if snapshot.IsKeyFailure(err) {
+			hint = "repeat the drill when the root keys work; if one was recreated, points in time between the two backups need the recovery kit"
 		}
 		err = fault.New(fault.Integrity, "backup %s is valid, but replaying the log archive from the previous backup does not reproduce it: %v: %w", m.ID, err, errHistory).
 			WithHint("%s", hint)

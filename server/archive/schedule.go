@@ -273,7 +273,7 @@ func (a *Archiver) verifyIfDue(ctx context.Context, last *time.Time) error {
 			}
 			a.updateHistoryAlarm(ctx)
 		}
-	case k == fault.NotFound, k == fault.Integrity && (check == nil || !check.Passed()):
+	case k == fault.NotFound, k == fault.Integrity && (check == nil || !check.Passed()), snapshot.IsKeyFailure(err):
 		return a.replace(ctx, at.Backup.ID, err)
 	case errors.Is(err, errHistory):
 		a.log.Error("scheduled restore drill failed", "error", err)
