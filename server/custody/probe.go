@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"slices"
 	"strings"
@@ -169,7 +170,10 @@ func (k *Custody) missingRootKey(ctx context.Context, roots seal.Ring) string {
 			"or to keys.root and restart the node; remove no key until this test passes)", subject, ids)
 	}
 	var recovered, ring, disk string
-	file, _ := os.ReadFile(k.c.Recovered) // exists only between keys recover and the reseal
+	file, err := os.ReadFile(k.c.Recovered) // exists only between keys recover and the reseal
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return formatError(err, "make the file readable by the user that runs the node")
+	}
 	if file != nil {
 		info, _ := seal.Inspect(bytes.NewReader(file)) // openRecovered reports a malformed file
 		recovered = cmp.Or(check(k.c.Recovered+" is", info.Keys), k.openRecovered(ctx, roots, file))

@@ -140,7 +140,7 @@ func newKeysTestCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "test",
 		Short: "Test every root key on every node",
-		Long: `Test each root key on every node now. Nodes also run this test every hour. A hardware
+		Long: `Test each root key on every node now. Nodes also test their keys every hour. A hardware
 token or KMS must unwrap what it wrapped, and must decrypt the key ring and the node's
 data keys if they are sealed for it. A key file must still exist. Each node needs at
 least one of the keys that the key ring is sealed for.
