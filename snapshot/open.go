@@ -11,6 +11,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/blob"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
 )
 
 // Open returns a reader for the state stream in a backup. The reader returns io.EOF only after the
@@ -144,13 +145,42 @@ func (r *stateReader) explain(err error) error {
 	if fault.Of(err) == fault.Unsupported {
 		return err
 	}
-	hint := cmp.Or(fault.As(err).Hint, "try again when the root keys work")
-	return keyFailure{fault.New(fault.Of(err), "cannot decrypt backup %s: %v", r.manifest.ID, err).
-		WithHint("%s; if a root key was recreated, restoring this backup needs the recovery kit (--kit)", hint)}
+	return newKeyFailure(r.manifest.ID, err)
+}
+
+// TestKeys returns an error unless a key decrypts the header of an intact backup without the cache. A running node
+// caches the secrets of a token or KMS key even after the key was recreated, but a restore does not have them.
+func (b Backups) TestKeys(ctx context.Context, m Manifest) error {
+	if len(m.Keys) == 0 || len(m.Files) == 0 || len(b.Policy.Ring.Roots()) == 0 {
+		return nil
+	}
+	body, err := b.Store.Get(ctx, m.FileObject(0), blob.Range{})
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	head, err := seal.ReadHead(body)
+	if err != nil {
+		return err
+	}
+	if err := b.Policy.Ring.TryHead(ctx, head, true); err != nil {
+		return cmp.Or(ctx.Err(), newKeyFailure(m.ID, err))
+	}
+	return nil
 }
 
 // A keyFailure reports that a file matches its manifest, but no key decrypted it.
 type keyFailure struct{ error }
+
+func newKeyFailure(id string, err error) error {
+	kind := fault.Of(err)
+	if kind == fault.Integrity || kind == fault.NotFound { // these kinds would describe the backup
+		kind = fault.Forbidden
+	}
+	hint := cmp.Or(fault.As(err).Hint, "try again when the root keys work")
+	return keyFailure{fault.New(kind, "cannot decrypt backup %s: %v", id, err).
+		WithHint("if a root key was recreated, restoring this backup needs the recovery kit (--kit); otherwise, %s", hint)}
+}
 
 func (f keyFailure) Unwrap() error { return f.error }
 

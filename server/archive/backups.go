@@ -180,6 +180,11 @@ func (b *Backups) Verify(ctx context.Context, id string, level snapshot.Level, t
 	if check == nil {
 		return nil, err
 	}
+	if err == nil && level == snapshot.LevelDrill {
+		if err := backups.TestKeys(ctx, backup.Manifest); err != nil {
+			return nil, err
+		}
+	}
 	if sealed != nil {
 		level = snapshot.LevelDecode
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"iter"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/blob/blobtest"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/snapshot"
 	"github.com/mcpraft/mcpraft/test/model/bubble"
 )
@@ -53,42 +55,62 @@ func TestADrillFindsItsBackupAsARestoreDoes(t *testing.T) {
 	}
 }
 
-// A kmsKey is a seal.Wrapper that rejects the envelopes of other values.
-type kmsKey string
+// A kms is a seal.Wrapper that rejects the envelopes of earlier keys. It is down while its key is "".
+type kms struct{ key atomic.Value }
 
-func (k kmsKey) Wrap(_ context.Context, secret []byte) ([]byte, error) {
-	return hex.AppendEncode([]byte(k), secret), nil
+func (k *kms) Wrap(_ context.Context, secret []byte) ([]byte, error) {
+	return hex.AppendEncode([]byte(k.key.Load().(string)), secret), nil
 }
 
-func (k kmsKey) Unwrap(_ context.Context, wrapped []byte) ([]byte, error) {
-	if encoded, ok := bytes.CutPrefix(wrapped, []byte(k)); ok {
+func (k *kms) Unwrap(_ context.Context, wrapped []byte) ([]byte, error) {
+	key := k.key.Load().(string)
+	if encoded, ok := bytes.CutPrefix(wrapped, []byte(key)); ok && key != "" {
 		return hex.AppendDecode(nil, encoded)
 	}
-	return nil, fault.New(fault.Unavailable, "invalid ciphertext")
+	return nil, fault.New(fault.Unavailable, "the request failed")
 }
 
 func TestBackupOfARecreatedKeyIsReplacedButNotMarkedAsDamaged(t *testing.T) {
-	bubble.Run(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.policy.Ring = seal.Ring{}.WithRoot(seal.NewRoot("kms", kmsKey("first")))
-		s := w.hourly()
-		depose := w.serve(w.make(Options{Schedule: s}).BackUp)
-		time.Sleep(time.Hour)
-		depose()
-		before := w.place().Backup.ID
+	for name, restart := range map[string]bool{"cached": false, "after a restart": true} {
+		t.Run(name, func(t *testing.T) { bubble.Run(t, func(t *testing.T) { testRecreatedKey(t, restart) }) })
+	}
+}
 
-		w.policy.Ring = seal.Ring{}.WithRoot(seal.NewRoot("kms", kmsKey("second")))
-		s.After = snapshot.LevelDrill
-		a := w.make(Options{Schedule: s})
-		defer w.serve(a.Check)()
-		time.Sleep(2 * minSchedulePause)
-		if at := w.place(); at.Backup.ID == before || at.Drilled == nil || at.Drilled.Backup != at.Backup.ID {
-			t.Errorf("the latest backup is %s, it was %s, and the last drill is %+v", at.Backup.ID, before, at.Drilled)
-		}
-		if b, err := a.Show(t.Context(), before); err != nil || !b.Good() {
-			t.Errorf("the earlier backup has the check %+v, %v", b.Checked, err)
-		}
-	})
+func testRecreatedKey(t *testing.T, restart bool) {
+	w, k := newWorld(t), new(kms)
+	uncached := func() seal.Ring { return seal.Ring{}.WithRoot(seal.NewRoot("kms", k)) }
+	k.key.Store("first")
+	w.policy.Ring = uncached()
+	s := w.hourly()
+	depose := w.serve(w.make(Options{Schedule: s}).BackUp)
+	time.Sleep(time.Hour)
+	depose()
+	before := w.place().Backup.ID
+
+	if k.key.Store(""); restart {
+		w.policy.Ring = uncached()
+	}
+	s.After = snapshot.LevelDrill
+	a := w.make(Options{Schedule: s})
+	defer w.serve(a.Check)()
+	time.Sleep(2 * minSchedulePause)
+	if id, alarm := w.place().Backup.ID, w.raised.now(raftnode.AlarmVerify); id != before || alarm == "" {
+		t.Errorf("during the outage, the latest backup is %s, it was %s, and the alarm is %q", id, before, alarm)
+	}
+
+	k.key.Store("second")
+	time.Sleep(time.Hour)
+	at := w.place()
+	if at.Backup.ID == before || at.Drilled == nil || at.Drilled.Backup != at.Backup.ID {
+		t.Errorf("the latest backup is %s, it was %s, and the last drill is %+v", at.Backup.ID, before, at.Drilled)
+	}
+	if b, err := a.Show(t.Context(), before); err != nil || !b.Good() {
+		t.Errorf("the earlier backup has the check %+v, %v", b.Checked, err)
+	}
+	w.policy.Ring = uncached()
+	if _, err := w.make(Options{}).Backups.Verify(t.Context(), at.Backup.ID, snapshot.LevelDecode, nil); err != nil {
+		t.Errorf("the replacement does not open without the cache: %v", err)
+	}
 }
 
 func TestDrillIsInconclusiveIfThePreviousBackupCannotBeRead(t *testing.T) {

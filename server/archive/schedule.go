@@ -273,13 +273,24 @@ func (a *Archiver) verifyIfDue(ctx context.Context, last *time.Time) error {
 			}
 			a.updateHistoryAlarm(ctx)
 		}
-	case k == fault.NotFound, k == fault.Integrity && (check == nil || !check.Passed()), snapshot.IsKeyFailure(err):
+	case k == fault.NotFound, k == fault.Integrity && (check == nil || !check.Passed()), snapshot.IsKeyFailure(err) && a.rootKeyWorks(ctx):
 		return a.replace(ctx, at.Backup.ID, err)
 	case errors.Is(err, errHistory):
 		a.log.Error("scheduled restore drill failed", "error", err)
 		return a.reportVerification(ctx, err) // the backup passed, and a later backup will bypass the damage
 	}
 	return err
+}
+
+// rootKeyWorks probes the tokens and KMSs that seal backups, so that the next backup is sealed for their current keys.
+// It returns false if all of them fail, because a new backup would be no better during an outage.
+func (a *Archiver) rootKeyWorks(ctx context.Context) bool {
+	roots := a.Backups.c.Policy.Ring.Roots()
+	works := len(roots) == 0
+	for _, root := range roots {
+		works = root.Probe(ctx) == nil || works
+	}
+	return works
 }
 
 // replace takes a new backup to replace one that cannot be restored. It always returns an error
@@ -290,7 +301,7 @@ func (a *Archiver) replace(ctx context.Context, id string, damage error) error {
 	if err != nil {
 		return errors.Join(damage, fmt.Errorf("cannot take a backup to replace %s: %w", id, err))
 	}
-	a.log.Warn("took a backup to replace a damaged or missing backup", "damaged", id, "id", m.ID, "index", m.State.Index)
+	a.log.Warn("took a backup to replace one that cannot be restored", "damaged", id, "id", m.ID, "index", m.State.Index)
 	return fault.New(fault.Of(damage), "%v; backup %s was taken to replace it", damage, m.ID)
 }
 

@@ -453,6 +453,25 @@ func TestKeysTestFailsIfAKeyInUseWasDeletedFromTheKeyFile(t *testing.T) {
 	awaitKeysTest(c)
 }
 
+func TestDrillFailsIfOnlyARecreatedKeyDecryptsTheKeyRingInTheBackup(t *testing.T) {
+	t.Parallel()
+	c, setKey := startWithKMS(t, append(fixture.DirDestination{Path: t.TempDir()}.Settings(), "backup.schedule=", "pitr.enabled=false")...)
+	await := func(command string, code int, words string) { // the node's own work on the backups can reject a command
+		t.Helper()
+		clustertest.Eventually(t, command, func() bool {
+			out, stderr, got := c.Run(strings.Fields(command)...)
+			return got == code && strings.Contains(out+stderr, words)
+		})
+	}
+	await("backup run", 0, "")
+	await("backup verify --level drill", 0, "verified")
+	setKey("next", 0, 1, 2)
+	awaitKeysTest(c)
+	await("backup verify --level drill", 4, "run mcpraft backup run")
+	await("backup run", 0, "")
+	await("backup verify --level drill", 0, "verified")
+}
+
 func TestRevocationMakesEveryNodeUseARecreatedKey(t *testing.T) {
 	t.Parallel()
 	c, setKey := startWithKMS(t, fixture.Encrypt)
