@@ -42,7 +42,7 @@ func (b *Backups) Sealed(ctx context.Context) (list []Sealed, err error) {
 		}
 		s := Sealed{Name: backup.ID, At: backup.Created, Keys: backup.Keys, RingKeys: backup.State.RootKeys()}
 		if len(s.Keys) > 0 && len(backup.Files) > 0 && sampled(i, len(survey.Backups)) {
-			s.Head, s.Err = b.head(ctx, backup.FileObject(0), func(io.Reader) error { return nil })
+			s.Head, s.Err = readHead(ctx, b.c.Store, backup.FileObject(0), func(io.Reader) error { return nil })
 		}
 		list = append(list, s)
 	}
@@ -64,7 +64,7 @@ func sampled(i, n int) bool { return i == n-1 || i%((n+maxSamples-1)/maxSamples)
 
 func (b *Backups) sealedSegment(ctx context.Context, ref wal.Ref) Sealed {
 	s := Sealed{Segment: true, Name: fmt.Sprintf("%d of timeline %s", ref.Sequence, ref.Timeline), At: ref.FirstTime.Time()}
-	s.Head, s.Err = b.head(ctx, ref.Name(), func(r io.Reader) error { _, err := wal.ReadHeader(r); return err })
+	s.Head, s.Err = segmentHead(ctx, b.c.Store, ref)
 	if s.Err == nil {
 		info, err := seal.Inspect(bytes.NewReader(s.Head))
 		s.Keys, s.Err = info.Keys, err
@@ -72,10 +72,14 @@ func (b *Backups) sealedSegment(ctx context.Context, ref wal.Ref) Sealed {
 	return s
 }
 
-// head returns the encryption header of the named object. skip consumes any data that precedes the
+func segmentHead(ctx context.Context, store blob.Store, ref wal.Ref) ([]byte, error) {
+	return readHead(ctx, store, ref.Name(), func(r io.Reader) error { _, err := wal.ReadHeader(r); return err })
+}
+
+// readHead returns the encryption header of the named object. skip consumes any data that precedes the
 // header.
-func (b *Backups) head(ctx context.Context, name string, skip func(io.Reader) error) ([]byte, error) {
-	body, err := b.c.Store.Get(ctx, name, blob.Range{})
+func readHead(ctx context.Context, store blob.Store, name string, skip func(io.Reader) error) ([]byte, error) {
+	body, err := store.Get(ctx, name, blob.Range{})
 	if err != nil {
 		return nil, err
 	}

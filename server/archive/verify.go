@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/snapshot"
 	"github.com/mcpraft/mcpraft/wal"
 )
@@ -176,7 +178,13 @@ func (v *verifier) run(run wal.Run) error {
 			before = nil
 			continue
 		case err != nil:
-			return err
+			keys := v.keysIfRecreated(ref)
+			if keys == nil {
+				return err
+			}
+			v.unopened(ref, keys)
+			before = nil
+			continue
 		case before != nil && header.Previous != *before:
 			v.damaged(ref.Name(), fault.New(fault.Integrity, "%s does not follow the previous segment: the hashes do not match", ref))
 		}
@@ -187,6 +195,24 @@ func (v *verifier) run(run wal.Run) error {
 		}
 	}
 	return nil
+}
+
+// keysIfRecreated returns the IDs of a segment's keys if a token or KMS works but cannot decrypt the segment, and nil
+// otherwise. Such a segment must not prevent the verification of the others.
+func (v *verifier) keysIfRecreated(ref wal.Ref) (keys []string) {
+	if len(v.Policy.Ring.Roots()) == 0 {
+		return nil
+	}
+	head, _ := segmentHead(v.ctx, v.Store, ref) // Outdated finds nothing for a nil header
+	v.Policy.Ring.Answering()                   // Outdated skips a root that has never responded
+	if len(v.Policy.Ring.Outdated(v.ctx, head)) == 0 {
+		return nil
+	}
+	info, _ := seal.Inspect(bytes.NewReader(head)) // parsed by Outdated
+	for _, id := range info.Keys {
+		keys = append(keys, id.String())
+	}
+	return keys
 }
 
 // unopened adds a segment to the last run of unopened segments, or starts a new run.

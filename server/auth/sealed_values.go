@@ -1,7 +1,6 @@
 package auth
 
 import (
-	"context"
 	"fmt"
 	"strings"
 
@@ -146,16 +145,7 @@ func OpenSealed(root seal.Ring, view *fsm.View) (opened int, err error) {
 		WithHint("replace each listed credential with mcpraft credentials add, then take a backup")
 }
 
-// OpenSealed calls the function OpenSealed with the root keys of this node. A token or KMS must decrypt the view's
-// key ring without the cache, as it must in a restore.
+// OpenSealed calls the function OpenSealed with the root keys of this node.
 func (k *KeyRing) OpenSealed(view *fsm.View) (opened int, err error) {
-	root := *k.root.Load()
-	stored, _ := view.KeyRing() // OpenSealed reports an error
-	if head := seal.ValueHead(stored.Sealed); head != nil && len(root.Roots()) > 0 {
-		if err := root.TryHead(context.Background(), head, true); err != nil { // each request has a timeout
-			return 0, fault.New(fault.Forbidden, "cannot open its key ring with this node's root keys: %v", err).
-				WithHint("run mcpraft keys test; when it passes, run mcpraft backup run")
-		}
-	}
-	return OpenSealed(root, view)
+	return OpenSealed(*k.root.Load(), view)
 }
