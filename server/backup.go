@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"path/filepath"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -20,6 +21,9 @@ func (s *Server) buildArchive(self record.Principal) {
 		Creator: s.c.Node.Node + " mcpraft " + s.c.Node.Binary,
 		Scratch: filepath.Join(s.c.Node.Dir, "spool"),
 		Keys:    s.auth.Keys(),
+
+		TestRing:  s.auth.Keys().TestRing,
+		ProbeKeys: func(ctx context.Context) bool { return s.custody.ProbeKeys(ctx) }, // custody is built later
 	}, "Options"))
 	s.archiver = archive.NewArchiver(backups, required(archive.ArchiverConfig{
 		Log: s.node, Peers: s.node, Alarms: s.node,

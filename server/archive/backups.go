@@ -45,6 +45,12 @@ type Config struct {
 	Creator string // human-readable node name and version
 	Scratch string // local directory in which restore drills run
 	Keys    Keys   // if nil, drills do not open sealed values
+
+	// TestRing returns an error unless this node's root keys decrypt the key ring in a view without cached secrets.
+	TestRing func(context.Context, *fsm.View) error
+	// ProbeKeys probes this node's root keys and waits for any reseal. It reports whether they would decrypt a new
+	// backup. If it is nil, backups that no key decrypts are not replaced.
+	ProbeKeys func(context.Context) bool
 }
 
 // Keys are the root keys of this node; *auth.KeyRing implements the interface.
@@ -172,9 +178,11 @@ func (b *Backups) Verify(ctx context.Context, id string, level snapshot.Level, t
 	if err != nil {
 		return nil, err
 	}
-	var sealed error
+	var sealed, locked error
 	check, err := b.verify(ctx, backups, backup.Manifest, level, told, func(view *fsm.View) error {
-		sealed = b.openSealed(id, view)
+		if sealed = b.openSealed(id, view); b.c.TestRing != nil {
+			locked = b.c.TestRing(ctx, view)
+		}
 		return nil
 	})
 	if check == nil {
@@ -183,6 +191,10 @@ func (b *Backups) Verify(ctx context.Context, id string, level snapshot.Level, t
 	if err == nil && level == snapshot.LevelDrill {
 		if err := backups.TestKeys(ctx, backup.Manifest); err != nil {
 			return nil, err
+		}
+		if locked != nil {
+			return nil, fault.New(fault.Of(locked), "backup %s: %v: %w", id, locked, errLockedRing).
+				WithHint("run mcpraft keys test; when it passes, run mcpraft backup run")
 		}
 	}
 	if sealed != nil {

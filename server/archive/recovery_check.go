@@ -22,6 +22,9 @@ import (
 // backup.
 var errHistory = errors.New("the archived log is damaged")
 
+// errLockedRing marks an intact backup whose key ring no token or KMS decrypts.
+var errLockedRing = errors.New("a restore would fail")
+
 // errAmbiguous marks a destination in which a restore cannot choose the cluster by its name.
 var errAmbiguous = errors.New("a restore needs --cluster-id")
 

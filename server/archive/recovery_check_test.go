@@ -92,6 +92,7 @@ func testRecreatedKey(t *testing.T, restart bool) {
 	}
 	s.After = snapshot.LevelDrill
 	a := w.make(Options{Schedule: s})
+	a.Backups.c.ProbeKeys = func(ctx context.Context) bool { return w.policy.Ring.Roots()[0].Probe(ctx) == nil }
 	defer w.serve(a.Check)()
 	time.Sleep(2 * minSchedulePause)
 	if id, alarm := w.place().Backup.ID, w.raised.now(raftnode.AlarmVerify); id != before || alarm == "" {
@@ -111,6 +112,29 @@ func testRecreatedKey(t *testing.T, restart bool) {
 	if _, err := w.make(Options{}).Backups.Verify(t.Context(), at.Backup.ID, snapshot.LevelDecode, nil); err != nil {
 		t.Errorf("the replacement does not open without the cache: %v", err)
 	}
+}
+
+func TestSegmentsOfARecreatedKeyDoNotStopTheVerification(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		w, k := newWorld(t), new(kms)
+		restartWith := func(key string) *Archiver {
+			k.key.Store(key)
+			w.policy.Ring = seal.Ring{}.WithRoot(seal.NewRoot("kms", k))
+			return w.archiver(PITR{})
+		}
+		for _, key := range []string{"first", "second"} {
+			depose := w.lead(restartWith(key))
+			w.write(1, 10)
+			time.Sleep(time.Hour)
+			depose()
+		}
+		if found, err := restartWith("second").VerifySegments(t.Context(), nil); err != nil || len(found.Unopened) != 1 || found.Segments == 0 || len(found.Damage) > 0 {
+			t.Errorf("got %+v, %v, want one run of unopened segments and the others verified", found, err)
+		}
+		if found, err := restartWith("").VerifySegments(t.Context(), nil); fault.Of(err) != fault.Unavailable {
+			t.Errorf("during an outage: got %+v, %v", found, err)
+		}
+	})
 }
 
 func TestDrillIsInconclusiveIfThePreviousBackupCannotBeRead(t *testing.T) {

@@ -273,7 +273,7 @@ func (a *Archiver) verifyIfDue(ctx context.Context, last *time.Time) error {
 			}
 			a.updateHistoryAlarm(ctx)
 		}
-	case k == fault.NotFound, k == fault.Integrity && (check == nil || !check.Passed()), snapshot.IsKeyFailure(err) && a.rootKeyWorks(ctx):
+	case k == fault.NotFound, k == fault.Integrity && (check == nil || !check.Passed()), a.needsNewKey(ctx, err):
 		return a.replace(ctx, at.Backup.ID, err)
 	case errors.Is(err, errHistory):
 		a.log.Error("scheduled restore drill failed", "error", err)
@@ -282,15 +282,11 @@ func (a *Archiver) verifyIfDue(ctx context.Context, last *time.Time) error {
 	return err
 }
 
-// rootKeyWorks probes the tokens and KMSs that seal backups, so that the next backup is sealed for their current keys.
-// It returns false if all of them fail, because a new backup would be no better during an outage.
-func (a *Archiver) rootKeyWorks(ctx context.Context) bool {
-	roots := a.Backups.c.Policy.Ring.Roots()
-	works := len(roots) == 0
-	for _, root := range roots {
-		works = root.Probe(ctx) == nil || works
-	}
-	return works
+// needsNewKey reports whether err means that no root key decrypts the latest backup, although they would decrypt a new
+// one. That is the case after a key was recreated, but not during an outage.
+func (a *Archiver) needsNewKey(ctx context.Context, err error) bool {
+	probe := a.Backups.c.ProbeKeys
+	return (snapshot.IsKeyFailure(err) || errors.Is(err, errLockedRing)) && probe != nil && probe(ctx)
 }
 
 // replace takes a new backup to replace one that cannot be restored. It always returns an error

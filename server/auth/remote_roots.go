@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
@@ -44,6 +45,25 @@ func (k *KeyRing) TryHead(ctx context.Context, head []byte, uncached bool) error
 	}
 	root, _ := k.latestRoots() // an error leaves the loaded keys
 	return root.TryHead(ctx, head, uncached)
+}
+
+// TestRing returns an error unless the root keys decrypt the key ring in view without cached secrets, as they must in a
+// restore. It checks only a ring that is sealed for a token or KMS of this node.
+func (k *KeyRing) TestRing(ctx context.Context, view *fsm.View) error {
+	stored, _ := view.KeyRing()
+	sealedFor, _ := seal.SealedFor(stored.Sealed)
+	if !slices.ContainsFunc(k.root.Load().Roots(), func(root *seal.Root) bool { return slices.Contains(sealedFor, root.ID()) }) {
+		return nil // OpenSealed reports a ring that is malformed or needs other keys
+	}
+	err := k.TryHead(ctx, seal.ValueHead(stored.Sealed), true)
+	if err == nil {
+		return nil
+	}
+	kind := fault.Of(err)
+	if kind == fault.Integrity || kind == fault.NotFound { // these kinds would describe the view
+		kind = fault.Forbidden
+	}
+	return fault.New(kind, "cannot open the key ring with this node's root keys: %v", err)
 }
 
 // StoredHead returns the header of the stored ring, even if this node cannot open that ring. It returns nil if

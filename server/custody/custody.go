@@ -60,6 +60,7 @@ type Config struct {
 type Custody struct {
 	c           Config
 	probePassed chan struct{} // capacity 1; signaled when a root key passes a probe
+	probeFailed chan struct{} // capacity 1; signaled when a probe raises the alarm
 
 	reading     chan struct{} // semaphore, so that a hung file system blocks only one report
 	probing     chan struct{} // semaphore that allows one probe at a time
@@ -72,7 +73,8 @@ type Custody struct {
 // New returns a Custody and registers its handler for requests from other nodes.
 func New(c Config) *Custody {
 	k := &Custody{
-		c: c, probePassed: make(chan struct{}, 1), reading: make(chan struct{}, 1), probing: make(chan struct{}, 1),
+		c: c, probePassed: make(chan struct{}, 1), probeFailed: make(chan struct{}, 1),
+		reading: make(chan struct{}, 1), probing: make(chan struct{}, 1),
 		probeErrs: make([]error, len(c.Roots.Entries)), probedHeads: make([][]byte, len(c.Roots.Entries)),
 	}
 	c.Node.Handle(opKeys, peer.HandlerOf(k.serve))

@@ -37,11 +37,10 @@ var errResealPending error = fault.New(fault.Unavailable, "the key was recreated
 // otherwise continue to seal for the earlier key.
 func (k *Custody) watchRoots(ctx context.Context) {
 	for {
-		ring, pause := k.c.Ring.Report(), probeEvery
-		if !k.probe(ctx) {
-			pause = probeFailing
-		}
-		if !wait(ctx, pause, ring.Replaced, nil) {
+		ring := k.c.Ring.Report()
+		k.probe(ctx)
+		// Any caller's failed probe shortens the pause, so that the alarm clears soon after the key works again.
+		if !wait(ctx, probeEvery-probeFailing, ring.Replaced, k.probeFailed) || !wait(ctx, probeFailing, ring.Replaced, nil) {
 			return
 		}
 	}
@@ -87,10 +86,20 @@ func (k *Custody) probe(ctx context.Context) bool {
 	}
 	if len(failing) > 0 {
 		k.c.Node.Raise(raftnode.AlarmRootKey, strings.Join(failing, "; "))
+		select {
+		case k.probeFailed <- struct{}{}:
+		default:
+		}
 		return false
 	}
 	k.c.Node.Clear(raftnode.AlarmRootKey)
 	return true
+}
+
+// ProbeKeys probes the root keys, and reports whether all of them work and the stored key ring opens without cached
+// secrets. If a key was recreated, it waits for the reseal.
+func (k *Custody) ProbeKeys(ctx context.Context) bool {
+	return k.probe(ctx) && k.c.Ring.TryHead(ctx, k.c.Ring.StoredHead(ctx, raftnode.Any), true) == nil
 }
 
 // probeKey tests the root key e. If e is in a token or a KMS, it must also decrypt its entries in the key ring and

@@ -467,7 +467,7 @@ func TestDrillFailsIfOnlyARecreatedKeyDecryptsTheKeyRingInTheBackup(t *testing.T
 	await("backup verify --level drill", 0, "verified")
 	setKey("next", 0, 1, 2)
 	awaitKeysTest(c)
-	await("backup verify --level drill", 4, "run mcpraft backup run")
+	await("backup verify --level drill", 6, "run mcpraft backup run")
 	await("backup run", 0, "")
 	await("backup verify --level drill", 0, "verified")
 }
