@@ -61,6 +61,15 @@ func (r Ring) Opening(other Ring) Ring {
 // Roots returns the root keys of r that are in hardware tokens or KMSs.
 func (r Ring) Roots() []*Root { return slices.Clone(r.roots) }
 
+// OnlyRoots returns a ring with only the tokens and KMSs of r, including those that r uses only for opening.
+func (r Ring) OnlyRoots() Ring {
+	only := Ring{roots: r.Roots()}
+	if r.spare != nil {
+		only.roots = append(only.roots, r.spare.OnlyRoots().roots...)
+	}
+	return only
+}
+
 // Kits returns the recovery kits for which r seals.
 func (r Ring) Kits() []PublicKit { return slices.Clone(r.kits) }
 

@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -10,7 +9,6 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/snapshot"
 	"github.com/mcpraft/mcpraft/wal"
 )
@@ -178,11 +176,11 @@ func (v *verifier) run(run wal.Run) error {
 			before = nil
 			continue
 		case err != nil:
-			keys := v.keysIfRecreated(ref)
-			if keys == nil {
+			if !v.rejectedByWorkingKey(ref) {
 				return err
 			}
-			v.unopened(ref, keys)
+			v.damaged(ref.Name(), fault.New(fault.Integrity, "a root key works, but cannot decrypt %s: %v", ref, err).
+				WithHint("if the key was recreated, a restore that replays this segment needs the recovery kit (--kit); otherwise, the segment is corrupt"))
 			before = nil
 			continue
 		case before != nil && header.Previous != *before:
@@ -197,22 +195,15 @@ func (v *verifier) run(run wal.Run) error {
 	return nil
 }
 
-// keysIfRecreated returns the IDs of a segment's keys if a token or KMS works but cannot decrypt the segment, and nil
-// otherwise. Such a segment must not prevent the verification of the others.
-func (v *verifier) keysIfRecreated(ref wal.Ref) (keys []string) {
-	if len(v.Policy.Ring.Roots()) == 0 {
-		return nil
+// rejectedByWorkingKey reports whether a token or KMS works but cannot decrypt a segment. Unlike an outage, such a
+// failure must not prevent the verification of the other segments.
+func (v *verifier) rejectedByWorkingKey(ref wal.Ref) bool {
+	roots := v.Policy.Ring.OnlyRoots()
+	if len(roots.Answering()) == 0 { // Outdated needs a root that has responded
+		return false
 	}
 	head, _ := segmentHead(v.ctx, v.Store, ref) // Outdated finds nothing for a nil header
-	v.Policy.Ring.Answering()                   // Outdated skips a root that has never responded
-	if len(v.Policy.Ring.Outdated(v.ctx, head)) == 0 {
-		return nil
-	}
-	info, _ := seal.Inspect(bytes.NewReader(head)) // parsed by Outdated
-	for _, id := range info.Keys {
-		keys = append(keys, id.String())
-	}
-	return keys
+	return len(roots.Outdated(v.ctx, head)) > 0
 }
 
 // unopened adds a segment to the last run of unopened segments, or starts a new run.
