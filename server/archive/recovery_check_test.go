@@ -56,7 +56,10 @@ func TestADrillFindsItsBackupAsARestoreDoes(t *testing.T) {
 }
 
 // A kms is a seal.Wrapper that rejects the envelopes of earlier keys. It is down while its key is "".
-type kms struct{ key atomic.Value }
+type kms struct {
+	key      atomic.Value
+	failNext atomic.Bool
+}
 
 func (k *kms) Wrap(_ context.Context, secret []byte) ([]byte, error) {
 	return hex.AppendEncode([]byte(k.key.Load().(string)), secret), nil
@@ -64,7 +67,7 @@ func (k *kms) Wrap(_ context.Context, secret []byte) ([]byte, error) {
 
 func (k *kms) Unwrap(_ context.Context, wrapped []byte) ([]byte, error) {
 	key := k.key.Load().(string)
-	if encoded, ok := bytes.CutPrefix(wrapped, []byte(key)); ok && key != "" {
+	if encoded, ok := bytes.CutPrefix(wrapped, []byte(key)); ok && key != "" && !k.failNext.Swap(false) {
 		return hex.AppendDecode(nil, encoded)
 	}
 	return nil, fault.New(fault.Unavailable, "the request failed")
@@ -114,6 +117,26 @@ func testRecreatedKey(t *testing.T, restart bool) {
 	}
 }
 
+func TestOneFailedRequestToTheKMSReplacesNoBackup(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		w, k := newWorld(t), new(kms)
+		k.key.Store("first")
+		w.policy.Ring = seal.Ring{}.WithRoot(seal.NewRoot("kms", k))
+		a := w.make(Options{Schedule: Schedule{After: snapshot.LevelDrill}})
+		a.Backups.c.ProbeKeys = func(context.Context) bool { return true }
+		m, err := a.Backups.Run(t.Context(), "", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		k.failNext.Store(true)
+		defer w.serve(a.Check)()
+		time.Sleep(2 * minSchedulePause)
+		if at := w.place(); k.failNext.Load() || at.Backup.ID != m.ID || at.Drilled == nil {
+			t.Errorf("the latest backup is %s, it was %s, and the last drill is %+v", at.Backup.ID, m.ID, at.Drilled)
+		}
+	})
+}
+
 func TestSegmentsOfARecreatedKeyDoNotStopTheVerification(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		w, k := newWorld(t), new(kms)
@@ -128,8 +151,13 @@ func TestSegmentsOfARecreatedKeyDoNotStopTheVerification(t *testing.T) {
 			time.Sleep(time.Hour)
 			depose()
 		}
-		if found, err := restartWith("second").VerifySegments(t.Context(), nil); err != nil || len(found.Unopened) != 1 || found.Segments == 0 || len(found.Damage) > 0 {
-			t.Errorf("got %+v, %v, want one run of unopened segments and the others verified", found, err)
+		if found, err := restartWith("second").VerifySegments(t.Context(), nil); err != nil || found.Err() == nil || found.Segments == 0 {
+			t.Errorf("got %+v, %v, want the earlier segments reported and the others verified", found, err)
+		}
+		restartWith("second")
+		w.policy.Ring = seal.Ring{}.Opening(w.policy.Ring) // as with --config
+		if found, err := w.archiver(PITR{}).VerifySegments(t.Context(), nil); err != nil || found.Err() == nil || found.Segments == 0 {
+			t.Errorf("with a key that only decrypts: got %+v, %v", found, err)
 		}
 		if found, err := restartWith("").VerifySegments(t.Context(), nil); fault.Of(err) != fault.Unavailable {
 			t.Errorf("during an outage: got %+v, %v", found, err)

@@ -257,6 +257,10 @@ func (a *Archiver) verifyIfDue(ctx context.Context, last *time.Time) error {
 		}
 	}
 	check, err := a.Backups.Verify(ctx, at.Backup.ID, level, nil)
+	keysWork := isUndecryptable(err) && a.Backups.c.ProbeKeys != nil && a.Backups.c.ProbeKeys(ctx)
+	if keysWork { // either a key was recreated, or it failed only briefly
+		check, err = a.Backups.Verify(ctx, at.Backup.ID, level, nil)
+	}
 	if errors.Is(err, errAmbiguous) { // a cluster may start over beside its old backups, so this is no alarm
 		a.log.Warn("scheduled restore drill needed the cluster ID", "problem", alarmMessage(err))
 		err = nil
@@ -273,7 +277,7 @@ func (a *Archiver) verifyIfDue(ctx context.Context, last *time.Time) error {
 			}
 			a.updateHistoryAlarm(ctx)
 		}
-	case k == fault.NotFound, k == fault.Integrity && (check == nil || !check.Passed()), a.needsNewKey(ctx, err):
+	case k == fault.NotFound, k == fault.Integrity && (check == nil || !check.Passed()), keysWork && isUndecryptable(err):
 		return a.replace(ctx, at.Backup.ID, err)
 	case errors.Is(err, errHistory):
 		a.log.Error("scheduled restore drill failed", "error", err)
@@ -282,11 +286,9 @@ func (a *Archiver) verifyIfDue(ctx context.Context, last *time.Time) error {
 	return err
 }
 
-// needsNewKey reports whether err means that no root key decrypts the latest backup, although they would decrypt a new
-// one. That is the case after a key was recreated, but not during an outage.
-func (a *Archiver) needsNewKey(ctx context.Context, err error) bool {
-	probe := a.Backups.c.ProbeKeys
-	return (snapshot.IsKeyFailure(err) || errors.Is(err, errLockedRing)) && probe != nil && probe(ctx)
+// isUndecryptable reports whether err means that no root key decrypted an intact backup or its key ring.
+func isUndecryptable(err error) bool {
+	return snapshot.IsKeyFailure(err) || errors.Is(err, errLockedRing)
 }
 
 // replace takes a new backup to replace one that cannot be restored. It always returns an error

@@ -96,10 +96,11 @@ func (k *Custody) probe(ctx context.Context) bool {
 	return true
 }
 
-// ProbeKeys probes the root keys, and reports whether all of them work and the stored key ring opens without cached
-// secrets. If a key was recreated, it waits for the reseal.
+// ProbeKeys probes the root keys, and reports whether they decrypt the stored key ring without cached secrets. If a
+// key was recreated, it first waits for the reseal.
 func (k *Custody) ProbeKeys(ctx context.Context) bool {
-	return k.probe(ctx) && k.c.Ring.TryHead(ctx, k.c.Ring.StoredHead(ctx, raftnode.Any), true) == nil
+	k.probe(ctx) // one working key is enough
+	return k.c.Ring.TryHead(ctx, k.c.Ring.StoredHead(ctx, raftnode.Any), true) == nil
 }
 
 // probeKey tests the root key e. If e is in a token or a KMS, it must also decrypt its entries in the key ring and
