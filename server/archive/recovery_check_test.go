@@ -165,6 +165,30 @@ func TestSegmentsOfARecreatedKeyDoNotStopTheVerification(t *testing.T) {
 	})
 }
 
+func TestOutageIsNotDamageIfAnotherKeyDecryptsTheSegment(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		w, recreated, other := newWorld(t), new(kms), new(kms)
+		restartWith := func(first, second string) *Archiver {
+			recreated.key.Store(first)
+			other.key.Store(second)
+			w.policy.Ring = seal.Ring{}.WithRoot(seal.NewRoot("recreated", recreated)).WithRoot(seal.NewRoot("other", other))
+			return w.archiver(PITR{})
+		}
+		depose := w.lead(restartWith("first", "same"))
+		w.write(1, 10)
+		time.Sleep(time.Hour)
+		depose()
+		if found, err := restartWith("second", "").VerifySegments(t.Context(), nil); fault.Of(err) != fault.Unavailable {
+			t.Errorf("while the other KMS is down: got %+v, %v", found, err)
+		}
+		name := w.chain().Runs[0][0].Name()
+		w.store.Inject(blobtest.Fault{Op: blobtest.Get, Prefix: name, After: int64(len(w.store.Bytes(name)) - 20), Err: blobtest.ErrBroken})
+		if found, err := restartWith("second", "same").VerifySegments(t.Context(), nil); fault.Of(err) != fault.Unreachable {
+			t.Errorf("with a broken connection: got %+v, %v", found, err)
+		}
+	})
+}
+
 func TestDrillIsInconclusiveIfThePreviousBackupCannotBeRead(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		w := newWorld(t)

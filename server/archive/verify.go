@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/snapshot"
 	"github.com/mcpraft/mcpraft/wal"
 )
@@ -195,15 +196,23 @@ func (v *verifier) run(run wal.Run) error {
 	return nil
 }
 
-// rejectedByWorkingKey reports whether a token or KMS works but cannot decrypt a segment. Unlike an outage, such a
-// failure must not prevent the verification of the other segments.
-func (v *verifier) rejectedByWorkingKey(ref wal.Ref) bool {
-	roots := v.Policy.Ring.OnlyRoots()
-	if len(roots.Answering()) == 0 { // Outdated needs a root that has responded
+// rejectedByWorkingKey reports whether no key decrypts a segment although each of its tokens and KMSs works. Unlike an
+// outage, such a failure must not prevent the verification of the other segments.
+func (v *verifier) rejectedByWorkingKey(ref wal.Ref) (rejected bool) {
+	head, err := segmentHead(v.ctx, v.Store, ref)
+	if err != nil || v.Policy.Ring.OpensHead(head) == nil {
 		return false
 	}
-	head, _ := segmentHead(v.ctx, v.Store, ref) // Outdated finds nothing for a nil header
-	return len(roots.Outdated(v.ctx, head)) > 0
+	roots := v.Policy.Ring.OnlyRoots()
+	roots.Answering() // Check needs a root that has responded before
+	for _, root := range roots.Roots() {
+		if err := root.Check(v.ctx, head); errors.Is(err, seal.ErrOutdated) {
+			rejected = true
+		} else if fault.Of(err) != fault.NotFound {
+			return false
+		}
+	}
+	return rejected
 }
 
 // unopened adds a segment to the last run of unopened segments, or starts a new run.
