@@ -455,7 +455,7 @@ func TestKeysTestFailsIfAKeyInUseWasDeletedFromTheKeyFile(t *testing.T) {
 
 func TestDrillFailsIfOnlyARecreatedKeyDecryptsTheKeyRingInTheBackup(t *testing.T) {
 	t.Parallel()
-	c, setKey := startWithKMS(t, append(fixture.DirDestination{Path: t.TempDir()}.Settings(), "backup.schedule=", "pitr.enabled=false")...)
+	c, setKey := startWithKMS(t, append(fixture.DirDestination{Path: t.TempDir()}.Settings(), "backup.schedule=", "backup.verify.schedule=", "pitr.enabled=false")...)
 	await := func(command string, code int, words string) { // the node's own work on the backups can reject a command
 		t.Helper()
 		clustertest.Eventually(t, command, func() bool {
