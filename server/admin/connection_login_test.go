@@ -79,3 +79,44 @@ func TestALoginEndsOnlyAtATrustedConsole(t *testing.T) {
 		}
 	}
 }
+
+// An administrator who knows the new secret would otherwise reach the accounts of the former holder.
+func TestAnApplyThatReplacesATokenDisconnectsItsAccounts(t *testing.T) {
+	w := newCluster(t)
+	replica, node := w.replica.(*solo.Replica), record.Principal{Issuer: record.NodeIssuer, Subject: solo.Node}
+	replica.Must(t, node, &fsm.PutCredential{Credential: record.Credential{
+		Name: "crm", Kind: record.CredentialLogin, TokenURL: "https://id.example/t", ClientID: "gateway", Login: record.Login{
+			Origins: []string{"https://crm.example"}, Issuer: "https://id.example", AuthorizeURL: "https://id.example/a", Personal: true,
+			RedirectURL: "https://gw.example/connections/crm/callback", Registration: record.RegistrationManual, AuthMethod: "none",
+		},
+	}})
+	w.apply(team, doc("token", "bot", tokenSpec("a", "")))
+
+	view := w.state()
+	credential, err := view.Credential(0, "crm")
+	if view.Close(); err != nil {
+		t.Fatal(err)
+	}
+	key := record.ConnectionKey{Credential: "crm", User: record.Principal{Issuer: record.TokenIssuer, Subject: "bot"}}
+	replica.Must(t, node, &fsm.PutConnection{Connection: record.Connection{
+		Key: key, Generation: credential.Login.Generation, Tokens: record.Tokens{Sealed: []byte("sealed")},
+	}})
+
+	for _, step := range []struct {
+		name      string
+		spec      adminapi.ApplySpec
+		token     string
+		connected bool
+	}{
+		{"a change that retains the secret", team, tokenSpec("a", `,"scopes":["hr"]`), true},
+		{"a dry run with a new secret", adminapi.ApplySpec{Owner: "team", DryRun: true}, tokenSpec("b", ""), true},
+		{"a new secret", team, tokenSpec("b", ""), false},
+	} {
+		w.plans("update token bot", step.spec, doc("token", "bot", step.token))
+		view := w.state()
+		_, err := view.Connection(0, key)
+		if view.Close(); (err == nil) != step.connected {
+			t.Errorf("after %s, reading the connection returns %v; want connected=%v", step.name, err, step.connected)
+		}
+	}
+}
