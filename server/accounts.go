@@ -9,8 +9,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/audit"
 	"github.com/mcpraft/mcpraft/server/credential"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/authserver"
-	"github.com/mcpraft/mcpraft/server/internal/connection"
+	"github.com/mcpraft/mcpraft/server/internal/identity/authserver"
+	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 

@@ -6,7 +6,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/front"
-	"github.com/mcpraft/mcpraft/server/internal/provisioning"
+	"github.com/mcpraft/mcpraft/server/internal/identity/provisioning"
 )
 
 // buildAuth creates authentication and access control, and subscribes both to changes of the

@@ -5,7 +5,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/processrelay"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/lastseen"
+	"github.com/mcpraft/mcpraft/server/internal/upstreams/lastseen"
 )
 
 // lastSeenFile returns the file with the last tool lists of the upstreams that run in their clients.

@@ -3,8 +3,8 @@ package server
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/mcpraft/mcpraft/server/internal/capacity"
-	"github.com/mcpraft/mcpraft/server/internal/connection"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
 )
 
 // The isolation test uses these methods.

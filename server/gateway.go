@@ -21,7 +21,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/front"
-	"github.com/mcpraft/mcpraft/server/internal/configgate"
+	"github.com/mcpraft/mcpraft/server/internal/base/configgate"
 	"github.com/mcpraft/mcpraft/server/placement"
 	"github.com/mcpraft/mcpraft/server/router"
 	"github.com/mcpraft/mcpraft/server/session"

@@ -14,8 +14,8 @@ import (
 	"github.com/mcpraft/mcpraft/internal/notation"
 	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/internal/oauthtest"
-	"github.com/mcpraft/mcpraft/server/internal/capacity"
-	"github.com/mcpraft/mcpraft/server/internal/connection"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
 )
 
 // A load saturates one limit.

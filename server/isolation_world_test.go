@@ -21,7 +21,7 @@ import (
 	"github.com/mcpraft/mcpraft/server"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/test/model/bubble"
 	"github.com/mcpraft/mcpraft/test/model/cluster"
 	"github.com/mcpraft/mcpraft/test/model/memnet"

@@ -10,8 +10,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/audit"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/connectpage"
-	"github.com/mcpraft/mcpraft/server/internal/listings"
+	"github.com/mcpraft/mcpraft/server/internal/admin/connectpage"
+	"github.com/mcpraft/mcpraft/server/internal/upstreams/listings"
 )
 
 // portalSince is the cluster version from which every node serves the portal.

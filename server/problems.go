@@ -7,7 +7,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
-	"github.com/mcpraft/mcpraft/server/internal/problems"
+	"github.com/mcpraft/mcpraft/server/internal/observability/problems"
 )
 
 // opOutcomes returns a node's latest outcomes at upstreams (docs/format/peer.md).

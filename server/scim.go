@@ -8,7 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/front"
-	"github.com/mcpraft/mcpraft/server/internal/scim"
+	"github.com/mcpraft/mcpraft/server/internal/identity/scim"
 )
 
 // scimEndpoints returns the handler for SCIM on the MCP port, or nil if no issuer provisions.

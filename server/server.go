@@ -24,7 +24,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/console"
 	"github.com/mcpraft/mcpraft/server/custody"
-	"github.com/mcpraft/mcpraft/server/internal/bytecache"
+	"github.com/mcpraft/mcpraft/server/internal/base/bytecache"
 	"github.com/mcpraft/mcpraft/server/pulse"
 	"github.com/mcpraft/mcpraft/server/sink"
 	"github.com/mcpraft/mcpraft/server/turn"

@@ -12,7 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/front"
-	"github.com/mcpraft/mcpraft/server/internal/connectpage"
+	"github.com/mcpraft/mcpraft/server/internal/admin/connectpage"
 )
 
 // A Simulation is the MCP data plane of a Server on a simulated cluster node. It exists for this

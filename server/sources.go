@@ -2,7 +2,7 @@ package server
 
 import (
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/server/internal/sources"
+	"github.com/mcpraft/mcpraft/server/internal/upstreams/sources"
 )
 
 // buildSources creates the client for registries, which are subject to the same address and proxy rules

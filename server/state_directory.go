@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/statedir"
+	"github.com/mcpraft/mcpraft/server/internal/operations/statedir"
 )
 
 // A StateDirectory configures the documents that the cluster applies when a majority of voters read

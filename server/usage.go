@@ -8,7 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/usage"
+	"github.com/mcpraft/mcpraft/server/internal/observability/usage"
 )
 
 // opFlushUsage makes a node commit its usage counts (docs/format/peer.md).

@@ -7,8 +7,8 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/auth"
-	"github.com/mcpraft/mcpraft/server/internal/capacity"
-	"github.com/mcpraft/mcpraft/server/internal/users"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/identity/users"
 )
 
 // issuerIDs returns the issuers in users' IDs, by configured name.

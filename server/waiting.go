@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/server/admin"
-	"github.com/mcpraft/mcpraft/server/internal/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 )
 
 // statusDrainTimeout is how long startup waits for pending status requests once it can continue.

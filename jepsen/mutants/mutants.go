@@ -71,17 +71,17 @@ func All() []Mutant {
 		},
 		{
 			Name: "refresh-without-lock", About: "a node sends a refresh token although another node has begun the refresh",
-			file: "server/internal/connection/refresh.go", old: "k == fault.NotFound {\n\t\treturn false, nil\n", new: "k == fault.NotFound {\n\t\terr = nil\n",
+			file: "server/internal/upstreams/connection/refresh.go", old: "k == fault.NotFound {\n\t\treturn false, nil\n", new: "k == fault.NotFound {\n\t\terr = nil\n",
 			Workloads: []string{"logins"}, Faults: []string{"rolling-restart"}, Claim: "refresh-once",
 		},
 		{
 			Name: "mixed-configuration", About: "a node decides calls while it has loaded only a part of an apply",
-			file: "server/internal/configgate/gate.go", old: "\tif t.load != nil && t.load.source.Switches() != t.load.switches {\n", new: "\tif false {\n",
+			file: "server/internal/base/configgate/gate.go", old: "\tif t.load != nil && t.load.source.Switches() != t.load.switches {\n", new: "\tif false {\n",
 			Workloads: []string{"apply"}, Faults: []string{"kill-follower"}, Claim: "apply",
 		},
 		{
 			Name: "sent-before-commit", About: "a node sends an approved call before the use of its approval is committed",
-			file:      "server/internal/approval/grant.go",
+			file:      "server/internal/policy/approval/grant.go",
 			old:       "\t_, err := a.c.Replica.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Command: &command})\n",
 			new:       "\tvar err error\n\tgo a.c.Replica.Propose(context.WithoutCancel(ctx), raftnode.Request{Actor: a.c.Actor, Command: &command})\n",
 			Workloads: []string{"approvals"}, Faults: []string{"kill-leader"}, Claim: "approval",
@@ -93,12 +93,12 @@ func All() []Mutant {
 		},
 		{
 			Name: "stale-taints", About: "a node reads a caller's taints from its local replica",
-			file: "server/internal/guardrail/taint.go", old: "Mode: raftnode.Linearizable", new: "Mode: raftnode.Any",
+			file: "server/internal/policy/guardrail/taint.go", old: "Mode: raftnode.Linearizable", new: "Mode: raftnode.Any",
 			Workloads: []string{"taints"}, Faults: []string{"slow-links", "split"}, Claim: "taint",
 		},
 		{
 			Name: "task-not-known", About: "a node reports a task as unknown without asking the leader",
-			file: "server/internal/task/tasks.go", old: "\t\twait = leaderWait\n", new: "\t\treturn nil, err\n",
+			file: "server/internal/calls/task/tasks.go", old: "\t\twait = leaderWait\n", new: "\t\treturn nil, err\n",
 			Workloads: []string{"tasks"}, Faults: []string{"slow-links", "split"}, Claim: "task",
 		},
 		{

@@ -3,7 +3,7 @@ package access
 import (
 	"sync"
 
-	"github.com/mcpraft/mcpraft/server/internal/bytecache"
+	"github.com/mcpraft/mcpraft/server/internal/base/bytecache"
 )
 
 // maxItemSetBytes limits the total size of the item sets cached by all Rights on a node. A list

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/server/internal/condition"
+	"github.com/mcpraft/mcpraft/server/internal/policy/condition"
 )
 
 // Rights are a caller's permissions under a Policy. They are immutable and safe for concurrent use.

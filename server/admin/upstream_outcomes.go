@@ -7,7 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/problems"
+	"github.com/mcpraft/mcpraft/server/internal/observability/problems"
 )
 
 const (

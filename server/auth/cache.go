@@ -10,7 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/bytecache"
+	"github.com/mcpraft/mcpraft/server/internal/base/bytecache"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/bytecache"
+	"github.com/mcpraft/mcpraft/server/internal/base/bytecache"
 )
 
 const (

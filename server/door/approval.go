@@ -8,8 +8,8 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/approval"
-	"github.com/mcpraft/mcpraft/server/internal/guardrail"
+	"github.com/mcpraft/mcpraft/server/internal/policy/approval"
+	"github.com/mcpraft/mcpraft/server/internal/policy/guardrail"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/mcpraft/mcpraft/server/cache"
-	"github.com/mcpraft/mcpraft/server/internal/receipt"
+	"github.com/mcpraft/mcpraft/server/internal/base/receipt"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )

@@ -19,8 +19,8 @@
 // filters the lists that a client sees. Items that a client is not allowed to know about appear not
 // to exist.
 //
-// Guardrails (server/internal/guardrail) then inspect the request, and can hold it for an approval
-// (server/internal/approval). They also inspect everything that an upstream or the cache returns,
+// Guardrails (server/internal/policy/guardrail) then inspect the request, and can hold it for an approval
+// (server/internal/policy/approval). They also inspect everything that an upstream or the cache returns,
 // before the router sees it.
 //
 // Authorized requests can be served from the cache (server/cache). The dispatcher notifies the

@@ -6,7 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/task"
+	"github.com/mcpraft/mcpraft/server/internal/calls/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/internal/guardrail"
+	"github.com/mcpraft/mcpraft/server/internal/policy/guardrail"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 

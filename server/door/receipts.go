@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/receipt"
+	"github.com/mcpraft/mcpraft/server/internal/base/receipt"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )

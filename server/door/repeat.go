@@ -11,9 +11,9 @@ import (
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/approval"
-	"github.com/mcpraft/mcpraft/server/internal/guardrail"
-	"github.com/mcpraft/mcpraft/server/internal/task"
+	"github.com/mcpraft/mcpraft/server/internal/calls/task"
+	"github.com/mcpraft/mcpraft/server/internal/policy/approval"
+	"github.com/mcpraft/mcpraft/server/internal/policy/guardrail"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )

@@ -4,9 +4,9 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/internal/envelope"
-	"github.com/mcpraft/mcpraft/server/internal/handoff"
-	"github.com/mcpraft/mcpraft/server/internal/task"
+	"github.com/mcpraft/mcpraft/server/internal/base/envelope"
+	"github.com/mcpraft/mcpraft/server/internal/base/handoff"
+	"github.com/mcpraft/mcpraft/server/internal/calls/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 

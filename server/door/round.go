@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/internal/approval"
-	"github.com/mcpraft/mcpraft/server/internal/envelope"
-	"github.com/mcpraft/mcpraft/server/internal/guardrail"
-	"github.com/mcpraft/mcpraft/server/internal/task"
+	"github.com/mcpraft/mcpraft/server/internal/base/envelope"
+	"github.com/mcpraft/mcpraft/server/internal/calls/task"
+	"github.com/mcpraft/mcpraft/server/internal/policy/approval"
+	"github.com/mcpraft/mcpraft/server/internal/policy/guardrail"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/internal/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 )
 
 // firstRead is the initial size of a body buffer. The buffer doubles up to the declared length, so

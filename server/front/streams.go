@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/internal/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 )
 
 // streams counts long-lived streams, in total and per principal, and tracks all open event streams.

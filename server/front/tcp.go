@@ -13,7 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/pipe"
 )

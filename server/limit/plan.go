@@ -6,7 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/bytecache"
+	"github.com/mcpraft/mcpraft/server/internal/base/bytecache"
 )
 
 // plans caches the counts that each kind of call uses, for one set of limits.

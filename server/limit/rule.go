@@ -13,7 +13,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/condition"
+	"github.com/mcpraft/mcpraft/server/internal/policy/condition"
 )
 
 // A Call describes a client's use of one tool, prompt or resource.

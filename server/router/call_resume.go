@@ -7,8 +7,8 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/receipt"
-	"github.com/mcpraft/mcpraft/server/internal/task"
+	"github.com/mcpraft/mcpraft/server/internal/base/receipt"
+	"github.com/mcpraft/mcpraft/server/internal/calls/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/session"
 )

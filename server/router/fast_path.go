@@ -6,7 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/configgate"
+	"github.com/mcpraft/mcpraft/server/internal/base/configgate"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/session"
 )

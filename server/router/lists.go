@@ -5,8 +5,8 @@ import (
 
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/bytecache"
-	"github.com/mcpraft/mcpraft/server/internal/guardrail"
+	"github.com/mcpraft/mcpraft/server/internal/base/bytecache"
+	"github.com/mcpraft/mcpraft/server/internal/policy/guardrail"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/configgate"
+	"github.com/mcpraft/mcpraft/server/internal/base/configgate"
 )
 
 // reauthorize returns nil if the sender of q could make the call to now: its token, its address and its

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/mcpraft/mcpraft/server/door"
-	"github.com/mcpraft/mcpraft/server/internal/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 )
 
 // admit counts a new call against the shares of its upstream. It precedes every wait for that upstream.

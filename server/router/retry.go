@@ -10,7 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/task"
+	"github.com/mcpraft/mcpraft/server/internal/calls/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/session"
 	"github.com/mcpraft/mcpraft/server/upstream"

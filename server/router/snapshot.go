@@ -9,7 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/bytecache"
+	"github.com/mcpraft/mcpraft/server/internal/base/bytecache"
 )
 
 // A stateSnapshot holds one version of the catalog and the access rules, which together determine

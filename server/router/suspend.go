@@ -4,7 +4,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/internal/handoff"
+	"github.com/mcpraft/mcpraft/server/internal/base/handoff"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 

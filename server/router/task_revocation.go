@@ -7,7 +7,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/task"
+	"github.com/mcpraft/mcpraft/server/internal/calls/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )

@@ -3,7 +3,7 @@ package session
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/mcpraft/mcpraft/server/internal/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 )
 
 // A budget is the memory limit shared by all event rings of a node. One principal can use at most

@@ -10,8 +10,8 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/internal/capacity"
-	"github.com/mcpraft/mcpraft/server/internal/receipt"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/base/receipt"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/mcpraft/mcpraft/raftnode/peer"
-	"github.com/mcpraft/mcpraft/server/internal/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 )
 
 // An abandonedCall is the owner of a call whose client has left.

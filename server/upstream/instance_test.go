@@ -10,7 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/internal/receipt"
+	"github.com/mcpraft/mcpraft/server/internal/base/receipt"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )

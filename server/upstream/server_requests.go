@@ -10,7 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/internal/trace"
-	"github.com/mcpraft/mcpraft/server/internal/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"

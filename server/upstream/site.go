@@ -15,7 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/trace"
-	"github.com/mcpraft/mcpraft/server/internal/receipt"
+	"github.com/mcpraft/mcpraft/server/internal/base/receipt"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/cookiejar"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/health"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"

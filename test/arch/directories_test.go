@@ -15,11 +15,11 @@ type dependency struct{ from, to string }
 
 // upwardImports lists the exceptions to directoryOrder, each with its reason.
 var upwardImports = map[dependency]string{
-	{"server/internal/connectpage", "cmd/mcpraft/clientfile"}: "the portal shares the CLI's install links, and a released package cannot move",
-	{"internal/processrelay", "server/mcp"}:                   "it relays MCP messages for the CLI and for the policy model",
-	{"internal/processrelay", "server/pipe"}:                  "it uses the node's WebSocket transport",
-	{"internal/serverentry", "fsm/record"}:                    "the CLI and the server both convert registry entries to records",
-	{"internal/samplekind", "fsm/record"}:                     "the tests of several directories share this sample of a record kind",
+	{"server/internal/admin/connectpage", "cmd/mcpraft/clientfile"}: "the portal shares the CLI's install links, and a released package cannot move",
+	{"internal/processrelay", "server/mcp"}:                         "it relays MCP messages for the CLI and for the policy model",
+	{"internal/processrelay", "server/pipe"}:                        "it uses the node's WebSocket transport",
+	{"internal/serverentry", "fsm/record"}:                          "the CLI and the server both convert registry entries to records",
+	{"internal/samplekind", "fsm/record"}:                           "the tests of several directories share this sample of a record kind",
 }
 
 func TestDirectoriesImportInOneDirection(t *testing.T) {

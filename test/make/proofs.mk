@@ -116,7 +116,7 @@ CERBOS_PACKAGE = cerbos-$(shell node -p 'process.platform + "-" + process.arch')
 .PHONY: cerbos
 cerbos: ## run the AuthZEN examples of the docs against Cerbos; needs npm
 	npm install --prefix bin/cerbos --ignore-scripts --no-audit --no-fund --loglevel=error @cerbos/$(CERBOS_PACKAGE)@0.55.0
-	CERBOS=$(abspath bin/cerbos/node_modules/@cerbos/$(CERBOS_PACKAGE)/$(CERBOS_PACKAGE)) $(GO) test -v -count=1 -run Cerbos ./server/internal/guardrail
+	CERBOS=$(abspath bin/cerbos/node_modules/@cerbos/$(CERBOS_PACKAGE)/$(CERBOS_PACKAGE)) $(GO) test -v -count=1 -run Cerbos ./server/internal/policy/guardrail
 
 REGISTRY_MODULE := github.com/modelcontextprotocol/registry/cmd/registry@v1.8.21
 REAL_ENTRIES    := github.com/stacklok/toolhive-catalog@v0.20260824.0

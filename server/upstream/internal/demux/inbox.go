@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/mcpraft/mcpraft/server/internal/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 

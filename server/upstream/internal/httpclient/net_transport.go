@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/mcpraft/mcpraft/internal/kept"
-	"github.com/mcpraft/mcpraft/server/internal/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 )
 
 // A netTransport sends HTTP/1.1 requests through net/http. It also limits and counts the

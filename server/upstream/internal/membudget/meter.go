@@ -6,7 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/internal/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 )
 
 const (

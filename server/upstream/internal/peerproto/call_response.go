@@ -6,7 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/internal/receipt"
+	"github.com/mcpraft/mcpraft/server/internal/base/receipt"
 )
 
 // A CallResponse is the response to OpCall. It holds the error too, because a failed call also has a receipt.

@@ -2,7 +2,7 @@ package peerproto
 
 import (
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/server/internal/receipt"
+	"github.com/mcpraft/mcpraft/server/internal/base/receipt"
 )
 
 // firstOp equals raftnode.FirstOp, the first operation number that is available to other packages.
