@@ -9,6 +9,7 @@ import (
 	"go/token"
 	"go/types"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,18 +23,32 @@ import (
 
 const module = "github.com/mcpraft/mcpraft"
 
-var layerRow = regexp.MustCompile("(?m)^\\| (-?[0-9]+) \\| `([^`]+)` \\|")
+const packagesPath = "docs/internals/packages.md"
 
-// readLayers returns the layer of each package in docs/internals/packages.md. A package directly
-// imports only from lower layers.
-func readLayers(t *testing.T) map[string]int {
+// The packages under server have rows without a layer, because their parts order them.
+var (
+	layerRow  = regexp.MustCompile("(?m)^\\| (-?[0-9]+) \\| `([^`]+)` \\|")
+	serverRow = regexp.MustCompile("(?m)^\\| `(server(?:/[^`]+)?)` \\|")
+)
+
+func packagesPage(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/internals/packages.md")
+	page, err := os.ReadFile("../../" + packagesPath)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return string(page)
+}
+
+// readLayers returns the layer of each package outside server. Among these packages, a package directly
+// imports only from lower layers.
+func readLayers(t *testing.T) map[string]int {
+	t.Helper()
 	layers := make(map[string]int)
-	for _, row := range layerRow.FindAllStringSubmatch(string(page), -1) {
+	for _, row := range layerRow.FindAllStringSubmatch(packagesPage(t), -1) {
+		if under(row[2], "server") {
+			t.Errorf("%s gives %s a layer: list it under its part instead", packagesPath, row[2])
+		}
 		if _, listed := layers[row[2]]; listed {
 			t.Errorf("docs/internals/packages.md lists %s twice", row[2])
 		}
@@ -97,6 +112,16 @@ type pkg struct {
 
 func (p pkg) name() string { return strings.TrimPrefix(p.ImportPath, module+"/") }
 
+// ownImports returns the names of the packages of this module that p imports.
+func (p pkg) ownImports() (names []string) {
+	for _, imp := range p.Imports {
+		if name, ours := strings.CutPrefix(imp, module+"/"); ours {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // isTest reports whether p serves only tests and may import anything.
 func (p pkg) isTest() bool {
 	name := p.name()
@@ -135,18 +160,14 @@ func TestImportsPointDown(t *testing.T) {
 			continue
 		}
 		layer, known := layers[p.name()]
-		if !known {
+		if !known && !under(p.name(), "server") {
 			t.Errorf("%s has no layer: add it to docs/internals/packages.md", p.name())
 			continue
 		}
-		for _, imp := range p.Imports {
-			below, ours := strings.CutPrefix(imp, module+"/")
-			if !ours {
-				continue
-			}
+		for _, below := range p.ownImports() {
 			if strings.HasPrefix(below, "test/") || strings.HasPrefix(below, "jepsen") {
 				t.Errorf("%s imports %s: the product never imports what serves its tests", p.name(), below)
-			} else if layers[below] >= layer {
+			} else if known && !under(below, "server") && layers[below] >= layer {
 				t.Errorf("%s (layer %d) imports %s (layer %d), which is not below it", p.name(), layer, below, layers[below])
 			}
 		}
@@ -169,7 +190,11 @@ func TestEveryFloorHasItsPackage(t *testing.T) {
 	for _, p := range packages(t) {
 		names = append(names, p.name())
 	}
-	for name := range readLayers(t) {
+	listed := slices.Collect(maps.Keys(readLayers(t)))
+	for _, row := range serverRow.FindAllStringSubmatch(packagesPage(t), -1) {
+		listed = append(listed, row[1])
+	}
+	for _, name := range listed {
 		if !slices.Contains(names, name) {
 			t.Errorf("docs/internals/packages.md lists %s, which does not exist: remove the row", name)
 		}
