@@ -20,7 +20,7 @@ import (
 
 // released is the cluster version of the newest release. What its members cannot read
 // needs a higher one, for they are still there while a cluster is upgraded.
-const released = 5
+const released = 6
 
 // The file has every field that a proposal can carry, by the numbers of its encoding,
 // with the cluster version that it needs. A field that is forgotten in Newers would stop
