@@ -60,6 +60,11 @@ var olderUpdates = []olderUpdate{
 	{kind: "upstream", since: 3, update: "upstreams set a --unset host-header,server-name,protocol-version,forward-header,identity-header", changes: []string{
 		"  host_header: b.invalid\n", "", "  server_name: c.invalid\n", "", "  protocol_version: \"2025-11-25\"\n", "", "  identity_header: X-Id\n", "", "  forward_headers:\n    - X-Team\n", "",
 	}},
+	{
+		kind: "upstream", since: 6, create: "upstreams add b" + olderUpstream + "11 --event-webhooks --credential key --header X-Tenant:north",
+		update: "upstreams set b --pool-size 12", changes: []string{"size: 11", "size: 12"},
+	},
+	{kind: "upstream", since: 6, update: "upstreams set b --unset event-webhooks", changes: []string{"  event_webhooks: true\n", ""}},
 	{kind: "sessions", since: 1, create: "sessions settings set --backend memory", update: "sessions settings set --max-per-principal 77", changes: []string{"principal: 1024", "principal: 77"}},
 	{kind: "virtual", since: 2, create: "virtual put v --tools tool/a/x --title old --instructions read", update: "virtual put v --tools tool/a/x --title new --instructions read", changes: []string{"title: old", "title: new"}},
 	{kind: "token", since: 2, create: "token create agent --role viewer --sessions memory", update: "token roles agent --role auditor", changes: []string{"role: viewer", "role: auditor"}},
@@ -115,7 +120,7 @@ func checkOlderCLI(t *testing.T, commit, program string) {
 			t.Errorf("%q: %v\n%s", args, err, out)
 		}
 	}
-	version := map[string]int{firstRelease: 1, secondRelease: 2, thirdRelease: 3, fourthRelease: 4, fifthRelease: 5}[commit]
+	version := map[string]int{firstRelease: 1, secondRelease: 2, thirdRelease: 3, fourthRelease: 4, fifthRelease: 5, sixthRelease: 6}[commit]
 	for _, u := range olderUpdates {
 		if u.since > version || u.until != 0 && u.until < version {
 			continue

@@ -3,7 +3,9 @@ package e2e
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"path/filepath"
 	"regexp"
@@ -34,8 +36,9 @@ const (
 	thirdRelease  = "d6aab6e1" // cluster version 3
 	fourthRelease = "1514de36" // cluster version 4
 	fifthRelease  = "56bdf714" // cluster version 5
+	sixthRelease  = "92388e66" // cluster version 6
 
-	latestRelease = fifthRelease
+	latestRelease = sixthRelease
 )
 
 // releaseBuilds builds each release at most once for all tests.
@@ -45,6 +48,7 @@ var releaseBuilds = map[string]func() (string, error){
 	thirdRelease:  buildOnce(thirdRelease),
 	fourthRelease: buildOnce(fourthRelease),
 	fifthRelease:  buildOnce(fifthRelease),
+	sixthRelease:  buildOnce(sixthRelease),
 }
 
 // TestUpgradeOfARunningClusterLosesNoCall replaces the nodes of each release by
@@ -154,6 +158,18 @@ func trustCorp(c *clustertest.Cluster) (secret string) {
 	c.Settings = append(c.Settings, "auth.issuers.corp.issuer=https://id.example", "auth.issuers.corp.audience=mcp",
 		"auth.issuers.corp.secret_file="+filepath.Join(c.Dir, "issuer"))
 	return secret
+}
+
+// corpToken returns a JWT of the issuer that trustCorp has configured.
+func corpToken(t *testing.T, secret, user, audience string, lifetime time.Duration) string {
+	t.Helper()
+	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{
+		"iss": "https://id.example", "aud": audience, "sub": user, "exp": time.Now().Add(lifetime).Unix(),
+	}).SignedString([]byte(secret))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return token
 }
 
 // TestMixedClusterKeepsTheFeaturesOfTheSecondRelease uses each feature of cluster version 2
@@ -391,6 +407,58 @@ func TestMixedClusterKeepsTheFeaturesOfTheFifthRelease(t *testing.T) {
 				return slices.Contains(calls.Items, call{"off-" + name + "/echo", details{"disabled"}})
 			})
 			c.SameDigest(0, 1, 2)
+		}
+	}
+}
+
+// TestMixedClusterKeepsTheFeaturesOfTheSixthRelease uses features of cluster version 6 through an
+// old and a new node, under an old and a new leader. It fails if a new node adds a field of a later
+// version to one of these changes, or applies a change differently.
+func TestMixedClusterKeepsTheFeaturesOfTheSixthRelease(t *testing.T) {
+	t.Parallel()
+	old := buildRelease(t, sixthRelease)
+	c := clustertest.New(t, "e2e", 3)
+	c.Nodes[0].Program, c.Nodes[1].Program = old, old
+	secret, scimToken := trustCorp(c), rand.Text()+rand.Text()
+	c.WriteFile("scim.secret", scimToken)
+	c.Settings = append(c.Settings, "auth.issuers.corp.scim.token_file="+filepath.Join(c.Dir, "scim.secret"))
+	c.StartAll()
+	c.AwaitClusterVersion(6)
+	server := httptest.NewServer(http.HandlerFunc(serveMirror))
+	t.Cleanup(server.Close)
+	for _, leader := range []int{0, 2} {
+		c.Lead(leader)
+		for _, nodes := range [][2]*clustertest.Node{{c.Nodes[1], c.Nodes[2]}, {c.Nodes[2], c.Nodes[1]}} {
+			first, second := nodes[0], nodes[1]
+			name := fmt.Sprintf("l%d-at-%s", leader, first.ID)
+			scim := func(n *clustertest.Node, method, path, body string) (id string) {
+				t.Helper()
+				status, response := sendHTTP(t, method, "http://"+n.MCP+"/scim/corp/v2"+path, scimToken, body)
+				var resource struct{ ID string }
+				if status >= 300 || response != "" && json.Unmarshal([]byte(response), &resource) != nil {
+					t.Fatalf("%s: %s %s on %s returned HTTP %d %s", name, method, path, n.ID, status, response)
+				}
+				c.SameDigest(0, 1, 2)
+				return resource.ID
+			}
+			c.Must("credentials", "add", name, "--header", "X-Key", "--value-file", "scim.secret", "--addr", first.Admin)
+			c.Must("upstreams", "add", name, server.URL, "--credential", name, "--header", "X-Tenant: north", "--event-webhooks", "--addr", first.Admin)
+			user := scim(first, "POST", "/Users", fmt.Sprintf(`{"userName":%q,"externalId":%[1]q}`, name))
+			group := scim(second, "POST", "/Groups", fmt.Sprintf(`{"displayName":%q,"externalId":%[1]q,"members":[{"value":%q}]}`, name, user))
+
+			path := goclient.UpstreamPath{Path: "/servers/" + name + "/mcp/stateless"}
+			client := &goclient.Raw{UpstreamPath: path, Token: corpToken(t, secret, name, "mcp", time.Hour), Era: goclient.ModernEra}
+			call := client.ToolCall("headers", goclient.Object{})
+			clustertest.Eventually(t, second.ID+" sends the credential and the fixed header", func() bool {
+				return strings.Contains(client.Must(t, second.MCP, "tools/call", call).String(), "received X-Key X-Tenant")
+			})
+
+			scim(first, "PATCH", "/Users/"+user, `{"Operations":[{"op":"replace","path":"active","value":false}]}`)
+			clustertest.Eventually(t, second.ID+" denies the deactivated user", func() bool {
+				return strings.Contains(client.Must(t, second.MCP, "tools/call", call).String(), "has deactivated this user")
+			})
+			scim(first, "DELETE", "/Groups/"+group, "")
+			scim(second, "DELETE", "/Users/"+user, "")
 		}
 	}
 }
