@@ -8,7 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/test/internal/procs"
 )
 
-// TestMain makes the test binary act as a stdio server or a browser when a test starts it as one.
+// TestMain makes the test binary act as a stdio server, a browser or a KMS when a test starts it as one.
 func TestMain(m *testing.M) {
 	var err error
 	switch url := os.Getenv(programVariable); {
@@ -20,6 +20,8 @@ func TestMain(m *testing.M) {
 		err = runBrowser(os.Args[2])
 	case len(os.Args) == 2 && os.Args[1] == keyServerArg:
 		err = runKeyServer()
+	case len(os.Args) == 3 && os.Args[1] == storedKMSArg:
+		err = runStoredKMS(os.Args[2])
 	default:
 		procs.Main(m)
 	}

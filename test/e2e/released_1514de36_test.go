@@ -54,7 +54,7 @@ func TestStoredDataOf1514de36Opens(t *testing.T) {
 	})
 	t.Run("log", func(t *testing.T) {
 		s := open(t, "backup.tar.gz")
-		s.replayLog()
+		s.replayLog(3)
 		s.start("data")
 		s.checkRecords("calls")
 	})
@@ -166,7 +166,7 @@ func (s fourthReleaseNode) checkRegistryAPI() {
 func (s fourthReleaseNode) checkLaptop(convert bool) {
 	s.T.Helper()
 	const cursor, desktop = "laptop/.cursor/mcp.json", "laptop/.config/Claude/claude_desktop_config.json"
-	s.startLaptop(25502, cursor, desktop)
+	s.startLaptop(25502, laptopState+"commands.yaml", cursor, desktop)
 	n := s.Nodes[0]
 	for name, want := range map[string]string{"crm": "ran echo", "files": "key-of-files"} {
 		e := s.entries(cursor)[name]

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
@@ -60,7 +58,7 @@ func TestStoredDataOf56bdf714Opens(t *testing.T) {
 	})
 	t.Run("log", func(t *testing.T) {
 		s := open(t, "backup.tar.gz")
-		s.replayLog()
+		s.replayLog(3)
 		s.StartAll()
 		s.checkRecords("calls")
 	})
@@ -70,29 +68,6 @@ func TestStoredDataOf56bdf714Opens(t *testing.T) {
 
 // A fifthReleaseNode is a copy of testdata/56bdf714.
 type fifthReleaseNode struct{ servedNode }
-
-// clientSecret returns an API token or a session ID that the release gave to a client.
-func (s fifthReleaseNode) clientSecret(name string) string {
-	s.T.Helper()
-	var all goclient.Object
-	s.decode(s.read("client.json"), &all)
-	secret, ok := all[name].(string)
-	if !ok {
-		s.T.Fatalf("client.json has no %q", name)
-	}
-	return secret
-}
-
-// endHold checks that the cluster is held at version, ends the hold, and waits for the migrations.
-func (s fifthReleaseNode) endHold(version uint32) {
-	s.T.Helper()
-	status, _, err := s.Client().ClusterStatus(s.T.Context(), &adminapi.ClusterStatusRequest{})
-	if err != nil || status.Version != version || status.VersionHold == nil {
-		s.T.Fatalf("the status is %+v, %v, want a hold at version %d", status, err, version)
-	}
-	s.Must("registry", "unregister", "resource", "mcpraft://version-hold")
-	s.AwaitClusterVersion(fsm.MaxVersion)
-}
 
 // checkRecords checks the state that the data directory and both restores must have.
 func (s fifthReleaseNode) checkRecords(ignoredListings ...string) {
@@ -187,7 +162,7 @@ func (s fifthReleaseNode) checkLaptop() {
 		Entries map[string]map[string]clientEntry
 	}
 	s.decode(s.relocate(s.read("client.json")), &original)
-	s.startLaptop(25602, "laptop/.cursor/mcp.json", "laptop/.gemini/settings.json")
+	s.startLaptop(25602, laptopState+"commands.yaml", "laptop/.cursor/mcp.json", "laptop/.gemini/settings.json")
 	results := map[string]string{"crm": "ran echo", "files": "ran with key-of-files", "notes": "ran with key-of-notes"}
 	for file, entries := range original.Entries {
 		for name := range entries {

@@ -26,6 +26,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
@@ -39,12 +40,18 @@ type storedServices struct {
 	calls []string // tool calls and REST requests
 }
 
-// startStoredServices waits for the stored addresses, which a concurrent run can hold.
 func startStoredServices(t *testing.T, addrs ...string) *storedServices {
 	t.Helper()
 	services := new(storedServices)
+	serveStoredAddrs(t, services, addrs...)
+	return services
+}
+
+// serveStoredAddrs waits for the stored addresses, which a concurrent run can hold, and serves them.
+func serveStoredAddrs(t *testing.T, handler http.Handler, addrs ...string) {
+	t.Helper()
 	for _, addr := range addrs {
-		server := &httptest.Server{Config: &http.Server{Handler: services, ReadHeaderTimeout: clustertest.Timeout}}
+		server := &httptest.Server{Config: &http.Server{Handler: handler, ReadHeaderTimeout: clustertest.Timeout}}
 		clustertest.Eventually(t, "listening at "+addr, func() bool {
 			var err error
 			server.Listener, err = net.Listen("tcp", addr)
@@ -53,7 +60,6 @@ func startStoredServices(t *testing.T, addrs ...string) *storedServices {
 		server.Start()
 		t.Cleanup(server.Close)
 	}
-	return services
 }
 
 func (f *storedServices) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -127,11 +133,34 @@ type servedNode struct {
 	services *storedServices
 }
 
-// manifests returns the manifest files of the three backups, oldest first.
-func (s servedNode) manifests() []string {
+// clientSecret returns an API token or a session ID that the release gave to a client.
+func (s servedNode) clientSecret(name string) string {
+	s.T.Helper()
+	var all goclient.Object
+	s.decode(s.read("client.json"), &all)
+	secret, ok := all[name].(string)
+	if !ok {
+		s.T.Fatalf("client.json has no %q", name)
+	}
+	return secret
+}
+
+// endHold checks that the cluster is held at version, ends the hold, and waits for the migrations.
+func (s servedNode) endHold(version uint32) {
+	s.T.Helper()
+	status, _, err := s.Client().ClusterStatus(s.T.Context(), &adminapi.ClusterStatusRequest{})
+	if err != nil || status.Version != version || status.VersionHold == nil {
+		s.T.Fatalf("the status is %+v, %v, want a hold at version %d", status, err, version)
+	}
+	s.Must("registry", "unregister", "resource", "mcpraft://version-hold")
+	s.AwaitClusterVersion(fsm.MaxVersion)
+}
+
+// manifests returns the manifest files of the backups, oldest first, and checks their count.
+func (s servedNode) manifests(count int) []string {
 	s.T.Helper()
 	files, err := filepath.Glob(filepath.Join(s.Dir, "backup/v1/*/manifest/*.json"))
-	if err != nil || len(files) != 3 {
+	if err != nil || len(files) != count {
 		s.T.Fatalf("the manifests are %v, %v", files, err)
 	}
 	return files
@@ -141,13 +170,13 @@ func (s servedNode) manifests() []string {
 func (s servedNode) restoreLastBackup() {
 	s.T.Helper()
 	s.offline("pitr", "verify")
-	s.offline("snapshot", "restore", "--backup", strings.TrimSuffix(filepath.Base(s.manifests()[2]), ".json"), "--yes")
+	s.offline("snapshot", "restore", "--backup", strings.TrimSuffix(filepath.Base(s.manifests(3)[2]), ".json"), "--yes")
 }
 
-// replayLog restores the first backup and replays the archived log.
-func (s servedNode) replayLog() {
+// replayLog restores the first of the backups, and replays the archived log.
+func (s servedNode) replayLog(backups int) {
 	s.T.Helper()
-	for _, manifest := range s.manifests()[1:] { // so that the restore replays every change
+	for _, manifest := range s.manifests(backups)[1:] { // so that the restore replays every change
 		if err := os.Remove(manifest); err != nil {
 			s.T.Fatal(err)
 		}
@@ -202,6 +231,9 @@ const (
 	stdioEcho       = `{"jsonrpc":"2.0","id":2,"method":"tools/call","params":{"name":"echo","arguments":{}}}` + "\n"
 )
 
+// laptopState is the directory of a stored laptop's node.
+const laptopState = "laptop/.local/state/mcpraft/laptop/"
+
 func (s servedNode) laptopHome() string { return filepath.Join(s.Dir, "laptop") }
 
 // relocate replaces the placeholder paths in text.
@@ -210,14 +242,14 @@ func (s servedNode) relocate(text string) string {
 }
 
 // startLaptop replaces the stored paths and addresses in a laptop's files, and starts its node. The stored
-// admin and peer ports follow mcpPort.
-func (s servedNode) startLaptop(mcpPort int, clientFiles ...string) {
+// admin and peer ports follow mcpPort. The list of files omits those that every laptop has.
+func (s servedNode) startLaptop(mcpPort int, files ...string) {
 	s.T.Helper()
-	const state = "laptop/.local/state/mcpraft/laptop/"
+	const state = laptopState
 	n, home := s.Nodes[0], s.laptopHome()
 	stored := func(offset int) string { return fmt.Sprint("127.0.0.1:", mcpPort+offset) }
 	addrs := strings.NewReplacer(stored(0), n.MCP, stored(1), n.Admin, stored(2), n.Peer)
-	for _, file := range append([]string{"laptop/.config/mcpraft/contexts.yaml", state + "commands.yaml", state + "journal.json", state + "mcpraft.yaml"}, clientFiles...) {
+	for _, file := range append([]string{"laptop/.config/mcpraft/contexts.yaml", state + "journal.json", state + "mcpraft.yaml"}, files...) {
 		s.WriteFile(file, addrs.Replace(s.relocate(s.read(file)))+"\n")
 	}
 	s.Env = []string{"HOME=" + home, "XDG_CONFIG_HOME=" + home + "/.config", "XDG_STATE_HOME=" + home + "/.local/state"}
