@@ -1,9 +1,11 @@
 package e2e
 
 import (
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -15,7 +17,11 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/mcpraft/mcpraft/internal/oauthtest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
@@ -28,12 +34,13 @@ const behaviorDir = "test/e2e/testdata/behavior"
 type behaviorStep struct {
 	name, command string
 	code          int
+	since         string // the commit of the first release that runs the step, or "" for all
 	options       map[string]string
 }
 
 var (
 	behaviorStepLine   = regexp.MustCompile(`^(\S+) +(\d+) +(.+)$`)
-	behaviorOptionLine = regexp.MustCompile(`^ +(as|save|until|varies|ignore|node-cli)\b *(.*)$`)
+	behaviorOptionLine = regexp.MustCompile(`^ +(as|save|until|want|lacks|times|varies|ignore|node-cli)\b *(.*)$`)
 	behaviorWord       = regexp.MustCompile(`'[^']*'|\S+`)
 
 	// behaviorNoise matches the parts of a string that vary between runs.
@@ -58,27 +65,39 @@ func readBehaviorScript(t *testing.T) (steps []behaviorStep) {
 	t.Helper()
 	everywhere := map[string]string{} // the options before the first step
 	options, used := everywhere, map[string]bool{}
+	since := ""
 	for _, line := range behaviorLines(t, "script.txt") {
 		if m := behaviorOptionLine.FindStringSubmatch(line); m != nil {
 			options[m[1]] = strings.TrimSpace(options[m[1]] + " " + m[2])
 		} else if m := behaviorStepLine.FindStringSubmatch(line); m != nil && !used[m[1]] {
 			code, _ := strconv.Atoi(m[2])
 			options, used[m[1]] = maps.Clone(everywhere), true
-			steps = append(steps, behaviorStep{m[1], m[3], code, options})
+			steps = append(steps, behaviorStep{m[1], m[3], code, since, options})
+		} else if commit, ok := strings.CutPrefix(line, "since "); ok && slices.Index(behaviorReleases, commit) > slices.Index(behaviorReleases, since) {
+			since = commit
 		} else if line != "" {
-			t.Fatalf("script.txt: invalid line %q: must be an option, or a step with a unique name", line)
+			t.Fatalf("script.txt: invalid line %q: must be an option, a step with a unique name, or since with a later release", line)
 		}
 	}
 	return steps
 }
 
+// stepsOfRelease returns the steps that a release runs.
+func stepsOfRelease(steps []behaviorStep, commit string) []behaviorStep {
+	return slices.DeleteFunc(slices.Clone(steps), func(s behaviorStep) bool {
+		return slices.Index(behaviorReleases, s.since) > slices.Index(behaviorReleases, commit)
+	})
+}
+
 // A behaviorResult has the "code" of a step, its "out", and its "err" if the CLI has reported an error.
+// With the option times, it also has the "codes" of all runs.
 type behaviorResult = map[string]any
 
 // A behaviorRun runs steps at one node.
 type behaviorRun struct {
 	*clustertest.Cluster
 	cli       string
+	idJAG     func() string // signs a new ID-JAG for each use, because a recovery revokes earlier ID-JAGs
 	variables map[string]string
 }
 
@@ -93,20 +112,43 @@ func runBehaviorScript(t *testing.T, steps []behaviorStep, node, cli string) map
 	defer api.Close()
 	c.WriteCommands("local: " + programFor(t, fakes.StartCounted(t).URL+"/mcp"))
 	c.Settings = append(c.Settings, "mcp.approval_hold=100ms", "upstreams.sandbox.default=off")
-	trustCorp(c)
+	secret := trustCorp(c)
+	c.Settings = append(c.Settings, "auth.issuers.corp.admin_audience=admin")
+	mirror := httptest.NewServer(http.HandlerFunc(serveMirror))
+	defer mirror.Close()
+	idp, gateway, shared := fakes.StartProvider(t, time.Hour), "http://"+c.Nodes[0].MCP, rand.Text()+rand.Text()
+	c.WriteFile("secret.txt", shared)
 	c.Nodes[0].Program = node
 	c.StartAll()
 	defer c.KillAll()
 	member := c.Member("n1", "has the command", func(m adminapi.Member) bool { return len(m.Commands) > 0 })
 	c.AwaitClusterVersion(member.Supports)
 
-	run := behaviorRun{c, cli, map[string]string{"MCP": fakes.StartCounted(t).URL + "/mcp", "API": api.URL}}
+	job := func(team string) string {
+		return idp.SignAs("JWT", jwt.MapClaims{"iss": idp.URL, "aud": "mcp", "sub": "job", "team": team, "exp": time.Now().Add(time.Hour).Unix()})
+	}
+	idJAG := func() string {
+		return idp.SignAs(oauthtest.IDJAGType, jwt.MapClaims{
+			"iss": idp.URL, "aud": gateway, "sub": "ida", "client_id": "agent", "jti": rand.Text(),
+			"iat": time.Now().Unix(), "exp": time.Now().Add(time.Hour).Unix(),
+		})
+	}
+	run := behaviorRun{c, cli, idJAG, map[string]string{
+		"MCP": fakes.StartCounted(t).URL + "/mcp", "API": api.URL, "MIRROR": mirror.URL, "IDP": idp.URL,
+		"GATEWAY": gateway, "DIR": c.Dir, "SECRET": shared,
+		"ANN":          corpToken(t, secret, "ann", "mcp", time.Hour),
+		"EVE":          corpToken(t, secret, "eve", "mcp", time.Hour),
+		"EVE_ADMIN":    corpToken(t, secret, "eve", "admin", time.Hour),
+		"EXPIRED":      corpToken(t, secret, "otto", "mcp", -time.Hour),
+		"PLATFORM_JOB": job("platform"),
+		"OTHER_JOB":    job("other"),
+	}}
 	results := map[string]behaviorResult{}
 	for _, s := range steps {
 		var result behaviorResult
 		until := regexp.MustCompile(s.options["until"])
 		clustertest.Eventually(t, fmt.Sprintf("step %s returns %s (node %s, CLI %s)", s.name, until, node, cli), func() bool {
-			result = run.step(s)
+			result = run.repeat(s)
 			return until.MatchString(encodeBehavior(result))
 		})
 		run.normalize(s, "", result)
@@ -126,11 +168,33 @@ func echoRESTRequest(w http.ResponseWriter, r *http.Request) {
 
 func (r behaviorRun) expand(text string) string {
 	return os.Expand(text, func(name string) string {
+		if name == "ID_JAG" {
+			return r.idJAG()
+		}
 		if r.variables[name] == "" {
 			r.T.Fatalf("no step has saved $%s", name)
 		}
 		return r.variables[name]
 	})
+}
+
+// repeat runs a step as often as its option times requires, and returns the last result.
+func (r behaviorRun) repeat(s behaviorStep) (result behaviorResult) {
+	text, ok := s.options["times"]
+	if !ok {
+		return r.step(s)
+	}
+	times, err := strconv.Atoi(text)
+	if err != nil || times < 1 {
+		r.T.Fatalf("step %s: invalid option times: must be a positive number", s.name)
+	}
+	var codes []any
+	for range times {
+		result = r.step(s)
+		codes = append(codes, result["code"])
+	}
+	result["codes"] = codes
+	return result
 }
 
 func (r behaviorRun) step(s behaviorStep) behaviorResult {
@@ -149,6 +213,26 @@ func (r behaviorRun) step(s behaviorStep) behaviorResult {
 			r.T.Fatal(err)
 		}
 		return behaviorResult{"code": response.StatusCode, "out": decodeBehavior(goclient.ReadBody(r.T, response))}
+	case "HTTP":
+		status, body := sendHTTP(r.T, args[1], "http://"+node.MCP+args[2], token, strings.Join(args[3:], "&"))
+		return behaviorResult{"code": status, "out": decodeBehavior(body)}
+	case "STOP":
+		node.Stop()
+		return behaviorResult{"code": 0}
+	case "START":
+		r.Settings = append(r.Settings, args[1:]...)
+		r.StartAll()
+		return behaviorResult{"code": 0}
+	case "FILES":
+		var files []string
+		for _, pattern := range args[1:] {
+			matches, err := fs.Glob(os.DirFS(r.Dir), pattern)
+			if err != nil {
+				r.T.Fatal(err)
+			}
+			files = append(files, matches...)
+		}
+		return behaviorResult{"code": 0, "out": strings.Join(files, " ")}
 	case "MCP":
 		client := &goclient.Raw{UpstreamPath: goclient.UpstreamPath{Path: args[2]}, Token: token, Era: args[1]}
 		if client.Era != goclient.ModernEra {

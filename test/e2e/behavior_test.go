@@ -5,6 +5,7 @@ import (
 	"maps"
 	"path"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -12,21 +13,32 @@ import (
 	"github.com/mcpraft/mcpraft/test/internal/procs"
 )
 
+// behaviorReleases are the releases that run the script, oldest first.
+var behaviorReleases = []string{fourthRelease, fifthRelease, sixthRelease}
+
 // TestBehaviorMatchesEarlierReleases runs testdata/behavior/script.txt with a release, with the current
 // binary, and with the release's CLI at a current node. That file explains how to add a step and how to
 // allow a difference.
 func TestBehaviorMatchesEarlierReleases(t *testing.T) {
 	t.Parallel()
+	if !slices.Contains(behaviorReleases, latestRelease) {
+		t.Fatalf("behaviorReleases omits the latest release, %s", latestRelease)
+	}
 	steps := readBehaviorScript(t)
 	current := runBehaviorScript(t, steps, procs.Binary, procs.Binary)
 	for _, s := range steps {
-		if got := current[s.name]; got["code"] != s.code {
+		got := current[s.name]
+		if got["code"] != s.code {
 			t.Errorf("step %s must return the code %d, but returned %s", s.name, s.code, encodeBehavior(got))
+		} else if want := regexp.MustCompile(s.options["want"]); !want.MatchString(encodeBehavior(got)) {
+			t.Errorf("step %s must match %s, but returned %s", s.name, want, encodeBehavior(got))
+		} else if lacks, ok := s.options["lacks"]; ok && regexp.MustCompile(lacks).MatchString(encodeBehavior(got)) {
+			t.Errorf("step %s must not match %s, but returned %s", s.name, lacks, encodeBehavior(got))
 		}
 	}
-	for _, commit := range []string{latestRelease, fourthRelease} {
+	for _, commit := range behaviorReleases {
 		t.Run(commit, func(t *testing.T) {
-			old := buildRelease(t, commit)
+			old, steps := buildRelease(t, commit), stepsOfRelease(steps, commit)
 			released := runBehaviorScript(t, steps, old, old)
 			oldCLI := runBehaviorScript(t, steps, procs.Binary, old)
 			found := differences{}
