@@ -3,11 +3,9 @@ package e2e
 import (
 	"fmt"
 	"maps"
-	"path"
 	"reflect"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/mcpraft/mcpraft/test/internal/procs"
@@ -46,13 +44,29 @@ func TestBehaviorMatchesEarlierReleases(t *testing.T) {
 				found.compare("new-cli "+s.name+" ", released[s.name], current[s.name])
 				found.compare("old-cli "+s.name+" ", released[s.name], oldCLI[s.name])
 			}
-			found.check(t, "allowed/"+commit+".txt")
+			file := "allowed/" + commit + ".txt"
+			for _, problem := range found.check(behaviorLines(t, file), reasonRuleOf(t, commit)) {
+				t.Errorf("%s: %s", file, problem)
+			}
 		})
 	}
 }
 
-// differences describes the values that have changed, by "RUN STEP PATH".
-type differences map[string]string
+// A difference is a JSON value that was changed or removed.
+type difference struct {
+	before, after any
+	removed       bool
+}
+
+func (d difference) String() string {
+	if d.removed {
+		return fmt.Sprintf("was %s, and is missing", encodeBehavior(d.before))
+	}
+	return fmt.Sprintf("was %s, and is %s", encodeBehavior(d.before), encodeBehavior(d.after))
+}
+
+// differences has the values that have changed, by "RUN STEP PATH".
+type differences map[string]difference
 
 // compare adds the parts of a JSON value that were removed or changed. It ignores new fields.
 func (d differences) compare(at string, before, after any) {
@@ -63,7 +77,7 @@ func (d differences) compare(at string, before, after any) {
 				if next, ok := after[name]; ok {
 					d.compare(at+"/"+name, value, next)
 				} else {
-					d[at+"/"+name] = fmt.Sprintf("was %s, and is missing", encodeBehavior(value))
+					d[at+"/"+name] = difference{before: value, removed: true}
 				}
 			}
 			return
@@ -77,33 +91,7 @@ func (d differences) compare(at string, before, after any) {
 		}
 	}
 	if !reflect.DeepEqual(before, after) {
-		d[at] = fmt.Sprintf("was %s, and is %s", encodeBehavior(before), encodeBehavior(after))
-	}
-}
-
-// check fails the test unless a file lists exactly the differences in d, each below a reason.
-func (d differences) check(t *testing.T, file string) {
-	t.Helper()
-	hasReason := false
-	for _, line := range behaviorLines(t, file) {
-		if !strings.HasPrefix(line, " ") {
-			hasReason = line != ""
-			continue
-		}
-		fields := strings.Fields(line)
-		if len(fields) != 3 || !hasReason {
-			t.Fatalf("%s: invalid line %q: must be RUNS STEP PATH, below a reason", file, line)
-		}
-		for run := range strings.SplitSeq(fields[0], ",") {
-			key := run + " " + fields[1] + " " + fields[2]
-			if d[key] == "" {
-				t.Errorf("%s no longer differs; remove it from %s", key, path.Join(behaviorDir, file))
-			}
-			delete(d, key)
-		}
-	}
-	for _, key := range slices.Sorted(maps.Keys(d)) {
-		t.Errorf("%s %s", key, d[key])
+		d[at] = difference{before: before, after: after}
 	}
 }
 
