@@ -21,6 +21,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/internal/base/reload"
 )
 
 // MACBytes is the length of the result of KeyRing.MAC: a 2-byte key ID followed by the first 14
@@ -28,9 +29,6 @@ import (
 const MACBytes = 16
 
 const macIDBytes = 2
-
-// ringRetry is the delay before retrying a failed read of the key ring.
-const ringRetry = time.Second
 
 // A Reader reads the replicated state. *raftnode.Node implements it.
 type Reader interface {
@@ -85,19 +83,13 @@ func NewKeyRing(root seal.Ring, reader Reader, log *slog.Logger) *KeyRing {
 
 // Run reloads the key ring whenever its record changes, until ctx is done.
 func (k *KeyRing) Run(ctx context.Context) error {
-	for {
-		var retry <-chan time.Time
-		if err := k.load(ctx); err != nil && ctx.Err() == nil {
+	return reload.Follow(ctx, k.wake, func(ctx context.Context) error {
+		err := k.load(ctx)
+		if err != nil && ctx.Err() == nil {
 			k.report(err)
-			retry = time.After(ringRetry)
 		}
-		select {
-		case <-k.wake:
-		case <-retry:
-		case <-ctx.Done():
-			return nil
-		}
-	}
+		return err
+	})
 }
 
 // changed wakes Run to reload the record. It does not block.

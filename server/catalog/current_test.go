@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/internal/base/reload"
 	"github.com/mcpraft/mcpraft/test/model/solo"
 )
 
@@ -51,7 +52,7 @@ func TestCurrentTellsAtOnceThatTheStateCannotBeRead(t *testing.T) {
 		go c.Run(ctx)
 		began := time.Now()
 		edition, err := c.Current(ctx)
-		if edition == nil || fault.Of(err) != fault.Unavailable || time.Since(began) > loadRetry {
+		if edition == nil || fault.Of(err) != fault.Unavailable || time.Since(began) > reload.Retry {
 			t.Errorf("after %v: %v, %v", time.Since(began), edition, err)
 		}
 		replica.Break(nil)

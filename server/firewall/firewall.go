@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -19,6 +18,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/internal/base/reload"
 )
 
 // Config holds the options and dependencies of a Firewall.
@@ -91,24 +91,15 @@ func (f *Firewall) Changed(changes []fsm.Change) {
 	}
 }
 
-// retryDelay is the retry delay after the rules could not be read or written.
-const retryDelay = time.Second
-
 // Run loads the rules and reloads them after each change, until ctx is done.
 func (f *Firewall) Run(ctx context.Context) error {
-	for {
-		var retry <-chan time.Time
-		if err := f.Load(ctx); err != nil && ctx.Err() == nil {
+	return reload.Follow(ctx, f.wake, func(ctx context.Context) error {
+		err := f.Load(ctx)
+		if err != nil && ctx.Err() == nil {
 			f.c.Logger.Debug("cannot read or write the firewall rules; keeping the current rules", "err", err)
-			retry = time.After(retryDelay)
 		}
-		select {
-		case <-f.wake:
-		case <-retry:
-		case <-ctx.Done():
-			return nil
-		}
-	}
+		return err
+	})
 }
 
 // Load applies this replica's rules and writes them to the nftables file.
