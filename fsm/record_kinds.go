@@ -141,3 +141,13 @@ func TraitsOf(kind string) record.Traits {
 	}
 	return record.Traits{}
 }
+
+// KindsWith returns the names of the record kinds that have the given effect on access.
+func KindsWith(effect record.AccessEffect) (names []string) {
+	for _, k := range recordKinds() {
+		if k.Access == effect {
+			names = append(names, k.name)
+		}
+	}
+	return names
+}
