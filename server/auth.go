@@ -9,8 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/identity/provisioning"
 )
 
-// buildAuth creates authentication and access control, and subscribes both to changes of the
-// replica.
+// buildAuth creates authentication and access control.
 func (s *dataPlane) buildAuth(self record.Principal) (err error) {
 	s.buildUsers(self)
 	s.access = access.New(required(access.Config{Replica: s.node, Staleness: s.node.Staleness, Removed: s.node.Removed, Issuers: s.issuerIDs(), Bind: s.binder().BindStored, ListedName: s.listedName, Logger: s.log, Registerer: s.registry}))
@@ -43,8 +42,6 @@ func (s *dataPlane) buildAuth(self record.Principal) (err error) {
 	s.challenges = newChallenges(s.node, s.auth.NoteChallenge, s.log)
 	s.provisioning = provisioning.New(required(provisioning.Config{Replica: s.node, Binder: s.binder(), Access: s.access, Alarms: s.node}))
 	s.node.Watch(s.provisioning.Changed)
-	s.node.Watch(s.auth.Changed)
-	s.node.Watch(s.access.Changed)
 	s.access.Watch(s.revalidateCallback(s.access.Now()))
 	return nil
 }

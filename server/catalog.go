@@ -15,7 +15,6 @@ const keysWait = 10 * time.Second
 // buildCatalog creates this node's catalog and registers the leader task that lists upstreams.
 func (s *dataPlane) buildCatalog(self record.Principal) {
 	s.catalog = catalog.New(s.node, s.log)
-	s.node.Watch(s.catalog.Changed)
 	s.registry.MustRegister(s.catalog.Collector())
 	watchers := catalog.NewWatchers(required(catalog.WatchersConfig{
 		Replica:   s.node,

@@ -30,6 +30,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/internal/base/configgate"
 	"github.com/mcpraft/mcpraft/server/internal/base/handoff"
+	"github.com/mcpraft/mcpraft/server/internal/base/reload"
 	"github.com/mcpraft/mcpraft/server/internal/identity/authserver"
 	"github.com/mcpraft/mcpraft/server/internal/identity/provisioning"
 	"github.com/mcpraft/mcpraft/server/internal/identity/users"
@@ -87,6 +88,7 @@ type dataPlane struct {
 	upstreams       *upstream.Upstreams
 	lastSeen        *lastseen.Store
 	outcomes        *problems.Tracker
+	rules           *reload.Table
 	gate            *configgate.Gate // holds back messages while a new configuration is loaded
 	door            *door.Door       // dispatcher to the upstreams
 	cache           *cache.Cache
@@ -103,10 +105,9 @@ type dataPlane struct {
 	private outbound.PrivateAccess
 	proxied atomic.Bool // there are trusted proxies
 
-	policyLoaded chan struct{} // closed by loadPolicy
-	hasPolicy    atomic.Bool   // set when policyLoaded is closed; cheaper to read for each MCP message
-	servesEarly  atomic.Bool   // serveMCP has started a port without waiting for hasLoaded
-	hasLoaded    atomic.Bool   // everything that serveMCP waits for is ready
+	policyLoaded chan struct{}    // closed by loadPolicy
+	hasPolicy    atomic.Bool      // set when policyLoaded is closed; cheaper to read for each MCP message
+	firstServed  func() time.Time // when the first MCP port started to wait for the rules
 }
 
 // A dataPlaneOwner is the rest of the process: a Server or a Simulation.
@@ -150,6 +151,7 @@ type clusterNode interface {
 // newDataPlane creates the components that must exist before the node starts.
 func newDataPlane(c Config, owner dataPlaneOwner) *dataPlane {
 	s := &dataPlane{c: c, log: c.Logger, registry: prometheus.NewRegistry(), owner: owner, policyLoaded: make(chan struct{})}
+	s.rules, s.firstServed = new(reload.Table), sync.OnceValue(time.Now)
 	s.resources = resourcesOf(&c)
 	s.capacity = capacity.NewNode(s.resources)
 	s.capacity.UserID = s.describeUser
@@ -164,6 +166,7 @@ func newDataPlane(c Config, owner dataPlaneOwner) *dataPlane {
 func (s *dataPlane) buildDataPlane(ctx context.Context, node clusterNode) (err error) {
 	defer recoverMissing(&err)
 	s.node = node
+	s.node.Watch(s.rules.Changed) // first, because other watchers cause calls to be decided again
 	self := s.principal()
 	s.sessionMetrics = session.NewMetrics(s.registry)
 	s.activity = session.NewActivity(required(session.ActivityConfig{Replica: s.node, Actor: self, Logger: s.log}))
@@ -189,6 +192,7 @@ func (s *dataPlane) buildDataPlane(ctx context.Context, node clusterNode) (err e
 	}
 	s.buildClientPorts()
 	required(s, "c", "tracer") // closures read these fields later
+	s.rules.Fill(s.ruleSets())
 	return nil
 }
 

@@ -20,7 +20,6 @@ func (s *dataPlane) buildFirewall(ctx context.Context) {
 		Registerer: s.registry,
 		Logger:     s.log,
 	}))
-	s.node.Watch(s.firewall.Changed)
 	if err := s.firewall.Load(ctx); err != nil { // load before accepting connections; fails on a node without state
 		s.log.Debug("firewall rules are not loaded yet", "err", err)
 	}

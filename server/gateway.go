@@ -190,7 +190,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 	s.registry.MustRegister(s.upstreams.Collector())
 	s.watchClientProcesses()
 	s.buildCache(upstreamRecords.get)
-	s.gate = &configgate.Gate{Source: s.node, Load: s.readConfiguration}
+	s.gate = &configgate.Gate{Source: s.node, Load: s.rules.Load}
 	s.door = door.New(required(door.Config{
 		Gate:         s.gate,
 		Upstreams:    s.upstreams,

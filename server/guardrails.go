@@ -39,7 +39,6 @@ func (s *dataPlane) buildGuardrails(self record.Principal) {
 		InSkill:   func(alias, uri string) bool { return s.catalog.Now().InSkill(alias, uri) },
 		Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,
 	}))
-	s.node.Watch(s.guardrails.Changed)
 	s.node.Duty("taints", s.guardrails.PurgeTaints)
 	s.node.Handle(opGuardrailCounts, peer.HandlerOf(func(ctx context.Context, _ peer.From, _ struct{}) ([]adminapi.GuardrailCounts, error) {
 		return s.guardrails.Counts(ctx)

@@ -40,6 +40,7 @@ type plan struct {
 	descriptors       int64
 	sessionMode       string
 	poolSize          uint32
+	root              seal.Ring // empty means a new key
 }
 
 // A world is the production data plane with its clients and upstreams, on a network in memory.
@@ -94,7 +95,10 @@ func newWorld(t *testing.T, p plan) *world {
 		time.Sleep(time.Hour) // ends the remaining handlers
 	})
 	w.serveTools()
-	root := seal.NewRing(must(seal.NewKey()))
+	root := p.root
+	if root.Empty() {
+		root = seal.NewRing(must(seal.NewKey()))
+	}
 	w.commit(&fsm.SetClusterVersion{Version: fsm.MaxVersion})
 	w.startNode("n1", root, "tools").Lead(ctx, 1, &w.workers)
 	for _, alias := range aliases[:1+p.upstreams] {

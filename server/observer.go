@@ -72,7 +72,13 @@ func (s *Server) Checks(probe string) []adminapi.Check {
 		} else if probe == adminapi.Readyz && !replica.OK { // the detail still reports what the node lacks
 			replica.OK = s.node.CanServe() && s.access.Fresh() == nil
 		}
-		return []adminapi.Check{drain, check("node", health.Live), replica, check("keys", s.auth.Keys().Err()), check("catalogue", s.catalog.Err()), check("audit", s.audit.Refuses()), check("policy", s.policyErr())}
+		checks := []adminapi.Check{drain, check("node", health.Live), replica}
+		for _, r := range s.rules.Rows() {
+			if r.Health != nil {
+				checks = append(checks, check(r.Name, r.Health()))
+			}
+		}
+		return append(checks, check("audit", s.audit.Refuses()), check("policy", s.policyErr()))
 	}
 }
 
@@ -89,7 +95,13 @@ func (s *Server) ready() error {
 	if err := s.node.Health().Ready; err != nil {
 		return err
 	}
-	return errors.Join(s.auth.Keys().Err(), s.catalog.Err(), s.mcpRejection())
+	var errs []error
+	for _, r := range s.rules.Rows() {
+		if r.Health != nil {
+			errs = append(errs, r.Health())
+		}
+	}
+	return errors.Join(append(errs, s.mcpRejection())...)
 }
 
 // DigestChecks returns the most recent digest checks in the log; see admin.Observer.

@@ -16,62 +16,96 @@ const policyRetry = 50 * time.Millisecond
 // seedsSince is the cluster version that the seeds wait for.
 const seedsSince = 2
 
-// policyErr returns an error until this node enforces the cluster's policy: access rules, rate
-// limits, the firewall and audit settings. Until then the node is not ready and rejects every MCP
-// message, because each of the four allows everything while it is missing.
-func (s *dataPlane) policyErr() error {
-	if s.hasPolicy.Load() {
-		return nil
+// A starting node holds the connections to its MCP ports for at most these times.
+const (
+	maxReplicaWait = 30 * time.Second // until it has read the rules of its replica, which can be large
+	maxClusterWait = 5 * time.Second  // until it also has the seeds and the keys, which need a leader or a KMS
+)
+
+// serveMCP runs one instance of a client port's server. Clients and health probes wait while the node
+// loads its rules, because a load balancer does not repeat a rejected call at another node. If the wait is
+// too long, the port opens early, and startingErr rejects everything except the probes.
+func (s *dataPlane) serveMCP(ctx context.Context, p *port) error {
+	for s.holdsClients() {
+		step, cancel := context.WithTimeout(ctx, readinessInterval)
+		if s.awaitRules(step) == nil {
+			cancel()
+			break
+		}
+		<-step.Done()
+		if cancel(); ctx.Err() != nil {
+			return nil
+		}
 	}
-	if err := s.node.AwaitsRestore(); err != nil {
+	return p.serve(ctx)
+}
+
+// holdsClients reports whether clients should still wait for the rules. A port that restarts does not
+// wait again.
+func (s *dataPlane) holdsClients() bool {
+	limit := maxReplicaWait
+	if _, loaded := s.gate.TryEnter(); loaded {
+		limit = maxClusterWait
+	}
+	return time.Since(s.firstServed()) < limit && s.operatorErr() == nil
+}
+
+// awaitRules blocks until every set of rules has been loaded once, or ctx is done.
+func (s *dataPlane) awaitRules(ctx context.Context) error {
+	if err := s.rules.LoadExternal(ctx); err != nil {
 		return err
 	}
-	missing := s.node.Unannounced()
-	if len(missing) == 0 || s.node.ClusterVersion() >= seedsSince {
-		return fault.New(fault.Unavailable, "cannot serve MCP yet: this node has not loaded the cluster's access rules, limits and firewall").
-			WithHint("try again, or use another node").After(time.Second)
+	select {
+	case <-s.policyLoaded:
+		return nil
+	case <-ctx.Done():
+		return errors.Join(s.policyErr(), ctx.Err())
 	}
-	// The step is in the message, because health checks and status do not show hints.
-	return fault.New(fault.Unavailable, "cannot serve MCP yet: the new cluster stores its access rules, limits and firewall when every member has joined; start %s, or run: mcpraft cluster remove %s",
-		strings.Join(missing, " and "), missing[0]).After(time.Second)
 }
 
 // mcpRejection returns the reason why this node accepts no MCP messages now, or nil.
 func (s *dataPlane) mcpRejection() error {
-	if err := s.policyErr(); err != nil {
-		return err
-	}
 	if err := s.startingErr(); err != nil {
 		return err
 	}
 	return s.audit.Refuses()
 }
 
-// startingErr returns an error while the MCP ports can serve only health probes. Without the cluster's
-// latest keys, valid session IDs, task IDs and cookies would be rejected as forged, and revoked ones
-// accepted. The error omits why the keys are missing, because the caller is not authenticated yet.
+// startingErr returns an error while the MCP ports can serve only health probes.
 func (s *dataPlane) startingErr() error {
-	if err := s.earlyErr(); err != nil || s.auth.Keys().Loaded() {
+	if err := s.policyErr(); err != nil { // first, because a new cluster also lacks keys, and this error names its missing members
 		return err
 	}
-	if err := s.policyErr(); err != nil { // a new cluster lacks both, and this error names the missing members
-		return err
-	}
-	return fault.New(fault.Unavailable, "cannot serve MCP yet: this node has not loaded the cluster's latest keys").
-		WithHint("try again, or use another node; with the bootstrap token in MCPRAFT_TOKEN, the status command shows the cause").After(time.Second)
+	return s.rules.Unusable()
 }
 
-// earlyErr returns an error while a port that has opened early, to report the wait for a restore, cannot
-// serve. That includes the time after the restore, until the node has loaded the policy and the catalog.
-func (s *dataPlane) earlyErr() error {
-	if !s.servesEarly.Load() {
+// policyErr returns an error until this node enforces the cluster's policy, which is every set of rules
+// that needs only the replica. Until then the node is not ready and rejects every MCP message, because
+// most sets allow everything while they are missing, and a client would keep an empty tool list.
+func (s *dataPlane) policyErr() error {
+	if s.hasPolicy.Load() {
 		return nil
 	}
-	if err := s.policyErr(); err != nil || s.hasLoaded.Load() {
+	if err := s.operatorErr(); err != nil {
 		return err
 	}
-	return fault.New(fault.Unavailable, "cannot serve MCP yet: this node has not loaded the catalog").
+	return fault.New(fault.Unavailable, "cannot serve MCP yet: this node has not loaded the cluster's access rules, limits and firewall").
 		WithHint("try again, or use another node").After(time.Second)
+}
+
+// operatorErr returns an error while the policy waits for a restore or for the members of a new
+// cluster. Either can take hours, and the error states what to do.
+func (s *dataPlane) operatorErr() error {
+	if err := s.node.AwaitsRestore(); err != nil {
+		return err
+	}
+	missing := s.node.Unannounced()
+	if len(missing) == 0 || s.node.ClusterVersion() >= seedsSince {
+		return nil
+	}
+	// The step is in the message, because health checks and status do not show hints.
+	return fault.New(fault.Unavailable, "cannot serve MCP yet: the new cluster stores its access rules, limits and firewall when every member has joined; start %s, or run: mcpraft cluster remove %s",
+		strings.Join(missing, " and "), missing[0]).After(time.Second)
 }
 
 // loadPolicy tries to load the policy until it succeeds or ctx is done. Afterward each part follows
@@ -84,7 +118,7 @@ func (s *dataPlane) loadPolicy(ctx context.Context) error {
 			// would enforce the seeds after an administrator has made them stricter.
 			mode = raftnode.Linearizable
 		}
-		if ok && s.readPolicy(ctx) == nil {
+		if ok && s.rules.Load(ctx) == nil {
 			s.hasPolicy.Store(true)
 			close(s.policyLoaded)
 			break
@@ -110,17 +144,4 @@ func (s *dataPlane) hasSeeds(ctx context.Context, mode raftnode.ReadMode) (bool,
 		return true, nil
 	}
 	return seeded(view)
-}
-
-// readPolicy makes each part of the policy at least as new as the replica was before the call.
-func (s *dataPlane) readPolicy(ctx context.Context) error {
-	_, err := s.access.Current(ctx)
-	return errors.Join(err, s.limits.Load(ctx), s.firewall.Enforce(ctx), s.audit.Settled(ctx), s.audit.Load(ctx))
-}
-
-// readConfiguration is like readPolicy, but includes the catalog. The records of upstreams need no
-// reload, because their cache is invalidated when a change is applied.
-func (s *dataPlane) readConfiguration(ctx context.Context) error {
-	_, err := s.catalog.Current(ctx)
-	return errors.Join(err, s.readPolicy(ctx))
 }

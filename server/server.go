@@ -251,15 +251,7 @@ func (s *Server) Ready(ctx context.Context) error {
 	if err := s.node.Ready(ctx); err != nil {
 		return err
 	}
-	if err := s.auth.Keys().Ready(ctx); err != nil {
-		return err
-	}
-	select {
-	case <-s.policyLoaded:
-	case <-ctx.Done():
-		return errors.Join(s.policyErr(), ctx.Err())
-	}
-	if err := s.catalog.Ready(ctx); err != nil {
+	if err := s.awaitRules(ctx); err != nil {
 		return err
 	}
 	s.wasReady.Store(true)

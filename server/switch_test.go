@@ -103,7 +103,7 @@ func (n *switchNode) change(build func(*fsm.View) fsm.Command) {
 		_, err = n.server.node.Propose(ctx, raftnode.Request{Actor: record.Principal{Issuer: "test", Subject: "admin"}, Command: c})
 	}
 	if err == nil {
-		err = n.server.readConfiguration(ctx)
+		err = n.server.rules.Load(ctx)
 	}
 	if err != nil {
 		n.t.Error(err)

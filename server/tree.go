@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -49,16 +48,21 @@ func (s *dataPlane) superviseDataPlane() branches {
 	}}
 	one := func(name string) *supervise.Supervisor { return supervise.New(name, supervise.OneForOne, o) }
 
+	withRules := func(name string) *supervise.Supervisor {
+		supervisor := one(name)
+		for _, r := range s.rules.Rows() {
+			if r.Supervisor == name {
+				supervisor.Add(r.Name, r.Work, supervise.Permanent)
+			}
+		}
+		return supervisor
+	}
+
 	registry := one("registry")
-	callers := one("auth")
-	callers.Add("keys", s.auth.Run, supervise.Permanent)
-	callers.Add("access", s.access.Run, supervise.Permanent)
+	callers := withRules("auth")
 	callers.Add("users", s.users.Run, supervise.Permanent)
 	callers.Add("provisioning", s.provisioning.Run, supervise.Permanent)
-	callers.Add("firewall", s.firewall.Run, supervise.Permanent)
 	callers.Add("challenges", s.challenges.run, supervise.Permanent)
-	callers.Add("limits", s.limits.Run, supervise.Permanent)
-	callers.Add("guardrails", func(ctx context.Context) error { return s.guardrails.Run(ctx, s.router.SchemasChanged) }, supervise.Permanent)
 	callers.Add("policy", s.loadPolicy, supervise.Permanent)
 	callers.Add("configuration", s.gate.Run, supervise.Permanent)
 	sessions := one("sessions")
@@ -70,14 +74,12 @@ func (s *dataPlane) superviseDataPlane() branches {
 	core.AddSupervisor(registry)
 	core.AddSupervisor(callers)
 	core.AddSupervisor(sessions)
-	resources := one("resources")
-	resources.Add("catalogue", s.catalog.Run, supervise.Permanent)
+	resources := withRules("resources")
 	resources.Add("word of changes", s.changeForwarder.run, supervise.Permanent)
 	resources.Add("cache", s.cache.Run, supervise.Permanent)
 	core.AddSupervisor(resources)
 
-	observability := one("observability")
-	observability.Add("audit", s.audit.Run, supervise.Permanent)
+	observability := withRules("observability")
 	observability.Add("usage", s.usage.Run, supervise.Permanent)
 	observability.Add("overload", func(ctx context.Context) error { return s.capacity.Run(ctx, s.node) }, supervise.Permanent)
 
@@ -100,35 +102,6 @@ func (s *dataPlane) superviseClients(transport *supervise.Supervisor) {
 		transport.Add(p.name, func(ctx context.Context) error { return s.serveMCP(ctx, p) }, supervise.Permanent)
 	}
 	transport.Add("revocations", s.front.Run, supervise.Permanent)
-}
-
-// serveMCP runs one instance of a client port's server. Clients wait until the catalog is ready,
-// because a client that received an empty tool list would keep it until the next change. They also
-// wait for the access rules, rate limits and audit settings. A restore can take hours, so a node that
-// waits for one serves the port early, and rejects every message until it has all of these.
-func (s *dataPlane) serveMCP(ctx context.Context, p *port) error {
-	ctx, cancel := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer cancel()
-	loaded := make(chan struct{})
-	wg.Go(func() {
-		if s.access.Ready(ctx) == nil && s.limits.Ready(ctx) == nil && s.catalog.Ready(ctx) == nil && s.audit.Ready(ctx) == nil {
-			s.hasLoaded.Store(true)
-			close(loaded)
-		}
-	})
-	for s.node.AwaitsRestore() == nil {
-		select {
-		case <-loaded:
-			return p.serve(ctx)
-		case <-time.After(readinessInterval):
-		case <-ctx.Done():
-			return nil
-		}
-	}
-	s.servesEarly.Store(true)
-	return p.serve(ctx)
 }
 
 // readinessInterval is the polling interval for readiness.

@@ -79,7 +79,6 @@ func New(c Config) *Limits {
 	if c.Node == nil {
 		return l
 	}
-	l.wake <- struct{}{}
 	l.serve()
 	c.Node.Watch(l.changed)
 	c.Node.Duty("limits", l.lead)
@@ -121,6 +120,7 @@ func (l *Limits) Run(ctx context.Context) error {
 	defer tick.Stop()
 	var looked, reread, last time.Time
 	idle := false
+	l.changed([]fsm.Change{{Noun: fsm.ChangedAll}}) // also after a restart, which can have interrupted a load
 	for {
 		read := false
 		select {

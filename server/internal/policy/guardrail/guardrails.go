@@ -67,12 +67,14 @@ type Guardrails struct {
 	latest  atomic.Pointer[Set] // the result of the last load, even if it is out of date
 	loading sync.Mutex
 
+	announced atomic.Pointer[Schemas] // see Load
+
 	mu      sync.Mutex // orders the stores to current; never held while blocking
 	changes uint64
 
 	alarm sync.Mutex // orders the updates of Alarm
 
-	guardrailChanged, taintChanged chan struct{} // capacity 1
+	taintChanged chan struct{} // capacity 1
 }
 
 // A Set is an immutable snapshot of all guardrails.
@@ -88,7 +90,7 @@ var noGuardrails Set
 // New returns the Guardrails of a node. Pass every change of the replica to Changed.
 func New(c Config) *Guardrails {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
-	g := &Guardrails{c: c, metrics: newMetrics(c.Registerer), guardrailChanged: make(chan struct{}, 1), taintChanged: make(chan struct{}, 1)}
+	g := &Guardrails{c: c, metrics: newMetrics(c.Registerer), taintChanged: make(chan struct{}, 1)}
 	g.latest.Store(&noGuardrails)
 	return g
 }
@@ -106,7 +108,6 @@ func (g *Guardrails) Changed(changes []fsm.Change) {
 			g.changes++
 			g.current.Store(nil)
 			g.mu.Unlock()
-			wake(g.guardrailChanged)
 		}
 	}
 }
@@ -190,26 +191,14 @@ func (s *Set) find(name string) *Rule {
 	return nil
 }
 
-const loadRetry = time.Second
-
-// Run loads the guardrails after each change, until ctx is done. It calls schemasChanged if the
-// result of Schemas differs.
-func (g *Guardrails) Run(ctx context.Context, schemasChanged func()) error {
-	for announced := g.Schemas(); ; {
-		var retry <-chan time.Time
-		if s, err := g.Now(ctx); err != nil {
-			retry = time.After(loadRetry) // calls report the error
-		} else if s.schemas != announced {
-			announced = s.schemas
-			schemasChanged()
-		}
-		select {
-		case <-g.guardrailChanged:
-		case <-retry:
-		case <-ctx.Done():
-			return nil
-		}
+// Load brings the guardrails up to date. It calls schemasChanged if the result of Schemas differs from
+// the result at the previous Load.
+func (g *Guardrails) Load(ctx context.Context, schemasChanged func()) error {
+	s, err := g.Now(ctx)
+	if err == nil && g.announced.Swap(s.schemas) != s.schemas {
+		schemasChanged()
 	}
+	return err
 }
 
 // Counts returns this node's counters, sorted by name.
