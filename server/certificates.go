@@ -16,11 +16,8 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/expiry"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/credential"
 )
-
-// opCertificates returns a node's report on its certificate files (docs/format/peer.md). Operation
-// numbers are permanent.
-const opCertificates = raftnode.FirstOp + 131
 
 const (
 	certificateInterval = time.Minute
@@ -37,7 +34,9 @@ var (
 // A certificateMonitor reports the expiry of the node's certificate files, and of the stored certificates
 // of enabled upstreams.
 type certificateMonitor struct {
-	s *Server
+	node        *raftnode.Node
+	files       []expiry.Source
+	credentials *credential.Credentials
 
 	alarm sync.Mutex // orders the updates of the alarm
 
@@ -46,16 +45,15 @@ type certificateMonitor struct {
 	stored  map[string][]expiry.Certificate // by upstream
 }
 
-func newCertificateMonitor(s *Server) *certificateMonitor {
-	m := &certificateMonitor{s: s}
-	s.node.Watch(func(changes []fsm.Change) {
+func newCertificateMonitor(node *raftnode.Node, files []expiry.Source, credentials *credential.Credentials) *certificateMonitor {
+	m := &certificateMonitor{node: node, files: files, credentials: credentials}
+	node.Watch(func(changes []fsm.Change) {
 		if slices.ContainsFunc(changes, func(c fsm.Change) bool {
 			return c.Noun == fsm.ChangedUpstream || c.Noun == fsm.ChangedCredential || c.Noun == fsm.ChangedAll
 		}) {
 			m.current.Store(false)
 		}
 	})
-	s.registry.MustRegister(m)
 	return m
 }
 
@@ -74,14 +72,14 @@ func (m *certificateMonitor) run(ctx context.Context) error {
 func (m *certificateMonitor) checkFiles(context.Context) expiry.Report {
 	m.alarm.Lock()
 	defer m.alarm.Unlock()
-	list, now := expiry.Inspect(m.s.c.Certificates...), time.Now()
+	list, now := expiry.Inspect(m.files...), time.Now()
 	others := slices.DeleteFunc(slices.Clone(list), func(c expiry.Certificate) bool { // AlarmCertificate covers it
 		return c.Kind == expiry.Leaf && c.Setting == "listen.peer.tls"
 	})
 	if problems := expiry.NewReport(others, now).Problems; len(problems) > 0 {
-		m.s.node.Raise(raftnode.AlarmTLS, strings.Join(problems, "; "))
+		m.node.Raise(raftnode.AlarmTLS, strings.Join(problems, "; "))
 	} else {
-		m.s.node.Clear(raftnode.AlarmTLS)
+		m.node.Clear(raftnode.AlarmTLS)
 	}
 	return expiry.NewReport(list, now)
 }
@@ -103,7 +101,7 @@ func (m *certificateMonitor) ofUpstreams(ctx context.Context) (map[string][]expi
 func (m *certificateMonitor) readStored(ctx context.Context) (map[string][]expiry.Certificate, error) {
 	ctx, cancel := context.WithTimeout(ctx, storedReadTimeout)
 	defer cancel()
-	view, _, err := m.s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := m.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +124,7 @@ func (m *certificateMonitor) readStored(ctx context.Context) (map[string][]expir
 				Setting: "upstreams." + u.Alias + ".client_credential",
 				Fix:     fmt.Sprintf("run: mcpraft upstreams set %s --client-cert FILE --client-key FILE", u.Alias),
 				Load: func() (_, _ []*x509.Certificate, _ error) {
-					pair, err := m.s.credentials.Certificate(ctx, c.Name)
+					pair, err := m.credentials.Certificate(ctx, c.Name)
 					if err != nil {
 						m.current.Store(false) // the keys can become available
 						return nil, nil, err
@@ -155,7 +153,7 @@ func (m *certificateMonitor) Describe(chan<- *prometheus.Desc) {}
 
 // Collect omits the certificates that it cannot read. The status reports those.
 func (m *certificateMonitor) Collect(out chan<- prometheus.Metric) {
-	list := expiry.Inspect(m.s.c.Certificates...)
+	list := expiry.Inspect(m.files...)
 	stored, _ := m.ofUpstreams(context.Background())
 	for _, more := range stored {
 		list = append(list, more...)

@@ -111,7 +111,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 	}
 	budget := newMessageBytes(s.registry, s.capacity)
 	s.largeCalls = newLargeCalls(s.node, s.capacity.RequestMemory)
-	upstreamRecords := newUpstreamCache(s.node)
+	upstreamRecords := newUpstreamCache(s.node, door.NoServer)
 	s.sessions = session.New(required(session.Config{
 		Node:   sessionNode{s.largeCalls},
 		Self:   s.c.Node.Node,

@@ -30,12 +30,14 @@ func (s *Server) Status() adminapi.Status {
 		Process:     node.Process.String(),
 		Alarms:      alarmTexts(node.Alarms),
 		Protection:  s.custody.Protection(),
-		Sandbox:     s.sandboxStatus(),
 		OwnSessions: s.sessions.Own(),
 		Messages:    s.front.RecentMessages(),
 	}
 	if !strings.EqualFold(s.c.Auth.PublicURL, s.listenerURL()) { // the default leads only to this node
 		status.PublicURL = s.c.Auth.PublicURL
+	}
+	if s.c.Gateway.SandboxDir != "" {
+		status.Sandbox = s.commands.sandboxStatus(s.c.Node.Node)
 	}
 	if !node.ClusterID.IsZero() {
 		status.ClusterID = node.ClusterID.String()

@@ -80,3 +80,7 @@ func (s *Server) serveLastResponses() nodeQuery[upstream.Responses] {
 		return r, err
 	}
 }
+
+// opCertificates returns a node's report on its certificate files (docs/format/peer.md). Operation
+// numbers are permanent.
+const opCertificates = raftnode.FirstOp + 131

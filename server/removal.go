@@ -2,13 +2,16 @@ package server
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/placement"
 )
 
 // opDrain drains a node before its removal (docs/format/peer.md).
@@ -30,14 +33,35 @@ type drainRequest struct {
 	Millis int64 `cbor:"1,keyasint,omitempty"` // the time limit; 0 ends an earlier drain
 }
 
+// drainConfig holds what a drain of this node needs.
+type drainConfig struct {
+	Node      *raftnode.Node
+	Self      string
+	Drain     time.Duration // the wait for calls in flight
+	Placement *placement.Placement
+	Upstreams interface {
+		PauseProcesses(time.Duration)
+		HandOver(ctx context.Context, busy func() bool)
+	}
+	Running func() int // returns the number of requests in flight
+	Logger  *slog.Logger
+}
+
 // drainingMembership is a membership that drains a running node before it removes the node.
 type drainingMembership struct {
 	membership
-	server *Server
+	c      drainConfig
+	drains atomic.Int64 // running drains of this node
+}
+
+func newDrainingMembership(c drainConfig) *drainingMembership {
+	m := &drainingMembership{membership: membership{c.Node}, c: c}
+	c.Node.Handle(opDrain, peer.HandlerOf(m.serveDrain))
+	return m
 }
 
 // Remove removes node even if the drain fails, because the node can be hung or run an older release.
-func (m drainingMembership) Remove(ctx context.Context, node string) error {
+func (m *drainingMembership) Remove(ctx context.Context, node string) error {
 	if !m.shouldDrain(ctx, node) {
 		return m.Node.Remove(ctx, node)
 	}
@@ -59,54 +83,54 @@ func (m drainingMembership) Remove(ctx context.Context, node string) error {
 }
 
 // RemoveAtOnce removes node without a drain, which a compromised node could prolong.
-func (m drainingMembership) RemoveAtOnce(ctx context.Context, node string) error {
+func (m *drainingMembership) RemoveAtOnce(ctx context.Context, node string) error {
 	return m.Node.Remove(ctx, node)
 }
 
 // shouldDrain reports whether node responds, and the cluster is likely to accept its removal.
-func (m drainingMembership) shouldDrain(ctx context.Context, node string) bool {
+func (m *drainingMembership) shouldDrain(ctx context.Context, node string) bool {
 	members, err := m.Node.Members(ctx)
 	return err == nil && m.CanRemove(ctx, node) == nil &&
 		slices.ContainsFunc(members, func(s raftnode.MemberStatus) bool { return s.Node == node && s.Reachable })
 }
 
-func (m drainingMembership) drain(ctx context.Context, node string, wait time.Duration) {
+func (m *drainingMembership) drain(ctx context.Context, node string, wait time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, wait+drainCallSlack)
 	defer cancel()
 	q := drainRequest{Millis: wait.Milliseconds()}
 	var err error
-	if node == m.server.c.Node.Node {
-		_, err = m.server.serveDrain(ctx, peer.From{}, q)
+	if node == m.c.Self {
+		_, err = m.serveDrain(ctx, peer.From{}, q)
 	} else {
 		_, err = peer.Ask[struct{}](ctx, m.Call, node, opDrain, q)
 	}
 	if err != nil {
-		m.server.log.Warn("cannot drain a node before its removal", "member", node, "err", err)
+		m.c.Logger.Warn("cannot drain a node before its removal", "member", node, "err", err)
 	}
 }
 
 // serveDrain makes this node unready, and returns when load balancers have noticed and its calls have
 // ended. The node rejects no request, and becomes ready again unless it is removed.
-func (s *Server) serveDrain(ctx context.Context, _ peer.From, q drainRequest) (struct{}, error) {
+func (m *drainingMembership) serveDrain(ctx context.Context, _ peer.From, q drainRequest) (struct{}, error) {
 	if q.Millis <= 0 {
-		if s.drains.Load() == 0 {
-			s.leave(0)
+		if m.drains.Load() == 0 {
+			m.leave(0)
 		}
 		return struct{}{}, nil
 	}
-	wait := min(time.Duration(min(q.Millis, maxDrainWait.Milliseconds()))*time.Millisecond, balancerDelay+s.c.Drain)
-	s.log.Info("draining before the removal from the cluster", "limit", wait.String())
-	s.drains.Add(1)
+	wait := min(time.Duration(min(q.Millis, maxDrainWait.Milliseconds()))*time.Millisecond, balancerDelay+m.c.Drain)
+	m.c.Logger.Info("draining before the removal from the cluster", "limit", wait.String())
+	m.drains.Add(1)
 	var ending sync.Once
 	end := func(d time.Duration) {
 		ending.Do(func() {
-			if s.drains.Add(-1) == 0 { // otherwise another removal still needs the drain
-				s.leave(d)
+			if m.drains.Add(-1) == 0 { // otherwise another removal still needs the drain
+				m.leave(d)
 			}
 		})
 	}
-	s.node.Leave(wait + removalGrace)
-	s.placement.Pause(wait + removalGrace)                                 // this node's processes can still restart
+	m.Leave(wait + removalGrace)
+	m.c.Placement.Pause(wait + removalGrace)                               // this node's processes can still restart
 	defer context.AfterFunc(ctx, func() { end(0) })()                      // also during the handover
 	calls, cancel := context.WithTimeout(context.WithoutCancel(ctx), wait) // a canceled handoff would end calls
 	defer cancel()
@@ -119,16 +143,16 @@ func (s *Server) serveDrain(ctx context.Context, _ peer.From, q drainRequest) (s
 		}
 		return false
 	}
-	busy := func() bool { return s.front.Running() > 0 }
+	busy := func() bool { return m.c.Running() > 0 }
 	if pause(min(balancerDelay, wait*2/3)) {
 		// A removed node loses its lease and stops its processes, which also serve the other nodes.
-		if own, err := s.placement.Own(); err != nil || len(own) > 0 {
-			s.log.Info("handing over stdio servers and held connections")
-			s.upstreams.PauseProcesses(wait + removalGrace)
+		if own, err := m.c.Placement.Own(); err != nil || len(own) > 0 {
+			m.c.Logger.Info("handing over stdio servers and held connections")
+			m.c.Upstreams.PauseProcesses(wait + removalGrace)
 			if ctx.Err() == nil {
-				s.upstreams.HandOver(calls, busy)
-			} else if s.drains.Load() == 0 { // the interruption can have preceded the pause
-				s.upstreams.PauseProcesses(0)
+				m.c.Upstreams.HandOver(calls, busy)
+			} else if m.drains.Load() == 0 { // the interruption can have preceded the pause
+				m.c.Upstreams.PauseProcesses(0)
 			}
 		}
 	}
@@ -146,8 +170,8 @@ func (s *Server) serveDrain(ctx context.Context, _ peer.From, q drainRequest) (s
 }
 
 // leave diverts requests and new processes to the other nodes for the time d.
-func (s *Server) leave(d time.Duration) {
-	s.node.Leave(d)
-	s.placement.Pause(d)
-	s.upstreams.PauseProcesses(d)
+func (m *drainingMembership) leave(d time.Duration) {
+	m.Leave(d)
+	m.c.Placement.Pause(d)
+	m.c.Upstreams.PauseProcesses(d)
 }

@@ -44,7 +44,6 @@ type Server struct {
 
 	node         *raftnode.Node // dataPlane.node, with its other methods
 	started      time.Time
-	drains       atomic.Int64     // running drains before a removal
 	custody      *custody.Custody // key manager
 	archiver     *archive.Archiver
 	sinks        *sink.Sinks // audit log sinks
@@ -79,7 +78,7 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	s.dataPlane = newDataPlane(c, s)
 	bytecache.SetMemoryLimit(s.resources.Memory)
 	s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	s.registerSandboxMetrics()
+	s.commands.registerSandboxMetrics(s.registry)
 	c.Node.Commands, c.Node.Sandboxes = s.commands.names, s.commands.sandboxes
 	c.Node.Fatal = s.fatal
 	c.Node.Waiting = (&waitingStart{c: &s.c}).setReason
@@ -144,7 +143,8 @@ func (s *Server) build(ctx context.Context) (err error) {
 	s.auditReader = s.newReader()
 	s.restartLocks = &turn.Watcher{Node: s.node, Self: self, Members: membership{s.node}.Members}
 	s.node.Watch(s.deleteToolMetrics)
-	s.certificates = newCertificateMonitor(s)
+	s.certificates = newCertificateMonitor(s.node, s.c.Certificates, s.credentials)
+	s.registry.MustRegister(s.certificates)
 	var standing []record.Principal
 	for _, t := range s.c.Auth.Static {
 		standing = append(standing, record.Principal{Issuer: auth.TokenIssuer, Subject: t.Name})
@@ -159,7 +159,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Directory:     agreed,
 		Node:          s.c.Node.Node,
 		Replica:       s.node,
-		Membership:    drainingMembership{membership{s.node}, s},
+		Membership:    s.buildMembership(),
 		Observer:      s,
 		Workers:       s.workers,
 		Authenticator: s.auth,
@@ -238,7 +238,6 @@ func (s *Server) build(ctx context.Context) (err error) {
 	}
 	s.node.Duty("settings", s.watchSettings)
 	s.node.Handle(opOperation, peer.HandlerOf(s.executeOperation))
-	s.node.Handle(opDrain, peer.HandlerOf(s.serveDrain))
 	s.buildAdminPort()
 	s.tree = s.supervision()
 	required(s, "failure")

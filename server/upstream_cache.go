@@ -9,7 +9,6 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/server/door"
 )
 
 const maxCachedUpstreams = 4096 // maximum number of cached upstreams
@@ -17,8 +16,9 @@ const maxCachedUpstreams = 4096 // maximum number of cached upstreams
 // upstreamCache caches upstream records for the data plane, so that a call needs only a map lookup.
 // An entry is invalidated when a change to it is applied.
 type upstreamCache struct {
-	node   raftnode.Replica
-	newest *raftnode.PacedReader // for aliases that this replica does not have
+	node     raftnode.Replica
+	notFound func(alias string) *fault.Error
+	newest   *raftnode.PacedReader // for aliases that this replica does not have
 
 	mu         sync.Mutex
 	renewed    func(alias string)
@@ -26,8 +26,8 @@ type upstreamCache struct {
 	generation uint64                      // incremented on each change; older reads are not cached
 }
 
-func newUpstreamCache(node raftnode.Replica) *upstreamCache {
-	return &upstreamCache{node: node, newest: raftnode.NewPacedReader(node), known: make(map[string]*record.Upstream)}
+func newUpstreamCache(node raftnode.Replica, notFound func(alias string) *fault.Error) *upstreamCache {
+	return &upstreamCache{node: node, notFound: notFound, newest: raftnode.NewPacedReader(node), known: make(map[string]*record.Upstream)}
 }
 
 // follow calls renewed, which must not block, for each upstream that changes from now on. It clears
@@ -102,7 +102,7 @@ func (r *upstreamCache) read(view *fsm.View, alias string, generation uint64) (r
 	defer view.Close()
 	u, err := view.Upstream(0, alias)
 	if fault.Of(err) == fault.NotFound {
-		return u, door.NoServer(alias)
+		return u, r.notFound(alias)
 	}
 	if err != nil {
 		return u, err
