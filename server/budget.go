@@ -2,12 +2,11 @@ package server
 
 import (
 	"cmp"
-	"context"
+	"math"
 	"os"
 	"runtime/debug"
-	"sync/atomic"
-
-	"github.com/prometheus/client_golang/prometheus"
+	"strconv"
+	"strings"
 
 	"github.com/mcpraft/mcpraft/server/front"
 	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
@@ -22,33 +21,42 @@ func resourcesOf(c *Config) capacity.Resources {
 	}
 }
 
-// messageBytes counts the bytes of messages for their metric. It implements front.Budget and upstream.Budget
-// without a limit, because package capacity enforces the limits.
-type messageBytes struct{ used atomic.Int64 }
+// Shares of the process's file descriptors, in percent. The ports are limited because anyone who
+// can reach one can open connections without a token. The rest is for storage, other nodes and the
+// guaranteed part of each upstream's pool.
+const (
+	unauthenticatedShare = 6 // of the TCP port; package capacity has the share of all clients
+	adminShare           = 10
+	upstreamShare        = 25 // see upstream.Config.ExtraConnections
+)
 
-func newMessageBytes(r prometheus.Registerer, limits *capacity.Node) *messageBytes {
-	b := new(messageBytes)
-	used := func() float64 { return float64(b.used.Load() + limits.RetainedBytes()) }
-	r.MustRegister(
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "mcpraft_message_bytes",
-			Help: "Memory used by in-flight messages from clients and upstreams.",
-		}, used),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "mcpraft_message_bytes_limit",
-			Help: "Limit of mcpraft_message_bytes. Requests and results have separate memory, so the limit falls when either fills, and the ratio reaches 1 when messages wait.",
-		}, func() float64 { return limits.MemoryLimit(used()) }))
-	return b
+// extraConnections returns how far the pools of all upstreams may grow together: to their share of
+// the descriptors, and to as many calls as fit in half of the memory limit.
+func extraConnections(descriptors, memoryLimit int64) int {
+	return int(max(min(descriptors*upstreamShare/100, memoryLimit/2/capacity.CallMemory, math.MaxInt32), 1))
 }
 
-func (b *messageBytes) TryAcquire(n int64) bool {
-	b.used.Add(n)
-	return true
+// adminConnections returns the bounds of the admin port. It needs no reserve, because its requests are short.
+func adminConnections(descriptors int64) capacity.Bounds {
+	return capacity.Bounds{Limit: capacity.AdminConnections, Common: descriptors * adminShare / 100}
 }
 
-func (b *messageBytes) Acquire(_ context.Context, n int64) error {
-	b.used.Add(n)
-	return nil
-}
+// unknownDescriptors is the assumed descriptor limit if the system does not report one.
+const unknownDescriptors = 10_240
 
-func (b *messageBytes) Release(n int64) { b.used.Add(-n) }
+// descriptors returns the process's limit on open file descriptors.
+func descriptors(read func(string) ([]byte, error)) int64 {
+	data, err := read("/proc/self/limits")
+	if err != nil {
+		return unknownDescriptors
+	}
+	for line := range strings.Lines(string(data)) {
+		if rest, ok := strings.CutPrefix(line, "Max open files"); ok {
+			soft, _, _ := strings.Cut(strings.TrimSpace(rest), " ")
+			if n, err := strconv.ParseInt(soft, 10, 64); err == nil {
+				return n
+			}
+		}
+	}
+	return unknownDescriptors
+}

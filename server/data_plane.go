@@ -30,6 +30,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/internal/base/configgate"
 	"github.com/mcpraft/mcpraft/server/internal/base/handoff"
+	"github.com/mcpraft/mcpraft/server/internal/base/port"
 	"github.com/mcpraft/mcpraft/server/internal/base/reload"
 	"github.com/mcpraft/mcpraft/server/internal/identity/authserver"
 	"github.com/mcpraft/mcpraft/server/internal/identity/provisioning"
@@ -99,7 +100,7 @@ type dataPlane struct {
 	router          *router.Router
 	front           *front.Front
 	tracer          *trace.Tracer // nil if tracing is off
-	clients         []*port       // MCP ports: HTTP and, if enabled, TCP
+	clients         []*port.Port  // MCP ports: HTTP and, if enabled, TCP
 
 	// A reload changes these fields, and not c.
 	private outbound.PrivateAccess
@@ -205,7 +206,7 @@ func (s *dataPlane) principal() record.Principal {
 // could not recover what they shut down.
 func (s *dataPlane) startUnsupervised(ctx context.Context, wg *sync.WaitGroup) {
 	for _, p := range s.clients {
-		wg.Go(func() { p.accept(ctx) })
+		wg.Go(func() { p.Accept(ctx) })
 	}
 	wg.Go(func() { _ = s.upstreams.Run(ctx) })
 	wg.Go(func() { _ = s.processes.Run(ctx) })

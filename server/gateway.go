@@ -21,6 +21,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/front"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/internal/base/configgate"
 	"github.com/mcpraft/mcpraft/server/placement"
 	"github.com/mcpraft/mcpraft/server/router"
@@ -109,7 +110,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 	if err != nil {
 		return err
 	}
-	budget := newMessageBytes(s.registry, s.capacity)
+	budget := capacity.NewMessageBytes(s.registry, s.capacity)
 	s.largeCalls = newLargeCalls(s.node, s.capacity.RequestMemory)
 	upstreamRecords := newUpstreamCache(s.node, door.NoServer)
 	s.sessions = session.New(required(session.Config{
@@ -354,7 +355,7 @@ func (s *dataPlane) drainGateway(calls context.Context) {
 	defer cancel()
 	defer context.AfterFunc(calls, s.front.GiveUp)()
 	for _, p := range s.clients {
-		p.stopAccepting()
+		p.StopAccepting()
 	}
 	s.front.LetGo()
 	s.router.Drain()
@@ -365,7 +366,7 @@ func (s *dataPlane) drainGateway(calls context.Context) {
 	finishLeave()
 	s.front.EndStreams()
 	for _, p := range s.clients {
-		p.drain(ctx)
+		p.Drain(ctx)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/internal/base/port"
 )
 
 // policyRetry is the pause between two attempts to load the policy.
@@ -25,7 +26,7 @@ const (
 // serveMCP runs one instance of a client port's server. Clients and health probes wait while the node
 // loads its rules, because a load balancer does not repeat a rejected call at another node. If the wait is
 // too long, the port opens early, and startingErr rejects everything except the probes.
-func (s *dataPlane) serveMCP(ctx context.Context, p *port) error {
+func (s *dataPlane) serveMCP(ctx context.Context, p *port.Port) error {
 	for s.holdsClients() {
 		step, cancel := context.WithTimeout(ctx, readinessInterval)
 		if s.awaitRules(step) == nil {
@@ -37,7 +38,7 @@ func (s *dataPlane) serveMCP(ctx context.Context, p *port) error {
 			return nil
 		}
 	}
-	return p.serve(ctx)
+	return p.Serve(ctx)
 }
 
 // holdsClients reports whether clients should still wait for the rules. A port that restarts does not

@@ -25,6 +25,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/console"
 	"github.com/mcpraft/mcpraft/server/custody"
 	"github.com/mcpraft/mcpraft/server/internal/base/bytecache"
+	"github.com/mcpraft/mcpraft/server/internal/base/port"
 	"github.com/mcpraft/mcpraft/server/pulse"
 	"github.com/mcpraft/mcpraft/server/sink"
 	"github.com/mcpraft/mcpraft/server/turn"
@@ -54,7 +55,7 @@ type Server struct {
 	commits      pulse.Latency // Raft commit latency since the last sample
 	api          *admin.API
 	tree         *supervise.Supervisor
-	admin        *port
+	admin        *port.Port
 
 	reloading sync.Mutex // held during a reload, and until the server is built
 
@@ -264,7 +265,7 @@ func (s *Server) Run(ctx context.Context) error {
 	base, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	var ports sync.WaitGroup
-	ports.Go(func() { s.admin.accept(base) })
+	ports.Go(func() { s.admin.Accept(base) })
 	s.startUnsupervised(base, &ports)
 	var treeErr error
 	tree := make(chan struct{})
@@ -293,7 +294,7 @@ func (s *Server) drain() {
 	ctx, cancel := context.WithTimeout(context.Background(), s.c.Drain)
 	defer cancel()
 	var wg sync.WaitGroup
-	wg.Go(func() { s.admin.drain(ctx) })
+	wg.Go(func() { s.admin.Drain(ctx) })
 	wg.Go(func() { s.drainGateway(ctx) })
 	wg.Go(func() { s.api.Shutdown(ctx) })
 	wg.Wait()

@@ -26,7 +26,7 @@ func (s *Server) supervision() *supervise.Supervisor {
 	s.superviseTracing(t.observability)
 	t.validation.Add("scrub", s.node.Scrub, supervise.Permanent)
 	t.validation.Add("custody of keys", s.custody.Run, supervise.Permanent)
-	t.transport.Add("admin", s.admin.serve, supervise.Permanent)
+	t.transport.Add("admin", s.admin.Serve, supervise.Permanent)
 	s.superviseClients(t.transport)
 	return t.root
 }
@@ -99,7 +99,7 @@ func (s *dataPlane) superviseDataPlane() branches {
 // superviseClients adds the MCP ports. Call it last, so that they stop first.
 func (s *dataPlane) superviseClients(transport *supervise.Supervisor) {
 	for _, p := range s.clients {
-		transport.Add(p.name, func(ctx context.Context) error { return s.serveMCP(ctx, p) }, supervise.Permanent)
+		transport.Add(p.Name, func(ctx context.Context) error { return s.serveMCP(ctx, p) }, supervise.Permanent)
 	}
 	transport.Add("revocations", s.front.Run, supervise.Permanent)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/server/admin"
 	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/base/port"
 )
 
 // statusDrainTimeout is how long startup waits for pending status requests once it can continue.
@@ -38,15 +39,15 @@ func (w *waitingStart) setReason(why error) {
 		return
 	}
 	w.reason.Store(&why)
-	if port, ok := w.c.Admin.(*net.TCPListener); ok && w.stop == nil {
-		w.stop = w.serve(port)
+	if tcp, ok := w.c.Admin.(*net.TCPListener); ok && w.stop == nil {
+		w.stop = w.serve(tcp)
 	}
 }
 
-// serve serves the status on port until stop is called, and leaves the port open. The firewall does
+// serve serves the status on tcp until stop is called, and leaves the port open. The firewall does
 // not apply, because its rules are in the state, which is not open yet.
-func (w *waitingStart) serve(port *net.TCPListener) (stop func()) {
-	var l net.Listener = &boundedListener{Listener: borrowedListener{port}, limiter: capacity.NewLimiter(adminConnections(descriptors(os.ReadFile))), log: w.c.Logger}
+func (w *waitingStart) serve(tcp *net.TCPListener) (stop func()) {
+	var l net.Listener = &port.BoundedListener{Listener: borrowedListener{tcp}, Limiter: capacity.NewLimiter(adminConnections(descriptors(os.ReadFile))), Log: w.c.Logger}
 	if w.c.AdminTLS != nil {
 		l = tls.NewListener(l, w.c.AdminTLS)
 	}
@@ -66,7 +67,7 @@ func (w *waitingStart) serve(port *net.TCPListener) (stop func()) {
 			_ = server.Close()
 		}
 		serving.Wait()
-		_ = port.SetDeadline(time.Time{})
+		_ = tcp.SetDeadline(time.Time{})
 	}
 }
 

@@ -3,63 +3,22 @@ package server
 import (
 	"bufio"
 	"io"
-	"log/slog"
 	"math"
 	"net"
 	"net/http"
 	"os"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/base/port"
 )
-
-func TestAFullPortRefusesConnectionsUntilOneEnds(t *testing.T) {
-	l := &boundedListener{Listener: listen(t), limiter: capacity.NewLimiter(capacity.Bounds{Common: 1}), log: slog.New(slog.DiscardHandler)}
-	defer l.Close()
-	accepted := make(chan net.Conn)
-	go func() {
-		defer close(accepted)
-		for {
-			nc, err := l.Accept()
-			if err != nil {
-				return
-			}
-			accepted <- nc
-		}
-	}()
-	dial := func() net.Conn {
-		nc, err := net.Dial("tcp", l.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { nc.Close() })
-		return nc
-	}
-	dial()
-	first := <-accepted
-	trackRequests(first, http.StateActive)
-	if _, err := dial().Read(make([]byte, 1)); err == nil {
-		t.Error("a second connection is served")
-	}
-	first.Close()
-	first.Close() // net/http does
-	if n, _ := l.limiter.Counts(); n != 0 {
-		t.Errorf("%d are open when all are closed", n)
-	}
-	dial()
-	if third := <-accepted; third != nil {
-		third.Close()
-	}
-}
 
 func TestAFullAdminPortClosesAnIdleConnection(t *testing.T) {
 	t.Parallel()
 	c := testConfig(t, t.TempDir())
 	c.descriptors = 100
 	p := start(t, c)
-	limiter := p.server.admin.listener.(*boundedListener).limiter
+	limiter := p.server.admin.Listener.(*port.BoundedListener).Limiter
 	served := func(nc net.Conn) bool {
 		_, _ = io.WriteString(nc, "HEAD /v1/status HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer "+secret+"\r\n\r\n") // the read fails too
 		_, err := http.ReadResponse(bufio.NewReader(nc), &http.Request{Method: http.MethodHead})
@@ -94,42 +53,6 @@ func TestAFullAdminPortClosesAnIdleConnection(t *testing.T) {
 		t.Errorf("%d connections are open, want %d", open, adminShare)
 	}
 	await("all capacity", func() bool { used, _ := limiter.Counts(); return used == 0 })
-}
-
-func TestAChangeOfTheFirewallClosesOpenConnections(t *testing.T) {
-	var closed atomic.Bool
-	l := &boundedListener{Listener: listen(t), limiter: capacity.NewLimiter(capacity.Bounds{Common: 10}), admits: func(net.Conn) bool { return !closed.Load() }, log: slog.New(slog.DiscardHandler)}
-	defer l.Close()
-	accepted := make(chan net.Conn, 1)
-	go func() { // ends with l
-		for {
-			nc, err := l.Accept()
-			if err != nil {
-				return
-			}
-			accepted <- nc
-		}
-	}()
-	dial := func() net.Conn {
-		nc, err := net.Dial("tcp", l.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { nc.Close() })
-		return nc
-	}
-	open := dial()
-	<-accepted
-	closed.Store(true)
-	l.recheck()
-	for _, nc := range []net.Conn{open, dial()} {
-		if _, err := nc.Read(make([]byte, 1)); err == nil {
-			t.Error("a connection that is denied is served")
-		}
-	}
-	if n, _ := l.limiter.Counts(); n != 0 {
-		t.Errorf("%d are counted as open", n)
-	}
 }
 
 func TestTheLimitOfDescriptorsIsRead(t *testing.T) {
