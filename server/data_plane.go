@@ -32,6 +32,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/base/handoff"
 	"github.com/mcpraft/mcpraft/server/internal/base/port"
 	"github.com/mcpraft/mcpraft/server/internal/base/reload"
+	"github.com/mcpraft/mcpraft/server/internal/calls/largecall"
 	"github.com/mcpraft/mcpraft/server/internal/identity/authserver"
 	"github.com/mcpraft/mcpraft/server/internal/identity/provisioning"
 	"github.com/mcpraft/mcpraft/server/internal/identity/users"
@@ -94,7 +95,7 @@ type dataPlane struct {
 	door            *door.Door       // dispatcher to the upstreams
 	cache           *cache.Cache
 	catalog         *catalog.Catalog
-	largeCalls      *largeCalls
+	largeCalls      *largecall.Calls
 	changeForwarder *changeForwarder
 	refreshUpstream func(ctx context.Context, alias string) (failure string, err error)
 	router          *router.Router

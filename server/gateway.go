@@ -23,6 +23,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/front"
 	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/internal/base/configgate"
+	"github.com/mcpraft/mcpraft/server/internal/calls/largecall"
 	"github.com/mcpraft/mcpraft/server/placement"
 	"github.com/mcpraft/mcpraft/server/router"
 	"github.com/mcpraft/mcpraft/server/session"
@@ -111,10 +112,10 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		return err
 	}
 	budget := capacity.NewMessageBytes(s.registry, s.capacity)
-	s.largeCalls = newLargeCalls(s.node, s.capacity.RequestMemory)
+	s.largeCalls = largecall.New(s.node, s.capacity.RequestMemory)
 	upstreamRecords := newUpstreamCache(s.node, door.NoServer)
 	s.sessions = session.New(required(session.Config{
-		Node:   sessionNode{s.largeCalls},
+		Node:   sessionNode{s.node, s.largeCalls},
 		Self:   s.c.Node.Node,
 		Actor:  self,
 		Keys:   s.auth.Keys(),
@@ -303,7 +304,16 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 
 // sessionNode is the node of the sessions. Their indexes come from signed session IDs and from receipts,
 // so the cluster has committed them.
-type sessionNode struct{ session.Node }
+type sessionNode struct {
+	session.Node
+	large *largecall.Calls
+}
+
+func (n sessionNode) Handle(op uint16, h peer.Handler) { n.large.Handle(op, h) }
+
+func (n sessionNode) Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error) {
+	return n.large.Call(ctx, node, op, body)
+}
 
 func (n sessionNode) Read(ctx context.Context, o raftnode.ReadOptions) (*fsm.View, raftnode.ReadInfo, error) {
 	o.Committed = true

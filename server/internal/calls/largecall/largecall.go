@@ -1,4 +1,6 @@
-package server
+// Package largecall lets a request to another node exceed a frame, as a client's message can. Wrap a
+// node with [New].
+package largecall
 
 import (
 	"context"
@@ -13,7 +15,6 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
-	"github.com/mcpraft/mcpraft/server/session"
 )
 
 // Operation numbers and CBOR keys are permanent (docs/format/peer.md).
@@ -28,10 +29,16 @@ const (
 	largeCallsAtOnce = 16
 )
 
-// largeCalls is a node whose requests to other nodes can exceed a frame, as clients' messages can.
-// The receiver fetches such a body in parts during the call, so no state outlives the call.
-type largeCalls struct {
-	session.Node
+// Peers sends and serves the operations between nodes. *raftnode.Node implements it.
+type Peers interface {
+	Handle(op uint16, h peer.Handler)
+	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
+}
+
+// Calls implements Peers for bodies of any size. The receiver fetches a large body in parts during the
+// call, so no state outlives the call.
+type Calls struct {
+	node   Peers
 	memory *capacity.Limiter
 
 	handlers sync.Map // peer.Handler by operation
@@ -47,23 +54,24 @@ type largeBody struct {
 	Offset int    `cbor:"4,keyasint,omitempty"` // of the requested part
 }
 
-func newLargeCalls(node session.Node, memory *capacity.Limiter) *largeCalls {
-	l := &largeCalls{Node: node, memory: memory}
+// New registers the operations of large calls with node. Their bodies count against memory.
+func New(node Peers, memory *capacity.Limiter) *Calls {
+	l := &Calls{node: node, memory: memory}
 	node.Handle(opLargeCall, l.serveCall)
 	node.Handle(opLargePart, peer.HandlerOf(l.servePart))
 	return l
 }
 
 // Handle registers h for both ordinary and large calls.
-func (l *largeCalls) Handle(op uint16, h peer.Handler) {
+func (l *Calls) Handle(op uint16, h peer.Handler) {
 	l.handlers.Store(op, h)
-	l.Node.Handle(op, h)
+	l.node.Handle(op, h)
 }
 
 // Call runs op on node. A body that fits in a frame is sent as usual, which older releases understand.
-func (l *largeCalls) Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error) {
+func (l *Calls) Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error) {
 	if len(body) <= maxFrameBody {
-		return l.Node.Call(ctx, node, op, body)
+		return l.node.Call(ctx, node, op, body)
 	}
 	q := largeBody{ID: rand.Text(), Op: op, Size: len(body)}
 	reference, err := record.Encode(q)
@@ -72,7 +80,7 @@ func (l *largeCalls) Call(ctx context.Context, node string, op uint16, body []by
 	}
 	l.bodies.Store(q.ID, body)
 	defer l.bodies.Delete(q.ID)
-	response, err := l.Node.Call(ctx, node, opLargeCall, reference)
+	response, err := l.node.Call(ctx, node, opLargeCall, reference)
 	if fault.Of(err) == fault.Unsupported {
 		return nil, fault.New(fault.TooLarge, "cannot forward %d bytes to node %s: its release accepts at most %d", len(body), node, maxFrameBody).
 			WithHint("send a smaller message, or upgrade that node")
@@ -80,7 +88,7 @@ func (l *largeCalls) Call(ctx context.Context, node string, op uint16, body []by
 	return response, err
 }
 
-func (l *largeCalls) serveCall(ctx context.Context, from peer.From, reference []byte) ([]byte, error) {
+func (l *Calls) serveCall(ctx context.Context, from peer.From, reference []byte) ([]byte, error) {
 	var q largeBody
 	if err := record.DecodeMessage(reference, &q); err != nil {
 		return nil, fault.New(fault.Invalid, "cannot decode a large call from node %s: %w", from.Node, err)
@@ -98,7 +106,7 @@ func (l *largeCalls) serveCall(ctx context.Context, from peer.From, reference []
 	}
 	body := make([]byte, 0, q.Size)
 	for q.Offset = 0; q.Offset < q.Size; q.Offset += largePartBytes {
-		part, err := peer.Ask[[]byte](ctx, l.Node.Call, from.Node, opLargePart, q)
+		part, err := peer.Ask[[]byte](ctx, l.node.Call, from.Node, opLargePart, q)
 		if err != nil {
 			return nil, err
 		}
@@ -107,7 +115,7 @@ func (l *largeCalls) serveCall(ctx context.Context, from peer.From, reference []
 	return handler.(peer.Handler)(ctx, from, body)
 }
 
-func (l *largeCalls) servePart(_ context.Context, _ peer.From, q largeBody) ([]byte, error) {
+func (l *Calls) servePart(_ context.Context, _ peer.From, q largeBody) ([]byte, error) {
 	stored, _ := l.bodies.Load(q.ID)
 	body, _ := stored.([]byte)
 	if q.Offset < 0 || q.Offset >= len(body) {
