@@ -7,6 +7,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/catalog"
+	"github.com/mcpraft/mcpraft/server/internal/upstreams/catalogrelay"
 )
 
 // keysWait limits how long a new leader delays its first listings for the cluster's keys.
@@ -26,8 +27,8 @@ func (s *dataPlane) buildCatalog(self record.Principal) {
 		Metrics:   catalog.NewMetrics(s.registry),
 		Logger:    s.log,
 	}, "Tracer"))
-	s.changeForwarder = newChangeForwarder(s.node, watchers, s.log) // first, because the leader task can start immediately
-	s.refreshUpstream = newRefresher(s.node, watchers)
+	s.changeForwarder = catalogrelay.NewForwarder(s.node, watchers, s.log) // first, because the leader task can start immediately
+	s.refreshUpstream = catalogrelay.NewRefresher(s.node, watchers)
 	s.node.Watch(watchers.Changed)
 	s.node.Duty("catalogue", func(ctx context.Context, term raftnode.Term) error {
 		// Without the keys, the listing of an upstream with a credential would be recorded as failed.

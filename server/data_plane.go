@@ -40,6 +40,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/observability/usage"
 	"github.com/mcpraft/mcpraft/server/internal/policy/approval"
 	"github.com/mcpraft/mcpraft/server/internal/policy/guardrail"
+	"github.com/mcpraft/mcpraft/server/internal/upstreams/catalogrelay"
+	"github.com/mcpraft/mcpraft/server/internal/upstreams/commands"
 	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
 	"github.com/mcpraft/mcpraft/server/internal/upstreams/lastseen"
 	"github.com/mcpraft/mcpraft/server/internal/upstreams/listings"
@@ -84,7 +86,7 @@ type dataPlane struct {
 	listings        *listings.Index
 	sessionMetrics  *session.Metrics
 	sessions        *session.Sessions
-	commands        *commands
+	commands        *commands.Commands
 	placement       *placement.Placement
 	processes       *process.Runner
 	upstreams       *upstream.Upstreams
@@ -96,7 +98,7 @@ type dataPlane struct {
 	cache           *cache.Cache
 	catalog         *catalog.Catalog
 	largeCalls      *largecall.Calls
-	changeForwarder *changeForwarder
+	changeForwarder *catalogrelay.Forwarder
 	refreshUpstream func(ctx context.Context, alias string) (failure string, err error)
 	router          *router.Router
 	front           *front.Front
@@ -160,7 +162,7 @@ func newDataPlane(c Config, owner dataPlaneOwner) *dataPlane {
 	s.private.Set(c.Gateway.AllowPrivate)
 	s.proxied.Store(len(c.Gateway.Proxies) > 0)
 	s.processes = process.NewRunner(process.Config{Reaper: c.Gateway.Reaper, SandboxDir: c.Gateway.SandboxDir, Private: &s.private, LoginEnv: c.Gateway.LoginEnv, Logger: s.log})
-	s.commands = newCommands(c.Gateway.Commands, s.processes, s.log)
+	s.commands = commands.New(c.Gateway.Commands, s.processes, s.log)
 	return s
 }
 

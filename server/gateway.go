@@ -24,6 +24,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/internal/base/configgate"
 	"github.com/mcpraft/mcpraft/server/internal/calls/largecall"
+	"github.com/mcpraft/mcpraft/server/internal/upstreams/upstreamcache"
 	"github.com/mcpraft/mcpraft/server/placement"
 	"github.com/mcpraft/mcpraft/server/router"
 	"github.com/mcpraft/mcpraft/server/session"
@@ -113,7 +114,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 	}
 	budget := capacity.NewMessageBytes(s.registry, s.capacity)
 	s.largeCalls = largecall.New(s.node, s.capacity.RequestMemory)
-	upstreamRecords := newUpstreamCache(s.node, door.NoServer)
+	upstreamRecords := upstreamcache.New(s.node, door.NoServer)
 	s.sessions = session.New(required(session.Config{
 		Node:   sessionNode{s.node, s.largeCalls},
 		Self:   s.c.Node.Node,
@@ -150,17 +151,17 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 			Peers:   s.node,
 			Others:  s.sessions.OtherNodes,
 			Runner:  s.processes,
-			Command: s.commands.get,
+			Command: s.commands.Get,
 			Denied: func(alias string, user record.Principal, h upstream.HostUse) {
 				s.audit.DeniedConnections(alias, user, h.Host, h.Denied, h.Connections)
 			},
 
 			HoldConnections: func() bool { return s.node.ClusterVersion() >= fsm.HeldConnectionsSince },
 		},
-		Lookup:      upstreamRecords.get,
-		Operations:  upstreamRecords.operations,
+		Lookup:      upstreamRecords.Get,
+		Operations:  upstreamRecords.Operations,
 		Sessions:    s.sessions,
-		ListChanged: func(alias, method string) { s.changeForwarder.enqueue(alias, method) },
+		ListChanged: func(alias, method string) { s.changeForwarder.Enqueue(alias, method) },
 		Listed:      func(alias string) []byte { return s.catalog.InitializeResult(alias) },
 		Mark:        s.mark,
 		Secrets:     secrets,
@@ -188,10 +189,10 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		InputTimeout:     g.InputTimeout,
 		ExtraConnections: extraConnections(s.resources.Descriptors, s.resources.Memory),
 	}, "TLS", "Dial", "Proxy", "Tracer"))
-	upstreamRecords.follow(s.node.Watch, s.upstreams.Changed)
+	upstreamRecords.Follow(s.node.Watch, s.upstreams.Changed)
 	s.registry.MustRegister(s.upstreams.Collector())
 	s.watchClientProcesses()
-	s.buildCache(upstreamRecords.get)
+	s.buildCache(upstreamRecords.Get)
 	s.gate = &configgate.Gate{Source: s.node, Load: s.rules.Load}
 	s.door = door.New(required(door.Config{
 		Gate:         s.gate,
@@ -199,8 +200,8 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Accounts:     s.upstreams,
 		Processes:    s.upstreams,
 		HoldsReplica: s.upstreams.HoldsReplica,
-		Lookup:       upstreamRecords.get,
-		LocalLookup:  upstreamRecords.local,
+		Lookup:       upstreamRecords.Get,
+		LocalLookup:  upstreamRecords.Local,
 		Hides: func(what record.PatternKind, alias, name string, raw []byte) bool {
 			return s.catalog.Now().Hides(what, alias, name, raw)
 		},

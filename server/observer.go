@@ -37,7 +37,7 @@ func (s *Server) Status() adminapi.Status {
 		status.PublicURL = s.c.Auth.PublicURL
 	}
 	if s.c.Gateway.SandboxDir != "" {
-		status.Sandbox = s.commands.sandboxStatus(s.c.Node.Node)
+		status.Sandbox = s.commands.SandboxStatus(s.c.Node.Node)
 	}
 	if !node.ClusterID.IsZero() {
 		status.ClusterID = node.ClusterID.String()

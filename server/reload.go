@@ -81,7 +81,7 @@ func (s *Server) reload() (Reloaded, error) {
 	s.front.SetTrust(r.Origins, r.Proxies)
 	s.api.SetProxies(r.Proxies)
 	s.archiver.SetRules(r.Backup)
-	if s.commands.poll() {
+	if s.commands.Poll() {
 		s.node.Announce()
 	}
 	s.upstreams.RestartChanged()

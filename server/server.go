@@ -79,8 +79,8 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	s.dataPlane = newDataPlane(c, s)
 	bytecache.SetMemoryLimit(s.resources.Memory)
 	s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	s.commands.registerSandboxMetrics(s.registry)
-	c.Node.Commands, c.Node.Sandboxes = s.commands.names, s.commands.sandboxes
+	s.commands.RegisterSandboxMetrics(s.registry)
+	c.Node.Commands, c.Node.Sandboxes = s.commands.Names, s.commands.Sandboxes
 	c.Node.Fatal = s.fatal
 	c.Node.Waiting = (&waitingStart{c: &s.c}).setReason
 	var built atomic.Bool

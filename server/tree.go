@@ -17,7 +17,7 @@ import (
 // (raftnode.Node.Duty), whose failures the node contains in the same way.
 func (s *Server) supervision() *supervise.Supervisor {
 	t := s.superviseDataPlane()
-	t.registry.Add("commands", func(ctx context.Context) error { return s.commands.watch(ctx, s.node.Announce) }, supervise.Permanent)
+	t.registry.Add("commands", func(ctx context.Context) error { return s.commands.Watch(ctx, s.node.Announce) }, supervise.Permanent)
 	t.observability.Add("readiness", s.watchReadiness, supervise.Permanent)
 	t.observability.Add("audit sinks", s.sinks.Run, supervise.Permanent)
 	t.observability.Add("audit index", s.auditReader.Run, supervise.Permanent)
@@ -75,7 +75,7 @@ func (s *dataPlane) superviseDataPlane() branches {
 	core.AddSupervisor(callers)
 	core.AddSupervisor(sessions)
 	resources := withRules("resources")
-	resources.Add("word of changes", s.changeForwarder.run, supervise.Permanent)
+	resources.Add("word of changes", s.changeForwarder.Run, supervise.Permanent)
 	resources.Add("cache", s.cache.Run, supervise.Permanent)
 	core.AddSupervisor(resources)
 

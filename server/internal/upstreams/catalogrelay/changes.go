@@ -1,4 +1,6 @@
-package server
+// Package catalogrelay passes list changes and requests for a refresh from any node to the leader,
+// which lists upstreams for the whole cluster.
+package catalogrelay
 
 import (
 	"context"
@@ -26,16 +28,25 @@ const (
 	forwardChangeTimeout = 3 * time.Second // timeout per change
 )
 
-// changeForwarder forwards list changes to the leader, which lists upstreams for the whole cluster.
-type changeForwarder struct {
-	node     clusterNode
+// A Node is the part of a raftnode.Node that this package uses.
+type Node interface {
+	Status() raftnode.Status
+	Leader() (name, addr string, ok bool)
+	Handle(op uint16, h peer.Handler)
+	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
+}
+
+// A Forwarder forwards list changes to the leader.
+type Forwarder struct {
+	node     Node
 	watchers *catalog.Watchers
 	log      *slog.Logger
 	pending  chan change
 }
 
-func newChangeForwarder(node clusterNode, watchers *catalog.Watchers, log *slog.Logger) *changeForwarder {
-	h := &changeForwarder{node: node, watchers: watchers, log: log, pending: make(chan change, maxPendingChanges)}
+// NewForwarder returns a Forwarder, and passes the changes from other nodes to watchers.
+func NewForwarder(node Node, watchers *catalog.Watchers, log *slog.Logger) *Forwarder {
+	h := &Forwarder{node: node, watchers: watchers, log: log, pending: make(chan change, maxPendingChanges)}
 	node.Handle(opChanged, peer.HandlerOf(func(_ context.Context, _ peer.From, c change) (struct{}, error) {
 		watchers.ListChanged(c.Alias, c.Method)
 		return struct{}{}, nil
@@ -43,16 +54,17 @@ func newChangeForwarder(node clusterNode, watchers *catalog.Watchers, log *slog.
 	return h
 }
 
-// enqueue queues a change without blocking. If the queue is full, the change is found by the
+// Enqueue queues a change without blocking. If the queue is full, the change is found by the
 // periodic refresh.
-func (h *changeForwarder) enqueue(alias, method string) {
+func (h *Forwarder) Enqueue(alias, method string) {
 	select {
 	case h.pending <- change{alias, method}:
 	default:
 	}
 }
 
-func (h *changeForwarder) run(ctx context.Context) error {
+// Run sends the queued changes until ctx is done.
+func (h *Forwarder) Run(ctx context.Context) error {
 	for {
 		select {
 		case c := <-h.pending:
@@ -63,7 +75,7 @@ func (h *changeForwarder) run(ctx context.Context) error {
 	}
 }
 
-func (h *changeForwarder) forward(ctx context.Context, c change) {
+func (h *Forwarder) forward(ctx context.Context, c change) {
 	ctx, cancel := context.WithTimeout(ctx, forwardChangeTimeout)
 	defer cancel()
 	leader, _, ok := h.node.Leader()

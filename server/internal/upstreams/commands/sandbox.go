@@ -1,4 +1,4 @@
-package server
+package commands
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
@@ -7,23 +7,23 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// sandboxStatus returns what this node can enforce and how it runs its commands.
-func (c *commands) sandboxStatus(node string) *adminapi.SandboxStatus {
+// SandboxStatus returns what this node can enforce and how it runs its commands.
+func (c *Commands) SandboxStatus(node string) *adminapi.SandboxStatus {
 	support := confine.Detect()
 	status := &adminapi.SandboxStatus{LandlockABI: support.ABI, Problem: support.Problem, NamespaceProblem: support.NamespaceProblem}
-	for _, sandbox := range c.sandboxes() {
+	for _, sandbox := range c.Sandboxes() {
 		status.Commands = append(status.Commands, adminapi.SandboxOf(node, sandbox))
 	}
 	return status
 }
 
-// registerSandboxMetrics registers the gauge of commands whose sandbox is weaker than configured.
-func (c *commands) registerSandboxMetrics(r prometheus.Registerer) {
+// RegisterSandboxMetrics registers the gauge of commands whose sandbox is weaker than configured.
+func (c *Commands) RegisterSandboxMetrics(r prometheus.Registerer) {
 	r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "mcpraft_sandbox_unenforced_commands",
 		Help: "Commands whose sandbox level this node does not fully enforce. They run with a weaker sandbox, or do not run on this node.",
 	}, func() (n float64) {
-		for _, sandbox := range c.sandboxes() {
+		for _, sandbox := range c.Sandboxes() {
 			if !adminapi.SandboxOf("", sandbox).Complete() {
 				n++
 			}

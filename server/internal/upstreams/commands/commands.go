@@ -1,4 +1,6 @@
-package server
+// Package commands tracks the commands that a node can run as stdio upstreams, and their sandboxes.
+// Call [New] and then [Commands.Watch].
+package commands
 
 import (
 	"context"
@@ -20,13 +22,13 @@ import (
 // commandPollInterval is the polling interval for a node's commands.
 const commandPollInterval = time.Second
 
-// commands tracks the commands that this node can run as stdio upstreams. Their names and sandboxes
+// Commands tracks the commands that this node can run as stdio upstreams. Their names and sandboxes
 // are announced to the other nodes.
-type commands struct {
+type Commands struct {
 	plan func(*process.Command) (confine.Plan, error)
 	log  *slog.Logger
 
-	polling sync.Mutex // orders the polls of watch and of a reload
+	polling sync.Mutex // orders the polls of Watch and of a reload
 
 	mu     sync.Mutex // guards source
 	source func() map[string]process.Command
@@ -39,24 +41,25 @@ type commandOffer struct {
 	sandboxes []record.Sandbox // excludes the commands that are configured to run without one
 }
 
-func newCommands(source func() map[string]process.Command, runner *process.Runner, log *slog.Logger) *commands {
+// New polls source, which can be nil, for the first time.
+func New(source func() map[string]process.Command, runner *process.Runner, log *slog.Logger) *Commands {
 	if source == nil {
 		source = func() map[string]process.Command { return nil }
 	}
-	c := &commands{source: source, plan: runner.Plan, log: log}
+	c := &Commands{source: source, plan: runner.Plan, log: log}
 	c.last.Store(new(commandOffer))
-	c.poll()
+	c.Poll()
 	return c
 }
 
-func (c *commands) all() map[string]process.Command {
+func (c *Commands) all() map[string]process.Command {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.source()
 }
 
-// poll updates the offer and reports whether it changed.
-func (c *commands) poll() (changed bool) {
+// Poll updates the offer and reports whether it changed.
+func (c *Commands) Poll() (changed bool) {
 	c.polling.Lock()
 	defer c.polling.Unlock()
 	all, before, now := c.all(), c.last.Load(), new(commandOffer)
@@ -82,7 +85,7 @@ func (c *commands) poll() (changed bool) {
 }
 
 // sandboxOf returns how this node would run command now.
-func (c *commands) sandboxOf(name string, command process.Command) record.Sandbox {
+func (c *Commands) sandboxOf(name string, command process.Command) record.Sandbox {
 	plan, err := c.plan(&command)
 	if err != nil {
 		return record.Sandbox{Command: name, Detail: sandboxDetail(err.Error())}
@@ -99,25 +102,27 @@ func sandboxDetail(text string) string {
 	return text
 }
 
-func (c *commands) names() []string { return c.last.Load().names }
+// Names returns the commands that this node can run, as of the last poll.
+func (c *Commands) Names() []string { return c.last.Load().names }
 
-func (c *commands) sandboxes() []record.Sandbox { return c.last.Load().sandboxes }
+// Sandboxes returns how this node runs its commands, as of the last poll.
+func (c *Commands) Sandboxes() []record.Sandbox { return c.last.Load().sandboxes }
 
-// get returns the current definition of a command without waiting for a poll. If an operator
+// Get returns the current definition of a command without waiting for a poll. If an operator
 // changes a command and then its upstream, the new process thus runs the new command.
-func (c *commands) get(name string) (process.Command, bool) {
+func (c *Commands) Get(name string) (process.Command, bool) {
 	command, ok := c.all()[name]
 	return command, ok
 }
 
-// watch calls changed whenever the offer changes, until ctx is done.
-func (c *commands) watch(ctx context.Context, changed func()) error {
+// Watch calls changed whenever the offer changes, until ctx is done.
+func (c *Commands) Watch(ctx context.Context, changed func()) error {
 	tick := aligned.NewTicker(commandPollInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			if c.poll() {
+			if c.Poll() {
 				changed()
 			}
 		case <-ctx.Done():

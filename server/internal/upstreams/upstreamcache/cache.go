@@ -1,4 +1,6 @@
-package server
+// Package upstreamcache caches the records of upstreams, so that a call needs only a map lookup. Call
+// [New] and then [Cache.Follow].
+package upstreamcache
 
 import (
 	"context"
@@ -13,9 +15,8 @@ import (
 
 const maxCachedUpstreams = 4096 // maximum number of cached upstreams
 
-// upstreamCache caches upstream records for the data plane, so that a call needs only a map lookup.
-// An entry is invalidated when a change to it is applied.
-type upstreamCache struct {
+// A Cache holds upstream records. An entry is invalidated when a change to it is applied.
+type Cache struct {
 	node     raftnode.Replica
 	notFound func(alias string) *fault.Error
 	newest   *raftnode.PacedReader // for aliases that this replica does not have
@@ -26,13 +27,14 @@ type upstreamCache struct {
 	generation uint64                      // incremented on each change; older reads are not cached
 }
 
-func newUpstreamCache(node raftnode.Replica, notFound func(alias string) *fault.Error) *upstreamCache {
-	return &upstreamCache{node: node, notFound: notFound, newest: raftnode.NewPacedReader(node), known: make(map[string]*record.Upstream)}
+// New returns an empty Cache. notFound returns the error for an alias that does not exist.
+func New(node raftnode.Replica, notFound func(alias string) *fault.Error) *Cache {
+	return &Cache{node: node, notFound: notFound, newest: raftnode.NewPacedReader(node), known: make(map[string]*record.Upstream)}
 }
 
-// follow calls renewed, which must not block, for each upstream that changes from now on. It clears
+// Follow calls renewed, which must not block, for each upstream that changes from now on. It clears
 // the cache, because the replica can change while the server is being built.
-func (r *upstreamCache) follow(watch func(func([]fsm.Change)), renewed func(alias string)) {
+func (r *Cache) Follow(watch func(func([]fsm.Change)), renewed func(alias string)) {
 	r.mu.Lock()
 	r.renewed = renewed
 	r.mu.Unlock()
@@ -41,7 +43,7 @@ func (r *upstreamCache) follow(watch func(func([]fsm.Change)), renewed func(alia
 }
 
 // changed invalidates the entries affected by changes to the replica.
-func (r *upstreamCache) changed(list []fsm.Change) {
+func (r *Cache) changed(list []fsm.Change) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range list {
@@ -57,10 +59,10 @@ func (r *upstreamCache) changed(list []fsm.Change) {
 	}
 }
 
-// get returns the upstream with the given alias. It reports "not found" only after a linearizable
+// Get returns the upstream with the given alias. It reports "not found" only after a linearizable
 // read, because the replica may be lagging and clients treat that error as the end of their
 // session.
-func (r *upstreamCache) get(alias string) (record.Upstream, error) {
+func (r *Cache) Get(alias string) (record.Upstream, error) {
 	r.mu.Lock()
 	u, ok := r.known[alias]
 	generation := r.generation
@@ -71,8 +73,8 @@ func (r *upstreamCache) get(alias string) (record.Upstream, error) {
 	return r.load(alias, generation)
 }
 
-// local is like get, but trusts this replica if it has no such upstream.
-func (r *upstreamCache) local(alias string) (record.Upstream, error) {
+// Local is like Get, but trusts this replica if it has no such upstream.
+func (r *Cache) Local(alias string) (record.Upstream, error) {
 	view, _, err := r.node.Read(context.Background(), raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return record.Upstream{}, err
@@ -81,7 +83,7 @@ func (r *upstreamCache) local(alias string) (record.Upstream, error) {
 	return view.Upstream(0, alias)
 }
 
-func (r *upstreamCache) load(alias string, generation uint64) (u record.Upstream, err error) {
+func (r *Cache) load(alias string, generation uint64) (u record.Upstream, err error) {
 	view, _, err := r.node.Read(context.Background(), raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return u, err
@@ -98,7 +100,7 @@ func (r *upstreamCache) load(alias string, generation uint64) (u record.Upstream
 
 // read looks up an upstream in view and closes view. It caches the result if nothing has changed
 // since generation.
-func (r *upstreamCache) read(view *fsm.View, alias string, generation uint64) (record.Upstream, error) {
+func (r *Cache) read(view *fsm.View, alias string, generation uint64) (record.Upstream, error) {
 	defer view.Close()
 	u, err := view.Upstream(0, alias)
 	if fault.Of(err) == fault.NotFound {
@@ -115,8 +117,8 @@ func (r *upstreamCache) read(view *fsm.View, alias string, generation uint64) (r
 	return u, nil
 }
 
-// operations returns the operations of u from this node's replica, unless they have changed since.
-func (r *upstreamCache) operations(ctx context.Context, u *record.Upstream) ([]record.Operation, error) {
+// Operations returns the operations of u from this node's replica, unless they have changed since.
+func (r *Cache) Operations(ctx context.Context, u *record.Upstream) ([]record.Operation, error) {
 	view, _, err := r.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, err

@@ -1,4 +1,4 @@
-package server
+package upstreamcache
 
 import (
 	"slices"
@@ -15,11 +15,11 @@ import (
 // built, and nobody tells of that.
 func TestUpstreamCacheDropsRecordsReadBeforeItFollows(t *testing.T) {
 	t.Parallel()
-	r := newUpstreamCache(nil, nil)
+	r := New(nil, nil)
 	r.known["crm"] = &record.Upstream{Alias: "crm"}
 	var tell func([]fsm.Change)
 	var renewed []string
-	r.follow(func(f func([]fsm.Change)) { tell = f }, func(alias string) { renewed = append(renewed, alias) })
+	r.Follow(func(f func([]fsm.Change)) { tell = f }, func(alias string) { renewed = append(renewed, alias) })
 	if len(r.known) != 0 {
 		t.Errorf("still known: %v", r.known)
 	}
@@ -36,18 +36,18 @@ func TestANewServerIsNeverDenied(t *testing.T) {
 	leader.Must(t, record.Principal{Issuer: record.TokenIssuer, Subject: "admin"},
 		&fsm.PutUpstream{Upstream: record.Upstream{Alias: "crm", Transport: record.TransportHTTP, URL: "https://example.com/mcp"}})
 	changing := &struct{ raftnode.Replica }{leader}
-	r, behind := newUpstreamCache(changing, func(string) *fault.Error { return fault.New(fault.NotFound, "no such server") }), leader.Follower(t)
+	r, behind := New(changing, func(string) *fault.Error { return fault.New(fault.NotFound, "no such server") }), leader.Follower(t)
 	for range 30 {
-		if _, err := r.get("nothing"); fault.Of(err) != fault.NotFound {
+		if _, err := r.Get("nothing"); fault.Of(err) != fault.NotFound {
 			t.Fatalf("a server that nobody added: %v", err)
 		}
 	}
 	changing.Replica, behind.CutOff = behind, true
-	if _, err := r.get("crm"); fault.Of(err) != fault.Unavailable {
+	if _, err := r.Get("crm"); fault.Of(err) != fault.Unavailable {
 		t.Errorf("on a node that is cut off: %v, want that it cannot tell", err)
 	}
 	behind.CutOff = false
-	if _, err := r.get("crm"); err != nil {
+	if _, err := r.Get("crm"); err != nil {
 		t.Errorf("on a node that is behind, after many wrong names: %v", err)
 	}
 }

@@ -1,4 +1,4 @@
-package server
+package catalogrelay
 
 import (
 	"context"
@@ -24,8 +24,8 @@ type (
 	}
 )
 
-// newRefresher returns a function that calls watchers.Refresh on the leader.
-func newRefresher(node clusterNode, watchers *catalog.Watchers) func(ctx context.Context, alias string) (string, error) {
+// NewRefresher returns a function that calls watchers.Refresh on the leader.
+func NewRefresher(node Node, watchers *catalog.Watchers) func(ctx context.Context, alias string) (string, error) {
 	node.Handle(opRefresh, peer.HandlerOf(func(ctx context.Context, _ peer.From, q refreshRequest) (r refreshResponse, err error) {
 		r.Failure, err = refreshLocally(ctx, watchers, q.Alias)
 		return r, err
