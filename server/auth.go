@@ -6,6 +6,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/front"
+	"github.com/mcpraft/mcpraft/server/internal/identity/challenges"
 	"github.com/mcpraft/mcpraft/server/internal/identity/provisioning"
 )
 
@@ -32,14 +33,14 @@ func (s *dataPlane) buildAuth(self record.Principal) (err error) {
 		FlushUsers: s.users.Flush,
 		Members:    s.owner.rootKeys,
 		Trial:      s.owner.tryKeyRing,
-		Challenged: func(who auth.Challenged) { s.challenges.share(who) },
+		Challenged: func(who auth.Challenged) { s.challenges.Share(who) },
 
 		AwaitsRestore: s.node.AwaitsRestore,
 	}, "Options", "Openers"))
 	if err != nil {
 		return err
 	}
-	s.challenges = newChallenges(s.node, s.auth.NoteChallenge, s.log)
+	s.challenges = challenges.New(s.node, s.auth.NoteChallenge, s.log)
 	s.provisioning = provisioning.New(required(provisioning.Config{Replica: s.node, Binder: s.binder(), Access: s.access, Alarms: s.node}))
 	s.node.Watch(s.provisioning.Changed)
 	s.access.Watch(s.revalidateCallback(s.access.Now()))

@@ -34,6 +34,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/base/reload"
 	"github.com/mcpraft/mcpraft/server/internal/calls/largecall"
 	"github.com/mcpraft/mcpraft/server/internal/identity/authserver"
+	"github.com/mcpraft/mcpraft/server/internal/identity/challenges"
 	"github.com/mcpraft/mcpraft/server/internal/identity/provisioning"
 	"github.com/mcpraft/mcpraft/server/internal/identity/users"
 	"github.com/mcpraft/mcpraft/server/internal/observability/problems"
@@ -74,7 +75,7 @@ type dataPlane struct {
 	audit           *audit.Log
 	usage           *usage.Recorder
 	firewall        *firewall.Firewall
-	challenges      *challenges
+	challenges      *challenges.Broadcaster
 	limits          *limit.Limits
 	guardrails      *guardrail.Guardrails
 	approvals       *approval.Approvals

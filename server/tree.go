@@ -62,7 +62,7 @@ func (s *dataPlane) superviseDataPlane() branches {
 	callers := withRules("auth")
 	callers.Add("users", s.users.Run, supervise.Permanent)
 	callers.Add("provisioning", s.provisioning.Run, supervise.Permanent)
-	callers.Add("challenges", s.challenges.run, supervise.Permanent)
+	callers.Add("challenges", s.challenges.Run, supervise.Permanent)
 	callers.Add("policy", s.loadPolicy, supervise.Permanent)
 	callers.Add("configuration", s.gate.Run, supervise.Permanent)
 	sessions := one("sessions")

@@ -1,4 +1,6 @@
-package server
+// Package challenges broadcasts scope challenges to all nodes. A client's next request can reach any
+// node, which would otherwise challenge it again.
+package challenges
 
 import (
 	"context"
@@ -22,16 +24,23 @@ const (
 	shareLimit  = time.Second // timeout per challenge; by then the client has retried
 )
 
-// challenges broadcasts scope challenges to all nodes. A client's next request can reach any node,
-// which would otherwise challenge it again.
-type challenges struct {
-	node     clusterNode
+// A Node is the part of a raftnode.Node that this package uses.
+type Node interface {
+	Status() raftnode.Status
+	Handle(op uint16, h peer.Handler)
+	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
+}
+
+// A Broadcaster sends the challenges of this node to the other nodes.
+type Broadcaster struct {
+	node     Node
 	log      *slog.Logger
 	unshared chan auth.Challenged
 }
 
-func newChallenges(node clusterNode, note func(auth.Challenged), log *slog.Logger) *challenges {
-	c := &challenges{node: node, log: log, unshared: make(chan auth.Challenged, maxUnshared)}
+// New returns a Broadcaster, and passes the challenges of other nodes to note.
+func New(node Node, note func(auth.Challenged), log *slog.Logger) *Broadcaster {
+	c := &Broadcaster{node: node, log: log, unshared: make(chan auth.Challenged, maxUnshared)}
 	node.Handle(opChallenged, peer.HandlerOf(func(_ context.Context, _ peer.From, who auth.Challenged) (struct{}, error) {
 		note(who)
 		return struct{}{}, nil
@@ -39,15 +48,16 @@ func newChallenges(node clusterNode, note func(auth.Challenged), log *slog.Logge
 	return c
 }
 
-// share queues a challenge for broadcast, or drops it if the queue is full.
-func (c *challenges) share(who auth.Challenged) {
+// Share queues a challenge for broadcast, or drops it if the queue is full.
+func (c *Broadcaster) Share(who auth.Challenged) {
 	select {
 	case c.unshared <- who:
 	default:
 	}
 }
 
-func (c *challenges) run(ctx context.Context) error {
+// Run sends the queued challenges until ctx is done.
+func (c *Broadcaster) Run(ctx context.Context) error {
 	for {
 		select {
 		case who := <-c.unshared:
@@ -59,7 +69,7 @@ func (c *challenges) run(ctx context.Context) error {
 }
 
 // broadcast sends a challenge to all other nodes concurrently.
-func (c *challenges) broadcast(ctx context.Context, who auth.Challenged) {
+func (c *Broadcaster) broadcast(ctx context.Context, who auth.Challenged) {
 	ctx, cancel := context.WithTimeout(ctx, shareLimit)
 	defer cancel()
 	var all sync.WaitGroup
