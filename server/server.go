@@ -26,6 +26,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/custody"
 	"github.com/mcpraft/mcpraft/server/internal/base/bytecache"
 	"github.com/mcpraft/mcpraft/server/internal/base/port"
+	"github.com/mcpraft/mcpraft/server/internal/observability/nodemetrics"
 	"github.com/mcpraft/mcpraft/server/pulse"
 	"github.com/mcpraft/mcpraft/server/sink"
 	"github.com/mcpraft/mcpraft/server/turn"
@@ -134,7 +135,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		s.node.Duty("seed", seedTask.run)
 	}
 	s.pulse = pulse.New(machine.New(s.c.Node.Dir).Read, s.app)
-	s.registry.MustRegister(newCollector(s.node, s.pulse.Machine, s.c.Node.Binary, s.started))
+	s.registry.MustRegister(nodemetrics.NewCollector(s.node, s.pulse.Machine, s.c.Node.Binary, s.started))
 	if err := s.buildDataPlane(ctx, s.node); err != nil {
 		return err
 	}
@@ -187,7 +188,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Ended:         s.audit.Operation,
 		Sinks:         s.sinks.List,
 		Audit:         s.auditReader,
-		Numbers:       newNodeMetrics(s.node, s.pulse),
+		Numbers:       nodemetrics.NewReader(s.node, s.pulse),
 		Cache:         s.cache,
 		Nodes:         nodes{s.node},
 		Sessions:      s.sessions,

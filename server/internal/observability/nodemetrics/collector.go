@@ -1,4 +1,6 @@
-package server
+// Package nodemetrics reports a node's own state: to Prometheus with a [Collector], and to other nodes
+// with a [Reader].
+package nodemetrics
 
 import (
 	"context"
@@ -12,8 +14,8 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
-// A collector reads the node's state at scrape time, so its metrics cost nothing between scrapes.
-type collector struct {
+// A Collector reads the node's state at scrape time, so its metrics cost nothing between scrapes.
+type Collector struct {
 	node    *raftnode.Node
 	machine func() (machine.Sample, bool)
 	started time.Time
@@ -53,9 +55,10 @@ var (
 	descStalls = prometheus.NewDesc("mcpraft_pebble_stalls_total", "Write stalls of the state machine's storage.", nil, nil)
 )
 
-func newCollector(node *raftnode.Node, machine func() (machine.Sample, bool), binary string, started time.Time) *collector {
+// NewCollector returns the Collector of a node that runs the given version.
+func NewCollector(node *raftnode.Node, machine func() (machine.Sample, bool), binary string, started time.Time) *Collector {
 	build := prometheus.NewDesc("mcpraft_build_info", "Always 1. Labels give the mcpraft and Go versions.", []string{"version", "go"}, nil)
-	return &collector{
+	return &Collector{
 		node:    node,
 		machine: machine,
 		started: started,
@@ -64,10 +67,10 @@ func newCollector(node *raftnode.Node, machine func() (machine.Sample, bool), bi
 }
 
 // Describe sends nothing, which makes the collector unchecked. Its descriptions are fixed.
-func (c *collector) Describe(chan<- *prometheus.Desc) {}
+func (c *Collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect sends the node's current metrics.
-func (c *collector) Collect(out chan<- prometheus.Metric) {
+func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	send := func(d *prometheus.Desc, v float64) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v)
 	}
@@ -102,7 +105,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 }
 
 // system sends the session count and the machine's metrics, omitting unavailable values.
-func (c *collector) system(out chan<- prometheus.Metric) {
+func (c *Collector) system(out chan<- prometheus.Metric) {
 	if view, _, err := c.node.Read(context.Background(), raftnode.ReadOptions{Mode: raftnode.Any}); err == nil {
 		if n, err := view.SessionCount(0); err == nil {
 			out <- prometheus.MustNewConstMetric(descSessions, prometheus.GaugeValue, float64(n))
