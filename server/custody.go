@@ -33,10 +33,3 @@ func (s *Server) rootKeys(ctx context.Context) []auth.Member { return s.custody.
 func (s *Server) tryKeyRing(ctx context.Context, head []byte, uncached bool) []auth.TrialResult {
 	return s.custody.Trial(ctx, head, uncached)
 }
-
-// buildMembership returns the cluster's membership, which drains a node before its removal.
-func (s *Server) buildMembership() *drainingMembership {
-	return newDrainingMembership(required(drainConfig{
-		Node: s.node, Self: s.c.Node.Node, Drain: s.c.Drain, Placement: s.placement, Upstreams: s.upstreams, Running: s.front.Running, Logger: s.log,
-	}))
-}

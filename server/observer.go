@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/internal/operations/membership"
 )
 
 // Status returns the node's local status; see admin.Observer.
@@ -28,7 +28,7 @@ func (s *Server) Status() adminapi.Status {
 		Started:     adminapi.TimeOf(s.started),
 		Disk:        node.Disk.String(),
 		Process:     node.Process.String(),
-		Alarms:      alarmTexts(node.Alarms),
+		Alarms:      membership.AlarmTexts(node.Alarms),
 		Protection:  s.custody.Protection(),
 		OwnSessions: s.sessions.Own(),
 		Messages:    s.front.RecentMessages(),
@@ -43,14 +43,6 @@ func (s *Server) Status() adminapi.Status {
 		status.ClusterID = node.ClusterID.String()
 	}
 	return status
-}
-
-func alarmTexts(alarms []raftnode.Alarm) []string {
-	var list []string
-	for _, a := range alarms {
-		list = append(list, a.Name+": "+a.Message)
-	}
-	return list
 }
 
 // Checks returns the individual checks of a health probe; see admin.Observer.

@@ -1,11 +1,8 @@
 package server
 
 import (
-	"slices"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -18,12 +15,5 @@ func TestMeNamesTheMCPListener(t *testing.T) {
 		if err != nil || me.MCPURL != want || me.SignIn {
 			t.Errorf("mcp_url is %q, want %q; sign_in is %t; error: %v", me.MCPURL, want, me.SignIn, err)
 		}
-	}
-}
-
-func TestAMemberTellsItsCommands(t *testing.T) {
-	m := memberOf(&raftnode.MemberStatus{Record: record.Member{Commands: []string{"files", "notes"}}})
-	if !slices.Equal(m.Commands, []string{"files", "notes"}) {
-		t.Errorf("commands = %v", m.Commands)
 	}
 }

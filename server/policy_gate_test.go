@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/internal/operations/seed"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/mcpclient"
 )
@@ -20,7 +21,7 @@ import (
 func TestNodeServesNoMCPUntilItEnforcesItsSeeds(t *testing.T) {
 	t.Parallel()
 	c := testConfig(t, t.TempDir())
-	seed := Seed{
+	wanted := Seed{
 		Sessions: record.DefaultSessionSettings(),
 		Access:   record.AccessSettings{Mode: record.AccessEnforce},
 		Limits:   []record.Limit{{Name: "closed", Window: 1000, Algorithm: record.FixedWindow}},
@@ -29,7 +30,7 @@ func TestNodeServesNoMCPUntilItEnforcesItsSeeds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.c.Seed = &seed
+	s.c.Seed = &wanted
 	p := serve(t, s)
 	if err := s.node.Ready(t.Context()); err != nil {
 		t.Fatal(err)
@@ -51,8 +52,8 @@ func TestNodeServesNoMCPUntilItEnforcesItsSeeds(t *testing.T) {
 	}
 
 	now := s.node.Status()
-	seeder := &seeder{node: s.node, actor: record.Principal{Issuer: record.NodeIssuer, Subject: "n1"}, name: "n1", process: now.Process, seeds: seed.seeds()}
-	if err := seeder.run(t.Context(), raftnode.Term(now.Term)); err != nil {
+	seeder := &seed.Seeder{Node: s.node, Actor: record.Principal{Issuer: record.NodeIssuer, Subject: "n1"}, Name: "n1", Process: now.Process, Seeds: wanted.seeds()}
+	if err := seeder.Run(t.Context(), raftnode.Term(now.Term)); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Ready(t.Context()); err != nil {

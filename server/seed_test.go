@@ -6,6 +6,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/internal/operations/seed"
 )
 
 // A cluster begins with the seeds of its first leader. One that a release without some of them
@@ -29,14 +30,14 @@ func TestSeedsAreAppliedOnce(t *testing.T) {
 			}
 			wanted.Sessions.MaxPerPrincipal = 7
 			now := node.Status()
-			s := &seeder{node: node, actor: record.Principal{Issuer: record.NodeIssuer, Subject: "n1"}, name: "n1", process: now.Process, seeds: wanted.seeds()}
+			s := &seed.Seeder{Node: node, Actor: record.Principal{Issuer: record.NodeIssuer, Subject: "n1"}, Name: "n1", Process: now.Process, Seeds: wanted.seeds()}
 			if c.has != "" {
-				if err := s.propose(t.Context(), 0, &fsm.AcquireClaim{Claim: record.Claim{Name: c.has, Node: "n1", Process: now.Process}}); err != nil {
+				if _, err := node.Propose(t.Context(), raftnode.Request{Actor: s.Actor, Command: &fsm.AcquireClaim{Claim: record.Claim{Name: c.has, Node: "n1", Process: now.Process}}}); err != nil {
 					t.Fatal(err)
 				}
 			}
 			for range 2 {
-				if err := s.run(t.Context(), raftnode.Term(now.Term)); err != nil {
+				if err := s.Run(t.Context(), raftnode.Term(now.Term)); err != nil {
 					t.Fatal(err)
 				}
 				wanted.Sessions.MaxPerPrincipal = 8 // the second time all is there

@@ -27,6 +27,9 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/base/bytecache"
 	"github.com/mcpraft/mcpraft/server/internal/base/port"
 	"github.com/mcpraft/mcpraft/server/internal/observability/nodemetrics"
+	"github.com/mcpraft/mcpraft/server/internal/operations/certificates"
+	"github.com/mcpraft/mcpraft/server/internal/operations/membership"
+	"github.com/mcpraft/mcpraft/server/internal/operations/seed"
 	"github.com/mcpraft/mcpraft/server/pulse"
 	"github.com/mcpraft/mcpraft/server/sink"
 	"github.com/mcpraft/mcpraft/server/turn"
@@ -50,8 +53,9 @@ type Server struct {
 	archiver     *archive.Archiver
 	sinks        *sink.Sinks // audit log sinks
 	auditReader  *audit.Reader
+	membership   *membership.Membership
 	restartLocks *turn.Watcher
-	certificates *certificateMonitor
+	certificates *certificates.Monitor
 	pulse        *pulse.Pulse
 	commits      pulse.Latency // Raft commit latency since the last sample
 	api          *admin.API
@@ -131,8 +135,8 @@ func (s *Server) build(ctx context.Context) (err error) {
 	defer s.reloading.Unlock()
 	self := s.principal()
 	if s.c.Seed != nil {
-		seedTask := &seeder{node: s.node, actor: self, name: s.c.Node.Node, process: s.node.Status().Process, seeds: s.c.Seed.seeds()}
-		s.node.Duty("seed", seedTask.run)
+		seedTask := &seed.Seeder{Node: s.node, Actor: self, Name: s.c.Node.Node, Process: s.node.Status().Process, Seeds: s.c.Seed.seeds()}
+		s.node.Duty("seed", seedTask.Run)
 	}
 	s.pulse = pulse.New(machine.New(s.c.Node.Dir).Read, s.app)
 	s.registry.MustRegister(nodemetrics.NewCollector(s.node, s.pulse.Machine, s.c.Node.Binary, s.started))
@@ -143,9 +147,12 @@ func (s *Server) build(ctx context.Context) (err error) {
 	s.buildKeyManager()
 	s.buildSinks(self)
 	s.auditReader = s.newReader()
-	s.restartLocks = &turn.Watcher{Node: s.node, Self: self, Members: membership{s.node}.Members}
+	s.membership = membership.New(required(membership.Config{
+		Node: s.node, Self: s.c.Node.Node, Drain: s.c.Drain, Placement: s.placement, Upstreams: s.upstreams, Running: s.front.Running, Logger: s.log,
+	}))
+	s.restartLocks = &turn.Watcher{Node: s.node, Self: self, Members: s.membership.Members}
 	s.node.Watch(s.deleteToolMetrics)
-	s.certificates = newCertificateMonitor(s.node, s.c.Certificates, s.credentials)
+	s.certificates = certificates.NewMonitor(s.node, s.c.Certificates, s.credentials)
 	s.registry.MustRegister(s.certificates)
 	var standing []record.Principal
 	for _, t := range s.c.Auth.Static {
@@ -161,7 +168,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Directory:     agreed,
 		Node:          s.c.Node.Node,
 		Replica:       s.node,
-		Membership:    s.buildMembership(),
+		Membership:    s.membership,
 		Observer:      s,
 		Workers:       s.workers,
 		Authenticator: s.auth,
@@ -227,8 +234,8 @@ func (s *Server) build(ctx context.Context) (err error) {
 		FailingUpstreams: serveQuery(s, opFailing, s.upstreams.Failing),
 		IgnoredAddresses: s.upstreams.IgnoredAddresses,
 
-		NodeCertificates:     serveQuery(s, opCertificates, s.certificates.checkFiles),
-		UpstreamCertificates: s.certificates.ofUpstreams,
+		NodeCertificates:     serveQuery(s, opCertificates, s.certificates.CheckFiles),
+		UpstreamCertificates: s.certificates.OfUpstreams,
 		LastResponses:        s.serveLastResponses(),
 		Outcomes:             s.serveOutcomes(),
 	}, "Directory", "Log", "Tracer"))

@@ -22,7 +22,7 @@ func (s *Server) supervision() *supervise.Supervisor {
 	t.observability.Add("audit sinks", s.sinks.Run, supervise.Permanent)
 	t.observability.Add("audit index", s.auditReader.Run, supervise.Permanent)
 	t.observability.Add("turns", s.restartLocks.Run, supervise.Permanent)
-	t.observability.Add("certificates", s.certificates.run, supervise.Permanent)
+	t.observability.Add("certificates", s.certificates.Run, supervise.Permanent)
 	s.superviseTracing(t.observability)
 	t.validation.Add("scrub", s.node.Scrub, supervise.Permanent)
 	t.validation.Add("custody of keys", s.custody.Run, supervise.Permanent)

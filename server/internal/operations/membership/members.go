@@ -1,4 +1,6 @@
-package server
+// Package membership lists the members of the cluster for the admin API, and drains a node before its
+// removal. Call [New].
+package membership
 
 import (
 	"context"
@@ -7,14 +9,13 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// membership adapts the node to the admin API's membership interface.
-type membership struct{ *raftnode.Node }
-
-func (m membership) Members(ctx context.Context) ([]adminapi.Member, error) {
+// Members returns all members with their current status.
+func (m *Membership) Members(ctx context.Context) ([]adminapi.Member, error) {
 	return membersOf(m.Node.Members(ctx))
 }
 
-func (m membership) Known() ([]adminapi.Member, error) { return membersOf(m.Membership()) }
+// Known returns the members as this node's replica records them.
+func (m *Membership) Known() ([]adminapi.Member, error) { return membersOf(m.Membership()) }
 
 func membersOf(statuses []raftnode.MemberStatus, err error) ([]adminapi.Member, error) {
 	if err != nil {
@@ -46,7 +47,7 @@ func memberOf(s *raftnode.MemberStatus) adminapi.Member {
 		Serving:   s.Serving,
 		Applied:   s.Applied,
 		LastLog:   s.LastIndex,
-		Alarms:    alarmTexts(s.Alarms),
+		Alarms:    AlarmTexts(s.Alarms),
 	}
 	if s.Record.Started != 0 {
 		m.Started = adminapi.TimeOf(s.Record.Started.Time())
@@ -58,4 +59,13 @@ func memberOf(s *raftnode.MemberStatus) adminapi.Member {
 		m.Process = s.Record.Process.String()
 	}
 	return m
+}
+
+// AlarmTexts returns alarms in the form of the admin API.
+func AlarmTexts(alarms []raftnode.Alarm) []string {
+	var list []string
+	for _, a := range alarms {
+		list = append(list, a.Name+": "+a.Message)
+	}
+	return list
 }

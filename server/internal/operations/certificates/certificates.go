@@ -1,4 +1,6 @@
-package server
+// Package certificates reports when the certificates of a node and of its upstreams expire. Call
+// [NewMonitor] and then [Monitor.Run].
+package certificates
 
 import (
 	"context"
@@ -31,9 +33,9 @@ var (
 		"When a certificate starts to need attention: 30 days before it expires, or at the last third of a shorter lifetime.", []string{"setting", "kind"}, nil)
 )
 
-// A certificateMonitor reports the expiry of the node's certificate files, and of the stored certificates
+// A Monitor reports the expiry of the node's certificate files, and of the stored certificates
 // of enabled upstreams.
-type certificateMonitor struct {
+type Monitor struct {
 	node        *raftnode.Node
 	files       []expiry.Source
 	credentials *credential.Credentials
@@ -45,8 +47,9 @@ type certificateMonitor struct {
 	stored  map[string][]expiry.Certificate // by upstream
 }
 
-func newCertificateMonitor(node *raftnode.Node, files []expiry.Source, credentials *credential.Credentials) *certificateMonitor {
-	m := &certificateMonitor{node: node, files: files, credentials: credentials}
+// NewMonitor returns a Monitor, which is also a prometheus.Collector.
+func NewMonitor(node *raftnode.Node, files []expiry.Source, credentials *credential.Credentials) *Monitor {
+	m := &Monitor{node: node, files: files, credentials: credentials}
 	node.Watch(func(changes []fsm.Change) {
 		if slices.ContainsFunc(changes, func(c fsm.Change) bool {
 			return c.Noun == fsm.ChangedUpstream || c.Noun == fsm.ChangedCredential || c.Noun == fsm.ChangedAll
@@ -57,9 +60,10 @@ func newCertificateMonitor(node *raftnode.Node, files []expiry.Source, credentia
 	return m
 }
 
-func (m *certificateMonitor) run(ctx context.Context) error {
+// Run checks the files periodically until ctx is done.
+func (m *Monitor) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
-		m.checkFiles(ctx)
+		m.CheckFiles(ctx)
 		select {
 		case <-time.After(certificateInterval):
 		case <-ctx.Done():
@@ -68,8 +72,8 @@ func (m *certificateMonitor) run(ctx context.Context) error {
 	return nil
 }
 
-// checkFiles updates the alarm, through which an older node and the log also learn of the problems.
-func (m *certificateMonitor) checkFiles(context.Context) expiry.Report {
+// CheckFiles updates the alarm, through which an older node and the log also learn of the problems.
+func (m *Monitor) CheckFiles(context.Context) expiry.Report {
 	m.alarm.Lock()
 	defer m.alarm.Unlock()
 	list, now := expiry.Inspect(m.files...), time.Now()
@@ -84,8 +88,8 @@ func (m *certificateMonitor) checkFiles(context.Context) expiry.Report {
 	return expiry.NewReport(list, now)
 }
 
-// ofUpstreams returns the stored certificates by upstream. The caller must not modify the result.
-func (m *certificateMonitor) ofUpstreams(ctx context.Context) (map[string][]expiry.Certificate, error) {
+// OfUpstreams returns the stored certificates by upstream. The caller must not modify the result.
+func (m *Monitor) OfUpstreams(ctx context.Context) (map[string][]expiry.Certificate, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.current.Swap(true) {
@@ -98,7 +102,7 @@ func (m *certificateMonitor) ofUpstreams(ctx context.Context) (map[string][]expi
 	return stored, err
 }
 
-func (m *certificateMonitor) readStored(ctx context.Context) (map[string][]expiry.Certificate, error) {
+func (m *Monitor) readStored(ctx context.Context) (map[string][]expiry.Certificate, error) {
 	ctx, cancel := context.WithTimeout(ctx, storedReadTimeout)
 	defer cancel()
 	view, _, err := m.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
@@ -149,12 +153,12 @@ func parsePEM(text string) []*x509.Certificate {
 }
 
 // Describe sends nothing, which makes the collector unchecked. Its descriptions are fixed.
-func (m *certificateMonitor) Describe(chan<- *prometheus.Desc) {}
+func (m *Monitor) Describe(chan<- *prometheus.Desc) {}
 
 // Collect omits the certificates that it cannot read. The status reports those.
-func (m *certificateMonitor) Collect(out chan<- prometheus.Metric) {
+func (m *Monitor) Collect(out chan<- prometheus.Metric) {
 	list := expiry.Inspect(m.files...)
-	stored, _ := m.ofUpstreams(context.Background())
+	stored, _ := m.OfUpstreams(context.Background())
 	for _, more := range stored {
 		list = append(list, more...)
 	}

@@ -1,4 +1,4 @@
-package server
+package membership
 
 import (
 	"context"
@@ -33,8 +33,8 @@ type drainRequest struct {
 	Millis int64 `cbor:"1,keyasint,omitempty"` // the time limit; 0 ends an earlier drain
 }
 
-// drainConfig holds what a drain of this node needs.
-type drainConfig struct {
+// Config holds what a drain of this node needs.
+type Config struct {
 	Node      *raftnode.Node
 	Self      string
 	Drain     time.Duration // the wait for calls in flight
@@ -47,21 +47,22 @@ type drainConfig struct {
 	Logger  *slog.Logger
 }
 
-// drainingMembership is a membership that drains a running node before it removes the node.
-type drainingMembership struct {
-	membership
-	c      drainConfig
+// Membership adapts the node to the admin API. It drains a running node before it removes the node.
+type Membership struct {
+	*raftnode.Node
+	c      Config
 	drains atomic.Int64 // running drains of this node
 }
 
-func newDrainingMembership(c drainConfig) *drainingMembership {
-	m := &drainingMembership{membership: membership{c.Node}, c: c}
+// New returns a Membership, and serves the drain requests of other nodes.
+func New(c Config) *Membership {
+	m := &Membership{Node: c.Node, c: c}
 	c.Node.Handle(opDrain, peer.HandlerOf(m.serveDrain))
 	return m
 }
 
 // Remove removes node even if the drain fails, because the node can be hung or run an older release.
-func (m *drainingMembership) Remove(ctx context.Context, node string) error {
+func (m *Membership) Remove(ctx context.Context, node string) error {
 	if !m.shouldDrain(ctx, node) {
 		return m.Node.Remove(ctx, node)
 	}
@@ -83,18 +84,18 @@ func (m *drainingMembership) Remove(ctx context.Context, node string) error {
 }
 
 // RemoveAtOnce removes node without a drain, which a compromised node could prolong.
-func (m *drainingMembership) RemoveAtOnce(ctx context.Context, node string) error {
+func (m *Membership) RemoveAtOnce(ctx context.Context, node string) error {
 	return m.Node.Remove(ctx, node)
 }
 
 // shouldDrain reports whether node responds, and the cluster is likely to accept its removal.
-func (m *drainingMembership) shouldDrain(ctx context.Context, node string) bool {
+func (m *Membership) shouldDrain(ctx context.Context, node string) bool {
 	members, err := m.Node.Members(ctx)
 	return err == nil && m.CanRemove(ctx, node) == nil &&
 		slices.ContainsFunc(members, func(s raftnode.MemberStatus) bool { return s.Node == node && s.Reachable })
 }
 
-func (m *drainingMembership) drain(ctx context.Context, node string, wait time.Duration) {
+func (m *Membership) drain(ctx context.Context, node string, wait time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, wait+drainCallSlack)
 	defer cancel()
 	q := drainRequest{Millis: wait.Milliseconds()}
@@ -111,7 +112,7 @@ func (m *drainingMembership) drain(ctx context.Context, node string, wait time.D
 
 // serveDrain makes this node unready, and returns when load balancers have noticed and its calls have
 // ended. The node rejects no request, and becomes ready again unless it is removed.
-func (m *drainingMembership) serveDrain(ctx context.Context, _ peer.From, q drainRequest) (struct{}, error) {
+func (m *Membership) serveDrain(ctx context.Context, _ peer.From, q drainRequest) (struct{}, error) {
 	if q.Millis <= 0 {
 		if m.drains.Load() == 0 {
 			m.leave(0)
@@ -170,7 +171,7 @@ func (m *drainingMembership) serveDrain(ctx context.Context, _ peer.From, q drai
 }
 
 // leave diverts requests and new processes to the other nodes for the time d.
-func (m *drainingMembership) leave(d time.Duration) {
+func (m *Membership) leave(d time.Duration) {
 	m.Leave(d)
 	m.c.Placement.Pause(d)
 	m.c.Upstreams.PauseProcesses(d)
