@@ -24,6 +24,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/console"
 	"github.com/mcpraft/mcpraft/server/custody"
+	"github.com/mcpraft/mcpraft/server/internal/admin/denials"
 	"github.com/mcpraft/mcpraft/server/internal/base/bytecache"
 	"github.com/mcpraft/mcpraft/server/internal/base/port"
 	"github.com/mcpraft/mcpraft/server/internal/observability/nodemetrics"
@@ -190,7 +191,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Access:        s.access,
 		Firewall:      s.firewall,
 		Proxies:       s.c.Gateway.Proxies,
-		Refusals:      newDenialLog(s.node, s.access),
+		Refusals:      denials.NewLog(s.node, s.access),
 		Limits:        s.limits,
 		Ended:         s.audit.Operation,
 		Sinks:         s.sinks.List,

@@ -1,4 +1,5 @@
-package server
+// Package denials collects every node's record of the actions that no role allowed, for the admin API.
+package denials
 
 import (
 	"context"
@@ -21,14 +22,15 @@ const (
 	maxDenialBytes = 2 << 20 // total size of the item names
 )
 
-// denialLog provides any node's record of actions that no role allowed.
-type denialLog struct {
+// A Log provides any node's record of actions that no role allowed.
+type Log struct {
 	node  *raftnode.Node
 	rules *access.Access
 }
 
-func newDenialLog(node *raftnode.Node, rules *access.Access) *denialLog {
-	r := &denialLog{node, rules}
+// NewLog returns a Log, and serves this node's record to the other nodes.
+func NewLog(node *raftnode.Node, rules *access.Access) *Log {
+	r := &Log{node, rules}
 	node.Handle(opDenials, peer.HandlerOf(func(context.Context, peer.From, struct{}) ([]admin.Refusal, error) {
 		return r.local(), nil
 	}))
@@ -36,7 +38,7 @@ func newDenialLog(node *raftnode.Node, rules *access.Access) *denialLog {
 }
 
 // local returns this node's records, limited to the most frequent actions of each caller.
-func (r *denialLog) local() []admin.Refusal {
+func (r *Log) local() []admin.Refusal {
 	list := []admin.Refusal{}
 	of, n, bytes := record.Principal{}, 0, 0
 	for _, noted := range r.rules.Noted() {
@@ -61,7 +63,7 @@ func (r *denialLog) local() []admin.Refusal {
 }
 
 // Refusals returns the records of the given node.
-func (r *denialLog) Refusals(ctx context.Context, node string) ([]admin.Refusal, error) {
+func (r *Log) Refusals(ctx context.Context, node string) ([]admin.Refusal, error) {
 	if node == r.node.Status().Node {
 		return r.local(), nil
 	}
