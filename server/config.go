@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -9,14 +10,18 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/expiry"
+	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/internal/recent"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/archive"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/cache"
 	"github.com/mcpraft/mcpraft/server/custody"
+	"github.com/mcpraft/mcpraft/server/front"
 	"github.com/mcpraft/mcpraft/server/sink"
+	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
 // DefaultDrain is the default time that shutdown waits for requests in flight.
@@ -99,4 +104,81 @@ func (c Config) withDefaults() Config {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	return c
+}
+
+// Gateway configures a node's MCP data plane. The zero value selects the defaults.
+type Gateway struct {
+	Origins             []string     // allowed browser origins, as scheme://host[:port]
+	Proxies             auth.Proxies // trusted proxies in front of the MCP and admin ports
+	Requests            int          // concurrent client requests; 0 means front.DefaultRequests
+	StreamsPerPrincipal int          // concurrent streams per caller; 0 means front.DefaultStreamsPerPrincipal
+	SSE                 bool         // enables HTTP+SSE
+	NoAppNames          bool         // disables the unprefixed tool names that MCP Apps call
+
+	MaxRequestSize int           // bytes per client message; 0 means front.MaxBody
+	IdleTimeout    time.Duration // of HTTP connections to the MCP and admin ports; 0 means front.DefaultIdleTimeout
+
+	StreamAfter    time.Duration              // delay before a response becomes an event stream; 0 depends on the client
+	RequestTimeout time.Duration              // per upstream request; 0 means upstream.DefaultTimeout
+	AllowPrivate   bool                       // allows upstreams at private and loopback addresses
+	DNSServer      string                     // IP:PORT that resolves the replicas of upstreams; "" means the system's servers
+	Secrets        map[string]upstream.Secret // upstream credentials, by the name used in upstream records
+
+	ApprovalHold time.Duration // how long a call waits for its approval; 0 means router.ApprovalHoldDefault
+	ConsoleURL   string        // the console in links to approvals; "" means the portal
+
+	RegistryNamespace string // precedes the names of listings; "" means the reversed host name of the public URL
+
+	InputTimeout time.Duration // how long a call waits for input; 0 means router.DefaultInputTimeout
+	Tasks        Tasks
+
+	// Commands returns the commands that this node can run as stdio upstreams, by name. It is
+	// called every second and should be fast if nothing has changed. If nil, there are no commands.
+	Commands func() map[string]process.Command
+	Reaper   []string // argv of a program that runs process.Reap
+
+	// ClientProcesses accepts the stdio servers that clients on this machine run themselves.
+	ClientProcesses bool
+
+	// LoginEnv, if not nil, returns variables (KEY=VALUE) for a command that is about to start.
+	LoginEnv func() []string
+
+	SandboxDir string // holds the private directories of sandboxed commands; required if there are any
+
+	// Dial replaces TCP with an in-memory network for upstreams, webhooks and OAuth providers. It
+	// bypasses proxies and address checks, so it must not reach a real network. Nil means TCP.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+}
+
+// Validate reports all errors in g.
+func (g *Gateway) Validate() error {
+	var errs []error
+	for _, origin := range g.Origins {
+		if _, err := front.ParseOrigin(origin); err != nil {
+			errs = append(errs, err)
+		}
+	}
+	if g.Requests < 0 || g.StreamsPerPrincipal < 0 {
+		errs = append(errs, fmt.Errorf("gateway: invalid limits (%d requests, %d streams): must not be negative", g.Requests, g.StreamsPerPrincipal))
+	}
+	if g.RequestTimeout < 0 {
+		errs = append(errs, fmt.Errorf("gateway: request timeout %v is negative", g.RequestTimeout))
+	}
+	_, err := upstream.NewSecrets(g.Secrets)
+	return errors.Join(append(errs, err)...)
+}
+
+// Tasks configures the tasks that a node creates. The zero value selects the defaults.
+type Tasks struct {
+	PromoteAfter time.Duration // see router.Config
+	Retention    time.Duration // of a task after it has ended; 0 means router.DefaultTaskRetention
+	MaxResult    int           // in bytes; 0 means record.MaxTaskResult
+}
+
+// A StateDirectory configures the documents that the cluster applies when a majority of voters read
+// the same content. The zero value disables it.
+type StateDirectory struct {
+	Read  func() ([]adminapi.Document, error) // returns the documents with their secrets; calls are serialized
+	Role  string                              // the role with which they are applied
+	Adopt bool                                // take over objects that have no owner or another owner
 }

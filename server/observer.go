@@ -113,15 +113,3 @@ func check(name string, err error) adminapi.Check {
 	}
 	return adminapi.Check{Name: name, Detail: err.Error()}
 }
-
-// publicURL returns the URL at which clients reach the MCP listener.
-func (s *dataPlane) publicURL() string { return cmp.Or(s.c.Auth.PublicURL, s.listenerURL()) }
-
-// listenerURL returns the advertised URL of this node's MCP listener.
-func (s *dataPlane) listenerURL() string {
-	scheme := "http://"
-	if s.c.MCPTLS != nil {
-		scheme = "https://"
-	}
-	return scheme + cmp.Or(s.c.Node.MCPAddr, s.c.MCP.Addr().String())
-}

@@ -71,3 +71,32 @@ func (s *dataPlane) bounded(l net.Listener, limiter *capacity.Limiter) net.Liste
 	s.firewall.Watch(b.Recheck)
 	return b
 }
+
+func isLoopback(addr net.Addr) bool {
+	tcp, ok := addr.(*net.TCPAddr)
+	return ok && tcp.IP.IsLoopback()
+}
+
+// portOf returns the TCP port of l, or 0 if l is nil or in memory.
+func portOf(l net.Listener) uint16 {
+	if l == nil {
+		return 0
+	}
+	tcp, ok := l.Addr().(*net.TCPAddr)
+	if !ok {
+		return 0
+	}
+	return uint16(tcp.Port)
+}
+
+// publicURL returns the URL at which clients reach the MCP listener.
+func (s *dataPlane) publicURL() string { return cmp.Or(s.c.Auth.PublicURL, s.listenerURL()) }
+
+// listenerURL returns the advertised URL of this node's MCP listener.
+func (s *dataPlane) listenerURL() string {
+	scheme := "http://"
+	if s.c.MCPTLS != nil {
+		scheme = "https://"
+	}
+	return scheme + cmp.Or(s.c.Node.MCPAddr, s.c.MCP.Addr().String())
+}

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
 	"sync"
@@ -39,10 +38,6 @@ import (
 // ErrFatal is wrapped by the error of Run if the process must not continue. The process should exit
 // with a distinct code; a service manager can then restart it.
 var ErrFatal = errors.New("fatal error")
-
-// abandonNode is how long shutdown waits for the node after a fatal error. The node may be hung on
-// the disk that failed.
-const abandonNode = 5 * time.Second
 
 // A Server is one mcpraft process. New opens the node, and Run serves until its context is done.
 type Server struct {
@@ -295,51 +290,4 @@ func (s *Server) Run(ctx context.Context) error {
 	ports.Wait()
 	s.cache.Close()
 	return errors.Join(s.fatalError(), treeErr, s.closeNode())
-}
-
-// drain rejects new requests and waits for those in flight.
-func (s *Server) drain() {
-	s.draining.Store(true)
-	ctx, cancel := context.WithTimeout(context.Background(), s.c.Drain)
-	defer cancel()
-	var wg sync.WaitGroup
-	wg.Go(func() { s.admin.Drain(ctx) })
-	wg.Go(func() { s.drainGateway(ctx) })
-	wg.Go(func() { s.api.Shutdown(ctx) })
-	wg.Wait()
-}
-
-// fatal records an error after which the process must not continue, and stops Run.
-func (s *Server) fatal(err error) {
-	s.once.Do(func() {
-		s.failure = fmt.Errorf("%w: %w", ErrFatal, err)
-		s.log.Error("fatal", "err", err)
-		close(s.failed)
-	})
-}
-
-func (s *Server) fatalError() error {
-	select {
-	case <-s.failed:
-		return s.failure
-	default:
-		return nil
-	}
-}
-
-// closeNode closes the node. After a fatal error, closing can hang, so it waits at most abandonNode
-// and leaves the rest to process exit.
-func (s *Server) closeNode() error {
-	closed := make(chan error, 1)
-	go func() { closed <- errors.Join(s.sessions.Close(), s.node.Close()) }()
-	if s.fatalError() == nil {
-		return <-closed
-	}
-	select {
-	case err := <-closed:
-		return err
-	case <-time.After(abandonNode):
-		s.log.Error("node did not shut down in time; abandoning it", "after", abandonNode.String())
-		return nil
-	}
 }

@@ -7,12 +7,60 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/firewall"
 	"github.com/mcpraft/mcpraft/server/internal/policy/approval"
 	"github.com/mcpraft/mcpraft/server/internal/policy/guardrail"
+	"github.com/mcpraft/mcpraft/server/limit"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
+
+// revalidateCallback returns a callback that revalidates admitted callers when the set of blocked
+// callers changes or the node's rules become stale. Changes to grants and roles do not trigger it,
+// because revalidation has a cost for every connection.
+func (s *dataPlane) revalidateCallback(known *access.Policy) func() {
+	return func() {
+		now := s.access.Now()
+		if !now.BlocksAs(known) || s.access.Fresh() != nil {
+			s.auth.Recheck()
+		}
+		known = now
+	}
+}
+
+// blocked reports whether a block or a deactivation applies to c. It does not read the store.
+func (s *dataPlane) blocked(c *exchange.Caller) bool { return s.access.Now().Blocked(c) != nil }
+
+// buildFirewall creates the firewall for this node's ports.
+func (s *dataPlane) buildFirewall(ctx context.Context) {
+	s.firewall = firewall.New(required(firewall.Config{
+		Node:       s.c.Node.Node,
+		Replica:    s.node,
+		Peers:      s.node,
+		Ports:      firewall.Ports{MCP: portOf(s.c.MCP), TCP: portOf(s.c.TCP), Admin: portOf(s.c.Admin), Peer: portOf(s.c.Node.Listener)},
+		File:       s.c.NftFile,
+		Raise:      s.node.Raise,
+		Clear:      s.node.Clear,
+		Registerer: s.registry,
+		Logger:     s.log,
+	}))
+	if err := s.firewall.Load(ctx); err != nil { // load before accepting connections; fails on a node without state
+		s.log.Debug("firewall rules are not loaded yet", "err", err)
+	}
+}
+
+// readmit repeats the admission checks that depend on the configuration.
+func (s *dataPlane) readmit(q *exchange.Request) error {
+	return cmp.Or(s.firewall.Readmit(q.Peer, q.Local, q.Remote), s.auth.CheckBlocked(&q.Caller))
+}
+
+// buildLimits creates the cluster-wide rate limiter.
+func (s *dataPlane) buildLimits(self record.Principal) {
+	s.limits = limit.New(required(limit.Config{Node: s.node, Self: s.c.Node.Node, Actor: self, Registerer: s.registry, Logger: s.log}))
+	s.limits.SetNameLookup(s.listedName)
+}
 
 // opGuardrailCounts requests a node's guardrail counters (docs/format/peer.md).
 const opGuardrailCounts = raftnode.FirstOp + 125
@@ -58,18 +106,6 @@ func (s *dataPlane) guardrailCounts(ctx context.Context, node string) ([]adminap
 		return s.guardrails.Counts(ctx)
 	}
 	return peer.Ask[[]adminapi.GuardrailCounts](ctx, s.node.Call, node, opGuardrailCounts, struct{}{})
-}
-
-// consoleURL returns the address of the console for links in messages.
-func (s *dataPlane) consoleURL() string {
-	if s.c.Gateway.ConsoleURL != "" {
-		return s.c.Gateway.ConsoleURL
-	}
-	scheme := "http://"
-	if s.c.AdminTLS != nil {
-		scheme = "https://"
-	}
-	return scheme + cmp.Or(s.c.Node.AdminAddr, s.c.Admin.Addr().String()) + "/console/"
 }
 
 // toolDefinition returns a tool as its upstream lists it, or nil.

@@ -1,22 +1,22 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"net"
-	"sync"
+	"io/fs"
+	"math"
+	"net/http"
+	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/outbound"
-	"github.com/mcpraft/mcpraft/internal/process"
+	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/cache"
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
@@ -37,73 +37,6 @@ const (
 	sessionRate  = 200
 	sessionBurst = 1024
 )
-
-// Gateway configures a node's MCP data plane. The zero value selects the defaults.
-type Gateway struct {
-	Origins             []string     // allowed browser origins, as scheme://host[:port]
-	Proxies             auth.Proxies // trusted proxies in front of the MCP and admin ports
-	Requests            int          // concurrent client requests; 0 means front.DefaultRequests
-	StreamsPerPrincipal int          // concurrent streams per caller; 0 means front.DefaultStreamsPerPrincipal
-	SSE                 bool         // enables HTTP+SSE
-	NoAppNames          bool         // disables the unprefixed tool names that MCP Apps call
-
-	MaxRequestSize int           // bytes per client message; 0 means front.MaxBody
-	IdleTimeout    time.Duration // of HTTP connections to the MCP and admin ports; 0 means front.DefaultIdleTimeout
-
-	StreamAfter    time.Duration              // delay before a response becomes an event stream; 0 depends on the client
-	RequestTimeout time.Duration              // per upstream request; 0 means upstream.DefaultTimeout
-	AllowPrivate   bool                       // allows upstreams at private and loopback addresses
-	DNSServer      string                     // IP:PORT that resolves the replicas of upstreams; "" means the system's servers
-	Secrets        map[string]upstream.Secret // upstream credentials, by the name used in upstream records
-
-	ApprovalHold time.Duration // how long a call waits for its approval; 0 means router.ApprovalHoldDefault
-	ConsoleURL   string        // the console in links to approvals; "" means the portal
-
-	RegistryNamespace string // precedes the names of listings; "" means the reversed host name of the public URL
-
-	InputTimeout time.Duration // how long a call waits for input; 0 means router.DefaultInputTimeout
-	Tasks        Tasks
-
-	// Commands returns the commands that this node can run as stdio upstreams, by name. It is
-	// called every second and should be fast if nothing has changed. If nil, there are no commands.
-	Commands func() map[string]process.Command
-	Reaper   []string // argv of a program that runs process.Reap
-
-	// ClientProcesses accepts the stdio servers that clients on this machine run themselves.
-	ClientProcesses bool
-
-	// LoginEnv, if not nil, returns variables (KEY=VALUE) for a command that is about to start.
-	LoginEnv func() []string
-
-	SandboxDir string // holds the private directories of sandboxed commands; required if there are any
-
-	// Dial replaces TCP with an in-memory network for upstreams, webhooks and OAuth providers. It
-	// bypasses proxies and address checks, so it must not reach a real network. Nil means TCP.
-	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
-}
-
-// transport returns a new HTTP transport with the same address and proxy rules as upstreams.
-func (s *dataPlane) transport() *outbound.Transport {
-	return outbound.NewTransport(&outbound.Guard{Private: &s.private}).WithDial(s.c.Gateway.Dial)
-}
-
-// Validate reports all errors in g.
-func (g *Gateway) Validate() error {
-	var errs []error
-	for _, origin := range g.Origins {
-		if _, err := front.ParseOrigin(origin); err != nil {
-			errs = append(errs, err)
-		}
-	}
-	if g.Requests < 0 || g.StreamsPerPrincipal < 0 {
-		errs = append(errs, fmt.Errorf("gateway: invalid limits (%d requests, %d streams): must not be negative", g.Requests, g.StreamsPerPrincipal))
-	}
-	if g.RequestTimeout < 0 {
-		errs = append(errs, fmt.Errorf("gateway: request timeout %v is negative", g.RequestTimeout))
-	}
-	_, err := upstream.NewSecrets(g.Secrets)
-	return errors.Join(append(errs, err)...)
-}
 
 // buildGateway creates the MCP data plane: sessions, upstreams, dispatcher, router and listener.
 func (s *dataPlane) buildGateway(self record.Principal) error {
@@ -321,15 +254,6 @@ func (n sessionNode) Read(ctx context.Context, o raftnode.ReadOptions) (*fsm.Vie
 	return n.Node.Read(ctx, o)
 }
 
-// clusterSize implements placement.Config.Members.
-type clusterSize struct{ plane *dataPlane }
-
-// IsOnlyMember reports whether the cluster's latest configuration has no other node.
-func (c clusterSize) IsOnlyMember() bool {
-	status := c.plane.node.Status()
-	return len(status.Replicas) == 0 && len(status.Voters) == 1 && status.Voters[0] == c.plane.c.Node.Node
-}
-
 // recheckCalls notifies the router if an upstream or an account may be gone.
 func (s *dataPlane) recheckCalls(changes []fsm.Change) {
 	for _, c := range changes {
@@ -341,11 +265,6 @@ func (s *dataPlane) recheckCalls(changes []fsm.Change) {
 	}
 }
 
-// readmit repeats the admission checks that depend on the configuration.
-func (s *dataPlane) readmit(q *exchange.Request) error {
-	return cmp.Or(s.firewall.Readmit(q.Peer, q.Local, q.Remote), s.auth.CheckBlocked(&q.Caller))
-}
-
 // releaseSession closes the upstream sessions of an ended session. The leader calls it for
 // replicated sessions, and each node for its local sessions.
 func (s *dataPlane) releaseSession(ctx context.Context, l *session.Live) {
@@ -354,59 +273,84 @@ func (s *dataPlane) releaseSession(ctx context.Context, l *session.Live) {
 	}
 }
 
-// handoverTimeout is the time that shutdown can take beyond the drain, to hand over session state
-// that clients may still request and to notify clients of abandoned calls.
-const handoverTimeout = 4 * time.Second
+// sessionsDir returns the directory of the "node" session backend.
+func (s *dataPlane) sessionsDir() string { return s.node.Files().PathJoin(s.c.Node.Dir, "sessions") }
 
-// drainGateway shuts down the data plane. It rejects new connections, moves streams to other nodes,
-// and closes each client's connection after its next response. Calls can run until the calls
-// context is done, and are then abandoned.
-func (s *dataPlane) drainGateway(calls context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(calls), s.c.Drain+handoverTimeout)
-	defer cancel()
-	defer context.AfterFunc(calls, s.front.GiveUp)()
-	for _, p := range s.clients {
-		p.StopAccepting()
+// sealedSessions returns the session directories and the last tool lists for data key rotation. A
+// directory that was set aside as damaged cannot be resealed and must not stay under the old keys, so
+// it is emptied. Its alarm remains active.
+func (s *dataPlane) sealedSessions() []atrest.Part {
+	keys, disk := s.node.DataKeys(), s.node.Files()
+	if keys == nil {
+		return nil
 	}
-	s.front.LetGo()
-	s.router.Drain()
-	s.placement.Leave()
-	finishLeave := s.scheduleLeave(ctx)
-	s.router.DrainCalls(calls)
-	s.front.AwaitConnections(ctx)
-	finishLeave()
-	s.front.EndStreams()
-	for _, p := range s.clients {
-		p.Drain(ctx)
-	}
-}
-
-// leaveDelay is the longest time for which a stopping node's processes and connections accept new calls from
-// other nodes. A later call would have less than the drain's time to finish.
-const leaveDelay = 2 * time.Second
-
-// scheduleLeave starts to hand off processes and connections after leaveDelay, unless this is the only node. Call
-// finish when this node's own calls have ended. It starts the handoff if necessary, and waits for it.
-func (s *dataPlane) scheduleLeave(ctx context.Context) (finish func()) {
-	if len(s.sessions.OtherNodes()) == 0 {
-		return func() { s.upstreams.Leave(ctx) }
-	}
-	ownCalls, ended := context.WithCancel(ctx)
-	var handoff sync.WaitGroup
-	handoff.Go(func() {
-		select {
-		case <-time.After(leaveDelay):
-		case <-ownCalls.Done():
+	aside := s.sessionsDir() + session.DamagedSuffix
+	empty := func(atrest.Did) error {
+		names, err := disk.List(aside)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
 		}
-		s.upstreams.LeaveWhile(ctx, func() bool { return ownCalls.Err() == nil })
-	})
-	return func() {
-		ended()
-		handoff.Wait()
+		for _, name := range names {
+			err = errors.Join(err, disk.RemoveAll(disk.PathJoin(aside, name)))
+		}
+		return err
+	}
+	return []atrest.Part{keys.Files(s.sessionsDir(), s.lastSeenFile()), {Measure: func(atrest.Tally) {}, Reseal: empty}}
+}
+
+func (s *Server) storeOptions() fsm.Options {
+	return fsm.Options{FS: s.node.Files(), Fatal: s.fatal, Notice: func(text string) { s.log.Warn(text, "of", "sessions") }}
+}
+
+// buildCache creates the response cache. The cache is inactive until all nodes are upgraded,
+// because older nodes do not report calls of writing tools.
+func (s *dataPlane) buildCache(lookup func(alias string) (record.Upstream, error)) {
+	upgraded := func() bool { return s.node.ClusterVersion() >= fsm.CacheSince }
+	s.cache = cache.New(required(cache.Config{
+		Options:    s.c.Cache,
+		Dir:        filepath.Join(s.c.Node.Dir, "cache"),
+		FS:         s.c.Node.FS,
+		Keys:       s.auth.Keys(),
+		Self:       s.c.Node.Node,
+		Peers:      s.node,
+		ListedName: s.listedName,
+		Members: func() []string {
+			if !upgraded() {
+				return nil
+			}
+			status := s.node.Status()
+			return slices.Concat(status.Voters, status.Replicas)
+		},
+		Staleness: func() time.Duration {
+			if !upgraded() {
+				return math.MaxInt64
+			}
+			return s.node.Staleness()
+		},
+		Lookup: lookup,
+		Generation: func(alias string) uint64 {
+			if listed, ok := s.catalog.Now().All.Slice(alias); ok {
+				return listed.Generation
+			}
+			return 0
+		},
+		Raise:  s.node.Raise,
+		Clear:  s.node.Clear,
+		Logger: s.log,
+	}, "Options", "FS"))
+	s.registry.MustRegister(s.cache.Collector())
+}
+
+func (s *dataPlane) taskStorage(self record.Principal) router.TaskStorage {
+	c := s.c.Gateway.Tasks
+	return router.TaskStorage{
+		Node: s.node, Keys: s.auth.Keys(), MACs: s.auth.Keys().MACs, Self: record.TaskOwner{Node: s.c.Node.Node, Process: s.node.Status().Process}, Actor: self,
+		Retention: c.Retention, MaxResult: c.MaxResult, Registerer: s.registry, Logger: s.log,
 	}
 }
 
-func isLoopback(addr net.Addr) bool {
-	tcp, ok := addr.(*net.TCPAddr)
-	return ok && tcp.IP.IsLoopback()
+// auditOutlived records a call that has ended after its client's request.
+func (s *dataPlane) auditOutlived(m *exchange.Message) {
+	s.front.Outlived(m)
+	s.messageEnded(m, http.MethodPost, m.Request.Path())
 }

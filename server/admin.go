@@ -11,25 +11,10 @@ import (
 	"github.com/mcpraft/mcpraft/server/audit"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/admin/connectpage"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/listings"
 )
 
 // portalSince is the cluster version from which every node serves the portal.
 const portalSince = 4
-
-// buildListings creates the index behind the Registry API and the portal.
-func (s *dataPlane) buildListings() {
-	s.listings = listings.New(required(listings.Config{
-		Replica: s.node,
-		Gateway: listings.Gateway{PublicURL: s.publicURL(), Namespace: s.registryNamespace(), SignIn: s.c.Auth.SignIn.Enabled()},
-		Ready:   func() error { return cmp.Or(s.policyErr(), s.access.Fresh()) },
-	}))
-	s.node.Watch(s.listings.Changed)
-}
-
-func (s *dataPlane) registryNamespace() string {
-	return cmp.Or(s.c.Gateway.RegistryNamespace, listings.DefaultNamespace(s.publicURL()))
-}
 
 // portalPages returns the handler of the pages on the MCP port.
 func (s *dataPlane) portalPages() func(http.ResponseWriter, *http.Request, string, *exchange.Request) {
@@ -86,4 +71,16 @@ func (n portalNode) CallsOf(ctx context.Context, view *fsm.View, user record.Pri
 
 func (n portalNode) UpstreamStates(ctx context.Context, view *fsm.View, aliases []string) ([]adminapi.Upstream, error) {
 	return n.s.api.UpstreamStates(ctx, view, aliases)
+}
+
+// consoleURL returns the address of the console for links in messages.
+func (s *dataPlane) consoleURL() string {
+	if s.c.Gateway.ConsoleURL != "" {
+		return s.c.Gateway.ConsoleURL
+	}
+	scheme := "http://"
+	if s.c.AdminTLS != nil {
+		scheme = "https://"
+	}
+	return scheme + cmp.Or(s.c.Node.AdminAddr, s.c.Admin.Addr().String()) + "/console/"
 }

@@ -1,0 +1,173 @@
+package server
+
+import (
+	"cmp"
+	"net/http"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/oauth"
+	"github.com/mcpraft/mcpraft/server/access"
+	"github.com/mcpraft/mcpraft/server/audit"
+	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/front"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
+	"github.com/mcpraft/mcpraft/server/internal/identity/authserver"
+	"github.com/mcpraft/mcpraft/server/internal/identity/challenges"
+	"github.com/mcpraft/mcpraft/server/internal/identity/provisioning"
+	"github.com/mcpraft/mcpraft/server/internal/identity/scim"
+	"github.com/mcpraft/mcpraft/server/internal/identity/users"
+)
+
+// buildAuth creates authentication and access control.
+func (s *dataPlane) buildAuth(self record.Principal) (err error) {
+	s.buildUsers(self)
+	s.access = access.New(required(access.Config{Replica: s.node, Staleness: s.node.Staleness, Removed: s.node.Removed, Issuers: s.issuerIDs(), Bind: s.binder().BindStored, ListedName: s.listedName, Logger: s.log, Registerer: s.registry}))
+	s.auth, err = auth.New(required(auth.Config{
+		Options:    s.c.Auth,
+		Replica:    s.node,
+		Actor:      self,
+		Registerer: s.registry,
+		Logger:     s.log,
+		Blocked:    s.blocked,
+		Lockout:    func(c *exchange.Caller) exchange.Lockout { return s.access.Now().Lockout(c) },
+		Fresh:      s.access.Fresh,
+		Scopes:     func() []string { return s.access.Now().Scopes() },
+		Alarms:     s.node,
+		Peers:      s.node,
+		Dir:        s.c.Node.Dir,
+		Observe:    s.users.Observe,
+		Admitted:   s.users.Admitted,
+		CheckUser:  s.checkUser,
+		FlushUsers: s.users.Flush,
+		Members:    s.owner.rootKeys,
+		Trial:      s.owner.tryKeyRing,
+		Challenged: func(who auth.Challenged) { s.challenges.Share(who) },
+
+		AwaitsRestore: s.node.AwaitsRestore,
+	}, "Options", "Openers"))
+	if err != nil {
+		return err
+	}
+	s.challenges = challenges.New(s.node, s.auth.NoteChallenge, s.log)
+	s.provisioning = provisioning.New(required(provisioning.Config{Replica: s.node, Binder: s.binder(), Access: s.access, Alarms: s.node}))
+	s.node.Watch(s.provisioning.Changed)
+	s.access.Watch(s.revalidateCallback(s.access.Now()))
+	return nil
+}
+
+func (s *dataPlane) binder() auth.Binder { return s.c.Auth.Issuers }
+
+func (s *Server) authenticator() front.Authenticator { return s.auth }
+
+// auditExchange records a request to redeem an ID-JAG. A failure has no user, so the limit on the events of
+// unauthenticated requests applies.
+func (s *dataPlane) auditExchange(e *authserver.Exchange) {
+	s.audit.Operation(&audit.Operation{
+		Caller: &e.Caller, Name: "signins.exchange", On: record.Pattern{What: record.PatternCluster}, Endpoint: "/token",
+		Address: e.Request.Remote, Agent: e.Request.Agent, RequestID: e.Request.ID, Began: e.Began, Err: e.Err,
+	})
+}
+
+// oauthEndpoints returns the handler of the authorization server, or nil if it is disabled.
+func (s *dataPlane) oauthEndpoints() func(http.ResponseWriter, *http.Request, string, *exchange.Request) {
+	if !s.c.Auth.SignIn.Enabled() {
+		return nil
+	}
+	return s.signIns.Serve
+}
+
+// scimEndpoints returns the handler for SCIM on the MCP port, or nil if no issuer provisions.
+func (s *dataPlane) scimEndpoints() front.SCIMHandler {
+	var issuers []scim.Issuer
+	for _, i := range s.c.Auth.Issuers {
+		if i.SCIM != nil {
+			entra := oauth.IsEntraTenant(i.Issuer)
+			issuers = append(issuers, required(scim.Issuer{
+				Name: i.Name, ID: i.PrincipalIssuer(), Tokens: i.SCIM.Tokens, InvalidGroupReason: i.InvalidGroupReason, Entra: entra,
+				SharedGroupNames: i.SCIM.Groups == auth.SCIMGroupsByExternalID || entra && i.SCIM.Groups == "", // the first synchronization precedes the setting
+			}))
+		}
+	}
+	if issuers == nil {
+		return nil
+	}
+	server := scim.New(required(scim.Config{Replica: s.node, Issuers: issuers, PublicURL: s.publicURL(), Logger: s.log}))
+	return func(w http.ResponseWriter, r *http.Request, path string, q *exchange.Request, authenticated func(record.Principal)) int {
+		return server.Serve(scim.Call{Writer: w, Request: r, Path: path, RequestID: q.ID, Origin: record.Origin{Address: q.Remote, Agent: q.Agent}, Authenticated: authenticated})
+	}
+}
+
+// issuerIDs returns the issuers in users' IDs, by configured name.
+func (s *dataPlane) issuerIDs() map[string]string {
+	ids := make(map[string]string)
+	for _, i := range s.c.Auth.Issuers {
+		ids[i.Name] = i.PrincipalIssuer()
+	}
+	return ids
+}
+
+// scimGroups returns the setting scim.groups of each issuer that uses SCIM, by ID.
+func (s *dataPlane) scimGroups() map[string]string {
+	attributes := make(map[string]string)
+	for _, i := range s.c.Auth.Issuers {
+		if i.SCIM != nil {
+			attributes[i.PrincipalIssuer()] = i.SCIM.Groups
+		}
+	}
+	return attributes
+}
+
+// openIssuers returns the IDs of the issuers that the subject anyone does not include.
+func (s *dataPlane) openIssuers() (ids []string) {
+	for _, i := range s.c.Auth.Issuers {
+		if i.OutsideAnyone() {
+			ids = append(ids, i.PrincipalIssuer())
+		}
+	}
+	return ids
+}
+
+// checkUser starts a check of a user at the identity provider, and does not wait for it.
+func (s *dataPlane) checkUser(user record.Principal, maxAge time.Duration) {
+	s.accounts.StartCheck(user, maxAge)
+}
+
+// tokenWorks reports whether neither a block nor a revocation of its user stops an API token.
+func (s *dataPlane) tokenWorks(view *fsm.View, t *record.Token) (bool, error) {
+	holder := auth.HolderOf(t)
+	u, err := view.UserOrNew(0, t.Principal)
+	err = cmp.Or(err, s.binder().BindUser(view, &u, &holder))
+	return !auth.IsRevoked(view, &u, t) && s.access.Now().Blocked(&holder) == nil, err
+}
+
+// buildUsers creates the directory of users.
+func (s *dataPlane) buildUsers(self record.Principal) {
+	claims := make(map[string]string)
+	for _, i := range s.c.Auth.Issuers {
+		claims[i.Name] = cmp.Or(i.Subject, "sub")
+	}
+	s.users = users.New(required(users.Config{Replica: s.node, Actor: self, Claims: claims, Issuers: s.issuerIDs(), TokenWorks: s.tokenWorks, Alarms: s.node, Logger: s.log}))
+	s.node.Watch(s.users.Changed)
+	s.node.Duty("users", s.users.Purge)
+}
+
+// namesOf returns the names of a user and the user's client.
+func (s *dataPlane) namesOf(view *fsm.View, user record.Principal, client string) map[string]string {
+	return users.Names(view, s.issuerIDs(), map[record.Principal]bool{user: true}, map[string]bool{client: true})
+}
+
+// describeUser returns the ID of u in the form that commands accept.
+func (s *dataPlane) describeUser(u capacity.User) string {
+	if u.Issuer == record.TokenIssuer {
+		return "token " + u.Subject
+	}
+	for _, i := range s.c.Auth.Issuers {
+		if i.PrincipalIssuer() == u.Issuer {
+			return "user " + i.Name + "#" + u.Subject
+		}
+	}
+	return "user " + record.Principal(u).String()
+}

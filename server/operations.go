@@ -1,0 +1,91 @@
+package server
+
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/atrest"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/archive"
+	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/custody"
+	"github.com/mcpraft/mcpraft/server/internal/operations/statedir"
+)
+
+// buildArchive creates the archiver for this node's backup destination and registers its leader
+// tasks. Restore drills use the data directory's disk, which is large enough for the restored
+// state.
+func (s *Server) buildArchive(self record.Principal) {
+	backups := archive.New(required(archive.Config{
+		Options: s.c.Backup,
+		Replica: s.node,
+		Actor:   self,
+		Node:    s.c.Node.Node,
+		Process: s.node.Status().Process,
+		Creator: s.c.Node.Node + " mcpraft " + s.c.Node.Binary,
+		Scratch: filepath.Join(s.c.Node.Dir, "spool"),
+		Keys:    s.auth.Keys(),
+
+		TestRing:  s.auth.Keys().TestRing,
+		ProbeKeys: func(ctx context.Context) bool { return s.custody.ProbeKeys(ctx) }, // custody is built later
+	}, "Options"))
+	s.archiver = archive.NewArchiver(backups, required(archive.ArchiverConfig{
+		Log: s.node, Peers: s.node, Alarms: s.node,
+		Metrics: archive.NewMetrics(s.registry), Logger: s.log,
+	}))
+	s.registry.MustRegister(s.archiver)
+	if s.c.Backup.Store != nil {
+		s.node.Duty("backup", s.archiver.BackUp)
+		s.node.Duty("verify", s.archiver.Check)
+		s.node.Duty("prune", s.archiver.Retain)
+		s.node.Duty("watch", s.archiver.Watch)
+	}
+	if !s.c.Backup.PITR.Enabled {
+		return
+	}
+	s.node.Duty("archive", s.archiver.Run)
+	s.node.Duty("base", s.archiver.Rebase)
+}
+
+// buildKeyManager creates this node's key manager. It then registers the leader task that maintains
+// the key ring, which queries the key manager for the other nodes' root keys.
+func (s *Server) buildKeyManager() {
+	c := required(custody.Config{
+		Options:  s.c.Keys,
+		Self:     s.c.Node.Node,
+		Mode:     s.c.Node.Encryption.Mode,
+		Node:     s.node,
+		Ring:     s.auth.Keys(),
+		Rotation: s.auth.Rotation(),
+		Parts:    append(s.sealedSessions(), atrest.Part{Measure: s.audit.Measure, Reseal: s.audit.Reseal}),
+		Logger:   s.log,
+	}, "Options", "Backups")
+	if s.c.Backup.Store != nil {
+		c.Backups = s.archiver.Backups
+	}
+	s.custody = custody.New(c)
+	s.node.Duty("key ring", s.auth.Rotation().Run)
+}
+
+func (s *Server) rootKeys(ctx context.Context) []auth.Member { return s.custody.Members(ctx) }
+
+func (s *Server) tryKeyRing(ctx context.Context, head []byte, uncached bool) []auth.TrialResult {
+	return s.custody.Trial(ctx, head, uncached)
+}
+
+// buildStateDirectory returns this node's state directory, or nil if it has none. The leader task
+// needs the admin API, so the caller registers it afterward.
+func (s *Server) buildStateDirectory() *statedir.Directory {
+	c := s.c.State
+	if c.Read == nil {
+		return nil
+	}
+	return statedir.New(required(statedir.Config{
+		Node: s.node, Self: s.c.Node.Node, Keys: s.auth.Keys(), Logger: s.log, Read: c.Read,
+		Ready: func() bool { return s.hasPolicy.Load() && s.auth.Keys().Err() == nil },
+		Apply: func(ctx context.Context, term uint64) (adminapi.Plan, error) {
+			return s.api.ApplyDirectory(ctx, term, c.Role, c.Adopt)
+		},
+	}))
+}

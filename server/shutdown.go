@@ -1,0 +1,112 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// abandonNode is how long shutdown waits for the node after a fatal error. The node may be hung on
+// the disk that failed.
+const abandonNode = 5 * time.Second
+
+// drain rejects new requests and waits for those in flight.
+func (s *Server) drain() {
+	s.draining.Store(true)
+	ctx, cancel := context.WithTimeout(context.Background(), s.c.Drain)
+	defer cancel()
+	var wg sync.WaitGroup
+	wg.Go(func() { s.admin.Drain(ctx) })
+	wg.Go(func() { s.drainGateway(ctx) })
+	wg.Go(func() { s.api.Shutdown(ctx) })
+	wg.Wait()
+}
+
+// handoverTimeout is the time that shutdown can take beyond the drain, to hand over session state
+// that clients may still request and to notify clients of abandoned calls.
+const handoverTimeout = 4 * time.Second
+
+// drainGateway shuts down the data plane. It rejects new connections, moves streams to other nodes,
+// and closes each client's connection after its next response. Calls can run until the calls
+// context is done, and are then abandoned.
+func (s *dataPlane) drainGateway(calls context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(calls), s.c.Drain+handoverTimeout)
+	defer cancel()
+	defer context.AfterFunc(calls, s.front.GiveUp)()
+	for _, p := range s.clients {
+		p.StopAccepting()
+	}
+	s.front.LetGo()
+	s.router.Drain()
+	s.placement.Leave()
+	finishLeave := s.scheduleLeave(ctx)
+	s.router.DrainCalls(calls)
+	s.front.AwaitConnections(ctx)
+	finishLeave()
+	s.front.EndStreams()
+	for _, p := range s.clients {
+		p.Drain(ctx)
+	}
+}
+
+// leaveDelay is the longest time for which a stopping node's processes and connections accept new calls from
+// other nodes. A later call would have less than the drain's time to finish.
+const leaveDelay = 2 * time.Second
+
+// scheduleLeave starts to hand off processes and connections after leaveDelay, unless this is the only node. Call
+// finish when this node's own calls have ended. It starts the handoff if necessary, and waits for it.
+func (s *dataPlane) scheduleLeave(ctx context.Context) (finish func()) {
+	if len(s.sessions.OtherNodes()) == 0 {
+		return func() { s.upstreams.Leave(ctx) }
+	}
+	ownCalls, ended := context.WithCancel(ctx)
+	var handoff sync.WaitGroup
+	handoff.Go(func() {
+		select {
+		case <-time.After(leaveDelay):
+		case <-ownCalls.Done():
+		}
+		s.upstreams.LeaveWhile(ctx, func() bool { return ownCalls.Err() == nil })
+	})
+	return func() {
+		ended()
+		handoff.Wait()
+	}
+}
+
+// fatal records an error after which the process must not continue, and stops Run.
+func (s *Server) fatal(err error) {
+	s.once.Do(func() {
+		s.failure = fmt.Errorf("%w: %w", ErrFatal, err)
+		s.log.Error("fatal", "err", err)
+		close(s.failed)
+	})
+}
+
+func (s *Server) fatalError() error {
+	select {
+	case <-s.failed:
+		return s.failure
+	default:
+		return nil
+	}
+}
+
+// closeNode closes the node. After a fatal error, closing can hang, so it waits at most abandonNode
+// and leaves the rest to process exit.
+func (s *Server) closeNode() error {
+	closed := make(chan error, 1)
+	go func() { closed <- errors.Join(s.sessions.Close(), s.node.Close()) }()
+	if s.fatalError() == nil {
+		return <-closed
+	}
+	select {
+	case err := <-closed:
+		return err
+	case <-time.After(abandonNode):
+		s.log.Error("node did not shut down in time; abandoning it", "after", abandonNode.String())
+		return nil
+	}
+}

@@ -1,0 +1,197 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/outbound"
+	"github.com/mcpraft/mcpraft/internal/processrelay"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/catalog"
+	"github.com/mcpraft/mcpraft/server/credential"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/identity/authserver"
+	"github.com/mcpraft/mcpraft/server/internal/upstreams/catalogrelay"
+	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
+	"github.com/mcpraft/mcpraft/server/internal/upstreams/lastseen"
+	"github.com/mcpraft/mcpraft/server/internal/upstreams/listings"
+	"github.com/mcpraft/mcpraft/server/internal/upstreams/sources"
+	"github.com/mcpraft/mcpraft/server/upstream"
+)
+
+// transport returns a new HTTP transport with the same address and proxy rules as upstreams.
+func (s *dataPlane) transport() *outbound.Transport {
+	return outbound.NewTransport(&outbound.Guard{Private: &s.private}).WithDial(s.c.Gateway.Dial)
+}
+
+// buildCredentials creates the store of upstream credentials. Token endpoints are subject to the
+// same address and proxy rules as upstreams.
+func (s *dataPlane) buildCredentials(self record.Principal) {
+	s.credentials = credential.New(required(credential.Config{
+		Replica:    s.node,
+		Sealer:     s.auth.Keys(),
+		Actor:      self,
+		Node:       s.c.Node.Node,
+		Process:    s.node.Status().Process,
+		Transport:  s.transport(),
+		Registerer: s.registry,
+		Logger:     s.log,
+	}))
+	s.node.Watch(s.credentials.Changed)
+	s.node.Duty("credentials", s.credentials.Reseal)
+}
+
+// renewCertificates makes upstreams reconnect after their client certificate is replaced.
+func (s *dataPlane) renewCertificates(changes []fsm.Change) {
+	for _, c := range changes {
+		switch c.Noun {
+		case fsm.ChangedCredential:
+			s.upstreams.CredentialChanged(c.Key)
+		case fsm.ChangedAll:
+			s.upstreams.CredentialChanged("")
+		}
+	}
+}
+
+// upstreamCredentials adapts the credential store to the interface of package upstream.
+type upstreamCredentials struct{ c *credential.Credentials }
+
+func (s upstreamCredentials) Get(ctx context.Context, name string) (header, value string, err error) {
+	h, err := s.c.Get(ctx, name)
+	return h.Name, h.Value, err
+}
+
+func (s upstreamCredentials) Refused(name, header, value string) bool {
+	return s.c.Refused(name, credential.Header{Name: header, Value: value})
+}
+
+// buildAccounts creates the manager of users' accounts at upstreams, and the authorization server.
+// Providers are subject to the same address and proxy rules as upstreams.
+func (s *dataPlane) buildAccounts(self record.Principal) {
+	s.accounts = connection.New(required(connection.Config{
+		Capacity:  s.capacity,
+		Replica:   s.node,
+		Keys:      s.auth.Keys(),
+		Alarms:    s.node,
+		Issuers:   s.auth,
+		Actor:     self,
+		Node:      s.c.Node.Node,
+		Process:   s.node.Status().Process,
+		PublicURL: s.c.Auth.PublicURL,
+		Transport: credential.OriginTransport{Base: s.transport()},
+		TransportWith: func(roots *x509.CertPool) http.RoundTripper {
+			return credential.OriginTransport{Base: s.transport().WithRoots(roots)}
+		},
+		Registerer: s.registry,
+		Logger:     s.log,
+		Outcome:    s.outcomes.Account,
+	}))
+	s.node.Watch(s.accounts.Changed)
+	s.node.Duty("connections", s.accounts.Maintain)
+	s.signIns = authserver.New(required(authserver.Config{
+		SignIn: s.c.Auth.SignIn, PublicURL: s.c.Auth.PublicURL, Replica: s.node, Auth: s.auth, Connections: s.accounts, Actor: self,
+		AdminTLS:      s.c.AdminTLS != nil,
+		MCPTLS:        s.c.MCPTLS != nil,
+		Exchanged:     s.auditExchange,
+		LeaderChanged: s.node.LeaderChanged, Documents: outbound.NewPublicTransport().WithDial(s.c.Gateway.Dial), Registerer: s.registry, Logger: s.log,
+	}))
+	s.node.Duty("sign-ins", s.signIns.Purge)
+}
+
+// upstreamAccounts adapts the manager to the interface of package upstream.
+type upstreamAccounts struct{ *connection.Manager }
+
+func (a upstreamAccounts) Account(u *record.Upstream, user record.Principal, delegated bool) (upstream.Account, error) {
+	return a.Manager.Account(u, user, delegated)
+}
+
+// buildSources creates the client for registries, which are subject to the same address and proxy rules
+// as upstreams.
+func (s *dataPlane) buildSources(self record.Principal) {
+	s.sources = sources.New(required(sources.Config{
+		Replica: s.node, Actor: self, Transport: s.transport(), Credential: required(upstreamCredentials{s.credentials}).Get,
+		Alarms: s.node, Registerer: s.registry,
+	}))
+	s.node.Watch(s.sources.Changed)
+	s.node.Duty("update checks", s.sources.Monitor)
+}
+
+// buildListings creates the index behind the Registry API and the portal.
+func (s *dataPlane) buildListings() {
+	s.listings = listings.New(required(listings.Config{
+		Replica: s.node,
+		Gateway: listings.Gateway{PublicURL: s.publicURL(), Namespace: s.registryNamespace(), SignIn: s.c.Auth.SignIn.Enabled()},
+		Ready:   func() error { return cmp.Or(s.policyErr(), s.access.Fresh()) },
+	}))
+	s.node.Watch(s.listings.Changed)
+}
+
+func (s *dataPlane) registryNamespace() string {
+	return cmp.Or(s.c.Gateway.RegistryNamespace, listings.DefaultNamespace(s.publicURL()))
+}
+
+// clusterSize implements placement.Config.Members.
+type clusterSize struct{ plane *dataPlane }
+
+// IsOnlyMember reports whether the cluster's latest configuration has no other node.
+func (c clusterSize) IsOnlyMember() bool {
+	status := c.plane.node.Status()
+	return len(status.Replicas) == 0 && len(status.Voters) == 1 && status.Voters[0] == c.plane.c.Node.Node
+}
+
+// lastSeenFile returns the file with the last tool lists of the upstreams that run in their clients.
+func (s *dataPlane) lastSeenFile() string {
+	return s.node.Files().PathJoin(s.c.Node.Dir, "client-tools.json")
+}
+
+// watchClientProcesses records the tool lists of the processes that clients attach.
+func (s *dataPlane) watchClientProcesses() {
+	s.lastSeen = lastseen.Open(s.node.Files(), s.lastSeenFile(), s.log)
+	s.upstreams.WatchClientProcesses(func(q *exchange.Request) (func([]byte), func()) {
+		command, _ := url.QueryUnescape(q.Header.Get(processrelay.HeaderCommand)) // on error, the command is unknown
+		return s.lastSeen.Watch(q.Alias, command)
+	})
+}
+
+// keysWait limits how long a new leader delays its first listings for the cluster's keys.
+const keysWait = 10 * time.Second
+
+// buildCatalog creates this node's catalog and registers the leader task that lists upstreams.
+func (s *dataPlane) buildCatalog(self record.Principal) {
+	s.catalog = catalog.New(s.node, s.log)
+	s.registry.MustRegister(s.catalog.Collector())
+	watchers := catalog.NewWatchers(required(catalog.WatchersConfig{
+		Replica:   s.node,
+		Upstreams: s.door.Catalogue(),
+		Actor:     self,
+		Mark:      s.mark,
+		Now:       func() *catalog.View { return s.catalog.Now().All },
+		Tracer:    s.tracer,
+		Metrics:   catalog.NewMetrics(s.registry),
+		Logger:    s.log,
+	}, "Tracer"))
+	s.changeForwarder = catalogrelay.NewForwarder(s.node, watchers, s.log) // first, because the leader task can start immediately
+	s.refreshUpstream = catalogrelay.NewRefresher(s.node, watchers)
+	s.node.Watch(watchers.Changed)
+	s.node.Duty("catalogue", func(ctx context.Context, term raftnode.Term) error {
+		// Without the keys, the listing of an upstream with a credential would be recorded as failed.
+		waiting, cancel := context.WithTimeout(ctx, keysWait)
+		_ = s.auth.Keys().Ready(waiting) // other upstreams are listed even if the keys never load
+		cancel()
+		return watchers.Run(ctx, term)
+	})
+}
+
+// mark returns the cluster's mark, which detects an upstream that loops back to this cluster.
+func (s *dataPlane) mark() []byte { return catalog.Mark(s.node.Status().ClusterID) }
+
+// listedName is the record.NameLookup of this node's catalog, which is built after its users.
+func (s *dataPlane) listedName(alias, own string) string {
+	return s.catalog.Now().ListedName(alias, own)
+}
