@@ -7,11 +7,110 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/admin"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/audit"
+	"github.com/mcpraft/mcpraft/server/console"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/admin/connectpage"
+	"github.com/mcpraft/mcpraft/server/internal/admin/denials"
+	"github.com/mcpraft/mcpraft/server/internal/observability/nodemetrics"
 )
+
+// buildAdmin creates the admin API and its port, and registers the leader tasks that use the API.
+func (s *Server) buildAdmin() (err error) {
+	directory := s.buildStateDirectory()
+	var agreed admin.Directory
+	if directory != nil {
+		agreed = directory
+	}
+	if s.api, err = s.newAPI(agreed); err != nil {
+		return err
+	}
+	if directory != nil {
+		s.node.Duty("state directory", directory.Lead)
+	}
+	s.node.Duty("settings", s.watchSettings)
+	s.node.Handle(opOperation, peer.HandlerOf(s.executeOperation))
+	s.buildAdminPort()
+	return nil
+}
+
+func (s *Server) newAPI(directory admin.Directory) (*admin.API, error) {
+	return admin.New(required(admin.Config{
+		Keys:                 s.auth.Keys(),
+		Directory:            directory,
+		Node:                 s.c.Node.Node,
+		Replica:              s.node,
+		Membership:           s.membership,
+		Observer:             s,
+		Workers:              s.workers,
+		Authenticator:        s.auth,
+		Browsers:             s.auth,
+		AwaitsRestore:        s.node.AwaitsRestore,
+		Credentials:          s.auth,
+		RevokeKeys:           s.auth.Rotation().Revoke,
+		HashToken:            s.auth.Keys().HashToken,
+		Refresh:              s.refreshUpstream,
+		TryUpstream:          s.upstreams.Try,
+		Sources:              s.sources,
+		Custody:              s.custody,
+		Sealer:               s.credentials,
+		Connections:          s.accounts,
+		Backups:              s.archiver.Backups,
+		Archive:              s.archiver,
+		Upstreams:            s.upstreams,
+		Catalogue:            s.catalog,
+		Access:               s.access,
+		Firewall:             s.firewall,
+		Proxies:              s.c.Gateway.Proxies,
+		Refusals:             denials.NewLog(s.node, s.access),
+		Limits:               s.limits,
+		Ended:                s.audit.Operation,
+		Sinks:                s.sinks.List,
+		Audit:                s.auditReader,
+		Numbers:              nodemetrics.NewReader(s.node, s.pulse),
+		Cache:                s.cache,
+		Nodes:                nodes{s.node},
+		Sessions:             s.sessions,
+		Streams:              s.sessions.Streams,
+		Log:                  s.c.Log,
+		Console:              console.New(s.auth.Keys(), s.secure),
+		Logins:               s.auth,
+		PublicURL:            s.publicURL(),
+		SignInURL:            s.auth.SignInURL(),
+		MCP:                  http.HandlerFunc(s.front.ServeKnown),
+		Issuers:              s.issuerIDs(),
+		FlushUsers:           s.users.Flush,
+		FlushUsage:           serveQuery(s, opFlushUsage, s.flushUsage),
+		CountToken:           s.usage.CountToken,
+		Standing:             s.staticTokens(),
+		Binder:               s.binder(),
+		Directories:          s.provisioning.Status,
+		OpenIssuers:          s.openIssuers(),
+		Tracer:               s.tracer,
+		Registerer:           s.registry,
+		Gatherer:             s.registry,
+		Logger:               s.log,
+		Guardrails:           s.guardrails,
+		GuardrailCounts:      s.guardrailCounts,
+		Approvals:            s.approvals,
+		HasConsoleURL:        s.c.Gateway.ConsoleURL != "" || s.publicURL() != s.listenerURL(),
+		SCIMGroups:           s.scimGroups(),
+		Laptop:               s.c.Gateway.ClientProcesses,
+		LastSeen:             s.lastSeen,
+		RegistryNamespace:    s.registryNamespace(),
+		NodeConfigs:          s.nodeConfigs(),
+		CurrentSettings:      s.settingsText,
+		FailingUpstreams:     serveQuery(s, opFailing, s.upstreams.Failing),
+		IgnoredAddresses:     s.upstreams.IgnoredAddresses,
+		NodeCertificates:     serveQuery(s, opCertificates, s.certificates.CheckFiles),
+		UpstreamCertificates: s.certificates.OfUpstreams,
+		LastResponses:        s.serveLastResponses(),
+		Outcomes:             s.serveOutcomes(),
+	}, "Directory", "Log", "Tracer"))
+}
 
 // portalSince is the cluster version from which every node serves the portal.
 const portalSince = 4

@@ -25,10 +25,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/base/configgate"
 	"github.com/mcpraft/mcpraft/server/internal/calls/largecall"
 	"github.com/mcpraft/mcpraft/server/internal/upstreams/upstreamcache"
-	"github.com/mcpraft/mcpraft/server/placement"
 	"github.com/mcpraft/mcpraft/server/router"
 	"github.com/mcpraft/mcpraft/server/session"
-	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
 // One principal can open sessionBurst sessions at once on a node, and sessionRate per second after
@@ -38,16 +36,33 @@ const (
 	sessionBurst = 1024
 )
 
-// buildGateway creates the MCP data plane: sessions, upstreams, dispatcher, router and listener.
+// buildGateway creates the path of a call, from the upstreams to the frontend.
 func (s *dataPlane) buildGateway(self record.Principal) error {
-	g := s.c.Gateway
-	secrets, err := upstream.NewSecrets(g.Secrets)
-	if err != nil {
+	budget := capacity.NewMessageBytes(s.registry, s.capacity)
+	upstreamRecords := upstreamcache.New(s.node, door.NoServer)
+	s.buildSessions(self)
+	if err := s.buildUpstreams(self, upstreamRecords, budget); err != nil {
 		return err
 	}
-	budget := capacity.NewMessageBytes(s.registry, s.capacity)
+	s.buildCache(upstreamRecords.Get)
+	s.buildDispatcher(upstreamRecords)
+	s.buildCatalog(self)
+	s.buildRouter(self)
+	if err := s.buildFrontend(budget); err != nil {
+		return err
+	}
+	s.largeCalls.Handle(opPosted, peer.HandlerOf(s.takePosted))
+	s.node.Watch(s.renewCertificates)
+	s.auth.Watch(s.front.Recheck)
+	s.firewall.Watch(s.front.Recheck)
+	s.auth.Watch(s.router.Recheck)
+	s.firewall.Watch(s.router.Recheck)
+	s.node.Watch(s.recheckCalls)
+	return nil
+}
+
+func (s *dataPlane) buildSessions(self record.Principal) {
 	s.largeCalls = largecall.New(s.node, s.capacity.RequestMemory)
-	upstreamRecords := upstreamcache.New(s.node, door.NoServer)
 	s.sessions = session.New(required(session.Config{
 		Node:   sessionNode{s.node, s.largeCalls},
 		Self:   s.c.Node.Node,
@@ -68,64 +83,9 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		CreateRate:  sessionRate,
 		CreateBurst: sessionBurst,
 	}, "Store"))
-	s.placement = placement.New(required(placement.Config{
-		Node:    s.node,
-		Self:    s.c.Node.Node,
-		Process: s.node.Status().Process,
-		Actor:   self,
-		Members: clusterSize{s},
-		Logger:  s.log,
-	}))
-	s.upstreams = upstream.New(required(upstream.Config{
-		Children: upstream.Children{
-			Self:    s.c.Node.Node,
-			Claims:  s.placement,
-			Changes: s.placement.Changes(),
-			Peers:   s.node,
-			Others:  s.sessions.OtherNodes,
-			Runner:  s.processes,
-			Command: s.commands.Get,
-			Denied: func(alias string, user record.Principal, h upstream.HostUse) {
-				s.audit.DeniedConnections(alias, user, h.Host, h.Denied, h.Connections)
-			},
+}
 
-			HoldConnections: func() bool { return s.node.ClusterVersion() >= fsm.HeldConnectionsSince },
-		},
-		Lookup:      upstreamRecords.Get,
-		Operations:  upstreamRecords.Operations,
-		Sessions:    s.sessions,
-		ListChanged: func(alias, method string) { s.changeForwarder.Enqueue(alias, method) },
-		Listed:      func(alias string) []byte { return s.catalog.InitializeResult(alias) },
-		Mark:        s.mark,
-		Secrets:     secrets,
-		Credentials: upstreamCredentials{s.credentials},
-		Certificate: s.credentials.Certificate,
-		Accounts:    upstreamAccounts{s.accounts},
-		Assert:      s.auth.Assert,
-		KeyRevision: s.auth.Keys().Revision,
-		Private:     &s.private,
-		Dial:        g.Dial,
-		Resolve:     upstream.Resolver(g.DNSServer),
-		Keys:        s.auth.Keys(),
-		Receipts:    func() bool { return s.node.ClusterVersion() >= fsm.ReceiptsSince },
-		Compare: func(alias, method string, item []byte) ([32]byte, bool) {
-			return s.catalog.Compare(alias, method, item)
-		},
-		Budget:  budget,
-		Timeout: g.RequestTimeout,
-		Version: s.c.Node.Binary,
-		Metrics: upstream.NewMetrics(s.registry),
-		Tracer:  s.tracer,
-		Logger:  s.log,
-
-		Capacity:         s.capacity,
-		InputTimeout:     g.InputTimeout,
-		ExtraConnections: extraConnections(s.resources.Descriptors, s.resources.Memory),
-	}, "TLS", "Dial", "Proxy", "Tracer"))
-	upstreamRecords.Follow(s.node.Watch, s.upstreams.Changed)
-	s.registry.MustRegister(s.upstreams.Collector())
-	s.watchClientProcesses()
-	s.buildCache(upstreamRecords.Get)
+func (s *dataPlane) buildDispatcher(upstreamRecords *upstreamcache.Cache) {
 	s.gate = &configgate.Gate{Source: s.node, Load: s.rules.Load}
 	s.door = door.New(required(door.Config{
 		Gate:         s.gate,
@@ -156,7 +116,11 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Definition: s.toolDefinition,
 		Secrets:    s.upstreams.SentSecrets,
 	}))
-	s.buildCatalog(self)
+}
+
+// buildRouter creates the router, and registers the leader task that ends expired sessions through it.
+func (s *dataPlane) buildRouter(self record.Principal) {
+	g := s.c.Gateway
 	s.router = router.New(required(router.Config{
 		Sessions:     s.sessions,
 		Door:         s.door,
@@ -182,6 +146,10 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Replica: s.node, Actor: self, Metrics: s.sessionMetrics, Sealer: s.auth.Keys(), LetGo: s.releaseSession,
 	}))
 	s.node.Duty("session expiry", expiry.Run)
+}
+
+func (s *dataPlane) buildFrontend(budget front.Budget) (err error) {
+	g := s.c.Gateway
 	attach := s.router.Attach
 	if !g.ClientProcesses {
 		attach = nil
@@ -223,17 +191,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Registerer:          s.registry,
 		Logger:              s.log,
 	}, "Attach", "OAuth", "SCIM", "Tracer"))
-	if err != nil {
-		return err
-	}
-	s.largeCalls.Handle(opPosted, peer.HandlerOf(s.takePosted))
-	s.node.Watch(s.renewCertificates)
-	s.auth.Watch(s.front.Recheck)
-	s.firewall.Watch(s.front.Recheck)
-	s.auth.Watch(s.router.Recheck)
-	s.firewall.Watch(s.router.Recheck)
-	s.node.Watch(s.recheckCalls)
-	return nil
+	return err
 }
 
 // sessionNode is the node of the sessions. Their indexes come from signed session IDs and from receipts,

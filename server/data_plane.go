@@ -177,6 +177,8 @@ func (s *dataPlane) buildDataPlane(ctx context.Context, node clusterNode) (err e
 	s.activity = session.NewActivity(required(session.ActivityConfig{Replica: s.node, Actor: self, Logger: s.log}))
 	s.buildTracing()
 	s.buildFirewall(ctx)
+	s.buildUsers(self)
+	s.buildAccess()
 	if err := s.buildAuth(self); err != nil {
 		return err
 	}
@@ -187,6 +189,7 @@ func (s *dataPlane) buildDataPlane(ctx context.Context, node clusterNode) (err e
 	s.outcomes = problems.NewTracker()
 	s.buildCredentials(self)
 	s.buildAccounts(self)
+	s.buildSignIns(self)
 	s.buildListings()
 	s.buildLimits(self)
 	s.handoffs = handoff.New(s.node, opHandoff, func() []string { return s.sessions.OtherNodes() })

@@ -2,12 +2,18 @@
 // the supervision tree. It defines the order in which they start and stop. Call [New] and then
 // [Server.Run].
 //
+// # Files
+//
+// This package holds only assembly; mechanisms belong to the parts. admin.go, operations.go, calls.go,
+// observability.go, identity.go, policy.go and upstreams.go each build one part, and ports.go and
+// resources.go build the base. rules.go lists the rules that decide calls.
+//
 // # Startup
 //
 // The server sets the memory limit and starts the node, which checks its data directory and opens
 // its peer port. It then starts the supervision tree: core, observability, validation and
-// transport. Ports open before a cluster has formed, so that probes and status work. Ready waits
-// for the rest.
+// transport. The admin port opens before a cluster has formed, so that probes and status work. The
+// MCP ports first wait for the rules, for a limited time; see startup.go. Ready waits for the rest.
 //
 // # Dependencies
 //

@@ -8,7 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/oauth"
-	"github.com/mcpraft/mcpraft/server/access"
+	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/server/audit"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/exchange"
@@ -21,10 +21,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/identity/users"
 )
 
-// buildAuth creates authentication and access control.
+// buildAuth creates authentication, and the review of provisioned users.
 func (s *dataPlane) buildAuth(self record.Principal) (err error) {
-	s.buildUsers(self)
-	s.access = access.New(required(access.Config{Replica: s.node, Staleness: s.node.Staleness, Removed: s.node.Removed, Issuers: s.issuerIDs(), Bind: s.binder().BindStored, ListedName: s.listedName, Logger: s.log, Registerer: s.registry}))
 	s.auth, err = auth.New(required(auth.Config{
 		Options:    s.c.Auth,
 		Replica:    s.node,
@@ -54,13 +52,24 @@ func (s *dataPlane) buildAuth(self record.Principal) (err error) {
 	s.challenges = challenges.New(s.node, s.auth.NoteChallenge, s.log)
 	s.provisioning = provisioning.New(required(provisioning.Config{Replica: s.node, Binder: s.binder(), Access: s.access, Alarms: s.node}))
 	s.node.Watch(s.provisioning.Changed)
-	s.access.Watch(s.revalidateCallback(s.access.Now()))
 	return nil
 }
 
 func (s *dataPlane) binder() auth.Binder { return s.c.Auth.Issuers }
 
 func (s *Server) authenticator() front.Authenticator { return s.auth }
+
+// buildSignIns creates the authorization server.
+func (s *dataPlane) buildSignIns(self record.Principal) {
+	s.signIns = authserver.New(required(authserver.Config{
+		SignIn: s.c.Auth.SignIn, PublicURL: s.c.Auth.PublicURL, Replica: s.node, Auth: s.auth, Connections: s.accounts, Actor: self,
+		AdminTLS:      s.c.AdminTLS != nil,
+		MCPTLS:        s.c.MCPTLS != nil,
+		Exchanged:     s.auditExchange,
+		LeaderChanged: s.node.LeaderChanged, Documents: outbound.NewPublicTransport().WithDial(s.c.Gateway.Dial), Registerer: s.registry, Logger: s.log,
+	}))
+	s.node.Duty("sign-ins", s.signIns.Purge)
+}
 
 // auditExchange records a request to redeem an ID-JAG. A failure has no user, so the limit on the events of
 // unauthenticated requests applies.
@@ -170,4 +179,12 @@ func (s *dataPlane) describeUser(u capacity.User) string {
 		}
 	}
 	return "user " + record.Principal(u).String()
+}
+
+// staticTokens returns the principals of the tokens in the configuration.
+func (s *dataPlane) staticTokens() (standing []record.Principal) {
+	for _, t := range s.c.Auth.Static {
+		standing = append(standing, record.Principal{Issuer: auth.TokenIssuer, Subject: t.Name})
+	}
+	return standing
 }

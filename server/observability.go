@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/machine"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -17,6 +18,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/audit"
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/observability/nodemetrics"
 	"github.com/mcpraft/mcpraft/server/internal/observability/problems"
 	"github.com/mcpraft/mcpraft/server/internal/observability/usage"
 	"github.com/mcpraft/mcpraft/server/pulse"
@@ -200,6 +202,12 @@ func (s *Server) resetOutcomes(changes []fsm.Change) {
 			s.outcomes.Reset(alias)
 		}
 	}
+}
+
+// buildNodeMetrics creates the statistics and the metrics of the node itself.
+func (s *Server) buildNodeMetrics() {
+	s.pulse = pulse.New(machine.New(s.c.Node.Dir).Read, s.app)
+	s.registry.MustRegister(nodemetrics.NewCollector(s.node, s.pulse.Machine, s.c.Node.Binary, s.started))
 }
 
 // app returns this node's application statistics for a sample.

@@ -10,8 +10,32 @@ import (
 	"github.com/mcpraft/mcpraft/server/archive"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/custody"
+	"github.com/mcpraft/mcpraft/server/internal/operations/certificates"
+	"github.com/mcpraft/mcpraft/server/internal/operations/membership"
+	"github.com/mcpraft/mcpraft/server/internal/operations/seed"
 	"github.com/mcpraft/mcpraft/server/internal/operations/statedir"
+	"github.com/mcpraft/mcpraft/server/turn"
 )
+
+// buildOperations creates backups, the key manager, the membership, restart locks and the certificate monitor.
+func (s *Server) buildOperations(self record.Principal) {
+	s.buildArchive(self)
+	s.buildKeyManager()
+	s.membership = membership.New(required(membership.Config{
+		Node: s.node, Self: s.c.Node.Node, Drain: s.c.Drain, Placement: s.placement, Upstreams: s.upstreams, Running: s.front.Running, Logger: s.log,
+	}))
+	s.restartLocks = &turn.Watcher{Node: s.node, Self: self, Members: s.membership.Members}
+	s.certificates = certificates.NewMonitor(s.node, s.c.Certificates, s.credentials)
+	s.registry.MustRegister(s.certificates)
+}
+
+// buildSeeder registers the leader task that stores the initial settings of a new cluster.
+func (s *Server) buildSeeder(self record.Principal) {
+	if s.c.Seed != nil {
+		seedTask := &seed.Seeder{Node: s.node, Actor: self, Name: s.c.Node.Node, Process: s.node.Status().Process, Seeds: s.c.Seed.seeds()}
+		s.node.Duty("seed", seedTask.Run)
+	}
+}
 
 // buildArchive creates the archiver for this node's backup destination and registers its leader
 // tasks. Restore drills use the data directory's disk, which is large enough for the restored

@@ -17,6 +17,15 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
+// buildAccess creates the access rules.
+func (s *dataPlane) buildAccess() {
+	s.access = access.New(required(access.Config{
+		Replica: s.node, Staleness: s.node.Staleness, Removed: s.node.Removed, Issuers: s.issuerIDs(),
+		Bind: s.binder().BindStored, ListedName: s.listedName, Logger: s.log, Registerer: s.registry,
+	}))
+	s.access.Watch(s.revalidateCallback(s.access.Now()))
+}
+
 // revalidateCallback returns a callback that revalidates admitted callers when the set of blocked
 // callers changes or the node's rules become stale. Changes to grants and roles do not trigger it,
 // because revalidation has a cost for every connection.

@@ -4,32 +4,23 @@ import (
 	"context"
 	"errors"
 	"net"
-	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/machine"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/admin"
 	"github.com/mcpraft/mcpraft/server/archive"
 	"github.com/mcpraft/mcpraft/server/audit"
-	"github.com/mcpraft/mcpraft/server/auth"
-	"github.com/mcpraft/mcpraft/server/console"
 	"github.com/mcpraft/mcpraft/server/custody"
-	"github.com/mcpraft/mcpraft/server/internal/admin/denials"
 	"github.com/mcpraft/mcpraft/server/internal/base/bytecache"
 	"github.com/mcpraft/mcpraft/server/internal/base/port"
-	"github.com/mcpraft/mcpraft/server/internal/observability/nodemetrics"
 	"github.com/mcpraft/mcpraft/server/internal/operations/certificates"
 	"github.com/mcpraft/mcpraft/server/internal/operations/membership"
-	"github.com/mcpraft/mcpraft/server/internal/operations/seed"
 	"github.com/mcpraft/mcpraft/server/pulse"
 	"github.com/mcpraft/mcpraft/server/sink"
 	"github.com/mcpraft/mcpraft/server/turn"
@@ -130,120 +121,18 @@ func (s *Server) build(ctx context.Context) (err error) {
 	s.reloading.Lock()
 	defer s.reloading.Unlock()
 	self := s.principal()
-	if s.c.Seed != nil {
-		seedTask := &seed.Seeder{Node: s.node, Actor: self, Name: s.c.Node.Node, Process: s.node.Status().Process, Seeds: s.c.Seed.seeds()}
-		s.node.Duty("seed", seedTask.Run)
-	}
-	s.pulse = pulse.New(machine.New(s.c.Node.Dir).Read, s.app)
-	s.registry.MustRegister(nodemetrics.NewCollector(s.node, s.pulse.Machine, s.c.Node.Binary, s.started))
+	s.buildSeeder(self)
+	s.buildNodeMetrics()
 	if err := s.buildDataPlane(ctx, s.node); err != nil {
 		return err
 	}
-	s.buildArchive(self)
-	s.buildKeyManager()
+	s.buildOperations(self)
 	s.buildSinks(self)
 	s.auditReader = s.newReader()
-	s.membership = membership.New(required(membership.Config{
-		Node: s.node, Self: s.c.Node.Node, Drain: s.c.Drain, Placement: s.placement, Upstreams: s.upstreams, Running: s.front.Running, Logger: s.log,
-	}))
-	s.restartLocks = &turn.Watcher{Node: s.node, Self: self, Members: s.membership.Members}
 	s.node.Watch(s.deleteToolMetrics)
-	s.certificates = certificates.NewMonitor(s.node, s.c.Certificates, s.credentials)
-	s.registry.MustRegister(s.certificates)
-	var standing []record.Principal
-	for _, t := range s.c.Auth.Static {
-		standing = append(standing, record.Principal{Issuer: auth.TokenIssuer, Subject: t.Name})
-	}
-	directory := s.buildStateDirectory()
-	var agreed admin.Directory
-	if directory != nil {
-		agreed = directory
-	}
-	s.api, err = admin.New(required(admin.Config{
-		Keys:          s.auth.Keys(),
-		Directory:     agreed,
-		Node:          s.c.Node.Node,
-		Replica:       s.node,
-		Membership:    s.membership,
-		Observer:      s,
-		Workers:       s.workers,
-		Authenticator: s.auth,
-		Browsers:      s.auth,
-		AwaitsRestore: s.node.AwaitsRestore,
-		Credentials:   s.auth,
-		RevokeKeys:    s.auth.Rotation().Revoke,
-		HashToken:     s.auth.Keys().HashToken,
-		Refresh:       s.refreshUpstream,
-		TryUpstream:   s.upstreams.Try,
-		Sources:       s.sources,
-		Custody:       s.custody,
-		Sealer:        s.credentials,
-		Connections:   s.accounts,
-		Backups:       s.archiver.Backups,
-		Archive:       s.archiver,
-		Upstreams:     s.upstreams,
-		Catalogue:     s.catalog,
-		Access:        s.access,
-		Firewall:      s.firewall,
-		Proxies:       s.c.Gateway.Proxies,
-		Refusals:      denials.NewLog(s.node, s.access),
-		Limits:        s.limits,
-		Ended:         s.audit.Operation,
-		Sinks:         s.sinks.List,
-		Audit:         s.auditReader,
-		Numbers:       nodemetrics.NewReader(s.node, s.pulse),
-		Cache:         s.cache,
-		Nodes:         nodes{s.node},
-		Sessions:      s.sessions,
-		Streams:       s.sessions.Streams,
-		Log:           s.c.Log,
-		Console:       console.New(s.auth.Keys(), s.secure),
-		Logins:        s.auth,
-		PublicURL:     s.publicURL(),
-		SignInURL:     s.auth.SignInURL(),
-		MCP:           http.HandlerFunc(s.front.ServeKnown),
-		Issuers:       s.issuerIDs(),
-		FlushUsers:    s.users.Flush,
-		FlushUsage:    serveQuery(s, opFlushUsage, s.flushUsage),
-		CountToken:    s.usage.CountToken,
-		Standing:      standing,
-		Binder:        s.binder(),
-		Directories:   s.provisioning.Status,
-		OpenIssuers:   s.openIssuers(),
-		Tracer:        s.tracer,
-		Registerer:    s.registry,
-		Gatherer:      s.registry,
-		Logger:        s.log,
-
-		Guardrails:      s.guardrails,
-		GuardrailCounts: s.guardrailCounts,
-		Approvals:       s.approvals,
-		HasConsoleURL:   s.c.Gateway.ConsoleURL != "" || s.publicURL() != s.listenerURL(),
-		SCIMGroups:      s.scimGroups(),
-
-		Laptop: s.c.Gateway.ClientProcesses, LastSeen: s.lastSeen,
-
-		RegistryNamespace: s.registryNamespace(),
-
-		NodeConfigs:      s.nodeConfigs(),
-		CurrentSettings:  s.settingsText,
-		FailingUpstreams: serveQuery(s, opFailing, s.upstreams.Failing),
-		IgnoredAddresses: s.upstreams.IgnoredAddresses,
-
-		NodeCertificates:     serveQuery(s, opCertificates, s.certificates.CheckFiles),
-		UpstreamCertificates: s.certificates.OfUpstreams,
-		LastResponses:        s.serveLastResponses(),
-		Outcomes:             s.serveOutcomes(),
-	}, "Directory", "Log", "Tracer"))
-	if err != nil {
+	if err := s.buildAdmin(); err != nil {
 		return err
 	}
-	if directory != nil {
-		s.node.Duty("state directory", directory.Lead)
-	}
-	s.node.Duty("settings", s.watchSettings)
-	s.node.Handle(opOperation, peer.HandlerOf(s.executeOperation))
-	s.buildAdminPort()
 	s.tree = s.supervision()
 	required(s, "failure")
 	return nil

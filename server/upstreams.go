@@ -16,14 +16,82 @@ import (
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/credential"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/identity/authserver"
 	"github.com/mcpraft/mcpraft/server/internal/upstreams/catalogrelay"
 	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
 	"github.com/mcpraft/mcpraft/server/internal/upstreams/lastseen"
 	"github.com/mcpraft/mcpraft/server/internal/upstreams/listings"
 	"github.com/mcpraft/mcpraft/server/internal/upstreams/sources"
+	"github.com/mcpraft/mcpraft/server/internal/upstreams/upstreamcache"
+	"github.com/mcpraft/mcpraft/server/placement"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
+
+// buildUpstreams creates the upstream client, and the placement of its processes and connections.
+func (s *dataPlane) buildUpstreams(self record.Principal, upstreamRecords *upstreamcache.Cache, budget upstream.Budget) error {
+	g := s.c.Gateway
+	secrets, err := upstream.NewSecrets(g.Secrets)
+	if err != nil {
+		return err
+	}
+	s.placement = placement.New(required(placement.Config{
+		Node:    s.node,
+		Self:    s.c.Node.Node,
+		Process: s.node.Status().Process,
+		Actor:   self,
+		Members: clusterSize{s},
+		Logger:  s.log,
+	}))
+	s.upstreams = upstream.New(required(upstream.Config{
+		Children: upstream.Children{
+			Self:    s.c.Node.Node,
+			Claims:  s.placement,
+			Changes: s.placement.Changes(),
+			Peers:   s.node,
+			Others:  s.sessions.OtherNodes,
+			Runner:  s.processes,
+			Command: s.commands.Get,
+			Denied: func(alias string, user record.Principal, h upstream.HostUse) {
+				s.audit.DeniedConnections(alias, user, h.Host, h.Denied, h.Connections)
+			},
+
+			HoldConnections: func() bool { return s.node.ClusterVersion() >= fsm.HeldConnectionsSince },
+		},
+		Lookup:      upstreamRecords.Get,
+		Operations:  upstreamRecords.Operations,
+		Sessions:    s.sessions,
+		ListChanged: func(alias, method string) { s.changeForwarder.Enqueue(alias, method) },
+		Listed:      func(alias string) []byte { return s.catalog.InitializeResult(alias) },
+		Mark:        s.mark,
+		Secrets:     secrets,
+		Credentials: upstreamCredentials{s.credentials},
+		Certificate: s.credentials.Certificate,
+		Accounts:    upstreamAccounts{s.accounts},
+		Assert:      s.auth.Assert,
+		KeyRevision: s.auth.Keys().Revision,
+		Private:     &s.private,
+		Dial:        g.Dial,
+		Resolve:     upstream.Resolver(g.DNSServer),
+		Keys:        s.auth.Keys(),
+		Receipts:    func() bool { return s.node.ClusterVersion() >= fsm.ReceiptsSince },
+		Compare: func(alias, method string, item []byte) ([32]byte, bool) {
+			return s.catalog.Compare(alias, method, item)
+		},
+		Budget:  budget,
+		Timeout: g.RequestTimeout,
+		Version: s.c.Node.Binary,
+		Metrics: upstream.NewMetrics(s.registry),
+		Tracer:  s.tracer,
+		Logger:  s.log,
+
+		Capacity:         s.capacity,
+		InputTimeout:     g.InputTimeout,
+		ExtraConnections: extraConnections(s.resources.Descriptors, s.resources.Memory),
+	}, "TLS", "Dial", "Proxy", "Tracer"))
+	upstreamRecords.Follow(s.node.Watch, s.upstreams.Changed)
+	s.registry.MustRegister(s.upstreams.Collector())
+	s.watchClientProcesses()
+	return nil
+}
 
 // transport returns a new HTTP transport with the same address and proxy rules as upstreams.
 func (s *dataPlane) transport() *outbound.Transport {
@@ -71,8 +139,8 @@ func (s upstreamCredentials) Refused(name, header, value string) bool {
 	return s.c.Refused(name, credential.Header{Name: header, Value: value})
 }
 
-// buildAccounts creates the manager of users' accounts at upstreams, and the authorization server.
-// Providers are subject to the same address and proxy rules as upstreams.
+// buildAccounts creates the manager of users' accounts at upstreams. Providers are subject to the
+// same address and proxy rules as upstreams.
 func (s *dataPlane) buildAccounts(self record.Principal) {
 	s.accounts = connection.New(required(connection.Config{
 		Capacity:  s.capacity,
@@ -94,14 +162,6 @@ func (s *dataPlane) buildAccounts(self record.Principal) {
 	}))
 	s.node.Watch(s.accounts.Changed)
 	s.node.Duty("connections", s.accounts.Maintain)
-	s.signIns = authserver.New(required(authserver.Config{
-		SignIn: s.c.Auth.SignIn, PublicURL: s.c.Auth.PublicURL, Replica: s.node, Auth: s.auth, Connections: s.accounts, Actor: self,
-		AdminTLS:      s.c.AdminTLS != nil,
-		MCPTLS:        s.c.MCPTLS != nil,
-		Exchanged:     s.auditExchange,
-		LeaderChanged: s.node.LeaderChanged, Documents: outbound.NewPublicTransport().WithDial(s.c.Gateway.Dial), Registerer: s.registry, Logger: s.log,
-	}))
-	s.node.Duty("sign-ins", s.signIns.Purge)
 }
 
 // upstreamAccounts adapts the manager to the interface of package upstream.

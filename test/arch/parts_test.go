@@ -1,6 +1,9 @@
 package arch
 
 import (
+	"go/ast"
+	"go/parser"
+	"go/token"
 	"os"
 	"path/filepath"
 	"slices"
@@ -144,6 +147,28 @@ func TestPageListsPackagesByPart(t *testing.T) {
 	for _, p := range packages(t) {
 		if under(p.name(), "server") && !p.isTest() && !slices.Contains(listed, p.name()) {
 			t.Errorf("%s has no row: add it to its part in %s", p.name(), packagesPath)
+		}
+	}
+}
+
+// TestServerHoldsOnlyAssembly limits the size of the package server, so that mechanisms go into the parts.
+func TestServerHoldsOnlyAssembly(t *testing.T) {
+	const maxFiles, maxFunctionLines = 25, 80
+	all := packages(t)
+	p := all[slices.IndexFunc(all, func(p pkg) bool { return p.name() == "server" })]
+	if len(p.GoFiles) > maxFiles {
+		t.Errorf("server has %d files, want at most %d: move a mechanism into its part", len(p.GoFiles), maxFiles)
+	}
+	set := token.NewFileSet()
+	for _, name := range p.GoFiles {
+		file, err := parser.ParseFile(set, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, d := range file.Decls {
+			if f, ok := d.(*ast.FuncDecl); ok && set.Position(f.End()).Line-set.Position(f.Pos()).Line >= maxFunctionLines {
+				t.Errorf("server/%s: %s has more than %d lines: build each component in its own function", name, f.Name, maxFunctionLines)
+			}
 		}
 	}
 }
