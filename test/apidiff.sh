@@ -35,6 +35,15 @@ awk -v release="$release" '
 	# MaxOp is defined as the highest operation number, so it can grow but not shrink.
 	/^- \.\/server\/adminapi\.MaxOp: value changed from [0-9]+ to [0-9]+$/ && $8 > $6 { next }
 
+	# The internal packages of server have moved into their parts. No program can name their types, so a
+	# declaration is compatible if only these paths differ. Remove this exception at the next release.
+	/^- [^ ]+: changed from / {
+		both = substr($0, index($0, " changed from ") + 14)
+		gsub(/\/server\/internal\/(admin|operations|calls|observability|identity|policy|upstreams|base)\//, "/server/internal/", both)
+		before = substr(both, 1, (length(both) - 4) / 2)
+		if (both == before " to " before && $0 ~ /\/server\/internal\//) next
+	}
+
 	{ print; failed = 1 }
 	END {
 		if (failed) print "These changes break programs written for " release ". Keep each old name as an alias or a wrapper in deprecated.go."
