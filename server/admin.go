@@ -117,10 +117,6 @@ const portalSince = 4
 
 // portalPages returns the handler of the pages on the MCP port.
 func (s *dataPlane) portalPages() func(http.ResponseWriter, *http.Request, string, *exchange.Request) {
-	names := make(map[string]string)
-	for _, i := range s.c.Auth.Issuers {
-		names[i.PrincipalIssuer()] = i.Name
-	}
 	c := required(connectpage.Config{
 		Replica:     s.node,
 		Auth:        s.auth,
@@ -132,7 +128,7 @@ func (s *dataPlane) portalPages() func(http.ResponseWriter, *http.Request, strin
 		Node:        s.owner.portalNode(),
 		Ready:       s.policyErr,
 		PublicURL:   s.publicURL(),
-		IssuerNames: names,
+		IssuerNames: s.issuerNames(),
 		Logger:      s.log,
 	}, "SignIns", "Denied", "Node")
 	if s.c.Auth.SignIn.Enabled() {

@@ -118,6 +118,15 @@ func (s *dataPlane) issuerIDs() map[string]string {
 	return ids
 }
 
+// issuerNames is the inverse of issuerIDs.
+func (s *dataPlane) issuerNames() map[string]string {
+	names := make(map[string]string)
+	for _, i := range s.c.Auth.Issuers {
+		names[i.PrincipalIssuer()] = i.Name
+	}
+	return names
+}
+
 // scimGroups returns the setting scim.groups of each issuer that uses SCIM, by ID.
 func (s *dataPlane) scimGroups() map[string]string {
 	attributes := make(map[string]string)

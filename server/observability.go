@@ -3,14 +3,12 @@ package server
 import (
 	"context"
 	"errors"
-	"path/filepath"
 	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/machine"
-	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
@@ -31,14 +29,6 @@ import (
 func (s *dataPlane) buildTracing() {
 	s.c.Traces.Registerer, s.c.Traces.Logger = s.registry, s.log
 	s.tracer = trace.New(s.c.Traces)
-}
-
-// superviseTracing adds the span exporter to the tree. It stops after the components that record
-// spans.
-func (s *dataPlane) superviseTracing(observability *supervise.Supervisor) {
-	if s.tracer != nil {
-		observability.Add("traces", s.tracer.Run, supervise.Permanent)
-	}
 }
 
 // buildAudit creates the audit log.
@@ -85,18 +75,15 @@ func sessionHash(id string) string {
 // newReader returns a reader for audit log queries.
 func (s *Server) newReader() *audit.Reader {
 	return audit.NewReader(required(audit.ReaderConfig{
-		Node: s.node, Self: s.c.Node.Node, Dir: filepath.Join(s.c.Node.Dir, "audit"), Disk: s.auditDisk(), Flush: s.audit.Flush, Hash: s.audit.Hash,
+		Node: s.node, Self: s.c.Node.Node, Dir: audit.DirIn(s.c.Node.Dir), Disk: s.auditDisk(), Flush: s.audit.Flush, Hash: s.audit.Hash,
 	}, "Disk.Keys"))
 }
-
-// auditDirectory is the subdirectory of the data directory that holds the audit log chains.
-const auditDirectory = "audit"
 
 // buildSinks creates the sinks that export audit events.
 func (s *Server) buildSinks(self record.Principal) {
 	s.sinks = sink.New(required(sink.Config{
 		Sinks:      s.c.Sinks,
-		Dir:        filepath.Join(s.c.Node.Dir, auditDirectory),
+		Dir:        audit.DirIn(s.c.Node.Dir),
 		Disk:       s.auditDisk(),
 		Node:       s.c.Node.Node,
 		Replica:    s.node,

@@ -82,13 +82,9 @@ const idleWebhookConnections = 256
 func (s *dataPlane) buildGuardrails(self record.Principal) {
 	transport := s.transport().WithIdleConnections(idleWebhookConnections)
 	credential := required(upstreamCredentials{s.credentials}).Get
-	issuerNames := make(map[string]string)
-	for _, i := range s.c.Auth.Issuers {
-		issuerNames[i.PrincipalIssuer()] = i.Name
-	}
 	s.guardrails = guardrail.New(required(guardrail.Config{
 		Capacity: s.capacity,
-		Replica:  s.node, Actor: self, ListedName: s.listedName, IssuerNames: issuerNames,
+		Replica:  s.node, Actor: self, ListedName: s.listedName, IssuerNames: s.issuerNames(),
 		IsAdmin: func(c *exchange.Caller) bool { return s.access.Now().Of(c).Lasting().Unrestricted() },
 		Secrets: func(ctx context.Context, alias string) []string {
 			return s.upstreams.SentSecrets(ctx, alias, upstream.Caller{})

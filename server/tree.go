@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -23,7 +24,9 @@ func (s *Server) supervision() *supervise.Supervisor {
 	t.observability.Add("audit index", s.auditReader.Run, supervise.Permanent)
 	t.observability.Add("turns", s.restartLocks.Run, supervise.Permanent)
 	t.observability.Add("certificates", s.certificates.Run, supervise.Permanent)
-	s.superviseTracing(t.observability)
+	if s.tracer != nil { // it stops after the components that record spans
+		t.observability.Add("traces", s.tracer.Run, supervise.Permanent)
+	}
 	t.validation.Add("scrub", s.node.Scrub, supervise.Permanent)
 	t.validation.Add("custody of keys", s.custody.Run, supervise.Permanent)
 	t.transport.Add("admin", s.admin.Serve, supervise.Permanent)
@@ -44,7 +47,7 @@ func (s *dataPlane) superviseDataPlane() branches {
 	}, []string{"worker", "restarted"})
 	s.registry.MustRegister(failures)
 	o := supervise.Options{Logger: s.log, Failed: func(f supervise.Failure) {
-		failures.WithLabelValues(f.Path, boolText(f.Restarts)).Inc()
+		failures.WithLabelValues(f.Path, strconv.FormatBool(f.Restarts)).Inc()
 	}}
 	one := func(name string) *supervise.Supervisor { return supervise.New(name, supervise.OneForOne, o) }
 
@@ -167,11 +170,4 @@ func workerOf(n supervise.Node) adminapi.Worker {
 		w.Children = append(w.Children, workerOf(child))
 	}
 	return w
-}
-
-func boolText(b bool) string {
-	if b {
-		return "true"
-	}
-	return "false"
 }

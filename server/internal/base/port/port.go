@@ -32,9 +32,8 @@ type Port struct {
 	log       *slog.Logger
 	conns     chan net.Conn // accepted but not yet taken by the HTTP server
 
-	mu       sync.Mutex // guards the fields below
-	server   Server     // the most recently started server; nil before the first start
-	draining bool
+	mu     sync.Mutex // guards server
+	server Server     // the most recently started server; nil before the first start
 }
 
 // New returns a port for l. If t is not nil, the port uses TLS and offers the given application
@@ -102,7 +101,6 @@ func (p *Port) Drain(ctx context.Context) {
 	p.StopAccepting()
 	p.mu.Lock()
 	server := p.server
-	p.draining = true
 	p.mu.Unlock()
 	if server == nil {
 		return
