@@ -55,6 +55,8 @@ type world struct {
 	clients   []*client
 	slowDials atomic.Bool
 	workers   sync.WaitGroup
+
+	adapt func(*server.Config, *cluster.Node) raftnode.Replica // if not nil, changes the nodes that start later
 }
 
 const (
@@ -140,7 +142,11 @@ func (w *world) startNode(name string, root seal.Ring, commands ...string) *clus
 			},
 		}
 		c.SetDescriptors(cmp.Or(w.descriptors, 1<<16))
-		w.nodes[name] = must(server.Simulate(w.ctx, c, n, func(token string) exchange.Caller {
+		var replica raftnode.Replica = n
+		if w.adapt != nil {
+			replica = w.adapt(&c, n)
+		}
+		w.nodes[name] = must(server.Simulate(w.ctx, c, replica, func(token string) exchange.Caller {
 			return exchange.Caller{Principal: principal(token), Method: "jwt"}
 		}))
 	})

@@ -3,6 +3,7 @@ package server_test
 import (
 	"bytes"
 	"context"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -12,7 +13,12 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server"
+	"github.com/mcpraft/mcpraft/test/model/cluster"
 )
+
+const initialize = `{"jsonrpc":"2.0","id":1,"method":"initialize","params":{"protocolVersion":"2025-11-25","capabilities":{},"clientInfo":{"name":"test","version":"1"}}}`
 
 // A slowKMS takes a while to decrypt, and fails while it is down.
 type slowKMS struct {
@@ -41,8 +47,8 @@ func startWithKMS(t *testing.T, kms *slowKMS) *world {
 	return w
 }
 
-// statusOf returns the HTTP status with which n2 responds.
-func (w *world) statusOf(method, path, body string) int {
+// fetch returns the HTTP status and the body with which n2 responds.
+func (w *world) fetch(method, path, body string) (int, string) {
 	r := must(http.NewRequestWithContext(w.ctx, method, "http://n2:80"+path, strings.NewReader(body)))
 	if body != "" {
 		r.Header = http.Header{"Authorization": {"Bearer ann"}, "Accept": {"application/json, text/event-stream"}, "Content-Type": {"application/json"}}
@@ -50,8 +56,8 @@ func (w *world) statusOf(method, path, body string) int {
 	client := http.Client{Transport: &http.Transport{DialContext: w.dial, DisableKeepAlives: true}, Timeout: 10 * time.Second}
 	response, err := client.Do(r)
 	w.expect(err == nil, "%s %s: %v", method, path, err)
-	response.Body.Close()
-	return response.StatusCode
+	defer response.Body.Close()
+	return response.StatusCode, string(must(io.ReadAll(response.Body)))
 }
 
 func TestStartingNodeHoldsClientsUntilItHasItsKeys(t *testing.T) {
@@ -68,21 +74,53 @@ func TestStartingNodeHoldsClientsUntilItHasItsKeys(t *testing.T) {
 }
 
 func TestStartingNodeRespondsDuringAKMSOutage(t *testing.T) {
-	const initialize = `{"jsonrpc":"2.0","id":1,"method":"initialize","params":{"protocolVersion":"2025-11-25","capabilities":{},"clientInfo":{"name":"test","version":"1"}}}`
 	inBubble(t, func() {
 		t.Run("http", func(t *testing.T) {
 			kms := new(slowKMS)
 			kms.down.Store(true)
 			w := startWithKMS(t, kms)
-			got := w.statusOf(http.MethodPost, "/mcp", initialize)
+			got, _ := w.fetch(http.MethodPost, "/mcp", initialize)
 			w.expect(got == http.StatusServiceUnavailable, "initialize without the keys: got HTTP %d, want 503", got)
-			got = w.statusOf(http.MethodGet, "/livez", "")
+			got, _ = w.fetch(http.MethodGet, "/livez", "")
 			w.expect(got == http.StatusOK, "/livez without the keys: got HTTP %d, want 200", got)
 
 			kms.down.Store(false)
 			time.Sleep(time.Minute)
-			got = w.statusOf(http.MethodPost, "/mcp", initialize)
+			got, _ = w.fetch(http.MethodPost, "/mcp", initialize)
 			w.expect(got == http.StatusOK, "initialize after the outage: got HTTP %d, want 200", got)
 		})
+	})
+}
+
+// An unformedNode belongs to a cluster that waits for its members or for a restore.
+type unformedNode struct {
+	*cluster.Node
+	missing []string
+	restore error
+}
+
+func (n unformedNode) Unannounced() []string { return n.missing }
+func (n unformedNode) AwaitsRestore() error  { return n.restore }
+func (unformedNode) ClusterVersion() uint32  { return 1 }
+
+func TestNodeThatWaitsForAnOperatorHoldsNoClient(t *testing.T) {
+	inBubble(t, func() {
+		for want, node := range map[string]unformedNode{
+			"start n3":         {missing: []string{"n3"}},
+			"restore a backup": {restore: fault.New(fault.Unavailable, "restore a backup")},
+		} {
+			t.Run(want, func(t *testing.T) {
+				w := newWorld(t, plan{wire: "http"})
+				w.adapt = func(c *server.Config, n *cluster.Node) raftnode.Replica {
+					c.Seed, node.Node = new(server.Seed), n // no leader stores the seeds
+					return node
+				}
+				w.startNode("n2", new(slowKMS).ring())
+				began := time.Now()
+				got, body := w.fetch(http.MethodPost, "/mcp", initialize)
+				w.expect(got == http.StatusServiceUnavailable && strings.Contains(body, want), "got HTTP %d with %s", got, body)
+				w.expect(time.Since(began) < time.Second, "the client waited for %v of virtual time", time.Since(began))
+			})
+		}
 	})
 }
