@@ -3,7 +3,6 @@ package adminapi
 import (
 	"context"
 	"encoding/json"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -86,7 +85,7 @@ type Block struct {
 // AccessRequest reads the access rules. [Client.Access] fetches and merges all pages.
 type AccessRequest struct {
 	ReadOptions
-	After string `cbor:"10,keyasint,omitempty"` // Next of the previous page
+	After string `cbor:"10,keyasint,omitempty" query:"after"` // Next of the previous page
 }
 
 // An AccessChange is a set of rule changes that is applied atomically.
@@ -133,7 +132,7 @@ type RemovedGrant struct {
 // IfMatch, the change is applied regardless of concurrent changes.
 type ChangeAccessRequest struct {
 	WriteOptions
-	AccessChange
+	AccessChange `body:"json"`
 }
 
 // ChangedAccess is the response to [ChangeAccessRequest].
@@ -173,7 +172,7 @@ type Somebody struct {
 // ExplainRequest checks whether an identity has a permission, and requests the reason.
 type ExplainRequest struct {
 	ReadOptions
-	ExplainSpec
+	ExplainSpec `body:"json"`
 }
 
 // An Explanation is the response to [ExplainRequest].
@@ -197,10 +196,10 @@ type Explanation struct {
 // WhoRequest lists the subjects that have a permission.
 type WhoRequest struct {
 	ReadOptions
-	Permission string `cbor:"10,keyasint"`
-	On         string `cbor:"11,keyasint,omitempty"` // as in ExplainSpec
-	After      string `cbor:"12,keyasint,omitempty"`
-	Limit      uint64 `cbor:"13,keyasint,omitempty"` // 1 to 1000; 0 means 100
+	Permission string `cbor:"10,keyasint" query:"permission"`
+	On         string `cbor:"11,keyasint,omitempty" query:"on"` // as in ExplainSpec
+	After      string `cbor:"12,keyasint,omitempty" query:"after"`
+	Limit      uint64 `cbor:"13,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
 }
 
 // A Holder is a subject and the role that gives it a permission.
@@ -214,10 +213,7 @@ type Holder struct {
 
 // WhoAmIRequest reads the caller's identity. It needs no permission and also accepts MCP-only
 // tokens.
-type WhoAmIRequest struct {
-	noParams
-	ReadOptions
-}
+type WhoAmIRequest struct{ ReadOptions }
 
 // An Identity is the response to [WhoAmIRequest].
 type Identity struct {
@@ -237,8 +233,8 @@ type Identity struct {
 // ReviewRequest lists the subjects that have a role or were recently denied, sorted by subject.
 type ReviewRequest struct {
 	ReadOptions
-	After string `cbor:"10,keyasint,omitempty"`
-	Limit uint64 `cbor:"11,keyasint,omitempty"` // 1 to 1000; 0 means 100
+	After string `cbor:"10,keyasint,omitempty" query:"after"`
+	Limit uint64 `cbor:"11,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
 }
 
 // A Review is the response to [ReviewRequest].
@@ -277,8 +273,8 @@ type Refusal struct {
 // without roles has the access that it was created with: the admin API, or MCP only.
 type PutTokenRolesRequest struct {
 	WriteOptions
-	Name string `cbor:"10,keyasint" json:"-"`
-	TokenRoles
+	Name       string `cbor:"10,keyasint" json:"-" path:"name"`
+	TokenRoles `body:"json"`
 }
 
 // TokenRoles is the body of [PutTokenRolesRequest].
@@ -306,27 +302,6 @@ func (r *ExplainRequest) About() Resource {
 		return own
 	}
 	return cluster
-}
-
-func (r *AccessRequest) parameters(q url.Values)    { setIf(q, "after", r.After) }
-func (*AccessRequest) body() any                    { return nil }
-func (*ChangeAccessRequest) parameters(url.Values)  {}
-func (r *ChangeAccessRequest) body() any            { return &r.AccessChange }
-func (*ExplainRequest) parameters(url.Values)       {}
-func (r *ExplainRequest) body() any                 { return &r.ExplainSpec }
-func (*PutTokenRolesRequest) parameters(url.Values) {}
-func (r *PutTokenRolesRequest) body() any           { return &r.TokenRoles }
-func (*WhoRequest) body() any                       { return nil }
-func (r *WhoRequest) parameters(q url.Values) {
-	setIf(q, "permission", r.Permission)
-	setIf(q, "on", r.On)
-	setIf(q, "after", r.After)
-	setNumber(q, "limit", r.Limit)
-}
-func (*ReviewRequest) body() any { return nil }
-func (r *ReviewRequest) parameters(q url.Values) {
-	setIf(q, "after", r.After)
-	setNumber(q, "limit", r.Limit)
 }
 
 // maxRereads limits how often Access restarts because the rules changed between two pages.

@@ -3,7 +3,6 @@ package adminapi
 import (
 	"context"
 	"encoding/json"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -46,7 +45,7 @@ type ApplySpec struct {
 // own. Each change is authorized like the equivalent single operation.
 type ApplyRequest struct {
 	WriteOptions
-	ApplySpec
+	ApplySpec `body:"json"`
 }
 
 // A Plan is the response to [ApplyRequest].
@@ -86,8 +85,8 @@ type PlannedChange struct {
 // ExportRequest reads the configuration that the caller is allowed to see, at one log index.
 type ExportRequest struct {
 	ReadOptions
-	Kind  string // only this kind
-	Owner string // only the objects of this owner
+	Kind  string `query:"kind"`  // only this kind
+	Owner string `query:"owner"` // only the objects of this owner
 }
 
 // An Export is the response to [ExportRequest].
@@ -97,10 +96,7 @@ type Export struct {
 }
 
 // OwnersRequest lists the owned objects that the caller is allowed to see.
-type OwnersRequest struct {
-	noParams
-	ReadOptions
-}
+type OwnersRequest struct{ ReadOptions }
 
 // Owners is the response to [OwnersRequest].
 type Owners struct {
@@ -129,14 +125,6 @@ func (*OwnersRequest) op() Op { return OpOwners }
 func (*ApplyRequest) About() Resource  { return own }
 func (*ExportRequest) About() Resource { return own }
 func (*OwnersRequest) About() Resource { return own }
-
-func (*ApplyRequest) parameters(url.Values) {}
-func (r *ApplyRequest) body() any           { return &r.ApplySpec }
-func (*ExportRequest) body() any            { return nil }
-func (r *ExportRequest) parameters(q url.Values) {
-	setIf(q, "kind", r.Kind)
-	setIf(q, "owner", r.Owner)
-}
 
 // options makes a dry run a read, which the client can retry on any node.
 func (r *ApplyRequest) options() (*ReadOptions, *WriteOptions) {

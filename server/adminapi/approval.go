@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -61,16 +60,15 @@ func ApprovalOf(a *record.Approval) Approval {
 // first. An approval is listed for up to a day after it has ended.
 type ApprovalsRequest struct {
 	ReadOptions
-	State string `cbor:"10,keyasint,omitempty"` // "" means all
-	After string `cbor:"11,keyasint,omitempty"`
-	Limit uint64 `cbor:"12,keyasint,omitempty"` // 1 to 1000; 0 means 100
+	State string `cbor:"10,keyasint,omitempty" query:"state"` // "" means all
+	After string `cbor:"11,keyasint,omitempty" query:"after"`
+	Limit uint64 `cbor:"12,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
 }
 
 // ApprovalRequest reads one approval with its arguments.
 type ApprovalRequest struct {
 	ReadOptions
-	noParams
-	ID string `cbor:"10,keyasint"`
+	ID string `cbor:"10,keyasint" path:"id"`
 }
 
 // A DecisionSpec allows or denies a call.
@@ -92,8 +90,8 @@ const (
 // DecideApprovalRequest adds the caller's decision to an approval.
 type DecideApprovalRequest struct {
 	WriteOptions
-	ID string `cbor:"10,keyasint"`
-	DecisionSpec
+	ID           string `cbor:"10,keyasint" path:"id"`
+	DecisionSpec `body:"json"`
 }
 
 func (*ApprovalsRequest) op() Op      { return OpApprovals }
@@ -107,16 +105,6 @@ func (r *DecideApprovalRequest) About() Resource { return toolCall(r.ID) }
 // toolCall returns the resource of a request for one approval or task. Only the handler knows its tool.
 func toolCall(id string) Resource {
 	return Resource{Kind: record.PatternTool, Names: []string{id}, Some: true, Indirect: true}
-}
-
-func (*ApprovalsRequest) body() any                  { return nil }
-func (r *DecideApprovalRequest) body() any           { return &r.DecisionSpec }
-func (*DecideApprovalRequest) parameters(url.Values) {}
-
-func (r *ApprovalsRequest) parameters(q url.Values) {
-	setIf(q, "state", r.State)
-	setIf(q, "after", r.After)
-	setNumber(q, "limit", r.Limit)
 }
 
 // Approvals lists approvals without their arguments.

@@ -3,7 +3,6 @@ package adminapi
 import (
 	"context"
 	"encoding/json"
-	"net/url"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -99,59 +98,30 @@ const MaxAuditRows = 10_000
 
 // An AuditFilter selects audit events. Unset fields match all events.
 type AuditFilter struct {
-	Since    Time   // inclusive
-	Until    Time   // exclusive
-	User     string // user:ISSUER#NAME, issuer:ISSUER, client:ISSUER#ID, token/NAME, node:NAME, or "nobody" (no valid credentials); a bare NAME matches everyone with that name
-	Action   string // a permission, optionally with * at one end: tools.*, *.remove
-	Resource string // in the notation of rules: tool/crm/delete_*, server/crm, upstream/crm
-	Outcome  string // as in AuditDetails; separate alternatives with commas
-	Text     string // a substring of the event as it was written
+	Since    Time   `query:"since"`    // inclusive
+	Until    Time   `query:"until"`    // exclusive
+	User     string `query:"user"`     // user:ISSUER#NAME, issuer:ISSUER, client:ISSUER#ID, token/NAME, node:NAME, or "nobody" (no valid credentials); a bare NAME matches everyone with that name
+	Action   string `query:"action"`   // a permission, optionally with * at one end: tools.*, *.remove
+	Resource string `query:"resource"` // in the notation of rules: tool/crm/delete_*, server/crm, upstream/crm
+	Outcome  string `query:"outcome"`  // as in AuditDetails; separate alternatives with commas
+	Text     string `query:"text"`     // a substring of the event as it was written
 
-	Cause     string // like Outcome; "errors" selects the causes that count as errors
-	Denial    string // as in AuditDetails
-	Guardrail string // name of a guardrail that matched or failed
-	RequestID string // or the ID of a task
-	Calls     bool   // only tool calls, prompt requests and resource reads, with one event for each
-	HideReads bool   // omit successful reads of the admin API
-	Failures  bool   // with Calls, also the other MCP requests that failed, such as initialize
-}
-
-func (f *AuditFilter) parameters(q url.Values) {
-	for _, t := range []struct {
-		name string
-		at   Time
-	}{{"since", f.Since}, {"until", f.Until}} {
-		if t.at != 0 {
-			q.Set(t.name, t.at.String())
-		}
-	}
-	setIf(q, "user", f.User)
-	setIf(q, "action", f.Action)
-	setIf(q, "resource", f.Resource)
-	setIf(q, "outcome", f.Outcome)
-	setIf(q, "text", f.Text)
-	setIf(q, "cause", f.Cause)
-	setIf(q, "denial", f.Denial)
-	setIf(q, "guardrail", f.Guardrail)
-	setIf(q, "request_id", f.RequestID)
-	if f.Calls {
-		q.Set("calls", "true")
-	}
-	if f.Failures {
-		q.Set("failures", "true")
-	}
-	if f.HideReads {
-		q.Set("hide_reads", "true")
-	}
+	Cause     string `query:"cause"`      // like Outcome; "errors" selects the causes that count as errors
+	Denial    string `query:"denial"`     // as in AuditDetails
+	Guardrail string `query:"guardrail"`  // name of a guardrail that matched or failed
+	RequestID string `query:"request_id"` // or the ID of a task
+	Calls     bool   `query:"calls"`      // only tool calls, prompt requests and resource reads, with one event for each
+	HideReads bool   `query:"hide_reads"` // omit successful reads of the admin API
+	Failures  bool   `query:"failures"`   // with Calls, also the other MCP requests that failed, such as initialize
 }
 
 // AuditRequest lists the audit events of all nodes, newest first by default.
 type AuditRequest struct {
 	ReadOptions
 	AuditFilter
-	Oldest bool   // list the oldest events first
-	Cursor string // Next of the previous page
-	Limit  uint64 // 1 to MaxAuditRows; 0 means 100
+	Oldest bool   `query:"oldest"` // list the oldest events first
+	Cursor string `query:"cursor"` // Next of the previous page
+	Limit  uint64 `query:"limit"`  // 1 to MaxAuditRows; 0 means 100
 }
 
 // An AuditPage is the response to [AuditRequest]. A node searches for only a few seconds per
@@ -165,16 +135,12 @@ type AuditPage struct {
 
 // AuditRowRequest reads one audit event.
 type AuditRowRequest struct {
-	noParams
 	ReadOptions
-	ID string
+	ID string `path:"id"`
 }
 
 // AuditSettingsRequest reads the audit settings.
-type AuditSettingsRequest struct {
-	noParams
-	ReadOptions
-}
+type AuditSettingsRequest struct{ ReadOptions }
 
 // An AuditState is the response to [AuditSettingsRequest].
 type AuditState struct {
@@ -202,7 +168,7 @@ type AuditRoom struct {
 // PutAuditSettingsRequest replaces all audit settings. IfMatch is optional.
 type PutAuditSettingsRequest struct {
 	WriteOptions
-	AuditSettings
+	AuditSettings `body:"json"`
 }
 
 // VerifyAuditSpec requests that all nodes read their hash chains and copies and compare them with
@@ -244,18 +210,6 @@ func (*PutAuditSettingsRequest) About() Resource { return cluster }
 func (*VerifyAuditSpec) About() Resource         { return cluster }
 func (*EraseAuditSpec) About() Resource          { return cluster }
 func (*HashAuditSpec) About() Resource           { return cluster }
-
-func (*AuditRequest) body() any { return nil }
-func (r *AuditRequest) parameters(q url.Values) {
-	r.AuditFilter.parameters(q)
-	if r.Oldest {
-		q.Set("oldest", "true")
-	}
-	setIf(q, "cursor", r.Cursor)
-	setNumber(q, "limit", r.Limit)
-}
-func (*PutAuditSettingsRequest) parameters(url.Values) {}
-func (r *PutAuditSettingsRequest) body() any           { return &r.AuditSettings }
 
 // Audit lists audit events.
 func (c *Client) Audit(ctx context.Context, r *AuditRequest) (AuditPage, Info, error) {

@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -82,15 +81,12 @@ type CacheCleared struct {
 }
 
 // CacheStatusRequest reads the cache status of all nodes.
-type CacheStatusRequest struct {
-	noParams
-	ReadOptions
-}
+type CacheStatusRequest struct{ ReadOptions }
 
 // ClearCacheRequest invalidates cached results on all nodes and in all levels.
 type ClearCacheRequest struct {
 	WriteOptions
-	Upstream string `cbor:"10,keyasint,omitempty"` // empty means all upstreams
+	Upstream string `cbor:"10,keyasint,omitempty" query:"upstream"` // empty means all upstreams
 }
 
 func (*CacheStatusRequest) op() Op { return OpCacheStatus }
@@ -104,9 +100,6 @@ func (r *ClearCacheRequest) About() Resource {
 	}
 	return one(record.PatternUpstream, r.Upstream)
 }
-
-func (*ClearCacheRequest) body() any                 { return nil }
-func (r *ClearCacheRequest) parameters(q url.Values) { setIf(q, "upstream", r.Upstream) }
 
 // CacheStatus returns the cache status of all nodes.
 func (c *Client) CacheStatus(ctx context.Context, r *CacheStatusRequest) (CacheStatus, Info, error) {

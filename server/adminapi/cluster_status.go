@@ -72,10 +72,7 @@ const (
 )
 
 // ClusterStatusRequest reads the cluster summary from any node. It does not require a leader.
-type ClusterStatusRequest struct {
-	noParams
-	ReadOptions
-}
+type ClusterStatusRequest struct{ ReadOptions }
 
 func (*ClusterStatusRequest) op() Op          { return OpClusterStatus }
 func (*ClusterStatusRequest) About() Resource { return cluster }

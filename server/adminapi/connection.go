@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -125,8 +124,8 @@ func loginSpecOf(c *record.Credential) *LoginSpec {
 // credentials.put on the upstream's credential.
 type BeginLoginRequest struct {
 	WriteOptions
-	Alias string `cbor:"10,keyasint" json:"-"`
-	LoginOptions
+	Alias        string `cbor:"10,keyasint" json:"-" path:"alias"`
+	LoginOptions `body:"json"`
 }
 
 // LoginOptions is the body of [BeginLoginRequest].
@@ -150,8 +149,8 @@ type LoginAttempt struct {
 // ConnectRequest finishes a login, or stores an API key.
 type ConnectRequest struct {
 	WriteOptions
-	Alias string `cbor:"10,keyasint" json:"-"`
-	ConnectSpec
+	Alias       string `cbor:"10,keyasint" json:"-" path:"alias"`
+	ConnectSpec `body:"json"`
 }
 
 // A ConnectSpec is the body of [ConnectRequest]. It has either Attempt and Response, or Key.
@@ -164,27 +163,26 @@ type ConnectSpec struct {
 
 // LogoutRequest removes the caller's connection to an upstream, or the shared connection.
 type LogoutRequest struct {
-	noParams
 	WriteOptions
-	Alias string `cbor:"10,keyasint"`
+	Alias string `cbor:"10,keyasint" path:"alias"`
 }
 
 // ConnectionsRequest lists connections, sorted by upstream and user.
 type ConnectionsRequest struct {
 	ReadOptions
-	Upstream string `cbor:"10,keyasint,omitempty"`
-	User     string `cbor:"11,keyasint,omitempty"` // ISSUER#NAME or token/NAME
-	After    string `cbor:"12,keyasint,omitempty"`
-	Limit    uint64 `cbor:"13,keyasint,omitempty"` // 1 to 1000; 0 means 100
+	Upstream string `cbor:"10,keyasint,omitempty" query:"upstream"`
+	User     string `cbor:"11,keyasint,omitempty" query:"user"` // ISSUER#NAME or token/NAME
+	After    string `cbor:"12,keyasint,omitempty" query:"after"`
+	Limit    uint64 `cbor:"13,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
 }
 
 // RemoveConnectionsRequest removes one user's connection to an upstream. With All instead of User,
 // it removes up to 1000 connections; repeat it until none is removed.
 type RemoveConnectionsRequest struct {
 	WriteOptions
-	Alias string `cbor:"10,keyasint"`
-	User  string `cbor:"11,keyasint,omitempty"`
-	All   bool   `cbor:"12,keyasint,omitempty"`
+	Alias string `cbor:"10,keyasint" path:"alias"`
+	User  string `cbor:"11,keyasint,omitempty" query:"user"`
+	All   bool   `cbor:"12,keyasint,omitempty" query:"all"`
 }
 
 // RemovedConnections is the result of removing connections.
@@ -210,26 +208,6 @@ func (r *ConnectRequest) About() Resource           { return ownAt(r.Alias) }
 func (r *LogoutRequest) About() Resource            { return ownAt(r.Alias) }
 func (*ConnectionsRequest) About() Resource         { return some(record.PatternUpstream) }
 func (r *RemoveConnectionsRequest) About() Resource { return one(record.PatternUpstream, r.Alias) }
-
-func (*BeginLoginRequest) parameters(url.Values) {}
-func (r *BeginLoginRequest) body() any           { return &r.LoginOptions }
-func (*ConnectRequest) parameters(url.Values)    {}
-func (r *ConnectRequest) body() any              { return &r.ConnectSpec }
-func (*ConnectionsRequest) body() any            { return nil }
-func (*RemoveConnectionsRequest) body() any      { return nil }
-
-func (r *ConnectionsRequest) parameters(q url.Values) {
-	setIf(q, "upstream", r.Upstream)
-	setIf(q, "user", r.User)
-	setIf(q, "after", r.After)
-	setNumber(q, "limit", r.Limit)
-}
-
-func (r *RemoveConnectionsRequest) parameters(q url.Values) {
-	if setIf(q, "user", r.User); r.All {
-		q.Set("all", "true")
-	}
-}
 
 // BeginLogin starts a login at an upstream.
 func (c *Client) BeginLogin(ctx context.Context, r *BeginLoginRequest) (LoginAttempt, Info, error) {

@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -41,8 +40,8 @@ type Credential struct {
 // idempotency record must not be derived from a secret.
 type PutCredentialRequest struct {
 	WriteOptions
-	Name string `cbor:"10,keyasint" json:"-"` // [a-z0-9][a-z0-9-]{0,62}
-	NewCredential
+	Name          string `cbor:"10,keyasint" json:"-" path:"name"` // [a-z0-9][a-z0-9-]{0,62}
+	NewCredential `body:"json"`
 }
 
 // A NewCredential is the body of [PutCredentialRequest].
@@ -58,23 +57,21 @@ type NewCredential struct {
 // CredentialsRequest lists credentials, sorted by name.
 type CredentialsRequest struct {
 	ReadOptions
-	After string `cbor:"10,keyasint,omitempty"`
-	Limit uint64 `cbor:"11,keyasint,omitempty"` // 1 to 1000; 0 means 100
+	After string `cbor:"10,keyasint,omitempty" query:"after"`
+	Limit uint64 `cbor:"11,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
 }
 
 // CredentialRequest reads one credential.
 type CredentialRequest struct {
-	noParams
 	ReadOptions
-	Name string `cbor:"10,keyasint"`
+	Name string `cbor:"10,keyasint" path:"name"`
 }
 
 // RemoveCredentialRequest removes one credential. IfMatch is optional. Removing a credential that
 // an upstream uses is a conflict.
 type RemoveCredentialRequest struct {
-	noParams
 	WriteOptions
-	Name string `cbor:"10,keyasint"`
+	Name string `cbor:"10,keyasint" path:"name"`
 }
 
 func (*PutCredentialRequest) op() Op    { return OpPutCredential }
@@ -86,14 +83,6 @@ func (r *PutCredentialRequest) About() Resource    { return one(record.PatternCr
 func (*CredentialsRequest) About() Resource        { return some(record.PatternCredential) }
 func (r *CredentialRequest) About() Resource       { return one(record.PatternCredential, r.Name) }
 func (r *RemoveCredentialRequest) About() Resource { return one(record.PatternCredential, r.Name) }
-
-func (*PutCredentialRequest) parameters(url.Values) {}
-func (r *PutCredentialRequest) body() any           { return &r.NewCredential }
-func (*CredentialsRequest) body() any               { return nil }
-func (r *CredentialsRequest) parameters(q url.Values) {
-	setIf(q, "after", r.After)
-	setNumber(q, "limit", r.Limit)
-}
 
 // PutCredential creates or replaces a credential.
 func (c *Client) PutCredential(ctx context.Context, r *PutCredentialRequest) (Receipt, Info, error) {

@@ -3,7 +3,6 @@ package adminapi
 import (
 	"context"
 	"io"
-	"net/url"
 	"strconv"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -17,8 +16,8 @@ const MaxProfileSeconds = 20
 type DebugRequest struct {
 	OfNode
 	ReadOptions
-	Part    string `cbor:"10,keyasint"`
-	Seconds uint64 `cbor:"11,keyasint,omitempty"` // duration of a cpu profile, 1 to MaxProfileSeconds; 0 means 5
+	Part    string `cbor:"10,keyasint" path:"part"`
+	Seconds uint64 `cbor:"11,keyasint,omitempty" query:"seconds"` // duration of a cpu profile, 1 to MaxProfileSeconds; 0 means 5
 }
 
 // A DebugPart is the response to [DebugRequest]. Over plain HTTP, the response body is the content
@@ -33,18 +32,11 @@ func (r *DebugRequest) About() Resource {
 	return Resource{Kind: record.PatternCluster, Names: []string{r.Part}}
 }
 
-func (r *DebugRequest) parameters(q url.Values) {
-	r.OfNode.parameters(q)
-	setNumber(q, "seconds", r.Seconds)
-}
-
 // Debug returns one kind of diagnostic data from a node.
 func (c *Client) Debug(ctx context.Context, r *DebugRequest) (text []byte, err error) {
-	q := url.Values{}
-	r.parameters(q)
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	err = c.long(ctx, OpDebug, r.Part, q, nil, func(_ Info, body io.Reader) error {
+	err = c.long(ctx, OpDebug, r.Part, queryOf(r), nil, func(_ Info, body io.Reader) error {
 		text, err = io.ReadAll(io.LimitReader(body, maxDebugBytes+1))
 		if err == nil && len(text) > maxDebugBytes {
 			text = append(text[:maxDebugBytes], "\n(truncated: larger than "+strconv.Itoa(maxDebugBytes)+" bytes)\n"...)

@@ -3,7 +3,6 @@ package adminapi
 import (
 	"context"
 	"fmt"
-	"net/url"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -41,10 +40,7 @@ type Firewall struct {
 }
 
 // FirewallRequest reads the firewall.
-type FirewallRequest struct {
-	noParams
-	ReadOptions
-}
+type FirewallRequest struct{ ReadOptions }
 
 // PutFirewallSpec is the body of [PutFirewallRequest].
 type PutFirewallSpec struct {
@@ -56,7 +52,7 @@ type PutFirewallSpec struct {
 // Use an IfMatch of 0 to create the first configuration.
 type PutFirewallRequest struct {
 	WriteOptions
-	PutFirewallSpec
+	PutFirewallSpec `body:"json"`
 }
 
 // FirewallTest describes a connection to test against the rules.
@@ -70,7 +66,7 @@ type FirewallTest struct {
 // TestFirewallRequest evaluates the rules for a connection. It changes nothing.
 type TestFirewallRequest struct {
 	ReadOptions
-	FirewallTest
+	FirewallTest `body:"json"`
 }
 
 // A FirewallVerdict is the response to [TestFirewallRequest].
@@ -87,11 +83,6 @@ func (*TestFirewallRequest) op() Op { return OpTestFirewall }
 func (*FirewallRequest) About() Resource     { return cluster }
 func (*PutFirewallRequest) About() Resource  { return cluster }
 func (*TestFirewallRequest) About() Resource { return cluster }
-
-func (*PutFirewallRequest) parameters(url.Values)  {}
-func (r *PutFirewallRequest) body() any            { return &r.PutFirewallSpec }
-func (*TestFirewallRequest) parameters(url.Values) {}
-func (r *TestFirewallRequest) body() any           { return &r.FirewallTest }
 
 // Firewall returns the firewall configuration.
 func (c *Client) Firewall(ctx context.Context, r *FirewallRequest) (Firewall, Info, error) {

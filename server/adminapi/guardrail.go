@@ -3,7 +3,6 @@ package adminapi
 import (
 	"context"
 	"encoding/json"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -41,7 +40,7 @@ type GuardrailTestSpec struct {
 // GuardrailTestRequest evaluates the guardrails for a sample call.
 type GuardrailTestRequest struct {
 	ReadOptions
-	GuardrailTestSpec
+	GuardrailTestSpec `body:"json"`
 }
 
 // A GuardrailTest describes what would happen to a sample call.
@@ -58,10 +57,7 @@ type GuardrailTest struct {
 }
 
 // GuardrailStatusRequest reads the counters of the guardrails.
-type GuardrailStatusRequest struct {
-	ReadOptions
-	noParams
-}
+type GuardrailStatusRequest struct{ ReadOptions }
 
 // GuardrailStatus sums the counters of all nodes. A counter restarts with its node, and when its
 // guardrail changes.
@@ -105,16 +101,16 @@ func TaintedCallerOf(t *record.Taints) TaintedCaller {
 // TaintsRequest lists the callers that have taints.
 type TaintsRequest struct {
 	ReadOptions
-	User  string `cbor:"10,keyasint,omitempty"` // ISSUER#NAME or token/NAME
-	After string `cbor:"11,keyasint,omitempty"`
-	Limit uint64 `cbor:"12,keyasint,omitempty"` // 1 to 1000; 0 means 100
+	User  string `cbor:"10,keyasint,omitempty" query:"user"` // ISSUER#NAME or token/NAME
+	After string `cbor:"11,keyasint,omitempty" query:"after"`
+	Limit uint64 `cbor:"12,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
 }
 
 // RemoveTaintsRequest removes taints from all clients of a user.
 type RemoveTaintsRequest struct {
 	WriteOptions
-	User  string `cbor:"10,keyasint"`           // ISSUER#NAME or token/NAME
-	Taint string `cbor:"11,keyasint,omitempty"` // "" means all
+	User  string `cbor:"10,keyasint" query:"user"`            // ISSUER#NAME or token/NAME
+	Taint string `cbor:"11,keyasint,omitempty" query:"taint"` // "" means all
 }
 
 // RemovedTaints is the result of [RemoveTaintsRequest].
@@ -131,22 +127,6 @@ func (*GuardrailTestRequest) About() Resource   { return cluster }
 func (*GuardrailStatusRequest) About() Resource { return cluster }
 func (*TaintsRequest) About() Resource          { return cluster }
 func (*RemoveTaintsRequest) About() Resource    { return cluster }
-
-func (r *GuardrailTestRequest) body() any           { return &r.GuardrailTestSpec }
-func (*TaintsRequest) body() any                    { return nil }
-func (*RemoveTaintsRequest) body() any              { return nil }
-func (*GuardrailTestRequest) parameters(url.Values) {}
-
-func (r *TaintsRequest) parameters(q url.Values) {
-	setIf(q, "user", r.User)
-	setIf(q, "after", r.After)
-	setNumber(q, "limit", r.Limit)
-}
-
-func (r *RemoveTaintsRequest) parameters(q url.Values) {
-	setIf(q, "user", r.User)
-	setIf(q, "taint", r.Taint)
-}
 
 // TestGuardrails reports what the guardrails would do with a sample call.
 func (c *Client) TestGuardrails(ctx context.Context, r *GuardrailTestRequest) (GuardrailTest, Info, error) {

@@ -123,18 +123,17 @@ func (h *httpTransport) reportNames(body []byte) {
 
 func (h *httpTransport) newRequest(ctx context.Context, t target, r request) (*http.Request, error) {
 	row, _ := r.op().Operation()
-	query := make(url.Values)
-	r.parameters(query)
+	query := queryOf(r)
 	read, write := r.options()
 	if read != nil {
 		read.query(query)
 	}
-	address := t.base() + row.at(r.About().Names...)
+	address := t.base() + pathOf(r)
 	if len(query) > 0 {
 		address += "?" + query.Encode()
 	}
 	var body io.Reader = http.NoBody
-	if v := r.body(); v != nil {
+	if v := bodyOf(r); v != nil {
 		data, err := json.Marshal(v)
 		if err != nil {
 			return nil, err
@@ -145,7 +144,7 @@ func (h *httpTransport) newRequest(ctx context.Context, t target, r request) (*h
 	if err != nil {
 		return nil, err
 	}
-	if r.body() != nil {
+	if body != http.NoBody {
 		req.Header.Set("Content-Type", "application/json")
 	}
 	if write != nil {
@@ -173,7 +172,9 @@ func (o *ReadOptions) query(q url.Values) {
 	if o.Consistency != 0 {
 		q.Set("consistency", o.Consistency.String())
 	}
-	setNumber(q, "min_index", o.MinIndex)
+	if o.MinIndex != 0 {
+		q.Set("min_index", strconv.FormatUint(o.MinIndex, 10))
+	}
 	if o.MaxStaleness != 0 {
 		q.Set("max_staleness", o.MaxStaleness.String())
 	}

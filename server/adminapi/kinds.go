@@ -3,7 +3,6 @@ package adminapi
 import (
 	"context"
 	"encoding/json"
-	"net/url"
 )
 
 // A KindInfo describes a kind of configuration document, so that a client can generate forms for it.
@@ -18,18 +17,11 @@ type KindInfo struct {
 // KindsRequest lists the kinds that the responding node supports. It does not require a leader.
 type KindsRequest struct {
 	ReadOptions
-	Brief bool // omit the schemas
+	Brief bool `query:"brief"` // omit the schemas
 }
 
 func (*KindsRequest) op() Op          { return OpKinds }
 func (*KindsRequest) About() Resource { return own }
-func (*KindsRequest) body() any       { return nil }
-
-func (r *KindsRequest) parameters(q url.Values) {
-	if r.Brief {
-		q.Set("brief", "true")
-	}
-}
 
 // Kinds lists the kinds of configuration documents.
 func (c *Client) Kinds(ctx context.Context, r *KindsRequest) (Page[KindInfo], Info, error) {

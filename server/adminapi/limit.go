@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -36,36 +35,34 @@ type Limit struct {
 // the window nor what the limit counts.
 type PutLimitRequest struct {
 	WriteOptions
-	Name string `cbor:"10,keyasint" json:"-"`
-	LimitSpec
+	Name      string `cbor:"10,keyasint" json:"-" path:"name"`
+	LimitSpec `body:"json"`
 }
 
 // LimitsRequest lists rate limits, sorted by name.
 type LimitsRequest struct {
 	ReadOptions
-	After string `cbor:"10,keyasint,omitempty"`
-	Limit uint64 `cbor:"11,keyasint,omitempty"` // 1 to 1000; 0 means 100
+	After string `cbor:"10,keyasint,omitempty" query:"after"`
+	Limit uint64 `cbor:"11,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
 }
 
 // LimitRequest reads one rate limit.
 type LimitRequest struct {
-	noParams
 	ReadOptions
-	Name string `cbor:"10,keyasint"`
+	Name string `cbor:"10,keyasint" path:"name"`
 }
 
 // RemoveLimitRequest removes one rate limit. IfMatch is optional.
 type RemoveLimitRequest struct {
-	noParams
 	WriteOptions
-	Name string `cbor:"10,keyasint"`
+	Name string `cbor:"10,keyasint" path:"name"`
 }
 
 // LimitUsageRequest lists the counters of a rate limit with the highest current usage.
 type LimitUsageRequest struct {
 	ReadOptions
-	Name  string `cbor:"10,keyasint"`
-	Limit uint64 `cbor:"11,keyasint,omitempty"` // 1 to 1000; 0 means 100
+	Name  string `cbor:"10,keyasint" path:"name"`
+	Limit uint64 `cbor:"11,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
 }
 
 // A LimitUse is the used and remaining quota of one counter of a rate limit.
@@ -87,17 +84,6 @@ func (*LimitsRequest) About() Resource        { return some(record.PatternLimit)
 func (r *LimitRequest) About() Resource       { return one(record.PatternLimit, r.Name) }
 func (r *RemoveLimitRequest) About() Resource { return one(record.PatternLimit, r.Name) }
 func (r *LimitUsageRequest) About() Resource  { return one(record.PatternLimit, r.Name) }
-
-func (*PutLimitRequest) parameters(url.Values) {}
-func (r *PutLimitRequest) body() any           { return &r.LimitSpec }
-func (*LimitsRequest) body() any               { return nil }
-func (r *LimitsRequest) parameters(q url.Values) {
-	setIf(q, "after", r.After)
-	setNumber(q, "limit", r.Limit)
-}
-
-func (*LimitUsageRequest) body() any                 { return nil }
-func (r *LimitUsageRequest) parameters(q url.Values) { setNumber(q, "limit", r.Limit) }
 
 // PutLimit creates or replaces a rate limit.
 func (c *Client) PutLimit(ctx context.Context, r *PutLimitRequest) (Receipt, Info, error) {

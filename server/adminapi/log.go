@@ -3,7 +3,6 @@ package adminapi
 import (
 	"context"
 	"encoding/json"
-	"net/url"
 )
 
 // A NodeLog is an excerpt of the log that a node has written since it started.
@@ -30,20 +29,13 @@ const (
 type LogsRequest struct {
 	OfNode
 	ReadOptions
-	After uint64 `cbor:"10,keyasint,omitempty"` // return the lines after this number, as many as fit; 0 means the latest lines
-	Limit uint64 `cbor:"11,keyasint,omitempty"` // 1 to MaxNodeLogLines; 0 means DefaultNodeLogLines
-	Level string `cbor:"12,keyasint,omitempty"` // minimum level: debug, info, warn or error; empty means all
+	After uint64 `cbor:"10,keyasint,omitempty" query:"after"` // return the lines after this number, as many as fit; 0 means the latest lines
+	Limit uint64 `cbor:"11,keyasint,omitempty" query:"limit"` // 1 to MaxNodeLogLines; 0 means DefaultNodeLogLines
+	Level string `cbor:"12,keyasint,omitempty" query:"level"` // minimum level: debug, info, warn or error; empty means all
 }
 
 func (*LogsRequest) op() Op          { return OpLogs }
 func (*LogsRequest) About() Resource { return cluster }
-
-func (r *LogsRequest) parameters(q url.Values) {
-	r.OfNode.parameters(q)
-	setNumber(q, "after", r.After)
-	setNumber(q, "limit", r.Limit)
-	setIf(q, "level", r.Level)
-}
 
 // Logs returns lines from a node's log.
 func (c *Client) Logs(ctx context.Context, r *LogsRequest) (NodeLog, Info, error) {

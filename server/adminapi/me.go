@@ -24,10 +24,7 @@ type Me struct {
 }
 
 // MeRequest reads the caller's identity and permissions. It does not require a leader.
-type MeRequest struct {
-	noParams
-	ReadOptions
-}
+type MeRequest struct{ ReadOptions }
 
 func (*MeRequest) op() Op          { return OpMe }
 func (*MeRequest) About() Resource { return own }

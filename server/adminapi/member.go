@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -42,17 +41,14 @@ type Member struct {
 
 // MembersRequest lists all members on a single page. The responding node queries the status of each
 // member, waiting at most half a second.
-type MembersRequest struct {
-	noParams
-	ReadOptions
-}
+type MembersRequest struct{ ReadOptions }
 
 // AddMemberRequest adds a running node as a non-voter. The node is promoted once it has caught up
 // and been stable for 10 s.
 type AddMemberRequest struct {
 	WriteOptions
-	Node string `cbor:"10,keyasint" json:"-"`
-	MemberSpec
+	Node       string `cbor:"10,keyasint" json:"-" path:"node"`
+	MemberSpec `body:"json"`
 }
 
 // A MemberSpec describes a node to add to the cluster.
@@ -62,31 +58,22 @@ type MemberSpec struct {
 
 // PromoteMemberRequest makes a node a voter immediately.
 type PromoteMemberRequest struct {
-	noParams
 	WriteOptions
-	Node string `cbor:"10,keyasint"`
+	Node string `cbor:"10,keyasint" path:"node"`
 }
 
 // DemoteMemberRequest makes a node a non-voter. The node retains its data and continues to serve.
 type DemoteMemberRequest struct {
-	noParams
 	WriteOptions
-	Node string `cbor:"10,keyasint"`
+	Node string `cbor:"10,keyasint" path:"node"`
 }
 
 // RemoveMemberRequest removes a node permanently. The node can rejoin only with a new disk ID,
 // which requires an empty data directory.
 type RemoveMemberRequest struct {
-	noParams
 	WriteOptions
-	Node   string `cbor:"10,keyasint"`
-	Revoke bool   `cbor:"11,keyasint,omitempty"` // also revoke its certificates, even if it is not a member
-}
-
-func (r *RemoveMemberRequest) parameters(q url.Values) {
-	if r.Revoke {
-		q.Set("revoke", "true")
-	}
+	Node   string `cbor:"10,keyasint" path:"node"`
+	Revoke bool   `cbor:"11,keyasint,omitempty" query:"revoke"` // also revoke its certificates, even if it is not a member
 }
 
 // A MemberChange is the response to a membership change. Membership is managed by Raft itself.
@@ -103,10 +90,7 @@ type Leader struct {
 }
 
 // LeaderRequest reads the current leader.
-type LeaderRequest struct {
-	noParams
-	ReadOptions
-}
+type LeaderRequest struct{ ReadOptions }
 
 // A TransferSpec names the target of a leadership transfer.
 type TransferSpec struct {
@@ -116,15 +100,12 @@ type TransferSpec struct {
 // TransferLeaderRequest transfers leadership to another node.
 type TransferLeaderRequest struct {
 	WriteOptions
-	TransferSpec
+	TransferSpec `body:"json"`
 }
 
 // InitClusterRequest bootstraps a single-node cluster on the node that receives it. The node must
 // not belong to a cluster or have discovered one. It responds once it is the leader.
-type InitClusterRequest struct {
-	noParams
-	WriteOptions
-}
+type InitClusterRequest struct{ WriteOptions }
 
 // A Cluster describes a newly bootstrapped cluster.
 type Cluster struct {
@@ -150,11 +131,6 @@ func (r *RemoveMemberRequest) About() Resource  { return one(record.PatternMembe
 func (*LeaderRequest) About() Resource          { return cluster }
 func (*TransferLeaderRequest) About() Resource  { return cluster }
 func (*InitClusterRequest) About() Resource     { return cluster }
-
-func (*AddMemberRequest) parameters(url.Values)      {}
-func (r *AddMemberRequest) body() any                { return &r.MemberSpec }
-func (*TransferLeaderRequest) parameters(url.Values) {}
-func (r *TransferLeaderRequest) body() any           { return &r.TransferSpec }
 
 // Members lists the nodes of the cluster.
 func (c *Client) Members(ctx context.Context, r *MembersRequest) (Page[Member], Info, error) {

@@ -1,9 +1,6 @@
 package adminapi
 
-import (
-	"context"
-	"net/url"
-)
+import "context"
 
 // Numbers holds the recent metrics of the nodes.
 type Numbers struct {
@@ -128,38 +125,20 @@ type RaftSample struct {
 // NumbersRequest reads up to the last hour of metrics. It does not require a leader.
 type NumbersRequest struct {
 	ReadOptions
-	Since Time     `cbor:"10,keyasint,omitempty"` // return samples after this time; 0 means all
-	Step  Duration `cbor:"11,keyasint,omitempty"` // merge samples into intervals of this length; 0 means no merging
-	Node  string   `cbor:"12,keyasint,omitempty"` // if set, return only this node's metrics
-	Last  Duration `cbor:"13,keyasint,omitempty"` // replaces Since with an age, measured by the responding node's clock
+	Since Time     `cbor:"10,keyasint,omitempty" query:"since"` // return samples after this time; 0 means all
+	Step  Duration `cbor:"11,keyasint,omitempty" query:"step"`  // merge samples into intervals of this length; 0 means no merging
+	Node  string   `cbor:"12,keyasint,omitempty" query:"node"`  // if set, return only this node's metrics
+	Last  Duration `cbor:"13,keyasint,omitempty" query:"since"` // replaces Since with an age, measured by the responding node's clock
 
-	Server string `cbor:"14,keyasint,omitempty"` // if set, add the traffic of this upstream to the samples
+	Server string `cbor:"14,keyasint,omitempty" query:"server"` // if set, add the traffic of this upstream to the samples
 
 	// Window, from 1m to 1h, is the period that Busy covers instead of the last minute. Its rates are then
 	// means, and its latencies are the highest values of any sample.
-	Window Duration `cbor:"15,keyasint,omitempty"`
+	Window Duration `cbor:"15,keyasint,omitempty" query:"window"`
 }
 
 func (*NumbersRequest) op() Op          { return OpNumbers }
 func (*NumbersRequest) About() Resource { return cluster }
-func (*NumbersRequest) body() any       { return nil }
-
-func (r *NumbersRequest) parameters(q url.Values) {
-	if r.Since != 0 {
-		q.Set("since", r.Since.String())
-	}
-	if r.Last != 0 {
-		q.Set("since", r.Last.String())
-	}
-	if r.Step != 0 {
-		q.Set("step", r.Step.String())
-	}
-	if r.Window != 0 {
-		q.Set("window", r.Window.String())
-	}
-	setIf(q, "node", r.Node)
-	setIf(q, "server", r.Server)
-}
 
 // Numbers returns the recent metrics of all nodes.
 func (c *Client) Numbers(ctx context.Context, r *NumbersRequest) (Numbers, Info, error) {

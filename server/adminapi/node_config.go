@@ -1,15 +1,11 @@
 package adminapi
 
-import (
-	"context"
-	"net/url"
-)
+import "context"
 
 // ReloadConfigRequest makes nodes read their configuration files again. It carries no settings.
 type ReloadConfigRequest struct {
-	noParams
 	WriteOptions
-	Node string `cbor:"10,keyasint,omitempty"` // empty means every member
+	Node string `cbor:"10,keyasint,omitempty" query:"node"` // empty means every member
 }
 
 // A ConfigReload has the outcome of a reload on each node.
@@ -28,10 +24,7 @@ type NodeReload struct {
 }
 
 // ConfigDiffRequest compares the settings with which the members are running. It needs no leader.
-type ConfigDiffRequest struct {
-	noParams
-	ReadOptions
-}
+type ConfigDiffRequest struct{ ReadOptions }
 
 // A ConfigDiff lists the settings that differ between nodes.
 type ConfigDiff struct {
@@ -51,8 +44,6 @@ func (*ConfigDiffRequest) op() Op   { return OpConfigDiff }
 
 func (*ReloadConfigRequest) About() Resource { return cluster }
 func (*ConfigDiffRequest) About() Resource   { return cluster }
-
-func (r *ReloadConfigRequest) parameters(q url.Values) { setIf(q, "node", r.Node) }
 
 // ReloadConfig makes nodes read their configuration files again. It succeeds even if some nodes fail.
 func (c *Client) ReloadConfig(ctx context.Context, r *ReloadConfigRequest) (ConfigReload, Info, error) {

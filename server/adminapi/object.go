@@ -3,9 +3,7 @@ package adminapi
 import (
 	"context"
 	"encoding/json"
-	"maps"
 	"net/http"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -58,37 +56,33 @@ type objectRequest struct {
 	read      *ReadOptions
 	write     *WriteOptions
 	operation Op
-	name      string
-	query     url.Values
-	spec      any
+	Name      string `path:"name"`
+	After     string `query:"after"`
+	Limit     uint64 `query:"limit"`
+	Spec      any    `body:"json"`
 }
 
 func (r *objectRequest) op() Op                                 { return r.operation }
 func (r *objectRequest) options() (*ReadOptions, *WriteOptions) { return r.read, r.write }
-func (r *objectRequest) About() Resource                        { return Resource{Names: []string{r.name}} }
-func (r *objectRequest) body() any                              { return r.spec }
-func (r *objectRequest) parameters(q url.Values)                { maps.Copy(q, r.query) }
+func (r *objectRequest) About() Resource                        { return Resource{Names: []string{r.Name}} }
 
 // PutObject creates an object, or replaces it if o.IfMatch is its current revision.
 func (c *Client) PutObject(ctx context.Context, k *record.Kind, name string, spec any, o WriteOptions) (Receipt, Info, error) {
-	return call[Receipt](ctx, c, &objectRequest{write: &o, operation: OpsOf(k).Put, name: name, spec: spec})
+	return call[Receipt](ctx, c, &objectRequest{write: &o, operation: OpsOf(k).Put, Name: name, Spec: spec})
 }
 
 // Objects lists up to limit objects whose names sort after the given name. A limit of 0 means
 // DefaultListLimit.
 func (c *Client) Objects(ctx context.Context, k *record.Kind, after string, limit uint64, o ReadOptions) (Page[Object], Info, error) {
-	q := make(url.Values)
-	setIf(q, "after", after)
-	setNumber(q, "limit", limit)
-	return call[Page[Object]](ctx, c, &objectRequest{read: &o, operation: OpsOf(k).List, query: q})
+	return call[Page[Object]](ctx, c, &objectRequest{read: &o, operation: OpsOf(k).List, After: after, Limit: limit})
 }
 
 // Object returns one object.
 func (c *Client) Object(ctx context.Context, k *record.Kind, name string, o ReadOptions) (Object, Info, error) {
-	return call[Object](ctx, c, &objectRequest{read: &o, operation: OpsOf(k).Show, name: name})
+	return call[Object](ctx, c, &objectRequest{read: &o, operation: OpsOf(k).Show, Name: name})
 }
 
 // RemoveObject removes one object. o.IfMatch is optional.
 func (c *Client) RemoveObject(ctx context.Context, k *record.Kind, name string, o WriteOptions) (Receipt, Info, error) {
-	return call[Receipt](ctx, c, &objectRequest{write: &o, operation: OpsOf(k).Remove, name: name})
+	return call[Receipt](ctx, c, &objectRequest{write: &o, operation: OpsOf(k).Remove, Name: name})
 }

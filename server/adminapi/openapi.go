@@ -3,7 +3,6 @@ package adminapi
 import (
 	"context"
 	"encoding/json"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -12,7 +11,7 @@ import (
 // permission upstreams.put for at least one upstream.
 type ConvertOpenAPIRequest struct {
 	ReadOptions
-	ConversionSpec
+	ConversionSpec `body:"json"`
 }
 
 // A ConversionSpec is the body of [ConvertOpenAPIRequest].
@@ -62,10 +61,8 @@ type SecurityScheme struct {
 	Scopes       []string `json:"scopes,omitempty"`
 }
 
-func (*ConvertOpenAPIRequest) op() Op                { return OpConvertOpenAPI }
-func (*ConvertOpenAPIRequest) About() Resource       { return some(record.PatternUpstream) }
-func (*ConvertOpenAPIRequest) parameters(url.Values) {}
-func (r *ConvertOpenAPIRequest) body() any           { return &r.ConversionSpec }
+func (*ConvertOpenAPIRequest) op() Op          { return OpConvertOpenAPI }
+func (*ConvertOpenAPIRequest) About() Resource { return some(record.PatternUpstream) }
 
 // ConvertOpenAPI converts an API description on the responding node.
 func (c *Client) ConvertOpenAPI(ctx context.Context, r *ConvertOpenAPIRequest) (Conversion, Info, error) {

@@ -3,7 +3,6 @@ package adminapi
 import (
 	"cmp"
 	"fmt"
-	"net/url"
 	"sync"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -34,8 +33,7 @@ func (p *paging) advance(r request, next string) error {
 	if next == "" {
 		return nil
 	}
-	query := make(url.Values)
-	r.parameters(query)
+	query := queryOf(r)
 	cursor := cmp.Or(query.Get("after"), query.Get("cursor"))
 	for _, name := range []string{"after", "cursor", "limit"} {
 		query.Del(name)

@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -52,8 +51,8 @@ type MissingLog struct {
 // fails with [CodeInvalid] if the transport is not stdio.
 type UpstreamLogRequest struct {
 	ReadOptions
-	Alias string `cbor:"10,keyasint"`
-	Lines uint64 `cbor:"11,keyasint,omitempty"` // number of most recent lines, 1 to 1000; 0 means 100
+	Alias string `cbor:"10,keyasint" path:"alias"`
+	Lines uint64 `cbor:"11,keyasint,omitempty" query:"lines"` // number of most recent lines, 1 to 1000; 0 means 100
 }
 
 // Pools holds one node's connection pools for the upstreams that it has used.
@@ -78,19 +77,13 @@ type PoolState struct {
 }
 
 // PoolsRequest reads the pools of one node.
-type PoolsRequest struct {
-	noParams
-	ReadOptions
-}
+type PoolsRequest struct{ ReadOptions }
 
 func (*UpstreamLogRequest) op() Op { return OpUpstreamLog }
 func (*PoolsRequest) op() Op       { return OpPools }
 
 func (r *UpstreamLogRequest) About() Resource { return one(record.PatternUpstream, r.Alias) }
 func (*PoolsRequest) About() Resource         { return some(record.PatternUpstream) }
-
-func (*UpstreamLogRequest) body() any                 { return nil }
-func (r *UpstreamLogRequest) parameters(q url.Values) { setNumber(q, "lines", r.Lines) }
 
 // UpstreamLog returns the latest output of an upstream's processes.
 func (c *Client) UpstreamLog(ctx context.Context, r *UpstreamLogRequest) (UpstreamLog, Info, error) {

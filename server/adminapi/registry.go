@@ -2,8 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"net/url"
-	"strconv"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -32,25 +30,23 @@ type EntrySpec struct {
 // IfMatch, an existing entry is a conflict.
 type RegisterRequest struct {
 	WriteOptions
-	Type string `cbor:"10,keyasint" json:"-"`
-	Key  string `cbor:"11,keyasint" json:"-"` // 1 to 512 bytes
-	EntrySpec
+	Type      string `cbor:"10,keyasint" json:"-" path:"type"`
+	Key       string `cbor:"11,keyasint" json:"-" path:"key"` // 1 to 512 bytes
+	EntrySpec `body:"json"`
 }
 
 // UnregisterRequest removes an entry. IfMatch is optional.
 type UnregisterRequest struct {
-	noParams
 	WriteOptions
-	Type string `cbor:"10,keyasint"`
-	Key  string `cbor:"11,keyasint"`
+	Type string `cbor:"10,keyasint" path:"type"`
+	Key  string `cbor:"11,keyasint" path:"key"`
 }
 
 // WhereIsRequest reads one entry.
 type WhereIsRequest struct {
-	noParams
 	ReadOptions
-	Type string `cbor:"10,keyasint"`
-	Key  string `cbor:"11,keyasint"`
+	Type string `cbor:"10,keyasint" path:"type"`
+	Key  string `cbor:"11,keyasint" path:"key"`
 }
 
 // EntriesRequest lists the entries of one type, sorted by key. Set at most one of Page and After.
@@ -58,11 +54,11 @@ type WhereIsRequest struct {
 // key.
 type EntriesRequest struct {
 	ReadOptions
-	Type   string `cbor:"10,keyasint"`
-	Prefix string `cbor:"11,keyasint,omitempty"`
-	After  string `cbor:"12,keyasint,omitempty"`
-	Page   uint64 `cbor:"13,keyasint,omitempty"` // (Page-1) × Limit must be at most 100,000
-	Limit  uint64 `cbor:"14,keyasint,omitempty"` // 1 to 1000; 0 means 100
+	Type   string `cbor:"10,keyasint" path:"type"`
+	Prefix string `cbor:"11,keyasint,omitempty" query:"prefix"`
+	After  string `cbor:"12,keyasint,omitempty" query:"after"`
+	Page   uint64 `cbor:"13,keyasint,omitempty" query:"page"`  // (Page-1) × Limit must be at most 100,000
+	Limit  uint64 `cbor:"14,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
 }
 
 func (*RegisterRequest) op() Op   { return OpRegister }
@@ -74,22 +70,6 @@ func (r *RegisterRequest) About() Resource   { return one(record.PatternEntry, r
 func (r *UnregisterRequest) About() Resource { return one(record.PatternEntry, r.Type, r.Key) }
 func (r *WhereIsRequest) About() Resource    { return one(record.PatternEntry, r.Type, r.Key) }
 func (r *EntriesRequest) About() Resource    { return some(record.PatternEntry, r.Type) }
-
-func (r *RegisterRequest) parameters(url.Values) {}
-func (r *RegisterRequest) body() any             { return &r.EntrySpec }
-func (r *EntriesRequest) body() any              { return nil }
-func (r *EntriesRequest) parameters(q url.Values) {
-	setIf(q, "prefix", r.Prefix)
-	setIf(q, "after", r.After)
-	setNumber(q, "page", r.Page)
-	setNumber(q, "limit", r.Limit)
-}
-
-func setNumber(q url.Values, name string, n uint64) {
-	if n != 0 {
-		q.Set(name, strconv.FormatUint(n, 10))
-	}
-}
 
 // Register creates or replaces an entry.
 func (c *Client) Register(ctx context.Context, r *RegisterRequest) (Receipt, Info, error) {

@@ -1,18 +1,13 @@
 package adminapi
 
-import "net/url"
-
 // OfNode is embedded in requests that concern one node. Any node accepts such a request and
 // forwards it to the named node.
 type OfNode struct {
-	Node string `cbor:"9,keyasint,omitempty" json:"-"` // empty means the node that receives the request
+	Node string `cbor:"9,keyasint,omitempty" json:"-" query:"node"` // empty means the node that receives the request
 }
 
 // At returns the name of the target node.
 func (o *OfNode) At() string { return o.Node }
-
-func (o *OfNode) parameters(q url.Values) { setIf(q, "node", o.Node) }
-func (*OfNode) body() any                 { return nil }
 
 // DecodeAnswer decodes a body produced by [EncodeAnswer].
 func DecodeAnswer[T any](body []byte) (T, Info, error) {

@@ -3,7 +3,6 @@ package adminapi
 import (
 	"context"
 	"encoding/json"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -25,10 +24,10 @@ type Definition struct {
 // changed since their approval, or rejected.
 type DefinitionsRequest struct {
 	ReadOptions
-	Alias string `cbor:"10,keyasint"`
-	After string `cbor:"11,keyasint,omitempty"`
-	Limit uint64 `cbor:"12,keyasint,omitempty"` // 1 to 1000; 0 means 100
-	All   bool   `cbor:"13,keyasint,omitempty"` // include approved definitions
+	Alias string `cbor:"10,keyasint" path:"alias"`
+	After string `cbor:"11,keyasint,omitempty" query:"after"`
+	Limit uint64 `cbor:"12,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
+	All   bool   `cbor:"13,keyasint,omitempty" query:"all"`   // include approved definitions
 }
 
 // JudgeRequest approves and rejects definitions of an upstream. If the upstream no longer lists one
@@ -37,8 +36,8 @@ type DefinitionsRequest struct {
 // exact content and the operation is idempotent.
 type JudgeRequest struct {
 	WriteOptions
-	Alias string `cbor:"10,keyasint"`
-	JudgeSpec
+	Alias     string `cbor:"10,keyasint" path:"alias"`
+	JudgeSpec `body:"json"`
 }
 
 // A JudgeSpec is the body of [JudgeRequest]. It identifies 1 to 1000 definitions by hash.
@@ -52,17 +51,6 @@ func (*JudgeRequest) op() Op       { return OpJudge }
 
 func (r *DefinitionsRequest) About() Resource { return one(record.PatternUpstream, r.Alias) }
 func (r *JudgeRequest) About() Resource       { return one(record.PatternUpstream, r.Alias) }
-
-func (*DefinitionsRequest) body() any { return nil }
-func (r *DefinitionsRequest) parameters(q url.Values) {
-	setIf(q, "after", r.After)
-	setNumber(q, "limit", r.Limit)
-	if r.All {
-		q.Set("all", "true")
-	}
-}
-func (*JudgeRequest) parameters(url.Values) {}
-func (r *JudgeRequest) body() any           { return &r.JudgeSpec }
 
 // Definitions lists the definitions of an upstream that need review.
 func (c *Client) Definitions(ctx context.Context, r *DefinitionsRequest) (Page[Definition], Info, error) {

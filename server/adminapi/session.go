@@ -3,7 +3,6 @@ package adminapi
 import (
 	"context"
 	"encoding/json"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -63,7 +62,7 @@ type SessionSpec struct {
 // replayed response cannot return a generated ID.
 type CreateSessionRequest struct {
 	WriteOptions
-	SessionSpec
+	SessionSpec `body:"json"`
 }
 
 // A CreatedSession is the response to [CreateSessionRequest]. It is the only response that contains
@@ -78,15 +77,15 @@ type CreatedSession struct {
 // have Next set.
 type SessionsRequest struct {
 	ReadOptions
-	User   string `cbor:"10,keyasint,omitempty"` // issuer#subject
-	Client string `cbor:"11,keyasint,omitempty"`
-	State  string `cbor:"12,keyasint,omitempty"`
-	After  string `cbor:"13,keyasint,omitempty"` // Next of the previous page
-	Limit  uint64 `cbor:"14,keyasint,omitempty"` // 1 to 1000; 0 means 100
+	User   string `cbor:"10,keyasint,omitempty" query:"user"` // issuer#subject
+	Client string `cbor:"11,keyasint,omitempty" query:"client"`
+	State  string `cbor:"12,keyasint,omitempty" query:"state"`
+	After  string `cbor:"13,keyasint,omitempty" query:"after"` // Next of the previous page
+	Limit  uint64 `cbor:"14,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
 
 	// Streams counts the open streams of each session by querying the other nodes, for at most one
 	// second.
-	Streams bool `cbor:"15,keyasint,omitempty"`
+	Streams bool `cbor:"15,keyasint,omitempty" query:"streams"`
 }
 
 // A SessionPage is a page of sessions. It is an alias because released programs use both names.
@@ -95,31 +94,27 @@ type SessionPage = Page[Session]
 // SessionRequest reads one session. ID is either the secret session ID or a unique prefix, at least
 // 8 digits long, of the ID shown in lists.
 type SessionRequest struct {
-	noParams
 	ReadOptions
-	ID string `cbor:"10,keyasint"`
+	ID string `cbor:"10,keyasint" path:"id"`
 }
 
 // KillSessionRequest ends a session immediately. A tombstone remains for
 // SessionSettings.TombstoneTTL.
 type KillSessionRequest struct {
-	noParams
 	WriteOptions
-	ID string `cbor:"10,keyasint"` // as in SessionRequest
+	ID string `cbor:"10,keyasint" path:"id"` // as in SessionRequest
 }
 
 // SuspendSessionRequest suspends a session until a [ResumeSessionRequest] resumes it.
 type SuspendSessionRequest struct {
-	noParams
 	WriteOptions
-	ID string `cbor:"10,keyasint"` // as in SessionRequest
+	ID string `cbor:"10,keyasint" path:"id"` // as in SessionRequest
 }
 
 // ResumeSessionRequest makes a suspended session active again.
 type ResumeSessionRequest struct {
-	noParams
 	WriteOptions
-	ID string `cbor:"10,keyasint"` // as in SessionRequest
+	ID string `cbor:"10,keyasint" path:"id"` // as in SessionRequest
 }
 
 // SessionSettings are the cluster-wide session settings.
@@ -133,15 +128,12 @@ type SessionSettings struct {
 }
 
 // SessionSettingsRequest reads the session settings.
-type SessionSettingsRequest struct {
-	noParams
-	ReadOptions
-}
+type SessionSettingsRequest struct{ ReadOptions }
 
 // PutSessionSettingsRequest replaces all session settings.
 type PutSessionSettingsRequest struct {
 	WriteOptions
-	SessionSettings
+	SessionSettings `body:"json"`
 }
 
 func (*CreateSessionRequest) op() Op      { return OpCreateSession }
@@ -161,22 +153,6 @@ func (r *SuspendSessionRequest) About() Resource   { return one(record.PatternSe
 func (r *ResumeSessionRequest) About() Resource    { return one(record.PatternSession, r.ID) }
 func (*SessionSettingsRequest) About() Resource    { return cluster }
 func (*PutSessionSettingsRequest) About() Resource { return cluster }
-
-func (*CreateSessionRequest) parameters(url.Values)      {}
-func (r *CreateSessionRequest) body() any                { return &r.SessionSpec }
-func (*PutSessionSettingsRequest) parameters(url.Values) {}
-func (r *PutSessionSettingsRequest) body() any           { return &r.SessionSettings }
-func (*SessionsRequest) body() any                       { return nil }
-func (r *SessionsRequest) parameters(q url.Values) {
-	setIf(q, "user", r.User)
-	setIf(q, "client", r.Client)
-	setIf(q, "state", r.State)
-	setIf(q, "after", r.After)
-	setNumber(q, "limit", r.Limit)
-	if r.Streams {
-		q.Set("streams", "true")
-	}
-}
 
 // CreateSession creates a session.
 func (c *Client) CreateSession(ctx context.Context, r *CreateSessionRequest) (CreatedSession, Info, error) {

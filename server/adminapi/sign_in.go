@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -37,17 +36,17 @@ func SignInOf(s *record.SignIn) SignIn {
 // SignInsRequest lists the valid sign-ins, sorted by ID.
 type SignInsRequest struct {
 	ReadOptions
-	User  string `cbor:"10,keyasint,omitempty"` // ISSUER#NAME
-	After string `cbor:"11,keyasint,omitempty"`
-	Limit uint64 `cbor:"12,keyasint,omitempty"` // 1 to 1000; 0 means 100
+	User  string `cbor:"10,keyasint,omitempty" query:"user"` // ISSUER#NAME
+	After string `cbor:"11,keyasint,omitempty" query:"after"`
+	Limit uint64 `cbor:"12,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
 }
 
 // SignOutRequest ends all sign-ins of a user, or only the one with the given ID.
 type SignOutRequest struct {
 	WriteOptions
-	User string `cbor:"10,keyasint"` // ISSUER#NAME
-	ID   string `cbor:"11,keyasint,omitempty"`
-	All  bool   `cbor:"12,keyasint,omitempty"` // also end the provider's JWTs, and API tokens that act as the user
+	User string `cbor:"10,keyasint" query:"user"` // ISSUER#NAME
+	ID   string `cbor:"11,keyasint,omitempty" query:"id"`
+	All  bool   `cbor:"12,keyasint,omitempty" query:"all"` // also end the provider's JWTs, and API tokens that act as the user
 }
 
 // SignedOut is the result of [SignOutRequest].
@@ -60,22 +59,6 @@ func (*SignInsRequest) op() Op          { return OpSignIns }
 func (*SignOutRequest) op() Op          { return OpSignOut }
 func (*SignInsRequest) About() Resource { return cluster }
 func (*SignOutRequest) About() Resource { return cluster }
-func (*SignInsRequest) body() any       { return nil }
-func (*SignOutRequest) body() any       { return nil }
-
-func (r *SignInsRequest) parameters(q url.Values) {
-	setIf(q, "user", r.User)
-	setIf(q, "after", r.After)
-	setNumber(q, "limit", r.Limit)
-}
-
-func (r *SignOutRequest) parameters(q url.Values) {
-	setIf(q, "user", r.User)
-	setIf(q, "id", r.ID)
-	if r.All {
-		q.Set("all", "true")
-	}
-}
 
 // SignIns lists the clients that users have signed in.
 func (c *Client) SignIns(ctx context.Context, r *SignInsRequest) (Page[SignIn], Info, error) {

@@ -21,16 +21,15 @@ const StallTimeout = 30 * time.Second
 // contains every write that was acknowledged before the request was sent.
 type SnapshotRequest struct {
 	ReadOptions
-	Compression string // zstd or none; empty means zstd
+	Compression string `query:"compression"` // zstd or none; empty means zstd
 }
 
 // Snapshot streams a snapshot file to take, which must read it to the end. It tries the nodes in
 // order until one starts to respond. There is no overall timeout, but the download fails if it
 // stalls for [StallTimeout]. A truncated file fails verification.
 func (c *Client) Snapshot(ctx context.Context, r *SnapshotRequest, take func(Info, io.Reader) error) error {
-	query := url.Values{}
+	query := queryOf(r)
 	r.query(query)
-	setIf(query, "compression", r.Compression)
 	return c.long(ctx, OpSnapshot, "", query, nil, take)
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/url"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -21,7 +20,7 @@ var someSources = some(record.PatternKind(record.SourceKind.Name))
 // SearchRequest searches the latest versions of the entries in sources.
 type SearchRequest struct {
 	ReadOptions
-	SearchSpec
+	SearchSpec `body:"json"`
 }
 
 // A SearchSpec is the body of [SearchRequest].
@@ -49,7 +48,7 @@ type SearchResult struct {
 // SourceEntryRequest reads one entry from a source.
 type SourceEntryRequest struct {
 	ReadOptions
-	EntryReference
+	EntryReference `body:"json"`
 }
 
 // An EntryReference is the body of [SourceEntryRequest].
@@ -68,15 +67,12 @@ type SourceEntry struct {
 // UpdatesRequest lists the upstreams that have an origin, with the results of their last checks.
 type UpdatesRequest struct {
 	ReadOptions
-	After string
-	Limit uint64 // 1 to 1000; 0 means 100
+	After string `query:"after"`
+	Limit uint64 `query:"limit"` // 1 to 1000; 0 means 100
 }
 
 // CheckUpdatesRequest checks the origins of upstreams now.
-type CheckUpdatesRequest struct {
-	noParams
-	WriteOptions
-}
+type CheckUpdatesRequest struct{ WriteOptions }
 
 // CheckedUpdates is the response to [CheckUpdatesRequest].
 type CheckedUpdates struct {
@@ -118,17 +114,6 @@ func (*SearchRequest) About() Resource       { return someSources }
 func (*EntryReference) About() Resource      { return someSources }
 func (*UpdatesRequest) About() Resource      { return some(record.PatternUpstream) }
 func (*CheckUpdatesRequest) About() Resource { return some(record.PatternUpstream) }
-
-func (*SearchRequest) parameters(url.Values)      {}
-func (*SourceEntryRequest) parameters(url.Values) {}
-func (r *UpdatesRequest) parameters(q url.Values) {
-	setIf(q, "after", r.After)
-	setNumber(q, "limit", r.Limit)
-}
-
-func (r *SearchRequest) body() any      { return &r.SearchSpec }
-func (r *SourceEntryRequest) body() any { return &r.EntryReference }
-func (*UpdatesRequest) body() any       { return nil }
 
 // Search searches sources.
 func (c *Client) Search(ctx context.Context, r *SearchRequest) (SearchResults, Info, error) {

@@ -1,14 +1,11 @@
 package adminapi
 
-import (
-	"context"
-	"net/url"
-)
+import "context"
 
 // SubjectsRequest searches the people and groups that a rule can name.
 type SubjectsRequest struct {
 	ReadOptions
-	Query string `cbor:"10,keyasint,omitempty"` // words in a group's name, or as in UsersRequest
+	Query string `cbor:"10,keyasint,omitempty" query:"q"` // words in a group's name, or as in UsersRequest
 }
 
 // Subjects holds the best matches for a [SubjectsRequest]: at most 10 groups, and then 10 people.
@@ -26,10 +23,8 @@ type FoundSubject struct {
 	Members int    `json:"members,omitzero"` // known users in a group; 0 if unknown
 }
 
-func (*SubjectsRequest) op() Op                    { return OpSubjects }
-func (*SubjectsRequest) About() Resource           { return cluster }
-func (*SubjectsRequest) body() any                 { return nil }
-func (r *SubjectsRequest) parameters(q url.Values) { setIf(q, "q", r.Query) }
+func (*SubjectsRequest) op() Op          { return OpSubjects }
+func (*SubjectsRequest) About() Resource { return cluster }
 
 // Subjects searches people and groups.
 func (c *Client) Subjects(ctx context.Context, r *SubjectsRequest) (Subjects, Info, error) {

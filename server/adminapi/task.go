@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -42,25 +41,23 @@ const TasksActive = "active"
 // An empty filter matches all tasks.
 type TasksRequest struct {
 	ReadOptions
-	Status string `cbor:"10,keyasint,omitempty"` // a status, or TasksActive
-	Server string `cbor:"11,keyasint,omitempty"` // alias of an upstream
-	User   string `cbor:"12,keyasint,omitempty"` // ISSUER#SUBJECT or token/NAME
-	After  string `cbor:"13,keyasint,omitempty"`
-	Limit  uint64 `cbor:"14,keyasint,omitempty"` // 1 to 1000; 0 means 100
+	Status string `cbor:"10,keyasint,omitempty" query:"status"` // a status, or TasksActive
+	Server string `cbor:"11,keyasint,omitempty" query:"server"` // alias of an upstream
+	User   string `cbor:"12,keyasint,omitempty" query:"user"`   // ISSUER#SUBJECT or token/NAME
+	After  string `cbor:"13,keyasint,omitempty" query:"after"`
+	Limit  uint64 `cbor:"14,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
 }
 
 // TaskRequest reads one task.
 type TaskRequest struct {
 	ReadOptions
-	noParams
-	ID string `cbor:"10,keyasint"`
+	ID string `cbor:"10,keyasint" path:"id"`
 }
 
 // CancelTaskRequest cancels an active task.
 type CancelTaskRequest struct {
 	WriteOptions
-	noParams
-	ID string `cbor:"10,keyasint"`
+	ID string `cbor:"10,keyasint" path:"id"`
 }
 
 func (*TasksRequest) op() Op      { return OpTasks }
@@ -70,16 +67,6 @@ func (*CancelTaskRequest) op() Op { return OpCancelTask }
 func (*TasksRequest) About() Resource        { return some(record.PatternTool) }
 func (r *TaskRequest) About() Resource       { return toolCall(r.ID) }
 func (r *CancelTaskRequest) About() Resource { return toolCall(r.ID) }
-
-func (*TasksRequest) body() any { return nil }
-
-func (r *TasksRequest) parameters(q url.Values) {
-	setIf(q, "status", r.Status)
-	setIf(q, "server", r.Server)
-	setIf(q, "user", r.User)
-	setIf(q, "after", r.After)
-	setNumber(q, "limit", r.Limit)
-}
 
 // Tasks lists tasks.
 func (c *Client) Tasks(ctx context.Context, r *TasksRequest) (Page[Task], Info, error) {

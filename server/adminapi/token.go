@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -77,29 +76,27 @@ type CreatedToken struct {
 // does not accept an IdempotencyKey, because the secret cannot be returned twice.
 type CreateTokenRequest struct {
 	WriteOptions
-	TokenSpec
+	TokenSpec `body:"json"`
 }
 
 // TokensRequest lists API tokens, sorted by name.
 type TokensRequest struct {
 	ReadOptions
-	After string `cbor:"10,keyasint,omitempty"`
-	Limit uint64 `cbor:"11,keyasint,omitempty"` // 1 to 1000; 0 means 100
+	After string `cbor:"10,keyasint,omitempty" query:"after"`
+	Limit uint64 `cbor:"11,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
 }
 
 // TokenRequest reads one API token.
 type TokenRequest struct {
-	noParams
 	ReadOptions
-	Name string `cbor:"10,keyasint"`
+	Name string `cbor:"10,keyasint" path:"name"`
 }
 
 // RevokeTokenRequest revokes one API token. IfMatch is optional. Each node rejects the token as
 // soon as it has applied the change.
 type RevokeTokenRequest struct {
-	noParams
 	WriteOptions
-	Name string `cbor:"10,keyasint"`
+	Name string `cbor:"10,keyasint" path:"name"`
 }
 
 // RotateKeysRequest starts a rotation of the cluster's key ring. New IDs and sealed records use the
@@ -109,7 +106,7 @@ type RotateKeysRequest struct {
 
 	// Revoke makes the new key current immediately, and expires all earlier keys. Nodes of earlier
 	// releases reject the request.
-	Revoke bool `cbor:"10,keyasint,omitempty"`
+	Revoke bool `cbor:"10,keyasint,omitempty" query:"revoke"`
 }
 
 func (*CreateTokenRequest) op() Op { return OpCreateToken }
@@ -123,21 +120,6 @@ func (*TokensRequest) About() Resource        { return some(record.PatternToken)
 func (r *TokenRequest) About() Resource       { return one(record.PatternToken, r.Name) }
 func (r *RevokeTokenRequest) About() Resource { return one(record.PatternToken, r.Name) }
 func (*RotateKeysRequest) About() Resource    { return cluster }
-
-func (*CreateTokenRequest) parameters(url.Values) {}
-func (r *CreateTokenRequest) body() any           { return &r.TokenSpec }
-func (*TokensRequest) body() any                  { return nil }
-func (r *TokensRequest) parameters(q url.Values) {
-	setIf(q, "after", r.After)
-	setNumber(q, "limit", r.Limit)
-}
-
-func (*RotateKeysRequest) body() any { return nil }
-func (r *RotateKeysRequest) parameters(q url.Values) {
-	if r.Revoke {
-		q.Set("revoke", "true")
-	}
-}
 
 // CreateToken creates an API token.
 func (c *Client) CreateToken(ctx context.Context, r *CreateTokenRequest) (CreatedToken, Info, error) {

@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -18,14 +17,12 @@ type TokenRotation struct {
 // optional.
 type RotateTokenRequest struct {
 	WriteOptions
-	Name string `cbor:"10,keyasint"`
-	TokenRotation
+	Name          string `cbor:"10,keyasint" path:"name"`
+	TokenRotation `body:"json"`
 }
 
-func (*RotateTokenRequest) op() Op                { return OpRotateToken }
-func (r *RotateTokenRequest) About() Resource     { return one(record.PatternToken, r.Name) }
-func (*RotateTokenRequest) parameters(url.Values) {}
-func (r *RotateTokenRequest) body() any           { return &r.TokenRotation }
+func (*RotateTokenRequest) op() Op            { return OpRotateToken }
+func (r *RotateTokenRequest) About() Resource { return one(record.PatternToken, r.Name) }
 
 // RotateToken replaces the secret of an API token.
 func (c *Client) RotateToken(ctx context.Context, r *RotateTokenRequest) (Token, Info, error) {

@@ -2,8 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"net/url"
-	"strconv"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -31,18 +29,18 @@ type Hidden struct {
 // ToolsRequest lists tools, sorted by name.
 type ToolsRequest struct {
 	ReadOptions
-	After  string `cbor:"10,keyasint,omitempty"`
-	Limit  uint64 `cbor:"11,keyasint,omitempty"` // 1 to 1000; 0 means 100
-	Server string `cbor:"12,keyasint,omitempty"` // only tools of this upstream
-	Hidden *bool  `cbor:"13,keyasint,omitempty"` // true: only hidden tools; false: only visible tools; nil: all
-	Query  string `cbor:"14,keyasint,omitempty"` // words that the name at /mcp must contain, in any case
+	After  string `cbor:"10,keyasint,omitempty" query:"after"`
+	Limit  uint64 `cbor:"11,keyasint,omitempty" query:"limit"`  // 1 to 1000; 0 means 100
+	Server string `cbor:"12,keyasint,omitempty" query:"server"` // only tools of this upstream
+	Hidden *bool  `cbor:"13,keyasint,omitempty" query:"hidden"` // true: only hidden tools; false: only visible tools; nil: all
+	Query  string `cbor:"14,keyasint,omitempty" query:"q"`      // words that the name at /mcp must contain, in any case
 }
 
 // HideToolsRequest hides or unhides tools for all clients at every endpoint, overriding earlier
 // requests. It does not accept IfMatch.
 type HideToolsRequest struct {
 	WriteOptions
-	HideToolsSpec
+	HideToolsSpec `body:"json"`
 }
 
 // A HideToolsSpec is the body of [HideToolsRequest].
@@ -63,19 +61,6 @@ func (*HideToolsRequest) op() Op { return OpHideTools }
 
 func (*ToolsRequest) About() Resource     { return some(record.PatternTool) }
 func (*HideToolsRequest) About() Resource { return some(record.PatternTool) }
-
-func (*ToolsRequest) body() any { return nil }
-func (r *ToolsRequest) parameters(q url.Values) {
-	setIf(q, "after", r.After)
-	setNumber(q, "limit", r.Limit)
-	setIf(q, "server", r.Server)
-	setIf(q, "q", r.Query)
-	if r.Hidden != nil {
-		q.Set("hidden", strconv.FormatBool(*r.Hidden))
-	}
-}
-func (*HideToolsRequest) parameters(url.Values) {}
-func (r *HideToolsRequest) body() any           { return &r.HideToolsSpec }
 
 // Tools lists tools, including hidden tools.
 func (c *Client) Tools(ctx context.Context, r *ToolsRequest) (Page[Tool], Info, error) {

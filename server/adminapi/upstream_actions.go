@@ -9,17 +9,15 @@ import (
 // RestartUpstreamRequest replaces the processes and connections of an upstream on every node, and
 // lists the upstream again. The response does not wait for the restart. IfMatch is optional.
 type RestartUpstreamRequest struct {
-	noParams
 	WriteOptions
-	Alias string `cbor:"10,keyasint"`
+	Alias string `cbor:"10,keyasint" path:"alias"`
 }
 
 // RefreshUpstreamRequest lists an upstream again and waits for the result. If the upstream fails,
 // the request succeeds and Catalogue.Error has the reason.
 type RefreshUpstreamRequest struct {
-	noParams
 	WriteOptions
-	Alias string `cbor:"10,keyasint"`
+	Alias string `cbor:"10,keyasint" path:"alias"`
 }
 
 func (*RestartUpstreamRequest) op() Op { return OpRestartUpstream }

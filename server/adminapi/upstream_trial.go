@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -11,8 +10,8 @@ import (
 // the same permissions as a PutUpstreamRequest with the same settings.
 type TestUpstreamRequest struct {
 	WriteOptions
-	Alias string `json:"-"`
-	UpstreamTestSpec
+	Alias            string `json:"-" path:"alias"`
+	UpstreamTestSpec `body:"json"`
 }
 
 // An UpstreamTestSpec is the body of [TestUpstreamRequest].
@@ -37,10 +36,8 @@ type UpstreamTestResult struct {
 	Took            Duration `json:"took"`
 }
 
-func (*TestUpstreamRequest) op() Op                { return OpTestUpstream }
-func (r *TestUpstreamRequest) About() Resource     { return one(record.PatternUpstream, r.Alias) }
-func (*TestUpstreamRequest) parameters(url.Values) {}
-func (r *TestUpstreamRequest) body() any           { return &r.UpstreamTestSpec }
+func (*TestUpstreamRequest) op() Op            { return OpTestUpstream }
+func (r *TestUpstreamRequest) About() Resource { return one(record.PatternUpstream, r.Alias) }
 
 // TestUpstream tests the connection to an upstream without saving it.
 func (c *Client) TestUpstream(ctx context.Context, r *TestUpstreamRequest) (UpstreamTestResult, Info, error) {

@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -14,13 +13,13 @@ const MaxUsageRows = 50_000
 // months if the report depends on tools or users.
 type UsageRequest struct {
 	ReadOptions
-	Month  string // as 2026-11; the default is the current month
-	Since  string // in place of Month: the first day, as 2026-11-05, or a duration before now, as 30d
-	Until  string // with Since: the last day; the default is today
-	By     string // comma-separated: server (the default), tool, user, group, client, day or month
-	Server string // only this upstream
-	User   string // only this user
-	Limit  uint64 // only the first rows; without it, more than MaxUsageRows rows are an error
+	Month  string `query:"month"`  // as 2026-11; the default is the current month
+	Since  string `query:"since"`  // in place of Month: the first day, as 2026-11-05, or a duration before now, as 30d
+	Until  string `query:"until"`  // with Since: the last day; the default is today
+	By     string `query:"by"`     // comma-separated: server (the default), tool, user, group, client, day or month
+	Server string `query:"server"` // only this upstream
+	User   string `query:"user"`   // only this user
+	Limit  uint64 `query:"limit"`  // only the first rows; without it, more than MaxUsageRows rows are an error
 }
 
 // A UsageReport is the response to [UsageRequest].
@@ -78,7 +77,7 @@ type UsageGap struct {
 // UnusedRequest finds the objects that had no use in a window that ends now.
 type UnusedRequest struct {
 	ReadOptions
-	Window Duration
+	Window Duration `query:"window"`
 }
 
 // An UnusedReport is the response to [UnusedRequest].
@@ -144,21 +143,6 @@ func (*UnusedRequest) op() Op { return OpUnused }
 
 func (*UsageRequest) About() Resource  { return some(record.PatternUpstream) }
 func (*UnusedRequest) About() Resource { return some(record.PatternUpstream) }
-
-func (*UsageRequest) body() any  { return nil }
-func (*UnusedRequest) body() any { return nil }
-
-func (r *UsageRequest) parameters(q url.Values) {
-	setIf(q, "month", r.Month)
-	setIf(q, "since", r.Since)
-	setIf(q, "until", r.Until)
-	setIf(q, "by", r.By)
-	setIf(q, "server", r.Server)
-	setIf(q, "user", r.User)
-	setNumber(q, "limit", r.Limit)
-}
-
-func (r *UnusedRequest) parameters(q url.Values) { q.Set("window", r.Window.String()) }
 
 // UsageReport returns totals of calls.
 func (c *Client) UsageReport(ctx context.Context, r *UsageRequest) (UsageReport, Info, error) {

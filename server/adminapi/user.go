@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -78,15 +77,15 @@ type UserProfile struct {
 // UsersRequest lists users, sorted by name.
 type UsersRequest struct {
 	ReadOptions
-	Query string `cbor:"10,keyasint,omitempty"` // words in the name, username, address or subject
-	After string `cbor:"11,keyasint,omitempty"`
-	Limit uint64 `cbor:"12,keyasint,omitempty"` // 1 to 1000; 0 means 100
+	Query string `cbor:"10,keyasint,omitempty" query:"q"` // words in the name, username, address or subject
+	After string `cbor:"11,keyasint,omitempty" query:"after"`
+	Limit uint64 `cbor:"12,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
 }
 
 // UserRequest reads a UserProfile.
 type UserRequest struct {
 	ReadOptions
-	User string `cbor:"10,keyasint"` // ISSUER#SUBJECT, an address or a name
+	User string `cbor:"10,keyasint" query:"user"` // ISSUER#SUBJECT, an address or a name
 }
 
 // An OffboardSpec names the user to offboard.
@@ -101,7 +100,7 @@ type OffboardSpec struct {
 // Repeating it resumes an unfinished cleanup.
 type OffboardRequest struct {
 	WriteOptions
-	OffboardSpec
+	OffboardSpec `body:"json"`
 }
 
 // Offboarded lists what an [OffboardRequest] removed or, in a dry run, would remove.
@@ -133,7 +132,7 @@ type ReleaseSpec struct {
 // ReleaseAddressRequest lets another user own an email address.
 type ReleaseAddressRequest struct {
 	WriteOptions
-	ReleaseSpec
+	ReleaseSpec `body:"json"`
 }
 
 // ReleasedAddress is the result of [ReleaseAddressRequest].
@@ -151,7 +150,7 @@ type ReleasedAddress struct {
 // DisconnectUserRequest removes all of a user's connections, also those that no upstream uses.
 type DisconnectUserRequest struct {
 	WriteOptions
-	User string `cbor:"10,keyasint"`
+	User string `cbor:"10,keyasint" query:"user"`
 }
 
 func (*UsersRequest) op() Op          { return OpUsers }
@@ -165,23 +164,6 @@ func (*UserRequest) About() Resource           { return cluster }
 func (*OffboardRequest) About() Resource       { return cluster }
 func (*ReleaseAddressRequest) About() Resource { return cluster }
 func (*DisconnectUserRequest) About() Resource { return some(record.PatternUpstream) }
-
-func (*UsersRequest) body() any            { return nil }
-func (*UserRequest) body() any             { return nil }
-func (r *OffboardRequest) body() any       { return &r.OffboardSpec }
-func (r *ReleaseAddressRequest) body() any { return &r.ReleaseSpec }
-func (*DisconnectUserRequest) body() any   { return nil }
-
-func (r *UsersRequest) parameters(q url.Values) {
-	setIf(q, "q", r.Query)
-	setIf(q, "after", r.After)
-	setNumber(q, "limit", r.Limit)
-}
-
-func (r *UserRequest) parameters(q url.Values)           { setIf(q, "user", r.User) }
-func (*OffboardRequest) parameters(url.Values)           {}
-func (*ReleaseAddressRequest) parameters(url.Values)     {}
-func (r *DisconnectUserRequest) parameters(q url.Values) { setIf(q, "user", r.User) }
 
 // Users lists or searches users.
 func (c *Client) Users(ctx context.Context, r *UsersRequest) (Page[User], Info, error) {

@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"context"
-	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -65,29 +64,27 @@ type LeftItem struct {
 // exist, and Virtual.Left lists them until they appear.
 type PutVirtualRequest struct {
 	WriteOptions
-	Name string `cbor:"10,keyasint" json:"-"` // [a-z0-9][a-z0-9-]{0,15}; must not be the alias of an upstream
-	VirtualSpec
+	Name        string `cbor:"10,keyasint" json:"-" path:"name"` // [a-z0-9][a-z0-9-]{0,15}; must not be the alias of an upstream
+	VirtualSpec `body:"json"`
 }
 
 // VirtualsRequest lists virtual servers, sorted by name.
 type VirtualsRequest struct {
 	ReadOptions
-	After string `cbor:"10,keyasint,omitempty"`
-	Limit uint64 `cbor:"11,keyasint,omitempty"` // 1 to 1000; 0 means 100
+	After string `cbor:"10,keyasint,omitempty" query:"after"`
+	Limit uint64 `cbor:"11,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
 }
 
 // VirtualRequest reads one virtual server.
 type VirtualRequest struct {
-	noParams
 	ReadOptions
-	Name string `cbor:"10,keyasint"`
+	Name string `cbor:"10,keyasint" path:"name"`
 }
 
 // RemoveVirtualRequest removes one virtual server, but not its upstreams. IfMatch is optional.
 type RemoveVirtualRequest struct {
-	noParams
 	WriteOptions
-	Name string `cbor:"10,keyasint"`
+	Name string `cbor:"10,keyasint" path:"name"`
 }
 
 func (*PutVirtualRequest) op() Op    { return OpPutVirtual }
@@ -99,14 +96,6 @@ func (r *PutVirtualRequest) About() Resource    { return one(record.PatternVirtu
 func (*VirtualsRequest) About() Resource        { return some(record.PatternVirtual) }
 func (r *VirtualRequest) About() Resource       { return one(record.PatternVirtual, r.Name) }
 func (r *RemoveVirtualRequest) About() Resource { return one(record.PatternVirtual, r.Name) }
-
-func (*PutVirtualRequest) parameters(url.Values) {}
-func (r *PutVirtualRequest) body() any           { return &r.VirtualSpec }
-func (*VirtualsRequest) body() any               { return nil }
-func (r *VirtualsRequest) parameters(q url.Values) {
-	setIf(q, "after", r.After)
-	setNumber(q, "limit", r.Limit)
-}
 
 // PutVirtual creates or replaces a virtual server.
 func (c *Client) PutVirtual(ctx context.Context, r *PutVirtualRequest) (Receipt, Info, error) {
