@@ -6,20 +6,21 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
 // requiredSandbox returns the sandbox requirement to store. An update that omits the field retains
 // it, so that an API client written before the field existed cannot remove a requirement.
-func (a *API) requiredSandbox(ctx context.Context, r *adminapi.PutUpstreamRequest) (string, error) {
+func (a *API) requiredSandbox(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamRequest) (string, error) {
 	switch {
 	case r.RequireSandbox == record.SandboxOff:
 		return "", nil
 	case r.RequireSandbox != "" || r.IfMatch == 0 || r.Transport != record.TransportStdio:
 		return r.RequireSandbox, nil
 	}
-	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
 	if err != nil {
 		return "", err
 	}

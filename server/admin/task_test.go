@@ -36,7 +36,7 @@ func TestTasks(t *testing.T) {
 }
 
 func TestActiveTaskOfAnotherTimelineIsFailed(t *testing.T) {
-	view, _, err := newFixture(t, solo.New(t)).api.view(t.Context(), adminapi.ReadOptions{}, adminapi.Any)
+	view, _, err := newFixture(t, solo.New(t)).api.state.View(t.Context(), adminapi.ReadOptions{}, adminapi.Any)
 	if err != nil {
 		t.Fatal(err)
 	}

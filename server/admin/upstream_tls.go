@@ -12,6 +12,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -61,11 +62,11 @@ func describeKeyPair(r *adminapi.PutCredentialRequest) (subject string, expires 
 
 // checkCredentialKinds rejects a client certificate in place of a header, the reverse, and fixed headers of
 // another kind. A credential can be created or replaced later, so nodes check the kind again when they use it.
-func (a *API) checkCredentialKinds(ctx context.Context, r *adminapi.PutUpstreamRequest) error {
+func (a *API) checkCredentialKinds(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamRequest) error {
 	if r.Credential+r.ClientCredential+r.HeaderCredential == "" {
 		return nil
 	}
-	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
 	if err != nil {
 		return err
 	}
