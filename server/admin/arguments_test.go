@@ -35,7 +35,7 @@ func TestDeclaredArgumentsMatchThePathAndTheDescription(t *testing.T) {
 	record.Kinds = nil // their routes have one common description
 	d, _ := openAPI(t)
 	wildcard := regexp.MustCompile(`\{(\w+)`)
-	for _, rt := range offlineAPI().routes() {
+	for _, rt := range offlineAPI().routes {
 		declared := arguments.Of(rt.NewRequest())
 		wildcards := wildcard.FindAllStringSubmatch(rt.Op.Path, -1)
 		if !slices.EqualFunc(declared.Path, wildcards, func(f arguments.Field, w []string) bool { return f.Name == w[1] || f.Name == "*" }) {

@@ -10,47 +10,48 @@ import (
 	"github.com/mcpraft/mcpraft/internal/expiry"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 // certificateReports queries all nodes for the state of their certificate files.
-func (a *API) certificateReports(ctx context.Context) []nodeResponse[expiry.Report] {
-	if a.c.NodeCertificates == nil {
+func (h *clusterHandlers) certificateReports(ctx context.Context) []operation.NodeResponse[expiry.Report] {
+	if h.NodeCertificates == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, clusterStatusTimeout)
+	ctx, cancel := context.WithTimeout(ctx, operation.StatusTimeout)
 	defer cancel()
-	nodes, _ := a.knownNodes()
-	return queryNodes(ctx, nodes, a.c.NodeCertificates)
+	nodes, _ := h.knownNodes()
+	return operation.QueryNodes(ctx, nodes, h.NodeCertificates)
 }
 
 // addNodeCertificates replaces the certificate alarms of each node, which can be a minute old, with its
 // report. A node without a report retains its alarms.
-func addNodeCertificates(view *adminapi.ClusterStatus, reports []nodeResponse[expiry.Report]) {
+func addNodeCertificates(view *adminapi.ClusterStatus, reports []operation.NodeResponse[expiry.Report]) {
 	for _, r := range reports {
-		prefix := r.node + ": "
+		prefix := r.Node + ": "
 		switch {
-		case r.err == nil:
+		case r.Err == nil:
 			view.Problems = slices.DeleteFunc(view.Problems, func(p string) bool {
 				return strings.HasPrefix(p, prefix+raftnode.AlarmCertificate+": ") || strings.HasPrefix(p, prefix+raftnode.AlarmTLS+": ")
 			})
-			addCertificates(view, prefix, r.value)
-		case fault.Of(r.err) == fault.Unsupported:
+			addCertificates(view, prefix, r.Value)
+		case fault.Of(r.Err) == fault.Unsupported:
 			view.Notices = append(view.Notices, fmt.Sprintf("%s runs an older release, so the expiry of its certificates is unknown, except for its peer certificate; "+
-				"on its machine, run: mcpraft doctor --config FILE", r.node))
-		case slices.ContainsFunc(view.Members, func(m adminapi.MemberStatus) bool { return m.Node == r.node && m.State == adminapi.MemberReady }):
-			view.Notices = append(view.Notices, r.node+" did not report its certificates, so their expiry is unknown; try again")
+				"on its machine, run: mcpraft doctor --config FILE", r.Node))
+		case slices.ContainsFunc(view.Members, func(m adminapi.MemberStatus) bool { return m.Node == r.Node && m.State == adminapi.MemberReady }):
+			view.Notices = append(view.Notices, r.Node+" did not report its certificates, so their expiry is unknown; try again")
 		}
 	}
 }
 
 // addUpstreamCertificates adds the stored certificates of the upstreams in view, which the caller is
 // allowed to see.
-func (a *API) addUpstreamCertificates(ctx context.Context, view *adminapi.ClusterStatus) {
-	if a.c.UpstreamCertificates == nil || len(view.Upstreams) == 0 {
+func (h *clusterHandlers) addUpstreamCertificates(ctx context.Context, view *adminapi.ClusterStatus) {
+	if h.UpstreamCertificates == nil || len(view.Upstreams) == 0 {
 		return
 	}
-	stored, err := a.c.UpstreamCertificates(ctx)
+	stored, err := h.UpstreamCertificates(ctx)
 	if err != nil {
 		view.Notices = append(view.Notices, "the expiry of the upstreams' certificates is unknown: "+fault.As(err).Message)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/expiry"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/model/solo"
 )
@@ -84,11 +85,11 @@ func TestMissingCertificateReportIsUnknown(t *testing.T) {
 		Members:  []adminapi.MemberStatus{{Node: "slow", State: adminapi.MemberReady}, {Node: "down", State: adminapi.MemberUnreachable}},
 		Problems: []string{"new" + alarm, "old" + alarm},
 	}
-	addNodeCertificates(&view, []nodeResponse[expiry.Report]{
-		{node: "new", value: expiry.Report{Problems: []string{"it has expired"}}},
-		{node: "old", err: fault.New(fault.Unsupported, "unknown operation")},
-		{node: "slow", err: context.DeadlineExceeded},
-		{node: "down", err: context.DeadlineExceeded},
+	addNodeCertificates(&view, []operation.NodeResponse[expiry.Report]{
+		{Node: "new", Value: expiry.Report{Problems: []string{"it has expired"}}},
+		{Node: "old", Err: fault.New(fault.Unsupported, "unknown operation")},
+		{Node: "slow", Err: context.DeadlineExceeded},
+		{Node: "down", Err: context.DeadlineExceeded},
 	})
 	if !slices.Equal(view.Problems, []string{"old" + alarm, "new: it has expired"}) || len(view.Notices) != 2 ||
 		!strings.HasPrefix(view.Notices[0], "old runs an older release") || !strings.HasPrefix(view.Notices[1], "slow did not report") {

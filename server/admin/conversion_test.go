@@ -17,7 +17,7 @@ func TestConversionNeedsPutAndRunsAlone(t *testing.T) {
 	if got := w.request(w.as("bot viewer"), request); got.Code != http.StatusForbidden {
 		t.Errorf("a viewer got %d %s", got.Code, got.Body)
 	}
-	w.api.conversions <- struct{}{}
+	w.api.upstreams.conversions.TryTake(1)
 	if got := w.request(secret, request); !strings.Contains(got.Body.String(), "already converting") {
 		t.Errorf("a concurrent request got %d %s", got.Code, got.Body)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -33,15 +34,15 @@ type peersCheck struct {
 // old address. That voter would be cut off if the leader restarted next.
 //
 // A pass is final only if the node is synced. Before that, live voters can appear to be down.
-func (a *API) checkPeers(ctx context.Context, synced bool) adminapi.Check {
-	p := &a.peers
+func (h *clusterHandlers) checkPeers(ctx context.Context, synced bool) adminapi.Check {
+	p := &h.peers
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.synced && p.result.OK || p.synced == synced && time.Since(p.at) < peersInterval {
 		return p.result
 	}
 	p.result, p.synced = adminapi.Check{Name: "peers"}, synced
-	switch waiting, err := a.unconnectedVoters(context.WithoutCancel(ctx)); {
+	switch waiting, err := h.unconnectedVoters(context.WithoutCancel(ctx)); {
 	case err != nil:
 		p.result.Detail = "cannot list the members: " + err.Error()
 	case len(waiting) > 0:
@@ -56,32 +57,32 @@ func (a *API) checkPeers(ctx context.Context, synced bool) adminapi.Check {
 // unconnectedVoters returns the live voters that have not confirmed a connection to this process.
 // It requests the status of each voter, which makes that voter call every member. A voter is live
 // if it responds, if its response is late, or if another voter reaches it.
-func (a *API) unconnectedVoters(ctx context.Context) ([]string, error) {
-	members, err := a.c.Membership.Known()
+func (h *clusterHandlers) unconnectedVoters(ctx context.Context) ([]string, error) {
+	members, err := h.Membership.Known()
 	if err != nil {
 		return nil, err
 	}
 	var voters []string
 	for _, m := range members {
-		if m.Voter && !m.Former && m.Node != a.c.Node {
+		if m.Voter && !m.Former && m.Node != h.Node {
 			voters = append(voters, m.Node)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, peersTimeout)
 	defer cancel()
-	process := a.c.Observer.Status().Process
+	process := h.Observer.Status().Process
 	live, done := map[string]bool{}, map[string]bool{}
-	for _, r := range queryNodes(ctx, voters, a.membersSeenBy) {
-		switch kind := fault.Of(r.err); {
-		case r.err == nil, kind == fault.Timeout, kind == fault.Overloaded, kind == fault.OutcomeUnknown:
-			live[r.node] = true
+	for _, r := range operation.QueryNodes(ctx, voters, h.membersSeenBy) {
+		switch kind := fault.Of(r.Err); {
+		case r.Err == nil, kind == fault.Timeout, kind == fault.Overloaded, kind == fault.OutcomeUnknown:
+			live[r.Node] = true
 		case kind == fault.Unsupported: // release 0.1 cannot report its connections
-			done[r.node] = true
+			done[r.Node] = true
 		}
-		for _, m := range r.value {
+		for _, m := range r.Value {
 			switch {
-			case m.Reachable && m.Node == a.c.Node && m.Process == process:
-				done[r.node] = true
+			case m.Reachable && m.Node == h.Node && m.Process == process:
+				done[r.Node] = true
 			case m.Reachable && m.Serving && !m.Former && slices.Contains(voters, m.Node):
 				live[m.Node] = true
 			}
@@ -91,9 +92,9 @@ func (a *API) unconnectedVoters(ctx context.Context) ([]string, error) {
 }
 
 // membersSeenBy returns the members as another node sees them.
-func (a *API) membersSeenBy(ctx context.Context, node string) ([]adminapi.Member, error) {
+func (h *clusterHandlers) membersSeenBy(ctx context.Context, node string) ([]adminapi.Member, error) {
 	r := &adminapi.StatusRequest{OfNode: adminapi.OfNode{Node: node}}
-	result, _, err := a.relay(ctx, a.byName[adminapi.OpStatus.String()], node, r)
+	result, _, err := h.Relay(ctx, h.Operations[adminapi.OpStatus.String()], node, r)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -20,7 +21,7 @@ type voterReport struct {
 
 // withVoters returns a node of a cluster with the voters n2 and n3, and a replica that is down.
 func withVoters(t *testing.T, reports map[string]voterReport) *fixture {
-	f := newFixture(t, solo.New(t))
+	f := newFixture(t, refusing{})
 	f.membership.others = []adminapi.Member{{Node: "n2", Voter: true}, {Node: "n3", Voter: true}, {Node: "n4"}}
 	f.answers = func(node, _ string) ([]byte, error) {
 		if kind := reports[node].failure; kind != 0 {
@@ -31,10 +32,8 @@ func withVoters(t *testing.T, reports map[string]voterReport) *fixture {
 	return f
 }
 
-// restartGate returns the response to /readyz?voter=true, without the result of an earlier call
-// unless that result is final.
+// restartGate returns the response to /readyz?voter=true.
 func (f *fixture) restartGate() (int, string) {
-	f.api.peers.at = time.Time{}
 	w := httptest.NewRecorder()
 	f.api.ServeHTTP(w, httptest.NewRequest(http.MethodGet, adminapi.Readyz+"?voter=true&verbose", nil))
 	return w.Code, w.Body.String()
@@ -67,23 +66,26 @@ func TestRestartGateWaitsForEveryLiveVoter(t *testing.T) {
 }
 
 func TestPeersCheckIsFinalOnlyOnceTheNodeIsSynced(t *testing.T) {
-	down, connected := voterReport{failure: fault.Unreachable}, voterReport{reaches: []adminapi.Member{{Node: solo.Node, Reachable: true}}}
-	reports := map[string]voterReport{}
-	f := withVoters(t, reports)
-	for i, step := range []struct {
-		sick   bool
-		voters voterReport
-		want   int
-	}{
-		{true, down, http.StatusServiceUnavailable},
-		{false, voterReport{}, http.StatusServiceUnavailable},
-		{false, connected, http.StatusOK},
-		{false, voterReport{}, http.StatusOK},
-		{true, connected, http.StatusServiceUnavailable},
-	} {
-		f.observer.sick, reports["n2"], reports["n3"] = step.sick, step.voters, step.voters
-		if status, body := f.restartGate(); status != step.want {
-			t.Errorf("step %d: got %d %s, want %d", i, status, body, step.want)
+	synctest.Test(t, func(t *testing.T) {
+		down, connected := voterReport{failure: fault.Unreachable}, voterReport{reaches: []adminapi.Member{{Node: solo.Node, Reachable: true}}}
+		reports := map[string]voterReport{}
+		f := withVoters(t, reports)
+		for i, step := range []struct {
+			sick   bool
+			voters voterReport
+			want   int
+		}{
+			{true, down, http.StatusServiceUnavailable},
+			{false, voterReport{}, http.StatusServiceUnavailable},
+			{false, connected, http.StatusOK},
+			{false, voterReport{}, http.StatusOK},
+			{true, connected, http.StatusServiceUnavailable},
+		} {
+			f.observer.sick, reports["n2"], reports["n3"] = step.sick, step.voters, step.voters
+			time.Sleep(time.Second) // only a final result is cached for that long
+			if status, body := f.restartGate(); status != step.want {
+				t.Errorf("step %d: got %d %s, want %d", i, status, body, step.want)
+			}
 		}
-	}
+	})
 }

@@ -18,7 +18,7 @@ func TestMeNamesTheURLForClients(t *testing.T) {
 		"https://[::]:7440":       "https://node.example:7440/mcp",
 		"http://:7440":            "http://node.example:7440/mcp",
 	} {
-		f.api.c.PublicURL, f.api.c.SignInURL = public, public
+		f.api.roles.PublicURL, f.api.roles.SignInURL = public, public
 		me := decoded[adminapi.Me](t, f.do(t, http.MethodGet, "http://node.example:7441/v1/me", "").Body.String())
 		if me.MCPURL != want || me.SignIn != (public != "") {
 			t.Errorf("%q: mcp_url is %q, want %q; sign_in is %t", public, me.MCPURL, want, me.SignIn)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/model/solo"
 )
@@ -23,7 +24,7 @@ const (
 	extendedOperations = meOperation + `},` + teamOperation + `,"other_routes":[]}`
 )
 
-var version4CLI = []string{"User-Agent", ownAgent, adminapi.HeaderClientVersion, "4"}
+var version4CLI = []string{"User-Agent", operation.OwnAgent, adminapi.HeaderClientVersion, "4"}
 
 func newRESTFixture(t *testing.T) *fixture {
 	replica := solo.New(t)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
@@ -52,7 +53,7 @@ func (c processCandidates) health(self string, unavailable map[string]bool) []ad
 
 // addProcessHealth adds the starting and failing processes on other nodes to the stdio upstreams in list,
 // and marks the upstreams that no node can run. It queries the nodes concurrently, for at most nodeTimeout.
-func (a *API) addProcessHealth(ctx context.Context, view *fsm.View, list []adminapi.Upstream) error {
+func (h *upstreamHandlers) addProcessHealth(ctx context.Context, view *fsm.View, list []adminapi.Upstream) error {
 	wanted := make(map[string][]int) // indexes into list, by node
 	candidates := make(map[int]processCandidates)
 	for i := range list {
@@ -67,19 +68,19 @@ func (a *API) addProcessHealth(ctx context.Context, view *fsm.View, list []admin
 		if candidates[i], err = candidatesFor(view, u.Command, u.RequireSandbox); err != nil {
 			return err
 		}
-		if able := candidates[i].nodes; !slices.Contains(able, a.c.Node) {
+		if able := candidates[i].nodes; !slices.Contains(able, h.Node) {
 			nodes = append(nodes, able...) // to find out whether any is available
 		}
 		for _, node := range nodes {
 			wanted[node] = append(wanted[node], i)
 		}
 	}
-	delete(wanted, a.c.Node)
+	delete(wanted, h.Node)
 	unavailable := make(map[string]bool)
-	for _, response := range queryNodes(ctx, slices.Sorted(maps.Keys(wanted)), func(ctx context.Context, node string) (map[int][]upstream.Health, error) {
+	for _, response := range operation.QueryNodes(ctx, slices.Sorted(maps.Keys(wanted)), func(ctx context.Context, node string) (map[int][]upstream.Health, error) {
 		seen := make(map[int][]upstream.Health)
 		for _, i := range slices.Compact(wanted[node]) {
-			health, err := a.c.Upstreams.Health(ctx, node, list[i].Alias)
+			health, err := h.Upstreams.Health(ctx, node, list[i].Alias)
 			if err != nil {
 				return seen, err
 			}
@@ -87,13 +88,13 @@ func (a *API) addProcessHealth(ctx context.Context, view *fsm.View, list []admin
 		}
 		return seen, nil
 	}) {
-		unavailable[response.node] = len(response.value) == 0
-		for i, health := range response.value {
-			list[i].Health = append(list[i].Health, healthOf(response.node, health)...)
+		unavailable[response.Node] = len(response.Value) == 0
+		for i, health := range response.Value {
+			list[i].Health = append(list[i].Health, healthOf(response.Node, health)...)
 		}
 	}
 	for i, c := range candidates {
-		list[i].Health = append(c.health(a.c.Node, unavailable), list[i].Health...)
+		list[i].Health = append(c.health(h.Node, unavailable), list[i].Health...)
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 
 // requiredSandbox returns the sandbox requirement to store. An update that omits the field retains
 // it, so that an API client written before the field existed cannot remove a requirement.
-func (a *API) requiredSandbox(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamRequest) (string, error) {
+func requiredSandbox(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamRequest) (string, error) {
 	switch {
 	case r.RequireSandbox == record.SandboxOff:
 		return "", nil

@@ -51,7 +51,7 @@ func TestASnapshotIsRefusedWithAReason(t *testing.T) {
 		}
 	}
 	for range maxSaves {
-		f.api.saves <- struct{}{}
+		f.api.cluster.saves.TryTake(maxSaves)
 	}
 	if w := f.do(t, http.MethodGet, "/v1/snapshot", ""); w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") != "60" {
 		t.Errorf("beyond the limit: %d %v", w.Code, w.Header())
@@ -61,18 +61,18 @@ func TestASnapshotIsRefusedWithAReason(t *testing.T) {
 // A client never takes what was cut off for all.
 func TestASnapshotThatBreaksIsCutOff(t *testing.T) {
 	f := newFixture(t, solo.New(t)) // whose end waits for every view to be closed
-	w := &breaking{ResponseRecorder: httptest.NewRecorder(), left: 40}
 	r := httptest.NewRequest(http.MethodGet, "/v1/snapshot", nil)
 	r.Header.Set("Authorization", "Bearer "+secret)
-	defer func() {
-		if v := recover(); v != http.ErrAbortHandler {
-			t.Errorf("recovered %v, want the connection to be cut", v)
+	download := func() (panicked any) {
+		defer func() { panicked = recover() }()
+		f.api.ServeHTTP(&breaking{ResponseRecorder: httptest.NewRecorder(), left: 40}, r)
+		return nil
+	}
+	for range 10 { // more than can run at once, so each must free its slot
+		if v := download(); v != http.ErrAbortHandler {
+			t.Fatalf("recovered %v, want the connection to be cut", v)
 		}
-		if len(f.api.saves) != 0 {
-			t.Error("it still counts")
-		}
-	}()
-	f.api.ServeHTTP(w, r)
+	}
 }
 
 // breaking is a connection that breaks after some bytes.

@@ -98,7 +98,7 @@ func (s *served) client(t *testing.T, token string) *adminapi.Client {
 	return c
 }
 
-func register(key string, takes time.Duration) *adminapi.RegisterRequest {
+func slowEntry(key string, takes time.Duration) *adminapi.RegisterRequest {
 	return &adminapi.RegisterRequest{Type: "tool", Key: key, EntrySpec: adminapi.EntrySpec{Location: takes.String()}}
 }
 
@@ -113,7 +113,7 @@ func TestStreamAnswersOutOfOrder(t *testing.T) {
 		var wg sync.WaitGroup
 		for i, takes := range []time.Duration{3 * time.Second, time.Second, 2 * time.Second} {
 			wg.Go(func() {
-				if _, info, err := c.Register(t.Context(), register(fmt.Sprint(i), takes)); err != nil || info.Timeline != "1-00000007" {
+				if _, info, err := c.Register(t.Context(), slowEntry(fmt.Sprint(i), takes)); err != nil || info.Timeline != "1-00000007" {
 					t.Errorf("%+v, %v", info, err)
 				}
 				mu.Lock()
@@ -156,7 +156,7 @@ func TestStreamNeedsTheToken(t *testing.T) {
 		defer s.stop()
 		c := s.client(t, "another-token-of-32-characters-xx")
 		defer c.Close()
-		if _, _, err := c.Register(t.Context(), register("a", 0)); fault.Of(err) != fault.Unauthenticated {
+		if _, _, err := c.Register(t.Context(), slowEntry("a", 0)); fault.Of(err) != fault.Unauthenticated {
 			t.Errorf("error = %v", err)
 		}
 		if s.replica.index.Load() != 0 {
@@ -171,11 +171,11 @@ func TestStreamServesNobodyWhoseTokenWasRevoked(t *testing.T) {
 		defer s.stop()
 		c := s.client(t, secret)
 		defer c.Close()
-		if _, _, err := c.Register(t.Context(), register("a", 0)); err != nil {
+		if _, _, err := c.Register(t.Context(), slowEntry("a", 0)); err != nil {
 			t.Fatal(err)
 		}
 		s.tokens.revoked.Store(true)
-		if _, _, err := c.Register(t.Context(), register("b", 0)); fault.Of(err) != fault.Unauthenticated {
+		if _, _, err := c.Register(t.Context(), slowEntry("b", 0)); fault.Of(err) != fault.Unauthenticated {
 			t.Errorf("error = %v", err)
 		}
 		if n := s.replica.index.Load(); n != 1 {
@@ -194,12 +194,12 @@ func TestStreamCallerWhoLeavesCancelsItsCallAlone(t *testing.T) {
 		defer leave()
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			if _, _, err := c.Register(ctx, register("gone", 10*time.Second)); fault.Of(err) != fault.OutcomeUnknown {
+			if _, _, err := c.Register(ctx, slowEntry("gone", 10*time.Second)); fault.Of(err) != fault.OutcomeUnknown {
 				t.Errorf("error = %v", err)
 			}
 		})
 		wg.Go(func() {
-			if _, _, err := c.Register(t.Context(), register("stays", 5*time.Second)); err != nil {
+			if _, _, err := c.Register(t.Context(), slowEntry("stays", 5*time.Second)); err != nil {
 				t.Error(err)
 			}
 		})
@@ -216,10 +216,10 @@ func TestStreamSurvivesAPanicAndAnUnknownOperation(t *testing.T) {
 		defer s.stop()
 		c := s.client(t, secret)
 		defer c.Close()
-		if _, _, err := c.Register(t.Context(), register("panic", 0)); fault.Of(err) != fault.OutcomeUnknown {
+		if _, _, err := c.Register(t.Context(), slowEntry("panic", 0)); fault.Of(err) != fault.OutcomeUnknown {
 			t.Errorf("error = %v", err)
 		}
-		if _, _, err := c.Register(t.Context(), register("next", 0)); err != nil {
+		if _, _, err := c.Register(t.Context(), slowEntry("next", 0)); err != nil {
 			t.Errorf("after a panic: %v", err)
 		}
 		status, body := (&stream{api: s.api, token: secret}).ServeFrame(t.Context(), 9999, nil)
@@ -236,7 +236,7 @@ func TestStreamDrainFinishesWhatRuns(t *testing.T) {
 		defer c.Close()
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			if _, _, err := c.Register(t.Context(), register("running", 5*time.Second)); err != nil {
+			if _, _, err := c.Register(t.Context(), slowEntry("running", 5*time.Second)); err != nil {
 				t.Errorf("the running call: %v", err)
 			}
 		})
@@ -245,7 +245,7 @@ func TestStreamDrainFinishesWhatRuns(t *testing.T) {
 		time.Sleep(time.Second)
 		// Refused before it was run, so the client may try elsewhere; there is no
 		// other address, so it says that nobody answered.
-		if _, _, err := c.Register(t.Context(), register("late", 0)); fault.Of(err) != fault.Unreachable {
+		if _, _, err := c.Register(t.Context(), slowEntry("late", 0)); fault.Of(err) != fault.Unreachable {
 			t.Errorf("a call during the drain: %v", err)
 		}
 		wg.Wait()
@@ -256,7 +256,7 @@ func TestStreamEndsWithTheConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t)
 		c := s.client(t, secret)
-		if _, _, err := c.Register(t.Context(), register("a", 0)); err != nil {
+		if _, _, err := c.Register(t.Context(), slowEntry("a", 0)); err != nil {
 			t.Fatal(err)
 		}
 		c.Close()

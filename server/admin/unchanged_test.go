@@ -6,6 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/model/solo"
 )
@@ -39,7 +40,7 @@ func TestUnchangedPutRetainsTheRevision(t *testing.T) {
 			f.do(t, http.MethodPut, "/v1/credentials/header-a", `{"kind":"header","header":"X-Key","secret":"s"}`)
 			first := f.do(t, http.MethodPut, c.path, c.body)
 			etag := first.Header().Get("ETag")
-			put := f.do(t, http.MethodPut, c.path, c.body, append(c.header, "User-Agent", ownAgent, "If-Match", etag)...)
+			put := f.do(t, http.MethodPut, c.path, c.body, append(c.header, "User-Agent", operation.OwnAgent, "If-Match", etag)...)
 			if first.Code != http.StatusOK || put.Code != http.StatusOK || (put.Header().Get("ETag") != etag) != c.renewed {
 				t.Errorf("first: %ssecond: %s", first.Body, put.Body)
 			}

@@ -15,7 +15,7 @@ import (
 const trafficWait = 300 * time.Millisecond
 
 // recentErrors returns Upstream.RecentErrors by alias, from the nodes that respond.
-func (a *API) recentErrors(ctx context.Context, view *fsm.View) map[string]uint64 {
+func (h *upstreamHandlers) recentErrors(ctx context.Context, view *fsm.View) map[string]uint64 {
 	var nodes []string
 	for m, err := range view.Members() {
 		if err == nil {
@@ -28,7 +28,7 @@ func (a *API) recentErrors(ctx context.Context, view *fsm.View) map[string]uint6
 	var crew supervise.Crew
 	for i, node := range nodes {
 		crew.Go(func() {
-			if n, err := a.c.Numbers.Numbers(ctx, node, adminapi.TimeOf(time.Now()), 0); err == nil {
+			if n, err := h.Numbers.Numbers(ctx, node, adminapi.TimeOf(time.Now()), 0); err == nil {
 				traffic[i] = n.Busy.Servers
 			}
 		})

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/internal/observability/problems"
 )
@@ -15,23 +16,23 @@ const (
 
 	// outcomesTimeout applies to each of the two rounds of collectOutcomes, so that a hung node does not
 	// use up the time of the others.
-	outcomesTimeout = clusterStatusTimeout
+	outcomesTimeout = operation.StatusTimeout
 )
 
 // collectOutcomes returns the outcomes of all nodes at the upstreams that have recently failed on any node.
 // unknown has an entry for each node that has not reported.
-func (a *API) collectOutcomes(ctx context.Context, nodes []string) (all problems.Report, unknown []adminapi.Problem) {
+func (h *upstreamHandlers) collectOutcomes(ctx context.Context, nodes []string) (all problems.Report, unknown []adminapi.Problem) {
 	all = make(problems.Report)
-	if a.c.Outcomes == nil {
+	if h.Outcomes == nil {
 		return all, nil
 	}
 	round := func(batches [][]string) {
 		ctx, cancel := context.WithTimeout(ctx, outcomesTimeout)
 		defer cancel()
-		responses := queryNodes(ctx, nodes, func(ctx context.Context, node string) (problems.Report, error) {
+		responses := operation.QueryNodes(ctx, nodes, func(ctx context.Context, node string) (problems.Report, error) {
 			report := make(problems.Report)
 			for _, aliases := range batches {
-				part, err := a.c.Outcomes(ctx, node, aliases)
+				part, err := h.Outcomes(ctx, node, aliases)
 				if err != nil {
 					return nil, err
 				}
@@ -41,14 +42,14 @@ func (a *API) collectOutcomes(ctx context.Context, nodes []string) (all problems
 		})
 		nodes = nil
 		for _, r := range responses {
-			if r.err != nil {
-				unknown = append(unknown, problems.Unknown(r.node, fault.Of(r.err) == fault.Unsupported))
+			if r.Err != nil {
+				unknown = append(unknown, problems.Unknown(r.Node, fault.Of(r.Err) == fault.Unsupported))
 				continue
 			}
-			nodes = append(nodes, r.node)
-			for alias, outcomes := range r.value {
+			nodes = append(nodes, r.Node)
+			for alias, outcomes := range r.Value {
 				for i := range outcomes {
-					outcomes[i].Node = r.node
+					outcomes[i].Node = r.Node
 				}
 				all[alias] = append(all[alias], outcomes...)
 			}

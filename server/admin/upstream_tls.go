@@ -62,7 +62,7 @@ func describeKeyPair(r *adminapi.PutCredentialRequest) (subject string, expires 
 
 // checkCredentialKinds rejects a client certificate in place of a header, the reverse, and fixed headers of
 // another kind. A credential can be created or replaced later, so nodes check the kind again when they use it.
-func (a *API) checkCredentialKinds(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamRequest) error {
+func checkCredentialKinds(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamRequest) error {
 	if r.Credential+r.ClientCredential+r.HeaderCredential == "" {
 		return nil
 	}

@@ -36,7 +36,7 @@ func TestAConnectionTestIsDeniedLikeAPut(t *testing.T) {
 
 func TestAnInvalidConnectionTestConnectsNowhere(t *testing.T) {
 	w := newTeams(t)
-	w.api.c.TryUpstream = func(_ context.Context, trial upstream.Trial) (upstream.TrialResult, error) {
+	w.api.upstreams.TryUpstream = func(_ context.Context, trial upstream.Trial) (upstream.TrialResult, error) {
 		t.Errorf("connected to %s", trial.Upstream.URL)
 		return upstream.TrialResult{}, nil
 	}
@@ -74,7 +74,7 @@ func TestAConnectionTestIsAuditedWithoutItsSecret(t *testing.T) {
 func TestConcurrentConnectionTestsAreLimited(t *testing.T) {
 	w := newCluster(t)
 	started, release := make(chan struct{}, maxTrials+1), make(chan struct{})
-	w.api.c.TryUpstream = func(ctx context.Context, _ upstream.Trial) (upstream.TrialResult, error) {
+	w.api.upstreams.TryUpstream = func(ctx context.Context, _ upstream.Trial) (upstream.TrialResult, error) {
 		started <- struct{}{}
 		select {
 		case <-release:

@@ -31,7 +31,7 @@ func usersFixture(t *testing.T, commands ...fsm.Command) func(request string, wa
 		seenAs("u1", "Alice Example", "alice@example.org", "sales"), seenAs("u2", "Alice <alice@example.org>", "alice@example.org"), seenAs("u3", "Bob Ünal", "bob@example.org"),
 	}})
 	for _, c := range commands {
-		f.api.awaitRules(t.Context(), replica.Must(t, thisNode, c).Index)
+		f.api.state.AwaitRules(t.Context(), replica.Must(t, thisNode, c).Index)
 	}
 	return func(request string, want ...string) {
 		t.Helper()

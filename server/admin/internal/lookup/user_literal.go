@@ -1,4 +1,4 @@
-package admin
+package lookup
 
 import (
 	"context"
@@ -21,24 +21,24 @@ import (
 const eventSearchTimeout = 2 * time.Second
 
 // acceptsTokenUsers reports whether the operation can apply to the identity of an API token.
-func (n *nameResolver) acceptsTokenUsers() bool {
+func (n *Resolver) acceptsTokenUsers() bool {
 	noun, _, _ := strings.Cut(n.Call.Route.Op.Name, ".")
 	return noun != "users" && noun != "signins"
 }
 
 // literalIDs returns the IDs whose subject is text.
-func (n *nameResolver) literalIDs(text string) (ids []record.Principal) {
+func (n *Resolver) literalIDs(text string) (ids []record.Principal) {
 	if n.acceptsTokenUsers() {
 		ids = append(ids, record.Principal{Issuer: record.TokenIssuer, Subject: text})
 	}
-	for _, issuer := range slices.Sorted(maps.Values(n.api.c.Issuers)) {
+	for _, issuer := range slices.Sorted(maps.Values(n.Names.Issuers)) {
 		ids = append(ids, record.Principal{Issuer: issuer, Subject: text})
 	}
 	return ids
 }
 
 // idsInUse returns the IDs that have an API token, a rule or an audit event.
-func (n *nameResolver) idsInUse(view *fsm.View, ids []record.Principal) ([]record.Principal, error) {
+func (n *Resolver) idsInUse(view *fsm.View, ids []record.Principal) ([]record.Principal, error) {
 	used, err := view.TokenUsers(0)
 	if err != nil {
 		return nil, err
@@ -53,7 +53,7 @@ func (n *nameResolver) idsInUse(view *fsm.View, ids []record.Principal) ([]recor
 	if !slices.ContainsFunc(ids, func(id record.Principal) bool { return used[id] }) && n.Call.AllowedAny(record.Pattern{What: record.PatternCluster}, adminapi.OpAudit) {
 		ctx, cancel := context.WithTimeout(n.Ctx, eventSearchTimeout)
 		defer cancel()
-		if found, err := n.api.c.Audit.Find(ctx, view, &audit.Query{Filter: audit.Filter{Users: subjectsOf(ids)}, Limit: 1}); err == nil && len(found.Rows) > 0 {
+		if found, err := n.Names.Audit.Find(ctx, view, &audit.Query{Filter: audit.Filter{Users: SubjectsOf(ids)}, Limit: 1}); err == nil && len(found.Rows) > 0 {
 			s, _ := record.ParseSubject(found.Rows[0].Row.User)
 			used[s.Principal()] = true
 		}
@@ -61,11 +61,11 @@ func (n *nameResolver) idsInUse(view *fsm.View, ids []record.Principal) ([]recor
 	return slices.DeleteFunc(ids, func(id record.Principal) bool { return !used[id] }), nil
 }
 
-// checkOneMeaning returns an error if an address is the subject of the ID literal, which is in use, and
+// CheckOneMeaning returns an error if an address is the subject of the ID literal, which is in use, and
 // also names a user of an identity provider: one of owners, or the subject of a rule.
-func (n *nameResolver) checkOneMeaning(literal record.Principal, owners []record.Principal) error {
+func (n *Resolver) CheckOneMeaning(literal record.Principal, owners []record.Principal) error {
 	return n.Read(func(view *fsm.View) error {
-		others := subjectsOf(owners)
+		others := SubjectsOf(owners)
 		rules, err := view.RuleSubjects(0)
 		for _, s := range rules {
 			if (s.Kind == record.SubjectUser || s.Kind == record.SubjectEmail) && s.Issuer != record.TokenIssuer && record.FoldASCII(s.Name) == record.FoldASCII(literal.Subject) {

@@ -1,8 +1,8 @@
 package admin
 
 import (
-	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -14,54 +14,19 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-func firewallKind() *objects.Kind {
-	return objects.Singleton(&objects.Kind{
-		Ops: adminapi.ObjectOps{Put: adminapi.OpPutFirewall, Show: adminapi.OpFirewall},
-		Check: func(d *objects.Document) error {
-			_, err := d.Value.(*adminapi.FirewallSpec).Record()
+// guardHideTools authorizes the tools before the handler looks them up, so that its errors do not
+// reveal the servers of other teams.
+func guardHideTools(d *objects.Delegate, r *adminapi.HideToolsRequest) error {
+	for i, text := range r.Tools {
+		of, err := d.Resolver.Item(text)
+		if err != nil {
+			return operation.WithField(fmt.Sprintf("tools[%d]", i), err)
+		}
+		if err := d.CheckAllowed(d.Route.Op.Name, of); err != nil {
 			return err
-		},
-		Put: func(p *objects.Planner, d *objects.Document, old *objects.Stored) error {
-			r := &adminapi.PutFirewallRequest{WriteOptions: old.IfMatch()}
-			r.FirewallSpec, r.Force = *d.Value.(*adminapi.FirewallSpec), p.Spec.Force || p.Directory != nil
-			return p.Run(adminapi.OpPutFirewall, r)
-		},
-	}, (*fsm.View).Firewall, func(f *record.Firewall) (any, uint64) { return adminapi.FirewallOf(f).FirewallSpec, f.Revision })
-}
-
-func auditKind() *objects.Kind {
-	return objects.Singleton(&objects.Kind{
-		Ops: adminapi.ObjectOps{Put: adminapi.OpPutAuditSettings, Show: adminapi.OpAuditSettings},
-		Check: func(d *objects.Document) error {
-			_, err := auditRecord(d.Value.(*adminapi.AuditSettings), lookup.OfflineSubject, lookup.OfflinePattern)
-			return err
-		},
-		Put: func(p *objects.Planner, d *objects.Document, old *objects.Stored) error {
-			return p.Run(adminapi.OpPutAuditSettings, &adminapi.PutAuditSettingsRequest{WriteOptions: old.IfMatch(), AuditSettings: *d.Value.(*adminapi.AuditSettings)})
-		},
-	}, (*fsm.View).AuditSettings, func(s *record.AuditSettings) (any, uint64) { return adminapi.AuditSettingsOf(s), s.Revision })
-}
-
-func sessionsKind() *objects.Kind {
-	withDefaults := func(d *objects.Document) adminapi.SessionSettings {
-		s, defaults := *d.Value.(*adminapi.SessionSettings), adminapi.SessionSettingsOf(new(record.DefaultSessionSettings()))
-		s.TTL, s.CleanupInterval = cmp.Or(s.TTL, defaults.TTL), cmp.Or(s.CleanupInterval, defaults.CleanupInterval)
-		s.TombstoneTTL, s.MaxTotal = cmp.Or(s.TombstoneTTL, defaults.TombstoneTTL), cmp.Or(s.MaxTotal, defaults.MaxTotal)
-		s.MaxPerPrincipal = cmp.Or(s.MaxPerPrincipal, min(record.SessionsPerPrincipal, s.MaxTotal))
-		s.Backend = cmp.Or(s.Backend, record.BackendReplicated.String())
-		return s
+		}
 	}
-	return objects.Singleton(&objects.Kind{
-		Ops: adminapi.ObjectOps{Put: adminapi.OpPutSessionSettings, Show: adminapi.OpSessionSettings},
-		Check: func(d *objects.Document) error {
-			s := withDefaults(d)
-			_, err := record.ParseBackend(s.Backend)
-			return cmp.Or(err, new(sessionSettingsRecord(&s, 0)).Validate())
-		},
-		Put: func(p *objects.Planner, d *objects.Document, _ *objects.Stored) error {
-			return p.Run(adminapi.OpPutSessionSettings, &adminapi.PutSessionSettingsRequest{SessionSettings: withDefaults(d)})
-		},
-	}, (*fsm.View).SessionSettings, func(s *record.SessionSettings) (any, uint64) { return adminapi.SessionSettingsOf(s), 0 })
+	return nil
 }
 
 // hiddenToolsKind declares the rules as one object, because their order matters. Replacing them
@@ -86,7 +51,7 @@ func hiddenToolsKind() *objects.Kind {
 
 func resolveHidingRules(d *objects.Document) error {
 	d.Restricts = nil
-	return each("rules", d.Value.(*adminapi.HiddenToolsDocument).Rules, func(_ string, r *adminapi.HidingRule) error {
+	return operation.Each("rules", d.Value.(*adminapi.HiddenToolsDocument).Rules, func(_ string, r *adminapi.HidingRule) error {
 		of, err := lookup.EmptyEdition().Pattern(r.Of)
 		if err != nil {
 			return err

@@ -1,4 +1,4 @@
-package admin
+package lookup
 
 import (
 	"slices"
@@ -11,16 +11,16 @@ import (
 
 // otherIssuerIDs returns the other IDs, former or current, of the issuer that has or had the given ID.
 // It omits the IDs that another configured issuer now has.
-func (a *API) otherIssuerIDs(view *fsm.View, id string) ([]string, error) {
-	name := a.names.IssuerName(id)
+func (ns *Names) otherIssuerIDs(view *fsm.View, id string) ([]string, error) {
+	name := ns.IssuerName(id)
 	ids, err := view.FormerIssuerIDs(0, name, id)
-	return slices.DeleteFunc(ids, func(other string) bool { return name != "" && a.names.IssuerName(other) != "" }), err
+	return slices.DeleteFunc(ids, func(other string) bool { return name != "" && ns.IssuerName(other) != "" }), err
 }
 
-// otherIDs returns the other IDs that a block of a user stops: the ID under otherIssuerIDs, and the known
+// OtherIDs returns the other IDs that a block of a user stops: the ID under otherIssuerIDs, and the known
 // spellings of an ID that is an email address.
-func (a *API) otherIDs(view *fsm.View, p record.Principal) (others []record.Principal, err error) {
-	issuers, err := a.otherIssuerIDs(view, p.Issuer)
+func (ns *Names) OtherIDs(view *fsm.View, p record.Principal) (others []record.Principal, err error) {
+	issuers, err := ns.otherIssuerIDs(view, p.Issuer)
 	for _, issuer := range append(issuers, p.Issuer) {
 		id := record.Principal{Issuer: issuer, Subject: p.Subject}
 		spellings, err := view.UserSpellings(0, id)
@@ -36,28 +36,28 @@ func (a *API) otherIDs(view *fsm.View, p record.Principal) (others []record.Prin
 	return others, err
 }
 
-// otherSubjects returns the otherIDs of a user, or an address under otherIssuerIDs.
-func (a *API) otherSubjects(view *fsm.View, s record.Subject) (others []string, err error) {
+// OtherSubjects returns the otherIDs of a user, or an address under otherIssuerIDs.
+func (ns *Names) OtherSubjects(view *fsm.View, s record.Subject) (others []string, err error) {
 	if s.Kind == record.SubjectUser {
-		ids, err := a.otherIDs(view, s.Principal())
-		return subjectsOf(ids), err
+		ids, err := ns.OtherIDs(view, s.Principal())
+		return SubjectsOf(ids), err
 	} else if s.Kind != record.SubjectEmail {
 		return nil, nil
 	}
-	ids, err := a.otherIssuerIDs(view, s.Issuer)
+	ids, err := ns.otherIssuerIDs(view, s.Issuer)
 	for _, s.Issuer = range ids {
 		others = append(others, s.String())
 	}
 	return others, err
 }
 
-// spellings returns a subject. If it is a user whose ID is an email address, the known spellings follow.
-func (n *nameResolver) spellings(subject string) []string {
+// Spellings returns a subject. If it is a user whose ID is an email address, the known spellings follow.
+func (n *Resolver) Spellings(subject string) []string {
 	subjects := []string{subject}
 	if s, _ := record.ParseSubject(subject); s.Kind == record.SubjectUser && record.IsEmail(s.Name) {
 		_ = n.Read(func(view *fsm.View) error { // unreadable users count as none
 			known, err := view.UserSpellings(0, s.Principal())
-			for _, other := range subjectsOf(known) {
+			for _, other := range SubjectsOf(known) {
 				if !slices.Contains(subjects, other) {
 					subjects = append(subjects, other)
 				}
@@ -68,21 +68,21 @@ func (n *nameResolver) spellings(subject string) []string {
 	return subjects
 }
 
-// blockedBy returns the spellings of a subject, followed by the users whom a block of it stops because they hold its address.
-func (n *nameResolver) blockedBy(subject string) []string {
-	subjects := n.spellings(subject)
+// BlockedBy returns the spellings of a subject, followed by the users whom a block of it stops because they hold its address.
+func (n *Resolver) BlockedBy(subject string) []string {
+	subjects := n.Spellings(subject)
 	if s, _ := record.ParseSubject(subject); s.Kind == record.SubjectEmail {
 		_ = n.Read(func(view *fsm.View) error { // unreadable holders count as none
 			holders, err := view.AddressHolders(0, s.Address())
-			subjects = append(subjects, subjectsOf(holders)...)
+			subjects = append(subjects, SubjectsOf(holders)...)
 			return err
 		})
 	}
 	return subjects
 }
 
-// withGrantedSpellings adds to ids the other spellings of p that a grant or an API token names.
-func withGrantedSpellings(view *fsm.View, p record.Principal, ids []record.Principal) ([]record.Principal, error) {
+// WithGrantedSpellings adds to ids the other spellings of p that a grant or an API token names.
+func WithGrantedSpellings(view *fsm.View, p record.Principal, ids []record.Principal) ([]record.Principal, error) {
 	add := func(id record.Principal) {
 		if id != p && fsm.FoldedID(id) == fsm.FoldedID(p) && !slices.Contains(ids, id) {
 			ids = append(ids, id)
@@ -105,8 +105,8 @@ func withGrantedSpellings(view *fsm.View, p record.Principal, ids []record.Princ
 	return ids, nil
 }
 
-// withoutOtherAccounts omits the spellings of p that belong to another account at the provider.
-func withoutOtherAccounts(view *fsm.View, p record.Principal, ids []record.Principal) (same []record.Principal, err error) {
+// WithoutOtherAccounts omits the spellings of p that belong to another account at the provider.
+func WithoutOtherAccounts(view *fsm.View, p record.Principal, ids []record.Principal) (same []record.Principal, err error) {
 	u, err := view.UserOrNew(0, p)
 	for _, id := range ids {
 		other, err := view.UserOrNew(0, id)

@@ -1,4 +1,4 @@
-package admin
+package objects
 
 import (
 	"bytes"
@@ -6,15 +6,14 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// writeIfChanged is like write, but returns the receipt of the current revision if command would store
+// WriteIfChanged is like write, but returns the receipt of the current revision if command would store
 // the same settings. A new revision of an upstream or a guardrail cancels its approvals.
-func (a *API) writeIfChanged(ctx context.Context, c *operation.Call, o adminapi.WriteOptions, r any, command fsm.Command) (adminapi.Receipt, adminapi.Info, error) {
-	if o.IfMatch == 0 || o.NewRevision || objects.PlanOf(c) != nil { // a plan omits unchanged objects itself
+func WriteIfChanged(ctx context.Context, c *operation.Call, o adminapi.WriteOptions, r any, command fsm.Command) (adminapi.Receipt, adminapi.Info, error) {
+	if o.IfMatch == 0 || o.NewRevision || PlanOf(c) != nil { // a plan omits unchanged objects itself
 		return c.Write(ctx, o, r, command)
 	}
 	view, read, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)

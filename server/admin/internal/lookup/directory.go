@@ -1,0 +1,142 @@
+package lookup
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/access"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/exchange"
+)
+
+// A StoredUser holds the records of a user, and the caller that the user's newest token would yield.
+type StoredUser struct {
+	record.User
+	seen   record.Presence
+	Caller exchange.Caller
+
+	offboarded bool // under this ID
+
+	names        record.DirectoryNames
+	provisioning *adminapi.Provisioning
+}
+
+func (ns *Names) ReadUser(view *fsm.View, p record.Principal) (u StoredUser, err error) {
+	if u.User, err = view.UserOrNew(0, p); err != nil {
+		return u, err
+	}
+	if u.seen, err = view.Presence(0, p); err != nil {
+		return u, err
+	}
+	if u.FirstSeen == 0 { // the record predates fsm.UsersSince
+		u.seen.Groups = u.Profile.Groups
+	}
+	if u.offboarded, err = view.IsOffboarded(0, record.UserOf(p).String()); err != nil {
+		return u, err
+	}
+	u.Caller = exchange.Caller{Principal: p, Method: auth.MethodJWT, ClaimedGroups: u.seen.Groups}
+	listed, err := ns.Binder.DirectoryUser(view, p, nil)
+	err = cmp.Or(err, ns.Binder.BindUser(view, &u.User, &u.Caller))
+	u.names, u.provisioning = listed.Names, ns.ProvisioningOf(&listed, &u.Caller)
+	return u, err
+}
+
+func (u *StoredUser) Shown(policy *access.Policy) adminapi.User {
+	state := adminapi.UserActive
+	switch b := policy.StoredBlock(&u.Caller); {
+	case b != nil && (b.Kind == record.BlockOffboarding || u.offboarded):
+		state = adminapi.UserOffboarded
+	case u.Caller.Standing == exchange.Deactivated:
+		state = adminapi.UserDeactivated
+	case b != nil:
+		state = adminapi.UserBlocked
+	case !u.Known() && u.Caller.Provisioned == 0:
+		state = adminapi.UserUnknown
+	case u.Rejected != 0:
+		state = adminapi.UserRejected
+	case u.provisioning != nil && u.provisioning.State == adminapi.UserUnprovisioned:
+		state = adminapi.UserUnprovisioned
+	}
+	return adminapi.User{
+		User: adminapi.Principal(u.Principal), Name: cmp.Or(u.Identity.Name, u.names.Display()), Username: cmp.Or(u.Identity.Username, u.names.UserName),
+		Email: u.Identity.Email, Provisioning: u.provisioning,
+		EmailVerified: u.Identity.VerifiedEmail() != "", OwnsEmail: u.OwnsEmail(), Groups: record.JoinGroups(u.Caller.Groups, u.Caller.GroupsUnknown), State: state,
+		FirstSeen: adminapi.TimeAt(u.FirstSeen), LastSeen: adminapi.TimeAt(u.seen.LastSeen), SignedOut: adminapi.TimeAt(u.SignedOut), Revoked: adminapi.TimeAt(u.Revoked),
+	}
+}
+
+// ProvisioningSize estimates the bytes that the directory adds to the JSON of u.
+func (u *StoredUser) ProvisioningSize() int {
+	if u.provisioning == nil {
+		return 0
+	}
+	return 256 + 2*len(u.names.UserName) + len(u.names.Display()) + len(strings.Join(u.Caller.Groups, `{"name":"","source":"directory"},`))
+}
+
+func (ns *Names) Provisions(issuer string) bool {
+	i := ns.Binder.Issuer(issuer)
+	return i != nil && i.SCIM != nil
+}
+
+// ProvisioningOf describes the bound caller c, whose record is u. It returns nil if SCIM does not affect c.
+func (ns *Names) ProvisioningOf(u *record.DirectoryUser, c *exchange.Caller) *adminapi.Provisioning {
+	if !ns.Provisions(c.Principal.Issuer) && c.Standing == exchange.InGoodStanding {
+		return nil
+	}
+	p := &adminapi.Provisioning{
+		State:  [...]string{adminapi.UserUnprovisioned, adminapi.UserActive, adminapi.UserDeactivated, adminapi.ProvisioningDeleted}[u.State],
+		Denied: c.Standing > exchange.Dormant, Dormant: c.Standing == exchange.Dormant,
+		UserName: u.Names.UserName, Modified: adminapi.TimeAt(u.Stamp.Modified), Deactivated: adminapi.TimeAt(u.Deactivated),
+	}
+	if c.Standing == exchange.Unprovisioned {
+		p.State = adminapi.UserUnprovisioned
+	}
+	for _, name := range c.Groups {
+		source := adminapi.GroupFromToken
+		if c.DirectoryGroups && !ns.Binder.Issuer(u.Issuer).IsClaimValue(name) {
+			source = adminapi.GroupFromDirectory
+		}
+		p.Groups = append(p.Groups, adminapi.GroupSource{Name: name, Source: source})
+	}
+	return p
+}
+
+// provisionedUsersCalled returns the users who have text as their userName or display name.
+func (ns *Names) provisionedUsersCalled(view *fsm.View, text string) (found []record.Principal, err error) {
+	add := func(u record.DirectoryUser) {
+		if u.Subject != "" && !slices.Contains(found, u.Principal()) {
+			found = append(found, u.Principal())
+		}
+	}
+	for _, issuer := range slices.Sorted(maps.Values(ns.Issuers)) {
+		u, err := view.DirectoryUserByLogin(0, issuer, text)
+		if add(u); err != nil {
+			return nil, err
+		}
+		for u, err := range view.DirectoryUsersByName(0, issuer, text) {
+			if add(u); err != nil || len(found) > MaxUserMatches {
+				return found, err
+			}
+		}
+	}
+	return found, nil
+}
+
+func (n *Resolver) Bind(c *exchange.Caller) error {
+	return n.Read(func(view *fsm.View) error { return n.Names.Binder.BindStored(view, c) })
+}
+
+// LockoutWarning returns a warning if the directory denies the API tokens of a user, or "".
+func (n *Resolver) LockoutWarning(user record.Principal) string {
+	c := exchange.Caller{Principal: user, Method: auth.MethodToken}
+	if n.Call.CheckReadsUsers() != nil || n.Bind(&c) != nil || !c.Lockout(nil).Denies() {
+		return ""
+	}
+	reason, next := c.Lockout(nil).Explain(n.ShortID(user))
+	return "warning: the token is denied, because " + reason + "; " + next
+}

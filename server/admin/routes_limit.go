@@ -1,0 +1,32 @@
+package admin
+
+import (
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/admin/internal/limits"
+	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
+	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/firewall"
+)
+
+// limitHandlers holds the parts of a node that the operations use.
+type limitHandlers struct {
+	Names    *lookup.Names
+	Limits   Limits
+	Firewall *firewall.Firewall
+}
+
+// Routes returns the operations on the firewall.
+func (h *limitHandlers) Routes() []*operation.Route {
+	return []*operation.Route{
+		operation.On(adminapi.OpFirewall, showFirewall),
+		operation.On(adminapi.OpPutFirewall, h.putFirewall).Guarded(operation.ClusterWide),
+		operation.On(adminapi.OpTestFirewall, h.testFirewall),
+	}
+}
+
+// Kinds returns the kinds of documents, by name, with the routes that follow from them.
+func (h *limitHandlers) Kinds() map[string]*objects.Kind {
+	return map[string]*objects.Kind{record.KindLimit: limits.Kind(h.Names, h.Limits), record.KindFirewall: firewallKind()}
+}

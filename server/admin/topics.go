@@ -1,0 +1,120 @@
+package admin
+
+import (
+	"context"
+	"maps"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
+	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/exchange"
+)
+
+// A topic is one package of handlers. If it has kinds of documents, it is also a kindsTopic.
+type topic interface{ Routes() []*operation.Route }
+
+type kindsTopic interface {
+	Kinds() map[string]*objects.Kind
+}
+
+// topics holds the handlers that the core calls directly.
+type topics struct {
+	upstreams *upstreamHandlers
+	roles     *roleHandlers
+	people    *peopleHandlers
+	cluster   *clusterHandlers
+	apply     *applyHandlers
+}
+
+// addTopics gives each topic the dependencies that it uses, and collects the routes and the kinds. A topic
+// can use the topics that precede it.
+func (a *API) addTopics() {
+	c := &a.c
+	a.routes = make(operation.Routes)
+	names := &lookup.Names{
+		Catalog: c.Catalogue, Issuers: c.Issuers, OpenIssuers: c.OpenIssuers, Standing: c.Standing, Binder: c.Binder, Audit: c.Audit, Flush: c.FlushUsers,
+	}
+	eventAPI := &eventHandlers{Names: names, Audit: c.Audit, Sinks: c.Sinks}
+	sessionAPI := &sessionHandlers{
+		Node: c.Node, Names: names, Sessions: c.Sessions, Streams: c.Streams, Cache: c.Cache, Approvals: c.Approvals, Guardrails: c.Guardrails,
+		Keys: c.Keys, Laptop: c.Laptop,
+	}
+	toolAPI := &toolHandlers{Names: names, LastSeen: c.LastSeen}
+	a.upstreams = &upstreamHandlers{
+		Node: c.Node, Names: names, ToolAPI: toolAPI, Upstreams: c.Upstreams, Sealer: c.Sealer, Keys: c.Keys, Connections: c.Connections,
+		Sources: c.Sources, SignInURL: c.SignInURL, Membership: c.Membership, Numbers: c.Numbers, Refresh: c.Refresh, TryUpstream: c.TryUpstream,
+		Outcomes: c.Outcomes, FailingUpstreams: c.FailingUpstreams, LastResponses: c.LastResponses,
+	}
+	a.roles = &roleHandlers{
+		Node: c.Node, Names: names, Operations: a.routes, Credentials: c.Credentials, HashToken: c.HashToken, Connections: c.Connections,
+		Refusals: c.Refusals, Observer: c.Observer, Tracer: c.Tracer, PublicURL: c.PublicURL, SignInURL: c.SignInURL,
+	}
+	a.people = &peopleHandlers{
+		Names: names, RoleAPI: a.roles, SessionAPI: sessionAPI, EventAPI: eventAPI, Connections: c.Connections, SCIMGroups: c.SCIMGroups,
+		FlushUsage: c.FlushUsage,
+	}
+	a.cluster = &clusterHandlers{
+		Node: c.Node, UpstreamAPI: a.upstreams, ToolAPI: toolAPI, Operations: a.routes, Relay: a.relay, Membership: c.Membership, Observer: c.Observer,
+		Numbers: c.Numbers, NodeConfigs: c.NodeConfigs, Log: c.Log, Workers: c.Workers, CurrentSettings: c.CurrentSettings, Gathered: a.gathered,
+		Directories: c.Directories, IgnoredAddresses: c.IgnoredAddresses, NodeCertificates: c.NodeCertificates, UpstreamCertificates: c.UpstreamCertificates,
+	}
+	a.apply = &applyHandlers{
+		Node: c.Node, Names: names, RoleAPI: a.roles, PeopleAPI: a.people, Operations: a.routes, Denied: a.auditOperation, Keys: c.Keys,
+		Directory: c.Directory, RegistryNamespace: c.RegistryNamespace,
+	}
+	a.apply.AllKinds = a.collect(
+		eventAPI, sessionAPI, toolAPI, a.upstreams, a.roles, a.people, a.cluster, a.apply,
+		&backupHandlers{Custody: c.Custody, Credentials: c.Credentials, RevokeKeys: c.RevokeKeys, Store: c.Backups, Archive: c.Archive},
+		&limitHandlers{Names: names, Limits: c.Limits, Firewall: c.Firewall},
+		&guardrailHandlers{Names: names, RoleAPI: a.roles, Guardrails: c.Guardrails, GuardrailCounts: c.GuardrailCounts},
+		&kindHandlers{Names: names, Keys: c.Keys, HasConsoleURL: c.HasConsoleURL, RegistryNamespace: c.RegistryNamespace},
+	)
+}
+
+// collect adds the routes of the core and of all topics to a. It returns their kinds, in the order of
+// adminapi.DocumentKinds.
+func (a *API) collect(all ...topic) (kinds []*objects.Kind) {
+	routes := []*operation.Route{
+		operation.On(adminapi.OpStream, a.stream).WithoutTimeout(),
+		operation.On(adminapi.OpMetrics, a.exposition).IgnoringQuery(), // scrapers can add their own parameters
+	}
+	byName := make(map[string]*objects.Kind)
+	for _, t := range all {
+		routes = append(routes, t.Routes()...)
+		if t, ok := t.(kindsTopic); ok {
+			maps.Copy(byName, t.Kinds())
+		}
+	}
+	for _, described := range adminapi.DocumentKinds() {
+		k := byName[described.Name]
+		k.DocumentKind = described
+		kinds, routes = append(kinds, k), append(routes, k.Routes...)
+	}
+	for _, rt := range routes {
+		a.routes[rt.Op.Name] = rt
+	}
+	return kinds
+}
+
+// ApplyDirectory applies the state directory as record.DirectoryActor with the given role. The
+// change is rejected if term has ended.
+func (a *API) ApplyDirectory(ctx context.Context, term uint64, role string, adopt bool) (adminapi.Plan, error) {
+	c := &operation.Call{
+		State: a.state, Route: a.routes[adminapi.OpApply.String()], RequestID: a.ids.Of(""),
+		Caller: exchange.Caller{Principal: record.DirectoryActor, Method: auth.MethodToken, Roles: []record.HeldRole{{Role: role}}},
+	}
+	return a.apply.ApplyDirectory(ctx, c, term, adopt)
+}
+
+// SettingsMismatch describes the settings that differ between the nodes that respond, or returns "".
+func (a *API) SettingsMismatch(ctx context.Context) string { return a.cluster.SettingsMismatch(ctx) }
+
+// UpstreamStates returns the named upstreams with their states, as a list has them. It omits unknown names,
+// and authorizes nothing.
+func (a *API) UpstreamStates(ctx context.Context, view *fsm.View, aliases []string) ([]adminapi.Upstream, error) {
+	return a.upstreams.UpstreamStates(ctx, view, aliases)
+}
