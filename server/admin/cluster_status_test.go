@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"context"
 	"encoding/json"
 	"net/http"
 	"slices"
@@ -9,9 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/expiry"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/model/solo"
 )
@@ -76,23 +73,5 @@ func TestNumbersNamePeopleOnlyToWhoMayListTheirSessions(t *testing.T) {
 		if text := w.Body.String(); !strings.Contains(text, "files__read") || strings.Contains(text, "alice") != want {
 			t.Errorf("%s: %d %s", who, w.Code, text)
 		}
-	}
-}
-
-func TestMissingCertificateReportIsUnknown(t *testing.T) {
-	const alarm = ": certificate: it expires"
-	view := adminapi.ClusterStatus{
-		Members:  []adminapi.MemberStatus{{Node: "slow", State: adminapi.MemberReady}, {Node: "down", State: adminapi.MemberUnreachable}},
-		Problems: []string{"new" + alarm, "old" + alarm},
-	}
-	addNodeCertificates(&view, []operation.NodeResponse[expiry.Report]{
-		{Node: "new", Value: expiry.Report{Problems: []string{"it has expired"}}},
-		{Node: "old", Err: fault.New(fault.Unsupported, "unknown operation")},
-		{Node: "slow", Err: context.DeadlineExceeded},
-		{Node: "down", Err: context.DeadlineExceeded},
-	})
-	if !slices.Equal(view.Problems, []string{"old" + alarm, "new: it has expired"}) || len(view.Notices) != 2 ||
-		!strings.HasPrefix(view.Notices[0], "old runs an older release") || !strings.HasPrefix(view.Notices[1], "slow did not report") {
-		t.Errorf("got %q and %q", view.Problems, view.Notices)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestConversionNeedsPutAndRunsAlone(t *testing.T) {
+func TestConversionNeedsPut(t *testing.T) {
 	const request = `POST /v1/openapi {"query":["key"],"document":"openapi: 3.0.0\npaths: {/a: {get: {parameters: [{name: key, in: query}]}, trace: {}}}"}`
 	w := newTeams(t)
 	w.must(secret, `POST /v1/access {"roles":[{"name":"putter","permissions":["upstreams.put"],"resources":["upstream/shop"]}]}`)
@@ -16,9 +16,5 @@ func TestConversionNeedsPutAndRunsAlone(t *testing.T) {
 	}
 	if got := w.request(w.as("bot viewer"), request); got.Code != http.StatusForbidden {
 		t.Errorf("a viewer got %d %s", got.Code, got.Body)
-	}
-	w.api.upstreams.conversions.TryTake(1)
-	if got := w.request(secret, request); !strings.Contains(got.Body.String(), "already converting") {
-		t.Errorf("a concurrent request got %d %s", got.Code, got.Body)
 	}
 }

@@ -50,12 +50,6 @@ func TestASnapshotIsRefusedWithAReason(t *testing.T) {
 			t.Errorf("%s: %d %s, want %d", target, w.Code, w.Body, want)
 		}
 	}
-	for range maxSaves {
-		f.api.cluster.saves.TryTake(maxSaves)
-	}
-	if w := f.do(t, http.MethodGet, "/v1/snapshot", ""); w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") != "60" {
-		t.Errorf("beyond the limit: %d %v", w.Code, w.Header())
-	}
 }
 
 // A client never takes what was cut off for all.

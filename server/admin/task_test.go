@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/admin/internal/sessions"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/model/solo"
 )
@@ -42,10 +43,10 @@ func TestActiveTaskOfAnotherTimelineIsFailed(t *testing.T) {
 	}
 	defer view.Close()
 	active, ended := record.Task{Status: record.TaskWorking, Owner: record.TaskOwner{Node: "n1"}}, record.Task{Status: record.TaskCompleted}
-	if !failIfRestored(view, &active) || active.Status != record.TaskFailed || active.Reason != record.TaskRestored || !active.Owner.IsZero() {
+	if !sessions.FailIfRestored(view, &active) || active.Status != record.TaskFailed || active.Reason != record.TaskRestored || !active.Owner.IsZero() {
 		t.Errorf("active task: %+v", active)
 	}
-	if failIfRestored(view, &ended) || ended.Status != record.TaskCompleted {
+	if sessions.FailIfRestored(view, &ended) || ended.Status != record.TaskCompleted {
 		t.Errorf("ended task: %+v", ended)
 	}
 }

@@ -6,9 +6,21 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/admin/internal/apply"
+	"github.com/mcpraft/mcpraft/server/admin/internal/backups"
+	"github.com/mcpraft/mcpraft/server/admin/internal/cluster"
+	"github.com/mcpraft/mcpraft/server/admin/internal/events"
+	"github.com/mcpraft/mcpraft/server/admin/internal/guardrails"
+	"github.com/mcpraft/mcpraft/server/admin/internal/kinds"
+	"github.com/mcpraft/mcpraft/server/admin/internal/limits"
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/admin/internal/people"
+	"github.com/mcpraft/mcpraft/server/admin/internal/roles"
+	"github.com/mcpraft/mcpraft/server/admin/internal/sessions"
+	"github.com/mcpraft/mcpraft/server/admin/internal/tools"
+	"github.com/mcpraft/mcpraft/server/admin/internal/upstreams"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/exchange"
@@ -23,11 +35,11 @@ type kindsTopic interface {
 
 // topics holds the handlers that the core calls directly.
 type topics struct {
-	upstreams *upstreamHandlers
-	roles     *roleHandlers
-	people    *peopleHandlers
-	cluster   *clusterHandlers
-	apply     *applyHandlers
+	upstreams *upstreams.Handlers
+	roles     *roles.Handlers
+	people    *people.Handlers
+	cluster   *cluster.Handlers
+	apply     *apply.Handlers
 }
 
 // addTopics gives each topic the dependencies that it uses, and collects the routes and the kinds. A topic
@@ -38,40 +50,40 @@ func (a *API) addTopics() {
 	names := &lookup.Names{
 		Catalog: c.Catalogue, Issuers: c.Issuers, OpenIssuers: c.OpenIssuers, Standing: c.Standing, Binder: c.Binder, Audit: c.Audit, Flush: c.FlushUsers,
 	}
-	eventAPI := &eventHandlers{Names: names, Audit: c.Audit, Sinks: c.Sinks}
-	sessionAPI := &sessionHandlers{
-		Node: c.Node, Names: names, Sessions: c.Sessions, Streams: c.Streams, Cache: c.Cache, Approvals: c.Approvals, Guardrails: c.Guardrails,
+	eventAPI := &events.Handlers{Names: names, Reader: c.Audit, Sinks: c.Sinks}
+	sessionAPI := &sessions.Handlers{
+		Node: c.Node, Names: names, Store: c.Sessions, Streams: c.Streams, Cache: c.Cache, Approvals: c.Approvals, Guardrails: c.Guardrails,
 		Keys: c.Keys, Laptop: c.Laptop,
 	}
-	toolAPI := &toolHandlers{Names: names, LastSeen: c.LastSeen}
-	a.upstreams = &upstreamHandlers{
-		Node: c.Node, Names: names, ToolAPI: toolAPI, Upstreams: c.Upstreams, Sealer: c.Sealer, Keys: c.Keys, Connections: c.Connections,
+	toolAPI := &tools.Handlers{Names: names, LastSeen: c.LastSeen}
+	a.upstreams = &upstreams.Handlers{
+		Node: c.Node, Names: names, Tools: toolAPI, Upstreams: c.Upstreams, Sealer: c.Sealer, Keys: c.Keys, Connections: c.Connections,
 		Sources: c.Sources, SignInURL: c.SignInURL, Membership: c.Membership, Numbers: c.Numbers, Refresh: c.Refresh, TryUpstream: c.TryUpstream,
 		Outcomes: c.Outcomes, FailingUpstreams: c.FailingUpstreams, LastResponses: c.LastResponses,
 	}
-	a.roles = &roleHandlers{
+	a.roles = &roles.Handlers{
 		Node: c.Node, Names: names, Operations: a.routes, Credentials: c.Credentials, HashToken: c.HashToken, Connections: c.Connections,
-		Refusals: c.Refusals, Observer: c.Observer, Tracer: c.Tracer, PublicURL: c.PublicURL, SignInURL: c.SignInURL,
+		Refusals: a.refusals, Observer: c.Observer, Tracer: c.Tracer, PublicURL: c.PublicURL, SignInURL: c.SignInURL,
 	}
-	a.people = &peopleHandlers{
-		Names: names, RoleAPI: a.roles, SessionAPI: sessionAPI, EventAPI: eventAPI, Connections: c.Connections, SCIMGroups: c.SCIMGroups,
-		FlushUsage: c.FlushUsage,
+	a.people = &people.Handlers{
+		Names: names, Roles: a.roles, Sessions: sessionAPI, Events: eventAPI, Connections: c.Connections, SCIMGroups: c.SCIMGroups,
+		FlushNode: c.FlushUsage,
 	}
-	a.cluster = &clusterHandlers{
-		Node: c.Node, UpstreamAPI: a.upstreams, ToolAPI: toolAPI, Operations: a.routes, Relay: a.relay, Membership: c.Membership, Observer: c.Observer,
+	a.cluster = &cluster.Handlers{
+		Node: c.Node, Upstreams: a.upstreams, Tools: toolAPI, Operations: a.routes, Relay: a.relay, Membership: c.Membership, Observer: c.Observer,
 		Numbers: c.Numbers, NodeConfigs: c.NodeConfigs, Log: c.Log, Workers: c.Workers, CurrentSettings: c.CurrentSettings, Gathered: a.gathered,
 		Directories: c.Directories, IgnoredAddresses: c.IgnoredAddresses, NodeCertificates: c.NodeCertificates, UpstreamCertificates: c.UpstreamCertificates,
 	}
-	a.apply = &applyHandlers{
-		Node: c.Node, Names: names, RoleAPI: a.roles, PeopleAPI: a.people, Operations: a.routes, Denied: a.auditOperation, Keys: c.Keys,
+	a.apply = &apply.Handlers{
+		Node: c.Node, Names: names, Roles: a.roles, People: a.people, Operations: a.routes, Denied: a.auditOperation, Keys: c.Keys,
 		Directory: c.Directory, RegistryNamespace: c.RegistryNamespace,
 	}
 	a.apply.AllKinds = a.collect(
 		eventAPI, sessionAPI, toolAPI, a.upstreams, a.roles, a.people, a.cluster, a.apply,
-		&backupHandlers{Custody: c.Custody, Credentials: c.Credentials, RevokeKeys: c.RevokeKeys, Store: c.Backups, Archive: c.Archive},
-		&limitHandlers{Names: names, Limits: c.Limits, Firewall: c.Firewall},
-		&guardrailHandlers{Names: names, RoleAPI: a.roles, Guardrails: c.Guardrails, GuardrailCounts: c.GuardrailCounts},
-		&kindHandlers{Names: names, Keys: c.Keys, HasConsoleURL: c.HasConsoleURL, RegistryNamespace: c.RegistryNamespace},
+		&backups.Handlers{Custody: c.Custody, Credentials: c.Credentials, RevokeKeys: c.RevokeKeys, Backups: c.Backups, Archive: c.Archive},
+		&limits.Handlers{Names: names, Limits: c.Limits, Firewall: c.Firewall},
+		&guardrails.Handlers{Names: names, Roles: a.roles, Guardrails: c.Guardrails, GuardrailCounts: c.GuardrailCounts},
+		&kinds.Handlers{Names: names, Keys: c.Keys, HasConsoleURL: c.HasConsoleURL, RegistryNamespace: c.RegistryNamespace},
 	)
 }
 

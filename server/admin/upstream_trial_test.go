@@ -72,6 +72,7 @@ func TestAConnectionTestIsAuditedWithoutItsSecret(t *testing.T) {
 }
 
 func TestConcurrentConnectionTestsAreLimited(t *testing.T) {
+	const maxTrials = 8
 	w := newCluster(t)
 	started, release := make(chan struct{}, maxTrials+1), make(chan struct{})
 	w.api.upstreams.TryUpstream = func(ctx context.Context, _ upstream.Trial) (upstream.TrialResult, error) {

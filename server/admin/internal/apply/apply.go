@@ -1,0 +1,239 @@
+package apply
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/admin/internal/upstreams"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+const (
+	maxApplies      = 2 // planned concurrently on a node; others wait
+	maxApplyRetries = 4 // after a race with another change
+)
+
+// A Directory provides this node's copy of the state directory.
+type Directory interface {
+	// Agreed returns the documents and their keyed hash if a majority of voters have the same
+	// content now, and an error otherwise.
+	Agreed(ctx context.Context) (documents []adminapi.Document, hash []byte, err error)
+}
+
+// actionDiff is the action of the audit event for a dry run.
+const actionDiff = "config.diff"
+
+func (h *Handlers) apply(ctx context.Context, c *operation.Call, r *adminapi.ApplyRequest) (adminapi.Plan, adminapi.Info, error) {
+	spec := r.ApplySpec
+	if spec.DryRun {
+		c.Action = actionDiff
+	}
+	err := operation.RejectOptions(r.WriteOptions, true, true, "an apply is idempotent, and plan takes the place of a revision")
+	switch {
+	case err != nil:
+	case h.Keys == nil:
+		err = fault.New(fault.Unsupported, "this node does not support applies")
+	case spec.Resume && (len(spec.Documents) > 0 || spec.Owner != ""):
+		err = fault.New(fault.Invalid, "resume cannot be used with documents or owner: it applies the state directory")
+	case spec.Resume && !c.IsAdmin():
+		err = fault.New(fault.Forbidden, "permission denied: only a full administrator can apply the state directory").WithHint("ask an administrator")
+	case spec.Resume && h.Directory == nil:
+		err = fault.New(fault.Unsupported, "node %s has no state directory", h.Node).WithHint("set state.dir on every node, or apply files with -f")
+	case spec.Resume:
+	case spec.Owner == record.DirectoryOwner && !spec.DryRun:
+		err = fault.New(fault.Invalid, "owner %s is reserved for the state directory", spec.Owner).WithHint("to apply the directory now, run: mcpraft apply --resume")
+	case spec.Prune && spec.Owner == "":
+		err = fault.New(fault.Invalid, "prune requires an explicit owner").WithHint("add --owner NAME; objects that were applied without it have the owner %s", adminapi.DefaultOwner)
+	case len(spec.Documents) == 0 && !spec.AllowEmpty:
+		err = fault.New(fault.Invalid, "there are no documents").WithHint("to remove all objects of an owner, add --prune --allow-empty")
+	default:
+		spec.Owner = cmp.Or(spec.Owner, adminapi.DefaultOwner)
+		err = record.ValidOwner(spec.Owner)
+	}
+	if err != nil {
+		return adminapi.Plan{}, adminapi.Info{}, err
+	}
+	return h.applyWithRetries(ctx, c, &spec, 0)
+}
+
+// ApplyDirectory applies the state directory for the caller of c. The change is rejected if term has ended.
+func (h *Handlers) ApplyDirectory(ctx context.Context, c *operation.Call, term uint64, adopt bool) (adminapi.Plan, error) {
+	plan, _, err := h.applyWithRetries(ctx, c, &adminapi.ApplySpec{Resume: true, Adopt: adopt}, term)
+	return plan, err
+}
+
+// applyWithRetries plans again if a concurrent change has invalidated the plan. It does not if that
+// change was an apply of the same owner, because the retry would silently undo it.
+func (h *Handlers) applyWithRetries(ctx context.Context, c *operation.Call, spec *adminapi.ApplySpec, term uint64) (adminapi.Plan, adminapi.Info, error) {
+	if !h.applies.Take(ctx, maxApplies) {
+		return adminapi.Plan{}, adminapi.Info{}, fault.New(fault.Overloaded, "this node is busy with other applies").After(time.Second)
+	}
+	defer h.applies.Release()
+	for attempt := 0; ; attempt++ {
+		plan, info, err := h.applyOnce(ctx, c, *spec, term)
+		lost, ok := errors.AsType[*lostRace](err)
+		if !ok {
+			return plan, info, err
+		}
+		if attempt == maxApplyRetries || lost.sameOwner {
+			return adminapi.Plan{}, info, fault.New(fault.Conflict, "cannot apply because of a concurrent change: %v", lost.error).
+				WithHint("nothing was changed; review the plan with mcpraft diff, and apply again").WithDetail(adminapi.DetailConcurrent, "true")
+		}
+	}
+}
+
+// A lostRace is the error for a plan that was computed from an outdated state.
+type lostRace struct {
+	error
+	sameOwner bool
+}
+
+func (h *Handlers) applyOnce(ctx context.Context, c *operation.Call, spec adminapi.ApplySpec, term uint64) (none adminapi.Plan, info adminapi.Info, err error) {
+	missing, err := h.prepareImpact(ctx, c, &spec)
+	if err != nil {
+		return none, info, err
+	}
+	// The view comes first. If another leader applies newer files afterward, this plan is rejected.
+	base, info, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return none, info, err
+	}
+	defer base.Close()
+	policy, err := c.Access.Current(ctx)
+	if err != nil {
+		return none, info, err
+	}
+	if rules, err := base.Access(0); err != nil || rules.Revision != policy.Revision {
+		return none, info, cmp.Or[error](err, &lostRace{error: errors.New("the access rules keep changing")})
+	}
+	c.Rights = policy.Of(&c.Caller)
+	template := objects.Planner{Ctx: ctx, Call: c, Spec: &spec, Kinds: h.AllKinds, Routes: h.Operations, Names: h.Names, Denied: h.Denied, Base: base, Policy: policy}
+	if spec.Resume {
+		spec.Owner, spec.Prune = record.DirectoryOwner, true
+		if spec.Documents, template.Directory, err = h.Directory.Agreed(ctx); err != nil {
+			return none, info, err
+		}
+	}
+	p := &applier{new(template), h}
+	if err := p.build(); err != nil {
+		return none, info, err
+	}
+	result := p.Result
+	if spec.Plan != "" && spec.Plan != result.Digest {
+		return none, info, fault.New(fault.Precondition, "the plan has changed since it was reviewed: its digest is not %.64s", spec.Plan).
+			WithHint("nothing was changed; run mcpraft diff with the same files and flags, and review the new plan")
+	}
+	if spec.Impact != 0 {
+		result.Impact, err = p.impact(missing)
+		return result, info, err
+	}
+	last, err := base.Applied(0)
+	if err != nil {
+		return none, info, err
+	}
+	recorded := p.Directory == nil || bytes.Equal(last.Directory.Hash, p.Directory) && last.Directory.Timeline == base.Meta().Timeline
+	if spec.DryRun || p.isEmpty() && recorded {
+		return result, info, nil
+	}
+	if template.Discover = p.changedLogins(); len(template.Discover) > 0 {
+		p = &applier{new(template), h} // plan again, now with the settings of the real providers
+		if err := p.build(); err != nil {
+			return none, info, err
+		}
+	}
+	if info, err = p.commit(&last, result.Digest, term); err != nil {
+		return none, info, err
+	}
+	result.Applied = true
+	return result, info, nil
+}
+
+// isEmpty reports whether applying the plan would write nothing.
+func (p *applier) isEmpty() bool { return len(p.Result.Changes)+len(p.Stored.Own) == 0 }
+
+// changedLogins returns the login credentials that the plan writes with predicted settings.
+func (p *applier) changedLogins() map[string]bool {
+	names := make(map[string]bool)
+	for _, d := range p.Documents {
+		if spec, ok := d.Value.(*adminapi.CredentialDocument); ok && d.Changed && upstreams.IsDiscovered(&spec.CredentialSpec) {
+			names[d.Name] = true
+		}
+	}
+	return names
+}
+
+// commit proposes the plan, and returns after this node enforces it.
+func (p *applier) commit(last *record.Applied, digest string, term uint64) (info adminapi.Info, err error) {
+	c, ctx := p.Call, p.Ctx
+	command := &fsm.ApplyChanges{Owner: p.Spec.Owner, IfRevision: last.Revision, Directory: p.Directory}
+	p.Stored.Steps, command.Version = p.Draft.Steps()
+	if command.Tail, err = record.Encode(&p.Stored); err != nil {
+		return info, err
+	}
+	if len(command.Tail) > fsm.MaxPlanBytes {
+		return info, tooManyChanges(fmt.Sprintf("%d bytes, the limit is %d", len(command.Tail), fsm.MaxPlanBytes))
+	}
+	propose := func(ctx context.Context, command fsm.Command) (raftnode.Receipt, error) {
+		return p.Call.Replica.Propose(ctx, raftnode.Request{
+			Actor: c.Caller.Principal, RequestID: c.RequestID, Term: term, Command: command,
+			Origin: record.Origin{Address: c.Remote, Agent: c.Agent, Plan: digest},
+		})
+	}
+	staged := operation.Staging{Propose: func(command fsm.Command) error {
+		_, err := propose(ctx, command)
+		return err
+	}}
+	defer func() {
+		if err != nil && fault.Of(err) != fault.OutcomeUnknown {
+			staged.Discard()
+		}
+	}()
+	if command.Tail, err = staged.Store(command.Tail); err != nil {
+		return info, err
+	}
+	command.Staged, command.Pages = staged.Id, staged.Pages
+	if p.Base.Meta().ClusterVersion >= max(fsm.ApplySince, command.Version) { // otherwise the proposal is rejected
+		for _, do := range p.BeforeApply {
+			if err := do(ctx); err != nil {
+				return info, err
+			}
+		}
+	}
+	receipt, err := propose(ctx, command)
+	switch receipt.Outcome.Kind {
+	case fault.Precondition, fault.Conflict, fault.NotFound:
+		return info, &lostRace{err, appliedSince(ctx, p.Call, p.Spec.Owner, last.Revision)}
+	}
+	if err != nil {
+		return info, err
+	}
+	c.Audited = true
+	p.Call.AwaitIndex(ctx, receipt.Index)
+	c.AwaitRules(ctx, receipt.Index)
+	for _, do := range p.AfterApply {
+		do(ctx)
+	}
+	return adminapi.Info{Index: receipt.Index, Timeline: c.Timelines.Of(receipt.Timeline)}, nil
+}
+
+// appliedSince reports whether the latest apply is by owner and is newer than revision. It returns
+// true if the state cannot be read.
+func appliedSince(ctx context.Context, c *operation.Call, owner string, revision uint64) bool {
+	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return true
+	}
+	defer view.Close()
+	last, err := view.Applied(0)
+	return err != nil || last.Revision != revision && last.Owner == owner
+}

@@ -1,0 +1,70 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/expiry"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// certificateReports queries all nodes for the state of their certificate files.
+func (h *Handlers) certificateReports(ctx context.Context) []operation.NodeResponse[expiry.Report] {
+	if h.NodeCertificates == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, operation.StatusTimeout)
+	defer cancel()
+	nodes, _ := h.knownNodes()
+	return operation.QueryNodes(ctx, nodes, h.NodeCertificates)
+}
+
+// addNodeCertificates replaces the certificate alarms of each node, which can be a minute old, with its
+// report. A node without a report retains its alarms.
+func addNodeCertificates(view *adminapi.ClusterStatus, reports []operation.NodeResponse[expiry.Report]) {
+	for _, r := range reports {
+		prefix := r.Node + ": "
+		switch {
+		case r.Err == nil:
+			view.Problems = slices.DeleteFunc(view.Problems, func(p string) bool {
+				return strings.HasPrefix(p, prefix+raftnode.AlarmCertificate+": ") || strings.HasPrefix(p, prefix+raftnode.AlarmTLS+": ")
+			})
+			addCertificates(view, prefix, r.Value)
+		case fault.Of(r.Err) == fault.Unsupported:
+			view.Notices = append(view.Notices, fmt.Sprintf("%s runs an older release, so the expiry of its certificates is unknown, except for its peer certificate; "+
+				"on its machine, run: mcpraft doctor --config FILE", r.Node))
+		case slices.ContainsFunc(view.Members, func(m adminapi.MemberStatus) bool { return m.Node == r.Node && m.State == adminapi.MemberReady }):
+			view.Notices = append(view.Notices, r.Node+" did not report its certificates, so their expiry is unknown; try again")
+		}
+	}
+}
+
+// addUpstreamCertificates adds the stored certificates of the upstreams in view, which the caller is
+// allowed to see.
+func (h *Handlers) addUpstreamCertificates(ctx context.Context, view *adminapi.ClusterStatus) {
+	if h.UpstreamCertificates == nil || len(view.Upstreams) == 0 {
+		return
+	}
+	stored, err := h.UpstreamCertificates(ctx)
+	if err != nil {
+		view.Notices = append(view.Notices, "the expiry of the upstreams' certificates is unknown: "+fault.As(err).Message)
+	}
+	for _, alias := range view.Upstreams {
+		addCertificates(view, "", expiry.NewReport(stored[alias], time.Now()))
+	}
+}
+
+func addCertificates(view *adminapi.ClusterStatus, prefix string, r expiry.Report) {
+	for _, line := range r.Problems {
+		view.Problems = append(view.Problems, prefix+line)
+	}
+	for _, line := range r.Notices {
+		view.Notices = append(view.Notices, prefix+line)
+	}
+}

@@ -1,0 +1,31 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/mcpraft/mcpraft/internal/expiry"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+func TestMissingCertificateReportIsUnknown(t *testing.T) {
+	const alarm = ": certificate: it expires"
+	view := adminapi.ClusterStatus{
+		Members:  []adminapi.MemberStatus{{Node: "slow", State: adminapi.MemberReady}, {Node: "down", State: adminapi.MemberUnreachable}},
+		Problems: []string{"new" + alarm, "old" + alarm},
+	}
+	addNodeCertificates(&view, []operation.NodeResponse[expiry.Report]{
+		{Node: "new", Value: expiry.Report{Problems: []string{"it has expired"}}},
+		{Node: "old", Err: fault.New(fault.Unsupported, "unknown operation")},
+		{Node: "slow", Err: context.DeadlineExceeded},
+		{Node: "down", Err: context.DeadlineExceeded},
+	})
+	if !slices.Equal(view.Problems, []string{"old" + alarm, "new: it has expired"}) || len(view.Notices) != 2 ||
+		!strings.HasPrefix(view.Notices[0], "old runs an older release") || !strings.HasPrefix(view.Notices[1], "slow did not report") {
+		t.Errorf("got %q and %q", view.Problems, view.Notices)
+	}
+}

@@ -1,0 +1,3 @@
+// Package cluster serves the admin operations on members, status, health, metrics, diagnostics and
+// snapshots. Start with [Handlers.Routes].
+package cluster

@@ -1,0 +1,147 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/settings"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// NodeConfigs reaches the configuration of any member. Its methods return fault.Unsupported for a node
+// of an older release.
+type NodeConfigs interface {
+	Reload(ctx context.Context, node string) (adminapi.NodeReload, error)
+	Settings(ctx context.Context, node string) (settings.Report, error)
+}
+
+// maxNamedKeys limits the keys in one line of the status.
+const maxNamedKeys = 5
+
+// knownNodes returns the sorted names of the members, and of this node even if it has no cluster yet.
+func (h *Handlers) knownNodes() ([]string, error) {
+	members, err := h.Membership.Known()
+	nodes := []string{h.Node}
+	for _, m := range members {
+		nodes = append(nodes, m.Node)
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes), err
+}
+
+var errNoNodeConfigs = fault.New(fault.Unsupported, "this node has no configuration files").WithHint("start the node with: mcpraft server --config FILE")
+
+func (h *Handlers) reloadConfig(ctx context.Context, _ *operation.Call, r *adminapi.ReloadConfigRequest) (result adminapi.ConfigReload, info adminapi.Info, err error) {
+	if err := operation.RejectOptions(r.WriteOptions, true, true, operation.Idempotent); err != nil {
+		return result, info, err
+	}
+	nodes, err := h.knownNodes()
+	switch {
+	case err != nil:
+		return result, info, err
+	case h.NodeConfigs == nil:
+		return result, info, errNoNodeConfigs
+	case slices.Contains(nodes, r.Node):
+		nodes = []string{r.Node}
+	case r.Node != "":
+		return result, info, fault.New(fault.NotFound, "node %.70q is not a member", r.Node).WithHint("use one of: %s", strings.Join(nodes, ", "))
+	}
+	for _, response := range operation.QueryNodes(ctx, nodes, h.NodeConfigs.Reload) {
+		if response.Err != nil {
+			response.Value = adminapi.NodeReload{Node: response.Node, Error: nodeFailure(response.Err)}
+		}
+		result.Nodes = append(result.Nodes, response.Value)
+	}
+	return result, info, nil
+}
+
+func nodeFailure(err error) string {
+	switch fault.Of(err) {
+	case fault.Unsupported:
+		return "it runs an older release"
+	case fault.Timeout, fault.OutcomeUnknown:
+		return "it did not respond in time"
+	}
+	return fault.As(err).Message
+}
+
+// nodeSettings returns the report of each node that responds, and the reason for each other node.
+func (h *Handlers) nodeSettings(ctx context.Context) (reports map[string]settings.Report, failures map[string]string, err error) {
+	if h.NodeConfigs == nil {
+		return nil, nil, errNoNodeConfigs
+	}
+	nodes, err := h.knownNodes()
+	reports, failures = make(map[string]settings.Report), make(map[string]string)
+	for _, response := range operation.QueryNodes(ctx, nodes, h.NodeConfigs.Settings) {
+		if response.Err != nil {
+			failures[response.Node] = nodeFailure(response.Err)
+		} else {
+			reports[response.Node] = response.Value
+		}
+	}
+	return reports, failures, err
+}
+
+func (h *Handlers) configDiff(ctx context.Context, c *operation.Call, r *adminapi.ConfigDiffRequest) (adminapi.ConfigDiff, adminapi.Info, error) {
+	view, info, err := c.View(ctx, r.ReadOptions, adminapi.Any)
+	if err != nil {
+		return adminapi.ConfigDiff{}, info, err
+	}
+	view.Close()
+	reports, failures, err := h.nodeSettings(ctx)
+	diff := adminapi.ConfigDiff{Nodes: slices.Sorted(maps.Keys(reports)), Differences: []adminapi.ConfigDifference{}, NotCompared: failures}
+	for _, d := range settings.Compare(reports) {
+		diff.Differences = append(diff.Differences, adminapi.ConfigDifference(d))
+	}
+	return diff, info, err
+}
+
+// SettingsMismatch describes the settings that differ between the nodes that respond, or returns "".
+func (h *Handlers) SettingsMismatch(ctx context.Context) string {
+	reports, _, _ := h.nodeSettings(ctx)
+	return mismatchOf(reports)
+}
+
+func mismatchOf(reports map[string]settings.Report) string {
+	var keys []string
+	for _, d := range settings.Compare(reports) {
+		if !d.Placement() {
+			keys = append(keys, d.String())
+		}
+	}
+	if len(keys) == 0 {
+		return ""
+	}
+	return "settings differ between nodes: " + firstKeys(keys) + "; to see the values, run: mcpraft config diff"
+}
+
+// settingsProblems returns the lines of the status for the nodes' configurations. They contain no values,
+// because viewers can read them.
+func (h *Handlers) settingsProblems(ctx context.Context) (problems []string) {
+	ctx, cancel := context.WithTimeout(ctx, operation.StatusTimeout)
+	defer cancel()
+	reports, _, _ := h.nodeSettings(ctx)
+	if mismatch := mismatchOf(reports); mismatch != "" {
+		problems = append(problems, mismatch)
+	}
+	for _, node := range slices.Sorted(maps.Keys(reports)) {
+		if r := reports[node]; r.Invalid {
+			problems = append(problems, fmt.Sprintf("%s: its configuration was invalid at the last reload; to see the errors, run: mcpraft config reload --node %s", node, node))
+		} else if len(r.RestartNeeded) > 0 {
+			problems = append(problems, fmt.Sprintf("%s: restart needed for %s", node, firstKeys(r.RestartNeeded)))
+		}
+	}
+	return problems
+}
+
+func firstKeys(keys []string) string {
+	if len(keys) > maxNamedKeys {
+		return fmt.Sprintf("%s and %d more", strings.Join(keys[:maxNamedKeys], ", "), len(keys)-maxNamedKeys)
+	}
+	return strings.Join(keys, ", ")
+}

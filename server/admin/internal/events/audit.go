@@ -1,0 +1,432 @@
+package events
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/access"
+	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
+	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/audit"
+	"github.com/mcpraft/mcpraft/trail"
+)
+
+// auditView opens a linearizable view by default. Without a leader it falls back to the local
+// state, because the audit log matters most during an outage. The second result then describes what
+// may be missing.
+func auditView(ctx context.Context, c *operation.Call, o adminapi.ReadOptions) (*fsm.View, string, adminapi.Info, error) {
+	view, info, err := c.View(ctx, o, adminapi.Linearizable)
+	if fault.Of(err) != fault.NoLeader || o.Consistency != 0 {
+		return view, "", info, err
+	}
+	o.Consistency = adminapi.Any
+	view, info, err = c.View(ctx, o, adminapi.Any)
+	return view, "the cluster has no leader: this node may not have the latest configuration changes", info, err
+}
+
+func (h *Handlers) Audit(ctx context.Context, c *operation.Call, r *adminapi.AuditRequest) (adminapi.AuditPage, adminapi.Info, error) {
+	page := adminapi.AuditPage{Page: adminapi.Page[adminapi.AuditRow]{Items: []adminapi.AuditRow{}}}
+	q, err := h.auditQuery(ctx, c, r)
+	if err != nil {
+		return page, adminapi.Info{}, err
+	}
+	view, missing, info, err := auditView(ctx, c, r.ReadOptions)
+	if err != nil {
+		return page, info, err
+	}
+	defer view.Close()
+	find := h.Reader.Find
+	if r.Calls {
+		find = h.Reader.Calls
+		if page.Omitted, err = audit.OmittedCalls(view); err != nil {
+			return page, info, err
+		}
+	}
+	found, err := find(ctx, view, q)
+	if err != nil {
+		return page, info, err
+	}
+	for _, f := range found.Rows {
+		page.Items = append(page.Items, f.Row)
+	}
+	if missing != "" {
+		page.Missing = append(page.Missing, missing)
+	}
+	page.Missing = append(page.Missing, found.Missing...)
+	if found.Reached != nil {
+		page.Next, page.Searched = cursorOf(found.Reached), adminapi.TimeOf(time.UnixMicro(found.Reached.Time))
+		if found.Reached.Time == math.MaxInt64 { // a busy node has not started, and clients cannot parse that year
+			page.Searched = adminapi.TimeOf(time.Now())
+		}
+	}
+	return page, info, nil
+}
+
+// auditQuery validates r and resolves the names in its filter.
+func (h *Handlers) auditQuery(ctx context.Context, c *operation.Call, r *adminapi.AuditRequest) (*audit.Query, error) {
+	if r.Limit > adminapi.MaxAuditRows {
+		return nil, fault.New(fault.Invalid, "invalid limit %d: must be at most %d", r.Limit, adminapi.MaxAuditRows)
+	}
+	q := &audit.Query{Oldest: r.Oldest, Limit: int(r.Limit), Filter: audit.Filter{Text: r.Text}}
+	if q.Limit == 0 {
+		q.Limit = adminapi.DefaultListLimit
+	}
+	if r.Since != 0 {
+		q.Filter.Since = r.Since.Time().UnixMicro()
+	}
+	if r.Until != 0 {
+		q.Filter.Until = r.Until.Time().UnixMicro()
+	}
+	if r.Since != 0 && r.Until != 0 && r.Until <= r.Since {
+		return nil, fault.New(fault.Invalid, "invalid until %v: must be later than since %v", r.Until, r.Since)
+	}
+	if err := setDetailFilters(&q.Filter, &r.AuditFilter); err != nil {
+		return nil, err
+	}
+	if r.Action != "" {
+		if err := knownAction(r.Action); err != nil {
+			return nil, err
+		}
+		q.Filter.Action = r.Action
+	}
+	if r.User != "" || r.Resource != "" {
+		n, err := h.Names.NewResolver(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		if q.Filter.Users, err = auditUsers(n, r.User); err != nil {
+			return nil, err
+		}
+		if r.Resource != "" {
+			if q.Filter.On, err = n.Pattern("resource", r.Resource); err != nil {
+				return nil, err
+			}
+		}
+	}
+	var err error
+	q.After, err = parseCursor(r.Cursor)
+	return q, err
+}
+
+// auditUsers returns the users that a user filter matches. A bare name matches that name at every
+// issuer, and the API token of that name.
+func auditUsers(n *lookup.Resolver, text string) ([]string, error) {
+	switch {
+	case text == "":
+		return nil, nil
+	case text == "nobody":
+		return []string{""}, nil
+	case strings.HasPrefix(text, record.NodeIssuer+":"), text == record.DirectoryOwner:
+		return []string{text}, nil
+	case strings.HasPrefix(text, string(record.SubjectEmail)+":"):
+		user, err := n.FindUser(text)
+		return []string{audit.UserOf(user)}, err
+	case strings.HasPrefix(text, lookup.TokenPrefix) || strings.ContainsAny(text, ":#"):
+		user, err := n.AuditSubject("user", text)
+		return []string{user}, err
+	}
+	users := []string{lookup.TokenUser(text)}
+	for _, url := range n.Names.Issuers {
+		users = append(users, audit.UserOf(record.Principal{Issuer: url, Subject: text}))
+	}
+	return n.AuditUsersCalled(text, users)
+}
+
+// knownAction rejects an action that no event can have. A misspelled action would match nothing and
+// wrongly suggest that nothing happened.
+func knownAction(text string) error {
+	known := slices.Concat(operation.Permissions(), audit.Actions)
+	known = slices.DeleteFunc(known, func(one string) bool { return one == access.MayGrant }) // its uses are audited as access.change
+	if slices.ContainsFunc(known, func(one string) bool { return record.Permits(text, one) }) {
+		return nil
+	}
+	for _, one := range known {
+		if noun, verb, ok := strings.Cut(one, "."); ok {
+			known = append(known, noun+".*", "*."+verb)
+		}
+	}
+	err := unknownAs(fault.Invalid, "action", text, known)
+	if record.Permits(text, access.MayGrant) {
+		err.WithHint("changes to roles, grants and blocks are logged as access.change: filter by that action, or by resource=role/*")
+	}
+	return err
+}
+
+func unknownAs(kind fault.Kind, noun, name string, known []string) *fault.Error {
+	e := lookup.Unknown(noun, name, known)
+	e.Kind = kind
+	return e
+}
+
+// cursorOf encodes p as a cursor: its time, followed by the event ID if it has one.
+func cursorOf(p *audit.Position) string {
+	if p.Chain == "" {
+		return strconv.FormatInt(p.Time, 10)
+	}
+	return fmt.Sprintf("%d.%s", p.Time, trail.ID(p.Chain, p.Number))
+}
+
+func parseCursor(text string) (*audit.Position, error) {
+	if text == "" {
+		return nil, nil
+	}
+	at, id, row := strings.Cut(text, ".")
+	p := new(audit.Position)
+	var err error
+	ok := true
+	if p.Time, err = strconv.ParseInt(at, 10, 64); row {
+		p.Chain, p.Number, ok = trail.ParseID(id)
+	}
+	if err != nil || !ok {
+		return nil, fault.New(fault.Invalid, "invalid cursor %.80q: must be the next value of a previous page", text).WithHint("omit the cursor to start from the first page")
+	}
+	return p, nil
+}
+
+func (h *Handlers) auditRow(ctx context.Context, c *operation.Call, r *adminapi.AuditRowRequest) (adminapi.AuditRow, adminapi.Info, error) {
+	view, _, info, err := auditView(ctx, c, r.ReadOptions)
+	if err != nil {
+		return adminapi.AuditRow{}, info, err
+	}
+	defer view.Close()
+	row, err := h.Reader.Row(ctx, view, r.ID)
+	audit.SummarizeWith(view, &row)
+	return row, info, err
+}
+
+func (h *Handlers) auditSettings(ctx context.Context, c *operation.Call, r *adminapi.AuditSettingsRequest) (adminapi.AuditState, adminapi.Info, error) {
+	view, info, err := c.View(ctx, r.ReadOptions, adminapi.Linearizable)
+	if err != nil {
+		return adminapi.AuditState{}, info, err
+	}
+	defer view.Close()
+	s, err := view.AuditSettings(0)
+	if err != nil {
+		return adminapi.AuditState{}, info, err
+	}
+	state := adminapi.AuditState{AuditSettings: adminapi.AuditSettingsOf(&s), Revision: s.Revision}
+	if s.TotalsByDefault {
+		state.DefaultUsage = string(record.UsageTotals)
+	}
+	state.Nodes, err = h.Reader.Rooms(ctx, view)
+	for i := range state.Nodes {
+		n := &state.Nodes[i]
+		n.Lasts = state.KeepFor
+		if n.Rate > 0 && n.Rows > 0 {
+			perSecond := n.Rate * float64(n.Bytes) / float64(n.Rows)
+			n.Lasts = min(n.Lasts, adminapi.Duration(min(float64(state.KeepBytes)/perSecond, 1e9)*1000))
+		}
+	}
+	info.Revision = s.Revision
+	return state, info, err
+}
+
+func (h *Handlers) putAuditSettings(ctx context.Context, c *operation.Call, r *adminapi.PutAuditSettingsRequest) (adminapi.Receipt, adminapi.Info, error) {
+	n, err := h.Names.NewResolver(ctx, c)
+	if err != nil {
+		return adminapi.Receipt{}, adminapi.Info{}, err
+	}
+	settings, err := auditRecord(&r.AuditSettings, n.AuditSubject, n.Pattern)
+	if err != nil {
+		return adminapi.Receipt{}, adminapi.Info{}, err
+	}
+	for again := 0; ; again++ {
+		command := fsm.PutAuditSettings{Settings: settings, IfRevision: r.IfMatch}
+		if r.IfMatch == 0 {
+			view, info, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+			if err != nil {
+				return adminapi.Receipt{}, info, err
+			}
+			now, err := view.AuditSettings(0)
+			view.Close()
+			if err != nil {
+				return adminapi.Receipt{}, info, err
+			}
+			command.IfRevision = now.Revision
+		}
+		receipt, info, err := c.Write(ctx, r.WriteOptions, r, &command)
+		if r.IfMatch == 0 && fault.Of(err) == fault.Precondition && again < operation.MaxConflictRetries { // lost a race with another change
+			continue
+		}
+		return receipt, info, err
+	}
+}
+
+// auditRecord validates s, resolves its names and converts it to the stored form.
+func auditRecord(s *adminapi.AuditSettings, subject, pattern func(field, text string) (string, error)) (to record.AuditSettings, err error) {
+	if s.KeepFor < 0 {
+		return to, fault.New(fault.Invalid, "invalid keep_for %v: must not be negative", s.KeepFor)
+	}
+	to = record.AuditSettings{Calls: s.Calls, MaxAge: uint64(s.KeepFor), MaxBytes: s.KeepBytes, Usage: record.UsageMode(s.Usage)}
+	switch s.WhenFull {
+	case adminapi.AuditDrop:
+		to.Drop = true
+	case "", adminapi.AuditRefuse:
+	default:
+		return to, fault.New(fault.Invalid, "invalid when_full %.40q: must be refuse or drop", s.WhenFull)
+	}
+	for i, r := range s.Rules {
+		rule := record.AuditRule{Level: record.AuditLevel(r.Level), Arguments: record.AuditArguments(r.Arguments), Fields: r.Fields, Before: r.Before, Errors: r.Errors}
+		if r.Level == adminapi.AuditCalls {
+			rule.Level = record.AuditCalls
+		}
+		if r.Arguments == adminapi.AuditNames {
+			rule.Arguments = record.ArgumentNames
+		}
+		if rule.Subjects, err = lookup.ResolveEach(fmt.Sprintf("rules[%d].subjects", i), r.Subjects, subject); err != nil {
+			return to, err
+		}
+		if rule.On, err = lookup.ResolveEach(fmt.Sprintf("rules[%d].on", i), r.On, pattern); err != nil {
+			return to, err
+		}
+		to.Rules = append(to.Rules, rule)
+	}
+	return to, to.Validate()
+}
+
+func (h *Handlers) verifyAudit(ctx context.Context, c *operation.Call, _ *adminapi.VerifyAuditSpec) (adminapi.AuditVerification, adminapi.Info, error) {
+	view, missing, info, err := auditView(ctx, c, adminapi.ReadOptions{})
+	if err != nil {
+		return adminapi.AuditVerification{}, info, err
+	}
+	defer view.Close()
+	v, err := h.Reader.Verify(ctx, view)
+	for i := range v.Chains {
+		if v.Chains[i].Findings == nil {
+			v.Chains[i].Findings = []adminapi.AuditFinding{}
+		}
+	}
+	if missing != "" {
+		v.Missing = append(v.Missing, missing)
+	}
+	return v, info, err
+}
+
+func (h *Handlers) eraseAudit(ctx context.Context, c *operation.Call, r *adminapi.EraseAuditSpec) (adminapi.ErasedAudit, adminapi.Info, error) {
+	n, err := h.Names.NewResolver(ctx, c)
+	if err != nil {
+		return adminapi.ErasedAudit{}, adminapi.Info{}, err
+	}
+	if h.Names.FlushUsers(ctx, c); strings.Contains(r.User, "@") && n.FindsUser(r.User) {
+		found, err := n.FindUser(r.User)
+		if err != nil {
+			return adminapi.ErasedAudit{}, adminapi.Info{}, err
+		}
+		r.User = audit.UserOf(found)
+	}
+	user, err := n.AuditSubject("user", r.User)
+	if err != nil {
+		return adminapi.ErasedAudit{}, adminapi.Info{}, err
+	}
+	if name, ok := strings.CutPrefix(r.User, lookup.TokenPrefix); ok && user != lookup.TokenUser(name) { // an erasure cannot be undone
+		return adminapi.ErasedAudit{}, adminapi.Info{}, fault.New(fault.Invalid, "cannot erase the events of %s alone: the token acts as another user", r.User).
+			WithHint("to erase all events of that user, name the user as ISSUER#NAME")
+	}
+	if s, _ := record.ParseSubject(user); s.Kind != record.SubjectUser {
+		return adminapi.ErasedAudit{}, adminapi.Info{}, fault.New(fault.Invalid, "invalid user %.80q: must be a single user, as user:ISSUER#NAME", r.User)
+	}
+	var spellings []record.Principal
+	err = n.Read(func(view *fsm.View) (err error) {
+		s, _ := record.ParseSubject(user)
+		if spellings, err = view.UserSpellings(0, s.Principal()); err == nil {
+			spellings, err = lookup.WithoutOtherAccounts(view, s.Principal(), spellings)
+		}
+		return err
+	})
+	var erased adminapi.ErasedAudit
+	var info adminapi.Info
+	ids := slices.Compact(slices.Sorted(slices.Values(append(lookup.SubjectsOf(spellings), user))))
+	for i := 0; i < len(ids) && err == nil; i++ {
+		info, err = eraseID(ctx, c, n, r, ids[i], &erased)
+	}
+	return erased, info, err
+}
+
+// eraseID erases the events and the name of one ID, and adds the result to erased.
+func eraseID(ctx context.Context, c *operation.Call, n *lookup.Resolver, r *adminapi.EraseAuditSpec, user string, erased *adminapi.ErasedAudit) (adminapi.Info, error) {
+	changes, info, err := changesBy(ctx, c, user)
+	if err != nil {
+		return info, err
+	}
+	named, rules, err := erasableUser(n, user)
+	if err != nil {
+		return info, err
+	}
+	erased.Rules = cmp.Or(erased.Rules, rules)
+	for first := true; first || len(changes) > 0; first = false {
+		some := changes[:min(len(changes), fsm.MaxBatchItems)]
+		changes = changes[len(some):]
+		outcome, at, err := n.Call.Propose(ctx, adminapi.WriteOptions{}, r, &fsm.EraseAudit{Erasure: record.Erasure{Of: record.ErasureOf(user)}, Changes: some, User: named})
+		if err != nil {
+			return at, err
+		}
+		erased.Receipt, info = operation.ReceiptOf(outcome), at
+		erased.Changes += uint64(len(some))
+	}
+	return info, nil
+}
+
+// erasableUser returns the user if a record has the user's name, and the rules with the user's addresses.
+func erasableUser(n *lookup.Resolver, user string) (named *record.Principal, rules string, err error) {
+	s, _ := record.ParseSubject(user)
+	err = n.Read(func(view *fsm.View) error {
+		u, err := view.UserOrNew(0, s.Principal())
+		provisioned, directoryErr := view.DirectoryUser(0, s.Principal())
+		if err = cmp.Or(err, directoryErr); err != nil || u.FirstSeen == 0 && u.Identity == (record.Identity{}) && !provisioned.State.Listed() {
+			return err
+		}
+		list, err := lookup.RulesNaming(n.Call, view, func(s record.Subject) bool { return lookup.OwnsAddress(&u, s) && n.Call.CheckReadsUsers() == nil })
+		named, rules = &u.Principal, strings.Join(list, ", ")
+		return err
+	})
+	return named, rules, err
+}
+
+// changesBy returns the numbers of the configuration change events of user that are not yet erased.
+func changesBy(ctx context.Context, c *operation.Call, user string) (numbers []uint64, info adminapi.Info, err error) {
+	view, info, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return nil, info, err
+	}
+	defer view.Close()
+	for row, err := range view.Changes(0, 0) {
+		if err != nil {
+			return nil, info, err
+		}
+		if row.Erased == nil && audit.UserOf(row.Actor) == user {
+			numbers = append(numbers, row.Number)
+		}
+	}
+	return numbers, info, nil
+}
+
+func (h *Handlers) hashAudit(_ context.Context, _ *operation.Call, r *adminapi.HashAuditSpec) (adminapi.HashedValue, adminapi.Info, error) {
+	if len(r.Value) == 0 {
+		return adminapi.HashedValue{}, adminapi.Info{}, fault.New(fault.Invalid, "value is missing").WithHint(`send {"value": "ARGUMENT VALUE"}`)
+	}
+	return adminapi.HashedValue{Hash: h.Reader.Hash(r.Value)}, adminapi.Info{}, nil
+}
+
+func auditKind() *objects.Kind {
+	return objects.Singleton(&objects.Kind{
+		Ops: adminapi.ObjectOps{Put: adminapi.OpPutAuditSettings, Show: adminapi.OpAuditSettings},
+		Check: func(d *objects.Document) error {
+			_, err := auditRecord(d.Value.(*adminapi.AuditSettings), lookup.OfflineSubject, lookup.OfflinePattern)
+			return err
+		},
+		Put: func(p *objects.Planner, d *objects.Document, old *objects.Stored) error {
+			return p.Run(adminapi.OpPutAuditSettings, &adminapi.PutAuditSettingsRequest{WriteOptions: old.IfMatch(), AuditSettings: *d.Value.(*adminapi.AuditSettings)})
+		},
+	}, (*fsm.View).AuditSettings, func(s *record.AuditSettings) (any, uint64) { return adminapi.AuditSettingsOf(s), s.Revision })
+}

@@ -1,0 +1,48 @@
+package people
+
+import (
+	"context"
+
+	"github.com/mcpraft/mcpraft/server/admin/internal/events"
+	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/admin/internal/roles"
+	"github.com/mcpraft/mcpraft/server/admin/internal/sessions"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/internal/identity/users"
+	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
+)
+
+// Handlers holds the parts of a node that the operations use.
+type Handlers struct {
+	Names       *lookup.Names
+	Roles       *roles.Handlers
+	Sessions    *sessions.Handlers
+	Events      *events.Handlers
+	Connections *connection.Manager
+	SCIMGroups  map[string]string // the setting scim.groups of each issuer that uses SCIM, by ID
+
+	// FlushNode, if not nil, makes a node commit its usage counts, and reports whether it did.
+	FlushNode func(ctx context.Context, node string) (bool, error)
+
+	subjects     users.Search
+	usageReports operation.Slots
+}
+
+// Routes returns the operations on sign-ins, users and usage.
+func (h *Handlers) Routes() []*operation.Route {
+	return []*operation.Route{
+		operation.On(adminapi.OpSignIns, h.signIns),
+		operation.On(adminapi.OpSignOut, h.signOut).Guarded(operation.ClusterWide),
+
+		operation.On(adminapi.OpUsers, h.users),
+		operation.On(adminapi.OpSubjects, h.searchSubjects),
+		operation.On(adminapi.OpUser, h.user),
+		operation.On(adminapi.OpOffboard, h.offboard).Guarded(operation.ClusterWide),
+		operation.On(adminapi.OpReleaseAddress, h.releaseAddress),
+		operation.On(adminapi.OpDisconnectUser, h.disconnectUser).Guarded(&operation.Guard{Reason: "its handler requires the permission on all upstreams"}),
+
+		operation.On(adminapi.OpUsageReport, h.usageReport),
+		operation.On(adminapi.OpUnused, h.unused),
+	}
+}

@@ -1,0 +1,126 @@
+package roles
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+func (h *Handlers) access(ctx context.Context, c *operation.Call, r *adminapi.AccessRequest) (adminapi.Access, adminapi.Info, error) {
+	policy, info, err := c.Rules(ctx, r.ReadOptions)
+	if err != nil {
+		return adminapi.Access{}, info, err
+	}
+	all := adminapi.Access{
+		AccessSettings: adminapi.AccessSettingsOf(&policy.Settings), Revision: policy.Revision,
+		Roles: []adminapi.Role{}, Grants: []adminapi.Grant{}, Blocks: []adminapi.Block{},
+	}
+	var revision uint64
+	var done int
+	if r.After != "" {
+		if _, err := fmt.Sscanf(r.After, "%d.%d", &revision, &done); err != nil || done < 0 {
+			return adminapi.Access{}, info, fault.New(fault.Invalid, "invalid after %.40q: must be the next value of a previous page", r.After)
+		}
+		if revision != policy.Revision {
+			return adminapi.Access{}, info, fault.New(fault.Precondition, "the access rules have changed since the previous page").WithHint("list them again from the first page")
+		}
+	}
+	terms, err := h.Names.NewResolver(ctx, c)
+	if err != nil {
+		return adminapi.Access{}, info, err
+	}
+	bytes, at := 0, 0
+	// page adds a rule if it is visible, was not on an earlier page, and fits.
+	page := func(on record.Pattern, size int, add func()) {
+		if at++; at <= done || all.Next != "" || !c.All && !c.CanSee(on) {
+			return
+		}
+		if bytes += size; bytes > operation.MaxPageBytes && bytes > size {
+			all.Next = fmt.Sprintf("%d.%d", policy.Revision, at-1)
+			return
+		}
+		add()
+	}
+	roles, grants, blocks := policy.Rules()
+	for _, role := range withBuiltInRoles(c, roles) {
+		page(operation.RoleNamed(role.Name), roleSize(&role), func() { all.Roles = append(all.Roles, showRole(terms, &role)) })
+	}
+	for _, g := range grants {
+		page(operation.RoleNamed(g.Role), grantSize(&g), func() { all.Grants = append(all.Grants, showGrant(terms, &g)) })
+	}
+	for _, b := range blocks {
+		page(operation.SubjectNamed(b.Subject), 256+len(b.Subject)+len(b.Reason), func() { all.Blocks = append(all.Blocks, adminapi.BlockOf(&b)) })
+	}
+	info.Revision = policy.Revision
+	return all, info, nil
+}
+
+func roleSize(r *record.Role) int {
+	n := 256 + len(r.When) + len(r.Description)
+	for _, text := range slices.Concat(r.Permissions, r.Resources) {
+		n += 2 * len(text) // may be repeated in Unknown
+	}
+	return n
+}
+
+func grantSize(g *record.Grant) int {
+	n := 320 + len(g.Subject)
+	for _, text := range slices.Concat(g.On, g.Scopes) {
+		n += 2 * len(text)
+	}
+	return n
+}
+
+func (h *Handlers) ChangeAccess(ctx context.Context, c *operation.Call, r *adminapi.ChangeAccessRequest) (adminapi.ChangedAccess, adminapi.Info, error) {
+	for again := 0; ; again++ {
+		d, info, err := h.newProposedChange(ctx, c, r)
+		if (err != nil || len(d.changes) == 0) && r.IdempotencyKey != "" {
+			// If this is a retry, the rules may already be as requested. Propose a command with an
+			// impossible revision, which succeeds only as the replay of a known key.
+			if receipt, info, err := c.Write(ctx, r.WriteOptions, r, &fsm.ChangeAccess{IfRevision: math.MaxUint64}); err == nil {
+				return replayedResponse(receipt), info, nil
+			}
+		}
+		if err != nil {
+			return adminapi.ChangedAccess{}, info, err
+		}
+		answer := adminapi.ChangedAccess{Revision: d.policy.Revision, Changes: d.changes, Notes: d.warnings}
+		if r.DryRun || len(d.changes) == 0 {
+			return answer, info, nil
+		}
+		receipt, info, err := c.Write(ctx, r.WriteOptions, r, &d.command)
+		for i := 0; err == nil && i < len(d.cleared); i++ {
+			_, info, err = c.Propose(ctx, adminapi.WriteOptions{}, nil, &fsm.ClearDeactivation{User: d.cleared[i]})
+		}
+		switch {
+		case fault.Of(err) == fault.Precondition && again < operation.MaxConflictRetries: // the next proposedChange reports any relevant concurrent change
+			continue
+		case fault.Of(err) == fault.TooLarge:
+			return adminapi.ChangedAccess{}, info, fault.New(fault.TooLarge, "cannot change %d rules in one request: %v", len(d.changes), err).
+				WithHint("nothing was changed; apply the file in steps that each add, change or remove at most half as many rules: unchanged rules do not count, so keep them in the file")
+		case err != nil:
+			return adminapi.ChangedAccess{}, info, err
+		case info.Replayed:
+			return replayedResponse(receipt), info, nil
+		}
+		answer.Revision, answer.Time = receipt.Revision, receipt.Time
+		c.AwaitIndex(ctx, info.Index)
+		c.AwaitRules(ctx, info.Index)
+		return answer, info, nil
+	}
+}
+
+// replayedResponse returns the response to a replayed request.
+func replayedResponse(r adminapi.Receipt) adminapi.ChangedAccess {
+	return adminapi.ChangedAccess{
+		Revision: r.Revision, Time: r.Time, Changes: []adminapi.ChangedRule{},
+		Notes: []string{"this change was already applied by a request with the same Idempotency-Key"},
+	}
+}

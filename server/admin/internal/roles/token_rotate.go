@@ -1,0 +1,85 @@
+package roles
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// rotateToken replaces the secret of a token. The caller knows the new secret, so the caller needs
+// the roles that creating the token would require, and becomes the token's creator.
+func (h *Handlers) rotateToken(ctx context.Context, c *operation.Call, r *adminapi.RotateTokenRequest) (adminapi.Token, adminapi.Info, error) {
+	if err := operation.RejectOptions(r.WriteOptions, false, true, operation.Idempotent); err != nil {
+		return adminapi.Token{}, adminapi.Info{}, err
+	}
+	for again := 0; ; again++ {
+		t, err := h.rotatedToken(ctx, c, r)
+		if err == nil {
+			err = h.disconnectHolder(ctx, c, adminapi.WriteOptions{IfMatch: cmp.Or(r.IfMatch, t.Revision), Override: r.Override}, &t)
+		}
+		if err != nil {
+			return adminapi.Token{}, adminapi.Info{}, err
+		}
+		outcome, info, err := c.Propose(ctx, r.WriteOptions, r, &fsm.PutToken{Token: t, IfRevision: cmp.Or(r.IfMatch, t.Revision)})
+		if fault.Of(err) == fault.Precondition && r.IfMatch == 0 && again < operation.MaxConflictRetries {
+			continue // lost a race with another change
+		}
+		if err != nil {
+			return adminapi.Token{}, info, err
+		}
+		c.AwaitIndex(ctx, info.Index)
+		t.Revision = outcome.Revision
+		return adminapi.TokenOf(&t), info, nil
+	}
+}
+
+// rotatedToken authorizes r and returns the record to store, at the token's current revision.
+func (h *Handlers) rotatedToken(ctx context.Context, c *operation.Call, r *adminapi.RotateTokenRequest) (t record.Token, err error) {
+	secret, err := h.HashToken(r.Name, r.Secret)
+	if err != nil {
+		return t, err
+	}
+	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return t, err
+	}
+	t, err = view.Token(0, r.Name)
+	view.Close()
+	now := record.LogTimeAt(time.Now())
+	switch {
+	case fault.Of(err) == fault.NotFound:
+		return t, fault.As(err).WithHint("to list the API tokens, run: mcpraft token ls; to replace the bootstrap token, change auth.bootstrap_token_file on each node")
+	case err != nil:
+		return t, err
+	case r.TTL != 0:
+		if err := checkTokenTTL(r.TTL); err != nil {
+			return t, err
+		}
+		t.Expires = now.Add(r.TTL.Duration())
+	case t.Expires != 0 && t.Expires <= now:
+		return t, fault.New(fault.Invalid, "cannot rotate token %s: it has expired", r.Name).
+			WithHint("to renew it, add --expires with the lifetime that it needs (in the API: ttl)")
+	}
+	if expiry := c.TokenExpiry(); !expiry.IsZero() { // a delegated token cannot extend its own access
+		limit := record.LogTimeAt(expiry)
+		t.Expires = min(cmp.Or(t.Expires, limit), limit)
+	}
+	t.Hash, t.KeyID, t.Declared = secret.Hash, secret.KeyID, false
+	if err := h.authorizeToken(ctx, c, &t, nil); err != nil {
+		return t, err
+	}
+	if err := h.checkCallerFacts(ctx, c, &t, true); err != nil {
+		return t, err
+	}
+	if err := h.checkRenewable(ctx, c, &t); err != nil {
+		return t, err
+	}
+	t.Creators, err = h.creators(ctx, c)
+	return t, err
+}

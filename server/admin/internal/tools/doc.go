@@ -1,0 +1,3 @@
+// Package tools serves the admin operations on tools, their reviews and virtual servers. Start with
+// [Handlers.Routes].
+package tools

@@ -1,0 +1,202 @@
+package tools
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
+	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/catalog"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+func (h *Handlers) tools(ctx context.Context, c *operation.Call, r *adminapi.ToolsRequest) (adminapi.Page[adminapi.Tool], adminapi.Info, error) {
+	var none adminapi.Page[adminapi.Tool]
+	limit, err := operation.PageLimit(r.Limit)
+	if err = cmp.Or(err, operation.CheckQuery(r.Query)); err != nil {
+		return none, adminapi.Info{}, err
+	}
+	view, info, err := c.View(ctx, r.ReadOptions, adminapi.Bounded)
+	if err != nil {
+		return none, info, err
+	}
+	defer view.Close()
+	var u record.Upstream
+	if r.Server != "" {
+		if u, err = view.Upstream(0, r.Server); err != nil {
+			return none, info, err
+		}
+	}
+	edition, err := h.Names.Catalog.Current(ctx)
+	if err != nil {
+		return none, info, err
+	}
+	if u.Transport == record.TransportClient {
+		page, err := operation.Collect(ctx, c, h.lastSeenTools(edition, &u, r), limit, 0, operation.Listing[adminapi.Tool, adminapi.Tool]{
+			Size: func(t *adminapi.Tool) int { return 1024 + len(t.Description) },
+			Show: func(t *adminapi.Tool) adminapi.Tool { return *t },
+			Key:  func(t *adminapi.Tool) string { return t.Name },
+			On: func(t *adminapi.Tool) record.Pattern {
+				return record.Pattern{What: record.PatternTool, Server: t.Server, Name: t.Own}
+			},
+		})
+		return page, info, err
+	}
+	page, err := operation.Collect(ctx, c, toolsOf(edition, r), limit, 0, operation.Listing[*catalog.Item, adminapi.Tool]{
+		Size: func(i **catalog.Item) int { return 256 + len((*i).Raw) },
+		Show: func(i **catalog.Item) adminapi.Tool { return toolOf(edition, *i) },
+		Key:  func(i **catalog.Item) string { return (*i).Public },
+		On: func(i **catalog.Item) record.Pattern {
+			return record.Pattern{What: record.PatternTool, Server: (*i).Alias, Name: (*i).Name}
+		},
+	})
+	return page, info, err
+}
+
+// toolsOf yields the tools that match the filters of r.
+func toolsOf(edition *catalog.Edition, r *adminapi.ToolsRequest) iter.Seq2[*catalog.Item, error] {
+	return func(yield func(*catalog.Item, error) bool) {
+		for _, i := range edition.All.Items(catalog.Tool) {
+			switch {
+			case i.Public <= r.After, r.Server != "" && r.Server != i.Alias, !containsWords(i.Public, r.Query):
+			case r.Hidden != nil && *r.Hidden != edition.Hides(record.PatternTool, i.Alias, i.Name, nil):
+			case !yield(i, nil):
+				return
+			}
+		}
+	}
+}
+
+// containsWords reports whether name contains each word of query, in any case.
+func containsWords(name, query string) bool {
+	return !slices.ContainsFunc(strings.Fields(strings.ToLower(query)), func(word string) bool { return !strings.Contains(strings.ToLower(name), word) })
+}
+
+func toolOf(edition *catalog.Edition, i *catalog.Item) adminapi.Tool {
+	t := adminapi.Tool{Name: i.Public, Server: i.Alias, Own: i.Name, Tokens: i.Tokens()}
+	t.Held, t.Withheld = edition.Held(i), edition.Withheld(i)
+	t.Title, _ = mcp.Text(mcp.Field(i.Raw, "title"))
+	t.Description, _ = mcp.Text(mcp.Field(i.Raw, "description"))
+	t.Hidden = hiddenBy(edition, i.Alias, i.Name)
+	return t
+}
+
+// hiddenBy returns the rule that hides a tool, or nil.
+func hiddenBy(edition *catalog.Edition, alias, tool string) *adminapi.Hidden {
+	rule := edition.Hidden(alias, tool)
+	if rule == nil {
+		return nil
+	}
+	return &adminapi.Hidden{Of: rule.Of, By: adminapi.Principal(rule.By), At: adminapi.TimeOf(rule.At.Time())}
+}
+
+// maxIncompatible is the number of tools whose schema problems an upstream's description includes.
+const maxIncompatible = 64
+
+// IncompatibleTools describes and counts the tools of s that model providers reject. It omits hidden
+// tools, because hiding a tool solves the problem.
+func IncompatibleTools(edition *catalog.Edition, s *catalog.Slice) (list []adminapi.IncompatibleTool, tools uint32) {
+	for _, i := range s.Items(catalog.Tool) {
+		if len(i.Incompatible) == 0 || edition.Hidden(i.Alias, i.Name) != nil {
+			continue
+		}
+		if tools++; tools > maxIncompatible {
+			continue
+		}
+		for _, p := range i.Incompatible {
+			list = append(list, adminapi.IncompatibleTool{Name: i.Public, Providers: p.Providers, Reason: p.Reason, Fix: p.Fix})
+		}
+	}
+	return list, tools
+}
+
+// TokensOf estimates the number of model tokens that tools use.
+func TokensOf(tools []*catalog.Item) (n int) {
+	for _, i := range tools {
+		n += i.Tokens()
+	}
+	return n
+}
+
+// latestCatalog returns a catalog snapshot that includes every change that any node has
+// acknowledged, so that names resolve as the caller sees them.
+func (h *Handlers) latestCatalog(ctx context.Context, c *operation.Call) (*catalog.Edition, error) {
+	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	view.Close()
+	return h.Names.Catalog.Current(ctx)
+}
+
+func (h *Handlers) hideTools(ctx context.Context, c *operation.Call, r *adminapi.HideToolsRequest) (adminapi.HiddenTools, adminapi.Info, error) {
+	var none adminapi.HiddenTools
+	if err := operation.RejectOptions(r.WriteOptions, true, false, "the latest rule for a tool always wins"); err != nil {
+		return none, adminapi.Info{}, err
+	}
+	edition, err := h.latestCatalog(ctx, c)
+	if err != nil {
+		return none, adminapi.Info{}, err
+	}
+	of := make([]string, len(r.Tools))
+	for i, text := range r.Tools {
+		if of[i], err = patternOf(ctx, c, edition, fmt.Sprintf("tools[%d]", i), text); err != nil {
+			return none, adminapi.Info{}, err
+		}
+		if !r.Show {
+			of[i] = lookup.Restricting(of[i])
+		}
+		if on, _ := record.ParsePattern(of[i]); !c.CanSee(on) {
+			return none, adminapi.Info{}, c.CheckAllowed(c.Route.Op.Name, on)
+		}
+	}
+	receipt, info, err := c.WriteUnversioned(ctx, r.WriteOptions, r, &fsm.HideTools{Of: of, Show: r.Show})
+	if err != nil {
+		return none, info, err
+	}
+	answer := adminapi.HiddenTools{Receipt: receipt}
+	answer.Tools, answer.Unmatched = countMatchingTools(edition, r.Tools, of, r.Show)
+	return answer, info, nil
+}
+
+// countMatchingTools counts the tools that the patterns match. It also returns the original texts
+// of the patterns that match nothing.
+func countMatchingTools(edition *catalog.Edition, texts, of []string, show bool) (tools int, unmatched []string) {
+	matched := make([]bool, len(of))
+	patterns := make([]record.Pattern, len(of))
+	for i := range of {
+		patterns[i], _ = record.ParsePattern(of[i]) // already validated
+	}
+	for _, tool := range edition.All.Items(catalog.Tool) {
+		hit := 0
+		for i := range patterns {
+			if tool.MatchedBy(patterns[i]) || !show && tool.CoveredBy(patterns[i]) {
+				matched[i], hit = true, 1
+			}
+		}
+		tools += hit
+	}
+	for i, text := range texts {
+		if !matched[i] {
+			unmatched = append(unmatched, text)
+		}
+	}
+	return tools, unmatched
+}
+
+// guardListTools returns the same error for a server that does not exist and for a server of another
+// team.
+func guardListTools(d *objects.Delegate, r *adminapi.ToolsRequest) error {
+	if r.Server == "" || d.CanSeeServer(r.Server) {
+		return nil
+	}
+	return d.CheckAllowed(d.Route.Op.Name, operation.ServerNamed(r.Server))
+}

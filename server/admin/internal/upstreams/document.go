@@ -1,0 +1,126 @@
+package upstreams
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/redact"
+	"github.com/mcpraft/mcpraft/internal/rest"
+	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// upstreamDocument returns the spec with which an export declares u.
+func upstreamDocument(u *record.Upstream) any {
+	spec := adminapi.UpstreamDocument{UpstreamSpec: adminapi.UpstreamOf(u).UpstreamSpec}
+	spec.OperationsDigest = ""
+	if u.Disabled {
+		spec.Disabled = new(true)
+	}
+	return spec
+}
+
+// upstreamSecrets returns the parts of an upstream that its document redacts.
+func upstreamSecrets(_ *objects.Planner, o *objects.Stored) string {
+	u := objects.RecordOf[record.Upstream](o)
+	var hidden []string
+	for _, address := range append([]string{u.URL}, u.FallbackURLs...) {
+		if redact.Listed(address) != address {
+			hidden = append(hidden, address)
+		}
+	}
+	for name, shown := range redact.Metadata(u.Metadata) {
+		if shown != u.Metadata[name] {
+			hidden = append(hidden, name+"="+u.Metadata[name])
+		}
+	}
+	if u.Origin != nil {
+		for name, shown := range redact.Inputs(u.Origin.Inputs, u.URL) {
+			if shown != u.Origin.Inputs[name] {
+				hidden = append(hidden, "origin "+name+"="+u.Origin.Inputs[name])
+			}
+		}
+	}
+	slices.Sort(hidden)
+	return strings.Join(hidden, "\n")
+}
+
+// upstreamRequest returns the request that d stands for. It spells out the defaults of the fields
+// that a request would otherwise leave unchanged.
+func upstreamRequest(d *objects.Document) *adminapi.PutUpstreamRequest {
+	spec := d.Value.(*adminapi.UpstreamDocument)
+	r := &adminapi.PutUpstreamRequest{Alias: d.Name, UpstreamSpec: spec.UpstreamSpec}
+	r.URL, r.FallbackURLs = cmp.Or(d.Secret, r.URL), slices.Clone(r.FallbackURLs)
+	if r.Transport == "" && r.Command != "" {
+		r.Transport = record.TransportStdio
+	} else if r.Transport == "" && len(r.Operations) > 0 {
+		r.Transport = record.TransportREST
+	}
+	r.Transport, r.Pin = cmp.Or(r.Transport, record.TransportOf(r.URL)), cmp.Or(r.Pin, "report")
+	r.RequireSandbox = cmp.Or(r.RequireSandbox, record.SandboxOff)
+	r.Cache = append([]adminapi.CacheRule{}, r.Cache...)
+	r.Disabled = spec.Disabled != nil && *spec.Disabled
+	return r
+}
+
+func checkUpstreamDocument(d *objects.Document) error {
+	spec, r := d.Value.(*adminapi.UpstreamDocument), upstreamRequest(d)
+	if given := slices.DeleteFunc([]string{spec.URL, spec.URLFile, spec.URLEnv}, func(s string) bool { return s == "" }); len(given) > 1 {
+		return fault.New(fault.Invalid, "only one of url, url_file and url_env can be set")
+	}
+	operations, err := encodeOperations(r.Operations, rest.Reserved{})
+	if err != nil {
+		return err
+	}
+	if spec.URLFile+spec.URLEnv != "" && d.Secret == "" {
+		return record.ValidAlias(d.Name) // the other rules depend on the URL
+	}
+	u, err := upstreamRecord(r)
+	if err != nil {
+		return err
+	}
+	if u.Operations = record.OperationSetOf(operations); operations == nil {
+		u.Operations.Digest = r.OperationsDigest
+	}
+	u.URL = strings.TrimSuffix(u.URL, redactedSuffix)
+	u.FallbackURLs = slices.Clone(u.FallbackURLs)
+	for i, address := range u.FallbackURLs {
+		if address, redacted := strings.CutSuffix(address, redactedSuffix); redacted {
+			u.FallbackURLs[i] = address + strconv.Itoa(i) // URLs can differ only in their keys
+		}
+	}
+	for _, rule := range r.Cache {
+		u.Cache = append(u.Cache, rule.Record())
+	}
+	if r.Pin != "report" {
+		u.Pin = r.Pin
+	}
+	if r.RequireSandbox != record.SandboxOff {
+		u.RequireSandbox = r.RequireSandbox
+	}
+	return u.Validate()
+}
+
+// redactedSuffix ends a URL in which redact.Listed has hidden a key.
+const redactedSuffix = "#redacted"
+
+func resolveUpstreamDocument(_ *objects.Planner, d *objects.Document) error {
+	if disabled := d.Value.(*adminapi.UpstreamDocument).Disabled; disabled != nil && *disabled {
+		d.Restricts = []string{record.RestrictsDisabled}
+	}
+	return nil
+}
+
+func putUpstreamDocument(p *objects.Planner, d *objects.Document, old *objects.Stored) error {
+	r, u := upstreamRequest(d), objects.RecordOf[record.Upstream](old)
+	r.WriteOptions = old.IfMatch()
+	if d.Value.(*adminapi.UpstreamDocument).Disabled == nil && u.Disabled && len(p.Owners[d.ID()].Restricts) == 0 {
+		r.Disabled = true
+		p.Warn("upstream %s stays disabled, because a command disabled it; to start it, run: mcpraft upstreams enable %[1]s", d.Name)
+	}
+	return p.Run(adminapi.OpPutUpstream, r)
+}

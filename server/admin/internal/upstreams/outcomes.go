@@ -1,0 +1,62 @@
+package upstreams
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/internal/observability/problems"
+)
+
+const (
+	outcomesBatch = 32 // upstreams in one response of a node
+
+	// outcomesTimeout applies to each of the two rounds of collectOutcomes, so that a hung node does not
+	// use up the time of the others.
+	outcomesTimeout = operation.StatusTimeout
+)
+
+// collectOutcomes returns the outcomes of all nodes at the upstreams that have recently failed on any node.
+// unknown has an entry for each node that has not reported.
+func (h *Handlers) collectOutcomes(ctx context.Context, nodes []string) (all problems.Report, unknown []adminapi.Problem) {
+	all = make(problems.Report)
+	if h.Outcomes == nil {
+		return all, nil
+	}
+	round := func(batches [][]string) {
+		ctx, cancel := context.WithTimeout(ctx, outcomesTimeout)
+		defer cancel()
+		responses := operation.QueryNodes(ctx, nodes, func(ctx context.Context, node string) (problems.Report, error) {
+			report := make(problems.Report)
+			for _, aliases := range batches {
+				part, err := h.Outcomes(ctx, node, aliases)
+				if err != nil {
+					return nil, err
+				}
+				maps.Copy(report, part)
+			}
+			return report, nil
+		})
+		nodes = nil
+		for _, r := range responses {
+			if r.Err != nil {
+				unknown = append(unknown, problems.Unknown(r.Node, fault.Of(r.Err) == fault.Unsupported))
+				continue
+			}
+			nodes = append(nodes, r.Node)
+			for alias, outcomes := range r.Value {
+				for i := range outcomes {
+					outcomes[i].Node = r.Node
+				}
+				all[alias] = append(all[alias], outcomes...)
+			}
+		}
+	}
+	if round([][]string{nil}); len(all) > 0 {
+		round(slices.Collect(slices.Chunk(slices.Sorted(maps.Keys(all)), outcomesBatch)))
+	}
+	return all, unknown
+}
