@@ -6,13 +6,16 @@
 //
 // # Structure
 //
-// Each kind of resource has its own file. Each operation is a method of API that takes a decoded
-// request and returns a result or an error. The routes function lists them, one for each entry of
-// adminapi.Operations. The two transports (http.go and stream.go) authenticate the caller, pass the
-// call to execute and write the result. Only the transports convert errors to wire codes. Every
+// This package is the core. Its two transports (http.go and stream.go) authenticate the caller, pass
+// the call to execute and write the result. Only the transports convert errors to wire codes. Every
 // operation passes through execute, which therefore sees its caller, request and outcome. This
-// includes long-running operations (work.go) and operations that write their own response
-// (snapshots, the stream and metrics).
+// includes operations that report progress or write their own response.
+//
+// The handlers are in one package for each topic, below internal. topics.go lists them, and gives each
+// topic the dependencies that it uses. A topic declares its routes, and each route carries its guard.
+// A handler reads and writes the state only through its call, which holds the replica or the draft of
+// a plan. Three packages serve all topics: operation defines routes and calls, lookup resolves
+// names, and objects connects a kind of configuration to its routes and documents.
 //
 // # Admission
 //
@@ -33,6 +36,5 @@
 // No part of a rejected request is applied. Unknown parameters and fields, and headers that a route
 // would have to ignore, are rejected. Session IDs appear only as hashes in responses and logs.
 //
-// The package does not depend on how changes are replicated. It uses the node through the
-// interfaces in [Config], each of which is declared next to the code that uses it.
+// The package does not depend on how changes are replicated. It uses the node through [Config].
 package admin

@@ -12,7 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/observability/usage"
 )
 
-// prepareImpact authorizes a request for the impact of a plan, and then calls flushUsage. The impact
+// prepareImpact authorizes a request for the impact of a plan, and then calls FlushUsage. The impact
 // requires users.read, because even the counts for a planned block reveal what one user does.
 func (h *Handlers) prepareImpact(ctx context.Context, c *operation.Call, spec *adminapi.ApplySpec) (missing []string, err error) {
 	if spec.Impact == 0 {

@@ -65,7 +65,7 @@ func snapshotPolicy(compression string) (seal.Policy, error) {
 
 // viewForSnapshot opens a view with a timeout that does not apply to the transfer.
 func viewForSnapshot(ctx context.Context, c *operation.Call, o adminapi.ReadOptions) (*fsm.View, adminapi.Info, error) {
-	ctx, cancel := context.WithTimeout(ctx, operation.OperationTimeout)
+	ctx, cancel := context.WithTimeout(ctx, operation.Timeout)
 	defer cancel()
 	return c.View(ctx, o, adminapi.Linearizable)
 }

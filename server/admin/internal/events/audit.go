@@ -35,6 +35,7 @@ func auditView(ctx context.Context, c *operation.Call, o adminapi.ReadOptions) (
 	return view, "the cluster has no leader: this node may not have the latest configuration changes", info, err
 }
 
+// Audit returns one page of the events that r selects.
 func (h *Handlers) Audit(ctx context.Context, c *operation.Call, r *adminapi.AuditRequest) (adminapi.AuditPage, adminapi.Info, error) {
 	page := adminapi.AuditPage{Page: adminapi.Page[adminapi.AuditRow]{Items: []adminapi.AuditRow{}}}
 	q, err := h.auditQuery(ctx, c, r)

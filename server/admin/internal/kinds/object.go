@@ -68,6 +68,7 @@ func (h *Handlers) objectKind(of *record.Kind) *objects.Kind {
 	})
 }
 
+// A PutObjectRequest creates or replaces an object of any kind in record.Kinds.
 type PutObjectRequest struct {
 	adminapi.WriteOptions
 	Name string      `cbor:"10,keyasint" path:"name"`
@@ -167,7 +168,7 @@ func (h *Handlers) specWarnings(view *fsm.View, spec record.Spec) []string {
 	}}.Warnings(g)
 }
 
-// subjectWarnings is like unknownUserWarnings for the subjects in an object's spec.
+// subjectWarnings is like UnknownUserWarnings for the subjects in an object's spec.
 func (h *Handlers) subjectWarnings(ctx context.Context, c *operation.Call, spec record.Spec) []string {
 	naming, ok := spec.(record.NamingSpec)
 	if !ok {

@@ -26,6 +26,7 @@ type StoredUser struct {
 	provisioning *adminapi.Provisioning
 }
 
+// ReadUser returns what the cluster has stored about a user, who can be unknown.
 func (ns *Names) ReadUser(view *fsm.View, p record.Principal) (u StoredUser, err error) {
 	if u.User, err = view.UserOrNew(0, p); err != nil {
 		return u, err
@@ -46,6 +47,7 @@ func (ns *Names) ReadUser(view *fsm.View, p record.Principal) (u StoredUser, err
 	return u, err
 }
 
+// Shown returns the API form of u.
 func (u *StoredUser) Shown(policy *access.Policy) adminapi.User {
 	state := adminapi.UserActive
 	switch b := policy.StoredBlock(&u.Caller); {
@@ -78,6 +80,7 @@ func (u *StoredUser) ProvisioningSize() int {
 	return 256 + 2*len(u.names.UserName) + len(u.names.Display()) + len(strings.Join(u.Caller.Groups, `{"name":"","source":"directory"},`))
 }
 
+// Provisions reports whether an issuer uses SCIM.
 func (ns *Names) Provisions(issuer string) bool {
 	i := ns.Binder.Issuer(issuer)
 	return i != nil && i.SCIM != nil
@@ -119,7 +122,7 @@ func (ns *Names) provisionedUsersCalled(view *fsm.View, text string) (found []re
 			return nil, err
 		}
 		for u, err := range view.DirectoryUsersByName(0, issuer, text) {
-			if add(u); err != nil || len(found) > MaxUserMatches {
+			if add(u); err != nil || len(found) > maxUserMatches {
 				return found, err
 			}
 		}
@@ -127,6 +130,7 @@ func (ns *Names) provisionedUsersCalled(view *fsm.View, text string) (found []re
 	return found, nil
 }
 
+// Bind completes c with what the cluster has stored about its user.
 func (n *Resolver) Bind(c *exchange.Caller) error {
 	return n.Read(func(view *fsm.View) error { return n.Names.Binder.BindStored(view, c) })
 }

@@ -119,7 +119,7 @@ func (n *Resolver) FindUser(text string) (none record.Principal, err error) {
 
 // withPresenters adds the users who currently present the address text to found.
 func (n *Resolver) withPresenters(text string, found []record.Principal) ([]record.Principal, error) {
-	addresses, _ := n.AddressesNamed(text) // findUsers has checked it
+	addresses, _ := n.AddressesNamed(text) // FindUsers has checked it
 	err := n.Read(func(view *fsm.View) error {
 		for _, s := range addresses {
 			holders, err := view.AddressHolders(0, s.Address())
@@ -153,7 +153,7 @@ func (n *Resolver) errAmbiguous(text string, found []record.Principal) error {
 		WithHint("use one ID; to see them all, run: mcpraft users ls %s", shell.Quote(text))
 }
 
-// FindsUser reports whether findUser must resolve text. Other text keeps its literal meaning.
+// FindsUser reports whether FindUser must resolve text. Other text keeps its literal meaning.
 func (n *Resolver) FindsUser(text string) bool {
 	return IsUserName(text) && len(n.Names.Issuers) > 0 && (strings.Contains(text, "@") || n.Call.CheckReadsUsers() == nil)
 }
@@ -181,7 +181,7 @@ func (n *Resolver) AuditUsersCalled(text string, literal []string) ([]string, er
 		return literal, nil
 	}
 	found, err := n.FindUsers(text, true)
-	if len(found) > MaxUserMatches {
+	if len(found) > maxUserMatches {
 		return nil, n.errAmbiguous(text, found)
 	}
 	all := append(literal, SubjectsOf(found)...)
@@ -189,7 +189,7 @@ func (n *Resolver) AuditUsersCalled(text string, literal []string) ([]string, er
 	return slices.Compact(all), err
 }
 
-// VisibleOwnerOf is like ownerOf, for a result that the caller sees.
+// VisibleOwnerOf is like OwnerOf, for a result that the caller sees.
 func (n *Resolver) VisibleOwnerOf(subject string) string {
 	if n.Call.CheckReadsUsers() != nil {
 		return subject

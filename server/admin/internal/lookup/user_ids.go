@@ -36,7 +36,7 @@ func (ns *Names) OtherIDs(view *fsm.View, p record.Principal) (others []record.P
 	return others, err
 }
 
-// OtherSubjects returns the otherIDs of a user, or an address under otherIssuerIDs.
+// OtherSubjects returns the OtherIDs of a user, or an address under otherIssuerIDs.
 func (ns *Names) OtherSubjects(view *fsm.View, s record.Subject) (others []string, err error) {
 	if s.Kind == record.SubjectUser {
 		ids, err := ns.OtherIDs(view, s.Principal())

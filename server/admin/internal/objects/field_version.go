@@ -14,7 +14,7 @@ func fieldVersion(f reflect.StructField) int {
 }
 
 // VersionUsed returns the version of the newest field in body, which is the JSON of spec. A field
-// counts even if its value is empty. If body is nil, versionUsed encodes spec.
+// counts even if its value is empty. If body is nil, VersionUsed encodes spec.
 func VersionUsed(spec any, body []byte) int {
 	if body == nil {
 		body, _ = json.Marshal(spec) // wire types always encode

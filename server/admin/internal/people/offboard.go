@@ -26,7 +26,7 @@ type holdings struct {
 	adminapi.Offboarded
 	caller      *operation.Call
 	user        record.User
-	former      []record.User // see otherIDs
+	former      []record.User // see OtherIDs
 	provisioned bool
 	grants      []fsm.GrantID
 	approvals   []record.ApprovalID

@@ -114,6 +114,7 @@ func (h *Handlers) FlushUsage(ctx context.Context, c *operation.Call) (missing [
 	return missing, nil
 }
 
+// UsageHistory returns the usage in view that the caller is allowed to read. missing is from FlushUsage.
 func (h *Handlers) UsageHistory(ctx context.Context, c *operation.Call, view *fsm.View, missing []string) *usage.History {
 	listings, _ := h.Names.Catalog.Current(ctx) // a stale catalog is sufficient
 	return &usage.History{

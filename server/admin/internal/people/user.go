@@ -97,7 +97,7 @@ func (h *Handlers) user(ctx context.Context, c *operation.Call, r *adminapi.User
 		shown.Block = new(adminapi.BlockOf(b))
 	}
 	if shown.EmailVerified && !shown.OwnsEmail {
-		if owner, _ := view.AddressOwner(0, record.AddressOf(p.Issuer, shown.Email)); owner.Subject != "" { // readUser has read it
+		if owner, _ := view.AddressOwner(0, record.AddressOf(p.Issuer, shown.Email)); owner.Subject != "" { // ReadUser has read it
 			shown.EmailOwner = new(adminapi.Principal(owner))
 		}
 	}

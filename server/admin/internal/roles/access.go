@@ -78,6 +78,7 @@ func grantSize(g *record.Grant) int {
 	return n
 }
 
+// ChangeAccess changes roles, grants, blocks and the access mode in one step.
 func (h *Handlers) ChangeAccess(ctx context.Context, c *operation.Call, r *adminapi.ChangeAccessRequest) (adminapi.ChangedAccess, adminapi.Info, error) {
 	for again := 0; ; again++ {
 		d, info, err := h.newProposedChange(ctx, c, r)

@@ -101,7 +101,7 @@ func approvalFor(c *operation.Call, view *fsm.View, text string) (record.Approva
 	case err == nil && (c.CanSee(found.Resource()) || Confirms(c, view, &found)):
 		found.State = found.StateAt(view.Meta().Timeline, approval.Now(view))
 		return found, nil
-	case c.Role == "": // admitted only by mayConfirm
+	case c.Role == "": // admitted only by MayConfirm
 		return record.Approval{}, c.CheckAllowed(c.Route.Op.Name, c.Route.Resources)
 	default:
 		return record.Approval{}, fault.New(fault.NotFound, "approval %v not found", id).WithHint("to see the approvals for your tools, run: mcpraft approvals ls --all")

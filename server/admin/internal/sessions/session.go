@@ -246,6 +246,7 @@ func (h *Handlers) resumeSession(ctx context.Context, c *operation.Call, r *admi
 	return h.MoveSession(ctx, c, r.WriteOptions, r, r.ID, record.Active, "")
 }
 
+// MoveSession changes the state of the session with the ID or the hash ref.
 func (h *Handlers) MoveSession(ctx context.Context, c *operation.Call, o adminapi.WriteOptions, r any, ref string, to record.SessionState, reason string) (adminapi.Receipt, adminapi.Info, error) {
 	id, err := h.resolve(ctx, c, ref)
 	if err != nil {

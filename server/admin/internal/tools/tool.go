@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
@@ -199,4 +200,14 @@ func guardListTools(d *objects.Delegate, r *adminapi.ToolsRequest) error {
 		return nil
 	}
 	return d.CheckAllowed(d.Route.Op.Name, operation.ServerNamed(r.Server))
+}
+
+// patternOf returns the pattern to store for the text in a field of the request.
+func patternOf(ctx context.Context, c *operation.Call, edition *catalog.Edition, field, text string) (string, error) {
+	of, err := lookup.ParsePattern(ctx, c, edition, text)
+	if fault.Of(err) == fault.Invalid {
+		said := fault.As(err)
+		return "", fault.New(fault.Invalid, "%s: %s", field, said.Message).WithHint("%s", said.Hint)
+	}
+	return of.String(), err
 }

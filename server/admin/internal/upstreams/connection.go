@@ -151,7 +151,7 @@ func findConnections(ctx context.Context, c *operation.Call, alias string, user 
 	return found, info, err
 }
 
-// firstConnections returns the first page of connectionsAt.
+// firstConnections returns the first page of ConnectionsAt.
 func firstConnections(view *fsm.View, of *record.Credential, user *record.Principal) (found []record.Connection, err error) {
 	for c, err := range ConnectionsAt(view, of, user, nil) {
 		if found = append(found, c); err != nil || len(found) == adminapi.MaxListLimit {

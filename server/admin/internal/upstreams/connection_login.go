@@ -36,7 +36,7 @@ func (h *Handlers) loginTarget(ctx context.Context, c *operation.Call, o adminap
 	}
 	t, err := connection.TargetOf(view, alias, c.Caller.Principal)
 	switch {
-	case fault.Of(err) == fault.NotFound, !allowed && (c.McpOnly || !c.CanSeeServer(alias)):
+	case fault.Of(err) == fault.NotFound, !allowed && (c.MCPOnly || !c.CanSeeServer(alias)):
 		return nil, door.NoServer(alias)
 	case err != nil:
 		return nil, err
@@ -44,7 +44,7 @@ func (h *Handlers) loginTarget(ctx context.Context, c *operation.Call, o adminap
 		return nil, fault.New(fault.Forbidden, "permission denied: %s", connection.ErrDelegated(alias).Message).WithHint("%s", connection.ErrDelegated(alias).Hint)
 	case t.Credential.Login.Personal && !catalog:
 		return t, nil
-	case c.McpOnly:
+	case c.MCPOnly:
 		return nil, fault.New(fault.Forbidden, "permission denied: only an administrator can change the account that all users of %s depend on", alias).
 			WithHint("ask an administrator of this gateway")
 	}

@@ -32,7 +32,7 @@ func guardPutUpstream(d *objects.Delegate, r *adminapi.PutUpstreamRequest) error
 	if err := checkOrigin(d, r, &old); err != nil {
 		return err
 	}
-	pin := cmp.Or(r.Pin, old.Pin) // as in pinOf
+	pin := cmp.Or(r.Pin, old.Pin) // as in PinOf
 	if strength, valid := pinStrength[pin]; valid && old.Alias != "" && strength < pinStrength[old.Pin] {
 		if err := checkSkipApproval(d, r.Alias); err != nil {
 			return err

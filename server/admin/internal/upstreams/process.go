@@ -177,7 +177,7 @@ func (h *Handlers) upstreamLog(ctx context.Context, c *operation.Call, r *admina
 }
 
 // joinLogs merges the logs of all nodes and returns the latest lines, up to limit lines and
-// maxPageBytes.
+// MaxPageBytes.
 func joinLogs(logs []operation.NodeResponse[upstream.Log], limit int) adminapi.UpstreamLog {
 	joined := adminapi.UpstreamLog{Lines: []adminapi.LogLine{}}
 	for _, l := range logs {
@@ -214,6 +214,7 @@ func (h *Handlers) pools(ctx context.Context, c *operation.Call, r *adminapi.Poo
 	return pools, info, nil
 }
 
+// PoolStates returns the connection pools of this node.
 func (h *Handlers) PoolStates() adminapi.Pools {
 	pools := adminapi.Pools{Node: h.Node, Items: []adminapi.PoolState{}}
 	for _, s := range h.Upstreams.Stats() {

@@ -31,7 +31,7 @@ func (h *Handlers) enabledSources(ctx context.Context, c *operation.Call, o admi
 	if h.Sources == nil {
 		return nil, adminapi.Info{}, fault.New(fault.Unsupported, "this node does not support sources")
 	}
-	ctx, cancel := context.WithTimeout(ctx, operation.OperationTimeout)
+	ctx, cancel := context.WithTimeout(ctx, operation.Timeout)
 	defer cancel()
 	view, info, err := c.View(ctx, o, adminapi.Linearizable)
 	if err != nil {
