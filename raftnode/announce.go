@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const (
@@ -32,7 +33,7 @@ func (n *Node) announce(ctx context.Context) {
 				n.log.Warn("cannot announce this node to the cluster", "error", err)
 			}
 		}
-		if n.moved.sleep(ctx, moved, pause) != nil {
+		if wait.SleepOr(ctx, pause, moved) != nil {
 			return
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const (
@@ -173,8 +174,8 @@ func (n *Node) route(ctx context.Context) (*route, error) {
 		if leader, ok := n.remoteLeader(); ok {
 			return n.toLeader(ctx, leader), nil
 		}
-		if err := n.moved.sleep(ctx, moved, routeRetry); err != nil {
-			return nil, err
+		if wait.SleepOr(ctx, routeRetry, moved) != nil {
+			return nil, ctx.Err()
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
@@ -151,7 +152,7 @@ func (f *discovery) ids() []string {
 // exist, only an operator can bootstrap it again.
 func (n *Node) findCluster(ctx context.Context) {
 	n.formCluster(ctx)
-	for sleep(ctx, aligned.Next(memberSearchInterval)) == nil {
+	for wait.Sleep(ctx, aligned.Next(memberSearchInterval)) == nil {
 		n.locateMembers(ctx)
 		n.checkLag(ctx)
 	}
@@ -170,7 +171,7 @@ func (n *Node) formCluster(ctx context.Context) {
 			noticed = time.Now()
 			n.log.Info("waiting for a cluster", "reason", waiting)
 		}
-		if waiting != "" && sleep(ctx, formInterval) != nil {
+		if waiting != "" && wait.Sleep(ctx, formInterval) != nil {
 			return
 		}
 	}

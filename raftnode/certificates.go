@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // certificateInterval is the time between checks of this node's certificate.
@@ -26,7 +27,7 @@ func (n *Node) watchCertificates(ctx context.Context) {
 			pause = time.Second
 		}
 		n.checkExpiry()
-		if revoked.sleep(ctx, changed, pause) != nil {
+		if wait.SleepOr(ctx, pause, changed) != nil {
 			return
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const compactInterval = time.Second // between checks of the snapshot thresholds
@@ -18,7 +19,7 @@ const compactInterval = time.Second // between checks of the snapshot thresholds
 // TrailingLogs entries. The log store's guard never deletes entries that are not archived yet.
 func (n *Node) compact(ctx context.Context) {
 	old := n.uncompacted()
-	for sleep(ctx, aligned.Next(compactInterval)) == nil {
+	for wait.Sleep(ctx, aligned.Next(compactInterval)) == nil {
 		entries := n.machine.entries.Load()
 		if entries == 0 || entries+old < n.cfg.SnapshotEntries && n.machine.bytes.Load() < n.cfg.SnapshotBytes {
 			continue // Raft cannot snapshot until it has applied an entry

@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
@@ -83,7 +84,7 @@ func (n *Node) readDivergence() error {
 // digestTask periodically compares the members' digests. It first logs a new digest check if other
 // commands were applied since the last check.
 func (n *Node) digestTask(ctx context.Context, term Term) error {
-	for sleep(ctx, n.cfg.DigestInterval) == nil {
+	for wait.Sleep(ctx, n.cfg.DigestInterval) == nil {
 		if n.fsm.Meta().SinceCheck > 0 {
 			c := &fsm.DigestCheck{}
 			if own := n.fsm.Checks(); len(own) > 0 {
@@ -281,7 +282,7 @@ func (n *Node) untilScrub() time.Duration {
 // its digest, until ctx is done. This detects bit rot, which the incrementally maintained digest
 // cannot. The node's owner runs Scrub before Close, and must not run it concurrently.
 func (n *Node) Scrub(ctx context.Context) error {
-	for wait := n.untilScrub(); sleep(ctx, wait) == nil; wait = n.cfg.ScrubInterval {
+	for delay := n.untilScrub(); wait.Sleep(ctx, delay) == nil; delay = n.cfg.ScrubInterval {
 		report, err := n.fsm.Scrub(ctx, n.paceScrub)
 		switch {
 		case ctx.Err() != nil:
@@ -306,7 +307,7 @@ func (n *Node) Scrub(ctx context.Context) error {
 // paceScrub sleeps for the time that bytes take at the configured scrub rate. It does not subtract
 // the time spent reading, so the rate is never exceeded.
 func (n *Node) paceScrub(ctx context.Context, bytes uint64) error {
-	return sleep(ctx, time.Duration(float64(bytes)/float64(n.cfg.ScrubBytesPerSecond)*float64(time.Second)))
+	return wait.Sleep(ctx, time.Duration(float64(bytes)/float64(n.cfg.ScrubBytesPerSecond)*float64(time.Second)))
 }
 
 // damaged takes the node out of service because its stored state is corrupt. No comparison with

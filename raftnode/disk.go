@@ -15,6 +15,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // Free space thresholds for the data directory's file system, in percent. The percentage is taken
@@ -149,7 +150,7 @@ func (n *Node) watchDisk(ctx context.Context) {
 		if n.disk.noRoom && !reported {
 			n.log.Warn("cannot create the ballast file, so no space is reserved for a recovery; free up disk space", "bytes", n.disk.ballast)
 		}
-		if sleep(ctx, aligned.Next(diskInterval)) != nil {
+		if wait.Sleep(ctx, aligned.Next(diskInterval)) != nil {
 			return
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/mcpraft/mcpraft/internal/aligned"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // watchLeader shortens the outage after the leader's process has exited. If the leader is silent for
@@ -18,15 +19,15 @@ import (
 // leader, so a firewall that rejects only this node causes no election.
 func (n *Node) watchLeader(ctx context.Context) {
 	lease := n.cfg.Timing.Lease
-	for wait := lease; sleep(ctx, wait) == nil; {
+	for delay := lease; wait.Sleep(ctx, delay) == nil; {
 		if n.awaitRemoteLeader(ctx) != nil {
 			return
 		}
 		r := n.raft()
-		if wait = lease - time.Since(r.LastContact()); wait > 0 {
+		if delay = lease - time.Since(r.LastContact()); delay > 0 {
 			continue
 		}
-		wait = lease
+		delay = lease
 		starting := r.ReloadableConfig().HeartbeatTimeout != n.cfg.Timing.Heartbeat
 		if leader, ok := n.remoteLeader(); ok && !starting && n.port.Vacant(ctx, leader) {
 			n.electEarly(ctx, r, leader)
@@ -41,8 +42,8 @@ func (n *Node) awaitRemoteLeader(ctx context.Context) error {
 		if _, ok := n.remoteLeader(); ok {
 			return nil
 		}
-		if err := n.moved.sleep(ctx, moved, aligned.Next(time.Second)); err != nil {
-			return err
+		if wait.SleepOr(ctx, aligned.Next(time.Second), moved) != nil {
+			return ctx.Err()
 		}
 	}
 }
@@ -59,7 +60,7 @@ func (n *Node) electEarly(ctx context.Context, r *raft.Raft, leader string) {
 
 	// Voters that start at the same time split the vote.
 	position := slices.Index(votersOf(r), raft.ServerID(n.ident.serverID()))
-	if position < 0 || sleep(ctx, time.Duration(position)*timing.Lease/5) != nil {
+	if position < 0 || wait.Sleep(ctx, time.Duration(position)*timing.Lease/5) != nil {
 		return
 	}
 	n.log.Info("the leader refuses connections; starting an election", "leader", leader)

@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const epochRetry = 100 * time.Millisecond
@@ -113,7 +114,7 @@ func (n *Node) startEpoch(ctx context.Context, r *raft.Raft, term uint64) (*epoc
 		} else if r.State() != raft.Leader || r.CurrentTerm() != term {
 			return nil, err
 		}
-		if err := sleep(ctx, epochRetry); err != nil {
+		if err := wait.Sleep(ctx, epochRetry); err != nil {
 			return nil, err
 		}
 	}
@@ -203,18 +204,6 @@ func (n *Node) notLeading() error {
 		return fault.New(fault.NoLeader, "this node has just become leader and is not ready").After(retryNoLeader)
 	default:
 		return fault.New(fault.NoLeader, "the leader is %s", node).WithDetail("leader", node).After(retryNoLeader)
-	}
-}
-
-// sleep waits until d has elapsed or ctx is done.
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }
 

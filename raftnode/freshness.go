@@ -8,6 +8,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const (
@@ -65,7 +66,7 @@ func (f *freshness) staleness(applied uint64) time.Duration {
 // maintainFreshness keeps the staleness bound under about one second while there is a leader. It
 // also samples whether the state machine is stalled on its disk. It never appends to the log.
 func (n *Node) maintainFreshness(ctx context.Context) {
-	for sleep(ctx, aligned.Next(freshInterval)) == nil {
+	for wait.Sleep(ctx, aligned.Next(freshInterval)) == nil {
 		n.stalled.Store(n.fsm.Stalled())
 		if n.Staleness() >= refreshStaleness {
 			n.refresh(ctx)

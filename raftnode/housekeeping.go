@@ -8,6 +8,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const (
@@ -30,7 +31,7 @@ func (n *Node) clusterTask(ctx context.Context, term Term) error {
 		if n.fsm.Meta().ClusterVersion < fsm.MaxVersion {
 			pause = versionInterval
 		}
-		if sleep(ctx, pause) != nil {
+		if wait.Sleep(ctx, pause) != nil {
 			return nil //nolint:nilerr // the term is over
 		}
 	}
@@ -86,7 +87,7 @@ func commonVersion(own uint32, others []uint32) uint32 {
 // sweepTask periodically closes producers that were superseded long ago and deletes expired
 // Idempotency-Keys and calls. It proposes commands only if there is something to remove.
 func (n *Node) sweepTask(ctx context.Context, term Term) error {
-	for sleep(ctx, housekeepInterval) == nil {
+	for wait.Sleep(ctx, housekeepInterval) == nil {
 		if err := n.sweepOnce(ctx, term); err != nil {
 			return err
 		}

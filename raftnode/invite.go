@@ -6,6 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
@@ -31,7 +32,7 @@ func (n *Node) Invite(ctx context.Context, node, addr string) error {
 		return err
 	}
 	for !n.hasServer(id) {
-		if sleep(ctx, invitePollInterval) != nil {
+		if wait.Sleep(ctx, invitePollInterval) != nil {
 			return n.notJoined(h)
 		}
 	}

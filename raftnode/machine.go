@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/logstore"
 )
 
@@ -97,10 +98,7 @@ func (m *machine) apply(entries []fsm.Entry) ([]fsm.Result, error) {
 // publishSwitches updates Node.AppliedSwitches. No change to the state may be in progress.
 func (m *machine) publishSwitches() {
 	if now := m.fsm.Switches(); m.switches.Swap(now) != now {
-		select {
-		case m.switched <- struct{}{}:
-		default:
-		}
+		wait.Wake(m.switched)
 	}
 }
 

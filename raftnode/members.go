@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
@@ -209,7 +210,7 @@ func (n *Node) change(ctx context.Context, kind changeKind, node string) error {
 			return err
 		}
 		moved := n.moved.wait()
-		if n.moved.sleep(ctx, moved, 10*routeRetry) != nil {
+		if wait.SleepOr(ctx, 10*routeRetry, moved) != nil {
 			return err
 		}
 	}
@@ -440,7 +441,7 @@ func (n *Node) serveReplica(_ context.Context, _ peer.From, q replicaRequest) (e
 // for stableFor.
 func (n *Node) promoteTask(ctx context.Context, _ Term) error {
 	since := make(map[raft.ServerID]time.Time)
-	for sleep(ctx, aligned.Next(memberInterval)) == nil {
+	for wait.Sleep(ctx, aligned.Next(memberInterval)) == nil {
 		waiting := make(map[raft.ServerID]raft.Server)
 		for _, s := range n.servers() {
 			if s.Suffrage != raft.Voter && n.caughtUp(ctx, s.ID) {

@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/logstore"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
@@ -364,7 +365,7 @@ func (n *Node) endStartupTiming(ctx context.Context) {
 		deadline = time.Now() // a sole voter cannot disrupt another leader
 	}
 	for n.Staleness() > DefaultMaxStaleness && time.Now().Before(deadline) {
-		if sleep(ctx, freshInterval) != nil {
+		if wait.Sleep(ctx, freshInterval) != nil {
 			return
 		}
 	}
@@ -377,10 +378,7 @@ func (n *Node) installed(divergent bool) {
 	if !divergent {
 		return
 	}
-	select {
-	case n.heal <- struct{}{}:
-	default:
-	}
+	wait.Wake(n.heal)
 }
 
 // superviseRaft restarts Raft when its in-memory log state has been superseded by a snapshot, and

@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/trace"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const (
@@ -123,7 +124,7 @@ func (n *Node) submit(ctx context.Context, f flow, encoded []byte) commandResult
 		case !unknown && !retryable(a.err):
 			return a
 		}
-		if sleep(ctx, proposeRetry) != nil {
+		if wait.Sleep(ctx, proposeRetry) != nil {
 			return commandResult{err: n.abandoned(ctx, unknown, a.err)}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // A flow is the unit of fairness in a queue. Commands that add data have a separate flow, so that
@@ -134,10 +135,7 @@ func (q *queue) evictableFor(p *pending) (latest *pending) {
 
 // ring wakes the queue's consumer.
 func (q *queue) ring() {
-	select {
-	case q.filled <- struct{}{}:
-	default:
-	}
+	wait.Wake(q.filled)
 }
 
 // has reports whether the queue holds least or more commands. least must be positive. If has

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/trace"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
@@ -142,10 +143,7 @@ func (c *confirmer) point(ctx context.Context) (confirmedIndex, error) {
 	c.mu.Lock()
 	if c.next == nil {
 		c.next = &round{done: make(chan struct{})}
-		select {
-		case c.start <- struct{}{}:
-		default:
-		}
+		wait.Wake(c.start)
 	}
 	r := c.next
 	c.mu.Unlock()
@@ -193,7 +191,7 @@ func (n *Node) readIndex(ctx context.Context, quiet bool) (uint64, error) {
 			return index, err
 		}
 		moved := n.moved.wait()
-		if n.moved.sleep(ctx, moved, routeRetry) != nil {
+		if wait.SleepOr(ctx, routeRetry, moved) != nil {
 			return 0, err
 		}
 	}

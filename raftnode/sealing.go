@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/failpoint"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/logstore"
 )
 
@@ -77,14 +78,16 @@ func (n *Node) openKeys(ctx context.Context) error {
 func (n *Node) awaitRoots(ctx context.Context, try func() error) error {
 	deadline := time.Now().Add(rootKeyTimeout)
 	defer n.waiting(nil)
-	for pause := time.Second; ; pause = min(2*pause, maxRootRetry) {
+	backoff := wait.Backoff{Min: time.Second, Max: maxRootRetry}
+	for {
 		err := try()
 		if fault.Of(err) != fault.Unavailable || time.Now().After(deadline) {
 			return err
 		}
+		pause := backoff.Next()
 		n.log.Warn("waiting for a root key", "error", err, "retry_in", pause.String(), "giving_up_in", time.Until(deadline).Round(time.Second).String())
 		n.waiting(fault.New(fault.Unavailable, "node %s is waiting for a root key: %v", n.cfg.Node, err).WithHint("%s", fault.As(err).Hint))
-		if sleep(ctx, pause) != nil {
+		if wait.Sleep(ctx, pause) != nil {
 			return ctx.Err()
 		}
 	}

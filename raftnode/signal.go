@@ -1,10 +1,8 @@
 package raftnode
 
 import (
-	"context"
 	"strconv"
 	"sync"
-	"time"
 )
 
 // signal broadcasts a change to all waiting goroutines.
@@ -30,19 +28,6 @@ func (s *signal) fire() {
 		close(s.c)
 		s.c = nil
 	}
-}
-
-// sleep blocks until c, a channel from wait, is closed, d has elapsed, or ctx is done.
-func (s *signal) sleep(ctx context.Context, c <-chan struct{}, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-c:
-	case <-t.C:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	return nil
 }
 
 func itoa(n int64) string { return strconv.FormatInt(n, 10) }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/aligned"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/logstore"
 )
 
@@ -13,7 +14,7 @@ const handOverRetry = 2 * time.Second
 
 // probeDisk lets an idle node confirm that its disk is slow, and notice that it has recovered.
 func (n *Node) probeDisk(ctx context.Context) {
-	for sleep(ctx, aligned.Next(diskInterval)) == nil {
+	for wait.Sleep(ctx, aligned.Next(diskInterval)) == nil {
 		_ = n.store.Probe() // the store reports a failure as fatal
 	}
 }
@@ -21,7 +22,7 @@ func (n *Node) probeDisk(ctx context.Context) {
 // watchCommits raises an alarm while the disk is slow, and then transfers leadership, because every
 // commit waits for the leader's disk.
 func (n *Node) watchCommits(ctx context.Context) {
-	for sleep(ctx, aligned.Next(conditionInterval)) == nil {
+	for wait.Sleep(ctx, aligned.Next(conditionInterval)) == nil {
 		if !n.store.Latency().Slow {
 			n.alarms.clear(AlarmSlowDisk)
 			continue
@@ -38,7 +39,7 @@ func (n *Node) watchCommits(ctx context.Context) {
 		if err := n.transferLeadership(ctx, to); err != nil && ctx.Err() == nil {
 			n.log.Warn("the leadership transfer from a slow disk has not completed", "error", err)
 		}
-		_ = sleep(ctx, handOverRetry) // the loop checks ctx
+		_ = wait.Sleep(ctx, handOverRetry) // the loop checks ctx
 	}
 }
 

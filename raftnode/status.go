@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
@@ -179,7 +180,7 @@ func (n *Node) Ready(ctx context.Context) error {
 		if s := n.Staleness(); s > DefaultMaxStaleness {
 			n.refresh(ctx)
 		}
-		if sleep(ctx, routeRetry) != nil {
+		if wait.Sleep(ctx, routeRetry) != nil {
 			return err
 		}
 	}

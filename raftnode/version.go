@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // ClusterVersion returns the version that all members support, according to the local replica.
@@ -34,7 +35,7 @@ func (n *Node) allSupport(ctx context.Context, p *fsm.Proposal) error {
 		if old := n.older(since); len(old) > 0 {
 			return err.WithHint("upgrade %s; the version is raised when all nodes support it", strings.Join(old, ", "))
 		}
-		if sleep(ctx, routeRetry) != nil {
+		if wait.Sleep(ctx, routeRetry) != nil {
 			if missing := n.Unannounced(); len(missing) > 0 {
 				return err.WithHint("the version is raised when every member has joined: start %s, or run: mcpraft cluster remove %s", strings.Join(missing, " and "), missing[0])
 			}

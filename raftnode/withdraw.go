@@ -8,6 +8,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/logstore"
 )
 
@@ -79,7 +80,7 @@ func (n *Node) impairment() (condition, error) {
 func (n *Node) watchCondition(ctx context.Context) {
 	var since, latest, returned time.Time // of the consecutive rounds with a reason; of the last return
 	hold := minHold
-	for sleep(ctx, aligned.Next(conditionInterval)) == nil {
+	for wait.Sleep(ctx, aligned.Next(conditionInterval)) == nil {
 		start := time.Now()
 		reason, withdrawn := n.reasonToWithdraw(ctx), load(&n.withdrawal.impaired) != nil
 		if reason == nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/logstore"
 	"github.com/mcpraft/mcpraft/test/sim/simstore"
 )
@@ -67,7 +68,7 @@ func (c *busyCluster) startClients(through *host) {
 	var clients sync.WaitGroup
 	c.stopClients = func() { cancel(); clients.Wait() }
 	clients.Go(func() {
-		for sleep(ctx, 300*time.Millisecond) == nil {
+		for wait.Sleep(ctx, 300*time.Millisecond) == nil {
 			clients.Go(func() {
 				r, _ := through.tryPut("k", 5*time.Second)
 				reading, cancel := context.WithTimeout(ctx, 3*time.Second)

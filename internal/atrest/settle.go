@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/failpoint"
 	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // Did is a progress callback. It receives the number of bytes examined since the last call and how
@@ -57,7 +58,10 @@ func (s *Store) Settle(ctx context.Context, bytesPerSecond int64, parts ...Part)
 	defer s.done.Store(0)
 	did := func(examined, written int64) error {
 		s.done.Add(examined)
-		return pause(ctx, time.Duration(float64(written)/float64(bytesPerSecond)*float64(time.Second)))
+		if written > 0 {
+			_ = wait.Sleep(ctx, time.Duration(float64(written)/float64(bytesPerSecond)*float64(time.Second)))
+		}
+		return ctx.Err()
 	}
 	for _, p := range parts {
 		if err := p.Reseal(did); err != nil {
@@ -73,18 +77,4 @@ func (s *Store) Settle(ctx context.Context, bytesPerSecond int64, parts ...Part)
 	s.retired.Store(new(retired[max(0, len(retired)-maxKeys):]))
 	set.keys, set.plain = set.keys[last:], false
 	return s.saveDeferrable(set)
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	if d == 0 {
-		return ctx.Err()
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

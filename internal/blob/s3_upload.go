@@ -14,6 +14,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const (
@@ -83,9 +84,7 @@ func (s *S3) putSmall(ctx context.Context, name string, data []byte, o minio.Put
 		if err == nil || attempt == conflictAttempts || !isConflict(minio.ToErrorResponse(err).Code) {
 			return s.fault(ctx, name, err)
 		}
-		select {
-		case <-time.After(time.Duration(attempt) * conflictRetryDelay):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, time.Duration(attempt)*conflictRetryDelay) != nil {
 			return ctx.Err()
 		}
 	}

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const (
@@ -171,11 +173,7 @@ func (c *Conn) Shutdown(ctx context.Context) error {
 	if err := c.out.flush(ctx); err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	select {
-	case <-c.ended:
-	case <-time.After(closeTimeout):
-	case <-ctx.Done():
-	}
+	_ = wait.SleepOr(ctx, closeTimeout, c.ended)
 	return nil
 }
 

@@ -3,6 +3,8 @@ package frame
 import (
 	"context"
 	"sync"
+
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // maxReusedBuffer is the size in bytes of the largest write buffer that is retained for reuse.
@@ -63,10 +65,7 @@ func (o *outbox) putControl(h header) {
 }
 
 func (o *outbox) ring() {
-	select {
-	case o.wake <- struct{}{}:
-	default:
-	}
+	wait.Wake(o.wake)
 }
 
 // take returns all queued frames, or nil if there are none. The writer must pass the buffer to done

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/pipe"
 )
@@ -100,7 +101,8 @@ func (l lenientWriter) Write(b []byte) (int, error) {
 func (r *relay) stayConnected() {
 	var logged string
 	var unanswered []*mcp.Message
-	for delay := firstDelay; ; delay = min(2*delay, longestDelay) {
+	backoff := wait.Backoff{Min: firstDelay, Max: longestDelay}
+	for {
 		c := &connection{ended: make(chan struct{}), calls: make(map[mcp.ID]bool), requests: make(map[mcp.ID]*mcp.Message)}
 		ready := make(chan struct{})
 		var err error
@@ -111,15 +113,13 @@ func (r *relay) stayConnected() {
 		if close(ready); err == nil {
 			began := time.Now()
 			if unanswered, logged = r.serve(c, unanswered), ""; time.Since(began) > longestDelay {
-				delay = firstDelay
+				backoff.Reset()
 			}
 		} else if r.ctx.Err() == nil && err.Error() != logged {
 			logged = err.Error()
 			r.Logger.Warn("cannot attach the server to the node; retrying", "error", logged)
 		}
-		select {
-		case <-time.After(delay):
-		case <-r.ctx.Done():
+		if backoff.Sleep(r.ctx) != nil {
 			return
 		}
 	}

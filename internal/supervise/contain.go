@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"runtime/debug"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // Only the panicking goroutine can recover, so code that starts a goroutine must choose where its
@@ -55,17 +57,13 @@ func Contain(f func() error) (err error) {
 // failed and retries with a backoff that grows from 1 s to 30 s. Once ctx is done, errors from f
 // are ignored unless f panicked.
 func Repeat(ctx context.Context, failed func(error), f func(context.Context) error) {
-	pause := repeatMin
+	backoff := wait.Backoff{Min: repeatMin, Max: repeatMax}
 	for ctx.Err() == nil {
 		err := Contain(func() error { return f(ctx) })
 		if err == nil || ctx.Err() != nil && !isPanic(err) {
 			return
 		}
 		failed(err)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
-		pause = min(2*pause, repeatMax)
+		_ = backoff.Sleep(ctx)
 	}
 }

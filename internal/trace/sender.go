@@ -19,6 +19,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/internal/safetext"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // maxSplits limits how often one batch is halved. Isolating one span of 512 takes nine splits.
@@ -66,7 +67,8 @@ func (t *Tracer) gather(ctx context.Context) []message {
 func (t *Tracer) deliver(ctx context.Context, batch []message) (unsent []message) {
 	limited, cancel := withTimeout(ctx, t.tuning.BatchTimeout)
 	defer cancel()
-	for pause := minPause; ; pause = min(2*pause, maxPause) {
+	backoff := wait.Backoff{Min: minPause, Max: maxPause}
+	for {
 		var err error
 		if batch, err = t.export(limited, batch); ctx.Err() != nil {
 			return batch
@@ -76,9 +78,7 @@ func (t *Tracer) deliver(ctx context.Context, batch []message) (unsent []message
 		if !again {
 			return nil
 		}
-		select {
-		case <-time.After(min(max(pause, later.wait), maxPause)):
-		case <-limited.Done():
+		if wait.Sleep(limited, min(max(backoff.Next(), later.wait), maxPause)) != nil {
 			if ctx.Err() != nil {
 				return batch
 			}

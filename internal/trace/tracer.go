@@ -15,6 +15,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/time/rate"
+
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const (
@@ -162,10 +164,7 @@ func (t *Tracer) take(d message) {
 	case t.tuning.Queue:
 		t.drop(1)
 	case 0, t.tuning.Batch - 1:
-		select {
-		case t.wake <- struct{}{}:
-		default:
-		}
+		wait.Wake(t.wake)
 	}
 }
 

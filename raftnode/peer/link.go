@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const (
@@ -99,10 +100,7 @@ func (l *link) resetBackoff() {
 		return
 	}
 	l.failures, l.dialling = 0, make(chan struct{})
-	select {
-	case l.kick <- struct{}{}:
-	default:
-	}
+	wait.Wake(l.kick)
 }
 
 // connection returns the open connection, waiting for a dial if necessary. It fails immediately

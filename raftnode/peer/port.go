@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/netdial"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // Config configures a Port. Its functions must be safe for concurrent use and must not block.
@@ -175,12 +176,11 @@ func (p *Port) Run(ctx context.Context) error {
 // acceptAll accepts connections until the listener is closed. It backs off after a temporary error,
 // such as too many open files.
 func (p *Port) acceptAll(ctx context.Context) error {
-	const minPause, maxPause = 5 * time.Millisecond, time.Second
-	pause := minPause
+	backoff := wait.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
 	for {
 		nc, err := p.o.Listener.Accept()
 		if err == nil {
-			pause = minPause
+			backoff.Reset()
 			p.admit(nc)
 			continue
 		}
@@ -190,11 +190,7 @@ func (p *Port) acceptAll(ctx context.Context) error {
 		if p.logLimiter.allow("accept") {
 			p.log.Warn("cannot accept peer connections", "error", err)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
-		pause = min(2*pause, maxPause)
+		_ = backoff.Sleep(ctx)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -30,17 +31,17 @@ const (
 func (a *Archiver) Run(ctx context.Context, term raftnode.Term) error {
 	defer a.c.Alarms.Clear(raftnode.AlarmArchive)
 	r := run{Archiver: a, term: uint64(term)}
-	for pause := minPause; ctx.Err() == nil; {
+	backoff := wait.Backoff{Min: minPause, Max: maxPause}
+	for ctx.Err() == nil {
 		err := r.step(ctx)
 		switch {
 		case ctx.Err() != nil:
 		case err == nil:
-			pause = minPause
+			backoff.Reset()
 			r.succeeded()
 		default:
 			r.failed(err)
-			sleep(ctx, pause)
-			pause = min(2*pause, maxPause)
+			_ = backoff.Sleep(ctx)
 		}
 	}
 	return nil
@@ -97,14 +98,4 @@ func (r *run) failed(err error) {
 	}
 	r.c.Alarms.Raise(raftnode.AlarmArchive, fmt.Sprintf("log archiving has been failing since %s: %s; the log uses %d MiB of its %d MiB limit",
 		r.failing.UTC().Format(time.RFC3339), fault.As(err).Message, r.c.Log.LogBytes()>>20, r.pitr.SpoolBytes>>20))
-}
-
-// sleep waits until d has elapsed or ctx is done.
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }

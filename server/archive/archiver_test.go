@@ -20,6 +20,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/blob/blobtest"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/snapshot"
@@ -92,7 +93,7 @@ func (w *world) serve(duties ...func(context.Context, raftnode.Term) error) (dep
 		running.Go(func() {
 			for ctx.Err() == nil {
 				if duty(ctx, 1) != nil {
-					sleep(ctx, time.Second)
+					_ = wait.Sleep(ctx, time.Second)
 				}
 			}
 		})

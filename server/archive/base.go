@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -41,7 +42,7 @@ func (a *Archiver) Rebase(ctx context.Context, _ raftnode.Term) error {
 				return err
 			}
 		}
-		sleep(ctx, basePoll)
+		_ = wait.Sleep(ctx, basePoll)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
@@ -25,10 +26,7 @@ type flushTarget struct {
 func (w *flushTarget) want(index uint64) {
 	for old := w.index.Load(); old < index && !w.index.CompareAndSwap(old, index); old = w.index.Load() {
 	}
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	wait.Wake(w.wake)
 }
 
 // Flush archives every write acknowledged before the call and returns once those writes can be
@@ -57,7 +55,7 @@ func (a *Archiver) Flush(ctx context.Context) error {
 			}
 			asked = time.Now()
 		}
-		if sleep(ctx, flushPoll); ctx.Err() != nil {
+		if _ = wait.Sleep(ctx, flushPoll); ctx.Err() != nil {
 			return fault.New(fault.Timeout, "the log is archived up to index %d, not yet up to %d", at.Last, info.Index).
 				WithHint("to see the cause of the delay, run `mcpraft pitr status`")
 		}

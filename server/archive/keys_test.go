@@ -6,6 +6,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/snapshot"
 	"github.com/mcpraft/mcpraft/test/model/bubble"
 )
@@ -46,7 +47,7 @@ func TestSwitchingEncryptionOnTakesOneBackup(t *testing.T) {
 			w.policy = policy
 			a := w.make(o)
 			depose := w.serve(a.BackUp)
-			sleep(t.Context(), 5*schedulePollInterval)
+			_ = wait.Sleep(t.Context(), 5*schedulePollInterval)
 			depose()
 			if list, err := a.List(t.Context()); err != nil || len(list) != i+1 || len(list[i].Keys) != i {
 				t.Errorf("with cipher %v: backups %+v, %v", policy.Cipher, list, err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -30,7 +31,7 @@ func (a *Archiver) Watch(ctx context.Context, _ raftnode.Term) error {
 	if err := a.awaitBootstrap(ctx); err != nil {
 		return err
 	}
-	for began := time.Now(); ctx.Err() == nil; sleep(ctx, schedulePollInterval) {
+	for began := time.Now(); ctx.Err() == nil; _ = wait.Sleep(ctx, schedulePollInterval) {
 		at, err := a.position(ctx)
 		if err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/wal"
 )
@@ -38,7 +39,7 @@ func (r *run) gather(ctx context.Context) (*part, error) {
 		return nil, err
 	}
 	if at.Timeline.IsZero() {
-		sleep(ctx, maxPoll) // the new cluster is about to be initialized
+		_ = wait.Sleep(ctx, maxPoll) // the new cluster is about to be initialized
 		return nil, ctx.Err()
 	}
 	p := &part{at: at, first: at.Last + 1, last: at.Last}

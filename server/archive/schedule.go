@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/snapshot"
 )
@@ -128,21 +129,22 @@ func (a *Archiver) runScheduled(ctx context.Context, c scheduledJob) error {
 	if err := a.awaitBootstrap(ctx); err != nil {
 		return err
 	}
-	for pause := minSchedulePause; ctx.Err() == nil; {
+	backoff := wait.Backoff{Min: minSchedulePause, Max: maxSchedulePause}
+	for ctx.Err() == nil {
 		err := c.do(ctx)
 		switch {
 		case ctx.Err() != nil:
 		case err == nil:
-			pause = minSchedulePause
+			backoff.Reset()
 			a.c.Alarms.Clear(c.alarm)
-			sleep(ctx, c.times().wait(schedulePollInterval))
+			_ = wait.Sleep(ctx, c.times().wait(schedulePollInterval))
 		case fault.Of(err) == fault.Conflict:
 			a.log.Info("scheduled backup task postponed", "work", c.name, "reason", fault.As(err).Message)
-			sleep(ctx, minSchedulePause)
+			_ = wait.Sleep(ctx, minSchedulePause)
 		default:
+			pause := backoff.Next()
 			a.jobFailed(c, err, pause)
 			a.wait(ctx, pause)
-			pause = min(2*pause, maxSchedulePause)
 		}
 	}
 	return nil
@@ -152,7 +154,7 @@ func (a *Archiver) runScheduled(ctx context.Context, c scheduledJob) error {
 func (a *Archiver) wait(ctx context.Context, d time.Duration) {
 	silent := !a.destinationResponds(ctx)
 	for until := time.Now().Add(d); ctx.Err() == nil && time.Now().Before(until); {
-		sleep(ctx, min(minSchedulePause, time.Until(until)))
+		_ = wait.Sleep(ctx, min(minSchedulePause, time.Until(until)))
 		if silent && a.destinationResponds(ctx) {
 			return
 		}
@@ -179,7 +181,7 @@ func (a *Archiver) awaitBootstrap(ctx context.Context) error {
 		if err != nil || !at.Timeline.IsZero() {
 			return err
 		}
-		sleep(ctx, maxPoll)
+		_ = wait.Sleep(ctx, maxPoll)
 	}
 	return nil
 }

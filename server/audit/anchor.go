@@ -6,6 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/trail"
 )
@@ -50,7 +51,7 @@ func (l *Log) share(ctx context.Context) {
 		if l.updateCopyLag(); l.metrics.behind.Load() != 0 && time.Until(due) > copyRetryInterval {
 			due = time.Now().Add(copyRetryInterval)
 		}
-		pause(ctx, anchorEvery*9/10)
+		_ = wait.Sleep(ctx, anchorEvery*9/10)
 	}
 }
 
@@ -101,7 +102,7 @@ func (l *Log) move(ctx context.Context, _ raftnode.Term) error {
 		}
 		select {
 		case <-l.changes:
-			pause(ctx, anchorEvery)
+			_ = wait.Sleep(ctx, anchorEvery)
 		case <-ctx.Done():
 			return nil
 		}

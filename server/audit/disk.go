@@ -12,6 +12,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -140,7 +141,7 @@ func (s *syncs) schedule(waiting []chan error, err error) {
 	s.mu.Lock()
 	s.waiting = append(s.waiting, waiting...)
 	s.mu.Unlock()
-	wake(s.wake)
+	wait.Wake(s.wake)
 }
 
 func (s *syncs) take() []chan error {

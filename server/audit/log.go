@@ -18,6 +18,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/exchange"
@@ -205,7 +206,7 @@ func (l *Log) write(ctx, opening context.Context) {
 	if n, err := l.latestChain(); err != nil || n > 0 {
 		open := func() error { _, err := l.open(opening); return err }
 		for errors.Is(l.writing.do(open), errNoCluster) && ctx.Err() == nil { // watch reports other errors
-			pause(ctx, watchEvery)
+			_ = wait.Sleep(ctx, watchEvery)
 		}
 	}
 	var spare []rawEvent
@@ -219,7 +220,7 @@ func (l *Log) write(ctx, opening context.Context) {
 		l.save(ctx, opening, notes, lost)
 		clear(notes)
 		spare = notes
-		pause(ctx, writeEvery)
+		_ = wait.Sleep(ctx, writeEvery)
 	}
 }
 
@@ -260,7 +261,7 @@ func (l *Log) save(ctx, opening context.Context, notes []rawEvent, lost uint64) 
 			l.metrics.dropped.Add(float64(count))
 			break
 		}
-		pause(ctx, retryEvery)
+		_ = wait.Sleep(ctx, retryEvery)
 	}
 	if err == nil {
 		l.metrics.rows.Add(float64(count))
@@ -317,7 +318,7 @@ func (l *Log) seal(ctx context.Context) {
 		case <-tick.C:
 			_ = l.sealNow() // sealNow logs the error
 		case done := <-l.flushes:
-			pause(ctx, 2*writeEvery) // let write pick up the most recent events
+			_ = wait.Sleep(ctx, 2*writeEvery) // let write pick up the most recent events
 			done <- l.sealNow()
 		case <-ctx.Done():
 			return
@@ -363,7 +364,7 @@ func (l *Log) sealNow() error {
 		l.log.Warn("cannot write audit events to disk yet", "err", err)
 	}
 	if len(blocks) > 0 {
-		wake(l.sealed)
+		wait.Wake(l.sealed)
 		l.notifyWatchers()
 	}
 	return err
@@ -390,13 +391,4 @@ func (l *Log) close(opening context.Context) error {
 		err = errors.Join(err, c.Close())
 	}
 	return errors.Join(err, l.copies.close())
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/exchange"
@@ -61,7 +62,7 @@ func newWorld(t *testing.T, settings *record.AuditSettings, names ...string) *wo
 	for _, n := range w.nodes {
 		n.start()
 	}
-	pause(t.Context(), time.Second)
+	_ = wait.Sleep(t.Context(), time.Second)
 	return w
 }
 
@@ -181,7 +182,7 @@ func (n *node) calls(times int) {
 		n.Message(m, "POST", "/mcp")
 		n.sent++
 	}
-	pause(n.t.Context(), 3*time.Second)
+	_ = wait.Sleep(n.t.Context(), 3*time.Second)
 }
 
 // rows are the actions of the rows that a node has of a chain.
@@ -310,7 +311,7 @@ func TestADiskWithoutRoomRefusesOrCounts(t *testing.T) {
 		n1 := w.nodes["n1"]
 		n1.calls(1)
 		n1.Raise(raftnode.AlarmDisk, "full")
-		pause(t.Context(), time.Second)
+		_ = wait.Sleep(t.Context(), time.Second)
 		n1.calls(4) // they ran already
 		err := n1.Refuses()
 		if fault.Of(err) != fault.Unavailable || !strings.Contains(err.Error(), "almost full") || !n1.alarmed() {
@@ -318,20 +319,20 @@ func TestADiskWithoutRoomRefusesOrCounts(t *testing.T) {
 		}
 		w.has("n1", "n1", 1)
 		n1.Clear(raftnode.AlarmDisk)
-		pause(t.Context(), 5*time.Second)
+		_ = wait.Sleep(t.Context(), 5*time.Second)
 		w.has("n1", "n1", 5)
 		if err := n1.Refuses(); err != nil || n1.alarmed() {
 			t.Errorf("there is room again: %v, alarmed: %v", err, n1.alarmed())
 		}
 		w.Must(t, n1.c.Actor, &fsm.PutAuditSettings{Settings: record.AuditSettings{Calls: true, Drop: true}, IfRevision: n1.Log.rules.Load().Revision})
 		n1.Raise(raftnode.AlarmDisk, "full")
-		pause(t.Context(), time.Second)
+		_ = wait.Sleep(t.Context(), time.Second)
 		n1.calls(7)
 		if err := n1.Refuses(); err != nil {
 			t.Errorf("rows may be dropped, and requests are refused: %v", err)
 		}
 		n1.Clear(raftnode.AlarmDisk)
-		pause(t.Context(), time.Second)
+		_ = wait.Sleep(t.Context(), time.Second)
 		n1.calls(1)
 		rows := n1.rows("n1")
 		if i := slices.IndexFunc(rows, func(r trail.Row) bool { return r.Action == "audit.missing" }); len(rows) != 7 || i < 0 || rows[i].Details.Times != 7 {
@@ -350,17 +351,17 @@ func TestADiskThatStandsStillIsNoticed(t *testing.T) {
 			defer close(stuck)
 			_ = n1.syncing.do(func() error { <-answers; return nil })
 		}()
-		pause(t.Context(), time.Second)
+		_ = wait.Sleep(t.Context(), time.Second)
 		if err := n1.Refuses(); err != nil {
 			t.Errorf("after a second: %v", err)
 		}
-		pause(t.Context(), 2*time.Second)
+		_ = wait.Sleep(t.Context(), 2*time.Second)
 		if err := n1.Refuses(); err == nil || !strings.Contains(err.Error(), "not responded") {
 			t.Errorf("after three seconds: %v", err)
 		}
 		close(answers)
 		<-stuck
-		pause(t.Context(), time.Second)
+		_ = wait.Sleep(t.Context(), time.Second)
 		if err := n1.Refuses(); err != nil {
 			t.Errorf("the disk answers again: %v", err)
 		}
@@ -375,12 +376,12 @@ func TestRowsOfTheErasedAreTakenOutOfAllChains(t *testing.T) {
 		n1.calls(10)
 		n2.stop()
 		w.Must(t, n1.c.Actor, &fsm.EraseAudit{Erasure: record.Erasure{Of: record.ErasureOf("user:corp#alice")}})
-		pause(t.Context(), time.Second)
+		_ = wait.Sleep(t.Context(), time.Second)
 		n1.calls(2)
 		w.has("n1", "n1", 2)
 		w.has("n2", "n1", 10)
 		n2.start() // it was away
-		pause(t.Context(), 2*time.Second)
+		_ = wait.Sleep(t.Context(), 2*time.Second)
 		n1.calls(1)
 		w.has("n2", "n1", 3) // those that came after the erasure
 	})
@@ -394,9 +395,9 @@ func TestTheLeaderMovesRowsOfChanges(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- n1.duty(ctx, 1) }()
-		pause(t.Context(), 2*time.Second)
+		_ = wait.Sleep(t.Context(), 2*time.Second)
 		w.Must(t, alice.Principal, &fsm.PutUpstream{Upstream: record.Upstream{Alias: "crm", Transport: "http", URL: "https://crm.example.com/mcp"}})
-		pause(t.Context(), 3*time.Second)
+		_ = wait.Sleep(t.Context(), 3*time.Second)
 		cancel()
 		if err := <-done; err != nil {
 			t.Error(err)
@@ -433,7 +434,7 @@ func TestTheLeaderReportsLostChangeEvents(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		pause(t.Context(), 3*time.Second)
+		_ = wait.Sleep(t.Context(), 3*time.Second)
 		rows := n1.rows("n1")
 		isLoss := func(r trail.Row) bool { return r.Action == "audit.missing" }
 		at := slices.IndexFunc(rows, isLoss)
@@ -458,7 +459,7 @@ func TestALongCallHasARowWhenItBegins(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		pause(t.Context(), 3*time.Second)
+		_ = wait.Sleep(t.Context(), 3*time.Second)
 		rows := n1.rows("n1")
 		if len(rows) != 2 || rows[0].Resource != "crm/delete" || rows[0].Details.Outcome != Began || rows[1].Resource != "crm/list" {
 			t.Fatalf("rows = %+v", rows)
@@ -468,7 +469,7 @@ func TestALongCallHasARowWhenItBegins(t *testing.T) {
 		}
 		long.Ended(mcp.Answer(long.ID(), nil), nil)
 		n1.Message(long, "POST", "/mcp")
-		pause(t.Context(), 2*time.Second)
+		_ = wait.Sleep(t.Context(), 2*time.Second)
 		if rows = n1.rows("n1"); len(rows) != 3 || rows[2].Details.Outcome != "ok" || rows[2].Details.Took < 3e6 {
 			t.Errorf("rows = %+v", rows)
 		}
@@ -489,7 +490,7 @@ func TestRetriedCallFollowsTheNewSettingsAndBeginsOnce(t *testing.T) {
 				t.Fatalf("the event was not written before the call: %v", err)
 			}
 		}
-		pause(t.Context(), 5*time.Second)
+		_ = wait.Sleep(t.Context(), 5*time.Second)
 		if rows := n1.rows("n1"); len(rows) != 1 {
 			t.Errorf("events of the running call = %+v", rows)
 		}
@@ -551,9 +552,9 @@ func TestOldRowsGoEverywhere(t *testing.T) {
 		defer w.end()
 		n1 := w.nodes["n1"]
 		n1.calls(3)
-		pause(t.Context(), 25*time.Hour) // each day has a segment
+		_ = wait.Sleep(t.Context(), 25*time.Hour) // each day has a segment
 		n1.calls(2)
-		pause(t.Context(), time.Hour+3*retentionInterval) // what follows is old enough, too
+		_ = wait.Sleep(t.Context(), time.Hour+3*retentionInterval) // what follows is old enough, too
 		w.has("n1", "n1", 2)
 		w.has("n2", "n1", 2)
 		h := w.heads()["n1"]

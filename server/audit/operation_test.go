@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/test/model/bubble"
 )
 
@@ -18,7 +19,7 @@ func TestAnOpenPageFillsNoLog(t *testing.T) {
 		for _, name := range []string{"cluster.status", "metrics.show", "me.show", "backups.status", "tokens.list"} {
 			n1.Operation(&Operation{Caller: &alice, Name: name, On: record.Pattern{What: record.PatternCluster}, Began: time.Now()})
 		}
-		pause(t.Context(), 3*time.Second)
+		_ = wait.Sleep(t.Context(), 3*time.Second)
 		if rows := n1.rows("n1"); len(rows) != 1 || rows[0].Action != "tokens.list" {
 			t.Errorf("the rows are %+v, want one of tokens.list", rows)
 		}
@@ -50,7 +51,7 @@ func TestWhatComesBeforeTheFirstSettingsHasTheRowsThatTheyAskFor(t *testing.T) {
 				} else {
 					w.seeded.Store(true)
 				}
-				pause(t.Context(), 3*time.Second)
+				_ = wait.Sleep(t.Context(), 3*time.Second)
 				var actions []string
 				if n1.chain.Load() != nil {
 					for _, row := range n1.rows("n1") {

@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/trail"
 )
@@ -147,7 +148,7 @@ func (e *erasures) blockReceived(from int64) {
 	if from <= e.last.Load() {
 		e.late.Store(true)
 		e.due.Store(true)
-		wake(e.wake)
+		wait.Wake(e.wake)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/exchange"
 )
@@ -136,17 +137,17 @@ const rereadAfter = time.Second // retry delay if the settings are unreadable or
 func (l *Log) handleChanges(changes []fsm.Change) {
 	for _, c := range changes {
 		if c.Noun == fsm.ChangedAudit || c.Noun == fsm.ChangedAll {
-			wake(l.reread)
+			wait.Wake(l.reread)
 		}
 		if c.Noun == fsm.ChangedLog {
-			wake(l.changes)
+			wait.Wake(l.changes)
 			if r := l.rules.Load(); r == nil || !r.subcauses { // the cluster version may have increased
-				wake(l.reread)
+				wait.Wake(l.reread)
 			}
 		}
 		if c.Noun == fsm.ChangedErasure || c.Noun == fsm.ChangedAll {
 			l.erasures.due.Store(true)
-			wake(l.erasures.wake)
+			wait.Wake(l.erasures.wake)
 		}
 	}
 }
@@ -209,13 +210,6 @@ func (l *Log) Load(ctx context.Context) error {
 		close(l.loaded)
 	}
 	return nil
-}
-
-func wake(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // Notes reports whether requests are audited. It returns false until the settings are known.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/aligned"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/base/bytecache"
 )
@@ -173,10 +174,8 @@ func unindex(index map[string][]tokenSum, key string, sum tokenSum) {
 // sweep removes expired grants until ctx is done.
 func (c *cache) sweep(ctx context.Context) {
 	for {
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, aligned.Next(sweepInterval)) != nil {
 			return
-		case <-time.After(aligned.Next(sweepInterval)):
 		}
 		for i := range c.shards {
 			s, now := &c.shards[i], time.Now()

@@ -19,6 +19,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/internal/redact"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const (
@@ -135,11 +136,7 @@ func (r *remoteKeys) run(ctx context.Context, every time.Duration) {
 		} else {
 			retry = refreshRetry
 		}
-		select {
-		case <-time.After(pause):
-		case <-r.retry:
-		case <-ctx.Done():
-		}
+		_ = wait.SleepOr(ctx, pause, r.retry)
 	}
 }
 

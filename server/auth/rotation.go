@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -65,10 +66,7 @@ func NewRotation(c RotationConfig) *Rotation {
 // Wake makes Run check the key ring again. It does not block.
 func (r *Rotation) Wake() {
 	r.woken.Store(true)
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	wait.Wake(r.wake)
 }
 
 // Run is the leader task for term (see raftnode.Node.Duty). It creates the first key ring and
@@ -80,14 +78,11 @@ func (r *Rotation) Run(ctx context.Context, term raftnode.Term) error {
 		return err
 	}
 	for {
-		wait, err := r.reconcile(ctx, term, clock)
+		delay, err := r.reconcile(ctx, term, clock)
 		if err != nil {
 			return err
 		}
-		select {
-		case <-time.After(min(max(wait, time.Millisecond), rotationPollInterval)):
-		case <-r.wake:
-		case <-ctx.Done():
+		if wait.SleepOr(ctx, min(max(delay, time.Millisecond), rotationPollInterval), r.wake) != nil {
 			return nil
 		}
 	}

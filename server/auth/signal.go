@@ -4,16 +4,15 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // A wakeup is a channel with room for one signal.
 type wakeup chan struct{}
 
 func (w wakeup) send() {
-	select {
-	case w <- struct{}{}:
-	default:
-	}
+	wait.Wake(w)
 }
 
 // A latch opens once and stays open.
@@ -38,9 +37,5 @@ func (l latch) isOpen() bool {
 
 // wait returns when l is open, ctx is done or the timeout has passed.
 func (l latch) wait(ctx context.Context, timeout time.Duration) {
-	select {
-	case <-l.opened:
-	case <-ctx.Done():
-	case <-time.After(timeout):
-	}
+	_ = wait.SleepOr(ctx, timeout, l.opened)
 }

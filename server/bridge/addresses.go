@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/mcpclient"
 )
@@ -68,12 +69,12 @@ func (p *addressCache) close() {
 type retryState struct {
 	addresses *addressCache
 	until     time.Time
-	wait      time.Duration
+	backoff   wait.Backoff
 	once      bool // the request must not run twice
 }
 
 func (p *addressCache) sending() *retryState {
-	return &retryState{addresses: p, until: time.Now().Add(retryTimeout), wait: firstWait}
+	return &retryState{addresses: p, until: time.Now().Add(retryTimeout), backoff: wait.Backoff{Min: firstWait, Max: longestWait}}
 }
 
 // send returns the response of the first node that accepts a request. It skips nodes that are
@@ -138,19 +139,9 @@ func (s *retryState) shouldRetry(ctx context.Context, err error) bool {
 
 // pause waits with exponential backoff and reports whether another attempt is allowed.
 func (s *retryState) pause(ctx context.Context) bool {
-	wait := s.wait/2 + rand.N(s.wait) // jitter, so that bridges do not all retry together
-	s.wait = min(2*s.wait, longestWait)
-	return time.Now().Add(wait).Before(s.until) && sleep(ctx, wait)
-}
-
-// sleep waits for d. It returns false if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	delay := s.backoff.Next()
+	delay = delay/2 + rand.N(delay) // jitter, so that bridges do not all retry together
+	return time.Now().Add(delay).Before(s.until) && wait.Sleep(ctx, delay) == nil
 }
 
 func orEnded(ctx context.Context, err error) error {

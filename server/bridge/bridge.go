@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/pipe"
 )
@@ -170,10 +171,7 @@ func (b *bridge) finish(id mcp.ID) {
 			b.calls--
 		}
 	}
-	select {
-	case b.finished <- struct{}{}:
-	default:
-	}
+	wait.Wake(b.finished)
 }
 
 // running reports whether any request other than subscriptions/listen is in flight.

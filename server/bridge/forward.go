@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/mcpclient"
 )
@@ -77,7 +78,7 @@ func (w *httpWire) follow(ctx context.Context, e era, m *mcp.Message, resp *http
 		if r.events > 0 {
 			empty = 0
 		}
-		if !sleep(ctx, max(r.retry, firstWait)) {
+		if wait.Sleep(ctx, max(r.retry, firstWait)) != nil {
 			return nil, context.Cause(ctx)
 		}
 		if resp, err = w.resume(ctx, e, m, r.event); err != nil {

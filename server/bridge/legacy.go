@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/mcpclient"
 )
@@ -236,7 +237,7 @@ func (l *legacy) send(ctx context.Context, m *mcp.Message) *mcpclient.Refusal {
 // error kind, so listen keeps retrying.
 func (l *legacy) listen(ctx context.Context) {
 	r := &responseReader{wire: l.wire, each: l.wire.deliver}
-	of, wait := 0, firstWait
+	of, delay := 0, firstWait
 	for {
 		header, state := l.header(nil)
 		if state != of {
@@ -247,18 +248,18 @@ func (l *legacy) listen(ctx context.Context) {
 		}
 		resp, err := l.wire.addresses.sending().send(ctx, http.MethodGet, header, nil)
 		if err == nil {
-			wait = firstWait
+			delay = firstWait
 			_, _ = r.read(ctx, resp)
 		} else if refusal := rejectionOf(err); refusal != nil {
 			if refusal.Fault.Kind == fault.MethodNotAllowed && r.event == "" {
 				return
 			}
-			r.event, wait = "", min(2*wait, longestWait)
+			r.event, delay = "", min(2*delay, longestWait)
 			if _, err := l.repair(ctx, nil, refusal, state); err != nil {
 				l.wire.log.Warn("cannot reopen the session", "err", err)
 			}
 		}
-		if !sleep(ctx, max(r.retry, wait)) {
+		if wait.Sleep(ctx, max(r.retry, delay)) != nil {
 			return
 		}
 	}

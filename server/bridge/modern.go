@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/mcpclient"
 )
@@ -113,14 +114,15 @@ func (d *modern) forward(ctx context.Context, m *mcp.Message) (*mcp.Message, err
 // first acknowledgment. After each interruption it is notified that everything it subscribed to may
 // have changed.
 func (d *modern) listen(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
-	stands, wait := false, firstWait
+	stands, backoff := false, wait.Backoff{Min: firstWait, Max: longestWait}
 	each := func(n *mcp.Message) {
 		if n.Method() != mcp.Acknowledged || !stands {
 			d.wire.deliver(n)
 		} else {
 			d.notifyAllChanged(n.Params())
 		}
-		stands, wait = true, firstWait
+		stands = true
+		backoff.Reset()
 	}
 	for {
 		answer, err := d.wire.forward(ctx, m, d, each)
@@ -132,10 +134,9 @@ func (d *modern) listen(ctx context.Context, m *mcp.Message) (*mcp.Message, erro
 		case err == nil && answer.Err() != nil, rejectionOf(err) != nil:
 			return answer, err
 		}
-		if !sleep(ctx, wait) {
-			return nil, context.Cause(ctx)
+		if err := backoff.Sleep(ctx); err != nil {
+			return nil, err
 		}
-		wait = min(2*wait, longestWait)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -88,17 +89,10 @@ func (p *peers) receive(_ context.Context, from peer.From, n invalidationBatch) 
 	return confirmation{p.c.invalidations.stamp()[0].Process}, nil
 }
 
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // refreshMembers is like wakeLinks, but also refreshes the membership so that new nodes are
 // included.
 func (p *peers) refreshMembers() {
-	signal(p.members)
+	wait.Wake(p.members)
 	p.wakeLinks()
 }
 
@@ -107,7 +101,7 @@ func (p *peers) wakeLinks() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, l := range p.links {
-		signal(l.wake)
+		wait.Wake(l.wake)
 	}
 }
 
@@ -202,15 +196,15 @@ func (p *peers) follow(ctx context.Context, crew *supervise.Crew, members []stri
 // serve sends invalidations to one node until ctx is done.
 func (p *peers) serve(ctx context.Context, l *link) {
 	var has peerState
-	pause := firstRetry
+	backoff := wait.Backoff{Min: firstRetry, Max: tick}
 	for {
 		var retry <-chan time.Time
 		err := p.send(ctx, l, &has)
 		if err != nil {
 			p.c.c.Logger.Debug("cannot send cache invalidations to a node", "node", l.node, "err", err)
-			retry, pause = time.After(pause), min(2*pause, tick)
+			retry = time.After(backoff.Next())
 		} else {
-			pause = firstRetry
+			backoff.Reset()
 		}
 		p.tried(l, has.events, err != nil)
 		select {
@@ -245,7 +239,7 @@ func (p *peers) send(ctx context.Context, l *link, has *peerState) error {
 	}
 	if said.Process != has.process && n.Holds == nil { // the node restarted, so send the holdings again
 		holds = 0
-		signal(l.wake)
+		wait.Wake(l.wake)
 	}
 	*has = peerState{said.Process, n.Count.Events, holds}
 	return nil

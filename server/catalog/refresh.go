@@ -5,6 +5,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // A listingResult reports the end of one listing to the callers of Refresh.
@@ -31,10 +32,7 @@ func (w *Watchers) Refresh(ctx context.Context, alias string) (failure string, e
 	w.mu.Unlock()
 	if one != nil {
 		result := one.next.Load()
-		select {
-		case one.refresh <- struct{}{}:
-		default:
-		}
+		wait.Wake(one.refresh)
 		select {
 		case <-result.done:
 			return result.failure, nil

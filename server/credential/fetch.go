@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -45,9 +46,7 @@ func (c *Credentials) fetch(ctx context.Context, name string) (decryptedCredenti
 			attempt++
 			continue
 		}
-		select {
-		case <-time.After(claimPoll):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, claimPoll) != nil {
 			return decryptedCredential{}, fmt.Errorf("another node is fetching an access token: %w", ctx.Err())
 		}
 	}

@@ -93,9 +93,8 @@ func (k *Custody) Run(ctx context.Context) error {
 	return nil
 }
 
-// wait blocks until d elapses, one of the two channels is ready, or ctx is done. Either channel may
-// be nil. It returns false if ctx is done.
-func wait(ctx context.Context, d time.Duration, one, other <-chan struct{}) bool {
+// awaitEither waits like wait.SleepOr, for two channels. It returns false if ctx is done.
+func awaitEither(ctx context.Context, d time.Duration, one, other <-chan struct{}) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -123,7 +122,7 @@ func (k *Custody) resealLoop(ctx context.Context) {
 			}
 			pause, retry = retry, min(2*retry, lastRetry)
 		}
-		if !wait(ctx, pause, ring.Replaced, k.probePassed) {
+		if !awaitEither(ctx, pause, ring.Replaced, k.probePassed) {
 			return
 		}
 	}
@@ -160,7 +159,7 @@ func (k *Custody) watchRing(ctx context.Context) {
 			k.checkKit(ring)
 			k.dropRecovered(ring)
 		}
-		if !wait(ctx, probeEvery, ring.Replaced, nil) {
+		if !awaitEither(ctx, probeEvery, ring.Replaced, nil) {
 			return
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/rootkey"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -40,7 +41,7 @@ func (k *Custody) watchRoots(ctx context.Context) {
 		ring := k.c.Ring.Report()
 		k.probe(ctx)
 		// Any caller's failed probe shortens the pause, so that the alarm clears soon after the key works again.
-		if !wait(ctx, probeEvery-probeFailing, ring.Replaced, k.probeFailed) || !wait(ctx, probeFailing, ring.Replaced, nil) {
+		if !awaitEither(ctx, probeEvery-probeFailing, ring.Replaced, k.probeFailed) || !awaitEither(ctx, probeFailing, ring.Replaced, nil) {
 			return
 		}
 	}
@@ -86,10 +87,7 @@ func (k *Custody) probe(ctx context.Context) bool {
 	}
 	if len(failing) > 0 {
 		k.c.Node.Raise(raftnode.AlarmRootKey, strings.Join(failing, "; "))
-		select {
-		case k.probeFailed <- struct{}{}:
-		default:
-		}
+		wait.Wake(k.probeFailed)
 		return false
 	}
 	k.c.Node.Clear(raftnode.AlarmRootKey)
@@ -110,10 +108,7 @@ func (k *Custody) probeKey(ctx context.Context, e rootkey.Entry) error {
 		return err
 	}
 	k.c.Rotation.Wake()
-	select {
-	case k.probePassed <- struct{}{}:
-	default:
-	}
+	wait.Wake(k.probePassed)
 	root := e.Root()
 	if root == nil {
 		return nil
@@ -161,7 +156,7 @@ func awaitReseal(ctx context.Context, head func() []byte, check func(head []byte
 			return err
 		}
 		for bytes.Equal(checked, head()) && time.Now().Before(deadline) {
-			if !wait(ctx, resealPollInterval, nil, nil) {
+			if wait.Sleep(ctx, resealPollInterval) != nil {
 				return err
 			}
 		}

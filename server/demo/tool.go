@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const maxKeys = 100_000 // distinct keys for the count tool
@@ -94,10 +96,8 @@ type steps struct {
 
 func slow(ctx context.Context, r *mcp.CallToolRequest, in steps) (*mcp.CallToolResult, any, error) {
 	for step := range in.Steps {
-		select {
-		case <-time.After(time.Duration(in.Delay) * time.Millisecond):
-		case <-ctx.Done():
-			return nil, nil, context.Cause(ctx)
+		if err := wait.Sleep(ctx, time.Duration(in.Delay)*time.Millisecond); err != nil {
+			return nil, nil, err
 		}
 		if token := r.Params.GetProgressToken(); token != nil {
 			_ = r.Session.NotifyProgress(ctx, &mcp.ProgressNotificationParams{ // fails only if the client is gone

@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -268,9 +269,7 @@ func (c *connection) listen(context.Context) {
 		case fault.MethodNotAllowed:
 			return
 		}
-		select {
-		case <-time.After(exchange.MinRetry):
-		case <-c.streamCtx.Done():
+		if wait.Sleep(c.streamCtx, exchange.MinRetry) != nil {
 			return
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/sse"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -36,10 +37,7 @@ func (f *Front) Recheck() {
 }
 
 func (f *Front) wake() {
-	select {
-	case f.recheck <- struct{}{}:
-	default:
-	}
+	wait.Wake(f.recheck)
 }
 
 // wakeIfChanged schedules a scan for a newly registered stream if a scan since its admission could have missed it.
@@ -63,9 +61,7 @@ func (f *Front) Run(ctx context.Context) error {
 		if retry = nil; !f.closeRevoked(ctx) {
 			retry = time.After(recheckRetry)
 		}
-		select {
-		case <-time.After(recheckPause):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, recheckPause) != nil {
 			return nil
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
@@ -62,10 +63,7 @@ func (l *Limits) send(to string, m message) {
 	if k.queued = append(k.queued, m); len(k.queued) > maxQueued {
 		k.queued, k.broken = nil, true
 	}
-	select {
-	case k.wake <- struct{}{}:
-	default:
-	}
+	wait.Wake(k.wake)
 }
 
 // maintainLinks maintains a link to each member, and announces this node to a leader that has not
@@ -94,10 +92,7 @@ func (l *Limits) maintainLinks(ctx context.Context, all *supervise.Crew) {
 			m.configure(m.rules, s.Voters, members)
 		}
 		if k := l.links[leader]; k != nil && m.leader != leader {
-			select {
-			case k.wake <- struct{}{}: // an empty batch announces this node
-			default:
-			}
+			wait.Wake(k.wake) // an empty batch announces this node
 		}
 	})
 }
@@ -105,12 +100,6 @@ func (l *Limits) maintainLinks(ctx context.Context, all *supervise.Crew) {
 // sendLoop sends the messages queued on k until ctx is done.
 func (l *Limits) sendLoop(ctx context.Context, to string, k *link) {
 	number := uint64(time.Since(l.startedAt)) + 1
-	wait := func(d time.Duration) {
-		select {
-		case <-time.After(d):
-		case <-ctx.Done():
-		}
-	}
 	for {
 		select {
 		case <-k.wake:
@@ -122,10 +111,7 @@ func (l *Limits) sendLoop(ctx context.Context, to string, k *link) {
 		out := messageBatch{number, k.queued[:n:n]}
 		k.queued = k.queued[n:]
 		if len(k.queued) > 0 {
-			select {
-			case k.wake <- struct{}{}:
-			default:
-			}
+			wait.Wake(k.wake)
 		} else {
 			k.queued = nil
 		}
@@ -138,7 +124,7 @@ func (l *Limits) sendLoop(ctx context.Context, to string, k *link) {
 			cancel()
 		}
 		if err == nil && !broken {
-			wait(batchInterval)
+			_ = wait.Sleep(ctx, batchInterval)
 			continue
 		}
 		number++
@@ -147,7 +133,7 @@ func (l *Limits) sendLoop(ctx context.Context, to string, k *link) {
 			m.streamReset(to)
 		})
 		l.log.Debug("cannot send rate limit updates to a node", "node", to, "err", err)
-		wait(pauseAfter)
+		_ = wait.Sleep(ctx, pauseAfter)
 	}
 }
 

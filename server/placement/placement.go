@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
@@ -134,10 +135,7 @@ func isChild(name string) bool {
 func (p *Placement) Changes() <-chan struct{} { return p.changes }
 
 func (p *Placement) changed() {
-	select {
-	case p.changes <- struct{}{}:
-	default:
-	}
+	wait.Wake(p.changes)
 }
 
 // wake wakes the goroutines waiting on moved. p.mu must be held.
@@ -201,10 +199,7 @@ func (p *Placement) Find(ctx context.Context, name, command string, limit int) (
 		if err == nil {
 			err = fault.New(fault.Unavailable, "the process that node %s ran before its restart has not been reassigned yet", claim.Node).After(time.Second)
 		}
-		select {
-		case <-moved:
-		case <-time.After(askEvery):
-		case <-ctx.Done():
+		if wait.SleepOr(ctx, askEvery, moved) != nil {
 			return record.Claim{}, err
 		}
 	}

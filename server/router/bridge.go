@@ -12,6 +12,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/calls/task"
@@ -116,9 +117,9 @@ func (x *inputRounds) next(ctx context.Context, to *door.Target, result []byte) 
 	case len(requests) == 0 && state == nil, x.round >= maxRounds:
 		return nil, failure(m, translationError("input_required", "the upstream returned no result and requested a retry %d times", x.round)), nil
 	case len(requests) == 0:
-		return to.WithInput(state, nil), nil, pause(ctx, backoff)
+		return to.WithInput(state, nil), nil, wait.Sleep(ctx, backoff)
 	case repeated:
-		if err := pause(ctx, urlPauses*backoff); err != nil {
+		if err := wait.Sleep(ctx, urlPauses*backoff); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -232,15 +233,4 @@ func checkInputResponse(key, method string, result []byte) *mcp.Error {
 		return nil
 	}
 	return mcp.InvalidParams("invalid params.inputResponses[%q]: the response to %s must be %v; the request is still open", key, method, err)
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

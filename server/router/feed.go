@@ -200,10 +200,3 @@ func (f *feed) abandon() {
 	defer f.t.mu.Unlock()
 	f.t.removeFeed(f)
 }
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

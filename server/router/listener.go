@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
@@ -86,7 +87,7 @@ func (l *listener) run(ctx context.Context) {
 			level = slog.LevelError
 		}
 		l.src.t.log.Log(ctx, level, "cannot listen for upstream notifications", "upstream", l.src.alias, "error", err)
-		if pause(ctx, listenRetryDelay) != nil {
+		if wait.Sleep(ctx, listenRetryDelay) != nil {
 			return
 		}
 	}
@@ -135,7 +136,7 @@ func (l *listener) fail(err error) bool {
 	src := l.src
 	src.t.mu.Lock()
 	defer src.t.mu.Unlock()
-	defer signal(l.answered)
+	defer wait.Wake(l.answered)
 	switch {
 	case errors.Is(err, upstream.ErrOtherAudience):
 		src.markOutdated()
@@ -157,7 +158,7 @@ func (l *listener) activate(refusals []string) {
 	src, on := l.src, l.group
 	src.t.mu.Lock()
 	defer src.t.mu.Unlock()
-	defer signal(l.answered)
+	defer wait.Wake(l.answered)
 	if src.members == 0 || l != on.current && l != on.next || l.hasFallback() && !l.established() {
 		return
 	}
@@ -191,7 +192,7 @@ func (l *listener) retire() {
 	}
 	l.late, on.retiring = make(map[subject]*mcp.Message), append(on.retiring, l)
 	src.crew.Go(func() {
-		_ = pause(src.ctx, overlap) // if the source ends, no subscribers remain
+		_ = wait.Sleep(src.ctx, overlap) // if the source ends, no subscribers remain
 		l.close()
 		src.t.mu.Lock()
 		defer src.t.mu.Unlock()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
@@ -81,10 +82,7 @@ func (f *inFlight) changedSince(t time.Time) bool {
 }
 
 func (f *inFlight) wake() {
-	select {
-	case f.changed <- struct{}{}:
-	default:
-	}
+	wait.Wake(f.changed)
 }
 
 var errRevoked = fault.New(fault.OutcomeUnknown, "the call is no longer allowed")
@@ -119,7 +117,7 @@ func (r *Router) endRevoked(ctx context.Context) {
 		case <-r.inFlight.changed:
 		case <-ctx.Done():
 		}
-		if pause(ctx, revokeAfter) != nil {
+		if wait.Sleep(ctx, revokeAfter) != nil {
 			return
 		}
 		if r.tasks != nil {

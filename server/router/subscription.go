@@ -8,6 +8,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/door"
@@ -142,7 +143,7 @@ func (s *subscription) remove() {
 	s.memberships, s.stopped = nil, true
 	delete(s.feed.subscriptions, s)
 	if len(s.feed.subscriptions) == 0 {
-		signal(s.feed.wakeup)
+		wait.Wake(s.feed.wakeup)
 	}
 }
 
@@ -271,7 +272,7 @@ func (s *subscription) interrupt(ctx context.Context) {
 func (s *subscription) fill() {
 	if f := s.feed; s.started && !s.filled {
 		if s.filled, f.filled = true, append(f.filled, s); len(f.filled) == 1 {
-			signal(f.fill)
+			wait.Wake(f.fill)
 		}
 	}
 }
@@ -279,7 +280,7 @@ func (s *subscription) fill() {
 func (s *subscription) markPending() {
 	if f := s.feed; s.started && !s.pending {
 		s.pending, f.pending = true, append(f.pending, s)
-		signal(f.wakeup)
+		wait.Wake(f.wakeup)
 	}
 }
 

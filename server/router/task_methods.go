@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/calls/task"
@@ -262,11 +263,7 @@ func (r *Router) awaitResult(q *exchange.Request, m *exchange.Message, l *sessio
 			p.adopt(ctx)
 			p.relayInputs(ctx, m, l, call, asking, withdraw)
 		}
-		select {
-		case <-changed:
-		case <-time.After(recheckEvery):
-		case <-ctx.Done():
-		}
+		_ = wait.SleepOr(ctx, recheckEvery, changed)
 	}
 	err := fault.New(fault.Unavailable, "stopped waiting for the task, which continues").WithHint("send tasks/result again")
 	return mcp.Failed(m.ID(), mcp.FromFault(err, q.ID))
@@ -313,7 +310,7 @@ func (p *polledTask) relayInputs(ctx context.Context, m *exchange.Message, l *se
 				if reply == nil {
 					return
 				}
-				if err = p.r.tasks.RespondTo(ctx, p.ID, in.Key, reply); err == nil || pause(ctx, reopenPause) != nil {
+				if err = p.r.tasks.RespondTo(ctx, p.ID, in.Key, reply); err == nil || wait.Sleep(ctx, reopenPause) != nil {
 					return
 				}
 			}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/base/configgate"
@@ -242,7 +243,7 @@ const restoreCanceledFor = 2 * time.Second
 func (b *backgroundCall) continueFrom(request task.Request, from task.Checkpoint) (answer *mcp.Message, err error) {
 	b.to.AddCredentials(from.Credentials)
 	legacy, err := b.restoreCaller(b.ctx, request)
-	for until := time.Now().Add(restoreFor); err != nil && fault.Of(err).Retryable() && time.Now().Before(until) && pause(b.ctx, reopenPause) == nil; {
+	for until := time.Now().Add(restoreFor); err != nil && fault.Of(err).Retryable() && time.Now().Before(until) && wait.Sleep(b.ctx, reopenPause) == nil; {
 		legacy, err = b.restoreCaller(b.ctx, request)
 	}
 	if err != nil && b.ctx.Err() != nil && from.InFlight() { // the upstream still needs the cancellation

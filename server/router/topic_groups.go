@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -88,7 +89,7 @@ func (src *source) reconcile() {
 		}
 		src.awaitAll(begun)
 		src.endRound(lanes)
-		if pause(src.ctx, roundPause) != nil {
+		if wait.Sleep(src.ctx, roundPause) != nil {
 			return
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -51,10 +52,8 @@ func (s *Sessions) move(ctx context.Context, g *localStore) {
 		if len(g.moves) >= movesAtOnce {
 			continue
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, movesPause) != nil {
 			return
-		case <-time.After(movesPause):
 		}
 	}
 }

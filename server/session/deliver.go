@@ -6,6 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -84,9 +85,7 @@ func (s *Sessions) routeClientMessage(ctx context.Context, l *Live, text string,
 		if err == nil || fault.Of(err) == fault.TooLarge {
 			return err
 		}
-		select {
-		case <-time.After(deliverRetry):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, deliverRetry) != nil {
 			s.log.InfoContext(ctx, "cannot deliver a client's response: the requesting node is unavailable", "node", t.node, "error", err)
 			return nil
 		}

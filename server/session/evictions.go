@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
@@ -184,12 +185,10 @@ func (s *Sessions) awaitVictim(ctx context.Context, g *localStore, p record.Prin
 		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < createWait/5 {
 			return "", waited, fresh.error
 		}
-		select {
-		case <-time.After(evictionRetryInterval/2 + rand.N(evictionRetryInterval)):
-			waited = true
-		case <-ctx.Done():
+		if wait.Sleep(ctx, evictionRetryInterval/2+rand.N(evictionRetryInterval)) != nil {
 			return "", waited, fresh.error
 		}
+		waited = true
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -67,9 +68,7 @@ func (e *Expiry) Run(ctx context.Context, term raftnode.Term) error {
 	}
 	left := endings{since: clock.now().Add(-endingsOverlap)}
 	for pause := ReportInterval; ; {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, pause) != nil {
 			return nil
 		}
 		if pause, err = e.round(ctx, term, clock, &left); err != nil {
@@ -231,10 +230,7 @@ func (e *Expiry) throttle(ctx context.Context) {
 	if e.c.local {
 		return
 	}
-	select {
-	case <-time.After(expiryPause):
-	case <-ctx.Done():
-	}
+	_ = wait.Sleep(ctx, expiryPause)
 }
 
 // propose proposes the changes in found, one batch at a time.

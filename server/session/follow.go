@@ -1,5 +1,7 @@
 package session
 
+import "github.com/mcpraft/mcpraft/internal/wait"
+
 // Follow watches a session record for changes made on any node. changed receives a value
 // immediately, and again whenever the local replica applies a change. Changes are coalesced until
 // the value is received. The caller must call stop when done.
@@ -26,9 +28,6 @@ func (s *Sessions) Follow(recordID string) (changed <-chan struct{}, stop func()
 // notifyFollowers notifies the followers of a session. sh.mu must be held.
 func (sh *sessionShard) notifyFollowers(recordID string) {
 	for c := range sh.followers[recordID] {
-		select {
-		case c <- struct{}{}:
-		default: // a notification is already pending
-		}
+		wait.Wake(c) // a notification is already pending
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/sse"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -124,10 +125,7 @@ func (l *Listener) interrupt() {
 	if l.yield != nil {
 		l.yield()
 	}
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	wait.Wake(l.wake)
 }
 
 // Listen serves a session's GET request until the stream ends: ctx is done, the client disconnects,
@@ -236,7 +234,7 @@ func (l *Listener) Missed(t Timestamp) bool {
 // serve runs the source whenever this stream is the newest, until the stream must close. gap means
 // that the client may have missed messages before the stream opened.
 func (l *Listener) serve(ctx context.Context, gap bool) error {
-	retry := sourceRetryMin
+	backoff := wait.Backoff{Min: sourceRetryMin, Max: sourceRetryMax}
 	for first := true; ; first = false {
 		turn, err := l.await(ctx)
 		if turn == nil {
@@ -255,14 +253,9 @@ func (l *Listener) serve(ctx context.Context, gap bool) error {
 		}
 		l.s.log.Debug("the source of a GET stream failed; restarting it", "error", err)
 		if time.Since(began) > sourceRetryMax {
-			retry = sourceRetryMin
+			backoff.Reset()
 		}
-		select {
-		case <-time.After(retry):
-		case <-l.wake: // the stream may have to close
-		case <-ctx.Done():
-		}
-		retry = min(2*retry, sourceRetryMax)
+		_ = wait.SleepOr(ctx, backoff.Next(), l.wake) // the stream may have to close
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -146,9 +147,7 @@ func (o *localBackend) run(ctx context.Context) {
 			return
 		}
 		o.s.log.Warn("cannot expire node-local sessions; will retry", "backend", o.backend.String(), "error", err)
-		select {
-		case <-time.After(maintenanceInterval):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, maintenanceInterval) != nil {
 			return
 		}
 	}

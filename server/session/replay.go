@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
@@ -115,10 +116,7 @@ func (m *remoteReplay) await(ctx context.Context) (readResponse, error) {
 	if err != nil || len(a.Events) > 0 || a.Done {
 		return a, err
 	}
-	select {
-	case <-time.After(remotePollInterval):
-	case <-ctx.Done():
-	}
+	_ = wait.Sleep(ctx, remotePollInterval)
 	return a, nil
 }
 
@@ -135,9 +133,7 @@ func (m *remoteReplay) fetch(ctx context.Context, wait time.Duration) (readRespo
 // and repeating a read loses nothing.
 func (m *remoteReplay) retryFetch(ctx context.Context, err error) (a readResponse, _ error) {
 	for until := time.Now().Add(ownerTimeout); !isDefinite(err) && time.Now().Before(until); {
-		select {
-		case <-time.After(ownerRetry):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, ownerRetry) != nil {
 			return a, ctx.Err()
 		}
 		a, err = m.fetch(ctx, 0)

@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/safetext"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/trail"
 )
@@ -61,19 +62,17 @@ func (w *worker) run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		wait := pace.poll
+		delay := pace.poll
 		if err != nil {
 			pause = min(max(2*pause, pace.retry/100), pace.retry)
-			wait = max(pause/2+rand.N(pause/2+1), min(fault.As(err).RetryAfter, pace.retry))
+			delay = max(pause/2+rand.N(pause/2+1), min(fault.As(err).RetryAfter, pace.retry))
 		} else if arrived {
 			pause = 0
 		}
 		if err != nil || arrived {
 			w.recordResult(err)
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, delay) != nil {
 			return nil
 		}
 	}

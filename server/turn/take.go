@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -73,8 +74,8 @@ func Obstacle(ctx context.Context, o Options) (string, error) {
 	if _, _, err := t.blockReason(ctx); err != nil { // detecting catch-up takes two polls
 		return t.waitIfTransient(err)
 	}
-	if err := sleep(ctx, pause); err != nil { // followers learn of a commit slightly after the leader
-		return "", err
+	if wait.Sleep(ctx, pause) != nil { // followers learn of a commit slightly after the leader
+		return "", ctx.Err()
 	}
 	_, why, err := t.blockReason(ctx)
 	if err != nil {
@@ -111,8 +112,8 @@ func (t *acquirer) acquire(ctx context.Context) error {
 			return t.recordTimeout(ctx, why)
 		}
 		t.report("waiting: " + why)
-		if err := sleep(ctx, pause); err != nil {
-			return err
+		if wait.Sleep(ctx, pause) != nil {
+			return ctx.Err()
 		}
 	}
 }
@@ -196,7 +197,7 @@ func (t *acquirer) run(ctx context.Context, command func(context.Context) error)
 	defer wg.Wait()
 	defer stop()
 	wg.Go(func() {
-		for sleep(renewing, renewal) == nil {
+		for wait.Sleep(renewing, renewal) == nil {
 			try, cancel := context.WithTimeout(renewing, renewal)
 			_ = t.change(try, func(revision uint64) error { return t.put(try, t.entry, revision) })
 			cancel()
@@ -210,9 +211,9 @@ func (t *acquirer) run(ctx context.Context, command func(context.Context) error)
 // only a short wait for the node to recover.
 func (t *acquirer) awaitReturn(ctx context.Context, failure error) (restarted bool, err error) {
 	ended := time.Now()
-	grace, wait := t.Grace, t.Wait
+	grace, limit := t.Grace, t.Wait
 	if failure != nil {
-		grace, wait = 0, min(wait, abandoned)
+		grace, limit = 0, min(limit, abandoned)
 	}
 	for {
 		p, index, err := t.poll(ctx)
@@ -235,12 +236,12 @@ func (t *acquirer) awaitReturn(ctx context.Context, failure error) (restarted bo
 		case why == "" && time.Since(ended) >= grace:
 			return false, nil
 		}
-		if why != "" && time.Since(ended) >= wait {
+		if why != "" && time.Since(ended) >= limit {
 			return false, t.notBack(ctx, failure, why)
 		}
 		t.report("waiting: " + cmp.Or(why, t.Node+" has not stopped yet"))
-		if err := sleep(ctx, pause); err != nil {
-			return false, err
+		if wait.Sleep(ctx, pause) != nil {
+			return false, ctx.Err()
 		}
 	}
 }
@@ -267,7 +268,7 @@ func (t *acquirer) release(ctx context.Context, restarted bool) error {
 		if err == nil {
 			return nil
 		}
-		if sleep(ctx, pause) == nil {
+		if wait.Sleep(ctx, pause) == nil {
 			continue
 		}
 		if restarted { // a Watcher removes the abandoned lock
@@ -309,14 +310,5 @@ func (t *acquirer) report(what string) {
 	if what != t.lastReport {
 		t.lastReport = what
 		t.Say(what)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/aligned"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -41,7 +42,7 @@ type Watcher struct {
 
 // Run monitors the restart lock until ctx is done.
 func (w *Watcher) Run(ctx context.Context) error {
-	for sleep(ctx, aligned.Next(watchInterval)) == nil {
+	for wait.Sleep(ctx, aligned.Next(watchInterval)) == nil {
 		turns, err := w.entries(ctx)
 		switch {
 		case err != nil: // a node that cannot read reports that elsewhere

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/sse"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
@@ -38,7 +39,7 @@ func (c *call) resume(ctx context.Context) (*body, error) {
 	c.resumed = true
 	var last error
 	for range maxEmptyResumes {
-		if err := sleep(ctx, pause); err != nil {
+		if err := wait.Sleep(ctx, pause); err != nil {
 			return nil, err
 		}
 		watched, v := newIdleWatchdog(ctx, max(c.idleTimeout, resumeIdleTimeout))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/stdio"
 )
 
@@ -40,7 +41,7 @@ func (l *listener) awaitDemand(ctx context.Context, up *upstream, k sessionKey) 
 			break
 		}
 		l.notifyBegun()
-		if err := sleep(ctx, demandPollInterval); err != nil {
+		if err := wait.Sleep(ctx, demandPollInterval); err != nil {
 			return err
 		}
 	}

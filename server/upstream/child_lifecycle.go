@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const (
@@ -35,10 +36,7 @@ const (
 
 // requestReconcile triggers a reconciliation by reconcileLoop.
 func (cs *childManager) requestReconcile() {
-	select {
-	case cs.reconcileNow <- struct{}{}:
-	default:
-	}
+	wait.Wake(cs.reconcileNow)
 }
 
 // reconcileLoop reconciles this node's processes and connections with its claims, until ctx ends.
@@ -75,7 +73,7 @@ func (cs *childManager) fenceLoop(ctx context.Context) {
 	if cs.ups.config.Children.Claims == nil {
 		return
 	}
-	for sleep(ctx, aligned.Next(fenceInterval)) == nil {
+	for wait.Sleep(ctx, aligned.Next(fenceInterval)) == nil {
 		cs.table.KillFenced(cs.holdsClaim)
 	}
 }
@@ -226,11 +224,11 @@ func (cs *childManager) superviseOnce(ctx context.Context, alias, slot string, c
 	defer s.release()
 	st, err := s.ensureOpen(ctx, new(Caller), false)
 	if misrouted(err) { // the claim is moving; continue in case the move fails
-		return sleep(ctx, handOffPollInterval) == nil
+		return wait.Sleep(ctx, handOffPollInterval) == nil
 	}
 	if err != nil {
 		up.log.Warn("process not usable", "claim", claim.Name, "error", err)
-		return sleep(ctx, failedStartDelay) == nil && cs.applyRecovery(ctx, up, claim)
+		return wait.Sleep(ctx, failedStartDelay) == nil && cs.applyRecovery(ctx, up, claim)
 	}
 	select {
 	case <-st.channel.mux.Done():
@@ -336,7 +334,7 @@ func (u *Upstreams) HandOver(ctx context.Context, hasOwnCalls func() bool) {
 	}
 	wg.Wait()
 	// A call can outlast the claim on its connection, for example if the upstream was disabled.
-	for u.children.leaving() && u.forwarder.running.Load() > 0 && sleep(calls, handOffPollInterval) == nil {
+	for u.children.leaving() && u.forwarder.running.Load() > 0 && wait.Sleep(calls, handOffPollInterval) == nil {
 	}
 }
 
@@ -354,7 +352,7 @@ func (cs *childManager) handOff(ctx, calls context.Context, claim record.Claim, 
 	sl := cs.table.Slot(claim.Name)
 	// A drain is permanent, so a node that may stay relies on awaitHandOff to hold new calls.
 	for cs.leaving() && (hasOwnCalls() || !cs.stopping.Load()) {
-		if running, _ := sl.Accepting(); running == 0 || sleep(calls, handOffPollInterval) != nil {
+		if running, _ := sl.Accepting(); running == 0 || wait.Sleep(calls, handOffPollInterval) != nil {
 			break
 		}
 	}
@@ -380,7 +378,7 @@ func (up *upstream) awaitHandOff(ctx context.Context, k sessionKey) error {
 		if _, ok := cs.table.Slot(up.claimName(k)).Accepting(); !ok {
 			break
 		}
-		if sleep(ctx, handOffPollInterval) != nil {
+		if wait.Sleep(ctx, handOffPollInterval) != nil {
 			return errNotHeld(up.claimName(k))
 		}
 	}

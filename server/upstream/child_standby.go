@@ -6,6 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/stdio"
 )
 
@@ -56,7 +57,7 @@ func (cs *childManager) runStandbyOnce(ctx context.Context, alias, slot string, 
 	}
 	end()
 	if misrouted(err) { // the claim is moving
-		return sleep(ctx, handOffPollInterval) == nil
+		return wait.Sleep(ctx, handOffPollInterval) == nil
 	}
 	if err != nil {
 		up.log.Warn("standby not usable", "claim", claim.Name, "error", err)

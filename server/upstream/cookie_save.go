@@ -3,6 +3,8 @@ package upstream
 import (
 	"sync"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // Some load balancers renew their cookie in every response. The first change of a session's cookies
@@ -40,10 +42,7 @@ func (c *cookieSaver) changed(urgent bool) {
 	if !c.pending {
 		c.pending = c.session.up.ups.spawn(c.run)
 	} else if urgent {
-		select {
-		case c.wake <- struct{}{}:
-		default:
-		}
+		wait.Wake(c.wake)
 	}
 }
 
@@ -68,11 +67,8 @@ func (c *cookieSaver) untilNextSave() time.Duration {
 
 func (c *cookieSaver) run() {
 	s := c.session
-	for wait := c.untilNextSave(); wait > 0; wait = c.untilNextSave() {
-		select {
-		case <-time.After(wait):
-		case <-c.wake:
-		case <-s.up.ctx.Done():
+	for delay := c.untilNextSave(); delay > 0; delay = c.untilNextSave() {
+		if wait.SleepOr(s.up.ctx, delay, c.wake) != nil {
 			return
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
@@ -103,7 +104,8 @@ func (up *upstream) setEra(e *era) bool {
 
 // review probes until the upstream gives a definite response, or its era is no longer the provisional era e.
 func (up *upstream) review(e *era) {
-	for pause := minReviewPause; sleep(up.ctx, pause) == nil && up.era.Load() == e; pause = min(2*pause, maxReviewPause) {
+	backoff := wait.Backoff{Min: minReviewPause, Max: maxReviewPause}
+	for backoff.Sleep(up.ctx) == nil && up.era.Load() == e {
 		if fresh, _ := up.probe(up.ctx, e); fresh != nil && !fresh.provisional && up.era.Load() == e { // after a failure, e remains
 			up.setEra(fresh)
 		}

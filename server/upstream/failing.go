@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const (
@@ -95,9 +97,9 @@ func (s *site) watchForRecovery() {
 	}
 	up.ups.spawn(func() {
 		defer s.watched.Store(false)
-		for delay := recoveryProbeInterval; sleep(up.ctx, delay) == nil && s.health.HasFailures() && !up.heldElsewhere(); {
+		backoff := wait.Backoff{Min: recoveryProbeInterval, Max: maxRecoveryDelay}
+		for backoff.Sleep(up.ctx) == nil && s.health.HasFailures() && !up.heldElsewhere() {
 			<-up.sites.active().probeForRecovery(true) // the root's site has no user's account
-			delay = min(2*delay, maxRecoveryDelay)
 		}
 	})
 }
@@ -114,7 +116,7 @@ func (s *site) probeForRecovery(useful bool) <-chan struct{} {
 		s.probe(s.up.ctx)
 		finish()
 		s.endProbeSession()
-		_ = sleep(s.up.ctx, recoveryProbeInterval)
+		_ = wait.Sleep(s.up.ctx, recoveryProbeInterval)
 	}) {
 		finish()
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // A session that is a network connection cannot be resumed by another node. One node, the holder,
@@ -93,6 +94,6 @@ func (cs *childManager) handOffConnections(ctx, calls context.Context, alias str
 		defer cs.release(ctx, claim)
 	}
 	up := cs.ups.cached(alias)
-	for up != nil && up.limiter.inUse()+int(up.limiter.yielded.Load())+cs.ups.openCalls.count(alias) > 0 && sleep(calls, handOffPollInterval) == nil {
+	for up != nil && up.limiter.inUse()+int(up.limiter.yielded.Load())+cs.ups.openCalls.count(alias) > 0 && wait.Sleep(calls, handOffPollInterval) == nil {
 	}
 }

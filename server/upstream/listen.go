@@ -13,6 +13,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/sse"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
@@ -65,7 +66,7 @@ type listener struct {
 }
 
 func (l *listener) run(ctx context.Context) error {
-	backoff := minBackoff
+	backoff := wait.Backoff{Min: minBackoff, Max: maxBackoff}
 	for {
 		up, err := l.find(ctx)
 		if err != nil {
@@ -104,15 +105,14 @@ func (l *listener) run(ctx context.Context) error {
 			continue // retry with the current record
 		}
 		if time.Since(started) > stableStreamAfter {
-			backoff = minBackoff
+			backoff.Reset()
 		}
-		pause := l.retryDelay(err, backoff)
+		pause := l.retryDelay(err, backoff.Next())
 		up.log.Debug("listening again", "in", pause, "error", err)
 		up.backOff(ctx, err, pause)
-		if err := sleep(ctx, pause); err != nil {
+		if err := wait.Sleep(ctx, pause); err != nil {
 			return err
 		}
-		backoff = min(2*backoff, maxBackoff)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
@@ -200,17 +201,14 @@ func (r *progressRelay) awaitLate(ctx context.Context) {
 		return
 	}
 	for answered := time.Now(); !r.complete; r.relay(ctx) {
-		wait := lateProgressWait
+		delay := lateProgressWait
 		if r.started {
-			wait = lateLastProgressWait
+			delay = lateLastProgressWait
 		}
-		if wait -= time.Since(answered); wait <= 0 {
+		if delay -= time.Since(answered); delay <= 0 {
 			return
 		}
-		select {
-		case <-r.inbox.Ready():
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if wait.SleepOr(ctx, delay, r.inbox.Ready()) != nil {
 			return
 		}
 	}

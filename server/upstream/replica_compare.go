@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -39,23 +40,17 @@ func (b *balancer) compares(s *settings) bool {
 }
 
 func (b *balancer) requestComparison() {
-	select {
-	case b.compareSoon <- struct{}{}:
-	default:
-	}
+	wait.Wake(b.compareSoon)
 }
 
 func (b *balancer) compareLoop(ctx context.Context) {
 	for ctx.Err() == nil {
-		select {
-		case <-b.compareSoon:
-		case <-time.After(compareInterval):
-		case <-ctx.Done():
+		if wait.SleepOr(ctx, compareInterval, b.compareSoon) != nil {
 			return
 		}
 		if b.compares(b.up.settings()) && !b.up.heldElsewhere() {
 			b.compare(ctx)
-			_ = sleep(ctx, comparePause)
+			_ = wait.Sleep(ctx, comparePause)
 		}
 	}
 }

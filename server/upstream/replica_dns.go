@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const (
@@ -55,11 +56,7 @@ func (b *balancer) resolveLoop(ctx context.Context) {
 	for ctx.Err() == nil {
 		settings := b.up.settings()
 		b.resolveAll(ctx, settings.URLs())
-		select {
-		case <-time.After(resolveInterval):
-		case <-settings.outdated:
-		case <-ctx.Done():
-		}
+		_ = wait.SleepOr(ctx, resolveInterval, settings.outdated)
 	}
 }
 

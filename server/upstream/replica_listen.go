@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -123,10 +124,7 @@ func (f *fanIn) start(ctx context.Context, at *site, late bool) *branch {
 }
 
 func (f *fanIn) wake() {
-	select {
-	case f.changed <- struct{}{}:
-	default:
-	}
+	wait.Wake(f.changed)
 }
 
 // count returns the numbers of replicas that have an open stream, offer none, and are expected to open one.

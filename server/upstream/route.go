@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/trace"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
@@ -76,7 +77,7 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, d *delivery, loc
 		if fault.Of(err) == fault.Fenced && time.Since(tried) > routeRetryDelay {
 			until = time.Now().Add(up.failoverTimeout()) // the time was spent waiting for a process that has only now left
 		}
-		if time.Until(until) < routeRetryDelay || sleep(ctx, routeRetryDelay) != nil {
+		if time.Until(until) < routeRetryDelay || wait.Sleep(ctx, routeRetryDelay) != nil {
 			return none, up.routingError(ctx, err, last)
 		}
 		if up, err = up.current(c); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/trace"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/internal/base/receipt"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/cookiejar"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/health"
@@ -369,7 +370,7 @@ func (up *upstream) awaitOtherSite(ctx context.Context, tried *site, began time.
 	}
 	if up.balancer != nil {
 		set := up.balancer.current.Load()
-		return (set.hasHealthy() || set.pending) && sleep(ctx, routeRetryDelay) == nil
+		return (set.hasHealthy() || set.pending) && wait.Sleep(ctx, routeRetryDelay) == nil
 	}
 	next := up.sites.active()
 	healthy, _ := next.health.Healthy()
@@ -377,5 +378,5 @@ func (up *upstream) awaitOtherSite(ctx context.Context, tried *site, began time.
 		trace.Of(ctx).Event("goes to the next URL", trace.Upstream, up.rec.Alias)
 		return true
 	}
-	return healthy && sleep(ctx, routeRetryDelay) == nil
+	return healthy && wait.Sleep(ctx, routeRetryDelay) == nil
 }

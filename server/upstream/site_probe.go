@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
 )
@@ -30,7 +31,7 @@ func (up *upstream) startProbes() {
 func (s *site) probeLoop(ctx context.Context) {
 	defer s.endProbeSession()
 	pause := rand.N(s.up.settings().checks.interval) // spread out the probes of different nodes
-	for sleep(ctx, pause) == nil {
+	for wait.Sleep(ctx, pause) == nil {
 		started := time.Now()
 		if s.up.heldElsewhere() {
 			s.endProbeSession()

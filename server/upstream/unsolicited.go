@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -23,7 +24,7 @@ func (ch *channel) handleUnsolicited(ctx context.Context, m *mcp.Message) (*mcp.
 		if ask := ch.mux.ListenerHandler(); ask != nil {
 			return ask(ctx, m)
 		}
-		if sleep(waiting, unsolicitedPoll) != nil {
+		if wait.Sleep(waiting, unsolicitedPoll) != nil {
 			break
 		}
 	}

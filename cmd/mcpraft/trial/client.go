@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/mcpclient"
 )
@@ -71,9 +72,7 @@ func (c *client) call(ctx context.Context) {
 		result, err := c.try(ctx, tool, arguments)
 		again := kind != Once && err != nil || provesNotExecuted(err)
 		if again && ctx.Err() == nil {
-			select {
-			case <-ctx.Done():
-			case <-time.After(retry):
+			if wait.Sleep(ctx, retry) == nil {
 				continue
 			}
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/blob"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // An Op identifies the Store method to which a Fault applies.
@@ -120,10 +121,7 @@ func (m *Memory) injectFault(ctx context.Context, op Op, name string) (after int
 		return 0, nil, ctx.Err()
 	}
 	if f.Delay > 0 {
-		select {
-		case <-time.After(f.Delay):
-		case <-ctx.Done():
-		}
+		_ = wait.Sleep(ctx, f.Delay)
 	}
 	if err := ctx.Err(); err != nil || f.After == 0 {
 		return 0, nil, cmp.Or(err, f.Err)

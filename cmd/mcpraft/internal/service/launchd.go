@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // launchd manages a launch agent in the user's login session.
@@ -100,10 +101,7 @@ func (l launchd) Stop(ctx context.Context) error {
 		if time.Since(begun) > commandTimeout {
 			return fault.New(fault.Timeout, "launchctl bootout %s: still loaded after %v", l.target(), commandTimeout)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(200 * time.Millisecond):
-		}
+		_ = wait.Sleep(ctx, 200*time.Millisecond)
 	}
 	return ctx.Err()
 }

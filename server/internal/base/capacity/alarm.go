@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/safetext"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // Alarm is raised while a node has been at a limit for alarmAfter.
@@ -57,10 +58,7 @@ func (n *Node) extend(key episodeKey, e episode) {
 	defer n.mu.Unlock()
 	if e.since, e.last = n.episodes[key].since, time.Now(); e.since.IsZero() {
 		e.since = e.last
-		select {
-		case n.began <- struct{}{}:
-		default:
-		}
+		wait.Wake(n.began)
 	}
 	n.episodes[key] = e
 }

@@ -6,6 +6,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const (
@@ -43,11 +45,7 @@ func (l *Limiter) await(ctx context.Context, h *Hold, a *account, n int64) error
 	for began := time.Now(); ; {
 		pause := min(l.c.Wait-time.Since(began), reclaimAfter)
 		l.unlock()
-		select {
-		case <-w.granted:
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		_ = wait.SleepOr(ctx, pause, w.granted)
 		l.mu.Lock()
 		switch l.admitWaiters(); { // the parent may have room now
 		case w.element == nil:

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/base/handoff"
@@ -104,10 +105,8 @@ func (s *Claims) Claim(ctx context.Context, c *Call) (own *Claim, first *Task, e
 		if own, err = s.acquire(ctx, c, bindings, first); !lostRace(err) {
 			return own, nil, err
 		}
-		select {
-		case <-time.After(racePause):
+		if wait.Sleep(ctx, racePause) == nil {
 			first, err = s.find(ctx, bindings, raftnode.Linearizable, 0) // the command has advanced log time
-		case <-ctx.Done():
 		}
 	}
 	return nil, first, err

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/internal/base/receipt"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -163,7 +164,7 @@ func (f *Follower) follow(ctx context.Context, stop context.CancelCauseFunc, des
 		var err error
 		switch {
 		case description == nil, first && f.Modern && status != "working": // only tasks/get has the details
-			wake(f.poll)
+			wait.Wake(f.poll)
 		case status == "working":
 			err = f.askNew(ctx, stop, nil)
 		case status == "cancelled":
@@ -180,11 +181,7 @@ func (f *Follower) follow(ctx context.Context, stop context.CancelCauseFunc, des
 		if err != nil {
 			return nil, err
 		}
-		select {
-		case <-time.After(pollInterval(description)):
-		case <-f.poll:
-		case <-ctx.Done():
-		}
+		_ = wait.SleepOr(ctx, pollInterval(description), f.poll)
 		if description, err = f.describe(ctx); err != nil {
 			return nil, err
 		}
@@ -212,7 +209,8 @@ func pollInterval(description []byte) time.Duration {
 // A request that times out is not an outage, because tasks/result blocks.
 func (f *Follower) retry(ctx context.Context, m *mcp.Message, ask func(context.Context, *mcp.Message) (*mcp.Message, error)) (*mcp.Message, error) {
 	var failing time.Time
-	for pause := minUpstreamPoll; ; pause = min(2*pause, maxPollInterval) {
+	backoff := wait.Backoff{Min: minUpstreamPoll, Max: maxPollInterval}
+	for {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
@@ -227,10 +225,7 @@ func (f *Follower) retry(ctx context.Context, m *mcp.Message, ask func(context.C
 		case time.Since(failing) > outageLimit:
 			return nil, err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		_ = backoff.Sleep(ctx)
 		if m.Method() != mcp.TasksGet && f.identifiable() { // the upstream may have restarted
 			if _, err := f.describe(ctx); err != nil {
 				return nil, err
@@ -317,6 +312,6 @@ func (f *Follower) answer(ctx context.Context, in mcp.InputRequest) error {
 	if err == nil && ack.Err() != nil {
 		err = unusable("tasks/update failed with error %d", ack.Err().Code)
 	}
-	wake(f.poll)
+	wait.Wake(f.poll)
 	return err
 }

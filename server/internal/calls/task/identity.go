@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -40,10 +41,7 @@ func (f *Follower) describe(ctx context.Context) ([]byte, error) {
 	}
 	f.createdChanged.Store(true)
 	// Some servers state the current time in every response. Another task's time stays the same.
-	select {
-	case <-time.After(createdPrecision):
-	case <-ctx.Done():
-	}
+	_ = wait.Sleep(ctx, createdPrecision)
 	if description, err = f.get(ctx); err != nil {
 		return nil, err
 	}

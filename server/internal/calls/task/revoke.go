@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -34,7 +35,7 @@ func (t *Tasks) revoke(ctx context.Context, id record.TaskID) error {
 
 // Recheck makes the leader pass the tasks that have no owner to the function of RevokeUnowned. It does
 // not block.
-func (t *Tasks) Recheck() { wake(t.recheck) }
+func (t *Tasks) Recheck() { wait.Wake(t.recheck) }
 
 const (
 	minScanPause  = 250 * time.Millisecond

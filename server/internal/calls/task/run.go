@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -187,7 +188,7 @@ func (r *Run) watch(ctx context.Context) {
 			check = true
 		case <-unsaved:
 			if r.update(ctx, 0, nil) != nil {
-				wake(r.unsaved)
+				wait.Wake(r.unsaved)
 			}
 			unsaved, paused = nil, time.After(saveEvery)
 		case <-paused:
@@ -238,7 +239,7 @@ func (r *Run) Report(message string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.message = strings.ToValidUTF8(message[:min(len(message), maxMessage)], "")
-	wake(r.unsaved)
+	wait.Wake(r.unsaved)
 }
 
 // Reached sets a checkpoint that supersedes an earlier one, which must still be safe to continue from.
@@ -247,7 +248,7 @@ func (r *Run) Reached(c Checkpoint) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.checkpoint = c
-	wake(r.unsaved)
+	wait.Wake(r.unsaved)
 }
 
 // Save commits a checkpoint. If it fails, the earlier checkpoint may still be in effect.
@@ -379,10 +380,7 @@ func persist(ctx context.Context, commit func() error) error {
 		default:
 			return err
 		}
-		select {
-		case <-time.After(persistPause):
-		case <-ctx.Done():
-		}
+		_ = wait.Sleep(ctx, persistPause)
 		if ctx.Err() != nil || time.Now().After(until) {
 			return err
 		}

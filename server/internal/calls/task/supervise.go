@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -111,10 +112,7 @@ func (t *Tasks) awaitRuns(ctx context.Context) {
 		if n == 0 {
 			return
 		}
-		select {
-		case <-time.After(drainPoll):
-		case <-ctx.Done():
-		}
+		_ = wait.Sleep(ctx, drainPoll)
 	}
 }
 

@@ -28,6 +28,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
@@ -225,23 +226,16 @@ func (t *Tasks) changed(changes []fsm.Change) {
 		}
 		t.mu.Lock()
 		for watcher := range t.watchers[c.Key] {
-			wake(watcher)
+			wait.Wake(watcher)
 		}
 		if c.Noun == fsm.ChangedAll {
 			for _, watchers := range t.watchers {
 				for watcher := range watchers {
-					wake(watcher)
+					wait.Wake(watcher)
 				}
 			}
 		}
 		t.mu.Unlock()
-	}
-}
-
-func wake(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -17,9 +18,7 @@ const purgePause = 100 * time.Millisecond
 func (s *Server) Purge(ctx context.Context, term raftnode.Term) error {
 	pause, behind := record.SignInRetention, record.ID{}
 	for {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, pause) != nil {
 			return nil
 		}
 		ids, err := s.obsolete(ctx, behind)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -54,10 +55,7 @@ var watched = []fsm.Noun{
 // Changed processes state changes from this replica (see raftnode.Node.Watch). It does not block.
 func (r *Reviewer) Changed(changes []fsm.Change) {
 	if slices.ContainsFunc(changes, func(c fsm.Change) bool { return slices.Contains(watched, c.Noun) }) {
-		select {
-		case r.changed <- struct{}{}:
-		default:
-		}
+		wait.Wake(r.changed)
 	}
 }
 
@@ -72,15 +70,10 @@ func (r *Reviewer) Run(ctx context.Context) error {
 		if r.review(ctx) != nil {
 			again = 0
 		}
-		select {
-		case <-time.After(max(minPause, reviewShare*time.Since(began))):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, max(minPause, reviewShare*time.Since(began))) != nil {
 			return nil
 		}
-		select {
-		case <-r.changed:
-		case <-time.After(again):
-		case <-ctx.Done():
+		if wait.SleepOr(ctx, again, r.changed) != nil {
 			return nil
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/exchange"
 )
 
@@ -44,7 +45,7 @@ func (d *Directory) Admitted(c *exchange.Caller) {
 		d.doubts[c.Principal] = doubt{c.GroupsUnknown, c.Unverified, time.Now()}
 	}
 	if now := d.doubts[c.Principal]; now.groups != old.groups || !slices.Equal(now.addresses, old.addresses) {
-		wake(d.stale)
+		wait.Wake(d.stale)
 	}
 }
 

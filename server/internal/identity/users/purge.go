@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -39,9 +40,7 @@ func namedInRules(view *fsm.View) (userSet, error) {
 // 400 days, unless a rule, a connection, a token or a revocation needs their record.
 func (d *Directory) Purge(ctx context.Context, term raftnode.Term) error {
 	for {
-		select {
-		case <-time.After(purgeInterval):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, purgeInterval) != nil {
 			return nil
 		}
 		var idle []record.Principal

@@ -14,6 +14,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -74,13 +75,6 @@ func New(c Config) *Directory {
 	}
 }
 
-func wake(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // Observe queues an observation. It does not block.
 func (d *Directory) Observe(o fsm.Observation) {
 	if o.Validate() != nil { // too many groups must not hide the user, or fail a batch
@@ -105,7 +99,7 @@ func (d *Directory) Observe(o fsm.Observation) {
 		old.Identity.Issued, old.Identity.Account = issued, cmp.Or(old.Identity.Account, o.Identity.Account)
 	} else if len(d.queue) < maxQueue {
 		d.index[key], d.queue = len(d.queue), append(d.queue, o)
-		wake(d.observed)
+		wait.Wake(d.observed)
 	}
 }
 
@@ -114,12 +108,12 @@ func (d *Directory) Changed(changes []fsm.Change) {
 	if slices.ContainsFunc(changes, func(c fsm.Change) bool {
 		return c.Noun == fsm.ChangedAccess || c.Noun == fsm.ChangedIssuer || c.Noun == fsm.ChangedAll
 	}) {
-		wake(d.changed)
+		wait.Wake(d.changed)
 	}
 	if slices.ContainsFunc(changes, func(c fsm.Change) bool {
 		return slices.Contains([]fsm.Noun{fsm.ChangedUser, fsm.ChangedToken, fsm.ChangedObject, fsm.ChangedLimit}, c.Noun)
 	}) {
-		wake(d.stale)
+		wait.Wake(d.stale)
 	}
 }
 
@@ -155,7 +149,7 @@ func (d *Directory) Run(ctx context.Context) error {
 			check.Reset(0)
 		case <-check.C:
 			check.Reset(checkInterval)
-			wake(d.stale)
+			wait.Wake(d.stale)
 			if !d.checkIssuers(ctx) {
 				check.Reset(commitInterval)
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/catalog"
 )
@@ -22,7 +23,7 @@ const (
 // Maintain is the leader task for term (see raftnode.Node.Duty). It removes old months, and records
 // the ages of tools.
 func (r *Recorder) Maintain(ctx context.Context, term raftnode.Term) error {
-	for pause(ctx, maintainInterval) {
+	for wait.Sleep(ctx, maintainInterval) == nil {
 		if err := r.maintain(ctx, term); err != nil {
 			return err
 		}

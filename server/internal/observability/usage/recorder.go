@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/catalog"
 )
@@ -79,10 +80,7 @@ func (r *Recorder) grew() {
 	} else if len(r.tally.counters) != maxCounters/2 {
 		return
 	}
-	select {
-	case r.grown <- struct{}{}:
-	default:
-	}
+	wait.Wake(r.grown)
 }
 
 // Flush returns after the calls that have ended on this node are committed.
@@ -112,7 +110,7 @@ func (r *Recorder) Run(ctx context.Context) error {
 		defer cancel()
 		select {
 		case <-ctx.Done():
-			pause(commits, stopTimeout)
+			_ = wait.Sleep(commits, stopTimeout)
 		case <-commits.Done():
 		}
 	})
@@ -142,16 +140,6 @@ func (r *Recorder) Run(ctx context.Context) error {
 		r.writeMarker()
 	}
 	return nil
-}
-
-// pause waits for d, and returns false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // pending returns the time of the tally's first count, and its size.

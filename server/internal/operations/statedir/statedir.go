@@ -21,6 +21,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -127,9 +128,7 @@ func (d *Directory) read() (content, error) {
 func (d *Directory) Agreed(ctx context.Context) (documents []adminapi.Document, hash []byte, err error) {
 	own, err := d.read()
 	for ; err == nil && time.Since(own.since) < settleTime; own, err = d.read() {
-		select {
-		case <-time.After(settleTime - time.Since(own.since)):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, settleTime-time.Since(own.since)) != nil {
 			return nil, nil, fault.New(fault.Unavailable, "the state directory keeps changing")
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -53,7 +54,7 @@ func (a *Approvals) Announce(ctx context.Context, term raftnode.Term) error {
 			crew.Go(func() {
 				err := a.notify(ctx, d.to, &d.approval)
 				box.finish(d, err, time.Now())
-				wake(a.toAnnounce)
+				wait.Wake(a.toAnnounce)
 			})
 		}
 		if failure == nil || ctx.Err() != nil { // the end of the term cancels deliveries

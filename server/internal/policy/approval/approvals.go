@@ -23,6 +23,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/base/handoff"
@@ -110,7 +111,7 @@ func New(c Config) *Approvals {
 func (a *Approvals) Changed(changes []fsm.Change) {
 	for _, c := range changes {
 		if c.Noun == fsm.ChangedObject || c.Noun == fsm.ChangedUpstream || c.Noun == fsm.ChangedDirectoryUser {
-			wake(a.toPurge)
+			wait.Wake(a.toPurge)
 		}
 		if c.Noun != fsm.ChangedApproval && c.Noun != fsm.ChangedAll {
 			continue
@@ -120,27 +121,20 @@ func (a *Approvals) Changed(changes []fsm.Change) {
 		} else {
 			a.recent.addAll()
 		}
-		wake(a.toAnnounce)
-		wake(a.toPurge)
+		wait.Wake(a.toAnnounce)
+		wait.Wake(a.toPurge)
 		a.mu.Lock()
 		for waiter := range a.waiters[c.Key] {
-			wake(waiter)
+			wait.Wake(waiter)
 		}
 		if c.Noun == fsm.ChangedAll {
 			for _, waiters := range a.waiters {
 				for waiter := range waiters {
-					wake(waiter)
+					wait.Wake(waiter)
 				}
 			}
 		}
 		a.mu.Unlock()
-	}
-}
-
-func wake(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }
 

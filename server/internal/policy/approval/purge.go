@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -30,9 +31,7 @@ func repeat(ctx context.Context, changed <-chan struct{}, step func() (next time
 		if !next.IsZero() {
 			due = time.After(time.Until(next))
 		}
-		select {
-		case <-time.After(max(minPause, scanShare*scan)):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, max(minPause, scanShare*scan)) != nil {
 			return nil
 		}
 		select {

@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -49,12 +50,8 @@ func (m *Manager) Maintain(ctx context.Context, term raftnode.Term) error {
 			}
 			nextScan = time.Now().Add(scanInterval)
 		}
-		select {
-		case <-m.sweep:
-		case <-time.After(upkeepInterval):
-		case <-ctx.Done():
-		}
-		if sleep(ctx, batchPause) != nil {
+		_ = wait.SleepOr(ctx, upkeepInterval, m.sweep)
+		if wait.Sleep(ctx, batchPause) != nil {
 			return nil //nolint:nilerr // ctx is done
 		}
 	}
@@ -139,7 +136,7 @@ func (m *Manager) scan(ctx context.Context, term raftnode.Term) error {
 			if _, err := m.c.Replica.Propose(ctx, raftnode.Request{Actor: m.c.Actor, Command: c, Term: uint64(term)}); err != nil {
 				return err
 			}
-			if err := sleep(ctx, batchPause); err != nil {
+			if err := wait.Sleep(ctx, batchPause); err != nil {
 				return err
 			}
 		}

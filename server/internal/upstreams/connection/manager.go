@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/oauth"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 )
@@ -173,7 +174,7 @@ func (m *Manager) invalidateCredential(name string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.generation++
-	signal(m.sweep)
+	wait.Wake(m.sweep)
 	old := m.credentials[name]
 	if delete(m.credentials, name); name == "" {
 		clear(m.credentials)
@@ -195,14 +196,7 @@ func (m *Manager) invalidateLocked(e *entry) {
 	e.changed = make(chan struct{})
 	if e.account != nil {
 		m.outdated[e] = true
-		signal(m.wake)
-	}
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		wait.Wake(m.wake)
 	}
 }
 
@@ -211,7 +205,7 @@ func signal(c chan struct{}) {
 func (m *Manager) Run(ctx context.Context) {
 	var upkeep sync.WaitGroup
 	upkeep.Go(func() {
-		for sleep(ctx, upkeepInterval) == nil {
+		for wait.Sleep(ctx, upkeepInterval) == nil {
 			m.recordUse(ctx)
 			m.expireProblems()
 		}
@@ -335,16 +329,5 @@ func (m *Manager) release(e *entry) {
 	defer m.mu.Unlock()
 	if e.holders--; e.holders == 0 && e.account == nil {
 		delete(m.entries, e.key.Encode())
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/oauth"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -199,7 +200,7 @@ func (m *Manager) refreshFails(ctx context.Context, c *record.Connection, found 
 	if c.Refresh.Failures > 0 && found == tokensRejected {
 		return true
 	}
-	if wait := time.Until(fsm.RefreshDue(&c.Refresh).Time()); wait > checkTimeout/2 || sleep(ctx, wait) != nil {
+	if delay := time.Until(fsm.RefreshDue(&c.Refresh).Time()); delay > checkTimeout/2 || wait.Sleep(ctx, delay) != nil {
 		return false
 	}
 	e, _ := m.hold(c.Key)

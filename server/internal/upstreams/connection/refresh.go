@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 )
@@ -109,10 +110,7 @@ func (m *Manager) refreshFrom(key record.ConnectionKey, version uint64, r *refre
 				failuresBefore = state.Failures
 			}
 		}
-		select {
-		case <-changed:
-		case <-time.After(watchInterval):
-		case <-m.stopping.Done():
+		if wait.SleepOr(m.stopping, watchInterval, changed) != nil {
 			return errStopping
 		}
 	}
@@ -270,7 +268,7 @@ func (m *Manager) store(result *fsm.FinishRefresh) error {
 			m.c.Logger.Error("cannot store refreshed tokens before stopping; the user may have to log in again", "credential", result.Key.Credential, "user", userText(result.Key.User), "error", err)
 			return errStopping
 		}
-		_ = sleep(context.Background(), storeRetry) // never fails
+		_ = wait.Sleep(context.Background(), storeRetry) // never fails
 	}
 }
 

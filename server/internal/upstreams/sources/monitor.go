@@ -11,6 +11,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -29,10 +30,7 @@ func (s *Sources) Changed(changes []fsm.Change) {
 	if slices.ContainsFunc(changes, func(c fsm.Change) bool {
 		return c.Noun == fsm.ChangedUpstream || c.Noun == fsm.ChangedOriginCheck || c.Noun == fsm.ChangedAll
 	}) {
-		select {
-		case s.changed <- struct{}{}:
-		default:
-		}
+		wait.Wake(s.changed)
 	}
 }
 
@@ -45,11 +43,7 @@ func (s *Sources) Monitor(ctx context.Context, _ raftnode.Term) error {
 		if err := s.round(ctx); err != nil && ctx.Err() == nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-		case <-s.changed:
-		case <-time.After(scanInterval):
-		}
+		_ = wait.SleepOr(ctx, scanInterval, s.changed)
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -116,10 +117,7 @@ func (in *Inbox) err() error {
 }
 
 func (in *Inbox) wake() {
-	select {
-	case in.ready <- struct{}{}:
-	default:
-	}
+	wait.Wake(in.ready)
 }
 
 // Drain passes the queued messages to take, and returns the response if it has arrived.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/egress"
 	"github.com/mcpraft/mcpraft/internal/process"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/health"
 )
 
@@ -73,10 +74,7 @@ func (sl *Slot) Prepare(ctx context.Context) error {
 			case <-ctx.Done():
 			}
 		case pause > 0:
-			select {
-			case <-time.After(pause):
-			case <-ctx.Done():
-			}
+			_ = wait.Sleep(ctx, pause)
 		default:
 			return nil
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/safetext"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -110,10 +111,8 @@ func (f *auditFollower) run(ctx context.Context) error {
 			return fault.New(fault.Unavailable, "cannot read the audit log for %s: %s", cli.FormatDuration(followTimeout), fault.As(err).Message).
 				WithHint("check the cluster with mcpraft status, then continue with --since %s", f.oldest)
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, followInterval) != nil {
 			return nil
-		case <-time.After(followInterval):
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -65,9 +66,7 @@ func awaitListing(ctx context.Context, c *adminapi.Client, alias string, applied
 		case time.Since(applied) > listTimeout:
 			return "it was not listed in time", nil
 		}
-		select {
-		case <-time.After(listInterval):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, listInterval) != nil {
 			return "", ctx.Err()
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -176,9 +177,7 @@ func awaitVersion(ctx context.Context, c *adminapi.Client, version uint32) error
 		if status, _, err := c.Status(ctx, &adminapi.StatusRequest{ReadOptions: linearizable}); err == nil && status.ClusterVersion >= version {
 			return nil
 		}
-		select {
-		case <-time.After(raisePoll):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, raisePoll) != nil {
 			return fault.New(fault.OutcomeUnknown, "cannot confirm that the cluster has version %d: the hold is removed, so the version can rise at any time", version).
 				WithHint("to see the version, run: mcpraft status")
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/trial"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/demo"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -211,10 +212,8 @@ func await(ctx context.Context, try func() error) error {
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, demoPollInterval) != nil {
 			return err
-		case <-time.After(demoPollInterval):
 		}
 	}
 }
@@ -232,9 +231,7 @@ func (d *demoRun) injectFaults(load context.Context) error {
 			last.Back = d.since()
 			d.app.Note("%6.1f s  %s is back", last.Back, last.Node)
 		}
-		select {
-		case <-time.After(demoHealthyPeriod):
-		case <-load.Done():
+		if wait.Sleep(load, demoHealthyPeriod) != nil {
 			return nil
 		}
 		if time.Until(end) < demoLast {

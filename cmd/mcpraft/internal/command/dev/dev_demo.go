@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/demo"
 )
@@ -93,9 +94,6 @@ func demoListed(ctx context.Context, client *adminapi.Client) {
 		if err == nil && (u.Catalogue != nil || u.Disabled) || fault.Of(err) == fault.NotFound {
 			return
 		}
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-ctx.Done():
-		}
+		_ = wait.Sleep(ctx, 10*time.Millisecond)
 	}
 }

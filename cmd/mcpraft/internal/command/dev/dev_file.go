@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/manifest"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/admin"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -56,10 +57,7 @@ func (r *devRun) awaitDocuments(ctx context.Context, client *adminapi.Client) er
 		allReady(ctx, client)
 		plan, _, err := client.Apply(ctx, &adminapi.ApplyRequest{ApplySpec: adminapi.ApplySpec{Resume: true, Adopt: true}})
 		if e := fault.As(err); err != nil && (e.Kind.Retryable() || e.Details[adminapi.DetailConcurrent] != "") && time.Since(begun) < cli.DevStartTimeout {
-			select {
-			case <-time.After(100 * time.Millisecond):
-			case <-ctx.Done():
-			}
+			_ = wait.Sleep(ctx, 100*time.Millisecond)
 			continue
 		}
 		for _, warning := range plan.Warnings {

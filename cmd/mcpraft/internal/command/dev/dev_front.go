@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/netdial"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // Limits of a dev cluster's front port.
@@ -160,10 +161,8 @@ func (f *devFront) connect(ctx context.Context) (net.Conn, error) {
 				return conn, nil
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, frontRetry) != nil {
 			return nil, ctx.Err()
-		case <-time.After(frontRetry):
 		}
 	}
 }

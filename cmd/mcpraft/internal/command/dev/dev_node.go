@@ -14,6 +14,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/devnode"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const (
@@ -48,7 +49,7 @@ func (n *devNode) Run(ctx, force context.Context) error {
 	// goroutine to its thread.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	wait := n.restartAfter
+	delay := n.restartAfter
 	for {
 		ended, err := n.runOnce(ctx, force)
 		if err != nil {
@@ -58,11 +59,9 @@ func (n *devNode) Run(ctx, force context.Context) error {
 			return nil
 		}
 		n.ended(ended)
-		n.gate.Print(fmt.Sprintf("node %s (pid %d) exited: %s; restarting in %v", n.id, n.PID(), ended, wait))
-		select {
-		case <-ctx.Done():
+		n.gate.Print(fmt.Sprintf("node %s (pid %d) exited: %s; restarting in %v", n.id, n.PID(), ended, delay))
+		if wait.Sleep(ctx, delay) != nil {
 			return nil
-		case <-time.After(wait):
 		}
 	}
 }

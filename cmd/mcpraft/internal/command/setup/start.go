@@ -19,6 +19,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/devnode"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -97,10 +98,8 @@ func (n *node) awaitReady(ctx context.Context, admin *adminapi.Client) error {
 		case time.Since(begun) > cli.DevStartTimeout:
 			return n.startError(cmp.Or(err, fmt.Errorf("it is not ready after %v", cli.DevStartTimeout)), "")
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, 100*time.Millisecond) != nil {
 			return ctx.Err()
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/mcpconn"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/mcpclient"
@@ -183,10 +184,8 @@ func listedUpstream(ctx context.Context, g *mcpconn.Gateway, alias string) (admi
 		if time.Since(begun) > catalogWait { // the upstream responds but is not in the catalog yet
 			return u, nil
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, tryEvery) != nil {
 			return u, ctx.Err()
-		case <-time.After(tryEvery):
 		}
 	}
 }
