@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/mcpraft/mcpraft/internal/durable"
 )
 
 // orderedFS syncs a directory before Pebble creates a marker file in it. Pebble creates a manifest,
@@ -14,7 +16,7 @@ type orderedFS struct{ vfs.FS }
 
 func (fs orderedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	if strings.HasPrefix(fs.PathBase(name), "marker.") {
-		if err := syncDir(fs.FS, fs.PathDir(name)); err != nil {
+		if err := durable.SyncDir(fs.FS, fs.PathDir(name)); err != nil {
 			return nil, err
 		}
 	}

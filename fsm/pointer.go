@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -23,7 +24,7 @@ import (
 
 const (
 	pointerName = "CURRENT"
-	pointerTemp = "CURRENT.tmp"
+	pointerTemp = pointerName + durable.TempSuffix
 	dbPrefix    = "db-"
 	firstDB     = 1
 )
@@ -86,39 +87,7 @@ func parsePointer(data []byte) (uint64, error) {
 
 // writePointer durably makes the database with the given number the current one.
 func writePointer(fs vfs.FS, dir string, number uint64) error {
-	temp := fs.PathJoin(dir, pointerTemp)
-	if err := writeFile(fs, temp, formatPointer(number)); err != nil {
-		return err
-	}
-	if err := fs.Rename(temp, fs.PathJoin(dir, pointerName)); err != nil {
-		return err
-	}
-	return syncDir(fs, dir)
-}
-
-func writeFile(fs vfs.FS, name string, data []byte) error {
-	f, err := fs.Create(name, vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return err
-	}
-	if _, err := f.Write(data); err != nil {
-		return errors.Join(err, f.Close())
-	}
-	if err := f.Sync(); err != nil {
-		return errors.Join(err, f.Close())
-	}
-	return f.Close()
-}
-
-func syncDir(fs vfs.FS, dir string) error {
-	d, err := fs.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	if err := d.Sync(); err != nil {
-		return errors.Join(err, d.Close())
-	}
-	return d.Close()
+	return durable.ReplaceIn(fs, fs.PathJoin(dir, pointerName), formatPointer(number), nil)
 }
 
 // removeStale removes files left by earlier restores.

@@ -6,6 +6,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/mcpraft/mcpraft/internal/durable"
 )
 
 func TestOpenReadOnlyOnAFullDisk(t *testing.T) {
@@ -22,7 +24,7 @@ func TestOpenReadOnlyOnAFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	unfinished := vfs.NewMem()
-	if err := makeDir(unfinished, "state"); err != nil {
+	if err := durable.MkdirAll(unfinished, "state", 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if err := writePointer(unfinished, "state", firstDB); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -361,11 +362,13 @@ func TestSeedRevivesSessionsAsACommandDoes(t *testing.T) {
 
 func TestOpenRefusesALostOrDamagedPointer(t *testing.T) {
 	for name, damage := range map[string]func(fs vfs.FS) error{
-		"lost":    func(fs vfs.FS) error { return fs.Remove("state/CURRENT") },
-		"empty":   func(fs vfs.FS) error { return writeFile(fs, "state/CURRENT", nil) },
-		"altered": func(fs vfs.FS) error { return writeFile(fs, "state/CURRENT", []byte("db-000001 00000000\n")) },
+		"lost":  func(fs vfs.FS) error { return fs.Remove("state/CURRENT") },
+		"empty": func(fs vfs.FS) error { return durable.ReplaceIn(fs, "state/CURRENT", nil, nil) },
+		"altered": func(fs vfs.FS) error {
+			return durable.ReplaceIn(fs, "state/CURRENT", []byte("db-000001 00000000\n"), nil)
+		},
 		"elsewhere": func(fs vfs.FS) error {
-			return writeFile(fs, "state/CURRENT", formatPointer(9))
+			return durable.ReplaceIn(fs, "state/CURRENT", formatPointer(9), nil)
 		},
 	} {
 		fs := vfs.NewMem()
@@ -390,7 +393,7 @@ func TestOpenRemovesLeftovers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := writeFile(fs, "state/CURRENT.tmp", []byte("x")); err != nil {
+	if err := durable.ReplaceIn(fs, "state/CURRENT.tmp", []byte("x"), nil); err != nil {
 		t.Fatal(err)
 	}
 	m = openTest(t, fs)

@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -37,7 +38,7 @@ type Seeded struct {
 // must be discarded.
 func Seed(dir string, options Options, from Origin) (Seeded, error) {
 	o := options.withDefaults()
-	if err := makeDir(o.FS, dir); err != nil {
+	if err := durable.MkdirAll(o.FS, dir, 0o700); err != nil {
 		return Seeded{}, err
 	}
 	if err := checkNoState(o.FS, dir); err != nil {

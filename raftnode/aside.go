@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/shell"
 )
@@ -78,7 +79,7 @@ func isNodeData(names []string) bool {
 }
 
 func (s *Staging) unmark() error {
-	return errors.Join(s.c.FS.Remove(s.path(identityFile)), syncDir(s.c.FS, s.c.Dir))
+	return errors.Join(s.c.FS.Remove(s.path(identityFile)), durable.SyncDir(s.c.FS, s.c.Dir))
 }
 
 // moveAside marks the directory, and moves the node's data to the first free name previous.N.
@@ -87,14 +88,14 @@ func (s *Staging) moveAside() (string, error) {
 	for n := 2; s.exists(s.path(name)); n++ {
 		name = previousPrefix + strconv.Itoa(n)
 	}
-	if err := errors.Join(removeIfExists(fs, s.path(ballastFile)), makeDir(fs, moving)); err != nil {
+	if err := errors.Join(removeIfExists(fs, s.path(ballastFile)), durable.MkdirAll(fs, moving, dirMode)); err != nil {
 		return "", err
 	}
 	if err := vfs.Copy(fs, s.path(identityFile), s.path(movingDir, identityFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return "", err
 	}
 	names, err := contents(s.c, s.c.Dir)
-	if err := errors.Join(err, syncDir(fs, moving), s.c.give(s.c.Dir, offlineFiles...)); err != nil {
+	if err := errors.Join(err, durable.SyncDir(fs, moving), s.c.give(s.c.Dir, offlineFiles...)); err != nil {
 		return "", err
 	}
 	if err := s.mark(name); err != nil {

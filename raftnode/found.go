@@ -6,6 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/atrest"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/shell"
@@ -71,7 +72,7 @@ func (s *Staging) Build(f Founding) error {
 		}
 		rec.Cluster, term = old.Cluster, max(term, tail.CurrentTerm)
 	}
-	if err := makeDir(fs, dir); err != nil {
+	if err := durable.MkdirAll(fs, dir, dirMode); err != nil {
 		return err
 	}
 	base, err := s.c.OpenLog(fs.PathJoin(dir, logDir))

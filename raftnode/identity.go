@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/shell"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
@@ -100,12 +101,13 @@ func openIdentity(fs vfs.FS, dir, node, cluster string, now time.Time) (*identit
 	return id, nil
 }
 
+// dirMode is the mode of the directories that a node creates.
+const dirMode = 0o750
+
 // lockDir locks a data directory, and creates it if it is missing.
 func lockDir(fs vfs.FS, dir string) (io.Closer, error) {
-	if err := makeDir(fs, dir); errors.Is(err, os.ErrPermission) {
-		if _, missing := fs.Stat(dir); missing != nil { // otherwise, only its parent is unreadable
-			return nil, ForeignDirectory(dir, err)
-		}
+	if err := durable.MkdirAll(fs, dir, dirMode); errors.Is(err, os.ErrPermission) {
+		return nil, ForeignDirectory(dir, err)
 	} else if err != nil {
 		return nil, fmt.Errorf("data directory %s: %w", dir, err)
 	}
@@ -304,42 +306,11 @@ func writeJSON(fs vfs.FS, dir, name string, v any) error {
 	if err != nil {
 		return err
 	}
-	path, tmp := fs.PathJoin(dir, name), fs.PathJoin(dir, name+".tmp")
-	if err := writeSynced(fs, tmp, append(data, '\n')); err != nil {
-		return fmt.Errorf("%s: %w", tmp, err)
-	}
-	if err := fs.Rename(tmp, path); err != nil {
+	path := fs.PathJoin(dir, name)
+	if err := durable.ReplaceIn(fs, path, append(data, '\n'), nil); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	return syncDir(fs, dir)
-}
-
-func writeSynced(fs vfs.FS, path string, data []byte) error {
-	f, err := fs.Create(path, vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err == nil {
-		err = f.Sync()
-	}
-	return errors.Join(err, f.Close())
-}
-
-// makeDir creates a directory and syncs its parent.
-func makeDir(fs vfs.FS, dir string) error {
-	if err := fs.MkdirAll(dir, 0o750); err != nil {
-		return err
-	}
-	return syncDir(fs, fs.PathDir(dir))
-}
-
-func syncDir(fs vfs.FS, dir string) error {
-	d, err := fs.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return nil
 }
 
 // removeIfExists removes path. A missing file is not an error.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/atrest"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/logstore"
@@ -500,7 +501,7 @@ func (n *Node) closeStores() error {
 
 // openBolt opens the log as a single bbolt file under dir.
 func openBolt(dir string) (logstore.Base, error) {
-	if err := makeDir(vfs.Default, dir); err != nil {
+	if err := durable.MkdirAll(vfs.Default, dir, dirMode); err != nil {
 		return nil, err
 	}
 	return logstore.OpenBolt(filepath.Join(dir, logFile))

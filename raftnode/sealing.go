@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mcpraft/mcpraft/internal/atrest"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
@@ -153,7 +154,7 @@ func (n *Node) rewriteLog(dir string) (err error) {
 	if err := fs.Rename(fs.PathJoin(beside, names[0]), fs.PathJoin(dir, names[0])); err != nil {
 		return err
 	}
-	if err := syncDir(fs, dir); err != nil { // the rename must be durable before new entries are written
+	if err := durable.SyncDir(fs, dir); err != nil { // the rename must be durable before new entries are written
 		return fault.New(fault.Integrity, "cannot sync the new log file: %w", err).WithHint("check the disk, then restart the node")
 	}
 	if err := failpoint.Eval("raftnode/replaced"); err != nil {

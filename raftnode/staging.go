@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
@@ -218,7 +219,7 @@ func (s *Staging) clear() error {
 	for _, name := range names {
 		err = errors.Join(err, failpoint.Eval("raftnode/moving"), s.c.FS.RemoveAll(s.path(name)))
 	}
-	return errors.Join(err, syncDir(s.c.FS, s.c.Dir))
+	return errors.Join(err, durable.SyncDir(s.c.FS, s.c.Dir))
 }
 
 // move durably moves the named files to another directory.
@@ -232,14 +233,10 @@ func (s *Staging) move(from, to string, names ...string) error {
 }
 
 func (s *Staging) rename(from, to string) error {
-	fs := s.c.FS
 	if err := failpoint.Eval("raftnode/moving"); err != nil {
 		return err
 	}
-	if err := fs.Rename(from, to); err != nil {
-		return err
-	}
-	return errors.Join(syncDir(fs, fs.PathDir(to)), syncDir(fs, fs.PathDir(from)))
+	return durable.Rename(s.c.FS, from, to)
 }
 
 // moveIn moves a node's files from dir into the marked data directory, and then replaces the mark.

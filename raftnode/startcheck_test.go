@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -52,7 +53,7 @@ func TestStartCheckComparesLogAndState(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			fs := vfs.NewMem()
-			if err := makeDir(fs, "data"); err != nil {
+			if err := durable.MkdirAll(fs, "data", dirMode); err != nil {
 				t.Fatal(err)
 			}
 			log := &memLog{InmemStore: raft.NewInmemStore()}

@@ -11,9 +11,9 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
-	"path/filepath"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
@@ -142,43 +142,21 @@ func decodeTrailer(b []byte) (t trailer, ok bool) {
 // file, syncs it, verifies it as far as possible without keys, and then renames it, so path exists
 // only if every step succeeded. It returns a Conflict error if path already exists. Only the owner
 // can read the file.
-func CreateFile(path string, write func(io.Writer) error) (_ *Description, err error) {
+func CreateFile(path string, write func(io.Writer) error) (*Description, error) {
 	if _, err := os.Lstat(path); err == nil {
 		return nil, fault.New(fault.Conflict, "%s already exists", path).WithHint("choose another name; snapshots are never overwritten")
 	}
-	dir := filepath.Dir(path)
-	f, err := os.CreateTemp(dir, "."+filepath.Base(path)+".*.partial") // mode 0600
-	if err != nil {
-		return nil, err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(f.Name()))
+	var d *Description
+	verify := func(temp string) (err error) {
+		if d, err = VerifyFile(temp, LevelFiles, seal.Ring{}, nil); err != nil {
+			return err
 		}
-	}()
-	err = write(f)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return failpoint.Eval("snapshot/file")
+	}
+	if err := durable.ReplaceWith(path, durable.Options{Suffix: ".*.partial", Check: verify}, func(f *os.File) error { return write(f) }); err != nil {
 		return nil, err
 	}
-	d, err := VerifyFile(f.Name(), LevelFiles, seal.Ring{}, nil)
-	if err != nil {
-		return nil, err
-	}
-	if err := failpoint.Eval("snapshot/file"); err != nil {
-		return nil, err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return nil, err
-	}
-	return d, syncDir(dir)
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return d, nil
 }
 
 // A File is an open snapshot file. It is not safe for concurrent use.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -110,7 +111,7 @@ func copyChain(from, to string) error {
 		return err
 	}
 	partial := to + importSuffix
-	if err := errors.Join(os.RemoveAll(partial), os.MkdirAll(partial, 0o700)); err != nil {
+	if err := errors.Join(os.RemoveAll(partial), durable.MkdirAll(durable.OS, partial, 0o700)); err != nil {
 		return err
 	}
 	for _, e := range entries {
@@ -120,13 +121,10 @@ func copyChain(from, to string) error {
 			}
 		}
 	}
-	if err := syncDir(partial); err != nil {
+	if err := durable.SyncDir(durable.OS, partial); err != nil {
 		return err
 	}
-	if err := os.Rename(partial, to); err != nil {
-		return err
-	}
-	return syncDir(filepath.Dir(to))
+	return durable.Rename(durable.OS, partial, to)
 }
 
 func copyFile(from, to string) error {

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -88,7 +89,7 @@ func (w *Writer) Sync() error {
 	if len(journals) == 0 {
 		return nil
 	}
-	return syncDir(w.dir)
+	return durable.SyncDir(durable.OS, w.dir)
 }
 
 // openJournal ensures that the last journal is open for appending.
@@ -166,7 +167,7 @@ func (w *Writer) readJournals() error {
 // readJournal recovers the events from the journal that starts with event number first.
 func (w *Writer) readJournal(path string, first uint64) error {
 	if first > w.next { // earlier blocks are missing, so these events cannot continue the chain
-		return os.Rename(path, path+lostSuffix)
+		return durable.Rename(durable.OS, path, path+lostSuffix)
 	}
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {

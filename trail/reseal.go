@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -54,7 +55,7 @@ func (w *Writer) Reseal(after string) (r Resealed, err error) {
 		r.Segment = paths[i]
 		r.Examined, r.Written, err = w.resealSegment(paths[i], i == len(paths)-1)
 	}
-	return r, errors.Join(err, syncDir(w.dir))
+	return r, errors.Join(err, durable.SyncDir(durable.OS, w.dir))
 }
 
 // Reseal is like Writer.Reseal, for a chain that is not open. Unlike Open, it accepts the segments of
@@ -144,7 +145,7 @@ func (w *Writer) resealJournal(path string) error {
 		err = f.Sync()
 	}
 	if err == nil {
-		err = os.Rename(f.Name(), path)
+		err = os.Rename(f.Name(), path) // f stays open as the journal, even if the directory cannot be synced
 	}
 	if err != nil {
 		return errors.Join(err, f.Close(), os.Remove(f.Name()))
@@ -155,7 +156,7 @@ func (w *Writer) resealJournal(path string) error {
 	}
 	former := w.journals[i]
 	w.journals[i] = &journal{path: path, file: f, size: int64(len(frames)), last: former.last} // a new struct, because Sync may be using the old one
-	return errors.Join(syncDir(w.dir), former.file.Close())
+	return errors.Join(durable.SyncDir(durable.OS, w.dir), former.file.Close())
 }
 
 // reframe re-encodes the journal at path with the current key, and reports whether the file is

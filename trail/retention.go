@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -119,10 +120,7 @@ func (w *Writer) Erase(match func(*Row) bool, users ...record.Hash) (erased uint
 			return e.erased, err
 		}
 	}
-	if e.erased > 0 {
-		err = syncDir(w.dir)
-	}
-	return e.erased, errors.Join(err, e.damage)
+	return e.erased, e.damage
 }
 
 type eraser struct {
@@ -194,33 +192,26 @@ func (e *eraser) damaged(err error) {
 }
 
 // rewriteSegment atomically replaces a segment with a copy that has changes applied.
-func rewriteSegment(path string, changes []change) (err error) {
+func rewriteSegment(path string, changes []change) error {
 	old, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = old.Close() }() // read-only
-	f, err := os.OpenFile(path+newSuffix, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
+	return durable.ReplaceWith(path, durable.Options{Suffix: newSuffix}, func(f *os.File) error {
+		at := int64(0)
+		for _, c := range changes {
+			if _, err := io.Copy(f, io.NewSectionReader(old, at, c.from-at)); err != nil {
+				return err
+			}
+			if _, err := f.Write(c.block.raw); err != nil {
+				return err
+			}
+			at = c.to
+		}
+		_, err := io.Copy(f, io.NewSectionReader(old, at, 1<<62-at))
 		return err
-	}
-	at := int64(0)
-	for _, c := range changes {
-		if _, err = io.Copy(f, io.NewSectionReader(old, at, c.from-at)); err != nil {
-			break
-		}
-		if _, err = f.Write(c.block.raw); err != nil {
-			break
-		}
-		at = c.to
-	}
-	if err == nil {
-		_, err = io.Copy(f, io.NewSectionReader(old, at, 1<<62-at))
-	}
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return os.Rename(f.Name(), path)
+	})
 }
 
 // erase replaces the events for which match returns true with their hashes.

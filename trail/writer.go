@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -48,7 +49,7 @@ func (d Disk) Open(dir string, chain Chain) (*Writer, error) {
 	if err := record.ValidChain(chain.Name); err != nil {
 		return nil, err
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := durable.MkdirAll(durable.OS, dir, 0o700); err != nil {
 		return nil, err
 	}
 	w := &Writer{disk: d, dir: dir, chain: chain, head: Head{First: 1, Hash: chain.hash()}}
@@ -242,7 +243,7 @@ func (w *Writer) openSegment(b *Block) error {
 	}
 	start := (&header{w.chain, w.head}).bytes()
 	if _, err = f.Write(start); err == nil {
-		err = syncDir(w.dir)
+		err = durable.SyncDir(durable.OS, w.dir)
 	}
 	if err != nil {
 		return errors.Join(err, f.Close())
@@ -267,12 +268,4 @@ func (w *Writer) Close() error {
 	w.rows.Lock()
 	defer w.rows.Unlock()
 	return errors.Join(w.closeSegment(), w.closeJournals())
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
 )
@@ -38,7 +39,7 @@ func ForImport(disk vfs.FS, dir string, s Settings) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return store, syncDir(disk, dir)
+	return store, durable.SyncDir(disk, dir)
 }
 
 // adoptImported adds the key created by ForImport as an old key. Settle later reseals its data and

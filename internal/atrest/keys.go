@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
@@ -179,28 +180,5 @@ func (p Place) write(roots seal.Ring, set *keySet) error {
 // ReplaceFile atomically replaces the content of a small file with data. A crash leaves either the
 // old or the new content.
 func ReplaceFile(fs vfs.FS, path string, data []byte) error {
-	temporary := path + ".tmp"
-	f, err := fs.Create(temporary, vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(bytes.Clone(data)) // a vfs.File may modify the buffer
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		err = failpoint.Eval("atrest/saving")
-	}
-	if err == nil {
-		err = fs.Rename(temporary, path)
-	}
-	if err != nil {
-		return errors.Join(err, fs.Remove(temporary))
-	}
-	return syncDir(fs, fs.PathDir(path))
-}
-
-func syncDir(fs vfs.FS, dir string) error {
-	d, err := fs.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return durable.ReplaceIn(fs, path, data, func(string) error { return failpoint.Eval("atrest/saving") })
 }

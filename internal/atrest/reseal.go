@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
@@ -78,7 +79,7 @@ func (fs *sealingFS) resealAll(dirs []string, did Did) error {
 	visit := func(name string, info vfs.FileInfo) error {
 		switch {
 		case info.IsDir(): // a removed file must not reappear after a crash, once its key is dropped
-			return syncDir(fs.FS, name)
+			return durable.SyncDir(fs.FS, name)
 		case info.Size() == 0: // opening and closing a lock file would release the lock
 			return nil
 		}
@@ -262,7 +263,7 @@ func (c *fileCopy) replace() error {
 	if err := failpoint.Eval("atrest/renamed"); err != nil {
 		return err
 	}
-	if err := syncDir(c.fs.FS, c.fs.PathDir(c.name)); err != nil {
+	if err := durable.SyncDir(c.fs.FS, c.fs.PathDir(c.name)); err != nil {
 		return err
 	}
 	for _, f := range readers {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
 )
@@ -238,7 +239,7 @@ func (s *Store) Remove() error {
 	if err := s.place.FS.Remove(s.place.path()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := syncDir(s.place.FS, s.place.Dir); err != nil {
+	if err := durable.SyncDir(s.place.FS, s.place.Dir); err != nil {
 		return err
 	}
 	s.removed.Store(true)

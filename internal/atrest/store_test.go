@@ -21,6 +21,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"pgregory.net/rapid"
 
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
 )
@@ -46,7 +47,7 @@ func must[T any](v T, err error) T {
 var roots = seal.NewRing(must(seal.NewKey()))
 
 func placeOn(disk vfs.FS) Place {
-	if err := errors.Join(disk.MkdirAll("data/state", 0o700), syncDir(disk, "data"), syncDir(disk, "")); err != nil {
+	if err := errors.Join(disk.MkdirAll("data/state", 0o700), durable.SyncDir(disk, "data"), durable.SyncDir(disk, "")); err != nil {
 		panic(err)
 	}
 	return Place{FS: disk, Dir: "data", Disk: "one"}
@@ -74,7 +75,7 @@ func text(n int) []byte {
 func put(fs vfs.FS, name string, data []byte) {
 	f := must(fs.Create(name, ""))
 	must(f.Write(bytes.Clone(data)))
-	if err := errors.Join(f.Sync(), f.Close(), syncDir(fs, fs.PathDir(name))); err != nil {
+	if err := errors.Join(f.Sync(), f.Close(), durable.SyncDir(fs, fs.PathDir(name))); err != nil {
 		panic(err)
 	}
 }
@@ -127,7 +128,7 @@ func TestACrashLeavesAllThatWasSynced(t *testing.T) {
 		want := text(60_000)
 		synced := rapid.IntRange(0, len(want)).Draw(rt, "synced")
 		w := must(fs.Create("data/log", ""))
-		check(t, syncDir(fs, "data"))
+		check(t, durable.SyncDir(fs, "data"))
 		must(w.Write(want[:synced]))
 		check(t, w.Sync())
 		must(w.Write(want[synced:]))

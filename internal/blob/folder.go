@@ -21,6 +21,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/shell"
 )
@@ -154,8 +155,10 @@ func (f *Folder) notMounted(err error) error {
 }
 
 func (f *Folder) makeDirs() error {
-	if err := f.makeRoot(f.dir); err != nil {
-		return err
+	if _, err := f.fs.Stat(f.dir); err != nil {
+		if err := durable.MkdirAll(f.fs, f.dir, directoryMode); err != nil {
+			return err
+		}
 	}
 	return f.fs.MkdirAll(f.path(incoming), directoryMode)
 }
@@ -172,39 +175,14 @@ func (f *Folder) sweep(now time.Time) {
 	}
 }
 
-// makeRoot durably creates dir and any missing parent directories.
-func (f *Folder) makeRoot(dir string) error {
-	if _, err := f.fs.Stat(dir); err == nil {
-		return nil
-	}
-	parent := f.fs.PathDir(dir)
-	if parent != dir {
-		if err := f.makeRoot(parent); err != nil {
-			return err
-		}
-	}
-	if err := f.fs.MkdirAll(dir, directoryMode); err != nil {
-		return err
-	}
-	return f.sync(parent)
-}
-
 // syncDirs syncs dir and its ancestors up to the root of the store. A concurrent Put may have just
 // created the ancestors without syncing them yet.
 func (f *Folder) syncDirs(dir string) error {
 	for ; ; dir = path.Dir(dir) {
-		if err := f.sync(f.path(dir)); err != nil || dir == "." {
+		if err := durable.SyncDir(f.fs, f.path(dir)); err != nil || dir == "." {
 			return err
 		}
 	}
-}
-
-func (f *Folder) sync(dir string) error {
-	d, err := f.fs.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // Put implements Store.
@@ -403,7 +381,7 @@ func (f *Folder) delete(ctx context.Context, name string) error {
 	for ; dir != "." && f.fs.Remove(f.path(dir)) == nil; dir = path.Dir(dir) {
 		continue
 	}
-	if err := f.sync(f.path(dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := durable.SyncDir(f.fs, f.path(dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return f.fault("delete", name, err)
 	}
 	return nil

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"strings"
 
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
 	"github.com/mcpraft/mcpraft/internal/shell"
@@ -104,7 +104,7 @@ func ReadKeyFile(path string) ([]Key, error) {
 // AddToKeyFile adds k to the key file at path, creating the file if necessary. It replaces the file
 // atomically and preserves its owner and mode, but not its comments. Concurrent calls can lose a
 // key.
-func AddToKeyFile(path string, k Key) (err error) {
+func AddToKeyFile(path string, k Key) error {
 	keys, err := ReadKeyFile(path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -113,24 +113,10 @@ func AddToKeyFile(path string, k Key) (err error) {
 	if _, err := ParseKeys(text); err != nil {
 		return err
 	}
-	dir := filepath.Dir(path)
-	f, err := os.CreateTemp(dir, "."+filepath.Base(path)+".*") // mode 0600
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(f.Name()))
-		}
-	}()
-	_, err = f.Write(text)
-	if err = errors.Join(err, admitReaders(f, path), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err = os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	return syncDir(dir)
+	return durable.ReplaceWith(path, durable.Options{}, func(f *os.File) error {
+		_, err := f.Write(text)
+		return errors.Join(err, admitReaders(f, path))
+	})
 }
 
 // admitReaders gives the private file f the owner and mode of the file at path, if that file
@@ -148,12 +134,4 @@ func admitReaders(f *os.File, path string) error {
 			WithHint("run the command as the owner of the file, or as root")
 	}
 	return f.Chmod(old.Mode().Perm())
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

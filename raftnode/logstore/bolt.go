@@ -2,7 +2,6 @@ package logstore
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -13,6 +12,7 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -35,7 +35,7 @@ func OpenBolt(path string) (Base, error) {
 		return nil, err
 	}
 	if created {
-		if err := syncDir(filepath.Dir(path)); err != nil {
+		if err := durable.SyncDir(durable.OS, filepath.Dir(path)); err != nil {
 			return nil, errors.Join(err, b.Close())
 		}
 	}
@@ -108,15 +108,6 @@ func checkLength(path string) error {
 		return fault.New(fault.Integrity, "it is truncated to %d of at least %d bytes", info.Size(), need)
 	}
 	return nil
-}
-
-// syncDir fsyncs dir, so that a new file's directory entry is durable.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return fmt.Errorf("sync %s: %w", dir, err)
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // contain runs f and converts a panic into an error. bbolt panics on a corrupt page, and its memory

@@ -14,10 +14,10 @@ import (
 	"net"
 	"net/url"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
 )
@@ -47,37 +47,10 @@ func (p Pair) Write(certFile, keyFile string, replace bool) error {
 	}
 	// Write the key first, because a certificate is useless without it. A node that reloads between
 	// the two writes keeps its current pair.
-	if err := writeFile(keyFile, p.Key, 0o600); err != nil {
+	if err := durable.Replace(keyFile, p.Key, durable.Options{Mode: 0o600}); err != nil {
 		return err
 	}
-	return writeFile(certFile, p.Cert, 0o644)
-}
-
-// writeFile writes and syncs a temporary file, then renames it to name.
-func writeFile(name string, data []byte, mode os.FileMode) (err error) {
-	f, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name)+".*")
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			_ = f.Close()
-			_ = os.Remove(f.Name())
-		}
-	}()
-	if err := f.Chmod(mode); err != nil {
-		return err
-	}
-	if _, err := f.Write(data); err != nil {
-		return err
-	}
-	if err := f.Sync(); err != nil {
-		return err
-	}
-	if err := f.Close(); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), name)
+	return durable.Replace(certFile, p.Cert, durable.Options{Mode: 0o644})
 }
 
 // A CA signs the node certificates of one cluster. Its key should not be stored on any node. Only

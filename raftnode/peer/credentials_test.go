@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -23,7 +24,7 @@ func store(t testing.TB, dir string, p Pair, cas []byte) (cert, key, ca string) 
 	if err := p.Write(cert, key, true); err != nil {
 		t.Fatal(err)
 	}
-	if err := writeFile(ca, cas, 0o644); err != nil {
+	if err := durable.Replace(ca, cas, durable.Options{Mode: 0o644}); err != nil {
 		t.Fatal(err)
 	}
 	return cert, key, ca
@@ -123,7 +124,7 @@ func TestCertificateIsReadAgainWhenItsFilesChange(t *testing.T) {
 		{func() { os.WriteFile(caFile, nil, 0o600) }, "ca.crt: CA file contains no certificate"},
 		{func() { os.Remove(key) }, "no such file"},
 		{func() { store(t, dir, must(ca.Issue("n2", nil, 0)), ca.Pair().Cert) }, "is for node n2 of cluster test, but this is node n1 of cluster test"},
-		{func() { writeFile(caFile, must(MakeCA("test")).Pair().Cert, 0o644) }, "not signed by a CA"},
+		{func() { durable.Replace(caFile, must(MakeCA("test")).Pair().Cert, durable.Options{Mode: 0o644}) }, "not signed by a CA"},
 	} {
 		store(t, dir, second, ca.Pair().Cert)
 		c.spoil()

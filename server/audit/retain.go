@@ -12,6 +12,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -228,12 +229,8 @@ func (l *Log) eraseNew(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(l.dir, 0o700); err != nil {
+	if err := durable.MkdirAll(durable.OS, l.dir, 0o700); err != nil {
 		return err
 	}
-	temporary := path + ".new"
-	if err := os.WriteFile(temporary, fmt.Appendln(nil, info.Timeline.String(), newest), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(temporary, path)
+	return durable.Replace(path, fmt.Appendln(nil, info.Timeline.String(), newest), durable.Options{Suffix: ".new"})
 }

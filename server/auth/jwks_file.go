@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/durable"
 )
 
 const (
@@ -63,24 +64,10 @@ func (f keyFile) read() (*keyRecord, error) {
 func (f keyFile) write(k *keyRecord, outdated bool) error {
 	path, dir := string(f), filepath.Dir(string(f))
 	if outdated && os.Remove(path) == nil {
-		_ = syncPath(dir) // the write syncs again, and reports a failing disk
+		_ = durable.SyncDir(durable.OS, dir) // the write syncs again, and reports a failing disk
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := durable.MkdirAll(durable.OS, dir, 0o700); err != nil {
 		return err
 	}
-	if err := os.WriteFile(path+".tmp", encodeKeyRecord(k), 0o600); err != nil {
-		return err
-	}
-	if err := syncPath(path + ".tmp"); err != nil {
-		return err
-	}
-	return errors.Join(os.Rename(path+".tmp", path), syncPath(dir), syncPath(filepath.Dir(dir)))
-}
-
-func syncPath(path string) error {
-	file, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(file.Sync(), file.Close())
+	return durable.Replace(path, encodeKeyRecord(k), durable.Options{Suffix: ".tmp"})
 }

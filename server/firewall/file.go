@@ -2,12 +2,11 @@ package firewall
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -31,24 +30,11 @@ func (f *Firewall) write(list *record.Firewall, rules *Rules) error {
 }
 
 // replaceFile atomically replaces the named file with text, unless it already has that content.
-func replaceFile(name string, text []byte) (err error) {
+func replaceFile(name string, text []byte) error {
 	if old, err := os.ReadFile(name); err == nil && bytes.Equal(old, text) {
 		return nil
 	}
-	file, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name)+".*")
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(file.Name()))
-		}
-	}()
-	_, err = file.Write(text)
-	if err = errors.Join(err, file.Chmod(0o644), file.Sync(), file.Close()); err != nil {
-		return err
-	}
-	return os.Rename(file.Name(), name)
+	return durable.Replace(name, text, durable.Options{Mode: 0o644})
 }
 
 // formatRuleNumbers formats rule numbers for messages, as in "rule 3" or "rules 3 and 4". It

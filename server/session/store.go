@@ -14,6 +14,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
@@ -91,7 +92,7 @@ func openDirectory(dir string, o fsm.Options) (s *store, damage, err error) {
 	if err := o.FS.RemoveAll(dir + DamagedSuffix); err != nil {
 		return nil, nil, err
 	}
-	if err := o.FS.Rename(dir, dir+DamagedSuffix); err != nil {
+	if err := durable.Rename(o.FS, dir, dir+DamagedSuffix); err != nil {
 		return nil, nil, fmt.Errorf("%w; moving the directory aside also failed: %w", damage, err)
 	}
 	s, err = openStore(dir, o, true)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/wal"
 )
@@ -190,11 +191,11 @@ func (p *Plan) Run(ctx context.Context, t Target) (_ Result, err error) {
 	if err := copyDir(fs, replaying, building, func(m fsm.Meta) fsm.Meta { return t.bootstrapMeta(m, p.To) }); err != nil {
 		return Result{}, err
 	}
-	if err := fs.Rename(building, t.Dir); err != nil {
+	if err := durable.Rename(fs, building, t.Dir); err != nil {
 		return Result{}, err
 	}
 	r.Dir, r.Timeline = t.Dir, p.To
-	return r, syncDir(fs, fs.PathDir(t.Dir))
+	return r, nil
 }
 
 // revisionStep is added to the revision counter on a new timeline. It exceeds the number of
@@ -311,12 +312,4 @@ func nextTimeline(t record.Timeline) record.Timeline {
 	var salt [4]byte
 	_, _ = rand.Read(salt[:]) // never fails
 	return record.Timeline{Number: t.Number + 1, Salt: binary.BigEndian.Uint32(salt[:])}
-}
-
-func syncDir(fs vfs.FS, dir string) error {
-	d, err := fs.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/snapshot"
@@ -84,10 +85,10 @@ func build(ctx context.Context, fs vfs.FS, t Target, from, to record.Timeline, s
 	if err := failpoint.Eval("recovery/rename"); err != nil {
 		return Restored{}, err
 	}
-	if err := fs.Rename(building, t.Dir); err != nil {
+	if err := durable.Rename(fs, building, t.Dir); err != nil {
 		return Restored{}, err
 	}
-	return result, syncDir(fs, fs.PathDir(t.Dir))
+	return result, nil
 }
 
 // interruptible is a reader that fails once its context is done.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
@@ -128,7 +129,7 @@ func (m *machine) install(ctx context.Context, files Files, o Options, progress 
 		}
 		fmt.Fprintf(progress, "saved a copy of %s, which may have been edited, in %s\n", strings.Join(r.Saved, ", "), r.SavedIn)
 	}
-	if err := errors.Join(m.replace(files, old, withoutSCIMTokens(changed, c)), dir.Sync()); err != nil {
+	if err := m.replace(files, old, withoutSCIMTokens(changed, c)); err != nil {
 		return nil, err
 	}
 	if r.Service, err = m.activate(ctx, c.Node.DataDir, progress); err != nil {
@@ -193,7 +194,7 @@ func (m *machine) replace(files, old Files, changed []string) error {
 	}
 	others := slices.DeleteFunc(files.names(), func(name string) bool { return name == Config })
 	for _, name := range append(others, Config) {
-		if err := os.Rename(m.path(stagingDir, name), m.path(name)); err != nil {
+		if err := durable.Rename(durable.OS, m.path(stagingDir, name), m.path(name)); err != nil {
 			return err
 		}
 	}

@@ -9,10 +9,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/shell"
 )
@@ -85,12 +85,12 @@ func (f *ClientFile) BackUp(now time.Time, elsewhere string) (string, error) {
 	}
 	path := f.path + "." + now.Format("20060102-150405.000") + ".bak"
 	if elsewhere != "" && f.workTree() != "" {
-		if err := os.MkdirAll(elsewhere, 0o700); err != nil {
+		if err := durable.MkdirAll(durable.OS, elsewhere, 0o700); err != nil {
 			return "", FileError(elsewhere, err)
 		}
 		path = filepath.Join(elsewhere, filepath.Base(path))
 	}
-	if err := os.WriteFile(path, f.Text, f.Mode); err != nil {
+	if err := durable.WriteFile(path, f.Text, f.Mode); err != nil {
 		return "", FileError(f.path, err)
 	}
 	return path, nil
@@ -107,7 +107,7 @@ func (f *ClientFile) Replace(text []byte) error {
 		return fault.New(fault.Conflict, "%s has just been changed by another program", f.path).
 			WithHint("run the command again")
 	}
-	if err := os.MkdirAll(filepath.Dir(f.path), 0o700); err != nil {
+	if err := durable.MkdirAll(durable.OS, filepath.Dir(f.path), 0o700); err != nil {
 		return FileError(f.path, err)
 	}
 	if err := WritePrivate(f.path, text); err != nil {
@@ -115,19 +115,6 @@ func (f *ClientFile) Replace(text []byte) error {
 	}
 	if err := os.Chmod(f.path, f.Mode); err != nil {
 		return fmt.Errorf("cannot set the permissions of %s: %w", f.path, err)
-	}
-	return SyncDirectory(filepath.Dir(f.path))
-}
-
-// SyncDirectory makes the renames in a directory durable, if the file system supports that.
-func SyncDirectory(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	if err := dir.Sync(); !errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, syscall.EINVAL) {
-		return err
 	}
 	return nil
 }

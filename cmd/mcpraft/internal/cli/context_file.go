@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
@@ -105,7 +106,7 @@ func readContexts(path string) (*Contexts, error) {
 
 // lockContexts waits until no other process is changing the contexts file at path.
 func lockContexts(path string) (unlock func(), err error) {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := durable.MkdirAll(durable.OS, filepath.Dir(path), 0o700); err != nil {
 		return nil, err
 	}
 	dir, err := os.Open(filepath.Dir(path)) // the file itself is replaced
@@ -207,18 +208,14 @@ func ReadPrivate(path string, limit int64) ([]byte, error) {
 	return savedfile.Read(path, limit)
 }
 
-// WritePrivate atomically writes text to a file that only its owner can read.
+// WritePrivate atomically and durably writes text to a file that only its owner can read.
 func WritePrivate(path string, text []byte) error {
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // created with mode 0600
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name()) // no-op after a successful rename
-	_, err = f.Write(text)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("cannot write %s: %w", path, err)
-	}
-	return os.Rename(f.Name(), path)
+	return durable.ReplaceWith(path, durable.Options{}, func(f *os.File) error {
+		if _, err := f.Write(text); err != nil {
+			return fmt.Errorf("cannot write %s: %w", path, err)
+		}
+		return nil
+	})
 }
 
 // Path returns the path of the file that stores the contexts.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -50,7 +51,7 @@ func ensureKeyFile(c *config.Config, log *slog.Logger) (string, error) {
 		return "", fault.New(fault.NotFound, "this node's key file %s is missing", file).
 			WithHint("restore it from a copy of the data directory, or set auth.key_file to the cluster's key file")
 	}
-	if err := os.MkdirAll(c.Node.DataDir, 0o700); err != nil {
+	if err := durable.MkdirAll(durable.OS, c.Node.DataDir, 0o700); err != nil {
 		return "", fault.New(fault.Invalid, "cannot create the data directory: %w", err).
 			WithHint("create it for the user who runs the node, or set node.data_dir to another directory")
 	}

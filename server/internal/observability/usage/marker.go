@@ -11,6 +11,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/durable"
 )
 
 // The marker is a file that exists while the node has uncommitted counts (docs/format/usage.md). The
@@ -65,5 +66,5 @@ func overwrite(path, text string) error {
 		return err
 	}
 	_, err = f.WriteString(text)
-	return errors.Join(err, f.Sync(), f.Close())
+	return errors.Join(err, f.Sync(), f.Close(), durable.SyncDir(durable.OS, filepath.Dir(path)))
 }

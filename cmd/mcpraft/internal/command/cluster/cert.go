@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io/fs"
 	"net"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
@@ -100,7 +100,7 @@ func createCA(cluster, dir string) (*peer.CA, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := durable.MkdirAll(durable.OS, dir, 0o700); err != nil {
 		return nil, err
 	}
 	return ca, ca.Pair().Write(filepath.Join(dir, CACertFile), filepath.Join(dir, caKeyFile), false)
@@ -147,7 +147,7 @@ one unless you pass --host. A node reloads its certificate files when they chang
 			if err != nil {
 				return err
 			}
-			if err := os.MkdirAll(to, 0o700); err != nil {
+			if err := durable.MkdirAll(durable.OS, to, 0o700); err != nil {
 				return err
 			}
 			if err := pair.Write(c.CertFile, c.KeyFile, replace); err != nil {

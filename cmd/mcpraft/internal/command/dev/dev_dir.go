@@ -19,6 +19,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/nodeconf"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/internal/strictyaml"
@@ -163,7 +164,7 @@ type devDir struct {
 // openDevDir opens dir, or creates it with a cluster of n nodes. If n is 0, it accepts any
 // existing cluster and defaults to one node.
 func openDevDir(dir string, n int, ephemeral bool) (*devDir, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := durable.MkdirAll(durable.OS, dir, 0o700); err != nil {
 		return nil, err
 	}
 	lock, err := vfs.Default.Lock(filepath.Join(dir, "LOCK"))
@@ -313,7 +314,7 @@ func (h *devDir) authority() (*peer.CA, error) {
 }
 
 func (h *devDir) prepareNode(ca *peer.CA, n devNodePlan) error {
-	if err := os.MkdirAll(h.path(n.ID), 0o700); err != nil {
+	if err := durable.MkdirAll(durable.OS, h.path(n.ID), 0o700); err != nil {
 		return err
 	}
 	pair, err := ca.Issue(n.ID, []string{"127.0.0.1"}, 0)

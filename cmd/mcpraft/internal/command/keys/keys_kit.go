@@ -14,6 +14,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/nodeconf"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/internal/shell"
@@ -92,7 +93,7 @@ func (m *createdKit) write(passphrase string) error {
 	if err := cli.WritePrivate(m.File, secret); err != nil {
 		return fault.New(fault.Invalid, "cannot write the kit to %s: %v", m.File, err).WithHint("specify a file in a writable directory")
 	}
-	if err := os.WriteFile(m.Public, kit.Public().Format(), 0o644); err != nil {
+	if err := durable.WriteFile(m.Public, kit.Public().Format(), 0o644); err != nil {
 		return errors.Join(err, os.Remove(m.File))
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/bundle"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
 	"github.com/mcpraft/mcpraft/internal/seal"
@@ -55,7 +56,7 @@ func (d directory) unusable(name string, err error) error {
 }
 
 func (d directory) write(name string, content []byte, mode os.FileMode) error {
-	err := os.MkdirAll(filepath.Dir(d.path(name)), 0o700)
+	err := durable.MkdirAll(durable.OS, filepath.Dir(d.path(name)), 0o700)
 	if err == nil {
 		err = cli.WritePrivate(d.path(name), content)
 	}

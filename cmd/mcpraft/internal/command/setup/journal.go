@@ -14,6 +14,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -119,7 +120,7 @@ func readJournal(path string) (*journal, error) {
 
 // lock excludes other runs until unlock. It fails if another run has saved the journal since it was read.
 func (j *journal) lock() (err error) {
-	if err := os.MkdirAll(filepath.Dir(j.path), 0o700); err != nil {
+	if err := durable.MkdirAll(durable.OS, filepath.Dir(j.path), 0o700); err != nil {
 		return err
 	}
 	if err := os.WriteFile(j.path+".lock", nil, 0o600); err != nil {
@@ -199,11 +200,8 @@ func lockFile(path string) (*os.File, error) {
 
 // writeDurably atomically writes a private file that survives a power failure.
 func writeDurably(path string, text []byte) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := durable.MkdirAll(durable.OS, filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	if err := cli.WritePrivate(path, text); err != nil {
-		return err
-	}
-	return cli.SyncDirectory(filepath.Dir(path))
+	return cli.WritePrivate(path, text)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/mcpconn"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -181,7 +182,7 @@ func (r *run) removeNode(ctx context.Context) (summary []string, err error) {
 	}
 	// A partly deleted data directory would keep a later setup from starting.
 	if data := n.path("data"); exists(data) {
-		if err := os.Rename(data, data+"."+rand.Text()); err != nil {
+		if err := durable.Rename(durable.OS, data, data+"."+rand.Text()); err != nil {
 			return summary, err
 		}
 	}
