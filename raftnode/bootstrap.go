@@ -311,7 +311,7 @@ func (n *Node) empty() bool {
 func (n *Node) join(ctx context.Context, h hello) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	a, err := peer.Ask[joinResponse](ctx, n.port.CallAddr, h.PeerAddr, opJoin, joinRequest{
+	a, err := opJoin.Call(ctx, byAddress{n.port}, h.PeerAddr, joinRequest{
 		Member: n.memberRecord(), Cluster: n.cfg.Cluster, Replica: n.cfg.Replica,
 	})
 	if err != nil {
@@ -361,7 +361,7 @@ func (n *Node) handleJoin(ctx context.Context, from peer.From, q joinRequest) (j
 		return joinResponse{}, n.notLeading()
 	}
 	q.Forwarded = true
-	return peer.Ask[joinResponse](ctx, n.port.Call, leader, opJoin, q)
+	return opJoin.Call(ctx, n.port, leader, q)
 }
 
 // admitMember adds m to the cluster as a non-voter. It runs on the leader.
@@ -454,7 +454,7 @@ func (n *Node) sendClusterID(ctx context.Context, h hello) {
 	own := n.hello()
 	q := adoptRequest{ClusterID: own.ClusterID, Timeline: own.Timeline, Known: own.Known}
 	q.Known = append(q.Known, knownNode{Node: own.Node, Disk: own.Disk, Addr: own.PeerAddr})
-	if _, err := peer.Ask[empty](ctx, n.port.CallAddr, h.PeerAddr, opAdopt, q); err != nil {
+	if _, err := opAdopt.Call(ctx, byAddress{n.port}, h.PeerAddr, q); err != nil {
 		n.log.Warn("cannot notify a node of its cluster", "node", h.Node, "error", err)
 	}
 }

@@ -206,7 +206,7 @@ func majority(votes map[record.Digest]int, voters int) (record.Digest, bool) {
 func (n *Node) checksOf(ctx context.Context, id raft.ServerID) map[uint64]record.Digest {
 	list := n.localChecks()
 	if string(id) != n.ident.serverID() {
-		a, err := callVoter[checksResponse](ctx, n, id, opChecks, empty{})
+		a, err := callVoter(ctx, n, id, opChecks, empty{})
 		if err != nil {
 			return nil
 		}
@@ -241,7 +241,7 @@ func (n *Node) sendVerdict(ctx context.Context, id raft.ServerID, v verdict) {
 		return
 	}
 	node, _, _ := splitServerID(string(id))
-	if _, err := peer.Ask[empty](ctx, n.port.Call, node, opVerdict, q); err != nil {
+	if _, err := opVerdict.Call(ctx, n.port, node, q); err != nil {
 		n.log.Debug("cannot notify a node of the digest comparison", "server", id, "error", err)
 	}
 }

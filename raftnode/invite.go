@@ -28,7 +28,7 @@ func (n *Node) Invite(ctx context.Context, node, addr string) error {
 	id := serverID(h.Node, h.Disk)
 	n.discovery.invite(id)
 	defer n.discovery.uninvite(id)
-	if _, err := peer.Ask[hello](ctx, n.port.CallAddr, addr, opInvite, inviteRequest{Addr: n.cfg.PeerAddr}); err != nil {
+	if _, err := opInvite.Call(ctx, byAddress{n.port}, addr, inviteRequest{Addr: n.cfg.PeerAddr}); err != nil {
 		return err
 	}
 	for !n.hasServer(id) {
@@ -43,7 +43,7 @@ func (n *Node) Invite(ctx context.Context, node, addr string) error {
 func (n *Node) invitee(ctx context.Context, node, addr string) (hello, error) {
 	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
 	defer cancel()
-	h, err := peer.Ask[hello](ctx, n.port.CallAddr, addr, opHello, empty{})
+	h, err := opHello.Call(ctx, byAddress{n.port}, addr, helloRequest{})
 	if err == nil && h.Node != node {
 		err = fault.New(fault.Conflict, "the node at %s is %s, not %s; it was not invited", addr, h.Node, node).
 			WithHint("correct the name or the address")

@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
@@ -47,7 +47,7 @@ func (n *Node) wasRemoved(ctx context.Context) bool {
 	defer cancel()
 	self := n.ident.serverID()
 	without, members := 0, 0
-	for _, h := range callVoters[hello](ctx, n, opHello, helloRequest{Addr: n.cfg.PeerAddr}) {
+	for _, h := range callVoters(ctx, n, opHello, helloRequest{Addr: n.cfg.PeerAddr}) {
 		if len(h.Servers) > 0 && !slices.Contains(h.Servers, self) {
 			without, members = without+1, max(members, len(h.Servers))
 		}
@@ -139,23 +139,18 @@ func (n *Node) serveHello(_ context.Context, from peer.From, q helloRequest) (he
 func (n *Node) hellos(ctx context.Context, addrs []string) (heard []hello, silent []string) {
 	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
 	defer cancel()
-	answers := make([]hello, len(addrs))
-	var wg sync.WaitGroup
-	for i, addr := range addrs {
+	answers := supervise.Map(addrs, func(addr string) hello {
 		if addr == n.cfg.PeerAddr {
-			continue
+			return hello{}
 		}
-		wg.Go(func() {
-			h, err := peer.Ask[hello](ctx, n.port.CallAddr, addr, opHello, empty{})
-			if err != nil {
-				n.noHello(addr, err)
-				return
-			}
-			h.claims, h.PeerAddr = h.PeerAddr, addr // use the address at which it actually responded
-			answers[i] = h
-		})
-	}
-	wg.Wait()
+		h, err := opHello.Call(ctx, byAddress{n.port}, addr, helloRequest{})
+		if err != nil {
+			n.noHello(addr, err)
+			return hello{}
+		}
+		h.claims, h.PeerAddr = h.PeerAddr, addr // use the address at which it actually responded
+		return h
+	})
 	for i, addr := range addrs {
 		if answers[i].Disk.IsZero() && addr != n.cfg.PeerAddr {
 			silent = append(silent, addr)

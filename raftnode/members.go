@@ -106,7 +106,7 @@ func (n *Node) reportOf(ctx context.Context, id string) (report, error) {
 	if id == n.ident.serverID() {
 		return n.report(), nil
 	}
-	r, err := callVoter[report](ctx, n, raft.ServerID(id), opReport, empty{})
+	r, err := callVoter(ctx, n, raft.ServerID(id), opReport, empty{})
 	if err != nil {
 		return report{}, err
 	}
@@ -145,7 +145,7 @@ func (n *Node) otherVoters() int {
 
 // callVoters calls the other voters concurrently and returns the responses that arrive before ctx
 // is done.
-func callVoters[A any](ctx context.Context, n *Node, op uint16, q any) []A {
+func callVoters[Q, A any](ctx context.Context, n *Node, op peer.Op[Q, A], q Q) []A {
 	self := raft.ServerID(n.ident.serverID())
 	var mu sync.Mutex
 	var answers []A
@@ -155,7 +155,7 @@ func callVoters[A any](ctx context.Context, n *Node, op uint16, q any) []A {
 			continue
 		}
 		wg.Go(func() {
-			if a, err := callVoter[A](ctx, n, id, op, q); err == nil {
+			if a, err := callVoter(ctx, n, id, op, q); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				answers = append(answers, a)
@@ -224,7 +224,7 @@ func (n *Node) tryChange(ctx context.Context, q changeRequest) error {
 	if !ok {
 		return n.notLeading()
 	}
-	_, err := peer.Ask[empty](ctx, n.port.Call, leader, opChange, q)
+	_, err := opChange.Call(ctx, n.port, leader, q)
 	return err
 }
 
@@ -429,7 +429,7 @@ func (n *Node) sendReplicaMode(ctx context.Context, node string, on bool) error 
 	if node == n.cfg.Node {
 		return n.ident.setReplica(on)
 	}
-	_, err := peer.Ask[empty](ctx, n.port.Call, node, opReplica, replicaRequest{On: on})
+	_, err := opReplica.Call(ctx, n.port, node, replicaRequest{On: on})
 	return err
 }
 

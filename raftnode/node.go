@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/logstore"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
@@ -441,7 +442,7 @@ func (n *Node) Handle(op uint16, h peer.Handler) {
 
 // Call invokes an operation on another node. See peer.Port.Call for its errors.
 func (n *Node) Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error) {
-	return n.port.CallIn(ctx, classOf(op), node, op, body)
+	return n.port.CallIn(ctx, peer.Class(peerop.ClassOf(op)), node, op, body)
 }
 
 // Vacant reports whether node is known to have no running process. See peer.Port.Vacant.

@@ -11,8 +11,8 @@ import (
 )
 
 var (
-	opConstant = regexp.MustCompile(`(?m)^\top(\w+) +uint16 = (\d+) +// (.+)$`)
-	opHandler  = regexp.MustCompile(`(?m)^\tn\.port\.Handle\(op(\w+),.*$`)
+	opConstant = regexp.MustCompile(`(?m)^\top(\w+) += peer\.Op\[.*\) +// (.+)$`)
+	opHandler  = regexp.MustCompile(`(?m)^\t(?:n\.port\.Handle|beforeMembership)\(op(\w+)\.ServedBy.*$`)
 	opRow      = regexp.MustCompile(`(?m)^\| (\d+) \| ([a-z ]+): (.+) \| (yes)? ?\|$`)
 	capital    = regexp.MustCompile(`[A-Z]`)
 )
@@ -30,16 +30,16 @@ func TestPeerPageListsTheOperations(t *testing.T) {
 	}
 	before := map[string]bool{} // any membership, by name
 	for _, m := range opHandler.FindAllStringSubmatch(string(source), -1) {
-		before[m[1]] = strings.Contains(m[0], "peer.BeforeMembership()")
+		before[m[1]] = strings.Contains(m[0], "beforeMembership(")
 	}
 	var want []string
-	for _, m := range opConstant.FindAllStringSubmatch(string(source), -1) {
+	for i, m := range opConstant.FindAllStringSubmatch(string(source), -1) {
 		open, handled := before[m[1]]
 		if !handled {
 			t.Errorf("nobody serves op%s", m[1])
 		}
 		name := strings.TrimSpace(capital.ReplaceAllStringFunc(m[1], func(c string) string { return " " + strings.ToLower(c) }))
-		want = append(want, fmt.Sprintf("%s %s: %s %t", m[2], name, m[3], open))
+		want = append(want, fmt.Sprintf("%d %s: %s %t", i+1, name, m[2], open))
 	}
 	if len(want) != int(opVerdict) || len(before) != len(want) {
 		t.Fatalf("%d operations in ops.go, %d served, the last is %d", len(want), len(before), opVerdict)

@@ -6,27 +6,28 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
-// Peer RPC operations (docs/format/peer.md). The numbers must never change. FirstOp and above are
-// reserved for higher-level packages.
-const (
-	opHello     uint16 = 1  // get a node's identity and the nodes it sees
-	opJoin      uint16 = 2  // request to join the cluster
-	opAdopt     uint16 = 3  // assign the receiver to a cluster
-	opInvite    uint16 = 4  // invite the receiver to join the caller's cluster
-	opForward   uint16 = 5  // append forwarded commands
-	opReadIndex uint16 = 6  // confirm leadership and get the commit index
-	opTerm      uint16 = 7  // get the current term
-	opClock     uint16 = 8  // get the wall clock time
-	opReport    uint16 = 9  // get a status report
-	opChange    uint16 = 10 // change the membership or transfer leadership
-	opReplica   uint16 = 11 // set whether the receiver remains a non-voter
-	opChecks    uint16 = 12 // get the latest digest checks
-	opVerdict   uint16 = 13 // deliver the result of a digest comparison
+// FirstOp is the first operation number that is available to higher-level packages.
+const FirstOp uint16 = 256
 
-	FirstOp uint16 = 256
+// Peer RPC operations (docs/format/peer.md).
+var (
+	opHello     = peer.Op[helloRequest, hello](peerop.Hello)                     // get a node's identity and the nodes it sees
+	opJoin      = peer.Op[joinRequest, joinResponse](peerop.Join)                // request to join the cluster
+	opAdopt     = peer.Op[adoptRequest, empty](peerop.Adopt)                     // assign the receiver to a cluster
+	opInvite    = peer.Op[inviteRequest, hello](peerop.Invite)                   // invite the receiver to join the caller's cluster
+	opForward   = peer.Op[forwardRequest, forwardResponse](peerop.Forward)       // append forwarded commands
+	opReadIndex = peer.Op[readIndexRequest, readIndexResponse](peerop.ReadIndex) // confirm leadership and get the commit index
+	opTerm      = peer.Op[empty, termResponse](peerop.Term)                      // get the current term
+	opClock     = peer.Op[empty, clockResponse](peerop.Clock)                    // get the wall clock time
+	opReport    = peer.Op[empty, report](peerop.Report)                          // get a status report
+	opChange    = peer.Op[changeRequest, empty](peerop.Change)                   // change the membership or transfer leadership
+	opReplica   = peer.Op[replicaRequest, empty](peerop.Replica)                 // set whether the receiver remains a non-voter
+	opChecks    = peer.Op[empty, checksResponse](peerop.Checks)                  // get the latest digest checks
+	opVerdict   = peer.Op[verdictRequest, empty](peerop.Verdict)                 // deliver the result of a digest comparison
 )
 
 type (
@@ -157,24 +158,32 @@ type (
 
 type empty struct{}
 
+// byAddress is a peer.Caller that takes an address instead of a node's name.
+type byAddress struct{ port *peer.Port }
+
+func (c byAddress) Call(ctx context.Context, addr string, op uint16, body []byte) ([]byte, error) {
+	return c.port.CallAddr(ctx, addr, op, body)
+}
+
 // serve registers this package's peer RPC handlers. Handlers that are open to nodes without a
 // cluster do their own authorization.
 func (n *Node) serve() {
-	n.port.Handle(opHello, peer.HandlerOf(n.serveHello), peer.BeforeMembership())
-	n.port.Handle(opJoin, peer.HandlerOf(n.serveJoin), peer.BeforeMembership())
-	n.port.Handle(opAdopt, peer.HandlerOf(n.serveAdopt), peer.BeforeMembership())
-	n.port.Handle(opInvite, peer.HandlerOf(n.serveInvite), peer.BeforeMembership())
-	n.port.Handle(opForward, peer.HandlerOf(n.serveForward))
-	n.port.Handle(opReadIndex, peer.HandlerOf(n.serveReadIndex))
-	n.port.Handle(opTerm, peer.HandlerOf(func(context.Context, peer.From, empty) (termResponse, error) {
+	beforeMembership := func(op uint16, h peer.Handler) { n.port.Handle(op, h, peer.BeforeMembership()) }
+	beforeMembership(opHello.ServedBy(n.serveHello))
+	beforeMembership(opJoin.ServedBy(n.serveJoin))
+	beforeMembership(opAdopt.ServedBy(n.serveAdopt))
+	beforeMembership(opInvite.ServedBy(n.serveInvite))
+	n.port.Handle(opForward.ServedBy(n.serveForward))
+	n.port.Handle(opReadIndex.ServedBy(n.serveReadIndex))
+	n.port.Handle(opTerm.ServedBy(func(context.Context, peer.From, empty) (termResponse, error) {
 		return termResponse{Term: n.raft().CurrentTerm(), Disk: n.ident.get().Disk}, nil
 	}))
-	n.port.Handle(opClock, peer.HandlerOf(func(context.Context, peer.From, empty) (clockResponse, error) {
+	n.port.Handle(opClock.ServedBy(func(context.Context, peer.From, empty) (clockResponse, error) {
 		return clockResponse{UnixMilli: n.cfg.WallClock().UnixMilli()}, nil
 	}))
-	n.port.Handle(opReport, peer.HandlerOf(func(context.Context, peer.From, empty) (report, error) { return n.report(), nil }))
-	n.port.Handle(opChange, peer.HandlerOf(n.serveChange))
-	n.port.Handle(opReplica, peer.HandlerOf(n.serveReplica))
-	n.port.Handle(opChecks, peer.HandlerOf(n.serveChecks))
-	n.port.Handle(opVerdict, peer.HandlerOf(n.serveVerdict))
+	n.port.Handle(opReport.ServedBy(func(context.Context, peer.From, empty) (report, error) { return n.report(), nil }))
+	n.port.Handle(opChange.ServedBy(n.serveChange))
+	n.port.Handle(opReplica.ServedBy(n.serveReplica))
+	n.port.Handle(opChecks.ServedBy(n.serveChecks))
+	n.port.Handle(opVerdict.ServedBy(n.serveVerdict))
 }

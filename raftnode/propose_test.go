@@ -13,7 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/test/model/memnet"
 )
 
@@ -146,9 +146,9 @@ func TestInvalidCommandIsRefusedBeforeItIsAppended(t *testing.T) {
 		_, err := f.node.Propose(t.Context(), Request{Actor: alice, Command: &fsm.RegisterEntry{Entry: record.Entry{Type: 99}}})
 		wantKind(t, err, fault.Invalid)
 		// Nor when another node forwards it.
-		_, err = c.leader().node.Call(t.Context(), f.name, opForward, []byte{0xff})
+		_, err = c.leader().node.Call(t.Context(), f.name, peerop.Forward, []byte{0xff})
 		wantKind(t, err, fault.Invalid)
-		a, err := peer.Ask[forwardResponse](t.Context(), f.node.port.Call, c.leader().name, opForward, forwardRequest{Proposals: [][]byte{{0xff}}})
+		a, err := opForward.Call(t.Context(), f.node.port, c.leader().name, forwardRequest{Proposals: [][]byte{{0xff}}})
 		if err != nil || len(a.Answers) != 1 || a.Answers[0].Kind != fault.Invalid {
 			t.Errorf("a forwarded command that does not decode: %+v, %v", a, err)
 		}
@@ -163,7 +163,7 @@ func TestFollowerDoesNotForwardForAnother(t *testing.T) {
 		c := form(t, nil)
 		defer c.closeAll()
 		leader, f := c.leader(), c.follower()
-		_, err := peer.Ask[forwardResponse](t.Context(), leader.node.port.Call, f.name, opForward, forwardRequest{Proposals: [][]byte{proposal(t, "a")}})
+		_, err := opForward.Call(t.Context(), leader.node.port, f.name, forwardRequest{Proposals: [][]byte{proposal(t, "a")}})
 		wantKind(t, err, fault.NoLeader)
 	})
 }

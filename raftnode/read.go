@@ -207,7 +207,7 @@ func (n *Node) tryReadIndex(ctx context.Context, quiet bool) (uint64, error) {
 	}
 	asking, stop := n.whileLeading(ctx, leader)
 	defer stop()
-	a, err := peer.Ask[readIndexResponse](asking, n.port.Call, leader, opReadIndex, readIndexRequest{Term: n.raft().CurrentTerm(), Quiet: quiet})
+	a, err := opReadIndex.Call(asking, n.port, leader, readIndexRequest{Term: n.raft().CurrentTerm(), Quiet: quiet})
 	if err != nil && (ctx.Err() == nil || !isContext(err)) && fault.Of(err) != fault.Unavailable {
 		err = fault.New(fault.NoLeader, "the leader did not confirm the read: %w", err).After(retryNoLeader)
 	}
@@ -290,7 +290,7 @@ func (n *Node) quorumOfTerm(ctx context.Context, r *raft.Raft, term uint64, aske
 	for _, id := range ask {
 		calls.Go(func() {
 			_, disk, _ := splitServerID(string(id))
-			a, err := callVoter[termResponse](ctx, n, id, opTerm, empty{})
+			a, err := callVoter(ctx, n, id, opTerm, empty{})
 			answers <- err == nil && a.Term == term && a.Disk == disk
 		})
 	}
@@ -334,11 +334,11 @@ func votersOf(r *raft.Raft) []raft.ServerID {
 
 // callVoter calls the node named in id. That node may have a different disk by now, so responses
 // include the disk ID where it matters.
-func callVoter[A any](ctx context.Context, n *Node, id raft.ServerID, op uint16, q any) (A, error) {
+func callVoter[Q, A any](ctx context.Context, n *Node, id raft.ServerID, op peer.Op[Q, A], q Q) (A, error) {
 	node, _, ok := splitServerID(string(id))
 	if !ok {
 		var a A
 		return a, fault.New(fault.Internal, "server id %q is not of the form node/disk", id)
 	}
-	return peer.Ask[A](ctx, n.port.Call, node, op, q)
+	return op.Call(ctx, n.port, node, q)
 }

@@ -69,7 +69,7 @@ func (n *Node) leaderExists(ctx context.Context) bool {
 			continue
 		}
 		wg.Go(func() {
-			_, err := callVoter[readIndexResponse](ctx, n, id, opReadIndex, readIndexRequest{Quiet: true})
+			_, err := callVoter(ctx, n, id, opReadIndex, readIndexRequest{Quiet: true})
 			if err == nil || fault.As(err).Details["leader"] != "" {
 				exists.Store(true)
 			}

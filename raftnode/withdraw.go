@@ -119,7 +119,7 @@ func (n *Node) reasonToWithdraw(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, conditionTimeout)
 	defer cancel()
-	reports := callVoters[report](ctx, n, opReport, empty{})
+	reports := callVoters(ctx, n, opReport, empty{})
 	fit, slow := 0, 0
 	for _, r := range reports {
 		switch {

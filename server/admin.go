@@ -7,7 +7,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/admin"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/audit"
@@ -32,7 +31,7 @@ func (s *Server) buildAdmin() (err error) {
 		s.node.Duty("state directory", directory.Lead)
 	}
 	s.node.Duty("settings", s.watchSettings)
-	s.node.Handle(opOperation, peer.HandlerOf(s.executeOperation))
+	s.node.Handle(opOperation.ServedBy(s.executeOperation))
 	s.buildAdminPort()
 	return nil
 }

@@ -51,7 +51,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 	if err := s.buildFrontend(budget); err != nil {
 		return err
 	}
-	s.largeCalls.Handle(opPosted, peer.HandlerOf(s.takePosted))
+	s.largeCalls.Handle(opPosted.ServedBy(s.takePosted))
 	s.node.Watch(s.renewCertificates)
 	s.auth.Watch(s.front.Recheck)
 	s.firewall.Watch(s.front.Recheck)

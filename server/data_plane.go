@@ -16,7 +16,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/internal/trace"
-	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/audit"
 	"github.com/mcpraft/mcpraft/server/auth"
@@ -53,9 +52,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/session"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
-
-// opHandoff runs a handoff.Query on another node (docs/format/peer.md).
-const opHandoff = raftnode.FirstOp + 127
 
 // A dataPlane holds the components that serve MCP and enforce policy. A Server and a Simulation
 // build it with the same code.
@@ -192,7 +188,7 @@ func (s *dataPlane) buildDataPlane(ctx context.Context, node clusterNode) (err e
 	s.buildSignIns(self)
 	s.buildListings()
 	s.buildLimits(self)
-	s.handoffs = handoff.New(s.node, opHandoff, func() []string { return s.sessions.OtherNodes() })
+	s.handoffs = handoff.New(s.node, func() []string { return s.sessions.OtherNodes() })
 	s.buildSources(self)
 	s.buildGuardrails(self)
 	if err := s.buildGateway(self); err != nil {

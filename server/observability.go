@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/machine"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
@@ -112,7 +113,7 @@ func (s *Server) reachable(ctx context.Context) (map[string]bool, error) {
 func (s *Server) exported(chain string) uint64 { return s.sinks.Has(chain) }
 
 // opFlushUsage makes a node commit its usage counts (docs/format/peer.md).
-const opFlushUsage = raftnode.FirstOp + 136
+var opFlushUsage = peer.Op[struct{}, bool](peerop.FlushUsage)
 
 // buildUsage creates the recorder of usage history.
 func (s *dataPlane) buildUsage(self record.Principal) {
@@ -143,7 +144,7 @@ func (s *dataPlane) flushUsage(ctx context.Context) bool {
 }
 
 // opOutcomes returns a node's latest outcomes at upstreams (docs/format/peer.md).
-const opOutcomes = raftnode.FirstOp + 160
+var opOutcomes = peer.Op[outcomesRequest, problems.Report](peerop.Outcomes)
 
 type outcomesRequest struct {
 	Aliases []string `cbor:"1,keyasint,omitempty"`
@@ -152,14 +153,14 @@ type outcomesRequest struct {
 // serveOutcomes serves opOutcomes, and returns a function that queries any node.
 func (s *Server) serveOutcomes() func(ctx context.Context, node string, aliases []string) (problems.Report, error) {
 	s.node.Watch(s.resetOutcomes)
-	s.node.Handle(opOutcomes, peer.HandlerOf(func(_ context.Context, _ peer.From, q outcomesRequest) (problems.Report, error) {
+	s.node.Handle(opOutcomes.ServedBy(func(_ context.Context, _ peer.From, q outcomesRequest) (problems.Report, error) {
 		return s.outcomes.Report(q.Aliases), nil
 	}))
 	return func(ctx context.Context, node string, aliases []string) (problems.Report, error) {
 		if node == s.c.Node.Node {
 			return s.outcomes.Report(aliases), nil
 		}
-		return peer.Ask[problems.Report](ctx, s.node.Call, node, opOutcomes, outcomesRequest{aliases})
+		return opOutcomes.Call(ctx, s.node, node, outcomesRequest{aliases})
 	}
 }
 

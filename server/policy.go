@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -72,7 +72,7 @@ func (s *dataPlane) buildLimits(self record.Principal) {
 }
 
 // opGuardrailCounts requests a node's guardrail counters (docs/format/peer.md).
-const opGuardrailCounts = raftnode.FirstOp + 125
+var opGuardrailCounts = peer.Op[struct{}, []adminapi.GuardrailCounts](peerop.GuardrailCounts)
 
 // idleWebhookConnections is enough for a webhook that checks every call.
 const idleWebhookConnections = 256
@@ -93,7 +93,7 @@ func (s *dataPlane) buildGuardrails(self record.Principal) {
 		Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,
 	}))
 	s.node.Duty("taints", s.guardrails.PurgeTaints)
-	s.node.Handle(opGuardrailCounts, peer.HandlerOf(func(ctx context.Context, _ peer.From, _ struct{}) ([]adminapi.GuardrailCounts, error) {
+	s.node.Handle(opGuardrailCounts.ServedBy(func(ctx context.Context, _ peer.From, _ struct{}) ([]adminapi.GuardrailCounts, error) {
 		return s.guardrails.Counts(ctx)
 	}))
 	s.approvals = approval.New(required(approval.Config{
@@ -110,7 +110,7 @@ func (s *dataPlane) guardrailCounts(ctx context.Context, node string) ([]adminap
 	if node == s.c.Node.Node {
 		return s.guardrails.Counts(ctx)
 	}
-	return peer.Ask[[]adminapi.GuardrailCounts](ctx, s.node.Call, node, opGuardrailCounts, struct{}{})
+	return opGuardrailCounts.Call(ctx, s.node, node, struct{}{})
 }
 
 // toolDefinition returns a tool as its upstream lists it, or nil.

@@ -5,7 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/expiry"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/front"
@@ -13,14 +15,13 @@ import (
 )
 
 // opOperation runs a node-local admin API operation on another node (docs/format/peer.md).
-// Operation numbers are permanent.
-const opOperation = raftnode.FirstOp + 86
+var opOperation = peer.Op[operationRequest, operationResponse](peerop.AdminOperation)
 
 // opFailing returns the upstreams that are failing on a node.
-const opFailing = raftnode.FirstOp + 130
+var opFailing = peer.Op[struct{}, map[string]string](peerop.FailingUpstreams)
 
 // opLastResponses returns when a node last received a response from each upstream.
-const opLastResponses = raftnode.FirstOp + 140
+var opLastResponses = peer.Op[struct{}, upstream.Responses](peerop.LastResponses)
 
 // An operationRequest holds an operation's name and its request, encoded as on an admin API stream.
 type operationRequest struct {
@@ -42,7 +43,7 @@ func (s *Server) executeOperation(ctx context.Context, _ peer.From, q operationR
 type nodes struct{ node *raftnode.Node }
 
 func (n nodes) Ask(ctx context.Context, node, operation string, request []byte) ([]byte, error) {
-	told, err := peer.Ask[operationResponse](ctx, n.node.Call, node, opOperation, operationRequest{operation, request})
+	told, err := opOperation.Call(ctx, n.node, node, operationRequest{operation, request})
 	if fault.Of(err) == fault.Unsupported {
 		err = fault.New(fault.Unsupported, "%s runs an older release that does not serve %s to other nodes", node, operation).
 			WithHint("connect to that node's admin port directly, or upgrade the node")
@@ -54,13 +55,13 @@ func (n nodes) Ask(ctx context.Context, node, operation string, request []byte) 
 type nodeQuery[T any] = func(ctx context.Context, node string) (T, error)
 
 // serveQuery makes local available to the other nodes as op.
-func serveQuery[T any](s *Server, op uint16, local func(context.Context) T) nodeQuery[T] {
-	s.node.Handle(op, peer.HandlerOf(func(ctx context.Context, _ peer.From, _ struct{}) (T, error) { return local(ctx), nil }))
+func serveQuery[T any](s *Server, op peer.Op[struct{}, T], local func(context.Context) T) nodeQuery[T] {
+	s.node.Handle(op.ServedBy(func(ctx context.Context, _ peer.From, _ struct{}) (T, error) { return local(ctx), nil }))
 	return func(ctx context.Context, node string) (T, error) {
 		if node == s.c.Node.Node {
 			return local(ctx), nil
 		}
-		return peer.Ask[T](ctx, s.node.Call, node, op, struct{}{})
+		return op.Call(ctx, s.node, node, struct{}{})
 	}
 }
 
@@ -83,13 +84,12 @@ func (s *Server) serveLastResponses() nodeQuery[upstream.Responses] {
 	}
 }
 
-// opCertificates returns a node's report on its certificate files (docs/format/peer.md). Operation
-// numbers are permanent.
-const opCertificates = raftnode.FirstOp + 131
+// opCertificates returns a node's report on its certificate files (docs/format/peer.md).
+var opCertificates = peer.Op[struct{}, expiry.Report](peerop.Certificates)
 
 // opPosted forwards an HTTP+SSE message to the node that holds the client's stream
-// (docs/format/peer.md). Operation numbers are permanent.
-const opPosted = raftnode.FirstOp + 100
+// (docs/format/peer.md).
+var opPosted = peer.Op[front.Posted, struct{}](peerop.Posted)
 
 const postedTimeout = 5 * time.Second
 
@@ -97,7 +97,7 @@ func (s *dataPlane) forwardPosted(ctx context.Context, node string, p front.Post
 	if status := s.node.Status(); !slices.Contains(status.Voters, node) && !slices.Contains(status.Replicas, node) {
 		return front.ErrNoStream()
 	}
-	_, err := peer.Ask[struct{}](ctx, s.largeCalls.Call, node, opPosted, p)
+	_, err := opPosted.Call(ctx, s.largeCalls, node, p)
 	switch fault.Of(err) {
 	case 0, fault.NotFound, fault.Overloaded, fault.TooLarge:
 		return err

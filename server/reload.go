@@ -7,8 +7,10 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/internal/settings"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/archive"
 	"github.com/mcpraft/mcpraft/server/audit"
@@ -16,10 +18,10 @@ import (
 	"github.com/mcpraft/mcpraft/server/exchange"
 )
 
-// Peer operations (docs/format/peer.md). Their numbers are permanent.
-const (
-	opSettings = raftnode.FirstOp + 128
-	opReload   = raftnode.FirstOp + 129
+// Peer operations (docs/format/peer.md).
+var (
+	opSettings = peer.Op[struct{}, settings.Report](peerop.Settings)
+	opReload   = peer.Op[struct{}, adminapi.NodeReload](peerop.Reload)
 )
 
 const (

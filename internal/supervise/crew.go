@@ -50,3 +50,15 @@ func (c *Crew) Stop() {
 	c.cancel()
 	c.Wait()
 }
+
+// Map calls f for all items concurrently, and returns the results in the order of items. Like
+// [Crew.Wait], it waits for every call, and then rethrows the first panic.
+func Map[T, R any](items []T, f func(T) R) []R {
+	results := make([]R, len(items))
+	var crew Crew
+	for i, item := range items {
+		crew.Go(func() { results[i] = f(item) })
+	}
+	crew.Wait()
+	return results
+}

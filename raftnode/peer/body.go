@@ -25,6 +25,7 @@ func HandlerOf[Q, A any](serve func(context.Context, From, Q) (A, error)) Handle
 
 // Ask calls an operation that the peer serves with [HandlerOf]. call is either [Port.Call], with a
 // node name in to, or [Port.CallAddr], with an address. Errors from call are returned unchanged.
+// Prefer [Op.Call], which also checks the types.
 func Ask[A any](ctx context.Context, call func(context.Context, string, uint16, []byte) ([]byte, error), to string, op uint16, q any) (A, error) {
 	var a A
 	body, err := record.Encode(q)

@@ -13,9 +13,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/frame"
 )
 
-// opPing is served by every Port. All other operation numbers are assigned by the package's users.
-const opPing uint16 = 0
-
 // Response status codes. See docs/format/peer.md.
 const (
 	statusOK    uint8 = 0 // the body is the response

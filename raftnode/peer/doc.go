@@ -5,8 +5,8 @@
 //	port.Handle(opHello, hello, peer.BeforeMembership())
 //	go port.Run(ctx)                            // the owner must wait for it
 //	answer, err := port.Call(ctx, "n2", opHello, body)
-//	port.Handle(opReport, peer.HandlerOf(report)) // CBOR bodies
-//	r, err := peer.Ask[Report](ctx, port.Call, "n2", opReport, q)
+//	port.Handle(opReport.ServedBy(report)) // an Op, with CBOR bodies
+//	r, err := opReport.Call(ctx, port, "n2", q)
 //	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: port.RaftLayer()})
 //
 // # Handshake

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
@@ -286,7 +287,7 @@ func (l *link) watch(c *connection) {
 // does.
 func (l *link) ping(c *connection) {
 	start := time.Now()
-	if _, err := c.call(l.port.ctx, opPing, nil); err != nil {
+	if _, err := c.call(l.port.ctx, peerop.Ping, nil); err != nil {
 		return
 	}
 	l.mu.Lock()

@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/netdial"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
@@ -141,7 +142,7 @@ func New(c Config) (*Port, error) {
 		links:    make(map[string]*link),
 		serving:  make(map[*session]struct{}),
 	}
-	p.Handle(opPing, func(context.Context, From, []byte) ([]byte, error) { return nil, nil }, BeforeMembership())
+	p.Handle(peerop.Ping, func(context.Context, From, []byte) ([]byte, error) { return nil, nil }, BeforeMembership())
 	p.updateExpiryMetric()
 	return p, nil
 }

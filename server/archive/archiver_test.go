@@ -19,6 +19,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/blob"
 	"github.com/mcpraft/mcpraft/internal/blob/blobtest"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -248,14 +249,14 @@ func (*fakePeers) Handle(uint16, peer.Handler) {}
 func (*fakePeers) Leader() (node, addr string, ok bool) { return solo.Node, "h:1", true }
 
 func (p *fakePeers) Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error) {
-	if op == opWorking && node == "b" && p.idle.Load() {
+	if op == peerop.ArchiveWorking && node == "b" && p.idle.Load() {
 		return record.Encode(workingResponse{})
 	}
-	if op == opRules && node == "b" && p.rules != "" {
+	if op == peerop.ArchiveRules && node == "b" && p.rules != "" {
 		return record.Encode(rulesResponse{Rules: p.rules})
 	}
 	log := p.logs[node]
-	if log == nil || op != opEntries {
+	if log == nil || op != peerop.ArchiveEntries {
 		return nil, fault.New(fault.Unreachable, "node %s does not answer", node)
 	}
 	var q entriesRequest

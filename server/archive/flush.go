@@ -71,7 +71,7 @@ func (a *Archiver) requestFlush(ctx context.Context, index uint64) error {
 		a.wanted.want(index)
 		return nil
 	}
-	_, err := peer.Ask[empty](ctx, a.c.Peers.Call, leader, opFlush, flushRequest{Index: index})
+	_, err := opFlush.Call(ctx, a.c.Peers, leader, flushRequest{Index: index})
 	if fault.Of(err).Retryable() {
 		return nil
 	}

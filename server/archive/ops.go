@@ -4,17 +4,18 @@ import (
 	"context"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/wal"
 )
 
-// Peer RPC operations (docs/format/peer.md). The numbers must never change.
-const (
-	opEntries = raftnode.FirstOp + 48 // fetch entries from the receiver's log
-	opFlush   = raftnode.FirstOp + 49 // archive up to an index now
-	opWorking = raftnode.FirstOp + 50 // check whether the receiver is working on backups
-	opRules   = raftnode.FirstOp + 51 // get the receiver's retention rules
+// Peer RPC operations (docs/format/peer.md).
+var (
+	opEntries = peer.Op[entriesRequest, entriesResponse](peerop.ArchiveEntries) // fetch entries from the receiver's log
+	opFlush   = peer.Op[flushRequest, empty](peerop.ArchiveFlush)               // archive up to an index now
+	opWorking = peer.Op[empty, workingResponse](peerop.ArchiveWorking)          // check whether the receiver is working on backups
+	opRules   = peer.Op[empty, rulesResponse](peerop.ArchiveRules)              // get the receiver's retention rules
 )
 
 // maxResponseBytes limits the entry data in one response. The last entry may exceed it.
@@ -58,7 +59,7 @@ type (
 )
 
 func (a *Archiver) fetchEntries(ctx context.Context, node string, q entriesRequest) (entriesResponse, error) {
-	return peer.Ask[entriesResponse](ctx, a.c.Peers.Call, node, opEntries, q)
+	return opEntries.Call(ctx, a.c.Peers, node, q)
 }
 
 func (a *Archiver) serveWorking(context.Context, peer.From, empty) (workingResponse, error) {
@@ -66,7 +67,7 @@ func (a *Archiver) serveWorking(context.Context, peer.From, empty) (workingRespo
 }
 
 func (a *Archiver) queryWorking(ctx context.Context, node string) (bool, error) {
-	answer, err := peer.Ask[workingResponse](ctx, a.c.Peers.Call, node, opWorking, empty{})
+	answer, err := opWorking.Call(ctx, a.c.Peers, node, empty{})
 	return answer.Working, err
 }
 

@@ -125,10 +125,10 @@ func NewArchiver(b *Backups, c ArchiverConfig) *Archiver {
 	}
 	a := &Archiver{Backups: b, c: c, pitr: b.c.PITR.withDefaults(), log: c.Logger, metrics: c.Metrics}
 	a.wanted.wake = make(chan struct{}, 1)
-	c.Peers.Handle(opEntries, peer.HandlerOf(a.serveEntries))
-	c.Peers.Handle(opFlush, peer.HandlerOf(a.serveFlush))
-	c.Peers.Handle(opWorking, peer.HandlerOf(a.serveWorking))
-	c.Peers.Handle(opRules, peer.HandlerOf(a.serveRules))
+	c.Peers.Handle(opEntries.ServedBy(a.serveEntries))
+	c.Peers.Handle(opFlush.ServedBy(a.serveFlush))
+	c.Peers.Handle(opWorking.ServedBy(a.serveWorking))
+	c.Peers.Handle(opRules.ServedBy(a.serveRules))
 	b.queryWorking, b.checkRules = a.queryWorking, a.checkPeerRules
 	return a
 }

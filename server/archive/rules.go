@@ -60,7 +60,7 @@ func (a *Archiver) checkPeerRules(ctx context.Context) error {
 	var others []string
 	for _, node := range nodes {
 		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
-		answer, err := peer.Ask[rulesResponse](ctx, a.c.Peers.Call, node, opRules, empty{})
+		answer, err := opRules.Call(ctx, a.c.Peers, node, empty{})
 		cancel()
 		if err == nil && answer.Rules != "" && answer.Rules != a.rules() {
 			others = append(others, fmt.Sprintf("node %s has %s", node, answer.Rules))

@@ -11,14 +11,14 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/trail"
 )
 
-// opStore is the peer operation that stores a block on another node (docs/format/peer.md). The
-// number must never change.
-const opStore = raftnode.FirstOp + 64
+// opStore is the peer operation that stores a block on another node (docs/format/peer.md).
+var opStore = peer.Op[storeRequest, storeResponse](peerop.AuditStore)
 
 type storeRequest struct {
 	Chain string `cbor:"1,keyasint"`
@@ -221,7 +221,7 @@ func (l *Log) sendTo(ctx context.Context, node string) error {
 func (l *Log) storeOn(ctx context.Context, node string, q storeRequest) (storeResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, copyLimit)
 	defer cancel()
-	return peer.Ask[storeResponse](ctx, l.c.Node.Call, node, opStore, q)
+	return opStore.Call(ctx, l.c.Node, node, q)
 }
 
 // lastCopiedToOther returns the last event of chain that was copied to a member other than node, or

@@ -136,7 +136,7 @@ func New(c Config) (*Log, error) {
 	l.erasures.due.Store(true)
 	l.metrics = newMetrics(c.Registerer)
 	c.Node.Watch(l.handleChanges)
-	c.Node.Handle(opStore, peer.HandlerOf(l.serveStore))
+	c.Node.Handle(opStore.ServedBy(l.serveStore))
 	c.Node.Duty("rows of changes", l.move)
 	return l, nil
 }

@@ -11,18 +11,18 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/internal/supervise"
-	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/trail"
 )
 
-// Peer operations for reading the audit log (docs/format/peer.md). The numbers must never change.
-const (
-	opFind   = raftnode.FirstOp + 68 // searches a node's events
-	opUsage  = raftnode.FirstOp + 69 // returns a node's storage usage
-	opVerify = raftnode.FirstOp + 67 // verifies a node's chains and copies
+// Peer operations for reading the audit log (docs/format/peer.md).
+var (
+	opFind   = peer.Op[Query, *Answer](peerop.AuditFind)                // searches a node's events
+	opUsage  = peer.Op[struct{}, adminapi.AuditRoom](peerop.AuditUsage) // returns a node's storage usage
+	opVerify = peer.Op[check, checkResponse](peerop.AuditVerify)        // verifies a node's chains and copies
 )
 
 // MaxFound is the maximum number of events in an Answer.
@@ -112,13 +112,13 @@ func NewReader(c ReaderConfig) *Reader {
 	if r.flush == nil {
 		r.flush = func() error { return nil }
 	}
-	r.node.Handle(opFind, peer.HandlerOf(func(ctx context.Context, _ peer.From, q Query) (*Answer, error) {
+	r.node.Handle(opFind.ServedBy(func(ctx context.Context, _ peer.From, q Query) (*Answer, error) {
 		ctx, cancel := context.WithTimeout(ctx, min(time.Duration(q.Within)*time.Millisecond, searchTimeout))
 		defer cancel()
 		return r.searchLocal(ctx, &q)
 	}))
-	r.node.Handle(opUsage, peer.HandlerOf(func(context.Context, peer.From, struct{}) (adminapi.AuditRoom, error) { return r.usage() }))
-	r.node.Handle(opVerify, peer.HandlerOf(func(ctx context.Context, _ peer.From, q check) (checkResponse, error) { return r.check(ctx, q) }))
+	r.node.Handle(opUsage.ServedBy(func(context.Context, peer.From, struct{}) (adminapi.AuditRoom, error) { return r.usage() }))
+	r.node.Handle(opVerify.ServedBy(func(ctx context.Context, _ peer.From, q check) (checkResponse, error) { return r.check(ctx, q) }))
 	return r
 }
 
@@ -232,24 +232,18 @@ func (r *Reader) queryNodes(ctx context.Context, nodes []string, q *Query, here 
 	}
 	ask := *q
 	ask.Within = max(within.Milliseconds(), 1)
-	answers := make([]nodeResponse, len(nodes))
-	var crew supervise.Crew
-	for i, node := range nodes {
-		crew.Go(func() {
-			answers[i].node = node
-			if node == r.self {
-				ctx, cancel := context.WithTimeout(ctx, within)
-				defer cancel()
-				answers[i].Answer, answers[i].err = here(ctx, &ask)
-				return
-			}
-			ctx, cancel := context.WithTimeout(ctx, within+within/10) // allow time for the partial result to arrive
+	return supervise.Map(nodes, func(node string) nodeResponse {
+		if node == r.self {
+			ctx, cancel := context.WithTimeout(ctx, within)
 			defer cancel()
-			answers[i].Answer, answers[i].err = peer.Ask[*Answer](ctx, r.node.Call, node, opFind, &ask)
-		})
-	}
-	crew.Wait()
-	return answers
+			answer, err := here(ctx, &ask)
+			return nodeResponse{node, answer, err}
+		}
+		ctx, cancel := context.WithTimeout(ctx, within+within/10) // allow time for the partial result to arrive
+		defer cancel()
+		answer, err := opFind.Call(ctx, r.node, node, ask)
+		return nodeResponse{node, answer, err}
+	})
 }
 
 // mergePages merges the responses into one page, which ends at the earliest position where any node

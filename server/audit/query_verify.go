@@ -9,7 +9,6 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
-	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/trail"
 )
@@ -91,7 +90,7 @@ func (r *Reader) checkAll(ctx context.Context, view *fsm.View) (known replicated
 			if node == r.self {
 				answers[i], err = r.check(ctx, q)
 			} else {
-				answers[i], err = peer.Ask[checkResponse](ctx, r.node.Call, node, opVerify, &q)
+				answers[i], err = opVerify.Call(ctx, r.node, node, q)
 			}
 			all[i] = nodeResponse{node, &Answer{Kept: answers[i].Kept}, err}
 		})
@@ -154,23 +153,19 @@ func (r *Reader) Rooms(ctx context.Context, view *fsm.View) ([]adminapi.AuditRoo
 	}
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	answers := make([]*adminapi.AuditRoom, len(known.nodes))
-	var crew supervise.Crew
-	for i, node := range known.nodes {
-		crew.Go(func() {
-			var room adminapi.AuditRoom
-			var err error
-			if node == r.self {
-				room, err = r.usage()
-			} else {
-				room, err = peer.Ask[adminapi.AuditRoom](ctx, r.node.Call, node, opUsage, struct{}{})
-			}
-			if err == nil {
-				answers[i] = &room
-			}
-		})
-	}
-	crew.Wait()
+	answers := supervise.Map(known.nodes, func(node string) *adminapi.AuditRoom {
+		var room adminapi.AuditRoom
+		var err error
+		if node == r.self {
+			room, err = r.usage()
+		} else {
+			room, err = opUsage.Call(ctx, r.node, node, struct{}{})
+		}
+		if err != nil {
+			return nil
+		}
+		return &room
+	})
 	rooms := []adminapi.AuditRoom{}
 	for _, room := range answers {
 		if room != nil {

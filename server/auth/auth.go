@@ -23,7 +23,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/exchange"
 )
 
@@ -265,7 +264,7 @@ func New(c Config) (*Auth, error) {
 	}
 	a.keys.loads = a.invalidateCache
 	if c.Peers != nil {
-		c.Peers.Handle(opIssuerKeys, peer.HandlerOf(a.exchangeKeys))
+		c.Peers.Handle(opIssuerKeys.ServedBy(a.exchangeKeys))
 	}
 	return a, nil
 }

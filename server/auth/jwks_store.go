@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
 // opIssuerKeys exchanges the keyRecords of two nodes (docs/format/peer.md).
-const opIssuerKeys = raftnode.FirstOp + 144
+var opIssuerKeys = peer.Op[keyRecord, keyRecord](peerop.IssuerKeys)
 
 const (
 	loadTimeout      = time.Second            // how long the first fetch waits for the file
@@ -131,7 +132,7 @@ func (s *keyStore) exchange(ctx context.Context) bool {
 	for i, node := range slices.Concat(status.Voters, status.Replicas) {
 		crew.Go(func() {
 			if node != status.Node {
-				other, err := peer.Ask[keyRecord](ctx, s.peers.Call, node, opIssuerKeys, own)
+				other, err := opIssuerKeys.Call(ctx, s.peers, node, *own)
 				if err != nil && fault.Of(err) != fault.Unsupported {
 					return
 				}
@@ -161,16 +162,16 @@ func (s *keyStore) receive(other *keyRecord) {
 }
 
 // exchangeKeys serves opIssuerKeys from memory.
-func (a *Auth) exchangeKeys(_ context.Context, _ peer.From, other keyRecord) (*keyRecord, error) {
+func (a *Auth) exchangeKeys(_ context.Context, _ peer.From, other keyRecord) (keyRecord, error) {
 	for _, s := range a.stores {
 		if s.keys.record().Source != other.Source {
 			continue
 		}
 		if !s.keys.loaded.isOpen() {
-			return nil, fault.New(fault.Unavailable, "this node has not read its issuer keys yet").WithHint("try again")
+			return keyRecord{}, fault.New(fault.Unavailable, "this node has not read its issuer keys yet").WithHint("try again")
 		}
 		s.receive(&other)
-		return s.keys.record(), nil
+		return *s.keys.record(), nil
 	}
-	return &keyRecord{Source: other.Source}, nil
+	return keyRecord{Source: other.Source}, nil
 }

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
@@ -121,14 +122,14 @@ func (n *keyNode) start(prepare ...func(*keyStore)) {
 	for _, f := range prepare {
 		f(s)
 	}
-	n.Handle(opIssuerKeys, peer.HandlerOf((&Auth{stores: []*keyStore{s}}).exchangeKeys))
+	n.Handle(opIssuerKeys.ServedBy((&Auth{stores: []*keyStore{s}}).exchangeKeys))
 	ctx, cancel := context.WithCancel(n.c.t.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() { s.save(ctx) })
 	wg.Go(func() { s.share(ctx) })
 	wg.Go(func() { v.remote.run(ctx, DefaultRefresh) })
 	n.stop = func() {
-		n.Handle(opIssuerKeys, nil)
+		n.Handle(peerop.IssuerKeys, nil)
 		cancel()
 		wg.Wait()
 	}
@@ -399,7 +400,7 @@ func TestHungDiskAndHungNodeDoNotBlockKeys(t *testing.T) {
 	withKeyCluster(t, 3, func(c *keyCluster, n []*keyNode) {
 		c.start()
 		c.set("hung")
-		n[2].Handle(opIssuerKeys, func(ctx context.Context, _ peer.From, _ []byte) ([]byte, error) {
+		n[2].Handle(peerop.IssuerKeys, func(ctx context.Context, _ peer.From, _ []byte) ([]byte, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		})
@@ -413,7 +414,7 @@ func TestHungDiskAndHungNodeDoNotBlockKeys(t *testing.T) {
 func TestStoredKeysAreUsedAmongOlderNodes(t *testing.T) {
 	withKeyCluster(t, 3, func(c *keyCluster, n []*keyNode) {
 		for _, older := range n[1:] {
-			older.Handle(opIssuerKeys, func(context.Context, peer.From, []byte) ([]byte, error) {
+			older.Handle(peerop.IssuerKeys, func(context.Context, peer.From, []byte) ([]byte, error) {
 				return nil, fault.New(fault.Unsupported, "unknown operation")
 			})
 		}

@@ -9,17 +9,17 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/aligned"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/internal/wait"
-	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// Peer operations (docs/format/peer.md). The numbers must never change.
-const (
-	opInvalidations = raftnode.FirstOp + 122
-	opStatus        = raftnode.FirstOp + 123
+// Peer operations (docs/format/peer.md).
+var (
+	opInvalidations = peer.Op[invalidationBatch, confirmation](peerop.CacheInvalidations)
+	opStatus        = peer.Op[struct{}, adminapi.NodeCache](peerop.CacheStatus)
 )
 
 const (
@@ -69,8 +69,8 @@ type peers struct {
 func newPeers(c *Cache) *peers {
 	p := &peers{c: c, members: make(chan struct{}, 1), links: make(map[string]*link)}
 	if c.c.Peers != nil {
-		c.c.Peers.Handle(opInvalidations, peer.HandlerOf(p.receive))
-		c.c.Peers.Handle(opStatus, peer.HandlerOf(func(context.Context, peer.From, struct{}) (adminapi.NodeCache, error) {
+		c.c.Peers.Handle(opInvalidations.ServedBy(p.receive))
+		c.c.Peers.Handle(opStatus.ServedBy(func(context.Context, peer.From, struct{}) (adminapi.NodeCache, error) {
 			return c.status(), nil
 		}))
 	}
@@ -233,7 +233,7 @@ func (p *peers) send(ctx context.Context, l *link, has *peerState) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	said, err := peer.Ask[confirmation](ctx, p.c.c.Peers.Call, l.node, opInvalidations, n)
+	said, err := opInvalidations.Call(ctx, p.c.c.Peers, l.node, n)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -30,7 +29,7 @@ func (c *Cache) Status(ctx context.Context, node string) (adminapi.NodeCache, er
 	if node == c.c.Self || c.c.Peers == nil {
 		return c.status(), nil
 	}
-	told, err := peer.Ask[adminapi.NodeCache](ctx, c.c.Peers.Call, node, opStatus, struct{}{})
+	told, err := opStatus.Call(ctx, c.c.Peers, node, struct{}{})
 	if fault.Of(err) == fault.Unsupported {
 		err = fault.New(fault.Unsupported, "%s runs an older release that has no response cache", node)
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/archive"
 	"github.com/mcpraft/mcpraft/server/auth"
 )
@@ -77,7 +76,7 @@ func New(c Config) *Custody {
 		reading: make(chan struct{}, 1), probing: make(chan struct{}, 1),
 		probeErrs: make([]error, len(c.Roots.Entries)), probedHeads: make([][]byte, len(c.Roots.Entries)),
 	}
-	c.Node.Handle(opKeys, peer.HandlerOf(k.serve))
+	c.Node.Handle(opKeys.ServedBy(k.serve))
 	return k
 }
 

@@ -13,16 +13,15 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/internal/supervise"
-	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// opKeys is the peer operation that requests a node's key status (docs/format/peer.md). The number
-// must never change.
-const opKeys = raftnode.FirstOp + 120
+// opKeys is the peer operation that requests a node's key status (docs/format/peer.md).
+var opKeys = peer.Op[keysRequest, adminapi.NodeKeys](peerop.Keys)
 
 // Timeouts for requests to other nodes.
 const (
@@ -187,26 +186,21 @@ func (k *Custody) query(ctx context.Context, names []string, q keysRequest) []ad
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	list := make([]adminapi.NodeKeys, len(names))
-	var crew supervise.Crew
-	for i, name := range names {
-		crew.Go(func() {
-			var err error
-			if name == k.c.Self {
-				list[i], err = k.serve(ctx, peer.From{}, q)
-			} else {
-				list[i], err = peer.Ask[adminapi.NodeKeys](ctx, k.c.Node.Call, name, opKeys, q)
-			}
-			if fault.Of(err) == fault.Unsupported {
-				err = fmt.Errorf("node %s runs an older release that has no encryption at rest and uses one key file", name)
-			}
-			if err != nil {
-				list[i] = adminapi.NodeKeys{Node: name, Problem: err.Error()}
-			}
-		})
-	}
-	crew.Wait()
-	return list
+	return supervise.Map(names, func(name string) (keys adminapi.NodeKeys) {
+		var err error
+		if name == k.c.Self {
+			keys, err = k.serve(ctx, peer.From{}, q)
+		} else {
+			keys, err = opKeys.Call(ctx, k.c.Node, name, q)
+		}
+		if fault.Of(err) == fault.Unsupported {
+			err = fmt.Errorf("node %s runs an older release that has no encryption at rest and uses one key file", name)
+		}
+		if err != nil {
+			return adminapi.NodeKeys{Node: name, Problem: err.Error()}
+		}
+		return keys
+	})
 }
 
 // Keys returns the keys of the key ring and of every node. If test is set, each node first probes

@@ -64,7 +64,7 @@ func New(c Config) *Firewall {
 		c.Registerer.MustRegister(f.denied)
 	}
 	if c.Peers != nil {
-		c.Peers.Handle(opFile, peer.HandlerOf(func(context.Context, peer.From, struct{}) (fileResponse, error) {
+		c.Peers.Handle(opFile.ServedBy(func(context.Context, peer.From, struct{}) (fileResponse, error) {
 			return fileResponse{c.File != ""}, nil
 		}))
 	}

@@ -2,19 +2,21 @@ package firewall
 
 import (
 	"context"
+	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
+	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
 // opFile is the peer operation that reports whether a node writes an nftables file
-// (docs/format/peer.md). The number must never change.
-const opFile = raftnode.FirstOp + 80
+// (docs/format/peer.md).
+var opFile = peer.Op[struct{}, fileResponse](peerop.FirewallFile)
 
 type fileResponse struct {
 	Has bool `cbor:"1,keyasint,omitempty"`
@@ -59,19 +61,8 @@ func (f *Firewall) nodesWithoutFile(ctx context.Context) ([]string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	why := make([]string, len(members))
-	var wg sync.WaitGroup
-	for i := range members {
-		wg.Go(func() { why[i] = f.checkNodeFile(ctx, members[i].Node) })
-	}
-	wg.Wait()
-	var lacking []string
-	for _, text := range why {
-		if text != "" {
-			lacking = append(lacking, text)
-		}
-	}
-	return lacking, nil
+	why := supervise.Map(members, func(m raftnode.MemberStatus) string { return f.checkNodeFile(ctx, m.Node) })
+	return slices.DeleteFunc(why, func(text string) bool { return text == "" }), nil
 }
 
 // checkNodeFile returns "" if node confirms that it writes an nftables file. Otherwise it returns
@@ -83,7 +74,7 @@ func (f *Firewall) checkNodeFile(ctx context.Context, node string) string {
 		}
 		return ""
 	}
-	answer, err := peer.Ask[fileResponse](ctx, f.c.Peers.Call, node, opFile, struct{}{})
+	answer, err := opFile.Call(ctx, f.c.Peers, node, struct{}{})
 	switch {
 	case fault.Of(err) == fault.Unsupported:
 		return node + " (older release)"

@@ -11,17 +11,18 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
-// Peer operations (docs/format/peer.md). The numbers must never change. A node that does not
-// support them enforces no limits, and neither requests nor grants leases.
-const (
-	opSend  = raftnode.FirstOp + 72 // delivers an ordered batch of messages
-	opUsage = raftnode.FirstOp + 73 // returns the top consumers of a limit
+// Peer operations (docs/format/peer.md). A node that does not support them enforces no limits, and
+// neither requests nor grants leases.
+var (
+	opSend  = peer.Op[messageBatch, struct{}](peerop.LimitSend) // delivers an ordered batch of messages
+	opUsage = peer.Op[usageRequest, []Use](peerop.LimitUsage)   // returns the top consumers of a limit
 )
 
 // Limits on message batches.
@@ -120,7 +121,7 @@ func (l *Limits) sendLoop(ctx context.Context, to string, k *link) {
 		var err error
 		if !broken {
 			sending, cancel := context.WithTimeout(ctx, sendTimeout)
-			_, err = peer.Ask[struct{}](sending, l.c.Node.Call, to, opSend, out)
+			_, err = opSend.Call(sending, l.c.Node, to, out)
 			cancel()
 		}
 		if err == nil && !broken {
@@ -139,7 +140,7 @@ func (l *Limits) sendLoop(ctx context.Context, to string, k *link) {
 
 // serve registers the handlers for peer operations.
 func (l *Limits) serve() {
-	l.c.Node.Handle(opSend, peer.HandlerOf(func(_ context.Context, from peer.From, q messageBatch) (struct{}, error) {
+	l.c.Node.Handle(opSend.ServedBy(func(_ context.Context, from peer.From, q messageBatch) (struct{}, error) {
 		l.at(func(m *machine) {
 			known := l.incoming[from.Node]
 			if known.process == from.Process && q.Stream < known.number {
@@ -153,7 +154,7 @@ func (l *Limits) serve() {
 		})
 		return struct{}{}, nil
 	}))
-	l.c.Node.Handle(opUsage, peer.HandlerOf(func(_ context.Context, _ peer.From, q usageRequest) ([]Use, error) {
+	l.c.Node.Handle(opUsage.ServedBy(func(_ context.Context, _ peer.From, q usageRequest) ([]Use, error) {
 		return l.usage(q)
 	}))
 }
@@ -176,7 +177,7 @@ func (l *Limits) Usage(ctx context.Context, name string, top int) ([]Use, error)
 	case leader == l.c.Self:
 		return l.usage(q)
 	default:
-		return peer.Ask[[]Use](ctx, l.c.Node.Call, leader, opUsage, q)
+		return opUsage.Call(ctx, l.c.Node, leader, q)
 	}
 }
 

@@ -5,14 +5,14 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
-// Peer RPC operations (docs/format/peer.md). The numbers must never change.
-const (
-	opRenew = raftnode.FirstOp + 32 // renew the caller's lease
-	opPlace = raftnode.FirstOp + 33 // find, assign or move a claim
+// Peer RPC operations (docs/format/peer.md).
+var (
+	opRenew = peer.Op[renewRequest, renewResponse](peerop.LeaseRenew) // renew the caller's lease
+	opPlace = peer.Op[placeRequest, placeResponse](peerop.ClaimPlace) // find, assign or move a claim
 )
 
 type (
@@ -43,13 +43,13 @@ type (
 
 // serve registers the peer RPC handlers.
 func (p *Placement) serve() {
-	p.node.Handle(opRenew, peer.HandlerOf(func(ctx context.Context, from peer.From, q renewRequest) (renewResponse, error) {
+	p.node.Handle(opRenew.ServedBy(func(ctx context.Context, from peer.From, q renewRequest) (renewResponse, error) {
 		if q.Node != from.Node || q.Process != from.Process {
 			return renewResponse{}, fault.New(fault.Invalid, "node %s requested the lease of another process", from.Node)
 		}
 		return p.renewed(ctx, q)
 	}))
-	p.node.Handle(opPlace, peer.HandlerOf(func(ctx context.Context, _ peer.From, q placeRequest) (placeResponse, error) {
+	p.node.Handle(opPlace.ServedBy(func(ctx context.Context, _ peer.From, q placeRequest) (placeResponse, error) {
 		return p.placed(ctx, q)
 	}))
 }

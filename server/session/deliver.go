@@ -81,7 +81,7 @@ func (s *Sessions) routeClientMessage(ctx context.Context, l *Live, text string,
 	defer cancel()
 	for {
 		// Retrying is safe, because only the first response counts.
-		_, err := peer.Ask[deliverResponse](ctx, s.node.Call, t.node, opDeliver, q)
+		_, err := opDeliver.Call(ctx, s.node, t.node, *q)
 		if err == nil || fault.Of(err) == fault.TooLarge {
 			return err
 		}
@@ -145,7 +145,7 @@ func (s *Sessions) cancelCall(ctx context.Context, l *Live, m *mcp.Message) {
 	q := &cancelRequest{Session: l.Record.ID, Request: string(request), User: l.Record.Principal}
 	ctx = context.WithoutCancel(ctx) // the client may disconnect immediately
 	own := s.cancelLocal(q)
-	answers, _ := callPeers[cancelResponse](ctx, s, cancelPeerTimeout, opCancel, q)
+	answers, _ := callPeers(ctx, s, cancelPeerTimeout, opCancel, *q)
 	running, answered := own.Running, own.Answered
 	for _, a := range answers {
 		running += a.Running
@@ -166,7 +166,7 @@ func (s *Sessions) cancelCall(ctx context.Context, l *Live, m *mcp.Message) {
 		}
 	}
 	if q.Act == cancelRemember || len(answers) > 0 {
-		callPeers[cancelResponse](ctx, s, cancelPeerTimeout, opCancel, q)
+		callPeers(ctx, s, cancelPeerTimeout, opCancel, *q)
 	}
 }
 

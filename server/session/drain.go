@@ -181,7 +181,7 @@ func (s *Sessions) handOver(ctx context.Context) {
 			continue
 		}
 		for len(nodes) > 0 {
-			if _, err := peer.Ask[empty](ctx, s.node.Call, nodes[0], opAdopt, q); err == nil {
+			if _, err := opAdopt.Call(ctx, s.node, nodes[0], *q); err == nil {
 				handed++
 				break
 			}

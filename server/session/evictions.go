@@ -334,7 +334,7 @@ func (s *Sessions) fetchActivity(ctx context.Context, g *localStore, list []idle
 	}
 	var answers map[string]seenResponse
 	if len(q.Sessions) > 0 {
-		answers, _ = callPeers[seenResponse](ctx, s, limit, opSeen, &q)
+		answers, _ = callPeers(ctx, s, limit, opSeen, q)
 	}
 	for i := range list {
 		list[i].opened(s.openOf(list[i].id))

@@ -162,7 +162,7 @@ func (s *Sessions) notifyPeers(ctx context.Context) {
 		case <-s.toNotify.ready:
 		}
 		for batch := range slices.Chunk(slices.Collect(maps.Keys(s.toNotify.take())), pollBatch) {
-			callPeers[empty](ctx, s, notifyTimeout, opChanged, &pollResponse{Sessions: s.conditionsOf(ctx, batch)})
+			callPeers(ctx, s, notifyTimeout, opChanged, pollResponse{Sessions: s.conditionsOf(ctx, batch)})
 		}
 	}
 }

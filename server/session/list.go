@@ -152,7 +152,7 @@ func (s *Sessions) nextPart(ctx context.Context, from *source, q Query) (part li
 	if from.node == s.c.Self {
 		part, err = s.serveList(ctx, peer.From{}, request)
 	} else {
-		part, err = peer.Ask[listResponse](ctx, s.node.Call, from.node, opList, &request)
+		part, err = opList.Call(ctx, s.node, from.node, request)
 	}
 	if err != nil || part.More && part.Last <= q.After {
 		s.log.Debug("a node did not list its sessions", "node", from.node, "error", err)

@@ -155,7 +155,7 @@ func (s *Sessions) recordStreams(h *hub, node string, o *openStreams) {
 // returns the responses by node.
 func (s *Sessions) announce(ctx context.Context, session string) map[string]openStreams {
 	q := listenRequest{Sessions: []openStreams{s.localStreams(session)}}
-	answers, all := callPeers[listenResponse](ctx, s, listenerSyncTimeout, opListen, &q)
+	answers, all := callPeers(ctx, s, listenerSyncTimeout, opListen, q)
 	found := make(map[string]openStreams, len(answers))
 	sh := s.shard(session)
 	sh.mu.Lock()
@@ -188,7 +188,7 @@ func (s *Sessions) Streams(ctx context.Context, sessions []string) map[string]ui
 			q.Sessions[i] = s.localStreams(session)
 			open[session] += uint64(len(q.Sessions[i].Ranks))
 		}
-		answers, _ := callPeers[listenResponse](ctx, s, listenerSyncTimeout, opListen, &q)
+		answers, _ := callPeers(ctx, s, listenerSyncTimeout, opListen, q)
 		for _, a := range answers {
 			for i := range min(len(batch), len(a.Sessions)) {
 				open[batch[i]] += uint64(len(a.Sessions[i].Ranks))
@@ -246,7 +246,7 @@ func (s *Sessions) closeOldest(ctx context.Context, session string, elsewhere ma
 			continue
 		}
 		limited, cancel := context.WithTimeout(ctx, listenerSyncTimeout)
-		if _, err := peer.Ask[empty](limited, s.node.Call, all[0].node, opClose, q); err != nil {
+		if _, err := opClose.Call(limited, s.node, all[0].node, *q); err != nil {
 			s.log.Debug("cannot close an excess GET stream", "node", all[0].node, "error", err)
 		}
 		cancel()
@@ -336,7 +336,7 @@ func (s *Sessions) unsettled() (list []openStreams) {
 // syncListenerBatch exchanges the GET streams of a batch of sessions with the other nodes. A node
 // that does not respond is assumed to have none.
 func (s *Sessions) syncListenerBatch(ctx context.Context, batch []openStreams) {
-	answers, all := callPeers[listenResponse](ctx, s, listenerSyncTimeout, opListen, &listenRequest{Sessions: batch})
+	answers, all := callPeers(ctx, s, listenerSyncTimeout, opListen, listenRequest{Sessions: batch})
 	nodes := s.OtherNodes()
 	for i := range batch {
 		sh := s.shard(batch[i].Session)

@@ -8,28 +8,28 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/internal/supervise"
-	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
-// Peer operations (docs/format/peer.md). The numbers must not change.
-const (
-	opRead        = raftnode.FirstOp + 0 // read events from a stream
-	opDeliver     = raftnode.FirstOp + 1 // deliver a client's response or progress
-	opCancel      = raftnode.FirstOp + 2 // look up or cancel a call
-	opListen      = raftnode.FirstOp + 3 // exchange the lists of open GET streams
-	opClose       = raftnode.FirstOp + 4 // close a GET stream
-	opAdopt       = raftnode.FirstOp + 5 // take a stream from a stopping node
-	opSeen        = raftnode.FirstOp + 6 // report when sessions were last used
-	opSendRequest = raftnode.FirstOp + 7 // send a request to the client on a GET stream
+// Peer operations (docs/format/peer.md).
+var (
+	opRead        = peer.Op[readRequest, readResponse](peerop.StreamRead)            // read events from a stream
+	opDeliver     = peer.Op[deliverRequest, deliverResponse](peerop.StreamDeliver)   // deliver a client's response or progress
+	opCancel      = peer.Op[cancelRequest, cancelResponse](peerop.CallCancel)        // look up or cancel a call
+	opListen      = peer.Op[listenRequest, listenResponse](peerop.StreamListen)      // exchange the lists of open GET streams
+	opClose       = peer.Op[closeRequest, empty](peerop.StreamClose)                 // close a GET stream
+	opAdopt       = peer.Op[adoptRequest, empty](peerop.StreamAdopt)                 // take a stream from a stopping node
+	opSeen        = peer.Op[seenRequest, seenResponse](peerop.SessionSeen)           // report when sessions were last used
+	opSendRequest = peer.Op[sendRequestArgs, sendRequestReply](peerop.StreamRequest) // send a request to the client on a GET stream
 
 	// Operations on single-node sessions.
-	opRecord  = raftnode.FirstOp + 110 // fetch a session or call record from the home node
-	opPropose = raftnode.FirstOp + 111 // change a session on the home node
-	opPoll    = raftnode.FirstOp + 112 // report open sessions and fetch their status
-	opChanged = raftnode.FirstOp + 113 // report changes made on the home node
-	opList    = raftnode.FirstOp + 114 // list a node's sessions
+	opRecord  = peer.Op[recordRequest, recordResponse](peerop.SessionRecord)    // fetch a session or call record from the home node
+	opPropose = peer.Op[proposeRequest, proposeResponse](peerop.SessionPropose) // change a session on the home node
+	opPoll    = peer.Op[pollRequest, pollResponse](peerop.SessionPoll)          // report open sessions and fetch their status
+	opChanged = peer.Op[pollResponse, empty](peerop.SessionChanged)             // report changes made on the home node
+	opList    = peer.Op[listRequest, listResponse](peerop.SessionList)          // list a node's sessions
 )
 
 type (
@@ -197,19 +197,19 @@ type (
 
 // serve registers the handlers for peer operations.
 func (s *Sessions) serve() {
-	s.node.Handle(opRead, peer.HandlerOf(s.serveRead))
-	s.node.Handle(opDeliver, peer.HandlerOf(s.serveDeliver))
-	s.node.Handle(opCancel, peer.HandlerOf(s.serveCancel))
-	s.node.Handle(opListen, peer.HandlerOf(s.serveListen))
-	s.node.Handle(opClose, peer.HandlerOf(s.serveClose))
-	s.node.Handle(opAdopt, peer.HandlerOf(s.serveAdopt))
-	s.node.Handle(opSeen, peer.HandlerOf(s.serveSeen))
-	s.node.Handle(opSendRequest, peer.HandlerOf(s.serveSendRequest))
-	s.node.Handle(opRecord, peer.HandlerOf(s.serveRecord))
-	s.node.Handle(opPropose, peer.HandlerOf(s.servePropose))
-	s.node.Handle(opPoll, peer.HandlerOf(s.servePoll))
-	s.node.Handle(opChanged, peer.HandlerOf(s.serveChanged))
-	s.node.Handle(opList, peer.HandlerOf(s.serveList))
+	s.node.Handle(opRead.ServedBy(s.serveRead))
+	s.node.Handle(opDeliver.ServedBy(s.serveDeliver))
+	s.node.Handle(opCancel.ServedBy(s.serveCancel))
+	s.node.Handle(opListen.ServedBy(s.serveListen))
+	s.node.Handle(opClose.ServedBy(s.serveClose))
+	s.node.Handle(opAdopt.ServedBy(s.serveAdopt))
+	s.node.Handle(opSeen.ServedBy(s.serveSeen))
+	s.node.Handle(opSendRequest.ServedBy(s.serveSendRequest))
+	s.node.Handle(opRecord.ServedBy(s.serveRecord))
+	s.node.Handle(opPropose.ServedBy(s.servePropose))
+	s.node.Handle(opPoll.ServedBy(s.servePoll))
+	s.node.Handle(opChanged.ServedBy(s.serveChanged))
+	s.node.Handle(opList.ServedBy(s.serveList))
 }
 
 // nodesFor is how long the list of other nodes is cached.
@@ -239,27 +239,23 @@ func (s *Sessions) OtherNodes() []string {
 
 // callPeers calls op on all other nodes concurrently, with the timeout limit. It returns the
 // successful responses by node and reports whether every node responded.
-func callPeers[A any](ctx context.Context, s *Sessions, limit time.Duration, op uint16, q any) (answers map[string]A, all bool) {
+func callPeers[Q, A any](ctx context.Context, s *Sessions, limit time.Duration, op peer.Op[Q, A], q Q) (answers map[string]A, all bool) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	var (
-		wg supervise.Crew
-		mu sync.Mutex
-	)
 	nodes := s.OtherNodes()
+	responses := supervise.Map(nodes, func(node string) *A {
+		a, err := op.Call(ctx, s.node, node, q)
+		if err != nil {
+			s.log.Debug("cannot query a node about a session", "node", node, "op", uint16(op), "error", err)
+			return nil
+		}
+		return &a
+	})
 	answers = make(map[string]A, len(nodes))
-	for _, node := range nodes {
-		wg.Go(func() {
-			a, err := peer.Ask[A](ctx, s.node.Call, node, op, q)
-			if err != nil {
-				s.log.Debug("cannot query a node about a session", "node", node, "op", op, "error", err)
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			answers[node] = a
-		})
+	for i, a := range responses {
+		if a != nil {
+			answers[nodes[i]] = *a
+		}
 	}
-	wg.Wait()
 	return answers, len(answers) == len(nodes)
 }

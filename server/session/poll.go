@@ -62,7 +62,7 @@ func (s *Sessions) activeRemoteSessions() map[home][]string {
 func (s *Sessions) pollHome(ctx context.Context, h home, open, givenUp []string) {
 	for first := true; first || len(open) > 0; first = false {
 		batch := open[:min(len(open), pollBatch)]
-		a, err := callHome[pollResponse](ctx, &remote{s: s, home: h}, opPoll, &pollRequest{Home: h, Open: batch, GivenUp: givenUp})
+		a, err := callHome(ctx, &remote{s: s, home: h}, opPoll, pollRequest{Home: h, Open: batch, GivenUp: givenUp})
 		if err != nil {
 			s.pollFailed(h, open, fault.Of(err) == fault.NotFound)
 			return

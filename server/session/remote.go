@@ -33,7 +33,7 @@ type remote struct {
 
 // get runs Sessions.Get on the home node.
 func (r *remote) get(ctx context.Context, id string, principal record.Principal) (*Live, error) {
-	a, err := callHome[recordResponse](ctx, r, opRecord, &recordRequest{Session: r.recordID, ID: id, User: principal})
+	a, err := callHome(ctx, r, opRecord, recordRequest{Session: r.recordID, ID: id, User: principal})
 	if err != nil {
 		return nil, err
 	}
@@ -41,12 +41,12 @@ func (r *remote) get(ctx context.Context, id string, principal record.Principal)
 }
 
 func (r *remote) session(ctx context.Context, id string, _ raftnode.ReadOptions) (record.Session, error) {
-	a, err := callHome[recordResponse](ctx, r, opRecord, &recordRequest{Session: id})
+	a, err := callHome(ctx, r, opRecord, recordRequest{Session: id})
 	return a.Session, err
 }
 
 func (r *remote) call(ctx context.Context, id record.ID) (record.Call, error) {
-	a, err := callHome[recordResponse](ctx, r, opRecord, &recordRequest{Session: r.recordID, Call: id})
+	a, err := callHome(ctx, r, opRecord, recordRequest{Session: r.recordID, Call: id})
 	return a.Call, err
 }
 
@@ -57,7 +57,7 @@ func (r *remote) Propose(ctx context.Context, q raftnode.Request) (raftnode.Rece
 	if err != nil {
 		return raftnode.Receipt{}, err
 	}
-	a, err := callHome[proposeResponse](ctx, r, opPropose, &proposeRequest{Home: r.home, Proposal: encoded})
+	a, err := callHome(ctx, r, opPropose, proposeRequest{Home: r.home, Proposal: encoded})
 	if err != nil {
 		return raftnode.Receipt{}, err
 	}
@@ -67,7 +67,7 @@ func (r *remote) Propose(ctx context.Context, q raftnode.Request) (raftnode.Rece
 
 // callHome calls op on the home node. It passes on NotFound and Forbidden errors and returns
 // NotFound if the session was lost with its home node. All other errors are of kind Unavailable.
-func callHome[A any](ctx context.Context, r *remote, op uint16, q any) (a A, err error) {
+func callHome[Q, A any](ctx context.Context, r *remote, op peer.Op[Q, A], q Q) (a A, err error) {
 	s := r.s
 	if s.absent.isAbandoned(r.home, r.recordID) {
 		return a, errNoSession()
@@ -79,7 +79,7 @@ func callHome[A any](ctx context.Context, r *remote, op uint16, q any) (a A, err
 	limited, cancel := context.WithTimeout(ctx, homeWait)
 	defer cancel()
 	waiting := trace.Wait(ctx, "the node that has the session")
-	a, err = peer.Ask[A](limited, s.node.Call, node, op, q)
+	a, err = op.Call(limited, s.node, node, q)
 	waiting.End(trace.Node, node)
 	kind := fault.Of(err)
 	if kind == 0 || kind == fault.NotFound || kind == fault.Forbidden {

@@ -125,7 +125,7 @@ func (m *remoteReplay) fetch(ctx context.Context, wait time.Duration) (readRespo
 	m.q.Wait = uint32(wait / time.Millisecond)
 	limited, cancel := context.WithTimeout(ctx, wait+readSlack)
 	defer cancel()
-	a, err := peer.Ask[readResponse](limited, m.s.node.Call, m.node, opRead, &m.q)
+	a, err := opRead.Call(limited, m.s.node, m.node, m.q)
 	return a, asStreamError(err)
 }
 

@@ -148,7 +148,7 @@ func (q *standaloneRequest) send(ctx context.Context, node string) error {
 	} else {
 		limited, cancel := context.WithTimeout(ctx, deliverWait)
 		defer cancel()
-		a, err = peer.Ask[sendRequestReply](limited, q.s.node.Call, node, opSendRequest, &q.out)
+		a, err = opSendRequest.Call(limited, q.s.node, node, q.out)
 	}
 	if err != nil {
 		return err

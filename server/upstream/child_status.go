@@ -6,9 +6,17 @@ import (
 	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/stdio"
+)
+
+// Operations that return a node's view of an upstream (docs/format/peer.md).
+var (
+	opProcesses = peerproto.Op[peerproto.StatusRequest, []Process](peerop.UpstreamProcesses)
+	opLog       = peerproto.Op[peerproto.StatusRequest, Log](peerop.UpstreamLog)
+	opHealth    = peerproto.Op[peerproto.StatusRequest, []Health](peerop.UpstreamHealth)
 )
 
 // MaxLogLines is the maximum number of lines that Log returns.
@@ -53,7 +61,7 @@ func (u *Upstreams) Processes(ctx context.Context, node, alias string) ([]Proces
 	if node == u.config.Children.Self {
 		return u.children.processes(alias), nil
 	}
-	return peerproto.Call[[]Process](ctx, u.forwarder.endpoint, node, peerproto.OpProcesses, &peerproto.StatusRequest{Alias: alias})
+	return opProcesses.Call(ctx, u.forwarder.endpoint, node, &peerproto.StatusRequest{Alias: alias})
 }
 
 // Log returns the most recent output of an upstream's processes on a node, up to the smaller of
@@ -64,7 +72,7 @@ func (u *Upstreams) Log(ctx context.Context, node, alias string, lines int) (Log
 	if node == u.config.Children.Self {
 		return u.children.log(alias, lines), nil
 	}
-	return peerproto.Call[Log](ctx, u.forwarder.endpoint, node, peerproto.OpLog, &peerproto.StatusRequest{Alias: alias, Lines: lines})
+	return opLog.Call(ctx, u.forwarder.endpoint, node, &peerproto.StatusRequest{Alias: alias, Lines: lines})
 }
 
 func (r *forwarder) serveProcesses(_ context.Context, _ peer.From, q *peerproto.StatusRequest) ([]Process, error) {

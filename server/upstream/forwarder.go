@@ -91,18 +91,18 @@ func newForwarder(u *Upstreams) *forwarder {
 	if u.config.Children.Peers == nil {
 		return r
 	}
-	peerproto.Handle(r.endpoint, peerproto.OpOpen, r.serveOpen)
-	peerproto.Handle(r.endpoint, peerproto.OpCall, r.serveCall)
-	peerproto.Handle(r.endpoint, peerproto.OpNotify, r.serveNotify)
-	peerproto.Handle(r.endpoint, peerproto.OpListen, r.serveListen)
-	peerproto.Handle(r.endpoint, peerproto.OpEnd, r.serveEnd)
-	peerproto.Handle(r.endpoint, peerproto.OpUpdate, r.serveUpdate)
-	peerproto.Handle(r.endpoint, peerproto.OpServerRequest, r.serveServerRequest)
-	peerproto.Handle(r.endpoint, peerproto.OpProcesses, r.serveProcesses)
-	peerproto.Handle(r.endpoint, peerproto.OpLog, r.serveLog)
-	peerproto.Handle(r.endpoint, peerproto.OpHealth, r.serveHealth)
-	peerproto.Handle(r.endpoint, peerproto.OpProgress, r.serveProgress)
-	peerproto.Handle(r.endpoint, peerproto.OpReclaim, r.serveReclaim)
+	peerproto.OpOpen.Handle(r.endpoint, r.serveOpen)
+	peerproto.Op[peerproto.Operation, any](peerproto.OpCall).Handle(r.endpoint, r.serveCall) // an older caller gets only the message
+	peerproto.OpNotify.Handle(r.endpoint, r.serveNotify)
+	peerproto.OpListen.Handle(r.endpoint, r.serveListen)
+	peerproto.OpEnd.Handle(r.endpoint, r.serveEnd)
+	peerproto.OpUpdate.Handle(r.endpoint, r.serveUpdate)
+	peerproto.OpServerRequest.Handle(r.endpoint, r.serveServerRequest)
+	opProcesses.Handle(r.endpoint, r.serveProcesses)
+	opLog.Handle(r.endpoint, r.serveLog)
+	opHealth.Handle(r.endpoint, r.serveHealth)
+	peerproto.OpProgress.Handle(r.endpoint, r.serveProgress)
+	peerproto.OpReclaim.Handle(r.endpoint, r.serveReclaim)
 	return r
 }
 
@@ -133,7 +133,7 @@ func (r *forwarder) open(ctx context.Context, up *upstream, claim record.Claim, 
 		return Opened{}, err
 	}
 	defer slot.Release()
-	a, err := peerproto.Call[peerproto.OpenResponse](ctx, r.endpoint, claim.Node, peerproto.OpOpen, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(up), Span: spanOf(ctx), Revision: up.settings().Revision})
+	a, err := peerproto.OpOpen.Call(ctx, r.endpoint, claim.Node, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(up), Span: spanOf(ctx), Revision: up.settings().Revision})
 	if err != nil {
 		return Opened{}, err
 	}
@@ -161,7 +161,7 @@ func (r *forwarder) call(ctx context.Context, up *upstream, node string, d *deli
 		return nil, err
 	}
 	confirms := c.AtMostOnce && c.Rechecker != nil && r.ups.config.Receipts()
-	a, err := peerproto.Call[peerproto.CallResponse](ctx, r.endpoint, node, peerproto.OpCall, &peerproto.Operation{
+	a, err := peerproto.OpCall.Call(ctx, r.endpoint, node, &peerproto.Operation{
 		Alias: up.rec.Alias, Caller: c.toWire(up), Message: d.message.Bytes(), ID: number, Span: spanOf(ctx), Recheck: c.Rechecker != nil,
 		Revision: up.settings().Revision, WantsReceipt: true,
 	})
@@ -208,7 +208,7 @@ func (r *forwarder) notify(ctx context.Context, up *upstream, claim record.Claim
 		return err
 	}
 	defer slot.Release()
-	_, err := peerproto.Call[peerproto.Empty](ctx, r.endpoint, claim.Node, peerproto.OpNotify, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(up), Message: m.Bytes()})
+	_, err := peerproto.OpNotify.Call(ctx, r.endpoint, claim.Node, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(up), Message: m.Bytes()})
 	return err
 }
 
@@ -221,7 +221,7 @@ func (r *forwarder) end(ctx context.Context, up *upstream, k sessionKey, c *Call
 	if err != nil {
 		return err
 	}
-	_, err = peerproto.Call[peerproto.Empty](ctx, r.endpoint, claim.Node, peerproto.OpEnd, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(up)})
+	_, err = peerproto.OpEnd.Call(ctx, r.endpoint, claim.Node, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(up)})
 	return err
 }
 
@@ -237,7 +237,7 @@ func (r *forwarder) listen(ctx context.Context, up *upstream, claim record.Claim
 	number, end := r.register(h)
 	defer end()
 	w := l.watch
-	_, err := peerproto.Call[peerproto.Empty](ctx, r.endpoint, claim.Node, peerproto.OpListen, &peerproto.Operation{
+	_, err := peerproto.OpListen.Call(ctx, r.endpoint, claim.Node, &peerproto.Operation{
 		Alias: up.rec.Alias, Caller: l.caller.toWire(up), ID: number,
 		Watch: peerproto.Watch{Tools: w.Tools, Prompts: w.Prompts, Resources: w.Resources, URIs: w.URIs, Asks: w.Ask != nil},
 	})

@@ -88,7 +88,7 @@ func (r *forwarder) announceResult(ctx context.Context, node string, operation u
 		ctx, cancel := context.WithTimeout(ctx, maxProcessPause)
 		defer cancel()
 		update := &peerproto.Update{ID: operation, Kind: peerproto.UpdateResultSize, Size: int64(size)}
-		_, _ = peerproto.Call[peerproto.Empty](ctx, r.endpoint, node, peerproto.OpUpdate, update)
+		_, _ = peerproto.OpUpdate.Call(ctx, r.endpoint, node, update)
 	}
 }
 
@@ -209,7 +209,7 @@ func (s *remoteSink) send(n *peerproto.Update) {
 	n.ID = s.operation
 	ctx, cancel := context.WithTimeout(s.ctx, updateTimeout)
 	defer cancel()
-	_, err := peerproto.Call[peerproto.Empty](ctx, s.forwarder.endpoint, s.node, peerproto.OpUpdate, n)
+	_, err := peerproto.OpUpdate.Call(ctx, s.forwarder.endpoint, s.node, n)
 	if err != nil && s.onError != nil {
 		s.onError(err)
 	}
@@ -220,7 +220,7 @@ func (s *remoteSink) Recheck(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, updateTimeout)
 	defer cancel()
 	update := &peerproto.Update{ID: s.operation, Kind: peerproto.UpdateRecheck}
-	if _, err := peerproto.Call[peerproto.Empty](ctx, s.forwarder.endpoint, s.node, peerproto.OpUpdate, update); err != nil {
+	if _, err := peerproto.OpUpdate.Call(ctx, s.forwarder.endpoint, s.node, update); err != nil {
 		return fault.New(fault.Unavailable, "the call was not sent, because node %s did not confirm it after a wait: %v", s.node, err).WithHint("try again")
 	}
 	return nil
@@ -235,7 +235,7 @@ func (s *remoteSink) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, err
 			WithHint("try again after some requests complete").After(time.Second)
 	}
 	defer slot.Release()
-	data, err := peerproto.Call[[]byte](ctx, s.forwarder.endpoint, s.node, peerproto.OpServerRequest, &peerproto.Update{ID: s.operation, Message: m.Bytes()})
+	data, err := peerproto.OpServerRequest.Call(ctx, s.forwarder.endpoint, s.node, &peerproto.Update{ID: s.operation, Message: m.Bytes()})
 	if err != nil {
 		return nil, err
 	}

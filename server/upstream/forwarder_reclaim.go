@@ -25,7 +25,7 @@ func (r *forwarder) reclaim(ctx context.Context, who capacity.Holder) bool {
 	q := &peerproto.ReclaimRequest{Alias: who.Upstream, User: record.Principal(who.User)}
 	for _, node := range r.ups.config.Children.Others() { // one at a time, so that only one call ends
 		asking, cancel := context.WithTimeout(ctx, reclaimTimeout)
-		a, err := peerproto.Call[peerproto.ReclaimResponse](asking, r.endpoint, node, peerproto.OpReclaim, q)
+		a, err := peerproto.OpReclaim.Call(asking, r.endpoint, node, q)
 		if cancel(); err == nil && a.Reclaimed {
 			return true
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -100,7 +101,7 @@ func TestAnOperationAtANodeThatHasStoppedIsTriedElsewhere(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, op := range []uint16{peerproto.OpOpen, peerproto.OpCall, peerproto.OpNotify, peerproto.OpListen} {
+	for _, op := range []uint16{peerop.UpstreamOpen, peerop.UpstreamCall, peerop.UpstreamNotify, peerop.UpstreamListen} {
 		if _, err := handlers[op](t.Context(), peer.From{Node: "n2"}, append([]byte{inlineBody}, body...)); !misrouted(err) {
 			t.Errorf("operation %d: %v", op, err)
 		}
@@ -111,7 +112,7 @@ func TestAnOperationAtANodeThatHasStoppedIsTriedElsewhere(t *testing.T) {
 type blockingPeers struct{ handlerMap }
 
 func (blockingPeers) Call(ctx context.Context, _ string, op uint16, _ []byte) ([]byte, error) {
-	if op == peerproto.OpListen || op == peerproto.OpServerRequest || op == peerproto.OpOpen || op == peerproto.OpNotify {
+	if op == peerop.UpstreamListen || op == peerop.UpstreamRequest || op == peerop.UpstreamOpen || op == peerop.UpstreamNotify {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
@@ -195,12 +196,12 @@ func FuzzOperations(f *testing.F) {
 		if err != nil {
 			f.Fatal(err)
 		}
-		for op := peerproto.OpOpen; op <= peerproto.OpReclaim; op++ {
+		for op := peerop.UpstreamOpen; op <= peerop.UpstreamReclaim; op++ {
 			f.Add(op, append([]byte{inlineBody}, data...))
 		}
 	}
-	f.Add(peerproto.OpCall, append([]byte{chunkedBodyRef}, make([]byte, 8)...))
-	f.Add(peerproto.OpChunk, []byte{})
+	f.Add(peerop.UpstreamCall, append([]byte{chunkedBodyRef}, make([]byte, 8)...))
+	f.Add(peerop.UpstreamChunk, []byte{})
 	check := func(t *testing.T, op uint16, body []byte) {
 		budget := &countingBudget{}
 		handlers := make(handlerMap)
@@ -222,7 +223,7 @@ func FuzzOperations(f *testing.F) {
 			}
 			return
 		}
-		if op != peerproto.OpChunk && (len(answer) == 0 || answer[0] != inlineBody) {
+		if op != peerop.UpstreamChunk && (len(answer) == 0 || answer[0] != inlineBody) {
 			t.Errorf("operation %d answers % x", op, answer)
 		}
 		time.Sleep(time.Hour) // an unconsumed chunked body expires

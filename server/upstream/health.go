@@ -67,7 +67,7 @@ func (u *Upstreams) Health(ctx context.Context, node, alias string) ([]Health, e
 	if node == u.config.Children.Self {
 		return u.health(alias), nil
 	}
-	return peerproto.Call[[]Health](ctx, u.forwarder.endpoint, node, peerproto.OpHealth, &peerproto.StatusRequest{Alias: alias})
+	return opHealth.Call(ctx, u.forwarder.endpoint, node, &peerproto.StatusRequest{Alias: alias})
 }
 
 func (u *Upstreams) health(alias string) []Health {

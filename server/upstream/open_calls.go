@@ -101,7 +101,7 @@ func (u *Upstreams) Abandon(ctx context.Context, in *receipt.Instance) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
 	defer cancel()
-	_, _ = peerproto.Call[peerproto.Empty](ctx, u.forwarder.endpoint, in.Node, peerproto.OpEnd, &peerproto.Operation{Caller: peerproto.Caller{Instance: in}})
+	_, _ = peerproto.OpEnd.Call(ctx, u.forwarder.endpoint, in.Node, &peerproto.Operation{Caller: peerproto.Caller{Instance: in}})
 }
 
 func (o *openCalls) remove(channel uint64, call string) {

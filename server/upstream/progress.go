@@ -123,7 +123,7 @@ func (p *path) routeProgress(ctx context.Context, m *mcp.Message) {
 	var crew supervise.Crew
 	for _, node := range u.config.Children.Others() {
 		crew.Go(func() {
-			if a, err := peerproto.Call[peerproto.ProgressResponse](ctx, u.forwarder.endpoint, node, peerproto.OpProgress, q); err == nil && a.Delivered {
+			if a, err := peerproto.OpProgress.Call(ctx, u.forwarder.endpoint, node, q); err == nil && a.Delivered {
 				cancel() // an unreachable node must not delay the next notification
 			}
 		})

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
@@ -13,8 +14,7 @@ import (
 )
 
 // opDenials requests a node's record of actions that no role allowed (docs/format/peer.md).
-// Operation numbers are permanent.
-const opDenials = raftnode.FirstOp + 57
+var opDenials = peer.Op[struct{}, []admin.Refusal](peerop.Denials)
 
 // Limits that keep a node's response within one frame.
 const (
@@ -31,7 +31,7 @@ type Log struct {
 // NewLog returns a Log, and serves this node's record to the other nodes.
 func NewLog(node *raftnode.Node, rules *access.Access) *Log {
 	r := &Log{node, rules}
-	node.Handle(opDenials, peer.HandlerOf(func(context.Context, peer.From, struct{}) ([]admin.Refusal, error) {
+	node.Handle(opDenials.ServedBy(func(context.Context, peer.From, struct{}) ([]admin.Refusal, error) {
 		return r.local(), nil
 	}))
 	return r
@@ -67,5 +67,5 @@ func (r *Log) Refusals(ctx context.Context, node string) ([]admin.Refusal, error
 	if node == r.node.Status().Node {
 		return r.local(), nil
 	}
-	return peer.Ask[[]admin.Refusal](ctx, r.node.Call, node, opDenials, struct{}{})
+	return opDenials.Call(ctx, r.node, node, struct{}{})
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
@@ -26,6 +27,9 @@ const (
 	peerWait = time.Second
 )
 
+// opQuery runs a Query on another node (docs/format/peer.md).
+var opQuery = peer.Op[Query, Result](peerop.Handoff)
+
 // Peers reaches the other nodes. *raftnode.Node implements it.
 type Peers interface {
 	Handle(op uint16, h peer.Handler)
@@ -35,7 +39,6 @@ type Peers interface {
 // A Table holds the entries of one node. It is safe for concurrent use. A nil Table stores nothing.
 type Table struct {
 	peers  Peers
-	op     uint16
 	others func() []string
 
 	mu      sync.Mutex
@@ -45,10 +48,10 @@ type Table struct {
 	closed  bool
 }
 
-// New returns an empty Table, and registers the peer operation op. others names the other nodes.
-func New(peers Peers, op uint16, others func() []string) *Table {
-	t := &Table{peers: peers, op: op, others: others, entries: make(map[record.ID][]*Entry), byUser: make(map[record.Principal]int)}
-	peers.Handle(op, peer.HandlerOf(func(_ context.Context, _ peer.From, q Query) (Result, error) { return t.local(q), nil }))
+// New returns an empty Table, and registers its peer operation. others names the other nodes.
+func New(peers Peers, others func() []string) *Table {
+	t := &Table{peers: peers, others: others, entries: make(map[record.ID][]*Entry), byUser: make(map[record.Principal]int)}
+	peers.Handle(opQuery.ServedBy(func(_ context.Context, _ peer.From, q Query) (Result, error) { return t.local(q), nil }))
 	return t
 }
 
@@ -247,7 +250,7 @@ func (t *Table) locate(ctx context.Context, q Query) (node string, r Result) {
 func (t *Table) ask(ctx context.Context, node string, q Query) Result {
 	ctx, cancel := context.WithTimeout(ctx, peerWait)
 	defer cancel()
-	r, err := peer.Ask[Result](ctx, t.peers.Call, node, t.op, &q)
+	r, err := opQuery.Call(ctx, t.peers, node, q)
 	if err != nil {
 		return Result{}
 	}

@@ -12,7 +12,7 @@ type noPeers struct{ Peers }
 func (noPeers) Handle(uint16, peer.Handler) {}
 
 func TestHiddenEntryIsFoundOnlyWithAValue(t *testing.T) {
-	table := New(noPeers{}, 1, func() []string { return nil })
+	table := New(noPeers{}, func() []string { return nil })
 	defer table.Close()
 	e := table.Add(Offer{})
 	if e.SetHidden(true); table.Get(t.Context(), Query{}).Found {

@@ -11,17 +11,15 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-// Operation numbers and CBOR keys are permanent (docs/format/peer.md).
-const (
-	opLargeCall = raftnode.FirstOp + 101
-	opLargePart = raftnode.FirstOp + 102
-)
+// opLargePart fetches a part of a large request from its sender (docs/format/peer.md). The large call
+// itself is untyped, because it returns the response of the operation that it carries.
+var opLargePart = peer.Op[largeBody, []byte](peerop.LargePart)
 
 const (
 	maxFrameBody     = 4 << 20 // see peer.Limits
@@ -57,8 +55,8 @@ type largeBody struct {
 // New registers the operations of large calls with node. Their bodies count against memory.
 func New(node Peers, memory *capacity.Limiter) *Calls {
 	l := &Calls{node: node, memory: memory}
-	node.Handle(opLargeCall, l.serveCall)
-	node.Handle(opLargePart, peer.HandlerOf(l.servePart))
+	node.Handle(peerop.LargeCall, l.serveCall)
+	node.Handle(opLargePart.ServedBy(l.servePart))
 	return l
 }
 
@@ -80,7 +78,7 @@ func (l *Calls) Call(ctx context.Context, node string, op uint16, body []byte) (
 	}
 	l.bodies.Store(q.ID, body)
 	defer l.bodies.Delete(q.ID)
-	response, err := l.node.Call(ctx, node, opLargeCall, reference)
+	response, err := l.node.Call(ctx, node, peerop.LargeCall, reference)
 	if fault.Of(err) == fault.Unsupported {
 		return nil, fault.New(fault.TooLarge, "cannot forward %d bytes to node %s: its release accepts at most %d", len(body), node, maxFrameBody).
 			WithHint("send a smaller message, or upgrade that node")
@@ -106,7 +104,7 @@ func (l *Calls) serveCall(ctx context.Context, from peer.From, reference []byte)
 	}
 	body := make([]byte, 0, q.Size)
 	for q.Offset = 0; q.Offset < q.Size; q.Offset += largePartBytes {
-		part, err := peer.Ask[[]byte](ctx, l.node.Call, from.Node, opLargePart, q)
+		part, err := opLargePart.Call(ctx, l.node, from.Node, q)
 		if err != nil {
 			return nil, err
 		}

@@ -4,13 +4,13 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -19,7 +19,7 @@ import (
 )
 
 // opProcess requests the ID of a node's process (docs/format/peer.md).
-const opProcess = raftnode.FirstOp + 126
+var opProcess = peer.Op[struct{}, record.ID](peerop.ProcessID)
 
 const (
 	checkEvery   = time.Second
@@ -159,27 +159,23 @@ func (t *Tasks) lead(ctx context.Context, term raftnode.Term) error {
 func (t *Tasks) probe(ctx context.Context, owners []record.TaskOwner, before map[record.TaskOwner]time.Time) map[record.TaskOwner]time.Time {
 	ctx, cancel := context.WithTimeout(ctx, checkEvery)
 	defer cancel()
-	var mu sync.Mutex
-	var crew supervise.Crew
+	times := supervise.Map(owners, func(owner record.TaskOwner) time.Time {
+		process, err := t.c.Self.Process, error(nil)
+		if owner.Node != t.c.Self.Node {
+			process, err = opProcess.Call(ctx, t.c.Node, owner.Node, struct{}{})
+		}
+		at, known := before[owner]
+		if err == nil && process != owner.Process {
+			return time.Time{}
+		} else if err == nil || !known {
+			return time.Now()
+		}
+		return at
+	})
 	seen := make(map[record.TaskOwner]time.Time)
-	for _, owner := range owners {
-		crew.Go(func() {
-			process, err := t.c.Self.Process, error(nil)
-			if owner.Node != t.c.Self.Node {
-				process, err = peer.Ask[record.ID](ctx, t.c.Node.Call, owner.Node, opProcess, struct{}{})
-			}
-			at, known := before[owner]
-			if err == nil && process != owner.Process {
-				at = time.Time{}
-			} else if err == nil || !known {
-				at = time.Now()
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			seen[owner] = at
-		})
+	for i, owner := range owners {
+		seen[owner] = times[i]
 	}
-	crew.Wait()
 	return seen
 }
 

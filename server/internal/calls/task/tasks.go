@@ -122,7 +122,7 @@ func New(c Config) *Tasks {
 	if c.Registerer != nil {
 		c.Registerer.MustRegister(t.active, t.stored, t.events)
 	}
-	c.Node.Handle(opProcess, peer.HandlerOf(func(context.Context, peer.From, struct{}) (record.ID, error) { return c.Self.Process, nil }))
+	c.Node.Handle(opProcess.ServedBy(func(context.Context, peer.From, struct{}) (record.ID, error) { return c.Self.Process, nil }))
 	c.Node.Watch(t.changed)
 	c.Node.Duty("tasks", t.lead)
 	return t

@@ -9,15 +9,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/auth"
 )
 
 // opChallenged notifies a node that another node has challenged a client for more scopes
-// (docs/format/peer.md). Operation numbers are permanent. A node that does not support it may
-// challenge the client again.
-const opChallenged = raftnode.FirstOp + 58
+// (docs/format/peer.md). A node that does not support it may challenge the client again.
+var opChallenged = peer.Op[auth.Challenged, struct{}](peerop.Challenged)
 
 const (
 	maxUnshared = 256         // size of the send queue
@@ -41,7 +41,7 @@ type Broadcaster struct {
 // New returns a Broadcaster, and passes the challenges of other nodes to note.
 func New(node Node, note func(auth.Challenged), log *slog.Logger) *Broadcaster {
 	c := &Broadcaster{node: node, log: log, unshared: make(chan auth.Challenged, maxUnshared)}
-	node.Handle(opChallenged, peer.HandlerOf(func(_ context.Context, _ peer.From, who auth.Challenged) (struct{}, error) {
+	node.Handle(opChallenged.ServedBy(func(_ context.Context, _ peer.From, who auth.Challenged) (struct{}, error) {
 		note(who)
 		return struct{}{}, nil
 	}))
@@ -80,7 +80,7 @@ func (c *Broadcaster) broadcast(ctx context.Context, who auth.Challenged) {
 			continue
 		}
 		all.Go(func() {
-			if _, err := peer.Ask[struct{}](ctx, c.node.Call, node, opChallenged, who); err != nil {
+			if _, err := opChallenged.Call(ctx, c.node, node, who); err != nil {
 				c.log.Debug("cannot notify a node of a scope challenge", "node", node, "err", err)
 			}
 		})

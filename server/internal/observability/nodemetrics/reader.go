@@ -5,15 +5,15 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/pulse"
 )
 
-// opMetrics requests a node's recent metrics (docs/format/peer.md). Operation numbers are
-// permanent.
-const opMetrics = raftnode.FirstOp + 84
+// opMetrics requests a node's recent metrics (docs/format/peer.md).
+var opMetrics = peer.Op[metricsRequest, adminapi.NodeNumbers](peerop.Metrics)
 
 // A metricsRequest selects the samples after Since, aggregated by Step. Both are in milliseconds.
 type metricsRequest struct {
@@ -33,7 +33,7 @@ type Reader struct {
 // NewReader returns a Reader, and serves the samples of p to the other nodes.
 func NewReader(node *raftnode.Node, p *pulse.Pulse) *Reader {
 	n := &Reader{node, p}
-	node.Handle(opMetrics, peer.HandlerOf(func(_ context.Context, _ peer.From, q metricsRequest) (adminapi.NodeNumbers, error) {
+	node.Handle(opMetrics.ServedBy(func(_ context.Context, _ peer.From, q metricsRequest) (adminapi.NodeNumbers, error) {
 		return n.local(q), nil
 	}))
 	return n
@@ -58,7 +58,7 @@ func (n *Reader) WindowNumbers(ctx context.Context, node, server string, since a
 	if node == n.node.Status().Node {
 		return n.local(q), nil
 	}
-	told, err := peer.Ask[adminapi.NodeNumbers](ctx, n.node.Call, node, opMetrics, q)
+	told, err := opMetrics.Call(ctx, n.node, node, q)
 	switch fault.Of(err) {
 	case fault.Unsupported:
 		err = fault.New(fault.Unsupported, "%s runs an older release that does not report statistics", node)

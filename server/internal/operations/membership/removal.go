@@ -9,13 +9,14 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/placement"
 )
 
 // opDrain drains a node before its removal (docs/format/peer.md).
-const opDrain = raftnode.FirstOp + 150
+var opDrain = peer.Op[drainRequest, struct{}](peerop.Drain)
 
 const (
 	balancerDelay  = 5 * time.Second  // for load balancers to notice a failing readiness check
@@ -57,7 +58,7 @@ type Membership struct {
 // New returns a Membership, and serves the drain requests of other nodes.
 func New(c Config) *Membership {
 	m := &Membership{Node: c.Node, c: c}
-	c.Node.Handle(opDrain, peer.HandlerOf(m.serveDrain))
+	c.Node.Handle(opDrain.ServedBy(m.serveDrain))
 	return m
 }
 
@@ -103,7 +104,7 @@ func (m *Membership) drain(ctx context.Context, node string, wait time.Duration)
 	if node == m.c.Self {
 		_, err = m.serveDrain(ctx, peer.From{}, q)
 	} else {
-		_, err = peer.Ask[struct{}](ctx, m.Call, node, opDrain, q)
+		_, err = opDrain.Call(ctx, m, node, q)
 	}
 	if err != nil {
 		m.c.Logger.Warn("cannot drain a node before its removal", "member", node, "err", err)

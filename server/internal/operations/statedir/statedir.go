@@ -20,6 +20,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -27,9 +28,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// opHash requests the keyed hash of a node's copy (docs/format/peer.md). Operation numbers are
-// permanent.
-const opHash = raftnode.FirstOp + 124
+// opHash requests the keyed hash of a node's copy (docs/format/peer.md).
+var opHash = peer.Op[struct{}, []byte](peerop.StateDirHash)
 
 const (
 	hashPurpose = "state directory"
@@ -89,7 +89,7 @@ type content struct {
 // New returns a Directory, and registers its peer operation and state watcher with c.Node.
 func New(c Config) *Directory {
 	d := &Directory{c: c}
-	c.Node.Handle(opHash, peer.HandlerOf(func(context.Context, peer.From, struct{}) ([]byte, error) {
+	c.Node.Handle(opHash.ServedBy(func(context.Context, peer.From, struct{}) ([]byte, error) {
 		own, err := d.read()
 		if err != nil {
 			return nil, err
@@ -148,17 +148,13 @@ func (d *Directory) compare(ctx context.Context, own content) (differing []strin
 	voters := slices.DeleteFunc(members, func(m raftnode.MemberStatus) bool { return !m.Voter })
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	same := make([]bool, len(voters))
-	var all supervise.Crew
-	for i, m := range voters {
-		if same[i] = m.Node == d.c.Self; !same[i] {
-			all.Go(func() {
-				mac, err := peer.Ask[[]byte](ctx, d.c.Node.Call, m.Node, opHash, struct{}{})
-				same[i] = err == nil && d.c.Keys.Verify(hashPurpose, mac, own.digest)
-			})
+	same := supervise.Map(voters, func(m raftnode.MemberStatus) bool {
+		if m.Node == d.c.Self {
+			return true
 		}
-	}
-	all.Wait()
+		mac, err := opHash.Call(ctx, d.c.Node, m.Node, struct{}{})
+		return err == nil && d.c.Keys.Verify(hashPurpose, mac, own.digest)
+	})
 	for i, m := range voters {
 		if !same[i] {
 			differing = append(differing, m.Node)

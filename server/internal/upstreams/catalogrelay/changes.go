@@ -7,15 +7,15 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/catalog"
 )
 
-// opChanged notifies the leader, which lists upstreams, of a list change (docs/format/peer.md).
-// Operation numbers are permanent. A node that does not support it finds the change at its next
-// listing.
-const opChanged = raftnode.FirstOp + 56
+// opChanged notifies the leader, which lists upstreams, of a list change (docs/format/peer.md). A node
+// that does not support it finds the change at its next listing.
+var opChanged = peer.Op[change, struct{}](peerop.ListChanged)
 
 // A change is a list change notification that any node received from an upstream during a call.
 type change struct {
@@ -47,7 +47,7 @@ type Forwarder struct {
 // NewForwarder returns a Forwarder, and passes the changes from other nodes to watchers.
 func NewForwarder(node Node, watchers *catalog.Watchers, log *slog.Logger) *Forwarder {
 	h := &Forwarder{node: node, watchers: watchers, log: log, pending: make(chan change, maxPendingChanges)}
-	node.Handle(opChanged, peer.HandlerOf(func(_ context.Context, _ peer.From, c change) (struct{}, error) {
+	node.Handle(opChanged.ServedBy(func(_ context.Context, _ peer.From, c change) (struct{}, error) {
 		watchers.ListChanged(c.Alias, c.Method)
 		return struct{}{}, nil
 	}))
@@ -85,7 +85,7 @@ func (h *Forwarder) forward(ctx context.Context, c change) {
 	case leader == h.node.Status().Node:
 		h.watchers.ListChanged(c.Alias, c.Method)
 	default:
-		if _, err := peer.Ask[struct{}](ctx, h.node.Call, leader, opChanged, c); err != nil {
+		if _, err := opChanged.Call(ctx, h.node, leader, c); err != nil {
 			h.log.Debug("cannot notify the leader of a list change", "upstream", c.Alias, "err", err)
 		}
 	}

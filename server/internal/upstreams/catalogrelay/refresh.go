@@ -5,14 +5,13 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/catalog"
 )
 
-// opRefresh requests a listing of an upstream from the leader (docs/format/peer.md). Operation
-// numbers are permanent.
-const opRefresh = raftnode.FirstOp + 59
+// opRefresh requests a listing of an upstream from the leader (docs/format/peer.md).
+var opRefresh = peer.Op[refreshRequest, refreshResponse](peerop.ListRefresh)
 
 type (
 	refreshRequest struct {
@@ -26,7 +25,7 @@ type (
 
 // NewRefresher returns a function that calls watchers.Refresh on the leader.
 func NewRefresher(node Node, watchers *catalog.Watchers) func(ctx context.Context, alias string) (string, error) {
-	node.Handle(opRefresh, peer.HandlerOf(func(ctx context.Context, _ peer.From, q refreshRequest) (r refreshResponse, err error) {
+	node.Handle(opRefresh.ServedBy(func(ctx context.Context, _ peer.From, q refreshRequest) (r refreshResponse, err error) {
 		r.Failure, err = refreshLocally(ctx, watchers, q.Alias)
 		return r, err
 	}))
@@ -38,7 +37,7 @@ func NewRefresher(node Node, watchers *catalog.Watchers) func(ctx context.Contex
 		case leader == node.Status().Node:
 			r.Failure, err = refreshLocally(ctx, watchers, alias)
 		default:
-			r, err = peer.Ask[refreshResponse](ctx, node.Call, leader, opRefresh, refreshRequest{alias})
+			r, err = opRefresh.Call(ctx, node, leader, refreshRequest{alias})
 			if fault.Of(err) == fault.Unsupported {
 				err = fault.New(fault.Unsupported, "cannot refresh upstream %s: the leader, %s, runs an older release", alias, leader).
 					WithHint("upgrade that node, or run: mcpraft cluster leader transfer --to %s", node.Status().Node)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
@@ -114,7 +115,7 @@ func (e *Endpoint) sendChunk(ctx context.Context, node string, p *Chunk) error {
 	}
 	body, err := record.Encode(p)
 	if err == nil {
-		_, err = e.peers.Call(ctx, node, OpChunk, body)
+		_, err = e.peers.Call(ctx, node, peerop.UpstreamChunk, body)
 	}
 	return err
 }

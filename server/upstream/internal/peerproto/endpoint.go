@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
@@ -37,7 +38,7 @@ func NewEndpoint(self string, peers Transport, meter membudget.Meter, maxBody in
 	e.chunkedBodies = chunkedBodies{meter: meter, maxSize: maxBody, pending: make(map[chunkedBodyKey]*chunkedBody)}
 	e.chunkedBodies.lastNumber = rand.Uint64() // peers may still hold chunks from a previous run of this node
 	if peers != nil {
-		peers.Handle(OpChunk, e.serveChunk)
+		peers.Handle(peerop.UpstreamChunk, e.serveChunk)
 	}
 	return e
 }
@@ -46,10 +47,12 @@ func NewEndpoint(self string, peers Transport, meter membudget.Meter, maxBody in
 // name.
 const DetailNode = "node"
 
-// Handle registers h for op, with typed bodies. Large bodies are chunked in both directions. The
-// context of h ends when the chunks of its response have been sent.
-func Handle[Q, A any](e *Endpoint, op uint16, h func(context.Context, peer.From, *Q) (A, error)) {
-	e.peers.Handle(op, func(ctx context.Context, from peer.From, body []byte) ([]byte, error) {
+// An Op is like a peer.Op, but large bodies are chunked in both directions.
+type Op[Q, A any] uint16
+
+// Handle registers h for op. The context of h ends when the chunks of its response have been sent.
+func (op Op[Q, A]) Handle(e *Endpoint, h func(context.Context, peer.From, *Q) (A, error)) {
+	e.peers.Handle(uint16(op), func(ctx context.Context, from peer.From, body []byte) ([]byte, error) {
 		data, release, err := e.resolveBody(from.Node, body)
 		if err != nil {
 			return nil, err
@@ -76,14 +79,14 @@ func Handle[Q, A any](e *Endpoint, op uint16, h func(context.Context, peer.From,
 }
 
 // Call runs op on node and returns the decoded response.
-func Call[A any](ctx context.Context, e *Endpoint, node string, op uint16, q any) (A, error) {
+func (op Op[Q, A]) Call(ctx context.Context, e *Endpoint, node string, q *Q) (A, error) {
 	var a A
 	body, inFlight, err := e.encodeRequest(ctx, node, q)
 	defer e.inlineBytes.Add(-inFlight)
 	if err != nil {
 		return a, forwardingError(node, err)
 	}
-	reply, err := e.peers.Call(ctx, node, op, body)
+	reply, err := e.peers.Call(ctx, node, uint16(op), body)
 	if err != nil {
 		return a, forwardingError(node, err)
 	}

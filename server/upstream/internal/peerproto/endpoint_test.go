@@ -11,7 +11,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
@@ -25,19 +25,13 @@ func (noPeers) Call(context.Context, string, uint16, []byte) ([]byte, error) {
 	return nil, fault.New(fault.Unreachable, "no other node exists")
 }
 
-func TestOperationNumbersStartAtTheFirstFreeNumber(t *testing.T) {
-	if firstOp != raftnode.FirstOp {
-		t.Errorf("firstOp is %d, want %d", firstOp, raftnode.FirstOp)
-	}
-}
-
 // TestAnOperationWhoseAnswerDoesNotArriveIsNotRepeated has an answer that is too large
 // for one frame, and no way back.
 func TestAnOperationWhoseAnswerDoesNotArriveIsNotRepeated(t *testing.T) {
 	handlers := make(noPeers)
 	e := NewEndpoint("n1", handlers, membudget.Meter{Budget: semaphore.NewWeighted(16 << 20)}, 16<<20)
-	const op = OpHealth + 1
-	Handle(e, op, func(context.Context, peer.From, *Operation) ([]byte, error) { return make([]byte, maxInlineBody), nil })
+	const op = 301
+	Op[Operation, []byte](op).Handle(e, func(context.Context, peer.From, *Operation) ([]byte, error) { return make([]byte, maxInlineBody), nil })
 	body, err := record.Encode(&Operation{Alias: "files"})
 	if err != nil {
 		t.Fatal(err)
@@ -58,7 +52,7 @@ func TestUnclaimedChunkedBodyReleasesItsMemory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := handlers[OpChunk](t.Context(), peer.From{Node: "n2"}, body); err != nil || budget.TryAcquire(1) {
+		if _, err := handlers[peerop.UpstreamChunk](t.Context(), peer.From{Node: "n2"}, body); err != nil || budget.TryAcquire(1) {
 			t.Fatalf("a chunked body costs nothing, %v", err)
 		}
 		time.Sleep(chunkedBodyTTL)
@@ -76,7 +70,7 @@ type loopback struct {
 }
 
 func (l loopback) Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error) {
-	if size := int64(len(body)); size > 16<<10 && op != OpChunk { // the others use other connections
+	if size := int64(len(body)); size > 16<<10 && op != peerop.UpstreamChunk { // the others use other connections
 		if !l.buffer.TryAcquire(size) {
 			return nil, fault.New(fault.Overloaded, "the buffer is full")
 		}
@@ -90,14 +84,15 @@ func TestHungRequestsDoNotFillTheBufferOfAConnection(t *testing.T) {
 		const size = 1 << 20
 		e := NewEndpoint("n1", loopback{make(noPeers), semaphore.NewWeighted(16 * size)}, membudget.Meter{Budget: semaphore.NewWeighted(4 * size)}, 2*size)
 		finish := make(chan struct{})
-		Handle(e, OpCall, func(_ context.Context, _ peer.From, q *[]byte) (int, error) {
+		op := Op[[]byte, int](OpCall)
+		op.Handle(e, func(_ context.Context, _ peer.From, q *[]byte) (int, error) {
 			<-finish
 			return len(*q), nil
 		})
 		var calls sync.WaitGroup
 		for range 20 {
 			calls.Go(func() {
-				if got, err := Call[int](t.Context(), e, "n1", OpCall, make([]byte, size)); got != size {
+				if got, err := op.Call(t.Context(), e, "n1", new(make([]byte, size))); got != size {
 					t.Errorf("the handler got %d bytes: %v", got, err)
 				}
 			})

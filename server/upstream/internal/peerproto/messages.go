@@ -2,28 +2,23 @@ package peerproto
 
 import (
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/server/internal/base/receipt"
 )
 
-// firstOp equals raftnode.FirstOp, the first operation number that is available to other packages.
-const firstOp uint16 = 256
+// Operations between nodes (docs/format/peer.md). Those that return a type of package upstream are
+// declared there.
+var (
+	OpOpen          = Op[Operation, OpenResponse](peerop.UpstreamOpen) // open a session with a process on the receiving node
+	OpCall          = Op[Operation, CallResponse](peerop.UpstreamCall) // send a request and return the response
+	OpNotify        = Op[Operation, Empty](peerop.UpstreamNotify)      // send a notification
+	OpListen        = Op[Operation, Empty](peerop.UpstreamListen)      // stream the messages sent outside calls
+	OpEnd           = Op[Operation, Empty](peerop.UpstreamEnd)         // stop the process that belongs to a session
+	OpUpdate        = Op[Update, Empty](peerop.UpstreamUpdate)         // relay a message to the node that started an operation
+	OpServerRequest = Op[Update, []byte](peerop.UpstreamRequest)       // relay a server-to-client request to that node
 
-// Operations between nodes (docs/format/peer.md). The numbers are permanent.
-const (
-	OpOpen          = firstOp + 34 // open a session with a process on the receiving node
-	OpCall          = firstOp + 35 // send a request and return the response
-	OpNotify        = firstOp + 36 // send a notification
-	OpListen        = firstOp + 37 // stream the messages sent outside calls
-	OpEnd           = firstOp + 38 // stop the process that belongs to a session
-	OpUpdate        = firstOp + 39 // relay a message to the node that started an operation
-	OpServerRequest = firstOp + 40 // relay a server-to-client request to that node
-	OpChunk         = firstOp + 41 // one chunk of a body that is too large for a frame
-	OpProcesses     = firstOp + 42 // get the status of processes
-	OpLog           = firstOp + 43 // get the logs of processes
-	OpHealth        = firstOp + 44 // get the receiving node's view of an upstream's health
-
-	OpProgress = firstOp + 45 // deliver a progress notification if the receiving node has its call
-	OpReclaim  = firstOp + 46 // cancel a forwarded call whose client has left
+	OpProgress = Op[ProgressRequest, ProgressResponse](peerop.UpstreamProgress) // deliver a progress notification if the receiving node has its call
+	OpReclaim  = Op[ReclaimRequest, ReclaimResponse](peerop.UpstreamReclaim)    // cancel a forwarded call whose client has left
 )
 
 type (
