@@ -348,14 +348,9 @@ func (n *Node) startLoops() {
 
 // observe wakes waiters whenever the leader changes.
 func (n *Node) observe(ctx context.Context) {
-	for {
-		select {
-		case <-n.observed:
-			n.leaderChanged.Store(time.Now().UnixNano())
-			n.moved.fire()
-		case <-ctx.Done():
-			return
-		}
+	for wait.For(ctx, n.observed) == nil {
+		n.leaderChanged.Store(time.Now().UnixNano())
+		n.moved.fire()
 	}
 }
 

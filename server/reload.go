@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/internal/settings"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -148,9 +149,7 @@ func watchMismatch(ctx context.Context, alarms archive.Alarms, mismatch func(con
 	tick := time.NewTicker(mismatchInterval)
 	defer tick.Stop()
 	for agreed := time.Now(); ; {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if wait.For(ctx, tick.C) != nil {
 			return
 		}
 		if message := mismatch(ctx); message == "" {

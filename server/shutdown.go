@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // abandonNode is how long shutdown waits for the node after a fatal error. The node may be hung on
@@ -64,10 +66,7 @@ func (s *dataPlane) scheduleLeave(ctx context.Context) (finish func()) {
 	ownCalls, ended := context.WithCancel(ctx)
 	var handoff sync.WaitGroup
 	handoff.Go(func() {
-		select {
-		case <-time.After(leaveDelay):
-		case <-ownCalls.Done():
-		}
+		_ = wait.Sleep(ownCalls, leaveDelay)
 		s.upstreams.LeaveWhile(ctx, func() bool { return ownCalls.Err() == nil })
 	})
 	return func() {

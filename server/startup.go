@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/internal/base/port"
 )
@@ -124,9 +125,7 @@ func (s *dataPlane) loadPolicy(ctx context.Context) error {
 			close(s.policyLoaded)
 			break
 		}
-		select {
-		case <-time.After(policyRetry):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, policyRetry) != nil {
 			return nil
 		}
 	}

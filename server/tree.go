@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -115,12 +116,7 @@ func (s *Server) watchReadiness(ctx context.Context) error {
 	tick := aligned.NewTicker(readinessInterval)
 	defer tick.Stop()
 	ready, told := false, ""
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
-		}
+	for wait.For(ctx, tick.C) == nil {
 		s.pulse.Take(time.Now()) // reuse this tick, so that idle nodes wake as rarely as possible
 		err := s.ready()
 		if s.c.Condition != nil && !s.draining.Load() {
@@ -139,6 +135,7 @@ func (s *Server) watchReadiness(ctx context.Context) error {
 			}
 		}
 	}
+	return nil
 }
 
 // statusLine returns a one-line node status. unready is the reason why the node is not ready, or

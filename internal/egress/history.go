@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const (
@@ -75,13 +77,8 @@ func (h *history) flush() {
 func (h *history) flushUntil(ctx context.Context) {
 	tick := time.NewTicker(reportInterval)
 	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			h.flush()
-		case <-ctx.Done():
-			return
-		}
+	for wait.For(ctx, tick.C) == nil {
+		h.flush()
 	}
 }
 

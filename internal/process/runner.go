@@ -14,6 +14,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/confine"
 	"github.com/mcpraft/mcpraft/internal/outbound"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // sampleEvery is the interval between measurements of the children's resource usage.
@@ -70,15 +71,11 @@ func (r *Runner) Run(ctx context.Context) error {
 	reaping.Go(func() { ReapOrphans(ctx) })
 	tick := time.NewTicker(sampleEvery)
 	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			r.sample()
-		case <-ctx.Done():
-			r.close()
-			return ctx.Err()
-		}
+	for wait.For(ctx, tick.C) == nil {
+		r.sample()
 	}
+	r.close()
+	return ctx.Err()
 }
 
 func (r *Runner) close() {

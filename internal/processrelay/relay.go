@@ -80,10 +80,7 @@ func Run(ctx context.Context, c Config) {
 	close(r.opened)
 	var connecting sync.WaitGroup
 	connecting.Go(r.stayConnected)
-	select {
-	case <-r.process.Done():
-	case <-ctx.Done():
-	}
+	_ = wait.For(ctx, r.process.Done())
 	cancel()
 	connecting.Wait()
 	_ = r.process.Close(nil)

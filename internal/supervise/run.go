@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/thejerf/suture/v4"
+
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // Run starts the tree and supervises it until ctx is done. It then stops the parts and returns nil.
@@ -30,10 +32,7 @@ func (s *Supervisor) run(ctx context.Context) error {
 		tree.Add(u)
 	}
 	served := tree.ServeBackground(base)
-	select {
-	case <-ctx.Done():
-	case <-s.aborted:
-	}
+	_ = wait.For(ctx, s.aborted)
 	err := s.end()
 	cancel()
 	<-served //nolint:errcheck // parts report what they fail of

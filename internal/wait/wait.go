@@ -26,6 +26,16 @@ func SleepOr(ctx context.Context, d time.Duration, wake <-chan struct{}) error {
 	return nil
 }
 
+// For returns nil when it receives from c or c is closed, or the cause of ctx if ctx ends first.
+func For[T any](ctx context.Context, c <-chan T) error {
+	select {
+	case <-c:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
 // Wake sends on c unless the send would block. If c has a capacity of one, its receiver runs at
 // least once after every Wake, and wake-ups that it has not yet received count as one.
 func Wake(c chan<- struct{}) {

@@ -43,6 +43,19 @@ func TestWakeNeverBlocks(t *testing.T) {
 	}
 }
 
+func TestForEndsWithAWakeUpOrTheContext(t *testing.T) {
+	ctx, cancel := context.WithCancelCause(t.Context())
+	c, cause := make(chan struct{}, 1), errors.New("stopping")
+	Wake(c)
+	if err := For(ctx, c); err != nil {
+		t.Errorf("after a wake-up, the result is %v", err)
+	}
+	cancel(cause)
+	if err := For(ctx, c); !errors.Is(err, cause) {
+		t.Errorf("after a cancellation, the result is %v", err)
+	}
+}
+
 func TestBackoffDoublesUpToItsLimit(t *testing.T) {
 	b := Backoff{Min: 3, Max: 20}
 	for range 2 {

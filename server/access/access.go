@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/exchange"
 )
@@ -112,10 +113,7 @@ func (a *Access) Changed(changes []fsm.Change) {
 		return
 	}
 	a.notifications++
-	select {
-	case a.wake <- struct{}{}:
-	default:
-	}
+	wait.Wake(a.wake)
 }
 
 const (
@@ -245,10 +243,7 @@ func (a *Access) Current(ctx context.Context) (*Policy, error) {
 	for until := a.notifications; a.read < until; {
 		attempt := a.attempt
 		a.mu.Unlock()
-		select {
-		case <-attempt:
-		case <-ctx.Done():
-		}
+		_ = wait.For(ctx, attempt)
 		a.mu.Lock()
 		if err := cmp.Or(ctx.Err(), a.failure); err != nil {
 			return a.Now(), fault.New(fault.Unavailable, "the access rules on this node are out of date: %w", err).

@@ -160,13 +160,7 @@ func notifyWaiters(waiting []chan error, err error) {
 
 // sync syncs the chain for waiting callers. All callers that arrive during one sync share the next.
 func (l *Log) sync(ctx context.Context) {
-	for {
-		select {
-		case <-l.syncs.wake:
-		case <-ctx.Done():
-			notifyWaiters(l.syncs.take(), ctx.Err())
-			return
-		}
+	for wait.For(ctx, l.syncs.wake) == nil {
 		waiting := l.syncs.take()
 		c := l.chain.Load()
 		if c == nil {
@@ -175,4 +169,5 @@ func (l *Log) sync(ctx context.Context) {
 		}
 		notifyWaiters(waiting, l.syncing.do(c.Sync))
 	}
+	notifyWaiters(l.syncs.take(), ctx.Err())
 }

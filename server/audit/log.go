@@ -198,9 +198,7 @@ const (
 // write appends queued events to the chain until ctx is done. opening limits the wait for the leader,
 // which a node needs to open its first chain. It outlasts ctx, so that the last events are written.
 func (l *Log) write(ctx, opening context.Context) {
-	select {
-	case <-l.settled:
-	case <-ctx.Done():
+	if wait.For(ctx, l.settled) != nil {
 		return
 	}
 	if n, err := l.latestChain(); err != nil || n > 0 {
@@ -210,12 +208,7 @@ func (l *Log) write(ctx, opening context.Context) {
 		}
 	}
 	var spare []rawEvent
-	for {
-		select {
-		case <-l.queue.wake:
-		case <-ctx.Done():
-			return
-		}
+	for wait.For(ctx, l.queue.wake) == nil {
 		notes, lost := l.queue.take(spare)
 		l.save(ctx, opening, notes, lost)
 		clear(notes)

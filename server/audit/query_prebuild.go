@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/aligned"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/trail"
 )
 
@@ -14,15 +15,11 @@ import (
 func (r *Reader) Run(ctx context.Context) error {
 	tick := aligned.NewTicker(time.Minute)
 	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			r.index.prune()
-			r.prebuild(ctx)
-		case <-ctx.Done():
-			return nil
-		}
+	for wait.For(ctx, tick.C) == nil {
+		r.index.prune()
+		r.prebuild(ctx)
 	}
+	return nil
 }
 
 // prebuild indexes the finished segments of this node's chains, latest first, until the index is

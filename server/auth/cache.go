@@ -173,10 +173,7 @@ func unindex(index map[string][]tokenSum, key string, sum tokenSum) {
 
 // sweep removes expired grants until ctx is done.
 func (c *cache) sweep(ctx context.Context) {
-	for {
-		if wait.Sleep(ctx, aligned.Next(sweepInterval)) != nil {
-			return
-		}
+	for wait.Sleep(ctx, aligned.Next(sweepInterval)) == nil {
 		for i := range c.shards {
 			s, now := &c.shards[i], time.Now()
 			s.mu.Lock()

@@ -20,6 +20,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/internal/base/reload"
 )
@@ -94,10 +95,7 @@ func (k *KeyRing) Run(ctx context.Context) error {
 
 // changed wakes Run to reload the record. It does not block.
 func (k *KeyRing) changed() {
-	select {
-	case k.wake <- struct{}{}:
-	default:
-	}
+	wait.Wake(k.wake)
 }
 
 // report stores err for Err and logs it, unless it repeats the previous error.

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // Current is like Now, but first waits for every change that this node had received before the
@@ -16,10 +17,7 @@ func (c *Catalog) Current(ctx context.Context) (*Edition, error) {
 	for until := c.changeCount; c.published < until; {
 		attempt := c.attempt
 		c.mu.Unlock()
-		select {
-		case <-attempt:
-		case <-ctx.Done():
-		}
+		_ = wait.For(ctx, attempt)
 		c.mu.Lock()
 		if err := cmp.Or(ctx.Err(), c.failure); err != nil {
 			return c.Now(), fault.New(fault.Unavailable, "the catalog on this node is out of date: %w", err).

@@ -7,6 +7,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -27,17 +28,13 @@ func (c *Credentials) Reseal(ctx context.Context, term raftnode.Term) error {
 	}
 	next := time.NewTimer(resealAfter)
 	defer next.Stop()
-	for {
-		select {
-		case <-next.C:
-		case <-ctx.Done():
-			return nil
-		}
+	for wait.For(ctx, next.C) == nil {
 		if err := c.resealAll(ctx, term); err != nil {
 			return err
 		}
 		next.Reset(resealInterval)
 	}
+	return nil
 }
 
 func (c *Credentials) resealAll(ctx context.Context, term raftnode.Term) error {

@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/internal/base/reload"
@@ -82,10 +83,7 @@ func (f *Firewall) Watch(watch func()) {
 func (f *Firewall) Changed(changes []fsm.Change) {
 	for _, c := range changes {
 		if c.Noun == fsm.ChangedFirewall || c.Noun == fsm.ChangedAll {
-			select {
-			case f.wake <- struct{}{}:
-			default:
-			}
+			wait.Wake(f.wake)
 			return
 		}
 	}

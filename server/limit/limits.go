@@ -20,6 +20,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/internal/trace"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/exchange"
@@ -94,10 +95,7 @@ func (l *Limits) changed(changes []fsm.Change) {
 	if !slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Noun == fsm.ChangedLimit || c.Noun == fsm.ChangedAll }) {
 		return
 	}
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	wait.Wake(l.wake)
 }
 
 // Intervals of periodic work.
@@ -174,9 +172,7 @@ func (l *Limits) release(ctx context.Context) {
 		if done {
 			break
 		}
-		select {
-		case <-time.After(tickEvery):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, tickEvery) != nil {
 			l.log.Warn("cannot confirm the return of unused rate limit quota; it can stay counted until its window ends", "timeout", releaseTimeout.String())
 			return
 		}
@@ -299,10 +295,7 @@ func (l *Limits) Take(ctx context.Context, c *Call) (*Taken, error) {
 		t.t.wake = func() { close(ended) }
 		l.mu.Unlock()
 		waiting := trace.Wait(ctx, "the leader's count of a limit")
-		select {
-		case <-ended:
-		case <-ctx.Done():
-		}
+		_ = wait.For(ctx, ended)
 		waiting.End()
 		l.mu.Lock()
 		l.settime()

@@ -101,12 +101,7 @@ func (l *Limits) maintainLinks(ctx context.Context, all *supervise.Crew) {
 // sendLoop sends the messages queued on k until ctx is done.
 func (l *Limits) sendLoop(ctx context.Context, to string, k *link) {
 	number := uint64(time.Since(l.startedAt)) + 1
-	for {
-		select {
-		case <-k.wake:
-		case <-ctx.Done():
-			return
-		}
+	for wait.For(ctx, k.wake) == nil {
 		l.mu.Lock()
 		n := min(len(k.queued), maxBatch)
 		out := messageBatch{number, k.queued[:n:n]}
@@ -233,16 +228,12 @@ func (l *Limits) lead(ctx context.Context, term raftnode.Term) error {
 	defer l.at(func(m *machine) { m.stop(uint64(term)) })
 	tick := aligned.NewTicker(persistInterval)
 	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			if err := l.persistUsage(ctx, term); err != nil && ctx.Err() == nil {
-				l.log.Warn("cannot persist quota usage; will retry", "err", err)
-			}
-		case <-ctx.Done():
-			return nil
+	for wait.For(ctx, tick.C) == nil {
+		if err := l.persistUsage(ctx, term); err != nil && ctx.Err() == nil {
+			l.log.Warn("cannot persist quota usage; will retry", "err", err)
 		}
 	}
+	return nil
 }
 
 // persistUsage persists changes in quota usage to the Raft log.

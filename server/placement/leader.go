@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -52,16 +53,12 @@ func (p *Placement) lead(ctx context.Context, number raftnode.Term) error {
 	defer p.terms.now.CompareAndSwap(t, nil)
 	tick := aligned.NewTicker(renewEvery)
 	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			if err := t.review(ctx); err != nil && ctx.Err() == nil {
-				p.log.Warn("cannot review the process locks of lost nodes", "error", err)
-			}
-		case <-ctx.Done():
-			return nil
+	for wait.For(ctx, tick.C) == nil {
+		if err := t.review(ctx); err != nil && ctx.Err() == nil {
+			p.log.Warn("cannot review the process locks of lost nodes", "error", err)
 		}
 	}
+	return nil
 }
 
 func (p *Placement) leads() (*term, error) {

@@ -215,10 +215,8 @@ func (p *Placement) applied(ctx context.Context, claim record.Claim) (record.Cla
 		if known, err := p.Known(claim.Name); err == nil && known.Token >= claim.Token {
 			break
 		}
-		select {
-		case <-moved:
-		case <-ctx.Done():
-			return claim, context.Cause(ctx)
+		if err := wait.For(ctx, moved); err != nil {
+			return claim, err
 		}
 	}
 	return claim, nil

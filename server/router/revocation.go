@@ -113,10 +113,7 @@ func (r *Router) Recheck() {
 // endRevoked checks the waiting calls after each change, until ctx is done.
 func (r *Router) endRevoked(ctx context.Context) {
 	for {
-		select {
-		case <-r.inFlight.changed:
-		case <-ctx.Done():
-		}
+		_ = wait.For(ctx, r.inFlight.changed)
 		if wait.Sleep(ctx, revokeAfter) != nil {
 			return
 		}

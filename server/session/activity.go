@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/aligned"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -142,18 +143,14 @@ func (a *Activity) Seen(id string) (at time.Time, ok bool) {
 func (a *Activity) Run(ctx context.Context) error {
 	tick := aligned.NewTicker(ReportInterval)
 	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			a.report(ctx, false)
-		case <-ctx.Done():
-			// A session that was busy here must not look idle to other nodes.
-			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastReport)
-			defer cancel()
-			a.report(last, true)
-			return nil
-		}
+	for wait.For(ctx, tick.C) == nil {
+		a.report(ctx, false)
 	}
+	// A session that was busy here must not look idle to other nodes.
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastReport)
+	defer cancel()
+	a.report(last, true)
+	return nil
 }
 
 // A due is one session's entry in a report.

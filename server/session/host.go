@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
@@ -155,12 +156,7 @@ func (s *Sessions) watchLocal(changes []fsm.Change) {
 
 // notifyPeers notifies the other nodes of changes to exported sessions until ctx is done.
 func (s *Sessions) notifyPeers(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-s.toNotify.ready:
-		}
+	for wait.For(ctx, s.toNotify.ready) == nil {
 		for batch := range slices.Chunk(slices.Collect(maps.Keys(s.toNotify.take())), pollBatch) {
 			callPeers(ctx, s, notifyTimeout, opChanged, pollResponse{Sessions: s.conditionsOf(ctx, batch)})
 		}

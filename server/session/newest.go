@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
@@ -304,12 +305,7 @@ func (s *Sessions) recordRemoteStreams(node string, o *openStreams) openStreams 
 func (s *Sessions) syncListeners(ctx context.Context) {
 	tick := aligned.NewTicker(listenerSyncInterval)
 	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for wait.For(ctx, tick.C) == nil {
 		for batch := range slices.Chunk(s.unsettled(), listenBatch) {
 			if ctx.Err() != nil {
 				return

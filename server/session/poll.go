@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
@@ -25,12 +26,7 @@ const (
 func (s *Sessions) pollHomes(ctx context.Context) {
 	tick := aligned.NewTicker(pollInterval)
 	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for wait.For(ctx, tick.C) == nil {
 		guests, absent := s.activeRemoteSessions(), s.absent.pending()
 		for h := range absent {
 			if guests[h] == nil {

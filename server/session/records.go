@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -157,19 +158,14 @@ func (s *Sessions) recordOf(c *Call) (rec record.Call, ok bool) {
 func (s *Sessions) writeCalls(ctx context.Context) {
 	tick := aligned.NewTicker(recordInterval)
 	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			// Delete the records of calls that finished during shutdown.
-			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastReport)
-			defer cancel()
-			s.dropCalls(last)
-			return
-		case <-tick.C:
-		}
+	for wait.For(ctx, tick.C) == nil {
 		s.putCalls(ctx, false)
 		s.dropCalls(ctx)
 	}
+	// Delete the records of calls that finished during shutdown.
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastReport)
+	defer cancel()
+	s.dropCalls(last)
 }
 
 func (s *Sessions) putCalls(ctx context.Context, all bool) {

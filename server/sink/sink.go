@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/trail"
@@ -121,10 +122,7 @@ func (s *Sinks) Run(ctx context.Context) error {
 	tick := aligned.NewTicker(s.c.pace.checkpoint)
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-		}
+		_ = wait.For(ctx, tick.C)
 		if ctx.Err() == nil {
 			s.refresh(ctx)
 			s.saveCursors(ctx)
@@ -147,9 +145,7 @@ func (s *Sinks) awaitCursors(ctx context.Context) bool {
 		if s.refresh(ctx); s.now().read {
 			return true
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if wait.For(ctx, tick.C) != nil {
 			return false
 		}
 	}

@@ -42,10 +42,7 @@ func (c *client) work(ctx context.Context) {
 		if c.n++; c.n%callsPerNode == 0 && c.Client != nil {
 			c.Roam()
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-		}
+		_ = wait.For(ctx, tick.C)
 	}
 	if c.Client != nil {
 		c.Close(ctx)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 const (
@@ -120,9 +121,7 @@ func (g *Gate) Enter(ctx context.Context) (Ticket, error) {
 		if t, ok := g.TryEnter(); ok {
 			return t, nil
 		}
-		select {
-		case <-next:
-		case <-ctx.Done():
+		if wait.For(ctx, next) != nil {
 			return Ticket{}, ErrSwitched
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // acceptPause follows an Accept error, such as too many open files.
@@ -60,12 +62,10 @@ func (p *Port) Accept(ctx context.Context) {
 		}
 		if err != nil {
 			p.log.Warn("accept", "port", p.Name, "err", err)
-			select {
-			case <-time.After(acceptPause):
-				continue
-			case <-ctx.Done():
+			if wait.Sleep(ctx, acceptPause) != nil {
 				return
 			}
+			continue
 		}
 		select {
 		case p.conns <- nc:

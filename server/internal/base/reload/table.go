@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // Rules describes one set of rules that decide calls. Most sets need only the first five fields.
@@ -43,10 +44,7 @@ func (r *Rules) notify(changes []fsm.Change) {
 		r.Changed(changes)
 	}
 	if r.Run == nil && slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Noun == fsm.ChangedAll || slices.Contains(r.Changes, c.Noun) }) {
-		select {
-		case r.wake <- struct{}{}:
-		default:
-		}
+		wait.Wake(r.wake)
 	}
 }
 

@@ -75,10 +75,7 @@ func (t *Tasks) RevokeUnowned(revoked func(context.Context, *Task) (bool, error)
 			if err := cmp.Or(checks.Wait(), err); err != nil {
 				return err
 			}
-			select {
-			case <-pause:
-			case <-ctx.Done():
-			}
+			_ = wait.For(ctx, pause)
 			var again <-chan time.Time
 			if len(ids) > 0 { // a change of a user's groups wakes no watcher
 				again = time.After(rescanInterval)

@@ -35,15 +35,10 @@ const (
 func (t *Tasks) Run(ctx context.Context) {
 	tick := aligned.NewTicker(checkEvery)
 	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			t.releaseOrphans(ctx)
-			t.removeUnsent(ctx)
-			t.markRead(ctx)
-		case <-ctx.Done():
-			return
-		}
+	for wait.For(ctx, tick.C) == nil {
+		t.releaseOrphans(ctx)
+		t.removeUnsent(ctx)
+		t.markRead(ctx)
 	}
 }
 
@@ -124,12 +119,7 @@ func (t *Tasks) lead(ctx context.Context, term raftnode.Term) error {
 	tick := aligned.NewTicker(checkEvery)
 	defer tick.Stop()
 	var seen map[record.TaskOwner]time.Time
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
-		}
+	for wait.For(ctx, tick.C) == nil {
 		var owners []record.TaskOwner
 		err := t.view(ctx, func(view *fsm.View) error {
 			active, bytes, err := view.TaskUsage(0)
@@ -153,6 +143,7 @@ func (t *Tasks) lead(ctx context.Context, term raftnode.Term) error {
 			return err
 		}
 	}
+	return nil
 }
 
 // probe returns when each owner was last known to run. The time is zero if its node has restarted.

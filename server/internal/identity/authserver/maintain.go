@@ -17,10 +17,7 @@ const purgePause = 100 * time.Millisecond
 // runs if the server is disabled, because sign-ins can remain from an earlier configuration.
 func (s *Server) Purge(ctx context.Context, term raftnode.Term) error {
 	pause, behind := record.SignInRetention, record.ID{}
-	for {
-		if wait.Sleep(ctx, pause) != nil {
-			return nil
-		}
+	for wait.Sleep(ctx, pause) == nil {
 		ids, err := s.obsolete(ctx, behind)
 		if err == nil && len(ids) > 0 {
 			_, err = s.c.Replica.Propose(ctx, raftnode.Request{Actor: s.c.Actor, Command: &fsm.PurgeSignIns{IDs: ids}, Term: uint64(term)})
@@ -32,6 +29,7 @@ func (s *Server) Purge(ctx context.Context, term raftnode.Term) error {
 			pause, behind = purgePause, ids[len(ids)-1]
 		}
 	}
+	return nil
 }
 
 // obsolete returns the next batch of sign-ins to delete.

@@ -39,10 +39,7 @@ func namedInRules(view *fsm.View) (userSet, error) {
 // Purge is the leader task for term (see raftnode.Node.Duty). It deletes users who have been idle for
 // 400 days, unless a rule, a connection, a token or a revocation needs their record.
 func (d *Directory) Purge(ctx context.Context, term raftnode.Term) error {
-	for {
-		if wait.Sleep(ctx, purgeInterval) != nil {
-			return nil
-		}
+	for wait.Sleep(ctx, purgeInterval) == nil {
 		var idle []record.Principal
 		before := record.LogTimeAt(time.Now().Add(-retention))
 		if err := d.read(ctx, func(view *fsm.View) (err error) {
@@ -57,6 +54,7 @@ func (d *Directory) Purge(ctx context.Context, term raftnode.Term) error {
 			}
 		}
 	}
+	return nil
 }
 
 func idleUsers(view *fsm.View, before record.LogTime) (idle []record.Principal, err error) {

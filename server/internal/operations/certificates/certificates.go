@@ -17,6 +17,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/expiry"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/credential"
 )
@@ -64,10 +65,7 @@ func NewMonitor(node *raftnode.Node, files []expiry.Source, credentials *credent
 func (m *Monitor) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		m.CheckFiles(ctx)
-		select {
-		case <-time.After(certificateInterval):
-		case <-ctx.Done():
-		}
+		_ = wait.Sleep(ctx, certificateInterval)
 	}
 	return nil
 }

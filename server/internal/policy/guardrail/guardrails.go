@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/exchange"
@@ -101,7 +102,7 @@ var kindPrefix = string(binary.BigEndian.AppendUint16(nil, record.GuardrailKind.
 func (g *Guardrails) Changed(changes []fsm.Change) {
 	for _, c := range changes {
 		if c.Noun == fsm.ChangedAll || c.Noun == fsm.ChangedTaint {
-			wake(g.taintChanged)
+			wait.Wake(g.taintChanged)
 		}
 		if c.Noun == fsm.ChangedAll || c.Noun == fsm.ChangedObject && strings.HasPrefix(c.Key, kindPrefix) {
 			g.mu.Lock()
@@ -109,13 +110,6 @@ func (g *Guardrails) Changed(changes []fsm.Change) {
 			g.current.Store(nil)
 			g.mu.Unlock()
 		}
-	}
-}
-
-func wake(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }
 

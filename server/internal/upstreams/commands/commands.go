@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/confine"
 	"github.com/mcpraft/mcpraft/internal/process"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // commandPollInterval is the polling interval for a node's commands.
@@ -119,14 +120,10 @@ func (c *Commands) Get(name string) (process.Command, bool) {
 func (c *Commands) Watch(ctx context.Context, changed func()) error {
 	tick := aligned.NewTicker(commandPollInterval)
 	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			if c.Poll() {
-				changed()
-			}
-		case <-ctx.Done():
-			return nil
+	for wait.For(ctx, tick.C) == nil {
+		if c.Poll() {
+			changed()
 		}
 	}
+	return nil
 }

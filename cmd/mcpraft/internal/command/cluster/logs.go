@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/devnode"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -104,17 +105,13 @@ func (t *logReader) run(ctx context.Context, newest uint64, follow bool) error {
 	}
 	tick := time.NewTicker(FollowInterval)
 	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
-		}
+	for wait.For(ctx, tick.C) == nil {
 		lines, _ := t.read(ctx, 0) // read reports failed nodes, which may recover
 		if err := t.print(lines); err != nil {
 			return err
 		}
 	}
+	return nil
 }
 
 // read queries all nodes concurrently. newest is the number of recent lines to fetch; 0 fetches all

@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -103,10 +104,7 @@ func pollTop(ctx context.Context, c *adminapi.Client, answers chan<- topResult) 
 		case answers <- fetchTop(ctx, c):
 		case <-ctx.Done():
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-		}
+		_ = wait.For(ctx, tick.C)
 	}
 }
 

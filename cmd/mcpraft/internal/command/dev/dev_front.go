@@ -94,10 +94,8 @@ func (f *devFront) watch(ctx context.Context, i int) {
 	defer tick.Stop()
 	for {
 		f.ready[i].Store(f.probe(ctx, f.nodes[i].probe))
-		select {
-		case <-ctx.Done():
+		if wait.For(ctx, tick.C) != nil {
 			return
-		case <-tick.C:
 		}
 	}
 }

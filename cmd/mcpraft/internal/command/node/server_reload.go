@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/internal/settings"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server"
 )
 
@@ -112,12 +113,7 @@ func watchHangups(ctx context.Context) (_ context.Context, reloads <-chan struct
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for {
-			select {
-			case <-hangups:
-			case <-ctx.Done():
-				return
-			}
+		for wait.For(ctx, hangups) == nil {
 			if needsTerminal && !hasTerminal() {
 				cancel()
 			} else if len(requests) == 0 {
