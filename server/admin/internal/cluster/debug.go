@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -145,14 +146,10 @@ func (*Handlers) writeCPU(ctx context.Context, r *adminapi.DebugRequest, w io.Wr
 		return fault.New(fault.Conflict, "a CPU profile is already running on this node").WithHint("try again in a moment")
 	}
 	defer pprof.StopCPUProfile()
-	enough := time.NewTimer(time.Duration(seconds) * time.Second)
-	defer enough.Stop()
-	select {
-	case <-enough.C:
-		return nil
-	case <-ctx.Done():
+	if wait.Sleep(ctx, time.Duration(seconds)*time.Second) != nil {
 		return fault.New(fault.Timeout, "the request ended before the profile was complete")
 	}
+	return nil
 }
 
 // writeMetrics writes the output of /metrics.

@@ -38,14 +38,8 @@ type NodeResponse[T any] struct {
 func QueryNodes[T any](ctx context.Context, nodes []string, ask func(ctx context.Context, node string) (T, error)) []NodeResponse[T] {
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
-	answers := make([]NodeResponse[T], len(nodes))
-	var wg supervise.Crew
-	for i, node := range nodes {
-		wg.Go(func() {
-			answer, err := ask(ctx, node)
-			answers[i] = NodeResponse[T]{node, answer, err}
-		})
-	}
-	wg.Wait()
-	return answers
+	return supervise.Map(nodes, func(node string) NodeResponse[T] {
+		answer, err := ask(ctx, node)
+		return NodeResponse[T]{node, answer, err}
+	})
 }

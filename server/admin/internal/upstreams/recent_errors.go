@@ -24,16 +24,13 @@ func (h *Handlers) recentErrors(ctx context.Context, view *fsm.View) map[string]
 	}
 	ctx, cancel := context.WithTimeout(ctx, trafficWait)
 	defer cancel()
-	traffic := make([][]adminapi.UseNumbers, len(nodes))
-	var crew supervise.Crew
-	for i, node := range nodes {
-		crew.Go(func() {
-			if n, err := h.Numbers.Numbers(ctx, node, adminapi.TimeOf(time.Now()), 0); err == nil {
-				traffic[i] = n.Busy.Servers
-			}
-		})
-	}
-	crew.Wait()
+	traffic := supervise.Map(nodes, func(node string) []adminapi.UseNumbers {
+		n, err := h.Numbers.Numbers(ctx, node, adminapi.TimeOf(time.Now()), 0)
+		if err != nil {
+			return nil
+		}
+		return n.Busy.Servers
+	})
 	counts := make(map[string]uint64)
 	for _, server := range pulse.Busiest(slices.Concat(traffic...)) {
 		if server.HasErrors {
