@@ -18,7 +18,8 @@ import (
 func (d description) describedParameters(op adminapi.Operation, in string) (names []string) {
 	item := d.Paths[strings.ReplaceAll(op.Path, "...}", "}")]
 	shared, _ := item["parameters"].([]any)
-	own, _ := item[strings.ToLower(op.Method)].(map[string]any)["parameters"].([]any)
+	described, _ := item[strings.ToLower(op.Method)].(map[string]any) // another test reports a missing operation
+	own, _ := described["parameters"].([]any)
 	for _, p := range slices.Concat(shared, own) {
 		if ref, ok := p.(map[string]any)["$ref"].(string); ok {
 			p = d.Components["parameters"][path.Base(ref)]

@@ -41,8 +41,8 @@ func (rt *Route) bindTagged(a *Args, r Request) {
 
 // optionsOf returns the options that a request embeds. At most one result is not nil.
 func optionsOf(request reflect.Value) (*adminapi.ReadOptions, *adminapi.WriteOptions) {
-	for i := range request.NumField() {
-		switch f := request.Field(i); f.Type() {
+	for _, f := range request.Fields() {
+		switch f.Type() {
 		case reflect.TypeFor[adminapi.ReadOptions]():
 			return f.Addr().Interface().(*adminapi.ReadOptions), nil
 		case reflect.TypeFor[adminapi.WriteOptions]():

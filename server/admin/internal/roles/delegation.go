@@ -46,11 +46,8 @@ func mayGiveUntil(c *operation.Call, role string, until record.LogTime) error {
 	return nil
 }
 
-// isAdminOnly reports whether guard denies a permission to everyone but full administrators.
+// isAdminOnly reports whether a permission is denied to everyone but full administrators.
 func (h *Handlers) isAdminOnly(permission string) bool {
 	rt := h.Operations[permission]
-	if rt == nil {
-		return false
-	}
-	return rt.Op.Write && rt.Guard == nil
+	return rt != nil && rt.IsAdminOnly()
 }
