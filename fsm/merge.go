@@ -204,6 +204,14 @@ func (m *merging) preserve(how Treatment, change string, write func() error, rep
 	m.list(how, change, repeat...)
 }
 
+// by returns the end of a change's text that states how a restriction is preserved, or "" if it is not.
+func (m *merging) by(means string) string {
+	if !m.KeepRestrictions {
+		return ""
+	}
+	return " (preserved by " + means + ")"
+}
+
 // restrict preserves a restriction that c repeats.
 func (m *merging) restrict(change string, c Command, repeat ...string) {
 	m.command = c

@@ -31,7 +31,7 @@ type Choice struct {
 func (m *merging) suspend(change, steps string, adopt []string) {
 	u, revision := m.t.upstream(m.id.Name)
 	u.Disabled, m.choice = true, Choice{Release: []string{"upstreams", "enable", u.Alias}, Adopt: adopt}
-	m.restrict(change+" (preserved by disabling it)"+steps, &PutUpstream{Upstream: *u, IfRevision: revision}, "upstreams", "disable", u.Alias)
+	m.restrict(change+m.by("disabling it")+steps, &PutUpstream{Upstream: *u, IfRevision: revision}, "upstreams", "disable", u.Alias)
 }
 
 // upstreamConflicts is Conflicts, except that added replicas and new weights restrict nothing. A removed or
@@ -182,7 +182,7 @@ func (m *merging) withholdOperations(own *record.Upstream, list, next []record.O
 			if spec := operationNamed(next, o.Name).Spec; !bytes.Equal(spec, o.Spec) {
 				m.choice.Adopt, m.choice.Input = []string{"upstreams", "set", own.Alias, "--operation", "-"}, spec
 			}
-			m.preserve(Restriction, change+" (preserved by hiding it)", func() error {
+			m.preserve(Restriction, change+m.by("hiding it"), func() error {
 				if err := m.t.applyRecovered(&HideTools{Of: []string{of}}); err != nil {
 					oneByOne = false
 					return err

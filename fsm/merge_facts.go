@@ -20,7 +20,7 @@ func mergeConnection(m *merging, own, later *record.Connection) {
 		later.Login != own.Login && m.mayHavePassedOn(own.Key.User, own.Created):
 		m.restrict("was removed", &RemoveConnections{Connections: []ConnectionAt{{own.Key, own.Login}}}, disconnectArguments(own)...)
 	case later.By != own.By && later.Login > own.Login: // all users would act as an account that an intruder may have connected
-		m.restrict("has a newer login by "+later.By.String()+" (preserved by removing the restored login)",
+		m.restrict("has a newer login by "+later.By.String()+m.by("removing the restored login"),
 			&RemoveConnections{Connections: []ConnectionAt{{own.Key, own.Login}}}, disconnectArguments(own)...)
 	default:
 		order := cmp.Or(cmp.Compare(later.Created, own.Created), cmp.Compare(later.Tokens.Issued, own.Tokens.Issued), cmp.Compare(later.Version, own.Version))

@@ -63,7 +63,7 @@ func (m *merging) suspendCheck(g *record.Guardrail, credential, change string) {
 		switch other, _ := guardrails.find(m.t, blocking.Name); {
 		case other == nil:
 			m.choice.Release = []string{record.GuardrailKind.Plural, "rm", blocking.Name}
-			m.restrict(change+" (preserved by blocking its calls with "+blocking.Name+"); for the later version, first set the credential again", &PutObject{Object: *blocking})
+			m.restrict(change+m.by("blocking its calls with "+blocking.Name)+"; for the later version, first set the credential again", &PutObject{Object: *blocking})
 			return
 		case objectCovers(other, blocking):
 			return

@@ -28,7 +28,7 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 	}
 	disable := "was disabled"
 	if later == nil || later.Created != own.Created && own.Compare(later).Has(record.ClassAddress|record.ClassIdentity) { // the alias was reused
-		later, disable = new(*own), "was removed (preserved by disabling it)"
+		later, disable = new(*own), "was removed"+m.by("disabling it")
 		later.Disabled = true
 	}
 	if later.Disabled && !own.Disabled {
@@ -74,7 +74,7 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 	}
 	if pinned := ranksHigher(later.Pin, own.Pin, record.PinChanges, record.PinEverything); pinned && own.Transport == record.TransportClient && !own.Disabled {
 		own.Disabled = true // it has no listing to pin
-		m.restrict("was pinned to "+later.Pin+" (preserved by disabling it)", put(), "upstreams", "disable", own.Alias)
+		m.restrict("was pinned to "+later.Pin+m.by("disabling it"), put(), "upstreams", "disable", own.Alias)
 	} else if pinned && own.Transport != record.TransportClient {
 		own.Pin = later.Pin
 		m.preserve(Restriction, "was pinned to "+own.Pin, func() error {
@@ -147,7 +147,7 @@ func mergeReview(m *merging, own, later *record.Review) {
 	m.restrict("rejects more definitions", &ReviewItems{Review: *own, IfRevision: own.Revision})
 	if u, revision := m.t.upstream(own.Alias); u != nil && u.Transport == record.TransportClient && !u.Disabled {
 		u.Disabled = true // it has no listing to review
-		m.restrict("cannot hold rejected definitions (preserved by disabling it)", &PutUpstream{Upstream: *u, IfRevision: revision}, "upstreams", "disable", own.Alias)
+		m.restrict("cannot hold rejected definitions"+m.by("disabling it"), &PutUpstream{Upstream: *u, IfRevision: revision}, "upstreams", "disable", own.Alias)
 	}
 }
 
@@ -295,14 +295,17 @@ func mergeSource(m *merging, own, later *record.Object) {
 	case !wasEnabled:
 		return
 	case isEnabled && isPublicRegistry(s) && !isPublicRegistry(next):
-		change = "was redirected (preserved by disabling it)"
+		change = "was redirected"
 	case isEnabled && len(Conflicts(&s, &next)) > 0:
-		how, change = Restriction, "was changed in "+strings.Join(Conflicts(&s, &next), ", ")+" (preserved by disabling it)"
+		how, change = Restriction, "was changed in "+strings.Join(Conflicts(&s, &next), ", ")
 		m.choice.Release = []string{"sources", "put", m.id.Name, "--disabled=false"}
 	case isEnabled:
 		return
 	case later == nil:
-		change = "was removed (preserved by disabling it)"
+		change = "was removed"
+	}
+	if (isEnabled || later == nil) && (how == Carried || m.KeepRestrictions) {
+		change += " (preserved by disabling it)"
 	}
 	s.Disabled = true
 	disabled := record.Object{Kind: record.SourceKind.ID, Name: m.id.Name}
@@ -364,7 +367,7 @@ func keepStricter[T any](m *merging, c *collection[T], own, later *T, covers fun
 			break
 		}
 		name = keptName(m.id.Name, n)
-		change = "was changed (preserved by adding the later version as " + name + ")"
+		change = "was changed" + m.by("adding the later version as "+name)
 		own, _ = c.find(m.t, name)
 	}
 	_, revision := c.find(m.t, name)

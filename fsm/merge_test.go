@@ -238,16 +238,16 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 		"virtual desk was removed":      {how: Restriction, later: commands{&RemoveVirtual{Name: "desk"}}},
 		"limit calls was tightened":     {how: Restriction, later: commands{limit(5, 60_000)}},
 		"limit calls was changed":       {how: Undone, later: commands{limit(50, 60_000)}},
-		"as calls-kept-1":               {how: Restriction, later: commands{limit(50, 3_600_000)}},
-		"usage of limit calls":          {how: Carried, later: commands{&NoteUsage{Put: []record.Usage{{Limit: "calls", Window: 1, Used: 3}}}}},
-		"guardrail g was tightened":     {how: Restriction, later: commands{guardrail("g", block, "server/crm", "server/hr")}},
-		"official was disabled":         {how: Carried, later: commands{source("official", true)}, holds: officialDisabled},
-		"official was redirected":       {how: Carried, later: commands{source("official", false)}, holds: officialDisabled},
-		"source s was disabled":         {how: Restriction, before: commands{source("s", false)}, later: commands{source("s", true)}},
-		"source s was removed":          {how: Restriction, before: commands{source("s", false)}, later: commands{&RemoveObject{Kind: record.SourceKind.ID, Name: "s"}}},
-		"source s was changed":          {how: Undone, before: commands{source("s", true)}, later: commands{source("s", false)}},
-		"listing l was changed":         {how: Undone, before: commands{salesListing}, later: commands{listing(record.Listing{Public: true})}},
-		"listing l was removed":         {how: Restriction, before: commands{listing(record.Listing{})}, later: commands{&RemoveObject{Kind: record.ListingKind.ID, Name: "l"}}},
+		"calls was changed (preserved by adding the later version as calls-kept-1": {how: Restriction, later: commands{limit(50, 3_600_000)}},
+		"usage of limit calls":      {how: Carried, later: commands{&NoteUsage{Put: []record.Usage{{Limit: "calls", Window: 1, Used: 3}}}}},
+		"guardrail g was tightened": {how: Restriction, later: commands{guardrail("g", block, "server/crm", "server/hr")}},
+		"official was disabled":     {how: Carried, later: commands{source("official", true)}, holds: officialDisabled},
+		"official was redirected":   {how: Carried, later: commands{source("official", false)}, holds: officialDisabled},
+		"source s was disabled":     {how: Restriction, before: commands{source("s", false)}, later: commands{source("s", true)}},
+		"source s was removed":      {how: Restriction, before: commands{source("s", false)}, later: commands{&RemoveObject{Kind: record.SourceKind.ID, Name: "s"}}},
+		"source s was changed":      {how: Undone, before: commands{source("s", true)}, later: commands{source("s", false)}},
+		"listing l was changed":     {how: Undone, before: commands{salesListing}, later: commands{listing(record.Listing{Public: true})}},
+		"listing l was removed":     {how: Restriction, before: commands{listing(record.Listing{})}, later: commands{&RemoveObject{Kind: record.ListingKind.ID, Name: "l"}}},
 		"listing l was hidden": {how: Restriction, before: commands{publicListing}, later: commands{listing(record.Listing{})}, holds: func(v *View) bool {
 			o, _ := v.Object(0, record.ListingKind, "l")
 			spec, err := o.Decode()
@@ -268,16 +268,16 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 			how: Restriction, before: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, In: record.InArguments, Action: record.ActionRedact}, "tool/crm/*"), knownService},
 			later: commands{&RemoveObject{Kind: record.GuardrailKind.ID, Name: "r"}, guardrail("s", record.Guardrail{Webhook: "https://check.example"}, "server/crm")},
 		},
-		"preserved by disabling it":       {how: Restriction, later: commands{&RemoveUpstream{Alias: "crm"}, upstream(record.Upstream{HostHeader: "test.example"})}},
-		"was changed in protocol_version": {how: Restriction, later: commands{&RemoveUpstream{Alias: "crm"}, upstream(record.Upstream{ProtocolVersion: "2026-07-28"})}},
+		"removed (preserved by disabling it)": {how: Restriction, later: commands{&RemoveUpstream{Alias: "crm"}, upstream(record.Upstream{HostHeader: "test.example"})}},
+		"was changed in protocol_version":     {how: Restriction, later: commands{&RemoveUpstream{Alias: "crm"}, upstream(record.Upstream{ProtocolVersion: "2026-07-28"})}},
 		"r blocks instead of redacting": {
 			how: Restriction, before: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, In: record.InArguments, Action: record.ActionRedact}, "*")},
 			later: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, Action: record.ActionApprove}, "*")},
 		},
-		"upstream crm was removed (": {how: Restriction, later: commands{
+		"upstream crm was removed (preserved": {how: Restriction, later: commands{
 			&RemoveUpstream{Alias: "crm"}, &PutUpstream{Upstream: record.Upstream{Alias: "crm", Transport: record.TransportHTTP, URL: "https://other.example/mcp"}},
 		}},
-		"as g-kept-1":                     {how: Restriction, later: commands{guardrail("g", block, "server/hr")}},
+		"g was changed (preserved by adding the later version as g-kept-1": {how: Restriction, later: commands{guardrail("g", block, "server/hr")}},
 		"guardrail g was removed":         {how: Undone, later: commands{&RemoveObject{Kind: record.GuardrailKind.ID, Name: "g"}}},
 		"gained tool/crm/pay":             {how: Restriction, later: commands{&HideTools{Of: []string{"tool/crm/pay"}}}},
 		"firewall denies":                 {how: Restriction, later: commands{&PutFirewall{Firewall: record.Firewall{Rules: []record.FirewallRule{{Protocol: "tcp", Source: "10.0.0.1", Deny: true}}}}}},
@@ -364,17 +364,28 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 			}}
 			expect := func(listed bool) {
 				t.Helper()
+				want := want
+				if !merge.KeepRestrictions && c.how == Restriction { // the plan then names no means
+					want, _, _ = strings.Cut(want, " (preserved")
+				}
 				found, err := merge.Plan(view(m), 0)
 				if err != nil || listed != slices.ContainsFunc(found, func(d Difference) bool {
 					return d.Treatment == c.how && strings.Contains(d.Record.String()+" "+d.Change, want)
 				}) || c.how != Unresolved && slices.ContainsFunc(found, func(d Difference) bool { return d.Treatment == Unresolved }) {
 					t.Fatalf("want listed = %t, got %v, %v", listed, found, err)
 				}
+				for _, d := range found {
+					if d.Treatment == Restriction && !merge.KeepRestrictions && strings.Contains(d.Change, "preserved") {
+						t.Errorf("without KeepRestrictions, the plan claims that %v %s", d.Record, d.Change)
+					}
+				}
 				if c.holds != nil && c.holds(view(m)) == listed {
 					t.Errorf("the state does not match listed = %t", listed)
 				}
 			}
-			expect(true)
+			for _, merge.KeepRestrictions = range []bool{true, false} {
+				expect(true)
+			}
 			for _, merge.KeepRestrictions = range []bool{false, true} {
 				if err := m.Recover(Recovery{Actor: testActor, Merge: merge}); err != nil {
 					t.Fatal(err)

@@ -135,7 +135,7 @@ func mergeOperations(m *merging, own, later *record.Upstream, put func() *PutUps
 	for _, name := range rest.StillReachable(restOperations(list), removed) {
 		if !own.Disabled && !slices.Contains(accepted, name) {
 			own.Disabled = true
-			m.restrict("lost the operation "+name+", whose path another operation can form (preserved by disabling it)", put(), "upstreams", "disable", own.Alias)
+			m.restrict("lost the operation "+name+", whose path another operation can form"+m.by("disabling it"), put(), "upstreams", "disable", own.Alias)
 		}
 	}
 	switch {
@@ -151,7 +151,7 @@ func mergeOperations(m *merging, own, later *record.Upstream, put func() *PutUps
 		m.restrict("has fewer operations", c, repeat...)
 	case !own.Disabled:
 		own.Disabled = true
-		m.restrict("lost all of its operations (preserved by disabling it)", put(), "upstreams", "disable", own.Alias)
+		m.restrict("lost all of its operations"+m.by("disabling it"), put(), "upstreams", "disable", own.Alias)
 	}
 	m.withholdOperations(own, list, next)
 }
