@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/identity/scim"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -164,6 +165,8 @@ const detailScope = "scope"
 // without a stream, and abandon a session that they cannot end.
 func (v *requestState) statusOf(e *fault.Error) int {
 	switch {
+	case v.resource == provisioning:
+		return scim.StatusFor(v.r, e.Kind.Status())
 	case e.Kind != fault.Forbidden || e.Details[detailScope] != "" || v.request.Caller.Method == "" || v.resource == registry:
 		return e.Kind.Status()
 	case v.rpc != "":

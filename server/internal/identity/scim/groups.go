@@ -76,7 +76,7 @@ func (c *groupChange) applyMembers(o operation, at target) error {
 }
 
 // difference returns the users that c adds to g and removes from it. It reads all members only if c
-// replaces them.
+// replaces them. It skips members that cannot be added, because a provider repeats a failed request unchanged.
 func (q *request) difference(v *fsm.View, g *record.DirectoryGroup, c *groupChange) (add, remove []record.ID, err error) {
 	wanted := maps.Clone(c.members)
 	if c.replaces {
@@ -90,7 +90,7 @@ func (q *request) difference(v *fsm.View, g *record.DirectoryGroup, c *groupChan
 			delete(wanted, id)
 		}
 	}
-	var rejected error
+	var unknown, full int
 	for id, isMember := range wanted {
 		u, err := v.DirectoryUserByID(0, q.ID, id)
 		switch err = cmp.Or(err, q.ctx.Err()); {
@@ -100,24 +100,22 @@ func (q *request) difference(v *fsm.View, g *record.DirectoryGroup, c *groupChan
 		case !isMember:
 			remove = append(remove, id)
 		case !u.State.Listed():
-			rejected = invalid(invalidValue, "invalid members: a value is not the id of a user; provision the users first, and omit nested groups")
+			unknown++
 		default:
-			full, err := hasMaxGroups(v, &u)
-			if err != nil {
+			if isFull, err := hasMaxGroups(v, &u); err != nil {
 				return nil, nil, err
-			}
-			if full {
-				rejected = invalid(invalidValue, "invalid members: user %v has reached the limit of %d groups; provision only the groups that rules name", id, record.MaxDirectoryMemberships)
+			} else if isFull {
+				full++
 			} else {
 				add = append(add, id)
 			}
 		}
 	}
-	if len(remove) > 0 { // the provider would repeat the request unchanged, and never remove anyone
-		rejected = nil
+	if unknown+full > 0 {
+		q.log.Warn("skipped members of a SCIM group", "group", c.displayName, "not_users", unknown, "in_too_many_groups", full)
 	}
 	slices.SortFunc(add, func(a, b record.ID) int { return slices.Compare(a[:], b[:]) })
-	return add, remove, rejected
+	return add, remove, nil
 }
 
 func hasMaxGroups(v *fsm.View, u *record.DirectoryUser) (bool, error) {

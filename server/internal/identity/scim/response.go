@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -49,8 +50,18 @@ func errOldCluster(version uint32) error {
 		"SCIM needs cluster version %d, but the cluster has version %d; upgrade all nodes and end any hold (see mcpraft status), and then retry", fsm.DirectorySince, version)}
 }
 
+// StatusFor returns the status that the sender of r receives instead of status. A temporary error is 429 for
+// Okta, which repeats nothing else.
+func StatusFor(r *http.Request, status int) int {
+	isTemporary := status == http.StatusServiceUnavailable || status == http.StatusRequestTimeout
+	if isTemporary && strings.HasPrefix(strings.ToLower(r.UserAgent()), "okta scim client") {
+		return http.StatusTooManyRequests
+	}
+	return status
+}
+
 // errorResponse converts err. An error that is not the request's fault gets a status that providers retry.
-func errorResponse(h http.Header, err error) response {
+func errorResponse(h http.Header, r *http.Request, err error) response {
 	e, ok := errors.AsType[*scimError](err)
 	if !ok {
 		e = &scimError{status: http.StatusBadRequest, detail: err.Error()}
@@ -69,14 +80,15 @@ func errorResponse(h http.Header, err error) response {
 			e.status, e.detail = http.StatusServiceUnavailable, e.detail+"; send the request again"
 		}
 	}
-	if e.status == http.StatusServiceUnavailable || e.status == http.StatusTooManyRequests {
+	status := StatusFor(r, e.status)
+	if status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests {
 		h.Set("Retry-After", "5")
 	}
-	body := object{"schemas": []string{messagePrefix + "Error"}, "status": strconv.Itoa(e.status), "detail": e.detail}
+	body := object{"schemas": []string{messagePrefix + "Error"}, "status": strconv.Itoa(status), "detail": e.detail}
 	if e.scimType != "" {
 		body["scimType"] = e.scimType
 	}
-	return response{e.status, body}
+	return response{status, body}
 }
 
 func listResponse(resources []object, total, start int) response {

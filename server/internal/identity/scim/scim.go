@@ -161,7 +161,7 @@ func (s *Server) Serve(c Call) int {
 	defer q.end()
 	res, err := q.serve(strings.FieldsFunc(strings.TrimPrefix(rest, "v2"), func(r rune) bool { return r == '/' }))
 	if err != nil {
-		res = errorResponse(c.Writer.Header(), err)
+		res = errorResponse(c.Writer.Header(), c.Request, err)
 	}
 	res.write(c.Writer)
 	if q.end(); err == nil {

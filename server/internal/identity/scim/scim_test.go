@@ -229,7 +229,7 @@ func TestBadInputChangesNothing(t *testing.T) {
 		w.expect(400, "PATCH /Users/"+ann, body, invalidSyntax, "!hunter2")
 	}
 	w.expect(404, "PATCH /Users/"+group, patch(deactivation))
-	w.expect(400, "PATCH /Groups/"+group, patch(rename, `{"op":"add","path":"members","value":`+membersOf(bob, "unknown")+`}`), invalidValue)
+	w.expect(400, "PATCH /Groups/"+group, patch(rename, `{"op":"add","path":"members","value":`+membersOf(bob, "")+`}`), invalidValue)
 	w.expect(400, "PATCH /Groups/"+group, patch(join, `{"op":"remove","path":"members[value ne \"x\"]"}`), invalidFilter)
 	w.expect(409, "PATCH /Groups/"+group, patch(join, `{"op":"replace","value":{"displayName":"ops"}}`), uniqueness)
 	w.expect(400, "POST /Groups", `{"displayName":"roles=admin"}`, "claim")
@@ -485,7 +485,7 @@ func FuzzFilter(f *testing.F) {
 			if err == nil {
 				matches(resource)
 				c.equalities()
-			} else if errorResponse(http.Header{}, err).status != http.StatusBadRequest {
+			} else if errorResponse(http.Header{}, new(http.Request), err).status != http.StatusBadRequest {
 				t.Errorf("unexpected error: %v", err)
 			}
 		}
@@ -515,10 +515,34 @@ func FuzzPatch(f *testing.F) {
 			}
 			_, groupErr := patchGroup(&record.DirectoryGroup{DisplayName: "g"}, method, body)
 			for _, err := range []error{err, groupErr} {
-				if err != nil && errorResponse(http.Header{}, err).status != http.StatusBadRequest {
+				if err != nil && errorResponse(http.Header{}, new(http.Request), err).status != http.StatusBadRequest {
 					t.Errorf("%s: unexpected error: %v", method, err)
 				}
 			}
 		}
 	})
+}
+
+func TestAMemberThatIsNoUserIsSkipped(t *testing.T) {
+	w := newWorld(t, fsm.DirectorySince)
+	ann, bob, nested := w.user("ann"), w.user("bob"), w.expect(201, "POST /Groups", `{"displayName":"Nested"}`)
+	group := w.expect(201, "POST /Groups", `{"displayName":"All","members":`+membersOf(nested, ann)+`}`, ann, "!"+nested)
+	w.expect(204, "PATCH /Groups/"+group, patch(`{"op":"Add","path":"members","value":`+membersOf("unknown", nested, bob)+`}`))
+	w.expect(200, "GET /Groups/"+group, "", ann, bob, "!"+nested)
+	if !strings.Contains(w.log.String(), "not_users=2") {
+		t.Errorf("the log lacks the count: %s", &w.log)
+	}
+}
+
+func TestOnlyOktaGets429ForATemporaryError(t *testing.T) {
+	w := newWorld(t, fsm.DirectorySince-1)
+	for agent, want := range map[string]int{"Okta SCIM Client 1.0.0": 429, "OKTA SCIM CLIENT": 429, "authentik": 503, "": 503} {
+		r, res := httptest.NewRequest(http.MethodGet, "/scim/corp/v2/Users", nil), httptest.NewRecorder()
+		r.Header.Set("Authorization", "Bearer "+testToken)
+		r.Header.Set("User-Agent", agent)
+		w.server.Serve(Call{Writer: res, Request: r, Path: r.URL.Path, Authenticated: func(record.Principal) {}})
+		if res.Code != want || res.Header().Get("Retry-After") == "" || !strings.Contains(res.Body.String(), fmt.Sprintf(`"status":"%d"`, want)) {
+			t.Errorf("%q: got %d %v %s, want %d", agent, res.Code, res.Header(), res.Body, want)
+		}
+	}
 }
