@@ -21,6 +21,13 @@ const MaxTokens = 10_000
 // TokenCreatorsSince is the cluster version from which an API token records its creators.
 const TokenCreatorsSince = 3
 
+// PassesRestrictions reports whether an API token inherits the restrictions of creator. The tokens in the
+// configuration of a node, and its state directory, pass on none.
+func PassesRestrictions(creator record.Principal) bool {
+	isStatic := creator.Issuer == record.TokenIssuer && (creator.Subject == "bootstrap" || creator.Subject == "dev")
+	return !isStatic && creator != record.DirectoryActor
+}
+
 // PutToken creates an API token, or replaces it if it is at IfRevision.
 type PutToken struct {
 	Token      record.Token `cbor:"1,keyasint"`

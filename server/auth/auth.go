@@ -321,7 +321,7 @@ func (a *Auth) Changed(changes []fsm.Change) {
 			_, subject, _ := strings.Cut(c.Key, "\x00")
 			subjects = append(subjects, fsm.FoldedID(record.Principal{Subject: subject}).Subject)
 		case fsm.ChangedDirectoryGroup:
-			if issuer, _, _ := strings.Cut(c.Key, "\x00"); a.binder.Issuer(issuer).HasDirectoryGroups() {
+			if issuer, _, _ := strings.Cut(c.Key, "\x00"); cmp.Or(a.binder.Issuer(issuer), new(Issuer)).SCIM != nil {
 				a.invalidateCache()
 			}
 		case fsm.ChangedToken:

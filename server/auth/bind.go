@@ -24,7 +24,8 @@ type Binder []Issuer
 // record u of its user. No other function computes them. It can bind a bound caller again.
 func (b Binder) BindUser(view *fsm.View, u *record.User, c *exchange.Caller) error {
 	bindGroups(c)
-	if err := cmp.Or(b.bindDirectory(view, c), bindAddresses(view, u, c), b.bindCreators(view, c)); err != nil {
+	c.Inherited = nil
+	if err := cmp.Or(bindAddresses(view, u, c), b.bindDirectory(view, c), b.bindInherited(view, u, c)); err != nil {
 		return err
 	}
 	*c = c.Identified()
@@ -40,10 +41,14 @@ func (b Binder) BindStored(view *fsm.View, c *exchange.Caller) error {
 		if seen, err = view.Presence(0, c.Principal); u.FirstSeen == 0 { // the record predates fsm.UsersSince
 			seen.Groups = u.Profile.Groups
 		}
-		erased := u.Erased != 0 && max(seen.Issued, u.Identity.Issued) <= u.Erased
-		c.ClaimedGroups, c.Groups = record.JoinGroups(seen.Groups, !u.Known() || erased), nil
+		c.ClaimedGroups, c.Groups = record.JoinGroups(seen.Groups, !hasStoredGroups(&u, &seen)), nil
 	}
 	return cmp.Or(err, b.BindUser(view, &u, c))
+}
+
+// hasStoredGroups reports whether seen has the groups of u, which can be none.
+func hasStoredGroups(u *record.User, seen *record.Presence) bool {
+	return u.Known() && (u.Erased == 0 || max(seen.Issued, u.Identity.Issued) > u.Erased)
 }
 
 // IsBlocked reports whether a block applies to a stored caller. It returns true if it cannot read the user.
@@ -100,14 +105,14 @@ func bindAddresses(view *fsm.View, u *record.User, c *exchange.Caller) error {
 	return nil
 }
 
-// unrestricted lists the creators that pass on no restriction: the tokens in the configuration of a node,
-// and its state directory.
-var unrestricted = []record.Principal{{Issuer: TokenIssuer, Subject: "bootstrap"}, {Issuer: TokenIssuer, Subject: "dev"}, record.DirectoryActor}
-
-func (b Binder) bindCreators(view *fsm.View, c *exchange.Caller) error {
-	c.Inherited = nil
-	for _, p := range c.Creators {
-		if slices.Contains(unrestricted, p) || p == c.Principal && Reserved(p.Issuer) {
+// bindInherited adds the user and the creators of an API token to c.Inherited.
+func (b Binder) bindInherited(view *fsm.View, u *record.User, c *exchange.Caller) error {
+	people := c.Creators
+	if p := c.Principal; c.Method == MethodToken && !Reserved(p.Issuer) && !slices.Contains(people, p) && (u.Known() || b.Issuer(p.Issuer) != nil) {
+		people = append([]record.Principal{p}, people...)
+	}
+	for _, p := range people {
+		if !fsm.PassesRestrictions(p) || p == c.Principal && Reserved(p.Issuer) {
 			continue
 		}
 		creator := exchange.Caller{Principal: p, Method: MethodJWT}
@@ -125,7 +130,7 @@ func (b Binder) bindCreators(view *fsm.View, c *exchange.Caller) error {
 		if err := b.BindStored(view, &creator); err != nil {
 			return err
 		}
-		c.Inherited = append(c.Inherited, creator)
+		c.Inherited = append(append(c.Inherited, creator), creator.Inherited...)
 	}
 	return nil
 }

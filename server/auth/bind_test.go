@@ -54,7 +54,7 @@ func TestACallerHasTheIDsOfFormerSubjectClaims(t *testing.T) {
 
 func TestACreatorWhoWasNeverSeenHasUnknownGroups(t *testing.T) {
 	f := newFixture(t)
-	c := HolderOf(&record.Token{Name: "ci", Principal: record.Principal{Issuer: TokenIssuer, Subject: "ci"}, Creators: []record.Principal{{Issuer: "corp", Subject: "ann"}, unrestricted[0]}})
+	c := HolderOf(&record.Token{Name: "ci", Principal: record.Principal{Issuer: TokenIssuer, Subject: "ci"}, Creators: []record.Principal{{Issuer: "corp", Subject: "ann"}, {Issuer: TokenIssuer, Subject: "bootstrap"}}})
 	err := f.readUser(t.Context(), c.Principal, func(view *fsm.View, u *record.User) error { return f.binder.BindUser(view, u, &c) })
 	if err != nil || len(c.Inherited) != 1 || !c.Inherited[0].GroupsUnknown || c.GroupsUnknown {
 		t.Errorf("%+v, %v", c, err)

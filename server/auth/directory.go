@@ -92,8 +92,8 @@ func (b Binder) isRequired(view *fsm.View, id string) (bool, error) {
 	return false, nil
 }
 
-// bindDirectory sets the standing of c. It replaces the groups of a provisioned user, because a union would
-// retain a removed group until the token expires.
+// bindDirectory sets the standing of c. With scim.groups, it replaces the groups of a provisioned user, because
+// a union would grant by a removed group until the token expires.
 func (b Binder) bindDirectory(view *fsm.View, c *exchange.Caller) error {
 	u, err := b.DirectoryUser(view, c.Principal, c.FormerIDs)
 	c.Standing, c.Deactivated, c.Provisioned, c.DirectoryGroups = exchange.StandingOf(&u), u.Deactivated, 0, false
@@ -109,8 +109,22 @@ func (b Binder) bindDirectory(view *fsm.View, c *exchange.Caller) error {
 		}
 		return err
 	}
-	if c.Provisioned = u.Stamp.Modified; c.Method != MethodJWT || !i.HasDirectoryGroups() {
+	if c.Provisioned = u.Stamp.Modified; c.Method != MethodJWT || i.SCIM == nil {
 		return nil
+	}
+	if !i.HasDirectoryGroups() { // no setting selects the name that rules use
+		names, err := view.DirectoryGroupNames(0, &u, false)
+		ids, errIDs := view.DirectoryGroupNames(0, &u, true)
+		inheritGroups(c, slices.DeleteFunc(append(names, ids...), i.IsClaimValue))
+		return cmp.Or(err, errIDs)
+	}
+	claimed := c.Groups
+	if c.GroupsUnknown { // another token may have listed them
+		seen, err := view.Presence(0, c.Principal)
+		if err != nil {
+			return err
+		}
+		claimed = slices.Concat(claimed, slices.DeleteFunc(seen.Groups, i.IsClaimValue))
 	}
 	groups, err := view.DirectoryGroupNames(0, &u, i.SCIM.Groups == SCIMGroupsByExternalID)
 	groups = slices.DeleteFunc(groups, func(name string) bool { return i.IsClaimValue(name) || name == record.UnknownGroups })
@@ -120,13 +134,25 @@ func (b Binder) bindDirectory(view *fsm.View, c *exchange.Caller) error {
 		}
 	}
 	slices.Sort(groups)
-	c.Groups, c.DirectoryGroups = groups, true
+	c.Groups, c.DirectoryGroups = slices.Compact(groups), true
 	if c.GroupsUnknown = c.GroupsUnknown && len(i.Claims) > 0 && !slices.Contains(c.ClaimedGroups, otherClaimsKnown); !c.GroupsUnknown {
 		c.Remarks = slices.DeleteFunc(slices.Clone(c.Remarks), func(remark string) bool {
 			return !slices.ContainsFunc(i.Claims, func(claim string) bool { return strings.Contains(remark, "claim "+claim) })
 		})
 	}
+	inheritGroups(c, claimed)
 	return err
+}
+
+// inheritGroups makes the restrictions of more groups apply to c. The groups grant nothing.
+func inheritGroups(c *exchange.Caller, more []string) {
+	all := slices.DeleteFunc(slices.Concat(c.Groups, more), func(group string) bool { return isMarker(group) || group == record.UnknownGroups })
+	slices.Sort(all)
+	if all = slices.Compact(all); len(all) > len(c.Groups) {
+		member := *c
+		member.Groups = all
+		c.Inherited = []exchange.Caller{member.Identified()}
+	}
 }
 
 func isClaimEntry(entry string) bool { return strings.Contains(entry, "=") }

@@ -100,3 +100,32 @@ func (c claims) isDistributed(name string) bool {
 	}
 	return within("groups") && c["groups"] == nil && strings.EqualFold(strings.Trim(string(c["hasgroups"]), `"`), "true")
 }
+
+// groupsToStore returns the groups that the bound caller of g adds to seen. A credential replaces the stored
+// values only of the claims that it has, because providers omit claims from some kinds of tokens.
+func (b Binder) groupsToStore(g *grant, u *record.User, seen *record.Presence) []string {
+	claimed, i := g.caller.Claims(), b.Issuer(g.caller.Principal.Issuer)
+	known, unknown := record.SplitGroups(claimed)
+	if i == nil || !unknown && !g.issued.session && !g.issued.lacksGroups {
+		return claimed
+	}
+	claimOf := func(group string) string { // "" is the groups claim
+		claim, _, _ := strings.Cut(group, "=")
+		if isMarker(group) || i.IsClaimValue(group) {
+			return claim
+		}
+		return ""
+	}
+	groups := slices.Clone(claimed)
+	if g.issued.idJAG && hasStoredGroups(u, seen) { // its marker means only that it omits a claim
+		groups = slices.Clone(known)
+	}
+	for _, group := range seen.Groups {
+		claim := claimOf(group)
+		if (claim == "" || unknown && !isMarker(group)) && !slices.ContainsFunc(known, func(other string) bool { return claimOf(other) == claim }) {
+			groups = append(groups, group)
+		}
+	}
+	slices.Sort(groups)
+	return slices.Compact(groups)
+}

@@ -156,3 +156,30 @@ func TestGroupsThatDoNotCountAreLoggedOncePerMinute(t *testing.T) {
 		t.Errorf("said %d times in two minutes:\n%s", n, &log)
 	}
 }
+
+func TestACredentialReplacesOnlyTheStoredGroupsOfItsClaims(t *testing.T) {
+	const unknown = record.UnknownGroups
+	b, idJAG := Binder{{Issuer: "corp", Claims: []string{"roles"}}}, issuance{session: true, idJAG: true}
+	for name, c := range map[string]struct {
+		issued        issuance
+		isNew         bool
+		claimed, want string
+	}{
+		"an empty claim":        {},
+		"other groups":          {claimed: "hr", want: "hr"},
+		"no groups claim":       {issued: issuance{lacksGroups: true}, claimed: "roles=b", want: "roles=b temps"},
+		"too many groups":       {claimed: unknown, want: unknown + " roles=a temps"},
+		"an ID-JAG":             {issued: idJAG, claimed: unknown, want: "roles=a temps"},
+		"an ID-JAG with groups": {issued: idJAG, claimed: "hr " + unknown, want: "hr roles=a"},
+		"a new user's ID-JAG":   {issued: idJAG, isNew: true, claimed: unknown, want: unknown},
+	} {
+		u, seen := record.User{FirstSeen: 1}, record.Presence{Groups: []string{"roles=a", "temps"}}
+		if c.isNew {
+			u, seen = record.User{}, record.Presence{}
+		}
+		g := grant{issued: c.issued, caller: exchange.Caller{Principal: record.Principal{Issuer: "corp"}, ClaimedGroups: strings.Fields(c.claimed)}}
+		if got := strings.Join(b.groupsToStore(&g, &u, &seen), " "); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}

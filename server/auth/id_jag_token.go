@@ -78,7 +78,7 @@ func (a *Auth) idJAGGrant(ctx context.Context, t *idJAGToken) (grant, error) {
 	if v, ok := a.issuerNamed(t.User.Issuer); !ok || !v.acceptsIDJAGs() || v.c.Subject != t.Claim || !a.AllowsIDJAGClient(t.Client) {
 		return grant{proof: proof{t.User, cause.TokenRevoked}}, errIDJAGTokenEnded
 	}
-	g := grant{caller: t.caller(), endpoints: t.Endpoints, issued: issuance{at: t.Issued, session: true, timeline: t.Timeline}}
+	g := grant{caller: t.caller(), endpoints: t.Endpoints, issued: issuance{at: t.Issued, session: true, idJAG: true, timeline: t.Timeline}}
 	g.caller.Scopes = a.Approvable(t.Scopes)
 	others := []record.Principal{fsm.ClientCutoffID(t.User.Issuer, t.Client), fsm.FoldedID(t.User)}
 	for _, id := range t.FormerIDs {

@@ -138,6 +138,9 @@ func (v *verifier) grant(c claims) (g grant, err error) {
 		err := v.c.errRequire(&caller)
 		return g, rejected(err, reasonClaims, err.Message, "")
 	}
+	if raw, _ := c.find(v.c.Groups); v.c.Groups != "" {
+		g.issued.lacksGroups = raw == nil || string(raw) == "null"
+	}
 	caller.OpenIssuer = v.c.opensJWTs()
 	if c.textAt("sub") != caller.Principal.Subject { // Okta's access tokens have the address there, unlike its ID tokens
 		caller.Identity.Account = v.accountOf(c, caller.ClientID)

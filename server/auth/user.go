@@ -26,7 +26,9 @@ type issuance struct {
 	ended    bool            // its sign-in has ended
 	timeline record.Timeline // if not zero, the only timeline on which it is valid
 
-	needsGroup bool // a JWT meets Issuer.RequireJWT only through a group
+	needsGroup  bool // a JWT meets Issuer.RequireJWT only through a group
+	lacksGroups bool // a JWT has no groups claim
+	idJAG       bool // it was issued for an ID-JAG
 
 	// These fields identify its record, if it has one.
 	signIn           record.ID
@@ -152,7 +154,7 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 		seen, err := view.Presence(0, c.Principal)
 		err = cmp.Or(err, a.linkSubjects(view, u, c))
 		g.refresh = seen.LastSeen.Time().Add(fsm.PresenceInterval)
-		if o := (fsm.Observation{User: c.Principal, Identity: claimed, Groups: c.Claims()}); isNews(&o, c, u, &seen) || lacksUndatedEmail(view, u, claimed) || returns(c, claimed) {
+		if o := (fsm.Observation{User: c.Principal, Identity: claimed, Groups: a.binder.groupsToStore(g, u, &seen)}); isNews(&o, c, u, &seen) || lacksUndatedEmail(view, u, claimed) || returns(c, claimed) {
 			g.refresh = time.Now().Add(observationRetry)
 			a.observe(ctx, view, o, c)
 		}

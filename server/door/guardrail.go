@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -280,9 +281,15 @@ func blockedResponse(id mcp.ID, method string, b *guardrail.Blocked, at guardrai
 	details, _ := mcp.Marshal(struct { // strings always encode
 		Name     string `json:"name"`
 		Executed bool   `json:"executed"`
-	}{b.Guardrail, at != guardrail.NotSent})
+		Advice   string `json:"advice,omitempty"`
+	}{b.Guardrail, at != guardrail.NotSent, b.Advice})
 	if method == mcp.ToolsCall {
-		return mcp.Answer(id, mcp.WithField(mcp.ToolError(b.Text(method, at)), details, "_meta", metaGuardrail))
+		result := mcp.ToolError(b.Text(method, at))
+		if b.Advice != "" {
+			content := fmt.Appendf(nil, `[{"type":"text","text":%s},{"type":"text","text":%s}]`, mcp.Quote(b.Text(method, at)), mcp.Quote(b.Advice))
+			result = mcp.WithField(result, content, "content")
+		}
+		return mcp.Answer(id, mcp.WithField(result, details, "_meta", metaGuardrail))
 	}
 	data := mcp.WithField([]byte(`{"gateway":{"reason":"guardrail","retryable":false}}`), details, "gateway", "guardrail")
 	return mcp.Failed(id, &mcp.Error{Code: fault.Forbidden.RPC(), Message: b.Text(method, at), Data: data})

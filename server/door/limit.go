@@ -48,6 +48,9 @@ func (d *Door) count(ctx context.Context, t *Target) (*limit.Taken, error) {
 		if doubt := d.limits.Doubt(refused.Name, &t.of.Request.Caller); doubt != "" {
 			denial.Message += " (" + doubt + ")"
 		}
+		if advice := d.limits.Advice(refused.Name, &t.of.Request.Caller); advice != "" {
+			denial = denial.WithDetail(exchange.DetailAdvice, advice)
+		}
 		return nil, denial.WithDetail(cause.DetailRule, refused.Name)
 	}
 	if taken != nil {

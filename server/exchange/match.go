@@ -35,8 +35,8 @@ func (c *Caller) Match(subjects ...record.Subject) (best Match) {
 	return best
 }
 
-// Restricted returns c if a restriction on the subjects applies to c itself, or else the nearest creator
-// from whom c inherits it, or nil.
+// Restricted returns c if a restriction on the subjects applies to c itself, or else the first entry
+// of c.Inherited that it applies to, or nil.
 func (c *Caller) Restricted(subjects ...record.Subject) *Caller {
 	for _, s := range subjects {
 		if c.matchOwn(s) != No {
@@ -121,6 +121,8 @@ func (c *Caller) Doubt(subjects ...record.Subject) string {
 	who := c.Restricted(subjects...)
 	s := subjects[slices.IndexFunc(subjects, func(s record.Subject) bool { return who.matchOwn(s) != No })]
 	switch {
+	case who != c && who.Principal == c.Principal:
+		return c.UserDoubt(who)
 	case who != c && s.Kind == record.SubjectGroup && who.matchOwn(s) == Unknown:
 		return "the groups of the API token's creator are unknown"
 	case who != c:
@@ -133,4 +135,28 @@ func (c *Caller) Doubt(subjects ...record.Subject) string {
 		return "the owner of the caller's email address is unknown, because the identity provider has not verified it"
 	}
 	return ""
+}
+
+// UserDoubt explains a restriction that applies because of user, an entry of c.Inherited with the principal of c.
+func (c *Caller) UserDoubt(user *Caller) string {
+	switch {
+	case c.Method == methodJWT:
+		return "the user's token and the SCIM directory list different groups, and restrictions apply to all of them"
+	case user.GroupsUnknown:
+		return "the groups of the API token's user are unknown, and restrictions on that user apply"
+	}
+	return "the rule applies to the user of the API token"
+}
+
+// DetailAdvice is the detail of a fault that holds a result of Caller.Advice.
+const DetailAdvice = "advice"
+
+// Advice states whose restriction an API token has inherited, and how to end that. from is the result of
+// Restricted. Advice returns "" unless from is a creator.
+func (c *Caller) Advice(from *Caller) string {
+	if from == nil || from.Principal == c.Principal || c.Token == "" {
+		return ""
+	}
+	return "API token " + c.Token + " shares the rate limits and guardrails of its creator " + from.Principal.String() +
+		"; to end that without a new secret, an administrator can run this with the bootstrap token: mcpraft token adopt " + c.Token
 }

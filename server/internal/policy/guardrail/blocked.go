@@ -6,6 +6,7 @@ import "github.com/mcpraft/mcpraft/server/mcp"
 type Blocked struct {
 	Guardrail string
 	Reason    string // never contains a matched value; may be empty
+	Advice    string // see exchange.Caller.Advice
 	Failed    bool   // the check could not run, so a retry may succeed
 	Condition bool   // the condition could not be evaluated, so a retry needs other arguments
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -29,14 +30,26 @@ func (in *Inspection) holds(ctx context.Context, r *Rule) (yes bool, failed *con
 	if yes || len(c.Caller.Inherited) == 0 || !r.when.Reads("caller.user", "caller.issuer", "caller.groups", "caller.client", "caller.scopes") {
 		return yes, failed, nil
 	}
-	// A token is exempt only if its creators are, except those who are allowed to write the exemption.
+	// A caller is exempt only with all of the user's groups. A token is exempt only if its creators are too,
+	// except those who are allowed to write the exemption.
+	var asCreator bool
 	for i := range c.Caller.Inherited {
-		creator := &c.Caller.Inherited[i]
-		if isAdmin := in.g.c.IsAdmin; isAdmin == nil || !isAdmin(creator) {
-			if yes, failed = in.holdsFor(creator, r, taints); yes {
-				in.inherited = r
-				break
-			}
+		from := &c.Caller.Inherited[i]
+		if i == 0 || from.Principal != c.Caller.Inherited[i-1].Principal { // a second entry has groups that grant nothing
+			asCreator = from.Principal != c.Caller.Principal || slices.Contains(c.Caller.Creators, from.Principal)
+			asCreator = asCreator && (in.g.c.IsAdmin == nil || !in.g.c.IsAdmin(from))
+		}
+		if from.Principal == c.Caller.Principal {
+			member := *c.Caller
+			member.Groups, member.GroupsUnknown = from.Groups, from.GroupsUnknown
+			yes, failed = in.holdsFor(&member, r, taints)
+		}
+		if !yes && asCreator {
+			yes, failed = in.holdsFor(from, r, taints)
+		}
+		if yes {
+			in.inherited, in.inheritedFrom = r, from
+			break
 		}
 	}
 	return yes, failed, nil
@@ -82,11 +95,25 @@ func (in *Inspection) withDoubt(r *Rule, reason string) string {
 		return reason
 	}
 	doubt := in.call.Caller.Doubt(r.who...)
-	if in.inherited == r {
+	if in.inherited == r && in.inheritedFrom.Principal == in.call.Caller.Principal {
+		doubt = cmp.Or(doubt, in.call.Caller.UserDoubt(in.inheritedFrom))
+	} else if in.inherited == r {
 		doubt = cmp.Or(doubt, "the rule's condition applies to a creator of the API token")
 	}
 	if !strings.Contains(reason, doubt) {
 		return strings.TrimPrefix(reason+"; "+doubt, "; ")
 	}
 	return reason
+}
+
+// advice returns the exchange.Caller.Advice for a block by r.
+func (in *Inspection) advice(r *Rule) string {
+	switch c := in.call.Caller; {
+	case c == nil:
+		return ""
+	case in.inherited == r:
+		return cmp.Or(c.Advice(c.Restricted(r.who...)), c.Advice(in.inheritedFrom))
+	default:
+		return c.Advice(c.Restricted(r.who...))
+	}
 }

@@ -22,14 +22,15 @@ type Inspection struct {
 	rules []*Rule // sorted by stage
 	trial *trial  // nil for a real call
 
-	taints    []string // nil until they are read
-	inherited *Rule    // the last rule whose condition was true only for a creator
-	approvals []*Rule
-	matched   []*Rule // the approvals that CountHeld counts
-	changedBy []*Rule
-	once      *Rule   // see Once
-	passed    []*Rule // see History.Passed
-	marks     string  // see ForStored
+	taints        []string         // nil until they are read
+	inherited     *Rule            // the last rule whose condition was true only for a creator
+	inheritedFrom *exchange.Caller // for whom that condition is true
+	approvals     []*Rule
+	matched       []*Rule // the approvals that CountHeld counts
+	changedBy     []*Rule
+	once          *Rule   // see Once
+	passed        []*Rule // see History.Passed
+	marks         string  // see ForStored
 }
 
 // Empty reports whether s has no guardrails.
@@ -188,7 +189,7 @@ func (in *Inspection) run(ctx context.Context, r *Rule, p *payload) error {
 	case err != nil:
 		return &Blocked{Guardrail: r.Name, Reason: publicReason(err), Failed: true}
 	case f.action == record.ActionBlock:
-		return &Blocked{Guardrail: r.Name, Reason: in.withDoubt(r, f.reason), Condition: f.assumed && f.reason != exchange.GroupsDoubt}
+		return &Blocked{Guardrail: r.Name, Reason: in.withDoubt(r, f.reason), Advice: in.advice(r), Condition: f.assumed && f.reason != exchange.GroupsDoubt}
 	default:
 		if f.action == record.ActionApprove {
 			in.approvals = append(in.approvals, r)

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -70,7 +71,9 @@ func (g *Guardrails) summary(c *Call) *callerSummary {
 	key := TaintKeyOf(c.Caller)
 	var creators []string
 	for i := range c.Caller.Inherited {
-		creators = append(creators, c.Caller.Inherited[i].Principal.String())
+		if p := c.Caller.Inherited[i].Principal; slices.Contains(c.Caller.Creators, p) && !slices.Contains(creators, p.String()) {
+			creators = append(creators, p.String())
+		}
 	}
 	return &callerSummary{
 		GroupsUnknown: c.Caller.GroupsUnknown, Creators: creators,
