@@ -4,7 +4,7 @@ package adminapi
 // MCP request that failed. It is derived from the event when the event is read.
 type CallSummary struct {
 	Name     string `json:"name"`                // SERVER__NAME, the URI of a resource, an unknown name as it was sent, or another operation
-	Server   string `json:"server,omitempty"`    // empty if the name was not resolved
+	Server   string `json:"server"`              // empty if the name was not resolved
 	Node     string `json:"node,omitempty"`      // the node that recorded the event
 	Status   string `json:"status"`              // ok, denied, not sent, failed, tool error, may have run, canceled or no result
 	Cause    string `json:"cause,omitempty"`     // AuditDetails.Cause, or the closest match for an older event

@@ -202,7 +202,7 @@ func (f *auditFollower) print(events []adminapi.AuditRow) error {
 		out := json.NewEncoder(safetext.JSONWriter{To: f.app.Stdout})
 		out.SetEscapeHTML(false)
 		for i := range events {
-			if err := out.Encode(&events[i]); err != nil {
+			if err := out.Encode(eventForJSON(events[i])); err != nil {
 				return err
 			}
 		}

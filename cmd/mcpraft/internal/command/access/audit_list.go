@@ -21,6 +21,25 @@ type eventList struct {
 	Omitted []string            `json:"omitted,omitempty"`
 }
 
+// forJSON returns l as it is encoded.
+func (l *eventList) forJSON() any {
+	return struct {
+		Items []any `json:"items"`
+		*eventList
+	}{append([]any{}, cli.Map(l.Items, eventForJSON)...), l}
+}
+
+// eventForJSON returns r as it is encoded. An entry in a list of calls always has a resource_id.
+func eventForJSON(r adminapi.AuditRow) any {
+	if r.Call == nil || r.ResourceID != "" {
+		return &r
+	}
+	return struct {
+		*adminapi.AuditRow
+		ResourceID string `json:"resource_id"`
+	}{AuditRow: &r}
+}
+
 // asEventList adds the flags and the run function of a list of audit events or calls to cmd.
 func asEventList(a *cli.App, cmd *cobra.Command, calls bool) *cobra.Command {
 	flags := auditFlags{AuditFilter: adminapi.AuditFilter{Calls: calls}}
@@ -43,7 +62,7 @@ func asEventList(a *cli.App, cmd *cobra.Command, calls bool) *cobra.Command {
 				return err
 			}
 			defer list.noteGaps(a)
-			return a.Show(list, func(p *cli.Page) { drawEvents(p, list.Items, calls) })
+			return a.Show(list.forJSON(), func(p *cli.Page) { drawEvents(p, list.Items, calls) })
 		})
 	}
 	noun := "events"

@@ -114,7 +114,7 @@ If several calls have that request ID, all are listed. With -o json, the result 
 						WithHint("in a flood of unauthenticated requests, most are only counted (mcpraft calls ls --failed); "+
 							"for a request that is older than a day, succeeded or went to the admin API, run: mcpraft audit ls --request %s", shell.Quote(args[0]))
 				}
-				return a.Show(list, func(p *cli.Page) {
+				return a.Show(list.forJSON(), func(p *cli.Page) {
 					if len(list.Items) == 1 {
 						drawCall(p, &list.Items[0])
 						return
