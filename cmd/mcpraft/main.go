@@ -22,6 +22,7 @@ import (
 func main() {
 	ctx := untilSignal()
 	a := &cli.App{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Getenv: os.Getenv, Environ: os.Environ}
+	a.UseInstalled()
 	a.Abort = func(err error) { os.Exit(rootcmd.Exit(ctx, a, err)) }
 	if err := failpoint.FromEnvironment(); err != nil {
 		os.Exit(rootcmd.Exit(ctx, a, fault.New(fault.Invalid, "%v", err)))

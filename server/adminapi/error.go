@@ -63,8 +63,11 @@ func (e *Error) fault(kind fault.Kind) *fault.Error {
 func httpError(addr string, resp *http.Response, body []byte) *fault.Error {
 	var b ErrorBody
 	if err := json.Unmarshal(body, &b); err != nil || b.Error.Code == "" {
-		return fault.New(fault.Unreachable, "%s responded with %s, which is not an admin API response", addr, resp.Status).
-			WithHint("check that the address is an mcpraft admin port")
+		hint := "check that the address is an mcpraft admin port"
+		if strings.Contains(string(body), "HTTP request to an HTTPS server") { // from net/http
+			hint = "the port uses TLS: start the address with https://, and save its CA with mcpraft context add --ca-file; on a node, omit the address and run the command as root"
+		}
+		return fault.New(fault.Unreachable, "%s responded with %s, which is not an admin API response", addr, resp.Status).WithHint("%s", hint)
 	}
 	if s, err := strconv.Atoi(resp.Header.Get("Retry-After")); err == nil && s >= 0 {
 		b.Error.RetryAfter = DurationOf(time.Duration(s) * time.Second)

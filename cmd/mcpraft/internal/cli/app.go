@@ -47,6 +47,8 @@ type App struct {
 	Dial   func(ctx context.Context, addr string) (net.Conn, error)
 	Listen func(addr string) (net.Listener, error)
 
+	Installed string // the path at which a node on this machine has its configuration; see InstalledConfig
+
 	names    nameCache
 	fromInit initEvidence
 }

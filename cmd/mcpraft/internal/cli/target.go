@@ -60,7 +60,7 @@ type Target struct {
 }
 
 // Target resolves the cluster to use. For both address and token, the precedence is flag,
-// environment, context, default.
+// environment, context, installed configuration, default.
 //
 // A context's token is sent only to the context's addresses, or to an address given together with
 // --context. Otherwise any --addr would leak the token to the server at that address.
@@ -110,14 +110,16 @@ func (a *App) Target() (Target, error) {
 		}
 		t.Addresses = given
 	}
+	if addr == "" && t.Context == "" {
+		t = a.defaultTarget()
+	} else if len(t.Addresses) == 0 {
+		t.Addresses = []string{DefaultAddr}
+	}
 	if token != "" {
 		t.Token, t.TokenFrom, t.renewal = token, from, nil
 	}
 	if given := a.Getenv("MCPRAFT_MCP_ADDR"); given != "" {
 		t.MCP = strings.Split(given, ",")
-	}
-	if len(t.Addresses) == 0 {
-		t.Addresses = []string{DefaultAddr}
 	}
 	t.Dial, t.fromInit = a.Dial, &a.fromInit
 	a.fromInit.checkCAFile(t.CAFile)

@@ -361,7 +361,7 @@ func trust(certFile string) (*tls.Config, error) {
 // ClusterSelected reports whether a flag, variable or current context selects a cluster.
 func ClusterSelected(a *cli.App) bool {
 	saved, err := a.LoadContexts()
-	return cli.FirstNonEmpty(a.Flags.Addr, a.Getenv("MCPRAFT_ADDR"), a.Flags.Context, a.Getenv("MCPRAFT_CONTEXT")) != "" || err == nil && saved.Current != ""
+	return a.NamesCluster() || err == nil && saved.Current != ""
 }
 
 // Cluster reports the same problems as the status command.

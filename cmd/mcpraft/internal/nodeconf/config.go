@@ -27,8 +27,11 @@ func (f *ConfigFlags) Add(cmd *cobra.Command) {
 func (f *ConfigFlags) Given() bool { return len(f.Files)+len(f.Set) > 0 }
 
 // Load reads the configuration as a node on this machine would: files, then the environment, then
-// --set. args names additional files.
+// --set. args names additional files. Without files and settings, it selects the installed configuration.
 func (f *ConfigFlags) Load(a *cli.App, args ...string) (*config.Loaded, error) {
+	if !f.Given() && len(args) == 0 {
+		f.Files = a.InstalledConfig()
+	}
 	files := slices.Concat(f.Files, args)
 	a.CheckGenerated(files)
 	return config.Load(config.Layers{Files: files, Environ: a.Environ(), Set: f.Set})

@@ -20,9 +20,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/turn"
 )
 
-// installedConfig is the configuration path used by the packages and the container image.
-const installedConfig = "/etc/mcpraft/mcpraft.yaml"
-
 // rollingRestartFlags are the flags of cluster in-turn.
 type rollingRestartFlags struct {
 	config      nodeconf.ConfigFlags
@@ -52,7 +49,7 @@ a rolling restart. A node that does not rejoin keeps the lock, so the other node
 restarted, and an alarm reports the reason.
 
 On a node, the node's name, address and token are read from its configuration, which is
---config or ` + installedConfig + `. The configuration is validated first, to avoid
+--config or ` + cli.InstalledPath + `. The configuration is validated first, to avoid
 stopping a node that cannot start again. On other machines, use a context and --node.
 
 The exit code is the command's exit code, or 9 if waiting for the lock or the node times out.`,
@@ -149,9 +146,8 @@ func (r rollingRestartResult) draw(p *cli.Page) {
 // rollingRestartTarget returns the cluster to contact and the node name, if --node or a
 // configuration provides one.
 func rollingRestartTarget(a *cli.App, f *rollingRestartFlags) (cli.Target, string, error) {
-	addressed := cli.FirstNonEmpty(a.Flags.Addr, a.Flags.Context, a.Getenv("MCPRAFT_ADDR"), a.Getenv("MCPRAFT_CONTEXT")) != ""
-	if _, err := os.Stat(installedConfig); err == nil && len(f.config.Files) == 0 && f.node == "" && !addressed {
-		f.config.Files = []string{installedConfig}
+	if len(f.config.Files) == 0 && f.node == "" {
+		f.config.Files = a.InstalledConfig()
 	}
 	if !f.config.Given() {
 		t, err := a.Target()
@@ -168,11 +164,11 @@ func rollingRestartTarget(a *cli.App, f *rollingRestartFlags) (cli.Target, strin
 	if err := loaded.CheckFiles(); err != nil {
 		return cli.Target{}, "", err
 	}
-	if addressed {
+	if a.NamesCluster() {
 		t, err := a.Target()
 		return t, c.Node.Name, err
 	}
-	t, err := nodeconf.NodeTarget(a, c)
+	t, err := a.NodeTarget(c)
 	return t, c.Node.Name, err
 }
 

@@ -18,7 +18,8 @@ func newContextCommand(a *cli.App) *cobra.Command {
 		Long: `A context stores the admin API addresses and the token for one cluster. Commands
 take the address and the token from the first available source: flags; MCPRAFT_ADDR and
 MCPRAFT_TOKEN or MCPRAFT_TOKEN_FILE; the context (--context, MCPRAFT_CONTEXT, or the
-current context); or the default, ` + cli.DefaultAddr + ` without a token.
+current context); on a node, ` + cli.InstalledPath + `; or the default,
+` + cli.DefaultAddr + ` without a token.
 
 mcpraft dev saves the context "dev" automatically.`,
 		Example: `  mcpraft context ls

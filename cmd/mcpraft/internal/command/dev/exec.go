@@ -32,7 +32,7 @@ stdio servers to that node: mcpraft upstreams add NAME -- PROGRAM.`,
   mcpraft exec --context prod -- ./smoke-test`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if names(a) {
+			if a.NamesCluster() {
 				return execWithTarget(cmd.Context(), a, args)
 			}
 			return execWithNode(cmd.Context(), a, nodes, args)
@@ -40,11 +40,6 @@ stdio servers to that node: mcpraft upstreams add NAME -- PROGRAM.`,
 	}
 	cmd.Flags().IntVar(&nodes, "nodes", 1, "number of nodes to start: 1, 3 or 5")
 	return cmd
-}
-
-// names reports whether the command line or the environment names a cluster.
-func names(a *cli.App) bool {
-	return cli.FirstNonEmpty(a.Flags.Addr, a.Flags.Context, a.Getenv("MCPRAFT_ADDR"), a.Getenv("MCPRAFT_CONTEXT")) != ""
 }
 
 func execWithTarget(ctx context.Context, a *cli.App, args []string) error {

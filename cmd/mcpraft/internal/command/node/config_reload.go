@@ -38,7 +38,7 @@ if a change did not take effect, or a node did not respond.`,
 			if err != nil {
 				return err
 			}
-			t, err := nodeconf.NodeTarget(a, &loaded.Config)
+			t, err := a.NodeTarget(&loaded.Config)
 			if a.Flags.Addr != "" || a.Flags.Context != "" {
 				t, err = a.Target()
 			}
