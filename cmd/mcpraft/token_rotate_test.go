@@ -92,3 +92,26 @@ func TestTokenRotate(t *testing.T) {
 		loggedIn(t, addr, string(token))
 	})
 }
+
+func TestTokenAdopt(t *testing.T) {
+	file, addr := clitest.WriteNode(t, false)
+	defer startServer(t, file)()
+	root := loggedIn(t, addr, clitest.Token)
+	ann := loggedIn(t, addr, root.ok("token create ann --admin"))
+	service := loggedIn(t, addr, ann.ok("token create service --role viewer"))
+	if shown := root.ok("token show service"); !strings.Contains(shown, "ann\nTo end") || !strings.Contains(shown, "mcpraft token adopt service") {
+		t.Errorf("token show does not name the creator and the command:\n%s", shown)
+	}
+	ann.run(4, "", "token adopt service")
+	loggedIn(t, addr, root.ok("token create namesake --admin --for bootstrap")).run(4, "", "token adopt service")
+	root.run(3, "", "token adopt missing")
+	root.ok("auth block token/ann")
+	root.run(5, "", "token adopt service")
+	root.ok("auth unblock token/ann")
+	root.ok("token adopt service")
+	root.ok("auth block token/ann")
+	service.ok("whoami")
+	if shown := root.ok("token show service"); strings.Contains(shown, "adopt") {
+		t.Errorf("the token still has a creator:\n%s", shown)
+	}
+}

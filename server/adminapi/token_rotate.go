@@ -28,3 +28,18 @@ func (r *RotateTokenRequest) About() Resource { return one(record.PatternToken, 
 func (c *Client) RotateToken(ctx context.Context, r *RotateTokenRequest) (Token, Info, error) {
 	return call[Token](ctx, c, r)
 }
+
+// AdoptTokenRequest makes the bootstrap token the only creator of an API token, which retains its secret and
+// settings. Only the bootstrap token can send it. IfMatch is optional.
+type AdoptTokenRequest struct {
+	WriteOptions
+	Name string `cbor:"10,keyasint" path:"name"`
+}
+
+func (*AdoptTokenRequest) op() Op            { return OpAdoptToken }
+func (r *AdoptTokenRequest) About() Resource { return one(record.PatternToken, r.Name) }
+
+// AdoptToken makes the bootstrap token the only creator of an API token.
+func (c *Client) AdoptToken(ctx context.Context, r *AdoptTokenRequest) (Receipt, Info, error) {
+	return call[Receipt](ctx, c, r)
+}

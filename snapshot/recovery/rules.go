@@ -119,7 +119,14 @@ func (r *rules) restrict(later *rules) {
 		}
 		return g, some && exists(g.Role) && g.Validate() == nil
 	})
-	restrictEach(r.tokens, later.tokens, func(t, other record.Token) (record.Token, bool) {
+	tokens := maps.Clone(later.tokens)
+	for name, t := range tokens {
+		if len(t.Creators) == 1 && !fsm.PassesRestrictions(t.Creators[0]) { // an adoption only lifts restrictions, so it is rewound
+			t.Creators = r.tokens[name].Creators
+			tokens[name] = t
+		}
+	}
+	restrictEach(r.tokens, tokens, func(t, other record.Token) (record.Token, bool) {
 		held := record.TokenRoles(t.Roles, t.Admin)
 		left := r.intersectRoles(held, record.TokenRoles(other.Roles, other.Admin))
 		left = slices.DeleteFunc(left, func(h record.HeldRole) bool { return h.Role == record.RoleApprover && !exists(h.Role) })

@@ -44,6 +44,7 @@ func (h *Handlers) Routes() []*operation.Route {
 		operation.On(adminapi.OpReview, h.review),
 		operation.On(adminapi.OpMe, h.me),
 		operation.On(adminapi.OpRotateToken, h.rotateToken).Guarded(givesRoles),
+		operation.On(adminapi.OpAdoptToken, h.adoptToken).Guarded(operation.AdminOnly),
 	}
 }
 

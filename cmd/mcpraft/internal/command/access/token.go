@@ -15,19 +15,26 @@ func newTokenCommand(a *cli.App) *cobra.Command {
   mcpraft token ls
   mcpraft token revoke ci`,
 	}
-	cmd.AddCommand(newTokenCreateCommand(a), tokenKind.ListCommand(a), tokenKind.RemoveCommand(a), newTokenRolesCommand(a), newTokenRotateCommand(a), newTokenShowCommand(a))
+	cmd.AddCommand(newTokenCreateCommand(a), tokenKind.ListCommand(a), tokenKind.RemoveCommand(a), newTokenRolesCommand(a), newTokenRotateCommand(a), newTokenAdoptCommand(a), newTokenShowCommand(a))
 	return cmd
 }
 
 func newTokenShowCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "show",
-		Short: "Print the token that the CLI uses",
+		Use:   "show [NAME]",
+		Short: "Print the token that the CLI uses, or describe an API token",
 		Long: `Print the token that commands send, from --token, MCPRAFT_TOKEN or the context,
-in that order. Keep it secret: anyone with the token has your permissions.`,
+in that order. Keep it secret: anyone with the token has your permissions.
+
+With NAME, describe that API token instead, and state whose rate limits and guardrails apply to it.`,
 		Example: `  mcpraft token show --context dev
+  mcpraft token show ci
   curl -H "Authorization: Bearer $(mcpraft token show)" http://127.0.0.1:7441/v1/status`,
-		RunE: func(*cobra.Command, []string) error {
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return showAPIToken(a, cmd, args[0])
+			}
 			t, err := a.Target()
 			if err != nil {
 				return err
