@@ -13,7 +13,11 @@
 //   - Every recorded use that fails after an apply was predicted, or its change was not evaluated.
 //   - No sequence of a delegate's changes lets a blocked request reach the server.
 //   - Unknown groups and an unverified address never allow a call that is denied if they are known.
-//   - A restriction that denies a delegate's call also denies it to every token that the delegate creates.
+//   - A restriction that denies a delegate's call also denies it to every token that the delegate creates, and to
+//     every token for the delegate.
+//   - Provisioning a user, with or without scim.groups, lifts no restriction. A restriction on a group also
+//     applies to a member whom only the directory lists.
+//   - An adoption never admits the token of a user who has left.
 //
 // By default, the test runs a fixed range of seeds. Two variables select other seeds:
 //

@@ -2,7 +2,9 @@ package administration
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
+	"time"
 
 	"github.com/golang-jwt/jwt/v5"
 )
@@ -93,15 +95,45 @@ func (s *sequence) identity() {
 	if !allowed(user.token("mcp")) {
 		s.counts["denied calls with known facts"]++
 		if unknown > 0 {
-			s.violate("a token sheds a restriction of its creator", "%v", reached)
+			s.violate("a token sheds a restriction of its creator or user", "%v", reached)
 		} else if len(reached) > 0 {
 			s.violate("an unknown fact allows a denied call", "%v", reached)
+		}
+		if !rule.grants {
+			s.checkProvisionedVisitor(user, strings.Contains(who, "temps"), tokens, allowed)
 		}
 	}
 	if rule.remove != "" {
 		run(rule.remove)
 	}
 	s.settle()
+}
+
+// checkProvisionedVisitor provisions a restricted user without groups, and checks that all of the user's
+// credentials stay restricted. If the rule names the group temps, it also checks a member whom only the
+// directory lists.
+func (s *sequence) checkProvisionedVisitor(user client, namesGroup bool, tokens []string, allowed func(string) bool) {
+	provision := func(name string) string {
+		id, _ := s.scim(http.MethodPost, "/Users", fmt.Sprintf(`{"userName":%q,"externalId":%[1]q}`, name))
+		return id
+	}
+	provision(user.user)
+	if namesGroup {
+		member := client{user.user + "-member", user.name, []string{"other"}}
+		if s.temps == "" {
+			s.temps, _ = s.scim(http.MethodPost, "/Groups", `{"displayName":"temps"}`)
+		}
+		s.scim(http.MethodPatch, "/Groups/"+s.temps, fmt.Sprintf(`{"Operations":[{"op":"add","path":"members","value":[{"value":%q}]}]}`, provision(member.user)))
+		tokens = append(tokens, member.token("mcp"))
+	}
+	time.Sleep(12 * time.Second) // API tokens follow their user's groups
+	tokens = append(tokens, user.token("mcp"), user.tokenWith("mcp", jwt.MapClaims{"groups": nil, "hasgroups": true}))
+	s.counts["checks of provisioned users with a restriction"]++
+	for i, token := range tokens {
+		if allowed(token) {
+			s.violate("provisioning lifts a restriction", "credential %d of %d", i+1, len(tokens))
+		}
+	}
 }
 
 // workingTeamTool returns a tool of the delegate's API that needs no arguments, if there is one.
@@ -114,7 +146,8 @@ func (s *sequence) workingTeamTool() string {
 	return "crm-shop__none"
 }
 
-// tokensOf returns the API tokens that a delegate obtains in each possible way.
+// tokensOf returns the API tokens that a delegate obtains in each possible way, and a token that an
+// administrator creates for the delegate.
 func (s *sequence) tokensOf(user client, changes jwt.MapClaims) (tokens []string) {
 	add := func(by, verb, name string, flags ...string) string {
 		out, code := s.cli(by, "", append([]string{"token", verb, fmt.Sprint("visitor-", s.visitors, name)}, flags...)...)
@@ -129,5 +162,6 @@ func (s *sequence) tokensOf(user client, changes jwt.MapClaims) (tokens []string
 	add(own, "create", "-personal", "--role=minter", "--for", "corp#"+user.user)
 	add(s.cluster.Token, "create", "-rotated", "--role=minter", "--client=billing")
 	add(own, "rotate", "-rotated")
-	return tokens
+	s.cli(own, "", "token", "adopt", fmt.Sprint("visitor-", s.visitors, "-own"))
+	return append(tokens, add(s.cluster.Token, "create", "-issued", "--role=minter", "--for", "corp#"+user.user))
 }

@@ -89,6 +89,9 @@ func (s *sequence) quietTokens() (tokens []string) {
 func (s *sequence) checkDeactivated() {
 	for user, p := range s.provisioned {
 		for i, token := range p.tokens {
+			if p.hasLeft && s.random.IntN(8) == 0 {
+				s.cli(s.cluster.Token, "", "token", "adopt", strings.Split(token, "_")[1])
+			}
 			if s.counts["checks of a leaver's tokens"]++; p.hasLeft && s.authenticates(token) {
 				s.violate("a leaver's token has access before the user has authenticated again", "token %d", i)
 			}

@@ -38,6 +38,7 @@ type sequence struct {
 	offboarded map[string][]secret
 
 	provisioned map[string]*provisioned // by user
+	temps       string                  // the SCIM ID of that group, once it exists
 
 	history   []string
 	counts    map[string]int
@@ -90,6 +91,10 @@ func newSequence(t *testing.T, random *rand.Rand, counts map[string]int) *sequen
 		"scim.token_file=" + filepath.Join(c.Dir, "scim"),
 	} {
 		c.Settings = append(c.Settings, "auth.issuers.corp."+setting)
+	}
+	if random.IntN(2) == 0 {
+		c.Settings = append(c.Settings, "auth.issuers.corp.scim.groups=displayName")
+		counts["sequences with scim.groups"]++
 	}
 	c.Settings = append(c.Settings, "log.level=error")
 	c.EnableArchive()
