@@ -285,7 +285,7 @@ func (n *Node) bootstrap(ctx context.Context, ids []string) error {
 	if err := n.nameCluster(); err != nil {
 		return err
 	}
-	n.setTiming(n.raft(), n.cfg.Timing) // there is no leader to disrupt yet
+	n.setTiming(n.cfg.Timing) // there is no leader to disrupt yet
 	n.log.Info("formed a new cluster", "cluster_id", n.ident.get().ClusterID, "nodes", nodeNames(ids))
 	n.locateMembers(ctx)
 	return nil

@@ -16,7 +16,7 @@ func TestRevokedNodeNeedsANewCertificate(t *testing.T) {
 		defer c.closeAll()
 		leader, gone := c.leader(), c.follower()
 		call := func(from, to *host) error {
-			_, err := opReport.Call(t.Context(), from.node.port, to.name, empty{})
+			_, err := opReport.Call(t.Context(), from.node.port, to.name, reportRequest{})
 			return err
 		}
 		c.eventually("the version allows it", func() bool { return leader.node.ClusterVersion() >= fsm.RevokedNodesSince })
@@ -56,7 +56,7 @@ func TestOnlyTheRevokedNodeConsidersItselfRemoved(t *testing.T) {
 		time.Sleep(time.Second) // the other member applies the revocation
 		gone.heal()
 		c.eventually("the revoked node learns of it", gone.node.Removed)
-		_, _ = opReport.Call(t.Context(), leader.node.port, gone.name, empty{})
+		_, _ = opReport.Call(t.Context(), leader.node.port, gone.name, reportRequest{})
 		if leader.node.wasRevoked() {
 			t.Error("a member takes its own rejection for a revocation")
 		}

@@ -35,7 +35,7 @@ const (
 )
 
 // Timing holds the Raft timeouts that detect a failed leader. All nodes of a cluster should use the
-// same values.
+// same values. An election takes longer than Election if the disks need longer to store the votes.
 type Timing struct {
 	Heartbeat time.Duration // a follower starts an election after 1-2 times this long without contact
 	Election  time.Duration // delay before a candidate retries; at least Heartbeat

@@ -35,8 +35,9 @@
 // leader tasks, and clock.go compares clocks and log time. bootstrap.go and members.go handle
 // membership. identity.go, startcheck.go, snapshots.go, compact.go and disk.go manage the data
 // directory (docs/format/data-directory.md), and offline.go opens that directory while the node is
-// stopped. serving.go and withdraw.go decide whether the node should receive traffic, and
-// slow_disk.go reacts to slow commits. ops.go defines the RPCs between nodes.
+// stopped. serving.go and withdraw.go decide whether the node should receive traffic,
+// slow_disk.go reacts to slow commits, and stall.go collects the reports of a disk that does not respond.
+// election_timing.go owns Raft's timeouts. ops.go defines the RPCs between nodes.
 //
 // # Dependencies
 //

@@ -50,7 +50,7 @@ func (n *Node) awaitRemoteLeader(ctx context.Context) error {
 
 // electEarly lowers the timeouts of r to Timing.Lease, the least that Raft accepts, until another node
 // has replaced leader. Raft checks the last contact as soon as its timeout is lowered. The change is
-// temporary, because slow disks might never complete an election in that time.
+// temporary, because a distant voter might never respond in that time.
 func (n *Node) electEarly(ctx context.Context, r *raft.Raft, leader string) {
 	timing := n.cfg.Timing
 	ctx, cancel := context.WithTimeout(ctx, 2*timing.Election)
@@ -64,7 +64,7 @@ func (n *Node) electEarly(ctx context.Context, r *raft.Raft, leader string) {
 		return
 	}
 	n.log.Info("the leader refuses connections; starting an election", "leader", leader)
-	n.setTiming(r, Timing{Heartbeat: timing.Lease, Election: timing.Lease})
+	n.setTiming(Timing{Heartbeat: timing.Lease, Election: timing.Lease})
 	<-ctx.Done()
-	n.setTiming(r, timing)
+	n.setTiming(timing)
 }

@@ -106,7 +106,7 @@ func (n *Node) reportOf(ctx context.Context, id string) (report, error) {
 	if id == n.ident.serverID() {
 		return n.report(), nil
 	}
-	r, err := callVoter(ctx, n, raft.ServerID(id), opReport, empty{})
+	r, err := callVoter(ctx, n, raft.ServerID(id), opReport, reportRequest{})
 	if err != nil {
 		return report{}, err
 	}
@@ -123,7 +123,7 @@ func (n *Node) report() report {
 		Applied: n.fsm.Meta().Index, LastIndex: n.raft().LastIndex(),
 		Replica: n.ident.get().Replica || n.cfg.Replica,
 		Serving: n.serving() == nil, Alarms: n.alarms.list(), Full: n.disk.level() == diskCritical,
-		Condition: condition,
+		Condition: condition, Writes: n.store.Writes() + 1,
 	}
 }
 

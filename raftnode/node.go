@@ -60,6 +60,8 @@ type Node struct {
 	health        health
 	servingState  servingState
 	withdrawal    withdrawal
+	stalls        stalls
+	election      *electionTiming
 	holdChecked   bool // by holdAfterUpgrade; only announce uses it
 
 	// Commands and reads.
@@ -112,8 +114,8 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 		alarms: newAlarms(c.Logger, c.Metrics), discovery: newDiscovery(c.Join),
 		notify: make(chan bool, 16), observed: make(chan raft.Observation, 16), heal: make(chan struct{}, 1),
 		producer: newProducer(), queue: newQueue(MaxQueued, MaxQueuedBytes),
-		changing: make(chan struct{}, 1),
-		disk:     &disk{fs: c.FS, dir: c.Dir, ballast: c.BallastBytes, basis: c.DiskBasis, free: c.FreeDisk},
+		changing: make(chan struct{}, 1), election: newElectionTiming(), stalls: stalls{probe: make(chan struct{}, 1)},
+		disk: &disk{fs: c.FS, dir: c.Dir, ballast: c.BallastBytes, basis: c.DiskBasis, free: c.FreeDisk},
 	}
 	n.envelopes, n.forwards = newFlights(maxEnvelopes, n.queue.ring), newFlights(maxForwards, n.queue.ring)
 	n.closing, n.stop = context.WithCancel(context.Background())
@@ -122,6 +124,7 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 		n.log.Warn("leader task failed and will be retried", "duty", name, "term", uint64(term), "error", err)
 	}
 	n.confirm = newConfirmer(func(ctx context.Context) (uint64, error) { return n.readIndex(ctx, false) })
+	defer context.AfterFunc(ctx, func() { n.stalls.stopping.Store(true) })()
 	if err := n.open(ctx); err != nil {
 		return nil, errors.Join(n.disk.explain(err), n.closeStores())
 	}
@@ -164,7 +167,8 @@ func (n *Node) open(ctx context.Context) (err error) {
 		return err
 	}
 	n.store = logstore.Chain(base, logstore.Options{
-		Path: c.FS.PathJoin(c.Dir, logDir), Fatal: n.fatal, Floor: n.compactionLimit, Metrics: n.metrics.log, Deadline: c.diskHangTimeout, Ahead: true,
+		Path: c.FS.PathJoin(c.Dir, logDir), Fatal: n.fatal, Floor: n.compactionLimit, Metrics: n.metrics.log, Ahead: true,
+		Deadline: c.diskHangTimeout, Stalled: n.logStalled,
 	})
 	if err := checkStart(c.FS, c.Dir, n.store, n.fsm.Meta()); err != nil {
 		return err
@@ -252,7 +256,7 @@ func (n *Node) startRaft() (err error) {
 	in := &instance{log: &sealable{Store: n.store, snaps: n.snaps}, logger: newRaftLogger(n.log)}
 	in.transport = newTransport(n.port.RaftLayer(), in.logger, n.cfg.Timing.Lease/2, n)
 	id := raft.ServerID(n.ident.serverID())
-	in.raft, err = raft.NewRaft(raftConfig(&n.cfg, id, n.notify, in.logger), n.machine, in.log, n.store, n.snaps, in.transport)
+	in.raft, err = raft.NewRaft(raftConfig(&n.cfg, id, n.notify, in.logger), n.machine, in.log, voteStore{n.store, n.election}, n.snaps, in.transport)
 	if err != nil {
 		if failure := n.store.Err(); failure != nil {
 			err = failure // Raft's error keeps the message but loses the hint
@@ -264,6 +268,7 @@ func (n *Node) startRaft() (err error) {
 		return ok
 	}))
 	n.instance.Store(in)
+	n.setTiming(n.cfg.Timing.atStartup())
 	return nil
 }
 
@@ -340,7 +345,7 @@ func (n *Node) startLoops() {
 	for _, loop := range []func(context.Context){
 		n.leadership, n.observe, n.superviseRaft, n.endStartupTiming, n.dispatch, n.confirm.run, n.maintainFreshness,
 		n.announce, n.findCluster, n.watchLeader, n.watchDisk, n.watchClock, n.watchCertificates, n.compact,
-		n.probeDisk, n.watchCommits, n.watchCondition,
+		n.adaptElections, n.probeDisk, n.watchCommits, n.watchCondition,
 	} {
 		n.tasks.Go(func() { loop(n.closing) })
 	}
@@ -352,21 +357,6 @@ func (n *Node) observe(ctx context.Context) {
 		n.leaderChanged.Store(time.Now().UnixNano())
 		n.moved.fire()
 	}
-}
-
-// endStartupTiming switches Raft from the longer startup timeouts to the configured ones, once the
-// node has caught up or has waited long enough for a leader.
-func (n *Node) endStartupTiming(ctx context.Context) {
-	deadline := time.Now().Add(10 * bootTimeoutFactor * n.cfg.Timing.Election)
-	if n.isMember() && n.otherVoters() == 0 {
-		deadline = time.Now() // a sole voter cannot disrupt another leader
-	}
-	for n.Staleness() > DefaultMaxStaleness && time.Now().Before(deadline) {
-		if wait.Sleep(ctx, freshInterval) != nil {
-			return
-		}
-	}
-	n.setTiming(n.raft(), n.cfg.Timing)
 }
 
 // installed is called on Raft's goroutine after a snapshot has replaced the state.
@@ -451,6 +441,7 @@ func (n *Node) Close() error {
 }
 
 func (n *Node) close() error {
+	n.stalls.stopping.Store(true)
 	n.retire()
 	n.stop()
 	n.tasks.Wait()

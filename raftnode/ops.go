@@ -7,6 +7,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/peerop"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
@@ -23,7 +24,7 @@ var (
 	opReadIndex = peer.Op[readIndexRequest, readIndexResponse](peerop.ReadIndex) // confirm leadership and get the commit index
 	opTerm      = peer.Op[empty, termResponse](peerop.Term)                      // get the current term
 	opClock     = peer.Op[empty, clockResponse](peerop.Clock)                    // get the wall clock time
-	opReport    = peer.Op[empty, report](peerop.Report)                          // get a status report
+	opReport    = peer.Op[reportRequest, report](peerop.Report)                  // get a status report
 	opChange    = peer.Op[changeRequest, empty](peerop.Change)                   // change the membership or transfer leadership
 	opReplica   = peer.Op[replicaRequest, empty](peerop.Replica)                 // set whether the receiver remains a non-voter
 	opChecks    = peer.Op[empty, checksResponse](peerop.Checks)                  // get the latest digest checks
@@ -118,6 +119,10 @@ type (
 		UnixMilli int64 `cbor:"1,keyasint"`
 	}
 
+	reportRequest struct {
+		Probe bool `cbor:"1,keyasint,omitempty"` // write to an idle log, so that later reports show whether the disk works
+	}
+
 	// report is a node's response to opReport.
 	report struct {
 		Disk      record.ID `cbor:"1,keyasint"`
@@ -129,6 +134,7 @@ type (
 		Alarms    []Alarm   `cbor:"7,keyasint,omitempty"`
 		Full      bool      `cbor:"8,keyasint,omitempty"` // the disk is full; an almost full disk only raises the alarm
 		Condition condition `cbor:"9,keyasint,omitempty"`
+		Writes    uint64    `cbor:"10,keyasint,omitempty"` // completed writes to the log, plus 1; an older release sends 0
 	}
 
 	changeRequest struct {
@@ -181,7 +187,12 @@ func (n *Node) serve() {
 	n.port.Handle(opClock.ServedBy(func(context.Context, peer.From, empty) (clockResponse, error) {
 		return clockResponse{UnixMilli: n.cfg.WallClock().UnixMilli()}, nil
 	}))
-	n.port.Handle(opReport.ServedBy(func(context.Context, peer.From, empty) (report, error) { return n.report(), nil }))
+	n.port.Handle(opReport.ServedBy(func(_ context.Context, _ peer.From, q reportRequest) (report, error) {
+		if q.Probe {
+			wait.Wake(n.stalls.probe)
+		}
+		return n.report(), nil
+	}))
 	n.port.Handle(opChange.ServedBy(n.serveChange))
 	n.port.Handle(opReplica.ServedBy(n.serveReplica))
 	n.port.Handle(opChecks.ServedBy(n.serveChecks))

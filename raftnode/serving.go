@@ -45,8 +45,9 @@ func (n *Node) Removed() bool { return n.servingState.removed.Load() && n.ready(
 
 // checkLag updates lagRounds. It contacts other nodes only while this node is not ready. A
 // leader never counts as lagging, because its followers would then lag too and no node would remain.
+// Nor does a node that waits for its disk: decideSlowness compares it with the other nodes.
 func (n *Node) checkLag(ctx context.Context) {
-	if n.ready() == nil || n.raft().State() == raft.Leader || !n.leaderExists(ctx) {
+	if n.ready() == nil || n.raft().State() == raft.Leader || n.stalls.log.duration() > 0 || !n.leaderExists(ctx) {
 		n.servingState.lagRounds.Store(0)
 	} else if n.servingState.lagRounds.Load() < maxLagRounds {
 		n.servingState.lagRounds.Add(1)

@@ -26,8 +26,7 @@ func raftConfig(c *Config, id raft.ServerID, notify chan<- bool, logger hclog.Lo
 	rc := raft.DefaultConfig()
 	rc.ProtocolVersion = raft.ProtocolVersionMax
 	rc.LocalID = id
-	rc.HeartbeatTimeout = bootTimeoutFactor * c.Timing.Heartbeat
-	rc.ElectionTimeout = bootTimeoutFactor * c.Timing.Election
+	rc.HeartbeatTimeout, rc.ElectionTimeout = c.Timing.atStartup().Heartbeat, c.Timing.atStartup().Election
 	rc.LeaderLeaseTimeout = c.Timing.Lease // cannot be reloaded
 	rc.CommitTimeout = commitTimeout
 	rc.MaxAppendEntries = maxAppendEntries
@@ -44,11 +43,6 @@ func raftConfig(c *Config, id raft.ServerID, notify chan<- bool, logger hclog.Lo
 	return rc
 }
 
-// setTiming replaces the heartbeat and election timeouts of r with those in t.
-func (n *Node) setTiming(r *raft.Raft, t Timing) {
-	rc := r.ReloadableConfig() // ReloadConfig sets every field, so start from the current values
-	rc.HeartbeatTimeout, rc.ElectionTimeout = t.Heartbeat, t.Election
-	if err := r.ReloadConfig(rc); err != nil {
-		n.log.Error("cannot change Raft's timeouts", "error", err)
-	}
+func (t Timing) atStartup() Timing {
+	return Timing{Heartbeat: bootTimeoutFactor * t.Heartbeat, Election: bootTimeoutFactor * t.Election, Lease: t.Lease}
 }

@@ -12,10 +12,18 @@ import (
 // handOverRetry is the pause after an attempt to transfer leadership, during which Raft rejects commands.
 const handOverRetry = 2 * time.Second
 
-// probeDisk lets an idle node confirm that its disk is slow, and notice that it has recovered.
+// probeDisk lets an idle node confirm that its disk is slow, and notice that it has recovered. It also tests
+// the disk for a node whose own disk has stalled. The store reports a failure as fatal.
 func (n *Node) probeDisk(ctx context.Context) {
-	for wait.Sleep(ctx, aligned.Next(diskInterval)) == nil {
-		_ = n.store.Probe() // the store reports a failure as fatal
+	for {
+		select {
+		case <-time.After(aligned.Next(diskInterval)):
+			_ = n.store.Probe()
+		case <-n.stalls.probe:
+			_ = n.store.Measure()
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 
@@ -23,6 +31,10 @@ func (n *Node) probeDisk(ctx context.Context) {
 // commit waits for the leader's disk.
 func (n *Node) watchCommits(ctx context.Context) {
 	for wait.Sleep(ctx, aligned.Next(conditionInterval)) == nil {
+		if n.logHangs() {
+			n.alarms.raise(AlarmSlowDisk, "the disk is not responding, and this node waits for it unless the other nodes can take over; check the storage of the data directory")
+			continue
+		}
 		if !n.store.Latency().Slow {
 			n.alarms.clear(AlarmSlowDisk)
 			continue

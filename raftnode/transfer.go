@@ -55,7 +55,7 @@ func (n *Node) bestVoter(ctx context.Context) (best raft.ServerID, its report) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	last := n.raft().LastIndex()
-	answers := callVoters(ctx, n, opReport, empty{})
+	answers := callVoters(ctx, n, opReport, reportRequest{})
 	for _, id := range votersOf(n.raft()) {
 		_, disk, _ := splitServerID(string(id))
 		i := slices.IndexFunc(answers, func(r report) bool { return r.Disk == disk })

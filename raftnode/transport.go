@@ -17,7 +17,7 @@ import (
 const redial = 100 * time.Millisecond
 
 // A transport is Raft's network transport over the peer port. It changes the library's behavior in
-// five ways.
+// six ways.
 //
 // First, Raft backs off for up to ten seconds from an unreachable follower and cannot be notified
 // when the follower returns. The transport hides such failures by retrying an append until the
@@ -41,6 +41,8 @@ const redial = 100 * time.Millisecond
 //
 // Fifth, Raft's idle connections outlive a peer's process, and an election would fail on them. The
 // transport resends an RPC whose connection turns out to be closed.
+//
+// Sixth, the transport reports the steps of an election to electionTiming.
 type transport struct {
 	*raft.NetworkTransport
 	node  replica
@@ -58,6 +60,9 @@ type replica interface {
 	replicatesTo(id raft.ServerID, term uint64) bool // the node leads in term and id is a member
 	staysIn(term uint64) bool                        // a leader of term would not change its term or role
 	durable() uint64                                 // last log index on its disk
+
+	preVote(id raft.ServerID, request func() (granted bool)) (counts bool) // runs a request for id's pre-vote
+	vote(id raft.ServerID, request func())                                 // runs a request for id's vote
 }
 
 // An emptyAppend is the last AppendEntries call without entries that a follower accepted.
@@ -133,13 +138,20 @@ func resend(send func() error) error {
 }
 
 // RequestVote implements raft.Transport.
-func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
-	return resend(func() error { return t.NetworkTransport.RequestVote(id, target, q, a) })
+func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) (err error) {
+	t.node.vote(id, func() {
+		err = resend(func() error { return t.NetworkTransport.RequestVote(id, target, q, a) })
+	})
+	return err
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
-	return resend(func() error { return t.NetworkTransport.RequestPreVote(id, target, q, a) })
+func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) (err error) {
+	a.Granted = t.node.preVote(id, func() bool {
+		err = resend(func() error { return t.NetworkTransport.RequestPreVote(id, target, q, a) })
+		return err == nil && a.Granted
+	})
+	return err
 }
 
 // TimeoutNow implements raft.Transport.

@@ -59,6 +59,9 @@ func (inTerm) replicatesTo(raft.ServerID, uint64) bool { return false }
 func (n inTerm) staysIn(term uint64) bool              { return term <= n.term }
 func (n inTerm) durable() uint64                       { return n.disk }
 
+func (inTerm) preVote(_ raft.ServerID, request func() bool) bool { return request() }
+func (inTerm) vote(_ raft.ServerID, request func())              { request() }
+
 func newTalker(t *testing.T, quiet time.Duration) *transport {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

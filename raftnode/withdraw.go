@@ -64,6 +64,8 @@ func (n *Node) impairment() (condition, error) {
 	switch {
 	case n.disk.level() != diskOK:
 		return conditionUnfit, fault.New(fault.Unavailable, "the disk of this node is almost full")
+	case n.logHangs(), n.stalls.other.duration() > 0:
+		return conditionSlow, fault.New(fault.Unavailable, "the disk of this node is not responding")
 	case disk.Slow:
 		return conditionSlow, fault.New(fault.Unavailable, "the disk of this node is slow")
 	case n.servingState.wasReady.Load() && n.Staleness() > maxLag:
@@ -76,13 +78,16 @@ func (n *Node) impairment() (condition, error) {
 	return conditionFit, nil
 }
 
-// watchCondition withdraws this node while it has a problem that the other nodes do not share.
+// watchCondition carries out the results of decideSlowness.
 func (n *Node) watchCondition(ctx context.Context) {
 	var since, latest, returned time.Time // of the consecutive rounds with a reason; of the last return
+	var evidence takeoverEvidence
 	hold := minHold
 	for wait.Sleep(ctx, aligned.Next(conditionInterval)) == nil {
 		start := time.Now()
-		reason, withdrawn := n.reasonToWithdraw(ctx), load(&n.withdrawal.impaired) != nil
+		exit, reason := n.decideSlowness(ctx, &evidence)
+		n.stalls.replaceable.Store(exit)
+		withdrawn := load(&n.withdrawal.impaired) != nil
 		if reason == nil {
 			since = time.Time{}
 			if withdrawn && time.Since(latest) >= hold {
@@ -108,18 +113,29 @@ func (n *Node) watchCondition(ctx context.Context) {
 	}
 }
 
-// reasonToWithdraw returns this node's impairment if other nodes can serve better. A fit node never
-// withdraws, so some node always remains. Slowness must also be the exception among the other voters,
-// or load would move all traffic to the leader, which is never behind.
-func (n *Node) reasonToWithdraw(ctx context.Context) error {
+// decideSlowness is the only function that takes a node out of service for slowness, and does so only if other
+// nodes can take over. It uses no disk.
+//
+// withdraw is this node's impairment if other nodes can serve better. A fit node never withdraws, so some node
+// always remains. Slowness must also be the exception among the other voters, or load would move all traffic to
+// the leader, which is never behind.
+//
+// exit means that the process ends once its log misses the deadline, which is the only way for a hung leader to
+// hand over. The other voters must be a majority that is writing to its disks.
+func (n *Node) decideSlowness(ctx context.Context, evidence *takeoverEvidence) (exit bool, withdraw error) {
 	own, reason := n.impairment()
+	stalled := n.stalls.log.duration()
 	if reason == nil {
 		n.withdrawal.missed.reset()
-		return nil
+		if stalled < suspectAfter {
+			*evidence = takeoverEvidence{}
+			return false, nil
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, conditionTimeout)
 	defer cancel()
-	reports := callVoters(ctx, n, opReport, empty{})
+	reports := callVoters(ctx, n, opReport, reportRequest{Probe: stalled >= suspectAfter || n.stalls.other.duration() > 0})
+	exit = evidence.working(stalled, reports) > len(votersOf(n.raft()))/2
 	fit, slow := 0, 0
 	for _, r := range reports {
 		switch {
@@ -131,9 +147,9 @@ func (n *Node) reasonToWithdraw(ctx context.Context) error {
 	}
 	_, reason = n.impairment() // the calls may have been long
 	if fit > slow || len(reports) == 0 && n.withdrawal.missed.proven() {
-		return reason
+		return exit, reason
 	}
-	return nil
+	return exit, nil
 }
 
 const (

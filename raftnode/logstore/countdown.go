@@ -27,10 +27,11 @@ func newCountdown(limit time.Duration) *countdown {
 
 // expired must be called each time the timer fires. It reports whether the countdown has expired.
 func (c *countdown) expired() bool {
-	if c.parts--; c.parts > 0 {
-		runtime.Gosched()
-		c.timer.Reset(c.part)
-		return false
-	}
-	return true
+	c.parts--
+	runtime.Gosched()
+	c.timer.Reset(c.part)
+	return c.parts <= 0
 }
+
+// elapsed returns the time that has counted so far. It continues to grow after the countdown has expired.
+func (c *countdown) elapsed() time.Duration { return time.Duration(countdownParts-c.parts) * c.part }

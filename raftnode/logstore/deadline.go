@@ -22,6 +22,7 @@ var errClosed = fault.New(fault.Unavailable, "the raft log is closed")
 type deadline struct {
 	base    Base
 	limit   time.Duration
+	stalled func(time.Duration) bool
 	path    string
 	metrics *Metrics
 	failure *failure
@@ -48,6 +49,7 @@ func newDeadline(base Base, o Options, f *failure) *deadline {
 	d := &deadline{
 		base:    base,
 		limit:   o.Deadline,
+		stalled: o.Stalled,
 		path:    o.Path,
 		metrics: o.Metrics,
 		failure: f,
@@ -92,26 +94,32 @@ func (d *deadline) write(act string, do func() error) error {
 	if err := d.failure.get(); err != nil {
 		return err
 	}
+	w := write{act, do, make(chan error, 1)}
+	select { // the caller of the write in progress watches the disk
+	case d.writes <- w:
+	case <-d.failure.tripped:
+		return d.failure.get()
+	case <-d.stop:
+		return errClosed
+	}
 	left := newCountdown(d.limit)
 	defer left.timer.Stop()
-	w := write{act, do, make(chan error, 1)}
-	writes, tripped, stop := d.writes, d.failure.tripped, d.stop // set to nil once the writer has w
 	for {
 		select {
-		case writes <- w:
-			writes, tripped, stop = nil, nil, nil
-		case <-tripped:
-			return d.failure.get()
-		case <-stop:
-			return errClosed
 		case err := <-w.done:
 			return err
 		case <-left.timer.C:
-			if left.expired() {
+			if d.givesUp(left) {
 				return d.missed(act)
 			}
 		}
 	}
+}
+
+// givesUp reports a stalled operation each time the timer of left fires, and returns whether the operation fails.
+func (d *deadline) givesUp(left *countdown) bool {
+	expired := left.expired()
+	return d.stalled(left.elapsed()) && expired
 }
 
 // read runs do under the deadline. The errors that Raft expects for a missing entry or key are
@@ -142,7 +150,7 @@ func read[T any](d *deadline, act string, do func() (T, error)) (T, error) {
 			}
 			return a.value, a.err
 		case <-left.timer.C:
-			if left.expired() {
+			if d.givesUp(left) {
 				return none, d.missed(act)
 			}
 		}

@@ -23,7 +23,7 @@
 // fatal. Options.Fatal is called once with an error that gives the cause and the remedy, and every
 // later write returns the same error. The process must exit, and the next start rereads the log.
 // Exiting also ends the leadership of a node with a hung disk. Raft alone would not, because its
-// heartbeats do not touch the disk.
+// heartbeats do not touch the disk. Options.Stalled lets the node wait instead, if no other can take over.
 //
 // The package does not interpret the entries.
 package logstore

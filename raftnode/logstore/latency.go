@@ -34,6 +34,7 @@ type latencyMeter struct {
 	last    time.Duration
 	excess  time.Duration // time with slow writes, less the time with fast writes since
 	slow    bool
+	writes  uint64
 }
 
 func (m *latencyMeter) begin() {
@@ -58,6 +59,7 @@ func (m *latencyMeter) end() time.Duration {
 	m.excess = min(max(m.excess+weight, 0), maxExcess)
 	m.slow = m.excess >= slowAfter || m.slow && m.excess > 0
 	m.started, m.ended, m.last = time.Time{}, now, took
+	m.writes++
 	return took
 }
 
@@ -74,22 +76,35 @@ func (m *latencyMeter) read() Latency {
 	return l
 }
 
-// needsProbe reports whether recent writes were slow, and no later write shows if they still are.
-func (m *latencyMeter) needsProbe() bool {
+// needsProbe reports whether no current write shows the speed of the disk. Unless always is set, recent writes
+// must also have been slow.
+func (m *latencyMeter) needsProbe(always bool) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.excess > 0 && m.started.IsZero() && time.Since(m.ended) >= probeAfter
+	return (always || m.excess > 0) && m.started.IsZero() && time.Since(m.ended) >= probeAfter
 }
 
 // Latency returns the speed of the recent writes. It does not wait for the disk.
 func (s *Store) Latency() Latency { return s.disk.latency.read() }
 
+// Writes returns the number of completed writes. It does not wait for the disk.
+func (s *Store) Writes() uint64 {
+	m := &s.disk.latency
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.writes
+}
+
 // Probe updates Latency while the log is idle after slow writes, and otherwise does nothing. It
 // rewrites the current term. That changes nothing, because no other write runs between its read and
 // its write.
-func (s *Store) Probe() error {
-	d := s.disk
-	if !d.latency.needsProbe() {
+func (s *Store) Probe() error { return s.disk.probe(false) }
+
+// Measure is like Probe, but also writes to an idle log whose writes were fast.
+func (s *Store) Measure() error { return s.disk.probe(true) }
+
+func (d *deadline) probe(always bool) error {
+	if !d.latency.needsProbe(always) {
 		return nil
 	}
 	return d.write("measure the disk", func() error {
