@@ -142,6 +142,7 @@ type clusterNode interface {
 	ClusterVersion() uint32
 	Staleness() time.Duration
 	Removed() bool
+	DiskStalled(time.Duration)
 	AwaitsRestore() error
 	LeaderChanged() time.Time
 	Unannounced() []string

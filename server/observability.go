@@ -39,6 +39,7 @@ func (s *dataPlane) buildAudit(self record.Principal) (err error) {
 		awaited = seeded
 	}
 	s.audit, err = audit.New(required(audit.Config{
+		Stalled:    s.node.DiskStalled,
 		Node:       s.node,
 		Self:       s.c.Node.Node,
 		Actor:      self,

@@ -37,19 +37,18 @@ func (s *step) do(f func() error) error {
 	return err
 }
 
-// problem returns errStalled if the step has been running too long, or else the error from its last
-// run.
-func (s *step) problem(now time.Time) error {
-	if since := s.since.Load(); since != 0 && now.UnixNano()-since > int64(diskTimeout) {
-		return errStalled
+// running returns how long the step has been running, or 0.
+func (s *step) running(now time.Time) time.Duration {
+	if since := s.since.Load(); since != 0 {
+		return time.Duration(now.UnixNano() - since)
 	}
-	if err := s.err.Load(); err != nil {
-		return *err
-	}
-	return nil
+	return 0
 }
 
-var errStalled = fmt.Errorf("the disk has not responded for more than %v", diskTimeout)
+var (
+	errStalled   = fmt.Errorf("the disk has not responded for more than %v", diskTimeout)
+	errQueueFull = fmt.Errorf("%w, and the queue for events is full", errStalled)
+)
 
 // writeFailure describes why events cannot be written.
 type writeFailure struct {
@@ -62,6 +61,8 @@ func writeFailureOf(err error) *writeFailure {
 	switch {
 	case errors.Is(err, errStalled), errors.Is(err, errDiskLow):
 		t.public = err.Error()
+	case fault.Of(err) == fault.Quota: // the chain's own queue
+		t.public = errQueueFull.Error()
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		t.public = "the disk is full"
 	}
@@ -86,27 +87,41 @@ func (l *Log) watch(ctx context.Context) {
 	}
 }
 
-// checkWritable checks whether events can be written, and raises or clears the audit alarm.
+// checkWritable checks whether events can be written, and raises or clears the audit alarm. A stall alone rejects
+// no request, because the other nodes may have the same storage.
 func (l *Log) checkWritable(now time.Time) {
 	l.diskLow.Store(slices.ContainsFunc(l.c.Node.Status().Alarms, func(a raftnode.Alarm) bool { return a.Name == raftnode.AlarmDisk }))
 	var err error
+	var longest time.Duration
 	for _, s := range []*step{&l.writing, &l.sealing, &l.syncing} {
-		if err = s.problem(now); err != nil {
-			break
+		if last := s.err.Load(); last != nil && err == nil && !errors.Is(*last, errNoCluster) {
+			err = *last
 		}
+		longest = max(longest, s.running(now))
 	}
-	if err == nil || errors.Is(err, errNoCluster) {
-		if l.failure.Swap(nil) != nil {
-			l.c.Node.Clear(raftnode.AlarmAudit)
-		}
-		return
+	stalled := longest > diskTimeout
+	if stalled && l.c.Stalled != nil {
+		l.c.Stalled(longest)
 	}
-	l.failure.Store(writeFailureOf(err))
-	what := "this node rejects requests until writes succeed; other nodes are not affected"
-	if r := l.rules.Load(); r == nil || r.Drop || !r.calls {
-		what = "requests continue, and their audit events are dropped and counted"
+	if stalled && err == nil && l.queue.almostFull() {
+		err = errQueueFull
 	}
-	l.c.Node.Raise(raftnode.AlarmAudit, fmt.Sprintf("cannot write audit events: %v; %s", err, what))
+	var failure *writeFailure
+	what := "requests continue while the queue for their events has room; check the storage of the data directory"
+	switch r := l.rules.Load(); {
+	case err == nil && stalled:
+		err = errStalled
+	case err == nil:
+	case r == nil || r.Drop || !r.calls:
+		failure, what = writeFailureOf(err), "requests continue, and their audit events are dropped and counted"
+	default:
+		failure, what = writeFailureOf(err), "this node rejects requests until writes succeed"
+	}
+	if l.failure.Store(failure); err != nil {
+		l.c.Node.Raise(raftnode.AlarmAudit, fmt.Sprintf("cannot write audit events: %v; %s", err, what))
+	} else {
+		l.c.Node.Clear(raftnode.AlarmAudit)
+	}
 }
 
 // Refuses returns an error if this node must reject requests because it cannot write their audit

@@ -57,6 +57,9 @@ type Config struct {
 	// settings.
 	Seeded func(*fsm.View) (bool, error)
 
+	// Stalled, if not nil, is called several times a second while a write is overdue; see raftnode.Node.DiskStalled.
+	Stalled func(took time.Duration)
+
 	Registerer prometheus.Registerer // nil disables metrics
 	Logger     *slog.Logger          // nil discards logs
 

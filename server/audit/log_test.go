@@ -356,8 +356,15 @@ func TestADiskThatStandsStillIsNoticed(t *testing.T) {
 			t.Errorf("after a second: %v", err)
 		}
 		_ = wait.Sleep(t.Context(), 2*time.Second)
+		if err := n1.Refuses(); err != nil || !n1.alarmed() {
+			t.Errorf("after three seconds: %v, alarmed: %v", err, n1.alarmed())
+		}
+		n1.queue.mu.Lock()
+		n1.queue.bytes = maxWaitingBytes
+		n1.queue.mu.Unlock()
+		_ = wait.Sleep(t.Context(), time.Second)
 		if err := n1.Refuses(); err == nil || !strings.Contains(err.Error(), "not responded") {
-			t.Errorf("after three seconds: %v", err)
+			t.Errorf("with a full queue: %v", err)
 		}
 		close(answers)
 		<-stuck

@@ -83,6 +83,13 @@ func (q *queue) put(n *rawEvent) bool {
 	return true
 }
 
+// almostFull reports whether the remaining room is needed for the requests in flight.
+func (q *queue) almostFull() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.list) >= maxWaiting*3/4 || q.bytes >= maxWaitingBytes*3/4
+}
+
 // take returns all queued events and the lost count. It reuses into as the buffer for later events.
 func (q *queue) take(into []rawEvent) (list []rawEvent, lost uint64) {
 	q.mu.Lock()

@@ -380,3 +380,6 @@ func (n *Node) Call(ctx context.Context, node string, op uint16, body []byte) ([
 	}
 	return answer, err
 }
+
+// DiskStalled does nothing, because a simulated node never withdraws.
+func (*Node) DiskStalled(time.Duration) {}
