@@ -26,6 +26,7 @@ const (
 	fetchTimeout       = 5 * time.Second
 	minRefreshInterval = time.Minute      // between fetches for unknown key IDs, which anyone can send
 	refreshRetry       = 10 * time.Second // initial delay after a failed fetch
+	minCheckInterval   = 5 * time.Second  // between fetches for announced withdrawals, about which nodes can keep disagreeing
 	maxStaleKeys       = 24 * time.Hour   // how long keys are trusted without a successful refresh
 )
 
@@ -61,6 +62,7 @@ type remoteKeys struct {
 	latest     *keyRecord
 	active     *keyRecord // the record in keySet; see install
 	expires    time.Time  // of active, on the monotonic clock
+	announced  *keyRecord // from another node, with withdrawals that the next fetch checks; otherwise nil
 	stored     bool       // active is from the file of an earlier process
 	hasFetched bool       // this process has received keys from the issuer
 }
@@ -125,7 +127,7 @@ func (r *remoteKeys) usable() bool {
 func (r *remoteKeys) run(ctx context.Context, every time.Duration) {
 	r.loaded.wait(ctx, loadTimeout) // the first fetch must see which stored keys were withdrawn
 	r.loaded.open()
-	retry := refreshRetry
+	retry, checks := refreshRetry, rate.NewLimiter(rate.Every(minCheckInterval), 3)
 	for ctx.Err() == nil {
 		_, err, _ := r.flight.Do("", func() (any, error) { return nil, r.fetch(ctx) })
 		pause := every
@@ -136,7 +138,12 @@ func (r *remoteKeys) run(ctx context.Context, every time.Duration) {
 		} else {
 			retry = refreshRetry
 		}
-		_ = wait.SleepOr(ctx, pause, r.retry)
+		if r.unchecked() == nil {
+			_ = wait.SleepOr(ctx, pause, r.retry)
+		}
+		if r.unchecked() != nil {
+			_ = checks.Wait(ctx)
+		}
 	}
 }
 
@@ -144,7 +151,7 @@ func (r *remoteKeys) run(ctx context.Context, every time.Duration) {
 func (r *remoteKeys) fetch(ctx context.Context) error {
 	defer r.attempted.open()
 	defer r.updated.send()
-	before := r.record()
+	before, announced := r.record(), r.unchecked()
 	next := &keyRecord{Source: before.Source, Fetched: time.Now().UnixMilli()}
 	var err error
 	if next.Keys, err = r.download(ctx); err == nil {
@@ -153,10 +160,22 @@ func (r *remoteKeys) fetch(ctx context.Context) error {
 	if errors.Is(err, errEmptySet) {
 		next.Keys = nil
 	}
+	r.update(func(own *keyRecord) (merged *keyRecord) {
+		if r.announced != nil && err != nil { // a withdrawal stands unless the issuer contradicts it
+			merged = own.merge(r.announced, r.stored)
+		}
+		if r.announced == announced || err != nil {
+			r.announced = nil
+		}
+		return merged
+	})
 	if err == nil || errors.Is(err, errEmptySet) {
 		r.update(func(own *keyRecord) *keyRecord {
 			r.hasFetched = r.hasFetched || err == nil
 			if own != before && own.Fetched > next.Fetched && !own.inFuture() && !r.stored {
+				if len(next.missingFrom(own)) > 0 {
+					r.retry.send() // either response can be outdated
+				}
 				return nil // another node has fetched the keys in the meantime
 			}
 			return next.succeeding(own)
@@ -203,6 +222,13 @@ func (r *remoteKeys) record() *keyRecord {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.latest
+}
+
+// unchecked returns r.announced.
+func (r *remoteKeys) unchecked() *keyRecord {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.announced
 }
 
 // update replaces the latest record with the result of choose, unless that is nil. choose runs while

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -147,17 +148,23 @@ func (s *keyStore) exchange(ctx context.Context) bool {
 	return int(votes.Load()) > len(status.Voters)/2
 }
 
-// receive merges the record of another node.
+// receive merges the record of another node. While its own fetches succeed, a node removes a key only after it
+// has asked the issuer, because the other node can have received an outdated response from a cache.
 func (s *keyStore) receive(other *keyRecord) {
 	if other.parse() != nil {
 		return
 	}
 	r := s.keys
 	r.update(func(own *keyRecord) *keyRecord {
-		if r.hasFetched && r.failures.Load() == 0 && len(except(own.missingFrom(other), other.Withdrawn)) > 0 {
-			return nil // other can predate a new key, and the next fetch decides
+		next := own.merge(other, r.stored)
+		if next == nil || !r.hasFetched || r.failures.Load() > 0 || len(own.missingFrom(next)) == 0 {
+			return next
 		}
-		return own.merge(other, r.stored)
+		if other.withdraws(own) { // otherwise other can predate a new key, and the next periodic fetch decides
+			r.announced = other.without(cmp.Or(r.announced, other).Withdrawn)
+			r.retry.send()
+		}
+		return nil
 	})
 }
 

@@ -485,3 +485,24 @@ func FuzzKeyRecord(f *testing.F) {
 		}
 	})
 }
+
+func TestAnnouncedWithdrawalIsCheckedWithTheIssuer(t *testing.T) {
+	for outage, want := range map[string][]string{"": {oldKey, newKey}, "refused": {oldKey}, "hung": {oldKey}} {
+		t.Run(outage, func(t *testing.T) {
+			withKeyCluster(t, 3, func(c *keyCluster, n []*keyNode) {
+				c.set("", oldKey, newKey)
+				c.start()
+				c.set(outage, oldKey, newKey)
+				n[1].keys.unknown.Allow() // a request cannot cause a fetch
+				stale := &keyRecord{Source: n[0].keys.record().Source, Fetched: time.Now().UnixMilli(), Keys: keySetOf(oldKey)}
+				if err := stale.parse(); err != nil {
+					t.Fatal(err)
+				}
+				n[0].keys.update(stale.succeeding)
+				n[0].keys.updated.send()
+				time.Sleep(fetchTimeout + time.Second)
+				n[1].has(want...)
+			})
+		})
+	}
+}
