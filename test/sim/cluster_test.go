@@ -141,6 +141,7 @@ type life struct {
 	node     *raftnode.Node
 	disk     *slowDisk
 	crashed  atomic.Bool // nothing that it says from now on counts
+	mayExit  atomic.Bool // its disk hangs while the others work
 	activity *session.Activity
 	stop     context.CancelFunc // of tasks
 	tasks    sync.WaitGroup
@@ -176,7 +177,7 @@ func (h *host) tryStart() error {
 		FreeDisk:  func() (free, total uint64, err error) { return 50, 100, nil },
 		WallClock: func() time.Time { return time.Now().Add(h.ahead) },
 		Fatal: func(err error) {
-			if !l.crashed.Load() {
+			if !l.crashed.Load() && !l.mayExit.Load() {
 				c.failf("%s stops: %v", h.name, err)
 			}
 		},
@@ -257,17 +258,33 @@ func (h *host) wipe() { h.disk = vfs.NewCrashableMem() }
 // slowDisk is a log on a disk that takes its time, and may stall.
 type slowDisk struct {
 	logstore.Base
-	write time.Duration // that a write takes
-	stall atomic.Int64  // ns that it takes while the disk stalls
+	write time.Duration                // that a write takes
+	stall atomic.Int64                 // ns that it takes while the disk stalls
+	pause atomic.Pointer[[2]time.Time] // no write ends between these times
 }
 
 func (d *slowDisk) StoreLog(l *raft.Log) error { return d.StoreLogs([]*raft.Log{l}) }
 
 func (d *slowDisk) StoreLogs(logs []*raft.Log) error {
-	if took := max(d.write, time.Duration(d.stall.Load())); took > 0 {
-		time.Sleep(took)
-	}
+	d.sync()
 	return d.Base.StoreLogs(logs)
+}
+
+func (d *slowDisk) Set(key, value []byte) error {
+	d.sync()
+	return d.Base.Set(key, value)
+}
+
+func (d *slowDisk) SetUint64(key []byte, value uint64) error {
+	d.sync()
+	return d.Base.SetUint64(key, value)
+}
+
+func (d *slowDisk) sync() {
+	time.Sleep(max(d.write, time.Duration(d.stall.Load())))
+	if p := d.pause.Load(); p != nil && !time.Now().Before(p[0]) {
+		time.Sleep(time.Until(p[1]))
+	}
 }
 
 // links is what the network between the hosts does: several faults may cut the

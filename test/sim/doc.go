@@ -40,6 +40,8 @@
 //   - After the faults: every node is a voter again, ready within a minute, at the
 //     same index with the same digest; its disk, opened again after a power
 //     failure, holds that state and scrubs clean.
+//   - With up to a second per fsync on each node, a majority replaces a crashed leader. A pause of all
+//     disks stops no node, and a leader whose disk alone hangs is replaced within ten seconds.
 //   - No node stops by itself, finds its state wrong, or refuses to start; nothing
 //     that a node has started outlives it.
 package sim

@@ -160,6 +160,9 @@ func simulate(t *testing.T, p plan, r *report) {
 	if len(r.all()) > 0 || !n.heal() {
 		return
 	}
+	if n.troubleStorage(); len(r.all()) > 0 || !n.heal() {
+		return
+	}
 	c.readAll(clients)
 	c.converge()
 }
