@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	jepsen "github.com/mcpraft/mcpraft/jepsen/cluster"
 	"github.com/mcpraft/mcpraft/jepsen/network"
 )
@@ -68,6 +70,10 @@ var availabilityFaults = slices.Concat(
 	inBothRoles(availabilityFault{name: "partitioned", title: "Partitioned %s", target: recovers, cutsLinks: true}, partitionNode),
 	inBothRoles(availabilityFault{name: "slow", title: "Slow disk of the %s", target: recovers, diskSize: smallDisk, delaysSync: true}, slowDownDisk),
 	inBothRoles(availabilityFault{name: "full", title: "Full disk of the %s", target: recovers, diskSize: smallDisk}, fillDisk),
+	[]availabilityFault{
+		{name: "killed-beside-slow", title: "Killed leader beside a slow follower", target: recovers, inject: killBesideSlowDisk, diskSize: smallDisk, delaysSync: true},
+		{name: "paused", title: "Pause of all disks for 8 s", target: recovers, inject: pauseAllDisks, diskSize: smallDisk, delaysSync: true},
+	},
 )
 
 // faultNamed returns a fault that must exist.
@@ -163,6 +169,49 @@ func slowDownDisk(_ *faultTrial, n *jepsen.Node) (func() string, error) {
 	return func() string {
 		return evidenceIf(n.Delayed() > 0, "%d fsyncs of %s took %v", n.Delayed(), n.Name, delay)
 	}, nil
+}
+
+// killBesideSlowDisk leaves a majority that needs the vote of a slow disk. The leader stays down.
+func killBesideSlowDisk(ctx context.Context, t *faultTrial) (string, error) {
+	const delay = 100 * time.Millisecond
+	leader, err := t.leader(ctx)
+	if err != nil {
+		return "", err
+	}
+	slow := t.nodes.Node(t.peersOf(leader)[0])
+	slow.DelaySync(delay)
+	leader.Kill()
+	t.faultTime = time.Now()
+	t.hold(ctx)
+	return evidenceIf(slow.Delayed() > 0, "%s was killed, and %d fsyncs of %s took %v", leader.Name, slow.Delayed(), slow.Name, delay), nil
+}
+
+// pauseAllDisks delays every fsync until the end of the pause, as a failover of shared storage does.
+func pauseAllDisks(ctx context.Context, t *faultTrial) (string, error) {
+	const pause = 8 * time.Second
+	t.faultTime = time.Now()
+	var supervisors errgroup.Group
+	for _, n := range t.nodes.Nodes() {
+		supervisors.Go(func() error { return t.supervise(ctx, n) })
+	}
+	for left := pause; left > 0 && ctx.Err() == nil; sleepUntil(ctx, time.Now().Add(50*time.Millisecond)) {
+		left = max(pause-time.Since(t.faultTime), 0)
+		for _, n := range t.nodes.Nodes() {
+			n.DelaySync(left)
+		}
+	}
+	paused, exited := 0, 0
+	for _, n := range t.nodes.Nodes() {
+		if n.Delayed() > 0 {
+			paused++
+		}
+		if !n.Running() {
+			exited++
+		}
+	}
+	err := supervisors.Wait()
+	t.hold(ctx)
+	return evidenceIf(paused == len(t.nodes.Nodes()), "%d disks paused for %v, and %d nodes exited", paused, pause, exited), err
 }
 
 // fillDisk fills the disk once, so the node can still free its ballast.
