@@ -101,11 +101,11 @@ func (e aggregate) target(m *exchange.Message) (*door.Target, error) {
 	return e.r.door.Find(e.unfiltered, m)
 }
 
-func (e aggregate) list(q *exchange.Request, m *exchange.Message, c *claim, v mcp.Version) (exchange.Answer, bool) {
+func (e aggregate) list(ctx context.Context, q *exchange.Request, m *exchange.Message, c *claim, v mcp.Version) (exchange.Answer, bool) {
 	if _, _, ok := catalog.ListOf(m.Method()); !ok {
 		return exchange.Answer{}, false
 	}
-	return e.r.list(q, m, c, e.listed(m), v), true
+	return e.r.list(ctx, q, m, c, e.listed(m), v), true
 }
 
 func (e aggregate) open(_ context.Context, _ *exchange.Message, d *session.Draft) ([]byte, error) {

@@ -61,7 +61,7 @@ type endpoint interface {
 
 	// list responds in protocol version v to a list request, or to another request that needs no
 	// upstream. It returns false if an upstream must handle the request.
-	list(q *exchange.Request, m *exchange.Message, c *claim, v mcp.Version) (a exchange.Answer, ok bool)
+	list(ctx context.Context, q *exchange.Request, m *exchange.Message, c *claim, v mcp.Version) (a exchange.Answer, ok bool)
 
 	// open returns the initialize result for a new session and adds the initial upstream session
 	// state to d.

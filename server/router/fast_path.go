@@ -101,7 +101,7 @@ func (b *fastBatch) localResult(g *mcp.Glance, v mcp.Version) ([]byte, bool) {
 	if m.Method() == mcp.ToolsList && !v.Modern() {
 		c.tasks = taskListingOf(b.live)
 	}
-	a, ok := b.e.list(b.q, m, &c, v)
+	a, ok := b.e.list(b.ctx, b.q, m, &c, v)
 	if !ok || exchange.OutcomeOf(a.Message, nil).Result != exchange.OK {
 		return nil, false
 	}

@@ -2,10 +2,12 @@ package router
 
 import (
 	"bytes"
+	"context"
 
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/base/bytecache"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/internal/policy/guardrail"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -20,12 +22,16 @@ const (
 
 // list serves a list request at an aggregate without contacting upstreams. All nodes with the same
 // applied state return the same response.
-func (r *Router) list(q *exchange.Request, m *exchange.Message, c *claim, view *catalog.View, v mcp.Version) exchange.Answer {
+func (r *Router) list(ctx context.Context, q *exchange.Request, m *exchange.Message, c *claim, view *catalog.View, v mcp.Version) exchange.Answer {
 	cursor, e := cursorOf(c)
 	if e != nil {
 		return reject(q, m, e)
 	}
-	result, err := r.page(pageKey{view, m.Method(), v.Modern(), r.door.Schemas(), c.tasks}, cursor)
+	k := pageKey{view, m.Method(), v.Modern(), r.door.Schemas(), c.tasks}
+	if u := capacity.UsageOf(ctx); u != nil {
+		u.AwaitResponse(ctx, int64(r.pageSize(k, cursor)))
+	}
+	result, err := r.page(k, cursor)
 	if err != nil {
 		return reject(q, m, mcp.InvalidParams("unknown params.cursor of %s: %v", m.Method(), err))
 	}
@@ -82,6 +88,19 @@ func (r *Router) page(k pageKey, cursor string) ([]byte, error) {
 		return result, nil
 	}
 	return r.lists.Put(k, result, cap(result)+k.view.Bytes()), nil // the key retains the view
+}
+
+// pageSize returns the approximate size of a page without encoding it.
+func (r *Router) pageSize(k pageKey, cursor string) (size int) {
+	if known, ok := r.lists.Get(k); ok && cursor == "" {
+		return len(known)
+	}
+	kind, _, _ := catalog.ListOf(k.method)
+	items, _, _ := k.view.Page(kind, cursor, maxListBytes) // page reports the error
+	for _, item := range items {
+		size += len(item.Aggregate) + 1
+	}
+	return size
 }
 
 // render encodes a page. The catalog holds items from upstreams of all protocol versions, so tools

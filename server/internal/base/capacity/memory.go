@@ -130,6 +130,15 @@ func (u *Usage) AwaitResult(ctx context.Context, upstream string, size int64) er
 	return nil
 }
 
+// AwaitResponse waits for the memory of a response of about size bytes, which the gateway must build only afterward.
+// A request that waits thus holds no copy. If the wait fails, HoldResponse reports that there is no room.
+func (u *Usage) AwaitResponse(ctx context.Context, size int64) {
+	if size > Small && !u.Batch {
+		u.BeginRound() // a repeated request must not wait for its own memory
+		_ = u.AwaitResult(ctx, "", size)
+	}
+}
+
 // HoldResponse is like HoldResult for the part of a response that the gateway has built, such as a list.
 func (u *Usage) HoldResponse(size int64) error {
 	if u == nil || size <= Small {
