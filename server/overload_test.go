@@ -172,3 +172,23 @@ func testReclaiming(w *world, ann *client) {
 	time.Sleep(20 * time.Second)
 	w.expect(w.runs.Load() == 6, "6 calls ran %d times", w.runs.Load())
 }
+
+func TestAFullPoolStopsOnlyTheProcessOfAnAbsentUser(t *testing.T) {
+	inBubble(t, func() {
+		for _, forwarded := range []bool{false, true} {
+			t.Run(fmt.Sprint("forwarded=", forwarded), func(t *testing.T) {
+				w := newWorld(t, plan{upstreams: 1, transport: "http", wire: "stdio", combined: true, forwarded: forwarded, sessionMode: "per_principal", poolSize: 2})
+				ann, bob := w.connect("ann", 1), w.connect("bob", 1)
+				ann.start(job{}).want("finished")
+				bob.start(job{}).want("finished")
+				eve := w.connect("eve", 1)
+				eve.start(job{}).want("processes of its pool are in use")
+				bob.close()
+				time.Sleep(time.Second)
+				eve.start(job{}).want("finished")
+				w.connect("joe", 1).start(job{}).want("processes of its pool are in use")
+				ann.start(job{}).want("finished")
+			})
+		}
+	})
+}

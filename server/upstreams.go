@@ -23,6 +23,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/upstreams/sources"
 	"github.com/mcpraft/mcpraft/server/internal/upstreams/upstreamcache"
 	"github.com/mcpraft/mcpraft/server/placement"
+	"github.com/mcpraft/mcpraft/server/session"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
@@ -54,6 +55,7 @@ func (s *dataPlane) buildUpstreams(self record.Principal, upstreamRecords *upstr
 				s.audit.DeniedConnections(alias, user, h.Host, h.Denied, h.Connections)
 			},
 
+			Present:         s.userIsPresent,
 			HoldConnections: func() bool { return s.node.ClusterVersion() >= fsm.HeldConnectionsSince },
 		},
 		Lookup:      upstreamRecords.Get,
@@ -254,4 +256,31 @@ func (s *dataPlane) mark() []byte { return catalog.Mark(s.node.Status().ClusterI
 // listedName is the record.NameLookup of this node's catalog, which is built after its users.
 func (s *dataPlane) listedName(alias, own string) string {
 	return s.catalog.Now().ListedName(alias, own)
+}
+
+// userIsPresent implements upstream.Children.Present. It ignores the sessions that only an unavailable
+// node stores: they cannot call the process, and one failed node must not lock out new users.
+func (s *dataPlane) userIsPresent(ctx context.Context, user record.Principal) bool {
+	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Bounded})
+	if err != nil {
+		return true
+	}
+	defer view.Close()
+	for t, err := range view.TasksOfUser(0, user, record.TaskID{}) {
+		if err != nil || t.Status.Active() {
+			return true
+		}
+	}
+	for r, err := range view.SessionsByUser(0, user, "") { // saves the calls to other nodes
+		if err != nil || r.State.Live() {
+			return true
+		}
+	}
+	sessions, _ := s.sessions.List(ctx, view, session.Query{User: &user})
+	for r, err := range sessions {
+		if err != nil || r.State.Live() {
+			return true
+		}
+	}
+	return false
 }

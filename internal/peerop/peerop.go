@@ -57,6 +57,7 @@ var (
 	UpstreamHealth    = row(300, shared)
 	UpstreamProgress  = row(301, transfers)
 	UpstreamReclaim   = row(302, shared)
+	UpstreamIdle      = row(303, shared)
 
 	// The log archive.
 	ArchiveEntries = row(304, shared)

@@ -42,6 +42,10 @@ type Children struct {
 	// zero for a shared process. It must not block.
 	Denied func(alias string, user record.Principal, h HostUse)
 
+	// Present reports whether a user may have a session or a running task. A full pool stops only the
+	// processes of other users, and none if Present is nil.
+	Present func(ctx context.Context, user record.Principal) bool
+
 	// HoldConnections reports whether all nodes support having one node hold an upstream's
 	// connections. If it is nil or returns false, each node opens its own connections.
 	HoldConnections func() bool

@@ -103,6 +103,7 @@ func newForwarder(u *Upstreams) *forwarder {
 	opHealth.Handle(r.endpoint, r.serveHealth)
 	peerproto.OpProgress.Handle(r.endpoint, r.serveProgress)
 	peerproto.OpReclaim.Handle(r.endpoint, r.serveReclaim)
+	peerproto.OpIdle.Handle(r.endpoint, r.serveIdle)
 	return r
 }
 

@@ -37,7 +37,10 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, d *delivery, loc
 		k, _ := up.keyFor(c)
 		waiting, cancel := context.WithDeadline(ctx, until)
 		claim, err := up.ups.config.Children.Claims.Find(waiting, up.claimName(k), up.rec.Command, up.maxChildren())
-		cancel()
+		freed := fault.Of(err) == fault.Overloaded && fault.As(err).Details["upstream"] != "" && up.ups.forwarder.reclaimProcess(waiting, up.rec.Alias)
+		if cancel(); freed {
+			continue
+		}
 		if kind := fault.Of(err); kind == fault.Overloaded || kind == fault.Quota {
 			up.countFullProcessPool(c, kind)
 		}

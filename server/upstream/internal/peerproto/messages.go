@@ -19,6 +19,7 @@ var (
 
 	OpProgress = Op[ProgressRequest, ProgressResponse](peerop.UpstreamProgress) // deliver a progress notification if the receiving node has its call
 	OpReclaim  = Op[ReclaimRequest, ReclaimResponse](peerop.UpstreamReclaim)    // cancel a forwarded call whose client has left
+	OpIdle     = Op[IdleRequest, IdleResponse](peerop.UpstreamIdle)             // find or stop the longest-idle process of an absent user
 )
 
 type (
@@ -120,6 +121,18 @@ type (
 	// A ReclaimResponse is the response to OpReclaim.
 	ReclaimResponse struct {
 		Reclaimed bool `cbor:"1,keyasint,omitempty"`
+	}
+
+	// An IdleRequest is the request of OpIdle.
+	IdleRequest struct {
+		Alias string `cbor:"1,keyasint"`
+		Stop  bool   `cbor:"2,keyasint,omitempty"`
+	}
+
+	// An IdleResponse is the response to OpIdle.
+	IdleResponse struct {
+		Found  bool  `cbor:"1,keyasint,omitempty"`
+		Millis int64 `cbor:"2,keyasint,omitempty"` // since the process's last call
 	}
 
 	// A StatusRequest is the request of OpProcesses, OpLog and OpHealth.

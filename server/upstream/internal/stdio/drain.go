@@ -59,6 +59,13 @@ func (g *Gate) DrainIfIdle(d time.Duration) bool {
 	return true
 }
 
+// Idle returns the time since the last call ended, or since the last Touch.
+func (g *Gate) Idle() time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return time.Since(g.lastUsed)
+}
+
 // Touch restarts the idle time.
 func (g *Gate) Touch() {
 	g.mu.Lock()
