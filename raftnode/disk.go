@@ -21,6 +21,7 @@ import (
 // Free space thresholds for the data directory's file system, in percent. The percentage is taken
 // of at most largeDisk bytes, because a node does not need more free space on a larger disk.
 const (
+	warnPercent       = 15        // at or below this, DiskWarning returns a message; nothing else changes
 	lowPercent        = 5         // at or below this, only deletes and admin commands are accepted
 	criticalPercent   = 2         // at or below this, the ballast file is deleted
 	hysteresisPercent = 1         // hysteresis: margin above a threshold needed to leave its level
@@ -63,8 +64,18 @@ type disk struct {
 	basis   uint64 // see Config.DiskBasis
 	free    func() (free, total uint64, err error)
 	now     atomic.Int32
+	scarce  atomic.Bool // see DiskWarning
 
 	noRoom bool // the last call of balance found no room to recreate the ballast; only watchDisk uses it
+}
+
+// DiskWarning returns a message if the disk is filling up but the node still accepts everything, and otherwise "".
+// It is not an alarm, because an alarm marks the cluster as degraded, which stops scripts that restart nodes.
+func (n *Node) DiskWarning() string {
+	if !n.disk.scarce.Load() {
+		return ""
+	}
+	return fmt.Sprintf("the disk of the data directory has %d%% or less free space; at %d%%, the node rejects new sessions and audited requests", warnPercent, lowPercent)
 }
 
 func (d *disk) level() diskLevel { return diskLevel(d.now.Load()) }
@@ -80,6 +91,7 @@ func (d *disk) updateLevel() (before, after diskLevel, percent float64, err erro
 	}
 	after = max(after, min(before, levelAt(percent-hysteresisPercent)))
 	d.now.Store(int32(after))
+	d.scarce.Store(after == diskOK && percent <= warnPercent)
 	return before, after, percent, nil
 }
 

@@ -480,3 +480,12 @@ func TestFullDiskInTheLastStepOfARestoreIsAConflict(t *testing.T) {
 	_, err = s.Commit()
 	wantKind(t, err, fault.Conflict)
 }
+
+func TestDiskWarningPrecedesTheFirstLevel(t *testing.T) {
+	for free, want := range map[uint64]bool{16: false, 15: true, 6: true, 5: false} {
+		n := &Node{disk: &disk{free: func() (uint64, uint64, error) { return free, 100, nil }}}
+		if _, _, _, err := n.disk.updateLevel(); err != nil || (n.DiskWarning() != "") != want {
+			t.Errorf("with %d%% free: warning %q, error %v", free, n.DiskWarning(), err)
+		}
+	}
+}

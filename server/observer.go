@@ -29,6 +29,7 @@ func (s *Server) Status() adminapi.Status {
 		Disk:        node.Disk.String(),
 		Process:     node.Process.String(),
 		Alarms:      membership.AlarmTexts(node.Alarms),
+		DiskWarning: s.node.DiskWarning(),
 		Protection:  s.custody.Protection(),
 		OwnSessions: s.sessions.Own(),
 		Messages:    s.front.RecentMessages(),

@@ -108,6 +108,17 @@ tests:
           - {labels: 'ALERTS{alertname="McpraftSlowCommits", alertstate="firing", instance="node-2", name="slow_disk"}', value: 1}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 22m}
 
+  - name: McpraftDiskLow fires for a disk that does not grow
+    interval: 1m
+    input_series:
+      - {series: 'mcpraft_raft_disk_free_ratio{instance="node-1"}', values: 0.14x10}
+      - {series: 'mcpraft_raft_disk_free_ratio{instance="node-2"}', values: 0.16x10}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 4m}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 5m
+        exp_samples: [{labels: 'ALERTS{alertname="McpraftDiskLow", alertstate="firing", instance="node-1"}', value: 1}]
+
   - name: McpraftDiskFills follows the last hour's trend, not how full the disk is
     interval: 1m
     input_series:

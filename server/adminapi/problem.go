@@ -21,7 +21,8 @@ const (
 
 // Values of Problem.Kind.
 const (
-	ProblemCluster          = "cluster" // the cluster or a node, including alarms
+	ProblemCluster          = "cluster"    // the cluster or a node, including alarms
+	ProblemDiskSpace        = "disk_space" // a disk is filling up
 	ProblemUpstreamDown     = "upstream_down"
 	ProblemUpstreamErrors   = "upstream_errors"
 	ProblemUpstreamDegraded = "upstream_degraded"

@@ -3,6 +3,7 @@ package diagnose
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -133,6 +134,12 @@ func (view ClusterView) Draw(p *cli.Page) {
 		return found
 	}
 	draw(adminapi.ProblemNotice, "notice: ")
+	if !view.Degraded && slices.ContainsFunc(list, func(p adminapi.Problem) bool { return p.Kind == adminapi.ProblemDiskSpace }) {
+		draw(adminapi.ProblemUnknown, "unknown: ")
+		p.Line("%s", p.Paint(cli.Yellow, "working, but needs attention soon:")) // it ends in an outage, unlike other warnings
+		draw(adminapi.ProblemWarn, "  - ")
+		return
+	}
 	warned, unknown := draw(adminapi.ProblemWarn, "warning: "), draw(adminapi.ProblemUnknown, "unknown: ")
 	switch {
 	case view.Degraded:

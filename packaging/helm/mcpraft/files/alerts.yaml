@@ -65,6 +65,12 @@ groups:
         annotations:
           summary: The {{ $labels.kind }} certificate of {{ $labels.setting }} on {{ $labels.instance }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}.
           action: Run `mcpraft status`, which explains how to replace this certificate.
+      - alert: McpraftDiskLow # also for a disk that fills slowly
+        expr: mcpraft_raft_disk_free_ratio <= 0.15
+        for: 5m
+        annotations:
+          summary: The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} free space. At 5%, the node rejects new sessions and audited requests.
+          action: Free space or enlarge the disk. See docs/operations/troubleshooting.md for how a node behaves on a full disk.
       - alert: McpraftDiskFills
         expr: predict_linear(mcpraft_system_disk_used_bytes[1h], 4 * 3600) > mcpraft_system_disk_total_bytes
         for: 15m

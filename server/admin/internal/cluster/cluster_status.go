@@ -74,6 +74,7 @@ func (h *Handlers) clusterStatus(ctx context.Context, c *operation.Call, r *admi
 		return adminapi.ClusterStatus{}, info, err
 	}
 	addNodeCertificates(&view, certificates)
+	addDiskWarnings(&view, own)
 	h.addUpstreamCertificates(ctx, &view)
 	h.addIgnoredAddresses(&view)
 	view.Notices = append(view.Notices, upstreams.UpdateNotices(ctx, c)...)
@@ -98,6 +99,18 @@ func addVersionHold(ctx context.Context, c *operation.Call, status *adminapi.Clu
 		status.AddVersionHold(adminapi.TimeOf(hold.Created.Time()))
 	}
 	return err
+}
+
+// addDiskWarnings lists the members whose disks are filling up. They do not degrade the cluster.
+func addDiskWarnings(view *adminapi.ClusterStatus, members []*adminapi.Status) {
+	for _, s := range members {
+		if s != nil && s.DiskWarning != "" {
+			view.Attention = append(view.Attention, adminapi.Problem{
+				Level: adminapi.ProblemWarn, Kind: adminapi.ProblemDiskSpace, Node: s.Node, Text: s.Node + ": " + s.DiskWarning,
+				NextStep: "Free up space, or enlarge the disk. The audit log is usually the largest part of the data directory.",
+			})
+		}
+	}
 }
 
 // addIgnoredAddresses adds a notice for each upstream in view that has more addresses than replicas.
