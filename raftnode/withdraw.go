@@ -42,21 +42,34 @@ const (
 // withdrawal holds the reasons for which a working node asks load balancers to avoid it.
 type withdrawal struct {
 	impaired atomic.Pointer[error]
-	leaving  atomic.Pointer[time.Time] // see Leave
+	leaving  atomic.Pointer[departure]
 	missed   missedCommits
+}
+
+// A departure is a withdrawal that an operator has requested.
+type departure struct {
+	until  time.Time
+	reason string
 }
 
 // Withdrawn returns the reason why load balancers should prefer the other nodes, or nil. The node still
 // serves the requests that arrive. Withdrawn is cheap enough to call for every request.
 func (n *Node) Withdrawn() error {
-	if until := n.withdrawal.leaving.Load(); until != nil && time.Now().Before(*until) {
-		return fault.New(fault.Unavailable, "this node is being removed from the cluster")
+	if d := n.withdrawal.leaving.Load(); d != nil && time.Now().Before(d.until) {
+		return fault.New(fault.Unavailable, "%s", d.reason)
 	}
 	return load(&n.withdrawal.impaired)
 }
 
 // Leave withdraws this node for the time d, before its removal. It replaces the time of an earlier call.
-func (n *Node) Leave(d time.Duration) { n.withdrawal.leaving.Store(new(time.Now().Add(d))) }
+func (n *Node) Leave(d time.Duration) {
+	n.withdrawal.leaving.Store(&departure{time.Now().Add(d), "this node is being removed from the cluster"})
+}
+
+// LeaveToRestart is like Leave, before a restart.
+func (n *Node) LeaveToRestart(d time.Duration) {
+	n.withdrawal.leaving.Store(&departure{time.Now().Add(d), "this node is about to restart"})
+}
 
 // impairment returns the reason why this node fails or delays requests, or nil, and its condition.
 func (n *Node) impairment() (condition, error) {

@@ -68,6 +68,14 @@ type DemoteMemberRequest struct {
 	Node string `cbor:"10,keyasint" path:"node"`
 }
 
+// DrainMemberRequest gives load balancers notice of a node's restart. The node fails its readiness check until it
+// restarts, for at most two minutes, and continues to serve.
+type DrainMemberRequest struct {
+	WriteOptions
+	Node   string `cbor:"10,keyasint" path:"node"`
+	Cancel bool   `cbor:"11,keyasint,omitempty" query:"cancel"` // make the node ready again
+}
+
 // RemoveMemberRequest removes a node permanently. The node can rejoin only with a new disk ID,
 // which requires an empty data directory.
 type RemoveMemberRequest struct {
@@ -118,6 +126,7 @@ func (*MembersRequest) op() Op        { return OpMembers }
 func (*AddMemberRequest) op() Op      { return OpAddMember }
 func (*PromoteMemberRequest) op() Op  { return OpPromoteMember }
 func (*DemoteMemberRequest) op() Op   { return OpDemoteMember }
+func (*DrainMemberRequest) op() Op    { return OpDrainMember }
 func (*RemoveMemberRequest) op() Op   { return OpRemoveMember }
 func (*LeaderRequest) op() Op         { return OpLeader }
 func (*TransferLeaderRequest) op() Op { return OpTransferLeader }
@@ -127,6 +136,7 @@ func (*MembersRequest) About() Resource         { return some(record.PatternMemb
 func (r *AddMemberRequest) About() Resource     { return one(record.PatternMember, r.Node) }
 func (r *PromoteMemberRequest) About() Resource { return one(record.PatternMember, r.Node) }
 func (r *DemoteMemberRequest) About() Resource  { return one(record.PatternMember, r.Node) }
+func (r *DrainMemberRequest) About() Resource   { return one(record.PatternMember, r.Node) }
 func (r *RemoveMemberRequest) About() Resource  { return one(record.PatternMember, r.Node) }
 func (*LeaderRequest) About() Resource          { return cluster }
 func (*TransferLeaderRequest) About() Resource  { return cluster }
@@ -149,6 +159,12 @@ func (c *Client) PromoteMember(ctx context.Context, r *PromoteMemberRequest) (Me
 
 // DemoteMember makes a node a non-voter.
 func (c *Client) DemoteMember(ctx context.Context, r *DemoteMemberRequest) (MemberChange, Info, error) {
+	return call[MemberChange](ctx, c, r)
+}
+
+// DrainMember returns when load balancers have had time to avoid a node. A node of an older release responds
+// with [CodeNotFound].
+func (c *Client) DrainMember(ctx context.Context, r *DrainMemberRequest) (MemberChange, Info, error) {
 	return call[MemberChange](ctx, c, r)
 }
 

@@ -32,6 +32,9 @@ type Options struct {
 	Wait  time.Duration // timeout for the lock, reset for each new holder, and again for the node's return
 	Grace time.Duration // how long after the command the node may still go down, as with reboot
 
+	// Drain, if not nil, gives load balancers notice before the command runs, or cancels the notice.
+	Drain func(ctx context.Context, cancel bool) error
+
 	Say func(what string) // called with the reason for waiting whenever it changes
 }
 
@@ -42,6 +45,7 @@ type acquirer struct {
 	index      uint64 // index at the previous poll; applying it counts as caught up, however busy the cluster
 	stale      staleTimer
 	lastReport string
+	drained    bool // the node may be unready because of Drain
 }
 
 // Take acquires the restart lock, runs command, waits until the node is back, and releases the
@@ -203,6 +207,14 @@ func (t *acquirer) run(ctx context.Context, command func(context.Context) error)
 			cancel()
 		}
 	})
+	if t.drained = t.Drain != nil; t.drained {
+		t.report("waiting: load balancers are moving traffic away from " + t.Node)
+		if err := t.Drain(ctx, false); ctx.Err() != nil {
+			return ctx.Err()
+		} else if err != nil { // a cluster must remain restartable, also by an older node or a narrow role
+			t.report(fmt.Sprintf("cannot give load balancers notice, so %s restarts without it: %v", t.Node, err))
+		}
+	}
 	return command(ctx)
 }
 
@@ -218,6 +230,18 @@ func (t *acquirer) awaitReturn(ctx context.Context, failure error) (restarted bo
 	for {
 		p, index, err := t.poll(ctx)
 		m, ok := member(p.members, t.Node)
+		if t.drained && m.Reachable && m.Process == t.entry.process {
+			if time.Since(ended) < grace {
+				t.report("waiting: " + t.Node + " has not stopped yet")
+				if wait.Sleep(ctx, pause) != nil {
+					return false, ctx.Err()
+				}
+			} else { // the command has not restarted the node
+				_ = t.Drain(ctx, true) // on failure, the notice expires
+				t.drained = false
+			}
+			continue
+		}
 		why := notReadyReason(m, index)
 		if why == "" && t.Own != nil {
 			if own, _, err := t.Own.Status(ctx, &adminapi.StatusRequest{}); err == nil && !own.Ready {

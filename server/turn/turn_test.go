@@ -310,3 +310,36 @@ func TestTheEntryIsAsDocumented(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestLoadBalancersGetNoticeUntilTheRestart(t *testing.T) {
+	for _, k := range []struct {
+		name     string
+		restarts bool
+		drainErr error
+		want     string
+	}{
+		{"restart", true, nil, "drain command"},
+		{"no restart", false, nil, "drain command cancel"},
+		{"older node", true, fault.New(fault.NotFound, "there is no route"), "drain command"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 3)
+			var steps []string
+			drain := func(_ context.Context, cancel bool) error {
+				steps = append(steps, map[bool]string{false: "drain", true: "cancel"}[cancel])
+				c.edit("n1", func(m *adminapi.Member) { m.Serving = cancel || k.drainErr != nil })
+				return k.drainErr
+			}
+			o := Options{Cluster: c, Node: "n1", Wait: time.Minute, Grace: 10 * time.Second, Drain: drain, Say: func(string) {}}
+			restarted, err := Take(t.Context(), o, func(ctx context.Context) error {
+				if steps = append(steps, "command"); k.restarts {
+					return c.restart("n1")(ctx)
+				}
+				return nil
+			})
+			if got := strings.Join(steps, " "); err != nil || restarted != k.restarts || got != k.want {
+				t.Errorf("%s: steps %q, restarted %v, error %v; want %q", k.name, got, restarted, err, k.want)
+			}
+		})
+	}
+}

@@ -48,6 +48,7 @@ func (h *Handlers) Routes() []*operation.Route {
 		operation.On(adminapi.OpAddMember, h.addMember).Guarded(operation.ClusterWide),
 		operation.On(adminapi.OpPromoteMember, h.promoteMember).Guarded(operation.ClusterWide),
 		operation.On(adminapi.OpDemoteMember, h.demoteMember).Guarded(operation.ClusterWide),
+		operation.On(adminapi.OpDrainMember, h.drainMember).Guarded(operation.ClusterWide),
 		operation.On(adminapi.OpRemoveMember, h.removeMember).Guarded(operation.ClusterWide),
 		operation.On(adminapi.OpLeader, h.leader),
 		operation.On(adminapi.OpTransferLeader, h.transferLeader).Guarded(operation.ClusterWide),

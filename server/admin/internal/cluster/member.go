@@ -39,6 +39,18 @@ func (h *Handlers) demoteMember(ctx context.Context, c *operation.Call, r *admin
 	return changeMember(ctx, c, r.WriteOptions, r.Node, h.Membership.Demote)
 }
 
+func (h *Handlers) drainMember(ctx context.Context, c *operation.Call, r *adminapi.DrainMemberRequest) (adminapi.MemberChange, adminapi.Info, error) {
+	return changeMember(ctx, c, r.WriteOptions, r.Node, func(ctx context.Context, node string) error {
+		m, ok := h.Membership.(interface {
+			DrainForRestart(ctx context.Context, node string, cancel bool) error
+		})
+		if !ok {
+			return fault.New(fault.Unsupported, "this server cannot drain a node")
+		}
+		return m.DrainForRestart(ctx, node, r.Cancel)
+	})
+}
+
 func (h *Handlers) removeMember(ctx context.Context, c *operation.Call, r *adminapi.RemoveMemberRequest) (adminapi.MemberChange, adminapi.Info, error) {
 	if r.Revoke {
 		return changeMember(ctx, c, r.WriteOptions, r.Node, func(ctx context.Context, _ string) error { return h.removeAndRevoke(ctx, c, r) })

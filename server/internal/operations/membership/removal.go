@@ -15,7 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/placement"
 )
 
-// opDrain drains a node before its removal (docs/format/peer.md).
+// opDrain drains a node before its removal or restart (docs/format/peer.md).
 var opDrain = peer.Op[drainRequest, struct{}](peerop.Drain)
 
 const (
@@ -28,10 +28,14 @@ const (
 	// removalGrace is how long a drained node remains unready. A removed node learns of its removal
 	// sooner, and any other node then returns to the load balancer.
 	removalGrace = 15 * time.Second
+
+	// restartGrace is the same for a restart, whose command can do other work first.
+	restartGrace = 2 * time.Minute
 )
 
 type drainRequest struct {
-	Millis int64 `cbor:"1,keyasint,omitempty"` // the time limit; 0 ends an earlier drain
+	Millis  int64 `cbor:"1,keyasint,omitempty"` // the time limit; 0 ends an earlier drain
+	Restart bool  `cbor:"2,keyasint,omitempty"` // the node retains its processes, which its shutdown hands over
 }
 
 // Config holds what a drain of this node needs.
@@ -67,21 +71,44 @@ func (m *Membership) Remove(ctx context.Context, node string) error {
 	if !m.shouldDrain(ctx, node) {
 		return m.Node.Remove(ctx, node)
 	}
-	wait := maxDrainWait
-	if deadline, ok := ctx.Deadline(); ok {
-		wait = min(wait, time.Until(deadline)-removalReserve)
+	drain := func(ctx context.Context, wait time.Duration) {
+		if err := m.drain(ctx, node, drainRequest{Millis: wait.Milliseconds()}); err != nil {
+			m.c.Logger.Warn("cannot drain a node before its removal", "member", node, "err", err)
+		}
 	}
-	if wait > 0 {
-		m.drain(ctx, node, wait)
+	if wait := drainTime(ctx); wait > 0 {
+		drain(ctx, wait)
 	}
 	err := ctx.Err()
 	if err == nil {
 		err = m.Node.Remove(ctx, node)
 	}
 	if err != nil && fault.Of(err) != fault.OutcomeUnknown && fault.Of(err) != fault.NotFound {
-		m.drain(context.WithoutCancel(ctx), node, 0)
+		drain(context.WithoutCancel(ctx), 0)
 	}
 	return err
+}
+
+// drainTime returns how long a drain can take within the request ctx.
+func drainTime(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return min(maxDrainWait, time.Until(deadline)-removalReserve)
+	}
+	return maxDrainWait
+}
+
+// DrainForRestart drains node, or ends its drain. It does nothing if no other member can take the traffic.
+func (m *Membership) DrainForRestart(ctx context.Context, node string, cancel bool) error {
+	status := m.Status()
+	switch nodes := slices.Concat(status.Voters, status.Replicas); {
+	case !slices.Contains(nodes, node):
+		return fault.New(fault.NotFound, "node %s is not a member", node).WithHint("to list the members, run: mcpraft status")
+	case len(nodes) == 1:
+		return nil
+	case cancel:
+		return m.drain(ctx, node, drainRequest{})
+	}
+	return m.drain(ctx, node, drainRequest{Millis: max(drainTime(ctx), time.Second).Milliseconds(), Restart: true})
 }
 
 // RemoveAtOnce removes node without a drain, which a compromised node could prolong.
@@ -96,23 +123,19 @@ func (m *Membership) shouldDrain(ctx context.Context, node string) bool {
 		slices.ContainsFunc(members, func(s raftnode.MemberStatus) bool { return s.Node == node && s.Reachable })
 }
 
-func (m *Membership) drain(ctx context.Context, node string, wait time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, wait+drainCallSlack)
+func (m *Membership) drain(ctx context.Context, node string, q drainRequest) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(q.Millis)*time.Millisecond+drainCallSlack)
 	defer cancel()
-	q := drainRequest{Millis: wait.Milliseconds()}
-	var err error
 	if node == m.c.Self {
 		_, err = m.serveDrain(ctx, peer.From{}, q)
 	} else {
 		_, err = opDrain.Call(ctx, m, node, q)
 	}
-	if err != nil {
-		m.c.Logger.Warn("cannot drain a node before its removal", "member", node, "err", err)
-	}
+	return err
 }
 
 // serveDrain makes this node unready, and returns when load balancers have noticed and its calls have
-// ended. The node rejects no request, and becomes ready again unless it is removed.
+// ended. The node rejects no request, and becomes ready again unless it is removed or restarted.
 func (m *Membership) serveDrain(ctx context.Context, _ peer.From, q drainRequest) (struct{}, error) {
 	if q.Millis <= 0 {
 		if m.drains.Load() == 0 {
@@ -121,18 +144,26 @@ func (m *Membership) serveDrain(ctx context.Context, _ peer.From, q drainRequest
 		return struct{}{}, nil
 	}
 	wait := min(time.Duration(min(q.Millis, maxDrainWait.Milliseconds()))*time.Millisecond, balancerDelay+m.c.Drain)
-	m.c.Logger.Info("draining before the removal from the cluster", "limit", wait.String())
+	leave, grace, before := m.leave, removalGrace, "the removal from the cluster"
+	if q.Restart {
+		leave, grace, before = m.LeaveToRestart, restartGrace, "a restart"
+	}
+	m.c.Logger.Info("draining before "+before, "limit", wait.String())
 	m.drains.Add(1)
 	var ending sync.Once
 	end := func(d time.Duration) {
 		ending.Do(func() {
 			if m.drains.Add(-1) == 0 { // otherwise another removal still needs the drain
-				m.leave(d)
+				leave(d)
 			}
 		})
 	}
-	m.Leave(wait + removalGrace)
-	m.c.Placement.Pause(wait + removalGrace)                               // this node's processes can still restart
+	if q.Restart {
+		leave(wait + grace)
+	} else {
+		m.Leave(wait + grace)
+		m.c.Placement.Pause(wait + grace) // this node's processes can still restart
+	}
 	defer context.AfterFunc(ctx, func() { end(0) })()                      // also during the handover
 	calls, cancel := context.WithTimeout(context.WithoutCancel(ctx), wait) // a canceled handoff would end calls
 	defer cancel()
@@ -146,7 +177,7 @@ func (m *Membership) serveDrain(ctx context.Context, _ peer.From, q drainRequest
 		return false
 	}
 	busy := func() bool { return m.c.Running() > 0 }
-	if pause(min(balancerDelay, wait*2/3)) {
+	if pause(min(balancerDelay, wait*2/3)) && !q.Restart {
 		// A removed node loses its lease and stops its processes, which also serve the other nodes.
 		if own, err := m.c.Placement.Own(); err != nil || len(own) > 0 {
 			m.c.Logger.Info("handing over stdio servers and held connections")
@@ -167,7 +198,7 @@ func (m *Membership) serveDrain(ctx context.Context, _ peer.From, q drainRequest
 		end(0)
 		return struct{}{}, err
 	}
-	end(removalGrace)
+	end(grace)
 	return struct{}{}, nil
 }
 

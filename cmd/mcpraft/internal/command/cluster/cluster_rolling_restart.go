@@ -48,6 +48,9 @@ and wait until this node has rejoined and caught up. Run it on all nodes at the 
 a rolling restart. A node that does not rejoin keeps the lock, so the other nodes are not
 restarted, and an alarm reports the reason.
 
+Before the command runs, the node fails /readyz for at least 5 seconds and continues to serve,
+so that load balancers can move its traffic.
+
 On a node, the node's name, address and token are read from its configuration, which is
 --config or ` + cli.InstalledPath + `. The configuration is validated first, to avoid
 stopping a node that cannot start again. On other machines, use a context and --node.
@@ -117,7 +120,10 @@ func rollingRestart(ctx context.Context, a *cli.App, f *rollingRestartFlags, arg
 		return err
 	}
 	defer all.Close()
-	o.Cluster = all
+	o.Cluster, o.Drain = all, func(ctx context.Context, cancel bool) error {
+		_, _, err := tryTokens(ctx, all, &adminapi.DrainMemberRequest{Node: o.Node, Cancel: cancel}, all.client.DrainMember)
+		return err
+	}
 	result := rollingRestartResult{Node: o.Node, ClusterVersion: status.ClusterVersion, DryRun: f.dryRun}
 	if f.dryRun {
 		result.WaitsFor, err = turn.Obstacle(ctx, o)
