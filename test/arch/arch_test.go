@@ -347,10 +347,13 @@ func TestDocumentsNameOnlyFilesThatExist(t *testing.T) {
 	}
 }
 
+// codeBlock matches a fenced block, in which a generic call looks like a link.
+var codeBlock = regexp.MustCompile("(?s)```.*?```")
+
 // links are the relative targets of the Markdown links in text.
 func links(text string) []string {
 	var targets []string
-	for _, rest := range strings.Split(text, "](")[1:] {
+	for _, rest := range strings.Split(codeBlock.ReplaceAllString(text, ""), "](")[1:] {
 		target, _, _ := strings.Cut(rest, ")")
 		target, _, _ = strings.Cut(target, "#")
 		if target != "" && !strings.Contains(target, "://") {
