@@ -50,13 +50,31 @@ func listFailure(s *catalog.Slice) record.ListFailure {
 // withLikelyCause returns e, the error for an unknown item, with the outage of the upstream alias. It adds
 // nothing at a virtual server or if the client is not allowed to use the upstream.
 func (d *Door) withLikelyCause(v *catalog.View, m *exchange.Message, what record.PatternKind, alias string, e *mcp.Error) error {
-	if v.Virtual != nil || record.ValidAlias(alias) != nil || !SightOf(d.access.Now(), &m.Request.Caller, "").Reaches(alias) {
+	sight := SightOf(d.access.Now(), &m.Request.Caller, "")
+	if v.Virtual != nil || record.ValidAlias(alias) != nil || !sight.Reaches(alias) {
 		return e
 	}
 	if o := outageOf(v, what, alias, d.lookup); o.text != "" {
 		e.Message += "; upstream " + alias + " " + o.text
+	} else if s, listed := v.Slice(alias); listed && what == record.PatternTool && d.local != nil && sight.Whole() { // otherwise roles are the likelier cause
+		e.Message += d.withheldBySharing(s, m.Request.Prefix)
 	}
 	return e
+}
+
+// withheldBySharing explains why the listing s of an upstream can lack a tool that a direct client has.
+// It returns "" if there is no such reason. The text is the same for every name, so it reveals no hidden tool.
+func (d *Door) withheldBySharing(s *catalog.Slice, prefix string) string {
+	u, err := d.local(s.Alias)
+	stdio := u.Transport == record.TransportStdio
+	switch shared := u.SessionMode == record.ModeShared || stdio && u.SessionMode == ""; {
+	case err != nil, s.SpeaksModern() && (shared || !stdio):
+	case stdio && shared:
+		return "; if it needs elicitation, sampling or roots, upstream " + s.Alias + " needs --isolation per_session"
+	case !shared && u.SessionMode != record.ModePerCall && string(mcp.Field(s.Capabilities, "tools", "listChanged")) == "true":
+		return "; if the server has added it to your session, use " + prefix + "/servers/" + s.Alias + "/mcp"
+	}
+	return ""
 }
 
 // RecordAbsence records on m why v has no item with the given name, if the item is hidden or its upstream
