@@ -58,6 +58,8 @@ var (
 	UpstreamProgress  = row(301, transfers)
 	UpstreamReclaim   = row(302, shared)
 	UpstreamIdle      = row(303, shared)
+	UpstreamFollow    = row(433, forwarded)
+	UpstreamSoleUser  = row(432, shared)
 
 	// The log archive.
 	ArchiveEntries = row(304, shared)

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
+	"strconv"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
@@ -28,6 +29,9 @@ func publicKey(r *Request, revision, generation uint64) key {
 		era = "modern"
 	}
 	b = appendTexts(b, r.Server, era, r.Version, r.Message.Method())
+	if r.Tasks || r.NoInput {
+		b = appendTexts(b, strconv.FormatBool(r.Tasks), strconv.FormatBool(r.NoInput))
+	}
 	b = appendObject(b, r.Capabilities, false)
 	b = appendObject(b, r.Message.Params(), true)
 	if r.Account != "" {

@@ -18,7 +18,7 @@ func (d *Door) fetch(ctx context.Context, by upstream.Caller, scope upstream.Sco
 	use := d.cache.Consider(cache.Request{
 		Server: t.server, Message: t.request, Item: t.item, ReadOnly: t.hints.ReadOnly,
 		Principal: by.Principal, Session: by.Session, Account: scope.Key,
-		Modern: by.Modern, Version: string(by.Version), Capabilities: by.Capabilities,
+		Modern: by.Modern, Version: string(by.Version), Capabilities: by.Capabilities, Tasks: by.Tasks, NoInput: by.NoInput,
 	})
 	if use.Watched || use.Question != nil {
 		return d.fetchWatched(ctx, by, t, await, use)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/session"
+	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
 // eras holds the protocol versions at the two ends of a path through the gateway.
@@ -53,12 +54,17 @@ func declared(raw []byte, path eras) []byte {
 	return raw
 }
 
-func declaresTasksExtension(capabilities []byte) bool {
-	return object(mcp.Field(capabilities, "extensions", mcp.ExtensionTasks)) != nil
+// declare sets the capabilities of c from the client's, which are raw. They select the upstream session or
+// process, so every caller gets them here, and they depend on neither the method nor the upstream's era.
+// If tasks is set, a modern upstream also receives the tasks extension.
+func (r *Router) declare(c *upstream.Caller, raw []byte, path eras, tasks bool) {
+	own := eras{client: path.client, upstream: mcp.NewestLegacy, bridged: path.bridged}
+	c.Capabilities = r.declarations.of(raw, own)
+	c.Tasks, c.NoInput = tasks && path.upstream.Modern(), path.upstream.Modern() && path.differ() && !path.bridged
 }
 
-func withTasksExtension(capabilities []byte) []byte {
-	return mcp.WithField(capabilities, []byte("{}"), "extensions", mcp.ExtensionTasks)
+func declaresTasksExtension(capabilities []byte) bool {
+	return object(mcp.Field(capabilities, "extensions", mcp.ExtensionTasks)) != nil
 }
 
 // legacyTasks is the tasks capability of the gateway in protocol version 2025-11-25.

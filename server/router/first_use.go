@@ -34,7 +34,7 @@ func (r *Router) beforeFirstUse(ctx context.Context, l *session.Live, to *door.T
 const maxLookups = 1 << 16
 
 // lookups records the session and upstream pairs that beforeFirstUse has queried. It is needed
-// because sessions never record state for a shared or stateless upstream.
+// because sessions never record state for a stateless upstream, or a session that all users share.
 //
 // Sessions can end without a notification to this node, so entries expire instead. They are stored in two
 // generations, and an entry is dropped if it is not used for a whole generation.

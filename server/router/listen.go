@@ -254,6 +254,6 @@ func (l *listenClient) targets() []target {
 
 func (l *listenClient) caller(alias string) (upstream.Caller, error) {
 	caller := l.by
-	caller.Capabilities = l.r.declarations.of(caller.Capabilities, eras{client: mcp.V20260728, upstream: l.r.listedVersion(alias)})
+	l.r.declare(&caller, caller.Capabilities, l.r.modernPath(l.r.listedVersion(alias)), false)
 	return caller, nil
 }

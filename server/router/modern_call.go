@@ -232,12 +232,9 @@ func (*modernCall) beforeResend() error { return nil }
 func (c *modernCall) prepare() {
 	path, method := c.r.modernPath(c.profile.version), c.m.Method()
 	caller, can := c.caller, c.can
-	c.caller.Capabilities = declared(caller.Capabilities, path)
 	c.tasks = path.bridged && method == mcp.ToolsCall && can.Extensions != nil && declaresTasksExtension(caller.Capabilities)
+	c.r.declare(&c.caller, caller.Capabilities, path, c.tasks)
 	if !path.differ() {
-		if c.tasks {
-			c.caller.Capabilities = withTasksExtension(c.caller.Capabilities)
-		}
 		return
 	}
 	c.detachable = path.bridged && mcp.TakesInput(method) && (can.ElicitationForm || can.ElicitationURL || can.Sampling || can.Roots)

@@ -88,7 +88,7 @@ func taskResponse(q *exchange.Request, m *exchange.Message, result []byte, err e
 // modernTaskRequest handles a request of the tasks extension.
 func (r *Router) modernTaskRequest(ctx context.Context, q *exchange.Request, e endpoint, m *exchange.Message, c *claim) (exchange.Answer, error) {
 	if !declaresTasksExtension(mcp.Field(c.meta, mcp.MetaClientCapabilities)) {
-		return reject(q, m, mcp.MissingCapability(withTasksExtension(nil))), nil
+		return reject(q, m, mcp.MissingCapability(mcp.WithField(nil, []byte("{}"), "extensions", mcp.ExtensionTasks))), nil
 	}
 	result := emptyResult
 	p, err := r.findTask(ctx, q, e, m)

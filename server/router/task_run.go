@@ -106,9 +106,8 @@ func notStarted(err error) error {
 // the current request.
 func (r *Router) taskCaller(q *exchange.Request, alias string, l *session.Live) (upstream.Caller, eras, error) {
 	caller, path, err := r.sessionCaller(q, alias, l)
-	if path.bridged = true; path.upstream.Modern() {
-		caller.Capabilities = withTasksExtension(declared(l.Record.Capabilities, path))
-	}
+	path.bridged = true
+	r.declare(&caller, l.Record.Capabilities, path, true)
 	return caller, path, err
 }
 
@@ -296,9 +295,7 @@ func (b *backgroundCall) restoreCaller(ctx context.Context, request task.Request
 			return false, err
 		}
 		path = b.r.modernPath(p.version)
-		if b.caller.Capabilities = declared(b.caller.Capabilities, path); p.modern() {
-			b.caller.Capabilities = withTasksExtension(b.caller.Capabilities)
-		}
+		b.r.declare(&b.caller, b.caller.Capabilities, path, true)
 	}
 	b.can = mcp.ParseClientCapabilities(b.caller.Capabilities)
 	return !path.upstream.Modern(), nil

@@ -32,11 +32,33 @@ func (c *call) ownedByUser() bool {
 }
 
 // usesGET reports whether messages about c may arrive on a GET stream.
-func (c *call) usesGET() bool { return c.mayGetProgressOnGET() || c.mayGetRequestOnGET() }
+func (c *call) usesGET() bool {
+	return c.mayGetProgressOnGET() || c.mayGetRequestOnGET() || c.mayGetLogOnGET()
+}
 
 // needsGET reports whether c must wait for the GET stream before it is sent.
 func (c *call) needsGET() bool {
-	return c.mayGetProgressOnGET() && c.up.progress.expected() || c.mayGetRequestOnGET()
+	return c.mayGetProgressOnGET() && c.up.progress.expected() || c.mayGetRequestOnGET() || c.mayGetLogOnGET()
+}
+
+// mayGetLogOnGET reports whether c has requested logs, in a session where its client may have no listener.
+func (c *call) mayGetLogOnGET() bool {
+	p, mode := c.path, &c.up.progress
+	if c.logLevel == 0 || !p.common && !p.singleCall || p.state.id == "" || !c.usesItem() {
+		return false
+	}
+	listens := c.hasRecord() && !p.byAll && !p.singleCall
+	return !listens && declares(p.state.initializeResult, "logging") && time.Now().Unix() >= max(mode.noStream.Load(), mode.slowStream.Load())
+}
+
+// hasRecord reports whether the client of c has a session that listens at the upstream.
+func (c *call) hasRecord() bool {
+	return c.caller.Attachment != nil && c.caller.Attachment.Protocol != ""
+}
+
+// usesItem reports whether c runs a tool, a prompt or a resource handler.
+func (c *call) usesItem() bool {
+	return c.method == mcp.ToolsCall || c.method == mcp.PromptsGet || c.method == mcp.ResourcesRead
 }
 
 // mayGetProgressOnGET reports whether c asks for progress in a Streamable HTTP session.
@@ -54,7 +76,7 @@ func (c *call) mayGetRequestOnGET() bool {
 	if !c.neverListens() && (st.streamTrials.Load() >= trialCalls || !c.ownedByCaller()) {
 		return false
 	}
-	if c.method != mcp.ToolsCall && c.method != mcp.PromptsGet && c.method != mcp.ResourcesRead {
+	if !c.usesItem() {
 		return false
 	}
 	if _, pausedUntil := c.streamWait(); time.Now().Unix() < max(c.up.progress.noStream.Load(), pausedUntil.Load()) {

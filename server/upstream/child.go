@@ -111,6 +111,7 @@ func (up *upstream) handshakeChild(ctx context.Context, k sessionKey, c *Caller)
 // initializeChild starts the process for k under claim and opens a session with it. It first waits
 // for the backoff from the last failure. A shared process is not given any caller's capabilities.
 func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim string, c *Caller) (*sessionState, *stdio.Child, error) {
+	prefersModern := up.prefersModern(k, c)
 	if k.mode == modeShared {
 		c = new(Caller)
 	} else if k.mode == modePerPrincipal {
@@ -145,21 +146,49 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	}
 	responded := false
 	defer func() { finish(responded) }()
+	defined, support := command, stdio.Rejected
+	if prefersModern {
+		support = up.discoverSupport(defined)
+	}
 	if emptyHome := up.adaptSandbox(&command, k); emptyHome {
 		ran = false
 	}
 	if err := up.addPersonalKey(ctx, &command, c); err != nil {
 		return nil, nil, up.startFailed(sl, err)
 	}
-	ch, started, err := up.startChild(k, claim, sl, command, !ran)
-	if err != nil {
-		return nil, nil, err
+	var (
+		ch      *channel
+		started *stdio.Child
+		st      *sessionState
+	)
+	for st == nil { // at most twice, because a trial yields the support
+		if ch, started, err = up.startChild(k, claim, sl, command, !ran, support == stdio.Unknown); err != nil {
+			return nil, nil, err
+		}
+		up.stopWithAccount(ch, k, c, started.Proc.Done())
+		ch.startupTimeout = up.startupTimeout(ran)
+		if support == stdio.Unknown {
+			st, support, err = up.runTrial(ctx, c, ch, started)
+		} else {
+			st, err = up.initializeProcess(ctx, c, ch, started, support == stdio.Supported)
+		}
+		if errors.Is(err, errTrialEnded) && ctx.Err() == nil && !started.Stopping() {
+			sl.Log.Say("mcpraft: starting again, because the process did not respond to server/discover")
+			if ch.close(); sl.Prepare(ctx) != nil {
+				return nil, nil, errNotHeld(claim)
+			}
+			continue
+		}
+		if started.Trial.Store(false); err != nil {
+			if support == stdio.Supported { // the program may have been replaced
+				cs.table.SetSupport(up.rec.Command, defined, stdio.Unknown)
+			}
+			return nil, nil, up.handshakeFailed(ctx, k, ch, started, claim, err)
+		}
 	}
-	up.stopWithAccount(ch, k, c, started.Proc.Done())
-	ch.startupTimeout = up.startupTimeout(ran)
-	st, err := up.initializeProcess(ctx, c, ch, started)
-	if err != nil {
-		return nil, nil, up.handshakeFailed(ctx, k, ch, started, claim, err)
+	if prefersModern {
+		cs.table.SetSupport(up.rec.Command, defined, support)
+		st.harmedByDiscover = support == stdio.Harmed && !st.version.Modern()
 	}
 	responded = true
 	if advice := passEnvAdvice(started.Proc); advice != "" { // its tools can still fail
@@ -223,8 +252,8 @@ func (up *upstream) startFailed(sl *stdio.Slot, err error) error {
 }
 
 // startChild starts the process for k under the named claim. first is set if the command has not
-// yet run on this node.
-func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, command process.Command, first bool) (*channel, *stdio.Child, error) {
+// yet run on this node, and trial if runTrial follows.
+func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, command process.Command, first, trial bool) (*channel, *stdio.Child, error) {
 	o := &up.ups.config.Children
 	token, held := o.Claims.Held(name)
 	if !held || up.ups.children.leaving() {
@@ -238,6 +267,7 @@ func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, comman
 		return nil, nil, up.startFailed(sl, err)
 	}
 	c := stdio.NewChild(sl, proc, name, token)
+	c.Trial.Store(trial)
 	restarted, ok := up.ups.children.table.Add(c, first, up.settings().checks.threshold)
 	if !ok { // the claim is moving; the process has received nothing
 		proc.Kill("its lock is being transferred")
@@ -266,7 +296,7 @@ func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, comman
 func (cs *childManager) childExited(ch *channel, c *stdio.Child) {
 	cs.table.Exited(c)
 	log := ch.up.log.Info
-	if !c.Stopping() {
+	if !c.Stopping() && !c.Trial.Load() {
 		log = ch.up.log.Warn
 		ch.up.metrics.crashed()
 		ch.up.lastFailedSlot.Store(c.Slot)

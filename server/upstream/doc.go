@@ -9,8 +9,8 @@
 // It supports Streamable HTTP, TCP and WebSocket in both eras, and the HTTP+SSE transport of
 // 2024-11-05. Unless the upstream record pins a version, each node detects the era with
 // server/discover and initialize, and caches it until a response contradicts it. An inconclusive
-// probe (no connection, 5xx, 401) is not cached. Child processes receive initialize first, and
-// server/discover if they reject it.
+// probe (no connection, 5xx, 401) is not cached. child_detect.go detects the era of
+// child processes.
 //
 // All client calls arrive through server/door. Responses to server-to-client requests and
 // cancellations do not, nor do the requests that this node sends to open, probe and end sessions.

@@ -128,7 +128,12 @@ func (up *upstream) openPipePath(c *Caller) *path {
 		s.release()
 		return nil
 	}
-	return &path{up: up, era: up.era.Load().forCaller(c), session: s, state: st, reopener: c}
+	p := &path{up: up, era: up.era.Load().forCaller(c), session: s, state: st, reopener: c}
+	if p.unrecorded(c, k) {
+		s.release()
+		return nil
+	}
+	return p
 }
 
 // sendFast sends d if the pool has a free slot and there is an idle connection or room on the

@@ -101,6 +101,8 @@ func newForwarder(u *Upstreams) *forwarder {
 	opProcesses.Handle(r.endpoint, r.serveProcesses)
 	opLog.Handle(r.endpoint, r.serveLog)
 	opHealth.Handle(r.endpoint, r.serveHealth)
+	peerproto.OpFollow.Handle(r.endpoint, r.serveFollow)
+	peerproto.OpSoleUser.Handle(r.endpoint, r.serveSoleUser)
 	peerproto.OpProgress.Handle(r.endpoint, r.serveProgress)
 	peerproto.OpReclaim.Handle(r.endpoint, r.serveReclaim)
 	peerproto.OpIdle.Handle(r.endpoint, r.serveIdle)
@@ -139,7 +141,7 @@ func (r *forwarder) open(ctx context.Context, up *upstream, claim record.Claim, 
 		return Opened{}, err
 	}
 	version := mcp.Version(a.Version)
-	return Opened{Initialize: a.Initialize, Discover: a.Discover, Dual: a.Dual, Version: version, Modern: version.Modern()}, nil
+	return Opened{Initialize: a.Initialize, Discover: a.Discover, Dual: a.Dual, NoDiscover: a.NoDiscover, Version: version, Modern: version.Modern()}, nil
 }
 
 // call makes one attempt to deliver d through another node.
@@ -304,8 +306,12 @@ func (r *forwarder) serveServerRequest(ctx context.Context, from peer.From, q *p
 }
 
 func (c *Caller) toWire(up *upstream) peerproto.Caller {
+	capabilities, selects := c.Capabilities, up.processes && up.rec.SessionMode == modePerPrincipal && !c.Modern
+	if !selects { // an older node ignores Tasks and NoInput
+		capabilities = c.modernCapabilities()
+	}
 	return peerproto.Caller{
-		Principal: c.Principal, Session: c.Session, Capabilities: c.Capabilities, ClientInfo: c.ClientInfo,
+		Principal: c.Principal, Session: c.Session, Capabilities: capabilities, Tasks: c.Tasks && selects, NoInput: c.NoInput && selects, ClientInfo: c.ClientInfo,
 		Attachment: c.Attachment, Version: string(c.Version), Modern: c.Modern, LogLevel: c.LogLevel,
 		Sender: up.senderToWire(c), NewCall: c.NewCall, AtMostOnce: c.AtMostOnce, Instance: c.Instance,
 	}
@@ -313,7 +319,7 @@ func (c *Caller) toWire(up *upstream) peerproto.Caller {
 
 func callerFromWire(w *peerproto.Caller) *Caller {
 	return &Caller{
-		Principal: w.Principal, Session: w.Session, Capabilities: w.Capabilities, ClientInfo: w.ClientInfo,
+		Principal: w.Principal, Session: w.Session, Capabilities: w.Capabilities, Tasks: w.Tasks, NoInput: w.NoInput, ClientInfo: w.ClientInfo,
 		Attachment: w.Attachment, Version: mcp.Version(w.Version), Modern: w.Modern, LogLevel: w.LogLevel,
 		Request: senderFromWire(w.Principal, w.Sender), NewCall: w.NewCall, AtMostOnce: w.AtMostOnce, Instance: w.Instance,
 	}

@@ -55,6 +55,9 @@ type progressMode struct {
 	trials   atomic.Int32 // calls that counted against trialCalls
 	noStream atomic.Int64 // Unix time until which the upstream is assumed to offer no GET stream
 
+	logsOnGET atomic.Bool  // a log message has arrived on a GET stream
+	logTrials atomic.Int64 // calls that could have received one
+
 	// The Unix times at which slowStreamPause ends, after each of the two timeouts.
 	slowStream, slowOnlyStream atomic.Int64
 }
@@ -114,14 +117,14 @@ func (r *progressRoutes) deliver(alias, session string, m *mcp.Message) bool {
 func (p *path) routeProgress(ctx context.Context, m *mcp.Message) {
 	u := p.up.ups
 	p.up.progress.onGET.Store(true)
-	if u.routes.deliver(p.up.rec.Alias, p.state.id, m) || u.config.Children.Others == nil || len(m.Bytes()) > maxForwardedBytes {
+	if u.routes.deliver(p.up.rec.Alias, p.state.id, m) || len(m.Bytes()) > maxForwardedBytes {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
 	defer cancel()
 	q := &peerproto.ProgressRequest{Alias: p.up.rec.Alias, Session: p.state.id, Message: m.Bytes()}
 	var crew supervise.Crew
-	for _, node := range u.config.Children.Others() {
+	for _, node := range u.otherNodes() {
 		crew.Go(func() {
 			if a, err := peerproto.OpProgress.Call(ctx, u.forwarder.endpoint, node, q); err == nil && a.Delivered {
 				cancel() // an unreachable node must not delay the next notification
@@ -144,7 +147,7 @@ func (r *forwarder) serveProgress(_ context.Context, _ peer.From, q *peerproto.P
 
 // exchangeWithGET is like exchange, but also relays messages from the GET stream.
 func (c *call) exchangeWithGET(ctx context.Context) (*mcp.Message, error) {
-	r := &progressRelay{call: c, inbox: demux.NewInbox(), callDone: make(chan struct{})}
+	r := &progressRelay{call: c, inbox: demux.NewInbox(), callDone: make(chan struct{}), wantsLogs: c.mayGetLogOnGET()}
 	defer c.up.ups.routes.add(progressKey{c.up.rec.Alias, c.path.state.id, c.id}, r.inbox)()
 	defer r.leaveStream()
 	if c.conn == nil && c.needsGET() {
@@ -165,6 +168,7 @@ type progressRelay struct {
 	callDone chan struct{}  // closed when the call has its response or has failed
 	stream   *sessionStream // nil until joinStream
 
+	wantsLogs         bool
 	started, complete bool // state of the progress that was relayed
 }
 
@@ -194,9 +198,13 @@ func (r *progressRelay) run(ctx context.Context) {
 	}
 }
 
-// awaitLate relays the progress that the response has overtaken.
+// awaitLate relays the progress and logs that the response has overtaken.
 func (r *progressRelay) awaitLate(ctx context.Context) {
 	r.relay(ctx)
+	if mode := &r.call.up.progress; r.wantsLogs && (mode.logsOnGET.Load() || mode.logTrials.Add(1) <= trialCalls) {
+		_ = wait.Sleep(ctx, lateProgressWait) // an error only shortens the wait
+		r.relay(ctx)
+	}
 	if r.call.progressToken == nil || r.stream == nil && !r.started || !r.call.up.progress.possible() {
 		return
 	}
@@ -219,7 +227,9 @@ func (r *progressRelay) relay(ctx context.Context) {
 		if m.Method() == mcp.Progress {
 			r.started, r.complete = true, reachedTotal(m)
 		}
-		r.call.handleMessage(ctx, m)
+		if p := r.call.path; m.Method() != mcp.LogMessage || !p.byAll || p.hasSoleUser(ctx) {
+			r.call.handleMessage(ctx, m)
+		}
 	})
 }
 

@@ -92,6 +92,20 @@ func (c *Caller) localSession(k sessionKey) (*Caller, sessionKey, error) {
 	return c, k, nil
 }
 
+// resolveSession returns the caller and the key of the session that c, whose key is k, uses on every node.
+func (up *upstream) resolveSession(ctx context.Context, c *Caller, k sessionKey) (*Caller, sessionKey, error) {
+	k, err := up.withReplica(ctx, c, k)
+	if err != nil {
+		return nil, k, err
+	}
+	stands, k, err := up.commonSession(ctx, c, k)
+	if err != nil {
+		return nil, k, err
+	}
+	up.observeSession(stands.Attachment)
+	return stands, k, up.locateSession(ctx, stands.Attachment)
+}
+
 // commonSession returns the caller and key that represent all users of k's session across the
 // cluster. It returns c and k if the session is local to this node, as when the upstream assigns no
 // session IDs or the session is a connection: no other node could continue it. An error affects

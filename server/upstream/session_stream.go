@@ -63,10 +63,12 @@ type sessionStream struct {
 	// Guarded by sessionStreams.mu.
 	users        int
 	open         bool
+	followed     bool                   // another node relays the stream; see follow
 	unconfirmed  bool                   // the stream is open, but the server might never write to it
 	listeners    []*streamListener      // of the current request, oldest first
 	ownerInboxes []*demux.Inbox         // calls whose client is the session's only user, oldest first
 	userCalls    map[*demux.Inbox]*call // calls of modern clients, if the session belongs to their user
+	logCalls     map[*demux.Inbox]*call // calls in a common session that want its logs
 }
 
 // A streamListener connects a listener to one GET request of a sessionStream.
@@ -77,6 +79,7 @@ type streamListener struct {
 	ended  <-chan struct{}         // closed by end, or when the listener stops
 	end    context.CancelCauseFunc // called when the request ends
 	asks   bool                    // its client can respond to requests
+	remote bool                    // it relays the stream to another node
 
 	// Guarded by sessionStreams.mu.
 	lastEventID string
@@ -89,8 +92,9 @@ func (all *sessionStreams) acquire(k streamKey, p *path) *sessionStream {
 	if s == nil {
 		ctx, stop := context.WithCancel(context.Background())
 		s = &sessionStream{
-			key: k, path: &path{up: p.up, session: p.session, state: p.state},
+			key: k, path: &path{up: p.up, session: p.session, state: p.state, reopener: p.reopener, common: p.common, byAll: p.byAll},
 			stop: stop, ready: make(chan struct{}), wake: make(chan struct{}, 1), userCalls: make(map[*demux.Inbox]*call),
+			logCalls: make(map[*demux.Inbox]*call),
 		}
 		if all.streams == nil {
 			all.streams = make(map[streamKey]*sessionStream)
@@ -121,6 +125,9 @@ func (all *sessionStreams) join(c *call, in *demux.Inbox) *sessionStream {
 	} else if c.ownedByUser() {
 		s.userCalls[in] = c
 	}
+	if c.path.common && c.mayGetLogOnGET() {
+		s.logCalls[in] = c
+	}
 	return s
 }
 
@@ -129,6 +136,13 @@ func (l *streamListener) receive(p *path, opened func(resumed bool), take func(*
 	all := &p.up.streams
 	all.mu.Lock()
 	s := all.acquire(p.streamKey(), p)
+	s.addListener(l)
+	all.mu.Unlock()
+	l.consume(s, opened, take)
+}
+
+// addListener adds l, which already counts as a user. sessionStreams.mu must be held.
+func (s *sessionStream) addListener(l *streamListener) {
 	s.listeners = append(s.listeners, l)
 	if s.open {
 		l.opened <- false
@@ -136,9 +150,12 @@ func (l *streamListener) receive(p *path, opened func(resumed bool), take func(*
 	if s.users > 1 && len(s.wake) == 0 {
 		s.wake <- struct{}{}
 	}
-	all.mu.Unlock()
+}
+
+// consume passes the messages of s to take until l has ended, and then leaves s.
+func (l *streamListener) consume(s *sessionStream, opened func(resumed bool), take func(*mcp.Message)) {
 	defer l.inbox.Drain(take) // nothing arrives after leave
-	defer all.leave(s, l.inbox)
+	defer s.path.up.streams.leave(s, l.inbox)
 	select {
 	case resumed := <-l.opened:
 		opened(resumed)
@@ -165,6 +182,7 @@ func (all *sessionStreams) leave(s *sessionStream, in *demux.Inbox) {
 	s.listeners = slices.DeleteFunc(s.listeners, func(l *streamListener) bool { return l.inbox == in })
 	s.ownerInboxes = slices.DeleteFunc(s.ownerInboxes, func(other *demux.Inbox) bool { return other == in })
 	delete(s.userCalls, in)
+	delete(s.logCalls, in)
 	if s.users--; s.users == 0 {
 		delete(all.streams, s.key)
 		s.stop()
@@ -198,7 +216,7 @@ func (s *sessionStream) run(ctx context.Context) {
 				l.end(err) // it handles the error, and joins again
 			}
 			onlyListeners = s.users == len(s.listeners)
-			s.listeners, s.open, s.unconfirmed, s.wake = nil, false, false, make(chan struct{}, 1)
+			s.listeners, s.open, s.followed, s.unconfirmed, s.wake = nil, false, false, false, make(chan struct{}, 1)
 		})
 		retry := time.After(pause)
 		switch r, rejected := errors.AsType[*rejection](err); {
@@ -239,6 +257,9 @@ func (s *sessionStream) read(ctx context.Context, opened func()) error {
 		}
 	})
 	b, err := p.getStream(ctx, after)
+	if r, ok := errors.AsType[*rejection](err); ok && r.status == http.StatusConflict && p.common && !s.key.spare {
+		return s.follow(ctx, opened, err)
+	}
 	if err != nil {
 		return err
 	}
@@ -307,6 +328,7 @@ func (s *sessionStream) dispatch(ctx context.Context, m *mcp.Message, unowned *s
 
 // deliver queues m and reports whether it has a recipient. Changes go to all listeners, and other
 // messages to the newest. Without a listener, they go to the oldest call of the session's only client.
+// The logs of a common session go to all listeners, and to the calls whose clients have none.
 func (s *sessionStream) deliver(m *mcp.Message) (queued bool) {
 	s.path.up.streams.mu.Lock()
 	defer s.path.up.streams.mu.Unlock()
@@ -317,9 +339,10 @@ func (s *sessionStream) deliver(m *mcp.Message) (queued bool) {
 	if m.Method() == mcp.Ping {
 		return false
 	}
-	toAll := !request && (cancels || demux.IsChangeNotification(m) || s.key.id == "")
+	logs, general := m.Method() == mcp.LogMessage, cancels || demux.IsChangeNotification(m)
+	toAll := !request && (general || s.key.id == "" || logs && s.path.common)
 	for _, l := range slices.Backward(s.listeners) {
-		if request && !l.asks {
+		if l.remote || request && !l.asks || !general && s.followed && s.path.byAll {
 			continue
 		}
 		if !l.inbox.Put(m) {
@@ -331,7 +354,21 @@ func (s *sessionStream) deliver(m *mcp.Message) (queued bool) {
 	if len(s.ownerInboxes) > 0 && (!queued || cancels) { // a call may have received the canceled request
 		return s.ownerInboxes[0].Put(m)
 	}
-	return queued || request && s.deliverToUser(m)
+	if logs {
+		s.path.up.progress.logsOnGET.Store(true)
+		for in, c := range s.logCalls {
+			if !queued || c.neverListens() || s.path.byAll && !c.hasRecord() {
+				in.Put(m)
+			}
+		}
+	}
+	queued = queued || request && s.deliverToUser(m)
+	for _, l := range slices.Backward(s.listeners) {
+		if l.remote && (toAll || !queued && len(s.userCalls) == 0) {
+			queued = l.inbox.Put(m) || queued
+		}
+	}
+	return queued
 }
 
 // deliverToUser queues the request m for the only call of the session's user that does not wait for

@@ -20,6 +20,9 @@ var (
 	OpProgress = Op[ProgressRequest, ProgressResponse](peerop.UpstreamProgress) // deliver a progress notification if the receiving node has its call
 	OpReclaim  = Op[ReclaimRequest, ReclaimResponse](peerop.UpstreamReclaim)    // cancel a forwarded call whose client has left
 	OpIdle     = Op[IdleRequest, IdleResponse](peerop.UpstreamIdle)             // find or stop the longest-idle process of an absent user
+
+	OpFollow   = Op[Operation, Empty](peerop.UpstreamFollow)  // relay the GET stream of a common session, if the receiving node has it
+	OpSoleUser = Op[Operation, bool](peerop.UpstreamSoleUser) // report whether no other user has used a common session there
 )
 
 type (
@@ -53,6 +56,8 @@ type (
 		NewCall      bool               `cbor:"10,keyasint,omitempty"` // only for a balanced upstream
 		AtMostOnce   bool               `cbor:"11,keyasint,omitempty"`
 		Instance     *receipt.Instance  `cbor:"12,keyasint,omitempty"`
+		Tasks        bool               `cbor:"13,keyasint,omitempty"`
+		NoInput      bool               `cbor:"14,keyasint,omitempty"`
 	}
 
 	// A Sender describes how the client of an operation authenticated.
@@ -78,6 +83,7 @@ type (
 		Version    string `cbor:"2,keyasint,omitempty"`
 		Discover   []byte `cbor:"3,keyasint,omitempty"`
 		Dual       bool   `cbor:"4,keyasint,omitempty"`
+		NoDiscover string `cbor:"5,keyasint,omitempty"`
 	}
 
 	// An Update is a message for an operation that is still running.

@@ -12,6 +12,9 @@ type Child struct {
 	Slot *Slot
 	Proc *process.Process
 
+	// Trial is set while the process only shows its Support. Its exit then counts as neither a failure nor a restart.
+	Trial atomic.Bool
+
 	claim    atomic.Pointer[claimRef]
 	stopping atomic.Bool
 }

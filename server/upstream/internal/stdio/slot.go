@@ -89,6 +89,10 @@ func (sl *Slot) recordExit(c *Child) {
 		return
 	}
 	sl.child, sl.lastExit, sl.standby = nil, c.Proc.How(), nil
+	if c.Trial.Load() {
+		sl.starts--
+		return
+	}
 	if c.stopping.Load() {
 		return
 	}
