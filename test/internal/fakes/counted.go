@@ -52,7 +52,10 @@ func StartCounted(t *testing.T) *Counted {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		u.count(body)
+		// The server rejects a modern call without the header of its key, before the tool runs.
+		if r.Header.Get("Mcp-Protocol-Version") != "2026-07-28" || r.Header.Get("Mcp-Param-Key") != "" || !bytes.Contains(body, []byte(`"key"`)) {
+			u.count(body)
+		}
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		if bytes.Contains(body, []byte(`"name":"slow"`)) {
 			u.Slow.Add(1)
