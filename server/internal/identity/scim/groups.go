@@ -66,9 +66,6 @@ func (c *groupChange) applyMembers(o operation, at target) error {
 	}
 	for raw := range valuesOf(o.value) {
 		text, _ := asText(raw)
-		if text == "" {
-			return invalid(invalidValue, "invalid members: each element must have the id of a user as its value")
-		}
 		id, _ := record.ParseID(text)
 		c.members[id] = o.op != opRemove
 	}

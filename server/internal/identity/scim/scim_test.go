@@ -229,7 +229,7 @@ func TestBadInputChangesNothing(t *testing.T) {
 		w.expect(400, "PATCH /Users/"+ann, body, invalidSyntax, "!hunter2")
 	}
 	w.expect(404, "PATCH /Users/"+group, patch(deactivation))
-	w.expect(400, "PATCH /Groups/"+group, patch(rename, `{"op":"add","path":"members","value":`+membersOf(bob, "")+`}`), invalidValue)
+	w.expect(400, "PATCH /Groups/"+group, patch(rename, `{"op":"add","path":"members","value":`+membersOf(bob)+`}`, `{"op":"add","path":"members.value","value":"x"}`), mutability)
 	w.expect(400, "PATCH /Groups/"+group, patch(join, `{"op":"remove","path":"members[value ne \"x\"]"}`), invalidFilter)
 	w.expect(409, "PATCH /Groups/"+group, patch(join, `{"op":"replace","value":{"displayName":"ops"}}`), uniqueness)
 	w.expect(400, "POST /Groups", `{"displayName":"roles=admin"}`, "claim")
@@ -527,7 +527,7 @@ func TestAMemberThatIsNoUserIsSkipped(t *testing.T) {
 	w := newWorld(t, fsm.DirectorySince)
 	ann, bob, nested := w.user("ann"), w.user("bob"), w.expect(201, "POST /Groups", `{"displayName":"Nested"}`)
 	group := w.expect(201, "POST /Groups", `{"displayName":"All","members":`+membersOf(nested, ann)+`}`, ann, "!"+nested)
-	w.expect(204, "PATCH /Groups/"+group, patch(`{"op":"Add","path":"members","value":`+membersOf("unknown", nested, bob)+`}`))
+	w.expect(204, "PATCH /Groups/"+group, patch(`{"op":"Add","path":"members","value":`+membersOf("unknown", "", nested, bob)+`}`))
 	w.expect(200, "GET /Groups/"+group, "", ann, bob, "!"+nested)
 	if !strings.Contains(w.log.String(), "not_users=2") {
 		t.Errorf("the log lacks the count: %s", &w.log)
