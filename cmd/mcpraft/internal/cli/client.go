@@ -53,6 +53,9 @@ func (t Target) ClientWith(token func() string, timeout time.Duration, addrs ...
 	if config != nil && t.fromInit != nil {
 		config.VerifyConnection = t.fromInit.checkConnection
 	}
+	if t.nodeToken != "" && t.has(addrs) {
+		t.Token, token = t.nodeToken, nil
+	}
 	return adminapi.New(adminapi.Config{
 		Addrs: Map(addrs, t.URL), Token: t.Token, CurrentToken: token, TLS: config, Dial: t.Dial,
 		Timeout: timeout, Override: t.override, Named: t.named,
@@ -138,9 +141,9 @@ func (t Target) Explain(err error) error {
 	case nobody && t.Data != "":
 		e.Hint = fmt.Sprintf("run mcpraft dev --data %s to restart the cluster of context %q, or switch contexts with mcpraft context use", shell.Quote(t.Data), t.Context)
 	case nobody && slices.Equal(t.Addresses, []string{DefaultAddr}):
-		e.Hint = "start a local cluster with mcpraft dev, or select a cluster with --addr, MCPRAFT_ADDR or a context"
+		e.Hint = "start a local cluster with mcpraft dev, or select a cluster with --addr, MCPRAFT_ADDR or a context" + t.Ignored
 	case e.Kind == fault.Unauthenticated && t.Token == "":
-		e.Hint = "no token is configured for " + t.Addresses[0] + ": set MCPRAFT_TOKEN or run mcpraft login"
+		e.Hint = "no token is configured for " + t.Addresses[0] + ": set MCPRAFT_TOKEN or run mcpraft login" + t.Ignored
 	case e.Kind == fault.Unauthenticated && t.TokenFrom != "":
 		e.Hint = "the token comes from " + t.TokenFrom + "; replace it with a valid token"
 		if t.Context != "" {

@@ -37,6 +37,12 @@ func (a *App) NamesCluster() bool {
 	return FirstNonEmpty(a.Flags.Addr, a.Flags.Context, a.Getenv("MCPRAFT_ADDR"), a.Getenv("MCPRAFT_CONTEXT")) != ""
 }
 
+// SelectsCluster reports whether a flag, a variable or the current context selects a cluster.
+func (a *App) SelectsCluster() bool {
+	saved, err := a.LoadContexts()
+	return a.NamesCluster() || err == nil && saved.Current != ""
+}
+
 // InstalledConfig returns the configuration files of the node on this machine. It returns nil if there are
 // none, or if the command names a cluster.
 func (a *App) InstalledConfig() []string {
@@ -46,14 +52,18 @@ func (a *App) InstalledConfig() []string {
 	return []string{a.Installed}
 }
 
-// defaultTarget returns the target of a command without an address or a context. A user who cannot read the
-// node's files gets DefaultAddr, and a user who cannot read its token gets no token.
+// defaultTarget returns the target of a command without an address or a context. It ignores the environment,
+// which could redirect the token. A user who cannot read the node's files gets DefaultAddr, or no token.
 func (a *App) defaultTarget() Target {
-	if files := a.InstalledConfig(); files != nil {
-		if loaded, err := config.Load(config.Layers{Files: files, Environ: a.Environ()}); err == nil {
-			t, _ := a.NodeTarget(&loaded.Config) // the node reports a missing token
-			return t
-		}
+	files := a.InstalledConfig()
+	if files == nil {
+		return Target{Addresses: []string{DefaultAddr}}
 	}
-	return Target{Addresses: []string{DefaultAddr}}
+	loaded, err := config.Load(config.Layers{Files: files})
+	if err != nil {
+		return Target{Addresses: []string{DefaultAddr}, Ignored: "; cannot use " + a.Installed + ": for the reason, run mcpraft config validate " + a.Installed}
+	}
+	t, _ := a.NodeTarget(&loaded.Config) // the node reports a missing token
+	t.nodeToken, t.Token, t.TokenFrom = t.Token, "", ""
+	return t
 }

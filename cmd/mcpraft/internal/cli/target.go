@@ -18,7 +18,7 @@ import (
 func (t Target) WithMembers(members []adminapi.Member) []string {
 	addrs := slices.Clone(t.Addresses)
 	for _, m := range members {
-		if m.AdminAddr != "" && t.Reaches(m.AdminAddr) && !t.has([]string{m.AdminAddr}) {
+		if m.AdminAddr != "" && t.nodeToken == "" && t.Reaches(m.AdminAddr) && !t.has([]string{m.AdminAddr}) {
 			addrs = append(addrs, m.AdminAddr)
 		}
 	}
@@ -50,6 +50,9 @@ type Target struct {
 	MCP       []string // base URLs of MCP ports; if empty, query the cluster
 	Context   string   // name of the context used; "" if none
 	Data      string   // data directory if the context was saved by dev or setup
+	Ignored   string   // the end of a hint that names an installed configuration that cannot be loaded
+
+	nodeToken string // the installed bootstrap token; only an admin client for Addresses sends it
 
 	Dial func(ctx context.Context, addr string) (net.Conn, error) // see App.Dial
 
@@ -116,7 +119,7 @@ func (a *App) Target() (Target, error) {
 		t.Addresses = []string{DefaultAddr}
 	}
 	if token != "" {
-		t.Token, t.TokenFrom, t.renewal = token, from, nil
+		t.Token, t.TokenFrom, t.renewal, t.nodeToken = token, from, nil, ""
 	}
 	if given := a.Getenv("MCPRAFT_MCP_ADDR"); given != "" {
 		t.MCP = strings.Split(given, ",")

@@ -358,12 +358,6 @@ func trust(certFile string) (*tls.Config, error) {
 	}, nil
 }
 
-// ClusterSelected reports whether a flag, variable or current context selects a cluster.
-func ClusterSelected(a *cli.App) bool {
-	saved, err := a.LoadContexts()
-	return a.NamesCluster() || err == nil && saved.Current != ""
-}
-
 // Cluster reports the same problems as the status command.
 func Cluster(a *cli.App, cmd *cobra.Command) *Section {
 	e := &Section{Name: "cluster"}

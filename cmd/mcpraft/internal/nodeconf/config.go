@@ -1,6 +1,8 @@
 package nodeconf
 
 import (
+	"os"
+	"regexp"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -26,12 +28,19 @@ func (f *ConfigFlags) Add(cmd *cobra.Command) {
 // Given reports whether --config or --set was used.
 func (f *ConfigFlags) Given() bool { return len(f.Files)+len(f.Set) > 0 }
 
-// Load reads the configuration as a node on this machine would: files, then the environment, then
-// --set. args names additional files. Without files and settings, it selects the installed configuration.
-func (f *ConfigFlags) Load(a *cli.App, args ...string) (*config.Loaded, error) {
-	if !f.Given() && len(args) == 0 {
-		f.Files = a.InstalledConfig()
+// OrInstalled returns flags for the installed configuration if it is readable, and nothing else selects a
+// configuration or a cluster. Otherwise it returns f. A command that changes files must not call it.
+func (f *ConfigFlags) OrInstalled(a *cli.App, args []string) *ConfigFlags {
+	setting := regexp.MustCompile(`^MCPRAFT_[^=]*__`)
+	if _, err := os.ReadFile(a.Installed); err != nil || f.Given() || len(args) > 0 || a.SelectsCluster() || slices.ContainsFunc(a.Environ(), setting.MatchString) {
+		return f
 	}
+	return &ConfigFlags{Files: a.InstalledConfig()}
+}
+
+// Load reads the configuration as a node on this machine would: files, then the environment, then
+// --set. args names additional files.
+func (f *ConfigFlags) Load(a *cli.App, args ...string) (*config.Loaded, error) {
 	files := slices.Concat(f.Files, args)
 	a.CheckGenerated(files)
 	return config.Load(config.Layers{Files: files, Environ: a.Environ(), Set: f.Set})

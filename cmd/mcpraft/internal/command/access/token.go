@@ -41,7 +41,7 @@ With NAME, describe that API token instead, and state whose rate limits and guar
 			}
 			if t.Token == "" {
 				return fault.New(fault.NotFound, "no token found for %s", t.Addresses[0]).
-					WithHint("set MCPRAFT_TOKEN, or save a token with mcpraft context add; mcpraft dev saves one in the context \"dev\"")
+					WithHint("set MCPRAFT_TOKEN, or save a token with mcpraft context add; mcpraft dev saves one in the context \"dev\"%s", t.Ignored)
 			}
 			view := struct {
 				Context string `json:"context,omitempty"`

@@ -42,7 +42,7 @@ valid. The exit code is 2 if there are errors.`,
   mcpraft config validate --skip-files node-2.yaml   # written on another machine`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(_ *cobra.Command, args []string) error {
-			loaded, err := flags.Load(a, args...)
+			loaded, err := flags.OrInstalled(a, args).Load(a, args...)
 			if err != nil {
 				return err
 			}
@@ -91,7 +91,7 @@ and in the arguments and environment variables of commands.`,
   mcpraft config show mcpraft.yaml -o json`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(_ *cobra.Command, args []string) error {
-			loaded, err := flags.Load(a, args...)
+			loaded, err := flags.OrInstalled(a, args).Load(a, args...)
 			if err != nil {
 				return err
 			}

@@ -25,10 +25,10 @@ makes no changes. The exit code is 8 if any check fails.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var report diagnose.Report
-			if diagnose.ClusterSelected(a) && !offline && len(args)+len(flags.Files)+len(flags.Set) == 0 {
+			if a.SelectsCluster() && !offline && len(args) == 0 && !flags.Given() {
 				report = diagnose.Report{diagnose.Cluster(a, cmd)}
 			} else {
-				report = diagnose.Node(cmd.Context(), a, flags, args, offline)
+				report = diagnose.Node(cmd.Context(), a, *flags.OrInstalled(a, args), args, offline)
 			}
 			report = append(report, diagnose.Laptop(a)...)
 			if err := a.Show(report, report.Draw); err != nil {

@@ -121,7 +121,6 @@ func serve(ctx context.Context, a *cli.App, flags *nodeconf.ConfigFlags, anew bo
 // Configure loads the configuration that flags describe, reads its secrets and opens its ports. The
 // node logs to the standard error of a. On error, no port is left open.
 func Configure(a *cli.App, flags *nodeconf.ConfigFlags) (server.Config, *config.Loaded, error) {
-	a.Installed = "" // a second node must not take the identity of the installed node
 	loaded, err := flags.Load(a)
 	if err != nil {
 		return server.Config{}, nil, err
