@@ -105,6 +105,8 @@ func TestTokenAdopt(t *testing.T) {
 	ann.run(4, "", "token adopt service")
 	loggedIn(t, addr, root.ok("token create namesake --admin --for bootstrap")).run(4, "", "token adopt service")
 	root.run(3, "", "token adopt missing")
+	root.ok("token create robot --role user --for https://idp.example#robot")
+	root.run(5, "", "token adopt robot")
 	root.ok("auth block token/ann")
 	root.run(5, "", "token adopt service")
 	root.ok("auth unblock token/ann")

@@ -49,6 +49,8 @@ type User struct {
 	SignedOut     Time      `json:"signed_out,omitzero"`
 	Revoked       Time      `json:"revoked,omitzero"`
 
+	RestrictingGroups []string `json:"restricting_groups,omitempty"` // all groups whose restrictions apply, if Groups lacks any
+
 	Provisioning *Provisioning `json:"provisioning,omitempty"` // nil unless the issuer uses SCIM, or has deactivated the user
 }
 

@@ -23,9 +23,16 @@ type Binder []Issuer
 // BindUser sets the standing, groups, addresses and creators by which rules match c, from the claims of c and the
 // record u of its user. No other function computes them. It can bind a bound caller again.
 func (b Binder) BindUser(view *fsm.View, u *record.User, c *exchange.Caller) error {
+	return b.bind(view, u, c, c.Claims())
+}
+
+// bind is BindUser with a result of groupsToStore. The restrictions of all groups in stored apply to c.
+func (b Binder) bind(view *fsm.View, u *record.User, c *exchange.Caller, stored []string) error {
 	bindGroups(c)
-	c.Inherited = nil
-	if err := cmp.Or(bindAddresses(view, u, c), b.bindDirectory(view, c), b.bindInherited(view, u, c)); err != nil {
+	listed, err := b.bindDirectory(view, c)
+	err = cmp.Or(err, bindAddresses(view, u, c))
+	c.Inherited = withGroups(*c, append(listed, namesIn(stored)...))
+	if err := cmp.Or(err, b.bindInherited(view, u, c)); err != nil {
 		return err
 	}
 	*c = c.Identified()
@@ -66,9 +73,10 @@ func bindGroups(c *exchange.Caller) {
 	if slices.ContainsFunc(claimed, isMarker) {
 		claimed = slices.DeleteFunc(slices.Clone(claimed), isMarker)
 	}
-	if c.Groups, c.GroupsUnknown = record.SplitGroups(claimed); len(c.Groups) == 0 {
+	if c.Groups, _ = record.SplitGroups(claimed); len(c.Groups) == 0 {
 		c.Groups = nil
 	}
+	c.GroupsUnknown = areUnknown(c.ClaimedGroups)
 	if c.GroupsUnknown && len(c.Remarks) == 0 {
 		c.Remarks = []string{exchange.GroupsDoubt + ": ask an administrator to run mcpraft status"}
 	}
@@ -105,11 +113,23 @@ func bindAddresses(view *fsm.View, u *record.User, c *exchange.Caller) error {
 	return nil
 }
 
-// bindInherited adds the user and the creators of an API token to c.Inherited.
+// withGroups returns the entry of Caller.Inherited that gives c the restrictions of more groups, or nil if c
+// has all of those groups.
+func withGroups(c exchange.Caller, more []string) []exchange.Caller {
+	all := slices.Compact(slices.Sorted(slices.Values(append(more, c.Groups...))))
+	if len(all) <= len(c.Groups) {
+		return nil
+	}
+	c.Groups, c.Inherited = all, nil
+	return []exchange.Caller{c.Identified()}
+}
+
+// bindInherited adds the creators and the user of an API token to c.Inherited. The user is last, because a
+// rate limit counts the first match, and a creator can invent any number of users.
 func (b Binder) bindInherited(view *fsm.View, u *record.User, c *exchange.Caller) error {
 	people := c.Creators
 	if p := c.Principal; c.Method == MethodToken && !Reserved(p.Issuer) && !slices.Contains(people, p) && (u.Known() || b.Issuer(p.Issuer) != nil) {
-		people = append([]record.Principal{p}, people...)
+		people = append(slices.Clip(people), p)
 	}
 	for _, p := range people {
 		if !fsm.PassesRestrictions(p) || p == c.Principal && Reserved(p.Issuer) {

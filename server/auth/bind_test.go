@@ -1,13 +1,16 @@
 package auth
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/exchange"
 )
 
 func TestUnknownGroupsSurviveACookieAndASecondBinding(t *testing.T) {
@@ -79,6 +82,57 @@ func TestIssuersThatAreOpenToTheWorld(t *testing.T) {
 		}
 		if i.RequireJWT = i.RequireJWT[:1]; i.OutsideAnyone() || i.openProblem() != "" {
 			t.Errorf("%s is open despite require", issuer)
+		}
+	}
+}
+
+func TestRetainedGroupsRestrictAndNeverGrant(t *testing.T) {
+	i := small()
+	i.Groups = "groups"
+	f := newFixture(t, i)
+	f.replica.Must(t, self, &fsm.SetClusterVersion{Version: fsm.DirectorySince})
+	var observed fsm.Observation
+	f.c.Observe = func(o fsm.Observation) { observed = o }
+	admins := record.Subject{Kind: record.SubjectGroup, Issuer: i.PrincipalIssuer(), Name: "admins"}
+	for n, step := range []struct {
+		claim any
+		want  exchange.Match
+	}{{[]string{"admins"}, exchange.Yes}, {nil, exchange.Unknown}, {nil, exchange.Unknown}, {[]string{}, exchange.No}} {
+		c, err := f.Authenticate(t.Context(), "", small2JWT(t, func(f *forgery) {
+			if f.claims["groups"], f.claims["jti"], f.claims["iat"] = step.claim, fmt.Sprint(n), time.Now().Unix(); step.claim == nil {
+				delete(f.claims, "groups")
+			}
+		}), "/mcp")
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.replica.Must(t, self, &fsm.ObserveUsers{Observations: []fsm.Observation{observed}})
+		stored := exchange.Caller{Principal: c.Principal, Method: MethodJWT}
+		err = f.readUser(t.Context(), c.Principal, func(view *fsm.View, _ *record.User) error { return f.binder.BindStored(view, &stored) })
+		if err != nil || c.Match(admins) != step.want || stored.Match(admins) != step.want {
+			t.Errorf("step %d: the JWT matches %v and the stored user %v, want %v; %v", n, c.Match(admins), stored.Match(admins), step.want, err)
+		}
+		if slices.Contains(observed.Groups, "admins") != (step.want == exchange.Yes) {
+			t.Errorf("step %d: earlier releases read the groups %q", n, observed.Groups)
+		}
+	}
+}
+
+func TestATokenForAnUnknownUserIsRestrictedAsItsCreatorFirst(t *testing.T) {
+	i := small()
+	f := newFixture(t, i)
+	ann, robot := record.Principal{Issuer: i.PrincipalIssuer(), Subject: "ann"}, record.Principal{Issuer: i.PrincipalIssuer(), Subject: "robot"}
+	for creator, want := range map[record.Principal]struct {
+		from   record.Principal
+		advice string
+	}{ann: {ann, "token adopt"}, {Issuer: TokenIssuer, Subject: "bootstrap"}: {robot, "without --for"}} {
+		c := HolderOf(&record.Token{Name: "ci", Principal: robot, Creators: []record.Principal{creator}})
+		if err := f.readUser(t.Context(), robot, func(view *fsm.View, u *record.User) error { return f.binder.BindUser(view, u, &c) }); err != nil {
+			t.Fatal(err)
+		}
+		from := c.Restricted(record.Subject{Kind: record.SubjectGroup, Issuer: ann.Issuer, Name: "staff"})
+		if from.Principal != want.from || !strings.Contains(c.Advice(from), want.advice) {
+			t.Errorf("created by %v: restricted as %v, with the advice %q", creator, from.Principal, c.Advice(from))
 		}
 	}
 }

@@ -20,7 +20,9 @@ const (
 	needsLoginGroup  = "mcpraft:needs-login-group"  // no CLAIM=VALUE of Issuer.Require matches
 )
 
-func isMarker(group string) bool { return group == otherClaimsKnown || group == needsLoginGroup }
+func isMarker(group string) bool {
+	return group == otherClaimsKnown || group == needsLoginGroup || strings.HasPrefix(group, retained)
+}
 
 // Issuer returns the issuer with the given ID, or nil.
 func (b Binder) Issuer(id string) *Issuer {
@@ -93,12 +95,12 @@ func (b Binder) isRequired(view *fsm.View, id string) (bool, error) {
 }
 
 // bindDirectory sets the standing of c. With scim.groups, it replaces the groups of a provisioned user, because
-// a union would grant by a removed group until the token expires.
-func (b Binder) bindDirectory(view *fsm.View, c *exchange.Caller) error {
+// a union would grant by a removed group until the token expires. Otherwise it returns the directory's groups.
+func (b Binder) bindDirectory(view *fsm.View, c *exchange.Caller) (listed []string, err error) {
 	u, err := b.DirectoryUser(view, c.Principal, c.FormerIDs)
 	c.Standing, c.Deactivated, c.Provisioned, c.DirectoryGroups = exchange.StandingOf(&u), u.Deactivated, 0, false
 	if err != nil || Reserved(c.Principal.Issuer) {
-		return err
+		return nil, err
 	}
 	i := b.Issuer(u.Issuer)
 	isOwn := fsm.FoldedID(u.Principal()) == fsm.FoldedID(c.Principal) || b.Issuer(c.Principal.Issuer) == nil // or else it acts under a former ID
@@ -107,24 +109,15 @@ func (b Binder) bindDirectory(view *fsm.View, c *exchange.Caller) error {
 		if required {
 			c.Standing = max(c.Standing, exchange.Unprovisioned)
 		}
-		return err
+		return nil, err
 	}
 	if c.Provisioned = u.Stamp.Modified; c.Method != MethodJWT || i.SCIM == nil {
-		return nil
+		return nil, nil
 	}
 	if !i.HasDirectoryGroups() { // no setting selects the name that rules use
 		names, err := view.DirectoryGroupNames(0, &u, false)
 		ids, errIDs := view.DirectoryGroupNames(0, &u, true)
-		inheritGroups(c, slices.DeleteFunc(append(names, ids...), i.IsClaimValue))
-		return cmp.Or(err, errIDs)
-	}
-	claimed := c.Groups
-	if c.GroupsUnknown { // another token may have listed them
-		seen, err := view.Presence(0, c.Principal)
-		if err != nil {
-			return err
-		}
-		claimed = slices.Concat(claimed, slices.DeleteFunc(seen.Groups, i.IsClaimValue))
+		return slices.DeleteFunc(namesIn(append(names, ids...)), i.IsClaimValue), cmp.Or(err, errIDs)
 	}
 	groups, err := view.DirectoryGroupNames(0, &u, i.SCIM.Groups == SCIMGroupsByExternalID)
 	groups = slices.DeleteFunc(groups, func(name string) bool { return i.IsClaimValue(name) || name == record.UnknownGroups })
@@ -140,19 +133,7 @@ func (b Binder) bindDirectory(view *fsm.View, c *exchange.Caller) error {
 			return !slices.ContainsFunc(i.Claims, func(claim string) bool { return strings.Contains(remark, "claim "+claim) })
 		})
 	}
-	inheritGroups(c, claimed)
-	return err
-}
-
-// inheritGroups makes the restrictions of more groups apply to c. The groups grant nothing.
-func inheritGroups(c *exchange.Caller, more []string) {
-	all := slices.DeleteFunc(slices.Concat(c.Groups, more), func(group string) bool { return isMarker(group) || group == record.UnknownGroups })
-	slices.Sort(all)
-	if all = slices.Compact(all); len(all) > len(c.Groups) {
-		member := *c
-		member.Groups = all
-		c.Inherited = []exchange.Caller{member.Identified()}
-	}
+	return nil, err
 }
 
 func isClaimEntry(entry string) bool { return strings.Contains(entry, "=") }
@@ -228,7 +209,7 @@ func (a *Auth) denial(c *exchange.Caller) error {
 func (a *Auth) CheckProvisioned(ctx context.Context, user record.Principal, since record.LogTime) error {
 	return a.readUser(ctx, user, func(view *fsm.View, _ *record.User) error {
 		c := exchange.Caller{Principal: user}
-		if err := a.binder.bindDirectory(view, &c); err != nil {
+		if _, err := a.binder.bindDirectory(view, &c); err != nil {
 			return err
 		}
 		if l := c.Lockout(nil); l.Denies() || since == 0 || since > c.Deactivated {

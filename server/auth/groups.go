@@ -101,29 +101,46 @@ func (c claims) isDistributed(name string) bool {
 	return within("groups") && c["groups"] == nil && strings.EqualFold(strings.Trim(string(c["hasgroups"]), `"`), "true")
 }
 
-// groupsToStore returns the groups that the bound caller of g adds to seen. A credential replaces the stored
-// values only of the claims that it has, because providers omit claims from some kinds of tokens.
+// retained is the prefix of a stored group that only an earlier credential has listed. The group restricts and
+// never grants; to earlier releases, it is a group that no rule names. The prefix alone states that an ID-JAG
+// added record.UnknownGroups to complete groups.
+const retained = "mcpraft:retained:"
+
+func areUnknown(groups []string) bool {
+	return slices.Contains(groups, record.UnknownGroups) && !slices.Contains(groups, retained)
+}
+
+// namesIn returns the current and the retained groups in stored, without markers.
+func namesIn(stored []string) (names []string) {
+	for _, entry := range stored {
+		if name := strings.TrimPrefix(entry, retained); name != "" && name != record.UnknownGroups && !isMarker(name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// groupsToStore returns the claimed groups of g, and the groups in seen that g retains because it omits their
+// claim.
 func (b Binder) groupsToStore(g *grant, u *record.User, seen *record.Presence) []string {
-	claimed, i := g.caller.Claims(), b.Issuer(g.caller.Principal.Issuer)
-	known, unknown := record.SplitGroups(claimed)
+	groups, i := slices.Clone(g.caller.Claims()), b.Issuer(g.caller.Principal.Issuer)
+	known, unknown := namesIn(groups), areUnknown(groups)
 	if i == nil || !unknown && !g.issued.session && !g.issued.lacksGroups {
-		return claimed
+		return groups
 	}
 	claimOf := func(group string) string { // "" is the groups claim
-		claim, _, _ := strings.Cut(group, "=")
-		if isMarker(group) || i.IsClaimValue(group) {
+		if claim, _, _ := strings.Cut(group, "="); i.IsClaimValue(group) {
 			return claim
 		}
 		return ""
 	}
-	groups := slices.Clone(claimed)
-	if g.issued.idJAG && hasStoredGroups(u, seen) { // its marker means only that it omits a claim
-		groups = slices.Clone(known)
+	isPartial := unknown && g.issued.idJAG
+	if isPartial && hasStoredGroups(u, seen) && !areUnknown(seen.Groups) {
+		groups = append(groups, retained)
 	}
-	for _, group := range seen.Groups {
-		claim := claimOf(group)
-		if (claim == "" || unknown && !isMarker(group)) && !slices.ContainsFunc(known, func(other string) bool { return claimOf(other) == claim }) {
-			groups = append(groups, group)
+	for _, group := range namesIn(seen.Groups) {
+		if claim := claimOf(group); (claim == "" || isPartial) && !slices.ContainsFunc(known, func(other string) bool { return claimOf(other) == claim }) {
+			groups = append(groups, retained+group)
 		}
 	}
 	slices.Sort(groups)

@@ -158,7 +158,7 @@ func TestGroupsThatDoNotCountAreLoggedOncePerMinute(t *testing.T) {
 }
 
 func TestACredentialReplacesOnlyTheStoredGroupsOfItsClaims(t *testing.T) {
-	const unknown = record.UnknownGroups
+	const unknown, old = record.UnknownGroups, "mcpraft:retained:"
 	b, idJAG := Binder{{Issuer: "corp", Claims: []string{"roles"}}}, issuance{session: true, idJAG: true}
 	for name, c := range map[string]struct {
 		issued        issuance
@@ -167,10 +167,10 @@ func TestACredentialReplacesOnlyTheStoredGroupsOfItsClaims(t *testing.T) {
 	}{
 		"an empty claim":        {},
 		"other groups":          {claimed: "hr", want: "hr"},
-		"no groups claim":       {issued: issuance{lacksGroups: true}, claimed: "roles=b", want: "roles=b temps"},
-		"too many groups":       {claimed: unknown, want: unknown + " roles=a temps"},
-		"an ID-JAG":             {issued: idJAG, claimed: unknown, want: "roles=a temps"},
-		"an ID-JAG with groups": {issued: idJAG, claimed: "hr " + unknown, want: "hr roles=a"},
+		"no groups claim":       {issued: issuance{lacksGroups: true}, claimed: "roles=b", want: old + "temps roles=b"},
+		"too many groups":       {claimed: unknown, want: old + "temps " + unknown},
+		"an ID-JAG":             {issued: idJAG, claimed: unknown, want: old + " " + old + "roles=a " + old + "temps " + unknown},
+		"an ID-JAG with groups": {issued: idJAG, claimed: "hr " + unknown, want: "hr " + old + " " + old + "roles=a " + unknown},
 		"a new user's ID-JAG":   {issued: idJAG, isNew: true, claimed: unknown, want: unknown},
 	} {
 		u, seen := record.User{FirstSeen: 1}, record.Presence{Groups: []string{"roles=a", "temps"}}

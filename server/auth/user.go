@@ -118,12 +118,13 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 				c.ClaimedGroups, c.Groups = u.Profile.Groups, nil
 			}
 		}
-		if err := a.binder.BindUser(view, u, c); err != nil {
+		seen, err := view.Presence(0, c.Principal)
+		groups := a.binder.groupsToStore(g, u, &seen)
+		if err := cmp.Or(err, a.binder.bind(view, u, c, groups)); err != nil {
 			return err
 		}
 		// A deactivation signs out only the ID that the directory has, and not its other spellings.
 		g.issued.ended = g.issued.ended || g.issued.session && c.Deactivated != 0 && g.issued.at <= c.Deactivated
-		var err error
 		if g.subjects, err = directorySubjects(view, c); err != nil {
 			return err
 		}
@@ -151,10 +152,12 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 		if c.Delegated { // its iat can be later by the clock skew, but must not lift the rejection
 			claimed.Issued = min(claimed.Issued, u.Rejected)
 		}
-		seen, err := view.Presence(0, c.Principal)
-		err = cmp.Or(err, a.linkSubjects(view, u, c))
+		err = a.linkSubjects(view, u, c)
 		g.refresh = seen.LastSeen.Time().Add(fsm.PresenceInterval)
-		if o := (fsm.Observation{User: c.Principal, Identity: claimed, Groups: a.binder.groupsToStore(g, u, &seen)}); isNews(&o, c, u, &seen) || lacksUndatedEmail(view, u, claimed) || returns(c, claimed) {
+		if g.issued.lacksGroups || len(c.Inherited) > 0 { // nodes do not watch the stored groups
+			g.refresh = time.Now().Add(time.Minute)
+		}
+		if o := (fsm.Observation{User: c.Principal, Identity: claimed, Groups: groups}); isNews(&o, c, u, &seen) || lacksUndatedEmail(view, u, claimed) || returns(c, claimed) {
 			g.refresh = time.Now().Add(observationRetry)
 			a.observe(ctx, view, o, c)
 		}

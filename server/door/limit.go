@@ -45,10 +45,11 @@ func (d *Door) count(ctx context.Context, t *Target) (*limit.Taken, error) {
 				After(refused.Reset).WithDetail(cause.DetailRule, refused.Name)
 		}
 		denial := rateLimited(&refused.Limit)
-		if doubt := d.limits.Doubt(refused.Name, &t.of.Request.Caller); doubt != "" {
+		caller, subjects := &t.of.Request.Caller, d.limits.Subjects(refused.Name)
+		if doubt := caller.Doubt(subjects...); doubt != "" {
 			denial.Message += " (" + doubt + ")"
 		}
-		if advice := d.limits.Advice(refused.Name, &t.of.Request.Caller); advice != "" {
+		if advice := caller.Advice(caller.Restricted(subjects...)); advice != "" {
 			denial = denial.WithDetail(exchange.DetailAdvice, advice)
 		}
 		return nil, denial.WithDetail(cause.DetailRule, refused.Name)

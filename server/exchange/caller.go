@@ -63,9 +63,9 @@ type Caller struct {
 	Deactivated     record.LogTime `json:"-" cbor:"-"` // the last deactivation
 	DirectoryGroups bool           `json:"-" cbor:"-"` // the directory has replaced the groups claim
 
-	// Inherited holds callers whose restrictions also apply, and who grant nothing: the user and the Creators of
-	// an API token as they were last seen, and each person again with the groups from both a token and the
-	// SCIM directory. That entry follows the person's first entry.
+	// Inherited holds callers whose restrictions also apply, and who grant nothing: the Creators and then the user
+	// of an API token, as they were last seen. A person has a further entry if more groups restrict the person
+	// than grant access.
 	Inherited []Caller
 
 	// Rebind is when the caller must be authenticated again, because it depends on records that nodes

@@ -141,7 +141,7 @@ func (c *Caller) Doubt(subjects ...record.Subject) string {
 func (c *Caller) UserDoubt(user *Caller) string {
 	switch {
 	case c.Method == methodJWT:
-		return "the user's token and the SCIM directory list different groups, and restrictions apply to all of them"
+		return "restrictions apply to every group that the user's token, an earlier token or the SCIM directory lists"
 	case user.GroupsUnknown:
 		return "the groups of the API token's user are unknown, and restrictions on that user apply"
 	}
@@ -152,10 +152,13 @@ func (c *Caller) UserDoubt(user *Caller) string {
 const DetailAdvice = "advice"
 
 // Advice states whose restriction an API token has inherited, and how to end that. from is the result of
-// Restricted. Advice returns "" unless from is a creator.
+// Restricted. Advice returns "" unless from is a creator, or a user whose groups are unknown.
 func (c *Caller) Advice(from *Caller) string {
-	if from == nil || from.Principal == c.Principal || c.Token == "" {
+	switch {
+	case from == nil || c.Token == "" || from.Principal == c.Principal && !from.GroupsUnknown:
 		return ""
+	case from.Principal == c.Principal:
+		return "to record the groups of " + c.Principal.String() + ", that user must authenticate once; a service needs a token that is created without --for"
 	}
 	return "API token " + c.Token + " shares the rate limits and guardrails of its creator " + from.Principal.String() +
 		"; to end that without a new secret, an administrator can run this with the bootstrap token: mcpraft token adopt " + c.Token

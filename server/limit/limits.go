@@ -359,14 +359,10 @@ func (l *Limits) reject(s exchange.Limit, because string) *Refused {
 }
 
 // Doubt returns why the named limit applies to a caller whom its subjects do not certainly include, or "".
-func (l *Limits) Doubt(name string, c *exchange.Caller) string { return c.Doubt(l.subjectsOf(name)...) }
+func (l *Limits) Doubt(name string, c *exchange.Caller) string { return c.Doubt(l.Subjects(name)...) }
 
-// Advice returns the exchange.Caller.Advice for a call that the named limit has rejected.
-func (l *Limits) Advice(name string, c *exchange.Caller) string {
-	return c.Advice(c.Restricted(l.subjectsOf(name)...))
-}
-
-func (l *Limits) subjectsOf(name string) []record.Subject {
+// Subjects returns the subjects of the named limit. The caller must not change the result.
+func (l *Limits) Subjects(name string) []record.Subject {
 	for _, r := range l.plans.Load().rules {
 		if r.Name == name {
 			return r.subjects

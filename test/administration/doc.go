@@ -16,7 +16,7 @@
 //   - A restriction that denies a delegate's call also denies it to every token that the delegate creates, and to
 //     every token for the delegate.
 //   - Provisioning a user, with or without scim.groups, lifts no restriction. A restriction on a group also
-//     applies to a member whom only the directory lists.
+//     applies to a member whom only the directory lists, and to a member's JWT without a groups claim.
 //   - An adoption never admits the token of a user who has left.
 //
 // By default, the test runs a fixed range of seeds. Two variables select other seeds:

@@ -127,7 +127,7 @@ func (s *sequence) checkProvisionedVisitor(user client, namesGroup bool, tokens 
 		tokens = append(tokens, member.token("mcp"))
 	}
 	time.Sleep(12 * time.Second) // API tokens follow their user's groups
-	tokens = append(tokens, user.token("mcp"), user.tokenWith("mcp", jwt.MapClaims{"groups": nil, "hasgroups": true}))
+	tokens = append(tokens, user.token("mcp"), user.tokenWith("mcp", jwt.MapClaims{"groups": nil, "hasgroups": true}), user.tokenWith("mcp", jwt.MapClaims{"groups": nil}))
 	s.counts["checks of provisioned users with a restriction"]++
 	for i, token := range tokens {
 		if allowed(token) {

@@ -93,6 +93,9 @@ func (h *Handlers) user(ctx context.Context, c *operation.Call, r *adminapi.User
 		User: u.Shown(policy), Issuer: h.Names.IssuerName(p.Issuer),
 		Roles: []adminapi.Holder{}, SignIns: []adminapi.SignIn{}, Tokens: []adminapi.Token{}, Connections: []adminapi.Connection{}, Problems: []adminapi.AuditRow{},
 	}
+	if len(u.Caller.Inherited) > 0 {
+		shown.RestrictingGroups = u.Caller.Inherited[0].Groups
+	}
 	if b := policy.StoredBlock(&u.Caller); b != nil && c.CanSeeRule(operation.SubjectNamed(b.Subject)) {
 		shown.Block = new(adminapi.BlockOf(b))
 	}

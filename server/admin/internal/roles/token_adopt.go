@@ -39,9 +39,10 @@ func (h *Handlers) adoptToken(ctx context.Context, c *operation.Call, r *adminap
 	case shown.Disabled != "":
 		err = fault.New(fault.Conflict, "cannot adopt token %s: it is disabled (%s), and a user who is denied may know its secret", t.Name, shown.Disabled).
 			WithHint("replace the secret with: mcpraft token rotate %s", t.Name)
-	case auth.HolderOf(&t).Delegated != auth.HolderOf(&old).Delegated:
-		err = fault.New(fault.Conflict, "cannot adopt token %s: that would change its access to the connected accounts of its user", t.Name).
-			WithHint("a token always has the restrictions of its user; for a service, create a token without --for")
+	case auth.HolderOf(&t).Delegated != auth.HolderOf(&old).Delegated, // its access to connected accounts would change
+		!auth.Reserved(t.Principal.Issuer) && !slices.ContainsFunc(old.Creators, fsm.PassesRestrictions):
+		err = fault.New(fault.Conflict, "cannot adopt token %s: it would retain the restrictions of its user %s", t.Name, t.Principal).
+			WithHint("for a service, create a token without --for; if the user's groups are unknown, the user must authenticate once")
 	case t.Declared && slices.ContainsFunc(old.Creators, func(p record.Principal) bool { return !auth.Reserved(p.Issuer) && p != t.Principal }):
 		err = fault.New(fault.Conflict, "cannot adopt token %s: a document declares its hash, and the people who applied a hash remain its creators", t.Name).
 			WithHint("declare a second token (mcpraft token create NAME --offline), apply it with the bootstrap token, and remove this token after the service has switched")

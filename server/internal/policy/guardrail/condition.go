@@ -31,20 +31,17 @@ func (in *Inspection) holds(ctx context.Context, r *Rule) (yes bool, failed *con
 		return yes, failed, nil
 	}
 	// A caller is exempt only with all of the user's groups. A token is exempt only if its creators are too,
-	// except those who are allowed to write the exemption.
-	var asCreator bool
+	// except those who are allowed to write the exemption. Only the first entry of a person can grant that.
 	for i := range c.Caller.Inherited {
 		from := &c.Caller.Inherited[i]
-		if i == 0 || from.Principal != c.Caller.Inherited[i-1].Principal { // a second entry has groups that grant nothing
-			asCreator = from.Principal != c.Caller.Principal || slices.Contains(c.Caller.Creators, from.Principal)
-			asCreator = asCreator && (in.g.c.IsAdmin == nil || !in.g.c.IsAdmin(from))
-		}
 		if from.Principal == c.Caller.Principal {
 			member := *c.Caller
 			member.Groups, member.GroupsUnknown = from.Groups, from.GroupsUnknown
 			yes, failed = in.holdsFor(&member, r, taints)
 		}
-		if !yes && asCreator {
+		isCreator := from.Principal != c.Caller.Principal || slices.Contains(c.Caller.Creators, from.Principal)
+		granted := slices.IndexFunc(c.Caller.Inherited, func(e exchange.Caller) bool { return e.Principal == from.Principal })
+		if !yes && isCreator && (in.g.c.IsAdmin == nil || !in.g.c.IsAdmin(&c.Caller.Inherited[granted])) {
 			yes, failed = in.holdsFor(from, r, taints)
 		}
 		if yes {
@@ -89,31 +86,22 @@ func withFailedCondition(f finding, r *Rule, failed *condition.Error) finding {
 	return f
 }
 
-// withDoubt adds to the reason for a block why r applies to a caller that it does not certainly name.
-func (in *Inspection) withDoubt(r *Rule, reason string) string {
-	if in.call.Caller == nil {
-		return reason
+// withDoubt adds to the reason for a block why r applies to a caller that it does not certainly name. It also
+// returns the exchange.Caller.Advice.
+func (in *Inspection) withDoubt(r *Rule, reason string) (_, advice string) {
+	c := in.call.Caller
+	if c == nil {
+		return reason, ""
 	}
-	doubt := in.call.Caller.Doubt(r.who...)
-	if in.inherited == r && in.inheritedFrom.Principal == in.call.Caller.Principal {
-		doubt = cmp.Or(doubt, in.call.Caller.UserDoubt(in.inheritedFrom))
-	} else if in.inherited == r {
+	doubt, advice := c.Doubt(r.who...), c.Advice(c.Restricted(r.who...))
+	if from := in.inheritedFrom; in.inherited == r {
+		if advice = cmp.Or(advice, c.Advice(from)); from.Principal == c.Principal {
+			doubt = cmp.Or(doubt, c.UserDoubt(from))
+		}
 		doubt = cmp.Or(doubt, "the rule's condition applies to a creator of the API token")
 	}
 	if !strings.Contains(reason, doubt) {
-		return strings.TrimPrefix(reason+"; "+doubt, "; ")
+		reason = strings.TrimPrefix(reason+"; "+doubt, "; ")
 	}
-	return reason
-}
-
-// advice returns the exchange.Caller.Advice for a block by r.
-func (in *Inspection) advice(r *Rule) string {
-	switch c := in.call.Caller; {
-	case c == nil:
-		return ""
-	case in.inherited == r:
-		return cmp.Or(c.Advice(c.Restricted(r.who...)), c.Advice(in.inheritedFrom))
-	default:
-		return c.Advice(c.Restricted(r.who...))
-	}
+	return reason, advice
 }

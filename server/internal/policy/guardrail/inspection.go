@@ -189,7 +189,8 @@ func (in *Inspection) run(ctx context.Context, r *Rule, p *payload) error {
 	case err != nil:
 		return &Blocked{Guardrail: r.Name, Reason: publicReason(err), Failed: true}
 	case f.action == record.ActionBlock:
-		return &Blocked{Guardrail: r.Name, Reason: in.withDoubt(r, f.reason), Advice: in.advice(r), Condition: f.assumed && f.reason != exchange.GroupsDoubt}
+		reason, advice := in.withDoubt(r, f.reason)
+		return &Blocked{Guardrail: r.Name, Reason: reason, Advice: advice, Condition: f.assumed && f.reason != exchange.GroupsDoubt}
 	default:
 		if f.action == record.ActionApprove {
 			in.approvals = append(in.approvals, r)

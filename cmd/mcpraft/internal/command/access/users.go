@@ -117,6 +117,7 @@ func showUser(p *cli.Page, u *adminapi.UserProfile) {
 		{"state", state},
 		{"directory", provisioningOf(u.Provisioning)},
 		{"groups", groupsOf(u.Groups, u.Provisioning)},
+		{"restricted as", strings.Join(u.RestrictingGroups, ", ")},
 		{"first seen", when(u.FirstSeen)},
 		{"last seen", when(u.LastSeen)},
 		{"signed out", when(u.SignedOut)},
