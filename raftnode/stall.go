@@ -19,44 +19,51 @@ const (
 // stalls holds what the watchdogs of the disk report. Only decideSlowness draws conclusions from it.
 type stalls struct {
 	log, other  stall
-	replaceable atomic.Bool   // the other voters work without this node
-	stopping    atomic.Bool   // the node must stop even if its disk never responds
-	probe       chan struct{} // capacity 1; another node needs to know whether this disk works
+	replaceable atomic.Pointer[time.Time] // the start of a log operation during which the other voters work
+	stopping    atomic.Bool               // the node must stop even if its disk never responds
+	probe       chan struct{}             // capacity 1; another node needs to know whether this disk works
 }
 
-// A stall is the longest disk operation that a watchdog is waiting for.
+// A stall is the oldest disk operation that a watchdog is waiting for.
 type stall struct {
-	mu   sync.Mutex
-	took time.Duration
-	at   time.Time
+	mu    sync.Mutex
+	began time.Time // identifies the operation
+	took  time.Duration
+	at    time.Time
 }
 
-func (s *stall) report(took time.Duration) {
+func (s *stall) report(began time.Time, took time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if took >= s.took || time.Since(s.at) > stallExpiry {
-		s.took, s.at = took, time.Now()
+	if !began.After(s.began) || time.Since(s.at) > stallExpiry {
+		s.began, s.took, s.at = began, took, time.Now()
 	}
 }
 
-// duration returns how long the operation has taken, or 0 if none is stalled.
-func (s *stall) duration() time.Duration {
+// current returns the operation and how long it has taken, which is 0 if none is stalled.
+func (s *stall) current() (began time.Time, took time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if time.Since(s.at) > stallExpiry {
-		return 0
+		return time.Time{}, 0
 	}
-	return s.took
+	return s.began, s.took
+}
+
+func (s *stall) duration() time.Duration {
+	_, took := s.current()
+	return took
 }
 
 // DiskStalled reports that a write to the data directory, outside the Raft log, is overdue and has taken d so far.
 // Call it several times a second while that lasts. The node is Withdrawn if other nodes can serve better.
-func (n *Node) DiskStalled(d time.Duration) { n.stalls.other.report(d) }
+func (n *Node) DiskStalled(d time.Duration) { n.stalls.other.report(time.Time{}, d) }
 
 // logStalled implements logstore.Options.Stalled.
-func (n *Node) logStalled(took time.Duration) (giveUp bool) {
-	n.stalls.log.report(took)
-	return n.stalls.replaceable.Load() || n.stalls.stopping.Load()
+func (n *Node) logStalled(began time.Time, took time.Duration) (giveUp bool) {
+	n.stalls.log.report(began, took)
+	proven := n.stalls.replaceable.Load()
+	return proven != nil && proven.Equal(began) || n.stalls.stopping.Load()
 }
 
 // logHangs reports whether a log operation has missed its deadline.
@@ -64,11 +71,11 @@ func (n *Node) logHangs() bool {
 	return n.stalls.log.duration() >= cmp.Or(n.cfg.diskHangTimeout, logstore.DefaultDeadline)
 }
 
-// takeoverEvidence holds the writes that the other voters have completed during one stall of this node's log. A
-// voter that is merely idle proves nothing, because its disk can be paused too.
+// takeoverEvidence holds the writes that the other voters have completed during one stalled operation of this
+// node's log. Earlier writes and idle voters prove nothing, because the other disks can be paused too.
 type takeoverEvidence struct {
-	stalled time.Duration // at the latest round
-	voters  map[record.ID]*writeRun
+	began  time.Time // of the operation
+	voters map[record.ID]*writeRun
 }
 
 // A writeRun is a series of writes of one process, without a gap of maxWriteGap.
@@ -79,11 +86,13 @@ type writeRun struct {
 
 // working adds a round of reports, and returns the number of voters whose disks have worked for a third of the
 // stall, or for maxWriteGap. A shorter run is not enough, because a pause does not end everywhere at once.
-func (e *takeoverEvidence) working(stalled time.Duration, reports []report) (voters int) {
-	if stalled < max(e.stalled, suspectAfter) || e.voters == nil {
-		e.voters = make(map[record.ID]*writeRun)
+func (e *takeoverEvidence) working(began time.Time, stalled time.Duration, reports []report) (voters int) {
+	if stalled < suspectAfter {
+		return 0
 	}
-	e.stalled = stalled
+	if !began.Equal(e.began) {
+		*e = takeoverEvidence{began, make(map[record.ID]*writeRun)}
+	}
 	for _, r := range reports {
 		run := cmp.Or(e.voters[r.Process], &writeRun{count: r.Writes})
 		e.voters[r.Process] = run
@@ -93,7 +102,7 @@ func (e *takeoverEvidence) working(stalled time.Duration, reports []report) (vot
 			}
 			run.count, run.last = r.Writes, time.Now()
 		}
-		if r.Serving && stalled >= suspectAfter && time.Since(run.last) <= maxWriteGap && run.last.Sub(run.first) >= min(stalled/3, maxWriteGap) {
+		if r.Serving && time.Since(run.last) <= maxWriteGap && run.last.Sub(run.first) >= min(stalled/3, maxWriteGap) {
 			voters++
 		}
 	}

@@ -133,22 +133,23 @@ func (n *Node) watchCondition(ctx context.Context) {
 // always remains. Slowness must also be the exception among the other voters, or load would move all traffic to
 // the leader, which is never behind.
 //
-// exit means that the process ends once its log misses the deadline, which is the only way for a hung leader to
-// hand over. The other voters must be a majority that is writing to its disks.
-func (n *Node) decideSlowness(ctx context.Context, evidence *takeoverEvidence) (exit bool, withdraw error) {
+// exit, if not nil, is the start of a log operation that ends the process once it misses the deadline, which is the
+// only way for a hung leader to hand over. The other voters must be a majority that is writing to its disks.
+func (n *Node) decideSlowness(ctx context.Context, evidence *takeoverEvidence) (exit *time.Time, withdraw error) {
 	own, reason := n.impairment()
-	stalled := n.stalls.log.duration()
+	began, stalled := n.stalls.log.current()
 	if reason == nil {
 		n.withdrawal.missed.reset()
 		if stalled < suspectAfter {
-			*evidence = takeoverEvidence{}
-			return false, nil
+			return nil, nil
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, conditionTimeout)
 	defer cancel()
 	reports := callVoters(ctx, n, opReport, reportRequest{Probe: stalled >= suspectAfter || n.stalls.other.duration() > 0})
-	exit = evidence.working(stalled, reports) > len(votersOf(n.raft()))/2
+	if evidence.working(began, stalled, reports) > len(votersOf(n.raft()))/2 {
+		exit = &began
+	}
 	fit, slow := 0, 0
 	for _, r := range reports {
 		switch {

@@ -13,6 +13,7 @@ import (
 // part therefore starts at the back of the scheduler's queue, where a goroutine also waits after
 // a blocking system call.
 type countdown struct {
+	began time.Time
 	timer *time.Timer // for one part
 	part  time.Duration
 	parts int // parts remaining
@@ -22,7 +23,7 @@ const countdownParts = 10
 
 func newCountdown(limit time.Duration) *countdown {
 	part := limit / countdownParts
-	return &countdown{timer: time.NewTimer(part), part: part, parts: countdownParts}
+	return &countdown{began: time.Now(), timer: time.NewTimer(part), part: part, parts: countdownParts}
 }
 
 // expired must be called each time the timer fires. It reports whether the countdown has expired.

@@ -22,7 +22,7 @@ var errClosed = fault.New(fault.Unavailable, "the raft log is closed")
 type deadline struct {
 	base    Base
 	limit   time.Duration
-	stalled func(time.Duration) bool
+	stalled func(time.Time, time.Duration) bool
 	path    string
 	metrics *Metrics
 	failure *failure
@@ -119,7 +119,7 @@ func (d *deadline) write(act string, do func() error) error {
 // givesUp reports a stalled operation each time the timer of left fires, and returns whether the operation fails.
 func (d *deadline) givesUp(left *countdown) bool {
 	expired := left.expired()
-	return d.stalled(left.elapsed()) && expired
+	return d.stalled(left.began, left.elapsed()) && expired
 }
 
 // read runs do under the deadline. The errors that Raft expects for a missing entry or key are

@@ -41,7 +41,8 @@
 //     same index with the same digest; its disk, opened again after a power
 //     failure, holds that state and scrubs clean.
 //   - With up to a second per fsync on each node, a majority replaces a crashed leader. A pause of all
-//     disks stops no node, and a leader whose disk alone hangs is replaced within ten seconds.
+//     disks stops no node, even after slow writes. A leader whose disk alone hangs is replaced
+//     within ten seconds.
 //   - No node stops by itself, finds its state wrong, or refuses to start; nothing
 //     that a node has started outlives it.
 package sim

@@ -22,7 +22,7 @@ const (
 
 // troubleStorage checks one guarantee about storage on a whole cluster without other faults.
 func (n *nemesis) troubleStorage() {
-	pick(n.rng.Rand, n.electOnSlowDisks, n.electOnSlowDisks, n.pauseAllDisks, n.hangLeader)()
+	pick(n.rng.Rand, n.electOnSlowDisks, n.electOnSlowDisks, n.pauseAllDisks, n.slowThenPause, n.hangLeader)()
 }
 
 // commits reports whether a node other than except commits a command within limit.
@@ -62,6 +62,21 @@ func (n *nemesis) electOnSlowDisks() {
 		n.failf("a majority with slow disks has not committed within %v: %s", electionLimit, n.describe())
 	}
 	n.trace.printf("  slow disks have committed after %v", time.Since(began))
+}
+
+// slowThenPause keeps slow disks busy just before their pause, as storage does that is about to fail over.
+func (n *nemesis) slowThenPause() {
+	write := pick(n.rng.Rand, between(n.rng.Rand, time.Second, 1100*time.Millisecond), between(n.rng.Rand, 0, 2*maxFsync))
+	n.trace.printf("  each write takes %v", write)
+	for _, h := range n.up() {
+		disk := h.life.Load().disk
+		disk.stall.Store(int64(write))
+		defer disk.stall.Store(0)
+	}
+	for end := time.Now().Add(between(n.rng.Rand, 5*time.Second, 8*time.Second)); time.Now().Before(end); {
+		n.commits(min(time.Until(end), write/2+time.Millisecond), "") // the next write is queued before this one ends
+	}
+	n.pauseAllDisks()
 }
 
 // pauseAllDisks pauses shared storage. Config.Fatal fails the seed if a node exits.
