@@ -29,7 +29,9 @@ func (r *Router) list(ctx context.Context, q *exchange.Request, m *exchange.Mess
 	}
 	k := pageKey{view, m.Method(), v.Modern(), r.door.Schemas(), c.tasks}
 	if u := capacity.UsageOf(ctx); u != nil {
-		u.AwaitResponse(ctx, int64(r.pageSize(k, cursor)))
+		if err := u.AwaitResponse(ctx, int64(r.pageSize(k, cursor))); err != nil {
+			return reject(q, m, mcp.FromFault(err, q.ID))
+		}
 	}
 	result, err := r.page(k, cursor)
 	if err != nil {

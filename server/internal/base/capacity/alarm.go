@@ -141,6 +141,9 @@ func (l *Limiter) inspect(who Holder, n int64) (largest []string) {
 
 // name identifies a user only by ID, because names require the permission users.read and alarms do not.
 func (n *Node) name(h Holder) string {
+	if h.Upstream == listUpstream {
+		return "the catalog"
+	}
 	if h.Upstream != "" {
 		return fmt.Sprintf("upstream %.64q", h.Upstream)
 	}

@@ -13,6 +13,15 @@ const (
 	large  = 16 << 20
 )
 
+const (
+	// listUpstream gives all lists together the share of one upstream, so that unread lists leave room for results.
+	// No alias has this form.
+	listUpstream = "(lists)"
+
+	listWait  = time.Minute      // for the memory of a list, while other lists get memory
+	listStall = 10 * time.Second // while no list does
+)
+
 // ErrNoMemory reports that a message from an upstream was dropped.
 var ErrNoMemory = errors.New("memory budget exhausted")
 
@@ -130,17 +139,35 @@ func (u *Usage) AwaitResult(ctx context.Context, upstream string, size int64) er
 	return nil
 }
 
-// AwaitResponse waits for the memory of a response of about size bytes, which the gateway must build only afterward.
-// A request that waits thus holds no copy. If the wait fails, HoldResponse reports that there is no room.
-func (u *Usage) AwaitResponse(ctx context.Context, size int64) {
-	if size > Small && !u.Batch {
-		u.BeginRound() // a repeated request must not wait for its own memory
-		_ = u.AwaitResult(ctx, "", size)
+// AwaitResponse waits for the memory of a list of about size bytes, which the gateway must build only afterward.
+// A request that waits thus holds no copy. After an error, the gateway must not build the list, and HoldResponse
+// rejects the request.
+func (u *Usage) AwaitResponse(ctx context.Context, size int64) error {
+	if u.isList.Store(true); size <= Small || u.Batch {
+		return nil
 	}
+	u.BeginRound() // a repeated request must not wait for its own memory
+	for range listWait / listStall {
+		granted := u.node.listsGranted.Load()
+		round, cancel := context.WithTimeout(ctx, listStall)
+		err := u.AwaitResult(round, listUpstream, size)
+		if cancel(); err == nil {
+			u.node.listsGranted.Add(1)
+			return nil
+		}
+		if !errors.Is(err, context.DeadlineExceeded) || u.node.listsGranted.Load() == granted {
+			break
+		}
+	}
+	u.listRejected.Store(true)
+	return LargeResultMemory.rejection()
 }
 
 // HoldResponse is like HoldResult for the part of a response that the gateway has built, such as a list.
 func (u *Usage) HoldResponse(size int64) error {
+	if u != nil && u.listRejected.Load() {
+		return LargeResultMemory.rejection()
+	}
 	if u == nil || size <= Small {
 		return nil
 	}
@@ -149,7 +176,11 @@ func (u *Usage) HoldResponse(size int64) error {
 		size -= 4 * r.size // conversions and redactions can enlarge a result, which must not lose it
 	}
 	u.mu.Unlock()
-	if u.HoldResult("", size) != nil {
+	upstream := ""
+	if u.isList.Load() {
+		upstream = listUpstream
+	}
+	if u.HoldResult(upstream, size) != nil {
 		return LargeResultMemory.rejection()
 	}
 	return nil

@@ -52,7 +52,8 @@ type Node struct {
 	// UserID, if not nil, formats a user for the alarm. Set it before Run.
 	UserID func(User) string
 
-	retained atomic.Int64 // see RetainedBytes
+	retained     atomic.Int64  // see RetainedBytes
+	listsGranted atomic.Uint64 // shows whether the queue of AwaitResponse moves
 
 	mu       sync.Mutex
 	episodes map[episodeKey]episode

@@ -17,6 +17,8 @@ type Usage struct {
 	context.Context
 	Batch bool // the request has several results, and retains them all
 
+	isList, listRejected atomic.Bool // see AwaitResponse
+
 	node *Node
 	user User
 	conn *Conn // nil if the request does not have a connection to itself
