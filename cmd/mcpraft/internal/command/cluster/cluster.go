@@ -181,7 +181,7 @@ for a compromised node in docs/operations/security.md.`,
 			case revoke: // released scripts do not pass --yes
 				a.Note("warning: standard input is not a terminal, so this will %s without confirmation; to confirm in a script, add --yes", what)
 			}
-			cli.SetIf(&a.Flags.Timeout, removalTimeout, !cmd.Flags().Changed("timeout"))
+			a.Flags.Timeout = drainTimeout(a, cmd)
 			if revoke {
 				return revokeMember(a, cmd, args[0], yes, guard.dryRun)
 			}
@@ -197,8 +197,13 @@ for a compromised node in docs/operations/security.md.`,
 	return cmd
 }
 
-// removalTimeout leaves the server time to drain the node.
-const removalTimeout = 30 * time.Second
+// drainTimeout returns the timeout of a request that drains a node. The server ends the drain before that timeout.
+func drainTimeout(a *cli.App, cmd *cobra.Command) time.Duration {
+	if cmd.Flags().Changed("timeout") {
+		return a.Flags.Timeout
+	}
+	return 30 * time.Second
+}
 
 // A quorumGuard checks that removing a voter preserves the quorum.
 type quorumGuard struct {

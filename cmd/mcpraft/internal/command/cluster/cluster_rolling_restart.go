@@ -27,6 +27,8 @@ type rollingRestartFlags struct {
 	previous    string // file with the token that the nodes accept until they restart
 	wait, grace time.Duration
 	dryRun      bool
+
+	drainTimeout time.Duration // only the drain gets it, so that a hung node does not delay the polls
 }
 
 // A rollingRestartResult is the result of cluster in-turn.
@@ -68,6 +70,7 @@ The exit code is the command's exit code, or 9 if waiting for the lock or the no
 			case f.wait <= 0 || f.grace < 0:
 				return cli.UsageError(cmd, fmt.Errorf("--wait (%v) must be positive, and --grace (%v) must not be negative", f.wait, f.grace))
 			}
+			f.drainTimeout = drainTimeout(a, cmd)
 			return rollingRestart(cmd.Context(), a, &f, args)
 		},
 	}
@@ -98,7 +101,7 @@ func rollingRestart(ctx context.Context, a *cli.App, f *rollingRestartFlags, arg
 			return err
 		}
 	}
-	own, err := newEitherToken(a, t, previous, t.Addresses)
+	own, err := newEitherToken(a.Flags.Timeout, t, previous, t.Addresses)
 	if err != nil {
 		return err
 	}
@@ -115,13 +118,18 @@ func rollingRestart(ctx context.Context, a *cli.App, f *rollingRestartFlags, arg
 				WithHint("reinstall %s, which the node is running now, or install a later release", status.Version)
 		}
 	}
-	all, err := newEitherToken(a, t, previous, t.WithMembers(status.Members))
+	all, err := newEitherToken(a.Flags.Timeout, t, previous, t.WithMembers(status.Members))
 	if err != nil {
 		return err
 	}
 	defer all.Close()
+	drainer, err := newEitherToken(f.drainTimeout, t, previous, t.WithMembers(status.Members))
+	if err != nil {
+		return err
+	}
+	defer drainer.Close()
 	o.Cluster, o.Drain = all, func(ctx context.Context, cancel bool) error {
-		_, _, err := tryTokens(ctx, all, &adminapi.DrainMemberRequest{Node: o.Node, Cancel: cancel}, all.client.DrainMember)
+		_, _, err := tryTokens(ctx, drainer, &adminapi.DrainMemberRequest{Node: o.Node, Cancel: cancel}, drainer.client.DrainMember)
 		return err
 	}
 	result := rollingRestartResult{Node: o.Node, ClusterVersion: status.ClusterVersion, DryRun: f.dryRun}

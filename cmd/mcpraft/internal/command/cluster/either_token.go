@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -18,13 +19,13 @@ type eitherToken struct {
 }
 
 // newEitherToken returns a client for addrs. If previous is empty, the client uses only the token of t.
-func newEitherToken(a *cli.App, t cli.Target, previous string, addrs []string) (_ *eitherToken, err error) {
+func newEitherToken(timeout time.Duration, t cli.Target, previous string, addrs []string) (_ *eitherToken, err error) {
 	e, token := &eitherToken{attempts: 1}, t.CurrentToken
 	if previous != "" {
 		e.attempts = 4 // two for each token, because the client can move to another node in between
 		token = func() string { return []string{previous, t.CurrentToken()}[e.rejected.Load()%2] }
 	}
-	e.client, err = t.ClientWith(token, a.Flags.Timeout, addrs...)
+	e.client, err = t.ClientWith(token, timeout, addrs...)
 	return e, err
 }
 

@@ -24,7 +24,7 @@ func TestEitherTokenFollowsTheTokenOfTheNode(t *testing.T) {
 		fmt.Fprint(w, `{"node": "n1"}`)
 	}))
 	defer node.Close()
-	client, err := newEitherToken(new(cli.App), cli.Target{Token: "new"}, "old", []string{node.URL})
+	client, err := newEitherToken(0, cli.Target{Token: "new"}, "old", []string{node.URL})
 	if err != nil {
 		t.Fatal(err)
 	}
