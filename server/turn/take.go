@@ -20,6 +20,8 @@ const (
 	// writeTimeout is the timeout for recording a problem in the cluster or releasing the lock.
 	writeTimeout = 15 * time.Second
 
+	cancelTimeout = 5 * time.Second // of a drain; it delays the exit after an interruption
+
 	maxProblem = 1024 // bytes
 )
 
@@ -60,6 +62,8 @@ func Take(ctx context.Context, o Options, command func(context.Context) error) (
 	failure := t.run(ctx, command)
 	if ctx.Err() == nil {
 		restarted, err = t.awaitReturn(ctx, failure)
+	} else if t.drained { // a later interruption can be the reboot that the command has started
+		t.cancelDrain(ctx)
 	}
 	if ctx.Err() != nil {
 		t.Say(fmt.Sprintf("%s holds the restart lock until it has restarted; if it will not restart, run: %s", t.Node, releaseCommand))
@@ -218,6 +222,14 @@ func (t *acquirer) run(ctx context.Context, command func(context.Context) error)
 	return command(ctx)
 }
 
+// cancelDrain makes the node ready again, even if ctx has ended.
+func (t *acquirer) cancelDrain(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+	defer cancel()
+	_ = t.Drain(ctx, true) // on failure, the notice expires
+	t.drained = false
+}
+
 // awaitReturn waits until the node is ready and caught up, either as a new process or as the same
 // process once the grace period has passed. After a failed command there is no grace period, and
 // only a short wait for the node to recover.
@@ -237,8 +249,7 @@ func (t *acquirer) awaitReturn(ctx context.Context, failure error) (restarted bo
 					return false, ctx.Err()
 				}
 			} else { // the command has not restarted the node
-				_ = t.Drain(ctx, true) // on failure, the notice expires
-				t.drained = false
+				t.cancelDrain(ctx)
 			}
 			continue
 		}

@@ -311,6 +311,28 @@ func TestTheEntryIsAsDocumented(t *testing.T) {
 	}
 }
 
+func TestAnInterruptedCommandCancelsTheNotice(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		drained := false
+		o := Options{Cluster: newCluster(t, 3), Node: "n1", Wait: time.Minute, Say: func(string) {}}
+		o.Drain = func(ctx context.Context, cancel bool) error {
+			if ctx.Err() == nil {
+				drained = !cancel
+			}
+			return ctx.Err()
+		}
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		_, err := Take(ctx, o, func(ctx context.Context) error {
+			interrupt()
+			return ctx.Err()
+		})
+		if err == nil || drained {
+			t.Errorf("error %v, drained %v; want an error and a ready node", err, drained)
+		}
+	})
+}
+
 func TestLoadBalancersGetNoticeUntilTheRestart(t *testing.T) {
 	for _, k := range []struct {
 		name     string
