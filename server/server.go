@@ -178,5 +178,6 @@ func (s *Server) Run(ctx context.Context) error {
 	<-tree
 	ports.Wait()
 	s.cache.Close()
-	return errors.Join(s.fatalError(), treeErr, s.closeNode())
+	closeErr := s.awaitClose(func() error { return errors.Join(s.sessions.Close(), s.node.Close()) })
+	return errors.Join(s.fatalError(), treeErr, closeErr)
 }

@@ -2,17 +2,20 @@ package server
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // abandonNode is how long shutdown waits for the node after a fatal error. The node may be hung on
 // the disk that failed.
 const abandonNode = 5 * time.Second
+
+// closeTimeout is the time after which closing the node is itself a fatal error.
+const closeTimeout = 20 * time.Second
 
 // drain rejects new requests and waits for those in flight.
 func (s *Server) drain() {
@@ -93,13 +96,18 @@ func (s *Server) fatalError() error {
 	}
 }
 
-// closeNode closes the node. After a fatal error, closing can hang, so it waits at most abandonNode
-// and leaves the rest to process exit.
-func (s *Server) closeNode() error {
+// awaitClose runs closeStores, which can hang on the disk. After a fatal error, which can also occur meanwhile, it
+// waits at most abandonNode and leaves the rest to process exit.
+func (s *Server) awaitClose(closeStores func() error) error {
 	closed := make(chan error, 1)
-	go func() { closed <- errors.Join(s.sessions.Close(), s.node.Close()) }()
-	if s.fatalError() == nil {
-		return <-closed
+	go func() { closed <- closeStores() }()
+	select {
+	case err := <-closed:
+		return err
+	case <-s.failed:
+	case <-time.After(closeTimeout):
+		s.fatal(fault.New(fault.Unavailable, "cannot close the data directory within %v", closeTimeout).
+			WithHint("check the disk; the next start reloads the log"))
 	}
 	select {
 	case err := <-closed:
