@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/seal"
 )
 
 // inSmallWorlds runs test on a node with four request slots and no reserve, with several endpoints and upstreams.
@@ -190,5 +191,23 @@ func TestAFullPoolStopsOnlyTheProcessOfAnAbsentUser(t *testing.T) {
 				ann.start(job{}).want("finished")
 			})
 		}
+	})
+}
+
+func TestAFullPoolStopsNoProcessWhileANodeMayHaveItsSession(t *testing.T) {
+	inBubble(t, func() {
+		t.Run("isolated", func(t *testing.T) {
+			w := newWorld(t, plan{upstreams: 1, transport: "http", wire: "stdio", combined: true, sessionMode: "per_principal", poolSize: 2, root: seal.NewRing(must(seal.NewKey()))})
+			ann, bob := w.connect("ann", 1), w.connect("bob", 1)
+			ann.start(job{}).want("finished")
+			bob.start(job{}).want("finished")
+			bob.close()
+			eve, n2 := w.connect("eve", 1), w.startNode("n2", w.root)
+			time.Sleep(10 * time.Second)
+			w.cluster.Change(func() { n2.Isolated = true })
+			eve.start(job{}).want("processes of its pool are in use")
+			w.cluster.Change(func() { n2.Isolated = false })
+			eve.start(job{}).want("finished")
+		})
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -258,8 +259,8 @@ func (s *dataPlane) listedName(alias, own string) string {
 	return s.catalog.Now().ListedName(alias, own)
 }
 
-// userIsPresent implements upstream.Children.Present. It ignores the sessions that only an unavailable
-// node stores: they cannot call the process, and one failed node must not lock out new users.
+// userIsPresent implements upstream.Children.Present. A node that does not list its sessions can have a session
+// of any user, unless the node is known to have stopped.
 func (s *dataPlane) userIsPresent(ctx context.Context, user record.Principal) bool {
 	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Bounded})
 	if err != nil {
@@ -276,11 +277,11 @@ func (s *dataPlane) userIsPresent(ctx context.Context, user record.Principal) bo
 			return true
 		}
 	}
-	sessions, _ := s.sessions.List(ctx, view, session.Query{User: &user})
+	sessions, silent := s.sessions.List(ctx, view, session.Query{User: &user})
 	for r, err := range sessions {
 		if err != nil || r.State.Live() {
 			return true
 		}
 	}
-	return false
+	return slices.ContainsFunc(silent(), func(node string) bool { return !s.node.Vacant(ctx, node) })
 }
