@@ -59,7 +59,6 @@ var (
 	UpstreamReclaim   = row(302, shared)
 	UpstreamIdle      = row(303, shared)
 	UpstreamFollow    = row(433, forwarded)
-	UpstreamSoleUser  = row(432, shared)
 
 	// The log archive.
 	ArchiveEntries = row(304, shared)

@@ -75,6 +75,8 @@ type Process struct {
 	simulated *simulatedChild // replaces cmd if the command has a Simulator
 
 	turn     chan struct{} // write lock: a writer takes the single token
+	written  atomic.Int64  // bytes of input
+	ignored  atomic.Bool   // see ExitedUnread
 	resident atomic.Int64
 	why      atomic.Pointer[string] // reason this process stopped or killed the child
 
@@ -157,6 +159,7 @@ func (p *Process) SendIf(ctx context.Context, line []byte, check func() error) e
 			p.Kill(fmt.Sprintf("it has not read its input for %v", StallLimit))
 			return fmt.Errorf("cannot write to the process: %w", err)
 		}
+		p.written.Add(int64(n))
 		framed = framed[n:]
 	}
 	return nil
@@ -164,17 +167,20 @@ func (p *Process) SendIf(ctx context.Context, line []byte, check func() error) e
 
 // HasRead reports whether the child has read all input sent to it. It returns true if the system
 // cannot determine this.
-func (p *Process) HasRead() bool {
-	file, ok := p.in.(*os.File)
-	if !ok {
-		return true
+func (p *Process) HasRead() bool { return p.unreadInput() <= 0 }
+
+// ExitedUnread reports whether the child is known to have exited without reading any input.
+func (p *Process) ExitedUnread() bool { return p.ignored.Load() }
+
+// unreadInput returns the number of bytes that the child has yet to read, or -1 if that is unknown.
+func (p *Process) unreadInput() int {
+	left := -1
+	if file, ok := p.in.(*os.File); ok {
+		if raw, err := file.SyscallConn(); err == nil {
+			_ = raw.Control(func(fd uintptr) { left = unread(int(fd)) }) // fails if the input is closed
+		}
 	}
-	left := 0
-	raw, err := file.SyscallConn()
-	if err == nil {
-		err = raw.Control(func(fd uintptr) { left = unread(int(fd)) })
-	}
-	return err != nil || left == 0
+	return left
 }
 
 var errNotBegun = errors.New("nothing was written")
@@ -310,6 +316,7 @@ func (p *Process) live(c *Command, theirs []*os.File) {
 	p.err = p.ending()
 	p.log.Say("mcpraft: " + p.err.Error())
 	p.runner.ended(p)
+	p.ignored.Store(int64(p.unreadInput()) == p.written.Load())
 	_ = p.in.Close()
 	close(p.done)
 }

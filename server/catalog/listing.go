@@ -30,7 +30,7 @@ type Opened struct {
 	Discover   []byte // the result of server/discover; nil for a legacy upstream
 	Dual       bool   // connected in the legacy era, but also supports the modern era
 	Personal   bool   // listed with one user's account, whose resources are private
-	NoDiscover string // the command of a stdio server that exits or stays silent after server/discover
+	NoDiscover string // the value of mcp.MetaNoDiscover
 }
 
 // A list describes how to request one kind of item.

@@ -68,6 +68,8 @@ func (d *Door) withheldBySharing(s *catalog.Slice, prefix string) string {
 	u, err := d.local(s.Alias)
 	stdio := u.Transport == record.TransportStdio
 	switch shared := u.SessionMode == record.ModeShared || stdio && u.SessionMode == ""; {
+	case stdio && shared && s.Modern && u.ProtocolVersion == "":
+		return "; if the server offers it only after initialize, upstream " + s.Alias + " needs --protocol-version 2025-11-25"
 	case err != nil, s.SpeaksModern() && (shared || !stdio):
 	case stdio && shared:
 		return "; if it needs elicitation, sampling or roots, upstream " + s.Alias + " needs --isolation per_session"

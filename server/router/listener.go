@@ -115,6 +115,7 @@ func (l *listener) attempt(ctx context.Context) (err error) {
 			switch {
 			case subjectOf(m) != subject{}:
 				l.handleNotification(m)
+			case !src.audience.Delivers(joined):
 			case joined:
 				alone.other(src.alias, door.Joined(src.alias, m))
 			default:

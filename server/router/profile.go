@@ -3,11 +3,9 @@ package router
 import (
 	"cmp"
 	"context"
-	"hash/maphash"
 	"strings"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/internal/base/bytecache"
@@ -29,7 +27,6 @@ type profile struct {
 	version    mcp.Version // negotiated with the upstream
 	serverInfo []byte      // nil if not reported
 	personal   bool        // it can depend on the user
-	ownProcess bool        // see upstream.Scope
 }
 
 func (p *profile) modern() bool { return p.version.Modern() }
@@ -37,21 +34,7 @@ func (p *profile) modern() bool { return p.version.Modern() }
 // profiles caches profiles by alias and upstream.Scope.
 type profiles = bytecache.Cache[profileKey, *profile]
 
-type profileKey struct {
-	alias, scope string
-	user         record.Principal
-	capabilities uint64 // a hash
-}
-
-var profileSeed = maphash.MakeSeed()
-
-// profileKeyOf returns the key for c. The processes of a server that supports both eras can have either era.
-func profileKeyOf(alias string, scope upstream.Scope, c *upstream.Caller) profileKey {
-	if scope.OwnProcess {
-		return profileKey{alias, scope.Key, c.Principal, maphash.Bytes(profileSeed, c.Capabilities)}
-	}
-	return profileKey{alias: alias, scope: scope.Key}
-}
+type profileKey struct{ alias, scope string }
 
 // cachedProfile returns the caller's scope at an upstream, and its cached profile or nil.
 func (r *Router) cachedProfile(alias string, caller upstream.Caller) (*profile, upstream.Scope, error) {
@@ -59,7 +42,7 @@ func (r *Router) cachedProfile(alias string, caller upstream.Caller) (*profile, 
 	if err = cmp.Or(caller.Ticket.Check(), err); err != nil {
 		return nil, scope, err
 	}
-	if known, ok := r.profiles.Get(profileKeyOf(alias, scope, &caller)); ok && time.Since(known.at) < profileFor {
+	if known, ok := r.profiles.Get(profileKey{alias, scope.Key}); ok && time.Since(known.at) < profileFor {
 		return known, scope, nil
 	}
 	return nil, scope, nil
@@ -72,7 +55,7 @@ func (r *Router) profile(ctx context.Context, alias string, caller upstream.Call
 		return known, err
 	}
 	caller.Modern = true
-	key := profileKeyOf(strings.Clone(alias), scope, &caller)
+	// If this opens a session at a legacy upstream, later calls use that session.
 	r.declare(&caller, caller.Capabilities, r.modernPath(mcp.NewestLegacy), false)
 	opened, err := r.door.Open(ctx, caller, door.ForUpstream(alias, false, nil))
 	if err != nil {
@@ -82,9 +65,9 @@ func (r *Router) profile(ctx context.Context, alias string, caller upstream.Call
 		return nil, catalog.LeadsBack(alias)
 	}
 	p := profileOf(&opened)
-	p.personal, p.ownProcess = scope.Personal, scope.OwnProcess
-	size := profileBytes + bytecache.Strings(alias, scope.Key, key.user.Issuer, key.user.Subject) + cap(p.initialize) + cap(p.discover)
-	r.profiles.Replace(key, p, size)
+	p.personal = scope.Personal
+	size := profileBytes + bytecache.Strings(alias, scope.Key) + cap(p.initialize) + cap(p.discover)
+	r.profiles.Replace(profileKey{strings.Clone(alias), scope.Key}, p, size)
 	return p, nil
 }
 

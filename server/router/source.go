@@ -253,7 +253,7 @@ func (src *source) broadcast(t *topic, c *change, j *noticeAuthorizer) {
 		switch n := c.notice(s.joined); {
 		case s.stopped || !j.allows(s, n):
 		case t.method == "":
-			if len(s.outbox.others) < maxWaiting && s.feed.reserve(n) {
+			if src.audience.Delivers(s.joined) && len(s.outbox.others) < maxWaiting && s.feed.reserve(n) {
 				s.outbox.others = append(s.outbox.others, n)
 				s.markPending()
 			}

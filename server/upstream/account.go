@@ -247,8 +247,6 @@ type Scope struct {
 	Key string
 
 	Personal bool // responses can depend on the user
-
-	OwnProcess bool // callers have separate processes, whose eras can differ
 }
 
 func scopeOf(id identity) string {
@@ -274,11 +272,11 @@ func (u *Upstreams) Scope(alias string, c Caller) (Scope, error) {
 	case up.inClients:
 		return Scope{Key: scopeOf(identity{user: c.Principal}) + c.process}, nil
 	case up.processes && c.account != nil:
-		return Scope{Key: scopeOf(identity{c.Principal, c.account}), Personal: true, OwnProcess: true}, nil
+		return Scope{Key: scopeOf(identity{c.Principal, c.account}), Personal: true}, nil
 	case up.rec.IdentifiesCallers():
 		return Scope{Key: up.scope + senderKey(up.senderOf(&c)), Personal: true}, nil
 	}
-	return Scope{Key: up.scope, Personal: up.perUser(), OwnProcess: up.processes && !sharesChildren(&up.rec)}, nil
+	return Scope{Key: up.scope, Personal: up.perUser()}, nil
 }
 
 // Login identifies the login of a personal account. It is 0 if s has no such account.

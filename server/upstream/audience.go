@@ -13,6 +13,7 @@ import (
 type Audience struct {
 	key       sessionKey
 	stateless bool // the upstream has no sessions
+	allUsers  bool // all users share the session or process
 
 	user   record.Principal // set if the upstream identifies users, or the user has to log in
 	login  uint64
@@ -24,6 +25,10 @@ type Audience struct {
 
 // Alone reports whether a is a single gateway session, which can receive server-to-client requests.
 func (a Audience) Alone() bool { return a.key.exclusive() }
+
+// Delivers reports whether a client receives the notifications other than changes, such as logs. In a session
+// of all users they can be for any user, so an aggregate, which its clients did not point at the upstream, omits them.
+func (a Audience) Delivers(aggregate bool) bool { return !aggregate || !a.allUsers }
 
 // ErrOtherAudience ends a listener whose Audience is out of date, because the upstream record has
 // changed or the node has learned more about the upstream.
@@ -46,6 +51,7 @@ func (u *Upstreams) Audience(alias string, c Caller) (Audience, Caller, error) {
 // audience returns the audience of c and a caller in that audience, which can outlive c's request.
 func (up *upstream) audience(c *Caller) (Audience, Caller) {
 	a, as := up.sessionAudience(c)
+	a.allUsers = !a.stateless && up.sharedWith(c)
 	if as.Request = nil; up.mayIdentify() {
 		a.user, a.login, as.Request = up.user, identity{account: c.account}.login(), up.senderOf(c)
 	}

@@ -41,19 +41,15 @@ func (c *call) needsGET() bool {
 	return c.mayGetProgressOnGET() && c.up.progress.expected() || c.mayGetRequestOnGET() || c.mayGetLogOnGET()
 }
 
-// mayGetLogOnGET reports whether c has requested logs, in a session where its client may have no listener.
+// mayGetLogOnGET reports whether c has requested logs, in a session of its user where its client has no
+// listener. In a session of all users, the logs can be for any user.
 func (c *call) mayGetLogOnGET() bool {
 	p, mode := c.path, &c.up.progress
-	if c.logLevel == 0 || !p.common && !p.singleCall || p.state.id == "" || !c.usesItem() {
+	if c.logLevel == 0 || p.byAll || !p.common && !p.singleCall || p.state.id == "" || !c.usesItem() {
 		return false
 	}
-	listens := c.hasRecord() && !p.byAll && !p.singleCall
+	listens := !p.singleCall && c.caller.Attachment != nil && c.caller.Attachment.Protocol != ""
 	return !listens && declares(p.state.initializeResult, "logging") && time.Now().Unix() >= max(mode.noStream.Load(), mode.slowStream.Load())
-}
-
-// hasRecord reports whether the client of c has a session that listens at the upstream.
-func (c *call) hasRecord() bool {
-	return c.caller.Attachment != nil && c.caller.Attachment.Protocol != ""
 }
 
 // usesItem reports whether c runs a tool, a prompt or a resource handler.

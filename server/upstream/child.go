@@ -111,7 +111,6 @@ func (up *upstream) handshakeChild(ctx context.Context, k sessionKey, c *Caller)
 // initializeChild starts the process for k under claim and opens a session with it. It first waits
 // for the backoff from the last failure. A shared process is not given any caller's capabilities.
 func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim string, c *Caller) (*sessionState, *stdio.Child, error) {
-	prefersModern := up.prefersModern(k, c)
 	if k.mode == modeShared {
 		c = new(Caller)
 	} else if k.mode == modePerPrincipal {
@@ -146,10 +145,7 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	}
 	responded := false
 	defer func() { finish(responded) }()
-	defined, support := command, stdio.Rejected
-	if prefersModern {
-		support = up.discoverSupport(defined)
-	}
+	mark := up.harmMark(&command)
 	if emptyHome := up.adaptSandbox(&command, k); emptyHome {
 		ran = false
 	}
@@ -161,34 +157,39 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 		started *stdio.Child
 		st      *sessionState
 	)
-	for st == nil { // at most twice, because a trial yields the support
-		if ch, started, err = up.startChild(k, claim, sl, command, !ran, support == stdio.Unknown); err != nil {
+	known := up.discoverSupport(k, mark)
+	support := known
+	for { // at most three times: as broken, as untried, and as harmed
+		if ch, started, err = up.startChild(k, claim, sl, command, !ran, support == untried); err != nil {
 			return nil, nil, err
 		}
 		up.stopWithAccount(ch, k, c, started.Proc.Done())
 		ch.startupTimeout = up.startupTimeout(ran)
-		if support == stdio.Unknown {
+		if support == untried {
 			st, support, err = up.runTrial(ctx, c, ch, started)
-		} else {
-			st, err = up.initializeProcess(ctx, c, ch, started, support == stdio.Supported)
+		} else if st, err = up.initializeProcess(ctx, c, ch, started); err == nil && support == broken {
+			started.Trial.Store(true)
+			support, err = untried, errTrialEnded
 		}
-		if errors.Is(err, errTrialEnded) && ctx.Err() == nil && !started.Stopping() {
-			sl.Log.Say("mcpraft: starting again, because the process did not respond to server/discover")
-			if ch.close(); sl.Prepare(ctx) != nil {
-				return nil, nil, errNotHeld(claim)
-			}
-			continue
+		if !errors.Is(err, errTrialEnded) || ctx.Err() != nil || started.Stopping() {
+			break
 		}
-		if started.Trial.Store(false); err != nil {
-			if support == stdio.Supported { // the program may have been replaced
-				cs.table.SetSupport(up.rec.Command, defined, stdio.Unknown)
-			}
-			return nil, nil, up.handshakeFailed(ctx, k, ch, started, claim, err)
+		sl.Log.Say("mcpraft: starting again to detect the protocol version")
+		if ch.close(); sl.Prepare(ctx) != nil {
+			return nil, nil, errNotHeld(claim)
 		}
 	}
-	if prefersModern {
-		cs.table.SetSupport(up.rec.Command, defined, support)
-		st.harmedByDiscover = support == stdio.Harmed && !st.version.Modern()
+	if started.Trial.Store(false); support == harmed && known != harmed && err != nil {
+		support = broken
+	}
+	if support != skipped {
+		up.support.Store(support)
+	}
+	if err != nil {
+		return nil, nil, up.handshakeFailed(ctx, k, ch, started, claim, err)
+	}
+	if support == harmed && !st.version.Modern() {
+		st.harmMark = mark
 	}
 	responded = true
 	if advice := passEnvAdvice(started.Proc); advice != "" { // its tools can still fail
@@ -296,7 +297,7 @@ func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, comman
 func (cs *childManager) childExited(ch *channel, c *stdio.Child) {
 	cs.table.Exited(c)
 	log := ch.up.log.Info
-	if !c.Stopping() && !c.Trial.Load() {
+	if !c.Stopping() && !c.EndedAsTrial() {
 		log = ch.up.log.Warn
 		ch.up.metrics.crashed()
 		ch.up.lastFailedSlot.Store(c.Slot)

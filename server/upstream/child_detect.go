@@ -3,94 +3,81 @@ package upstream
 import (
 	"context"
 	"errors"
+	"fmt"
+	"hash/crc32"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/stdio"
 )
 
-// A server that supports both eras stays in the era of its first messages, so only server/discover can
-// show that it supports the modern era. Some legacy servers exit or hang after that method, such as those
-// of older Rust SDKs (modelcontextprotocol/go-sdk#1177). The first process of a command is therefore
-// a trial, which is replaced if it does not respond. The node remembers the outcome for the command, and the
-// catalog passes a harmful outcome on to other nodes.
+// A shared process can ask its clients for input only in the modern era. A server that supports both eras
+// stays in the era of its first messages, so such a process receives server/discover first. Some legacy
+// servers exit or hang after that method. The process is therefore a trial, which is replaced if it does not
+// respond. The node remembers that outcome, and the catalog passes it on to other nodes.
 
+// trialSilence is how long a trial can take after it has read its input. It leaves time for the next process
+// within the 10 seconds that `upstreams add` waits.
+const trialSilence = 6 * time.Second
+
+// The reactions of a command to server/discover.
 const (
-	discoverSilence = 2 * time.Second // after which a trial also receives initialize
-	trialSilence    = 8 * time.Second // after which a trial that ignores both methods is replaced
+	untried int32 = iota // nothing is against a trial
+	skipped              // the process is not shared, or its version is known
+	harmed               // it exits or stays silent, and works without that method
+	broken               // it also fails without that method, so the next trial waits until it works
 )
 
-// errTrialEnded reports that a trial has shown which method the next process needs.
+// errTrialEnded reports that the next process needs another first message.
 var errTrialEnded = errors.New("the process must be replaced")
 
-// prefersModern reports whether the process for k should use the modern era if it can. A shared process
-// can ask its clients for input only in that era. Any other process has the era of its caller.
-func (up *upstream) prefersModern(k sessionKey, c *Caller) bool {
-	return up.pinned() == "" && (k.mode == modeShared || c.Modern)
+// harmMark returns the catalog's mark for a harmed command. Another definition or an explicit restart
+// invalidates it. It has only 16 bits of the definition, which can contain secrets.
+func (up *upstream) harmMark(c *process.Command) string {
+	return fmt.Sprint(up.rec.RestartRequests, uint16(crc32.ChecksumIEEE(fmt.Append(nil, c.Path, c.Args, c.Dir, c.Env))))
 }
 
-// discoverSupport returns what is known about the reaction of command to server/discover.
-func (up *upstream) discoverSupport(command process.Command) stdio.Support {
-	support, seen := up.ups.children.table.Support(up.rec.Command, command)
-	if listed := up.ups.config.Listed; !seen && listed != nil {
-		if name, _ := mcp.Text(mcp.Field(listed(up.rec.Alias), "capabilities", "experimental", mcp.MetaNoDiscover)); name == up.rec.Command {
-			return stdio.Harmed
+// discoverSupport returns the reaction to expect from the process for k.
+func (up *upstream) discoverSupport(k sessionKey, mark string) int32 {
+	if k.mode != modeShared || up.pinned() != "" {
+		return skipped
+	}
+	if listed := up.ups.config.Listed; listed != nil {
+		if text, _ := mcp.Text(mcp.Field(listed(up.rec.Alias), "capabilities", "experimental", mcp.MetaNoDiscover)); text == mark {
+			return harmed
 		}
 	}
-	return support
+	if support := up.support.Load(); support != untried || up.era.Load() == nil {
+		return support
+	}
+	return skipped
 }
 
-// runTrial sends server/discover to a new process, and returns its session and its reaction. A process
-// that has not read the request is still being installed, and is not timed.
-func (up *upstream) runTrial(ctx context.Context, c *Caller, ch *channel, started *stdio.Child) (*sessionState, stdio.Support, error) {
-	var crew supervise.Crew
-	defer crew.Wait()
+// runTrial opens a session with a new process, and returns its reaction. A process that has not read
+// the request is still being installed and is not timed, and its failure proves nothing.
+func (up *upstream) runTrial(ctx context.Context, c *Caller, ch *channel, started *stdio.Child) (*sessionState, int32, error) {
+	var clock supervise.Crew
+	defer clock.Wait()
 	trial, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var st *sessionState
-	discovered := make(chan error, 1)
-	crew.Go(func() {
-		var err error
-		st, err = up.discover(trial, c, ch.site, ch)
-		discovered <- err
+	clock.Go(func() {
+		defer cancel()
+		for wait.Sleep(trial, trialSilence/60) == nil && !started.Proc.HasRead() {
+		}
+		_ = wait.Sleep(trial, trialSilence) // an error means that the trial is over
 	})
-	tick := time.NewTicker(discoverSilence / 4)
-	defer tick.Stop()
-	for silent := 0; silent < 4; {
-		select {
-		case <-tick.C:
-			if started.Proc.HasRead() {
-				silent++
-			}
-		case err := <-discovered:
-			switch {
-			case err == nil && st.discover != nil:
-				up.setProcessEra(st)
-				return st, stdio.Supported, nil
-			case err != nil && !rejectsHandshake(err) && !ch.ended() && !started.Proc.HasRead():
-				return nil, stdio.Unknown, err
-			case err == nil || rejectsHandshake(err):
-				limited, stop := context.WithTimeout(ctx, trialSilence)
-				defer stop()
-				if st, err := up.handshakeAs(limited, c, ch, false); err == nil {
-					return st, stdio.Rejected, nil
-				}
-			}
-			return nil, stdio.Harmed, errTrialEnded
-		}
+	st, err := up.handshakeAs(trial, c, ch, true)
+	if err == nil && st.discover == nil || rejectsHandshake(err) {
+		st, err = up.handshakeAs(trial, c, ch, false)
 	}
-	// A server that is only slow responds to server/discover first.
-	limited, stop := context.WithTimeout(ctx, trialSilence)
-	defer stop()
-	_, _ = up.initialize(limited, new(Caller), ch.site, ch) // only the time of its response matters
-	select {
-	case err := <-discovered:
-		if err == nil && st.discover != nil {
-			return nil, stdio.Supported, errTrialEnded
-		}
-	case <-time.After(fastWait):
+	if errors.Is(err, process.ErrEnded) { // a write can notice the exit first
+		_ = wait.SleepOr(ctx, exitGrace, started.Proc.Done())
 	}
-	return nil, stdio.Harmed, errTrialEnded
+	if err == nil || started.Proc.ExitedUnread() || trial.Err() == nil && !started.Proc.HasRead() {
+		return st, untried, err
+	}
+	return nil, harmed, errTrialEnded
 }

@@ -12,24 +12,24 @@ import (
 )
 
 // initializeProcess opens a session with a newly started process, using initialize (which all
-// servers before 2026-07-28 support) or server/discover. It tries initialize first, unless discovers
-// is set because the server is known to support server/discover; see runTrial.
+// servers before 2026-07-28 support) or server/discover. It tries initialize first, because servers
+// built with older Rust SDKs exit on any other first message (modelcontextprotocol/go-sdk#1177).
+// A shared process goes through runTrial instead, unless that has harmed the server.
 //
 // If the process rejects one method, or reads it and stays silent, initializeProcess tries the
 // other. If the process exits, the next process gets the other method first, unless an earlier
 // process accepted initialize.
-func (up *upstream) initializeProcess(ctx context.Context, c *Caller, ch *channel, started *stdio.Child, discovers bool) (*sessionState, error) {
+func (up *upstream) initializeProcess(ctx context.Context, c *Caller, ch *channel, started *stdio.Child) (*sessionState, error) {
 	if version := up.pinned(); version != "" {
 		return up.handshakeAs(ctx, c, ch, version.Modern())
 	}
-	if discovers {
-		return up.tryHandshake(ctx, c, ch, started, true, false)
+	known := up.era.Load()
+	modern := up.discoverFirst.Load()
+	if known != nil {
+		modern = known.modern
 	}
-	known, modern := up.era.Load(), up.discoverFirst.Load()
-	st, err := up.tryHandshake(ctx, c, ch, started, modern, known == nil || known.modern != modern)
-	if err == nil {
-		up.discoverFirst.Store(st.version.Modern())
-	} else if ctx.Err() == nil && (known == nil || known.modern) {
+	st, err := up.tryHandshake(ctx, c, ch, started, modern, known == nil)
+	if err != nil && ctx.Err() == nil && (known == nil || known.modern) {
 		up.era.Store(nil)
 		up.discoverFirst.Store(!modern)
 	}
@@ -100,13 +100,9 @@ func (up *upstream) handshakeAs(ctx context.Context, c *Caller, ch *channel, mod
 	}
 	st, err := open(ctx, c, ch.site, ch)
 	if err == nil {
-		up.setProcessEra(st)
+		up.setEra(&era{modern: modern, connectionBased: true, version: st.version, detectedAt: time.Now()})
 	}
 	return st, err
-}
-
-func (up *upstream) setProcessEra(st *sessionState) {
-	up.setEra(&era{modern: st.version.Modern(), connectionBased: true, version: st.version, detectedAt: time.Now()})
 }
 
 // discover opens a session with a modern server. The modern era has no sessions, so the channel

@@ -219,6 +219,21 @@ func TestALegacyProcessHearsInitializeFirst(t *testing.T) {
 	}
 }
 
+func TestAnExitBeforeReadingIsNotBlamedOnDiscover(t *testing.T) {
+	flag := t.TempDir() + "/crash"
+	if err := os.WriteFile(flag, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	n1, _, _ := stdioNodes(t, record.Upstream{}, "CRASH_ONCE="+flag)
+	waitUntil(t, "the second process responds", func() bool {
+		opened, err := n1.Open(t.Context(), "kid", upstream.Caller{})
+		if opened.NoDiscover != "" {
+			t.Error("the server is marked as harmed by server/discover")
+		}
+		return err == nil
+	})
+}
+
 func TestAModernProcessIsAskedForASignOfLifeThatItKnows(t *testing.T) {
 	n1, n2, _ := stdioNodes(t, record.Upstream{HealthCheck: record.HealthCheck{Interval: 100, Timeout: 500, Threshold: 2}}, modernChild)
 	before := pidOf(t, n2, upstream.Caller{})

@@ -53,6 +53,9 @@ func serveStdio() {
 		fmt.Fprintln(os.Stderr, "fetching 3 packages")
 		_, _ = os.ReadFile(pipe)
 	}
+	if os.Remove(os.Getenv("CRASH_ONCE")) == nil {
+		os.Exit(1)
+	}
 	if os.Getenv(childVariable) == "no folder" {
 		fmt.Fprintln(os.Stderr, "there is no folder /srv")
 		os.Exit(1)

@@ -102,7 +102,6 @@ func newForwarder(u *Upstreams) *forwarder {
 	opLog.Handle(r.endpoint, r.serveLog)
 	opHealth.Handle(r.endpoint, r.serveHealth)
 	peerproto.OpFollow.Handle(r.endpoint, r.serveFollow)
-	peerproto.OpSoleUser.Handle(r.endpoint, r.serveSoleUser)
 	peerproto.OpProgress.Handle(r.endpoint, r.serveProgress)
 	peerproto.OpReclaim.Handle(r.endpoint, r.serveReclaim)
 	peerproto.OpIdle.Handle(r.endpoint, r.serveIdle)

@@ -31,12 +31,9 @@ func (up *upstream) openFor(ctx context.Context, c *Caller) (Opened, error) {
 			return Opened{}, err
 		}
 	}
-	opened := Opened{Initialize: st.initializeResult, Discover: st.discover, Version: st.version, Modern: st.version.Modern()}
+	opened := Opened{Initialize: st.initializeResult, Discover: st.discover, Version: st.version, Modern: st.version.Modern(), NoDiscover: st.harmMark}
 	e := up.era.Load()
 	opened.Dual = !opened.Modern && !up.processes && e != nil && e.modern
-	if st.harmedByDiscover {
-		opened.NoDiscover = up.rec.Command
-	}
 	if p.session.key.belongsTo(c) {
 		opened.Session, opened.Cookies, opened.Login = st.id, st.cookies(), up.login()
 		opened.Site, opened.Replica, opened.Address = uint8(st.site.urlIndex()), uint64(st.site.replicaID()), st.site.storedAddress()

@@ -227,9 +227,7 @@ func (r *progressRelay) relay(ctx context.Context) {
 		if m.Method() == mcp.Progress {
 			r.started, r.complete = true, reachedTotal(m)
 		}
-		if p := r.call.path; m.Method() != mcp.LogMessage || !p.byAll || p.hasSoleUser(ctx) {
-			r.call.handleMessage(ctx, m)
-		}
+		r.call.handleMessage(ctx, m)
 	})
 }
 

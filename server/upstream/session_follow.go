@@ -29,25 +29,6 @@ func (u *Upstreams) otherNodes() []string {
 	return u.config.Children.Others()
 }
 
-// commonOperation returns an operation that names the common session of p.
-func (p *path) commonOperation(number uint64) *peerproto.Operation {
-	c := p.reopener.toWire(p.up)
-	c.Attachment = &record.Attachment{Session: []byte(p.state.id), Replica: uint64(p.session.key.replica)}
-	return &peerproto.Operation{Alias: p.up.rec.Alias, Caller: c, ID: number}
-}
-
-// findCommon returns the common session that q names, or nil if this node does not use it.
-func (r *forwarder) findCommon(q *peerproto.Operation) (*session, error) {
-	c := callerFromWire(&q.Caller)
-	up, err := r.ups.findFor(q.Alias, c)
-	if err != nil || c.Attachment == nil {
-		return nil, err
-	}
-	up.mu.Lock()
-	defer up.mu.Unlock()
-	return up.sessions[sessionKey{mode: modePerSession, session: c.Session, replica: replicaID(c.Attachment.Replica)}], nil
-}
-
 // follow is like read, for the stream of another node. It returns conflict if no node has the stream.
 func (s *sessionStream) follow(ctx context.Context, opened func(), conflict error) error {
 	for _, node := range s.path.up.ups.otherNodes() {
@@ -85,25 +66,31 @@ func (s *sessionStream) followNode(ctx context.Context, node string, opened func
 	}
 	number, end := r.register(h)
 	defer end()
-	_, _ = peerproto.OpFollow.Call(ctx, r.endpoint, node, p.commonOperation(number)) // every end has the same effect
+	c := p.reopener.toWire(p.up)
+	c.Attachment = &record.Attachment{Session: []byte(p.state.id), Replica: uint64(p.session.key.replica)}
+	_, _ = peerproto.OpFollow.Call(ctx, r.endpoint, node, &peerproto.Operation{Alias: p.up.rec.Alias, Caller: c, ID: number}) // every end has the same effect
 	s.locked(func() { silence.Stop() })
 	return began.Load()
 }
 
 // serveFollow relays a stream of this node until it ends, or the other node cancels.
 func (r *forwarder) serveFollow(ctx context.Context, from peer.From, q *peerproto.Operation) (peerproto.Empty, error) {
-	session, err := r.findCommon(q)
-	if session == nil || err != nil {
+	c := callerFromWire(&q.Caller)
+	up, err := r.ups.findFor(q.Alias, c)
+	if err != nil || c.Attachment == nil {
 		return peerproto.Empty{}, errNoSuchStream
 	}
+	up.mu.Lock()
+	session := up.sessions[sessionKey{mode: modePerSession, session: c.Session, replica: replicaID(c.Attachment.Replica)}]
+	up.mu.Unlock()
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	defer context.AfterFunc(session.up.ctx, func() { end(errRetired) })()
+	defer context.AfterFunc(up.ctx, func() { end(errRetired) })()
 	sink := &remoteSink{forwarder: r, node: from.Node, operation: q.ID, ctx: ctx, onError: end}
 	l := &streamListener{inbox: demux.NewInbox(), opened: make(chan bool, 1), drain: make(chan struct{}), ended: ctx.Done(), end: end, remote: true}
-	all := &session.up.streams
+	all := &up.streams
 	all.mu.Lock()
-	s := all.streams[streamKey{session: session, id: string(q.Caller.Attachment.Session)}]
+	s := all.streams[streamKey{session: session, id: string(c.Attachment.Session)}]
 	if s == nil || !s.open || s.followed {
 		all.mu.Unlock()
 		return peerproto.Empty{}, errNoSuchStream

@@ -357,7 +357,7 @@ func (s *sessionStream) deliver(m *mcp.Message) (queued bool) {
 	if logs {
 		s.path.up.progress.logsOnGET.Store(true)
 		for in, c := range s.logCalls {
-			if !queued || c.neverListens() || s.path.byAll && !c.hasRecord() {
+			if !queued || c.neverListens() {
 				in.Put(m)
 			}
 		}

@@ -213,22 +213,17 @@ func (s *session) unwatch(uri string, st *sessionState) (send bool) {
 }
 
 // localResponse responds locally to a request that would affect other callers in a shared session:
-// unsubscribing, or reducing log verbosity. It also does so for a legacy request to a user's modern
-// process, whose era the caller did not know. It returns nil if the request must go to the upstream.
+// unsubscribing, or reducing log verbosity. It returns nil if the request must go to the upstream.
 func (p *path) localResponse(c *Caller, m *mcp.Message) *mcp.Message {
 	if p.session == nil || p.singleCall || p.session.key.belongsTo(c) {
 		return nil
 	}
 	switch m.Method() {
-	case mcp.ResourcesSub:
-		if p.modern() && p.up.processes {
-			return mcp.Answer(m.ID(), nil)
-		}
 	case mcp.ResourcesUnsub:
 		return mcp.Answer(m.ID(), nil)
 	case mcp.SetLevel:
 		level, _ := mcp.Text(mcp.Field(m.Params(), "level"))
-		if p.session.logsAt(level) || p.modern() && p.up.processes {
+		if p.session.logsAt(level) {
 			return mcp.Answer(m.ID(), nil)
 		}
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"encoding/json"
 	"fmt"
 	"hash/crc32"
 	"os"
@@ -111,6 +112,9 @@ var matrixDifferences = []struct {
 	{row: "Items that a server adds to one session", remedy: "/servers/NAME/mcp", applies: func(c matrixCell) bool {
 		return c.endpoint == "/mcp" && !c.sharedProcess() && c.mode != "shared" && c.is("new tool")
 	}},
+	// The server of the matrix has the same features in both eras.
+	{row: "Legacy code in a shared process", remedy: "--protocol-version 2025-11-25", applies: func(matrixCell) bool { return false }},
+	{row: "Modern code in an unshared process", remedy: "--protocol-version 2026-07-28", applies: func(matrixCell) bool { return false }},
 }
 
 type matrixResult struct {
@@ -268,38 +272,93 @@ func TestTheManualListsEveryDifference(t *testing.T) {
 	}
 }
 
-func TestTheOnlyUserOfASharedSessionReceivesItsLogs(t *testing.T) {
+// A log in a session of all users reaches no client of /mcp, whatever the session or the nodes remember.
+func TestLogsOfASharedSessionStayPrivate(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T) {
-		web := clustertest.NewServer(&statefulServer{legacy: true})
+		server := &statefulServer{legacy: true}
+		web := clustertest.NewServer(server)
 		t.Cleanup(web.Close)
 		c := startMatrixCluster(t, "127.0.0.1:1")
-		c.add("disk", "shared", web.URL)
-		receives := func(user string, modern bool, node int64) bool {
+		c.add("disk", "", web.URL)
+		at := func(user string, modern bool, node int) *matrixClient {
 			client := c.client(user, "disk", "/mcp", modern, 0)
 			client.urls = client.urls[node : node+1]
-			defer client.connect(t.Context())()
-			works, _ := matrixFeatures[2].use(client, user)
-			return works
+			t.Cleanup(client.connect(t.Context()))
+			return client
 		}
-		for node := range int64(3) {
-			if !receives("alice", false, node) || !receives("alice", true, node) {
-				t.Errorf("no log arrives at node %d", node)
+		var earlier []*matrixClient
+		for node := range 3 { // one of these nodes gets the stream
+			earlier = append(earlier, at("alice", false, node))
+			earlier[node].call("edit", "key")
+		}
+		c.Must("upstreams", "set", "disk", "--session-mode", "shared")
+		time.Sleep(10 * time.Second)
+		at("bob", true, 2).call("log", "bob")
+		time.Sleep(settle)
+		for _, alice := range earlier {
+			if m := alice.find("bob"); m != "" {
+				t.Errorf("a session from before the change of mode received %s", m)
 			}
 		}
-		if receives("bob", true, 0) || receives("alice", true, 1) {
-			t.Error("a log arrives, although it can belong to another user")
+
+		c.Nodes[2].Kill()
+		c.Start(2)
+		time.Sleep(10 * time.Second)
+		alice := at("alice", true, 0)
+		late := time.AfterFunc(50*time.Millisecond, func() { // during the call
+			server.sessions.Range(func(_, s any) bool {
+				s.(*serverSession).send(mcp.Notification(mcp.LogMessage, []byte(`{"level":"error","data":"bob"}`)))
+				return true
+			})
+		})
+		defer late.Stop()
+		if alice.call("log", "alice"); alice.find("bob") != "" {
+			t.Error("a call received another user's log after the restart of that user's node")
 		}
 	})
 }
 
-// The detection of a process's era must not break a server, and must not be repeated.
+// A server can send requests to its client only in the legacy era, which an unshared process therefore retains.
+func TestAnUnsharedProcessIsInitialized(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		server := &statefulServer{legacy: true, modern: true}
+		c := startMatrixCluster(t, server.serveProcesses(t))
+		for _, mode := range []string{"per_principal", "per_session"} {
+			alias := strings.TrimPrefix(mode, "per_")
+			c.add(alias, mode, "--command", "program")
+			client := c.client("alice", alias, "/mcp", true, 0)
+			end := client.connect(t.Context())
+			if saw := client.call("elicit", "key"); !strings.Contains(saw, "alice") || server.discovers.Load() != 0 {
+				t.Errorf("%s: %s, after server/discover was sent %d times", mode, saw, server.discovers.Load())
+			}
+			end()
+		}
+	})
+}
+
+func TestASharedModernProcessNamesTheLegacyVersion(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		c := startMatrixCluster(t, (&statefulServer{legacy: true, modern: true}).serveProcesses(t))
+		c.add("notes", "", "--command", "program")
+		client := c.client("alice", "notes", "/mcp", false, 0)
+		defer client.connect(t.Context())()
+		for _, text := range []string{client.call("late", "key"), c.Must("upstreams", "show", "notes")} {
+			if !strings.Contains(text, "--protocol-version 2025-11-25") {
+				t.Errorf("no remedy in %s", text)
+			}
+		}
+	})
+}
+
+// The detection of a process's era must not break a server, and only an explicit restart repeats it.
 func TestTheEraOfACommandIsDetectedOnce(t *testing.T) {
-	for _, onDiscover := range []string{"exit", "ignore", "hang", "slow"} {
+	for _, onDiscover := range []string{"exit", "ignore", "hang", "slow", "slow legacy"} {
 		t.Run(onDiscover, func(t *testing.T) {
 			clustertest.Run(t, func(t *testing.T) {
-				server := &statefulServer{legacy: true, modern: onDiscover == "slow", onDiscover: onDiscover}
+				behavior, _, _ := strings.Cut(onDiscover, " ")
+				server := &statefulServer{legacy: true, modern: onDiscover == "slow", onDiscover: behavior}
 				c := startMatrixCluster(t, server.serveProcesses(t))
-				c.add("notes", "", "--command", "program")
+				c.Must("upstreams", "add", "notes", "--command", "program") // within the default wait
 				feature := matrixFeatures[0]
 				if server.modern {
 					feature = matrixFeatures[3]
@@ -314,18 +373,46 @@ func TestTheEraOfACommandIsDetectedOnce(t *testing.T) {
 					}
 				}
 				use(0)
-				p := c.UpstreamProcess("notes")
-				if p.Restarts != 0 {
-					t.Errorf("the detection counts as %d restarts", p.Restarts)
+				if n := c.UpstreamProcess("notes").Restarts; n != 0 {
+					t.Errorf("the detection counts as %d restarts", n)
+				}
+				if n := server.starts.Load(); behavior == "slow" && n != 1 {
+					t.Errorf("a server that responds was started %d times", n)
 				}
 				c.Must("upstreams", "restart", "notes")
+				time.Sleep(15 * time.Second)
 				use(0)
-				c.Nodes[c.Index(p.Node)].Kill()
-				use((c.Index(p.Node) + 1) % 3)
-				if n := server.discovers.Load(); !server.modern && n != 1 {
-					t.Errorf("the server received server/discover %d times", n)
+				holder := c.Index(c.UpstreamProcess("notes").Node)
+				c.Nodes[holder].Kill()
+				use((holder + 1) % 3)
+				if n := server.discovers.Load(); behavior != "slow" && n != 2 {
+					t.Errorf("the server received server/discover %d times, want 2", n)
 				}
 			})
 		})
 	}
+}
+
+func TestABrokenCommandIsTriedAgainWhenItWorks(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		server := &statefulServer{legacy: true, modern: true}
+		server.broken.Store(true)
+		c := startMatrixCluster(t, server.serveProcesses(t))
+		c.Must("upstreams", "add", "notes", "--command", "program", "--wait", "0s")
+		time.Sleep(20 * time.Second)
+		var shown struct{ Processes []struct{ Restarts int64 } }
+		if err := json.Unmarshal([]byte(c.Must("upstreams", "show", "notes", "-o", "json")), &shown); err != nil || len(shown.Processes) != 1 {
+			t.Fatalf("processes: %+v, %v", shown.Processes, err)
+		}
+		if starts, attempts := server.starts.Load(), shown.Processes[0].Restarts+1; starts > attempts+2 { // the first trial, and a start since
+			t.Errorf("%d attempts have started %d processes", attempts, starts)
+		}
+		server.broken.Store(false)
+		time.Sleep(40 * time.Second)
+		client := c.client("alice", "notes", "/mcp", true, 0)
+		defer client.connect(t.Context())()
+		if saw := client.call("elicit", "key"); !strings.Contains(saw, "alice") {
+			t.Errorf("the process does not use the modern era: %s", saw)
+		}
+	})
 }

@@ -21,8 +21,7 @@ var (
 	OpReclaim  = Op[ReclaimRequest, ReclaimResponse](peerop.UpstreamReclaim)    // cancel a forwarded call whose client has left
 	OpIdle     = Op[IdleRequest, IdleResponse](peerop.UpstreamIdle)             // find or stop the longest-idle process of an absent user
 
-	OpFollow   = Op[Operation, Empty](peerop.UpstreamFollow)  // relay the GET stream of a common session, if the receiving node has it
-	OpSoleUser = Op[Operation, bool](peerop.UpstreamSoleUser) // report whether no other user has used a common session there
+	OpFollow = Op[Operation, Empty](peerop.UpstreamFollow) // relay the GET stream of a common session, if the receiving node has it
 )
 
 type (

@@ -89,7 +89,7 @@ func (sl *Slot) recordExit(c *Child) {
 		return
 	}
 	sl.child, sl.lastExit, sl.standby = nil, c.Proc.How(), nil
-	if c.Trial.Load() {
+	if c.EndedAsTrial() {
 		sl.starts--
 		return
 	}

@@ -54,39 +54,6 @@ func (sl *Slot) Installing() bool {
 type commandState struct {
 	lastStarted process.Command // the command as of its last successful start
 	installDone chan struct{}   // closed when the first start ends; nil if none is in progress
-
-	tried   *process.Command // the definition that support applies to; nil if there is none
-	support Support
-}
-
-// Support is the reaction of a command to server/discover.
-type Support uint8
-
-// The values of Support.
-const (
-	Unknown   Support = iota
-	Supported         // it returns a result
-	Rejected          // it returns an error, and then accepts initialize
-	Harmed            // it exits or stays silent
-)
-
-// Support returns what SetSupport has recorded for this definition of the named command. seen is set if it
-// has recorded anything for the name.
-func (t *Table) Support(name string, command process.Command) (_ Support, seen bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	p := t.commands[name]
-	if seen = p != nil && p.tried != nil; seen && reflect.DeepEqual(*p.tried, command) {
-		return p.support, true
-	}
-	return Unknown, seen
-}
-
-// SetSupport records the support of a command for which AwaitInstall was called.
-func (t *Table) SetSupport(name string, command process.Command, s Support) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.commands[name].tried, t.commands[name].support = &command, s
 }
 
 // AwaitInstall waits if another process is performing the first start of the command, because
