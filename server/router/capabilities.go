@@ -55,10 +55,13 @@ func declared(raw []byte, path eras) []byte {
 }
 
 // declare sets the capabilities of c from the client's, which are raw. They select the upstream session or
-// process, so every caller gets them here, and they depend on neither the method nor the upstream's era.
+// process, so every caller gets them here, and they do not depend on the method.
 // If tasks is set, a modern upstream also receives the tasks extension.
 func (r *Router) declare(c *upstream.Caller, raw []byte, path eras, tasks bool) {
 	own := eras{client: path.client, upstream: mcp.NewestLegacy, bridged: path.bridged}
+	if !path.differ() { // input needs no bridge
+		own = path
+	}
 	c.Capabilities = r.declarations.of(raw, own)
 	c.Tasks, c.NoInput = tasks && path.upstream.Modern(), path.upstream.Modern() && path.differ() && !path.bridged
 }
