@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -248,7 +249,7 @@ func checkCell(t *testing.T, cell matrixCell, results []matrixResult, alias, sho
 		} else if !r.works && !strings.Contains(r.saw+shown, remedy) {
 			t.Errorf("%+v: neither the response nor upstreams show names %s: %s", cell, remedy, r.saw)
 		}
-		if at := slices.IndexFunc(r.received, func(m string) bool { return strings.Contains(m, other) }); at >= 0 && !leaks {
+		if at := slices.IndexFunc(r.received, func(m string) bool { return names(m, other) }); at >= 0 && !leaks {
 			t.Errorf("%+v: another user received a message for %s: %s", cell, other, r.received[at])
 		}
 	}
@@ -415,4 +416,12 @@ func TestABrokenCommandIsTriedAgainWhenItWorks(t *testing.T) {
 			t.Errorf("the process does not use the modern era: %s", saw)
 		}
 	})
+}
+
+var sealedState = regexp.MustCompile(`mcpraft-input-1\.[\w-]+`)
+
+// names reports whether a message contains a user's name. It skips the encrypted request state, whose
+// random characters can spell a short name.
+func names(message, user string) bool {
+	return strings.Contains(sealedState.ReplaceAllString(message, ""), user)
 }
