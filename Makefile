@@ -13,7 +13,7 @@ COMPILE := -trimpath -gcflags=all=-dwarf=false
 # The commit of the latest release, 0.6. docs/operations/upgrade.md lists all releases.
 RELEASE := 92388e66
 # The latest release whose cluster version is below fsm.MaxVersion. An upgrade from it can raise the version.
-LOWER_RELEASE := 56bdf714
+LOWER_RELEASE := 92388e66
 
 # make check starts with the cheap stages, and stops if one fails. It then runs two lanes in parallel.
 # Tests have deadlines, so they run one stage at a time. Static checks have none, so they run at the

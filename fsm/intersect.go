@@ -20,8 +20,9 @@ func containsAll(list, values []string) bool {
 func limitCovers(a, b *record.Limit) bool {
 	rest := *b
 	rest.Name, rest.Created, rest.Updated, rest.Revision = a.Name, a.Created, a.Updated, a.Revision
-	rest.Limit, rest.Burst, rest.Refuse = a.Limit, a.Burst, a.Refuse
-	return a.Limit <= b.Limit && cmp.Or(a.Burst, a.Limit) <= cmp.Or(b.Burst, b.Limit) && (a.Refuse || !b.Refuse) && reflect.DeepEqual(*a, rest)
+	rest.Limit, rest.Burst, rest.Refuse, rest.Wait = a.Limit, a.Burst, a.Refuse, a.Wait
+	return a.Limit <= b.Limit && cmp.Or(a.Burst, a.Limit) <= cmp.Or(b.Burst, b.Limit) && (a.Refuse || !b.Refuse) && a.Wait <= b.Wait &&
+		reflect.DeepEqual(*a, rest)
 }
 
 // objectCovers reports whether a restricts everything that b restricts.

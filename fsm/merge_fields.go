@@ -45,7 +45,7 @@ var mergeRules = map[string]fieldRules{
 	},
 	"Virtual":     {rewound: "Name Title Instructions" + stamps, merged: "Items"},
 	"VirtualItem": {rewound: "As Title Description Pinned", merged: "Of"},
-	"Limit":       {rewound: "Name" + stamps, merged: "Window Limit Burst Algorithm Per Subjects Resources Refuse"},
+	"Limit":       {rewound: "Name" + stamps, merged: "Window Limit Burst Algorithm Per Subjects Resources Refuse Wait"},
 
 	"Object": {rewound: "Kind Name" + stamps, merged: "Spec"},
 	"Guardrail": {rewound: "Description", reported: "Notify NotifyFormat NotifyCredential NotifyURLCredential", merged: "On Except Who When Credential " +

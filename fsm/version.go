@@ -275,6 +275,10 @@ var Newers = []Newer{
 		c, ok := p.Command.(*PutCredential)
 		return ok && c.Credential.Login.OmitResource
 	}},
+	{7, "a rate limit that lets calls wait", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutLimit)
+		return ok && c.Limit.Wait != 0
+	}},
 }
 
 // anyAttachment returns a function that reports whether a proposal stores a matching Attachment.

@@ -11,6 +11,7 @@ const (
 	MaxLimitWindow  = 31 * 24 * time.Hour
 	MaxBucketWindow = time.Hour
 	MaxLimitCount   = 1_000_000_000
+	MaxLimitWait    = 50 * time.Second // below the usual timeout of MCP clients
 	MaxUsageKey     = 4 << 10
 )
 
@@ -41,10 +42,11 @@ type Limit struct {
 	Limit     uint64   `cbor:"3,keyasint,omitempty"` // calls per window; 0 rejects all calls
 	Burst     uint64   `cbor:"4,keyasint,omitempty"` // token_bucket capacity; 0 means Limit
 	Algorithm string   `cbor:"5,keyasint"`
-	Per       []string `cbor:"6,keyasint,omitempty"` // count each combination of these separately; empty means one counter
-	Subjects  []string `cbor:"7,keyasint,omitempty"` // subjects that it applies to; empty means all
-	Resources []string `cbor:"8,keyasint,omitempty"` // resources that it applies to; empty means all
-	Refuse    bool     `cbor:"9,keyasint,omitempty"` // without a leader, a node admits nothing instead of its share
+	Per       []string `cbor:"6,keyasint,omitempty"`  // count each combination of these separately; empty means one counter
+	Subjects  []string `cbor:"7,keyasint,omitempty"`  // subjects that it applies to; empty means all
+	Resources []string `cbor:"8,keyasint,omitempty"`  // resources that it applies to; empty means all
+	Refuse    bool     `cbor:"9,keyasint,omitempty"`  // without a leader, a node admits nothing instead of its share
+	Wait      uint64   `cbor:"13,keyasint,omitempty"` // in ms; how long a call can wait for quota before it is rejected
 
 	Created  LogTime `cbor:"10,keyasint,omitempty"` // set when applied
 	Updated  LogTime `cbor:"11,keyasint,omitempty"` // set when applied
@@ -65,6 +67,11 @@ func (l *Limit) Validate() error {
 	}
 	if l.Limit > MaxLimitCount || l.Burst > MaxLimitCount {
 		p.add("limit", "limit and burst must be at most %d", MaxLimitCount)
+	}
+	if l.Wait > uint64(MaxLimitWait/time.Millisecond) {
+		p.add("wait", "must be from 0 to %v, because clients time out soon after", MaxLimitWait)
+	} else if l.Wait > 0 && l.Limit == 0 {
+		p.add("wait", "cannot be used with a limit of 0, which never admits a call: set wait to 0")
 	}
 	switch l.Algorithm {
 	case TokenBucket:

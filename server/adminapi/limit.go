@@ -18,6 +18,8 @@ type LimitSpec struct {
 	Subjects   []string `cbor:"16,keyasint,omitempty" json:"subjects,omitempty"`    // as in GrantSpec, or token/NAME for the user of an API token; empty matches all; at most 32
 	Resources  []string `cbor:"17,keyasint,omitempty" json:"resources,omitempty"`   // server/crm, tool/crm/search_*, or a tool name at /mcp; empty matches all; at most 32
 	WhenUnsure string   `cbor:"18,keyasint,omitempty" json:"when_unsure,omitempty"` // behavior of a node without a leader: allow (up to its share; the default) or refuse
+
+	Wait Duration `cbor:"19,keyasint,omitempty" json:"wait,omitempty" since:"7"` // how long a call can wait for quota, at most 50s; 0 rejects it at once
 }
 
 // A Limit is a stored rate limit.
@@ -71,6 +73,8 @@ type LimitUse struct {
 	Used  uint64   `cbor:"2,keyasint,omitempty" json:"used"`
 	Left  uint64   `cbor:"3,keyasint,omitempty" json:"left"`
 	Reset Duration `cbor:"4,keyasint,omitempty" json:"reset"` // time until the quota is partly or fully replenished
+
+	Waiting uint64 `cbor:"5,keyasint,omitempty" json:"waiting,omitempty"` // calls that wait for quota, on all reachable nodes
 }
 
 func (*PutLimitRequest) op() Op    { return OpPutLimit }
@@ -116,7 +120,7 @@ func LimitOf(l *record.Limit) Limit {
 		Name: l.Name,
 		LimitSpec: LimitSpec{
 			Limit: l.Limit, Window: Duration(l.Window), Algorithm: l.Algorithm, Burst: l.Burst,
-			Per: l.Per, Subjects: l.Subjects, Resources: l.Resources, WhenUnsure: LimitAllow,
+			Per: l.Per, Subjects: l.Subjects, Resources: l.Resources, WhenUnsure: LimitAllow, Wait: Duration(l.Wait),
 		},
 		Created: TimeAt(l.Created), Updated: TimeAt(l.Updated), Revision: l.Revision,
 	}
@@ -138,7 +142,7 @@ const (
 func (s *LimitSpec) Record(name string) (record.Limit, error) {
 	l := record.Limit{
 		Name: name, Limit: s.Limit, Window: uint64(max(s.Window, 0)), Algorithm: s.Algorithm, Burst: s.Burst,
-		Per: s.Per, Subjects: s.Subjects, Resources: s.Resources, Refuse: s.WhenUnsure == LimitRefuse,
+		Per: s.Per, Subjects: s.Subjects, Resources: s.Resources, Refuse: s.WhenUnsure == LimitRefuse, Wait: uint64(s.Wait),
 	}
 	switch {
 	case l.Algorithm != "":

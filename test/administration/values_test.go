@@ -114,6 +114,7 @@ var values = map[string]map[string][]string{
 		"subjects":    {`"subjects":["group:corp#sales"]`},
 		"resources":   {`"resources":["server/billing"]`, `"resources":["tool/wiki/read"]`},
 		"when_unsure": {`"when_unsure":"refuse"`},
+		"wait":        {`"wait":"100ms","limit":1000`},
 	},
 	"hidden-tools": {"rules": {`"rules":[]`, `"rules":[{"of":"tool/wiki/*"},{"of":"tool/wiki/read","show":true}]`, `"rules":[{"of":"tool/billing/refund"}]`}},
 	"firewall": {

@@ -48,7 +48,7 @@ func nextRPM(t *testing.T) string {
 
 // previousRelease is the latest released commit whose cluster version is below fsm.MaxVersion, so that an
 // upgrade can hold and raise the version.
-const previousRelease = "56bdf714"
+const previousRelease = "92388e66"
 
 // previousPackage returns the deb that the previous release builds.
 func previousPackage(t *testing.T) string {
