@@ -67,8 +67,10 @@ func (n *Node) logStalled(began time.Time, took time.Duration) (giveUp bool) {
 }
 
 // logHangs reports whether a log operation has missed its deadline.
-func (n *Node) logHangs() bool {
-	return n.stalls.log.duration() >= cmp.Or(n.cfg.diskHangTimeout, logstore.DefaultDeadline)
+func (n *Node) logHangs() bool { return n.stalls.log.duration() >= n.logDeadline() }
+
+func (n *Node) logDeadline() time.Duration {
+	return cmp.Or(n.cfg.diskHangTimeout, logstore.DefaultDeadline)
 }
 
 // takeoverEvidence holds the writes that the other voters have completed during one stalled operation of this
@@ -84,9 +86,10 @@ type writeRun struct {
 	first, last time.Time
 }
 
-// working adds a round of reports, and returns the number of voters whose disks have worked for a third of the
-// stall, or for maxWriteGap. A shorter run is not enough, because a pause does not end everywhere at once.
-func (e *takeoverEvidence) working(began time.Time, stalled time.Duration, reports []report) (voters int) {
+// working adds a round of reports, and returns the number of voters whose disks have worked past the operation's
+// deadline, and for a third of the stall or for maxWriteGap. Both are needed, because a pause neither starts nor
+// ends everywhere at once.
+func (e *takeoverEvidence) working(began time.Time, stalled, deadline time.Duration, reports []report) (voters int) {
 	if stalled < suspectAfter {
 		return 0
 	}
@@ -102,7 +105,8 @@ func (e *takeoverEvidence) working(began time.Time, stalled time.Duration, repor
 			}
 			run.count, run.last = r.Writes, time.Now()
 		}
-		if r.Serving && time.Since(run.last) <= maxWriteGap && run.last.Sub(run.first) >= min(stalled/3, maxWriteGap) {
+		recent := time.Since(run.last) <= maxWriteGap && run.last.Sub(began) >= deadline
+		if r.Serving && recent && run.last.Sub(run.first) >= min(stalled/3, maxWriteGap) {
 			voters++
 		}
 	}

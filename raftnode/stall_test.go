@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/mcpraft/mcpraft/raftnode/logstore"
 )
 
 func TestOnlyWritesDuringAnOperationShowThatOthersCanTakeOver(t *testing.T) {
@@ -19,7 +21,7 @@ func TestOnlyWritesDuringAnOperationShowThatOthersCanTakeOver(t *testing.T) {
 						other.Writes++
 					}
 					oldest, stalled := log.current()
-					voters = evidence.working(oldest, stalled, []report{other})
+					voters = evidence.working(oldest, stalled, logstore.DefaultDeadline, []report{other})
 				}
 				return voters
 			}
@@ -31,4 +33,21 @@ func TestOnlyWritesDuringAnOperationShowThatOthersCanTakeOver(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAPauseThatReachesOneDiskFirstShowsNoTakeover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var evidence takeoverEvidence
+		other := report{Serving: true, Writes: 1}
+		for began := time.Now(); time.Since(began) < 30*time.Second; {
+			time.Sleep(conditionInterval)
+			stalled := time.Since(began)
+			if stalled < logstore.DefaultDeadline {
+				other.Writes++
+			}
+			if evidence.working(began, stalled, logstore.DefaultDeadline, []report{other}) != 0 {
+				t.Fatalf("after %v, a voter counts as working although its disk paused before the deadline", stalled)
+			}
+		}
+	})
 }

@@ -133,7 +133,7 @@ func (n *Node) watchCondition(ctx context.Context) {
 // always remains. Slowness must also be the exception among the other voters, or load would move all traffic to
 // the leader, which is never behind.
 //
-// exit, if not nil, is the start of a log operation that ends the process once it misses the deadline, which is the
+// exit, if not nil, is the start of a log operation that has missed its deadline and ends the process, which is the
 // only way for a hung leader to hand over. The other voters must be a majority that is writing to its disks.
 func (n *Node) decideSlowness(ctx context.Context, evidence *takeoverEvidence) (exit *time.Time, withdraw error) {
 	own, reason := n.impairment()
@@ -147,7 +147,7 @@ func (n *Node) decideSlowness(ctx context.Context, evidence *takeoverEvidence) (
 	ctx, cancel := context.WithTimeout(ctx, conditionTimeout)
 	defer cancel()
 	reports := callVoters(ctx, n, opReport, reportRequest{Probe: stalled >= suspectAfter || n.stalls.other.duration() > 0})
-	if evidence.working(began, stalled, reports) > len(votersOf(n.raft()))/2 {
+	if evidence.working(began, stalled, n.logDeadline(), reports) > len(votersOf(n.raft()))/2 {
 		exit = &began
 	}
 	fit, slow := 0, 0
