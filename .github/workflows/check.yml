@@ -42,7 +42,7 @@ jobs:
         with: {fetch-depth: 0, persist-credentials: false} # the upgrade tests build earlier releases
       - uses: actions/setup-node@v5
         with: {node-version: 20}
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: |
             /go/pkg/mod

@@ -1,4 +1,4 @@
-# Runs the stages of `make check-all`, and the Kubernetes guide, every night.
+# Runs the stages of `make check-all`, the Kubernetes guide and govulncheck every night.
 name: nightly
 on:
   schedule: [{cron: "17 3 * * *"}]
@@ -21,3 +21,13 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: git config --system --add safe.directory "$PWD"
       - run: make kubernetes-proof
+
+  govulncheck:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - uses: actions/setup-go@v6
+        with: {go-version: "1.26", check-latest: true}
+      - run: make govulncheck

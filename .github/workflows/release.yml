@@ -23,7 +23,7 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install -y arch-test debian-archive-keyring mmdebstrap qemu-user-static
       - run: sudo git config --system --add safe.directory "$PWD"
       - run: sudo env PATH="$PATH" make dist TAG="$GITHUB_REF_NAME" RUNTIMES='amd64 arm64'
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with: {name: dist, path: dist, compression-level: 0, retention-days: 7, if-no-files-found: error}
 
   release:
@@ -32,7 +32,7 @@ jobs:
     timeout-minutes: 30
     permissions: {contents: write, packages: write}
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with: {name: dist, path: dist}
       - run: sudo apt-get update && sudo apt-get install -y skopeo
       - name: Push the images

@@ -36,6 +36,10 @@ fuzz: ## run every fuzz target for FUZZTIME=60s each
 lint: ## run golangci-lint; the first build takes eleven minutes
 	$(GO) tool -modfile=test/tools/lint.mod golangci-lint run ./...
 
+.PHONY: govulncheck
+govulncheck: ## report known vulnerabilities that the binaries can reach; downloads Go's database, or reads VULNDB=URL
+	CGO_ENABLED=0 $(GO) tool -modfile=test/tools/vuln.mod govulncheck $(if $(VULNDB),-db '$(VULNDB)') ./cmd/mcpraft ./cmd/mcpraft-pkcs11
+
 # Use the same module as build-fips. Later modules gather entropy from the clock, which yields none
 # in the virtual time of tests.
 FIPS_TEST := GOFIPS140=v1.0.0 $(GO) test -exec 'env GODEBUG=fips140=only'
