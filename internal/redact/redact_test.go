@@ -112,6 +112,26 @@ func TestValue(t *testing.T) {
 	}
 }
 
+func TestAnARNAndAQualifierAreNotSecrets(t *testing.T) {
+	const runtime = "https://a.example/runtimes/arn%3Aaws%3Abedrock-agentcore%3Aus-west-2%3A123456789012%3Aruntime%2Fcrm-a1B2c3D4e5/invocations"
+	const address = runtime + "?qualifier=DEFAULT"
+	if Listed(address) != address || len(URLSecrets(address)) > 0 {
+		t.Errorf("it is listed as %s, and has the secrets %q", Listed(address), URLSecrets(address))
+	}
+	for input, want := range map[string]string{
+		address + "&key=s3cr3t":                           address + "&key=HIDDEN",
+		runtime + "?qualifier=q8Zr2LmX0vTk7PbW4nYc9HsD":   runtime + "?qualifier=HIDDEN",
+		"https://a.example/arn%3Aq8Zr2LmX0vTk7PbW4nYc9Hs": "https://a.example/HIDDEN",
+	} {
+		if got := URL(input); got != want {
+			t.Errorf("URL(%s) = %s, want %s", input, got, want)
+		}
+	}
+	if got, ok := Restore("https://a.example/runtimes/HIDDEN/invocations?qualifier=HIDDEN#redacted", address); !ok || got != address {
+		t.Errorf("the listing of an older node is restored as %s, %v", got, ok)
+	}
+}
+
 func TestRestoreKeepsASecretWhereItWas(t *testing.T) {
 	const stored = "https://a.example/mcp?key=s3cr3t"
 	for given, want := range map[string]string{
