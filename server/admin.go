@@ -53,6 +53,7 @@ func (s *Server) newAPI(directory admin.Directory) (*admin.API, error) {
 		HashToken:            s.auth.Keys().HashToken,
 		Refresh:              s.refreshUpstream,
 		TryUpstream:          s.upstreams.Try,
+		CheckSecret:          s.upstreams.CheckSecret,
 		Sources:              s.sources,
 		Custody:              s.custody,
 		Sealer:               s.credentials,

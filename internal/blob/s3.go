@@ -18,6 +18,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
+	"github.com/mcpraft/mcpraft/internal/awsauth"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
@@ -87,17 +88,12 @@ func (o S3Options) Problems() (found []Problem) {
 	if o.Prefix != "" && ValidName(o.Prefix) != nil {
 		add("prefix", "", "%q must consist of segments such as a-b_c.d, separated by /", o.Prefix)
 	}
-	switch files := o.AccessKeyFile != "" || o.SecretKeyFile != ""; {
-	case files && o.AccessKeyFile == "":
-		add("access_key_file", "", "is required when secret_key_file is set")
-	case files && o.SecretKeyFile == "":
-		add("secret_key_file", "", "is required when access_key_file is set")
-	case files && o.InstanceRole:
-		add("instance_role", "remove one of the two", "cannot be used with access_key_file")
-	case !files && o.SessionTokenFile != "":
-		add("session_token_file", "set the key files that the session token belongs to", "cannot be used without access_key_file and secret_key_file")
-	}
+	o.source().Check(add)
 	return found
+}
+
+func (o S3Options) source() awsauth.Source {
+	return awsauth.Source{AccessKeyFile: o.AccessKeyFile, SecretKeyFile: o.SecretKeyFile, SessionTokenFile: o.SessionTokenFile, InstanceRole: o.InstanceRole}
 }
 
 // validBucket reports whether the bucket name is valid. Old buckets and buckets on some servers
@@ -127,7 +123,7 @@ func OpenS3(o S3Options) (*S3, error) {
 	if err != nil {
 		return nil, err
 	}
-	keys, err := o.bucketKeys()
+	keys, err := o.source().Provider("bucket " + o.Bucket)
 	if err != nil {
 		return nil, err
 	}

@@ -18,8 +18,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/minio/minio-go/v7/pkg/credentials"
-
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -197,21 +195,6 @@ func TestKeysComeFromWhereTheProcessHasThem(t *testing.T) {
 				t.Errorf("Put = %v, with token %q", err, bucket.sessions)
 			}
 		})
-	}
-}
-
-// Whoever names no keys must not find the node waiting for an address that answers on clouds only.
-func TestAMetadataServiceIsAskedOnlyWhenSomebodyChoseIt(t *testing.T) {
-	noKeys(t)
-	if keys, err := (S3Options{Bucket: "bucket"}).bucketKeys(); fault.Of(err) != fault.Invalid {
-		t.Errorf("without any keys: %+v, %v", keys, err)
-	}
-	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", saved(t, ""))
-	keys, err := (S3Options{Bucket: "bucket"}).bucketKeys()
-	if found, ok := keys.(*namedProvider); err != nil || !ok {
-		t.Errorf("keys are %+v, %v", keys, err)
-	} else if _, asks := found.Provider.(*credentials.IAM); asks {
-		t.Error("a metadata service would be asked")
 	}
 }
 

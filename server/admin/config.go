@@ -87,6 +87,8 @@ type Config struct {
 	Refresh func(ctx context.Context, alias string) (failure string, err error)
 	// TryUpstream runs a connection test. If it is nil, connection tests are unsupported.
 	TryUpstream func(context.Context, upstream.Trial) (upstream.TrialResult, error)
+	// CheckSecret, if not nil, rejects an upstream that cannot use the node secret that it names.
+	CheckSecret func(*record.Upstream) error
 	// Sources queries registries. If it is nil, searches and update checks are unsupported.
 	Sources *sources.Sources
 	// Connections manages users' accounts at upstreams. If it is nil, they are unsupported.

@@ -59,7 +59,7 @@ func (a *API) addTopics() {
 	a.upstreams = &upstreams.Handlers{
 		Node: c.Node, Names: names, Tools: toolAPI, Upstreams: c.Upstreams, Sealer: c.Sealer, Keys: c.Keys, Connections: c.Connections,
 		Sources: c.Sources, SignInURL: c.SignInURL, Membership: c.Membership, Numbers: c.Numbers, Refresh: c.Refresh, TryUpstream: c.TryUpstream,
-		Outcomes: c.Outcomes, FailingUpstreams: c.FailingUpstreams, LastResponses: c.LastResponses,
+		CheckSecret: c.CheckSecret, Outcomes: c.Outcomes, FailingUpstreams: c.FailingUpstreams, LastResponses: c.LastResponses,
 	}
 	a.roles = &roles.Handlers{
 		Node: c.Node, Names: names, Operations: a.routes, Credentials: c.Credentials, HashToken: c.HashToken, Connections: c.Connections,

@@ -120,6 +120,12 @@ func (up *upstream) storedCredential(ctx context.Context) (*credential, error) {
 }
 
 func (up *upstream) loadCredential(ctx context.Context) (*credential, error) {
+	if up.signer != nil { // the HTTP client signs each attempt
+		if err := up.signer.Ready(ctx); err != nil {
+			return nil, up.signingFault(err)
+		}
+		return nil, checkSignable(&up.rec, fault.Unavailable)
+	}
 	if up.rec.Credential == "" {
 		return up.ups.config.Secrets.get(up.rec.SecretRef)
 	}

@@ -2,6 +2,8 @@ package upstream
 
 import (
 	"context"
+	"fmt"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -55,9 +57,11 @@ func (u *Upstreams) Failing(ctx context.Context) map[string]string {
 
 // failure describes a problem that the health of a single URL does not show, or returns "".
 func (up *upstream) failure() string {
-	switch {
+	switch err := up.signer.Err(); {
+	case err != nil:
+		return "the node has no valid keys for upstreams.secrets." + up.rec.SecretRef + ": " + excerpt(err.Error(), maxReason)
 	case up.secretRejections.persist():
-		return "it rejects the node's upstreams.secrets." + up.rec.SecretRef + " (HTTP 401)"
+		return fmt.Sprintf("it rejects the node's upstreams.secrets.%s (HTTP %d)", up.rec.SecretRef, up.secretRejections.status.Load())
 	case up.sessionLosses.persist():
 		return "it " + up.lossDiagnosis()
 	case up.balancer != nil:
@@ -123,11 +127,19 @@ func (s *site) probeForRecovery(useful bool) <-chan struct{} {
 	return done
 }
 
+// rejectsSecret reports whether a response with the given status rejects the upstream's node secret. AWS
+// rejects a signature with 403, with which a REST API also denies single operations.
+func (up *upstream) rejectsSecret(status int) bool {
+	rejected := status == http.StatusUnauthorized || status == http.StatusForbidden && up.signer != nil && !up.localLists
+	return rejected && up.rec.SecretRef != "" && !up.expectsCallers()
+}
+
 // secretRejections counts consecutive rejections of a secret from this node's files. They do not affect the
 // health of a URL, because another URL would not help.
-type secretRejections struct{ count, lastUnix atomic.Int64 }
+type secretRejections struct{ count, lastUnix, status atomic.Int64 }
 
-func (r *secretRejections) add() {
+func (r *secretRejections) add(status int) {
+	r.status.Store(int64(status))
 	r.lastUnix.Store(time.Now().Unix())
 	r.count.Add(1)
 }

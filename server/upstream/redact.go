@@ -13,7 +13,7 @@ import (
 // Some servers repeat the request, or their environment, when they fail. Their messages reach logs,
 // clients and everyone who is allowed to see the state of the cluster.
 
-// secrets returns the secrets that s receives in its URL, its cookies and sent, which may be nil.
+// secrets returns the secrets that s receives in its URL, its cookies, its signatures and sent, which may be nil.
 func (s *site) secrets(sent *credential) *redact.Values {
 	var address, value string
 	if s.url != nil {
@@ -22,7 +22,7 @@ func (s *site) secrets(sent *credential) *redact.Values {
 	if sent != nil {
 		value = sent.value
 	}
-	secrets := redact.Sent(address, value)
+	secrets := redact.Sent(address, append(s.up.signer.Sent(), value)...)
 	s.jar.AddSecrets(secrets)
 	return secrets
 }

@@ -128,6 +128,9 @@ func (up *upstream) credentialFault(r *rejection, f func(fault.Kind, string, ...
 			WithHint("an administrator can connect one: mcpraft upstreams login %s%s", alias, map[bool]string{true: " --catalog"}[personal])
 	case up.rec.Credential != "" && !onlySettings:
 		return rejected(up.rec.Credential)
+	case up.signer != nil:
+		return because(cause.CredentialRejected, "upstream %q rejected this gateway's AWS signature for region %s and service %s (HTTP %d)", alias, up.signer.Region, up.signer.Service, r.status).
+			WithHint("an administrator can check the region, the service and the keys in upstreams.secrets.%s.aws, the IAM policy, and the node's clock", up.rec.SecretRef)
 	case up.rec.SecretRef != "":
 		return because(cause.CredentialRejected, "upstream %q rejected this gateway's credentials (HTTP %d)", alias, r.status).
 			WithHint("an administrator can update the file of upstream secret %q on every node", up.rec.SecretRef)

@@ -210,7 +210,11 @@ var errStillOpen = errors.New("the response is still open")
 
 // restAnswer maps the API's response to the response to the tool call.
 func (c *call) restAnswer(res rest.Response) *mcp.Message {
-	result, embeds := c.rest.Result(res, c.rest.keys.mask)
+	keys := c.rest.keys
+	if c.up.signer != nil { // the request can have been signed with newer keys
+		keys = c.up.restKeysOf(keys.of)
+	}
+	result, embeds := c.rest.Result(res, keys.mask)
 	switch {
 	case embeds: // a summary would hide the resource from the translation of URIs
 		return mcp.Answer(c.id, result)

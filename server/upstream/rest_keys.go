@@ -24,7 +24,8 @@ type restKeys struct {
 	settings *settings   // have the URLs
 	header   http.Header
 	query    url.Values
-	encoded  string // of query
+	signing  []string // see awsauth.Signer.Sent
+	encoded  string   // of query
 	reserved rest.Reserved
 	secrets  redact.Values
 	patterns []*regexp.Regexp // for the spellings that secrets lacks; the first group stays
@@ -51,10 +52,10 @@ func ReservedParameters(u *record.Upstream, sentIn string) rest.Reserved {
 
 // restKeysOf returns the keys for cred, which can be nil. It caches those of the latest credential.
 func (up *upstream) restKeysOf(cred *credential) *restKeys {
-	if k := up.restKeys.Load(); k != nil && k.of.equal(cred) && k.settings == up.settings() {
+	if k := up.restKeys.Load(); k != nil && k.of.equal(cred) && k.settings == up.settings() && slices.Equal(k.signing, up.signer.Sent()) {
 		return k
 	}
-	k := &restKeys{of: cred, settings: up.settings(), header: up.identityHeaders(nil), query: make(url.Values)}
+	k := &restKeys{of: cred, settings: up.settings(), signing: up.signer.Sent(), header: up.identityHeaders(nil), query: make(url.Values)}
 	k.header["Accept-Encoding"] = identityEncoding
 	var sentIn string
 	if cred != nil {
@@ -65,6 +66,9 @@ func (up *upstream) restKeysOf(cred *credential) *restKeys {
 		for _, secret := range redact.URLSecrets(address) {
 			k.addSecret(secret)
 		}
+	}
+	for _, secret := range k.signing {
+		k.addSecret(secret)
 	}
 	k.reserved = ReservedParameters(&k.settings.Upstream, sentIn)
 	k.encoded = strings.ReplaceAll(k.query.Encode(), "+", "%20")

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/awsauth"
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
@@ -20,25 +21,31 @@ const (
 	secretCacheTTL = time.Second // how long a secret is cached before its file is checked again
 )
 
-// A Secret configures a file that holds a credential for upstreams.
+// A Secret configures a credential for upstreams: either a file, or AWS signatures.
 type Secret struct {
-	File   string // path of the file; surrounding whitespace in its content is ignored
-	Header string // header name; "" means Authorization
-	Scheme string // prefix of the value; "" means "Bearer" for Authorization, otherwise none
+	File   string          // path of the file; surrounding whitespace in its content is ignored
+	Header string          // header name; "" means Authorization
+	Scheme string          // prefix of the value; "" means "Bearer" for Authorization, otherwise none
+	AWS    *awsauth.Config // if not nil, requests are signed, and the other fields are ignored
 }
 
 // Secrets holds a node's credentials for upstreams, keyed by the name in a record's SecretRef.
 // Files are read on demand and reread when they change. Values never appear in logs or errors.
 type Secrets struct {
-	byName map[string]*secret
+	byName  map[string]*secret
+	signers map[string]*awsauth.Signer
 }
 
 // NewSecrets returns the secrets for a node's configuration. It rejects headers that the protocol
 // reserves.
 func NewSecrets(byName map[string]Secret) (*Secrets, error) {
-	s := &Secrets{byName: make(map[string]*secret, len(byName))}
+	s := &Secrets{byName: make(map[string]*secret, len(byName)), signers: make(map[string]*awsauth.Signer)}
 	var errs []error
 	for name, from := range byName {
+		if from.AWS != nil {
+			s.signers[name] = awsauth.NewSigner(*from.AWS)
+			continue
+		}
 		if err := from.validate(); err != nil {
 			errs = append(errs, fmt.Errorf("secret %q: %w", name, err))
 		}

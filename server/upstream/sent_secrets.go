@@ -34,7 +34,7 @@ func (u *Upstreams) SentSecrets(ctx context.Context, alias string, c Caller) (se
 	for _, address := range up.settings().URLs() {
 		secrets = append(secrets, redact.URLSecrets(address)...)
 	}
-	if sent == nil {
+	if secrets = append(secrets, up.signer.Sent()...); sent == nil {
 		return secrets
 	}
 	return append(secrets, secretsIn(withoutSettings(sent, sent.value))...)

@@ -220,8 +220,8 @@ func (s *site) recordOutcome(ctx context.Context, res *response, err error) {
 	case stopped:
 	case err == nil && isBackendDown(res.Status):
 		s.recordFailure(fmt.Sprintf("it responded with HTTP %d", res.Status))
-	case err == nil && res.Status == http.StatusUnauthorized && s.up.rec.SecretRef != "" && !s.up.expectsCallers():
-		s.up.secretRejections.add()
+	case err == nil && s.up.rejectsSecret(res.Status):
+		s.up.secretRejections.add(res.Status)
 	case err == nil && !isAmbiguousStatus(res.Status):
 		s.up.secretRejections.reset()
 		s.recordSuccess()

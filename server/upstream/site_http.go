@@ -37,8 +37,9 @@ func (s *site) newClient() (*httpclient.Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	host, sign := s.signing()
 	return httpclient.New(httpclient.Config{
-		URL: s.url, Host: up.rec.HostHeader, Dial: s.dial, TLS: s.tlsConfig(), Pool: up.limiter.httpPool(),
+		URL: s.url, Host: host, Sign: sign, Dial: s.dial, TLS: s.tlsConfig(), Pool: up.limiter.httpPool(),
 		Proxy: proxy, DialProxy: o.dialProxy, ProxyTLS: o.TLS, Capacity: o.Capacity, Label: upstreamLabel(up.rec.Alias),
 		BeforeDial: func() { up.drainer.MakeRoom(up.limiter.limits().slots() - up.limiter.inUse()) },
 	}), nil

@@ -54,7 +54,7 @@ func (u *Upstreams) Try(ctx context.Context, t Trial) (TrialResult, error) {
 
 	result, err := client.countTools(ctx, rec.Alias)
 	if err != nil {
-		err = result.explain(fault.As(err), ctx.Err() != nil)
+		err = result.explain(fault.As(err), ctx.Err() != nil, config.Secrets.signer(rec.SecretRef) != nil)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
@@ -127,7 +127,7 @@ func (u *Upstreams) countTools(ctx context.Context, alias string) (r TrialResult
 
 // explain records a rejection in r. It returns a copy of e with a hint that does not assume that
 // the upstream is stored.
-func (r *TrialResult) explain(e *fault.Error, timedOut bool) error {
+func (r *TrialResult) explain(e *fault.Error, timedOut, signed bool) error {
 	if rejected, ok := errors.AsType[*rejection](e); ok {
 		r.Status, r.NeedsLogin = rejected.status, rejected.status == http.StatusUnauthorized && rejected.challenge.Metadata != ""
 	}
@@ -136,7 +136,7 @@ func (r *TrialResult) explain(e *fault.Error, timedOut bool) error {
 	switch {
 	case timedOut:
 		return fault.New(fault.Timeout, "the server did not respond in time").WithHint("check the URL, and that this node can reach it")
-	case r.Status == http.StatusUnauthorized, r.Status == http.StatusForbidden && e.RetryAfter == 0:
+	case !signed && (r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden && e.RetryAfter == 0):
 		hint = "provide a credential that the server accepts"
 	case hint == "", e.Kind == fault.OutcomeUnknown:
 		hint = "check that the URL is the server's MCP endpoint, and see the server's log"

@@ -84,8 +84,9 @@ var homes = []struct {
 	{"github.com/ebitengine/purego", nil, []string{"cmd/mcpraft-pkcs11"}},
 	{"github.com/landlock-lsm/go-landlock", nil, []string{"internal/confine"}},
 	{"github.com/shirou/gopsutil", nil, []string{"internal/machine"}},
-	{"go.opentelemetry.io", nil, []string{"internal/trace", "server/sink"}}, // the messages of traces and of logs
-	{"github.com/minio/minio-go", nil, []string{"internal/blob"}},
+	{"go.opentelemetry.io", nil, []string{"internal/trace", "server/sink"}},           // the messages of traces and of logs
+	{"github.com/minio/minio-go", nil, []string{"internal/blob", "internal/awsauth"}}, // buckets, and sources of credentials
+	{"github.com/aws", nil, []string{"internal/awsauth"}},
 	{"github.com/modelcontextprotocol/go-sdk", nil, []string{"server/demo", "internal/oauth"}},
 	{"github.com/hanwen/go-fuse", nil, nil}, // of jepsen/cachefs: no part of the product
 }

@@ -144,11 +144,7 @@ func (l *loader) checkUnused(at string, s *AuditSink) {
 
 // checkReceiver validates a syslog or OTLP sink.
 func (l *loader) checkReceiver(at string, s *AuditSink) {
-	for key, file := range map[string]string{"ca_file": s.CAFile, "cert_file": s.CertFile, "key_file": s.KeyFile, "header_file": s.HeaderFile} {
-		if file != "" {
-			l.checkPath(at+"."+key, file)
-		}
-	}
+	l.checkOptionalPaths(at, map[string]string{"ca_file": s.CAFile, "cert_file": s.CertFile, "key_file": s.KeyFile, "header_file": s.HeaderFile})
 	if (s.CertFile == "") != (s.KeyFile == "") {
 		missing, given := "key_file", "cert_file"
 		if s.CertFile == "" {

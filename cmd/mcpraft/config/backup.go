@@ -174,14 +174,8 @@ func (c *fileChecker) backup() {
 	}
 	const at = "backup.destination.s3"
 	bucket := b.Destination.S3
-	for key, file := range map[string]string{"secret_key_file": bucket.SecretKeyFile, "session_token_file": bucket.SessionTokenFile} {
-		if file == "" {
-			continue
-		}
-		if err := checkPrivate(file); err != nil {
-			c.addProblem(at+"."+key, err)
-			return
-		}
+	if !c.privateKeyFiles(at, bucket.SecretKeyFile, bucket.SessionTokenFile) {
+		return
 	}
 	if _, err := blob.OpenS3(bucket.Options()); err != nil {
 		c.addProblem(at, err)
@@ -194,13 +188,7 @@ func (l *loader) checkBucket(at string, s S3) {
 			l.missing(at+"."+key, at, "", "an S3 destination requires it")
 		}
 	}
-	for key, file := range map[string]string{
-		"access_key_file": s.AccessKeyFile, "secret_key_file": s.SecretKeyFile, "session_token_file": s.SessionTokenFile, "ca_file": s.CAFile,
-	} {
-		if file != "" {
-			l.checkPath(at+"."+key, file)
-		}
-	}
+	l.checkOptionalPaths(at, map[string]string{"access_key_file": s.AccessKeyFile, "secret_key_file": s.SecretKeyFile, "session_token_file": s.SessionTokenFile, "ca_file": s.CAFile})
 	if s.Endpoint == "" || s.Bucket == "" {
 		return
 	}

@@ -94,6 +94,15 @@ func (l *loader) checkPath(path, value string) {
 	}
 }
 
+// checkOptionalPaths checks the nonempty paths of the section at, by key.
+func (l *loader) checkOptionalPaths(at string, paths map[string]string) {
+	for key, path := range paths {
+		if path != "" {
+			l.checkPath(at+"."+key, path)
+		}
+	}
+}
+
 // A namedListener is a Listener with its configuration path.
 type namedListener struct {
 	path string

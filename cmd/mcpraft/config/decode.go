@@ -167,13 +167,13 @@ func (d *decoder) list(n *strictyaml.Node, f field, v reflect.Value, path string
 		d.add(d.at(n.Position), "", "%s has %d items, the limit is %d", path, len(n.Items), maxListItems)
 		return
 	}
-	items := reflect.MakeSlice(f.typ, len(n.Items), len(n.Items))
+	items := make([]string, len(n.Items))
 	for i, item := range n.Items {
 		at := fmt.Sprintf("%s[%d]", path, i)
 		d.origins[at] = d.at(item.Position)
-		d.scalar(item, field{typ: f.typ.Elem()}, items.Index(i), at)
+		d.scalar(item, field{typ: reflect.TypeFor[string]()}, reflect.ValueOf(items).Index(i), at)
 	}
-	v.Set(items)
+	setItems(v, items)
 }
 
 // scalarKinds are the kinds of value that a field of each shape accepts.

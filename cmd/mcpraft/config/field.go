@@ -82,6 +82,26 @@ func (n *Negated) UnmarshalYAML(decode func(any) error) error {
 	return err
 }
 
+// Lines is a list in which a newline ends each item. Unlike a slice, it leaves its section comparable.
+type Lines string
+
+// itemsOf returns the items of the list v. The result is not nil.
+func itemsOf(v reflect.Value) []string {
+	if v.Kind() == reflect.String {
+		return strings.Split(v.String(), "\n")[:strings.Count(v.String(), "\n")]
+	}
+	return append([]string{}, v.Interface().([]string)...)
+}
+
+// setItems replaces the items of the list v.
+func setItems(v reflect.Value, items []string) {
+	if v.Kind() == reflect.String {
+		v.SetString(strings.Join(append(items, ""), "\n"))
+	} else {
+		v.Set(reflect.ValueOf(items))
+	}
+}
+
 // A shape is the YAML form of a field.
 type shape int
 
@@ -104,7 +124,7 @@ func shapeOf(t reflect.Type) shape {
 		return section
 	case t.Kind() == reflect.Map:
 		return named
-	case t.Kind() == reflect.Slice:
+	case t.Kind() == reflect.Slice, t == reflect.TypeFor[Lines]():
 		return list
 	case t.Kind() == reflect.Int:
 		return number
@@ -197,11 +217,7 @@ func (f field) bound(tag string) *int64 {
 func write(v reflect.Value) string {
 	switch shapeOf(v.Type()) {
 	case list:
-		items := make([]string, v.Len())
-		for i := range items {
-			items[i] = v.Index(i).String()
-		}
-		return "[" + strings.Join(items, ", ") + "]"
+		return "[" + strings.Join(itemsOf(v), ", ") + "]"
 	case text:
 		return v.String()
 	case boolean:

@@ -89,11 +89,13 @@ func (c *Command) Validate() error {
 	return errors.Join(p.Validate(), c.Sandbox.validate())
 }
 
-// An UpstreamSecret is one credential and the header that carries it.
+// An UpstreamSecret is one credential and the header that carries it, or an AWS signature.
 type UpstreamSecret struct {
 	File   string `yaml:"file" path:"secret" read:"use" help:"File with the credential. Must not be readable by other users."`
 	Header string `yaml:"header" help:"HTTP header in which to send the credential."`
 	Scheme string `yaml:"scheme" help:"Scheme that precedes the credential. Empty: Bearer for the Authorization header, none for other headers."`
+
+	AWS AWSSigning `yaml:"aws" help:"Sign requests with AWS Signature Version 4, instead of sending the credential in a file. Requires region, service and hosts."`
 }
 
 // setDefaults is called for each new entry of upstreams.secrets.
@@ -128,7 +130,9 @@ func (m *MCP) Proxies() auth.Proxies {
 func (c *Config) UpstreamSecrets() map[string]upstream.Secret {
 	secrets := make(map[string]upstream.Secret, len(c.Upstreams.Secrets))
 	for name, s := range c.Upstreams.Secrets {
-		secrets[name] = upstream.Secret{File: s.File, Header: s.Header, Scheme: s.Scheme}
+		if secrets[name] = (upstream.Secret{File: s.File, Header: s.Header, Scheme: s.Scheme}); s.signs() {
+			secrets[name] = upstream.Secret{AWS: s.AWS.config()}
+		}
 	}
 	return secrets
 }
@@ -157,6 +161,10 @@ func (l *loader) checkGateway() {
 	secrets := l.config.UpstreamSecrets()
 	for _, name := range slices.Sorted(maps.Keys(secrets)) {
 		at, s := "upstreams.secrets."+name, secrets[name]
+		if _, named := l.origins[at+".aws"]; s.AWS != nil || named && s.File == "" {
+			l.checkSigning(at+".aws", l.config.Upstreams.Secrets[name])
+			continue
+		}
 		if s.File == "" {
 			l.missing(at+".file", at, "", "the credential is read from this file")
 			continue
@@ -190,7 +198,9 @@ func (l *loader) checkGateway() {
 func (c *fileChecker) gateway() {
 	for _, name := range slices.Sorted(maps.Keys(c.Config.Upstreams.Secrets)) {
 		s := c.Config.Upstreams.Secrets[name]
-		if err := checkPrivate(s.File); err != nil {
+		if s.signs() {
+			c.signing("upstreams.secrets."+name+".aws", s.AWS)
+		} else if err := checkPrivate(s.File); err != nil {
 			c.addProblem("upstreams.secrets."+name+".file", err)
 		}
 	}

@@ -192,7 +192,7 @@ func (l *loader) setList(f field, v reflect.Value, at, in string, origin Origin)
 		l.add(origin, "", "%s has %d items, the limit is %d", at, len(items), maxListItems)
 		return
 	}
-	v.Set(reflect.ValueOf(items))
+	setItems(v, items)
 }
 
 // nameNode derives the node name from the host name if it is not set.

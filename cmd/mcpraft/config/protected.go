@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/internal/blob"
+	"github.com/mcpraft/mcpraft/internal/awsauth"
 	"github.com/mcpraft/mcpraft/internal/confine"
 )
 
@@ -27,7 +27,7 @@ func (l *Loaded) protectedPaths(fromFile map[string]Command, p confine.Protected
 	addTaggedPaths(&p, reflect.ValueOf(l.Config), "")
 	addTaggedPaths(&p, reflect.ValueOf(fromFile), "")
 	if l.Config.usesAWSCredentials() {
-		p.Secret = append(p.Secret, blob.CredentialFiles()...)
+		p.Secret = append(p.Secret, awsauth.CredentialFiles()...)
 	}
 	// The Kubernetes volume with the peer key also holds the keys of the other nodes.
 	if key := l.Config.TLS.Profiles[l.Config.Listen.Peer.TLS].KeyFile; key != "" {
@@ -74,11 +74,14 @@ func (l *Loaded) otelFiles(secret bool) (paths []string) {
 	return paths
 }
 
-// usesAWSCredentials reports whether any bucket gets its credentials as the AWS tools do.
+// usesAWSCredentials reports whether any bucket or upstream secret gets its credentials as the AWS tools do.
 func (c *Config) usesAWSCredentials() bool {
 	uses := c.Backup.Destination.Type == "s3" && c.Backup.Destination.S3.AccessKeyFile == ""
 	for _, sink := range c.Audit.Sinks {
 		uses = uses || sink.Type == "s3" && sink.S3.AccessKeyFile == ""
+	}
+	for _, s := range c.Upstreams.Secrets {
+		uses = uses || s.signs() && s.AWS.AccessKeyFile == ""
 	}
 	return uses
 }

@@ -58,6 +58,20 @@ func TestEveryPathSettingIsProtected(t *testing.T) {
 	}
 }
 
+func TestAWSCredentialFilesAreProtectedIfASecretUsesThem(t *testing.T) {
+	t.Setenv("AWS_WEB_IDENTITY_TOKEN_FILE", "/run/pod-token")
+	for secret, want := range map[UpstreamSecret]bool{
+		{File: "/token"}: false,
+		{AWS: AWSSigning{Region: "us-west-2", AccessKeyFile: "/id"}}: false,
+		{AWS: AWSSigning{Region: "us-west-2"}}:                       true,
+	} {
+		l := Loaded{Config: Config{Upstreams: Upstreams{Secrets: map[string]UpstreamSecret{"s": secret}}}}
+		if got := slices.Contains(l.protectedPaths(nil, confine.Protected{}).Secret, "/run/pod-token"); got != want {
+			t.Errorf("with %+v, the token file is protected: %t", secret, got)
+		}
+	}
+}
+
 func TestEveryPathSettingDeclaresWhenItIsRead(t *testing.T) {
 	var l Loaded
 	tags := make(map[string]reflect.StructTag)

@@ -118,11 +118,7 @@ func writeJSON(b *bytes.Buffer, v reflect.Value) {
 		}
 		b.WriteByte('}')
 	case list:
-		if v.IsNil() {
-			b.WriteString("[]")
-			return
-		}
-		b.Write(jsonOf(v.Interface()))
+		b.Write(jsonOf(itemsOf(v)))
 	case measured:
 		b.Write(jsonOf(write(v)))
 	case boolean:

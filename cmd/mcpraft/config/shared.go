@@ -79,8 +79,8 @@ func canonical(key string, v reflect.Value) string {
 		return write(v)
 	}
 	var items []string
-	for _, item := range v.Seq2() {
-		items = append(items, string(jsonOf(item.String())))
+	for _, item := range itemsOf(v) {
+		items = append(items, string(jsonOf(item)))
 	}
 	if !strings.HasSuffix(key, ".args") {
 		slices.Sort(items)

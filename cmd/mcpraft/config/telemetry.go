@@ -112,11 +112,7 @@ func (l *loader) checkTelemetry() {
 	if o.Endpoint != "" && o.Endpoint != PlainText && collectorURL(o.Endpoint) == nil {
 		l.addProblem("telemetry.otlp.endpoint", "use a URL such as http://127.0.0.1:4318; put credentials in headers_file", "%q is not a valid collector URL", o.Endpoint)
 	}
-	for key, file := range map[string]string{"headers_file": o.HeadersFile, "ca_file": o.CAFile} {
-		if file != "" {
-			l.checkPath("telemetry.otlp."+key, file)
-		}
-	}
+	l.checkOptionalPaths("telemetry.otlp", map[string]string{"headers_file": o.HeadersFile, "ca_file": o.CAFile})
 }
 
 // telemetry checks the collector's header and CA files.

@@ -40,6 +40,7 @@ type Handlers struct {
 
 	// These functions can be nil.
 	TryUpstream      func(context.Context, upstream.Trial) (upstream.TrialResult, error)
+	CheckSecret      func(*record.Upstream) error
 	Outcomes         func(ctx context.Context, node string, aliases []string) (problems.Report, error)
 	FailingUpstreams func(ctx context.Context, node string) (map[string]string, error)
 	LastResponses    func(ctx context.Context, node string) (upstream.Responses, error)

@@ -45,12 +45,18 @@ type Config struct {
 	DialProxy DialFunc
 	ProxyTLS  *tls.Config // for the connection to the proxy; may be nil
 
+	Sign SignFunc // may be nil
+
 	// BeforeDial, if not nil, is called before each new connection is opened.
 	BeforeDial func()
 
 	Capacity *capacity.Node // for the overload alarm; can be nil
 	Label    string         // names the upstream in that alarm
 }
+
+// A SignFunc returns the request to write in place of r. It is called for each attempt, and must not
+// block. After an error, nothing is written, and Send returns the error in a *NotSentError.
+type SignFunc func(r Request) (*Request, error)
 
 // A Gate decides whether a request is still sent.
 type Gate interface {
@@ -134,7 +140,7 @@ func New(config Config) *Client {
 		dial = std.withTLS(dial, config.TLS)
 	}
 	c := &Client{std: std}
-	c.fast = &fastClient{dial: std.limitDials(dial), addr: net.JoinHostPort(to.Hostname(), port(to)), hostHeader: config.Host, idle: newIdlePool(config.Pool)}
+	c.fast = &fastClient{dial: std.limitDials(dial), addr: net.JoinHostPort(to.Hostname(), port(to)), hostHeader: config.Host, sign: config.Sign, idle: newIdlePool(config.Pool)}
 	if simpleHost(to.Host) && config.Proxy == nil {
 		c.scheme, c.host = to.Scheme, to.Host
 	}

@@ -40,6 +40,7 @@ type fastClient struct {
 	dial       DialFunc // returns a *socket, or a *tls.Conn over one
 	addr       string   // host:port
 	hostHeader string   // the Host header; "" means the host of the URL
+	sign       SignFunc // may be nil
 
 	idle   *idlePool
 	closes closeHistory
@@ -241,7 +242,12 @@ func (c *Conn) exchange(r *Request) (*http.Response, error) {
 var requestBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // queueRequest queues r, which the next read sends.
-func (c *Conn) queueRequest(r *Request) error {
+func (c *Conn) queueRequest(r *Request) (err error) {
+	if c.client.sign != nil {
+		if r, err = c.client.sign(*r); err != nil {
+			return err
+		}
+	}
 	c.responseStarted, c.headBytesLeft = false, maxHeaderBytes
 	buffer := requestBuffers.Get().(*[]byte)
 	defer requestBuffers.Put(buffer)
@@ -269,7 +275,7 @@ func (c *Conn) queueRequest(r *Request) error {
 	}
 	out = append(append(out, "\r\n"...), r.Body...)
 	c.socket.checkIdle, c.socket.sent = c.responses > 0, false
-	_, err := c.nc.Write(out)
+	_, err = c.nc.Write(out)
 	*buffer = out
 	return err
 }

@@ -20,6 +20,7 @@ type netTransport struct {
 	transport  atomic.Pointer[kept.Transport]
 	proxy      *url.URL // nil for direct connections
 	hostHeader string   // the Host header; "" means the host of the URL
+	sign       SignFunc // may be nil
 	open       atomic.Int64
 	beforeDial func() // may be nil
 	dials      *capacity.Limiter
@@ -27,7 +28,7 @@ type netTransport struct {
 
 // newNetTransport returns the transport for config.
 func newNetTransport(config *Config) *netTransport {
-	c := &netTransport{proxy: config.Proxy, hostHeader: config.Host, beforeDial: config.BeforeDial}
+	c := &netTransport{proxy: config.Proxy, hostHeader: config.Host, sign: config.Sign, beforeDial: config.BeforeDial}
 	c.dials = config.Capacity.NewLimiter(capacity.Bounds{Limit: capacity.Dials, Of: config.Label, Common: maxDials, Wait: DialTimeout, Waiters: maxQueuedDials})
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
@@ -61,7 +62,12 @@ func (c *netTransport) install(t *http.Transport, pool PoolConfig) {
 // requestTemplate is the template for requests.
 var requestTemplate = &http.Request{Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1}
 
-func (c *netTransport) send(ctx context.Context, r *Request) (Response, error) {
+func (c *netTransport) send(ctx context.Context, r *Request) (_ Response, err error) {
+	if c.sign != nil {
+		if r, err = c.sign(*r); err != nil {
+			return Response{}, &NotSentError{Err: err}
+		}
+	}
 	if c.proxy == nil {
 		return c.roundTrip(ctx, r)
 	}

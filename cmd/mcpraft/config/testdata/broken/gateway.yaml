@@ -8,5 +8,13 @@ upstreams:
     search: {}
     maps: {file: token, header: X-Key}
     mail: {file: /etc/mail.token, header: Mcp-Session-Id}
+    agent: {aws: {}}
+    both: {file: /etc/token, header: X-Key, scheme: Basic, aws: {region: us-west-2, service: lambda, hosts: [a.example]}}
+    wrong:
+      aws:
+        region: US West
+        service: lambda
+        hosts: ["https://a.example/mcp", "*.amazonaws.com", "a.example:8443"]
+        access_key_file: key
   pool: {}
   dns_server: consul.example

@@ -1,4 +1,6 @@
-package blob
+// Package awsauth finds a node's AWS credentials, and signs requests with them. Buckets call
+// [Source.Provider]. Upstreams call [NewSigner], and then [Signer.Run].
+package awsauth
 
 import (
 	"crypto/fips140"
@@ -6,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -18,17 +21,37 @@ import (
 // keysTimeout limits one request for temporary credentials.
 const keysTimeout = 10 * time.Second
 
-// bucketKeys returns the credentials provider for the bucket. In order of preference, it uses the
-// files named in o, the standard AWS environment variables, the instance role if o allows it, and
-// the AWS shared credentials file. Nothing is sent before the first request. A metadata service is
-// contacted only if the environment names one or InstanceRole is set.
-func (o S3Options) bucketKeys() (credentials.Provider, error) {
+// A Source selects where credentials come from. The zero value selects the environment.
+type Source struct {
+	AccessKeyFile, SecretKeyFile, SessionTokenFile string // each contains one line
+	InstanceRole                                   bool
+}
+
+// Check calls add for the errors in o that can be detected without I/O. field is the configuration key.
+func (o Source) Check(add func(field, hint, format string, args ...any)) {
+	switch files := o.AccessKeyFile != "" || o.SecretKeyFile != ""; {
+	case files && o.AccessKeyFile == "":
+		add("access_key_file", "", "is required when secret_key_file is set")
+	case files && o.SecretKeyFile == "":
+		add("secret_key_file", "", "is required when access_key_file is set")
+	case files && o.InstanceRole:
+		add("instance_role", "remove one of the two", "cannot be used with access_key_file")
+	case !files && o.SessionTokenFile != "":
+		add("session_token_file", "set the key files that the session token belongs to", "cannot be used without access_key_file and secret_key_file")
+	}
+}
+
+// Provider returns the provider of the credentials. purpose names their use in errors. In order of
+// preference, it uses the files named in o, the standard AWS environment variables, the instance
+// role if o allows it, and the AWS shared credentials file. It sends nothing. The provider contacts
+// a metadata service only if the environment names one or InstanceRole is set.
+func (o Source) Provider(purpose string) (credentials.Provider, error) {
 	if o.AccessKeyFile != "" || o.SecretKeyFile != "" {
 		keys := &keyFiles{access: o.AccessKeyFile, secret: o.SecretKeyFile, session: o.SessionTokenFile}
 		_, err := keys.Retrieve()
 		return keys, err
 	}
-	keys := &namedProvider{}
+	keys := &namedProvider{purpose: purpose}
 	switch {
 	case os.Getenv("AWS_ACCESS_KEY_ID") != "" && os.Getenv("AWS_SECRET_ACCESS_KEY") != "":
 		keys.from, keys.Provider = "AWS_ACCESS_KEY_ID", &credentials.EnvAWS{}
@@ -38,10 +61,10 @@ func (o S3Options) bucketKeys() (credentials.Provider, error) {
 		keys.from, keys.Provider = "the container's credentials service", &credentials.IAM{Client: awsClient(nil)}
 	case o.InstanceRole:
 		keys.from, keys.Provider = "instance_role", &credentials.IAM{Client: awsClient(nil), Endpoint: os.Getenv("AWS_EC2_METADATA_SERVICE_ENDPOINT")}
-	case hasSharedFile():
+	case len(sharedFiles()) > 0:
 		keys.from, keys.Provider = "the AWS credentials file", &credentials.FileAWSCredentials{}
 	default:
-		return nil, fault.New(fault.Invalid, "no credentials for bucket %s: access_key_file and secret_key_file are not set, and the environment provides none", o.Bucket).
+		return nil, fault.New(fault.Invalid, "no credentials for %s: access_key_file and secret_key_file are not set, and the environment provides none", purpose).
 			WithHint("set both files; or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the node's environment; or, on an EC2 instance with a role, set instance_role: true")
 	}
 	return keys, nil
@@ -50,18 +73,21 @@ func (o S3Options) bucketKeys() (credentials.Provider, error) {
 // namedProvider wraps a provider other than keyFiles and names the source in its errors.
 type namedProvider struct {
 	credentials.Provider
-	from string
+	purpose, from string
 }
+
+// quotedLine matches the end of an error that quotes the AWS credentials file, and thus possibly a key.
+var quotedLine = regexp.MustCompile(`(?s)(delimiter not found|closing key quote|empty key name|unclosed section).*`)
 
 // RetrieveWithCredContext implements credentials.Provider.
 func (k *namedProvider) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
 	value, err := k.Provider.RetrieveWithCredContext(cc)
 	if err != nil {
-		return value, fault.New(fault.Unavailable, "cannot get bucket credentials from %s: %v", k.from, err).
+		return value, fault.New(fault.Unavailable, "cannot get credentials for %s from %s: %s", k.purpose, k.from, quotedLine.ReplaceAllString(err.Error(), "$1")).
 			WithHint("fix the credential source, or set access_key_file and secret_key_file")
 	}
 	if value.AccessKeyID == "" || value.SecretAccessKey == "" { // the library would send unsigned requests
-		return value, fault.New(fault.Invalid, "cannot get bucket credentials from %s: it provides no access key", k.from).
+		return value, fault.New(fault.Invalid, "cannot get credentials for %s from %s: it provides no access key", k.purpose, k.from).
 			WithHint("set access_key_file and secret_key_file; an AWS profile needs keys, SSO or credential_process, because mcpraft does not assume its role_arn")
 	}
 	return value, complete(value)
@@ -76,8 +102,8 @@ const minFIPSSecret = 10
 
 func complete(v credentials.Value) error {
 	if n := len(v.SecretAccessKey); n < minFIPSSecret && fips140.Enforced() { // the FIPS module would panic
-		return fault.New(fault.Invalid, "the bucket's secret key has %d characters, but FIPS 140 mode requires at least %d", n, minFIPSSecret).
-			WithHint("create a longer secret key on the storage server")
+		return fault.New(fault.Invalid, "the secret key has %d characters, but FIPS 140 mode requires at least %d", n, minFIPSSecret).
+			WithHint("create a longer secret key")
 	}
 	if v.SessionToken != "" || !strings.HasPrefix(v.AccessKeyID, temporary) {
 		return nil
@@ -92,16 +118,13 @@ func awsClient(proxy func(*http.Request) (*url.URL, error)) *http.Client {
 	return &http.Client{Timeout: keysTimeout, Transport: &http.Transport{DialContext: netdial.Dialer{}.DialContext, Proxy: proxy, DisableKeepAlives: true}}
 }
 
-// hasSharedFile reports whether the user has an AWS credentials or config file.
-func hasSharedFile() bool { return len(sharedFiles()) > 0 }
-
 // sharedFiles returns the user's AWS credentials and config files, if they exist.
 func sharedFiles() (paths []string) {
 	home, _ := os.UserHomeDir()
-	for variable, name := range map[string]string{"AWS_SHARED_CREDENTIALS_FILE": "credentials", "AWS_CONFIG_FILE": "config"} {
-		path := os.Getenv(variable)
+	for _, file := range []struct{ variable, name string }{{"AWS_SHARED_CREDENTIALS_FILE", "credentials"}, {"AWS_CONFIG_FILE", "config"}} {
+		path := os.Getenv(file.variable)
 		if path == "" && home != "" {
-			path = filepath.Join(home, ".aws", name)
+			path = filepath.Join(home, ".aws", file.name)
 		}
 		if _, err := os.Stat(path); path != "" && err == nil {
 			paths = append(paths, path)
@@ -110,8 +133,9 @@ func sharedFiles() (paths []string) {
 	return paths
 }
 
-// CredentialFiles returns the files from which a bucket without key files can get its credentials.
-// The list can include empty strings.
+// CredentialFiles returns the files from which a Source without key files can get its credentials.
+// The list can include directories and empty strings.
 func CredentialFiles() []string {
-	return append(sharedFiles(), os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), os.Getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"))
+	logins, _ := filepath.Glob(filepath.Join(os.Getenv("HOME"), ".aws", "sso", "cache"))
+	return append(append(sharedFiles(), logins...), os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), os.Getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"))
 }

@@ -1,4 +1,4 @@
-package blob
+package awsauth
 
 import (
 	"os"
