@@ -55,6 +55,10 @@ keys: softhsm2 bin/vault/bin/vault test-binary ## test encryption with SoftHSM2 
 	DISK_IMAGES=$(if $(filter 0,$(shell id -u)),1) $(PROCESS_TEST) -timeout 15m -run 'Encrypt|Kit|RootKey|FIPS' ./test/e2e
 	VAULT_PROGRAM=$(abspath bin/vault/bin/vault) DISK_IMAGES=$(if $(filter 0,$(shell id -u)),1) $(PROCESS_TEST) -timeout 15m ./test/proof/vault
 
+.PHONY: aws-proof
+aws-proof: test-binary ## verify every signed request with botocore while a mock rotates the keys; needs Debian's python3-botocore
+	BOTOCORE_PYTHON=/usr/bin/python3 $(PROCESS_TEST) -v ./test/proof/aws
+
 .PHONY: backends
 backends: test-binary ## run 256 official clients per session backend while each node is killed and restarted
 	BACKEND_CLIENTS=256 $(PROCESS_TEST) -v -timeout 15m -run BackendsKeepTheirPromises ./test/e2e
