@@ -141,7 +141,12 @@ func (e *Error) likelyCause() cause {
 	return causeGrant
 }
 
+var errClientRejected = errors.New("it rejects the client")
+
 func causeOf(err error) cause {
+	if errors.Is(err, errClientRejected) || errors.Is(err, ErrNoAssertion) {
+		return causeClient
+	}
 	if errors.Is(err, ErrUserRejected) {
 		return causeGrant
 	}
@@ -154,7 +159,8 @@ func causeOf(err error) cause {
 // GrantRejected reports whether err means that a code or a refresh token will never work again.
 func GrantRejected(err error) bool { return causeOf(err) == causeGrant }
 
-// ClientRejected reports whether err means that the provider does not accept the client.
+// ClientRejected reports whether err means that the provider does not accept the client, or that the
+// client cannot authenticate.
 func ClientRejected(err error) bool { return causeOf(err) == causeClient }
 
 // ClientAccepted reports whether err is nil, or shows that the provider has rejected only the grant.

@@ -178,9 +178,12 @@ func (p *Prober) baselineOf(ctx context.Context, at Endpoint, maxAge time.Durati
 		return known.response, true
 	}
 	wrong := at.Client
-	if wrong.Secret == "" {
+	switch {
+	case wrong.Asserter != nil:
+		wrong.Asserter = wrongSignature{wrong.Asserter}
+	case wrong.Secret == "":
 		wrong.ID = rand.Text()
-	} else {
+	default:
 		wrong.Secret = rand.Text()
 	}
 	e, ok := errors.AsType[*Error](at.probe(ctx, wrong))

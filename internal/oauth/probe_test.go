@@ -32,7 +32,7 @@ func TestOnlyANamedRejectionOfTheClientIsConclusive(t *testing.T) {
 		`400||{"error":"invalid_grant"}`:  false,
 		`503||`:                           false,
 	} {
-		at := Endpoint{HTTP: NewHTTPClient(provider{dead: response, wrong: response}), URL: "https://id.example/t", Client: Client{"gateway", "current", AuthBasic}}
+		at := Endpoint{HTTP: NewHTTPClient(provider{dead: response, wrong: response}), URL: "https://id.example/t", Client: Client{ID: "gateway", Secret: "current", AuthMethod: AuthBasic}}
 		if err := new(Prober).Check(t.Context(), at); Inconclusive(err) != want {
 			t.Errorf("%s: Inconclusive is not %v", response, want)
 		}
@@ -43,7 +43,7 @@ func TestEveryFailureIsAnOutageOrARejection(t *testing.T) {
 	const invalidClient, invalidGrant = `401||{"error":"invalid_client"}`, `400||{"error":"invalid_grant"}`
 	var prober Prober
 	causeWith := func(p provider, secret string) cause {
-		at := Endpoint{HTTP: NewHTTPClient(p), URL: "https://id.example/t", Client: Client{"gateway", secret, AuthBasic}}
+		at := Endpoint{HTTP: NewHTTPClient(p), URL: "https://id.example/t", Client: Client{ID: "gateway", Secret: secret, AuthMethod: AuthBasic}}
 		_, err := prober.RequestToken(t.Context(), at, url.Values{"refresh_token": {"r"}})
 		return causeOf(err)
 	}
@@ -115,7 +115,7 @@ func TestAnotherRefreshSettlesAnAmbiguousRejection(t *testing.T) {
 		`401||{"error":"unauthorized_client","error_description":"Zugriff verweigert"}`,
 	} {
 		var prober Prober
-		at := Endpoint{HTTP: NewHTTPClient(provider{dead: response, wrong: response}), URL: "https://id.example/t", Client: Client{"gateway", "current", AuthBasic}}
+		at := Endpoint{HTTP: NewHTTPClient(provider{dead: response, wrong: response}), URL: "https://id.example/t", Client: Client{ID: "gateway", Secret: "current", AuthMethod: AuthBasic}}
 		refresh := func(token string) error {
 			_, err := prober.RequestToken(t.Context(), at, url.Values{"refresh_token": {token}})
 			return err
@@ -137,7 +137,7 @@ func TestAProviderThatServesOthersIsNotDownForOneUser(t *testing.T) {
 	} {
 		for _, servesOthers := range []bool{true, false} {
 			var prober Prober
-			at := Endpoint{HTTP: NewHTTPClient(provider{dead: response, wrong: `401||{"error":"invalid_client"}`}), URL: "https://id.example/t", Client: Client{"gateway", "current", AuthBasic}}
+			at := Endpoint{HTTP: NewHTTPClient(provider{dead: response, wrong: `401||{"error":"invalid_client"}`}), URL: "https://id.example/t", Client: Client{ID: "gateway", Secret: "current", AuthMethod: AuthBasic}}
 			got := 0
 			for failure := 1; failure <= 8 && got == 0; failure++ {
 				if _, err := prober.RequestToken(t.Context(), at, url.Values{"refresh_token": {"dead"}}); GrantRejected(err) {

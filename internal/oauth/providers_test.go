@@ -167,11 +167,11 @@ func TestRegister(t *testing.T) {
 		at := Endpoint{HTTP: NewHTTPClient(w), URL: "https://id.example/t", Redirect: "https://gw.example/cb"}
 		return Register(context.Background(), at, "https://id.example/r", []string{AuthNone, AuthBasic}, nil)
 	}
-	if c, err := register(`202||{"client_id":"c","client_secret":"s"}`); c != (Client{"c", "s", AuthBasic}) {
+	if c, err := register(`202||{"client_id":"c","client_secret":"s"}`); c != (Client{ID: "c", Secret: "s", AuthMethod: AuthBasic}) {
 		t.Errorf("a secret that was not requested, but is required: got %+v, %v", c, err)
 	}
 	hydra := `201||{"client_id":"c","client_secret":"s","token_endpoint_auth_method":"client_secret_post","contacts":null,"jwks":{},"client_secret_expires_at":0}`
-	if c, err := register(hydra); c != (Client{"c", "s", AuthPost}) {
+	if c, err := register(hydra); c != (Client{ID: "c", Secret: "s", AuthMethod: AuthPost}) {
 		t.Errorf("Hydra: got %+v, %v", c, err)
 	}
 	// Figma registers only approved clients.

@@ -36,6 +36,8 @@ const (
 type Client struct {
 	ID, Secret string
 	AuthMethod string
+	Asserter   Asserter // replaces Secret; see AssertionMethods
+	Issuer     string   // the provider's identifier, if it is known; only for an Asserter
 }
 
 // A Token is the response of a token endpoint.
@@ -99,12 +101,16 @@ func errorCode(code string) string {
 }
 
 // Revoke asks a provider to revoke a token (RFC 7009). hint is access_token or refresh_token.
+// ClientRejected recognizes the error for a rejected client.
 func Revoke(ctx context.Context, client *http.Client, endpoint string, as Client, token, hint string) error {
-	status, _, _, err := post(ctx, client, endpoint, as, url.Values{"token": {token}, "token_type_hint": {hint}})
-	if err == nil && status/100 != 2 {
-		err = fmt.Errorf("the revocation endpoint responded with HTTP %d", status)
+	status, _, body, err := post(ctx, client, endpoint, as, url.Values{"token": {token}, "token_type_hint": {hint}})
+	switch {
+	case err != nil || status/100 == 2:
+		return err
+	case ClientRejected(failureOf(status, responseFields(body).Get("error"), body)):
+		return fmt.Errorf("the revocation endpoint responded with HTTP %d: %w", status, errClientRejected)
 	}
-	return err
+	return fmt.Errorf("the revocation endpoint responded with HTTP %d", status)
 }
 
 // post sends a form with client authentication, and returns the response.
@@ -115,6 +121,14 @@ func post(ctx context.Context, client *http.Client, endpoint string, as Client, 
 	}
 	if as.AuthMethod == AuthPost {
 		form.Set("client_secret", as.Secret)
+	}
+	if as.Asserter != nil {
+		assertion, err := as.assertion(endpoint)
+		if err != nil {
+			return 0, nil, nil, err
+		}
+		form.Set("client_assertion_type", assertionType)
+		form.Set("client_assertion", assertion)
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader(form.Encode()))
 	if err != nil {
