@@ -37,7 +37,7 @@ var mergeRules = map[string]fieldRules{
 	"Field":          {exclusive: "Style Explode ContentType File Filename"},
 	"Credential": {
 		rewound: "Name Token TokenExpires CertificateExpires" + stamps, merged: "Secret Login",
-		exclusive: "Kind Header TokenURL ClientID Scopes Resource CertificateSubject Query User Basic",
+		exclusive: "Kind Header TokenURL ClientID Scopes Resource CertificateSubject Query User Basic AuthMethod Issuer ClientAssertion",
 	},
 	"Login": {
 		rewound: "RegisterURL RedirectURL Registration AuthMethod Catalog ClientRejected", merged: "Generation",

@@ -267,6 +267,10 @@ var Newers = []Newer{
 		c, ok := p.Command.(*RecordIssuer)
 		return ok && c.Claim != ""
 	}},
+	{7, "a credential with a private key or a client assertion", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutCredential)
+		return ok && c.Credential.HasAssertionSettings()
+	}},
 	{IDJAGSince, "a token exchange with a client ID", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutCredential)
 		return ok && c.Credential.UsesIDJAG()

@@ -57,6 +57,7 @@ func (s *Server) newAPI(directory admin.Directory) (*admin.API, error) {
 		Sources:              s.sources,
 		Custody:              s.custody,
 		Sealer:               s.credentials,
+		Assertions:           s.c.Gateway.Assertions,
 		Connections:          s.accounts,
 		Backups:              s.archiver.Backups,
 		Archive:              s.archiver,

@@ -18,6 +18,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/archive"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/cache"
+	"github.com/mcpraft/mcpraft/server/credential"
 	"github.com/mcpraft/mcpraft/server/custody"
 	"github.com/mcpraft/mcpraft/server/front"
 	"github.com/mcpraft/mcpraft/server/sink"
@@ -121,6 +122,7 @@ type Gateway struct {
 	StreamAfter    time.Duration              // delay before a response becomes an event stream; 0 depends on the client
 	RequestTimeout time.Duration              // per upstream request; 0 means upstream.DefaultTimeout
 	AllowPrivate   bool                       // allows upstreams at private and loopback addresses
+	Assertions     credential.Assertions      // token files, by the name used in stored credentials
 	DNSServer      string                     // IP:PORT that resolves the replicas of upstreams; "" means the system's servers
 	Secrets        map[string]upstream.Secret // upstream credentials, by the name used in upstream records
 

@@ -111,6 +111,7 @@ func (s *dataPlane) buildCredentials(self record.Principal) {
 		Node:       s.c.Node.Node,
 		Process:    s.node.Status().Process,
 		Transport:  s.transport(),
+		Assertions: s.c.Gateway.Assertions,
 		Registerer: s.registry,
 		Logger:     s.log,
 	}))

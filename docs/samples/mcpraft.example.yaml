@@ -278,6 +278,12 @@ upstreams:
     # Absolute path of the directory that holds the private home and temporary
     # directories of sandboxed programs. Empty: sandbox, in the data directory.
     dir: ""
+  # Token files of the platform, which mcpraft credentials add --client-assertion refers
+  # to by name. Must be the same on every node.
+  client_assertions: {}
+    # workload:
+    #   file: /var/run/secrets/tokens/mcpraft
+    #   token_urls: [https://id.example.org/token]
 
 # Response cache of this node. Upstreams declare which results are cacheable; use
 # mcpraft upstreams cache to add rules.

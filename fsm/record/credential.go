@@ -20,6 +20,10 @@ const (
 	CredentialExchange = "exchange" // access tokens that the identity provider issues in exchange for each user's own token
 )
 
+// AuthPrivateKey is the AuthMethod of a credential whose secret is a private key, which signs client
+// assertions (RFC 7523).
+const AuthPrivateKey = "private_key_jwt"
+
 // Limits on a Credential.
 const (
 	MaxCredentialScopes = 32
@@ -39,7 +43,7 @@ type Credential struct {
 	ClientID     string   `cbor:"5,keyasint,omitempty"` // oauth, login and UsesIDJAG
 	Scopes       []string `cbor:"6,keyasint,omitempty"` // oauth and login
 	Resource     string   `cbor:"7,keyasint,omitempty"` // oauth and login: resource indicator (RFC 8707); "" omits it
-	Secret       []byte   `cbor:"8,keyasint"`           // sealed header values, one per line, or the client secret
+	Secret       []byte   `cbor:"8,keyasint"`           // sealed header values, one per line, the client secret or a private key
 	Token        []byte   `cbor:"9,keyasint,omitempty"` // latest access token, sealed
 	TokenExpires LogTime  `cbor:"10,keyasint,omitempty"`
 	Created      LogTime  `cbor:"11,keyasint,omitempty"` // set when applied
@@ -47,13 +51,40 @@ type Credential struct {
 	Revision     uint64   `cbor:"13,keyasint,omitempty"` // set when applied
 
 	CertificateSubject string  `cbor:"14,keyasint,omitempty"` // certificate only; at most MaxCertificateSubject bytes
-	CertificateExpires LogTime `cbor:"15,keyasint,omitempty"` // certificate only
+	CertificateExpires LogTime `cbor:"15,keyasint,omitempty"` // certificate, or a private key that has a certificate
 
 	Login Login `cbor:"16,keyasint,omitzero"` // login, key and exchange only
 
 	Query []string `cbor:"17,keyasint,omitempty"` // query and key: the parameters that replace Header
 	User  string   `cbor:"18,keyasint,omitempty"` // basic only
 	Basic bool     `cbor:"19,keyasint,omitempty"` // key only: each key is sent with basic authentication
+
+	AuthMethod      string `cbor:"20,keyasint,omitempty"` // oauth only: AuthPrivateKey, or "" for a client secret
+	Issuer          string `cbor:"21,keyasint,omitempty"` // AuthPrivateKey only: the audience of assertions; "" means TokenURL
+	ClientAssertion string `cbor:"22,keyasint,omitempty"` // oauth only: names a token file in the nodes' configuration, which replaces Secret
+}
+
+// HasAssertionSettings reports whether c has any setting for client assertions.
+func (c *Credential) HasAssertionSettings() bool {
+	return c.AuthMethod+c.Issuer+c.ClientAssertion != ""
+}
+
+func (c *Credential) validateAssertion(p *problems) {
+	switch {
+	case !c.HasAssertionSettings():
+	case c.Kind != CredentialOAuth:
+		p.add("kind", "must be oauth for auth_method, issuer and client_assertion")
+	case c.ClientAssertion != "":
+		if p.name("client_assertion", c.ClientAssertion, MaxName); c.AuthMethod+c.Issuer != "" || len(c.Secret) > 0 {
+			p.add("client_assertion", "cannot be used with a secret, auth_method or issuer")
+		}
+	case c.AuthMethod == "":
+		p.add("issuer", "requires auth_method %s", AuthPrivateKey)
+	case c.AuthMethod != AuthPrivateKey:
+		p.add("auth_method", "must be %s, or empty for a client secret", AuthPrivateKey)
+	case c.Issuer != "":
+		p.httpURL("issuer", c.Issuer)
+	}
 }
 
 // Validate reports every error in c.
@@ -74,6 +105,7 @@ func (c *Credential) Validate() error {
 		p.add("header", "%d headers exceed the limit of %d", len(names), MaxHeaders)
 	}
 	c.validateQueryAndBasic(&p)
+	c.validateAssertion(&p)
 	switch c.Kind {
 	case CredentialHeader, CredentialQuery, CredentialBasic:
 		if c.TokenURL != "" || c.ClientID != "" || len(c.Scopes) > 0 || c.Resource != "" || len(c.Token) > 0 {
@@ -98,7 +130,7 @@ func (c *Credential) Validate() error {
 	if !c.HasConnections() && !c.Login.IsZero() {
 		p.add("kind", "%s cannot have login settings", c.Kind)
 	}
-	if c.Kind != CredentialCertificate && (c.CertificateSubject != "" || c.CertificateExpires != 0) {
+	if c.Kind != CredentialCertificate && (c.CertificateSubject != "" || c.CertificateExpires != 0 && c.AuthMethod == "") {
 		p.add("kind", "%s cannot have a certificate", c.Kind)
 	}
 	p.text("certificate_subject", c.CertificateSubject, MaxCertificateSubject, false)
@@ -108,7 +140,7 @@ func (c *Credential) Validate() error {
 	for _, scope := range c.Scopes {
 		p.text("scopes", scope, MaxKey, true)
 	}
-	p.sealed("secret", c.Secret, !c.HasConnections())
+	p.sealed("secret", c.Secret, !c.HasConnections() && c.ClientAssertion == "")
 	p.sealed("token", c.Token, false)
 	return p.err()
 }

@@ -34,8 +34,12 @@ func samples() map[string]any {
 			Operations: OperationSetOf(EncodeOperations([]Operation{{"a", []byte("{}")}})),
 		},
 		"credential-query": &Credential{Name: "maps", Kind: CredentialQuery, Query: []string{"api_key"}, Secret: []byte("sealed")},
-		"credential-user":  &Credential{Name: "wiki", Kind: CredentialBasic, User: "gateway", Secret: []byte("sealed")},
-		"credential-basic": &Credential{Name: "wiki", Kind: CredentialKey, Basic: true, Login: Login{Personal: true, Origins: []string{"https://wiki.example"}}},
+		"credential-private-key": &Credential{
+			Name: "crm", Kind: CredentialOAuth, TokenURL: "https://id.example/token", ClientID: "gateway", Secret: []byte("sealed"), AuthMethod: AuthPrivateKey, Issuer: "https://id.example",
+		},
+		"credential-assertion": &Credential{Name: "crm", Kind: CredentialOAuth, TokenURL: "https://id.example/token", ClientID: "gateway", ClientAssertion: "workload"},
+		"credential-user":      &Credential{Name: "wiki", Kind: CredentialBasic, User: "gateway", Secret: []byte("sealed")},
+		"credential-basic":     &Credential{Name: "wiki", Kind: CredentialKey, Basic: true, Login: Login{Personal: true, Origins: []string{"https://wiki.example"}}},
 		"session": &Session{
 			ID: "session-1", Principal: alice, ClientID: "client-1", State: Suspended, Created: 1 << 40, LastActive: 2 << 40,
 			TTL: 60_000, Protocol: "2025-06-18", Capabilities: []byte(`{}`), Metadata: map[string]string{"tier": "gold"},
@@ -360,6 +364,11 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if own := []string{"credential-query", "credential-user", "credential-basic"}; strings.HasPrefix(name, "credential") {
 				if of := "credential-" + strings.ToLower(field.Name); slices.Contains(own, name) || slices.Contains(own, of) {
+					skip = name != of
+				}
+			}
+			if of := map[string]string{"AuthMethod": "credential-private-key", "Issuer": "credential-private-key", "ClientAssertion": "credential-assertion"}[field.Name]; strings.HasPrefix(name, "credential") {
+				if of != "" || name == "credential-private-key" || name == "credential-assertion" {
 					skip = name != of
 				}
 			}

@@ -27,6 +27,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/audit"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/console"
+	"github.com/mcpraft/mcpraft/server/credential"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/firewall"
 	"github.com/mcpraft/mcpraft/server/internal/observability/problems"
@@ -48,6 +49,7 @@ type Config struct {
 	Authenticator Authenticator
 	Credentials   Credentials
 	Sealer        Sealer
+	Assertions    credential.Assertions // the token files that credentials can refer to
 	Backups       Backups
 	Archive       Archive
 	Upstreams     Upstreams

@@ -57,7 +57,7 @@ func (a *API) addTopics() {
 	}
 	toolAPI := &tools.Handlers{Names: names, LastSeen: c.LastSeen}
 	a.upstreams = &upstreams.Handlers{
-		Node: c.Node, Names: names, Tools: toolAPI, Upstreams: c.Upstreams, Sealer: c.Sealer, Keys: c.Keys, Connections: c.Connections,
+		Node: c.Node, Names: names, Tools: toolAPI, Upstreams: c.Upstreams, Sealer: c.Sealer, Assertions: c.Assertions, Keys: c.Keys, Connections: c.Connections,
 		Sources: c.Sources, SignInURL: c.SignInURL, Membership: c.Membership, Numbers: c.Numbers, Refresh: c.Refresh, TryUpstream: c.TryUpstream,
 		CheckSecret: c.CheckSecret, Outcomes: c.Outcomes, FailingUpstreams: c.FailingUpstreams, LastResponses: c.LastResponses,
 	}

@@ -102,6 +102,8 @@ func CredentialOf(c *record.Credential) Credential {
 			Query:    c.Query,
 			User:     c.User,
 			Basic:    c.Basic,
+
+			AuthMethod: c.AuthMethod, Issuer: c.Issuer, ClientAssertion: c.ClientAssertion,
 		},
 		TokenExpires: TimeAt(c.TokenExpires),
 		Created:      TimeOf(c.Created.Time()),

@@ -20,6 +20,10 @@ type CredentialSpec struct {
 	Query []string `cbor:"30,keyasint,omitempty" json:"query,omitempty" since:"4"` // query and key: names of query parameters
 	User  string   `cbor:"31,keyasint,omitempty" json:"user,omitempty" since:"4"`  // basic; "" means that the secret is USER:PASSWORD
 	Basic bool     `cbor:"32,keyasint,omitempty" json:"basic,omitempty" since:"4"` // key: each user enters USER:PASSWORD
+
+	AuthMethod      string `cbor:"34,keyasint,omitempty" json:"auth_method,omitempty" since:"7"`      // oauth: private_key_jwt if the secret is a private key in PEM or JWK format
+	Issuer          string `cbor:"35,keyasint,omitempty" json:"issuer,omitempty" since:"7"`           // private_key_jwt: the audience of assertions; "" means TokenURL
+	ClientAssertion string `cbor:"36,keyasint,omitempty" json:"client_assertion,omitempty" since:"7"` // oauth: an entry of the nodes' upstreams.client_assertions, instead of a secret
 }
 
 // A Credential is a stored credential without its secret, which cannot be read back.
@@ -47,7 +51,7 @@ type PutCredentialRequest struct {
 // A NewCredential is the body of [PutCredentialRequest].
 type NewCredential struct {
 	CredentialSpec
-	Secret string `cbor:"17,keyasint" json:"secret"` // the header values (one per line), the OAuth client secret, or a PEM certificate chain and key; at most 16 KiB
+	Secret string `cbor:"17,keyasint" json:"secret"` // the header values (one per line), the OAuth client secret or private key, or a PEM certificate chain and key; at most 16 KiB
 
 	// KeepFrom names up to two credentials of kind header. Each header that has no line in Secret takes its
 	// value from the first of them that has the header. It is not stored.

@@ -254,7 +254,9 @@ func New(c Config) (*Auth, error) {
 				a.stores = append(a.stores, newKeyStore(v.remote, c.Peers, keyFileOf(c.Dir, i.Issuer)))
 			}
 		}
-		v.idp.report = func(issuer string, rejection error) { clientAlarm.set(issuer, clientProblem(issuer, rejection)) }
+		v.idp.report = func(issuer string, rejection error) {
+			clientAlarm.set(issuer, v.c.Login.clientProblem(issuer, rejection))
+		}
 		v.subjectClaims = a.subjectClaims
 		v.signIn = slices.Contains(c.SignIn.Issuers, i.Name)
 		a.verifiers = append(a.verifiers, v)

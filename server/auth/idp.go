@@ -311,5 +311,10 @@ func (a *Auth) RevokeAtIssuer(ctx context.Context, user record.Principal, token,
 	case server.RevokeURL == "":
 		return errors.ErrUnsupported
 	}
-	return oauth.Revoke(ctx, v.idp.http, server.RevokeURL, v.clientWith(v.authMethods()[0]), token, hint)
+	for _, method := range v.authMethods() { // this node may not have learned the method yet
+		if err = oauth.Revoke(ctx, v.idp.http, server.RevokeURL, v.clientWith(method), token, hint); !oauth.ClientRejected(err) {
+			break
+		}
+	}
+	return err
 }

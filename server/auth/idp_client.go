@@ -64,17 +64,37 @@ func (v *verifier) asClient(ctx context.Context, repeatable bool, send func(oaut
 
 func (v *verifier) authMethods() []string {
 	methods := []string{oauth.AuthBasic, oauth.AuthPost}
-	if v.c.Login.Secret == "" {
+	if client := v.clientWith(""); client.Asserter != nil {
+		methods = client.AssertionMethods()
+	} else if client.Secret == "" {
 		methods = []string{oauth.AuthNone, oauth.AuthBasic}
 	}
-	if last := v.idp.preferred.Load(); last != nil && *last == methods[1] || last == nil && v.c.IsGitHub() {
+	if last := v.idp.preferred.Load(); last != nil && *last != methods[0] || last == nil && v.c.IsGitHub() {
 		slices.Reverse(methods)
 	}
 	return methods
 }
 
 func (v *verifier) clientWith(method string) oauth.Client {
-	return oauth.Client{ID: v.c.Login.ClientID, Secret: v.c.Login.Secret, AuthMethod: method}
+	l := &v.c.Login
+	client := oauth.Client{ID: l.ClientID, Secret: l.Secret, AuthMethod: method, Issuer: v.c.Issuer}
+	if l.PrivateKeyFile != "" {
+		client.Asserter = oauth.KeyFile(l.PrivateKeyFile)
+	} else if l.AssertionFile != "" {
+		client.Asserter = oauth.TokenFile(l.AssertionFile)
+	}
+	return client
+}
+
+// setting returns the configuration key with which the client authenticates, for hints.
+func (l *Login) setting() string {
+	switch {
+	case l.PrivateKeyFile != "":
+		return "private_key_file"
+	case l.AssertionFile != "":
+		return "client_assertion_file"
+	}
+	return "client_secret_file"
 }
 
 // SignInClient returns the ID of the gateway's client at the issuer with the given URL, or "" if its
@@ -111,11 +131,18 @@ func (v *verifier) checkIDTokenMethod(text string, refreshed bool) error {
 
 // clientProblem returns the alarm text for an issuer's rejection of this node's client, or "" if
 // rejection is nil. Each node has its own alarm, because each node reads the secret from its own file.
-func clientProblem(issuer string, rejection error) string {
+func (l *Login) clientProblem(issuer string, rejection error) string {
 	if rejection == nil {
 		return ""
 	}
-	return fmt.Sprintf("issuer %s rejects the gateway's OAuth client, so users cannot sign in: %v; correct auth.issuers.%[1]s.login.client_secret_file, and restart the node", issuer, rejection)
+	problem, fix := "issuer "+issuer+" rejects the gateway's OAuth client", "correct auth.issuers."+issuer+".login."+l.setting()
+	if errors.Is(rejection, oauth.ErrNoAssertion) {
+		problem = "the gateway cannot authenticate to issuer " + issuer
+	}
+	if l.PrivateKeyFile+l.AssertionFile == "" {
+		fix += ", and restart the node"
+	}
+	return fmt.Sprintf("%s, so users cannot sign in: %v; %s", problem, rejection, fix)
 }
 
 // CheckLogin is like CheckLoginAt, for a gateway on loopback.
@@ -133,13 +160,15 @@ func CheckLoginAt(ctx context.Context, i Issuer, publicURL string) (warnings []s
 		return nil, err
 	}
 	switch err := v.asClient(ctx, false, func(at oauth.Endpoint) error { return v.idp.prober.Check(ctx, at) }); {
+	case errors.Is(err, oauth.ErrNoAssertion):
+		return nil, fault.New(fault.Unauthenticated, "issuer %s: %v", i.Name, err).WithHint("correct auth.issuers.%s.login.%s", i.Name, i.Login.setting())
 	case oauth.Inconclusive(err):
 		return nil, fault.New(fault.Unauthenticated, "cannot tell whether issuer %s accepts the client %s: %v", i.Name, i.Login.ClientID, oauth.Reason(err)).
-			WithHint("sign in to find out; if that fails, check client_id and client_secret_file under auth.issuers.%s.login", i.Name).
+			WithHint("sign in to find out; if that fails, check client_id and %s under auth.issuers.%s.login", i.Login.setting(), i.Name).
 			WithDetail(oauth.DetailInconclusive, "true")
 	case oauth.ClientRejected(err):
 		return nil, fault.New(fault.Unauthenticated, "issuer %s rejects the client %s", i.Name, i.Login.ClientID).
-			WithHint("check client_id and client_secret_file under auth.issuers.%s.login, and the client's redirect URIs", i.Name)
+			WithHint("check client_id and %s under auth.issuers.%s.login, and the client's redirect URIs", i.Login.setting(), i.Name)
 	case !oauth.ClientAccepted(err):
 		return nil, fault.New(fault.Unavailable, "cannot reach the token endpoint of issuer %s: %v", i.Name, oauth.Reason(err))
 	}

@@ -33,6 +33,10 @@ const (
 type Login struct {
 	ClientID string // the OAuth client ID; "" disables sign-in
 	Secret   string // "" for a public client
+
+	// PrivateKeyFile, or else AssertionFile, replaces Secret. Each request to the issuer reads the file.
+	PrivateKeyFile string // a key that signs client assertions
+	AssertionFile  string // a platform's token, which is the assertion
 }
 
 // A Begun holds the state of a pending login, which the caller must store until the issuer
@@ -128,7 +132,7 @@ func (a *Auth) FinishSignIn(ctx context.Context, b Begun, code string) (id Ident
 			kind = fault.Unauthenticated
 		}
 		return id, fault.New(kind, "issuer %s did not confirm your identity: %w", v.c.Name, err).
-			WithHint("sign in again; if that fails, check client_id and client_secret_file under auth.issuers.%s.login", v.c.Name)
+			WithHint("sign in again; if that fails, check client_id and %s under auth.issuers.%s.login", v.c.Login.setting(), v.c.Name)
 	}
 	var issued issuance
 	if id.Caller, err = v.identify(ctx, id.Tokens, b.Nonce, record.User{}); err == nil {

@@ -55,6 +55,11 @@ type Config struct {
 	// allowed to connect to.
 	Transport http.RoundTripper
 
+	// Assertions finds the token files of credentials. The default has no files.
+	Assertions interface {
+		File(name, tokenURL string) (string, error)
+	}
+
 	Registerer prometheus.Registerer // nil disables metrics
 	Logger     *slog.Logger          // nil discards logs
 }
@@ -102,6 +107,9 @@ type failure struct {
 func New(c Config) *Credentials {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	if c.Assertions == nil {
+		c.Assertions = Assertions{}
 	}
 	return &Credentials{
 		c: c, metrics: newMetrics(c.Registerer), styles: newStyles(),

@@ -1,5 +1,6 @@
 // Tests the form of each kind. Saving it, running its command and applying its YAML must give the same configuration.
 import assert from 'node:assert/strict';
+import { generateKeyPairSync } from 'node:crypto';
 import { api, choose, click, code, enter, finish, go, inspect, mcpraft, open, ready, roles, shell, signIn, step } from './harness.mjs';
 import { oauthServer } from './servers.mjs';
 
@@ -66,6 +67,14 @@ const toggle = (label) => () => dialog.getByLabel(label).first().click();
 const allServers = (path) => async () => (await field(path).click(), await dialog.getByRole('option', { name: /^(All servers|Everything in the role)/ }).click());
 const advanced = () => dialog.getByText('Advanced').click();
 
+const headerValue = process.env.SECRET;
+process.env.SECRET = String(generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export({ type: 'pkcs8', format: 'pem' })).trim();
+await check('create a credential with a private key', {
+	hash: '#/credentials', open: button('Create credential'), undo: 'mcpraft credentials rm signed', want: /private_key_jwt/,
+	values: { name: 'signed', kind: 'OAuth client credentials', token_url: 'https://id.example/token', client_id: 'gateway', auth_method: 'private_key_jwt', issuer: 'https://id.example', secret_lines: process.env.SECRET },
+});
+await shell('mcpraft credentials rm signed');
+process.env.SECRET = headerValue;
 await check('create a credential', {
 	hash: '#/credentials', open: button('Create credential'), values: { name: 'key', header: 'X-Api-Key', secret: process.env.SECRET }, undo: 'mcpraft credentials rm key', want: /X-Api-Key/,
 });

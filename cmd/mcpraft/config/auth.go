@@ -227,6 +227,7 @@ func (c *Config) AuthIssuers() ([]auth.Issuer, error) {
 		}
 		login, _ := i.login()
 		one.Login.ClientID, one.LoginScopes, one.Require, one.GitHub = login.ClientID, login.Scopes, login.Require, login.GitHub
+		one.Login.PrivateKeyFile, one.Login.AssertionFile = login.PrivateKeyFile, login.ClientAssertionFile
 		if login.ClientSecretFile != "" {
 			secret, err := readSecretFile(login.ClientSecretFile)
 			if err != nil {

@@ -23,6 +23,8 @@ func (l *Loaded) Certificates() (sources []expiry.Source) {
 			}
 		case f.key == "cert_file":
 			sources = append(sources, presented(key, v.String(), ""))
+		case f.key == "private_key_file":
+			sources = append(sources, keyCertificate(key, v.String()))
 		case f.key == "ca_file":
 			sources = append(sources, trusted(key, v.String()))
 		}

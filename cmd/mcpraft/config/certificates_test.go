@@ -21,7 +21,7 @@ func TestEveryCertificateSettingIsMonitored(t *testing.T) {
 		switch {
 		case strings.Contains(tag.Get("help"), "TLS profile"):
 			want = append(want, setting)
-		case strings.HasSuffix(setting, "key_file"), strings.HasPrefix(setting, "tls.profiles."): // a key does not expire; listeners name the profiles
+		case strings.HasSuffix(setting, "key_file") && !strings.HasSuffix(setting, "private_key_file"), strings.HasPrefix(setting, "tls.profiles."): // a key does not expire; listeners name the profiles
 		case tag.Get("path") != "" && certificate.MatchString(setting+" "+tag.Get("help")):
 			want = append(want, strings.ReplaceAll(setting, "NAME", "name"))
 		}

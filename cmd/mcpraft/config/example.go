@@ -39,6 +39,12 @@ const secretSample = `    # search:
     #   file: /etc/mcpraft/search.token
 `
 
+// assertionSample follows the empty upstreams.client_assertions in the example.
+const assertionSample = `    # workload:
+    #   file: /var/run/secrets/tokens/mcpraft
+    #   token_urls: [https://id.example.org/token]
+`
+
 // commandSample follows the empty upstreams.commands in the example.
 const commandSample = `    # files:
     #   command: /usr/local/bin/mcp-server-filesystem
@@ -60,12 +66,13 @@ const rootKeySample = `    # token:
 
 // nameSamples holds sample entries for the mappings of names, which are empty by default.
 var nameSamples = map[reflect.Type]string{
-	reflect.TypeFor[Profile]():        profileSample,
-	reflect.TypeFor[Issuer]():         issuerSample,
-	reflect.TypeFor[UpstreamSecret](): secretSample,
-	reflect.TypeFor[Command]():        commandSample,
-	reflect.TypeFor[AuditSink]():      auditSample,
-	reflect.TypeFor[RootKey]():        rootKeySample,
+	reflect.TypeFor[Profile]():         profileSample,
+	reflect.TypeFor[Issuer]():          issuerSample,
+	reflect.TypeFor[UpstreamSecret]():  secretSample,
+	reflect.TypeFor[ClientAssertion](): assertionSample,
+	reflect.TypeFor[Command]():         commandSample,
+	reflect.TypeFor[AuditSink]():       auditSample,
+	reflect.TypeFor[RootKey]():         rootKeySample,
 }
 
 // exampleWidth is the column at which the example's comments wrap.

@@ -31,7 +31,7 @@ const (
 func (l *Loaded) CheckFiles() error { return l.checkFiles(false) }
 
 // CheckFilesAtStart is like CheckFiles, but accepts a Vault token file that is missing or empty.
-// A starting node waits for Vault Agent to write that file.
+// A starting node waits for Vault Agent to write that file. It also accepts any client assertion file.
 func (l *Loaded) CheckFilesAtStart() error { return l.checkFiles(true) }
 
 func (l *Loaded) checkFiles(starting bool) error {
@@ -42,6 +42,7 @@ func (l *Loaded) checkFiles(starting bool) error {
 		}
 	}
 	c.auth()
+	c.clientAssertions(starting)
 	c.keys(starting)
 	c.fips()
 	c.gateway()

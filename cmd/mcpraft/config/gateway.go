@@ -58,6 +58,8 @@ type Upstreams struct {
 	Commands     map[string]Command        `yaml:"commands" help:"Commands that this node can run as stdio servers, which mcpraft upstreams add --command refers to by name. The API cannot make the node run any other program."`
 	CommandFile  string                    `yaml:"command_file" path:"secret" read:"use" help:"File with additional commands, in the same format as commands. It is reloaded when it changes and does not have to exist. Must not be writable by other users."`
 	Sandbox      Sandboxes                 `yaml:"sandbox" help:"Sandbox settings for all commands. The sandbox requires Linux 5.19 or later."`
+
+	ClientAssertions map[string]ClientAssertion `yaml:"client_assertions" help:"Token files of the platform, which mcpraft credentials add --client-assertion refers to by name. Must be the same on every node."`
 }
 
 // A Command is one program that may run as a stdio upstream.
@@ -158,6 +160,7 @@ func (l *loader) checkGateway() {
 			l.addProblem("mcp.registry_namespace", "use your reversed domain name, such as org.example", "%v", err)
 		}
 	}
+	l.checkClientAssertions()
 	secrets := l.config.UpstreamSecrets()
 	for _, name := range slices.Sorted(maps.Keys(secrets)) {
 		at, s := "upstreams.secrets."+name, secrets[name]

@@ -31,11 +31,13 @@ func defaultSignIn() SignIn {
 
 // An IssuerLogin configures the gateway as an OAuth client of an issuer.
 type IssuerLogin struct {
-	ClientID         string   `yaml:"client_id" help:"OAuth client ID of the gateway. mcpraft doctor prints the redirect URIs that the issuer must allow. Empty: users cannot sign in through this issuer."`
-	ClientSecretFile string   `yaml:"client_secret_file" path:"secret" read:"start" help:"File with the OAuth client secret. Must not be readable by other users. Empty: no secret."`
-	Scopes           []string `yaml:"scopes" help:"Scopes to request in addition to the defaults, such as groups for Okta."`
-	Require          []string `yaml:"require" help:"Allow only users who match an entry: a group, such as a GitHub organization, or CLAIM=VALUE, such as hd=example.org. Required for Google and GitHub."`
-	GitHub           bool     `yaml:"github" help:"The issuer is a GitHub Enterprise Server. It is implied for https://github.com."`
+	ClientID            string   `yaml:"client_id" help:"OAuth client ID of the gateway. mcpraft doctor prints the redirect URIs that the issuer must allow. Empty: users cannot sign in through this issuer."`
+	ClientSecretFile    string   `yaml:"client_secret_file" path:"secret" read:"start" help:"File with the OAuth client secret. Must not be readable by other users. Empty: no secret."`
+	PrivateKeyFile      string   `yaml:"private_key_file" path:"secret" read:"use" help:"File with a private key in PEM or JWK format, instead of a client secret (private_key_jwt). For Entra ID, also put the certificate in the file. Must not be readable by other users."`
+	ClientAssertionFile string   `yaml:"client_assertion_file" path:"secret" read:"use" help:"File with a JWT that the platform replaces, such as a Kubernetes service account token. It is sent to the issuer instead of a client secret."`
+	Scopes              []string `yaml:"scopes" help:"Scopes to request in addition to the defaults, such as groups for Okta."`
+	Require             []string `yaml:"require" help:"Allow only users who match an entry: a group, such as a GitHub organization, or CLAIM=VALUE, such as hd=example.org. Required for Google and GitHub."`
+	GitHub              bool     `yaml:"github" help:"The issuer is a GitHub Enterprise Server. It is implied for https://github.com."`
 }
 
 // login returns the gateway's client at i, and the key of its section. console is the former name of
@@ -77,6 +79,7 @@ func (l *loader) checkLogin(at string, i Issuer, signIn bool) {
 	case i.IDJAG && !signIn:
 		l.addProblem(at+".id_jag", "add the issuer to auth.sign_in.issuers", "only an issuer at which users sign in can issue ID-JAGs for the gateway")
 	}
+	l.checkLoginAssertion(at+".login", login, known.IsGitHub())
 	l.checkScopes(at+".login.scopes", login.Scopes)
 	l.checkRequire(at+".login.require", i.Issuer, login.Require)
 }

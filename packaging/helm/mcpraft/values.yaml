@@ -43,6 +43,11 @@ stateSecrets: []
 # A change to this map causes a rolling restart, but a change to the token does not.
 scimSecrets: {}
 
+# Signs users in with a private key instead of a client secret; see docs/reference/helm-chart.md#sign-in.
+# Maps an entry of config.auth.issuers to an existing Secret whose key "key" holds the private key.
+# A change to this map causes a rolling restart, but a change to the key does not.
+loginKeySecrets: {}
+
 # The volume of each pod. Kubernetes does not allow either value to change after the install.
 storage:
   size: 10Gi

@@ -50,6 +50,9 @@ var (
 // Files holds the contents of a bundle by name.
 type Files map[string][]byte
 
+// LoginKey is the name that init gives the private key for sign-in. A node reads it on each use.
+const LoginKey = "corp.login.pem"
+
 // Allows reports whether a bundle can contain a file with the given name.
 func Allows(name string) bool {
 	return slices.Contains([]string{Config, CACert, NodeCert, NodeKey, Keys, Token, Kit}, name) || extraName.MatchString(name)

@@ -186,7 +186,7 @@ func (m *machine) replace(files, old Files, changed []string) error {
 			return err
 		}
 	}
-	reloadable := []string{Config, CACert, NodeCert, NodeKey}
+	reloadable := []string{Config, CACert, NodeCert, NodeKey, LoginKey}
 	if m.dropsCA() || slices.ContainsFunc(changed, func(name string) bool { return !slices.Contains(reloadable, name) }) {
 		if err := cli.WritePrivate(m.path(restartMarker), nil); err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
 )
 
@@ -62,6 +63,18 @@ func (a *App) ReadText(path string, limit int64) ([]byte, error) {
 func (a *App) ReadValue(path string, limit int64) (string, error) {
 	text, err := a.ReadText(path, limit)
 	return savedfile.Trim(string(text)), err
+}
+
+// ReadPrivateKey returns the text of the OAuth client's key that --private-key-file names.
+func (a *App) ReadPrivateKey(path string) (string, error) {
+	text, err := a.ReadValue(path, oauth.MaxKeyBytes)
+	if err == nil {
+		_, err = oauth.ParseKey(text)
+	}
+	if err != nil {
+		return "", fault.New(fault.Invalid, "invalid --private-key-file: %v", err)
+	}
+	return text, nil
 }
 
 // InputName returns the name of path for use in messages.

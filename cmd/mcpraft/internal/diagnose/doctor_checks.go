@@ -145,6 +145,7 @@ func checkCertificates(loaded *config.Loaded) *Section {
 			e.warn(c.Fix, "%s", c.Describe(now))
 		}
 	}
+	checkTokenFiles(e, loaded.Config.TokenFiles())
 	if file := loaded.Config.Auth.BootstrapTokenFile; loaded.Config.TokenIsToBeMade() {
 		e.OK("bootstrap token: the node will create %s at startup", file)
 	} else if file != "" {

@@ -2,8 +2,10 @@ package diagnose
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -34,6 +36,20 @@ func checkSignIn(ctx context.Context, c *config.Config, offline, running bool) [
 		return nil
 	}
 	return []*Section{e}
+}
+
+// checkTokenFiles reports the expiry of the platform's tokens, which files holds by configuration key.
+func checkTokenFiles(e *Section, files map[string]string) {
+	for _, key := range slices.Sorted(maps.Keys(files)) {
+		switch at, err := oauth.TokenFile(files[key]).Expiry(); {
+		case err != nil:
+			e.fail("use the path at which the platform mounts its token", "%s: %v", key, err)
+		case time.Now().After(at):
+			e.fail("check that the platform replaces "+files[key]+"; Kubernetes does not update a copy or a subPath mount", "the token of %s expired at %s", key, at.UTC().Format(time.RFC3339))
+		default:
+			e.OK("%s: valid until %s", key, at.UTC().Format(time.RFC3339))
+		}
+	}
 }
 
 func consoleOrigin(c *config.Config) string {

@@ -46,6 +46,10 @@ var (
 var flagGroups = map[string][]flagGroup{
 	"mcpraft audit ls": withCommon("user on action since until outcome follow", listGroups),
 	"mcpraft calls ls": withCommon("failed user on since until cause follow", listGroups),
+	"mcpraft credentials add": withCommon("value-file header query basic if-revision", []flagGroup{
+		{"OAuth", "token-url client-id client-secret-file private-key-file issuer client-assertion scope resource audience"},
+		{"TLS", "client-cert client-key"},
+	}),
 	"mcpraft guardrails put": withCommon("on when action detect pattern observe description file", []flagGroup{
 		{"Matching", "except who in max-size taint for"},
 		{"Approval", "approvals by decide-within use-within"},
@@ -53,6 +57,7 @@ var flagGroups = map[string][]flagGroup{
 		{"External Check", "webhook authzen credential check-timeout on-error may-change qualified-ids"},
 	}),
 	"mcpraft init": withCommon("nodes public-url issuer client-id client-secret-file backup", []flagGroup{
+		{"Sign-in Without a Secret", "private-key-file client-assertion-file"},
 		{"Network", "trusted-proxies allow-private"},
 		{"S3", "s3-endpoint s3-access-key-file s3-secret-key-file"},
 		{"SCIM", "scim replace-scim-token"},

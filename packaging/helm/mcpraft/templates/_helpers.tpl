@@ -39,10 +39,16 @@ auth:
   {{- if not ((.Values.config).keys).root }}
   key_file: /etc/mcpraft/keys
   {{- end }}
-  {{- with .Values.scimSecrets }}
+  {{- with merge dict (.Values.scimSecrets | default dict) (.Values.loginKeySecrets | default dict) }}
   issuers:
     {{- range $issuer, $_ := . }}
-    {{ quote $issuer }}: {scim: {token_file: {{ printf "/etc/mcpraft/%s.scim.secret" $issuer | quote }} } }
+    {{ quote $issuer }}:
+      {{- if hasKey ($.Values.scimSecrets | default dict) $issuer }}
+      scim: {token_file: {{ printf "/etc/mcpraft/%s.scim.secret" $issuer | quote }} }
+      {{- end }}
+      {{- if hasKey ($.Values.loginKeySecrets | default dict) $issuer }}
+      login: {private_key_file: {{ printf "/etc/mcpraft/%s.login.pem" $issuer | quote }} }
+      {{- end }}
     {{- end }}
   {{- end }}
 shutdown: {drain: {{ .Values.drainSeconds }}s}

@@ -105,6 +105,9 @@ volumeMounts:
       {{- range $issuer, $secret := .Values.scimSecrets }}
       - secret: {name: {{ quote $secret }}, items: [{key: token, path: {{ print $issuer ".scim.secret" | quote }} }]}
       {{- end }}
+      {{- range $issuer, $secret := .Values.loginKeySecrets }}
+      - secret: {name: {{ quote $secret }}, items: [{key: key, path: {{ print $issuer ".login.pem" | quote }} }]}
+      {{- end }}
 - {name: home, emptyDir: {}}
 - {name: tmp, emptyDir: {}}
 {{- if include "mcpraft.hasState" . }}

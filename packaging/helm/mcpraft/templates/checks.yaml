@@ -128,6 +128,17 @@
     {{- fail (printf "invalid config.auth.issuers.%s.claims.subject: must be oid for SCIM with Entra ID. Existing users then get new IDs; see docs/guides/scim.md." $issuer) }}
   {{- end }}
 {{- end }}
+{{- range $issuer, $secret := .Values.loginKeySecrets }}
+  {{- $login := (get $issuers $issuer | default dict).login | default dict }}
+  {{- if not $login.client_id }}
+    {{- fail (printf "loginKeySecrets.%s needs config.auth.issuers.%s.login.client_id. Set it to the gateway's client ID at the issuer." $issuer $issuer) }}
+  {{- end }}
+  {{- range $key := list "client_secret_file" "private_key_file" "client_assertion_file" }}
+    {{- if hasKey $login $key }}
+      {{- fail (printf "config.auth.issuers.%s.login.%s cannot be used with loginKeySecrets.%s. Remove one of them." $issuer $key $issuer) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- range $issuer, $merged := ($config.auth).issuers }}
   {{- with ($merged).scim }}
     {{- if and (or .groups .required) (not .token_file) }}

@@ -82,6 +82,10 @@ var fieldInfos = map[string]map[string]fieldInfo{
 		"user":      {title: "User name", help: "For basic authentication; empty means that the secret is USER:PASSWORD."},
 		"basic":     {title: "Basic authentication", help: "Each user enters USER:PASSWORD instead of an API key."},
 
+		"auth_method":      {title: "Client authentication", enum: "private_key_jwt", help: "For OAuth client credentials, private_key_jwt means that the secret is a private key; empty means a client secret."},
+		"issuer":           {title: "Issuer", help: "For a private key, the issuer URL of the OAuth provider, which is the audience of assertions; empty means the token URL."},
+		"client_assertion": {title: "Client assertion", help: "The name of a token file in the node configuration, instead of a secret."},
+
 		"login":                      {title: "Login settings", help: "Applies to the types login, key and exchange."},
 		"login.personal":             {title: "Personal accounts", help: "Each user connects an account; otherwise, all users share one account."},
 		"login.origins":              {title: "Allowed origins", help: "The only destinations of tokens, as SCHEME://HOST[:PORT] or command:NAME; in a file, empty means those of the servers that use the credential."},

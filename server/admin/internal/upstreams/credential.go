@@ -4,11 +4,13 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -38,6 +40,9 @@ func (h *Handlers) putCredential(ctx context.Context, c *operation.Call, r *admi
 	if err := h.keepValues(ctx, c, r); err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
+	if r.Kind != record.CredentialOAuth && r.AuthMethod+r.Issuer+r.ClientAssertion != "" {
+		return adminapi.Receipt{}, adminapi.Info{}, fault.New(fault.Invalid, "invalid kind: must be oauth for auth_method, issuer and client_assertion")
+	}
 	if r.Kind == record.CredentialLogin || r.Kind == record.CredentialKey || r.Kind == record.CredentialExchange {
 		credential, err := h.loginCredential(ctx, c, r)
 		if err != nil {
@@ -54,30 +59,48 @@ func (h *Handlers) putCredential(ctx context.Context, c *operation.Call, r *admi
 	if err := restoreCredentialURLs(ctx, c, r); err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
-	sealed, err := h.Sealer.Seal(r.Name, []byte(r.Secret))
+	credential := credentialRecord(r.Name, &r.CredentialSpec)
+	credential.CertificateSubject, credential.CertificateExpires = describeKeyPair(r)
+	err := h.checkAssertion(&credential, r.Secret)
+	if err == nil && r.Secret != "" {
+		credential.Secret, err = h.Sealer.Seal(r.Name, []byte(r.Secret))
+	}
 	if err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
-	subject, expires := describeKeyPair(r)
-	return c.Write(ctx, r.WriteOptions, r, &fsm.PutCredential{
-		Credential: record.Credential{
-			Name:     r.Name,
-			Kind:     r.Kind,
-			Header:   r.Header,
-			TokenURL: r.TokenURL,
-			ClientID: r.ClientID,
-			Scopes:   r.Scopes,
-			Resource: r.Resource,
-			Secret:   sealed,
-			Query:    r.Query,
-			User:     r.User,
-			Basic:    r.Basic,
+	return c.Write(ctx, r.WriteOptions, r, &fsm.PutCredential{Credential: credential, IfRevision: r.IfMatch})
+}
 
-			CertificateSubject: subject,
-			CertificateExpires: expires,
-		},
-		IfRevision: r.IfMatch,
-	})
+// credentialRecord returns the record for spec, without its secret and its login.
+func credentialRecord(name string, spec *adminapi.CredentialSpec) record.Credential {
+	return record.Credential{
+		Name: name, Kind: spec.Kind, Header: spec.Header, Query: spec.Query, User: spec.User, Basic: spec.Basic,
+		TokenURL: spec.TokenURL, ClientID: spec.ClientID, Scopes: spec.Scopes, Resource: spec.Resource,
+		AuthMethod: spec.AuthMethod, Issuer: spec.Issuer, ClientAssertion: spec.ClientAssertion,
+	}
+}
+
+// checkAssertion validates the token file or the private key of c, if it has either. It records the expiry of
+// the key's certificate in c.
+func (h *Handlers) checkAssertion(c *record.Credential, secret string) error {
+	if c.ClientAssertion != "" {
+		_, err := h.Assertions.File(c.ClientAssertion, c.TokenURL)
+		return err
+	}
+	if c.AuthMethod != record.AuthPrivateKey {
+		return nil
+	}
+	key, err := oauth.ParseKey(secret)
+	if err != nil {
+		return fault.New(fault.Invalid, "invalid secret: %v", err)
+	}
+	if key.Certificate != nil {
+		if c.CertificateExpires = record.LogTimeAt(key.Certificate.NotAfter); time.Now().After(key.Certificate.NotAfter) {
+			return fault.New(fault.Invalid, "invalid private key: its certificate expired on %s", key.Certificate.NotAfter.Format(time.DateOnly)).
+				WithHint("register a new certificate at the provider, and save it in one file with its key")
+		}
+	}
+	return nil
 }
 
 // validSecret validates the secret here, because the state machine sees only its sealed form. Its
@@ -98,10 +121,12 @@ func validSecret(r *adminapi.PutCredentialRequest) error {
 		unfit, noun = unicode.IsControl, "password"
 	}
 	switch lines := strings.Split(r.Secret, "\n"); {
+	case r.ClientAssertion != "": // the record's rules reject a secret
 	case strings.TrimSpace(r.Secret) == "":
 		return fault.New(fault.Invalid, "secret is missing")
 	case len(r.Secret) > maxSecret:
 		return fault.New(fault.TooLarge, "invalid secret: it has %d bytes, the limit is %d", len(r.Secret), maxSecret)
+	case r.AuthMethod != "": // see checkAssertion
 	case r.Kind == record.CredentialCertificate:
 		return validKeyPair(r.Secret)
 	case strings.ContainsFunc(r.Secret, unfit):
@@ -153,7 +178,7 @@ func unusedCredential(ctx context.Context, c *operation.Call, name string) error
 
 func credentialSize(c *record.Credential) int {
 	return 512 + len(strings.Join(slices.Concat(c.Query, c.Login.Origins, c.Login.Params), "")) + len(c.Login.Issuer+c.Login.AuthorizeURL+c.Login.RevokeURL+c.Login.RedirectURL) +
-		len(c.TokenURL) + len(c.ClientID) + len(c.User) + len(c.Resource) + len(c.Scopes)*record.MaxKey
+		len(c.TokenURL) + len(c.ClientID) + len(c.Issuer) + len(c.User) + len(c.Resource) + len(c.Scopes)*record.MaxKey
 }
 
 // A Sealer encrypts the secret of the named upstream credential.

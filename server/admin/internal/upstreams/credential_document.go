@@ -61,18 +61,18 @@ func (h *Handlers) credentialSecrets(p *objects.Planner, o *objects.Stored) stri
 
 func checkCredentialDocument(d *objects.Document) error {
 	spec := d.Value.(*adminapi.CredentialDocument)
-	c := record.Credential{
-		Name: d.Name, Kind: spec.Kind, Header: spec.Header, TokenURL: strings.TrimSuffix(spec.TokenURL, redactedSuffix),
-		ClientID: spec.ClientID, Scopes: spec.Scopes, Resource: spec.Resource, Secret: []byte("unread"),
-		Query: spec.Query, User: spec.User, Basic: spec.Basic,
-	}
+	c := credentialRecord(d.Name, &spec.CredentialSpec)
+	c.TokenURL = strings.TrimSuffix(c.TokenURL, redactedSuffix)
 	given := spec.ValueFile+spec.ValueEnv+d.Secret != ""
+	if given || spec.KeepSecret || c.ClientAssertion == "" {
+		c.Secret = []byte("unread")
+	}
 	switch {
 	case spec.ValueFile != "" && spec.ValueEnv != "", given && spec.KeepSecret:
 		return fault.New(fault.Invalid, "only one of value_file, value_env and keep_secret can be set")
 	case c.HasConnections():
 		return record.ValidCredentialName(d.Name) // the other rules depend on the provider
-	case !given && !spec.KeepSecret:
+	case !given && !spec.KeepSecret && c.ClientAssertion == "":
 		return cmp.Or[error](c.Validate(), fault.New(fault.Invalid, "the secret is missing").WithHint("set value_file or value_env"))
 	}
 	return c.Validate()

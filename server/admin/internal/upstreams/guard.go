@@ -277,6 +277,10 @@ func guardPutCredential(d *objects.Delegate, r *adminapi.PutCredentialRequest) e
 	if r.Kind == record.CredentialExchange {
 		return errExchangeDenied()
 	}
+	if r.ClientAssertion != "" {
+		return fault.New(fault.Forbidden, "permission denied: only a full administrator can use a client assertion, because it is the identity of the nodes").
+			WithHint("ask an administrator to add the credential")
+	}
 	if namesMethodOverride(r.Header + " " + strings.Join(r.Query, " ")) {
 		return fault.New(fault.Forbidden, "permission denied: only a full administrator can store a credential that overrides the method of requests").
 			WithHint("ask an administrator")

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/admin/internal/tools"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/credential"
 	"github.com/mcpraft/mcpraft/server/internal/observability/problems"
 	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
 	"github.com/mcpraft/mcpraft/server/internal/upstreams/sources"
@@ -24,6 +25,7 @@ type Handlers struct {
 	Tools       *tools.Handlers
 	Upstreams   Upstreams
 	Sealer      Sealer
+	Assertions  credential.Assertions
 	Keys        objects.Keys        // can be nil
 	Connections *connection.Manager // can be nil
 	Sources     *sources.Sources    // can be nil

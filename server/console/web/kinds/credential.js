@@ -3,7 +3,9 @@ import { call, get, path } from '../lib/api.js';
 import { cli, flag, secretVariable } from './cli.js';
 
 const isOAuth = (/** @type {any} */ values) => values.kind === 'oauth';
-const hasLines = (/** @type {any} */ values) => values.kind === 'certificate' || (values.kind === 'query' ? values.query?.filter(Boolean).length > 1 : !!values.header?.includes(','));
+const hasKey = (/** @type {any} */ values) => isOAuth(values) && !!values.auth_method;
+const hasAssertion = (/** @type {any} */ values) => isOAuth(values) && !hasKey(values) && !!values.client_assertion;
+const hasLines = (/** @type {any} */ values) => values.kind === 'certificate' || hasKey(values) || (values.kind === 'query' ? values.query?.filter(Boolean).length > 1 : !!values.header?.includes(','));
 
 /** @type {import('./spec.js').Definition} */
 export const credential = {
@@ -21,16 +23,20 @@ export const credential = {
 		user: { when: (v) => v.kind === 'basic' },
 		token_url: { when: isOAuth, mandatory: true },
 		client_id: { when: isOAuth, mandatory: true, description: '' },
-		secret: { type: 'string', title: 'Secret', writeOnly: true, mandatory: true, when: (v) => !hasLines(v), description: 'The complete header value, the key, the password or the client secret. Every change requires it, and it cannot be read later.' },
-		secret_lines: { type: 'string', title: 'Secret', widget: 'multiline', mandatory: true, when: hasLines, description: 'The certificate chain and its private key in PEM, or one line for each header or parameter.' },
+		auth_method: { when: isOAuth, widget: 'select', labels: { private_key_jwt: 'Private key' }, description: 'The default is a client secret, or a client assertion if you name one.' },
+		issuer: { when: hasKey },
+		client_assertion: { when: (v) => isOAuth(v) && !hasKey(v) },
+		secret: { type: 'string', title: 'Secret', writeOnly: true, mandatory: true, when: (v) => !hasLines(v) && !hasAssertion(v), description: 'The complete header value, the key, the password or the client secret. Every change requires it, and it cannot be read later.' },
+		secret_lines: { type: 'string', title: 'Secret', widget: 'multiline', mandatory: true, when: hasLines, vary: (v) => ({ description: hasKey(v) ? 'The private key in PEM or JWK format. It cannot be read later.' : 'The certificate chain and its private key in PEM, or one line for each header or parameter.' }) },
 		scopes: { when: isOAuth },
 		resource: { when: isOAuth },
 	}),
 	omit: () => ['login', 'basic', 'value_file', 'value_env', 'keep_secret'],
 	load: (name) => get(path`/v1/credentials/${name}`),
 	save: ({ name, spec: { secret_lines, ...spec }, old }) => call('PUT', path`/v1/credentials/${name}`, { body: { secret: secret_lines, ...spec }, revision: old?.revision }),
-	command: ({ name, spec, old }) => `printenv ${secretVariable} | ${cli(['credentials', 'add', name], flag({ oauth: 'client-secret-file', certificate: 'client-cert' }[spec.kind] ?? 'value-file', '-'),
+	command: ({ name, spec, old }) => `${hasAssertion(spec) ? '' : `printenv ${secretVariable} | `}${cli(['credentials', 'add', name],
+		hasAssertion(spec) ? flag('client-assertion', spec.client_assertion) : flag({ oauth: hasKey(spec) ? 'private-key-file' : 'client-secret-file', certificate: 'client-cert' }[spec.kind] ?? 'value-file', '-'),
 		flag('query', spec.query), spec.kind === 'basic' && !spec.user ? ["--basic ''"] : flag('basic', spec.user),
-		flag('header', spec.header?.split(/\s*,\s*/)), flag('token-url', spec.token_url), flag('client-id', spec.client_id), flag('scope', spec.scopes), flag('resource', spec.resource), flag('if-revision', old?.revision))}`,
-	documents: ({ name, spec: { secret, secret_lines, ...spec } }) => [{ kind: 'credential', name, spec: { ...spec, value_env: secretVariable } }],
+		flag('header', spec.header?.split(/\s*,\s*/)), flag('token-url', spec.token_url), flag('client-id', spec.client_id), flag('issuer', spec.issuer), flag('scope', spec.scopes), flag('resource', spec.resource), flag('if-revision', old?.revision))}`,
+	documents: ({ name, spec: { secret, secret_lines, ...spec } }) => [{ kind: 'credential', name, spec: hasAssertion(spec) ? spec : { ...spec, value_env: secretVariable } }],
 };

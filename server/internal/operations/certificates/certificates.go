@@ -135,6 +135,14 @@ func (m *Monitor) readStored(ctx context.Context) (map[string][]expiry.Certifica
 				},
 			})
 		}
+		if c, err := view.Credential(0, u.Credential); err == nil && c.AuthMethod != "" && c.CertificateExpires != 0 {
+			leaf := &x509.Certificate{NotAfter: c.CertificateExpires.Time()} // the rest is sealed with the key
+			sources = append(sources, expiry.Source{
+				Setting: "upstreams." + u.Alias + ".credential",
+				Fix:     fmt.Sprintf("register a new certificate at the provider, and repeat mcpraft credentials add %s with --if-revision", c.Name),
+				Load:    func() (_, _ []*x509.Certificate, _ error) { return []*x509.Certificate{leaf}, nil, nil },
+			})
+		}
 		if sources != nil && !u.Disabled {
 			stored[u.Alias] = expiry.Inspect(sources...)
 		}

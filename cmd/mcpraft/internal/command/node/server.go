@@ -348,6 +348,7 @@ func gatewayConfig(loaded *config.Loaded, log *slog.Logger) server.Gateway {
 		RegistryNamespace:   c.MCP.RegistryNamespace,
 		RequestTimeout:      c.MCP.RequestTimeout.Std(),
 		AllowPrivate:        c.Upstreams.AllowPrivate,
+		Assertions:          c.ClientAssertions(),
 		DNSServer:           c.Upstreams.DNSServer,
 		Secrets:             c.UpstreamSecrets(),
 	}

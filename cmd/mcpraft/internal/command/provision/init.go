@@ -90,6 +90,8 @@ With --replace-token, each node accepts the old token until its new bundle is in
 			switch {
 			case err != nil:
 				return err
+			case (f.settings.Issuer == "") != (f.settings.clientSecretFile+f.settings.KeyFile+f.settings.AssertionFile == ""):
+				return cli.UsageError(cmd, errors.New("sign-in requires --issuer, --client-id, and one of --client-secret-file, --private-key-file and --client-assertion-file"))
 			case args[0] == "":
 				return fault.New(fault.Invalid, "invalid DIRECTORY: must not be empty").WithHint(cli.UnsetVariableHint)
 			case cmd.Flags().Changed("validity") && f.validity.Std() < time.Hour:
@@ -127,7 +129,8 @@ With --replace-token, each node accepts the old token until its new bundle is in
 	for _, later := range []string{"command", "replace-ca", "replace-token", "replace-scim-token"} {
 		cmd.MarkFlagsMutuallyExclusive("nodes", later)
 	}
-	cmd.MarkFlagsRequiredTogether("issuer", "client-id", "client-secret-file")
+	cmd.MarkFlagsRequiredTogether("issuer", "client-id")
+	cmd.MarkFlagsMutuallyExclusive("client-secret-file", "private-key-file", "client-assertion-file")
 	cmd.MarkFlagsRequiredTogether("s3-access-key-file", "s3-secret-key-file")
 	cmd.MarkFlagsMutuallyExclusive("nodes", "add")
 	return cmd

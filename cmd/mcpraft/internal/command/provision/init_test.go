@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/bundle"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/internal/oauthtest"
 )
 
 // A workstation runs init on one directory.
@@ -95,6 +96,30 @@ func TestBundlesAreCompleteAndOmitTheOfflineSecrets(t *testing.T) {
 				t.Errorf("%s is not private: %v", file, err)
 			}
 		}
+	}
+}
+
+func TestSignInNeedsNoClientSecret(t *testing.T) {
+	const flags = "--nodes a --public-url https://mcp.example.org --issuer https://id.example.org --client-id gateway "
+	w, key, token := newWorkstation(t), filepath.Join(t.TempDir(), "key"), filepath.Join(t.TempDir(), "token")
+	w.must(os.WriteFile(key, []byte(oauthtest.NewClientKey().PEM()), private))
+	w.must(os.WriteFile(token, []byte("a.b.c"), public))
+	w.fails(flags, "one of --client-secret-file")
+	w.fails(flags+"--private-key-file "+token, "invalid --private-key-file: the key must be a private key")
+	w.fails(flags+"--client-assertion-file token", "must be an absolute path")
+	if w.has(secretsDir) {
+		t.Error("invalid flags created secrets")
+	}
+	for range 2 {
+		w.must(w.run(flags + "--private-key-file " + key))
+	}
+	if login := w.unpack("a").Auth.Issuers["corp"].Login; filepath.Base(login.PrivateKeyFile) != bundle.LoginKey || login.ClientSecretFile != "" {
+		t.Errorf("with a key: %+v", login)
+	}
+	w = newWorkstation(t)
+	w.must(w.run(flags + "--client-assertion-file " + token))
+	if login := w.unpack("a").Auth.Issuers["corp"].Login; login.ClientAssertionFile != token || login.ClientSecretFile != "" {
+		t.Errorf("with a token: %+v", login)
 	}
 }
 

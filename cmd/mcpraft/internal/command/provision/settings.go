@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/bundle"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/oauth"
@@ -21,6 +22,7 @@ type settings struct {
 	Backup, Endpoint             string
 	AccessKeyFile, secretKeyFile string
 	clientSecretFile             string
+	KeyFile, AssertionFile       string
 	AllowPrivate                 bool
 
 	given      bool // the command line has one of the flags
@@ -39,6 +41,8 @@ func (s *settings) flags() *pflag.FlagSet {
 	f.StringVar(&s.Issuer, "issuer", "", "`URL` of the OpenID Connect provider at which users sign in; it gets the name corp")
 	f.StringVar(&s.ClientID, "client-id", "", "`ID` of the gateway's client at the provider")
 	f.StringVar(&s.clientSecretFile, "client-secret-file", "", "`FILE` with that client's secret")
+	f.StringVar(&s.KeyFile, "private-key-file", "", "PEM or JWK `FILE` with that client's private key, instead of a secret")
+	f.StringVar(&s.AssertionFile, "client-assertion-file", "", "`PATH` on the nodes of a platform's token, which that client sends instead of a secret")
 	f.BoolVar(&s.AllowPrivate, "allow-private", false, "allow upstreams at private addresses (default: ask on a terminal)")
 	return f
 }
@@ -52,6 +56,9 @@ func (s *settings) render(name string) ([]byte, error) {
 	case (s.Issuer != "" || s.PublicURL != "") && !strings.HasPrefix(s.PublicURL, "https://"):
 		return nil, fault.New(fault.Invalid, "invalid --public-url: must start with https://, and --issuer requires it").
 			WithHint("pass the load balancer's URL, as in --public-url https://mcp.example.org")
+	case s.AssertionFile != "" && (!path.IsAbs(s.AssertionFile) || strings.HasPrefix(s.AssertionFile, bundle.Dir+"/")):
+		return nil, fault.New(fault.Invalid, "invalid --client-assertion-file: must be an absolute path outside %s", bundle.Dir).
+			WithHint("pass the path at which the platform writes its token on each node")
 	}
 	join, err := peerAddresses(s.Nodes, "7442")
 	if err != nil {
@@ -84,6 +91,13 @@ func (s *settings) readSecrets(a *cli.App) (map[string][]byte, error) {
 			return nil, fault.New(fault.Invalid, "invalid secret in %s: must be one word", cli.InputName(file)).WithHint("save only the secret's value in the file")
 		}
 		secrets[name] = []byte(value + "\n")
+	}
+	if s.KeyFile != "" {
+		key, err := a.ReadPrivateKey(s.KeyFile)
+		if err != nil {
+			return nil, err
+		}
+		secrets[bundle.LoginKey] = []byte(key + "\n")
 	}
 	return secrets, nil
 }

@@ -39,7 +39,7 @@ each access token for the whole cluster.`,
 
 func newCredentialsAddCommand(a *cli.App) *cobra.Command {
 	var spec adminapi.CredentialSpec
-	var valueFile, secretFile string
+	var valueFile, secretFile, keyFile string
 	var audience string
 	var headers []string
 	var keyPair keyPairFlags
@@ -57,6 +57,10 @@ so for Authorization the file must include "Bearer …". For several headers, re
 the gateway requests access tokens using --client-id and --client-secret-file. Use "-"
 as a file name for standard input. Whitespace around a secret is removed.
 
+Two flags replace the client secret. With --private-key-file, the gateway signs a client
+assertion for each request (private_key_jwt). With --client-assertion, it sends a token
+file that the nodes' configuration allows for the token URL.
+
 With --query, the file holds a key that a REST API takes in the query. With --basic, it
 holds the password for basic authentication.
 
@@ -66,6 +70,8 @@ With --client-cert, it is a TLS client certificate for upstreams add --client-cr
   mcpraft credentials add maps --query api_key --value-file key.txt
   mcpraft credentials add crm --token-url https://id.example/token --client-id gateway \
       --client-secret-file secret.txt --scope crm.read --resource https://crm.example/
+  mcpraft credentials add crm --token-url https://id.example/token --client-id gateway \
+      --private-key-file key.pem --issuer https://id.example
   pass show crm | mcpraft credentials add crm --value-file -`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -77,6 +83,15 @@ With --client-cert, it is a TLS client certificate for upstreams add --client-cr
 			secret, err := keyPair.read(cmd)
 			switch {
 			case err != nil:
+			case spec.Issuer != "" && keyFile == "":
+				err = cli.UsageError(cmd, errors.New("--issuer requires --private-key-file"))
+			case keyFile+spec.ClientAssertion != "" && (spec.TokenURL == "" || spec.ClientID == ""):
+				err = cli.UsageError(cmd, errors.New("--private-key-file and --client-assertion require --token-url and --client-id"))
+			case spec.ClientAssertion != "":
+				spec.Kind = record.CredentialOAuth
+			case keyFile != "":
+				spec.Kind, spec.AuthMethod = record.CredentialOAuth, record.AuthPrivateKey
+				secret, err = a.ReadPrivateKey(keyFile)
 			case secret != "" && valueFile+secretFile != "":
 				err = cli.UsageError(cmd, fmt.Errorf("--client-cert cannot be used with --value-file or --client-secret-file"))
 			case secret != "":
@@ -112,11 +127,17 @@ With --client-cert, it is a TLS client certificate for upstreams add --client-cr
 	f.StringVar(&spec.TokenURL, "token-url", "", "OAuth: token endpoint `URL`")
 	f.StringVar(&spec.ClientID, "client-id", "", "OAuth: the gateway's client `ID`")
 	f.StringVar(&secretFile, "client-secret-file", "", "OAuth: `FILE` that contains the client secret")
+	f.StringVar(&keyFile, "private-key-file", "", "OAuth: PEM or JWK `FILE` with the client's private key, which is sealed in the cluster")
+	f.StringVar(&spec.Issuer, "issuer", "", "OAuth: the provider's issuer `URL`, as the audience of the key's assertions (default: the token URL)")
+	f.StringVar(&spec.ClientAssertion, "client-assertion", "", "OAuth: `NAME` of a token file in the nodes' upstreams.client_assertions")
 	f.StringArrayVar(&spec.Scopes, "scope", nil, "OAuth: `SCOPE` to request (repeatable)")
 	f.StringVar(&spec.Resource, "resource", "", "OAuth: `URL` of the MCP server that the tokens are for, sent as resource and as audience")
 	f.StringVar(&audience, "audience", "", "alias for --resource `URL`")
 	keyPair.add(cmd)
 	f.Uint64Var(&ifRevision, "if-revision", 0, "replace the credential if it is at this `REVISION`")
+	for _, other := range []string{"value-file", "client-secret-file", "client-cert"} {
+		cmd.MarkFlagsMutuallyExclusive("private-key-file", "client-assertion", other)
+	}
 	return cmd
 }
 
@@ -137,7 +158,7 @@ func selectSecretFile(cmd *cobra.Command, spec *adminapi.CredentialSpec, valueFi
 	case spec.TokenURL == "":
 		return "", cli.UsageError(cmd, fmt.Errorf("--value-file or --token-url is required"))
 	case spec.ClientID == "" || secretFile == "":
-		return "", cli.UsageError(cmd, fmt.Errorf("--token-url requires --client-id and --client-secret-file"))
+		return "", cli.UsageError(cmd, fmt.Errorf("--token-url requires --client-id and --client-secret-file, --private-key-file or --client-assertion"))
 	}
 	spec.Kind = record.CredentialOAuth
 	return secretFile, nil
@@ -206,6 +227,19 @@ func tokenState(c adminapi.Credential) string {
 	return "until " + cli.FormatTime(c.TokenExpires)
 }
 
+func assertionFields(c adminapi.Credential) (fields [][2]string) {
+	if c.ClientAssertion != "" {
+		return [][2]string{{"client assertion", c.ClientAssertion}}
+	}
+	if c.AuthMethod != "" {
+		fields = [][2]string{{"auth method", c.AuthMethod}, {"issuer", cli.FirstNonEmpty(c.Issuer, "-")}}
+	}
+	if c.CertificateExpires != 0 {
+		fields = append(fields, [2]string{"certificate", "until " + cli.FormatTime(c.CertificateExpires)})
+	}
+	return fields
+}
+
 func credentialFields(c adminapi.Credential) [][2]string {
 	fields := [][2]string{{"name", c.Name}, {"kind", c.Kind}, {"header", credentialHeaders(c)}}
 	if c.Kind == record.CredentialCertificate {
@@ -218,9 +252,8 @@ func credentialFields(c adminapi.Credential) [][2]string {
 		fields = append(append(fields, [2]string{"origins", strings.Join(c.Login.Origins, ", ")}), loginFields(c)...)
 	}
 	if c.Kind == record.CredentialOAuth {
-		fields = append(fields, [][2]string{
-			{"token url", c.TokenURL},
-			{"client id", c.ClientID},
+		fields = append(fields, [2]string{"token url", c.TokenURL}, [2]string{"client id", c.ClientID})
+		fields = append(append(fields, assertionFields(c)...), [][2]string{
 			{"scopes", cli.FirstNonEmpty(strings.Join(c.Scopes, " "), "-")},
 			{"resource", cli.FirstNonEmpty(c.Resource, "-")},
 			{"access token", tokenState(c)},
