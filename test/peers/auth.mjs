@@ -32,6 +32,17 @@ function mcpraft(args, input = "") {
   return { ok: status === 0, text: stdout + stderr };
 }
 
+if (context.private_key_pem) {
+  // credentials add does no discovery, so this does what an administrator would.
+  const resource = await (await fetch(new URL("/.well-known/oauth-protected-resource/mcp", first))).json();
+  const server = await (await fetch(new URL("/.well-known/oauth-authorization-server", resource.authorization_servers[0]))).json();
+  const flags = ["--token-url", server.token_endpoint, "--issuer", server.issuer, "--client-id", context.client_id, "--private-key-file", "-"];
+  const called = mcpraft(["credentials", "add", alias, ...flags], context.private_key_pem).ok &&
+    mcpraft(["upstreams", "add", alias, first, "--credential", alias]).ok && mcpraft(["tools", "call", `${alias}__test-tool`]).ok;
+  mcpraft(["upstreams", "rm", alias]);
+  process.exit(called ? 0 : 1);
+}
+
 const client = context.client_id ? ["--client-id", context.client_id, "--client-secret-file", "-"] : [];
 const login = () => mcpraft(["upstreams", "login", alias, "--wait", "10s"]).ok;
 const call = () => mcpraft(["tools", "call", `${alias}__test-tool`]);

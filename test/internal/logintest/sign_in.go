@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -49,6 +50,21 @@ func (c *SignInCluster) StartWith(issuer string, settings ...string) *SignInClus
 	c.IDP, c.Settings = issuer, append(c.SignInSettings(issuer), settings...)
 	c.StartNodes()
 	return c
+}
+
+// StartWithAssertion is like StartWith for a client without a secret. setting is KEY=FILE in its login section.
+// The nodes ask the provider about a user every second.
+func (c *SignInCluster) StartWithAssertion(issuer, setting string, settings ...string) {
+	c.T.Helper()
+	c.IDP, c.Settings = issuer, slices.DeleteFunc(c.SignInSettings(issuer), func(s string) bool { return strings.Contains(s, "client_secret_file") })
+	c.Settings = append(append(c.Settings, "auth.issuers.corp.login."+setting, "auth.sign_in.check_interval=1s"), settings...)
+	c.StartNodes()
+}
+
+// Doctor returns the report of doctor for the first node.
+func (c *SignInCluster) Doctor() string {
+	stdout, stderr, _ := c.Run(strings.Fields("doctor" + c.ConfigFlags(0))...)
+	return stdout + stderr
 }
 
 // SignIns returns the sign-ins of the user with the given name.

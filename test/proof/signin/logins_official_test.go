@@ -15,11 +15,10 @@ var skippedAuthScenarios = map[string]string{
 	"auth/basic-cimd":                         "it expects a fixed client ID, but the gateway's is the URL of its own document",
 	"auth/2025-03-26-oauth-endpoint-fallback": "a provider without metadata is rejected, because its support for PKCE is unknown",
 
-	"auth/client-credentials-jwt":   "an extension: the gateway has no private_key_jwt",
 	"auth/client-credentials-basic": "an extension that is not a login: credentials add takes the token URL, without discovery",
 	"auth/dpop":                     "an extension: the gateway sends only bearer tokens",
 	"auth/dpop-nonce":               "an extension: the gateway sends only bearer tokens",
-	"auth/wif-jwt-bearer":           "an extension: the gateway has no workload identity",
+	"auth/wif-jwt-bearer":           "an extension: the gateway sends a platform's token only to authenticate its client, not as a grant",
 }
 
 // TestConformanceAsAnOAuthClient runs the auth/ client scenarios with the gateway as the client. It
