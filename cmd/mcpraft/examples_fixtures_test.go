@@ -60,6 +60,7 @@ var fixtures = []fixture{
 	{match: `upstreams set shop --openapi`, script: `mcpraft upstreams add shop http://$SAMPLE/v2 --openapi shop.yaml`},
 	{match: `virtual (?:put|show|rm)|[ /]support\b`, script: `upstream crm; upstream tracker; upstream wiki; mcpraft virtual put support --tools 'crm__*'`},
 	{match: `(?:credentials (?:show|rm)|--credential) (\w+)`, script: `mcpraft upstreams rm $1; mcpraft credentials add $1 --value-file key.txt`},
+	{match: `--private-key-file (\S+)`, script: `client-key > $1`},
 	{match: `(?:token/|token (?:revoke|roles|rotate|adopt|show) )(\w[\w-]*)`, script: `mcpraft token create $1 --role viewer`},
 	{match: `auth roles (?:show|rm) (crm-user)`, script: `upstream crm; mcpraft auth roles put $1 --on server/crm`},
 	{match: `auth revoke (.*)`, script: `eval "mcpraft auth grant $1"`},

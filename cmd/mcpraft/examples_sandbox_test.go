@@ -24,6 +24,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/rootcmd"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauthtest"
 	"github.com/mcpraft/mcpraft/internal/shell"
 )
 
@@ -287,6 +288,8 @@ func (s *sandbox) standIn(ctx context.Context, args []string) error {
 		return jq(args, hc.Stdin, hc.Stdout)
 	case "pass", "openssl":
 		fmt.Fprintln(hc.Stdout, clitest.Token)
+	case "client-key":
+		fmt.Fprint(hc.Stdout, oauthtest.NewClientKey().PEM())
 	case "alice-jwt":
 		token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{
 			"iss": "http://" + hc.Env.Get("SAMPLE").String() + "/idp.example", "aud": "gateway", "sub": "00u8f3", "exp": time.Now().Add(time.Hour).Unix(),

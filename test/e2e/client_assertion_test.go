@@ -141,6 +141,7 @@ func TestTokenFilesReplaceClientSecrets(t *testing.T) {
 	add := "credentials add crm --client-id web --token-url " + p.URL
 	c.Says(2, add+"/other --client-assertion workload", "upstreams.client_assertions.workload.token_urls")
 	c.Says(2, add+"/token --client-assertion "+file, "not in the node's configuration")
+	c.Says(2, add+"/token --client-assertion workload --client-secret-file "+file, "use only one of")
 	c.Says(0, add+"/token --client-assertion workload")
 	issue(2 * time.Hour)
 	c.Says(0, "upstreams add crm "+serveForTheGateway(t)+" --credential crm")

@@ -91,7 +91,7 @@ With --replace-token, each node accepts the old token until its new bundle is in
 			case err != nil:
 				return err
 			case (f.settings.Issuer == "") != (f.settings.clientSecretFile+f.settings.KeyFile+f.settings.AssertionFile == ""):
-				return cli.UsageError(cmd, errors.New("sign-in requires --issuer, --client-id, and one of --client-secret-file, --private-key-file and --client-assertion-file"))
+				return errors.New("sign-in requires --issuer, --client-id, and one of --client-secret-file, --private-key-file and --client-assertion-file") // exits like a flag group
 			case args[0] == "":
 				return fault.New(fault.Invalid, "invalid DIRECTORY: must not be empty").WithHint(cli.UnsetVariableHint)
 			case cmd.Flags().Changed("validity") && f.validity.Std() < time.Hour:

@@ -70,7 +70,7 @@ With --client-cert, it is a TLS client certificate for upstreams add --client-cr
   mcpraft credentials add maps --query api_key --value-file key.txt
   mcpraft credentials add crm --token-url https://id.example/token --client-id gateway \
       --client-secret-file secret.txt --scope crm.read --resource https://crm.example/
-  mcpraft credentials add crm --token-url https://id.example/token --client-id gateway \
+  mcpraft credentials add billing --token-url https://id.example/token --client-id gateway \
       --private-key-file key.pem --issuer https://id.example
   pass show crm | mcpraft credentials add crm --value-file -`,
 		Args: cobra.ExactArgs(1),
@@ -83,6 +83,8 @@ With --client-cert, it is a TLS client certificate for upstreams add --client-cr
 			secret, err := keyPair.read(cmd)
 			switch {
 			case err != nil:
+			case keyFile != "" && spec.ClientAssertion != "", keyFile+spec.ClientAssertion != "" && secret+valueFile+secretFile != "":
+				err = cli.UsageError(cmd, errors.New("use only one of --private-key-file, --client-assertion, --client-secret-file, --value-file and --client-cert"))
 			case spec.Issuer != "" && keyFile == "":
 				err = cli.UsageError(cmd, errors.New("--issuer requires --private-key-file"))
 			case keyFile+spec.ClientAssertion != "" && (spec.TokenURL == "" || spec.ClientID == ""):
@@ -135,9 +137,6 @@ With --client-cert, it is a TLS client certificate for upstreams add --client-cr
 	f.StringVar(&audience, "audience", "", "alias for --resource `URL`")
 	keyPair.add(cmd)
 	f.Uint64Var(&ifRevision, "if-revision", 0, "replace the credential if it is at this `REVISION`")
-	for _, other := range []string{"value-file", "client-secret-file", "client-cert"} {
-		cmd.MarkFlagsMutuallyExclusive("private-key-file", "client-assertion", other)
-	}
 	return cmd
 }
 
