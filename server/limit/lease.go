@@ -63,10 +63,11 @@ type acquisition struct {
 	from       []*lease
 	since      time.Duration // start time, or end time once ended
 	wake       func()        // called when a call that had to wait ends
+	waiter     *waiter       // nil unless the call is in Limits.Wait
+	rejectedBy *lease        // lease that rejected the call; nil if admitted
 	ended      bool
-	rejectedBy *lease // lease that rejected the call; nil if admitted
-	leaderless bool   // decided without the leader
-	timedOut   bool   // timed out waiting for the leader
+	leaderless bool // decided without the leader
+	timedOut   bool // timed out waiting for the leader
 }
 
 // leaseFor returns the lease for a count, creating it if necessary. It returns nil if the
@@ -129,6 +130,8 @@ func (m *machine) decide(w *acquisition) bool {
 		a := m.present(w.from[i])
 		w.from[i] = a
 		switch {
+		case a.rule.Wait > 0 && m.queues[a.id].ahead(w.waiter) > 0:
+			return m.end(w, a)
 		case m.has(a):
 		case m.now < a.rejectUntil:
 			return m.end(w, a)

@@ -59,6 +59,7 @@ type Limits struct {
 	loaded     chan struct{} // closed after the first successful load
 	loading    sync.Mutex    // prevents older limits from replacing newer ones
 	persisting chan struct{} // capacity 1; prevents older usage from replacing newer usage
+	waiters    atomic.Uint64 // the latest waiter.serial
 
 	mu       sync.Mutex // guards the fields below
 	m        machine
@@ -75,7 +76,7 @@ func New(c Config) *Limits {
 		wake: make(chan struct{}, 1), loaded: make(chan struct{}), persisting: make(chan struct{}, 1),
 		links: make(map[string]*link), incoming: make(map[string]stream),
 	}
-	l.m = machine{self: c.Self, serial: rand.Uint64() >> 1, send: l.send, log: func(what string, args ...any) { l.log.Warn(what, args...) }}
+	l.m = machine{self: c.Self, serial: rand.Uint64() >> 1, queues: make(map[string]queue), send: l.send, log: func(what string, args ...any) { l.log.Warn(what, args...) }}
 	l.plans.Store(new(plans))
 	if c.Node == nil {
 		return l
@@ -262,7 +263,10 @@ func (t *Taken) GiveBack() {
 // Take counts c against every matching limit. If it returns an error, which is a *Refused or the
 // error of ctx, c counts against none. If no limit matches, Take returns nil, nil. If this node
 // must first ask the leader for a lease, Take blocks for up to about a second.
-func (l *Limits) Take(ctx context.Context, c *Call) (*Taken, error) {
+func (l *Limits) Take(ctx context.Context, c *Call) (*Taken, error) { return l.take(ctx, c, nil) }
+
+// take implements Take, and one attempt of Wait if w is not nil.
+func (l *Limits) take(ctx context.Context, c *Call, w *waiter) (*Taken, error) {
 	p := l.plans.Load()
 	if len(p.rules) == 0 {
 		return nil, nil //nolint:nilnil // nothing was taken, and nothing is wrong
@@ -272,7 +276,7 @@ func (l *Limits) Take(ctx context.Context, c *Call) (*Taken, error) {
 		return nil, nil //nolint:nilnil // likewise
 	}
 	t := &Taken{l: l}
-	t.t.from = t.backing[:0]
+	t.t.from, t.t.waiter = t.backing[:0], w
 	l.mu.Lock()
 	l.settime()
 	for i := range counts {
@@ -282,7 +286,7 @@ func (l *Limits) Take(ctx context.Context, c *Call) (*Taken, error) {
 			if a = l.m.leaseFor(n.rule, n.id); a == nil {
 				if l.tooMany(n.rule) {
 					l.mu.Unlock()
-					return nil, l.reject(exchange.Limit{Name: n.rule.Name, Limit: n.rule.Limit.Limit, Window: n.rule.length(), Reset: maxRetryDelay}, tooMany)
+					return nil, l.reject(exchange.Limit{Name: n.rule.Name, Limit: n.rule.Limit.Limit, Window: n.rule.length(), Reset: maxRetryDelay}, tooMany, false)
 				}
 				continue
 			}
@@ -312,7 +316,8 @@ func (l *Limits) Take(ctx context.Context, c *Call) (*Taken, error) {
 		if t.t.leaderless {
 			why = noLeader
 		}
-		return nil, l.reject(l.m.state(no), why)
+		s := l.m.state(no)
+		return nil, l.reject(s, why, l.canWait(c, &t.t, s))
 	}
 	if len(t.t.from) > 0 {
 		t.nearest = l.m.nearest(t.t.from)
@@ -341,12 +346,15 @@ const (
 // A Refused is the error for a call that a limit rejects.
 type Refused struct {
 	exchange.Limit
-	Why   string // used_up, no_leader (leader unreachable) or too_many_counts (table full)
-	fault *fault.Error
+	Why     string // used_up, no_leader (leader unreachable) or too_many_counts (table full)
+	CanWait bool   // the rejection is not final; see Limits.Wait
+	fault   *fault.Error
 }
 
-func (l *Limits) reject(s exchange.Limit, because string) *Refused {
-	l.metrics.rejected.WithLabelValues(s.Name).Inc()
+func (l *Limits) reject(s exchange.Limit, because string, canWait bool) *Refused {
+	if !canWait {
+		l.metrics.rejected.WithLabelValues(s.Name).Inc()
+	}
 	text := "rate limit %s: reached the limit of %d calls per %v, try again in %v"
 	switch because {
 	case noLeader:
@@ -354,7 +362,7 @@ func (l *Limits) reject(s exchange.Limit, because string) *Refused {
 	case tooMany:
 		text = "rate limit %s: too many callers to track %d calls per %v for each, try again in %v"
 	}
-	return &Refused{s, because, fault.New(fault.Quota, text, s.Name, s.Limit, s.Window, s.Reset.Round(time.Millisecond)).
+	return &Refused{s, because, canWait, fault.New(fault.Quota, text, s.Name, s.Limit, s.Window, s.Reset.Round(time.Millisecond)).
 		WithDetail("limit", s.Name).After(s.Reset)}
 }
 

@@ -1,16 +1,13 @@
 package limit
 
 import (
-	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/aligned"
-	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/internal/wait"
@@ -152,52 +149,6 @@ func (l *Limits) serve() {
 	l.c.Node.Handle(opUsage.ServedBy(func(_ context.Context, _ peer.From, q usageRequest) ([]Use, error) {
 		return l.usage(q)
 	}))
-}
-
-type usageRequest struct {
-	Limit string `cbor:"1,keyasint"`
-	Top   int    `cbor:"2,keyasint"`
-}
-
-// MaxTop is the maximum number of entries that Usage returns.
-const MaxTop = 1000
-
-// Usage returns up to top of the heaviest consumers of the named limit. It queries the leader.
-func (l *Limits) Usage(ctx context.Context, name string, top int) ([]Use, error) {
-	q := usageRequest{name, top}
-	leader, _, ok := l.c.Node.Leader()
-	switch {
-	case !ok:
-		return nil, fault.New(fault.NoLeader, "cannot read rate limit usage: the cluster has no leader").After(time.Second)
-	case leader == l.c.Self:
-		return l.usage(q)
-	default:
-		return opUsage.Call(ctx, l.c.Node, leader, q)
-	}
-}
-
-func (l *Limits) usage(q usageRequest) (list []Use, err error) {
-	list = []Use{}
-	l.at(func(m *machine) {
-		if m.lead == nil {
-			err = fault.New(fault.NoLeader, "node %s is not the leader", l.c.Self).After(time.Second)
-			return
-		}
-		r := m.rules[q.Limit]
-		if r == nil {
-			return
-		}
-		for _, c := range m.counts.list {
-			if of, ok := strings.CutPrefix(c.id, q.Limit+" "); ok {
-				c.advance(r, m.now, m.wall)
-				if used := c.used(); used > 0 {
-					list = append(list, Use{Of: partsOf(of), Used: used, Left: uint64(max(c.remaining, 0)), Reset: uint64(c.reset(m.now).Milliseconds())})
-				}
-			}
-		}
-	})
-	slices.SortFunc(list, func(a, b Use) int { return cmp.Or(cmp.Compare(b.Used, a.Used), slices.Compare(a.Of, b.Of)) })
-	return list[:max(0, min(len(list), q.Top, MaxTop))], err
 }
 
 // persistInterval is the interval at which quota usage is persisted.

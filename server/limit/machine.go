@@ -64,8 +64,9 @@ type machine struct {
 	leaderRefunds bool   // the leader announced message.Refunds
 	counts        table[*count]
 	leases        table[*lease]
-	lead          *lessor       // nil unless this node is the leader
-	obsoleteUsage []fsm.UsageID // persisted usage records to delete
+	queues        map[string]queue // by count ID; has no empty queue
+	lead          *lessor          // nil unless this node is the leader
+	obsoleteUsage []fsm.UsageID    // persisted usage records to delete
 
 	serial  uint64 // of the latest lease; starts at a random number
 	reports uint64 // messages sent by report

@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -11,7 +12,7 @@ import (
 
 // plans caches the counts that each kind of call uses, for one set of limits.
 type plans struct {
-	rules []*rule // sorted by name
+	rules []*rule // sorted by wait and name, so that a call waits only after the limits with a shorter wait have quota
 	known bytecache.Cache[planKey, []counted]
 }
 
@@ -43,7 +44,7 @@ func newPlans(rules map[string]*rule) *plans {
 	for _, r := range rules {
 		p.rules = append(p.rules, r)
 	}
-	slices.SortFunc(p.rules, func(a, b *rule) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(p.rules, func(a, b *rule) int { return cmp.Or(cmp.Compare(a.Wait, b.Wait), strings.Compare(a.Name, b.Name)) })
 	return p
 }
 

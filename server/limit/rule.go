@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -21,6 +22,8 @@ type Call struct {
 	Caller *exchange.Caller
 	On     record.Pattern // the target, by its name at the upstream
 	Via    string         // virtual server that the client uses; "" if none
+
+	Arrived time.Time // start of the wait that a limit allows; zero if the call cannot wait
 }
 
 // A rule is a record.Limit with its subjects and resources parsed for matching.
@@ -123,6 +126,8 @@ type Use struct {
 	Used  uint64   `cbor:"2,keyasint,omitempty"`
 	Left  uint64   `cbor:"3,keyasint,omitempty"`
 	Reset uint64   `cbor:"4,keyasint,omitempty"` // ms until more calls are available or the bucket is full
+
+	Waiting uint64 `cbor:"5,keyasint,omitempty"` // calls in the queues of the count
 }
 
 // partsOf splits and unescapes a key from countOf.
