@@ -24,6 +24,8 @@ type callState struct {
 
 	sends   int          // calls of Door.Send
 	counted bool         // rate limits apply once
+	canWait bool         // for a rate limit
+	queued  bool         // it has waited for a rate limit
 	charge  *limit.Taken // nil if there is nothing to refund
 
 	phase     phase // only callState.enter changes it
@@ -77,7 +79,10 @@ type Driver interface {
 }
 
 // SetDriver sets the Driver of t's call. Call it before Send, Resume or ResumeTask.
-func (t *Target) SetDriver(d Driver) { t.call.driver = d }
+func (t *Target) SetDriver(d Driver) {
+	t.call.driver = d
+	t.call.canWait = t.request != nil && t.request.Method() != mcp.ResourcesSub && t.request.Method() != mcp.EventsStream
+}
 
 // Started reports whether the upstream may have run the call, or a part of it.
 func (t *Target) Started() bool { return t.call.phase != unsent }

@@ -2,6 +2,7 @@ package door
 
 import (
 	"context"
+	"errors"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/exchange"
@@ -51,9 +52,10 @@ func (t *Target) WithInput(state, responses []byte) *Target {
 	return &out
 }
 
-// Count counts t against its rate limits, ahead of Send.
+// Count counts t against its rate limits, ahead of Send. It leaves a wait for them to Send.
 func (d *Door) Count(ctx context.Context, t *Target) error {
-	if _, err := d.take(ctx, t); err != nil {
+	t.call.canWait = true
+	if _, err := d.take(ctx, t); err != nil && !errors.Is(err, ErrMustWait) {
 		if d.firstDespite(ctx, t, err) == nil {
 			return t.Reject(err)
 		}
@@ -62,7 +64,7 @@ func (d *Door) Count(ctx context.Context, t *Target) error {
 	return nil
 }
 
-// Refund undoes Count, for a call that will not be sent.
+// Refund undoes Count or AwaitQuota, for a call that will not be sent.
 func (t *Target) Refund() { t.call.refund() }
 
 // Abandon reports that t's call sends no further round, so that its process or connection does not wait for one.

@@ -30,18 +30,39 @@ func (d *Door) count(ctx context.Context, t *Target) (*limit.Taken, error) {
 	if t.of == nil || t.call.counted || t.shape == shapeControl {
 		return nil, nil //nolint:nilnil // no limit applies
 	}
-	on := record.Pattern{What: t.kind, Server: t.server, Name: t.item}
+	call := t.limitCall()
+	taken, err := d.limits.Take(ctx, &call)
+	return taken, d.charge(t, taken, err)
+}
+
+// limitCall describes t to the rate limits. Notifications and subscriptions cannot wait.
+func (t *Target) limitCall() limit.Call {
+	call := limit.Call{Caller: &t.of.Request.Caller, On: record.Pattern{What: t.kind, Server: t.server, Name: t.item}, Via: t.via}
 	if t.shape == shapeExtension {
-		on.What, on.Name = record.PatternServer, t.server
+		call.On.What, call.On.Name = record.PatternServer, t.server
 	}
-	taken, err := d.limits.Take(ctx, &limit.Call{Caller: &t.of.Request.Caller, On: on, Via: t.via})
+	switch {
+	case !t.call.canWait:
+	case t.call.sends <= 1:
+		call.Arrived = t.Received()
+	default: // after an approval or a login, which can take much longer
+		call.Arrived = time.Now()
+	}
+	return call
+}
+
+// charge records the decision of the rate limits on t, and returns the error for the client.
+func (d *Door) charge(t *Target, taken *limit.Taken, err error) error {
 	t.call.charge, t.call.counted = taken, err == nil
 	if refused := limit.RefusedOf(err); refused != nil {
+		if refused.CanWait {
+			return ErrMustWait
+		}
 		exhausted := refused.Limit
 		exhausted.Refused = true
 		t.reportLimit(exhausted)
 		if refused.Why != limit.UsedUp {
-			return nil, fault.New(fault.Quota, "rate limit %s: cannot determine the remaining quota right now, try again in %s: %w", refused.Name, formatRoundedUp(refused.Reset), mcp.ErrRateLimited).
+			return fault.New(fault.Quota, "rate limit %s: cannot determine the remaining quota right now, try again in %s: %w", refused.Name, formatRoundedUp(refused.Reset), mcp.ErrRateLimited).
 				After(refused.Reset).WithDetail(cause.DetailRule, refused.Name)
 		}
 		denial := rateLimited(&refused.Limit)
@@ -52,18 +73,18 @@ func (d *Door) count(ctx context.Context, t *Target) (*limit.Taken, error) {
 		if advice := caller.Advice(caller.Restricted(subjects...)); advice != "" {
 			denial = denial.WithDetail(exchange.DetailAdvice, advice)
 		}
-		return nil, denial.WithDetail(cause.DetailRule, refused.Name)
+		return denial.WithDetail(cause.DetailRule, refused.Name)
 	}
 	if taken != nil {
 		t.reportLimit(taken.Nearest())
 	}
-	return taken, err
+	return err
 }
 
 // reportLimit sets the limit for the headers of the response. After a wait, the transport may be writing
 // those headers already.
 func (t *Target) reportLimit(l exchange.Limit) {
-	if t.call.sends <= 1 {
+	if t.call.sends <= 1 && !t.call.queued {
 		t.of.Limit = l
 	}
 }

@@ -194,6 +194,8 @@ func (c *connection) abortedResponses(why *fault.Error) (list []*mcp.Message) {
 		sent, audited := cut, cause.With(exchange.OutcomeOf(nil, reason).Cause, cut)
 		if call.longLived {
 			sent, audited = why, reason
+		} else if call.usage.Withdraw() {
+			sent, audited = fault.New(why.Kind, "the connection is closing, and this request was not executed: %s", why.Message), reason
 		}
 		c.f.auditError(&call.request, http.MethodPost, call.request.Alias, nil, audited)
 		list = append(list, mcp.Failed(id, mcp.FromFault(sent, call.request.ID)))

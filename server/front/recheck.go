@@ -210,7 +210,11 @@ func (v *requestState) sendAbortError() {
 		return
 	}
 	why := *v.revoked.Load()
-	why.Message += "; this request was interrupted, and may have been executed"
+	if v.usage.Withdraw() {
+		why.Message += "; this request was not executed"
+	} else {
+		why.Message += "; this request was interrupted, and may have been executed"
+	}
 	v.deadline(forceCloseAfter)
 	if _, err := v.w.Write(sse.Append(nil, sse.Event{Data: mcp.Failed(request, mcp.FromFault(&why, v.request.ID)).Bytes()})); err == nil {
 		_ = v.rc.Flush()

@@ -64,7 +64,7 @@ type requester interface {
 	// false if the client receives the result itself.
 	inputAsker(result []byte) (_ asker, ok bool)
 
-	// beforeResend is called after each wait.
+	// beforeResend is called after each wait for a person, an identical call or changed rules.
 	beforeResend() error
 }
 
@@ -86,6 +86,10 @@ func (c *callLoop) run(resume func() (*mcp.Message, error)) (answer *mcp.Message
 			again = to.CanSend() && c.awaitLogin(login)
 		} else if held, ok := door.HeldOf(err); ok {
 			again, answer, err = c.awaitApproval(held)
+		} else if errors.Is(err, door.ErrMustWait) {
+			if err = c.awaitQuota(to); err == nil {
+				continue // the wait has left no checkpoint to clear
+			}
 		} else if errors.Is(err, door.ErrOutdated) {
 			c.outdated++
 			again = c.outdated <= maxOutdated

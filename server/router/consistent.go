@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/internal/base/configgate"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/session"
@@ -30,11 +31,12 @@ func (r *Router) consistently(ctx context.Context, q *exchange.Request, m *excha
 		if answer, err = handle(e, s); !switched(err) {
 			break
 		}
+		usage := capacity.UsageOf(ctx)
 		if o, ok := errors.AsType[*openedCall](err); ok {
 			opened, s = o.call, o
 			ctx = opened.Context() // a disconnect does not cancel the call
 		}
-		if attempt == configgate.MaxAttempts {
+		if attempt == configgate.MaxAttempts || !usage.Dequeue() {
 			answer = exchange.Answer{}
 			break
 		}

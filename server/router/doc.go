@@ -24,6 +24,7 @@
 // Every request to an upstream runs in one loop (call_loop.go):
 //
 //	login.go         the wait for a user who has not connected an account
+//	limit_wait.go    the wait for a rate limit
 //	approval.go      the wait for an approval
 //	reauthorize.go   the check after each wait
 //	revocation.go    the end of waiting calls that are no longer allowed

@@ -20,6 +20,7 @@
 //   - Planted content never crosses a guardrail that applies.
 //   - An allowed, undisturbed call completes, is counted once, and has one completion event.
 //     A planned change, such as a larger pool, a reload or a rolling restart, is no disturbance.
+//   - A call that waits for a rate limit obeys the same rules, and starts only at its turn.
 //   - A failed call has a cause in the audit log, and the history explains that cause.
 //   - The request ID in any error that a client receives leads to a cause and a next step.
 //   - Usage history equals the upstream's count, also across tasks, approvals and a rolling restart.

@@ -30,6 +30,7 @@ var properties = []func(h history, call entries) string{
 	disabledUpstreamFailsAtOnce,
 	completes,
 	isCountedOnce,
+	waitsForItsTurn,
 	isAuditedOnce,
 	hasTheRightCause,
 	errorsCanBeLookedUp,

@@ -14,6 +14,7 @@ type plan struct {
 	// The rules.
 	role          role
 	limit         limit
+	paced         bool // a second limit makes calls wait
 	guardrails    []guardrail
 	cached        bool
 	public        bool // the cache rule
@@ -83,6 +84,7 @@ func generate(seed int) *plan {
 		}
 		p.events[i].at = pick(c, fmt.Sprint("event ", i+1, " time"), points, func(at point) bool { return p.canReach(e, at) })
 	}
+	p.pickPace(c)
 	p.neighborKind = pick(c, "neighbor", neighborKinds, p.fitsNeighbor)
 	c.seed = seed
 	p.pickRoute(c)

@@ -189,6 +189,9 @@ func (s *scenario) restrict() {
 	if s.limit.set {
 		s.must(s.admin.PutLimit(s.ctx, &adminapi.PutLimitRequest{Name: s.alias, LimitSpec: s.limitSpec()}))
 	}
+	if s.paced {
+		s.putWaitingLimit()
+	}
 	for i, g := range s.initialGuardrails() {
 		s.putGuardrail(fmt.Sprint(i+1), g)
 	}
@@ -231,7 +234,7 @@ func (s *scenario) play() {
 	s.cancel = cancel
 	c := &client{scenario: s}
 	s.reach(beforeCall)
-	if c.connect(); s.hasEventAt(inQueue) {
+	if c.connect(); s.hasEventAt(inQueue) || s.paced {
 		s.occupyPool()
 	}
 	var neighbor sync.WaitGroup

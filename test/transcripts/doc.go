@@ -71,7 +71,7 @@
 //	the token of alice has groups sales       or scopes; with roles user@tool/files/add it is an API token
 //	alice is blocked, is blocked no more
 //	limit files-user is 3 in 1m per user on server/files for alice, group sales
-//	limit files-user is 3 in 1s with a burst of 5, is removed
+//	limit files-user is 3 in 1s with a burst of 5 and a wait of 20s, is removed
 //	tool search of crm is cached for 1m       so can a resource, or lists: for everybody
 //	guardrail cards is {"on":["tool/crm/*"],"patterns":["[0-9]{16}"],"action":"redact"}
 //	crm has a credential, has no credential   its value is key-0123456789

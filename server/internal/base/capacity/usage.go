@@ -17,7 +17,8 @@ type Usage struct {
 	context.Context
 	Batch bool // the request has several results, and retains them all
 
-	isList, listRejected atomic.Bool // see AwaitResponse
+	isList, listRejected atomic.Bool   // see AwaitResponse
+	queueState           atomic.Uint32 // see Enqueue
 
 	node *Node
 	user User
@@ -229,6 +230,28 @@ func (u *Usage) Untrack(c Call) {
 		u.calls = slices.DeleteFunc(u.calls, func(other Call) bool { return other == c })
 	}
 }
+
+// Values of Usage.queueState.
+const (
+	notQueued = iota
+	queued
+	withdrawn
+)
+
+// Enqueue records that the request's call waits, and is not sent unless Dequeue succeeds.
+func (u *Usage) Enqueue() {
+	if u != nil && !u.Batch {
+		u.queueState.CompareAndSwap(notQueued, queued)
+	}
+}
+
+// Dequeue undoes Enqueue, and reports whether the call can be sent.
+func (u *Usage) Dequeue() bool {
+	return u == nil || u.queueState.CompareAndSwap(queued, notQueued) || u.queueState.Load() == notQueued
+}
+
+// Withdraw reports whether the request's call waits. Such a call is then never sent.
+func (u *Usage) Withdraw() bool { return u != nil && u.queueState.CompareAndSwap(queued, withdrawn) }
 
 // State implements Owner.
 func (u *Usage) State() State {
