@@ -141,11 +141,11 @@ await check('edit a token', {
 	hash: '#/access/tokens', open: menu('agent', 'Edit roles'), values: { 'roles.0.role': 'sales', all: allServers('roles.0.on') }, undo: 'mcpraft token roles agent --role user@server/crm,demo__add', want: /"roles":\[\{"role":"sales"/,
 });
 await check('create a rate limit', {
-	hash: '#/limits', open: button('Create rate limit'), undo: 'mcpraft limits rm few', want: /"burst":2/,
-	values: { name: 'few', limit: '5', window: '10s', tool: toggle('Tool'), resources: 'server/crm', subjects: subject, burst: '2', when_unsure: 'Reject' },
+	hash: '#/limits', open: button('Create rate limit'), undo: 'mcpraft limits rm few', want: /"burst":2.*"wait":"20s"/,
+	values: { name: 'few', limit: '5', window: '10s', tool: toggle('Tool'), resources: 'server/crm', subjects: subject, burst: '2', wait: '20s', when_unsure: 'Reject' },
 });
 await check('edit a rate limit', {
-	hash: '#/limits/few', open: button('Edit'), values: { limit: '0', burst: '', user: toggle('User'), tool: toggle('Tool') }, want: /"limit":0/, undo: 'mcpraft limits put few --limit 5 --burst 2 --per user,tool',
+	hash: '#/limits/few', open: button('Edit'), values: { limit: '0', burst: '', wait: '', user: toggle('User'), tool: toggle('Tool') }, want: /"limit":0/, undo: 'mcpraft limits put few --limit 5 --burst 2 --wait 20s --per user,tool',
 });
 await check('create a guardrail', {
 	hash: '#/guardrails', open: button('Create guardrail'), undo: 'mcpraft guardrails rm size', want: /64KiB/,

@@ -73,7 +73,7 @@ var olderUpdates = []olderUpdate{
 	{kind: "block", since: 2, create: "auth block token/agent --reason one", update: "auth block token/agent --reason two", changes: []string{"reason: one", "reason: two"}},
 	{kind: "access", since: 2, create: "auth mode observe --max-staleness 1h", update: "auth mode observe --disclose", changes: []string{"disclose: false", "disclose: true"}},
 	{
-		kind: "limit", since: 2, create: "limits put l --limit 5 --window 1h --per user --failure-mode refuse",
+		kind: "limit", since: 2, create: "limits put l --limit 5 --window 1h --per user --failure-mode refuse --wait 20s",
 		update: "limits put l --limit 6 --window 1h --per user --when-unsure refuse", changes: []string{"limit: 5", "limit: 6"},
 	},
 	{kind: "hidden-tools", since: 2, create: "tools hide tool/a/y", update: "tools hide tool/a/z", changes: []string{"of: tool/a/y\n", "of: tool/a/y\n    - of: tool/a/z\n"}},

@@ -463,6 +463,25 @@ func TestMixedClusterKeepsTheFeaturesOfTheSixthRelease(t *testing.T) {
 	}
 }
 
+func TestWaitingLimitNeedsEveryNodeUpgraded(t *testing.T) {
+	t.Parallel()
+	const put = "limits put paced --limit 1 --window 1s --burst 1 --wait 20s --addr "
+	c := clustertest.New(t, "e2e", 3)
+	old := c.Nodes[0]
+	old.Program = buildRelease(t, sixthRelease)
+	c.StartAll()
+	c.AwaitClusterVersion(6)
+	c.Says(6, put+c.Nodes[1].Admin, "requires cluster version 7", old.ID)
+	c.Says(2, put+old.Admin, "wait")
+	c.Says(3, "limits show paced")
+
+	old.Program = ""
+	c.StopAndStart(0)
+	c.AwaitClusterVersion(fsm.MaxVersion)
+	c.Says(0, put+old.Admin)
+	c.Says(0, "limits show paced", "wait 20s")
+}
+
 // TestWhatTheReleaseCannotReadWaitsForItsNodes has a node of this binary beside two of the
 // first release. What only the newer one knows is refused, with the names of the two, until
 // they are upgraded; everything else is taken all the time.

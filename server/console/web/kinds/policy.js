@@ -11,7 +11,9 @@ export const limit = {
 	fields: () => ({
 		limit: {}, window: {}, per: {}, resources: serversAndTools(),
 		subjects: { ...picked(subjects('group', 'user', 'token', 'everyone')), title: 'People and groups', description: '', placeholder: 'Everyone' },
-		burst: { description: 'If set, a token bucket of this capacity replaces the fixed window.' }, when_unsure: { labels: { allow: 'Allow', refuse: 'Reject' }, widget: 'segments' },
+		burst: { description: 'If set, a token bucket of this capacity replaces the fixed window.' },
+		wait: { description: 'If set, a call over the limit waits up to this long instead of failing. At most 50s.' },
+		when_unsure: { labels: { allow: 'Allow', refuse: 'Reject' }, widget: 'segments' },
 	}),
 	omit: () => ['algorithm'], // follows from burst, as in the CLI
 	async load(name) {
@@ -25,7 +27,7 @@ export const limit = {
 		const recreate = ['resources', 'subjects'].some((key) => old?.spec[key] && !spec[key]);
 		const kept = recreate ? undefined : old?.spec;
 		return sequence(recreate && cli(['limits', 'rm', name]), cli(['limits', 'put', name], flag('limit', spec.limit), flag('window', spec.window), flag('per', spec.per?.join() ?? (kept?.per && '')),
-			flag('on', spec.resources), flag('for', spec.subjects), flag('burst', spec.burst ?? (kept?.burst && 0)), flag('failure-mode', spec.when_unsure)));
+			flag('on', spec.resources), flag('for', spec.subjects), flag('burst', spec.burst ?? (kept?.burst && 0)), flag('wait', spec.wait ?? (kept?.wait && '0')), flag('failure-mode', spec.when_unsure)));
 	},
 };
 

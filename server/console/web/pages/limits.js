@@ -13,7 +13,7 @@ import { List, Table } from '../ui/table.js';
 
 /** The facts of a limit, as columns. @type {{title: string, style?: string, cell: (limit: API.Limit) => string}[]} */
 const facts = [
-	{ title: 'Rate', cell: (l) => `${number(l.limit)} per ${duration(l.window)}${l.algorithm === 'token_bucket' ? `, burst ${number(l.burst || l.limit)}` : ''}` },
+	{ title: 'Rate', cell: (l) => `${number(l.limit)} per ${duration(l.window)}${l.algorithm === 'token_bucket' ? `, burst ${number(l.burst || l.limit)}` : ''}${l.wait ? `, wait ${duration(l.wait)}` : ''}` },
 	{ title: 'Counted per', style: 'wide', cell: (l) => sentence(l.per?.join(', ') || 'cluster') },
 	{ title: 'People and groups', style: 'text wide', cell: (l) => subjectsText(l.subjects) || 'Everyone' },
 	{ title: 'Servers and tools', style: 'text wide', cell: (l) => resourcesText(l.resources) || 'All servers' },
@@ -50,6 +50,7 @@ function Limit({ name }) {
 							{ title: 'Counter', style: 'text', cell: (u) => u.of.map((key) => subjectName(key)).join(', ') || 'All calls' },
 							{ title: 'Used', style: 'num', cell: (u) => html`<${Meter} tone=${u.left ? undefined : 'deny'} percent=${(100 * u.used) / (u.used + u.left)} />${number(u.used)}` },
 							{ title: 'Remaining', style: 'num', cell: (u) => number(u.left) },
+							...(l.wait ? [{ title: 'Waiting', style: 'num', cell: (/** @type {API.LimitUse} */ u) => number(u.waiting ?? 0) }] : []),
 							{ title: 'Resets in', style: 'num wide', cell: (u) => u.reset.replace(/(\.\d)\d*/, '$1') },
 						]} />`)}<//><//>`}
 				<${Card} title="Details"><${Facts} of=${[...facts.map((f) => [f.title, f.cell(l)]), ['Without a leader', l.when_unsure === 'refuse' ? 'Rejects calls' : "Allows each node's share"]]} /><//>

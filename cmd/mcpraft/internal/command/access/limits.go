@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -33,7 +34,7 @@ requests and calls that roles deny are not counted.`,
 
 func newLimitPutCommand(a *cli.App) *cobra.Command {
 	var given adminapi.LimitSpec
-	var window time.Duration
+	var window, wait time.Duration
 	var on, whom []string
 	var ifRevision uint64
 	cmd := &cobra.Command{
@@ -46,14 +47,21 @@ count resets when the next window starts. Daily windows start at 00:00 UTC. With
 the limit is a token bucket of that size, which refills at a steady rate.
 
 Without --per, all calls share one counter. With --per user, each user has a counter. With
---per user,tool, each user has a counter for each tool.`,
+--per user,tool, each user has a counter for each tool.
+
+With --wait, a call over the limit waits for its turn. It is rejected only if the wait would
+be longer.`,
 		Example: `  mcpraft limits put crm-user --limit 100 --window 1m --per user --on server/crm
   mcpraft limits put guests --limit 1000 --window 24h --for group:corp#guests
-  mcpraft limits put deletes --limit 5 --window 1m --burst 2 --on 'crm__delete_*'`,
+  mcpraft limits put deletes --limit 5 --window 1m --burst 2 --on 'crm__delete_*'
+  mcpraft limits put paced --limit 1 --window 1s --burst 1 --wait 20s --on server/crm`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: limitKind.Completer(a),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			given.Window = adminapi.DurationOf(window)
+			if wait > record.MaxLimitWait || wait > 0 && wait < time.Millisecond {
+				return cli.UsageError(cmd, fmt.Errorf("invalid --wait %v: must be from 1ms to %v, because clients time out soon after, or 0 for no wait", wait, record.MaxLimitWait))
+			}
+			given.Window, given.Wait = adminapi.DurationOf(window), adminapi.DurationOf(wait)
 			given.Resources = cli.ExpandResources(on)
 			given.Subjects = cli.Map(whom, limitedOf)
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
@@ -65,6 +73,7 @@ Without --per, all calls share one counter. With --per user, each user has a cou
 	f.Uint64Var(&given.Limit, "limit", 0, "number of `CALLS` allowed per window; 0 rejects all calls")
 	cli.DurationVar(f, &window, "window", 0, "`DURATION` of a window, such as 1s, 1m or 24h; 100ms to 31 days")
 	f.Uint64Var(&given.Burst, "burst", 0, "use a token bucket that allows bursts of this many `CALLS`")
+	cli.DurationVar(f, &wait, "wait", 0, "let a call over the limit wait for up to this `DURATION`, at most 50s; 0 disables waiting")
 	f.StringSliceVar(&given.Per, "per", nil, "count separately for each `WHAT`: user, client, tool or server (comma-separated)")
 	f.StringArrayVar(&on, "on", nil, "apply only to these comma-separated `RESOURCES`: server/crm, or tool names from tools ls")
 	f.StringArrayVar(&whom, "for", nil, "apply only to this `SUBJECT` (see mcpraft auth --help) or token/NAME; repeatable")
@@ -103,6 +112,7 @@ func putLimit(ctx context.Context, a *cli.App, c *adminapi.Client, cmd *cobra.Co
 		"burst": func() { // 0 turns bursting off
 			to.Burst, to.Algorithm = given.Burst, ""
 		},
+		"wait":         func() { to.Wait = given.Wait },
 		"per":          func() { to.Per = given.Per },
 		"on":           func() { to.Resources = given.Resources },
 		"for":          func() { to.Subjects = given.Subjects },
@@ -111,6 +121,9 @@ func putLimit(ctx context.Context, a *cli.App, c *adminapi.Client, cmd *cobra.Co
 		if changed(flag) {
 			set()
 		}
+	}
+	if to.Limit == 0 && to.Wait != 0 {
+		return cli.UsageError(cmd, fmt.Errorf("invalid --wait %v: a limit of 0 never admits a call; use --wait 0, or raise --limit", to.Wait))
 	}
 	receipt, info, err := c.PutLimit(ctx, r)
 	if err != nil {
@@ -135,6 +148,9 @@ func rateOf(l *adminapi.LimitSpec) string {
 	text := fmt.Sprintf("%d per %s", l.Limit, notation.Duration(l.Window.Duration()))
 	if l.Algorithm == record.TokenBucket {
 		text += fmt.Sprintf(", burst %d", cmp.Or(l.Burst, l.Limit))
+	}
+	if l.Wait != 0 {
+		text += fmt.Sprintf(", wait %s", notation.Duration(l.Wait.Duration()))
 	}
 	return text
 }
@@ -184,7 +200,8 @@ func newLimitTopCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "top [NAME]",
 		Short: "Show the top consumers of rate limits and their remaining calls",
-		Long:  `Show the top consumers of one or all rate limits, and their remaining calls in this window.`,
+		Long: `Show the top consumers of one or all rate limits, and their remaining calls in this window.
+The column WAITING appears while calls wait for a limit.`,
 		Example: `  mcpraft limits top
   mcpraft limits top crm-user --limit 100`,
 		Args:              cobra.MaximumNArgs(1),
@@ -213,11 +230,16 @@ func newLimitTopCommand(a *cli.App) *cobra.Command {
 					}
 				}
 				return a.Show(uses, func(p *cli.Page) {
-					var rows [][]string
-					for _, u := range uses {
-						rows = append(rows, []string{u.Limit, cli.FirstNonEmpty(strings.Join(cli.Map(u.Of, p.Subject), " "), "all"), strconv.FormatUint(u.Used, 10), strconv.FormatUint(u.Left, 10), cli.FormatDuration(u.Reset.Duration())})
+					header := []string{"LIMIT", "CONSUMER", "USED", "LEFT", "RESETS IN"}
+					if slices.ContainsFunc(uses, func(u use) bool { return u.Waiting > 0 }) {
+						header = append(header, "WAITING")
 					}
-					p.Table([]string{"LIMIT", "CONSUMER", "USED", "LEFT", "RESETS IN"}, rows)
+					p.Table(header, cli.Map(uses, func(u use) []string {
+						return []string{
+							u.Limit, cli.FirstNonEmpty(strings.Join(cli.Map(u.Of, p.Subject), " "), "all"), strconv.FormatUint(u.Used, 10),
+							strconv.FormatUint(u.Left, 10), cli.FormatDuration(u.Reset.Duration()), strconv.FormatUint(u.Waiting, 10),
+						}[:len(header)]
+					}))
 				})
 			})
 		},

@@ -99,6 +99,9 @@ func limitArguments(l *record.Limit) []string {
 	if burst := cmp.Or(l.Burst, l.Limit); l.Algorithm == record.TokenBucket && burst > 0 {
 		add("--burst", fmt.Sprint(burst))
 	}
+	if l.Wait != 0 {
+		add("--wait", (time.Duration(l.Wait) * time.Millisecond).String())
+	}
 	if l.Refuse {
 		add("--failure-mode", "refuse")
 	}
