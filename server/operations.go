@@ -61,6 +61,7 @@ func (s *Server) buildArchive(self record.Principal) {
 	s.registry.MustRegister(s.archiver)
 	if s.c.Backup.Store != nil {
 		s.node.Duty("backup", s.archiver.BackUp)
+		s.node.Watch(s.archiver.Changed)
 		s.node.Duty("verify", s.archiver.Check)
 		s.node.Duty("prune", s.archiver.Retain)
 		s.node.Duty("watch", s.archiver.Watch)

@@ -98,6 +98,17 @@ func (r *Root) Probe(ctx context.Context) error {
 	return nil
 }
 
+// Renew wraps a new secret for the data sealed from now on. A KMS uses the latest version of its key for that,
+// whereas Probe accepts a secret under a version that is about to be retired. After an error, the previous secret
+// stays in use.
+func (r *Root) Renew(ctx context.Context) error {
+	if err := r.acquire(ctx, r.sharing); err != nil {
+		return err
+	}
+	defer func() { <-r.sharing }()
+	return r.renew(ctx)
+}
+
 // inUse returns the envelope for new objects without renewing it. It is empty if the Wrapper has never
 // produced an envelope.
 func (r *Root) inUse() envelope {

@@ -42,6 +42,9 @@ type LockedBackups struct {
 	Until   string   `json:"until"`   // time of the last backup
 	Keys    []string `json:"keys"`    // any one of these keys opens them
 	Kit     bool     `json:"kit"`     // the configured recovery kit is among the keys
+
+	Rejected bool `json:"rejected,omitempty"` // a token or KMS with such an ID is configured, but does not decrypt them
+	Latest   bool `json:"latest,omitempty"`   // they include the latest backup
 }
 
 // A PITRStretch is a range of a timeline in which every point can be restored.

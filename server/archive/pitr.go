@@ -112,6 +112,8 @@ type Archiver struct {
 	metrics *Metrics
 	wanted  flushTarget
 	scan    lagScan
+
+	resealed chan struct{} // capacity 1; signals a change of the key ring
 }
 
 // NewArchiver returns an Archiver and registers its peer RPC handlers, which let other nodes fetch
@@ -123,7 +125,7 @@ func NewArchiver(b *Backups, c ArchiverConfig) *Archiver {
 	if c.Metrics == nil {
 		c.Metrics = NewMetrics(nil)
 	}
-	a := &Archiver{Backups: b, c: c, pitr: b.c.PITR.withDefaults(), log: c.Logger, metrics: c.Metrics}
+	a := &Archiver{Backups: b, c: c, pitr: b.c.PITR.withDefaults(), log: c.Logger, metrics: c.Metrics, resealed: make(chan struct{}, 1)}
 	a.wanted.wake = make(chan struct{}, 1)
 	c.Peers.Handle(opEntries.ServedBy(a.serveEntries))
 	c.Peers.Handle(opFlush.ServedBy(a.serveFlush))
@@ -137,6 +139,7 @@ func NewArchiver(b *Backups, c ArchiverConfig) *Archiver {
 type archivePosition struct {
 	cluster record.ID
 	now     record.LogTime // log time of the latest entry
+	sealed  record.LogTime // when the key ring last changed
 	record.Archive
 }
 
@@ -158,5 +161,6 @@ func (b *Backups) position(ctx context.Context) (archivePosition, error) {
 	defer view.Close()
 	a, err := view.Archive()
 	b.expect(a)
-	return archivePosition{cluster: view.Meta().ClusterID, now: view.Meta().LogTime, Archive: a}, err
+	ring, _ := view.KeyRing() // a new cluster has none
+	return archivePosition{cluster: view.Meta().ClusterID, now: view.Meta().LogTime, sealed: ring.Updated, Archive: a}, err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -95,7 +96,7 @@ func (a *Archiver) Check(ctx context.Context, _ raftnode.Term) error {
 	defer a.c.Alarms.Clear(raftnode.AlarmHistory)
 	var listed, verified time.Time // last listing of the archived log, and last scheduled verification
 	damaged := false               // the last listing found damage, so list again on every check
-	return a.runScheduled(ctx, scheduledJob{name: "verify", alarm: raftnode.AlarmVerify, times: func() Times { return a.current().Schedule.Verify }, do: func(ctx context.Context) error {
+	return a.runScheduled(ctx, scheduledJob{name: "verify", alarm: raftnode.AlarmVerify, times: func() Times { return a.current().Schedule.Verify }, wake: a.resealed, do: func(ctx context.Context) error {
 		if a.pitr.Enabled && (damaged || time.Since(listed) >= baseCheck) {
 			listed = time.Now()
 			damaged = a.updateHistoryAlarm(ctx)
@@ -117,7 +118,8 @@ func (a *Archiver) Retain(ctx context.Context, _ raftnode.Term) error {
 type scheduledJob struct {
 	name  string
 	alarm string
-	times func() Times // additional times to wake up
+	times func() Times  // additional times to wake up
+	wake  chan struct{} // ends the wait after a success; can be nil
 	do    func(context.Context) error
 }
 
@@ -137,7 +139,7 @@ func (a *Archiver) runScheduled(ctx context.Context, c scheduledJob) error {
 		case err == nil:
 			backoff.Reset()
 			a.c.Alarms.Clear(c.alarm)
-			_ = wait.Sleep(ctx, c.times().wait(schedulePollInterval))
+			_ = wait.SleepOr(ctx, c.times().wait(schedulePollInterval), c.wake)
 		case fault.Of(err) == fault.Conflict:
 			a.log.Info("scheduled backup task postponed", "work", c.name, "reason", fault.As(err).Message)
 			_ = wait.Sleep(ctx, minSchedulePause)
@@ -242,6 +244,19 @@ func (p archivePosition) passed(l snapshot.Level) bool {
 	return v != nil && v.Backup == p.Backup.ID
 }
 
+// predatesReseal reports whether the key ring was sealed after the latest backup and the latest drill. A token
+// or KMS can then have another key under the same name, which does not open the backup.
+func (p archivePosition) predatesReseal() bool {
+	return p.Backup != nil && p.sealed > p.Backup.Taken && p.sealed.Time().After(p.verified(snapshot.LevelDrill))
+}
+
+// Changed processes state changes from this replica (see raftnode.Node.Watch). It does not block.
+func (a *Archiver) Changed(changes []fsm.Change) {
+	if slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Noun == fsm.ChangedKeyRing }) {
+		wait.Wake(a.resealed)
+	}
+}
+
 // verifyIfDue verifies the latest backup if that is due. It stores the wall clock time of a
 // scheduled verification in last, because the log time recorded by the cluster may be behind.
 func (a *Archiver) verifyIfDue(ctx context.Context, last *time.Time) error {
@@ -250,6 +265,9 @@ func (a *Archiver) verifyIfDue(ctx context.Context, last *time.Time) error {
 		return err
 	}
 	level, audit := at.verifyDue(a.current().Schedule, *last, time.Now())
+	if !a.current().Schedule.Verify.None() && len(a.Backups.c.Policy.Ring.Roots()) > 0 && at.predatesReseal() {
+		level = snapshot.LevelDrill
+	}
 	if level == "" {
 		return nil
 	}

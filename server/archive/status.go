@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -32,6 +33,8 @@ type Locked struct {
 	From, Until record.LogTime // log times of the first and last backup
 	Keys        []seal.KeyID   // any one of these keys opens them
 	Kit         bool           // the configured recovery kit is among the keys
+	Rejected    bool           // this node has a token or KMS with such an ID, but it does not decrypt them
+	Latest      bool           // they include the latest good backup
 }
 
 // Status returns the state of this node and the destination. An unreachable destination is reported
@@ -52,12 +55,33 @@ func (a *Archiver) Status(ctx context.Context) (Status, error) {
 	if s.Survey, s.Problem = a.Survey(ctx); s.Problem != nil {
 		return s, nil
 	}
-	for _, b := range s.Survey.Backups {
-		if b.Good() {
-			s.Survey.Locked, s.NewestPlain = a.addLocked(s.Survey.Locked, b.Manifest), a.plain(b.Manifest)
-		}
+	good := slices.DeleteFunc(slices.Clone(s.Survey.Backups), func(b snapshot.Backup) bool { return !b.Good() })
+	rejected := a.countRejected(ctx, good)
+	for i, b := range good {
+		s.Survey.Locked, s.NewestPlain = a.addLocked(s.Survey.Locked, b.Manifest, i < rejected), a.plain(b.Manifest)
+	}
+	if n := len(s.Survey.Locked); n > 0 {
+		s.Survey.Locked[n-1].Latest = s.Survey.Locked[n-1].Until == good[len(good)-1].State.LogTime
 	}
 	return s, nil
+}
+
+// countRejected returns how many of the oldest backups this node's tokens and KMSs do not decrypt now. The ID of such a
+// key stays the same when the key is recreated or an old version is retired, so it takes a request. A key that
+// does not respond counts as a rejection, because a restore would fail too.
+func (b *Backups) countRejected(ctx context.Context, list []snapshot.Backup) int {
+	ctx, cancel := context.WithTimeout(ctx, seal.RootTimeout/2)
+	defer cancel()
+	backups, err := b.backups(ctx)
+	opens := func(i int) bool { return err == nil && backups.TestKeys(ctx, list[i].Manifest) == nil }
+	first := slices.IndexFunc(list, func(x snapshot.Backup) bool { return slices.ContainsFunc(x.Keys, b.c.Policy.Ring.Has) })
+	if first < 0 || len(b.c.Policy.Ring.Roots()) == 0 || opens(first) && opens(len(list)-1) {
+		return 0
+	}
+	if !opens(len(list) - 1) {
+		return len(list)
+	}
+	return first + sort.Search(len(list)-first, func(i int) bool { return opens(first + i) })
 }
 
 // plain reports whether a backup is not encrypted, although this node encrypts backups.
@@ -66,20 +90,20 @@ func (b *Backups) plain(m snapshot.Manifest) bool {
 }
 
 // addLocked adds a backup to list if this node's keys do not open it, or the key ring in it.
-func (b *Backups) addLocked(list []Locked, m snapshot.Manifest) []Locked {
+func (b *Backups) addLocked(list []Locked, m snapshot.Manifest, rejected bool) []Locked {
 	keys := m.Keys
-	if len(keys) == 0 || slices.ContainsFunc(keys, b.c.Policy.Ring.Has) {
+	if rejected = rejected && slices.ContainsFunc(keys, b.c.Policy.Ring.Has); len(keys) == 0 || !rejected && slices.ContainsFunc(keys, b.c.Policy.Ring.Has) {
 		keys = m.State.RootKeys()
 		if len(keys) == 0 || b.c.Keys == nil || slices.ContainsFunc(b.c.Keys.Openers(), func(id seal.KeyID) bool { return slices.Contains(keys, id) }) {
 			return list
 		}
 	}
-	if n := len(list); n > 0 && seal.SameKeys(list[n-1].Keys, keys) {
+	if n := len(list); n > 0 && seal.SameKeys(list[n-1].Keys, keys) && list[n-1].Rejected == rejected {
 		list[n-1].Backups, list[n-1].Until = list[n-1].Backups+1, m.State.LogTime
 		return list
 	}
 	kit := slices.ContainsFunc(b.c.Policy.Ring.Kits(), func(k seal.PublicKit) bool { return slices.Contains(keys, k.ID()) })
-	return append(list, Locked{1, m.State.LogTime, m.State.LogTime, keys, kit})
+	return append(list, Locked{1, m.State.LogTime, m.State.LogTime, keys, kit, rejected, false})
 }
 
 // A Point is a landmark on a timeline that helps an operator choose a recovery target.

@@ -73,14 +73,18 @@ func (k *KeyRing) StoredHead(ctx context.Context, mode raftnode.ReadMode) []byte
 	return seal.ValueHead(stored.Sealed)
 }
 
-// refreshRoots probes this node's tokens and KMSs, and returns the keys that failed. A root otherwise reuses one
-// secret for a day, which an earlier key of the same name could have wrapped.
+// refreshRoots makes this node's tokens and KMSs wrap a new secret, and returns the keys that failed. A root
+// otherwise reuses one secret for a day, which an earlier key or version of the same name could have wrapped.
 func (r *Rotation) refreshRoots(ctx context.Context) (failed []seal.KeyID) {
 	roots := r.c.Keys.root.Load().Roots()
 	errs := make([]error, len(roots))
 	var crew supervise.Crew
 	for i, root := range roots {
-		crew.Go(func() { errs[i] = root.Probe(ctx) })
+		crew.Go(func() {
+			if root.Renew(ctx) != nil { // the previous secret can still be usable
+				errs[i] = root.Probe(ctx)
+			}
+		})
 	}
 	crew.Wait()
 	r.woken.Store(true) // a probe could have found a recreated key

@@ -37,9 +37,11 @@ var errResealPending error = fault.New(fault.Unavailable, "the key was recreated
 // probes them when the key ring changes, because another node could have found a recreated key. This node would
 // otherwise continue to seal for the earlier key.
 func (k *Custody) watchRoots(ctx context.Context) {
-	for {
+	for previous := k.c.Ring.Report().Head; ; {
 		ring := k.c.Ring.Report()
-		k.probe(ctx)
+		replaced := previous != nil && !bytes.Equal(previous, ring.Head)
+		previous = ring.Head
+		k.probe(ctx, replaced)
 		// Any caller's failed probe shortens the pause, so that the alarm clears soon after the key works again.
 		if !awaitEither(ctx, probeEvery-probeFailing, ring.Replaced, k.probeFailed) || !awaitEither(ctx, probeFailing, ring.Replaced, nil) {
 			return
@@ -47,8 +49,9 @@ func (k *Custody) watchRoots(ctx context.Context) {
 	}
 }
 
-// probe tests all root keys concurrently and reports whether all of them work.
-func (k *Custody) probe(ctx context.Context) bool {
+// probe tests all root keys concurrently and reports whether all of them work. If renew is set, each token and KMS
+// must also wrap a new secret.
+func (k *Custody) probe(ctx context.Context, renew bool) bool {
 	select {
 	case k.probing <- struct{}{}:
 		defer func() { <-k.probing }()
@@ -59,7 +62,7 @@ func (k *Custody) probe(ctx context.Context) bool {
 	var crew supervise.Crew
 	for i, e := range k.c.Roots.Entries {
 		crew.Go(func() {
-			if found[i] = k.probeKey(ctx, e); ctx.Err() == nil { // recorded now, because another key could hang
+			if found[i] = k.probeKey(ctx, e, renew); ctx.Err() == nil { // recorded now, because another key could hang
 				k.mu.Lock()
 				defer k.mu.Unlock()
 				k.probeErrs[i], k.probedHeads[i] = found[i], k.c.Ring.Report().Head
@@ -97,14 +100,18 @@ func (k *Custody) probe(ctx context.Context) bool {
 // ProbeKeys probes the root keys, and reports whether they decrypt the stored key ring without cached secrets. If a
 // key was recreated, it first waits for the reseal.
 func (k *Custody) ProbeKeys(ctx context.Context) bool {
-	k.probe(ctx) // one working key is enough
+	k.probe(ctx, false) // one working key is enough
 	return k.c.Ring.TryHead(ctx, k.c.Ring.StoredHead(ctx, raftnode.Any), true) == nil
 }
 
 // probeKey tests the root key e. If e is in a token or a KMS, it must also decrypt its entries in the key ring and
 // the data keys. If it was recreated, probeKey waits until both are sealed only for the new key.
-func (k *Custody) probeKey(ctx context.Context, e rootkey.Entry) error {
-	if err := e.Probe(ctx); err != nil {
+func (k *Custody) probeKey(ctx context.Context, e rootkey.Entry, renew bool) error {
+	test := e.Probe
+	if renew && e.Root() != nil {
+		test = e.Root().Renew
+	}
+	if err := test(ctx); err != nil {
 		return err
 	}
 	k.c.Rotation.Wake()

@@ -43,7 +43,7 @@ type keysRequest struct {
 func (k *Custody) serve(ctx context.Context, _ peer.From, q keysRequest) (adminapi.NodeKeys, error) {
 	if q.Test {
 		k.latestHead(ctx)
-		k.probe(ctx)
+		k.probe(ctx, true)
 	}
 	n := k.localReport(q.Measure)
 	files := k.reportKeyFiles(ctx, &n)

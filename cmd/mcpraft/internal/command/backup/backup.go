@@ -43,7 +43,8 @@ func newBackupStatusCommand(a *cli.App) *cobra.Command {
 		Long: `Show what would be lost if every node were lost now, what can be restored, when the
 last backup, verification and restore drill ran, and when the next ones are due. With
 --exit-code, the command exits with code 8 if there is no backup, no backup was
-verified, the log archive has gaps, or the destination cannot be read.`,
+verified, the log archive has gaps, the destination cannot be read, or the node's keys
+do not open the latest backup.`,
 		Example: `  mcpraft backup status
   mcpraft backup status --exit-code -o json | jq -r .next_backup`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -55,7 +56,7 @@ verified, the log archive has gaps, or the destination cannot be read.`,
 				if err := a.Show(s, func(p *cli.Page) { drawBackupStatus(p, s) }); err != nil {
 					return err
 				}
-				if exit && (s.PITR.Backup == "" || s.Verified == nil || s.PITR.Problem != "" || len(s.PITR.Gaps) > 0) {
+				if exit && (s.PITR.Backup == "" || s.Verified == nil || s.PITR.Problem != "" || len(s.PITR.Gaps) > 0 || isLatestLocked(s.PITR)) {
 					return cli.ExitDegraded
 				}
 				return nil

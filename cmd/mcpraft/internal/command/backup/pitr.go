@@ -60,7 +60,7 @@ is disabled.`,
 				if err := a.Show(s, func(p *cli.Page) { drawPITR(p, s) }); err != nil {
 					return err
 				}
-				if exit && (!s.Enabled || s.Problem != "" || len(s.Gaps) > 0) {
+				if exit && (!s.Enabled || s.Problem != "" || len(s.Gaps) > 0 || isLatestLocked(s)) {
 					return cli.ExitDegraded
 				}
 				return nil
@@ -97,6 +97,9 @@ func drawRecoverability(p *cli.Page, s adminapi.PITR) {
 	case len(s.Restorable) == 0:
 		p.Line("Nothing can be restored yet: there is no backup.")
 	}
+	if isLatestLocked(s) {
+		s.Restorable = nil
+	}
 	for _, r := range s.Restorable {
 		if r.First == r.Last {
 			p.Line("Restorable: %s (index %d), on timeline %s.", r.From, r.First, r.Timeline)
@@ -106,6 +109,9 @@ func drawRecoverability(p *cli.Page, s adminapi.PITR) {
 	}
 	for _, l := range s.Locked {
 		needs := "a key that is not configured"
+		if l.Rejected {
+			needs = "a key that was replaced or does not respond"
+		}
 		if l.Kit {
 			needs = "the recovery kit (--kit) or " + needs
 		}
@@ -124,6 +130,8 @@ func lossOf(s adminapi.PITR) string {
 	switch {
 	case s.ArchivedIndex == 0 && s.Backup == "":
 		return "If every node failed now, all data would be lost."
+	case isLatestLocked(s):
+		return "If every node failed now, a restore would fail: this node's keys do not open the latest backup. Run mcpraft keys test, and then: mcpraft backup run"
 	case s.ArchivedIndex == 0:
 		return "If every node failed now, all changes since the latest backup would be lost."
 	case s.LagSeconds == 0:
@@ -131,6 +139,10 @@ func lossOf(s adminapi.PITR) string {
 	}
 	lag := time.Duration(math.Ceil(s.LagSeconds)) * time.Second
 	return fmt.Sprintf("If every node failed now, the last %s of changes would be lost.", lag)
+}
+
+func isLatestLocked(s adminapi.PITR) bool {
+	return slices.ContainsFunc(s.Locked, func(l adminapi.LockedBackups) bool { return l.Rejected && l.Latest })
 }
 
 func gapsInWords(n int) string {
