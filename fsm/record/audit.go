@@ -91,6 +91,10 @@ var (
 	auditArguments = []AuditArguments{ArgumentNames, ArgumentsNone, ArgumentsHashed, ArgumentsPlain}
 )
 
+// SCIMIssuer is the issuer of the actor in the audit events of SCIM changes. Its subject is the name of the
+// identity provider.
+const SCIMIssuer = "scim"
+
 // ErrorsText is the value of AuditRule.Errors that also records an upstream's error message.
 const ErrorsText = "text"
 

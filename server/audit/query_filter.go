@@ -2,9 +2,11 @@ package audit
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 	"strings"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -40,14 +42,16 @@ type Filter struct {
 // Outcomes lists the possible outcomes of an event.
 var Outcomes = []string{"ok", "tool_error", "failed", "refused", "lost", "began"}
 
-// Actions lists the actions that are not named after a permission.
-var Actions = []string{
-	"auth.refused", "sessions.open", "sessions.end", "sessions.listen", "resources.subscribe", "resources.unsubscribe", "subscriptions.listen",
-	"audit.missing", "audit.begin", "audit.trim", "cluster.upgrade", "cluster.restore", "request", "notification", "answer", "other",
-	"prompts.list", "resources.list", "templates.list", "completion.complete", "logging.set_level", "server.discover", "ping",
-	"skills.list", "skills.get", "tasks.poll", "tasks.result", "tasks.update", repeatedResult, sandboxConnect,
-	"events.list", "events.poll", "events.stream", "events.subscribe", "events.unsubscribe", "signins.exchange",
-}
+// Actions lists the actions of messages, commands and the node's own events. Admin operations are named after
+// their permissions.
+var Actions = func() []string {
+	list := append(fsm.Actions(), "audit.missing", "audit.begin", "audit.trim", "signins.exchange", repeatedResult, sandboxConnect)
+	for _, a := range slices.AppendSeq([]action{deleteAction, listening, unreadAction, anonymousAction, notification, responseAction, other}, maps.Values(actions)) {
+		list = append(list, a.name)
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
+}()
 
 // A matcher is a compiled Filter.
 type matcher struct {

@@ -38,7 +38,7 @@ func auditView(ctx context.Context, c *operation.Call, o adminapi.ReadOptions) (
 // Audit returns one page of the events that r selects.
 func (h *Handlers) Audit(ctx context.Context, c *operation.Call, r *adminapi.AuditRequest) (adminapi.AuditPage, adminapi.Info, error) {
 	page := adminapi.AuditPage{Page: adminapi.Page[adminapi.AuditRow]{Items: []adminapi.AuditRow{}}}
-	q, err := h.auditQuery(ctx, c, r)
+	q, misspelled, err := h.auditQuery(ctx, c, r)
 	if err != nil {
 		return page, adminapi.Info{}, err
 	}
@@ -53,6 +53,9 @@ func (h *Handlers) Audit(ctx context.Context, c *operation.Call, r *adminapi.Aud
 		if page.Omitted, err = audit.OmittedCalls(view); err != nil {
 			return page, info, err
 		}
+	}
+	if misspelled != nil && r.Cursor == "" && !h.anyMatch(ctx, view, audit.Filter{Action: q.Filter.Action, Users: q.Filter.Users}) {
+		return page, adminapi.Info{}, misspelled
 	}
 	found, err := find(ctx, view, q)
 	if err != nil {
@@ -74,12 +77,20 @@ func (h *Handlers) Audit(ctx context.Context, c *operation.Call, r *adminapi.Aud
 	return page, info, nil
 }
 
-// auditQuery validates r and resolves the names in its filter.
-func (h *Handlers) auditQuery(ctx context.Context, c *operation.Call, r *adminapi.AuditRequest) (*audit.Query, error) {
+// anyMatch reports whether a search finds an event that matches f.
+func (h *Handlers) anyMatch(ctx context.Context, view *fsm.View, f audit.Filter) bool {
+	found, err := h.Reader.Find(ctx, view, &audit.Query{Limit: 1, Filter: f})
+	return err == nil && len(found.Rows) > 0
+}
+
+// auditQuery validates r and resolves the names in its filter. misspelled describes an action or an issuer that
+// this node does not know. It is an error only if no event has that name, because the log can come from another
+// release or configuration.
+func (h *Handlers) auditQuery(ctx context.Context, c *operation.Call, r *adminapi.AuditRequest) (q *audit.Query, misspelled, err error) {
 	if r.Limit > adminapi.MaxAuditRows {
-		return nil, fault.New(fault.Invalid, "invalid limit %d: must be at most %d", r.Limit, adminapi.MaxAuditRows)
+		return nil, nil, fault.New(fault.Invalid, "invalid limit %d: must be at most %d", r.Limit, adminapi.MaxAuditRows)
 	}
-	q := &audit.Query{Oldest: r.Oldest, Limit: int(r.Limit), Filter: audit.Filter{Text: r.Text}}
+	q = &audit.Query{Oldest: r.Oldest, Limit: int(r.Limit), Filter: audit.Filter{Text: r.Text}}
 	if q.Limit == 0 {
 		q.Limit = adminapi.DefaultListLimit
 	}
@@ -90,34 +101,36 @@ func (h *Handlers) auditQuery(ctx context.Context, c *operation.Call, r *adminap
 		q.Filter.Until = r.Until.Time().UnixMicro()
 	}
 	if r.Since != 0 && r.Until != 0 && r.Until <= r.Since {
-		return nil, fault.New(fault.Invalid, "invalid until %v: must be later than since %v", r.Until, r.Since)
+		return nil, nil, fault.New(fault.Invalid, "invalid until %v: must be later than since %v", r.Until, r.Since)
 	}
 	if err := setDetailFilters(&q.Filter, &r.AuditFilter); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if r.Action != "" {
-		if err := knownAction(r.Action); err != nil {
-			return nil, err
-		}
-		q.Filter.Action = r.Action
+		q.Filter.Action, misspelled = r.Action, knownAction(r.Action)
 	}
 	if r.User != "" || r.Resource != "" {
 		n, err := h.Names.NewResolver(ctx, c)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if q.Filter.Users, err = auditUsers(n, r.User); err != nil {
-			return nil, err
+			s, invalid := record.ParseSubject(lookup.WithKind(r.User))
+			if invalid != nil || s.Kind != record.SubjectUser || fault.Of(err) != fault.Invalid {
+				return nil, nil, err
+			}
+			if q.Filter.Users = []string{s.String()}; s.Issuer != record.SCIMIssuer {
+				misspelled = err
+			}
 		}
 		if r.Resource != "" {
 			if q.Filter.On, err = n.Pattern("resource", r.Resource); err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 		}
 	}
-	var err error
 	q.After, err = parseCursor(r.Cursor)
-	return q, err
+	return q, misspelled, err
 }
 
 // auditUsers returns the users that a user filter matches. A bare name matches that name at every
@@ -144,8 +157,8 @@ func auditUsers(n *lookup.Resolver, text string) ([]string, error) {
 	return n.AuditUsersCalled(text, users)
 }
 
-// knownAction rejects an action that no event can have. A misspelled action would match nothing and
-// wrongly suggest that nothing happened.
+// knownAction rejects an action that is not in the tables of the code that writes events.
+// A misspelled action would match nothing and wrongly suggest that nothing happened.
 func knownAction(text string) error {
 	known := slices.Concat(operation.Permissions(), audit.Actions)
 	known = slices.DeleteFunc(known, func(one string) bool { return one == access.MayGrant }) // its uses are audited as access.change
