@@ -327,7 +327,7 @@ func newAuditSettingsCommand(a *cli.App) *cobra.Command {
 	var to adminapi.AuditSettings
 	var keepFor time.Duration
 	var keep notation.Size
-	var rules string
+	var rules, recordErrors string
 	cmd := &cobra.Command{
 		Use:   "settings",
 		Short: "Show or change the audit log settings",
@@ -346,6 +346,7 @@ matching rule applies. Define rules in a YAML or JSON file:
     level: none               # only denials; "everything" adds lists and pings`,
 		Example: `  mcpraft audit settings
   mcpraft audit settings --calls --max-age 30d --max-size 20GiB
+  mcpraft audit settings --record-errors crm
   mcpraft audit settings --rules audit-rules.yaml`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -380,6 +381,14 @@ matching rule applies. Define rules in a YAML or JSON file:
 						any = true
 					}
 				}
+				if changed("record-errors") {
+					if _, _, err := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: recordErrors}); fault.Of(err) == fault.NotFound || fault.Of(err) == fault.Invalid {
+						return err
+					}
+					if r.Rules, any = withErrorText(r.Rules, recordErrors), true; !r.Calls {
+						a.Note("warning: calls are not logged, so neither are their errors; to log them, add --calls")
+					}
+				}
 				if any {
 					r.IfMatch = info.Revision
 					if _, _, err := c.PutAuditSettings(ctx, r); err != nil {
@@ -400,6 +409,7 @@ matching rule applies. Define rules in a YAML or JSON file:
 	f.Lookup("max-size").DefValue = ""
 	f.StringVar(&to.WhenFull, "when-full", "", "action when a node cannot write events: refuse (reject requests) or drop (discard and count events)")
 	f.StringVar(&to.Usage, "usage", "", "`MODE` of usage history: users, totals (no users), off, or default (users with --calls, otherwise totals)")
+	f.StringVar(&recordErrors, "record-errors", "", "add rules that record the error messages of this `SERVER`, without secrets")
 	f.StringVar(&rules, "rules", "", "`FILE` that contains all rules, or - for standard input")
 	return cmd
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/devnode"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/manifest"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/nodeconf"
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/recent"
 	"github.com/mcpraft/mcpraft/internal/redact"
@@ -28,6 +30,7 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/auth"
 )
 
 func newServerCommand(a *cli.App) *cobra.Command {
@@ -251,6 +254,13 @@ func serverConfig(a *cli.App, loaded *config.Loaded, log *slog.Logger) (_ server
 		State:    stateDirectory(a, &c.State),
 		Drain:    c.Shutdown.Drain.Std(),
 		Logger:   log,
+	}
+	if slices.ContainsFunc(options.Static, func(s auth.Static) bool { return s.Method == auth.MethodDev }) {
+		// The user of a dev cluster is also its administrator, and needs the servers' messages.
+		result.Seed.Audit.Rules = []record.AuditRule{{Errors: record.ErrorsText}}
+		for _, r := range c.AuditSettings().Rules {
+			result.Seed.Audit.Rules[0].Arguments = r.Arguments
+		}
 	}
 	result.Certificates = certificatesInUse(loaded, &result)
 	result.Node.Encryption = c.Encryption.Settings(roots.Ring())
