@@ -67,6 +67,9 @@ const FixedHeadersSince = 6
 // OmitResourceSince is the cluster version from which a login can omit the resource indicator.
 const OmitResourceSince = 6
 
+// RemovedToolsSince is the cluster version from which a listing names the removed tools that rules match.
+const RemovedToolsSince = 7
+
 // Newers lists the version gates for additions to existing commands. A new command has its version
 // in kinds instead. Only tests that simulate a newer release modify Newers.
 var Newers = []Newer{
@@ -241,6 +244,10 @@ var Newers = []Newer{
 	{ApproverSince, "an API token with the built-in role approver", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutToken)
 		return ok && slices.ContainsFunc(c.Token.Roles, func(h record.HeldRole) bool { return h.BuiltIn })
+	}},
+	{RemovedToolsSince, "a listing that names removed tools", func(p *Proposal) bool {
+		c, ok := p.Command.(*SwapSlice)
+		return ok && len(c.Slice.Removed) > 0
 	}},
 	{SkillsSince, "an upstream listing with skills", hasSkills},
 	{TasksSince, "a session with tasks", func(p *Proposal) bool {

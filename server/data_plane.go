@@ -35,6 +35,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/identity/authserver"
 	"github.com/mcpraft/mcpraft/server/internal/identity/challenges"
 	"github.com/mcpraft/mcpraft/server/internal/identity/provisioning"
+	"github.com/mcpraft/mcpraft/server/internal/identity/scim"
 	"github.com/mcpraft/mcpraft/server/internal/identity/users"
 	"github.com/mcpraft/mcpraft/server/internal/observability/problems"
 	"github.com/mcpraft/mcpraft/server/internal/observability/usage"
@@ -68,6 +69,7 @@ type dataPlane struct {
 	access          *access.Access // access rules
 	users           *users.Directory
 	provisioning    *provisioning.Reviewer
+	scim            *scim.Server
 	audit           *audit.Log
 	usage           *usage.Recorder
 	firewall        *firewall.Firewall

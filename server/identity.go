@@ -100,12 +100,13 @@ func (s *dataPlane) scimEndpoints() front.SCIMHandler {
 			}))
 		}
 	}
+	s.scim = scim.New(required(scim.Config{Replica: s.node, Issuers: issuers, PublicURL: s.publicURL(), Logger: s.log}))
 	if issuers == nil {
 		return nil
 	}
-	server := scim.New(required(scim.Config{Replica: s.node, Issuers: issuers, PublicURL: s.publicURL(), Logger: s.log}))
+	s.node.Watch(s.scim.Changed)
 	return func(w http.ResponseWriter, r *http.Request, path string, q *exchange.Request, authenticated func(record.Principal)) int {
-		return server.Serve(scim.Call{Writer: w, Request: r, Path: path, RequestID: q.ID, Origin: record.Origin{Address: q.Remote, Agent: q.Agent}, Authenticated: authenticated})
+		return s.scim.Serve(scim.Call{Writer: w, Request: r, Path: path, RequestID: q.ID, Origin: record.Origin{Address: q.Remote, Agent: q.Agent}, Authenticated: authenticated})
 	}
 }
 

@@ -100,6 +100,8 @@ func (c *Call) httpFailure() int {
 	return c.UpstreamStatus
 }
 
+func (c *Call) isPageForJSON() bool { return c.Cause == WebPage && c.UpstreamStatus/100 == 2 }
+
 func (c *Call) text() text {
 	switch code := c.Code(); {
 	case c.Outcome == "ok":
@@ -108,6 +110,8 @@ func (c *Call) text() text {
 		return noResult
 	case c.Repeat && c.Outcome == "lost":
 		return unknownRepeat
+	case c.isPageForJSON():
+		return pageForJSON
 	case c.Cause != code && table[c.Cause] != text{}: // a subcause
 		return table[c.Cause]
 	case code == Denied && c.Denial == "" && c.Guardrail != "":

@@ -10,6 +10,8 @@ type Outage struct {
 	Call
 	Connecting bool // the requests precede any call, so a test of the server repeats them
 	Process    bool // a node runs the server
+
+	Target string // of a redirect, quoted for a shell; can be empty
 }
 
 const (
@@ -36,7 +38,11 @@ var outageSteps = map[string]string{
 // Explain returns why the requests fail, and what an operator can do.
 func (o Outage) Explain() (sentence, next string) {
 	t, known := table[o.Cause]
-	if o.httpFailure() != 0 {
+	if o.Cause == Canceled {
+		t = abandoned
+	} else if o.isPageForJSON() {
+		t = pageForJSON
+	} else if o.httpFailure() != 0 {
 		t, o.Cause = table[HTTPStatus], HTTPStatus
 	} else if !known {
 		t.sentence = "The cause is unknown"
@@ -46,12 +52,16 @@ func (o Outage) Explain() (sentence, next string) {
 	switch status := o.httpFailure(); {
 	case o.InClients:
 		next = checkClient
+	case o.Target != "":
+		next = "If you trust the new address, run: mcpraft upstreams set {alias} --url " + o.Target
 	case status == 404:
 		next = "The server may have moved, and most MCP servers use the path /mcp. To check the URL, " + showServer
 	case statusSteps[status] != "":
 		next = statusSteps[status]
 	case o.Process && logged:
 		next = table[ProcessExited].next
+	case o.Connecting && o.Cause == NotMCP:
+		next = t.next
 	case !known, o.Connecting && (replaced != "" || !IsError(o.Cause)):
 		next = "For the reason, " + testServer
 	default:

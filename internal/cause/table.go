@@ -12,14 +12,14 @@ const (
 	tryAgain         = "If this continues, give the request ID to an administrator."
 	checkClient      = "The client runs this server. Read the server's log in the client, and restart the client."
 
+	movedAPI     = "The API has moved, or redirects to a sign-in page. The client received the new address. To compare it with the base URL, " + showServer
 	requestAgain = "Call again to request a new approval."
 
 	showServer   = "run: mcpraft upstreams show {alias}"
 	testServer   = "run: mcpraft upstreams test {alias}"
 	showApproval = "run: mcpraft approvals {approval}"
 	userCalls    = "To see the user's other calls, run: mcpraft calls ls --user {user}"
-	readMessage  = "The client received the server's message. To record such messages, put the rule {on: [server/{alias}], errors: text} " +
-		"in FILE with your other audit rules, which FILE replaces, and run: mcpraft audit settings --rules FILE"
+	readMessage  = "The client received the server's message. To record such messages, run: mcpraft audit settings --record-errors {alias}"
 )
 
 var table = map[string]text{
@@ -151,7 +151,7 @@ var table = map[string]text{
 	EmptyResponse:        {"{server} ended its response without a message", "Read the server's log at the time of the call. To test the server now, " + testServer, tryAgain},
 	UnsupportedEncoding:  {"{server} compressed its response in an unsupported way", "Make the server or its proxy honor Accept-Encoding: identity, and " + testServer, askAdministrator},
 	UnsupportedVersion:   {"The gateway and {server} did not agree on a protocol version", "For the versions, " + testServer, askAdministrator},
-	Redirect:             {"{server} redirects to another URL", "Register the final URL. To see the current URL, " + showServer, askAdministrator},
+	Redirect:             {"{server} redirects to another URL", "Register the final URL. To see it, " + testServer, askAdministrator},
 	SessionsLost:         {"{server} keeps losing its sessions", "It may be several replicas behind a load balancer. If its name resolves to all of them, run: mcpraft upstreams set {alias} --balance dns", askAdministrator},
 	NotStarted:           {"The program of {server} could not be started", "For the reason, run: mcpraft upstreams logs {alias}", askAdministrator},
 }
@@ -170,6 +170,7 @@ var denials = map[string]text{
 
 // statusSteps refines the next step of HTTPStatus.
 var statusSteps = map[int]string{
+	301: movedAPI, 302: movedAPI, 307: movedAPI, 308: movedAPI,
 	401: "The server rejected the gateway's credential, or needs one. To check it, " + showServer,
 	403: "Check what the server allows for the account or credential that the gateway uses. To see which one that is, " + showServer,
 	404: "At a REST API, the requested object may not exist. To check the URL, " + showServer,
@@ -178,6 +179,15 @@ var statusSteps = map[int]string{
 }
 
 var (
+	abandoned = text{
+		sentence: "{server} did not respond, and the clients gave up",
+		next:     "Check whether the server hangs. If its tools need more time, increase the clients' timeouts. " + listFailures,
+	}
+	pageForJSON = text{
+		"{server} responded with an HTML page instead of JSON (HTTP {status})",
+		"The client received the page. Check for a proxy's sign-in page, an expired credential or a wrong base URL. To see the URL and the credential, " + showServer,
+		askAdministrator,
+	}
 	checkFailed = text{
 		"{guardrail} blocked a message, because its check failed",
 		"If the guardrail calls a service, repair that service. For the error, run: mcpraft guardrails ls",

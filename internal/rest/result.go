@@ -43,6 +43,12 @@ func (r *Request) Succeeded(status int) bool {
 	return status < http.StatusMultipleChoices || status == http.StatusSeeOther && r.Method != http.MethodGet && r.Method != http.MethodHead
 }
 
+// ExpectsJSON reports whether r prefers a response in JSON.
+func (r *Request) ExpectsJSON() bool {
+	preferred, _, _ := strings.Cut(cmp.Or(r.tool.operation.Accept, defaultAccept), ",")
+	return MediaOf(preferred) == JSON
+}
+
 // Result maps a response to a tools/call result, and reports whether it embeds a resource. mask removes
 // secrets from each text, after its escapes are decoded.
 func (r *Request) Result(res Response, mask func(string) string) (result []byte, embeds bool) {

@@ -6,6 +6,8 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/server/admin/internal/apply"
 	"github.com/mcpraft/mcpraft/server/admin/internal/backups"
 	"github.com/mcpraft/mcpraft/server/admin/internal/cluster"
@@ -58,7 +60,7 @@ func (a *API) addTopics() {
 	toolAPI := &tools.Handlers{Names: names, LastSeen: c.LastSeen}
 	a.upstreams = &upstreams.Handlers{
 		Node: c.Node, Names: names, Tools: toolAPI, Upstreams: c.Upstreams, Sealer: c.Sealer, Assertions: c.Assertions, Keys: c.Keys, Connections: c.Connections,
-		Sources: c.Sources, SignInURL: c.SignInURL, Membership: c.Membership, Numbers: c.Numbers, Refresh: c.Refresh, TryUpstream: c.TryUpstream,
+		Sources: c.Sources, SignInURL: c.SignInURL, Membership: c.Membership, Refresh: c.Refresh, TryUpstream: c.TryUpstream,
 		CheckSecret: c.CheckSecret, Outcomes: c.Outcomes, FailingUpstreams: c.FailingUpstreams, LastResponses: c.LastResponses,
 	}
 	a.roles = &roles.Handlers{
@@ -129,4 +131,20 @@ func (a *API) SettingsMismatch(ctx context.Context) string { return a.cluster.Se
 // and authorizes nothing.
 func (a *API) UpstreamStates(ctx context.Context, view *fsm.View, aliases []string) ([]adminapi.Upstream, error) {
 	return a.upstreams.UpstreamStates(ctx, view, aliases)
+}
+
+// unfilteredStatus returns the cluster's status as a full administrator sees it.
+func (a *API) unfilteredStatus(ctx context.Context) (status adminapi.ClusterStatus, err error) {
+	defer func() {
+		if v := recover(); v != nil { // the other metrics are still needed
+			p := supervise.Caught(v)
+			a.log.Error("cannot compute the list of problems", "panic", p.Value, "stack", string(p.Stack))
+			err = fault.New(fault.Internal, "internal error")
+		}
+	}()
+	c := &operation.Call{State: a.state, Route: a.routes[adminapi.OpClusterStatus.String()], All: true}
+	c.Caller = exchange.Caller{Principal: record.Principal{Issuer: record.NodeIssuer, Subject: a.c.Node}, Method: auth.MethodToken, Admin: true}
+	c.Rights = a.c.Access.Now().Of(&c.Caller)
+	status, _, err = a.cluster.ClusterStatus(ctx, c, new(adminapi.ClusterStatusRequest))
+	return status, err
 }

@@ -28,6 +28,8 @@ const (
 	ProblemUpstreamDegraded = "upstream_degraded"
 	ProblemUpstreamLogin    = "upstream_login"
 	ProblemUpstreamReview   = "upstream_review"
+	ProblemRuleUnmatched    = "rule_unmatched" // a server has renamed or removed the last tool that a rule matched
+	ProblemSCIM             = "scim"           // a change by an identity provider has failed
 )
 
 // String returns the text and the next step of p as one line.

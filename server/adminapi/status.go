@@ -45,6 +45,8 @@ type Status struct {
 	Sandbox *SandboxStatus `cbor:"31,keyasint,omitempty" json:"sandbox,omitempty"` // nil on a node of an older release
 
 	DiskWarning string `cbor:"32,keyasint,omitempty" json:"disk_warning,omitempty"` // set while the disk is filling up, before the alarm
+
+	Attention []Problem `cbor:"40,keyasint,omitempty" json:"attention,omitempty"` // the entries of ClusterStatus.Attention that only this node knows
 }
 
 // A Check is the result of one readiness check.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/internal/upstreams/toolrules"
 )
 
 // ListedName implements record.NameLookup for e. Hidden and held tools still have public names.
@@ -33,6 +34,14 @@ func (i *Item) MatchedBy(p record.Pattern) bool {
 		return p.MatchTool(i.toolName())
 	}
 	return p.Match(record.PatternOf(i.Kind), i.Alias, i.Name)
+}
+
+// SelectedBy is like CoveredBy if restricts is set, and otherwise like MatchedBy.
+func (i *Item) SelectedBy(p record.Pattern, restricts bool) bool {
+	if i.Kind != Tool {
+		return i.MatchedBy(p)
+	}
+	return p.MatchServer(i.Alias) && toolrules.Selects(p, restricts, i.toolName())
 }
 
 // CoveredBy is like MatchedBy, for the pattern of a restricting rule.

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/policy/approval"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -47,6 +48,7 @@ func (d *Door) sendRound(ctx context.Context, by upstream.Caller, t *Target, awa
 	free := c.phase == unsent && isFree(err) // first, so that canceled calls cannot flood an external check
 	if r.transmitted && err != nil && t.of != nil {
 		r.correctOutcome()
+		t.of.Outcome.Abandoned = t.of.Outcome.Cause == cause.Canceled && r.wasSilent()
 	} else if err != nil && t.of != nil && c.repeats == nil {
 		if canceled := c.canceled(); canceled != nil { // an interrupted check is not a denial
 			err = t.Reject(canceled)

@@ -44,7 +44,8 @@ type callState struct {
 	detached atomic.Bool // see Target.Detach
 	stored   atomic.Bool // see Target.TaintOnRead
 
-	followsTask atomic.Bool // the upstream runs the call as a task
+	followsTask atomic.Bool  // the upstream runs the call as a task
+	heard       atomic.Int64 // when the upstream last sent a message or received a reply, in Unix ms; see round.wasSilent
 
 	claim     atomic.Pointer[task.Claim] // of the latest request under the guardrail action once
 	abandoned atomic.Bool                // its client has left, so it must not be sent anymore

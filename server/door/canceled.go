@@ -3,6 +3,7 @@ package door
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -35,4 +36,15 @@ func (r *round) BeforeWrite() error {
 	c := r.target.call
 	c.writing.Store(true) // before the check, so that outlastClient never cancels a request that passes
 	return c.canceled()
+}
+
+// longSilence is shorter than the timeouts of common clients, which are 30 seconds or more.
+const longSilence = 20 * time.Second
+
+// wasSilent reports whether the upstream has had the request for a long time without sending anything. The
+// wait for an approval or for the client's input does not count, and a task can run for hours.
+func (r *round) wasSilent() bool {
+	c := r.target.call
+	since := max(r.by.Checked.UnixMilli(), c.heard.Load())
+	return r.mayHaveRun && !c.followsTask.Load() && time.Now().UnixMilli()-since >= longSilence.Milliseconds()
 }

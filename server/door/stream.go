@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"math"
 	"slices"
+	"time"
 
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -137,12 +139,15 @@ type inspectingSink struct {
 
 // Notification drops a notification that a guardrail blocks.
 func (s *inspectingSink) Notification(m *mcp.Message) {
+	s.target.call.heard.Store(time.Now().UnixMilli())
 	if m, err := s.toClient(s.ctx, m); err == nil {
 		s.Sink.Notification(m)
 	}
 }
 
 func (s *inspectingSink) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
+	s.target.call.heard.Store(math.MaxInt64) // the upstream waits for the client
+	defer func() { s.target.call.heard.Store(time.Now().UnixMilli()) }()
 	return s.ask(ctx, m, s.Sink.Ask)
 }
 

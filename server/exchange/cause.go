@@ -28,11 +28,20 @@ func (o Outcome) IsError() bool {
 	return o.Result != OK && !o.IsDenial() && (o.Cause == "" || cause.IsError(o.Cause))
 }
 
+// A redirection is an upstream's response that can name another URL.
+type redirection interface {
+	error
+	RedirectTarget() string
+}
+
 // explain adds the cause to the outcome of a request that failed with answer or err.
 func (o *Outcome) explain(answer *mcp.Message, err error) {
 	var status string
 	if f, ok := errors.AsType[*fault.Error](err); ok {
 		status, o.Rule = f.Details[mcp.DetailUpstreamStatus], f.Details[cause.DetailRule]
+	}
+	if r, ok := errors.AsType[redirection](err); ok {
+		o.Redirect = r.RedirectTarget()
 	}
 	switch known, ok := errors.AsType[cause.Error](err); {
 	case ok:
@@ -45,6 +54,8 @@ func (o *Outcome) explain(answer *mcp.Message, err error) {
 		o.Cause = cause.InvalidRequest
 	case o.Result == ToolError:
 		o.Cause, o.UpstreamStatus = cause.ToolError, answer.UpstreamStatus()
+	case answer.Err() == nil:
+		o.Cause, o.UpstreamStatus = cause.WebPage, answer.UpstreamStatus()
 	case answer.Err().Cause == "": // the upstream can have written its data
 		o.Cause, o.UpstreamStatus = cause.RPCError, answer.UpstreamStatus()
 	default:

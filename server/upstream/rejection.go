@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/internal/outbound"
+	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/pipe"
@@ -127,6 +128,7 @@ type rejection struct {
 	text       string       // sanitized start of a non-JSON-RPC body, for logs and errors
 	reason     string       // the explanation in the headers and body, for the caller
 	location   string       // redirect target
+	target     string       // see RedirectTarget
 	retryAfter time.Duration
 	challenge  oauth.Challenge
 	webPage    bool // the body is HTML
@@ -138,6 +140,9 @@ type rejection struct {
 	mayHaveRun   bool // the request can have run a tool
 	repeatedLoss bool // the request was not processed, because yet another session is lost; see sessionLosses
 }
+
+// RedirectTarget returns the absolute URL of a redirect, without its query and secrets, or "".
+func (r *rejection) RedirectTarget() string { return r.target }
 
 func (r *rejection) Error() string {
 	switch {
@@ -154,6 +159,11 @@ func (r *rejection) Error() string {
 // ignores read errors, because the status is what matters.
 func readRejection(ctx context.Context, b *body) *rejection {
 	r := &rejection{status: b.response.Status, location: sanitize(b.response.Header.Get("Location")), retryAfter: outbound.RetryAfter(b.response.Header, maxRetryAfter)}
+	if s := b.response.site; s != nil && r.status/100 == 3 && r.location != "" {
+		if to, err := s.url.Parse(r.location); err == nil && strings.HasPrefix(to.Scheme, "http") {
+			r.target = redact.URL(string(s.redact(ctx, []byte(to.Scheme+"://"+to.Host+to.EscapedPath()))))
+		}
+	}
 	r.challenge, r.proxy = oauth.ChallengeOf(b.response.Header), b.response.Proxy
 	data := b.prefix
 	switch b.format {

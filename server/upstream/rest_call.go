@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -218,11 +219,19 @@ func (c *call) restAnswer(res rest.Response) *mcp.Message {
 	switch {
 	case embeds: // a summary would hide the resource from the translation of URIs
 		return mcp.Answer(c.id, result)
+	case res.Status < http.StatusMultipleChoices && isPage(res) && c.rest.ExpectsJSON():
+		return mcp.ContentAnswer(c.id, result).WithUpstreamStatus(res.Status) // see exchange.OutcomeOf
 	case c.rest.Succeeded(res.Status):
 		return mcp.ContentAnswer(c.id, result)
 	}
 	result = mcp.WithField(result, strconv.AppendInt(nil, int64(res.Status), 10), "_meta", mcp.MetaUpstreamStatus)
 	return mcp.ContentAnswer(c.id, result).WithUpstreamStatus(res.Status)
+}
+
+// isPage reports whether res is a page for a browser. Some APIs label JSON as HTML, or serve HTML files.
+func isPage(res rest.Response) bool {
+	return bytes.HasPrefix(bytes.TrimLeft(res.Body, "\ufeff \t\r\n"), []byte("<")) &&
+		isMedia(res.Header.Get("Content-Type"), "text/html") && res.Header.Get("Content-Disposition") == ""
 }
 
 // sendREST sends one request, and records its outcome in the health of the site.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/shell"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -128,7 +129,9 @@ func (u *Upstreams) countTools(ctx context.Context, alias string) (r TrialResult
 // explain records a rejection in r. It returns a copy of e with a hint that does not assume that
 // the upstream is stored.
 func (r *TrialResult) explain(e *fault.Error, timedOut, signed bool) error {
+	var target string
 	if rejected, ok := errors.AsType[*rejection](e); ok {
+		target = rejected.target
 		r.Status, r.NeedsLogin = rejected.status, rejected.status == http.StatusUnauthorized && rejected.challenge.Metadata != ""
 	}
 	hint, _, _ := strings.Cut(e.Hint, ": mcpraft upstreams set")
@@ -136,6 +139,8 @@ func (r *TrialResult) explain(e *fault.Error, timedOut, signed bool) error {
 	switch {
 	case timedOut:
 		return fault.New(fault.Timeout, "the server did not respond in time").WithHint("check the URL, and that this node can reach it")
+	case target != "":
+		hint = "if you trust the new address, use --url " + shell.Quote(target)
 	case !signed && (r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden && e.RetryAfter == 0):
 		hint = "provide a credential that the server accepts"
 	case hint == "", e.Kind == fault.OutcomeUnknown:

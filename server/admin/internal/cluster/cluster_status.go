@@ -17,9 +17,9 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/observability/problems"
 )
 
-// clusterStatus combines the self-reported statuses of all members. It requires no leader and
+// ClusterStatus combines the self-reported statuses of all members. It requires no leader and
 // tolerates members that do not respond.
-func (h *Handlers) clusterStatus(ctx context.Context, c *operation.Call, r *adminapi.ClusterStatusRequest) (adminapi.ClusterStatus, adminapi.Info, error) {
+func (h *Handlers) ClusterStatus(ctx context.Context, c *operation.Call, r *adminapi.ClusterStatusRequest) (adminapi.ClusterStatus, adminapi.Info, error) {
 	here, info, err := h.localStatus(ctx, c, r.ReadOptions)
 	if err != nil {
 		return adminapi.ClusterStatus{}, info, err
@@ -70,11 +70,11 @@ func (h *Handlers) clusterStatus(ctx context.Context, c *operation.Call, r *admi
 	view.Access = c.Access.Now().Settings.Mode.String()
 	h.addUpstreams(ctx, c, &view)
 	queries.Wait()
-	if err := cmp.Or(addVersionHold(ctx, c, &view), h.addDirectories(ctx, c, &view)); err != nil {
+	if err := cmp.Or(addVersionHold(ctx, c, &view), h.addDirectories(ctx, c, &view), h.addUnmatchedRules(ctx, c, &view)); err != nil {
 		return adminapi.ClusterStatus{}, info, err
 	}
 	addNodeCertificates(&view, certificates)
-	addDiskWarnings(&view, own)
+	addNodeProblems(&view, own)
 	h.addUpstreamCertificates(ctx, &view)
 	h.addIgnoredAddresses(&view)
 	view.Notices = append(view.Notices, upstreams.UpdateNotices(ctx, c)...)
@@ -101,10 +101,13 @@ func addVersionHold(ctx context.Context, c *operation.Call, status *adminapi.Clu
 	return err
 }
 
-// addDiskWarnings lists the members whose disks are filling up. They do not degrade the cluster.
-func addDiskWarnings(view *adminapi.ClusterStatus, members []*adminapi.Status) {
+// addNodeProblems adds the members' own entries, and a warning for each disk that is filling up.
+func addNodeProblems(view *adminapi.ClusterStatus, members []*adminapi.Status) {
 	for _, s := range members {
-		if s != nil && s.DiskWarning != "" {
+		if s == nil {
+			continue
+		}
+		if problems.Add(view, s.Attention...); s.DiskWarning != "" {
 			view.Attention = append(view.Attention, adminapi.Problem{
 				Level: adminapi.ProblemWarn, Kind: adminapi.ProblemDiskSpace, Node: s.Node, Text: s.Node + ": " + s.DiskWarning,
 				NextStep: "Free up space, or enlarge the disk. The audit log is usually the largest part of the data directory.",

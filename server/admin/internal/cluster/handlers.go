@@ -58,7 +58,7 @@ func (h *Handlers) Routes() []*operation.Route {
 		operation.On(adminapi.OpDigest, h.digest),
 		operation.On(adminapi.OpWorkers, h.workers),
 		operation.On(adminapi.OpNumbers, h.nodeMetrics),
-		operation.On(adminapi.OpClusterStatus, h.clusterStatus),
+		operation.On(adminapi.OpClusterStatus, h.ClusterStatus),
 		operation.On(adminapi.OpLogs, h.logs),
 		operation.On(adminapi.OpSnapshot, h.snapshot).WithoutTimeout(),
 		operation.On(adminapi.OpDebug, h.debug).WithoutTimeout(),

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"iter"
+	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -39,7 +40,7 @@ func (h *Handlers) objectKind(of *record.Kind) *objects.Kind {
 		Document: func(o *record.Object) any { return adminapi.ObjectOf(o).Spec },
 		Detail: func(ctx context.Context, c *operation.Call, view *fsm.View, o *record.Object, shown *adminapi.Object) error {
 			spec, _ := o.Decode() // an object that cannot be decoded has no warnings
-			shown.Notes = append(h.specWarnings(view, spec), h.subjectWarnings(ctx, c, spec)...)
+			shown.Notes = append(h.specWarnings(view, spec), h.nameWarnings(ctx, c, view, spec)...)
 			shown.Notes = append(shown.Notes, listingWarnings(c, view, spec)...)
 			return nil
 		},
@@ -168,8 +169,8 @@ func (h *Handlers) specWarnings(view *fsm.View, spec record.Spec) []string {
 	}}.Warnings(g)
 }
 
-// subjectWarnings is like UnknownUserWarnings for the subjects in an object's spec.
-func (h *Handlers) subjectWarnings(ctx context.Context, c *operation.Call, spec record.Spec) []string {
+// nameWarnings reports the unknown users and tools in an object's spec.
+func (h *Handlers) nameWarnings(ctx context.Context, c *operation.Call, view *fsm.View, spec record.Spec) []string {
 	naming, ok := spec.(record.NamingSpec)
 	if !ok {
 		return nil
@@ -178,7 +179,11 @@ func (h *Handlers) subjectWarnings(ctx context.Context, c *operation.Call, spec 
 	if err != nil {
 		return nil // warnings are optional
 	}
-	return n.UnknownUserWarnings(subjectsNamed(naming))
+	warnings := n.UnknownUserWarnings(subjectsNamed(naming))
+	if g, ok := spec.(*record.Guardrail); ok {
+		return slices.Concat(warnings, n.UnmatchedTools(view, g.On, true), n.UnmatchedTools(view, g.Except, false))
+	}
+	return warnings
 }
 
 func subjectsNamed(spec record.NamingSpec) (subjects []string) {

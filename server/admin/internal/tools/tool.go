@@ -179,7 +179,7 @@ func countMatchingTools(edition *catalog.Edition, texts, of []string, show bool)
 	for _, tool := range edition.All.Items(catalog.Tool) {
 		hit := 0
 		for i := range patterns {
-			if tool.MatchedBy(patterns[i]) || !show && tool.CoveredBy(patterns[i]) {
+			if tool.SelectedBy(patterns[i], !show) {
 				matched[i], hit = true, 1
 			}
 		}

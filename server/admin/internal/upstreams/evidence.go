@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/internal/observability/problems"
+	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
@@ -20,7 +21,6 @@ import (
 type upstreamEvidence struct {
 	failing   []operation.NodeResponse[map[string]string]
 	responded []operation.NodeResponse[upstream.Responses]
-	errors    map[string]uint64
 	outcomes  problems.Report
 	unknown   []adminapi.Problem // the nodes whose outcomes are missing
 	members   int
@@ -45,7 +45,6 @@ func (h *Handlers) collectEvidence(ctx context.Context, view *fsm.View) (e upstr
 			e.responded = operation.QueryNodes(ctx, nodes, h.LastResponses)
 		}
 	})
-	e.errors = h.recentErrors(ctx, view)
 	crew.Wait()
 	return e
 }
@@ -53,7 +52,6 @@ func (h *Handlers) collectEvidence(ctx context.Context, view *fsm.View) (e upstr
 // apply completes u, whose listing and Health are set, and returns its state. Every display of an upstream's
 // health derives from the result.
 func (e *upstreamEvidence) apply(u *adminapi.Upstream) (state string) {
-	u.RecentErrors = e.errors[u.Alias]
 	for _, report := range e.failing {
 		known := func(h adminapi.UpstreamHealth) bool { return h.Node == report.Node && h.Failing && h.InUse }
 		if reason, failing := report.Value[u.Alias]; failing && !slices.ContainsFunc(u.Health, known) {
@@ -83,11 +81,12 @@ func (e *upstreamEvidence) apply(u *adminapi.Upstream) (state string) {
 	return state
 }
 
-// addProblems sets u.Attention. It must follow apply.
+// addProblems sets u.Attention and u.RecentErrors. It must follow apply.
 func (e *upstreamEvidence) addProblems(u *adminapi.Upstream, edition *catalog.Edition) {
-	evidence := problems.Evidence{Outcomes: e.outcomes[u.Alias], Members: e.members, Partial: len(e.unknown) > 0}
+	evidence := problems.Evidence{Outcomes: e.outcomes[u.Alias], Members: e.members}
 	if listing, ok := edition.All.Slice(u.Alias); ok {
 		evidence.Listing = listing.Failure
+		evidence.NoTools = listing.Empty() && mcp.Field(listing.Capabilities, "tools") != nil
 	}
 	u.Attention = problems.OfUpstream(u, evidence)
 }

@@ -34,9 +34,6 @@ type Handlers struct {
 	Membership interface {
 		Known() ([]adminapi.Member, error)
 	}
-	Numbers interface {
-		Numbers(ctx context.Context, node string, since adminapi.Time, step time.Duration) (adminapi.NodeNumbers, error)
-	}
 
 	Refresh func(ctx context.Context, alias string) (failure string, err error)
 

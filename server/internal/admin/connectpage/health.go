@@ -31,7 +31,9 @@ func (v *visit) statesOf(offers []*offer) (upstreamStates, error) {
 	})
 }
 
-func isFailure(p adminapi.Problem) bool { return p.Level == adminapi.ProblemFail }
+func affectsCalls(p adminapi.Problem) bool {
+	return p.Level == adminapi.ProblemFail || p.Kind == adminapi.ProblemUpstreamErrors || p.Kind == adminapi.ProblemUpstreamDegraded
+}
 
 // badgeOf returns the health of a server that consists of the given upstreams. It names no upstream and no
 // reason.
@@ -45,8 +47,7 @@ func (s upstreamStates) badgeOf(aliases []string) badge {
 		case slices.Contains([]string{"", adminapi.UpstreamDisabled, adminapi.UpstreamStarting, adminapi.UpstreamUnknown}, u.State),
 			u.State == adminapi.UpstreamNeedsLogin && u.Login.Mode == adminapi.LoginShared:
 			unusable++
-		case u.RecentErrors > 0, slices.ContainsFunc(u.Attention, isFailure),
-			slices.Contains([]string{adminapi.UpstreamFallback, adminapi.UpstreamDegraded, adminapi.UpstreamPartly}, u.State):
+		case slices.ContainsFunc(u.Attention, affectsCalls):
 			degraded++
 		case (u.Idle || !u.IsRecent(u.Responded)) && (idle == nil || u.Responded < idle.Responded):
 			idle = &u

@@ -77,6 +77,10 @@ type Config struct {
 // A Server serves the directories of all issuers. It starts no goroutines.
 type Server struct {
 	directories map[string]*directory
+	log         *slog.Logger
+
+	failureLog, rejectionLog *rate.Limiter
+	successes                atomic.Uint64 // increases with each successful change
 }
 
 // A directory is the state of one issuer on this node.
@@ -91,6 +95,7 @@ type directory struct {
 
 	recording  atomic.Bool // a request is committing the time of the last request
 	unreadable rate.Sometimes
+	failure    atomic.Pointer[failure]
 }
 
 // limits holds the limits on the requests for one resource type.
@@ -104,7 +109,7 @@ type slots chan struct{}
 
 // New returns a Server.
 func New(c Config) *Server {
-	s := &Server{directories: make(map[string]*directory)}
+	s := &Server{directories: make(map[string]*directory), log: c.Logger, failureLog: rate.NewLimiter(1, logBurst), rejectionLog: rate.NewLimiter(1, logBurst)}
 	for _, i := range c.Issuers {
 		d := &directory{
 			Issuer: i, replica: c.Replica, log: c.Logger.With("issuer", i.Name), base: c.PublicURL + "/scim/" + url.PathEscape(i.Name) + "/v2",
@@ -163,6 +168,7 @@ func (s *Server) Serve(c Call) int {
 	if err != nil {
 		res = errorResponse(c.Writer.Header(), c.Request, err)
 	}
+	s.recordOutcome(q, res, err != nil)
 	res.write(c.Writer)
 	if q.end(); err == nil {
 		q.recordRequest()
@@ -223,7 +229,7 @@ func (q *request) serveResource(t *resourceType, id string, l *limits, change fu
 }
 
 func (d *directory) actor() record.Principal {
-	return record.Principal{Issuer: "scim", Subject: d.Name}
+	return record.Principal{Issuer: record.SCIMIssuer, Subject: d.Name}
 }
 
 // authenticate responds to an unknown issuer as to a wrong token.

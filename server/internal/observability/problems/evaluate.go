@@ -124,6 +124,8 @@ func suspectOf(u *adminapi.Upstream, o Outcome) suspect {
 	case o.Activity >= Logins, status == http.StatusUnauthorized, status == http.StatusTooManyRequests,
 		o.Cause == cause.CredentialRejected, o.Cause == cause.CredentialUnusable, o.Cause == cause.HTTPStatus && status == http.StatusForbidden:
 		return account
+	case o.Cause == cause.Canceled, o.Cause == cause.WebPage && status < http.StatusMultipleChoices: // a slow query, or an odd path
+		return either
 	case o.Activity == Connections:
 		if separate && (o.Cause == cause.BadResponse || o.Cause == cause.RPCError || o.Cause == cause.ProcessExited || status == http.StatusBadRequest) {
 			return either

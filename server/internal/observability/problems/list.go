@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cause"
+	"github.com/mcpraft/mcpraft/internal/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -17,11 +19,12 @@ var activityNames = [activities]string{"calls", "connections", "tool lists", "lo
 type Evidence struct {
 	Outcomes []Outcome
 	Listing  record.ListFailure // why the last listing failed, if it did
+	NoTools  bool               // the listing declares tools, but has no items
 	Members  int                // the size of the cluster
-	Partial  bool               // the outcomes of some node are missing
 }
 
-// OfUpstream returns the problems of u, whose listing and health are set. Failures precede warnings.
+// OfUpstream returns the problems of u, whose listing and health are set. Failures precede warnings. It
+// sets u.RecentErrors.
 func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
 	if u.Disabled {
 		return nil
@@ -48,6 +51,9 @@ func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
 		} else {
 			o.Node = part.Node
 		}
+		if i := slices.IndexFunc(recent, func(r Outcome) bool { return r.Cause == o.Cause }); i >= 0 {
+			o.Target = recent[i].Target
+		}
 		_, next := explain(u, o)
 		add(adminapi.ProblemFail, adminapi.ProblemUpstreamDown, o.Cause, down, next)
 	}
@@ -64,8 +70,12 @@ func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
 		}
 	}
 	slices.SortStableFunc(list, bySeverity)
-	if len(list) == 0 && u.RecentErrors > 0 && (len(recent) > 0 || e.Partial) {
-		warn(adminapi.ProblemUpstreamErrors, "For their causes, run: mcpraft calls ls --on server/"+u.Alias+" --cause errors", "has errors: %d in the last minute", u.RecentErrors)
+	failed, of := lastMinute(recent, e.Outcomes)
+	if len(list) == 0 && failed > 0 && 10*failed >= of {
+		warn(adminapi.ProblemUpstreamErrors, "For their causes, run: mcpraft calls ls --on server/"+u.Alias+" --failed", "has errors: %d in the last minute", failed)
+	}
+	if len(list) > 0 {
+		u.RecentErrors = uint64(failed)
 	}
 
 	show, c := "For details, run: mcpraft upstreams show "+u.Alias, cmp.Or(u.Catalogue, new(adminapi.Catalogue))
@@ -82,16 +92,33 @@ func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
 	case adminapi.UpstreamPartly:
 		warn(adminapi.ProblemUpstreamDegraded, show, "is degraded: %s", c.Error)
 	}
+	if e.NoTools && len(list) == 0 {
+		warn(adminapi.ProblemUpstreamDegraded, "Check the server's configuration and credential, and then run: mcpraft upstreams refresh "+u.Alias, "is degraded: it lists no tools")
+	}
 	if c.Truncated {
 		warn(adminapi.ProblemUpstreamDegraded, show, "is degraded: it lists more items than the gateway accepts")
 	}
-	if n := cmp.Or(c.Unapproved, c.Held); n > 0 {
+	if n := c.Unapproved; n > 0 { // a rejected definition stays held, but has had its review
 		warn(adminapi.ProblemUpstreamReview, "To review them, run: mcpraft tools review "+u.Alias, "needs review: new or changed definitions (%d)", n)
 		if c.Held == 0 { // they are already in use
 			list[len(list)-1].Level = adminapi.ProblemNotice
 		}
 	}
 	return list
+}
+
+// lastMinute counts the failures of the last minute, and the latest requests of that minute. A missing login
+// is not an error.
+func lastMinute(failures, all []Outcome) (failed, of int) {
+	count := func(list []Outcome) (n int) {
+		for _, o := range list {
+			if o.Age < time.Minute.Milliseconds() && o.Activity < Logins && o.Cause != cause.LoginRequired {
+				n++
+			}
+		}
+		return n
+	}
+	return count(failures), min(count(all), window)
 }
 
 func loginStep(u *adminapi.Upstream) string {
@@ -110,9 +137,12 @@ func explain(u *adminapi.Upstream, o Outcome) (sentence, next string) {
 	case o.Cause == cause.LoginRequired && u.NeedsLogin():
 		return "No working account is connected", loginStep(u)
 	}
+	if o.Target != "" {
+		o.Target = shell.Quote(o.Target)
+	}
 	return cause.Outage{
 		Call:       cause.Call{Cause: o.Cause, UpstreamStatus: o.Status, Reason: o.Reason, Server: u.Alias, Node: o.Node, InClients: u.Transport == record.TransportClient},
-		Connecting: o.Activity != Calls, Process: u.Transport == record.TransportStdio,
+		Connecting: o.Activity != Calls, Process: u.Transport == record.TransportStdio, Target: o.Target,
 	}.Explain()
 }
 
@@ -123,6 +153,15 @@ func Unknown(node string, older bool) adminapi.Problem {
 		reason = "runs an older release"
 	}
 	return adminapi.UnknownOutcomes(node, reason)
+}
+
+// Add adds entries to s.Attention, and the lines of those that degrade the cluster to s.Problems.
+func Add(s *adminapi.ClusterStatus, list ...adminapi.Problem) {
+	for _, p := range list {
+		if s.Attention = append(s.Attention, p); p.Level == adminapi.ProblemFail {
+			s.Problems = append(s.Problems, p.String())
+		}
+	}
 }
 
 // Complete adds the lines of s.Problems that s.Attention lacks, and sorts s.Attention by severity. Those

@@ -84,8 +84,9 @@ func TestHealthFollowsOutcomes(t *testing.T) {
 				w.call(1, "a", "x", ok)
 				w.call(1, "a", "x", http500)
 			}
-		}, ""},
-		"a short burst":    {func(w *world) { w.call(4, "a", "x", http500) }, ""},
+		}, "has errors: 10 in the last minute"},
+		"a short burst":    {func(w *world) { w.call(4, "a", "x", http500) }, "has errors: 4 in the last minute"},
+		"a rare error":     {func(w *world) { w.call(30, "a", "x", ok); w.call(1, "a", "x", http500) }, ""},
 		"an unknown cause": {func(w *world) { w.call(5, "a", "x", failed("new", 0, "")) }, "The cause is unknown"},
 		"a quiet upstream": {func(w *world) {
 			for range 3 {
@@ -181,7 +182,8 @@ func TestHealthFollowsOutcomes(t *testing.T) {
 
 func TestOneUserAloneRaisesOnlyAWarning(t *testing.T) {
 	for _, o := range []exchange.Outcome{
-		failed(cause.ToolError, 0, ""), failed(cause.HTTPStatus, 400, ""), failed(cause.ProcessExited, 0, ""),
+		failed(cause.ToolError, 0, ""), failed(cause.HTTPStatus, 400, ""), failed(cause.ProcessExited, 0, ""), failed(cause.WebPage, 200, ""),
+		{Result: exchange.Lost, Cause: cause.Canceled, Abandoned: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := &world{nodes: [2]*Tracker{NewTracker()}, upstream: adminapi.Upstream{Alias: "crm"}}

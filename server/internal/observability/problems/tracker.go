@@ -1,4 +1,5 @@
-// Package problems computes the list of problems that status, doctor and the console show.
+// Package problems computes the list of problems that status, doctor, the console and the [Gauge] show. The
+// list is the only definition of health.
 //
 // Each node has a [Tracker], which stores the latest outcomes at each upstream. [OfUpstream] combines the
 // outcomes of all nodes with the state of an upstream, and [Complete] adds the problems of the nodes.
@@ -52,6 +53,7 @@ type Outcome struct {
 	Status   int      `cbor:"6,keyasint,omitempty"` // the upstream's HTTP status
 	Reason   string   `cbor:"7,keyasint,omitempty"` // an error code; for a login or a refresh, a message
 	Run      int64    `cbor:"8,keyasint,omitempty"` // for how many ms only this user had been failing
+	Target   string   `cbor:"9,keyasint,omitempty"` // of a redirect
 
 	Node string `cbor:"-"`
 }
@@ -114,6 +116,9 @@ func (t *Tracker) Message(m *exchange.Message) {
 			return
 		}
 		o.Cause, o.Status, o.Reason, o.Tool = cmp.Or(result.Cause, cause.Internal), result.UpstreamStatus, result.Error, hash(m.Item)
+		if len(result.Redirect) <= maxReason {
+			o.Target = result.Redirect
+		}
 	}
 	t.add(alias, m.Began, m.Began.Add(m.Took), o)
 }
@@ -129,7 +134,7 @@ func isEvidence(o *exchange.Outcome) bool {
 	case cause.Unavailable: // the cluster's own failures are reported as such
 		return !slices.Contains([]fault.Kind{fault.NoLeader, fault.Stale, fault.Fenced, fault.Conflict}, fault.Parse(o.Error))
 	}
-	return o.IsError() || o.Cause == cause.LoginRequired
+	return o.IsError() || o.Abandoned || o.Cause == cause.LoginRequired
 }
 
 // Account records the outcome of a login or a refresh. failure is "" for a success. own is set if the

@@ -155,31 +155,12 @@ func explain(ctx context.Context, a *cli.App, c *adminapi.Client, name string) {
 	if g.Notify != "" && g.NotifyCredential == "" && !g.NotifiesChat() {
 		a.Note("warning: notifications are not signed; to sign them, add --notify-credential NAME")
 	}
+	for _, pattern := range slices.Concat(g.On, g.Except) {
+		if strings.HasPrefix(pattern, "tool/") {
+			a.NoteUnchecked(ctx, c, pattern)
+		}
+	}
 	for _, note := range o.Notes {
 		a.Note("warning: %s", note)
 	}
-	for _, pattern := range unmatchedTools(ctx, c, slices.Concat(g.On, g.Except)) {
-		if !a.NoteUnchecked(ctx, c, pattern) {
-			a.Note("warning: %s matches no listed tool; to see the tools, run: mcpraft tools ls", pattern)
-		}
-	}
-}
-
-// unmatchedTools returns the tool patterns that match no listed tool. It returns nil if one request
-// cannot list all tools.
-func unmatchedTools(ctx context.Context, c *adminapi.Client, patterns []string) []string {
-	patterns = slices.DeleteFunc(patterns, func(text string) bool { return !strings.HasPrefix(text, "tool/") })
-	if len(patterns) == 0 {
-		return nil
-	}
-	tools, _, err := c.Tools(ctx, &adminapi.ToolsRequest{Limit: adminapi.MaxListLimit})
-	if err != nil || tools.Next != "" {
-		return nil
-	}
-	return slices.DeleteFunc(patterns, func(text string) bool {
-		p, err := record.ParseResource(text)
-		return err != nil || slices.ContainsFunc(tools.Items, func(t adminapi.Tool) bool {
-			return p.CoversTool(record.NameLookup(func(string, string) string { return t.Name }).Tool(t.Server, t.Own))
-		})
-	})
 }

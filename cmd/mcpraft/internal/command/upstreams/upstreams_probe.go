@@ -62,7 +62,7 @@ minute, or longer while a stdio server is being installed.`,
 					return err
 				})
 				if err != nil {
-					return cli.WithVirtualHint(ctx, g.Admin, args[0], err)
+					return cli.WithVirtualHint(ctx, g.Admin, args[0], withRedirectTarget(ctx, g.Admin, args[0], err))
 				}
 				if err := reachREST(ctx, a, g.Admin, probe.upstream); err != nil {
 					return err
@@ -188,4 +188,21 @@ func listedUpstream(ctx context.Context, g *mcpconn.Gateway, alias string) (admi
 			return u, ctx.Err()
 		}
 	}
+}
+
+// withRedirectTarget adds the new address to err if the upstream redirects. MCP clients do not receive that
+// address, so it takes a test through the admin API.
+func withRedirectTarget(ctx context.Context, c *adminapi.Client, alias string, err error) error {
+	if !strings.Contains(err.Error(), "redirects to another URL") {
+		return err
+	}
+	hint := "to see the new address after a client's next call, run: mcpraft status"
+	if u, _, err := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: alias}); err == nil {
+		r := &adminapi.TestUpstreamRequest{Alias: alias}
+		r.UpstreamSpec, r.IfMatch = u.UpstreamSpec, u.Revision
+		if result, _, _ := c.TestUpstream(ctx, r); strings.Contains(result.Hint, "use --url ") {
+			hint = strings.Replace(result.Hint, "use --url ", "run: mcpraft upstreams set "+alias+" --url ", 1)
+		}
+	}
+	return fault.New(fault.Of(err), "%s", fault.As(err).Message).WithHint("%s", hint)
 }

@@ -1,0 +1,50 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/internal/observability/problems"
+	"github.com/mcpraft/mcpraft/server/internal/upstreams/toolrules"
+)
+
+// addUnmatchedRules adds the rules that have lost a tool of an upstream in status. It omits the rules that the
+// caller is not allowed to see.
+func (h *Handlers) addUnmatchedRules(ctx context.Context, c *operation.Call, status *adminapi.ClusterStatus) error {
+	edition, _ := h.Tools.Names.Catalog.Current(ctx) // a stale catalog is sufficient
+	changed := slices.DeleteFunc(slices.Clone(status.Upstreams), func(alias string) bool {
+		listing, ok := edition.All.Slice(alias)
+		return !ok || len(listing.Removed) == 0
+	})
+	if len(changed) == 0 {
+		return nil
+	}
+	view, _, err := c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	rules, err := toolrules.All(view)
+	rules = slices.DeleteFunc(rules, func(r toolrules.Rule) bool { return !canSeeRule(c, &r) })
+	for _, alias := range changed {
+		listing, _ := edition.All.Slice(alias)
+		problems.Add(status, problems.OfRules(rules, listing)...)
+	}
+	return err
+}
+
+func canSeeRule(c *operation.Call, r *toolrules.Rule) bool {
+	switch r.Source {
+	case toolrules.Guardrail:
+		return c.AllowedAny(record.Pattern{What: record.PatternKind(record.GuardrailKind.Name), Name: r.Name}, adminapi.OpsOf(record.GuardrailKind).List)
+	case toolrules.Limit:
+		return c.AllowedAny(record.Pattern{What: record.PatternLimit, Name: r.Name}, adminapi.OpLimits)
+	case toolrules.Hiding:
+		return c.Inspects(r.Pattern)
+	}
+	return c.CanSeeRule(operation.RoleNamed(r.Name))
+}

@@ -1,0 +1,144 @@
+// Package toolrules finds the rules that no longer apply, because their server has renamed or removed a tool.
+//
+// A pattern without a match can also be meant for future tools. To distinguish the two, the leader stores the
+// result of [Removed] with each listing. [Rule.Lost] compares those tools with the current rules, so a corrected
+// rule stops being reported immediately.
+package toolrules
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+// A Source is the kind of rule that has a pattern.
+type Source int
+
+// The sources.
+const (
+	Guardrail Source = iota
+	Limit
+	Hiding
+	Role
+	Grant
+)
+
+// A Rule is one tool pattern of a rule.
+type Rule struct {
+	Source  Source
+	Name    string // of the guardrail, the limit or the role
+	Pattern record.Pattern
+	Except  bool     // the pattern excludes tools from the rule
+	List    []string // all resources in the same field of the rule
+	Updated time.Time
+}
+
+// Restricts reports whether the pattern of r restricts calls, as opposed to allowing them.
+func (r *Rule) Restricts() bool { return (r.Source < Role) != r.Except }
+
+// All returns the tool patterns of the rules in view.
+func All(view *fsm.View) (all []Rule, err error) {
+	add := func(source Source, name string, updated record.LogTime, except bool, texts ...string) {
+		for _, negated := range []bool{false, true} {
+			var list []string
+			for _, text := range texts {
+				if text, not := strings.CutPrefix(text, "!"); not == negated {
+					list = append(list, text)
+				}
+			}
+			for _, text := range list {
+				if p, err := record.ParsePattern(text); err == nil && p.What == record.PatternTool {
+					all = append(all, Rule{source, name, p, except || negated, list, updated.Time()})
+				}
+			}
+		}
+	}
+	for o, err := range view.Objects(0, record.GuardrailKind, "") {
+		if err != nil {
+			return nil, err
+		}
+		spec, _ := o.Decode() // loading the guardrails reports the error
+		if g, ok := spec.(*record.Guardrail); ok {
+			add(Guardrail, o.Name, o.Updated, false, g.On...)
+			add(Guardrail, o.Name, o.Updated, true, g.Except...)
+		}
+	}
+	for l, err := range view.Limits(0, "") {
+		if err != nil {
+			return nil, err
+		}
+		add(Limit, l.Name, l.Updated, false, l.Resources...)
+	}
+	for r, err := range view.Roles(0) {
+		if err != nil {
+			return nil, err
+		}
+		add(Role, r.Name, r.Updated, false, r.Resources...)
+	}
+	for g, err := range view.Grants(0) {
+		if err != nil {
+			return nil, err
+		}
+		add(Grant, g.Role, g.At, false, g.On...)
+	}
+	hidden, err := view.HiddenTools(0)
+	for _, r := range hidden.Rules {
+		add(Hiding, "", hidden.Rules[len(hidden.Rules)-1].At, r.Shown, r.Of)
+	}
+	return all, err
+}
+
+// Selects reports whether a rule with the pattern p applies to a tool. A restriction also applies to the other
+// spellings of a name. The checks of a rule that is being saved use it too.
+func Selects(p record.Pattern, restricts bool, tool record.ToolName) bool {
+	return p.MatchTool(tool) || restricts && p.CoversTool(tool)
+}
+
+// Lost returns a tool of the upstream alias that r selects among former, if r selects none among listed.
+func (r *Rule) Lost(alias string, former, listed []string) (tool string, lost bool) {
+	if !r.Pattern.MatchServer(alias) {
+		return "", false
+	}
+	selects := func(name string) bool {
+		return Selects(r.Pattern, r.Restricts(), record.NameLookup(nil).Tool(alias, name))
+	}
+	if i := slices.IndexFunc(former, selects); i >= 0 && !slices.ContainsFunc(listed, selects) {
+		return former[i], true
+	}
+	return "", false
+}
+
+// IsReviewed reports whether r has a pattern for several upstreams, and has changed since a listing. Such a
+// pattern can still be needed elsewhere, so any change to its rule counts as the correction.
+func (r *Rule) IsReviewed(listed time.Time) bool {
+	return !r.Pattern.OneServer() && r.Updated.After(listed)
+}
+
+// Removed returns the value of record.Slice.Removed for the listing that replaces old. former and listed hold
+// the tools of the two listings.
+func Removed(view *fsm.View, old *record.Slice, former, listed []string) (removed []string, _ error) {
+	sorted := slices.Sorted(slices.Values(listed))
+	former = slices.DeleteFunc(slices.Clone(former), func(name string) bool { _, ok := slices.BinarySearch(sorted, name); return ok })
+	if len(former)+len(old.Removed) == 0 {
+		return nil, nil
+	}
+	rules, err := All(view)
+	for _, restricts := range []bool{true, false} { // so that grants cannot crowd out restrictions
+		for _, r := range rules {
+			if r.Restricts() != restricts || len(removed) == record.MaxRemovedTools {
+				continue
+			}
+			tool, lost := r.Lost(old.ID.Alias, former, listed)
+			if !lost && !r.IsReviewed(old.Listed.Time()) {
+				tool, lost = r.Lost(old.ID.Alias, old.Removed, listed)
+			}
+			if lost && !slices.Contains(removed, tool) {
+				removed = append(removed, tool)
+			}
+		}
+	}
+	return removed, err
+}
