@@ -8,10 +8,10 @@ tests:
       - {series: 'mcpraft_cert_not_after_timestamp_seconds{instance="node-1"}', values: 2595600x5} # 30 days and an hour
       - {series: 'mcpraft_cert_not_after_timestamp_seconds{instance="node-2"}', values: 31536000x5}
     promql_expr_test:
-      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 1h}
-      - expr: ALERTS{alertstate="firing"}
+      - {expr: 'ALERTS{alertstate="firing", alertname!~"Mcpraft(Problem|ClusterMissing|HealthUnknown)"}', eval_time: 1h}
+      - expr: ALERTS{alertstate="firing", alertname!~"Mcpraft(Problem|ClusterMissing|HealthUnknown)"}
         eval_time: 3h
-        exp_samples: [{labels: 'ALERTS{alertname="McpraftCertificateEnds", alertstate="firing", instance="node-1"}', value: 1}]
+        exp_samples: [{labels: 'ALERTS{alertname="McpraftCertificateEnds", alertstate="firing", instance="node-1", severity="warning"}', value: 1}]
 
   - name: McpraftTLSCertificateEnds fires from the renewal time, also after expiry, but not for the peer certificate
     interval: 1h
@@ -27,14 +27,14 @@ tests:
       - alertname: McpraftTLSCertificateEnds
         eval_time: 3h
         exp_alerts:
-          - exp_labels: {instance: node-1, setting: listen.mcp.tls, kind: leaf}
+          - exp_labels: {instance: node-1, setting: listen.mcp.tls, kind: leaf, severity: warning}
             exp_annotations:
               summary: The leaf certificate of listen.mcp.tls on node-1 expires in 1h 0m 0s.
               action: Run `mcpraft status`, which explains how to replace this certificate.
       - alertname: McpraftTLSCertificateEnds
         eval_time: 5h
         exp_alerts:
-          - exp_labels: {instance: node-1, setting: listen.mcp.tls, kind: leaf}
+          - exp_labels: {instance: node-1, setting: listen.mcp.tls, kind: leaf, severity: warning}
             exp_annotations:
               summary: The leaf certificate of listen.mcp.tls on node-1 has expired.
               action: Run `mcpraft status`, which explains how to replace this certificate.
@@ -55,10 +55,10 @@ tests:
       - {series: 'mcp_server_operation_duration_seconds_bucket{cluster="slow", mcp_method_name="tools/call", le="+Inf"}', values: 0+600x1030}
       - {series: 'mcp_server_operation_duration_seconds_count{cluster="slow", mcp_method_name="tools/call"}', values: 0+600x1030}
     promql_expr_test:
-      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 168h}
-      - expr: ALERTS{alertstate="firing"}
+      - {expr: 'ALERTS{alertstate="firing", alertname!~"Mcpraft(Problem|ClusterMissing|HealthUnknown)"}', eval_time: 168h}
+      - expr: ALERTS{alertstate="firing", alertname!~"Mcpraft(Problem|ClusterMissing|HealthUnknown)"}
         eval_time: 170h
-        exp_samples: [{labels: 'ALERTS{alertname="McpraftSlow", alertstate="firing", cluster="prod"}', value: 1}]
+        exp_samples: [{labels: 'ALERTS{alertname="McpraftSlow", alertstate="firing", cluster="prod", severity="warning"}', value: 1}]
 
   - name: McpraftBackupOld after two days, or twice the scheduled interval if that is longer
     interval: 1h
@@ -72,7 +72,7 @@ tests:
       - alertname: McpraftBackupOld
         eval_time: 51h
         exp_alerts:
-          - exp_labels: {cluster: prod}
+          - exp_labels: {cluster: prod, severity: warning}
             exp_annotations:
               summary: The latest backup is 2d 2h 0m 0s old.
               action: Run `mcpraft backup run` and check its output.
@@ -84,7 +84,7 @@ tests:
       - {series: 'mcpraft_backup_verify_last_success_timestamp_seconds{instance="node-1", level="files"}', values: 0+3600x400}
       - {series: 'mcpraft_backup_verify_interval_seconds{instance="node-1"}', values: 604800x400}
     promql_expr_test:
-      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 336h}
-      - expr: ALERTS{alertstate="firing"}
+      - {expr: 'ALERTS{alertstate="firing", alertname!~"Mcpraft(Problem|ClusterMissing|HealthUnknown)"}', eval_time: 336h}
+      - expr: ALERTS{alertstate="firing", alertname!~"Mcpraft(Problem|ClusterMissing|HealthUnknown)"}
         eval_time: 348h
-        exp_samples: [{labels: 'ALERTS{alertname="McpraftBackupUnverified", alertstate="firing", level="drill"}', value: 1}]
+        exp_samples: [{labels: 'ALERTS{alertname="McpraftBackupUnverified", alertstate="firing", level="drill", severity="warning"}', value: 1}]

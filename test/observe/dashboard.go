@@ -84,6 +84,7 @@ func (p Panel) object() object {
 			"wideLayout": true, "showPercentChange": false, "percentChangeColorMode": "standard",
 			"reduceOptions": object{"calcs": []string{"lastNotNull"}},
 		}
+		defaults["mappings"] = []object{{"type": "special", "options": object{"match": "null+nan", "result": object{"text": "No data", "color": "orange"}}}}
 		defaults["thresholds"] = object{"mode": "absolute", "steps": []object{{"value": nil, "color": "green"}, {"value": p.Bad, "color": "red"}}}
 		return o
 	}

@@ -17,18 +17,26 @@ type Panel struct {
 }
 
 // down is 0 for each server that does not answer: as the leader sees it, which listens to all, and
-// processes as their nodes do. An alert says the same.
+// processes as their nodes do.
 const down = `max by (upstream) (mcpraft_upstream_healthy{upstream=~"$server",target!~"https?://.*"} or mcpraft_upstream_healthy{upstream=~"$server"} and on (cluster, instance) mcpraft_raft_is_leader{} == 1)`
+
+// orZero makes a figure 0 only while a node reports, so that missing data does not look healthy.
+const orZero = ` or 0 * count(mcpraft_problems{})`
+
+// problems counts the entries of the list that match a filter. Every node reports the whole list.
+func problems(filter string) string {
+	return `sum(max by (cluster, level, kind, name, node, upstream) (mcpraft_problems{` + filter + `}))` + orZero
+}
 
 // Questions are the rows of the dashboard.
 var Questions = []Question{
 	{"Overview", []Panel{
-		{"Alerts", "short", `count(ALERTS{alertname=~"Mcpraft.*",alertstate="firing"}) or vector(0)`, 1},
-		{"Nodes down", "short", `count(up{job="mcpraft"} == 0) or vector(0)`, 1},
-		{"Nodes not ready", "short", `count(mcpraft_ready{} == 0) or vector(0)`, 1},
-		{"Alarms", "short", `count(mcpraft_raft_alarm{} == 1) or vector(0)`, 1},
-		{"Upstreams down", "short", `count(` + down + ` == 0) or vector(0)`, 1},
-		{"Error rate", "percentunit", `sum(rate(mcp_server_operation_duration_seconds_count{error_type!~"|tool_error"}[$__rate_interval])) / sum(rate(mcp_server_operation_duration_seconds_count{}[$__rate_interval])) > 0 or vector(0)`, 0.05},
+		{"Alerts", "short", `count(ALERTS{alertname=~"Mcpraft.*",alertstate="firing"})` + orZero, 1},
+		{"Problems", "short", problems(`level!="notice"`), 1},
+		{"Nodes down", "short", problems(`name="unreachable"`), 1},
+		{"Nodes not ready", "short", problems(`name="not_ready"`), 1},
+		{"Upstreams down", "short", problems(`kind="upstream_down",upstream=~"$server"`), 1},
+		{"Upstreams with errors", "short", problems(`kind="upstream_errors",level="fail",upstream=~"$server"`), 1},
 		{"Archive lag", "s", `max(mcpraft_wal_archive_lag_seconds{})`, 60},
 		{"Backup age", "s", `time() - max(mcpraft_backup_last_success_timestamp_seconds{})`, 2 * 86400},
 	}},
