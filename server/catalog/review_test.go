@@ -116,7 +116,7 @@ func (s *story) judge(t *testing.T, alias string, approve, reject []string) {
 func (s *story) measures(t *testing.T, unapproved, held float64) {
 	t.Helper()
 	rules, err := os.ReadFile("../../docs/samples/alerts.yaml")
-	if err != nil || !strings.Contains(string(rules), "(mcpraft_tools_unapproved)") {
+	if err != nil || !strings.Contains(string(rules), `mcpraft_problems{kind="upstream_review"}`) {
 		t.Errorf("no alert is about definitions that nobody has approved: %v", err)
 	}
 	synctest.Wait()

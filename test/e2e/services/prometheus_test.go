@@ -70,8 +70,8 @@ func TestPrometheusAnswersEveryQuestion(t *testing.T) {
 	}
 	c.Nodes[c.Index(led.Node)].Kill()
 
-	clustertest.Eventually(t, "alerts about the node, the server and the calls", func() bool {
-		return len(p.query(`ALERTS{alertname=~"McpraftNodeDown|McpraftUpstreamDown|McpraftErrors"}`)) == 3
+	clustertest.Eventually(t, "alerts about the node and the server", func() bool {
+		return len(p.query(`ALERTS{alertname=~"McpraftNodeDown|McpraftUpstreamDown"} or ALERTS{alertname="McpraftProblem",kind="upstream_down",level="fail"}`)) == 3
 	})
 	var missing []string
 	t.Cleanup(func() {
