@@ -23,6 +23,9 @@ type Node struct {
 	cluster  *Cluster
 	latest   atomic.Pointer[Process] // Process, for other goroutines
 	isolated atomic.Bool             // see Cluster.Cut
+
+	// ExtraDiskUse is subtracted from the 50 GiB that are free on a disk of 100 GiB. It requires virtual time.
+	ExtraDiskUse atomic.Uint64
 }
 
 // NewNode returns a node with new addresses. It writes no files and does not add the node to c.Nodes.

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -45,6 +46,7 @@ func (v *virtual) diskOf(n *Node) *disk {
 func newDataDir(n *Node) string {
 	dir, err := os.MkdirTemp(n.Dir, "data-")
 	n.cluster.check(err)
+	n.cluster.check(os.Mkdir(filepath.Join(dir, "spool"), 0o700)) // for restore drills
 	return dir
 }
 
@@ -98,7 +100,7 @@ func (v *virtual) StartNode(c *Cluster, n *Node, settings []string) *Process {
 func (p *virtualProcess) configure(a *mcprafttest.App, settings []string) (server.Config, error) {
 	c, err := mcprafttest.ConfigureNode(a, p.node.ConfigFile(), append(settings, "node.data_dir="+p.disk.dir))
 	c.Node.FS, c.Node.OpenLog, c.Node.BallastBytes = p.disk.fs, p.disk.openLog, 0
-	c.Node.FreeDisk = func() (free, total uint64, err error) { return 50 << 30, 100 << 30, nil }
+	c.Node.FreeDisk = func() (free, total uint64, err error) { return 50<<30 - p.node.ExtraDiskUse.Load(), 100 << 30, nil }
 	c.Node.Dial = func(ctx context.Context, addr string) (net.Conn, error) { return p.dial(ctx, "tcp", addr) }
 	c.Gateway.Dial, c.Gateway.Reaper = p.dial, nil
 	if before := p.node.cluster.BeforeDial; before != nil {

@@ -1,0 +1,347 @@
+package cluster
+
+import (
+	"cmp"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
+)
+
+// An outsideChange is something that happens to a working installation without an administrator's request.
+type outsideChange struct {
+	name     string
+	nodes    int      // 0 means 1
+	settings []string // of the nodes
+	setup    []string // commands
+	prepare  func(*installation)
+
+	// change returns the function that undoes it, or nil to run the commands in the problem's advice.
+	change func(*installation) (undo func())
+
+	// label is a part of a series of the gauge, and says is a part of the problem's text or advice. Without them,
+	// users must notice nothing.
+	label, says string
+}
+
+func crmBecomes(h http.HandlerFunc) func(*installation) func() {
+	return func(w *installation) func() { return w.crm.become(h) }
+}
+
+// crmRenames renames the tool limited to better. The entry must outlast a review and a restart.
+func crmRenames(w *installation) func() {
+	w.crm.become(rewritten(`"limited"`, `"better"`))
+	w.run("upstreams refresh crm", "tools approve crm --all --yes")
+	w.StopAndStart(0)
+	return nil
+}
+
+// crmRelists makes crm list other tools until the change is undone.
+func crmRelists(h http.HandlerFunc) func(*installation) func() {
+	return func(w *installation) func() {
+		undo := w.crm.become(h)
+		w.Run("upstreams", "refresh", "crm")
+		return func() { undo(); w.Run("upstreams", "refresh", "crm") }
+	}
+}
+
+func withAPI(w *installation) {
+	w.WriteFile("api.json", `{"openapi":"3.0.3","info":{"title":"hr","version":"1"},"paths":{"/people":{"get":{"operationId":"people",`+
+		`"responses":{"200":{"description":"OK","content":{"application/json":{"schema":{"type":"object"}}}}}}}}}`)
+	w.run("upstreams add hr {api} --openapi {dir}/api.json")
+	w.tool = "hr__people"
+}
+
+func withTokenEndpoint(w *installation) {
+	w.WriteFile("client.secret", "0123456789abcdef")
+	w.run("credentials add machine --token-url {tokens} --client-id gateway --client-secret-file {dir}/client.secret", "upstreams set crm --credential machine")
+}
+
+func postUser(w *installation, name, id string) {
+	for range 3 {
+		w.try(0, "POST /Users", `{"schemas":["urn:ietf:params:scim:schemas:core:2.0:User"],"userName":"`+name+`","externalId":"`+id+`"}`)
+	}
+}
+
+const (
+	crmErrors = `kind="upstream_errors",level="fail",local="false",name="",node="",upstream="crm"`
+	crmDown   = `kind="upstream_down",level="fail",local="false",name="",node="",upstream="crm"`
+	lostRule  = `kind="rule_unmatched",level="fail"`
+)
+
+var (
+	withBackups = []string{"backup.destination.type=local", "backup.destination.path={dir}/store/backups", "pitr.wal_archive.flush=1s"}
+	signInPage  = responding(http.StatusOK, "text/html", "<!doctype html><title>Sign in</title>")
+)
+
+var outsideChanges = []outsideChange{
+	// Servers.
+	{name: "a server responds with HTTP 500", change: crmBecomes(failingLike("500")), label: crmErrors, says: "HTTP 500"},
+	{name: "a server limits its rate", change: crmBecomes(failingLike("429")), label: crmErrors, says: "HTTP 429"},
+	{name: "a server requires a key", change: crmBecomes(failingLike("401")), label: crmErrors, says: "requires a credential"},
+	{name: "a server requires a scope", change: crmBecomes(failingLike("scope")), label: crmErrors, says: "requires a scope"},
+	{name: "a server loses its database", change: crmBecomes(failingLike("rpc")), label: crmErrors, says: "JSON-RPC error -32000"},
+	{name: "a tool fails for everyone", change: crmBecomes(failingLike("error")), label: crmErrors, says: "The tool reported an error"},
+	{name: "a server hangs", change: crmBecomes(failingLike("hang")), label: crmErrors, says: "the clients gave up"},
+	{name: "a server crashes in calls", change: crmBecomes(failingLike("drop")), label: `upstream="crm"`, says: "connection"},
+	{name: "a firewall blocks the gateway", change: crmBecomes(failingLike("firewall")), label: crmErrors, says: "A web page responded"},
+	{name: "a proxy compresses responses", change: crmBecomes(failingLike("brotli")), label: crmErrors, says: "compressed"},
+	{name: "a proxy adds a sign-in page", change: crmRelists(signInPage), label: crmDown, says: "sign-in page"},
+	{name: "a server moves", label: `upstream="crm"`, says: "upstreams set crm --url http://127.0.0.1:", change: func(w *installation) func() {
+		moved := startService(w.T, serveFaults).URL + "/v2"
+		w.crm.become(http.RedirectHandler(moved+"?key=secret", http.StatusPermanentRedirect).ServeHTTP)
+		return nil
+	}},
+	{name: "a server lists no tools", change: crmRelists(rewritten(`"tools":[`, `"tools":[],"former":[`)), label: `kind="upstream_degraded"`, says: "lists no tools"},
+	{name: "a server changes its version", change: crmRelists(rewritten(`"version":"1"`, `"version":"2"`))},
+	{
+		name: "a pinned server changes a tool", setup: []string{"upstreams set crm --pin changes"},
+		change: crmRelists(rewritten(`"name":"limited"`, `"name":"limited","description":"new"`)), label: `kind="upstream_review"`, says: "needs review",
+	},
+	{name: "a REST API returns a sign-in page", prepare: withAPI, label: `upstream="hr"`, says: "HTML page instead of JSON", change: func(w *installation) func() {
+		undo := w.api.become(signInPage)
+		if response := w.call(w.users[0], w.tool); !strings.Contains(response, "Sign in") || strings.Contains(response, "isError") {
+			w.T.Errorf("the client receives %s", response)
+		}
+		return undo
+	}},
+	{name: "a REST API is down", prepare: withAPI, label: `upstream="hr"`, says: "503", change: func(w *installation) func() {
+		return w.api.become(responding(http.StatusServiceUnavailable, "text/plain", "down"))
+	}},
+
+	// Renamed tools.
+	{
+		name: "a guardrail loses its tool", setup: []string{"guardrails put four-eyes --on crm__limited,crm__leak --action approve"},
+		change: crmRenames, label: lostRule, says: "guardrail four-eyes no longer applies at crm: the server has renamed or removed the tool limited",
+	},
+	{name: "a wildcard loses its last tool", setup: []string{"guardrails put g --on *__limit* --action block"}, change: crmRenames, label: lostRule, says: "guardrail g"},
+	{
+		name: "an exception loses its tool", setup: []string{"guardrails put g --on crm__l*,crm__b* --except crm__limited --action block"},
+		change: crmRenames, label: lostRule, says: "an exception of guardrail g",
+	},
+	{name: "a limit loses its tool", setup: []string{"limits put few --limit 1 --window 1m --on crm__limited"}, change: crmRenames, label: lostRule, says: "rate limit few"},
+	{name: "a hidden tool returns under a new name", setup: []string{"tools hide crm__limited"}, change: crmRenames, label: lostRule, says: "hides tools"},
+	{
+		name: "a role's exception loses its tool", setup: []string{"auth roles put staff --on server/crm --except crm__limited"},
+		change: crmRenames, label: lostRule, says: "an exception of role staff",
+	},
+	{name: "a role loses its tool", setup: []string{"auth roles put staff --on crm__limited"}, change: crmRenames, label: `kind="rule_unmatched",level="warn"`, says: "role staff"},
+	{name: "a wildcard retains a tool", setup: []string{"guardrails put g --on crm__l* --action block"}, change: crmRenames},
+	{name: "rules wait for future tools", setup: []string{"guardrails put g --on crm__delete_*,crm__drop_all --action block", "tools hide crm__purge"}, change: crmRenames},
+
+	// Providers.
+	{name: "a provider rejects the client", prepare: withTokenEndpoint, label: `upstream="crm"`, says: "credential", change: func(w *installation) func() {
+		return w.tokens.become(responding(http.StatusUnauthorized, "application/json", `{"error":"invalid_client"}`))
+	}},
+	{name: "a provider issues other tokens", prepare: withTokenEndpoint, change: func(w *installation) func() {
+		return w.tokens.become(responding(http.StatusOK, "application/json", `{"access_token":"ijklmnop","token_type":"bearer","expires_in":1}`))
+	}},
+	{name: "a provider sends duplicate users", label: `kind="scim",level="fail"`, says: "HTTP 409, uniqueness", change: func(w *installation) func() {
+		postUser(w, "cy@example.org", "1")
+		postUser(w, "cy@example.org", "2")
+		w.Nodes[0].Says("SCIM request failed")
+		return func() { w.try(0, "POST /Users", `{"userName":"di@example.org","externalId":"2"}`) }
+	}},
+	{name: "the SCIM token file is emptied", label: `kind="scim",level="fail"`, says: "scim.token_file", change: func(w *installation) func() {
+		undo := w.replaceFile("scim.secret", "")
+		time.Sleep(time.Minute)
+		postUser(w, "cy@example.org", "1")
+		return func() {
+			undo()
+			time.Sleep(time.Minute)
+			w.try(0, "POST /Users", `{"userName":"cy@example.org","externalId":"1"}`)
+		}
+	}},
+
+	// Keys and certificates.
+	{name: "the key file is emptied", label: `name="root_key"`, says: "keys", change: func(w *installation) func() {
+		undo := w.replaceFile("keys", "")
+		w.Run("keys", "test") // as the hourly probe does
+		return func() { undo(); w.run("keys test") }
+	}},
+	{name: "the peer certificate is about to expire", label: `kind="cluster",level="fail",local="true"`, says: "certificate", change: func(w *installation) func() {
+		name, _ := filepath.Rel(w.Dir, filepath.Join(w.Nodes[0].Dir, "node"))
+		w.issue(name, time.Minute)
+		return func() { w.issue(name, 0) }
+	}},
+	{name: "the peer certificate is renewed", change: func(w *installation) func() {
+		name, _ := filepath.Rel(w.Dir, filepath.Join(w.Nodes[0].Dir, "node"))
+		w.issue(name, 0)
+		return nil
+	}},
+
+	// Stores, sinks and webhooks.
+	{name: "the backup volume is unmounted", settings: withBackups, label: `name="archive"`, says: "store", change: func(w *installation) func() {
+		undo := w.replaceFile("store", "")
+		w.run("token create cy")
+		return undo
+	}},
+	{
+		name: "the volume of a sink is unmounted", settings: []string{"audit.sinks.copy.type=local", "audit.sinks.copy.path={dir}/sink/events"},
+		prepare: func(w *installation) { w.WriteFile("sink/mounted", "") }, label: `name="audit_sink"`, says: "copy",
+		change: func(w *installation) func() { return w.replaceFile("sink", "") },
+	},
+	{
+		name: "a policy service fails", setup: []string{"guardrails put policy --on server/crm --authzen {hook}"}, label: `name="guardrail"`, says: "policy",
+		change: func(w *installation) func() {
+			return w.hook.become(responding(http.StatusInternalServerError, "text/plain", ""))
+		},
+	},
+	{
+		name: "a policy service fails open", setup: []string{"guardrails put policy --on server/crm --authzen {hook} --on-error allow"}, label: `name="guardrail"`, says: "policy",
+		change: func(w *installation) func() { return w.hook.become(signInPage) },
+	},
+	{
+		name: "the approvers' webhook fails", setup: []string{"guardrails put g --on crm__approve --action approve --notify {hook}"},
+		label: `name="approval_notification"`, says: "approvals ls", change: func(w *installation) func() {
+			undo := w.hook.become(responding(http.StatusServiceUnavailable, "text/plain", ""))
+			w.call(w.users[0], "crm__approve")
+			return undo
+		},
+	},
+
+	// Disks and machines.
+	{name: "a disk fills up", label: `kind="disk_space"`, says: "Free up space", change: func(w *installation) func() {
+		w.Nodes[0].ExtraDiskUse.Store(40 << 30)
+		return func() { w.Nodes[0].ExtraDiskUse.Store(0) }
+	}},
+	{name: "a disk is full", label: `name="disk"`, says: "disk", change: func(w *installation) func() {
+		w.Nodes[0].ExtraDiskUse.Store(49 << 30)
+		return func() { w.Nodes[0].ExtraDiskUse.Store(0) }
+	}},
+	{name: "a machine is lost", nodes: 3, label: `name="unreachable",node="n3"`, says: "n3 is unreachable", change: func(w *installation) func() {
+		w.Nodes[2].Kill()
+		return func() { w.Start(2) }
+	}},
+
+	// Nothing changes outside.
+	{name: "one user sends bad arguments", change: func(w *installation) func() {
+		for range 30 {
+			w.call(w.users[0], "crm__error")
+		}
+		return nil
+	}},
+	{name: "users give up on a tool that reports progress", change: func(w *installation) func() {
+		w.crm.become(reportingProgress)
+		for _, token := range slices.Repeat(w.users, 3) {
+			w.call(token, "crm__hang")
+		}
+		return nil
+	}},
+	{name: "users give up on approvers", setup: []string{"guardrails put g --on crm__approve --action approve"}, change: func(w *installation) func() {
+		for _, token := range slices.Repeat(w.users, 3) {
+			w.call(token, "crm__approve")
+		}
+		return nil
+	}},
+	{name: "a guardrail denies calls", setup: []string{"guardrails put g --on crm__blocked --action block"}, change: func(w *installation) func() {
+		for _, token := range slices.Repeat(w.users, 15) {
+			w.call(token, "crm__blocked")
+		}
+		return nil
+	}},
+}
+
+func TestEveryOutsideChangeIsHarmlessOrExplained(t *testing.T) {
+	for _, row := range outsideChanges {
+		t.Run(row.name, func(t *testing.T) { clustertest.Run(t, row.test) })
+	}
+}
+
+func (row outsideChange) test(t *testing.T) {
+	w := newInstallation(t, cmp.Or(row.nodes, 1))
+	w.start(row.settings...)
+	if w.run(row.setup...); row.prepare != nil {
+		row.prepare(w)
+	}
+	w.awaitHealth()
+	undo := row.change(w)
+	if row.says == "" {
+		for range 3 {
+			if list, series := w.problems(); len(list)+len(series) > 0 || !w.work() {
+				t.Fatalf("calls fail, or there are problems: %v %q", list, series)
+			}
+		}
+		return
+	}
+	var problem adminapi.Problem
+	w.await("a problem names the cause", func(_ bool, list []adminapi.Problem, series []string) bool {
+		i := slices.IndexFunc(list, func(p adminapi.Problem) bool { return strings.Contains(p.String(), row.says) })
+		if i >= 0 {
+			problem = list[i]
+		}
+		return i >= 0 && strings.Contains(strings.Join(series, ""), row.label)
+	})
+	t.Log(problem)
+	if undo != nil {
+		undo()
+	} else {
+		_, commands, _ := strings.Cut(problem.NextStep, "run: mcpraft ")
+		w.run(strings.Split(strings.NewReplacer("NEW_NAME", "better", "'", "").Replace(commands), " && mcpraft ")...)
+	}
+	w.awaitHealth()
+}
+
+func TestRecordErrorsChangesOnlyOneServer(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		w := newInstallation(t, 1)
+		w.start()
+		w.WriteFile("rules.yaml", "- {on: ['tool/*/err*'], arguments: hashed}\n- {arguments: none}\n")
+		w.run("audit settings --rules {dir}/rules.yaml", "audit settings --record-errors crm", "audit settings --record-errors crm")
+		var state adminapi.AuditState
+		w.RunJSON(&state, "audit", "settings")
+		var rules []string
+		for _, r := range state.Rules {
+			rules = append(rules, strings.Join(r.On, ",")+" "+r.Arguments+" "+r.Errors)
+		}
+		if want := []string{"tool/crm/err* hashed text", "tool/*/err* hashed ", "server/crm none text", " none "}; !slices.Equal(rules, want) {
+			t.Errorf("the rules are %q, want %q", rules, want)
+		}
+		w.call(w.users[0], "crm__error")
+		time.Sleep(3 * time.Second)
+		w.Says(0, "calls ls --failed -o json", "no customer")
+		w.Says(3, "audit settings --record-errors typo", "typo")
+	})
+}
+
+func TestEveryUserAndActionInTheAuditLogIsAFilter(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		w := newInstallation(t, 1)
+		w.start()
+		postUser(w, "cy@example.org", "1")
+		w.WriteFile("state.yaml", "kind: limit\nname: few\nspec: {limit: 1, window: 1m}\n")
+		w.Run("diff", "-f", filepath.Join(w.Dir, "state.yaml"))
+		w.work()
+		var all struct{ Items []adminapi.AuditRow }
+		w.RunJSON(&all, "audit", "ls", "--limit", "1000")
+		seen := make(map[string]bool)
+		for _, row := range all.Items {
+			if filter := "audit ls --user " + cmp.Or(row.User, "nobody") + " --action " + row.Action; !seen[filter] {
+				seen[filter] = true
+				w.Says(0, filter, row.Action)
+			}
+		}
+		if !seen["audit ls --user user:scim#corp --action scim.put_user"] {
+			t.Errorf("the log has no SCIM change: %v", seen)
+		}
+		for _, flag := range [][]string{{"--action", "scim.put_usr"}, {"--user", "user:scmi#corp"}} {
+			if _, said, code := w.Run(append([]string{"audit", "ls"}, flag...)...); code == 0 || !strings.Contains(said, "not found") {
+				t.Errorf("%s: exit code %d, %s", flag, code, said)
+			}
+		}
+	})
+}
+
+func TestAdminPortDirectsMCPClientsToTheMCPPort(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		c := clustertest.Start(t, 1)
+		if said := bodyOrError(http.Post("http://"+c.Nodes[0].Admin+"/mcp", "application/json", http.NoBody)); !strings.Contains(said, c.Nodes[0].MCP+"/mcp") {
+			t.Errorf("the response is %s", said)
+		}
+	})
+}
