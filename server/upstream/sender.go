@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/net/http/httpguts"
+
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
@@ -53,7 +55,7 @@ func (up *upstream) senderOf(c *Caller) *exchange.Request {
 	for _, name := range up.rec.ForwardHeaders {
 		name = http.CanonicalHeaderKey(name)
 		value := strings.Join(c.Request.Header[name], ", ")
-		if value != "" && len(value) <= maxForwardedHeader && printable(value) && ValidForwardHeader(name) == nil {
+		if value != "" && len(value) <= maxForwardedHeader && httpguts.ValidHeaderFieldValue(value) && ValidForwardHeader(name) == nil {
 			if q.Header == nil {
 				q.Header = make(http.Header)
 			}

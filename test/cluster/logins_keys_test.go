@@ -57,14 +57,14 @@ func TestInHouseServersLearnWhoIsCalling(t *testing.T) {
 		fixture.AwaitListed(c.Cluster, 1)
 		for name, group := range map[string]string{"ann": "support", "ben": "sales"} {
 			u, want := c.UserWith(name, corp.Sign(t, "mcp", name, []string{fakes.DefaultScope}, group)), corp.URL+"#"+name+"["+group+"]"
-			client := &http.Client{Transport: goclient.WithHeaders{RoundTripper: goclient.Bearer(u.Token), Header: http.Header{"X-Tenant": {name}, "X-Other": {"private"}}}}
+			client := &http.Client{Transport: goclient.WithHeaders{RoundTripper: goclient.Bearer(u.Token), Header: http.Header{"X-Tenant": {name + " Köln \xe9"}, "X-Other": {"private"}}}}
 			g := u.Dial(t, "", goclient.LegacyEra, nil, &mcp.StreamableClientTransport{Endpoint: c.URL + "/mcp", HTTPClient: client})
 			for range c.Nodes {
 				if got, err := g.Call(t.Context(), "wiki__whoami", nil); got != want {
 					t.Errorf("the server sees %q, %v; want %q", got, err, want)
 				}
 			}
-			if got, _ := headers.Load(want); got != name+"|" {
+			if got, _ := headers.Load(want); got != name+" Köln \xe9|" {
 				t.Errorf("the server got the headers %q from %s", got, name)
 			}
 			assertion, _ := assertions.Load(want)

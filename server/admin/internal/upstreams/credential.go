@@ -130,7 +130,14 @@ func validSecret(r *adminapi.PutCredentialRequest) error {
 	case r.Kind == record.CredentialCertificate:
 		return validKeyPair(r.Secret)
 	case strings.ContainsFunc(r.Secret, unfit):
-		return fault.New(fault.Invalid, "invalid secret: the character at byte %d is not allowed in a %s", strings.IndexFunc(r.Secret, unfit), noun)
+		at := strings.IndexFunc(r.Secret, unfit)
+		line := strings.Count(r.Secret[:at], "\n")
+		if r.Kind == record.CredentialBasic || line >= len(names) {
+			return fault.New(fault.Invalid, "invalid secret: the character at byte %d is not allowed in a %s", at, noun)
+		}
+		at -= strings.LastIndexByte(r.Secret[:at], '\n') + 1
+		return fault.New(fault.Invalid, "invalid value for %s: the character at byte %d is not allowed in a %s", names[line], at, noun).
+			WithHint("use only printable ASCII, and encode other characters as the server expects")
 	case len(lines) != len(names):
 		return fault.New(fault.Invalid, "invalid secret: it has %d lines for %d %ss; put each value on a separate line, in the order of the %[3]ss", len(lines), len(names), noun)
 	}
