@@ -65,6 +65,13 @@ func TestURL(t *testing.T) {
 	)
 }
 
+func TestOnlySwitchesAreListed(t *testing.T) {
+	got := Switches("https://a.example/?read_only=false&key=1&token=true&team=ops&true&MWVjNWJhZWUtNWE4YS00=1&x=false1#y=on", "", "wss://b.example?ro=1&Debug=Off")
+	if want := "read_only=false ro=1 Debug=Off"; strings.Join(got, " ") != want {
+		t.Errorf("got %q, want %s", got, want)
+	}
+}
+
 func TestURIStaysRecognizable(t *testing.T) {
 	check(t, URI,
 		"crm/file:///reports/0a1b2c3d-1111-4222-8333-444455556666/Q3 final.pdf#L10",

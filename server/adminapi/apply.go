@@ -80,6 +80,10 @@ type PlannedChange struct {
 	SecretChanged bool            `json:"secret_changed,omitempty"`
 	Drift         bool            `json:"drift,omitempty"`        // it reverts a forced change
 	FormerOwner   string          `json:"former_owner,omitempty"` // set if the object is taken from another owner
+
+	// SwitchesBefore and SwitchesAfter are set if an upstream's [Upstream.URLSwitches] change.
+	SwitchesBefore []string `json:"url_switches_before,omitempty"`
+	SwitchesAfter  []string `json:"url_switches_after,omitempty"`
 }
 
 // ExportRequest reads the configuration that the caller is allowed to see, at one log index.

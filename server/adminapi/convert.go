@@ -68,6 +68,7 @@ func UpstreamOf(u *record.Upstream) Upstream {
 		Revision: u.Revision,
 
 		RestartRequests: u.RestartRequests,
+		URLSwitches:     redact.Switches(u.URLs()...),
 	}
 }
 

@@ -17,6 +17,8 @@ type Tool struct {
 	Hidden      *Hidden `cbor:"7,keyasint,omitempty" json:"hidden,omitempty"`   // nil if not hidden
 	Held        bool    `cbor:"8,keyasint,omitempty" json:"held,omitempty"`     // withheld from clients until its definition is approved
 	Withheld    bool    `cbor:"9,keyasint,omitempty" json:"withheld,omitempty"` // hidden by the upstream's WithholdIncompatible
+
+	Unapproved bool `cbor:"15,keyasint,omitempty" json:"unapproved,omitempty"` // its definition awaits review, whether or not it is held
 }
 
 // Hidden explains why clients can neither see nor call a tool.

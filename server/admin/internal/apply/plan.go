@@ -207,7 +207,11 @@ func (p *applier) compare(d *objects.Document, old *objects.Stored) error {
 		secret = d.Of.Secret(p.Planner, now)
 		change.SecretChanged = old != nil && secret != d.Of.Secret(p.Planner, old)
 	}
-	if d.Changed = change.SecretChanged || !bytes.Equal(change.Before, change.After); !d.Changed {
+	switched := d.Of.Switches != nil && !slices.Equal(d.Of.Switches(old), d.Of.Switches(now))
+	if switched {
+		change.SwitchesBefore, change.SwitchesAfter = d.Of.Switches(old), d.Of.Switches(now)
+	}
+	if d.Changed = switched || change.SecretChanged || !bytes.Equal(change.Before, change.After); !d.Changed {
 		return nil
 	}
 	if old == nil || change.SecretChanged {

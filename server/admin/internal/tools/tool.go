@@ -83,7 +83,7 @@ func containsWords(name, query string) bool {
 
 func toolOf(edition *catalog.Edition, i *catalog.Item) adminapi.Tool {
 	t := adminapi.Tool{Name: i.Public, Server: i.Alias, Own: i.Name, Tokens: i.Tokens()}
-	t.Held, t.Withheld = edition.Held(i), edition.Withheld(i)
+	t.Held, t.Withheld, t.Unapproved = edition.Held(i), edition.Withheld(i), edition.AwaitsReview(i)
 	t.Title, _ = mcp.Text(mcp.Field(i.Raw, "title"))
 	t.Description, _ = mcp.Text(mcp.Field(i.Raw, "description"))
 	t.Hidden = hiddenBy(edition, i.Alias, i.Name)

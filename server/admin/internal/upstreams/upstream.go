@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
@@ -35,6 +36,9 @@ func (h *Handlers) upstreamKind() *objects.Kind {
 	return h.upstreamCollection().Declare(&objects.Kind{
 		Check: checkUpstreamDocument, Resolve: resolveUpstreamDocument, Put: putUpstreamDocument, Secret: upstreamSecrets, Complete: withOperations,
 		References: func(o *objects.Stored) []record.ObjectID { return objects.RecordOf[record.Upstream](o).References() },
+		Switches: func(o *objects.Stored) []string {
+			return redact.Switches(objects.RecordOf[record.Upstream](o).URLs()...)
+		},
 	})
 }
 
