@@ -122,3 +122,22 @@ func TestADeniedToolStaysDeniedOrItsRuleIsNamed(t *testing.T) {
 		})
 	}
 }
+
+func TestNoCommandWritesAnEntryThatTheClientBlocks(t *testing.T) {
+	const file = ".gemini/settings.json"
+	l := procs.Laptop{T: t, Home: t.TempDir()}
+	l.SetUp("press Ctrl-C")
+	before := `{"mcp": {"allowed": ["docs"]}, "mcpServers": {"docs": {"httpUrl": "` + hostedServer(t, nil) + `/mcp"}}}`
+	l.Write(file, before)
+	l.Run(8, "setup --merge --yes gemini", "because of mcp.allowed")
+	l.Run(5, "connect gemini", "because of mcp.allowed")
+	l.Run(0, "connect gemini --print", "warning: Gemini CLI does not load")
+	if after := l.Read(file); after != before {
+		t.Fatalf("the file has changed to %s", after)
+	}
+
+	l.Write(file, strings.Replace(before, `["docs"]`, `["docs", "mcpraft"]`, 1))
+	l.Run(0, "setup --merge --yes gemini", "moved")
+	l.Write(file, strings.Replace(l.Read(file), `"docs", "mcpraft"`, `"docs"`, 1))
+	l.Run(0, "doctor", "because of mcp.allowed")
+}

@@ -51,6 +51,11 @@ func checkEntries(a *cli.App, report *Section, dir string) {
 			report.addErrors(f.Err)
 		}
 		for _, e := range f.Entries {
+			if cli.IsOwnEntry(e.Entry) && !e.Disabled {
+				if err := f.CheckLoads(workspace.System(a), e.Name); err != nil {
+					report.warn(err.Hint, "%s", err.Message)
+				}
+			}
 			name := fmt.Sprintf("the entry %s of %s%s", e.Name, f.Client.Title, cli.Prefixed(" in ", e.Project))
 			switch w := workspace.WrapperOf(e.Entry); {
 			case w == nil && cli.IsOwnEntry(e.Entry) && isMissing(e.Command):

@@ -18,31 +18,58 @@ import (
 // of the client disables, it returns that file under the server's name. An unreadable file is an
 // error, because ignoring it would enable its servers.
 func (w *Workspace) Disable(servers []clientfile.Named) (by map[string]string, err error) {
-	for i, s := range servers {
-		servers[i].Disabled = s.Disabled || w.disables(w.settings, s.Name)
+	files, unreadable := w.readSwitches(w.switchFiles())
+	if unreadable != nil {
+		return nil, unreadable.WithHint("fix that file, or ignore it by importing from standard input: mcpraft upstreams import - < FILE")
 	}
 	by = make(map[string]string)
-	for _, path := range w.switchFiles() {
+	for i, s := range servers {
+		if setting, path := w.switchOf(files, s.Name); setting != "" && !s.Disabled {
+			if servers[i].Disabled = true; path != w.path {
+				by[s.Name] = path
+			}
+		}
+	}
+	return by, nil
+}
+
+// A switchFile is a decoded file whose settings can disable servers.
+type switchFile struct {
+	path     string
+	settings any
+}
+
+// readSwitches returns the workspace's own file, and the files at paths.
+func (w *Workspace) readSwitches(paths []string) ([]switchFile, *fault.Error) {
+	files := []switchFile{{w.path, w.settings}}
+	for _, path := range paths {
 		var settings any
 		text, err := readFile(path, clientfile.MaxBytes)
 		if len(bytes.TrimSpace(text)) > 0 {
 			settings, err = decode(text)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fault.New(fault.Invalid, "cannot read which servers %s disables: %v", path, err).
-				WithHint("fix that file, or ignore it by importing from standard input: mcpraft upstreams import - < FILE")
+			return nil, fault.New(fault.Invalid, "cannot read which servers %s disables: %v", path, err)
 		}
 		if inherited, ok := at(settings, "mcp").(map[string]any); ok && at(w.settings, "mcp", "allowed") != nil {
 			delete(inherited, "allowed") // a project's list replaces the user's
 		}
-		for i, s := range servers {
-			off := filepath.Base(path) == geminiEnablement && at(settings, strings.ToLower(s.Name), "enabled") == false
-			if !s.Disabled && (off || w.disables(settings, s.Name)) {
-				servers[i].Disabled, by[s.Name] = true, path
-			}
+		files = append(files, switchFile{path, settings})
+	}
+	return files, nil
+}
+
+// switchOf returns the first setting that disables a server, and its file. Both are "" if none does.
+func (w *Workspace) switchOf(files []switchFile, server string) (setting, path string) {
+	for _, f := range files {
+		if filepath.Base(f.path) == geminiEnablement && at(f.settings, strings.ToLower(server), "enabled") == false {
+			return "enabled: false", f.path
+		}
+		if setting := w.disablingSetting(f.settings, server); setting != "" {
+			return setting, f.path
 		}
 	}
-	return by, nil
+	return "", ""
 }
 
 // geminiEnablement is the file that "gemini mcp disable" writes.
@@ -59,11 +86,12 @@ func (w *Workspace) switchFiles() []string {
 	case w.client != gemini || filepath.Base(w.dir) != ".gemini":
 		return nil
 	}
-	return []string{filepath.Join(w.home, ".gemini", geminiEnablement), filepath.Join(w.home, ".gemini", "settings.json")}
+	user := clientfile.Find("gemini", clientfile.System{Home: w.home, Getenv: w.getenv})
+	return []string{filepath.Join(filepath.Dir(user), geminiEnablement), user}
 }
 
-// disables reports whether a list in the settings of Gemini CLI or Claude Code disables a server.
-func (w *Workspace) disables(settings any, server string) bool {
+// disablingSetting returns the setting of Gemini CLI or Claude Code that disables a server, or "".
+func (w *Workspace) disablingSetting(settings any, server string) string {
 	project := at(settings, "projects", w.Folder)
 	if resolved, err := filepath.EvalSymlinks(w.Folder); err == nil && project == nil {
 		project = at(settings, "projects", resolved)
@@ -71,10 +99,25 @@ func (w *Workspace) disables(settings any, server string) bool {
 	matches := func(name string) bool {
 		return name == server || w.client == gemini && strings.EqualFold(strings.TrimSpace(name), server)
 	}
-	allowed := names(at(settings, "mcp", "allowed"), at(settings, "allowMCPServers")) // an empty list allows all
-	excluded := names(at(settings, "mcp", "excluded"), at(settings, "excludeMCPServers"),
-		at(settings, "disabledMcpjsonServers"), at(project, "disabledMcpjsonServers"), at(project, "disabledMcpServers"))
-	return slices.ContainsFunc(excluded, matches) || len(allowed) > 0 && !slices.ContainsFunc(allowed, matches)
+	list := func(key string) []string { return names(at(settings, strings.Split(key, ".")...)) }
+	for _, key := range []string{"mcp.excluded", "excludeMCPServers", "disabledMcpjsonServers"} {
+		if slices.ContainsFunc(list(key), matches) {
+			return key
+		}
+	}
+	for _, key := range []string{"disabledMcpjsonServers", "disabledMcpServers"} {
+		if slices.ContainsFunc(names(at(project, key)), matches) {
+			return key
+		}
+	}
+	switch allowed, older := list("mcp.allowed"), list("allowMCPServers"); {
+	case slices.ContainsFunc(slices.Concat(allowed, older), matches):
+	case len(allowed) > 0: // an empty list allows all
+		return "mcp.allowed"
+	case len(older) > 0:
+		return "allowMCPServers"
+	}
+	return ""
 }
 
 // names returns the strings in values, each of which is a string or a list.

@@ -125,3 +125,32 @@ func TestSwitchesOutsideAnEntryDisableItsServer(t *testing.T) {
 		t.Error("an invalid settings file was ignored")
 	}
 }
+
+func TestAnEntryThatTheClientWouldNotLoadNamesTheSetting(t *testing.T) {
+	const gemini, code = ".gemini/settings.json", ".config/Code/User/"
+	for _, c := range []struct{ client, file, in, text, want string }{
+		{"gemini", gemini, gemini, `{"mcp": {"allowed": ["docs"]}}`, "mcp.allowed"},
+		{"gemini", gemini, gemini, `{"mcp": {"allowed": ["docs", "MCPraft"]}}`, ""},
+		{"gemini", gemini, gemini, `{"allowMCPServers": ["docs"]}`, "allowMCPServers"},
+		{"gemini", gemini, ".gemini/" + geminiEnablement, `{"mcpraft": {"enabled": false}}`, "enabled: false"},
+		{"gemini", "p/" + gemini, gemini, `{"mcp": {"excluded": ["mcpraft"]}}`, "mcp.excluded"},
+		{"claude-code", "p/.mcp.json", "p/.claude/settings.json", `{"disabledMcpjsonServers": ["mcpraft"]}`, "disabledMcpjsonServers"},
+		{"claude-code", ".claude.json", ".claude/settings.json", `{"deniedMcpServers": [{"serverName": "mcpraft"}]}`, "deniedMcpServers"},
+		{"vscode", code + "mcp.json", code + "settings.json", `{"chat.mcp.access": "registry",}`, vscodeAccess},
+		{"vscode", "p/.vscode/mcp.json", code + "settings.json", `{"chat.mcp.access": "none"}`, vscodeAccess},
+		{"vscode", code + "mcp.json", code + "settings.json", `{"chat.mcp.access": "all"}`, ""},
+	} {
+		w := open(t, c.file, map[string]string{c.in: c.text})
+		client, _ := clientfile.Lookup(c.client)
+		got, want := "", ""
+		if err := Read(client, w.path).CheckLoads(clientfile.System{OS: "linux", Home: w.home, Getenv: w.getenv}, "mcpraft"); err != nil {
+			_, got, _ = strings.Cut(err.Message, "because of ")
+		}
+		if c.want != "" {
+			want = c.want + " in " + filepath.Join(w.home, c.in)
+		}
+		if got != want {
+			t.Errorf("%v: got %q, want %q", c, got, want)
+		}
+	}
+}

@@ -10,8 +10,21 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/mcpconn"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/workspace"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
+
+// checkLoads returns an error if the client would not load the entry. It only warns if a settings file is
+// unreadable, or with --print.
+func (c *connection) checkLoads(file *cli.ClientFile) error {
+	err := workspace.File{Client: c.client, Path: c.unresolvedPath, ClientFile: file}.CheckLoads(workspace.System(c.app), c.flags.name)
+	if err != nil && err.Kind == fault.Precondition && !c.flags.print {
+		return err
+	} else if err != nil {
+		c.app.Note("warning: %s; %s", err.Message, err.Hint)
+	}
+	return nil
+}
 
 // warnOfRules names the client's tool rules that miss a tool in the entry want. It cannot tell which of the
 // client's servers the cluster also has, now or later, so it considers all of them.

@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/workspace"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/shell"
 )
 
@@ -103,6 +104,10 @@ func (r *run) planFile(f workspace.File) (moves []*move, err error) {
 	if err != nil {
 		return nil, err
 	}
+	var blocked *fault.Error // any other entry retains its name, and Resolve has checked that
+	if merge {
+		blocked = f.CheckLoads(workspace.System(r.app), cmp.Or(r.journal.mergedEntry(f.Path), &change{Name: mergedEntry}).Name)
+	}
 	for _, s := range servers {
 		at, client := place{f.Client.Name, s.Project, s.Name}, f.Client.InProject(s.Project)
 		m := &move{client: client, file: f.Path, merge: merge && s.Project == "", outcome: r.report.add(at)}
@@ -140,11 +145,16 @@ func (r *run) planFile(f workspace.File) (moves []*move, err error) {
 			m.outcome.leave("the file has two entries with this name")
 		case r.isElsewhere(f, s.Name):
 			m.outcome.leave("another file of the client has an entry with this name")
+		case m.merge && blocked != nil && blocked.Kind == fault.Precondition:
+			m.outcome.fail(blocked)
 		case f.Writable() != nil:
 			m.outcome.fail(f.Writable())
 		default:
 			if m.findDoubts(r.rulesOf(client.Name)); merge && !m.merge && !m.inClient() {
 				m.doubts = append(m.doubts, "the merged entry would offer it in every project")
+			}
+			if m.merge && blocked != nil {
+				m.doubts = append(m.doubts, blocked.Message)
 			}
 			m.outcome.Result = "would be moved"
 			moves = append(moves, m)
