@@ -179,7 +179,8 @@ func CheckLoginAt(ctx context.Context, i Issuer, publicURL string) (warnings []s
 		warnings = append(warnings, "claims.subject is an email address, which can pass to another person; use sub, and rules such as email:"+i.Name+"#ADDRESS")
 	}
 	if !i.IsGitHub() && !oauth.SignInProvider(server, i.LoginScopes).RequestsRefreshToken() {
-		warnings = append(warnings, "it does not list the scope offline_access; if it issues no refresh tokens, users must sign in every 12 hours")
+		warnings = append(warnings, "it does not list the scope offline_access, and without refresh tokens users must sign in every 12 hours; "+
+			"if it supports that scope, set login.scopes: [offline_access] under auth.issuers."+i.Name)
 	}
 	return warnings, nil
 }

@@ -17,7 +17,7 @@ import (
 func DescribeMode(mode string) string {
 	switch mode {
 	case record.AccessOpen.String():
-		return "any valid token has access to everything"
+		return "any valid token without roles has access to everything"
 	case record.AccessObserve.String():
 		return "requests that no role permits are allowed and recorded"
 	case record.AccessEnforce.String():

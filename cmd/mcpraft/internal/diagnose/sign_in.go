@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
@@ -71,7 +72,8 @@ func checkIssuer(ctx context.Context, e *Section, c *config.Config, i auth.Issue
 		e.OK("issuer %s responds, and does not reject the client", i.Name)
 	}
 	for n := 0; signIn && n < len(warnings); n++ {
-		e.warn("see the provider's section of the sign-in guide", "issuer %s: %s", i.Name, warnings[n])
+		text, fix, _ := strings.Cut(warnings[n], "; ")
+		e.warn(fix, "issuer %s: %s", i.Name, text)
 	}
 }
 

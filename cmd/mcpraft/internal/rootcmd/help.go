@@ -34,9 +34,12 @@ func addHelp(a *cli.App, root *cobra.Command) {
 		_, _ = io.WriteString(cmd.OutOrStdout(), page)
 	}
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) {
-		if cmd == root {
+		switch {
+		case cmd == root:
 			show(cmd, firstPage(root))
-		} else {
+		case cmd.CommandPath() == flagsFirst:
+			show(cmd, withFlagsFirst(cmd, fullPage(cmd)))
+		default:
 			show(cmd, fullPage(cmd))
 		}
 	})

@@ -65,7 +65,7 @@ var flagGroups = map[string][]flagGroup{
 	"mcpraft pitr restore":      withCommon("config latest to-time to-label to-index keep-revocations dry-run yes", restoreGroups),
 	"mcpraft setup":             withCommon("dry-run move leave foreground undo bundle yes", nil),
 	"mcpraft snapshot restore":  withCommon("config latest-backup backup keep-revocations dry-run yes", restoreGroups),
-	"mcpraft upstreams add":     withCommon("header login env from openapi pin print wait yes", upstreamGroups),
+	"mcpraft upstreams add":     withCommon("header login env isolation from openapi print", upstreamGroups),
 	"mcpraft upstreams set":     withCommon("url header login env openapi pin unset wait yes", upstreamGroups),
 	"mcpraft upstreams upgrade": withCommon("to from header print wait yes", upstreamGroups),
 }
@@ -111,6 +111,19 @@ func flagSections(cmd *cobra.Command) string {
 		return flagSection(commonTitle+" Flags", flags) + sections.String() + last
 	}
 	return sections.String() + flagSection("Other Flags", flags) + last
+}
+
+// flagsFirst is the command whose description would push its common flags off the first screen.
+const flagsFirst = "mcpraft upstreams add"
+
+// withFlagsFirst reorders a help page: the first paragraph, the usage, the common flags, the examples, the
+// flags by topic, and then the rest of the description.
+func withFlagsFirst(cmd *cobra.Command, page string) string {
+	_, details, _ := strings.Cut(cmd.Long, "\n\n")
+	examples := "\nExamples:\n" + cmd.Example + "\n"
+	common, _, _ := strings.Cut(flagSections(cmd), "\n\n")
+	const global = "\nGlobal Flags:\n"
+	return strings.NewReplacer(details+"\n\n", "", examples, "", common+"\n", common+"\n"+examples, global, "\nDetails:\n\n"+details+"\n"+global).Replace(page)
 }
 
 func flagSection(title string, flags []*pflag.Flag) string {

@@ -95,6 +95,20 @@ func TestLongFlagListsAreGrouped(t *testing.T) {
 	}
 }
 
+func TestTheHelpOfAddStartsWithItsCommonFlags(t *testing.T) {
+	page := outputFor(t, "upstreams", "add", "--help")
+	at := 0
+	for _, part := range []string{"Add an MCP server.", "\nCommon Flags:\n", "--isolation", "\nExamples:\n", "\nTLS Flags:\n", "\nThe URL scheme selects", "\nGlobal Flags:\n"} {
+		if strings.Index(page, part) < at {
+			t.Fatalf("%q is missing or too early:\n%s", part, page)
+		}
+		at = strings.Index(page, part)
+	}
+	if before, _, _ := strings.Cut(page, "\nExamples:\n"); strings.Count(before, "\n") > 24 {
+		t.Errorf("the common flags are not on the first screen:\n%s", before)
+	}
+}
+
 func TestRemovalsAndConfirmationsAcceptYes(t *testing.T) {
 	confirms := regexp.MustCompile(`(?i)asks? for confirmation|--yes`)
 	a, _, _ := clitest.NewApp()

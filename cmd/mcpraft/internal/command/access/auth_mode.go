@@ -25,7 +25,7 @@ func newAccessModeCommand(a *cli.App) *cobra.Command {
 		Short: "Show or change how roles are enforced for MCP requests",
 		Long: `Show or change the access mode, which determines how roles apply to MCP requests:
 
-  open      roles are not checked: any valid token has access to everything
+  open      grants are not checked: any valid token without roles has access to everything
   observe   requests that no role permits pass; mcpraft auth review --would-deny lists them
   enforce   requests that no role permits are denied, and lists show only permitted items
 

@@ -71,6 +71,7 @@ func (r *result) show(a *cli.App, dryRun bool) error {
 		for _, warning := range r.Warnings {
 			a.Note("warning: %s", warning)
 		}
+		a.NoteSharingIn(&r.Plan)
 		for _, conflict := range r.Conflicts[:min(len(r.Conflicts), maxConflicts)] {
 			a.Note("conflict: %s", conflict)
 		}
@@ -95,7 +96,11 @@ func showChange(p *cli.Page, c *adminapi.PlannedChange, dryRun bool) {
 		return
 	}
 	showFields(p, "", c.Before, c.After)
-	if c.SecretChanged {
+	inURL := func(parameter string) string { return "in the URL: " + parameter }
+	showLines(p, cli.Map(c.SwitchesBefore, inURL), cli.Map(c.SwitchesAfter, inURL))
+	if c.SecretChanged && len(c.SwitchesBefore)+len(c.SwitchesAfter) > 0 { // the node compares the URL as a whole
+		p.Line("    (hidden values may also change)")
+	} else if c.SecretChanged {
 		p.Line("    (the secret changes)")
 	}
 }

@@ -68,6 +68,7 @@ func (r *devRun) bannerFields(status adminapi.Status, ready devReady, secret str
 		{"admin", strings.Join(admin, "  ")},
 		{"metrics", strings.Join(metrics, "  ")},
 		{"console", ready.Nodes[0].Admin + "/console/ (" + r.command("console") + " opens it and signs you in)"},
+		{"portal", ready.Front + "/portal (users sign in with their API tokens)"},
 		{"nodes", strings.Join(nodes, "  ")},
 		{"data", data},
 	}

@@ -367,7 +367,8 @@ cluster:
     - "{{addr .Peer}}"{{end}}
 auth:
   bootstrap_token_file: {{quote (.Home.Path "token")}}
-  key_file: {{quote (.Home.Path "keys")}}
+  key_file: {{quote (.Home.Path "keys")}}{{with .Plan.Front}}
+  public_url: "http://{{addr .}}"{{end}}
 upstreams:
   allow_private: true
   command_file: {{quote .Home.CommandFile}}

@@ -183,10 +183,17 @@ func (s *upstreamSave) show(ctx context.Context, c *adminapi.Client, done cli.Ch
 	}
 	warnKeyInURL(a, alias, spec)
 	s.notePinned()
+	if s.startsSharing {
+		a.NoteSharing(isolateCommand(alias)+cli.TextIf(spec.Recovery == record.RecoverTakeover, " --recovery restart"), alias)
+	}
 	if spec.Disabled {
 		return nil
 	}
 	return s.finishSetup(ctx, c, done.Revision, more)
+}
+
+func isolateCommand(alias string) string {
+	return "run: mcpraft upstreams set " + alias + " --isolation per_principal"
 }
 
 // warnKeyInURL explains what happens to a key in a URL that the user gave.
