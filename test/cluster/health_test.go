@@ -61,7 +61,7 @@ func TestHealthyNeedsARecentResponse(t *testing.T) {
 		traffic := requests.Load() + c.messages.Load()
 		time.Sleep(2 * time.Minute)
 		for _, alias := range []string{"wiki", "exits"} {
-			c.wantHealth(alias, adminapi.UpstreamListed, true, "idle: responded 2m ago", "Idle, responded 2 minutes ago")
+			c.wantHealth(alias, adminapi.UpstreamListed, true, "idle: responded 2m ago", "Ready")
 		}
 		if more := requests.Load() + c.messages.Load() - traffic; more > 0 {
 			t.Errorf("idle servers received %d requests", more)

@@ -39,7 +39,6 @@ func affectsCalls(p adminapi.Problem) bool {
 // reason.
 func (s upstreamStates) badgeOf(aliases []string) badge {
 	var failing, unusable, degraded int
-	var idle *adminapi.Upstream // with the oldest response
 	for _, alias := range aliases {
 		switch u := s[alias]; {
 		case u.State == adminapi.UpstreamFailing:
@@ -49,8 +48,6 @@ func (s upstreamStates) badgeOf(aliases []string) badge {
 			unusable++
 		case slices.ContainsFunc(u.Attention, affectsCalls):
 			degraded++
-		case (u.Idle || !u.IsRecent(u.Responded)) && (idle == nil || u.Responded < idle.Responded):
-			idle = &u
 		}
 	}
 	switch {
@@ -60,10 +57,6 @@ func (s upstreamStates) badgeOf(aliases []string) badge {
 		return badge{"Unavailable", "", "off"}
 	case failing+unusable+degraded > 0:
 		return badge{"Degraded", "warn", "warn"}
-	case idle == nil:
-		return ready
-	case idle.Responded == 0:
-		return badge{"Idle", "", "clock"}
 	}
-	return badge{"Idle, responded " + ago(idle.Responded.Time()), "", "clock"}
+	return ready // also if it is idle, which changes nothing for a user
 }

@@ -11,6 +11,14 @@ import (
 	"github.com/mcpraft/mcpraft/internal/safetext"
 )
 
+// nameParts splits a tool's name after its underscores if it is too long for a phone, so that it wraps there.
+func nameParts(name string) []string {
+	if len(name) <= 32 {
+		return []string{name}
+	}
+	return strings.SplitAfter(name, "_")
+}
+
 // ago returns the age of t in words, such as "3 days ago".
 func ago(t time.Time) string {
 	if time.Since(t) < time.Minute {
