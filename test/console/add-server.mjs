@@ -90,6 +90,7 @@ await inspect(page, 'server-access');
 step('grant and revoke one server, and retain the rest of the grant');
 const resources = async () => (await api('GET', '/v1/access')).grants.find((g) => g.subject === group('sales')).on.sort();
 await click(page, 'Grant access');
+await click(dialog, 'Create a grant instead'); // the cluster has no identity provider
 await enter(dialog.getByLabel('Person or group', { exact: true }), group('sales'));
 await dialog.getByText('This adds to an existing grant on demo').waitFor();
 await click(dialog, 'Create grant');

@@ -124,7 +124,7 @@ await check('edit a role', {
 });
 const subject = "user:https://id.example#O'Neil";
 await check('create a grant', {
-	hash: '#/access/grants', open: button('Create grant'), undo: `mcpraft auth revoke sales "${subject}"`, want: /O'Neil/,
+	hash: '#/access/grants', open: () => click(page, 'Create grant').then(() => click(dialog, 'Create a grant instead')), undo: `mcpraft auth revoke sales "${subject}"`, want: /O'Neil/,
 	values: { subject, role: 'sales', on: 'crm__add\ncrm__echo', advanced, scopes: 'crm.write', custom: () => dialog.getByText('Custom').click(), expires: new Date(Date.now() + 48 * 3_600_000).toLocaleString('sv').replace(' ', 'T').replace(/:\d\d$/, ':30') },
 });
 await check('edit a grant', {

@@ -23,8 +23,10 @@ await signIn(page, token);
 await click(page, 'Create guardrail');
 await dialog.getByLabel('Name', { exact: true }).fill('mail');
 await enter(dialog.getByLabel('Applies to', { exact: true }), 'server/demo');
+await dialog.getByLabel('Check', { exact: true }).selectOption('detect');
 await dialog.getByLabel('Email').check();
 await dialog.getByLabel('Require approval').check();
+await dialog.getByText('Only calls that match the check wait for approval.').waitFor();
 await dialog.getByLabel('Decide within').fill('5m');
 await inspect(page, 'guardrail-form');
 await dialog.getByLabel('Redact').check(); // omits the approval options

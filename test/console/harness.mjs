@@ -15,7 +15,7 @@ const axe = fs.readFileSync(createRequire(import.meta.url).resolve('axe-core/axe
 const pictures = process.env.CONSOLE_PICTURES;
 if (pictures) fs.mkdirSync(pictures, { recursive: true });
 
-/** ready returns the current content of the ready file. @returns {{token: string, nodes: Node[]}} */
+/** ready returns the current content of the ready file. @returns {{token: string, front: string, nodes: Node[]}} */
 export const ready = () => JSON.parse(fs.readFileSync(process.argv[2], 'utf8'));
 
 /** step logs the progress of a test. @param {string} text */
@@ -150,7 +150,7 @@ export async function inspect(page, name) {
 	await page.setViewportSize({ width: 320, height: 700 });
 	const overflow = await page.evaluate(async () => {
 		for (let i = 0; i < 2; i++) await new Promise(requestAnimationFrame); // plots follow the new size
-		const outside = [...document.querySelectorAll('#root *')].filter((e) => e.getBoundingClientRect().right > innerWidth && !e.closest('.scroll, .seg, .tabs'));
+		const outside = [...document.querySelectorAll('body *')].filter((e) => e.getBoundingClientRect().right > innerWidth && !e.closest('.scroll, .seg, .tabs'));
 		return document.documentElement.scrollWidth > innerWidth && `${outside.slice(0, 3).map((e) => e.outerHTML.slice(0, 100))} is outside`;
 	});
 	await screenshot('phone');

@@ -37,6 +37,12 @@ auth: {issuers: {corp: {issuer: %[3]q, jwks_url: "%[3]s/jwks", audience: [mcp], 
 	}
 }
 
+// TestSharingToolsInABrowser gives a colleague a few tools without an identity provider, requires approval
+// for one, and finds out why a call failed.
+func TestSharingToolsInABrowser(t *testing.T) {
+	nodejs.InBrowser(t, "colleague.mjs", "--restart-after", "1h")
+}
+
 // TestEachFormInABrowser checks that each kind's form, command and YAML give the same result.
 func TestEachFormInABrowser(t *testing.T) {
 	nodejs.InBrowser(t, "forms.mjs")

@@ -50,8 +50,8 @@ export async function heldRole(current) {
 	return { role: { enum: all, labels: Object.fromEntries(all.map((name) => [name, [name, sentence(roles.find((r) => r.name === name)?.description ?? '')]])), widget: 'select' }, on };
 }
 
-/** modeWarning explains that the rules of the current form have no effect on MCP requests yet. */
-export const modeWarning = () => !!rules && rules.mode !== 'enforce' && `The access mode is ${sentence(rules.mode)}, so every client can use every tool until you enforce the rules.`;
+/** modeWarning explains that a grant has no effect on MCP requests yet. */
+const modeWarning = () => !!rules && rules.mode !== 'enforce' && `The access mode is ${sentence(rules.mode)}, so every client can use every tool until you enforce the rules, except API tokens that have roles.`;
 
 /** withChoice makes the absent resources of a stored object an explicit choice. @param {any} object @param {string} [key] */
 export const withChoice = (object, key = 'on') => ({ ...object, [key]: object[key]?.length ? object[key] : [unrestricted] });

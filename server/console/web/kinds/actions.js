@@ -3,7 +3,7 @@ import { html, useEffect } from '../lib/html.js';
 import { objectName } from '../lib/access.js';
 import { can } from '../lib/api.js';
 import { useData } from '../lib/data.js';
-import { plain, plural, principal, relative, sentence } from '../lib/format.js';
+import { issuers, plain, plural, principal, relative, sentence } from '../lib/format.js';
 import { store } from '../lib/store.js';
 import { toYAML } from '../lib/yaml.js';
 import { Badge, Banner, Code, download, Tag } from '../ui/basics.js';
@@ -77,11 +77,25 @@ export async function openEditor(kind, name, focus, proposal) {
 
 const addServer = () => import('./server-add.js').then(({ AddServer }) => openDialog(AddServer, { openForm: (proposal) => openEditor('upstream', undefined, undefined, proposal) }), cannotOpen);
 
+/** addGrant opens the form of a new grant. Without an identity provider, it first offers API tokens. @param {{subject?: string, on?: string[]}} [values] */
+function addGrant(values) {
+	const openGrant = () => openEditor('grant', undefined, undefined, { values: { role: 'user', ...values } });
+	if (issuers.size || values?.subject || !can(kinds.token.put)) return openGrant();
+	const openToken = (/** @type {string | undefined} */ name, /** @type {import('./spec.js').Proposal} */ proposal) => openEditor('token', name, undefined, proposal);
+	return import('./grant-token.js').then(({ GrantByToken }) => openDialog(GrantByToken, { on: values?.on, isManaged: (name) => !!ownerOf('token', name), openToken, openGrant }), cannotOpen);
+}
+
 /** @param {string} kind @returns {Action} */
-export const createAction = (kind) => ({ label: `${kinds[kind].verb ?? 'Create'} ${kinds[kind].noun}`, icon: 'plus', needs: kinds[kind].put, run: kind === 'upstream' ? addServer : () => openEditor(kind) });
+export const createAction = (kind) => ({ label: `${kinds[kind].verb ?? 'Create'} ${kinds[kind].noun}`, icon: 'plus', needs: kinds[kind].put, run: { upstream: addServer, grant: addGrant }[kind] ?? (() => openEditor(kind)) });
 
 /** grantAction opens the form of a new grant. @param {{subject?: string, on?: string[]}} values @returns {Action} */
-export const grantAction = (values) => ({ label: 'Grant access', icon: 'plus', needs: kinds.grant.put, run: () => openEditor('grant', undefined, undefined, { values: { role: 'user', ...values } }) });
+export const grantAction = (values) => ({ label: 'Grant access', icon: 'plus', needs: kinds.grant.put, run: () => addGrant(values) });
+
+/** approvalAction opens the form of a guardrail that holds every call of a tool. @param {API.Tool} tool @returns {Action} */
+export const approvalAction = ({ server, own }) => ({ label: 'Require approval', icon: 'approval', needs: kinds.guardrail.put, run: () => openEditor('guardrail', undefined, undefined, {
+	name: `approve-${server}-${own}`.toLowerCase().replace(/[^a-z0-9]+/g, '-').slice(0, 63).replace(/-$/, ''),
+	values: { on: [`tool/${server}/${own}`], check: 'none', action: 'approve' },
+}) });
 
 /** editAction opens an object's form, or its YAML if a file manages it. @param {string} kind @param {string} name is '' for a singleton @param {string} [label] @param {string} [focus] @returns {Action} */
 export const editAction = (kind, name, label = 'Edit', focus) => (ownerOf(kind, name) ? yamlAction(kind, name) : { label, icon: 'edit', needs: kinds[kind].put, run: () => openEditor(kind, name, focus) });

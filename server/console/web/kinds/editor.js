@@ -30,7 +30,7 @@ export function Editor({ kind, noun, verb, name: oldName, form: { definition, sc
 	const old = useMemo(() => object && { spec: toSpec(schema, object).spec, revision: object.revision, object }, []);
 	const [name, setName] = useState(oldName ?? proposal?.name ?? '');
 	// old.spec lacks the fields that appear only after a change, so the object proposes their values.
-	const [values, setValues] = useState(old ? { ...object.proposed, ...toSpec(schema, object, 'form').spec } : proposal?.values ?? definition.initial ?? {});
+	const [values, setValues] = useState(old ? { ...object.proposed, ...toSpec(schema, proposal?.amend?.(object) ?? object, 'form').spec } : proposal?.values ?? definition.initial ?? {});
 	const [attempts, setAttempts] = useState(0);
 	const [tested, setTested] = useState({ report: proposal?.report });
 	const saving = useSubmit();
@@ -81,7 +81,7 @@ export function Editor({ kind, noun, verb, name: oldName, form: { definition, sc
 				${invalidCount ? html`<${Banner} tone="bad" role="alert" title=${cannotSave}>Fix ${plural(invalidCount, 'field')}.<//>`
 					: saving.error && html`<${ErrorBanner} title=${cannotSave} error=${saving.error}>
 						${old && saving.error.code === 'precondition_failed' && html`<button type="button" class="link" onClick=${reload}>Reload</button>`}<//>`}
-				${!old && definition.presets && html`<fieldset class="field"><legend>Start from a preset</legend><div class="row wrap">
+				${!old && !proposal && definition.presets && html`<fieldset class="field"><legend>Start from a preset</legend><div class="row wrap">
 					${definition.presets.map((preset) => html`<button type="button" class="btn" onClick=${() => applyPreset(preset)}>${preset.label}</button>`)}</div></fieldset>`}
 				${named && !old && html`<${Field} label="Name" error=${errors.name} help=${definition.nameHelp ?? 'Use lowercase letters, digits and hyphens. You cannot change the name later.'}>
 					${(attributes) => html`<${Input} ...${attributes} name="name" value=${name} onChange=${setName} />`}<//>`}

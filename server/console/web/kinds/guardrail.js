@@ -27,7 +27,7 @@ const fields = {
 	may_change: { when: uses('webhook') },
 	timeout: { when: external },
 	action: {
-		title: 'On a match', description: '', when: (v) => v.check !== 'taint', vary: (v) => ({ enum: actionsOf(v), mandatory: !external(v), default: external(v) ? 'block' : undefined }),
+		title: 'On a match', description: '', when: (v) => v.check !== 'taint', vary: (v) => ({ ...(v.check === 'none' && { title: 'On each call' }), enum: actionsOf(v), mandatory: !external(v), default: external(v) ? 'block' : undefined }),
 		labels: { block: ['Block', 'Deny the call or withhold its result.'], redact: ['Redact', 'Replace each match.'], truncate: ['Truncate', 'Shorten the result.'], approve: ['Require approval', 'Hold the call until a person decides.'], once: ['Run once', 'Return the first result to identical calls.'] },
 	},
 	taint: { when: uses('taint'), mandatory: true, placeholder: 'untrusted' },
@@ -70,9 +70,10 @@ const withoutCheck = ({ spec: { check, ...spec }, ...draft }) => ({ ...draft, sp
 
 /** guardrail extends the generic definition of the kind. @param {import('./spec.js').Definition} generic @returns {import('./spec.js').Definition} */
 export const guardrail = (generic) => ({
-	initial: { check: 'detect' },
+	initial: { check: 'none' },
 	presets,
 	fields: () => fields,
+	warning: ({ spec }) => spec.action === 'approve' && uses('detect', 'size')(spec) && 'Only calls that match the check wait for approval. To hold every call, set Check to None.',
 	load: (name) => generic.load(name).then((stored) => ({ ...stored, check: checkOf(stored) })),
 	save: (draft) => generic.save(withoutCheck(draft)),
 	command: (draft) => generic.command(withoutCheck(draft)),

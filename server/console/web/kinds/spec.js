@@ -127,10 +127,11 @@ export const same = (a, b) => JSON.stringify(a) === JSON.stringify(b);
 /** @typedef {(draft: Draft) => any} Report returns a banner with the result of a test, or false if the result does not apply to draft */
 
 /**
- * A Proposal fills in the form of a new object.
+ * A Proposal fills in a form.
  * @typedef {object} Proposal
  * @property {string} [name]
- * @property {any} values
+ * @property {any} [values] of a new object
+ * @property {(stored: any) => any} [amend] returns a changed copy of an existing object
  * @property {string[]} [collapsed] properties that move to the advanced section; radio buttons also become lists
  * @property {Report} [report]
  */

@@ -5,7 +5,7 @@ const maxPages = 100;
 
 /** The label and description of each access mode. @type {Record<string, [string, string]>} */
 export const accessModes = {
-	open: ['Open', 'Every authenticated client can use every tool. Roles apply only to the admin API.'],
+	open: ['Open', 'Every authenticated client can use every tool, except API tokens that have roles.'],
 	observe: ['Observe', 'Requests that no role allows succeed, and are recorded.'],
 	enforce: ['Enforce', 'Requests that no role allows are denied.'],
 };

@@ -15,7 +15,7 @@ import { ToolList, toolTable } from './tools.js';
 /** @typedef {{server: API.Upstream}} Props */
 
 /** version changes when the catalog of a server does. @param {API.Upstream} u */
-const version = (u) => JSON.stringify([u.disabled, u.catalogue?.listed, u.catalogue?.tools, u.catalogue?.held, u.last_seen]);
+const version = (u) => JSON.stringify([u.disabled, u.catalogue?.listed, u.catalogue?.tools, u.catalogue?.held, u.catalogue?.unapproved, u.last_seen]);
 
 /** @param {Props & {noun: string}} props */
 const None = ({ server: u, noun }) => html`<${Empty} icon="tool" title="No ${noun}s">

@@ -5,7 +5,7 @@ import { useAll, useData } from '../lib/data.js';
 import { command, number, plain, principal, relative, summary } from '../lib/format.js';
 import { href } from '../lib/route.js';
 import { trafficColumns, useTraffic } from '../lib/traffic.js';
-import { createAction, Owner, ownerOf } from '../kinds/actions.js';
+import { approvalAction, createAction, grantAction, Owner, ownerOf } from '../kinds/actions.js';
 import { Button } from '../ui/actions.js';
 import { Badge, Card } from '../ui/basics.js';
 import { confirm } from '../ui/dialog.js';
@@ -35,13 +35,15 @@ export const toolTable = (traffic, nameField, runs = true) => ({
 	id: (/** @type {API.Tool} */ t) => t[nameField],
 	actions: (/** @type {API.Tool} */ t) => [
 		runs && !t.hidden && !t.held && !t.withheld && { label: 'Run tool', icon: 'play', href: href('servers', t.server, t.own) },
+		grantAction({ on: [`tool/${t.server}/${t.own}`] }),
+		approvalAction(t),
 		{ label: 'Check access', icon: 'user', needs: 'access.explain', href: `#/access/check?on=${encodeURIComponent(t.name)}` },
 		toggleAction(t.name, !!t.hidden),
 	],
 	columns: [
 		{ title: 'Tool', style: 'text fill', sort: (t) => t[nameField], cell: (/** @type {API.Tool} */ t) => html`<div>
 				${!runs || t.hidden || t.held || t.withheld ? html`<code>${plain(t[nameField])}</code>` : html`<a href=${href('servers', t.server, t.own)}><code>${plain(t[nameField])}</code></a>`}</div>
-			${t.hidden && html`<${Badge} tone="off" title="Hidden by ${principal(t.hidden.by)} ${relative(t.hidden.at)}">Hidden<//>`}${t.held && html`<${Badge} tone="warn">Needs review<//>`}${t.withheld && html`<${Badge} tone="off" title="Model providers reject its input schema">Withheld<//>`}
+			${t.hidden && html`<${Badge} tone="off" title="Hidden by ${principal(t.hidden.by)} ${relative(t.hidden.at)}">Hidden<//>`}${(t.held || t.unapproved) && html`<${Badge} tone="warn">Needs review<//>`}${t.withheld && html`<${Badge} tone="off" title="Model providers reject its input schema">Withheld<//>`}
 			<small class="clamp" title=${summary(t.description)}>${summary(t.description || t.title)}</small>` },
 		nameField === 'name' && { title: 'Server', style: 'wide', sort: (t) => t.server, cell: (t) => html`<a href=${href('servers', t.server)}>${t.server}</a>` },
 		...(traffic ? trafficColumns((t) => traffic.get(`${t.server}__${t.own}`)) : []),
@@ -52,7 +54,7 @@ export const toolTable = (traffic, nameField, runs = true) => ({
 const groups = [
 	{ value: 'visible', label: 'Visible', has: (t) => !t.hidden && !t.held && !t.withheld },
 	{ value: 'hidden', label: 'Hidden', has: (t) => !!(t.hidden || t.withheld) },
-	{ value: 'review', label: 'Needs review', has: (t) => !!t.held },
+	{ value: 'review', label: 'Needs review', has: (t) => !!(t.held || t.unapproved) },
 ];
 
 /** ToolList is a filtered list of all tools, or of the tools of one server. @param {{of: import('../lib/data.js').Data<any>, server?: string, runs?: boolean, empty: any}} props */
