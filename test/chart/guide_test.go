@@ -6,6 +6,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	core "k8s.io/api/core/v1"
+	gateway "sigs.k8s.io/gateway-api/apis/v1"
 )
 
 // mocks replace the programs of the guide. By default they succeed, as with a repair pod that has
@@ -53,4 +56,21 @@ func TestTheGuideDeletesNoClaimAfterAFailedCheck(t *testing.T) {
 		equal(t, c.name+": deletes a claim", deletes(c.fails), false)
 		equal(t, c.name+": deletes a claim if nothing fails", deletes("^$"), true)
 	}
+}
+
+func TestTheRouteOfTheGuideLeadsToTheService(t *testing.T) {
+	block := regexp.MustCompile("(?ms)^```yaml\n(apiVersion: gateway.*?)^```$").FindStringSubmatch(read(t, root+"/docs/operations/kubernetes.md"))
+	if block == nil {
+		t.Fatal("the guide has no route")
+	}
+	example, chart := decode(t, block[1]), render(t, "")
+	rule := find[*gateway.HTTPRoute](t, example, "mcpraft").Spec.Rules[0]
+	service := find[*core.Service](t, decode(t, chart.manifest()), string(rule.BackendRefs[0].Name))
+	equal(t, "port", *rule.BackendRefs[0].Port, service.Spec.Ports[0].Port)
+	equal(t, "deadline", *rule.Timeouts.Request, "0s")
+
+	tls := find[*gateway.BackendTLSPolicy](t, example, "mcpraft").Spec
+	equal(t, "Service with TLS", string(tls.TargetRefs[0].Name), service.Name)
+	equal(t, "port with TLS", string(*tls.TargetRefs[0].SectionName), service.Spec.Ports[0].Name)
+	equal(t, "clients use the same name", strings.Contains(chart["NOTES.txt"], "https://"+string(tls.Validation.Hostname)+":"), true)
 }

@@ -26,6 +26,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/yaml"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/dynamic/fake"
+	gateway "sigs.k8s.io/gateway-api/apis/v1"
 )
 
 const (
@@ -36,7 +37,7 @@ const (
 
 var scheme = func() *runtime.Scheme {
 	s := runtime.NewScheme()
-	kinds := runtime.NewSchemeBuilder(core.AddToScheme, apps.AddToScheme, policy.AddToScheme, certmanager.AddToScheme, monitoring.AddToScheme)
+	kinds := runtime.NewSchemeBuilder(core.AddToScheme, apps.AddToScheme, policy.AddToScheme, certmanager.AddToScheme, monitoring.AddToScheme, gateway.Install)
 	if err := kinds.AddToScheme(s); err != nil {
 		panic(err)
 	}

@@ -84,6 +84,14 @@ func TestValuesReachThePod(t *testing.T) {
 	}
 }
 
+func TestClientsAreSentToThePortOfTheService(t *testing.T) {
+	r := render(t, "service: {port: 443}")
+	port := find[*core.Service](t, decode(t, r.manifest()), "mcpraft").Spec.Ports[0]
+	equal(t, "port", fmt.Sprint(port.Port, " to ", port.TargetPort.String()), "443 to mcp")
+	equal(t, "advertised", strings.Contains(r["statefulset.yaml"], "mcpraft.$(NAMESPACE).svc:443"), true)
+	equal(t, "in the notes", strings.Contains(r["NOTES.txt"], "mcpraft.mcp.svc:443/mcp"), true)
+}
+
 func TestHoldVersionSetsItsVariable(t *testing.T) {
 	for values, want := range map[string]bool{"": false, "holdVersion: true": true} {
 		pod := find[*apps.StatefulSet](t, decode(t, render(t, values).manifest()), "mcpraft").Spec.Template.Spec
@@ -168,6 +176,8 @@ func TestWhatCannotWorkGetsASentence(t *testing.T) {
 		{values: "config: {listen: {tcp: {addr: ':7443'}}}", want: `invalid config.listen.tcp.tls ""`},
 		{values: "config: {firewall: {default: deny}}", want: "probes"},
 		{values: "config: {auth: {key_file: /k}, keys: {root: {main: {file: /m}}}}", want: "invalid config.auth.key_file"},
+		{values: "service: {port: 7441}", want: "invalid service.port 7441"},
+		{values: "service: {port: 0}", want: "minimum"},
 		{values: "service: {externalTrafficPolicy: Local}", want: "invalid service.externalTrafficPolicy"},
 		{values: "service: {type: NodePort, loadBalancerSourceRanges: [10.0.0.0/8]}", want: "invalid service.loadBalancerSourceRanges"},
 		{values: "service: {type: LoadBalancer, loadBalancerSourceRanges: [10.0.0.1]}", want: "does not match pattern"},

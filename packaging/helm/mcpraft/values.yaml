@@ -56,6 +56,7 @@ storage:
 # The Service that clients connect to.
 service:
   type: ClusterIP
+  port: 7440 # for MCP, such as 443 for a LoadBalancer; the pods still listen on 7440
   # Whether the Service also has the admin port. null: true for ClusterIP, and false for the other
   # types unless the installed Service already exposes the port.
   admin: null

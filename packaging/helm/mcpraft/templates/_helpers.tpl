@@ -78,6 +78,11 @@ state:
 {{ dig "listen" "tcp" "addr" "" (include "mcpraft.config" . | fromYaml) | splitList ":" | last }}
 {{- end }}
 
+{{/* The MCP port of the client Service. helm upgrade --reuse-values from an earlier chart has no value. */}}
+{{- define "mcpraft.servicePort" -}}
+{{ .Values.service.port | default 7440 | int }}
+{{- end }}
+
 {{/* "true" if the client Service has the admin port. An upgrade neither exposes nor withdraws it by default. */}}
 {{- define "mcpraft.serviceHasAdmin" -}}
 {{- if kindIs "bool" .Values.service.admin }}

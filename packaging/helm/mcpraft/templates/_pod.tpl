@@ -66,7 +66,7 @@ volumeMounts:
 - {name: MCPRAFT_NODE__NAME, value: $(POD)}
 - {name: MCPRAFT_LISTEN__PEER__ADVERTISE, value: "$(POD).{{ $name }}-peers:7442"}
 - {name: MCPRAFT_LISTEN__ADMIN__ADVERTISE, value: "$(POD).{{ $name }}-peers.$(NAMESPACE).svc:7441"}
-- {name: MCPRAFT_LISTEN__MCP__ADVERTISE, value: "{{ $name }}.$(NAMESPACE).svc:7440"}
+- {name: MCPRAFT_LISTEN__MCP__ADVERTISE, value: "{{ $name }}.$(NAMESPACE).svc:{{ include "mcpraft.servicePort" . }}"}
 - {name: MCPRAFT_TLS__PROFILES__NODE__CERT_FILE, value: /etc/mcpraft/$(POD).crt}
 - {name: MCPRAFT_TLS__PROFILES__NODE__KEY_FILE, value: /etc/mcpraft/$(POD).key}
 - {name: MCPRAFT_TLS__PROFILES__NODE__CA_FILE, value: /etc/mcpraft/ca.crt}

@@ -55,6 +55,10 @@
   {{- fail (printf "invalid config.auth.key_file: must not be set with config.keys.root. Move the file into config.keys.root, as in main: {file: %s}." $config.auth.key_file) }}
 {{- end }}
 
+{{- $port := include "mcpraft.servicePort" . }}
+{{- if or (eq $port (include "mcpraft.tcpPort" .)) (and (eq $port "7441") (include "mcpraft.serviceHasAdmin" .)) }}
+  {{- fail (printf "invalid service.port %s: must differ from the Service's admin and TCP ports." $port) }}
+{{- end }}
 {{- with .Values.service }}
   {{- if and .externalTrafficPolicy (not (has .type (list "NodePort" "LoadBalancer"))) }}
     {{- fail "invalid service.externalTrafficPolicy: must be empty unless service.type is NodePort or LoadBalancer." }}

@@ -18,7 +18,7 @@ spec:
   {{- end }}
   selector: {{- include "mcpraft.labels" . | nindent 4 }}
   ports:
-    - {name: mcp, port: 7440, targetPort: mcp}
+    - {name: mcp, port: {{ include "mcpraft.servicePort" . }}, targetPort: mcp}
     {{- if include "mcpraft.serviceHasAdmin" . }}
     - {name: admin, port: 7441, targetPort: admin}
     {{- end }}
