@@ -40,7 +40,7 @@ func TestDevRunsNodesThatCanBeKilled(t *testing.T) {
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the ready file has mode %v, %v, want 0600: it holds the token", info.Mode(), err)
 	}
-	dev.Says("Next:", "status:", "new cluster")
+	dev.Says("Next:", "status:", "new cluster", r.Front+"/portal")
 	if strings.Contains(dev.Output.String(), r.Token) {
 		t.Error("the token was printed to what is no terminal")
 	}
