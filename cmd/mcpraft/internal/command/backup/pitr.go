@@ -97,15 +97,16 @@ func drawRecoverability(p *cli.Page, s adminapi.PITR) {
 	case len(s.Restorable) == 0:
 		p.Line("Nothing can be restored yet: there is no backup.")
 	}
-	if isLatestLocked(s) {
-		s.Restorable = nil
-	}
 	for _, r := range s.Restorable {
+		label := "Restorable"
+		if slices.ContainsFunc(s.Locked, func(l adminapi.LockedBackups) bool { return l.Rejected && r.From <= l.Until }) { // RFC 3339 sorts as text
+			label = "Depends on a rejected key"
+		}
 		if r.First == r.Last {
-			p.Line("Restorable: %s (index %d), on timeline %s.", r.From, r.First, r.Timeline)
+			p.Line("%s: %s (index %d), on timeline %s.", label, r.From, r.First, r.Timeline)
 			continue
 		}
-		p.Line("Restorable: every point from %s (index %d) to %s (index %d), on timeline %s.", r.From, r.First, r.Until, r.Last, r.Timeline)
+		p.Line("%s: every point from %s (index %d) to %s (index %d), on timeline %s.", label, r.From, r.First, r.Until, r.Last, r.Timeline)
 	}
 	for _, l := range s.Locked {
 		needs := "a key that is not configured"
