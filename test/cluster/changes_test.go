@@ -337,6 +337,15 @@ func TestEveryUserAndActionInTheAuditLogIsAFilter(t *testing.T) {
 	})
 }
 
+func TestUpstreamsTestNamesTheTargetOfARedirect(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		w := newInstallation(t, 1)
+		w.start()
+		w.crm.become(http.RedirectHandler("https://new.example/mcp?key=secret", http.StatusPermanentRedirect).ServeHTTP)
+		w.Says(6, "upstreams test crm", "run: mcpraft upstreams set crm --url https://new.example/mcp\n")
+	})
+}
+
 func TestAdminPortDirectsMCPClientsToTheMCPPort(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T) {
 		c := clustertest.Start(t, 1)

@@ -204,5 +204,7 @@ func withRedirectTarget(ctx context.Context, c *adminapi.Client, alias string, e
 			hint = strings.Replace(result.Hint, "use --url ", "run: mcpraft upstreams set "+alias+" --url ", 1)
 		}
 	}
-	return fault.New(fault.Of(err), "%s", fault.As(err).Message).WithHint("%s", hint)
+	e := fault.As(err) // its details show that a node has responded
+	e.Message, _, _ = strings.Cut(e.Message, "; an administrator")
+	return e.WithHint("%s", hint)
 }
