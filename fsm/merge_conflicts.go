@@ -35,7 +35,7 @@ func (m *merging) suspend(change, steps string, adopt []string) {
 }
 
 // upstreamConflicts is Conflicts, except that added replicas and new weights restrict nothing. A removed or
-// drained replica does.
+// drained replica does. Overrides conflict only if the later ones can be stricter.
 func upstreamConflicts(own *record.Upstream, later record.Upstream) []string {
 	if containsAll(later.URLs(), own.URLs()) && (later.URL == own.URL || len(later.URLs()) == len(own.URLs())) {
 		drained := func(u *record.Upstream, url string) bool {
@@ -44,6 +44,9 @@ func upstreamConflicts(own *record.Upstream, later record.Upstream) []string {
 		if !slices.ContainsFunc(own.URLs(), func(url string) bool { return drained(&later, url) && !drained(own, url) }) {
 			later.URL, later.FallbackURLs, later.Weights = own.URL, own.FallbackURLs, own.Weights
 		}
+	}
+	if !overridesConflict(own.Overrides, later.Overrides) {
+		later.Overrides = own.Overrides
 	}
 	return Conflicts(own, &later)
 }

@@ -25,8 +25,9 @@ var mergeRules = map[string]fieldRules{
 		rewound: "Alias RequestTimeout FailoverTimeout Pool HealthCheck Recovery Metadata Plain RestartRequests Origin OpenAPI Balance" + stamps,
 		merged:  "Disabled SessionMode Pin Cache RequireSandbox ForwardHeaders Operations MaxResult WithholdIncompatible EventWebhooks",
 		exclusive: "Transport URL FallbackURLs Weights Command HostHeader ServerName ServerCA " +
-			"Credential ClientCredential HeaderCredential SecretRef IdentityHeader ProtocolVersion",
+			"Credential ClientCredential HeaderCredential SecretRef IdentityHeader ProtocolVersion Overrides",
 	},
+	"ToolOverride":   {exclusive: "Tools Except Set Hint"},
 	"Pool":           {rewound: "Size MaxOverflow KeepAlive Timeout"},
 	"HealthCheck":    {rewound: "Interval Timeout Threshold"},
 	"CacheRule":      {merged: "What Name Public TTL IgnoreEvents IgnoreWrites EvenIfItWrites", rewound: "MaxSize WriteThrough"},

@@ -85,6 +85,7 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 			return err
 		}, "upstreams", "set", own.Alias, "--pin", own.Pin)
 	}
+	m.mergeOverrides(own, later.Overrides, put)
 	mergeOperations(m, own, later, put)
 	own.Operations = later.Operations // mergeOperations has named them
 	fields := upstreamConflicts(own, *later)

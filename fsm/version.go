@@ -270,6 +270,10 @@ var Newers = []Newer{
 		c, ok := p.Command.(*PutUpstream)
 		return ok && c.Upstream.EventWebhooks
 	}},
+	{7, "an upstream with tool overrides", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutUpstream)
+		return ok && len(c.Upstream.Overrides) > 0
+	}},
 	{SubjectClaimsSince, "the subject claim of an issuer", func(p *Proposal) bool {
 		c, ok := p.Command.(*RecordIssuer)
 		return ok && c.Claim != ""

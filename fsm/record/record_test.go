@@ -189,7 +189,10 @@ func samples() map[string]any {
 		}},
 		"upstream-withhold": &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", WithholdIncompatible: true},
 		"upstream-headers":  &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", HeaderCredential: "fixed-wiki", EventWebhooks: true},
-		"upstream-balance":  &Upstream{Alias: "crm", Transport: TransportHTTP, URL: "https://a.example/mcp", FallbackURLs: []string{"https://b.example/mcp"}, Balance: BalanceURLs, Weights: []uint32{95, 5}},
+		"upstream-overrides": &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", Overrides: []ToolOverride{
+			{Tools: []string{"*"}, Except: []string{"search"}, Set: map[string]JSONText{"owner": `"acme"`, "limit": "5"}, Hint: HintDestructive},
+		}},
+		"upstream-balance": &Upstream{Alias: "crm", Transport: TransportHTTP, URL: "https://a.example/mcp", FallbackURLs: []string{"https://b.example/mcp"}, Balance: BalanceURLs, Weights: []uint32{95, 5}},
 		"virtual": &Virtual{
 			Name: "support", Title: "Support desk", Instructions: "Look for the customer first.", Items: []VirtualItem{
 				{Of: "tool/github/search", As: "find", Title: "Find", Description: "Finds issues.", Pinned: true},
@@ -339,6 +342,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if headers := field.Name == "HeaderCredential" || field.Name == "EventWebhooks"; headers || name == "upstream-headers" {
 				skip = (name == "upstream-headers") != headers
+			}
+			if overrides := field.Name == "Overrides"; overrides || name == "upstream-overrides" {
+				skip = (name == "upstream-overrides") != overrides
 			}
 			if origin := field.Type == reflect.TypeFor[*UpstreamOrigin](); origin || name == "upstream-origin" {
 				skip = (name == "upstream-origin") != origin

@@ -1,0 +1,42 @@
+package fsm
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+// mergeOverrides retains the later overrides that only add a restriction, and that one command can add.
+// Any other difference is left to overridesConflict.
+func (m *merging) mergeOverrides(own *record.Upstream, later []record.ToolOverride, put func() *PutUpstream) {
+	for _, r := range later {
+		replaces := slices.ContainsFunc(own.Overrides, func(other record.ToolOverride) bool { return slices.Equal(other.Tools, r.Tools) })
+		next := *own
+		next.Overrides = append(slices.Clip(own.Overrides), r)
+		if replaces || r.Hint == record.HintReadOnly || len(r.Tools) != 1 || next.Validate() != nil {
+			continue
+		}
+		prefix := string(record.PatternTool) + "/" + own.Alias + "/"
+		repeat := []string{"tools", "override", prefix + r.Tools[0], "--yes"}
+		for _, name := range r.Except {
+			repeat = append(repeat, "--except", prefix+name)
+		}
+		for _, name := range slices.Sorted(maps.Keys(r.Set)) {
+			repeat = append(repeat, "--set", name+":="+string(r.Set[name]))
+		}
+		if r.Hint == record.HintDestructive {
+			repeat = append(repeat, "--destructive")
+		}
+		own.Overrides = next.Overrides
+		m.restrict("got an override for "+r.Tools[0], put(), repeat...)
+	}
+}
+
+// overridesConflict reports whether own can allow a call that later denies.
+func overridesConflict(own, later []record.ToolOverride) bool {
+	return slices.ContainsFunc(later, func(r record.ToolOverride) bool { return r.Restricts() && !slices.ContainsFunc(own, r.Equal) }) ||
+		slices.ContainsFunc(own, func(r record.ToolOverride) bool {
+			return r.Hint == record.HintReadOnly && !slices.ContainsFunc(later, r.Equal)
+		})
+}
