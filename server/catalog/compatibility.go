@@ -48,7 +48,7 @@ func (s *Slice) withholdsNamed(name string, raw []byte) bool {
 	if i := s.Tool(name); raw == nil || s.withholds(i) || i != nil && bytes.Equal(i.Raw, raw) {
 		return s.withholds(i)
 	}
-	_, found := ForProviders(Mend(Tool, raw, s.Modern))
+	_, found := ForProviders(EffectiveTool(s.overrides, name, Mend(Tool, raw, s.Modern)).JSON)
 	return len(found) > 0
 }
 

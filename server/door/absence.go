@@ -14,10 +14,10 @@ type outage struct {
 	text string // for the client
 }
 
-// outageOf returns the outage of one kind of items of an upstream, whose listing is in v if it has one.
-func outageOf(v *catalog.View, what record.PatternKind, alias string, lookup func(string) (record.Upstream, error)) outage {
+// outageOf returns the outage of one kind of items of an upstream, whose listing is s, or nil.
+func outageOf(s *catalog.Slice, what record.PatternKind, alias string, lookup func(string) (record.Upstream, error)) outage {
 	of := func(code, text string) outage { return outage{record.ListFailure{Cause: code}, text} }
-	switch s, listed := v.Slice(alias); {
+	switch listed := s != nil; {
 	case listed && s.Outdated(what):
 		return outage{listFailure(s), "could not be listed: " + s.Err}
 	case listed, record.ValidAlias(alias) != nil:
@@ -54,9 +54,10 @@ func (d *Door) withLikelyCause(v *catalog.View, m *exchange.Message, what record
 	if v.Virtual != nil || record.ValidAlias(alias) != nil || !sight.Reaches(alias) {
 		return e
 	}
-	if o := outageOf(v, what, alias, d.lookup); o.text != "" {
+	s, listed := v.Slice(alias)
+	if o := outageOf(s, what, alias, d.lookup); o.text != "" {
 		e.Message += "; upstream " + alias + " " + o.text
-	} else if s, listed := v.Slice(alias); listed && what == record.PatternTool && d.local != nil && sight.Whole() { // otherwise roles are the likelier cause
+	} else if listed && what == record.PatternTool && d.local != nil && sight.Whole() { // otherwise roles are the likelier cause
 		e.Message += d.withheldBySharing(s, m.Request.Prefix)
 	}
 	return e
@@ -93,7 +94,8 @@ func (d *Door) RecordAbsence(v *catalog.View, m *exchange.Message, what record.P
 		via = v.Virtual.Name
 	}
 	alias, own, listed := edition.Origin(v, what, name)
-	o, denial := outageOf(edition.All, what, alias, d.local), exchange.NotDenied
+	s, _ := edition.All.Slice(alias)
+	o, denial := outageOf(s, what, alias, d.local), exchange.NotDenied
 	switch {
 	case listed && o.Cause != cause.Disabled && d.hides(what, alias, own, nil):
 		denial = exchange.DeniedHidden

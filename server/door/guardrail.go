@@ -33,7 +33,7 @@ func (d *Door) inspect(ctx context.Context, by *upstream.Caller, t *Target, h *g
 	}
 	c := guardrail.Call{
 		Server: t.server, Via: t.via, ReadOnly: t.hints.ReadOnly, Destructive: t.hints.Destructive,
-		Arguments: t.arguments(), Tool: t.definition(), Unknown: t.call.abridged, History: h, Stored: t.call.stored.Load(),
+		Arguments: t.arguments(), Tool: t.definition(), Fixed: t.fixed(), Unknown: t.call.abridged, History: h, Stored: t.call.stored.Load(),
 	}
 	switch t.shape {
 	case shapeItem:

@@ -113,7 +113,7 @@ func (r *Router) withoutLogin(q *exchange.Request, to *door.Target, err error) *
 	var items [][]byte
 	if listed, ok := (single{r, to.Server(), q}).visibleView(r.now()).Slice(to.Server()); ok {
 		for _, item := range listed.Items(kind) {
-			items = append(items, relaxed(r.door.Schemas(), item, "", item.Raw))
+			items = append(items, relaxed(r.door.Schemas(), item, "", item.Effective.JSON))
 		}
 	}
 	return mcp.Answer(m.ID(), encodeList(field, false, items, ""))

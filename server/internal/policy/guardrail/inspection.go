@@ -64,7 +64,11 @@ func (s *Set) Inspect(c Call) *Inspection {
 // ChangeRequest applies the guardrails that can change a request, and returns the request to send.
 // It returns m itself if nothing changed. The error of this and the following methods is a *Blocked.
 func (in *Inspection) ChangeRequest(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
-	return in.apply(ctx, m, kindRequest, m.Method(), stageChange, stageChange)
+	changed, err := in.apply(ctx, m, kindRequest, m.Method(), stageChange, stageChange)
+	if err == nil && changed != m {
+		changed, _ = in.call.Fixed.InsertInto(changed) // the fixed values replace those of a guardrail
+	}
+	return changed, err
 }
 
 // DecideRequest applies the other guardrails to the result of ChangeRequest. It returns the

@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/detect"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/redact"
+	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/internal/policy/condition"
@@ -122,6 +123,8 @@ type Call struct {
 	Tool      []byte   // see condition.Request
 	Unknown   []string // see condition.Request
 	History   *History // nil for a message that belongs to no call
+
+	Fixed catalog.FixedArguments // no guardrail can change them
 
 	Stored bool // the message is stored, and taints its caller when it is read
 
