@@ -30,6 +30,9 @@ type Catalogue struct {
 	Incompatible      []IncompatibleTool `cbor:"19,keyasint,omitempty" json:"incompatible,omitempty"`       // the problems of the first 64 such tools; omitted in upstream lists
 
 	ClientWarnings []string `cbor:"20,keyasint,omitempty" json:"client_warnings,omitempty"` // limits of clients that the endpoints with this upstream exceed; omitted in upstream lists
+
+	OverrideWithholds uint32        `cbor:"21,keyasint,omitempty" json:"override_withholds,omitempty"` // tools that an override withholds, except HiddenTools
+	FirstWithheld     *WithheldTool `cbor:"22,keyasint,omitempty" json:"first_withheld,omitempty"`     // one of those tools
 }
 
 // Quarantined describes an item that an upstream lists but no client can see.

@@ -62,6 +62,7 @@ func UpstreamOf(u *record.Upstream) Upstream {
 			WithholdIncompatible: u.WithholdIncompatible,
 			HeaderCredential:     u.HeaderCredential,
 			EventWebhooks:        u.EventWebhooks,
+			Overrides:            u.Overrides,
 		},
 		Created:  TimeOf(u.Created.Time()),
 		Updated:  TimeOf(u.Updated.Time()),

@@ -28,6 +28,7 @@ const (
 	ProblemUpstreamDegraded = "upstream_degraded"
 	ProblemUpstreamLogin    = "upstream_login"
 	ProblemUpstreamReview   = "upstream_review"
+	ProblemUpstreamOverride = "upstream_override"
 	ProblemRuleUnmatched    = "rule_unmatched" // a server has renamed or removed the last tool that a rule matched
 	ProblemSCIM             = "scim"           // a change by an identity provider has failed
 )

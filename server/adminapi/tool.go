@@ -18,6 +18,8 @@ type Tool struct {
 	Held        bool    `cbor:"8,keyasint,omitempty" json:"held,omitempty"`     // withheld from clients until its definition is approved
 	Withheld    bool    `cbor:"9,keyasint,omitempty" json:"withheld,omitempty"` // hidden by the upstream's WithholdIncompatible
 
+	OverrideWithholds string `cbor:"10,keyasint,omitempty" json:"override_withholds,omitempty"` // why an override withholds it from clients
+
 	Unapproved bool `cbor:"15,keyasint,omitempty" json:"unapproved,omitempty"` // its definition awaits review, whether or not it is held
 }
 

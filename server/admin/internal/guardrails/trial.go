@@ -27,10 +27,15 @@ func (h *Handlers) testGuardrails(ctx context.Context, c *operation.Call, r *adm
 	if operation.PermissionOf[on.What] == "" || !on.One() {
 		return test, info, fault.New(fault.Invalid, "invalid on %.80q: must be one tool, prompt or resource", r.On).WithHint("to see the tools, run: mcpraft tools ls")
 	}
-	act, who, caller, info, err := h.Roles.SampleCall(ctx, c, r.ReadOptions, operation.PermissionOf[on.What], r.On, r.As)
+	var arguments []byte
+	if on.What == record.PatternTool {
+		arguments = strictjson.Compact(r.Arguments)
+	}
+	sample, info, err := h.Roles.SampleCall(ctx, c, r.ReadOptions, operation.PermissionOf[on.What], r.On, arguments, r.As)
 	if err != nil {
 		return test, info, err
 	}
+	act := sample.Act
 	on, remote := act.On, c.Remote
 	if r.As != nil {
 		remote = ""
@@ -39,15 +44,19 @@ func (h *Handlers) testGuardrails(ctx context.Context, c *operation.Call, r *adm
 	if err != nil {
 		return test, info, err
 	}
+	if sample.Rejected != "" {
+		return adminapi.GuardrailTest{On: on.String(), Who: sample.Who, Outcome: "blocked", Message: sample.Rejected, InScope: []string{}, Decisions: []adminapi.GuardrailDecision{}}, info, nil
+	}
+	request, _ = sample.Fixed.InsertInto(request)
 	set, err := h.Guardrails.Now(ctx)
 	if err != nil {
 		return test, info, err
 	}
 	test = set.Try(ctx, guardrail.Call{
-		Caller: &caller, Remote: remote, Server: on.Server, Via: act.Via, What: on.What, Item: on.Name,
-		ReadOnly: act.ReadOnly, Destructive: act.Destructive, Tool: act.Tool,
+		Caller: &sample.Caller, Remote: remote, Server: on.Server, Via: act.Via, What: on.What, Item: on.Name,
+		ReadOnly: act.ReadOnly, Destructive: act.Destructive, Tool: act.Tool, Fixed: sample.Fixed,
 	}, r.Taints, request, response)
-	test.On, test.Who = on.String(), who
+	test.On, test.Who = on.String(), sample.Who
 	return test, info, nil
 }
 

@@ -58,8 +58,9 @@ func specSchema(k adminapi.DocumentKind) (*jsonschema.Schema, error) {
 		reflect.TypeFor[notation.Duration](): {Type: "string", Format: "duration"},
 		reflect.TypeFor[notation.Size]():     {Type: "string"},
 
-		reflect.TypeFor[record.ServerDocument](): {Type: "object"},
-		reflect.TypeFor[json.RawMessage]():       {Type: "object"},
+		reflect.TypeFor[record.ServerDocument]():      {Type: "object"},
+		reflect.TypeFor[json.RawMessage]():            {Type: "object"},
+		reflect.TypeFor[map[string]record.JSONText](): {Type: "object"},
 	}})
 	if err != nil {
 		return nil, err

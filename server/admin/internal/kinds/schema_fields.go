@@ -191,6 +191,12 @@ var fieldInfos = map[string]map[string]fieldInfo{
 		"origin.variant": {title: "Variant", help: "The remote or package that an upgrade prefers."},
 		"origin.inputs":  {title: "Inputs", help: "The public values that an upgrade reuses."},
 
+		"overrides":        {title: "Tool overrides", help: "Rules that fix arguments and hints of tools."},
+		"overrides.tools":  {title: "Tools", help: "The server's own tool names; * matches any text, except with the hint read_only."},
+		"overrides.except": {title: "Except", help: "Tools that the rule does not apply to."},
+		"overrides.set":    {title: "Fixed arguments", help: "Values that the gateway inserts into every call; a tool without such an argument is withheld."},
+		"overrides.hint":   {title: "Hint", enum: "read_only destructive", help: "Empty retains the server's annotations."},
+
 		"withhold_incompatible": {title: "Withhold incompatible tools", help: "Hide tools whose input schema would make a model provider reject the whole request."},
 	},
 	record.SourceKind.Name: {

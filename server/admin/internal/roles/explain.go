@@ -43,6 +43,9 @@ type permissionQuery struct {
 	act    *access.Act
 	mcp    bool   // the permission applies to MCP requests
 	prefix string // path of the public URL
+
+	fixed    catalog.FixedArguments
+	rejected string // why an override stops the call; "" if none does
 }
 
 // parsePermissionQuery parses a permission and the resource to check it on. others is true if the
@@ -96,17 +99,29 @@ func (h *Handlers) parsePermissionQuery(ctx context.Context, c *operation.Call, 
 	}
 	if q.mcp && q.act.On.One() && q.act.On.What != record.PatternServer && q.act.On.What != record.PatternAll {
 		q.act.Operation, q.act.Args = "", args // model a client request, so that conditions see the tool's properties
-		hints := catalog.HintsOf(nil)
-		if s, ok := n.Snapshot.All.Slice(q.act.On.Server); ok && (visible || others) && q.act.On.What == record.PatternTool {
-			if tool := s.Tool(q.act.On.Name); tool != nil {
-				hints, q.act.Tool = tool.Hints, tool.Raw
-			}
-		}
 		if q.act.On.What == record.PatternTool {
-			q.act.ReadOnly, q.act.Destructive = hints.ReadOnly, hints.Destructive
+			q.describeTool(visible || others)
 		}
 	}
 	return q, info, nil
+}
+
+// describeTool adds the effective definition of a tool to q, as the dispatcher does for a call. If the caller
+// must not know the tool, it counts as unlisted and has no override.
+func (q *permissionQuery) describeTool(known bool) {
+	var tool catalog.Effective
+	if s, ok := q.Snapshot.All.Slice(q.act.On.Server); ok && known {
+		if tool = s.Effective(q.act.On.Name); s.Tool(q.act.On.Name) != nil {
+			q.act.Tool = s.Tool(q.act.On.Name).Raw
+		}
+	}
+	args, conflict := tool.Fixed.Insert(q.act.Args)
+	q.act.Args, q.act.ReadOnly, q.act.Destructive, q.fixed = args, tool.Hints().ReadOnly, tool.Hints().Destructive, tool.Fixed
+	if tool.Withheld != "" {
+		q.rejected = "an override withholds the tool: " + tool.Withheld
+	} else if conflict != nil {
+		q.rejected = conflict.Message
+	}
 }
 
 // resolveAtVirtual replaces an item of a virtual server with the target that a client's request for it
@@ -234,6 +249,9 @@ func (h *Handlers) explain(ctx context.Context, c *operation.Call, r *adminapi.E
 			answer.Warning = strings.TrimPrefix(warning, "warning: ")
 		}
 	}
+	if q.rejected != "" { // no role and no mode changes that
+		return adminapi.Explanation{Who: who, On: answer.On, Why: q.rejected, Mode: answer.Mode}, info, nil
+	}
 	if !answer.Allowed {
 		if doubt := q.policy.Doubt(&caller, q.act); doubt != "" {
 			answer.Why += "; " + doubt
@@ -260,17 +278,26 @@ func isRevoked(n *lookup.Resolver, token string) (revoked bool, err error) {
 	return revoked, err
 }
 
-// SampleCall returns the action that a use of the resource on would be, and the caller that as describes, with
-// its name. If as is nil, that is the caller of c.
-func (h *Handlers) SampleCall(ctx context.Context, c *operation.Call, o adminapi.ReadOptions, permission, on string, as *adminapi.Somebody) (act *access.Act, who string, caller exchange.Caller, info adminapi.Info, err error) {
-	q, info, err := h.parsePermissionQuery(ctx, c, o, permission, on, nil, true)
+// A Sample is a simulated call.
+type Sample struct {
+	Act      *access.Act
+	Who      string // the name of Caller
+	Caller   exchange.Caller
+	Fixed    catalog.FixedArguments // Act.Args includes them
+	Rejected string                 // why an override stops the call; "" if none does
+}
+
+// SampleCall returns a use of the resource on by the caller that as describes. If as is nil, that is the
+// caller of c.
+func (h *Handlers) SampleCall(ctx context.Context, c *operation.Call, o adminapi.ReadOptions, permission, on string, args []byte, as *adminapi.Somebody) (s Sample, info adminapi.Info, err error) {
+	q, info, err := h.parsePermissionQuery(ctx, c, o, permission, on, args, true)
 	if err != nil {
-		return nil, "", caller, info, err
+		return s, info, err
 	}
-	if who, caller = callerNamed(&c.Caller), c.Caller; as != nil {
-		who, caller, err = resolveCaller(q.Resolver, as)
+	if s = (Sample{q.act, callerNamed(&c.Caller), c.Caller, q.fixed, q.rejected}); as != nil {
+		s.Who, s.Caller, err = resolveCaller(q.Resolver, as)
 	}
-	return q.act, who, caller, info, err
+	return s, info, err
 }
 
 // callerNamed returns the name of a caller in the notation of rules.

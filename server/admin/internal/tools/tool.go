@@ -83,7 +83,7 @@ func containsWords(name, query string) bool {
 
 func toolOf(edition *catalog.Edition, i *catalog.Item) adminapi.Tool {
 	t := adminapi.Tool{Name: i.Public, Server: i.Alias, Own: i.Name, Tokens: i.Tokens()}
-	t.Held, t.Withheld, t.Unapproved = edition.Held(i), edition.Withheld(i), edition.AwaitsReview(i)
+	t.Held, t.Withheld, t.Unapproved, t.OverrideWithholds = edition.Held(i), edition.Withheld(i), edition.AwaitsReview(i), i.Effective.Withheld
 	t.Title, _ = mcp.Text(mcp.Field(i.Raw, "title"))
 	t.Description, _ = mcp.Text(mcp.Field(i.Raw, "description"))
 	t.Hidden = hiddenBy(edition, i.Alias, i.Name)
@@ -117,6 +117,17 @@ func IncompatibleTools(edition *catalog.Edition, s *catalog.Slice) (list []admin
 		}
 	}
 	return list, tools
+}
+
+// WithheldByOverrides returns the first of the tools of s that an override withholds, and their number. Like
+// IncompatibleTools, it omits hidden tools.
+func WithheldByOverrides(edition *catalog.Edition, s *catalog.Slice) (first *adminapi.WithheldTool, tools uint32) {
+	for _, i := range s.Items(catalog.Tool) {
+		if i.Effective.Withheld != "" && edition.Hidden(i.Alias, i.Name) == nil {
+			first, tools = cmp.Or(first, &adminapi.WithheldTool{Name: i.Public, Reason: i.Effective.Withheld}), tools+1
+		}
+	}
+	return first, tools
 }
 
 // TokensOf estimates the number of model tokens that tools use.

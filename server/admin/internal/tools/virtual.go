@@ -120,6 +120,9 @@ func noMatchReason(edition *catalog.Edition, of string) string {
 		if rule := edition.Hidden(i.Alias, i.Name); rule != nil {
 			return fmt.Sprintf("it is hidden from all clients: %s hid %s", rule.By, rule.Of)
 		}
+		if reason := i.Effective.Withheld; reason != "" {
+			return "an override withholds it: " + reason
+		}
 		if edition.Withheld(i) {
 			return "model providers reject its schema, and upstream " + i.Alias + " has withhold_incompatible"
 		}

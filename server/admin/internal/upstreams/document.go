@@ -63,6 +63,7 @@ func upstreamRequest(d *objects.Document) *adminapi.PutUpstreamRequest {
 	r.Transport, r.Pin = cmp.Or(r.Transport, record.TransportOf(r.URL)), cmp.Or(r.Pin, "report")
 	r.RequireSandbox = cmp.Or(r.RequireSandbox, record.SandboxOff)
 	r.Cache = append([]adminapi.CacheRule{}, r.Cache...)
+	r.Overrides = append([]record.ToolOverride{}, r.Overrides...)
 	r.Disabled = spec.Disabled != nil && *spec.Disabled
 	return r
 }

@@ -49,6 +49,10 @@ func guardPutUpstream(d *objects.Delegate, r *adminapi.PutUpstreamRequest) error
 	}
 	change := old.Compare(&next)
 	rerouted := change.Has(record.ClassAddress | record.ClassRoute)
+	// After a move, another upstream could take the former address without the overrides.
+	if r.Overrides != nil && !record.SameOverrides(r.Overrides, old.Overrides) || rerouted && len(old.Overrides) > 0 {
+		return errOverrideDenied(r.Alias)
+	}
 	// A client of /mcp sends the same headers for every upstream, including those of other teams.
 	if slices.ContainsFunc(r.ForwardHeaders, func(name string) bool { return rerouted || !slices.Contains(old.ForwardHeaders, name) }) {
 		return fault.New(fault.Forbidden, "permission denied: only a full administrator can forward clients' headers to %s, or change where they go", r.Alias).
@@ -169,6 +173,9 @@ func checkCopy(d *objects.Delegate, source *record.Upstream, alias string) error
 		return fault.New(fault.Forbidden, "permission denied: %s would be a copy of %s, %s", alias, source.Alias, reason).
 			WithHint("ask an administrator to add the copy")
 	}
+	if len(source.Overrides) > 0 {
+		return denied("which has tool overrides")
+	}
 	names := []string{alias}
 	for v, err := range d.View.Virtuals(0, "") {
 		if err != nil {
@@ -251,7 +258,15 @@ func guardRemoveUpstream(d *objects.Delegate, r *objects.RemoveRequest) error {
 	if err != nil || old.Alias == "" {
 		return err
 	}
+	if len(old.Overrides) > 0 {
+		return errOverrideDenied(old.Alias)
+	}
 	return cmp.Or(checkDropReview(d, &old), checkLiftHeaders(d, &old), checkFacts(d, &old, new(record.Upstream), nil))
+}
+
+func errOverrideDenied(alias string) error {
+	return fault.New(fault.Forbidden, "permission denied: only a full administrator can change the tool overrides of %s, or move or remove it while it has any", alias).
+		WithHint("ask an administrator to make the change; you can still disable %s, and change its other settings", alias)
 }
 
 func checkDropReview(d *objects.Delegate, u *record.Upstream) error {

@@ -56,6 +56,7 @@ func (h *Handlers) Routes() []*operation.Route {
 	return []*operation.Route{
 		operation.On(adminapi.OpPutUpstream, h.putUpstream).WithMaxBody(adminapi.MaxApplyBytes).Guarded(objects.Guard(h.Names, guardPutUpstream)),
 		operation.On(adminapi.OpPutCredential, h.putCredential).Guarded(objects.Guard(h.Names, guardPutCredential)),
+		operation.On(adminapi.OpOverrideTools, h.overrideTools).Guarded(operation.AdminOnly),
 		operation.On(adminapi.OpUpstreamLog, h.upstreamLog),
 		operation.On(adminapi.OpPools, h.pools),
 		operation.On(adminapi.OpRestartUpstream, restartUpstream).Guarded(operation.Confined),

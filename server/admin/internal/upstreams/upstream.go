@@ -1,6 +1,7 @@
 package upstreams
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -96,7 +97,8 @@ func (h *Handlers) checkedUpstream(ctx context.Context, c *operation.Call, r *ad
 		return none, err
 	}
 	u.Operations = record.OperationSetOf(operations)
-	return &fsm.PutUpstream{Upstream: u, IfRevision: r.IfMatch, Operations: operations}, checkAccounts(ctx, c, &u)
+	err = cmp.Or(h.addOverrides(ctx, c, &u), checkAccounts(ctx, c, &u))
+	return &fsm.PutUpstream{Upstream: u, IfRevision: r.IfMatch, Operations: operations}, err
 }
 
 // upstreamRecord is like r.Record, but also checks and normalizes the values.
@@ -257,6 +259,7 @@ func catalogOf(view *fsm.View, edition *catalog.Edition, alias string) (*adminap
 		asked, held := all.Asked()
 		c.Unapproved, c.Held = uint32(asked), uint32(held)
 		c.Incompatible, c.IncompatibleTools = tools.IncompatibleTools(edition, all)
+		c.FirstWithheld, c.OverrideWithholds = tools.WithheldByOverrides(edition, all)
 	}
 	if s.Listed != 0 {
 		c.Listed = adminapi.TimeOf(s.Listed.Time())
@@ -327,7 +330,7 @@ func (h *Handlers) summarizeUpstreams(ctx context.Context, call *operation.Call,
 }
 
 func upstreamSize(u *record.Upstream) int {
-	n := 1024 + len(u.URL) + len(u.HostHeader) + len(u.ServerName) + len(u.ServerCA) + len(u.OpenAPI) + operation.MetadataSize(u.Metadata)
+	n := 1024 + len(u.URL) + len(u.HostHeader) + len(u.ServerName) + len(u.ServerCA) + len(u.OpenAPI) + 2*u.OverrideBytes() + operation.MetadataSize(u.Metadata)
 	if u.Origin != nil {
 		n += len(u.Origin.Pinned()) + len(u.Origin.Variant) + operation.MetadataSize(u.Origin.Inputs)
 	}

@@ -98,6 +98,10 @@ func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
 	if c.Truncated {
 		warn(adminapi.ProblemUpstreamDegraded, show, "is degraded: it lists more items than the gateway accepts")
 	}
+	if t := c.FirstWithheld; t != nil {
+		warn(adminapi.ProblemUpstreamOverride, "Change the override, or hide these tools. To list them, run: mcpraft tools ls "+u.Alias+" --all",
+			"has tools that an override withholds (%d), such as %s: %s", c.OverrideWithholds, t.Name, t.Reason)
+	}
 	if n := c.Unapproved; n > 0 { // a rejected definition stays held, but has had its review
 		warn(adminapi.ProblemUpstreamReview, "To review them, run: mcpraft tools review "+u.Alias, "needs review: new or changed definitions (%d)", n)
 		if c.Held == 0 { // they are already in use

@@ -65,14 +65,8 @@ type offer struct {
 	entries   []string // at a virtual server: the names of a tool, or the patterns for other items
 	operation []byte   // the definition of a REST upstream's tool
 	inClients bool     // the upstream runs in its clients
-}
 
-// hints returns the annotations of the operation, or listed if the target is not an operation.
-func (o *offer) hints(listed catalog.Hints) catalog.Hints {
-	if o.operation == nil {
-		return listed
-	}
-	return catalog.HintsOf(o.operation)
+	tool catalog.Effective // empty if the target is not a tool
 }
 
 func (c *configuration) offer(t record.UsageTarget) (offer, error) {
@@ -83,6 +77,7 @@ func (c *configuration) offer(t record.UsageTarget) (offer, error) {
 		return offer{}, err
 	}
 	operation, removed, err := c.operation(&u, t.Item)
+	tool := c.tool(&u, t.Item, operation)
 	switch {
 	case err != nil:
 		return offer{}, err
@@ -90,22 +85,35 @@ func (c *configuration) offer(t record.UsageTarget) (offer, error) {
 		return offer{withdrawn: "the server is disabled"}, nil
 	case removed:
 		return offer{withdrawn: "the operation is removed"}, nil
+	case tool.Withheld != "":
+		return offer{withdrawn: "an override withholds the tool"}, nil
 	case !record.IsUsagePlaceholder(t.Item) && c.catalog.Hides(record.PatternTool, t.Server, t.Item, nil):
 		return offer{withdrawn: "the tool is hidden"}, nil
 	case operation != nil && c.catalog.Hides(record.PatternTool, t.Server, t.Item, operation):
 		return offer{withdrawn: "the changed operation is withheld"}, nil
 	case t.Via == "":
-		return offer{operation: operation, inClients: u.Transport == record.TransportClient}, nil
+		return offer{operation: operation, tool: tool, inClients: u.Transport == record.TransportClient}, nil
 	}
 	v, err := c.view.Virtual(0, t.Via)
 	if fault.Of(err) == fault.NotFound {
 		return offer{withdrawn: "the virtual server is removed"}, nil
 	}
-	o := offer{entries: c.entries(&v, t), operation: operation}
+	o := offer{entries: c.entries(&v, t), operation: operation, tool: tool}
 	if len(o.entries) == 0 {
 		o.withdrawn = "the virtual server omits it"
 	}
 	return o, err
+}
+
+// tool returns the effective definition of an item of u. operation, if not nil, replaces the listed definition.
+func (c *configuration) tool(u *record.Upstream, item string, operation []byte) catalog.Effective {
+	if record.IsUsagePlaceholder(item) {
+		return catalog.Effective{}
+	}
+	if listing, ok := c.catalog.All.Slice(u.Alias); ok && operation == nil {
+		return listing.Effective(item)
+	}
+	return catalog.EffectiveTool(u.Overrides, item, operation)
 }
 
 // operation returns the definition of the tool item if u is a REST upstream. The catalog of a draft

@@ -15,7 +15,7 @@ import (
 // decides the use with them, or they cannot stop a call. A change of any other field or kind is reported
 // as not evaluated.
 var evaluatedFields = map[string][]string{
-	record.KindUpstream:       {"disabled", "operations", "withhold_incompatible", "event_webhooks", "cache", "metadata", "origin", "openapi"},
+	record.KindUpstream:       {"disabled", "operations", "withhold_incompatible", "event_webhooks", "overrides", "cache", "metadata", "origin", "openapi"},
 	record.KindVirtual:        {"title", "instructions", "items"},
 	record.KindToken:          {"hash", "keep_secret", "user", "admin", "roles"},
 	record.KindAccess:         {"mode", "disclose"},

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -14,7 +15,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/auth"
-	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -165,10 +165,10 @@ func (s *impactSearch) target(key record.UsageTarget) (*target, error) {
 	if err != nil || before.withdrawn != "" || !s.seesServer(key.Server) {
 		return t, err
 	}
-	hints, isTool := catalog.HintsOf(nil), !record.IsUsagePlaceholder(key.Item)
+	isTool := !record.IsUsagePlaceholder(key.Item)
 	if listing, ok := s.before.catalog.All.Slice(key.Server); ok && isTool {
 		if tool := listing.Tool(key.Item); tool != nil {
-			t.name, hints = tool.Public, tool.Hints
+			t.name = tool.Public
 		} else if t.unlisted = listing.Err != ""; !t.unlisted { // a failed listing does not show that the tool is gone
 			return t, nil
 		}
@@ -177,7 +177,7 @@ func (s *impactSearch) target(key record.UsageTarget) (*target, error) {
 		t.name = key.Server + "__" + key.Item
 	}
 	after, err := s.after.offer(key)
-	t.acts, t.planned = actsOf(key, before.hints(hints)), actsOf(key, after.hints(hints))
+	t.acts, t.planned = actsOf(key, before.tool.Hints()), actsOf(key, after.tool.Hints())
 	gone := slices.DeleteFunc(slices.Clone(before.entries), func(entry string) bool { return slices.Contains(after.entries, entry) })
 	switch {
 	case after.withdrawn != "":
@@ -188,6 +188,8 @@ func (s *impactSearch) target(key record.UsageTarget) (*target, error) {
 		t.loss = loss{"the virtual server renames it", len(gone) == len(before.entries)}
 	case len(gone) > 0:
 		t.loss = loss{reason: "the virtual server selects other items"}
+	case !maps.Equal(before.tool.Fixed, after.tool.Fixed), t.unlisted && before.tool.Hints() != after.tool.Hints():
+		t.loss = loss{reason: "an override changes the tool"}
 	case changesCalls(before.operation, after.operation):
 		t.loss = loss{reason: "the operation changes"}
 	}

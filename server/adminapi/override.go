@@ -1,0 +1,48 @@
+package adminapi
+
+import (
+	"context"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+// OverrideToolsRequest adds an override to an upstream, in place of its override for the same tools. It does
+// not accept an IdempotencyKey. IfMatch is a revision of the upstream.
+type OverrideToolsRequest struct {
+	WriteOptions
+	OverrideToolsSpec `body:"json"`
+}
+
+// An OverrideToolsSpec is the body of [OverrideToolsRequest].
+type OverrideToolsSpec struct {
+	Tools  string                     `cbor:"10,keyasint" json:"tools"` // a pattern or a name at /mcp, of one upstream, such as crm__*
+	Except []string                   `cbor:"11,keyasint,omitempty" json:"except,omitempty"`
+	Set    map[string]record.JSONText `cbor:"12,keyasint,omitempty" json:"set,omitempty"`
+	Hint   string                     `cbor:"13,keyasint,omitempty" json:"hint,omitempty"`    // read_only applies to the tools that are listed now
+	Remove bool                       `cbor:"14,keyasint,omitempty" json:"remove,omitempty"`  // remove the override instead
+	DryRun bool                       `cbor:"15,keyasint,omitempty" json:"dry_run,omitempty"` // store nothing
+}
+
+// OverriddenTools is the response to [OverrideToolsRequest].
+type OverriddenTools struct {
+	Receipt
+	Server    string                `cbor:"10,keyasint" json:"server"`
+	Tools     int                   `cbor:"11,keyasint,omitempty" json:"tools"`              // the number of listed tools that the request selects
+	Overrides []record.ToolOverride `cbor:"12,keyasint" json:"overrides"`                    // all rules of the upstream, after the change
+	Removed   []record.ToolOverride `cbor:"13,keyasint,omitempty" json:"removed,omitempty"`  // the rules that the change replaces or removes
+	Withheld  []WithheldTool        `cbor:"14,keyasint,omitempty" json:"withheld,omitempty"` // the tools that clients lose through the change
+}
+
+// A WithheldTool is a tool that clients cannot use, because an override cannot confine it.
+type WithheldTool struct {
+	Name   string `cbor:"1,keyasint" json:"name"` // name at /mcp
+	Reason string `cbor:"2,keyasint" json:"reason"`
+}
+
+func (*OverrideToolsRequest) op() Op          { return OpOverrideTools }
+func (*OverrideToolsRequest) About() Resource { return some(record.PatternTool) }
+
+// OverrideTools adds or removes an override.
+func (c *Client) OverrideTools(ctx context.Context, r *OverrideToolsRequest) (OverriddenTools, Info, error) {
+	return call[OverriddenTools](ctx, c, r)
+}
