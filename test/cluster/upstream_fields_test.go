@@ -66,6 +66,7 @@ var fieldChanges = []fieldChange{
 	{"OpenAPI", asREST, `"openapi":{"version":"2"}`},
 	{"WithholdIncompatible", ``, `"withhold_incompatible":true`},
 	{"EventWebhooks", `"event_webhooks":true`, `"event_webhooks":false`},
+	{"Overrides", ``, `"overrides":[{"tools":["*"],"except":["echo"],"hint":"destructive"}]`},
 	{"Metadata", ``, `"metadata":{"team":"sales"}`},
 	{"Origin", ``, `"origin":{"name":"com.example/crm","version":"1.0.0"}`},
 }
@@ -180,7 +181,7 @@ func TestDelegateChangesEachFieldByItsClass(t *testing.T) {
 			alias := fmt.Sprint("team-", i)
 			c.put(alias, change.before)
 			err := c.putAs(delegate, alias, change.before, change.after)
-			denied := hasClass(change.field, record.ClassAddress|record.ClassRoute|record.ClassIdentity)
+			denied := hasClass(change.field, record.ClassAddress|record.ClassRoute|record.ClassIdentity) || change.field == "Overrides"
 			if denied && fault.Of(err) != fault.Forbidden || !denied && err != nil {
 				t.Errorf("%s: got %v, want a denial: %t", change.after, err, denied)
 			}

@@ -13,7 +13,7 @@ import (
 var overridingCommands = []string{
 	"audit settings", "auth apply", "auth grant", "auth mode", "auth revoke", "auth roles put", "auth roles rm", "auth unblock",
 	"credentials add", "credentials rm", "firewall put", "limits put", "limits rm", "sessions settings set",
-	"token create", "token roles", "token rotate", "tools unhide",
+	"token create", "token roles", "token rotate", "tools override", "tools unhide",
 	"upstreams add", "upstreams cache", "upstreams enable", "upstreams import", "upstreams rm", "upstreams set", "upstreams upgrade", "virtual put", "virtual rm",
 }
 

@@ -36,7 +36,7 @@ tools, see mcpraft virtual.`,
   mcpraft tools call demo__add a=2 b=3`,
 	}
 	cmd.AddCommand(newToolsListCommand(a), newToolsFindCommand(a), newToolsShowCommand(a), newToolsCallCommand(a),
-		newToolsHideCommand(a, true), newToolsHideCommand(a, false),
+		newToolsHideCommand(a, true), newToolsHideCommand(a, false), newToolsOverrideCommand(a),
 		newToolsReviewCommand(a), newToolsDecisionCommand(a, true), newToolsDecisionCommand(a, false))
 	return cmd
 }

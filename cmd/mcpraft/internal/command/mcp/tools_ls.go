@@ -62,13 +62,18 @@ context the tools use, per server, or per tool if you specify SERVER.`,
 				}
 				hidden := true
 				left, _ := mcpconn.ListTools(ctx, g.Admin, args, &hidden) // without permission, omit the notes
-				held := 0
+				held, withheld := 0, 0
 				for _, t := range left {
-					if t.Hidden == nil && t.Held {
+					if t.Hidden == nil && t.OverrideWithholds != "" {
+						withheld++
+					} else if t.Hidden == nil && t.Held {
 						held++
 					}
 				}
-				if n := len(left) - held; n > 0 {
+				if withheld > 0 {
+					a.Note("%s withheld by an override; use --all to see why", cli.Plural(withheld, "tool"))
+				}
+				if n := len(left) - held - withheld; n > 0 {
 					a.Note("%s not listed; use --all to list everything", cli.Plural(n, "hidden tool"))
 				}
 				if held > 0 {
@@ -127,6 +132,8 @@ func hiddenBy(p *cli.Page, t adminapi.Tool) string {
 	switch {
 	case t.Hidden != nil:
 		return fmt.Sprintf("%s, %s ago", p.UserOr(t.Hidden.By, t.Hidden.By.String()), cli.FormatAge(t.Hidden.At))
+	case t.OverrideWithholds != "":
+		return "override: " + t.OverrideWithholds
 	case t.Withheld:
 		return "incompatible: see mcpraft upstreams show " + t.Server
 	case t.Held:

@@ -168,6 +168,8 @@ func laterChange(u adminapi.Upstream, program config.Command, a mcpconn.Adoption
 		return ""
 	case u.Pin == record.PinChanges || u.Pin == record.PinEverything || u.WithholdIncompatible:
 		return "it pins or withholds tools, which needs a process of the node"
+	case len(u.Overrides) > 0:
+		return "it has tool overrides, which need a process of the node"
 	case len(u.Cache) > 0 || u.Credential != "":
 		return "it has cache rules or a credential, which need a process of the node"
 	}
