@@ -118,6 +118,8 @@ func TestAddingAServerInABrowser(t *testing.T) {
 // TestUsageInABrowser reports and exports the calls of three nodes.
 func TestUsageInABrowser(t *testing.T) { nodejs.InBrowser(t, "usage.mjs") }
 
+func TestOverridesInABrowser(t *testing.T) { nodejs.InBrowser(t, "overrides.mjs") }
+
 // TestTasksInABrowser lists, filters and cancels tasks.
 func TestTasksInABrowser(t *testing.T) {
 	config := filepath.Join(t.TempDir(), "more.yaml")

@@ -110,8 +110,8 @@ async function save(draft) {
 			const login = hasAccounts(spec) ? { ...credential.spec.login, origins: originsOf(spec), disconnect: spec.disconnect, ...discovery } : undefined;
 			await call('PUT', path`/v1/credentials/${credential.name}`, { body: { ...credential.spec, login, secret: credential.secret }, revision: created ? undefined : old.object.stored?.revision });
 		}
-		// A request retains the first three fields if it omits them.
-		const body = { pin: 'report', cache: [], require_sandbox: 'off', ...serverSpec(draft), header_credential: fixed.name };
+		// A request retains the first three fields and the overrides if it omits them.
+		const body = { pin: 'report', cache: [], require_sandbox: 'off', ...serverSpec(draft), header_credential: fixed.name, overrides: undefined };
 		await call('PUT', path`/v1/upstreams/${name}`, { body, revision: old?.revision });
 	} catch (error) {
 		for (const n of fresh) await removeOwnCredential(name, n);
@@ -126,7 +126,7 @@ async function save(draft) {
 const retained = ({ old }) => ({ openapi: old?.object.openapi, operations_digest: old?.object.operations_digest });
 
 /** @param {Draft} draft */
-const serverSpec = (draft) => ({ ...(!isRemote(draft.spec) && draft.spec.auth === 'key' && { session_mode: 'per_principal' }), ...(draft.old?.object.origin && { origin: draft.old.object.origin }), ...retained(draft), ...split(draft.spec).server, credential: credentialOf(draft).name });
+const serverSpec = (draft) => ({ ...(!isRemote(draft.spec) && draft.spec.auth === 'key' && { session_mode: 'per_principal' }), ...(draft.old?.object.origin && { origin: draft.old.object.origin }), ...(draft.old?.object.overrides && { overrides: draft.old.object.overrides }), ...retained(draft), ...split(draft.spec).server, credential: credentialOf(draft).name });
 
 /** @type {import('./spec.js').Definition} */
 export const server = {
@@ -166,7 +166,7 @@ export const server = {
 			max_result: { when: isREST },
 		};
 	},
-	omit: (old, keys) => inClients(old) ? keys.filter((key) => !clientFields.includes(key)) : ['origin', 'url_file', 'url_env', 'operations', 'openapi', ...(isREST(old) ? ['session_mode', 'protocol_version'] : [])],
+	omit: (old, keys) => inClients(old) ? keys.filter((key) => !clientFields.includes(key)) : ['origin', 'url_file', 'url_env', 'operations', 'openapi', 'overrides', ...(isREST(old) ? ['session_mode', 'protocol_version'] : [])],
 	async load(name) {
 		const u = await get(path`/v1/upstreams/${name}`);
 		const stored = u.credential && (await get(path`/v1/credentials/${u.credential}`).catch(() => null)); // needs another permission

@@ -68,7 +68,7 @@ export function statusOf(u) {
 export const needsAttention = (u) => !!u.attention;
 
 /** specOf removes the read-only fields from a server, and its operations, which their digest retains. @param {API.Upstream} u @returns {API.UpstreamSpec} */
-export const specOf = ({ alias, created, updated, revision, catalogue, last_seen, processes, holder, health, attention, recent_errors, responded, idle, state, sandboxes, restart_requests, login, operations, ...spec }) => spec;
+export const specOf = ({ alias, created, updated, revision, catalogue, last_seen, processes, holder, health, attention, recent_errors, responded, idle, state, sandboxes, restart_requests, login, operations, overrides, ...spec }) => spec;
 
 /** setDisabled disables or enables a server. A list omits some fields, so it reads the server first. @param {string} name @param {boolean} disabled */
 export async function setDisabled(name, disabled) {

@@ -9,6 +9,7 @@ import { Card } from '../ui/basics.js';
 import { Empty, Loaded } from '../ui/page.js';
 import { useRange } from '../ui/plot.js';
 import { List, Table } from '../ui/table.js';
+import { Overrides } from './server-overrides.js';
 import { Review } from './server-review.js';
 import { ToolList, toolTable } from './tools.js';
 
@@ -25,7 +26,7 @@ const None = ({ server: u, noun }) => html`<${Empty} icon="tool" title="No ${nou
 const ToolsOf = ({ server }) => html`<${ToolList} of=${useAll('/v1/tools', { server: server.alias })} server=${server.alias} runs=${!inClients(server)} empty=${html`<${None} server=${server} noun="tool" />`} />`;
 
 /** @param {Props} props */
-export const Tools = ({ server }) => html`${!inClients(server) && html`<${Review} server=${server} />`}<${ToolsOf} key=${version(server)} server=${server} />`;
+export const Tools = ({ server }) => html`${!inClients(server) && html`<${Review} server=${server} />`}<${ToolsOf} key=${version(server)} server=${server} /><${Overrides} server=${server} />`;
 
 /** @param {Props} props */
 function BusiestTools({ server }) {

@@ -77,6 +77,7 @@ function StatusBanner({ server: u }) {
 	const shortcuts = {
 		upstream_down: u.transport === 'stdio' && link('processes', 'View its logs'),
 		upstream_errors: can('audit.read') && html`<a href=${callsHref({ show: 'errors', server: u.alias })}>View the calls</a>`,
+		upstream_override: link('tools', 'View the tools'),
 		upstream_review: link('tools', 'Review definitions'),
 	};
 	return u.attention.map((p) => {

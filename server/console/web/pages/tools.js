@@ -15,6 +15,7 @@ import { List, Table } from '../ui/table.js';
 
 /** @typedef {import('../ui/actions.js').Action} Action */
 
+const isWithheld = (/** @type {API.Tool} */ t) => t.withheld || !!t.override_withholds;
 const setHidden = (/** @type {string} */ pattern, /** @type {boolean} */ hidden) => call('POST', '/v1/tools/hidden', { body: { tools: [pattern], show: !hidden } });
 
 /** @param {string} pattern @param {boolean} hidden the current state @returns {Action} */
@@ -34,7 +35,7 @@ export const toolTable = (traffic, nameField, runs = true) => ({
 	label: 'Tools',
 	id: (/** @type {API.Tool} */ t) => t[nameField],
 	actions: (/** @type {API.Tool} */ t) => [
-		runs && !t.hidden && !t.held && !t.withheld && { label: 'Run tool', icon: 'play', href: href('servers', t.server, t.own) },
+		runs && !t.hidden && !t.held && !isWithheld(t) && { label: 'Run tool', icon: 'play', href: href('servers', t.server, t.own) },
 		grantAction({ on: [`tool/${t.server}/${t.own}`] }),
 		approvalAction(t),
 		{ label: 'Check access', icon: 'user', needs: 'access.explain', href: `#/access/check?on=${encodeURIComponent(t.name)}` },
@@ -42,8 +43,8 @@ export const toolTable = (traffic, nameField, runs = true) => ({
 	],
 	columns: [
 		{ title: 'Tool', style: 'text fill', sort: (t) => t[nameField], cell: (/** @type {API.Tool} */ t) => html`<div>
-				${!runs || t.hidden || t.held || t.withheld ? html`<code>${plain(t[nameField])}</code>` : html`<a href=${href('servers', t.server, t.own)}><code>${plain(t[nameField])}</code></a>`}</div>
-			${t.hidden && html`<${Badge} tone="off" title="Hidden by ${principal(t.hidden.by)} ${relative(t.hidden.at)}">Hidden<//>`}${(t.held || t.unapproved) && html`<${Badge} tone="warn">Needs review<//>`}${t.withheld && html`<${Badge} tone="off" title="Model providers reject its input schema">Withheld<//>`}
+				${!runs || t.hidden || t.held || isWithheld(t) ? html`<code>${plain(t[nameField])}</code>` : html`<a href=${href('servers', t.server, t.own)}><code>${plain(t[nameField])}</code></a>`}</div>
+			${t.hidden && html`<${Badge} tone="off" title="Hidden by ${principal(t.hidden.by)} ${relative(t.hidden.at)}">Hidden<//>`}${(t.held || t.unapproved) && html`<${Badge} tone="warn">Needs review<//>`}${isWithheld(t) && html`<${Badge} tone="off" title=${t.override_withholds ? `An override withholds it: ${plain(t.override_withholds)}` : 'Model providers reject its input schema'}>Withheld<//>`}
 			<small class="clamp" title=${summary(t.description)}>${summary(t.description || t.title)}</small>` },
 		nameField === 'name' && { title: 'Server', style: 'wide', sort: (t) => t.server, cell: (t) => html`<a href=${href('servers', t.server)}>${t.server}</a>` },
 		...(traffic ? trafficColumns((t) => traffic.get(`${t.server}__${t.own}`)) : []),
@@ -52,8 +53,8 @@ export const toolTable = (traffic, nameField, runs = true) => ({
 });
 
 const groups = [
-	{ value: 'visible', label: 'Visible', has: (t) => !t.hidden && !t.held && !t.withheld },
-	{ value: 'hidden', label: 'Hidden', has: (t) => !!(t.hidden || t.withheld) },
+	{ value: 'visible', label: 'Visible', has: (t) => !t.hidden && !t.held && !isWithheld(t) },
+	{ value: 'hidden', label: 'Hidden', has: (t) => !!(t.hidden || isWithheld(t)) },
 	{ value: 'review', label: 'Needs review', has: (t) => !!(t.held || t.unapproved) },
 ];
 
