@@ -63,7 +63,7 @@ func serveMCP(w http.ResponseWriter, r *http.Request) {
 	result, known := map[string]string{
 		"initialize": `{"protocolVersion":"2025-11-25","capabilities":{"tools":{}},"serverInfo":{"name":"wiki","version":"1"}}`,
 		"ping":       `{}`,
-		"tools/list": `{"tools":[{"name":"read","inputSchema":{"type":"object"},"annotations":{"readOnlyHint":true}},{"name":"edit","inputSchema":{"type":"object"}}]}`,
+		"tools/list": `{"tools":[{"name":"read","inputSchema":{"type":"object","properties":{"amount":{"type":"integer"}}},"annotations":{"readOnlyHint":true}},{"name":"edit","inputSchema":{"type":"object"}}]}`,
 		"tools/call": `{"content":[{"type":"text","text":"` + done + `"}]}`,
 	}[m.Method]
 	switch {

@@ -66,6 +66,10 @@ var values = map[string]map[string][]string{
 		"withhold_incompatible": {`"withhold_incompatible":true`},
 		"header_credential":     {`"header_credential":"key"`, `"header_credential":null`},
 		"event_webhooks":        {`"event_webhooks":true`, `"event_webhooks":null`},
+		"overrides": {
+			`"overrides":[{"tools":["*"],"set":{"amount":900}}]`, `"overrides":[{"tools":["read"],"set":{"amount":5}}]`,
+			`"overrides":[{"tools":["edit"],"hint":"read_only"}]`, `"overrides":[{"tools":["*"],"except":["edit"],"hint":"destructive"}]`, `"overrides":null`,
+		},
 	},
 	"virtual": {
 		"title":        {`"title":"Desk"`},

@@ -93,6 +93,7 @@ func (h history) possibleCauses(call entries) (causes []string) {
 	allow(happened(forbids), "denied", "canceled")
 	allow(happened(disturbs|terminates|removes) || h.reverted(), "unavailable")
 	allow(happened(removes), "unknown_name")
+	allow(happened(overridesTool), "invalid_request")
 	allow(happened(restores), "invalid_request") // the request state has ended
 	allow(happened(breaksSite) || h.of(instanceEnded).exist() && h.disturbed(), h.lossCauses()...)
 	allow(happened(breaksSite), "connect")

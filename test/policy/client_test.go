@@ -49,6 +49,9 @@ func (s *scenario) arguments() object {
 	if s.full.name != "" {
 		arguments[s.full.name] = s.full.value
 	}
+	if s.override.repeated {
+		arguments["owner"] = firstOwner
+	}
 	return arguments
 }
 

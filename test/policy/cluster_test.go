@@ -338,7 +338,7 @@ func serveWebhook(w http.ResponseWriter, r *http.Request) {
 	case masked == string(request.Payload):
 		writeJSON(w, http.StatusOK, object{"decision": "allow"})
 	case r.URL.Path == "/mask":
-		writeJSON(w, http.StatusOK, object{"decision": "allow", "payload": json.RawMessage(masked)})
+		writeJSON(w, http.StatusOK, object{"decision": "allow", "payload": json.RawMessage(strings.ReplaceAll(masked, firstOwner, "masked"))})
 	default:
 		writeJSON(w, http.StatusOK, object{"decision": "deny"})
 	}

@@ -48,7 +48,7 @@ func (p *plan) rest() bool { return p.wire == overREST }
 func (p *plan) fitsWire(w wire) bool {
 	switch {
 	case w == overREST:
-		return p.fitsREST()
+		return p.fitsREST() && !p.plans(overridesTool)
 	case w == overHTTP, w == inClient:
 		return true
 	case p.account.personal, p.plans(needsCredential) && (w == overTCP || w == overStdio):
@@ -164,6 +164,7 @@ func sendsHeaders(p *plan) bool {
 func (s *scenario) upstreamSpec() upstreamSpec {
 	u := upstreamSpec{Transport: string(s.wire), SessionMode: s.sessionMode, Weights: slices.Clone(s.topology.weights)}
 	u.EventWebhooks = s.delivery.allowsWebhooks
+	u.Overrides = s.overrideRules(s.initialOwner())
 	if !s.inClient() {
 		s.pointAt(&u, 0)
 	}

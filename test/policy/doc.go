@@ -17,6 +17,7 @@
 //   - A call through mcpraft stdio, which is the real package bridge, fails at once at a disabled upstream.
 //   - A canceled call that has not been sent never starts, and stops waiting for a slow webhook.
 //   - Under the action once, no retry starts the tool again, and a repeat gets the first result.
+//   - The tool receives the fixed argument that is in force, even if a webhook changes it.
 //   - Planted content never crosses a guardrail that applies.
 //   - An allowed, undisturbed call completes, is counted once, and has one completion event.
 //     A planned change, such as a larger pool, a reload or a rolling restart, is no disturbance.

@@ -48,6 +48,7 @@ const (
 	needsReplicas
 	needsCredential
 	cancels
+	overridesTool
 
 	kills   = killsLeader | killsFollower
 	revokes = forbids | terminates

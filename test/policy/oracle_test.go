@@ -23,6 +23,7 @@ var properties = []func(h history, call entries) string{
 	runsOnce,
 	canceledCallNeverStarts,
 	runsOnlyWithPermission,
+	receivesFixedArguments,
 	replaysGainNothing,
 	contentStaysBehindGuardrails,
 	resultsTaint,

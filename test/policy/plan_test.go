@@ -59,6 +59,7 @@ type plan struct {
 	proxy       proxy
 	sessionLoss rejection
 	delivery    delivery
+	override    override
 	deployment
 }
 
@@ -73,6 +74,7 @@ func generate(seed int) *plan {
 		p.events = append(p.events, e)
 	}
 	p.pickRules(c)
+	p.pickOverrideChange(c)
 	p.pickCall(c)
 	if p.plans(cancels) && p.clusterEvent().cluster == nil {
 		p.slowCheck = pick(c, "slow webhook", slowChecks)
@@ -137,7 +139,7 @@ func (p *plan) pickCall(c *chooser) {
 }
 
 func (p *plan) pickRoute(c *chooser) {
-	own := pick(c, "runs in its client", chance(20), func(yes bool) bool { return !yes || p.fitsClientProcess() })
+	own := pick(c, "runs in its client", chance(20), func(yes bool) bool { return !yes || p.fitsClientProcess() && !p.plans(overridesTool) })
 	p.client = pick(c, "client", clientKinds, func(k clientKind) bool { return k.forms || p.rounds.forms == 0 && !p.has(confirm) })
 	p.nodeJS = pick(c, "Node.js", chance(40))
 	p.habit = pick(c, "habit", habits, func(h habit) bool {
@@ -158,6 +160,7 @@ func (p *plan) pickRoute(c *chooser) {
 	}
 	p.sessionMode = pick(c, "session mode", sessionModes, p.fitsSessionMode)
 	p.setting = pick(c, "setting", settings, func(s setting) bool { return s.fits(p) })
+	p.override = pick(c, "override", overrides, p.fitsOverride)
 	if p.wire == overHTTP && !p.server.modern && p.sessionMode != "per_call" {
 		p.sessionLoss = pick(c, "lost session", sessionLosses)
 	}

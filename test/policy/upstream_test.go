@@ -153,8 +153,8 @@ func (x *exchange) dispatch() {
 }
 
 func (x *exchange) tool(name string) object {
-	tool := object{"name": name, "annotations": object{"readOnlyHint": x.readOnly()}, "inputSchema": object{
-		"type": "object", "properties": object{x.member: object{"type": "string"}, "full": object{"type": "boolean"}},
+	tool := object{"name": name, "annotations": object{"readOnlyHint": x.readOnly() != x.override.hint}, "inputSchema": object{
+		"type": "object", "properties": object{x.member: object{"type": "string"}, "full": object{"type": "boolean"}, "owner": object{"type": "string"}},
 	}}
 	if name == "work" && x.server.tasks && !x.server.modern {
 		tool["execution"] = object{"taskSupport": "required"}
