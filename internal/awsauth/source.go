@@ -3,12 +3,14 @@
 package awsauth
 
 import (
+	"cmp"
 	"crypto/fips140"
 	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -61,7 +63,7 @@ func (o Source) Provider(purpose string) (credentials.Provider, error) {
 		keys.from, keys.Provider = "the container's credentials service", &credentials.IAM{Client: awsClient(nil)}
 	case o.InstanceRole:
 		keys.from, keys.Provider = "instance_role", &credentials.IAM{Client: awsClient(nil), Endpoint: os.Getenv("AWS_EC2_METADATA_SERVICE_ENDPOINT")}
-	case len(sharedFiles()) > 0:
+	case slices.ContainsFunc(sharedFiles(), exists):
 		keys.from, keys.Provider = "the AWS credentials file", &credentials.FileAWSCredentials{}
 	default:
 		return nil, fault.New(fault.Invalid, "no credentials for %s: access_key_file and secret_key_file are not set, and the environment provides none", purpose).
@@ -118,24 +120,28 @@ func awsClient(proxy func(*http.Request) (*url.URL, error)) *http.Client {
 	return &http.Client{Timeout: keysTimeout, Transport: &http.Transport{DialContext: netdial.Dialer{}.DialContext, Proxy: proxy, DisableKeepAlives: true}}
 }
 
-// sharedFiles returns the user's AWS credentials and config files, if they exist.
-func sharedFiles() (paths []string) {
-	home, _ := os.UserHomeDir()
-	for _, file := range []struct{ variable, name string }{{"AWS_SHARED_CREDENTIALS_FILE", "credentials"}, {"AWS_CONFIG_FILE", "config"}} {
-		path := os.Getenv(file.variable)
-		if path == "" && home != "" {
-			path = filepath.Join(home, ".aws", file.name)
-		}
-		if _, err := os.Stat(path); path != "" && err == nil {
-			paths = append(paths, path)
-		}
-	}
-	return paths
+// sharedFiles returns the paths of the user's AWS credentials and config files.
+func sharedFiles() []string {
+	return []string{cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), userFile("credentials")), cmp.Or(os.Getenv("AWS_CONFIG_FILE"), userFile("config"))}
 }
 
-// CredentialFiles returns the files from which a Source without key files can get its credentials.
-// The list can include directories and empty strings.
+// userFile returns a path in ~/.aws, or "" if the user has no home directory.
+func userFile(name string) string {
+	home, err := os.UserHomeDir()
+	if err != nil {
+		return ""
+	}
+	return filepath.Join(home, ".aws", name)
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// CredentialFiles returns the paths from which a Source without key files can get its credentials. They need
+// not exist, because a later "aws configure" or "aws sso login" creates them. The list can include directories
+// and empty strings.
 func CredentialFiles() []string {
-	logins, _ := filepath.Glob(filepath.Join(os.Getenv("HOME"), ".aws", "sso", "cache"))
-	return append(append(sharedFiles(), logins...), os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), os.Getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"))
+	return append(sharedFiles(), userFile("sso/cache"), os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), os.Getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"))
 }

@@ -37,9 +37,10 @@ func (s *site) redact(ctx context.Context, body []byte) []byte {
 }
 
 // redactFailure removes the secrets that the upstream received from the message of a JSON-RPC
-// error. Errors of tool calls are unchanged: they go only to the caller, like results.
+// error. Errors of tool calls are unchanged: they go only to the caller, like results. The exception is
+// a signed call, because its keys belong to the node.
 func (c *call) redactFailure(reply *mcp.Message) *mcp.Message {
-	if c.method == mcp.ToolsCall {
+	if c.method == mcp.ToolsCall && (c.site == nil || c.site.up.signer == nil) {
 		return reply
 	}
 	failure := *reply.Err()

@@ -153,3 +153,15 @@ func TestARejectedSignatureIsExplainedWithoutTheKeys(t *testing.T) {
 		}
 	})
 }
+
+func TestTheErrorOfASignedToolCallOmitsTheKeys(t *testing.T) {
+	f := modern()
+	f.script("tools/call", func(h *fakeRequest) {
+		h.fail(http.StatusOK, -32000, "cannot use "+h.in.Header.Get("X-Amz-Security-Token"))
+	})
+	signedInBubble(t, f, func(b *fixture) {
+		if reply, err := b.call(user("a"), nil); err != nil || reply.Err().Message != "cannot use HIDDEN" {
+			b.Errorf("got %v and %v", reply, err)
+		}
+	})
+}

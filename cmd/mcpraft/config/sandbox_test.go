@@ -72,6 +72,19 @@ func TestAWSCredentialFilesAreProtectedIfASecretUsesThem(t *testing.T) {
 	}
 }
 
+func TestAWSFilesAreProtectedBeforeTheyExist(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", "")
+	t.Setenv("AWS_CONFIG_FILE", filepath.Join(home, "profiles"))
+	l := Loaded{Config: Config{Upstreams: Upstreams{Secrets: map[string]UpstreamSecret{"s": {AWS: AWSSigning{Region: "us-west-2"}}}}}}
+	for _, name := range []string{".aws/credentials", ".aws/sso/cache", "profiles"} {
+		if !slices.Contains(l.protectedPaths(nil, confine.Protected{}).Secret, filepath.Join(home, name)) {
+			t.Errorf("a sandboxed program can read %s once it exists", name)
+		}
+	}
+}
+
 func TestEveryPathSettingDeclaresWhenItIsRead(t *testing.T) {
 	var l Loaded
 	tags := make(map[string]reflect.StructTag)
