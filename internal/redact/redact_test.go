@@ -122,20 +122,19 @@ func TestValue(t *testing.T) {
 func TestAnARNAndAQualifierAreNotSecrets(t *testing.T) {
 	const runtime = "https://a.example/runtimes/arn%3Aaws%3Abedrock-agentcore%3Aus-west-2%3A123456789012%3Aruntime%2Fcrm-a1B2c3D4e5/invocations"
 	const address = runtime + "?qualifier=DEFAULT"
-	if Listed(address) != address || len(URLSecrets(address)) > 0 {
-		t.Errorf("it is listed as %s, and has the secrets %q", Listed(address), URLSecrets(address))
+	if got, want := Listed(address), "https://a.example/runtimes/HIDDEN/invocations?qualifier=HIDDEN#redacted"; got != want {
+		t.Errorf("it is listed as %s, but released clients get %s", got, want)
 	}
-	for input, want := range map[string]string{
-		address + "&key=s3cr3t":                           address + "&key=HIDDEN",
-		runtime + "?qualifier=q8Zr2LmX0vTk7PbW4nYc9HsD":   runtime + "?qualifier=HIDDEN",
-		"https://a.example/arn%3Aq8Zr2LmX0vTk7PbW4nYc9Hs": "https://a.example/HIDDEN",
+	const name = "arn:aws:bedrock-agentcore:us-west-2:123456789012:runtime/crm-a1B2c3D4e5"
+	for input, want := range map[string][2]string{
+		address:                 {name + " qualifier=DEFAULT", ""},
+		address + "&key=s3cr3t": {name + " qualifier=DEFAULT", "s3cr3t"},
+		runtime + "?qualifier=q8Zr2LmX0vTk7PbW4nYc9HsD":   {name, "q8Zr2LmX0vTk7PbW4nYc9HsD"},
+		"https://a.example/arn%3Aq8Zr2LmX0vTk7PbW4nYc9Hs": {"", "arn:q8Zr2LmX0vTk7PbW4nYc9Hs"},
 	} {
-		if got := URL(input); got != want {
-			t.Errorf("URL(%s) = %s, want %s", input, got, want)
+		if got := [2]string{strings.Join(Switches(input), " "), strings.Join(slices.Compact(URLSecrets(input)), " ")}; got != want {
+			t.Errorf("the switches and the secrets of %s are %q, want %q", input, got, want)
 		}
-	}
-	if got, ok := Restore("https://a.example/runtimes/HIDDEN/invocations?qualifier=HIDDEN#redacted", address); !ok || got != address {
-		t.Errorf("the listing of an older node is restored as %s, %v", got, ok)
 	}
 }
 

@@ -19,10 +19,6 @@ var (
 
 	// nonSecretValue matches query values that are too short to be keys, and numbers.
 	nonSecretValue = regexp.MustCompile(`^(.{0,5}|\d{1,12})$`)
-
-	// arn matches an encoded Amazon Resource Name in a path, and endpointName the name of an AgentCore endpoint.
-	arn          = regexp.MustCompile(`^(?i)arn(:|%3A)aws[a-z-]*((:|%3A)[a-z0-9-]*){2}(:|%3A)\d{12}(:|%3A)([\w.:-]|%3A|%2F)+$`)
-	endpointName = regexp.MustCompile(`^[A-Za-z]\w{0,47}$`)
 )
 
 // isOpaque reports whether a path segment is neither short nor made of readable words.
@@ -36,17 +32,7 @@ func isOpaque(segment string) bool {
 
 // URL masks the user information, query values and fragment of a server address, and any path
 // segments that could be keys. An address with none of these is unchanged.
-func URL(address string) string { return replace(address, addressSpans(address)) }
-
-// addressSpans finds the secrets in a server address. The ARN and the qualifier of a server on AWS
-// only identify it.
-func addressSpans(address string) []span {
-	return slices.DeleteFunc(urlSpans(address, true), func(s span) bool {
-		before, part := address[:s.start], address[s.start:s.end]
-		isQualifier := strings.HasSuffix(before, "?qualifier=") || strings.HasSuffix(before, "&qualifier=")
-		return strings.HasSuffix(before, "/") && arn.MatchString(part) || isQualifier && endpointName.MatchString(part) && !LooksRandom(part)
-	})
-}
+func URL(address string) string { return replace(address, urlSpans(address, true)) }
 
 // URLsIn returns text with [URL] applied to every URL in it.
 func URLsIn(text string) string { return urlInText.ReplaceAllStringFunc(text, URL) }
@@ -69,7 +55,7 @@ func Listed(address string) string {
 // other masked address, so a secret never moves to another host or path.
 func Restore(given string, stored ...string) (address string, ok bool) {
 	for _, address := range stored {
-		if given == address || given == Listed(address) || given == replace(address, urlSpans(address, true))+listedSuffix { // older nodes also mask ARNs
+		if given == address || given == Listed(address) {
 			return address, true
 		}
 	}
@@ -80,8 +66,11 @@ func Restore(given string, stored ...string) (address string, ok bool) {
 // URLSecrets returns the parts of address that are likely to be secrets, decoded. Unlike [URL], it
 // omits ordinary query values, which must not be removed from unrelated text.
 func URLSecrets(address string) (secrets []string) {
-	for _, s := range addressSpans(address) {
+	for _, s := range urlSpans(address, true) {
 		part := address[s.start:s.end]
+		if awsSelector(address, s) != "" {
+			continue
+		}
 		before, isValue := strings.CutSuffix(address[:s.start], "=")
 		if isValue && sensitivityOf(before[strings.LastIndexAny(before, "?&#")+1:]) == public && !isOpaque(part) {
 			continue

@@ -191,7 +191,7 @@ func TestBotocoreVerifiesEveryRequestWhileKeysRotate(t *testing.T) {
 		c.Says(0, "upstreams add --secret agentcore --wait 0s "+arguments)
 	}
 	awaitOutput("tools ls", "legacy__ping", "modern__ping", "moved__ping", "fallback__ping", "events__ping", "api__item")
-	c.Says(0, "upstreams show modern", runtimePath)
+	c.Says(0, "upstreams show modern", "123456789012:runtime/crm-a1B2c3D4e5, qualifier=DEFAULT")
 
 	var stop atomic.Bool
 	var load sync.WaitGroup
