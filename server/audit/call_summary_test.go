@@ -40,3 +40,13 @@ func TestEventsOfOtherReleasesAreExplained(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviceForADeniedTokenChecksTheToken(t *testing.T) {
+	for user, want := range map[string]string{"user:mcpraft#ana": "--as token/ana", "user:corp#ana": "--as 'user:corp#ana'"} {
+		row := adminapi.AuditRow{Action: record.MayCallTools, User: user, ResourceType: "tool", ResourceID: "crm/get"}
+		row.Details.Outcome, row.Details.Denial = "refused", "role"
+		if Summarize(&row); !strings.HasSuffix(row.Call.NextStep, want) {
+			t.Errorf("%s: %q, want the suffix %q", user, row.Call.NextStep, want)
+		}
+	}
+}

@@ -58,6 +58,9 @@ func requestOf(row *adminapi.AuditRow) (r *cause.Request, name string) {
 	c, name := callOf(row)
 	r = &cause.Request{Call: *c, IsCall: isCall(row.Action), InSession: d.Session != ""}
 	r.User = shell.Quote(cmp.Or(row.User, "nobody"))
+	if token, ok := strings.CutPrefix(row.User, "user:"+record.TokenIssuer+"#"); ok && d.Denial == exchange.DeniedRole.String() {
+		r.User = shell.Quote("token/" + token) // a token has its own roles, which its user lacks
+	}
 	if r.IsCall {
 		return r, name
 	}
