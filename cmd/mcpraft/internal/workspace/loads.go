@@ -1,6 +1,7 @@
 package workspace
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -17,22 +18,26 @@ const vscodeAccess = "chat.mcp.access"
 // with this name from f. Any other error means that a file with such settings is unreadable.
 func (f File) CheckLoads(s clientfile.System, name string) *fault.Error {
 	w := Open(f.Path, f.Text, s.Home, s.Getenv)
-	paths := w.switchFiles()
+	var policyPaths []string
 	switch {
 	case f.Client.Name == "claude-code":
-		paths = append(paths, filepath.Join(s.Home, ".claude", "settings.json"))
+		own, _ := settingsFiles(f.Client.Name, s)
+		for _, path := range own {
+			policyPaths = append(policyPaths, expand(path)...)
+		}
 	case f.Client.Name == "vscode" && w.Folder != "":
-		paths = append(paths, filepath.Join(filepath.Dir(f.Client.Path(s)), "settings.json"))
+		policyPaths = []string{filepath.Join(filepath.Dir(f.Client.Path(s)), "settings.json")}
 	case f.Client.Name == "vscode":
-		paths = append(paths, filepath.Join(w.dir, "settings.json"))
+		policyPaths = []string{filepath.Join(w.dir, "settings.json")}
 	}
-	files, unreadable := w.readSwitches(paths)
-	if unreadable != nil {
-		return unreadable.WithHint("fix that file")
+	switches, unreadable := w.readSwitches(w.switchFiles())
+	policies, unreadablePolicy := w.readSwitches(policyPaths)
+	if err := cmp.Or(unreadable, unreadablePolicy); err != nil {
+		return err.WithHint("fix that file")
 	}
-	setting, path := w.switchOf(files, name)
+	setting, path := w.switchOf(switches, name)
 	if setting == "" {
-		setting, path = policyOf(files, name)
+		setting, path = policyOf(slices.Concat(switches, policies), name)
 	}
 	hint := fmt.Sprintf("change that setting to allow %q", name)
 	switch setting {
@@ -47,14 +52,23 @@ func (f File) CheckLoads(s clientfile.System, name string) *fault.Error {
 // policyOf is like switchOf, for the policies of VS Code and Claude Code. Imports do not skip the servers
 // that these policies exclude.
 func policyOf(files []switchFile, name string) (setting, path string) {
+	named := func(rule any) bool { return at(rule, "serverName") == name }
+	mayAllow := false // the allow lists of all files add up, and a rule for a URL or a command can match any name
 	for _, f := range files {
+		if allowed, ok := at(f.settings, "allowedMcpServers").([]any); ok {
+			setting, path = "allowedMcpServers", f.path
+			mayAllow = mayAllow || slices.ContainsFunc(allowed, func(rule any) bool { return named(rule) || at(rule, "serverName") == nil })
+		}
 		denied, _ := at(f.settings, "deniedMcpServers").([]any)
 		switch access := at(f.settings, vscodeAccess); {
 		case access == "none", access == "registry" && !strings.Contains(name, "/"): // a registry's names have a namespace
 			return vscodeAccess, f.path
-		case slices.ContainsFunc(denied, func(rule any) bool { return at(rule, "serverName") == name }):
+		case slices.ContainsFunc(denied, named):
 			return "deniedMcpServers", f.path
 		}
 	}
-	return "", ""
+	if mayAllow {
+		return "", ""
+	}
+	return setting, path
 }
