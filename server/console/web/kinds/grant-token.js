@@ -29,7 +29,7 @@ export function GrantByToken({ on = [], isManaged, openToken, openGrant }) {
 			${' '}<a class="link" href=${docs('guides/sign-in.md')} target="_blank" rel="noreferrer">set up sign-in</a>.</p>
 		${error && html`<${ErrorBanner} title="Cannot list the API tokens." error=${error} />`}
 		<${Field} label="Give access to" help="The next step shows the servers and tools, where you can add more.">${(attributes) => html`<${Select} ...${attributes} options=${options} value=${name} onChange=${setName} />`}<//>
-		<div><button type="button" class="link" onClick=${openGrant}>Create a grant instead</button></div>
+		<div><button type="button" class="link" onClick=${openGrant}>Create a grant instead</button> for a user or group of a provider that you will add.</div>
 		<${CloseButton} label="Cancel"><button type="button" class="btn primary" onClick=${next}>Continue</button><//>
 	<//>`;
 }

@@ -42,7 +42,7 @@ const fields = {
 	on_error: { when: uses('detect', 'webhook', 'authzen'), default: 'block', description: '' },
 
 
-	by: { section: 'Approval', when: approves, default: 'others', description: '', widget: 'segments', labels: { others: 'Other people', self: 'The requester' } },
+	by: { section: 'Approval', when: approves, default: 'others', description: 'To approve your own test call, select The requester.', widget: 'segments', labels: { others: 'Other people', self: 'The requester' } },
 	approvals: { when: (v) => approves(v) && v.by !== 'self' },
 	decide_within: { when: approves },
 	use_within: { when: approves },

@@ -58,7 +58,7 @@ export function statusOf(u) {
 	const errors = u.attention?.find((p) => p.kind === 'upstream_errors');
 	if (errors) return { tone: errors.level === 'fail' ? 'bad' : 'warn', label: 'Has errors', reason: errors.text.slice(errors.text.indexOf(': ') + 2) };
 	if (inClients(u)) return { tone: 'info', label: 'Runs in clients', reason: 'Each client starts its own process, so only the clients know its health' };
-	if (c?.unapproved || c?.held) return { tone: 'warn', label: 'Needs review', reason: `${plural(c.unapproved || c.held, 'definition')} to review` };
+	if (c?.unapproved) return { tone: 'warn', label: 'Needs review', reason: `${plural(c.unapproved, 'definition')} to review` };
 	if (c?.truncated) return { tone: 'warn', label: 'Degraded', reason: 'The server lists more items than the gateway accepts' };
 	if (u.idle) return { tone: 'off', icon: 'clock', label: 'Idle', reason: u.responded ? `Last responded ${relative(u.responded)}` : 'No response recorded yet' };
 	return { tone: 'ok', label: 'Healthy' };

@@ -36,15 +36,14 @@ export const toolTable = (traffic, nameField, runs = true) => ({
 	id: (/** @type {API.Tool} */ t) => t[nameField],
 	actions: (/** @type {API.Tool} */ t) => [
 		runs && !t.hidden && !t.held && !isWithheld(t) && { label: 'Run tool', icon: 'play', href: href('servers', t.server, t.own) },
-		grantAction({ on: [`tool/${t.server}/${t.own}`] }),
-		approvalAction(t),
+		...(t.own.includes('*') ? [] : [grantAction({ on: [`tool/${t.server}/${t.own}`] }), approvalAction(t)]), // a pattern cannot escape *
 		{ label: 'Check access', icon: 'user', needs: 'access.explain', href: `#/access/check?on=${encodeURIComponent(t.name)}` },
 		toggleAction(t.name, !!t.hidden),
 	],
 	columns: [
 		{ title: 'Tool', style: 'text fill', sort: (t) => t[nameField], cell: (/** @type {API.Tool} */ t) => html`<div>
 				${!runs || t.hidden || t.held || isWithheld(t) ? html`<code>${plain(t[nameField])}</code>` : html`<a href=${href('servers', t.server, t.own)}><code>${plain(t[nameField])}</code></a>`}</div>
-			${t.hidden && html`<${Badge} tone="off" title="Hidden by ${principal(t.hidden.by)} ${relative(t.hidden.at)}">Hidden<//>`}${(t.held || t.unapproved) && html`<${Badge} tone="warn">Needs review<//>`}${isWithheld(t) && html`<${Badge} tone="off" title=${t.override_withholds ? `An override withholds it: ${plain(t.override_withholds)}` : 'Model providers reject its input schema'}>Withheld<//>`}
+			${t.hidden && html`<${Badge} tone="off" title="Hidden by ${principal(t.hidden.by)} ${relative(t.hidden.at)}">Hidden<//>`}${t.unapproved ? html`<${Badge} tone="warn">Needs review<//>` : t.held && html`<${Badge} tone="off">Rejected<//>`}${isWithheld(t) && html`<${Badge} tone="off" title=${t.override_withholds ? `An override withholds it: ${plain(t.override_withholds)}` : 'Model providers reject its input schema'}>Withheld<//>`}
 			<small class="clamp" title=${summary(t.description)}>${summary(t.description || t.title)}</small>` },
 		nameField === 'name' && { title: 'Server', style: 'wide', sort: (t) => t.server, cell: (t) => html`<a href=${href('servers', t.server)}>${t.server}</a>` },
 		...(traffic ? trafficColumns((t) => traffic.get(`${t.server}__${t.own}`)) : []),
@@ -54,8 +53,8 @@ export const toolTable = (traffic, nameField, runs = true) => ({
 
 const groups = [
 	{ value: 'visible', label: 'Visible', has: (t) => !t.hidden && !t.held && !isWithheld(t) },
-	{ value: 'hidden', label: 'Hidden', has: (t) => !!(t.hidden || isWithheld(t)) },
-	{ value: 'review', label: 'Needs review', has: (t) => !!(t.held || t.unapproved) },
+	{ value: 'hidden', label: 'Hidden', has: (t) => !!(t.hidden || isWithheld(t) || (t.held && !t.unapproved)) },
+	{ value: 'review', label: 'Needs review', has: (t) => !!t.unapproved },
 ];
 
 /** ToolList is a filtered list of all tools, or of the tools of one server. @param {{of: import('../lib/data.js').Data<any>, server?: string, runs?: boolean, empty: any}} props */
