@@ -31,6 +31,11 @@ func FuzzTheLaneReadsWhatNetHTTPReads(f *testing.F) {
 		"POST /a/../b HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx",
 		"POST http://a/mcp HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx",
 		"POST /mcp HTTP/1.0\r\nHost: a\r\nContent-Length: 1\r\n\r\nx",
+		"GET /mcp HTTP/1.1\r\nHost: gw\r\nMcp-Session-Id: s\r\n\r\nPOST /mcp HTTP/1.1\r\n",
+		"GET /mcp HTTP/1.1\r\nHost: gw\r\nmcp-session-id: s\r\nContent-Length: 0\r\n\r\nx",
+		"GET /mcp HTTP/1.1\r\nHost: gw\r\nMcp-Session-Id: s\r\nContent-Length: 1\r\n\r\nx",
+		"GET /mcp HTTP/1.1\r\nHost: gw\r\nMcp-Session-Id: s\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
+		"GETS /mcp HTTP/1.1\r\nHost: gw\r\nMcp-Session-Id: s\r\n\r\n",
 	} {
 		f.Add([]byte(seed))
 	}
@@ -44,8 +49,8 @@ func FuzzTheLaneReadsWhatNetHTTPReads(f *testing.F) {
 		if err != nil {
 			t.Fatalf("net/http refuses what the lane takes: %v", err)
 		}
-		if want.Method != http.MethodPost || want.RequestURI != h.path || want.URL.Path != h.path || want.URL.RawQuery != "" || want.URL.RawPath != "" || want.Host != h.host {
-			t.Errorf("lane: %s of %s; net/http: %s %s (%+v) of %s", h.path, h.host, want.Method, want.RequestURI, want.URL, want.Host)
+		if want.Method != h.method || want.RequestURI != h.path || want.URL.Path != h.path || want.URL.RawQuery != "" || want.URL.RawPath != "" || want.Host != h.host {
+			t.Errorf("lane: %s %s of %s; net/http: %s %s (%+v) of %s", h.method, h.path, h.host, want.Method, want.RequestURI, want.URL, want.Host)
 		}
 		if want.Header.Del("Content-Length"); !maps.EqualFunc(h.header, want.Header, slices.Equal) {
 			t.Errorf("lane: %q; net/http: %q", h.header, want.Header)
@@ -104,6 +109,8 @@ func FuzzRepeatedHead(f *testing.F) {
 		f.Add(fmt.Appendf(nil, form, "12"), fmt.Appendf(nil, form, length))
 		f.Add(fmt.Appendf(nil, form, "1\t"), fmt.Appendf(nil, form, length+"\t"))
 	}
+	const get = "GET /mcp HTTP/1.1\r\nContent-Length: %s\r\nHost: gw\r\nMcp-Session-Id: s\r\n\r\n"
+	f.Add(fmt.Appendf(nil, get, "0"), fmt.Appendf(nil, get, "2"))
 	f.Fuzz(func(t *testing.T, first, second []byte) {
 		h, _, ok := readAsLane(first)
 		if !ok {
@@ -114,7 +121,7 @@ func FuzzRepeatedHead(f *testing.F) {
 			return
 		}
 		want, rest, ok := readAsLane(second)
-		if !ok || size != len(second)-len(rest) || length != want.length || h.path != want.path || h.host != want.host || !maps.EqualFunc(h.header, want.header, slices.Equal) {
+		if !ok || size != len(second)-len(rest) || length != want.length || h.method != want.method || h.path != want.path || h.host != want.host || !maps.EqualFunc(h.header, want.header, slices.Equal) {
 			t.Errorf("the repetition has %d bytes and a body of %d, but parsing returns %+v, %t", size, length, want, ok)
 		}
 	})

@@ -132,6 +132,7 @@ func TestRequestsThatWereSentAheadAreAnsweredInOrder(t *testing.T) {
 func TestTheUnusualIsHandedOverOnceWithAllThatWasRead(t *testing.T) {
 	unusual := map[string]string{
 		"method":        "PUT /mcp HTTP/1.1\r\nHost: gw\r\nContent-Length: 1\r\n\r\nx",
+		"GET with body": "GET /mcp HTTP/1.1\r\nHost: gw\r\nMcp-Session-Id: s\r\nContent-Length: 1\r\n\r\nx",
 		"chunked":       "POST /mcp HTTP/1.1\r\nHost: gw\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n",
 		"query":         "POST /mcp?a=b HTTP/1.1\r\nHost: gw\r\nContent-Length: 1\r\n\r\nx",
 		"bare newlines": "POST /mcp HTTP/1.1\nHost: gw\nContent-Length: 1\n\nx",
@@ -151,6 +152,49 @@ func TestTheUnusualIsHandedOverOnceWithAllThatWasRead(t *testing.T) {
 			})
 		})
 	}
+}
+
+const getStream = "GET /mcp HTTP/1.1\r\nHost: gw\r\nMcp-Session-Id: s\r\n\r\n"
+
+func TestOnlyTheGETOfASessionStaysOnTheFastPath(t *testing.T) {
+	inLane(t, func(w http.ResponseWriter, r *http.Request) {
+		time.Sleep(time.Second)
+		w.Header().Set("X-Method", r.Method)
+		echo(w, r)
+	}, func(t *testing.T, l *lane) {
+		nc, r := l.dial()
+		send(t, nc, getStream)
+		time.Sleep(2 * watchAfter) // the watch reads the first byte of the next request
+		send(t, nc, post("one")+getStream+post("two")+"GET /readyz HTTP/1.1\r\nHost: gw\r\n\r\n")
+		for _, want := range []string{"GET true ", "POST true one", "GET true ", "POST true two", "GET false "} {
+			resp, text := receive(t, r)
+			if got := resp.Header.Get("X-Method") + " " + resp.Header.Get("X-Lane") + " " + text; got != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		}
+	})
+}
+
+func TestAStreamHasNoBufferAndEndsWithItsClient(t *testing.T) {
+	ended := make(chan error, 1)
+	inLane(t, func(w http.ResponseWriter, r *http.Request) {
+		if size := cap(w.(*response).c.buf); size > 1 {
+			t.Errorf("the buffer has %d bytes", size)
+		}
+		<-r.Context().Done()
+		ended <- context.Cause(r.Context())
+	}, func(t *testing.T, l *lane) {
+		nc, _ := l.dial()
+		send(t, nc, getStream)
+		time.Sleep(time.Hour)
+		if len(ended) > 0 {
+			t.Fatalf("the stream ended early: %v", <-ended)
+		}
+		nc.Close()
+		if err := <-ended; !errors.Is(err, errClientGone) {
+			t.Errorf("the stream ended with %v", err)
+		}
+	})
 }
 
 func TestWhoSendsAHeadByteByByteIsCut(t *testing.T) {
