@@ -169,6 +169,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 	n.store = logstore.Chain(base, logstore.Options{
 		Path: c.FS.PathJoin(c.Dir, logDir), Fatal: n.fatal, Floor: n.compactionLimit, Metrics: n.metrics.log, Ahead: true,
 		Deadline: c.diskHangTimeout, Stalled: n.logStalled,
+		CacheBytes: 8 << 20, // covers replication; a follower that is further behind is served from disk
 	})
 	if err := checkStart(c.FS, c.Dir, n.store, n.fsm.Meta()); err != nil {
 		return err

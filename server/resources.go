@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/machine"
+	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/front"
 	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 )
@@ -61,6 +62,13 @@ func descriptors(read func(string) ([]byte, error)) int64 {
 		}
 	}
 	return unknownDescriptors
+}
+
+// sizeStorage derives the sizes that c leaves open from the memory limit. The block cache takes memory only as
+// it fills, but a busy node always holds two memtables.
+func sizeStorage(c *raftnode.Config, memoryLimit int64) {
+	c.CacheBytes = cmp.Or(c.CacheBytes, min(max(memoryLimit/6, 8<<20), 256<<20))
+	c.MemTableBytes = cmp.Or(c.MemTableBytes, min(max(memoryLimit/96, 4<<20), 64<<20))
 }
 
 // memoryShare is the default soft memory limit, as a percentage of the machine's memory. The rest

@@ -70,6 +70,7 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	s := &Server{started: time.Now(), failed: make(chan struct{})}
 	s.dataPlane = newDataPlane(c, s)
 	bytecache.SetMemoryLimit(s.resources.Memory)
+	sizeStorage(&c.Node, s.resources.Memory)
 	s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	s.commands.RegisterSandboxMetrics(s.registry)
 	c.Node.Commands, c.Node.Sandboxes = s.commands.Names, s.commands.Sandboxes

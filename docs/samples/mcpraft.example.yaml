@@ -336,10 +336,11 @@ sessions:
 
 # Memory and disk usage of the state machine and the Raft log.
 storage:
-  # Size of the block cache. From 1MiB to 1TiB.
+  # Size of the block cache. The default is lowered to a sixth of the memory limit. From
+  # 1MiB to 1TiB.
   cache: 256MiB
   # Size of one memtable, which buffers recent writes. Up to four are held in memory.
-  # From 1MiB to 1GiB.
+  # The default is lowered to 1/96 of the memory limit. From 1MiB to 1GiB.
   memtable: 64MiB
   # Size of a reserve file that is deleted when the disk is full, to free space for
   # repairs. 0B: none. From 0B to 1TiB.

@@ -240,7 +240,7 @@ func serverConfig(a *cli.App, loaded *config.Loaded, log *slog.Logger) (_ server
 	result := server.Config{
 		Traces:   traces,
 		Sinks:    sinks,
-		Node:     nodeConfig(c, credentials),
+		Node:     nodeConfig(loaded, credentials),
 		AdminTLS: adminTLS,
 		MCPTLS:   mcpTLS,
 		TCPTLS:   tcpTLS,
@@ -296,7 +296,14 @@ func stateDirectory(a *cli.App, c *config.State) server.StateDirectory {
 	return server.StateDirectory{Read: manifest.Directory(c.Dir, secrets), Role: c.Role, Adopt: c.Adopt}
 }
 
-func nodeConfig(c *config.Config, credentials *peer.Credentials) raftnode.Config {
+func nodeConfig(loaded *config.Loaded, credentials *peer.Credentials) raftnode.Config {
+	c := &loaded.Config
+	ifSet := func(key string, size config.Size) int64 {
+		if loaded.Origin(key).Layer == config.FromDefault {
+			return 0 // the server derives it from the memory limit
+		}
+		return size.Bytes()
+	}
 	timing := raftnode.Fast
 	if c.Cluster.Profile == "relaxed" {
 		timing = raftnode.Relaxed
@@ -322,8 +329,8 @@ func nodeConfig(c *config.Config, credentials *peer.Credentials) raftnode.Config
 		Join:                c.Cluster.Join,
 		Replica:             c.Cluster.NonVoter,
 		Timing:              timing,
-		CacheBytes:          c.Storage.Cache.Bytes(),
-		MemTableBytes:       c.Storage.MemTable.Bytes(),
+		CacheBytes:          ifSet("storage.cache", c.Storage.Cache),
+		MemTableBytes:       ifSet("storage.memtable", c.Storage.MemTable),
 		BallastBytes:        c.Storage.Ballast.Bytes(),
 		ScrubBytesPerSecond: c.Storage.Scrub.Bytes(),
 		SnapshotEntries:     uint64(c.Storage.SnapshotEntries),

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
@@ -81,5 +82,15 @@ func TestRenewedCertificatesAreServed(t *testing.T) {
 		if now := serial(); (now == third) != (len(text) < len(key)) {
 			t.Errorf("certificate %s is served after %s, the key has %d of %d bytes", now, third, len(text), len(key))
 		}
+	}
+}
+
+func TestOnlyUnsetStorageSizesAreLeftToTheServer(t *testing.T) {
+	loaded, err := config.Load(config.Layers{Set: []string{"node.name=n1", "storage.cache=256MiB"}}) // equal to the default
+	if err != nil {
+		t.Fatal(err)
+	}
+	if c := nodeConfig(loaded, nil); c.CacheBytes != 256<<20 || c.MemTableBytes != 0 {
+		t.Errorf("the cache has %d bytes, and a memtable %d", c.CacheBytes, c.MemTableBytes)
 	}
 }
