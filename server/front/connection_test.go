@@ -46,7 +46,7 @@ func atDesk(t *testing.T, test func(*testing.T, *desk), change ...func(*Config))
 		d.Front = newFront(t, &d.fakeHandler, append(change, func(c *Config) { c.Budget = budget })...)
 		t.Cleanup(func() {
 			n := d.c.Capacity
-			if held := unitsInUse(n.Requests, n.ControlMessages, n.RequestMemory, n.MediumResults, n.LargeResults, d.streams.limiter); !budget.TryAcquire(testBudget) || held != 0 {
+			if held := unitsInUse(n.Requests, n.ControlMessages, n.RequestMemory, n.MediumResults, n.LargeResults, d.streams.limiter.Limiter); !budget.TryAcquire(testBudget) || held != 0 {
 				t.Errorf("something is still held: %d units of capacity, or bytes of the budget", held)
 			}
 		})

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/internal/identity/scim"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -140,6 +141,9 @@ func (v *requestState) reject(err error) {
 	v.explain(e, status)
 	if e.Kind == fault.Overloaded {
 		v.closeIfOverShare()
+	}
+	if v.r.ProtoMajor == 1 && errors.Is(err, capacity.ErrNearMemoryLimit) { // an idle connection takes memory too
+		v.w.Header()["Connection"] = connectionClose
 	}
 	if v.r.Method == http.MethodHead {
 		v.respondEmpty(status)

@@ -1,6 +1,7 @@
 package front
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -13,7 +14,7 @@ import (
 // streams counts long-lived streams, in total and per principal, and tracks all open event streams.
 type streams struct {
 	limit   int
-	limiter *capacity.Limiter
+	limiter *capacity.StreamLimiter
 
 	mu     sync.Mutex
 	open   map[*requestState]struct{}
@@ -21,7 +22,7 @@ type streams struct {
 }
 
 func newStreams(c *Config) *streams {
-	limiter := c.Capacity.NewLimiter(capacity.Within(capacity.Streams, int64(c.Streams), int64(c.StreamsPerPrincipal)))
+	limiter := c.Capacity.NewStreamLimiter(int64(c.Streams), int64(c.StreamsPerPrincipal))
 	return &streams{limit: c.Streams, limiter: limiter, open: make(map[*requestState]struct{})}
 }
 
@@ -31,7 +32,9 @@ func (s *streams) enter(t *ticket) error {
 		return err
 	}
 	slot := new(capacity.Hold)
-	switch err := s.limiter.AcquireNow(slot, t.holder(), 1); {
+	switch err := s.limiter.Admit(slot, t.holder()); {
+	case errors.Is(err, capacity.ErrNearMemoryLimit):
+		return err
 	case fault.Of(err) == fault.Quota:
 		return fault.As(err).WithHint("the stream was not opened; try again after you close the streams that you no longer read").After(5 * time.Second)
 	case err != nil:

@@ -95,9 +95,9 @@ func (n *Node) check() (problems []string, active bool) {
 	episodes := maps.Clone(n.episodes)
 	n.mu.Unlock()
 	for key, e := range episodes {
-		var largest []string
+		largest, advice := []string(nil), ""
 		if e.limiter != nil {
-			largest = e.limiter.inspect(e.who, e.n)
+			advice, largest = e.limiter.advise(), e.limiter.inspect(e.who, e.n)
 		} else if e.who != (Holder{}) {
 			largest = []string{n.name(e.who) + " holds half"}
 		}
@@ -111,7 +111,7 @@ func (n *Node) check() (problems []string, active bool) {
 		if problem += " is reached"; largest != nil {
 			problem += " (" + strings.Join(largest, ", ") + ")"
 		}
-		problems = append(problems, problem)
+		problems = append(problems, problem+advice)
 	}
 	slices.Sort(problems)
 	return problems, len(episodes) > 0

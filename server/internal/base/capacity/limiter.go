@@ -36,7 +36,8 @@ type Parent interface {
 
 // A Limiter enforces one limit; see the package comment. It is safe for concurrent use.
 type Limiter struct {
-	node *Node // nil disables the alarm
+	node   *Node         // nil disables the alarm
+	advise func() string // returns the end of the limit's text in the alarm
 
 	mu       sync.Mutex
 	c        Bounds
@@ -89,7 +90,7 @@ func (n *Node) NewLimiter(c Bounds) *Limiter {
 
 // NewLimiter returns a limiter that raises no alarm.
 func NewLimiter(c Bounds) *Limiter {
-	l := &Limiter{c: c, accounts: accounts{byHolder: make(map[Holder]*account), totals: make(map[Holder]*tally)}}
+	l := &Limiter{advise: func() string { return "" }, c: c, accounts: accounts{byHolder: make(map[Holder]*account), totals: make(map[Holder]*tally)}}
 	l.holds.prev, l.holds.next = &l.holds, &l.holds
 	return l
 }

@@ -103,5 +103,12 @@ func (n *Node) MemoryLimit(used float64) (bytes float64) {
 	return min(bytes, used/fullest)
 }
 
+// inFlightMemory estimates the memory of the calls in flight, with two copies of each large message.
+func (n *Node) inFlightMemory() int64 {
+	calls, _ := n.Requests.Counts()
+	requests, _ := n.RequestMemory.Counts()
+	return calls*CallMemory + 2*(requests+n.RetainedBytes())
+}
+
 // RetainedBytes returns the size of the results that have been read, and not yet written to their clients.
 func (n *Node) RetainedBytes() int64 { return n.retained.Load() }

@@ -1,0 +1,122 @@
+package capacity
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"runtime/metrics"
+	"sync"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+)
+
+const (
+	streamMemory    = 40 << 10         // assumed for a new stream; each collection measures those that are open
+	minStreams      = 1024             // calls cannot displace these, so one user's hung calls cannot block other users
+	collectInterval = 10 * time.Second // the minimum between two forced collections
+)
+
+// ErrNearMemoryLimit is wrapped by the rejections that more memory would have avoided.
+var ErrNearMemoryLimit = errors.New("no memory for more streams")
+
+// A StreamLimiter enforces the limit on open streams, and lowers it to the streams that fit in the runtime's
+// memory limit. It measures that number, because the catalog, the caches and the streams all vary in size.
+type StreamLimiter struct {
+	*Limiter
+	total int64
+	read  func(metric string) int64
+
+	admitting        sync.Mutex // guards the fields below; acquire it before Limiter.mu
+	fit, collections int64      // fit includes the open streams, and can be negative
+	collected        time.Time
+	rejected         map[User]bool // since the common part last had room; at most total
+}
+
+// NewStreamLimiter returns the node's limiter for at most total streams. If n is nil, it ignores memory.
+func (n *Node) NewStreamLimiter(total, perUser int64) *StreamLimiter {
+	s := &StreamLimiter{Limiter: n.NewLimiter(Within(Streams, total, perUser)), total: total, read: readMetric, fit: total, rejected: make(map[User]bool)}
+	s.advise = s.advice
+	return s
+}
+
+func readMetric(name string) int64 {
+	sample := []metrics.Sample{{Name: name}}
+	metrics.Read(sample)
+	return int64(sample[0].Value.Uint64())
+}
+
+// Admit makes h hold a stream for who. If h is nil, it admits a session instead. Sessions leave half of the
+// reserve, so that connected users can reconnect and resume calls. The error is a *fault.Error for the client.
+func (s *StreamLimiter) Admit(h *Hold, who Holder) (err error) {
+	s.admitting.Lock()
+	defer s.admitting.Unlock()
+	for ; ; s.collected = time.Now() {
+		if s.resize(); h != nil {
+			err = s.AcquireNow(h, who, 1)
+		} else if err = nil; s.exceeds(s.fit - s.fit/16) {
+			err = Streams.rejection()
+		}
+		if fault.Of(err) != fault.Overloaded || s.fit >= s.total {
+			delete(s.rejected, who.User)
+			return err
+		}
+		if time.Since(s.collected) < collectInterval {
+			break
+		}
+		runtime.GC() // an idle node would count dead objects for up to two minutes
+	}
+	if int64(len(s.rejected)) < s.total {
+		s.rejected[who.User] = true
+	}
+	return fault.New(fault.Overloaded, "cannot open a session or stream: this node is near its memory limit: %w", ErrNearMemoryLimit).
+		WithHint("try again in 5 s, or try another node; mcpraft status shows an administrator how much memory the node needs").After(5 * time.Second)
+}
+
+// exceeds reports whether memory sets the limit and at least n streams are open, and extends the episode if so.
+func (s *StreamLimiter) exceeds(n int64) bool {
+	if used, _ := s.Counts(); s.fit >= s.total || used < n {
+		return false
+	}
+	s.node.extend(episodeKey{limit: Streams}, episode{limiter: s.Limiter, n: 1})
+	return true
+}
+
+// resize derives the bounds from each new collection. The collector's cost is the ratio of what it scans to the
+// free memory, which must therefore stay above half of that. Memory without pointers, such as the block cache,
+// can fill most of the limit. A sixteenth of the limit is left for fragmentation.
+func (s *StreamLimiter) resize() {
+	collections, limit := s.read("/gc/cycles/total:gc-cycles"), s.read("/gc/gomemlimit:bytes")
+	if s.node == nil || collections == s.collections {
+		return
+	}
+	room := limit - limit/16 - s.read("/gc/heap/live:bytes") - s.read("/gc/scan/total:bytes")/2
+	for _, class := range []string{"heap/stacks", "metadata/mspan/inuse", "metadata/other", "other"} {
+		room -= s.read("/memory/classes/" + class + ":bytes")
+	}
+	inFlight := s.node.inFlightMemory()
+	s.mu.Lock()
+	defer s.unlock()
+	used := s.used[common] + s.used[reserve]
+	s.collections, s.fit = collections, max(used+room/streamMemory, min(used+room/streamMemory+inFlight/streamMemory, minStreams))
+	total := min(max(s.fit, 0), s.total)
+	s.c = Within(Streams, total, s.c.PerUser)
+	s.c.Reserve = min(s.c.Reserve, max(total-s.used[common], 0)) // the common part can be overfull
+	if used < s.c.Common {
+		clear(s.rejected)
+	}
+}
+
+// advice states the memory that the open streams and the rejected users need, if memory is the limit.
+func (s *StreamLimiter) advice() string {
+	s.admitting.Lock()
+	defer s.admitting.Unlock()
+	if s.resize(); !s.exceeds(s.fit - s.fit/8) {
+		return ""
+	}
+	used, _ := s.Counts()
+	limit, wanted := s.read("/gc/gomemlimit:bytes"), (used+int64(len(s.rejected)))*5/4 // with the reserve and larger caches
+	steps := (limit+(wanted-s.fit)*streamMemory)/(96<<20) + 1                          // the limit is 75% of a container
+	return fmt.Sprintf(": the memory limit of %d MiB is too low (open streams: %d, rejected users: %d); add nodes, or give this node "+
+		"%d MiB of memory (GOMEMLIMIT=%dMiB)", limit>>20, used, len(s.rejected), steps*128, steps*96)
+}
