@@ -5,18 +5,24 @@ package server
 import (
 	"bufio"
 	"bytes"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"math"
 	"net"
-	"net/http"
 	"runtime"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -27,21 +33,24 @@ func TestAToolCallStaysWithinItsAllocationBudget(t *testing.T) {
 	for _, test := range []struct {
 		name           string
 		before, after  string // surround the upstream's result
+		production     bool   // 4 KB through /mcp, with a JWT, an enforced role and the audit log
 		objects, bytes uint64
 	}{
-		{"JSON", "", "", 38, 6100},
-		{"one event", "data: ", "\n\n", 38, 6100},
-		{"a stream, which leaves the fast path", ": wait\n\ndata: ", "\n\n", 125, 18_400},
+		{"JSON", "", "", false, 37, 6100},
+		{"one event", "data: ", "\n\n", false, 37, 6100},
+		{"a stream, which leaves the fast path", ": wait\n\ndata: ", "\n\n", false, 123, 18_050},
+		{"the production path", "event: message\r\ndata: ", "\r\n\r\n", true, 44, 10_950},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			spec := adminapi.UpstreamSpec{Transport: "http", URL: serveRawUpstream(t, test.before, test.after)}
-			c := testConfig(t, t.TempDir())
-			c.Gateway.AllowPrivate = true
-			p := start(t, c)
-			if _, _, err := p.client(t, false).PutUpstream(t.Context(), &adminapi.PutUpstreamRequest{Alias: "raw", UpstreamSpec: spec}); err != nil {
-				t.Fatal(err)
+			var call func()
+			if test.production {
+				p := startWithUsers(t, serveRawUpstream(t, test.before, test.after, strings.Repeat("done", 1000)))
+				call = dialRaw(t, p.mcp, "/mcp", jwtOf("ann")).caller("raw__say")
+			} else {
+				p := startWithUpstream(t, testConfig(t, t.TempDir()), serveRawUpstream(t, test.before, test.after, "done"))
+				call = dialRaw(t, p.mcp, "/servers/raw/mcp", secret).caller("say")
 			}
-			objects, bytes := leastAllocations(rawCaller(t, p.mcp))
+			objects, bytes := leastAllocations(call)
 			if t.Logf("a call allocates %d objects and %d bytes", objects, bytes); objects > test.objects || bytes > test.bytes {
 				t.Errorf("the budget is %d objects and %d bytes", test.objects, test.bytes)
 			}
@@ -49,11 +58,54 @@ func TestAToolCallStaysWithinItsAllocationBudget(t *testing.T) {
 	}
 }
 
+// startWithUpstream starts a node with the server at url as the upstream "raw".
+func startWithUpstream(t *testing.T, c Config, url string) *instance {
+	c.Gateway.AllowPrivate = true
+	p := start(t, c)
+	spec := adminapi.UpstreamSpec{Transport: "http", URL: url}
+	if _, _, err := p.client(t, false).PutUpstream(t.Context(), &adminapi.PutUpstreamRequest{Alias: "raw", UpstreamSpec: spec}); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+const rawIssuer = "https://idp.example"
+
+// startWithUsers is like startWithUpstream, for a node that accepts jwtOf, enforces roles and audits calls.
+func startWithUsers(t *testing.T, url string) *instance {
+	c := testConfig(t, t.TempDir())
+	c.Auth.Issuers = []auth.Issuer{{Name: "idp", Issuer: rawIssuer, Audiences: []string{"gateway"}, Secret: []byte(secret)}}
+	p := startWithUpstream(t, c, url)
+	admin := p.client(t, false)
+	_, _, accessErr := admin.ChangeAccess(t.Context(), &adminapi.ChangeAccessRequest{AccessChange: adminapi.AccessChange{
+		Settings: &adminapi.AccessSettingsChange{Mode: "enforce"},
+		Roles:    []adminapi.RoleSpec{{Name: "caller", Permissions: []string{"tools.call"}, Resources: []string{"tool/raw/*", "!tool/raw/secret"}}},
+		Grants:   []adminapi.GrantSpec{{Subject: "anyone", HeldRole: adminapi.HeldRole{Role: "caller"}}},
+	}})
+	_, _, auditErr := admin.PutAuditSettings(t.Context(), &adminapi.PutAuditSettingsRequest{AuditSettings: adminapi.AuditSettings{Calls: true}})
+	if err := errors.Join(accessErr, auditErr); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+func jwtOf(subject string) string {
+	encode := base64.RawURLEncoding.EncodeToString
+	claims := fmt.Appendf(nil, `{"iss":%q,"aud":"gateway","sub":%q,"exp":%d}`, rawIssuer, subject, time.Now().Add(time.Hour).Unix())
+	text := encode([]byte(`{"alg":"HS256"}`)) + "." + encode(claims)
+	mac := hmac.New(sha256.New, []byte(secret))
+	mac.Write([]byte(text))
+	return text + "." + encode(mac.Sum(nil))
+}
+
 // leastAllocations returns what f allocates in the cheapest of many rounds. That excludes background work,
 // and calls that a busy machine has delayed.
 func leastAllocations(f func()) (objects, bytes uint64) {
 	const rounds, calls = 100, 10
 	objects, bytes = math.MaxUint64, math.MaxUint64
+	for range 300 { // small request IDs take fewer allocations
+		f()
+	}
 	var before, after runtime.MemStats
 	for range rounds {
 		runtime.ReadMemStats(&before)
@@ -67,30 +119,16 @@ func leastAllocations(f func()) (objects, bytes uint64) {
 	return objects, bytes
 }
 
-// rawCaller opens a session, and returns a function that calls a tool without allocating. The length
+// caller opens a session, and returns a function that calls a tool without allocating. The length
 // of the arguments varies.
-func rawCaller(t *testing.T, addr string) func() {
-	nc, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { nc.Close() })
-	request := func(header, body string) []byte {
-		return fmt.Appendf(nil, "POST /servers/raw/mcp HTTP/1.1\r\nHost: %s\r\nAuthorization: Bearer %s\r\nContent-Type: application/json\r\n"+
-			"Accept: application/json\r\n%sContent-Length: %d\r\n\r\n%s", addr, secret, header, len(body), body)
-	}
-	_, _ = nc.Write(request("", `{"jsonrpc":"2.0","id":0,"method":"initialize","params":{"protocolVersion":"2025-11-25","capabilities":{},"clientInfo":{"name":"raw","version":"1"}}}`))
-	r := bufio.NewReader(nc)
-	res, err := http.ReadResponse(r, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	res.Body.Close()
+func (c *rawClient) caller(tool string) func() {
+	c.initialize()
+	t, nc, r := c.t, c.Conn, bufio.NewReader(c.Conn)
 	var calls [][]byte
 	for _, x := range []int{1, 22, 333} {
-		text := fmt.Sprintf(`{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"say","arguments":{"x":%d}}}`, x)
-		calls = append(calls, request("Mcp-Session-Id: "+res.Header.Get(mcp.HeaderSession)+"\r\n", text))
+		calls = append(calls, c.post(fmt.Sprintf(`{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":%q,"arguments":{"x":%d}}}`, tool, x)))
 	}
+	var err error
 	var body []byte
 	n := 0
 	return func() {
@@ -103,19 +141,19 @@ func rawCaller(t *testing.T, addr string) func() {
 }
 
 // serveRawUpstream starts an MCP server that responds to calls without allocating, and returns its URL.
-func serveRawUpstream(t *testing.T, before, after string) string {
+func serveRawUpstream(t *testing.T, before, after, result string) string {
 	l := listen(t)
 	var conns sync.WaitGroup
 	t.Cleanup(func() { l.Close(); conns.Wait() })
 	conns.Go(func() {
 		for nc, err := l.Accept(); err == nil; nc, err = l.Accept() {
-			conns.Go(func() { respondRaw(nc, before, after) })
+			conns.Go(func() { respondRaw(nc, before, after, `"result":{"content":[{"type":"text","text":"`+result+`"}]}`) })
 		}
 	})
 	return "http://" + l.Addr().String() + "/mcp"
 }
 
-func respondRaw(nc net.Conn, before, after string) {
+func respondRaw(nc net.Conn, before, after, result string) {
 	defer nc.Close()
 	var text, out []byte
 	r := bufio.NewReader(nc)
@@ -133,7 +171,7 @@ func respondRaw(nc net.Conn, before, after string) {
 		case `"tools/list"`:
 			outcome = `"result":{"tools":[{"name":"say","inputSchema":{"type":"object"}}]}`
 		case `"tools/call"`:
-			outcome = `"result":{"content":[{"type":"text","text":"done"}]}`
+			outcome = result
 		}
 		text = append(append(append(text[:0], before...), `{"jsonrpc":"2.0","id":`...), mcp.Field(body, "id")...)
 		text = append(append(append(append(text, ','), outcome...), '}'), after...)
