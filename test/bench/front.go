@@ -465,6 +465,9 @@ const benchKey = "bench-0123456789abcdef0123456789abcdef"
 // benchAdmin is the token of an administrator.
 const benchAdmin = "bench_0123456789abcdef0123456789abcdef"
 
+// maxVoters is the number of nodes beyond which startFront adds non-voters.
+const maxVoters = 5
+
 // startFront starts n nodes with the upstream registered as `native`. The upstream is an origin,
 // or the address of a server without TLS.
 func startFront(ctx context.Context, o options, upstream string, n int) (*way, error) {
@@ -533,7 +536,10 @@ func (c *cluster) startNodes(ctx context.Context, o options, upstream string, n 
 			return nil, err
 		}
 		c.addrs, admins, peersOf = append(c.addrs, mcp), append(admins, adminAddr), append(peersOf, peer)
-		configs[i] = fmt.Sprintf(benchConfig, node, file(node), mcp, adminAddr, peer, file(node+".crt"), file(node+".key"), file("ca.crt"), n, file("token"), file("cluster.key"), benchIssuer, benchAudience, file("jwt.key"), self)
+		configs[i] = fmt.Sprintf(benchConfig, node, file(node), mcp, adminAddr, peer, file(node+".crt"), file(node+".key"), file("ca.crt"), min(n, maxVoters), file("token"), file("cluster.key"), benchIssuer, benchAudience, file("jwt.key"), self)
+		if i >= maxVoters {
+			configs[i] = strings.Replace(configs[i], fmt.Sprint("bootstrap_expect: ", maxVoters), "non_voter: true", 1)
+		}
 		if o.tcp {
 			c.tcp = append(c.tcp, tcp)
 			configs[i] = strings.Replace(configs[i], "listen:\n", fmt.Sprintf("listen:\n  tcp: {addr: %q}\n", tcp), 1)

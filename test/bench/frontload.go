@@ -233,6 +233,9 @@ func (c *frontCaller) exchange(header, body string, request bool) ([]byte, error
 	if id := answer.Header.Get("Mcp-Session-Id"); id != "" {
 		c.session = id
 	}
+	if answer.StatusCode == http.StatusServiceUnavailable {
+		return nil, fmt.Errorf("%w: status %d: %.200s", errRejected, answer.StatusCode, text)
+	}
 	if answer.StatusCode/100 != 2 || request && !(bytes.Contains(text, []byte(`"result"`)) && bytes.Contains(text, []byte(c.want))) {
 		return nil, fmt.Errorf("status %d: %.200s", answer.StatusCode, text)
 	}

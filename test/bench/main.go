@@ -39,7 +39,9 @@ type options struct {
 	cases    string // production: names, separated by commas
 	peers    string // production: names, separated by commas
 	python   string // production: an interpreter that has the mcp package
-	profile  string // production, config-apply, scale, scim, soak: directory for profiles of the nodes
+	members  int    // state: nodes
+	rate     int    // members: calls per second at each node
+	profile  string // production, members, config-apply, scale, sizing, scim, soak: directory for profiles of the nodes
 }
 
 // origin returns the URL of the MCP listener at addr.
@@ -69,7 +71,7 @@ var core = []benchmark{
 }
 
 // alone are those of no group: `make outage`, `make bench-search`, `make bench-apply`, `make bench-moved`, `make soak`, `bin/bench firewall` as root, `bin/bench numbers -before BINARY`, `bin/bench console`.
-var alone = []benchmark{{"outage", benchOutage}, {"search", benchSearch}, {"rest-call", benchRESTCall}, {"balance", benchBalance}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}, {"sandbox", benchSandbox}, {"moved", benchMoved}, {"config-apply", benchConfigApply}, {"soak", benchSoak}, {"scale", benchScale}, {"idle", benchIdle}, {"scim", benchSCIM}}
+var alone = []benchmark{{"outage", benchOutage}, {"search", benchSearch}, {"rest-call", benchRESTCall}, {"balance", benchBalance}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}, {"sandbox", benchSandbox}, {"moved", benchMoved}, {"config-apply", benchConfigApply}, {"soak", benchSoak}, {"scale", benchScale}, {"idle", benchIdle}, {"scim", benchSCIM}, {"sizing", benchSizing}, {"stream-memory", benchStreamMemory}, {"members", benchMembers}, {"state", benchState}}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -123,16 +125,18 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&o.conns, "conns", 12, "connections of the load, spread over the nodes")
 	flags.StringVar(&o.binary, "mcpraft", "bin/mcpraft", "the binary to measure")
 	flags.IntVar(&o.pipes, "pipes", 8, "pipe-…: connections")
-	flags.StringVar(&o.setting, "setting", "", "pipe-…: only tcp, tls, websocket or governed; fan-out: only tcp or streams; scale: only this case; scim: small")
+	flags.StringVar(&o.setting, "setting", "", "pipe-…: only tcp, tls, websocket or governed; fan-out: only tcp or streams; scale: only this case; sizing, members: only these cases, separated by commas; scim: small")
 	flags.IntVar(&o.kills, "kills", 30, "failover: how often the leader is killed")
-	flags.StringVar(&o.before, "before", "", "tools-call-before, guardrails, tasks, numbers, traces, cache, production, writes: the binary to compare with; traces, production, writes: optional")
+	flags.StringVar(&o.before, "before", "", "tools-call-before, guardrails, tasks, numbers, traces, cache, production, writes, state: the binary to compare with; traces, production, writes, state: optional")
 	flags.StringVar(&o.vmcp, "vmcp", "", "tools-call: the vmcp of ToolHive; empty: found in PATH, or left out")
-	flags.IntVar(&o.sessions, "sessions", 1_000_000, "sessions, snapshot: how many")
+	flags.IntVar(&o.sessions, "sessions", 1_000_000, "sessions, snapshot, state: how many")
+	flags.IntVar(&o.members, "nodes", nodes, "state: the size of the cluster")
+	flags.IntVar(&o.rate, "rate", 300, "members: calls per second at each node")
 	flags.IntVar(&o.detached, "detached", 10_000, "detached-memory: the number of calls")
 	flags.StringVar(&o.cases, "cases", productionCaseNames(), "production: the cases to measure")
 	flags.StringVar(&o.peers, "peers", "nginx,haproxy", "production: the proxies to compare with; empty: none")
 	flags.StringVar(&o.python, "python", "", "production: a Python interpreter that has the mcp package; empty: python-sdk is skipped")
-	flags.StringVar(&o.profile, "profile", "", "production, config-apply, scale, scim, soak: save profiles of the nodes in this directory")
+	flags.StringVar(&o.profile, "profile", "", "production, members, config-apply, scale, sizing, scim, soak: save profiles of the nodes in this directory")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}

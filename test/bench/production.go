@@ -127,7 +127,7 @@ func benchProduction(ctx context.Context, o options) error {
 			progress("production/%s skipped: -python must name an interpreter that has the mcp package", c.name)
 			continue
 		}
-		if err := (productionRun{o, c, certs}).compare(ctx, proxies); err != nil {
+		if err := (productionRun{o: o, productionCase: c, certs: certs}).compare(ctx, proxies); err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
 	}
@@ -138,7 +138,8 @@ func benchProduction(ctx context.Context, o options) error {
 type productionRun struct {
 	o options
 	productionCase
-	certs certificates
+	certs   certificates
+	members int // if not 0, the number of nodes, which each get o.rate calls per second
 }
 
 // compare measures the proxies in turn and prints their lines.
@@ -159,6 +160,10 @@ func (r productionRun) compare(ctx context.Context, proxies []proxy) error {
 	for _, p := range proxies {
 		r.line(p, samples[p.name], samples["nginx"]).print()
 	}
+	if before := samples["before"]; before != nil {
+		conditions := fmt.Sprintf("against %s; %d alternating rounds of %v; %s", r.o.before, r.o.rounds, r.o.duration, machine())
+		paired("production/"+r.name+"/cpu-against-before", "µs of CPU time per call", 1, conditions, samples["mcpraft"], before, nodesCPU).print()
+	}
 	return nil
 }
 
@@ -171,7 +176,7 @@ func (r productionRun) measure(ctx context.Context, p proxy, round int) (sample,
 	}
 	defer stop()
 	r.o.binary = p.binary
-	l := productionLoad{Case: r.name, Upstream: r.url(upstream), Certs: r.certs, Duration: r.o.duration}
+	l := productionLoad{Case: r.name, Upstream: r.url(upstream), Certs: r.certs, Duration: r.o.duration, Callers: r.callers, Rate: r.members * r.o.rate}
 	if r.o.profile != "" {
 		l.Profile = filepath.Join(r.o.profile, fmt.Sprintf("%s-%s-%d", r.name, p.name, round))
 	}

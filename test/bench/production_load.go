@@ -36,6 +36,8 @@ var errRejected = errors.New("rejected")
 // productionLoad describes one run of a case against one proxy.
 type productionLoad struct {
 	Case     string
+	Callers  int
+	Rate     int      // calls per second of all callers; 0: as many as possible
 	Addrs    []string // of the proxy; the callers are spread over them
 	Tokens   []string // one for each caller; nil: JWTs
 	Tool     string
@@ -90,7 +92,7 @@ func runProductionLoad(ctx context.Context) error {
 
 // connect opens a connection and a session for each caller. They last until the process exits.
 func (l productionLoad) connect(c productionCase, config *tls.Config) ([]*productionCaller, error) {
-	callers, want := make([]*productionCaller, c.callers), []byte(textMember(c.size))
+	callers, want := make([]*productionCaller, l.Callers), []byte(textMember(c.size))
 	var setups errgroup.Group
 	setups.SetLimit(setupsAtOnce)
 	for i := range callers {
@@ -134,7 +136,10 @@ func (l productionLoad) run(ctx context.Context, callers []*productionCaller, wa
 			sleepUntil(ctx, begin.Add(time.Duration(i)*startInterval))
 			call()
 			firstCalls.Done()
-			for !stopped.Load() && ctx.Err() == nil {
+			for n := len(callers) + i; !stopped.Load() && ctx.Err() == nil; n += len(callers) {
+				if l.Rate > 0 {
+					sleepUntil(ctx, begin.Add(time.Duration(n)*time.Second/time.Duration(l.Rate)))
+				}
 				call()
 			}
 		})
@@ -153,6 +158,9 @@ func (l productionLoad) run(ctx context.Context, callers []*productionCaller, wa
 	})
 	mallocs := make([]float64, len(l.Admins))
 	for node := range l.Admins {
+		if l.Rate > 0 { // reading the metrics costs as much as dozens of calls
+			break
+		}
 		observers.Go(func() (err error) {
 			mallocs[node], err = l.mallocs(ctx, node, from, to)
 			return err

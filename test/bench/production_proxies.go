@@ -56,14 +56,14 @@ func setEnvironment(variables map[string]string) (unset func()) {
 	}
 }
 
-// startNode starts one node and grants each caller a role that allows the tool.
+// startNode starts one node, or r.members, and grants each caller a role that allows the tool.
 func (r productionRun) startNode(ctx context.Context, upstream string) (*way, error) {
 	environment := map[string]string{"MCPRAFT_ACCESS__MODE": "enforce", "MCPRAFT_AUDIT__CALLS": "true"}
 	if !r.plain {
 		maps.Copy(environment, r.certs.environment())
 	}
 	defer setEnvironment(environment)()
-	w, err := startFront(ctx, r.o, r.url(upstream), 1)
+	w, err := startFront(ctx, r.o, r.url(upstream), max(r.members, 1))
 	if err != nil {
 		return nil, err
 	}

@@ -1,30 +1,34 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"runtime"
 	"slices"
+	"strings"
 	"time"
 )
 
 // A line is one result, printed as one line of JSON.
 type line struct {
-	Bench     string  `json:"bench"`
-	Ours      float64 `json:"ours"`
-	Least     float64 `json:"least,omitempty"` // of ours, in any round
-	Most      float64 `json:"most,omitempty"`
-	Theirs    float64 `json:"theirs,omitempty"`
-	Unit      string  `json:"unit"`
-	Ratio     float64 `json:"ratio,omitempty"`
-	P50       float64 `json:"p50_ms,omitempty"`
-	P99       float64 `json:"p99_ms,omitempty"`
-	TheirsP50 float64 `json:"theirs_p50_ms,omitempty"`
-	TheirsP99 float64 `json:"theirs_p99_ms,omitempty"`
-	CPU       float64 `json:"cpu_us,omitempty"` // of all nodes together, for one operation
-	TheirsCPU float64 `json:"theirs_cpu_us,omitempty"`
-	LoadCPU   float64 `json:"load_cpu_us,omitempty"` // of the load, for one operation on ours
+	Bench     string    `json:"bench"`
+	Ours      float64   `json:"ours"`
+	Least     float64   `json:"least,omitempty"` // of ours, in any round
+	Most      float64   `json:"most,omitempty"`
+	Theirs    float64   `json:"theirs,omitempty"`
+	Unit      string    `json:"unit"`
+	Ratio     float64   `json:"ratio,omitempty"`
+	Ratios    []float64 `json:"ratios,omitempty"` // of each round
+	P50       float64   `json:"p50_ms,omitempty"`
+	P99       float64   `json:"p99_ms,omitempty"`
+	TheirsP50 float64   `json:"theirs_p50_ms,omitempty"`
+	TheirsP99 float64   `json:"theirs_p99_ms,omitempty"`
+	CPU       float64   `json:"cpu_us,omitempty"` // of all nodes together, for one operation
+	TheirsCPU float64   `json:"theirs_cpu_us,omitempty"`
+	LoadCPU   float64   `json:"load_cpu_us,omitempty"` // of the load, for one operation on ours
 	*ProductionFigures
 	Conns      int    `json:"conns,omitempty"`
 	Nodes      int    `json:"nodes"`
@@ -40,6 +44,50 @@ func (l line) print() {
 	l.P50, l.P99, l.TheirsP50, l.TheirsP99 = round(l.P50), round(l.P99), round(l.TheirsP50), round(l.TheirsP99)
 	l.CPU, l.TheirsCPU, l.LoadCPU = round(l.CPU), round(l.TheirsCPU), round(l.LoadCPU)
 	printJSON(l)
+}
+
+// paired returns the line for a figure of alternating rounds. Its ratio is the median of the ratios of the
+// rounds. theirs can be empty.
+func paired[S any](bench, unit string, nodes int, conditions string, ours, theirs []S, figure func(S) float64) line {
+	l := line{Bench: bench, Ours: median(ours, figure), Least: figure(ours[0]), Unit: unit, Nodes: nodes, Conditions: conditions}
+	for _, s := range ours {
+		l.Least, l.Most = min(l.Least, figure(s)), max(l.Most, figure(s))
+	}
+	if len(theirs) > 0 {
+		for i, s := range theirs {
+			l.Ratios = append(l.Ratios, round(figure(ours[i])/cmp.Or(figure(s), 1)))
+		}
+		l.Theirs, l.Ratio = median(theirs, figure), median(l.Ratios, func(ratio float64) float64 { return ratio })
+	}
+	return l
+}
+
+// figures holds the results of one round by name.
+type figures map[string]float64
+
+func (f figures) String() string {
+	var list []string
+	for _, name := range slices.Sorted(maps.Keys(f)) {
+		list = append(list, fmt.Sprint(name, "=", round(f[name])))
+	}
+	return strings.Join(list, " ")
+}
+
+// A figure names one of them, and its unit.
+type figure struct{ name, unit string }
+
+// printFigures prints a line for each figure that the rounds have.
+func printFigures(bench string, nodes int, conditions string, ours, theirs []figures, list ...figure) {
+	for _, f := range list {
+		if _, ok := ours[0][f.name]; ok {
+			paired(bench+"/"+f.name, f.unit, nodes, conditions, ours, theirs, func(all figures) float64 { return all[f.name] }).print()
+		}
+	}
+}
+
+// selected reports whether -setting, which is a list, includes name.
+func (o options) selected(name string) bool {
+	return o.setting == "" || slices.Contains(strings.Split(o.setting, ","), name)
 }
 
 // printJSON prints v as one line.

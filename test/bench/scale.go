@@ -2,12 +2,16 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -21,6 +25,9 @@ type scaleCase struct {
 	upstreams, users int
 	wildcard         bool // each user also has one tool of every upstream
 	endpoints        bool // the users are spread over /mcp, tool search, a virtual server and single upstreams
+	secure           bool // the users connect with TLS
+
+	environment map[string]string // of the node
 }
 
 var scaleCases = []scaleCase{
@@ -36,7 +43,7 @@ func benchScale(ctx context.Context, o options) error {
 		if o.setting != "" && o.setting != c.name {
 			continue
 		}
-		if err := c.measure(ctx, o); err != nil {
+		if err := c.run(ctx, o, func(r *scaleRun) error { return r.measure(ctx, o) }); err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
 	}
@@ -46,24 +53,43 @@ func benchScale(ctx context.Context, o options) error {
 // A scaleRun is a scaleCase with its node.
 type scaleRun struct {
 	scaleCase
+	node     *way
 	upstream string
 	admin    *adminapi.Client
 	pid      int
 	clients  *scaleClients
 }
 
-func (c scaleCase) measure(ctx context.Context, o options) error {
+// run starts and configures a node, and calls measure.
+func (c scaleCase) run(ctx context.Context, o options, measure func(*scaleRun) error) error {
 	upstream, stop, err := startNative(ctx, fmt.Sprintf("-tools=%d", scaleTools))
 	if err != nil {
 		return err
 	}
 	defer stop()
+	environment := make(map[string]string)
+	maps.Copy(environment, c.environment)
+	var config *tls.Config
+	if c.secure {
+		certs, err := newCertificates()
+		if err != nil {
+			return err
+		}
+		defer certs.remove()
+		if config, err = certs.clientConfig(); err != nil {
+			return err
+		}
+		config.CurvePreferences = []tls.CurveID{tls.X25519} // shortens the setup
+		maps.Copy(environment, certs.environment())
+	}
+	unset := setEnvironment(environment)
 	w, err := startFront(ctx, o, upstream, 1)
-	if err != nil {
+	if unset(); err != nil {
 		return err
 	}
 	defer w.close()
-	r := &scaleRun{scaleCase: c, upstream: upstream, pid: w.nodes[0], clients: newScaleClients(c, w.addrs[0])}
+	r := &scaleRun{scaleCase: c, node: w, upstream: upstream, pid: w.nodes[0], clients: newScaleClients(c, w.addrs[0])}
+	r.clients.tls = config
 	defer r.clients.close()
 	if r.admin, err = w.administrator(); err != nil {
 		return err
@@ -72,11 +98,15 @@ func (c scaleCase) measure(ctx context.Context, o options) error {
 	if err := r.configure(ctx); err != nil {
 		return err
 	}
+	return measure(r)
+}
+
+func (r *scaleRun) measure(ctx context.Context, o options) error {
 	if err := r.connect(ctx); err != nil {
 		return err
 	}
 	if o.profile != "" {
-		if err := saveProfiles(ctx, w.admins[0], o.profile+"/scale-"+c.name, []adminapi.DebugRequest{{Part: "heap"}}); err != nil {
+		if err := saveProfiles(ctx, r.node.admins[0], o.profile+"/scale-"+r.name, []adminapi.DebugRequest{{Part: "heap"}}); err != nil {
 			return err
 		}
 	}
@@ -111,14 +141,17 @@ func (r *scaleRun) changeAccess(ctx context.Context, change adminapi.AccessChang
 }
 
 func (r *scaleRun) configure(ctx context.Context) error {
+	var puts errgroup.Group
+	puts.SetLimit(4)
 	for i := range r.upstreams - 1 { // the node has one already
 		path := "/mcp"
 		if i == 0 {
 			path = growingPath
 		}
-		if err := r.putUpstream(ctx, fmt.Sprint("u", i), path); err != nil {
-			return err
-		}
+		puts.Go(func() error { return r.putUpstream(ctx, fmt.Sprint("u", i), path) })
+	}
+	if err := puts.Wait(); err != nil {
+		return err
 	}
 	if err := waitFor(ctx, 5*time.Minute, func() error { return allListed(ctx, r.admin, r.upstreams, scaleTools) }); err != nil {
 		return err

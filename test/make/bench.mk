@@ -10,6 +10,9 @@ bench-front: BENCH = front -python '$(BENCH_PYTHON)' ## benchmark the MCP listen
 bench-production: BENCH = production -python '$(BENCH_PYTHON)' $(ARGS) ## run the part of bench-front with TLS, SSE, large results and slow upstreams; ARGS='-cases all-py -profile DIR'
 bench-memory: BENCH = memory-users ## measure resident memory with 5,000 users with different grants on 500 upstreams; prints JSON lines
 bench-scale: BENCH = scale $(ARGS) ## measure memory, lists and configuration changes with up to 1,000 upstreams and 9,000 users; prints JSON lines; ARGS='-setting large'
+bench-sizing: BENCH = sizing $(ARGS) ## measure memory and the CPU time of a call with up to 9,000 users, also under a memory limit that is too low; prints JSON lines; ARGS='-setting large'
+bench-members: BENCH = members -duration 4s $(ARGS) ## measure the CPU time of a call with 1, 3, 5 and 9 members; prints JSON lines
+bench-state: BENCH = state -before bin/mcpraft-$(RELEASE) -sessions $(or $(SESSIONS),100000) -duration 2s ## compare sessions, writes, snapshots and restores with the latest release; prints JSON lines; SESSIONS=100000
 bench-scim: BENCH = scim $(ARGS) ## measure SCIM changes and memory with 10,000 and 100,000 users, and a deactivation under load; prints JSON lines; ARGS='-setting small'
 bench-idle: BENCH = idle -duration 1m ## count the wakeups of an idle laptop node; prints JSON lines
 bench-pipes: BENCH = pipes -duration 10s ## measure messages per second over TCP, TLS and WebSocket, and fan-out to 100,000 subscriptions; prints JSON lines
@@ -39,6 +42,7 @@ $(filter-out bench-search,$(BENCHES)): build
 bench-front bench-production: $(if $(BENCH_PYTHON),bin/python/installed)
 bench-cache: redis-server
 bench-availability: haproxy redis-server bin/mcpraft-$(RELEASE)
+bench-state: bin/mcpraft-$(RELEASE)
 bench-search: BENCH_ENV = MCPRAFT_SEARCH_DATA=$(abspath $(DATA))
 soak: BENCH_FIRST = $(GO) test . &&
 
