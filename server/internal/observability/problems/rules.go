@@ -27,14 +27,18 @@ func OfRules(rules []toolrules.Rule, listing *catalog.Slice) (list []adminapi.Pr
 	}
 	for _, r := range rules {
 		tool, lost := r.Lost(listing.Alias, listing.Removed, listed)
-		if !lost || r.IsReviewed(listing.Listed) {
+		if !lost || r.IsReviewed(listing.Alias, tool, listing.Listed) {
 			continue
 		}
 		rule, fix := describeRule(&r, listing.Alias)
+		ifGone := "update the rule without it"
+		if !r.Pattern.OneServer() {
+			ifGone = "use its former name"
+		}
 		p := adminapi.Problem{
 			Level: adminapi.ProblemFail, Kind: adminapi.ProblemRuleUnmatched, Upstream: listing.Alias,
 			Text:     fmt.Sprintf("%s no longer applies at %s: the server has renamed or removed the tool %s, the last match of %s", rule, listing.Alias, tool, r.Pattern),
-			NextStep: fmt.Sprintf("Find the tool's NEW_NAME with mcpraft tools ls %s. If the tool is gone, update the rule without it. Otherwise, run: mcpraft %s", listing.Alias, fix),
+			NextStep: fmt.Sprintf("Find the tool's NEW_NAME with mcpraft tools ls %s. If the tool is gone, %s. To correct the rule, run: mcpraft %s", listing.Alias, ifGone, fix),
 		}
 		if r.Source >= toolrules.Role && !r.Restricts() { // users lose a tool, but no protection is lost
 			p.Level = adminapi.ProblemWarn

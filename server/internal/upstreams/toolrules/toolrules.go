@@ -33,7 +33,14 @@ type Rule struct {
 	Pattern record.Pattern
 	Except  bool     // the pattern excludes tools from the rule
 	List    []string // all resources in the same field of the rule
-	Updated time.Time
+
+	field []saved // the tool patterns in List; for hidden tools, all patterns with the same effect
+}
+
+// A saved is a pattern, with the time at which its rule last changed.
+type saved struct {
+	record.Pattern
+	at time.Time
 }
 
 // Restricts reports whether the pattern of r restricts calls, as opposed to allowing them.
@@ -49,10 +56,14 @@ func All(view *fsm.View) (all []Rule, err error) {
 					list = append(list, text)
 				}
 			}
+			var field []saved
 			for _, text := range list {
 				if p, err := record.ParsePattern(text); err == nil && p.What == record.PatternTool {
-					all = append(all, Rule{source, name, p, except || negated, list, updated.Time()})
+					field = append(field, saved{p, updated.Time()})
 				}
+			}
+			for _, p := range field {
+				all = append(all, Rule{source, name, p.Pattern, except || negated, list, field})
 			}
 		}
 	}
@@ -85,8 +96,15 @@ func All(view *fsm.View) (all []Rule, err error) {
 		add(Grant, g.Role, g.At, false, g.On...)
 	}
 	hidden, err := view.HiddenTools(0)
+	first, fields := len(all), make(map[bool][]saved)
 	for _, r := range hidden.Rules {
-		add(Hiding, "", hidden.Rules[len(hidden.Rules)-1].At, r.Shown, r.Of)
+		add(Hiding, "", r.At, r.Shown, r.Of)
+	}
+	for _, r := range all[first:] {
+		fields[r.Except] = append(fields[r.Except], r.field...)
+	}
+	for i := first; i < len(all); i++ {
+		all[i].field = fields[all[i].Except]
 	}
 	return all, err
 }
@@ -111,10 +129,13 @@ func (r *Rule) Lost(alias string, former, listed []string) (tool string, lost bo
 	return "", false
 }
 
-// IsReviewed reports whether r has a pattern for several upstreams, and has changed since a listing. Such a
-// pattern can still be needed elsewhere, so any change to its rule counts as the correction.
-func (r *Rule) IsReviewed(listed time.Time) bool {
-	return !r.Pattern.OneServer() && r.Updated.After(listed)
+// IsReviewed reports whether an administrator has responded to the loss of tool at the upstream alias. A pattern
+// for several upstreams can still be needed elsewhere, so the response is a second pattern that names the upstream.
+// It can have the former name, if the tool is gone. Other edits do not count.
+func (r *Rule) IsReviewed(alias, tool string, listed time.Time) bool {
+	name := record.NameLookup(nil).Tool(alias, tool)
+	return slices.ContainsFunc(r.field, func(s saved) bool { return !s.OneServer() && Selects(s.Pattern, r.Restricts(), name) }) &&
+		slices.ContainsFunc(r.field, func(s saved) bool { return s.OneServer() && s.MatchServer(alias) && s.at.After(listed) })
 }
 
 // Removed returns the value of record.Slice.Removed for the listing that replaces old. former and listed hold
@@ -132,8 +153,9 @@ func Removed(view *fsm.View, old *record.Slice, former, listed []string) (remove
 				continue
 			}
 			tool, lost := r.Lost(old.ID.Alias, former, listed)
-			if !lost && !r.IsReviewed(old.Listed.Time()) {
+			if !lost {
 				tool, lost = r.Lost(old.ID.Alias, old.Removed, listed)
+				lost = lost && !r.IsReviewed(old.ID.Alias, tool, old.Listed.Time())
 			}
 			if lost && !slices.Contains(removed, tool) {
 				removed = append(removed, tool)
