@@ -99,8 +99,11 @@ func drawRecoverability(p *cli.Page, s adminapi.PITR) {
 	}
 	for _, r := range s.Restorable {
 		label := "Restorable"
-		if slices.ContainsFunc(s.Locked, func(l adminapi.LockedBackups) bool { return l.Rejected && r.From <= l.Until }) { // RFC 3339 sorts as text
+		if i := slices.IndexFunc(s.Locked, func(l adminapi.LockedBackups) bool { return l.Rejected && r.From <= l.Until }); i >= 0 { // RFC 3339 sorts as text
 			label = "Depends on a rejected key"
+			if !s.Locked[i].Latest && r.Until > s.Locked[i].Until {
+				label = "Restorable, except from the backups below"
+			}
 		}
 		if r.First == r.Last {
 			p.Line("%s: %s (index %d), on timeline %s.", label, r.From, r.First, r.Timeline)
