@@ -70,6 +70,7 @@ type dataPlane struct {
 	users           *users.Directory
 	provisioning    *provisioning.Reviewer
 	scim            *scim.Server
+	secrets         *upstream.Secrets
 	audit           *audit.Log
 	usage           *usage.Recorder
 	firewall        *firewall.Firewall

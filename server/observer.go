@@ -30,7 +30,7 @@ func (s *Server) Status() adminapi.Status {
 		Process:     node.Process.String(),
 		Alarms:      membership.AlarmTexts(node.Alarms),
 		DiskWarning: s.node.DiskWarning(),
-		Attention:   s.scim.Problems(node.Node),
+		Attention:   slices.Concat(s.scim.Problems(node.Node), s.auth.Problems(node.Node), s.secrets.Problems(node.Node)),
 		Protection:  s.custody.Protection(),
 		OwnSessions: s.sessions.Own(),
 		Messages:    s.front.RecentMessages(),

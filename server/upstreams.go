@@ -35,6 +35,7 @@ func (s *dataPlane) buildUpstreams(self record.Principal, upstreamRecords *upstr
 	if err != nil {
 		return err
 	}
+	s.secrets = secrets
 	s.placement = placement.New(required(placement.Config{
 		Node:    s.node,
 		Self:    s.c.Node.Node,

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/MicahParks/keyfunc/v3"
@@ -44,6 +45,7 @@ type verifier struct {
 	groupWarnings rate.Sometimes // rate-limits warnings about ignored groups
 	idp           loginClient
 	signIn        bool // the issuer's users can sign in to the gateway
+	wrongAudience atomic.Pointer[wrongAudience]
 
 	subjectClaims func(context.Context, *Issuer) ([]string, error) // can be nil
 }
@@ -103,10 +105,10 @@ func (v *verifier) verify(ctx context.Context, token string) (result grant, reje
 		return grant{}, err
 	}
 	g, err := v.grant(c)
-	if err == nil {
-		return g, v.addFormerIDs(ctx, c, &g.caller)
+	if v.observeAudience(v.attribute(err, c)); err != nil {
+		return g, err
 	}
-	return g, v.attribute(err, c)
+	return g, v.addFormerIDs(ctx, c, &g.caller)
 }
 
 // parse verifies the signature and the times of a token. It returns the claims if the signature is valid.

@@ -4,16 +4,20 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/awsauth"
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
+	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 const (
@@ -143,6 +147,28 @@ type secret struct {
 	current   *credential
 	checkedAt time.Time // when the file was last checked
 	fileInfo  fs.FileInfo
+
+	unreadable atomic.Pointer[unreadableFile] // nil if the latest check succeeded
+}
+
+// An unreadableFile describes consecutive failures to read a secret whose previous value is still in use.
+type unreadableFile struct {
+	first, last time.Time
+	err         error
+}
+
+// Problems returns an entry for each secret whose file was unreadable at its latest uses. It reads no file.
+func (s *Secrets) Problems(node string) (list []adminapi.Problem) {
+	for _, name := range slices.Sorted(maps.Keys(s.byName)) {
+		if u := s.byName[name].unreadable.Load(); u != nil && u.last.Sub(u.first) > secretCacheTTL && time.Since(u.last) < time.Hour {
+			list = append(list, adminapi.Problem{
+				Level: adminapi.ProblemWarn, Kind: adminapi.ProblemCluster, Node: node,
+				Text:     fmt.Sprintf("%s uses the previous value of upstreams.secrets.%s, and could not start again: %v", node, name, u.err),
+				NextStep: "Restore the file. The entry ends at the next request with that secret",
+			})
+		}
+	}
+	return list
 }
 
 func (s *secret) get(now time.Time) (*credential, error) {
@@ -165,16 +191,22 @@ func (s *secret) get(now time.Time) (*credential, error) {
 		}
 	}
 	s.fileInfo, s.checkedAt = info, now
+	s.unreadable.Store(nil)
 	return s.current, nil
 }
 
 // stale returns the previous value, if any, instead of err. A file can be missing briefly while it
 // is being replaced.
 func (s *secret) stale(err error) (*credential, error) {
-	if s.current != nil {
-		return s.current, nil
+	if s.current == nil {
+		return nil, err
 	}
-	return nil, err
+	u := &unreadableFile{time.Now(), time.Now(), err}
+	if before := s.unreadable.Load(); before != nil {
+		u.first = before.first
+	}
+	s.unreadable.Store(u)
+	return s.current, nil
 }
 
 func unchanged(a, b fs.FileInfo) bool {

@@ -41,6 +41,15 @@ func crmRenames(w *installation) func() {
 	return nil
 }
 
+func crmRenamesBefore(command string) func(*installation) func() {
+	return func(w *installation) func() {
+		crmRenames(w)
+		time.Sleep(time.Second)
+		w.run(command)
+		return nil
+	}
+}
+
 // crmRelists makes crm list other tools until the change is undone.
 func crmRelists(h http.HandlerFunc) func(*installation) func() {
 	return func(w *installation) func() {
@@ -131,6 +140,14 @@ var outsideChanges = []outsideChange{
 		change: crmRenames, label: lostRule, says: "an exception of role staff",
 	},
 	{name: "a role loses its tool", setup: []string{"auth roles put staff --on crm__limited"}, change: crmRenames, label: `kind="rule_unmatched",level="warn"`, says: "role staff"},
+	{
+		name: "a guardrail for several servers gets an unrelated edit", setup: []string{"guardrails put g --on *__limited --action block"},
+		change: crmRenamesBefore("guardrails put g --description refunds"), label: lostRule, says: "guardrail g",
+	},
+	{
+		name: "another tool is hidden", setup: []string{"tools hide *__limited"},
+		change: crmRenamesBefore("tools hide *__leak"), label: lostRule, says: "hides tools",
+	},
 	{name: "a wildcard retains a tool", setup: []string{"guardrails put g --on crm__l* --action block"}, change: crmRenames},
 	{name: "rules wait for future tools", setup: []string{"guardrails put g --on crm__delete_*,crm__drop_all --action block", "tools hide crm__purge"}, change: crmRenames},
 
@@ -140,6 +157,14 @@ var outsideChanges = []outsideChange{
 	}},
 	{name: "a provider issues other tokens", prepare: withTokenEndpoint, change: func(w *installation) func() {
 		return w.tokens.become(responding(http.StatusOK, "application/json", `{"access_token":"ijklmnop","token_type":"bearer","expires_in":1}`))
+	}},
+	{name: "a provider changes its audience", label: `kind="cluster",level="warn"`, says: `audience is "other"`, change: func(w *installation) func() {
+		w.call(w.jwt("ann", "aud", "other"), w.tool)
+		if list, _ := w.problems(); len(list) > 0 {
+			w.T.Errorf("one user's token causes %v", list)
+		}
+		w.call(w.jwt("bob", "aud", "other"), w.tool)
+		return func() { w.call(w.jwt("ann"), w.tool) }
 	}},
 	{name: "a provider sends duplicate users", label: `kind="scim",level="fail"`, says: "HTTP 409, uniqueness", change: func(w *installation) func() {
 		postUser(w, "cy@example.org", "1")
@@ -164,6 +189,11 @@ var outsideChanges = []outsideChange{
 		w.Run("keys", "test") // as the hourly probe does
 		return func() { undo(); w.run("keys test") }
 	}},
+	{
+		name: "the file of a secret is emptied", settings: []string{"upstreams.secrets.key.file={dir}/jwt.secret"},
+		setup: []string{"upstreams set crm --secret key"}, label: `kind="cluster",level="warn"`, says: "could not start again",
+		change: func(w *installation) func() { return w.replaceFile("jwt.secret", "") },
+	},
 	{name: "the peer certificate is about to expire", label: `kind="cluster",level="fail",local="true"`, says: "certificate", change: func(w *installation) func() {
 		name, _ := filepath.Rel(w.Dir, filepath.Join(w.Nodes[0].Dir, "node"))
 		w.issue(name, time.Minute)
@@ -351,6 +381,25 @@ func TestAdminPortDirectsMCPClientsToTheMCPPort(t *testing.T) {
 		c := clustertest.Start(t, 1)
 		if said := bodyOrError(http.Post("http://"+c.Nodes[0].Admin+"/mcp", "application/json", http.NoBody)); !strings.Contains(said, c.Nodes[0].MCP+"/mcp") {
 			t.Errorf("the response is %s", said)
+		}
+	})
+}
+
+func TestAWrongSCIMTokenIsANoticeUntilARequestSucceeds(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		w := newInstallation(t, 1)
+		w.start()
+		undo := w.replaceFile("scim.secret", "rotated-"+scimToken)
+		time.Sleep(time.Minute)
+		postUser(w, "cy@example.org", "1")
+		if status := w.Must("status"); !strings.Contains(status, "had a wrong token") {
+			t.Errorf("status says:\n%s", status)
+		}
+		undo()
+		time.Sleep(time.Minute)
+		w.try(0, "GET /Users", "")
+		if status := w.Must("status"); strings.Contains(status, "wrong token") {
+			t.Errorf("after a successful request, status says:\n%s", status)
 		}
 	})
 }

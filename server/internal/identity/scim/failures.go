@@ -38,14 +38,17 @@ func (s *Server) Changed(changes []fsm.Change) {
 	}
 }
 
-// recordOutcome logs a failed request, and stores a failed change. A request with a wrong token is only logged,
-// under a separate rate limit, because anyone can send it.
+// recordOutcome logs a failed request, and stores a failed change. Anyone can send a request with a wrong token,
+// so it has a separate rate limit in the log, and only causes a notice.
 func (s *Server) recordOutcome(q *request, res response, failed bool) {
 	method, path := q.Request.Method, q.Path[:min(len(q.Path), 200)]
 	body, _ := res.body.(object)
 	rejected, limiter := res.status == http.StatusUnauthorized, s.failureLog
 	if rejected {
 		limiter = s.rejectionLog
+		s.rejected.Store(new(time.Now()))
+	} else if !failed {
+		s.rejected.Store(nil)
 	}
 	if failed && limiter.Allow() {
 		s.log.Warn("SCIM request failed", "method", method, "path", path, "status", res.status, "detail", body["detail"], "request_id", q.RequestID, "remote", q.Origin.Address)
@@ -76,6 +79,13 @@ func (s *Server) recordOutcome(q *request, res response, failed bool) {
 // Problems returns the latest failed change of each directory on this node. A later change that succeeds makes
 // it a notice, or removes it if both have the same path.
 func (s *Server) Problems(node string) (list []adminapi.Problem) {
+	if at := s.rejected.Load(); at != nil && time.Since(*at) < failureLifetime {
+		list = append(list, adminapi.Problem{
+			Level: adminapi.ProblemNotice, Kind: adminapi.ProblemSCIM, Node: node,
+			Text:     fmt.Sprintf("the latest SCIM request on %s, at %s, had a wrong token (HTTP 401)", node, at.UTC().Format(time.RFC3339)),
+			NextStep: "If your identity provider sent it, give the provider the token in scim.token_file. For the sender's address, run: mcpraft logs " + node,
+		})
+	}
 	for _, name := range slices.Sorted(maps.Keys(s.directories)) {
 		f := s.directories[name].failure.Load()
 		if f == nil || time.Since(f.at) >= failureLifetime {

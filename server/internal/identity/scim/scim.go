@@ -80,7 +80,8 @@ type Server struct {
 	log         *slog.Logger
 
 	failureLog, rejectionLog *rate.Limiter
-	successes                atomic.Uint64 // increases with each successful change
+	rejected                 atomic.Pointer[time.Time] // of a request with a wrong token, until a request succeeds
+	successes                atomic.Uint64             // increases with each successful change
 }
 
 // A directory is the state of one issuer on this node.
