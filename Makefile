@@ -10,7 +10,7 @@ LDFLAGS := -s -w
 # The linker discards debug information, so the compiler does not need to generate it.
 COMPILE := -trimpath -gcflags=all=-dwarf=false
 
-# The commit of the latest release, 0.6. docs/operations/upgrade.md lists all releases.
+# The commit of the latest release, 0.6. docs/releases/README.md lists all releases.
 RELEASE := 92388e66
 # The latest release whose cluster version is below fsm.MaxVersion. An upgrade from it can raise the version.
 LOWER_RELEASE := 92388e66

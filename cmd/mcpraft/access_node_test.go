@@ -51,7 +51,7 @@ func TestANewSecretDoesNotWidenAToken(t *testing.T) {
 
 func TestTheDocumentedTeamRoleCoversDailyWork(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile("../../docs/guides/access.md")
+	guide, err := os.ReadFile("../../docs/guides/delegation.md")
 	must(t, err)
 	role := regexp.MustCompile("auth roles put crm-team[^`]*").FindString(string(guide))
 	run, url := startAccessNode(t), "http://"+startSampleServer(t)+"/mcp"

@@ -144,6 +144,7 @@ var fixtures = []fixture{
 	{match: `mcpraft (?:offline \w|keys recover)`, script: `stop-node`},
 
 	// Results.
+	{match: `tools call demo__add a=500`, exit: 1}, // the quick start's call is held for an approval
 	{match: `auth can-i`, exit: access.ExitNo},
 	{match: `usage --unused`, exit: cli.ExitDegraded},                                // the history is shorter than the window
 	{match: `mcpraft (?:--context \w+ )?doctor|--exit-code`, exit: cli.ExitDegraded}, // the node has no TLS, and the machine can be slow

@@ -48,7 +48,7 @@ const parallelGroups = 12
 // examplePages returns the paths of the manual's pages, relative to the repository root.
 func examplePages(t *testing.T) []string {
 	pages := []string{"README.md"}
-	for _, dir := range []string{"docs", "docs/guides", "docs/internals", "docs/operations", "docs/reference"} {
+	for _, dir := range []string{"docs", "docs/guides", "docs/internals", "docs/operations", "docs/reference", "docs/releases"} {
 		found, err := fs.Glob(os.DirFS("../.."), dir+"/*.md")
 		if len(found) == 0 {
 			t.Fatalf("no pages in %s: %v", dir, err)

@@ -141,11 +141,11 @@ func settle(t *testing.T, home, sample string, names *strings.Replacer) {
 	}
 }
 
-// TestTheGuideToAPointInTimeWorksAsItIsWritten does what docs/operations/backup.md tells
+// TestTheGuideToAPointInTimeWorksAsItIsWritten does what docs/operations/restore.md tells
 // somebody at 3 a.m., in its order, with the names of this machine put in.
 func TestTheGuideToAPointInTimeWorksAsItIsWritten(t *testing.T) {
 	t.Parallel()
-	lines := guideLine.FindAllStringSubmatch(guide(t, "operations/backup.md", "## Point-in-time recovery"), -1)
+	lines := guideLine.FindAllStringSubmatch(guide(t, "operations/restore.md", "## Point-in-time recovery"), -1)
 	file, addr := clitest.WriteNode(t, false)
 	dir := filepath.Dir(file)
 	addSettings(t, file, dir)

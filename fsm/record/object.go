@@ -7,7 +7,7 @@ import (
 )
 
 // Kinds lists the kinds that are stored as Objects, in the order in which an apply creates them. To
-// add a kind, see CONTRIBUTING.md. Only tests modify Kinds.
+// add a kind, see docs/internals/checklists.md. Only tests modify Kinds.
 var Kinds = []*Kind{GuardrailKind, ListingKind, SourceKind}
 
 // A Kind declares a type of configuration object. Its storage, routes, permissions, audit events,

@@ -81,7 +81,7 @@ func listenUDP(t *testing.T) string {
 	return conn.LocalAddr().String()
 }
 
-// TestEnforcement checks the table in docs/reference/sandbox.md for every Landlock ABI that this kernel
+// TestEnforcement checks the table in docs/guides/sandbox.md for every Landlock ABI that this kernel
 // can emulate. The column for level off shows that each operation can succeed.
 func TestEnforcement(t *testing.T) {
 	machine := requireLandlock(t)

@@ -1,5 +1,5 @@
 // Package samplekind declares a kind of configuration object for tests. It is also the template for
-// a real kind. CONTRIBUTING.md lists the steps.
+// a real kind. docs/internals/checklists.md lists the steps.
 package samplekind
 
 import (

@@ -20,7 +20,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/exchange"
 )
 
-// Values of exchange.Rejection.Reason. docs/reference/authentication.md lists them.
+// Values of exchange.Rejection.Reason. docs/guides/identity-providers.md lists them.
 const (
 	reasonFormat      = "format"
 	reasonIssuer      = "issuer"

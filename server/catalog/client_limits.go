@@ -3,7 +3,7 @@ package catalog
 import "unicode/utf16"
 
 // The limits that clients apply to one server, and therefore to all upstreams of an endpoint together.
-// docs/reference/catalog.md cites the sources.
+// docs/reference/tool-schemas.md cites the sources.
 const (
 	ClientTools        = 128  // OpenAI and Copilot reject a request with more
 	ClientInstructions = 4096 // characters that Claude Code retains

@@ -162,12 +162,12 @@ func TestProductionPageWorksAsWritten(t *testing.T) {
 	t.Log("a reload, and a restart")
 	before := p.nodes[0].process()
 	desk.must("echo 'log: {level: warn}' >>prod/shared.yaml")
-	p.follow("Renew")
+	p.followPage(readPage(t, "operations/cluster.md"), "Renew certificates")
 	if wantWords(t, p.follow("2."), "reloaded node-1", "node.crt"); p.nodes[0].process() != before {
 		t.Error("a reloadable change restarted the node")
 	}
 	desk.must("mcpraft pitr label three-nodes")
-	wantWords(t, p.follow("Replace"), "revoked")
+	wantWords(t, p.followPage(readPage(t, "operations/cluster.md"), "Replace a node"), "revoked")
 	p.nodes[2].must("systemctl stop mcpraft; rm -r /var/lib/mcpraft; systemctl start mcpraft")
 	p.nodes[2].says("journalctl -u mcpraft; systemctl status mcpraft", "certificate of node-3 was revoked")
 	p.nodes[2].must("systemctl stop mcpraft")
@@ -183,7 +183,7 @@ func TestProductionPageWorksAsWritten(t *testing.T) {
 	p.follow("Change")
 	p.follow("2.")
 	wantWords(t, p.nodes[0].must("mcpraft pitr restore --to-label three-nodes --config /etc/mcpraft/mcpraft.yaml --into /tmp/copy --dry-run"), "cluster remove node-3 --revoke")
-	p.follow("Restore")
+	p.followPage(readPage(t, "operations/restore.md"), "Restore a lost cluster")
 	p.awaitThreeVoters()
 	desk.must("mcpraft login --sso")
 	p.callThrough("nginx", "nginx.conf")

@@ -132,7 +132,7 @@ func (m *secondMonth) tryUpgrade(previous, next string) {
 	m.followPage(readPage(m.t, "operations/upgrade.md"), "Try an upgrade")
 	m.desk.must("mcpraft backup run")
 	m.installPackage(next, "healthy")
-	m.desk.says("mcpraft status", "cluster version is held at 5")
+	m.desk.says("mcpraft status", "cluster version is held at 6")
 	m.desk.must("mcpraft users offboard $1 --reason 'left the company' --yes", "corp#"+oauthtest.Subject("alice"))
 	m.wantOffboarded()
 	m.installPackage(previous, "no problems found") // these nodes cannot report every problem that the CLI knows
@@ -156,7 +156,7 @@ func servedCertificate(n *machine) string {
 }
 
 func (m *secondMonth) renewCertificates() {
-	m.follow("Renew")
+	m.followPage(readPage(m.t, "operations/cluster.md"), "Renew certificates")
 	wantWords(m.t, m.follow("2."), "reloaded node-1", "reloaded node-3")
 	for _, n := range m.members {
 		m.desk.says(servedCertificate(n), m.desk.must("cat prod/secrets/nodes/$1.crt", n.name))

@@ -1,3 +1,3 @@
-// Package docs tests the documentation. It checks links and sizes, and generates the metrics reference.
-// Run the tests with -rewrite to update the reference.
+// Package docs tests the documentation. It checks links, sizes and the manual's structure, and generates the
+// metrics reference. Run the tests with -rewrite to update the reference.
 package docs

@@ -2,6 +2,7 @@ package docs
 
 import (
 	"io/fs"
+	"os"
 	"path"
 	"regexp"
 	"strings"
@@ -23,10 +24,13 @@ func TestGuaranteesNameTestsThatExist(t *testing.T) {
 			}
 		}
 	}
-	_, section, _ := strings.Cut(readAll(t, ".md")["docs/internals/testing.md"], "\n## Guarantees\n")
-	_, rows, found := strings.Cut(section, "--- |\n")
+	page, err := os.ReadFile("guarantees.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, rows, found := strings.Cut(string(page), "--- |\n")
 	if !found {
-		t.Fatal("docs/internals/testing.md has no table of guarantees")
+		t.Fatal("guarantees.md has no table")
 	}
 	rows, _, _ = strings.Cut(rows, "\n\n")
 	scriptDirs := map[string]string{"fsm": "testdata/scripts"}

@@ -2,8 +2,8 @@ package docs
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
+	"maps"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,37 +13,50 @@ import (
 // warn prints a warning about a long page, which make check repeats in its summary. A failure would reward
 // authors for compressing their sentences.
 func warn(format string, args ...any) {
-	fmt.Printf("WARNING: %s; remove what readers do not need, or move it to docs/reference\n", fmt.Sprintf(format, args...))
+	fmt.Printf("WARNING: %s; remove what readers do not need, or split a long page by task\n", fmt.Sprintf(format, args...))
 }
 
-// TestManualStaysShort warns if the guides and operations pages exceed what an evaluator reads in an evening.
+// readingPath lists the pages that lead from the quick start to production.
+var readingPath = []string{
+	"docs/quickstart.md", "docs/concepts.md",
+	"docs/guides/add-server.md", "docs/guides/give-access.md", "docs/guides/approvals.md", "docs/guides/diagnose.md",
+	"docs/operations/production.md", "docs/operations/upgrade.md",
+}
+
+// TestManualStaysShort warns if the reading path, a feature page or the hand-written pages for users exceed
+// their guidelines.
 func TestManualStaysShort(t *testing.T) {
-	const taskLimit, pageLimit, totalLimit = 800, 1500, 30000
-	tasks := []string{"laptop.md", "production.md", "add-server.md", "give-access.md", "diagnose.md"}
-	total := 0
-	for _, dir := range []string{"../../docs/guides", "../../docs/operations"} {
-		pages, err := os.ReadDir(dir)
-		if err != nil {
-			t.Fatal(err)
+	const pathLimit, pageLimit, totalLimit = 8000, 3000, 100000
+	pages := readAll(t, ".md")
+	pathWords, totalWords := 0, 0
+	for _, name := range readingPath {
+		if pages[name] == "" {
+			t.Errorf("the reading path has %s, which does not exist", name)
 		}
-		for _, page := range pages {
-			text, err := os.ReadFile(filepath.Join(dir, page.Name()))
-			if err != nil {
-				t.Fatal(err)
-			}
-			words, limit := len(strings.Fields(string(text))), pageLimit
-			if slices.Contains(tasks, page.Name()) {
-				limit = taskLimit
-			}
-			if words > limit {
-				warn("%s has %d words, and the guideline is %d", page.Name(), words, limit)
-			}
-			total += words
+		pathWords += len(strings.Fields(pages[name]))
+	}
+	for _, name := range slices.Sorted(maps.Keys(pages)) {
+		words := len(strings.Fields(pages[name]))
+		if isFeaturePage(name) && words > pageLimit {
+			warn("%s has %d words, and the guideline is %d", name, words, pageLimit)
+		}
+		if isHandWrittenForUsers(name) {
+			totalWords += words
 		}
 	}
-	if total > totalLimit {
-		warn("the manual has %d words, and the guideline is %d", total, totalLimit)
+	if pathWords > pathLimit {
+		warn("the reading path has %d words, and the guideline is %d", pathWords, pathLimit)
 	}
+	if totalWords > totalLimit {
+		warn("the hand-written pages for users have %d words, and the guideline is %d", totalWords, totalLimit)
+	}
+	t.Logf("the reading path has %d words, and the hand-written pages for users have %d", pathWords, totalWords)
+}
+
+func isHandWrittenForUsers(name string) bool {
+	dirs := []string{"docs", "docs/guides", "docs/operations", "docs/reference", "docs/releases"}
+	generated := []string{"docs/reference/cli.md", "docs/reference/configuration.md", "docs/reference/metrics.md"}
+	return slices.Contains(dirs, path.Dir(name)) && !slices.Contains(generated, name)
 }
 
 // TestFirstPagesStayShort limits the pages that people read before they choose or upgrade mcpraft.
@@ -71,7 +84,7 @@ func TestFirstPagesStayShort(t *testing.T) {
 		{"words in the upgrade notes", words("docs/reference/upgrade-notes.md"), 2500, false},
 	} {
 		if size.got == 0 || size.got > size.most && size.strict {
-			t.Errorf("found %d %s, want 1 to %d; move details to docs/reference", size.got, size.what, size.most)
+			t.Errorf("found %d %s, want 1 to %d; move details to another page", size.got, size.what, size.most)
 		} else if size.got > size.most {
 			warn("found %d %s, and the guideline is %d", size.got, size.what, size.most)
 		}

@@ -106,7 +106,13 @@ func TestPagesNamedInGoSourceExist(t *testing.T) {
 }
 
 func TestIndexesLinkToEveryPage(t *testing.T) {
-	indexes := map[string]string{"docs/guides": "docs", "docs/operations": "docs", "docs/reference": "docs/reference", "docs/internals": "docs/internals"}
+	indexes := map[string]string{
+		"docs/guides":     "docs",
+		"docs/operations": "docs/operations",
+		"docs/reference":  "docs/reference",
+		"docs/internals":  "docs/internals",
+		"docs/releases":   "docs/releases",
+	}
 	pages := readAll(t, ".md")
 	for name := range pages {
 		dir, indexed := indexes[path.Dir(name)]

@@ -51,7 +51,7 @@ func canceledCallNeverStarts(h history, call entries) string {
 	if call.of(checkFinished).exist() && h.happened(cancels).exist() {
 		return "a canceled call still waited for its check"
 	}
-	mayWaitAtHolder := h.once && h.wire.connected() // see docs/reference/protocol.md
+	mayWaitAtHolder := h.once && h.wire.connected() // see docs/reference/failed-calls.md
 	if h.pointOf(cancels) == inQueue && !mayWaitAtHolder && h.happened(cancels).exist() && !h.of(started, requested, gaveUp).exist() {
 		if ended := call.of(explained); ended.exist() && ended[0].at > h.happened(cancels)[0].at+propagation/2 {
 			return "a canceled call still waited for its slot"

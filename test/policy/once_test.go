@@ -20,7 +20,7 @@ func (h history) repeats(call entries) bool {
 }
 
 // missedRequest reports whether a client left a form that no repeat receives. Only the result
-// input_required is stored with a claim; see docs/reference/once.md.
+// input_required is stored with a claim; see docs/guides/once.md.
 func (h history) missedRequest() bool {
 	left := h.of(gaveUp).exist() && (h.habit.cancels || h.client.modern())
 	return h.once && left && (!h.server.modern || h.server.tasks) && h.of(toolSent).with(formMarker).exist() && len(h.of(toolReceived)) < h.rounds.forms

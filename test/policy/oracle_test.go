@@ -73,7 +73,7 @@ func startsAtMostOnce(h history, call entries) string {
 }
 
 // resendsGET reports whether a GET without an approval has received HTTP 401, and then got another
-// credential or login; see docs/reference/rest.md.
+// credential or login; see docs/guides/rest.md.
 func (h history) resendsGET(call entries) bool {
 	renewed := h.happened(needsCredential).exist() || call.of(loggedIn).exist()
 	return h.rest() && h.cached && h.httpStatus == 401 && renewed && !h.once && !call.of(approved, confirmed).exist()
@@ -455,7 +455,7 @@ func (h history) lostMissedResult() bool {
 }
 
 // lostItsConnection reports whether a call needed a client connection that a restart has closed. A session
-// ends with its connection, and a task cannot continue without its session; see docs/reference/protocol.md. A
+// ends with its connection, and a task cannot continue without its session; see docs/guides/tasks.md. A
 // client of HTTP+SSE also posts only to the node of its stream, which accepts no connections during its drain.
 func (h history) lostItsConnection() bool {
 	sessionTask := h.client.tasks && !h.client.modern()

@@ -47,7 +47,7 @@ func (c *Config) ProfileCertificate(setting, profile string) expiry.Source {
 	s := presented(setting, p.CertFile, p.CAFile)
 	if peer, ok := c.TLS.Profiles[c.Listen.Peer.TLS]; ok && peer.CertFile == p.CertFile {
 		s.Fix = fmt.Sprintf("on the machine that has the CA, run `mcpraft init DIRECTORY --renew` or `mcpraft cluster cert issue %s --dir DIRECTORY --replace`, and install the result", c.Node.Name)
-		s.FixIssuer = "replace that CA and the certificates of all nodes; see docs/reference/monitoring.md#certificates"
+		s.FixIssuer = "replace that CA and the certificates of all nodes; see docs/operations/monitoring.md#certificates"
 	}
 	return s
 }

@@ -93,7 +93,7 @@ func TestOTelVariables(t *testing.T) {
 }
 
 func TestEveryOTelVariableIsDocumentedAndCanBeEmpty(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/reference/monitoring.md")
+	page, err := os.ReadFile("../../../docs/operations/tracing.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +102,7 @@ func TestEveryOTelVariableIsDocumentedAndCanBeEmpty(t *testing.T) {
 	for _, v := range new(otelSettings).variables() {
 		for _, name := range v.names {
 			if !strings.Contains(string(page), "`"+strings.Replace(name, "OTLP_TRACES_", "OTLP_", 1)+"`") {
-				t.Errorf("docs/reference/monitoring.md does not list %s", name)
+				t.Errorf("docs/operations/tracing.md does not list %s", name)
 			}
 			empty := strings.TrimPrefix(strings.TrimPrefix(name, "OTEL_"), "EXPORTER_") + "= "
 			if o := traceOptions(t, empty+on); describeTraces(&o) != describeTraces(&unset) || o.Warnings != nil {

@@ -22,6 +22,9 @@ var (
 	command  = regexp.MustCompile(`(?m)^\$ (.+)$`)
 	endpoint = regexp.MustCompile("`(http://[^`]+/mcp)`")
 	killLine = regexp.MustCompile(`kill -9 (\d+)`)
+
+	// failure matches a command that the quick start shows failing, and the start of its output.
+	failure = regexp.MustCompile(`(?m)^\$ (.+)\n(Not executed\. Approval a-1 is pending|ENOENT: no such file or directory)`)
 )
 
 // TestReadmeCommandsWork runs the commands of the README's tour and of the quick start that it
@@ -63,11 +66,20 @@ func followQuickStart(t *testing.T) {
 		shell(t, home, line)
 	}
 
+	failures := map[string]string{}
+	for _, m := range failure.FindAllStringSubmatch(rest, -1) {
+		failures[m[1]] = m[2]
+	}
 	token := ""
 	for _, line := range commands(t, rest) {
 		if strings.HasPrefix(line, "npx ") {
 			procs.StartProgram(t, line, home, "/bin/sh", "-c", "exec "+line)
 			procs.AwaitListener(t, "127.0.0.1:3001")
+			continue
+		}
+		if want, ok := failures[line]; ok {
+			delete(failures, line) // the held call succeeds when it is repeated
+			wantFailure(t, home, line, want)
 			continue
 		}
 		if said := shell(t, home, line); strings.Contains(line, "token create") {
@@ -139,4 +151,15 @@ func shell(t *testing.T, dir, line string) string {
 		t.Errorf("$ %s\n%s%s(%v)", line, &out, &talk, err)
 	}
 	return out.String()
+}
+
+// wantFailure runs a line that must exit with code 1 and print want.
+func wantFailure(t *testing.T, dir, line, want string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", line)
+	cmd.Dir, cmd.Env = dir, clustertest.Environment(dir)
+	out, err := cmd.CombinedOutput()
+	if cmd.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), want) {
+		t.Errorf("$ %s\n%s(%v), want exit code 1 and %q", line, out, err, want)
+	}
 }

@@ -50,7 +50,7 @@ const steps = [
  * @type {{ reason: string, error: RegExp, applies: (s: import("./generate.mjs").Scenario) => boolean }[]}
  */
 const excuses = [{
-  reason: "a provider must declare PKCE with S256 (docs/reference/connections.md#discovery)",
+  reason: "a provider must declare PKCE with S256 (docs/guides/logins.md#discovery)",
   error: /does not declare support for PKCE|cannot find an OAuth provider/,
   applies: (s) => s.omitted.includes("provider metadata.code_challenge_methods_supported") || "provider metadata" in s.responses,
 }];

@@ -2,7 +2,7 @@
 // relative paths and the switches that disable servers. Call [Open], then [Workspace.Disable] and
 // [Workspace.Expand]. [Scan] reads the entries of all clients, and [ReadRules] their tool rules.
 // [File.CheckLoads] applies the same switches to an entry that mcpraft writes.
-// docs/reference/cli-conventions.md names the source of each client's rules.
+// docs/guides/import.md names the source of each client's rules.
 package workspace
 
 import (

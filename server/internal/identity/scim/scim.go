@@ -2,7 +2,7 @@
 // groups. Call New, and pass requests to Server.Serve. The package stores the directory, and enforces nothing.
 //
 // A deactivation commits before the rest of its request is validated, and shares no slot with other
-// requests. See docs/reference/scim.md.
+// requests. See docs/guides/scim.md.
 package scim
 
 import (

@@ -60,7 +60,7 @@ func TestCerbosRunsTheExamples(t *testing.T) {
 	if binary == "" {
 		t.Skip("run make cerbos")
 	}
-	transport := startCerbos(t, binary, example(t, "reference/guardrails.md", "Write policies for Cerbos"))
+	transport := startCerbos(t, binary, example(t, "guides/external-checks.md", "Write policies for Cerbos"))
 	response, err := webhook.Post(t.Context(), transport, cerbosURL, http.Header{}, example(t, "format/guardrails.md", "AuthZEN checks"), maxResponse)
 	if err != nil || string(mcp.Field(response, "decision")) != "true" {
 		t.Errorf("the documented request: %s, %v", response, err)
