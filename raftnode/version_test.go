@@ -143,7 +143,8 @@ func TestHoldKeepsTheVersionUntilItIsRemoved(t *testing.T) {
 					upgrade(name)
 					time.Sleep(time.Second)
 				}
-				gated := &fsm.PutUpstream{Upstream: record.Upstream{Alias: "a", Transport: record.TransportHTTP, URL: "https://a.example", EventWebhooks: true}}
+				gated := &fsm.PutUpstream{Upstream: record.Upstream{Alias: "a", Transport: record.TransportHTTP, URL: "https://a.example"}}
+				gated.Upstream.Overrides = []record.ToolOverride{{Tools: []string{"*"}, Hint: record.HintDestructive}} // needs fsm.MaxVersion
 				err := propose(gated)
 				wantKind(t, err, fault.Unsupported)
 				if hint := fault.As(err).Hint; hint != record.VersionHoldHint(fsm.MaxVersion-1) {

@@ -2,6 +2,7 @@ package record
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/hex"
 	"flag"
 	"math"
@@ -211,6 +212,7 @@ func samples() map[string]any {
 			Truncated: true, Error: "unreachable", Failed: 3 << 40, Listed: 2 << 40, Announced: []uint64{7, 0, 0, 5}, Revision: 8,
 		},
 		"slice-failure": &Slice{ID: SliceID{Alias: "github"}, Digest: make([]byte, SliceDigestBytes), Upstream: 4, Error: "rejected", Failure: ListFailure{Cause: "http_status", Status: 503}},
+		"slice-removed": &Slice{ID: SliceID{Alias: "github"}, Digest: make([]byte, SliceDigestBytes), Upstream: 4, Removed: []string{"refund"}},
 		"page": &SlicePage{Slice: SliceID{Alias: "github", Key: "team-a"}, Generation: 5, Number: 1, Items: []ListItem{
 			{Kind: ListTools, Name: "search", Raw: []byte(`{"name":"search"}`)},
 			{Kind: ListPrompts, Name: "greet", Raw: []byte(`{"name":"greet"}`)},
@@ -359,8 +361,8 @@ func TestSamplesSetEveryField(t *testing.T) {
 			if name == "task" || name == "task-claim" {
 				skip = (name == "task-claim") != (field.Name == "Bindings")
 			}
-			if name == "slice" || name == "slice-failure" {
-				skip = (name == "slice-failure") != (field.Name == "Failure")
+			if name == "slice" || name == "slice-failure" || name == "slice-removed" {
+				skip = name != cmp.Or(map[string]string{"Failure": "slice-failure", "Removed": "slice-removed"}[field.Name], "slice")
 			}
 			if name == "call" || name == "call-request" {
 				skip = (name == "call-request") != (field.Name == "Request")

@@ -23,8 +23,8 @@ func TestTheSamplesForCloudsWrapAndUnwrap(t *testing.T) {
 	const azure = ` --id a/key --algorithm RSA-OAEP-256 --data-type base64 --value @- --query result --output tsv --only-show-errors")`
 	for sample, c := range map[string]struct{ command, knows string }{
 		"aws": {"aws", `
-"kms encrypt --key-id a/key --plaintext fileb:///dev/stdin --query CiphertextBlob --output text") encrypt | line ;;
-"kms decrypt --key-id a/key --ciphertext-blob fileb:///dev/stdin --query Plaintext --output text") decrypt | line ;;`},
+"kms encrypt --plaintext fileb:///dev/stdin --query CiphertextBlob --output text --key-id a/key") encrypt | line ;;
+"kms decrypt --ciphertext-blob fileb:///dev/stdin --query Plaintext --output text") decrypt | line ;;`},
 		"gcloud": {"gcloud", `
 "kms encrypt --key a/key --plaintext-file - --ciphertext-file - --quiet") encrypt ;;
 "kms decrypt --key a/key --plaintext-file - --ciphertext-file - --quiet") decrypt ;;`},
