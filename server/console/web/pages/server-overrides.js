@@ -22,7 +22,7 @@ function requestOf(alias, { tools, except, set, hint }) {
 	return request;
 }
 
-/** add opens the form. An override that withholds tools has to be submitted twice. @param {string} alias */
+/** add opens the form. An override that withholds tools or lifts a restriction has to be submitted twice. @param {string} alias */
 function add(alias) {
 	let warned = '';
 	confirm({ title: `Override tools of ${alias}`, text: 'The gateway inserts fixed arguments into every call, and withholds a selected tool that lacks one. The override replaces any other for the same tools.', button: 'Save override', done: 'The override is saved.',
@@ -36,10 +36,13 @@ function add(alias) {
 		async run(values) {
 			const request = requestOf(alias, values);
 			if (!request.set) throw new APIError('invalid fixed arguments: must be a JSON object, such as {"owner": "acme"}', { code: 'invalid', hint: 'For a number above 2^53, use the command.' });
-			const { withheld } = await send({ ...request, dry_run: true });
-			if (!withheld || warned === JSON.stringify(request)) return send(request);
+			const { withheld, removed = [] } = await send({ ...request, dry_run: true });
+			const lifted = removed.flatMap((/** @type {{set?: object, hint?: string}} */ old) => [...Object.keys(old.set ?? {}).filter((name) => !Object.hasOwn(request.set ?? {}, name)).map((name) => `the fixed argument ${name}`),
+				...(old.hint === 'destructive' && !request.hint ? ['the hint Destructive'] : [])]).join(', ');
+			if ((!withheld && !lifted) || warned === JSON.stringify(request)) return send(request);
 			warned = JSON.stringify(request);
-			throw new APIError(`this override withholds ${plural(withheld.length, 'tool')}: ${withheld.map((t) => `${t.name} (${t.reason})`).join(', ')}`, { hint: 'To withhold them, save again. To leave them unrestricted, list them under Except.' });
+			if (!withheld) throw new APIError(`this override replaces another, and removes ${lifted}`, { hint: 'To remove them, save again. To retain them, enter them here too.' });
+			throw new APIError(`this override withholds ${plural(withheld.length, 'tool')}: ${withheld.map((t) => `${t.name} (${t.reason})`).join(', ')}${lifted && `; it also removes ${lifted}`}`, { hint: 'To withhold them, save again. To leave them unrestricted, list them under Except.' });
 		} });
 }
 
