@@ -13,7 +13,7 @@ import (
 
 const (
 	streamMemory    = 40 << 10         // assumed for a new stream; each collection measures those that are open
-	minStreams      = 1024             // calls cannot displace these, so one user's hung calls cannot block other users
+	minStreams      = 1024             // calls and idle connections cannot displace these, so one user cannot block others
 	collectInterval = 10 * time.Second // the minimum between two forced collections
 )
 
@@ -29,6 +29,7 @@ type StreamLimiter struct {
 
 	admitting        sync.Mutex // guards the fields below; acquire it before Limiter.mu
 	fit, collections int64      // fit includes the open streams, and can be negative
+	peak             int64      // the most streams that were open since fit was last above them
 	collected        time.Time
 	rejected         map[User]bool // since the common part last had room; at most total
 }
@@ -82,29 +83,43 @@ func (s *StreamLimiter) exceeds(n int64) bool {
 	return true
 }
 
-// resize derives the bounds from each new collection. The collector's cost is the ratio of what it scans to the
+// resize sets the bounds. They stay at the peak while more streams are open than fit, so that a stream that
+// closes can open again.
+func (s *StreamLimiter) resize() {
+	if s.node == nil {
+		return
+	}
+	s.measure()
+	s.mu.Lock()
+	defer s.unlock()
+	open := s.used[common] + s.used[reserve]
+	if s.peak = max(s.peak, open); open < s.fit {
+		s.peak = 0
+	}
+	total := min(max(s.fit, s.peak), s.total)
+	s.c = Within(Streams, total, s.c.PerUser)
+	s.c.Reserve = min(s.c.Reserve, max(total-s.used[common], 0)) // the common part can be overfull
+	if open < min(s.c.Common, s.fit) {
+		clear(s.rejected)
+	}
+}
+
+// measure derives fit from each new collection. The collector's cost is the ratio of what it scans to the
 // free memory, which must therefore stay above half of that. Memory without pointers, such as the block cache,
 // can fill most of the limit. A sixteenth of the limit is left for fragmentation.
-func (s *StreamLimiter) resize() {
+func (s *StreamLimiter) measure() {
 	collections, limit := s.read("/gc/cycles/total:gc-cycles"), s.read("/gc/gomemlimit:bytes")
-	if s.node == nil || collections == s.collections {
+	if collections == s.collections {
 		return
 	}
 	room := limit - limit/16 - s.read("/gc/heap/live:bytes") - s.read("/gc/scan/total:bytes")/2
 	for _, class := range []string{"heap/stacks", "metadata/mspan/inuse", "metadata/other", "other"} {
 		room -= s.read("/memory/classes/" + class + ":bytes")
 	}
-	inFlight := s.node.inFlightMemory()
-	s.mu.Lock()
-	defer s.unlock()
-	used := s.used[common] + s.used[reserve]
-	s.collections, s.fit = collections, max(used+room/streamMemory, min(used+room/streamMemory+inFlight/streamMemory, minStreams))
-	total := min(max(s.fit, 0), s.total)
-	s.c = Within(Streams, total, s.c.PerUser)
-	s.c.Reserve = min(s.c.Reserve, max(total-s.used[common], 0)) // the common part can be overfull
-	if used < s.c.Common {
-		clear(s.rejected)
-	}
+	open, _ := s.Counts()
+	connections, _ := s.node.ClientConnections.Counts()
+	fit, displaced := open+room/streamMemory, s.node.inFlightMemory()/streamMemory+max(connections-open, 0)
+	s.collections, s.fit = collections, max(fit, min(fit+displaced, minStreams))
 }
 
 // advice states the memory that the open streams and the rejected users need, if memory is the limit.

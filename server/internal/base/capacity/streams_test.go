@@ -184,3 +184,37 @@ func TestTheAlarmStatesEnoughMemory(t *testing.T) {
 		})
 	}
 }
+
+func TestAStreamCanOpenAgainAfterMemoryHasGrown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newModelProcess(512*mib, 120_000)
+		p.join(20_000)
+		p.objects.Add(100 * mib)
+		time.Sleep(collectInterval)
+		if p.join(1) != 0 {
+			t.Error("a new user has joined a full node")
+		}
+		for _, h := range p.holds[:100] {
+			h.Release()
+		}
+		for i := range 100 {
+			if err := p.open(fmt.Sprint("u", i)); err != nil {
+				t.Fatalf("stream %d: %v", i, err)
+			}
+		}
+		if p.open("u0") == nil {
+			t.Error("more streams are open than before")
+		}
+	})
+}
+
+func TestIdleConnectionsLockNobodyOut(t *testing.T) {
+	p := newModelProcess(512*mib, 120_000)
+	p.objects.Store(400 * mib)
+	for range 10_000 {
+		_ = p.node.ClientConnections.AcquireNow(new(Hold), at("ann", ""), 1) // the limit is far higher
+	}
+	if got := p.join(2000); got < minStreams/2 || got > minStreams {
+		t.Errorf("%d users have joined", got)
+	}
+}
