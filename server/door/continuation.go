@@ -52,14 +52,17 @@ func (t *Target) WithInput(state, responses []byte) *Target {
 	return &out
 }
 
-// Count counts t against its rate limits, ahead of Send. It leaves a wait for them to Send.
+// Count counts t against its rate limits, ahead of Send. After ErrMustWait, call AwaitQuota.
 func (d *Door) Count(ctx context.Context, t *Target) error {
 	t.call.canWait = true
-	if _, err := d.take(ctx, t); err != nil && !errors.Is(err, ErrMustWait) {
-		if d.firstDespite(ctx, t, err) == nil {
-			return t.Reject(err)
-		}
+	switch _, err := d.take(ctx, t); {
+	case err == nil:
+	case d.firstDespite(ctx, t, err) != nil:
 		t.reportLimit(exchange.Limit{}) // Send decides again
+	case errors.Is(err, ErrMustWait):
+		return err
+	default:
+		return t.Reject(err)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/limit"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
 // ErrMustWait is the error of Send for a request that was not sent, because it has to wait for a rate limit.
@@ -27,12 +28,12 @@ var (
 
 // AwaitQuota waits until the rate limits have counted t. It fails if they reject t, if the call is canceled, or
 // when draining ends. After a success, call Send or Refund.
-func (d *Door) AwaitQuota(ctx, draining context.Context, t *Target) error {
+func (d *Door) AwaitQuota(ctx, draining context.Context, t *Target, await upstream.Await) error {
 	stopped, stop := context.WithCancel(draining)
 	defer stop()
 	var notOpened error
 	taken, err := d.limits.Wait(ctx, new(t.limitCall()), func() (call context.Context, _ error) {
-		if call, _, notOpened = t.call.driver.Await(); notOpened != nil {
+		if call, _, notOpened = await(); notOpened != nil {
 			return nil, notOpened
 		}
 		t.call.queued = true

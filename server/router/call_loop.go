@@ -31,6 +31,7 @@ type callLoop struct {
 	denial       error        // from reauthorize
 
 	awaitsLogin   atomic.Bool
+	awaitsQuota   atomic.Bool
 	askedLogin    bool
 	waitedForLog  bool // see awaitReplicatedLogin
 	approvalWaits int

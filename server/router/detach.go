@@ -219,7 +219,11 @@ func (b *backgroundCall) heard() {
 func (b *backgroundCall) promoteIfSilent() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.silence != nil && b.asks == 0 {
+	switch {
+	case b.silence == nil, b.asks > 0, b.ended:
+	case b.awaitsQuota.Load(): // a canceled task could not report that the call was not sent
+		b.silence.Reset(time.Second)
+	default:
 		b.promote()
 	}
 }

@@ -1,6 +1,8 @@
 package router
 
 import (
+	"cmp"
+
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
@@ -13,7 +15,8 @@ var errWithdrawn = fault.New(fault.Unavailable, "the request was not executed: i
 func (c *callLoop) awaitQuota(to *door.Target) error {
 	usage := capacity.UsageOf(c.ctx)
 	usage.Enqueue()
-	err := c.r.door.AwaitQuota(c.ctx, c.r.draining, to)
+	c.awaitsQuota.Store(true)
+	err := c.r.door.AwaitQuota(c.ctx, c.r.draining, to, c.Await)
 	if err == nil {
 		err = c.reauthorize()
 	}
@@ -23,5 +26,19 @@ func (c *callLoop) awaitQuota(to *door.Target) error {
 	if err != nil {
 		to.Refund()
 	}
+	c.awaitsQuota.Store(err != nil) // a failed wait must not become a task either
 	return err
+}
+
+// awaitQuotaForTask waits like any other request of the session, before the call's task exists. Any node can end
+// a task, and only this node knows that the call was not sent.
+func (w *sessionCall) awaitQuotaForTask() error {
+	if err := admit(w.request, w.to); err != nil {
+		return err
+	}
+	defer w.unwatch()
+	if err := w.awaitQuota(w.to); err != nil {
+		return cmp.Or(w.watch.denial(), err)
+	}
+	return nil
 }

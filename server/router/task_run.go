@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
 	"github.com/mcpraft/mcpraft/server/internal/base/configgate"
 	"github.com/mcpraft/mcpraft/server/internal/base/receipt"
 	"github.com/mcpraft/mcpraft/server/internal/calls/task"
@@ -48,7 +49,7 @@ func (r *Router) becameTask(to *door.Target) {
 
 // startTask handles a session's tool call that has the task parameter. It creates the task before it
 // sends the call, so that no tool runs without a task that the client can poll.
-func (r *Router) startTask(ctx context.Context, q *exchange.Request, m *exchange.Message, to *door.Target, l *session.Live) (exchange.Answer, error) {
+func (r *Router) startTask(ctx context.Context, q *exchange.Request, m *exchange.Message, to *door.Target, l *session.Live, s exchange.Stream) (exchange.Answer, error) {
 	draft := r.draftOf(q, m, to, l.ID)
 	if ttl := mcp.Field(m.Params(), "task", "ttl"); ttl != nil && string(ttl) != "null" {
 		ms, err := strconv.ParseFloat(string(ttl), 64)
@@ -66,27 +67,45 @@ func (r *Router) startTask(ctx context.Context, q *exchange.Request, m *exchange
 		return exchange.Answer{}, err
 	}
 	r.sessions.RecordCall(l)
-	if err = r.door.Count(ctx, to); err == nil {
+	create := func(ctx context.Context) (err error) {
 		q, to := outliving(q, to.Without("task"))
 		to.Message().Ticket = configgate.Ticket{} // a task cannot be decided again from the beginning
 		r.becameTask(to)
 		b := r.newBackgroundCall(context.WithoutCancel(ctx), q, to, caller)
 		b.followTasks(!path.upstream.Modern())
-		if b.task, err = r.tasks.Start(ctx, draft, b.cancel); err == nil {
-			b.start(func() (*mcp.Message, error) { return b.run(nil) })
-		} else {
+		if b.task, err = r.tasks.Start(ctx, draft, b.cancel); err != nil {
 			to.Refund()
+			return notStarted(err)
 		}
+		b.start(func() (*mcp.Message, error) { return b.run(nil) })
+		return nil
 	}
-	switch {
+	w := &sessionCall{live: l, path: path, request: ctx, stream: s}
+	switch err = r.door.Count(ctx, to); {
+	case err == nil:
+		err = create(ctx)
 	case switched(err):
 		return exchange.Answer{}, err
-	case err != nil:
-		err = to.Reject(notStarted(err))
-		return exchange.Answer{Message: mcp.Failed(m.ID(), mcp.FromFault(err, q.ID))}, nil
+	case errors.Is(err, door.ErrMustWait):
+		w.callLoop = callLoop{r: r, q: q, to: to, caller: caller, client: w, ctx: untilCanceled(ctx, m)}
+		defer capacity.UsageOf(ctx).Untrack((*reclaimableCall)(w))
+		if err = w.awaitQuotaForTask(); err == nil {
+			err = create(w.ctx)
+		}
+	default:
+		err = notStarted(err)
 	}
-	continues(m, to)
-	return exchange.Answer{Message: mcp.Answer(m.ID(), draft.Handle(false))}, nil
+	var response *mcp.Message
+	if err != nil {
+		response = mcp.Failed(m.ID(), mcp.FromFault(to.Reject(err), q.ID))
+	} else {
+		continues(m, to)
+		response = mcp.Answer(m.ID(), draft.Handle(false))
+	}
+	if w.call != nil {
+		return w.call.Finish(response), nil
+	}
+	return exchange.Answer{Message: response}, nil
 }
 
 // notStarted returns the error for a call whose task was not created. The tool has certainly not run,

@@ -143,3 +143,65 @@ func TestRevokedWaitingCallReportsThatItWasNotExecuted(t *testing.T) {
 		}
 	})
 }
+
+// A task that ends early reports that its tool may have run, so a waiting call must not be a task yet.
+func TestCallBecomesATaskOnlyAfterItsWait(t *testing.T) {
+	for _, era := range []string{goclient.LegacyEra, goclient.ModernEra} {
+		t.Run(era, func(t *testing.T) {
+			clustertest.Run(t, func(t *testing.T) {
+				c := clustertest.Start(t, 3)
+				arrivals := addRecorder(c)
+				c.Says(0, "limits put paced --limit 1 --window 25s --burst 1 --wait 50s --on server/crm")
+				path, node, other := goclient.PathsOf("crm")[0], c.Nodes[0].MCP, c.Nodes[1].MCP
+				first := &goclient.Raw{UpstreamPath: path, Token: c.Token, Era: goclient.ModernEra}
+				first.Must(t, node, "tools/call", first.ToolCall("good", nil))
+				nextArrival(t, arrivals)
+
+				responses := make(chan goclient.RawResponse, 3)
+				enqueue := func(token string) *goclient.Raw {
+					client := &goclient.Raw{UpstreamPath: path, Token: token, Era: era, Tasks: true}
+					params := client.ToolCall("good", nil)
+					if era == goclient.LegacyEra {
+						client.Initialize(t, node)
+						params["task"] = goclient.Object{}
+					}
+					go func() {
+						r, _ := client.Send(t.Context(), node, "tools/call", params)
+						responses <- r
+					}()
+					awaitWaiting(c, 1)
+					return client
+				}
+
+				enqueue(c.Must("token", "create", "revoked", "--role", "user"))
+				time.Sleep(12 * time.Second) // longer than mcp.tasks.promote_after
+				c.Must("token", "revoke", "revoked")
+				if r := <-responses; !strings.Contains(r.String(), "this request was not executed") {
+					t.Fatalf("the revoked call returned %v", r)
+				}
+				awaitWaiting(c, 0)
+
+				if era == goclient.LegacyEra {
+					enqueue(c.Token).Must(t, other, "notifications/cancelled", goclient.Object{"requestId": 2})
+					if r := <-responses; r.Result.Task != nil {
+						t.Fatalf("the canceled call returned %v", r)
+					}
+					awaitWaiting(c, 0)
+				}
+
+				client := enqueue(c.Token)
+				r := <-responses
+				if task := r.Result.Task; task != nil {
+					r = client.Must(t, other, "tasks/result", goclient.Object{"taskId": task.TaskID})
+				} else if era == goclient.LegacyEra {
+					t.Fatalf("the call returned %v, want a task", r)
+				} else if r.Result.TaskID != "" {
+					r = client.Complete(t, other, nil, r.Result)
+				}
+				if time.Sleep(time.Minute); !strings.Contains(r.String(), "done") || len(arrivals) != 1 {
+					t.Errorf("the last call returned %v, and the server received %d calls, want the result and 1 call", r, len(arrivals))
+				}
+			})
+		})
+	}
+}
