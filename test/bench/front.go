@@ -546,7 +546,7 @@ func (c *cluster) startNodes(ctx context.Context, o options, upstream string, n 
 		}
 	}
 	for i, config := range configs {
-		config = strings.ReplaceAll(config, "JOIN", strings.Join(peersOf, ", ")) + o.config
+		config = strings.ReplaceAll(config, "JOIN", strings.Join(peersOf[:min(n, maxVoters)], ", ")) + o.config
 		if o.scim {
 			config = strings.Replace(config, "{bench: {", fmt.Sprintf("{bench: {scim: {token_file: %s, groups: displayName}, ", file("jwt.key")), 1)
 		}
