@@ -495,13 +495,13 @@ func TestKeyRotationDuringAKMSOutageLocksOutNoNode(t *testing.T) {
 	c.Says(0, "keys test") // every node can now seal without a request
 	setKey("", 0, 1, 2)
 	rejected := 0
-	for _, n := range c.Nodes { // the others have cached the secret of the node that sealed the ring
+	for _, n := range c.Nodes { // the test gave each node a new secret, so none can tell whether the key is still the ring's
 		if _, talk, code := c.Run("--addr", n.Admin, "keys", "rotate", "--revoke", "--yes"); code == 5 && strings.Contains(talk, "the KMS is down") {
 			rejected++
 		}
 	}
-	if rejected != 2 {
-		t.Errorf("%d nodes rejected the revocation, want 2", rejected)
+	if rejected != 3 {
+		t.Errorf("%d nodes rejected the revocation, want 3", rejected)
 	}
 	for i := range c.Nodes {
 		c.Ready(i)
