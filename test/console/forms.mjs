@@ -159,6 +159,7 @@ await check('edit the firewall', {
 	hash: '#/access/firewall', open: button('Edit firewall'), undo: "echo 'default: allow' | mcpraft firewall put -", want: /8000-8100/,
 	values: { add: inDialog('Add rule'), 'rules.0.protocol': 'TCP', 'rules.0.source': '192.0.2.0/24', 'rules.0.port': '8000-8100', 'rules.0.action': 'Deny' },
 });
+await shell("echo '[]' | mcpraft audit settings --rules -"); // dev starts with a rule that records errors
 await check('edit the audit settings', {
 	hash: '#/settings', open: button('Edit audit settings'), undo: "echo '[]' | mcpraft audit settings --rules - --max-age 90d", want: /hashed/,
 	values: { keep_for: '30d', add: inDialog('Add rule'), 'rules.0.on': 'tool/crm/*', 'rules.0.arguments': 'Hashed' },
