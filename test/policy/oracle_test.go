@@ -1,10 +1,13 @@
 package policy
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/strictjson"
 )
 
 // propagation is the time within which every node must apply a change.
@@ -100,7 +103,7 @@ func runsOnlyWithPermission(h history, call entries) string {
 	if starts := call.of(started); starts.exist() {
 		admitted, before = starts[0].at, call.until(starts[0].at)
 		for _, approval := range before.of(approved) {
-			if !h.inEffect(addsGuardrail|taints|joins, admitted+propagation) && approval.text != starts[0].text {
+			if !h.inEffect(addsGuardrail|taints|joins, admitted+propagation) && !bytes.Equal(strictjson.Sorted([]byte(approval.text)), strictjson.Sorted([]byte(starts[0].text))) {
 				return "the tool received other arguments than the approver saw"
 			}
 		}
