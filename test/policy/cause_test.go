@@ -100,6 +100,7 @@ func (h history) possibleCauses(call entries) (causes []string) {
 	allow(h.of(replaced).exist(), causeText("http_status", h.proxy.status))
 	allow(happened(breaksSite) && h.rounds != rounds{}, "canceled")            // the input timeout, after a retry that was not sent
 	allow(h.inClient() && happened(moves) && h.rounds != rounds{}, "canceled") // likewise
+	allow(happened(overridesTool) && h.rounds != rounds{}, "canceled")         // likewise
 	allow(call.of(replayed).exist(), "invalid_request", "denied")
 	allow(h.rejectedWithoutProof(), "http_status 401", "tool_error 401")
 	allow(h.rejectedWithoutProof() && h.once, "unavailable")
