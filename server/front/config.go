@@ -127,7 +127,7 @@ type Config struct {
 	IdleTimeout    time.Duration // between two requests of an HTTP connection; 0 means DefaultIdleTimeout
 
 	// Starting, if not nil, returns an error while the node lacks the cluster's policy or keys. Every
-	// request except a health probe then gets that error.
+	// request except a health probe then gets that error, and a session's stream is told to reconnect.
 	Starting func() error
 
 	// Refuses returns the reason why no messages are accepted now, or nil. Ended is called for each

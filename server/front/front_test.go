@@ -1107,3 +1107,15 @@ func TestAReplayWithoutMemoryCanBeResumedAgain(t *testing.T) {
 		t.Errorf("the stream is %.100q", o.text)
 	}
 }
+
+func TestAStartingNodeTellsAStreamToReconnect(t *testing.T) {
+	s := serve(t, new(fakeHandler), func(c *Config) {
+		c.Starting = func() error { return fault.New(fault.Unavailable, "starting") }
+	})
+	if got := s.do(t, "GET", "/mcp", "", "Mcp-Session-Id", "abc"); got.StatusCode != http.StatusOK || !strings.Contains(got.text, "retry: ") {
+		t.Errorf("a session's stream gets %d: %s", got.StatusCode, got.text)
+	}
+	if got := s.do(t, "GET", "/mcp", ""); got.StatusCode != http.StatusServiceUnavailable {
+		t.Errorf("a request without a session gets %d", got.StatusCode)
+	}
+}
