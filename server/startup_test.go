@@ -114,8 +114,12 @@ func TestNodeServesNoMCPWhileItLoadsItsKeys(t *testing.T) {
 		for _, r := range []struct{ method, session, body string }{
 			{http.MethodPost, "", initialize}, {http.MethodPost, session, ping}, {http.MethodGet, session, ""}, {http.MethodDelete, session, ""},
 		} {
-			if got := send(r.method, r.session, r.body).StatusCode; got != http.StatusServiceUnavailable {
-				t.Errorf("%s %s %s: got HTTP %d, want 503", r.method, r.body, when, got)
+			want := http.StatusServiceUnavailable
+			if r.method == http.MethodGet { // a stream that only tells the client to reconnect
+				want = http.StatusOK
+			}
+			if got := send(r.method, r.session, r.body).StatusCode; got != want {
+				t.Errorf("%s %s %s: got HTTP %d, want %d", r.method, r.body, when, got, want)
 			}
 		}
 	}
