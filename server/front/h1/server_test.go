@@ -197,6 +197,26 @@ func TestAStreamHasNoBufferAndEndsWithItsClient(t *testing.T) {
 	})
 }
 
+// A client that leaves closes its stream and then ends its session. If the node missed the first step, it would
+// count the stream as failed.
+func TestAStreamNoticesAtOnceThatItsClientLeft(t *testing.T) {
+	ended := make(chan struct{})
+	inLane(t, func(_ http.ResponseWriter, r *http.Request) {
+		<-r.Context().Done()
+		close(ended)
+	}, func(t *testing.T, l *lane) {
+		nc, _ := l.dial()
+		send(t, nc, getStream)
+		nc.Close()
+		select {
+		case <-ended:
+		case <-time.After(watchAfter / 2):
+			t.Error("the stream is still open")
+			<-ended
+		}
+	})
+}
+
 func TestWhoSendsAHeadByteByByteIsCut(t *testing.T) {
 	inLane(t, echo, func(t *testing.T, l *lane) {
 		nc, r := l.dial()
