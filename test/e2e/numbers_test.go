@@ -170,10 +170,6 @@ func awaitMetrics(c *clustertest.Cluster, want adminapi.AppSample, seconds map[s
 	clustertest.Eventually(c.T, "the numbers have "+count(want), func() bool {
 		all, _, err := c.Client(0).Numbers(c.T.Context(), &adminapi.NumbersRequest{})
 		got = views(all)
-		oneMore := want
-		if oneMore.Errors++; seconds == nil && got == count(oneMore) { // the session of mcpraft stdio can add one error
-			want = oneMore
-		}
 		return err == nil && got == count(want)
 	})
 	var top adminapi.Numbers
