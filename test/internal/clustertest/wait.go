@@ -136,8 +136,15 @@ func (c *Cluster) awaitUnreachable(gone *Node) {
 
 // AwaitApplied waits until the running members have applied everything that any of them had applied
 // before the call. It ignores nodes that are paused, stopping or isolated. Run includes it.
+//
+// A node loads its rules and its catalog shortly after it applies a change. In virtual time, AwaitApplied
+// waits for that too. A test with real processes must wait for the effect itself.
 func (c *Cluster) AwaitApplied() {
 	c.T.Helper()
+	if Virtual() {
+		// Time advances only when every worker is idle. Unlike synctest.Wait, this allows concurrent callers.
+		defer time.Sleep(time.Nanosecond)
+	}
 	nodes := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return !n.active() })
 	if len(nodes) < 2 {
 		return
