@@ -34,8 +34,8 @@ const declared = `
   - {kind: upstream, name: crm, spec: {url: "http://search.tools.svc:8080/mcp", credential: crm}}
 `
 
-// TestKubernetesGuide runs docs/operations/kubernetes.md. The guide's version 0.9.0 is LOWER_RELEASE
-// of the Makefile, and 0.9.1 is the working tree.
+// TestKubernetesGuide runs docs/operations/kubernetes.md. The guide's VERSION is LOWER_RELEASE of the
+// Makefile, built as 0.9.0, and its NEW_VERSION is the working tree, built as 0.9.1.
 func TestKubernetesGuide(t *testing.T) {
 	inCluster(t, func() {
 		s := &stream{reader: newReader(t)}

@@ -26,8 +26,10 @@ type reader struct {
 func newReader(t *testing.T) *reader {
 	page, err := os.ReadFile("kubernetes.md")
 	check(t, err)
+	first, upgraded, _ := strings.Cut(string(page), "## Scale the cluster")
+	text := strings.NewReplacer("NEW_VERSION", "0.9.1", "VERSION", "0.9.0").Replace(first) + strings.ReplaceAll(upgraded, "VERSION", "0.9.1")
 	r := &reader{t: t, unread: map[string]bool{}}
-	for _, m := range regexp.MustCompile("(?ms)^( *)```(\\w*)\n(.*?)^ *```$").FindAllStringSubmatch(string(page), -1) {
+	for _, m := range regexp.MustCompile("(?ms)^( *)```(\\w*)\n(.*?)^ *```$").FindAllStringSubmatch(text, -1) {
 		block := regexp.MustCompile("(?m)^"+m[1]).ReplaceAllString(m[3], "")
 		r.blocks = append(r.blocks, block)
 		if m[2] != "yaml" {
