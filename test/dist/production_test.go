@@ -112,13 +112,7 @@ func (p *production) followPage(page, heading string) string {
 
 func (p *production) awaitThreeVoters() {
 	p.desk.t.Helper()
-	p.awaitVerdict("healthy")
-}
-
-// awaitVerdict waits until the cluster has three voters, and the status includes verdict.
-func (p *production) awaitVerdict(verdict string) {
-	p.desk.t.Helper()
-	p.desk.says(`export MCPRAFT_TOKEN_FILE=prod/secrets/token; echo voters=$(mcpraft cluster members -o json | grep -c '"voter": true'); mcpraft status`, "voters=3", verdict)
+	p.desk.says(`export MCPRAFT_TOKEN_FILE=prod/secrets/token; echo voters=$(mcpraft cluster members -o json | grep -c '"voter": true'); mcpraft status`, "voters=3", "healthy")
 }
 
 func (p *production) callThrough(proxy, file string) {

@@ -65,7 +65,7 @@ func TestProductionSurvivesItsSecondMonth(t *testing.T) {
 	m.planned("add a stdio server", m.addStdioServer)
 	m.planned("hold, upgrade, offboard and downgrade", func() { m.tryUpgrade(previous, next) })
 	m.planned("upgrade and raise", func() {
-		m.installPackage(next, "healthy")
+		m.installPackage(next)
 		wantWords(t, p.desk.must("mcpraft cluster version raise --yes"), fmt.Sprint("to ", fsm.MaxVersion))
 		m.wantOffboarded()
 	})
@@ -107,9 +107,8 @@ func (m *secondMonth) addStdioServer() {
 	m.desk.says(throughBalancer+"files__key", "key-of-files")
 }
 
-// installPackage installs a package on all members at once, and waits until they run it and the status
-// includes verdict.
-func (m *secondMonth) installPackage(deb, verdict string) {
+// installPackage installs a package on all members at once, and waits until they run it and are healthy.
+func (m *secondMonth) installPackage(deb string) {
 	m.t.Helper()
 	before := make(map[*machine]string)
 	for _, n := range m.members {
@@ -121,7 +120,7 @@ func (m *secondMonth) installPackage(deb, verdict string) {
 			m.t.Fatalf("%s was not restarted", n.name)
 		}
 	}
-	m.awaitVerdict(verdict)
+	m.awaitThreeVoters()
 }
 
 func (m *secondMonth) tryUpgrade(previous, next string) {
@@ -131,11 +130,11 @@ func (m *secondMonth) tryUpgrade(previous, next string) {
 
 	m.followPage(readPage(m.t, "operations/upgrade.md"), "Try an upgrade")
 	m.desk.must("mcpraft backup run")
-	m.installPackage(next, "healthy")
+	m.installPackage(next)
 	m.desk.says("mcpraft status", "cluster version is held at 6")
 	m.desk.must("mcpraft users offboard $1 --reason 'left the company' --yes", "corp#"+oauthtest.Subject("alice"))
 	m.wantOffboarded()
-	m.installPackage(previous, "no problems found") // these nodes cannot report every problem that the CLI knows
+	m.installPackage(previous)
 	m.wantOffboarded()
 	m.desk.says(throughBalancer+"files__key", "key-of-files")
 }
