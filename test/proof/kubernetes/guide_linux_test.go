@@ -68,6 +68,7 @@ func (s *stream) healthy(voters int) {
 func (s *stream) install() {
 	s.serveSearch()
 	s.run(s.block("create namespace"))
+	s.run(s.block("create configmap"))
 	s.run(`kubectl label namespace mcp pod-security.kubernetes.io/enforce=restricted
 kubectl -n mcp create secret generic crm --from-literal key=sample
 kubectl -n mcp create -f - <<END
