@@ -17,6 +17,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/nodeconf"
 	"github.com/mcpraft/mcpraft/internal/durable"
@@ -156,7 +157,8 @@ type devDir struct {
 	ephemeral   bool // removed by Close
 	reopened    bool // the directory already held a cluster
 	plan        devPlan
-	defaultPort int // port that clients expect; may be in use
+	defaultPort int    // port that clients expect; may be in use
+	overrides   string // path of the user's configuration file for all nodes, or ""
 	token       string
 	lock        io.Closer
 }
@@ -324,8 +326,24 @@ func (h *devDir) prepareNode(ca *peer.CA, n devNodePlan) error {
 	if err := pair.Write(h.path(n.ID, "node.crt"), h.path(n.ID, "node.key"), true); err != nil {
 		return err
 	}
+	// The front is the public URL, because it survives a node's failure. With an issuer, the node's own address
+	// remains the default: it is an audience that released versions accept. The node reports an invalid file.
+	if h.plan.Front != 0 && h.overrides != "" {
+		if err := h.writeNodeFile(n, 0); err != nil {
+			return err
+		}
+		loaded, err := config.Load(config.Layers{Files: []string{h.configFile(n.ID), h.overrides}})
+		if err == nil && len(loaded.Config.Auth.Issuers) > 0 {
+			return nil
+		}
+	}
+	return h.writeNodeFile(n, h.plan.Front)
+}
+
+// writeNodeFile writes the configuration of n. It sets no public URL if publicPort is 0.
+func (h *devDir) writeNodeFile(n devNodePlan, publicPort int) error {
 	var text bytes.Buffer
-	if err := devNodeFile.Execute(&text, map[string]any{"Home": h, "Node": n, "Plan": h.plan, "Cluster": devCluster}); err != nil {
+	if err := devNodeFile.Execute(&text, map[string]any{"Home": h, "Node": n, "Plan": h.plan, "Cluster": devCluster, "PublicPort": publicPort}); err != nil {
 		return err
 	}
 	return cli.WritePrivate(h.configFile(n.ID), text.Bytes())
@@ -367,7 +385,7 @@ cluster:
     - "{{addr .Peer}}"{{end}}
 auth:
   bootstrap_token_file: {{quote (.Home.Path "token")}}
-  key_file: {{quote (.Home.Path "keys")}}{{with .Plan.Front}}
+  key_file: {{quote (.Home.Path "keys")}}{{with .PublicPort}}
   public_url: "http://{{addr .}}"{{end}}
 upstreams:
   allow_private: true

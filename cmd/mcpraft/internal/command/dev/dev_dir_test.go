@@ -255,6 +255,38 @@ func TestNodeFileIsAValidConfiguration(t *testing.T) {
 	}
 }
 
+func TestPublicURLIsTheFrontUnlessAudiencesDependOnIt(t *testing.T) {
+	const issuer = "issuers: {corp: {issuer: https://idp.example.org, audience: [gateway], jwks_url: https://idp.example.org/keys}}"
+	for _, c := range []struct{ overrides, want string }{
+		{"log: {level: debug}", "FRONT"},
+		{"auth: {" + issuer + "}", "NODE"},
+		{"auth: {public_url: https://mcp.example.org}", "https://mcp.example.org"},
+		{"auth: {public_url: https://mcp.example.org, " + issuer + "}", "https://mcp.example.org"},
+	} {
+		h := openHome(t, t.TempDir(), 3)
+		defer h.Close()
+		h.plan, h.overrides = freePlan(t, 3), h.path("overrides.yaml")
+		if err := os.WriteFile(h.overrides, []byte(c.overrides), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		own, err := h.prepare()
+		if err != nil {
+			t.Fatal(err)
+		}
+		own.close()
+		for _, n := range h.plan.Nodes {
+			loaded, err := config.Load(config.Layers{Files: []string{h.configFile(n.ID), h.overrides}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			want := strings.NewReplacer("FRONT", "http://"+loopback(h.plan.Front), "NODE", "http://"+loopback(n.MCP)).Replace(c.want)
+			if got := loaded.Config.PublicURL(); got != want {
+				t.Errorf("with %s, the public URL of %s is %s, want %s", c.overrides, n.ID, got, want)
+			}
+		}
+	}
+}
+
 func TestDevSaysAtOnceThatTheDiskIsFull(t *testing.T) {
 	if err := checkFreeSpace("/data", 40<<30, 40); err != nil {
 		t.Error(err)

@@ -44,13 +44,13 @@ func TestFileFlagConfiguresEveryNodeForOneRun(t *testing.T) {
 		{Role: "deploy"},
 	} {
 		h := openHome(t, dir, 3)
-		h.plan = freePlan(t, 3)
+		h.plan, h.overrides = freePlan(t, 3), overrides
 		own, err := h.prepare()
 		if err != nil {
 			t.Fatal(err)
 		}
 		own.close()
-		r := devRun{dataDir: h, config: overrides, stateDir: want.Dir}
+		r := devRun{dataDir: h, stateDir: want.Dir}
 		for _, n := range h.plan.Nodes {
 			values, args := map[string][]string{}, r.arguments(n)
 			for i, arg := range args[1:] {
