@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +18,10 @@ import (
 
 // settle is the time in which a notification must arrive.
 const settle = 300 * time.Millisecond
+
+// The tests search whole messages for these names. They are long, because the random characters of an ID or
+// an encrypted state sometimes spell a short name.
+const aliceName, bobName = "the-user-alice", "the-user-bob"
 
 // A matrixFeature uses a feature, and reports whether it has worked and what the client has seen. key contains
 // the user's name, and is unique.
@@ -157,7 +160,7 @@ func startMatrixCluster(t *testing.T, address string) *matrixCluster {
 	c.WriteCommands(fmt.Sprintf("program: {command: %q}\n", address))
 	c.StartAll()
 	c.AwaitClusterVersion(fsm.MaxVersion)
-	for _, user := range []string{"alice", "bob"} {
+	for _, user := range []string{aliceName, bobName} {
 		c.tokens[user] = strings.TrimSpace(c.Must("token", "create", user))
 	}
 	return c
@@ -202,7 +205,7 @@ func runMatrix(t *testing.T, name string) {
 		modes, target = append(modes, "shared", "per_call"), []string{web.URL}
 	}
 	direct := func(modern bool) map[string][]matrixResult { // a client of the server's era stands in for the other
-		client := &matrixClient{user: "alice", modern: server.modern && (modern || !server.legacy), urls: []string{web.URL}}
+		client := &matrixClient{user: aliceName, modern: server.modern && (modern || !server.legacy), urls: []string{web.URL}}
 		if name != "legacy/http" {
 			client.process, _ = clustertest.Dial(address)
 		}
@@ -217,7 +220,7 @@ func runMatrix(t *testing.T, name string) {
 		for _, endpoint := range []string{"/mcp", "/servers/NAME/mcp"} {
 			for _, modern := range []bool{false, true} {
 				runs++
-				results := useFeatures(t, fmt.Sprint(runs), c.client("alice", alias, endpoint, modern, 0), c.client("bob", alias, endpoint, modern, 1))
+				results := useFeatures(t, fmt.Sprint(runs), c.client(aliceName, alias, endpoint, modern, 0), c.client(bobName, alias, endpoint, modern, 1))
 				for _, f := range matrixFeatures {
 					if want := oracle[modern][f.name][0]; !want.works {
 						t.Fatalf("%s fails directly: %s", f.name, want.saw)
@@ -242,14 +245,14 @@ func checkCell(t *testing.T, cell matrixCell, results []matrixResult, alias, sho
 	if cell.mode == "shared" && cell.is("log") { // only the GET stream of the upstream's endpoint has all logs
 		leaks = !cell.modern && cell.endpoint != "/mcp"
 	}
-	for i, other := range []string{"bob", "alice"} {
+	for i, other := range []string{bobName, aliceName} {
 		r := results[i]
 		if !r.works && remedy == "" {
 			t.Errorf("%+v differs from the direct run: %s", cell, r.saw)
 		} else if !r.works && !strings.Contains(r.saw+shown, remedy) {
 			t.Errorf("%+v: neither the response nor upstreams show names %s: %s", cell, remedy, r.saw)
 		}
-		if at := slices.IndexFunc(r.received, func(m string) bool { return names(m, other) }); at >= 0 && !leaks {
+		if at := slices.IndexFunc(r.received, func(m string) bool { return strings.Contains(m, other) }); at >= 0 && !leaks {
 			t.Errorf("%+v: another user received a message for %s: %s", cell, other, r.received[at])
 		}
 	}
@@ -289,15 +292,15 @@ func TestLogsOfASharedSessionStayPrivate(t *testing.T) {
 		}
 		var earlier []*matrixClient
 		for node := range 3 { // one of these nodes gets the stream
-			earlier = append(earlier, at("alice", false, node))
+			earlier = append(earlier, at(aliceName, false, node))
 			earlier[node].call("edit", "key")
 		}
 		c.Must("upstreams", "set", "disk", "--session-mode", "shared")
 		time.Sleep(10 * time.Second)
-		at("bob", true, 2).call("log", "bob")
+		at(bobName, true, 2).call("log", bobName)
 		time.Sleep(settle)
 		for _, alice := range earlier {
-			if m := alice.find("bob"); m != "" {
+			if m := alice.find(bobName); m != "" {
 				t.Errorf("a session from before the change of mode received %s", m)
 			}
 		}
@@ -305,15 +308,15 @@ func TestLogsOfASharedSessionStayPrivate(t *testing.T) {
 		c.Nodes[2].Kill()
 		c.Start(2)
 		time.Sleep(10 * time.Second)
-		alice := at("alice", true, 0)
+		alice := at(aliceName, true, 0)
 		late := time.AfterFunc(50*time.Millisecond, func() { // during the call
 			server.sessions.Range(func(_, s any) bool {
-				s.(*serverSession).send(mcp.Notification(mcp.LogMessage, []byte(`{"level":"error","data":"bob"}`)))
+				s.(*serverSession).send(mcp.Notification(mcp.LogMessage, fmt.Appendf(nil, `{"level":"error","data":%q}`, bobName)))
 				return true
 			})
 		})
 		defer late.Stop()
-		if alice.call("log", "alice"); alice.find("bob") != "" {
+		if alice.call("log", aliceName); alice.find(bobName) != "" {
 			t.Error("a call received another user's log after the restart of that user's node")
 		}
 	})
@@ -327,9 +330,9 @@ func TestAnUnsharedProcessIsInitialized(t *testing.T) {
 		for _, mode := range []string{"per_principal", "per_session"} {
 			alias := strings.TrimPrefix(mode, "per_")
 			c.add(alias, mode, "--command", "program")
-			client := c.client("alice", alias, "/mcp", true, 0)
+			client := c.client(aliceName, alias, "/mcp", true, 0)
 			end := client.connect(t.Context())
-			if saw := client.call("elicit", "key"); !strings.Contains(saw, "alice") || server.discovers.Load() != 0 {
+			if saw := client.call("elicit", "key"); !strings.Contains(saw, aliceName) || server.discovers.Load() != 0 {
 				t.Errorf("%s: %s, after server/discover was sent %d times", mode, saw, server.discovers.Load())
 			}
 			end()
@@ -341,7 +344,7 @@ func TestASharedModernProcessNamesTheLegacyVersion(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T) {
 		c := startMatrixCluster(t, (&statefulServer{legacy: true, modern: true}).serveProcesses(t))
 		c.add("notes", "", "--command", "program")
-		client := c.client("alice", "notes", "/mcp", false, 0)
+		client := c.client(aliceName, "notes", "/mcp", false, 0)
 		defer client.connect(t.Context())()
 		for _, text := range []string{client.call("late", "key"), c.Must("upstreams", "show", "notes")} {
 			if !strings.Contains(text, "--protocol-version 2025-11-25") {
@@ -366,7 +369,7 @@ func TestTheEraOfACommandIsDetectedOnce(t *testing.T) {
 				}
 				use := func(node int) {
 					t.Helper()
-					client := c.client("alice", "notes", "/mcp", true, 0)
+					client := c.client(aliceName, "notes", "/mcp", true, 0)
 					client.urls = client.urls[node : node+1]
 					defer client.connect(t.Context())()
 					if works, saw := feature.use(client, "key"); !works {
@@ -410,18 +413,10 @@ func TestABrokenCommandIsTriedAgainWhenItWorks(t *testing.T) {
 		}
 		server.broken.Store(false)
 		time.Sleep(40 * time.Second)
-		client := c.client("alice", "notes", "/mcp", true, 0)
+		client := c.client(aliceName, "notes", "/mcp", true, 0)
 		defer client.connect(t.Context())()
-		if saw := client.call("elicit", "key"); !strings.Contains(saw, "alice") {
+		if saw := client.call("elicit", "key"); !strings.Contains(saw, aliceName) {
 			t.Errorf("the process does not use the modern era: %s", saw)
 		}
 	})
-}
-
-var sealedState = regexp.MustCompile(`mcpraft-input-1\.[\w-]+`)
-
-// names reports whether a message contains a user's name. It skips the encrypted request state, whose
-// random characters can spell a short name.
-func names(message, user string) bool {
-	return strings.Contains(sealedState.ReplaceAllString(message, ""), user)
 }
