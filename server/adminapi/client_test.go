@@ -52,14 +52,20 @@ func cut(w http.ResponseWriter, _ *http.Request) {
 	nc.Close()
 }
 
-// nobody is an address where nothing listens.
+// nobody is an address where nothing listens. It is the local end of an open connection, because a
+// parallel test can take the port of a closed listener.
 func nobody(t *testing.T) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
-	return l.Addr().String()
+	t.Cleanup(func() { l.Close() })
+	c, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return c.LocalAddr().String()
 }
 
 func client(t *testing.T, addrs ...string) *Client {
