@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/netdial/dialtest"
 )
 
 // node is an admin port that answers as it is told.
@@ -50,22 +51,6 @@ func cut(w http.ResponseWriter, _ *http.Request) {
 		panic(err)
 	}
 	nc.Close()
-}
-
-// nobody is an address where nothing listens. It is the local end of an open connection, because a
-// parallel test can take the port of a closed listener.
-func nobody(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { l.Close() })
-	c, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close() })
-	return c.LocalAddr().String()
 }
 
 func client(t *testing.T, addrs ...string) *Client {
@@ -120,7 +105,7 @@ func TestRequestsCarryTheirArguments(t *testing.T) {
 
 func TestAnUnreachableNodeIsPassedOver(t *testing.T) {
 	good, _ := node(t, receipt)
-	c := client(t, nobody(t), good)
+	c := client(t, dialtest.Refused(t), good)
 	if _, _, err := c.Register(t.Context(), &write); err != nil {
 		t.Error(err)
 	}
@@ -208,7 +193,7 @@ func TestALostWriteIsNotCalledUnreachable(t *testing.T) {
 	keyed.IdempotencyKey = "k"
 	bad, _ := node(t, cut)
 	leaderless, _ := node(t, refuse(fault.NoLeader))
-	for name, other := range map[string]string{"nobody": nobody(t), "a node without a leader": leaderless} {
+	for name, other := range map[string]string{"nobody": dialtest.Refused(t), "a node without a leader": leaderless} {
 		if _, _, err := client(t, bad, other).Register(t.Context(), &keyed); fault.Of(err) != fault.OutcomeUnknown {
 			t.Errorf("with %s beside it: %v", name, err)
 		}
@@ -250,7 +235,7 @@ func TestAKeyedWriteIsUnknownWhenOnlyItsRepetitionIsRefused(t *testing.T) {
 }
 
 func TestErrorsSayWhichNodeAndWhatToDo(t *testing.T) {
-	first, second := nobody(t), nobody(t)
+	first, second := dialtest.Refused(t), dialtest.Refused(t)
 	_, _, err := client(t, first, second).Status(t.Context(), &StatusRequest{})
 	e, ok := errors.AsType[*fault.Error](err)
 	if !ok || e.Kind != fault.Unreachable || !strings.Contains(e.Message, first) || !strings.Contains(e.Message, second) || e.Hint == "" {

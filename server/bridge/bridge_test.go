@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/netdial/dialtest"
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/pipe"
@@ -162,7 +163,7 @@ func (c *client) open() {
 
 func TestARequestGoesToTheNextNodeWhenItReachedNobody(t *testing.T) {
 	down, up := newNode(t, "a", nil), newNode(t, "s", nil)
-	down.Close()
+	down.URL = "http://" + dialtest.Refused(t)
 	c := start(t, down, up)
 	c.open()
 	c.say(call)

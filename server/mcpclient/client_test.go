@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/netdial/dialtest"
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -64,12 +64,7 @@ func write(w http.ResponseWriter, events ...sse.Event) {
 }
 
 func TestAnAddressThatIsDownIsPassedOver(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	down := "http://" + l.Addr().String()
-	l.Close()
+	down := "http://" + dialtest.Refused(t)
 	up := start(t, func(w http.ResponseWriter, _ *http.Request, m *mcp.Message) {
 		_, _ = w.Write(mcp.Answer(m.ID(), []byte(`{"x":1}`)).Bytes())
 	})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/internal/netdial/dialtest"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -111,16 +112,12 @@ func TestDoctorAsksEveryOtherNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer listener.Close()
-	gone, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	gone.Close()
+	gone := dialtest.Refused(t)
 	c := config.Default()
-	c.Cluster.Join = []string{listener.Addr().String(), gone.Addr().String(), c.PeerAddr()}
+	c.Cluster.Join = []string{listener.Addr().String(), gone, c.PeerAddr()}
 	a, _, _ := clitest.NewApp()
 	got := findings(checkPeers(t.Context(), a, &c))
-	if !strings.Contains(got, "ok "+listener.Addr().String()+" is reachable\n") || !strings.Contains(got, "warn "+gone.Addr().String()) || strings.Count(got, "\n") != 2 {
+	if !strings.Contains(got, "ok "+listener.Addr().String()+" is reachable\n") || !strings.Contains(got, "warn "+gone) || strings.Count(got, "\n") != 2 {
 		t.Errorf("got\n%s", got)
 	}
 }
