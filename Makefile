@@ -32,10 +32,10 @@ NOT_UNIT := /test/(administration|dist|e2e|frameworks|openapi|policy|proof|s3)(/
 UNIT      = $(call packages,./...,$(NOT_UNIT))
 # The packages on the path of a tool call, and all packages that start goroutines. The transcripts take
 # longest, so they start first.
-CALL_PATH  := ./test/transcripts ./server/upstream/... ./server ./server/front/... ./server/router ./server/session ./server/door
+CALL_PATH  := ./test/transcripts ./server/upstreams/upstream/... ./server ./server/calls/frontend/... ./server/calls/router ./server/calls/session ./server/calls/dispatch
 CONCURRENT := ./test/transcripts ./raftnode/... ./server/... ./internal/... ./snapshot/... ./test/model/...
 # The packages that have tests with the build tag failpoint.
-FAILPOINTS := ./internal/failpoint ./snapshot ./snapshot/recovery ./server/archive ./raftnode
+FAILPOINTS := ./internal/failpoint ./snapshot ./snapshot/recovery ./server/operations/archive ./raftnode
 
 .DEFAULT_GOAL := help
 include test/make/check.mk test/make/install.mk test/make/tasks.mk test/make/proofs.mk test/make/bench.mk
@@ -53,7 +53,7 @@ run: build ## build, start a three-node cluster on loopback and print the next s
 
 .PHONY: quick
 quick: ## test the router, the dispatcher and the transcripts, or the packages in PKG
-	$(GO) test -short -run '^Test' $(or $(PKG),./server/router ./server/door ./test/transcripts)
+	$(GO) test -short -run '^Test' $(or $(PKG),./server/calls/router ./server/calls/dispatch ./test/transcripts)
 
 .PHONY: test
 test: $(CI_PROGRAMS) ## run the unit, property and cluster tests with short iteration counts; needs only Go
@@ -103,7 +103,7 @@ arch: ## check the layers, the owners of dependencies and the purity of the stat
 
 .PHONY: examples
 examples: ## run every command of the manual and the help pages against real nodes
-	$(GO) test -run '^TestExamples$$' ./cmd/mcpraft
+	$(GO) test -run '^TestExamples$$' ./cmd/mcpraft/scripttest
 
 .PHONY: policy
 policy: ## check random calls and random administration against their models, for about a minute

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/internal/rest"
+	"github.com/mcpraft/mcpraft/internal/text/redact"
 )
 
 // This file handles the changes that can be a protection as well as an intruder's work. The restored version

@@ -8,7 +8,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/rest"
-	"github.com/mcpraft/mcpraft/internal/samplekind"
+	"github.com/mcpraft/mcpraft/test/kit/samplekind"
 )
 
 // suspendable lists the types whose merge calls Conflicts, and makes the record unavailable.

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/redact"
+	"github.com/mcpraft/mcpraft/internal/text/redact"
 )
 
 // This file describes the changes that a restore undoes. It names every field that differs.

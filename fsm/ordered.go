@@ -5,7 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/mcpraft/mcpraft/internal/durable"
+	"github.com/mcpraft/mcpraft/internal/storage/durable"
 )
 
 // orderedFS syncs a directory before Pebble creates a marker file in it. Pebble creates a manifest,

@@ -14,7 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/samplekind"
+	"github.com/mcpraft/mcpraft/test/kit/samplekind"
 )
 
 func init() { record.Kinds = append(record.Kinds, samplekind.NoticeKind) }

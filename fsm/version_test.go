@@ -15,7 +15,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/samplekind"
+	"github.com/mcpraft/mcpraft/test/kit/samplekind"
 )
 
 // released is the cluster version of the newest release. What its members cannot read

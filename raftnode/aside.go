@@ -10,9 +10,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/internal/storage/durable"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
 )
 
 // An unfinishedRestore is the only field of node.json while the directory's contents are replaced.

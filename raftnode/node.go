@@ -14,13 +14,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/internal/atrest"
-	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/peerop"
+	"github.com/mcpraft/mcpraft/internal/storage/atrest"
+	"github.com/mcpraft/mcpraft/internal/storage/durable"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/logstore"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/raftnode/peerop"
 )
 
 // maxForwards limits the batches in flight to the leader.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/prereq"
+	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
 const serviceUser = 4242

@@ -13,7 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/peerop"
+	"github.com/mcpraft/mcpraft/raftnode/peerop"
 	"github.com/mcpraft/mcpraft/test/model/memnet"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/aligned"
 	"github.com/mcpraft/mcpraft/internal/wait"
+	"github.com/mcpraft/mcpraft/internal/wait/aligned"
 	"github.com/mcpraft/mcpraft/raftnode/logstore"
 )
 

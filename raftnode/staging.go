@@ -8,9 +8,9 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/storage/durable"
 )
 
 // Names in a data directory that hold no data of the current node (docs/format/data-directory.md).

@@ -8,13 +8,13 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/admin"
+	"github.com/mcpraft/mcpraft/server/admin/console"
+	"github.com/mcpraft/mcpraft/server/admin/denials"
+	"github.com/mcpraft/mcpraft/server/admin/portal"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/audit"
-	"github.com/mcpraft/mcpraft/server/console"
-	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/admin/connectpage"
-	"github.com/mcpraft/mcpraft/server/internal/admin/denials"
-	"github.com/mcpraft/mcpraft/server/internal/observability/nodemetrics"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/observability/audit"
+	"github.com/mcpraft/mcpraft/server/observability/nodemetrics"
 )
 
 // buildAdmin creates the admin API and its port, and registers the leader tasks that use the API.
@@ -118,7 +118,7 @@ const portalSince = 4
 
 // portalPages returns the handler of the pages on the MCP port.
 func (s *dataPlane) portalPages() func(http.ResponseWriter, *http.Request, string, *exchange.Request) {
-	c := required(connectpage.Config{
+	c := required(portal.Config{
 		Replica:     s.node,
 		Auth:        s.auth,
 		Access:      s.access,
@@ -135,7 +135,7 @@ func (s *dataPlane) portalPages() func(http.ResponseWriter, *http.Request, strin
 	if s.c.Auth.SignIn.Enabled() {
 		c.SignIns, c.Denied = s.signIns, s.audit.Operation
 	}
-	return connectpage.New(c).Serve
+	return portal.New(c).Serve
 }
 
 // approvalLink returns the page on which a person decides an approval. During an upgrade it is in the
@@ -145,17 +145,17 @@ func (s *dataPlane) approvalLink(id record.ApprovalID) string {
 	if s.c.Gateway.ConsoleURL != "" || noSignIn || s.node.ClusterVersion() < portalSince {
 		return s.consoleLink(id.String())
 	}
-	return s.publicURL() + connectpage.ApprovalPath(id)
+	return s.publicURL() + portal.ApprovalPath(id)
 }
 
 func (s *dataPlane) consoleLink(id string) string { return s.consoleURL() + "#/approvals/" + id }
 
-func (s *Server) portalNode() connectpage.Node { return portalNode{s} }
+func (s *Server) portalNode() portal.Node { return portalNode{s} }
 
 // portalNode gives the portal the parts of a Server that are built after the data plane.
 type portalNode struct{ s *Server }
 
-func (n portalNode) Approver(credentials string, q *exchange.Request) connectpage.Approver {
+func (n portalNode) Approver(credentials string, q *exchange.Request) portal.Approver {
 	return n.s.api.Approver(credentials, q)
 }
 

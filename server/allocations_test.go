@@ -22,8 +22,8 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/auth"
-	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
 )
 
 // TestAToolCallStaysWithinItsAllocationBudget guards the speed of the call path with counts, which do not

@@ -12,14 +12,14 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/mcp"
-	"github.com/mcpraft/mcpraft/trail"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/observability/auditstore"
 )
 
 // rowsOf are the rows of a chain, as texts: who did what to what, and how it ended.
-func rowsOf(t *testing.T, dir, chain string) (list []string, rows []trail.Row) {
+func rowsOf(t *testing.T, dir, chain string) (list []string, rows []auditstore.Row) {
 	t.Helper()
-	for b, err := range trail.Plain.Blocks(filepath.Join(dir, "audit", chain), nil) {
+	for b, err := range auditstore.Plain.Blocks(filepath.Join(dir, "audit", chain), nil) {
 		if err != nil {
 			t.Fatal(err)
 		}

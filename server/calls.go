@@ -12,21 +12,21 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/atrest"
+	"github.com/mcpraft/mcpraft/internal/storage/atrest"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/cache"
-	"github.com/mcpraft/mcpraft/server/catalog"
-	"github.com/mcpraft/mcpraft/server/door"
-	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/front"
-	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
-	"github.com/mcpraft/mcpraft/server/internal/base/configgate"
-	"github.com/mcpraft/mcpraft/server/internal/calls/largecall"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/upstreamcache"
-	"github.com/mcpraft/mcpraft/server/router"
-	"github.com/mcpraft/mcpraft/server/session"
+	"github.com/mcpraft/mcpraft/server/base/capacity"
+	"github.com/mcpraft/mcpraft/server/base/configgate"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/calls/cache"
+	"github.com/mcpraft/mcpraft/server/calls/dispatch"
+	"github.com/mcpraft/mcpraft/server/calls/frontend"
+	"github.com/mcpraft/mcpraft/server/calls/largecall"
+	"github.com/mcpraft/mcpraft/server/calls/router"
+	"github.com/mcpraft/mcpraft/server/calls/session"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstreamcache"
 )
 
 // One principal can open sessionBurst sessions at once on a node, and sessionRate per second after
@@ -39,7 +39,7 @@ const (
 // buildGateway creates the path of a call, from the upstreams to the frontend.
 func (s *dataPlane) buildGateway(self record.Principal) error {
 	budget := capacity.NewMessageBytes(s.registry, s.capacity)
-	upstreamRecords := upstreamcache.New(s.node, door.NoServer)
+	upstreamRecords := upstreamcache.New(s.node, dispatch.NoServer)
 	s.buildSessions(self)
 	if err := s.buildUpstreams(self, upstreamRecords, budget); err != nil {
 		return err
@@ -87,7 +87,7 @@ func (s *dataPlane) buildSessions(self record.Principal) {
 
 func (s *dataPlane) buildDispatcher(upstreamRecords *upstreamcache.Cache) {
 	s.gate = &configgate.Gate{Source: s.node, Load: s.rules.Load}
-	s.door = door.New(required(door.Config{
+	s.door = dispatch.New(required(dispatch.Config{
 		Gate:         s.gate,
 		Upstreams:    s.upstreams,
 		Accounts:     s.upstreams,
@@ -148,13 +148,13 @@ func (s *dataPlane) buildRouter(self record.Principal) {
 	s.node.Duty("session expiry", expiry.Run)
 }
 
-func (s *dataPlane) buildFrontend(budget front.Budget) (err error) {
+func (s *dataPlane) buildFrontend(budget frontend.Budget) (err error) {
 	g := s.c.Gateway
 	attach := s.router.Attach
 	if !g.ClientProcesses {
 		attach = nil
 	}
-	s.front, err = front.New(required(front.Config{
+	s.front, err = frontend.New(required(frontend.Config{
 		Attach:              attach,
 		Node:                s.c.Node.Node,
 		Handler:             s.router,

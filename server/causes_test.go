@@ -19,12 +19,12 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/cause"
-	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/catalog"
-	"github.com/mcpraft/mcpraft/server/mcp"
-	"github.com/mcpraft/mcpraft/trail"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/observability/auditstore"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
 )
 
 // A failingNode has a mock upstream whose tools fail in the way that their names state.
@@ -198,25 +198,25 @@ func TestEachCauseComesFromARealFailure(t *testing.T) {
 		}
 	}
 	for _, c := range []struct{ server, tool, cause, status, summary string }{
-		{"crm", "limited", cause.Denied, "denied", "Rate limit closed was exceeded"},
-		{"crm", "refund", cause.Denied, "denied", "Guardrail never blocked the call"},
-		{"crm", "get", cause.Denied, "denied", "Guardrail leaks withheld the result"},
-		{"crm", "mismatched-header", cause.InvalidRequest, "not sent", "invalid"},
-		{"", "nothing", cause.UnknownName, "not sent", "No tool has this name"},
-		{"desk", "get", cause.LoginRequired, "not sent", "connected to desk"},
-		{"typo", "get", cause.DNS, "not sent", "host name of typo"},
-		{"stopped", "get", cause.Connect, "not sent", "connect to stopped"},
-		{"untrusted", "get", cause.TLS, "not sent", "handshake with untrusted"},
-		{"off", "get", cause.Unavailable, "not sent", "off is disabled"},
-		{"crm", "500", cause.HTTPStatus, "may have run", "crm responded with HTTP 500"},
-		{"crm", "403", cause.HTTPStatus, "failed", "crm responded with HTTP 403"},
-		{"crm", "rpc", cause.RPCError, "failed", "error -32000"},
-		{"crm", "reject", cause.ToolError, "tool error", "reported an error"},
-		{"crm", "html", cause.BadResponse, "may have run", "other than MCP"},
-		{"crm", "garbage", cause.BadResponse, "may have run", "malformed HTTP"},
-		{"crm", "drop", cause.ConnectionLost, "may have run", "connection to crm was lost"},
-		{"files", "get", cause.ProcessExited, "may have run", "process of files"},
-		{"hasty", "slow", cause.Timeout, "may have run", "hasty did not respond"},
+		{"crm", "limited", callcause.Denied, "denied", "Rate limit closed was exceeded"},
+		{"crm", "refund", callcause.Denied, "denied", "Guardrail never blocked the call"},
+		{"crm", "get", callcause.Denied, "denied", "Guardrail leaks withheld the result"},
+		{"crm", "mismatched-header", callcause.InvalidRequest, "not sent", "invalid"},
+		{"", "nothing", callcause.UnknownName, "not sent", "No tool has this name"},
+		{"desk", "get", callcause.LoginRequired, "not sent", "connected to desk"},
+		{"typo", "get", callcause.DNS, "not sent", "host name of typo"},
+		{"stopped", "get", callcause.Connect, "not sent", "connect to stopped"},
+		{"untrusted", "get", callcause.TLS, "not sent", "handshake with untrusted"},
+		{"off", "get", callcause.Unavailable, "not sent", "off is disabled"},
+		{"crm", "500", callcause.HTTPStatus, "may have run", "crm responded with HTTP 500"},
+		{"crm", "403", callcause.HTTPStatus, "failed", "crm responded with HTTP 403"},
+		{"crm", "rpc", callcause.RPCError, "failed", "error -32000"},
+		{"crm", "reject", callcause.ToolError, "tool error", "reported an error"},
+		{"crm", "html", callcause.BadResponse, "may have run", "other than MCP"},
+		{"crm", "garbage", callcause.BadResponse, "may have run", "malformed HTTP"},
+		{"crm", "drop", callcause.ConnectionLost, "may have run", "connection to crm was lost"},
+		{"files", "get", callcause.ProcessExited, "may have run", "process of files"},
+		{"hasty", "slow", callcause.Timeout, "may have run", "hasty did not respond"},
 	} {
 		if response := n.send(t.Context(), c.server, c.tool); strings.Contains(response, `"cause`) {
 			t.Errorf("the client received the cause: %s", response)
@@ -234,27 +234,27 @@ func TestEachCauseComesFromARealFailure(t *testing.T) {
 	calling.Go(func() { n.send(ctx, "small", "hang") })
 	<-n.hanging
 	n.send(ctx, "small", "send")
-	check(n, "small.send", cause.Overloaded, "not sent", "no capacity")
+	check(n, "small.send", callcause.Overloaded, "not sent", "no capacity")
 	disconnect()
-	check(n, "small.hang", cause.Canceled, "canceled", "canceled")
+	check(n, "small.hang", callcause.Canceled, "canceled", "canceled")
 
 	panics.Store(true)
 	n.send(t.Context(), "bug", "get")
 	panics.Store(false)
-	check(n, "bug.get", cause.Internal, "may have run", "internal error")
+	check(n, "bug.get", callcause.Internal, "may have run", "internal error")
 
 	strict := startFailingNode(t, nil) // does not allow the loopback address of its own mock
 	strict.send(t.Context(), "crm", "get")
-	check(strict, "crm.get", cause.AddressBlocked, "not sent", "address of crm")
+	check(strict, "crm.get", callcause.AddressBlocked, "not sent", "address of crm")
 
 	calling.Go(func() { n.send(t.Context(), "crm", "hang") })
 	<-n.hanging
 	n.end(t)
 	calling.Wait()
 	_, rows := rowsOf(t, n.dir, "n1")
-	seen[cause.NodeLost] = slices.ContainsFunc(rows, func(r trail.Row) bool { return r.Resource == "crm/hang" && r.Details.Cause == cause.NodeLost })
-	for _, code := range cause.All() {
-		if code = cause.General(code); !seen[code] && code != cause.AwaitingApproval { // test/cluster covers the rest
+	seen[callcause.NodeLost] = slices.ContainsFunc(rows, func(r auditstore.Row) bool { return r.Resource == "crm/hang" && r.Details.Cause == callcause.NodeLost })
+	for _, code := range callcause.All() {
+		if code = callcause.General(code); !seen[code] && code != callcause.AwaitingApproval { // test/cluster covers the rest
 			t.Errorf("no failure had the cause %s", code)
 		}
 	}

@@ -7,14 +7,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/expiry"
+	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
 )
 
 func TestReadableCertificatesHaveMetrics(t *testing.T) {
 	t.Parallel()
 	c := testConfig(t, t.TempDir())
 	leaf := &x509.Certificate{NotBefore: time.Unix(1000, 0), NotAfter: time.Unix(4000, 0)}
-	c.Certificates = []expiry.Source{
+	c.Certificates = []certexpiry.Source{
 		{Setting: "listen.mcp.tls", Load: func() (_, _ []*x509.Certificate, _ error) { return []*x509.Certificate{leaf}, nil, nil }},
 		{Setting: "cache.redis.cert_file", Load: func() (_, _ []*x509.Certificate, _ error) { return nil, nil, errors.New("no such file") }},
 	}

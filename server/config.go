@@ -9,20 +9,20 @@ import (
 	"net"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/expiry"
-	"github.com/mcpraft/mcpraft/internal/process"
-	"github.com/mcpraft/mcpraft/internal/recent"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/archive"
-	"github.com/mcpraft/mcpraft/server/auth"
-	"github.com/mcpraft/mcpraft/server/cache"
-	"github.com/mcpraft/mcpraft/server/credential"
-	"github.com/mcpraft/mcpraft/server/custody"
-	"github.com/mcpraft/mcpraft/server/front"
-	"github.com/mcpraft/mcpraft/server/sink"
-	"github.com/mcpraft/mcpraft/server/upstream"
+	"github.com/mcpraft/mcpraft/server/calls/cache"
+	"github.com/mcpraft/mcpraft/server/calls/frontend"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/observability/auditsink"
+	"github.com/mcpraft/mcpraft/server/observability/logbuffer"
+	"github.com/mcpraft/mcpraft/server/operations/archive"
+	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
+	"github.com/mcpraft/mcpraft/server/operations/keymanager"
+	"github.com/mcpraft/mcpraft/server/upstreams/credential"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 )
 
 // DefaultDrain is the default time that shutdown waits for requests in flight.
@@ -41,26 +41,26 @@ type Config struct {
 	TCP      net.Listener // serves MCP over TCP; nil disables it
 	TCPTLS   *tls.Config  // like MCPTLS
 
-	Certificates []expiry.Source // the certificate files whose expiry the server reports; each needs a distinct Setting
+	Certificates []certexpiry.Source // the certificate files whose expiry the server reports; each needs a distinct Setting
 
-	Auth        auth.Options    // authentication and the cluster's root keys
-	Keys        custody.Options // key monitoring and reporting
-	Gateway     Gateway         // the MCP data plane
-	Cache       cache.Options   // the response cache; zero disables it
-	Sinks       []sink.Options  // external destinations for audit events
-	NftFile     string          // file to which nftables rules are written; "" disables it
-	Backup      archive.Options // destination of backups and the log archive; zero disables them
-	Traces      trace.Options   // New sets Registerer and Logger
-	Seed        *Seed           // initial settings if this node bootstraps a cluster; nil means defaults
-	State       StateDirectory  // configuration documents that the cluster applies
-	Drain       time.Duration   // shutdown wait for requests in flight, excluding handoverTimeout; 0 means DefaultDrain
-	MemoryLimit int64           // soft limit in bytes; 0 means GOMEMLIMIT or a share of the machine; negative leaves it unchanged
-	Logger      *slog.Logger    // nil discards logs
-	Settings    string          // the configuration for diagnostics, with origins and without secrets
-	Condition   func(string)    // receives a one-line node status on each change; may be nil
-	Log         *recent.Lines   // recent output of Logger; nil makes it unavailable
-	Waiting     func(why error) // called during New with the reason for a delay, then with nil; may be nil
-	Source      ConfigSource    // enables reloads and comparisons between nodes; may be nil
+	Auth        auth.Options        // authentication and the cluster's root keys
+	Keys        keymanager.Options  // key monitoring and reporting
+	Gateway     Gateway             // the MCP data plane
+	Cache       cache.Options       // the response cache; zero disables it
+	Sinks       []auditsink.Options // external destinations for audit events
+	NftFile     string              // file to which nftables rules are written; "" disables it
+	Backup      archive.Options     // destination of backups and the log archive; zero disables them
+	Traces      trace.Options       // New sets Registerer and Logger
+	Seed        *Seed               // initial settings if this node bootstraps a cluster; nil means defaults
+	State       StateDirectory      // configuration documents that the cluster applies
+	Drain       time.Duration       // shutdown wait for requests in flight, excluding handoverTimeout; 0 means DefaultDrain
+	MemoryLimit int64               // soft limit in bytes; 0 means GOMEMLIMIT or a share of the machine; negative leaves it unchanged
+	Logger      *slog.Logger        // nil discards logs
+	Settings    string              // the configuration for diagnostics, with origins and without secrets
+	Condition   func(string)        // receives a one-line node status on each change; may be nil
+	Log         *logbuffer.Lines    // recent output of Logger; nil makes it unavailable
+	Waiting     func(why error)     // called during New with the reason for a delay, then with nil; may be nil
+	Source      ConfigSource        // enables reloads and comparisons between nodes; may be nil
 
 	descriptors int64 // replaces the process's limit on file descriptors in tests
 }
@@ -111,13 +111,13 @@ func (c Config) withDefaults() Config {
 type Gateway struct {
 	Origins             []string     // allowed browser origins, as scheme://host[:port]
 	Proxies             auth.Proxies // trusted proxies in front of the MCP and admin ports
-	Requests            int          // concurrent client requests; 0 means front.DefaultRequests
-	StreamsPerPrincipal int          // concurrent streams per caller; 0 means front.DefaultStreamsPerPrincipal
+	Requests            int          // concurrent client requests; 0 means frontend.DefaultRequests
+	StreamsPerPrincipal int          // concurrent streams per caller; 0 means frontend.DefaultStreamsPerPrincipal
 	SSE                 bool         // enables HTTP+SSE
 	NoAppNames          bool         // disables the unprefixed tool names that MCP Apps call
 
-	MaxRequestSize int           // bytes per client message; 0 means front.MaxBody
-	IdleTimeout    time.Duration // of HTTP connections to the MCP and admin ports; 0 means front.DefaultIdleTimeout
+	MaxRequestSize int           // bytes per client message; 0 means frontend.MaxBody
+	IdleTimeout    time.Duration // of HTTP connections to the MCP and admin ports; 0 means frontend.DefaultIdleTimeout
 
 	StreamAfter    time.Duration              // delay before a response becomes an event stream; 0 depends on the client
 	RequestTimeout time.Duration              // per upstream request; 0 means upstream.DefaultTimeout
@@ -156,7 +156,7 @@ type Gateway struct {
 func (g *Gateway) Validate() error {
 	var errs []error
 	for _, origin := range g.Origins {
-		if _, err := front.ParseOrigin(origin); err != nil {
+		if _, err := frontend.ParseOrigin(origin); err != nil {
 			errs = append(errs, err)
 		}
 	}

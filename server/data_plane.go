@@ -12,46 +12,46 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/atrest"
-	"github.com/mcpraft/mcpraft/internal/outbound"
-	"github.com/mcpraft/mcpraft/internal/process"
+	"github.com/mcpraft/mcpraft/internal/net/outbound"
+	"github.com/mcpraft/mcpraft/internal/storage/atrest"
 	"github.com/mcpraft/mcpraft/internal/trace"
-	"github.com/mcpraft/mcpraft/server/access"
-	"github.com/mcpraft/mcpraft/server/audit"
-	"github.com/mcpraft/mcpraft/server/auth"
-	"github.com/mcpraft/mcpraft/server/cache"
-	"github.com/mcpraft/mcpraft/server/catalog"
-	"github.com/mcpraft/mcpraft/server/credential"
-	"github.com/mcpraft/mcpraft/server/door"
-	"github.com/mcpraft/mcpraft/server/firewall"
-	"github.com/mcpraft/mcpraft/server/front"
-	"github.com/mcpraft/mcpraft/server/internal/admin/connectpage"
-	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
-	"github.com/mcpraft/mcpraft/server/internal/base/configgate"
-	"github.com/mcpraft/mcpraft/server/internal/base/handoff"
-	"github.com/mcpraft/mcpraft/server/internal/base/port"
-	"github.com/mcpraft/mcpraft/server/internal/base/reload"
-	"github.com/mcpraft/mcpraft/server/internal/calls/largecall"
-	"github.com/mcpraft/mcpraft/server/internal/identity/authserver"
-	"github.com/mcpraft/mcpraft/server/internal/identity/challenges"
-	"github.com/mcpraft/mcpraft/server/internal/identity/provisioning"
-	"github.com/mcpraft/mcpraft/server/internal/identity/scim"
-	"github.com/mcpraft/mcpraft/server/internal/identity/users"
-	"github.com/mcpraft/mcpraft/server/internal/observability/problems"
-	"github.com/mcpraft/mcpraft/server/internal/observability/usage"
-	"github.com/mcpraft/mcpraft/server/internal/policy/approval"
-	"github.com/mcpraft/mcpraft/server/internal/policy/guardrail"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/catalogrelay"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/commands"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/lastseen"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/listings"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/sources"
-	"github.com/mcpraft/mcpraft/server/limit"
-	"github.com/mcpraft/mcpraft/server/placement"
-	"github.com/mcpraft/mcpraft/server/router"
-	"github.com/mcpraft/mcpraft/server/session"
-	"github.com/mcpraft/mcpraft/server/upstream"
+	"github.com/mcpraft/mcpraft/server/admin/portal"
+	"github.com/mcpraft/mcpraft/server/base/capacity"
+	"github.com/mcpraft/mcpraft/server/base/configgate"
+	"github.com/mcpraft/mcpraft/server/base/handoff"
+	"github.com/mcpraft/mcpraft/server/base/port"
+	"github.com/mcpraft/mcpraft/server/base/reload"
+	"github.com/mcpraft/mcpraft/server/calls/cache"
+	"github.com/mcpraft/mcpraft/server/calls/dispatch"
+	"github.com/mcpraft/mcpraft/server/calls/frontend"
+	"github.com/mcpraft/mcpraft/server/calls/largecall"
+	"github.com/mcpraft/mcpraft/server/calls/router"
+	"github.com/mcpraft/mcpraft/server/calls/session"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/authserver"
+	"github.com/mcpraft/mcpraft/server/identity/challenges"
+	"github.com/mcpraft/mcpraft/server/identity/provisioning"
+	"github.com/mcpraft/mcpraft/server/identity/scim"
+	"github.com/mcpraft/mcpraft/server/identity/users"
+	"github.com/mcpraft/mcpraft/server/observability/audit"
+	"github.com/mcpraft/mcpraft/server/observability/problems"
+	"github.com/mcpraft/mcpraft/server/observability/usage"
+	"github.com/mcpraft/mcpraft/server/policy/access"
+	"github.com/mcpraft/mcpraft/server/policy/approval"
+	"github.com/mcpraft/mcpraft/server/policy/firewall"
+	"github.com/mcpraft/mcpraft/server/policy/guardrail"
+	"github.com/mcpraft/mcpraft/server/policy/ratelimit"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalogrelay"
+	"github.com/mcpraft/mcpraft/server/upstreams/commands"
+	"github.com/mcpraft/mcpraft/server/upstreams/credential"
+	"github.com/mcpraft/mcpraft/server/upstreams/lastseen"
+	"github.com/mcpraft/mcpraft/server/upstreams/listings"
+	"github.com/mcpraft/mcpraft/server/upstreams/placement"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
+	"github.com/mcpraft/mcpraft/server/upstreams/sources"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
+	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
 )
 
 // A dataPlane holds the components that serve MCP and enforce policy. A Server and a Simulation
@@ -75,13 +75,13 @@ type dataPlane struct {
 	usage           *usage.Recorder
 	firewall        *firewall.Firewall
 	challenges      *challenges.Broadcaster
-	limits          *limit.Limits
+	limits          *ratelimit.Limits
 	guardrails      *guardrail.Guardrails
 	approvals       *approval.Approvals
 	sources         *sources.Sources
 	handoffs        *handoff.Table
 	credentials     *credential.Credentials
-	accounts        *connection.Manager // users' accounts at upstreams
+	accounts        *useraccount.Manager // users' accounts at upstreams
 	signIns         *authserver.Server
 	listings        *listings.Index
 	sessionMetrics  *session.Metrics
@@ -94,14 +94,14 @@ type dataPlane struct {
 	outcomes        *problems.Tracker
 	rules           *reload.Table
 	gate            *configgate.Gate // holds back messages while a new configuration is loaded
-	door            *door.Door       // dispatcher to the upstreams
+	door            *dispatch.Door   // dispatcher to the upstreams
 	cache           *cache.Cache
 	catalog         *catalog.Catalog
 	largeCalls      *largecall.Calls
 	changeForwarder *catalogrelay.Forwarder
 	refreshUpstream func(ctx context.Context, alias string) (failure string, err error)
 	router          *router.Router
-	front           *front.Front
+	front           *frontend.Front
 	tracer          *trace.Tracer // nil if tracing is off
 	clients         []*port.Port  // MCP ports: HTTP and, if enabled, TCP
 
@@ -117,7 +117,7 @@ type dataPlane struct {
 // A dataPlaneOwner is the rest of the process: a Server or a Simulation.
 type dataPlaneOwner interface {
 	// authenticator returns the authenticator of MCP clients.
-	authenticator() front.Authenticator
+	authenticator() frontend.Authenticator
 	// storeOptions returns the options of the local session store.
 	storeOptions() fsm.Options
 	// passes reports whether a health probe passes.
@@ -131,13 +131,13 @@ type dataPlaneOwner interface {
 	// exported returns the last event of an audit chain that all required sinks have.
 	exported(chain string) uint64
 	// portalNode returns the rest of the node for the portal, or nil if there is no portal.
-	portalNode() connectpage.Node
+	portalNode() portal.Node
 }
 
 // A clusterNode is the part of a raftnode.Node that the data plane uses.
 type clusterNode interface {
 	session.Node
-	limit.Node
+	ratelimit.Node
 	firewall.Peers
 	configgate.Source
 

@@ -18,9 +18,9 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/cache"
-	"github.com/mcpraft/mcpraft/server/catalog"
-	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/calls/cache"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 )
 
 // plantedToken has the format of a GitHub token. leakOf identifies it in any spelling that

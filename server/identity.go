@@ -7,18 +7,18 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/oauth"
-	"github.com/mcpraft/mcpraft/internal/outbound"
-	"github.com/mcpraft/mcpraft/server/audit"
-	"github.com/mcpraft/mcpraft/server/auth"
-	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/front"
-	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
-	"github.com/mcpraft/mcpraft/server/internal/identity/authserver"
-	"github.com/mcpraft/mcpraft/server/internal/identity/challenges"
-	"github.com/mcpraft/mcpraft/server/internal/identity/provisioning"
-	"github.com/mcpraft/mcpraft/server/internal/identity/scim"
-	"github.com/mcpraft/mcpraft/server/internal/identity/users"
+	"github.com/mcpraft/mcpraft/internal/net/oauth"
+	"github.com/mcpraft/mcpraft/internal/net/outbound"
+	"github.com/mcpraft/mcpraft/server/base/capacity"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/calls/frontend"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/authserver"
+	"github.com/mcpraft/mcpraft/server/identity/challenges"
+	"github.com/mcpraft/mcpraft/server/identity/provisioning"
+	"github.com/mcpraft/mcpraft/server/identity/scim"
+	"github.com/mcpraft/mcpraft/server/identity/users"
+	"github.com/mcpraft/mcpraft/server/observability/audit"
 )
 
 // buildAuth creates authentication, and the review of provisioned users.
@@ -57,7 +57,7 @@ func (s *dataPlane) buildAuth(self record.Principal) (err error) {
 
 func (s *dataPlane) binder() auth.Binder { return s.c.Auth.Issuers }
 
-func (s *Server) authenticator() front.Authenticator { return s.auth }
+func (s *Server) authenticator() frontend.Authenticator { return s.auth }
 
 // buildSignIns creates the authorization server.
 func (s *dataPlane) buildSignIns(self record.Principal) {
@@ -89,7 +89,7 @@ func (s *dataPlane) oauthEndpoints() func(http.ResponseWriter, *http.Request, st
 }
 
 // scimEndpoints returns the handler for SCIM on the MCP port, or nil if no issuer provisions.
-func (s *dataPlane) scimEndpoints() front.SCIMHandler {
+func (s *dataPlane) scimEndpoints() frontend.SCIMHandler {
 	var issuers []scim.Issuer
 	for _, i := range s.c.Auth.Issuers {
 		if i.SCIM != nil {

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/server/base/pipe"
 )
 
 // A client is a user's session or connection for one upstream. Its methods return when the cluster is at rest, so

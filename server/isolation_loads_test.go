@@ -11,11 +11,11 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/notation"
-	"github.com/mcpraft/mcpraft/internal/oauth"
-	"github.com/mcpraft/mcpraft/internal/oauthtest"
-	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
+	"github.com/mcpraft/mcpraft/internal/net/oauth"
+	"github.com/mcpraft/mcpraft/internal/text/notation"
+	"github.com/mcpraft/mcpraft/server/base/capacity"
+	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
 
 // A load saturates one limit.
@@ -266,15 +266,15 @@ func addHungProvider(w *world) {
 		view := must(w.cluster.View())
 		defer view.Close()
 		u := must(view.Upstream(0, alias))
-		c := must(accounts.Configure(w.ctx, connection.Setup{Query: oauth.Query{URL: "http://" + resourceAddr + "/mcp"}, Name: alias, Alias: alias}, new(record.Credential)))
+		c := must(accounts.Configure(w.ctx, useraccount.Setup{Query: oauth.Query{URL: "http://" + resourceAddr + "/mcp"}, Name: alias, Alias: alias}, new(record.Credential)))
 		c.Login.Personal, c.Login.Origins = true, u.Origins()
 		w.commit(&fsm.PutCredential{Credential: c})
 		w.commit(&fsm.PutUpstream{IfRevision: u.Revision, Upstream: record.Upstream{Alias: alias, Transport: u.Transport, URL: u.URL, Credential: alias}})
 		view = must(w.cluster.View())
 		defer view.Close()
 		for _, user := range users {
-			target := must(connection.TargetOf(view, alias, principal(user)))
-			address, attempt, err := accounts.Begin(w.ctx, target, connection.Destination{})
+			target := must(useraccount.TargetOf(view, alias, principal(user)))
+			address, attempt, err := accounts.Begin(w.ctx, target, useraccount.Destination{})
 			back := must(provider.Authorize(must(address, err), user))
 			err = accounts.Finish(w.ctx, target, attempt, back.Query(), func(_ context.Context, c fsm.Command) error { w.commit(c); return nil })
 			w.expect(err == nil, "cannot log in: %v", err)

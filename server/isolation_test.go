@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/server"
-	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
+	"github.com/mcpraft/mcpraft/server/base/capacity"
 )
 
 // inRealTime has the tests for the limits that a Simulation lacks.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 
-	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
 )
 
 func TestNodeAcceptsTokensAfterARestartWithoutTheProvider(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
 // The tests that start a node are not parallel, because they measure or limit the whole process.

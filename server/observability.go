@@ -8,22 +8,22 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/machine"
-	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/raftnode/peerop"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/audit"
-	"github.com/mcpraft/mcpraft/server/catalog"
-	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/observability/nodemetrics"
-	"github.com/mcpraft/mcpraft/server/internal/observability/problems"
-	"github.com/mcpraft/mcpraft/server/internal/observability/usage"
-	"github.com/mcpraft/mcpraft/server/pulse"
-	"github.com/mcpraft/mcpraft/server/session"
-	"github.com/mcpraft/mcpraft/server/sink"
-	"github.com/mcpraft/mcpraft/trail"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/calls/session"
+	"github.com/mcpraft/mcpraft/server/observability/audit"
+	"github.com/mcpraft/mcpraft/server/observability/auditsink"
+	"github.com/mcpraft/mcpraft/server/observability/auditstore"
+	"github.com/mcpraft/mcpraft/server/observability/machine"
+	"github.com/mcpraft/mcpraft/server/observability/nodemetrics"
+	"github.com/mcpraft/mcpraft/server/observability/nodestats"
+	"github.com/mcpraft/mcpraft/server/observability/problems"
+	"github.com/mcpraft/mcpraft/server/observability/usage"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 )
 
 // buildTracing creates the tracer, which is nil if no collector is configured.
@@ -59,11 +59,11 @@ func (s *dataPlane) buildAudit(self record.Principal) (err error) {
 
 // auditDisk returns the audit storage settings, which seal events with the same keys as the node's
 // state.
-func (s *dataPlane) auditDisk() trail.Disk {
+func (s *dataPlane) auditDisk() auditstore.Disk {
 	if keys := s.node.DataKeys(); keys != nil {
-		return trail.Disk{Keys: keys}
+		return auditstore.Disk{Keys: keys}
 	}
-	return trail.Plain
+	return auditstore.Plain
 }
 
 // sessionHash returns the hash by which the admin API identifies a session.
@@ -83,7 +83,7 @@ func (s *Server) newReader() *audit.Reader {
 
 // buildSinks creates the sinks that export audit events.
 func (s *Server) buildSinks(self record.Principal) {
-	s.sinks = sink.New(required(sink.Config{
+	s.sinks = auditsink.New(required(auditsink.Config{
 		Sinks:      s.c.Sinks,
 		Dir:        audit.DirIn(s.c.Node.Dir),
 		Disk:       s.auditDisk(),
@@ -195,12 +195,12 @@ func (s *Server) resetOutcomes(changes []fsm.Change) {
 
 // buildNodeMetrics creates the statistics and the metrics of the node itself.
 func (s *Server) buildNodeMetrics() {
-	s.pulse = pulse.New(machine.New(s.c.Node.Dir).Read, s.app)
+	s.pulse = nodestats.New(machine.New(s.c.Node.Dir).Read, s.app)
 	s.registry.MustRegister(nodemetrics.NewCollector(s.node, s.pulse.Machine, s.c.Node.Binary, s.started))
 }
 
 // app returns this node's application statistics for a sample.
-func (s *Server) app() pulse.App {
+func (s *Server) app() nodestats.App {
 	a := s.front.Sample()
 	status := s.node.Status()
 	a.Raft = adminapi.RaftSample{Role: status.Role, Term: status.Term, Leader: status.Leader, Applied: status.AppliedIndex, Committed: status.CommitIndex}

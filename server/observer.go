@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/operations/membership"
+	"github.com/mcpraft/mcpraft/server/operations/membership"
 )
 
 // Status returns the node's local status; see admin.Observer.

@@ -5,16 +5,16 @@ import (
 	"path/filepath"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/atrest"
+	"github.com/mcpraft/mcpraft/internal/storage/atrest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/archive"
-	"github.com/mcpraft/mcpraft/server/auth"
-	"github.com/mcpraft/mcpraft/server/custody"
-	"github.com/mcpraft/mcpraft/server/internal/operations/certificates"
-	"github.com/mcpraft/mcpraft/server/internal/operations/membership"
-	"github.com/mcpraft/mcpraft/server/internal/operations/seed"
-	"github.com/mcpraft/mcpraft/server/internal/operations/statedir"
-	"github.com/mcpraft/mcpraft/server/turn"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/operations/archive"
+	"github.com/mcpraft/mcpraft/server/operations/certificates"
+	"github.com/mcpraft/mcpraft/server/operations/keymanager"
+	"github.com/mcpraft/mcpraft/server/operations/membership"
+	"github.com/mcpraft/mcpraft/server/operations/restartlock"
+	"github.com/mcpraft/mcpraft/server/operations/seed"
+	"github.com/mcpraft/mcpraft/server/operations/statedir"
 )
 
 // buildOperations creates backups, the key manager, the membership, restart locks and the certificate monitor.
@@ -24,7 +24,7 @@ func (s *Server) buildOperations(self record.Principal) {
 	s.membership = membership.New(required(membership.Config{
 		Node: s.node, Self: s.c.Node.Node, Drain: s.c.Drain, Placement: s.placement, Upstreams: s.upstreams, Running: s.front.Running, Logger: s.log,
 	}))
-	s.restartLocks = &turn.Watcher{Node: s.node, Self: self, Members: s.membership.Members}
+	s.restartLocks = &restartlock.Watcher{Node: s.node, Self: self, Members: s.membership.Members}
 	s.certificates = certificates.NewMonitor(s.node, s.c.Certificates, s.credentials)
 	s.registry.MustRegister(s.certificates)
 }
@@ -76,7 +76,7 @@ func (s *Server) buildArchive(self record.Principal) {
 // buildKeyManager creates this node's key manager. It then registers the leader task that maintains
 // the key ring, which queries the key manager for the other nodes' root keys.
 func (s *Server) buildKeyManager() {
-	c := required(custody.Config{
+	c := required(keymanager.Config{
 		Options:  s.c.Keys,
 		Self:     s.c.Node.Node,
 		Mode:     s.c.Node.Encryption.Mode,
@@ -89,7 +89,7 @@ func (s *Server) buildKeyManager() {
 	if s.c.Backup.Store != nil {
 		c.Backups = s.archiver.Backups
 	}
-	s.custody = custody.New(c)
+	s.custody = keymanager.New(c)
 	s.node.Duty("key ring", s.auth.Rotation().Run)
 }
 

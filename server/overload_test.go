@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
 )
 
 // inSmallWorlds runs test on a node with four request slots and no reserve, with several endpoints and upstreams.

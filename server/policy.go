@@ -5,16 +5,16 @@ import (
 	"context"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
-	"github.com/mcpraft/mcpraft/server/access"
+	"github.com/mcpraft/mcpraft/raftnode/peerop"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/firewall"
-	"github.com/mcpraft/mcpraft/server/internal/policy/approval"
-	"github.com/mcpraft/mcpraft/server/internal/policy/guardrail"
-	"github.com/mcpraft/mcpraft/server/limit"
-	"github.com/mcpraft/mcpraft/server/upstream"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/policy/access"
+	"github.com/mcpraft/mcpraft/server/policy/approval"
+	"github.com/mcpraft/mcpraft/server/policy/firewall"
+	"github.com/mcpraft/mcpraft/server/policy/guardrail"
+	"github.com/mcpraft/mcpraft/server/policy/ratelimit"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 )
 
 // buildAccess creates the access rules.
@@ -67,7 +67,7 @@ func (s *dataPlane) readmit(q *exchange.Request) error {
 
 // buildLimits creates the cluster-wide rate limiter.
 func (s *dataPlane) buildLimits(self record.Principal) {
-	s.limits = limit.New(required(limit.Config{Node: s.node, Self: s.c.Node.Node, Actor: self, Registerer: s.registry, Logger: s.log}))
+	s.limits = ratelimit.New(required(ratelimit.Config{Node: s.node, Self: s.c.Node.Node, Actor: self, Registerer: s.registry, Logger: s.log}))
 	s.limits.SetNameLookup(s.listedName)
 }
 

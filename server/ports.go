@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/front"
-	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
-	"github.com/mcpraft/mcpraft/server/internal/base/port"
+	"github.com/mcpraft/mcpraft/server/base/capacity"
+	"github.com/mcpraft/mcpraft/server/base/port"
+	"github.com/mcpraft/mcpraft/server/calls/frontend"
 )
 
 // Connection timeouts of the admin port. Each route sets its own request deadline.
@@ -52,7 +52,7 @@ func (s *Server) newAdminServer() port.Server {
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       readTimeout,
 		WriteTimeout:      writeTimeout,
-		IdleTimeout:       cmp.Or(s.c.Gateway.IdleTimeout, front.DefaultIdleTimeout),
+		IdleTimeout:       cmp.Or(s.c.Gateway.IdleTimeout, frontend.DefaultIdleTimeout),
 		MaxHeaderBytes:    adminapi.MaxHeaderBytes,
 		ConnState:         port.TrackRequests,
 		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/server/internal/base/port"
+	"github.com/mcpraft/mcpraft/server/base/port"
 )
 
 func TestAFullAdminPortClosesAnIdleConnection(t *testing.T) {

@@ -5,13 +5,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/expiry"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/peerop"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
-	"github.com/mcpraft/mcpraft/server/front"
-	"github.com/mcpraft/mcpraft/server/upstream"
+	"github.com/mcpraft/mcpraft/raftnode/peerop"
+	"github.com/mcpraft/mcpraft/server/calls/frontend"
+	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 )
 
 // opOperation runs a node-local admin API operation on another node (docs/format/peer.md).
@@ -85,31 +85,31 @@ func (s *Server) serveLastResponses() nodeQuery[upstream.Responses] {
 }
 
 // opCertificates returns a node's report on its certificate files (docs/format/peer.md).
-var opCertificates = peer.Op[struct{}, expiry.Report](peerop.Certificates)
+var opCertificates = peer.Op[struct{}, certexpiry.Report](peerop.Certificates)
 
 // opPosted forwards an HTTP+SSE message to the node that holds the client's stream
 // (docs/format/peer.md).
-var opPosted = peer.Op[front.Posted, struct{}](peerop.Posted)
+var opPosted = peer.Op[frontend.Posted, struct{}](peerop.Posted)
 
 const postedTimeout = 5 * time.Second
 
-func (s *dataPlane) forwardPosted(ctx context.Context, node string, p front.Posted) error {
+func (s *dataPlane) forwardPosted(ctx context.Context, node string, p frontend.Posted) error {
 	if status := s.node.Status(); !slices.Contains(status.Voters, node) && !slices.Contains(status.Replicas, node) {
-		return front.ErrNoStream()
+		return frontend.ErrNoStream()
 	}
 	_, err := opPosted.Call(ctx, s.largeCalls, node, p)
 	switch fault.Of(err) {
 	case 0, fault.NotFound, fault.Overloaded, fault.TooLarge:
 		return err
 	case fault.Unsupported: // the node's release does not support HTTP+SSE
-		return front.ErrNoStream()
+		return frontend.ErrNoStream()
 	default:
 		return fault.New(fault.OutcomeUnknown, "node %s, which holds this session's stream, did not respond: %v", node, err).
 			WithHint("if the stream has ended, open a new stream; the message may have been processed")
 	}
 }
 
-func (s *dataPlane) takePosted(ctx context.Context, _ peer.From, p front.Posted) (struct{}, error) {
+func (s *dataPlane) takePosted(ctx context.Context, _ peer.From, p frontend.Posted) (struct{}, error) {
 	ctx, cancel := context.WithTimeout(ctx, postedTimeout)
 	defer cancel()
 	return struct{}{}, s.front.DeliverForwarded(ctx, p)

@@ -7,21 +7,21 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/peerop"
-	"github.com/mcpraft/mcpraft/internal/settings"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/raftnode/peerop"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/archive"
-	"github.com/mcpraft/mcpraft/server/audit"
-	"github.com/mcpraft/mcpraft/server/auth"
-	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/observability/audit"
+	"github.com/mcpraft/mcpraft/server/operations/archive"
+	"github.com/mcpraft/mcpraft/server/operations/configdiff"
 )
 
 // Peer operations (docs/format/peer.md).
 var (
-	opSettings = peer.Op[struct{}, settings.Report](peerop.Settings)
+	opSettings = peer.Op[struct{}, configdiff.Report](peerop.Settings)
 	opReload   = peer.Op[struct{}, adminapi.NodeReload](peerop.Reload)
 )
 
@@ -36,7 +36,7 @@ type ConfigSource interface {
 	// Reload reads the source again. After an error, nothing has changed.
 	Reload() (Reloaded, error)
 	// Report returns the settings in effect that should be the same on all nodes.
-	Report() settings.Report
+	Report() configdiff.Report
 	// Text returns the replacement for Config.Settings.
 	Text() string
 }
@@ -101,14 +101,14 @@ func (s *Server) reload() (Reloaded, error) {
 // nodeConfigs implements admin.NodeConfigs.
 type nodeConfigs struct {
 	reload   nodeQuery[adminapi.NodeReload]
-	settings nodeQuery[settings.Report]
+	settings nodeQuery[configdiff.Report]
 }
 
 func (n nodeConfigs) Reload(ctx context.Context, node string) (adminapi.NodeReload, error) {
 	return n.reload(ctx, node)
 }
 
-func (n nodeConfigs) Settings(ctx context.Context, node string) (settings.Report, error) {
+func (n nodeConfigs) Settings(ctx context.Context, node string) (configdiff.Report, error) {
 	return n.settings(ctx, node)
 }
 
@@ -122,7 +122,7 @@ func (s *Server) nodeConfigs() nodeConfigs {
 			}
 			return adminapi.NodeReload{Node: s.c.Node.Node, Changed: r.Changed, RestartNeeded: r.RestartNeeded, Ignored: r.Ignored}
 		}),
-		settings: serveQuery(s, opSettings, func(context.Context) (r settings.Report) {
+		settings: serveQuery(s, opSettings, func(context.Context) (r configdiff.Report) {
 			if s.c.Source != nil {
 				r = s.c.Source.Report()
 			}

@@ -9,16 +9,16 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/internal/machine"
 	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/server/front"
-	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
+	"github.com/mcpraft/mcpraft/server/base/capacity"
+	"github.com/mcpraft/mcpraft/server/calls/frontend"
+	"github.com/mcpraft/mcpraft/server/observability/machine"
 )
 
 // resourcesOf returns what the limits of a node derive from. Call it after limitMemory.
 func resourcesOf(c *Config) capacity.Resources {
 	return capacity.Resources{
-		Requests:    cmp.Or(c.Gateway.Requests, front.DefaultRequests),
+		Requests:    cmp.Or(c.Gateway.Requests, frontend.DefaultRequests),
 		Memory:      debug.SetMemoryLimit(-1),
 		Descriptors: cmp.Or(c.descriptors, descriptors(os.ReadFile)),
 	}

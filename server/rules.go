@@ -7,7 +7,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/internal/base/reload"
+	"github.com/mcpraft/mcpraft/server/base/reload"
 )
 
 // ruleSets lists the rules that decide calls. Watching, supervision, readiness, the MCP ports and the

@@ -6,7 +6,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/internal/operations/seed"
+	"github.com/mcpraft/mcpraft/server/operations/seed"
 )
 
 // A Seed holds the initial settings of a cluster that this node bootstraps.

@@ -6,7 +6,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/server/internal/operations/seed"
+	"github.com/mcpraft/mcpraft/server/operations/seed"
 )
 
 // A cluster begins with the seeds of its first leader. One that a release without some of them

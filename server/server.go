@@ -14,16 +14,16 @@ import (
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/admin"
-	"github.com/mcpraft/mcpraft/server/archive"
-	"github.com/mcpraft/mcpraft/server/audit"
-	"github.com/mcpraft/mcpraft/server/custody"
-	"github.com/mcpraft/mcpraft/server/internal/base/bytecache"
-	"github.com/mcpraft/mcpraft/server/internal/base/port"
-	"github.com/mcpraft/mcpraft/server/internal/operations/certificates"
-	"github.com/mcpraft/mcpraft/server/internal/operations/membership"
-	"github.com/mcpraft/mcpraft/server/pulse"
-	"github.com/mcpraft/mcpraft/server/sink"
-	"github.com/mcpraft/mcpraft/server/turn"
+	"github.com/mcpraft/mcpraft/server/base/bytecache"
+	"github.com/mcpraft/mcpraft/server/base/port"
+	"github.com/mcpraft/mcpraft/server/observability/audit"
+	"github.com/mcpraft/mcpraft/server/observability/auditsink"
+	"github.com/mcpraft/mcpraft/server/observability/nodestats"
+	"github.com/mcpraft/mcpraft/server/operations/archive"
+	"github.com/mcpraft/mcpraft/server/operations/certificates"
+	"github.com/mcpraft/mcpraft/server/operations/keymanager"
+	"github.com/mcpraft/mcpraft/server/operations/membership"
+	"github.com/mcpraft/mcpraft/server/operations/restartlock"
 )
 
 // ErrFatal is wrapped by the error of Run if the process must not continue. The process should exit
@@ -36,15 +36,15 @@ type Server struct {
 
 	node         *raftnode.Node // dataPlane.node, with its other methods
 	started      time.Time
-	custody      *custody.Custody // key manager
+	custody      *keymanager.Custody // key manager
 	archiver     *archive.Archiver
-	sinks        *sink.Sinks // audit log sinks
+	sinks        *auditsink.Sinks // audit log sinks
 	auditReader  *audit.Reader
 	membership   *membership.Membership
-	restartLocks *turn.Watcher
+	restartLocks *restartlock.Watcher
 	certificates *certificates.Monitor
-	pulse        *pulse.Pulse
-	commits      pulse.Latency // Raft commit latency since the last sample
+	pulse        *nodestats.Pulse
+	commits      nodestats.Latency // Raft commit latency since the last sample
 	api          *admin.API
 	tree         *supervise.Supervisor
 	admin        *port.Port

@@ -9,10 +9,10 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/server/auth"
-	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/front"
-	"github.com/mcpraft/mcpraft/server/internal/admin/connectpage"
+	"github.com/mcpraft/mcpraft/server/admin/portal"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/calls/frontend"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
 )
 
 // A Simulation is the MCP data plane of a Server on a simulated cluster node. It exists for this
@@ -67,7 +67,7 @@ func (s *Simulation) Drain(ctx context.Context) {
 	s.plane.drainGateway(ctx)
 }
 
-func (s *Simulation) authenticator() front.Authenticator {
+func (s *Simulation) authenticator() frontend.Authenticator {
 	return unverifiedTokens{auth: s.plane.auth, identify: s.identify}
 }
 
@@ -79,7 +79,7 @@ func (*Simulation) passes(string) bool { return true }
 
 func (*Simulation) sheds() bool { return false }
 
-func (*Simulation) portalNode() connectpage.Node { return nil }
+func (*Simulation) portalNode() portal.Node { return nil }
 
 func (*Simulation) rootKeys(context.Context) []auth.Member { return nil }
 

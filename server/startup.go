@@ -9,7 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/server/internal/base/port"
+	"github.com/mcpraft/mcpraft/server/base/port"
 )
 
 // policyRetry is the pause between two attempts to load the policy.

@@ -11,21 +11,21 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/outbound"
-	"github.com/mcpraft/mcpraft/internal/processrelay"
+	"github.com/mcpraft/mcpraft/internal/net/outbound"
 	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/server/catalog"
-	"github.com/mcpraft/mcpraft/server/credential"
-	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/catalogrelay"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/lastseen"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/listings"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/sources"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/upstreamcache"
-	"github.com/mcpraft/mcpraft/server/placement"
-	"github.com/mcpraft/mcpraft/server/session"
-	"github.com/mcpraft/mcpraft/server/upstream"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/calls/session"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalogrelay"
+	"github.com/mcpraft/mcpraft/server/upstreams/credential"
+	"github.com/mcpraft/mcpraft/server/upstreams/lastseen"
+	"github.com/mcpraft/mcpraft/server/upstreams/listings"
+	"github.com/mcpraft/mcpraft/server/upstreams/placement"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/processrelay"
+	"github.com/mcpraft/mcpraft/server/upstreams/sources"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstreamcache"
+	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
 )
 
 // buildUpstreams creates the upstream client, and the placement of its processes and connections.
@@ -147,7 +147,7 @@ func (s upstreamCredentials) Refused(name, header, value string) bool {
 // buildAccounts creates the manager of users' accounts at upstreams. Providers are subject to the
 // same address and proxy rules as upstreams.
 func (s *dataPlane) buildAccounts(self record.Principal) {
-	s.accounts = connection.New(required(connection.Config{
+	s.accounts = useraccount.New(required(useraccount.Config{
 		Capacity:  s.capacity,
 		Replica:   s.node,
 		Keys:      s.auth.Keys(),
@@ -170,7 +170,7 @@ func (s *dataPlane) buildAccounts(self record.Principal) {
 }
 
 // upstreamAccounts adapts the manager to the interface of package upstream.
-type upstreamAccounts struct{ *connection.Manager }
+type upstreamAccounts struct{ *useraccount.Manager }
 
 func (a upstreamAccounts) Account(u *record.Upstream, user record.Principal, delegated bool) (upstream.Account, error) {
 	return a.Manager.Account(u, user, delegated)

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/server/admin"
-	"github.com/mcpraft/mcpraft/server/internal/base/capacity"
-	"github.com/mcpraft/mcpraft/server/internal/base/port"
+	"github.com/mcpraft/mcpraft/server/base/capacity"
+	"github.com/mcpraft/mcpraft/server/base/port"
 )
 
 // statusDrainTimeout is how long startup waits for pending status requests once it can continue.

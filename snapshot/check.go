@@ -7,8 +7,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/blob"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/storage/blob"
 )
 
 // A Level is how thoroughly a backup is checked. Each level includes the previous ones.

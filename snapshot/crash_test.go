@@ -15,9 +15,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/mcpraft/mcpraft/internal/blob"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
-	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/storage/blob"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
 )
 
 // A crash of the destination's disk at each step of a save and a prune, with and

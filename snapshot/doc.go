@@ -15,6 +15,6 @@
 // [CreateFile] gives the file its final name only after it is complete and verified. A truncated or
 // modified file always fails verification.
 //
-// Package server/archive schedules backups, and package snapshot/recovery implements restores and
+// Package server/operations/archive schedules backups, and package snapshot/recovery implements restores and
 // drills.
 package snapshot

@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/blob/blobtest"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
-	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/storage/blob/blobtest"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
 )
 
 func set(t *testing.T, name, term string) {

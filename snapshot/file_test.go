@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite golden files")

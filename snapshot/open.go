@@ -9,9 +9,9 @@ import (
 	"io"
 	"slices"
 
-	"github.com/mcpraft/mcpraft/internal/blob"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/storage/blob"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
 )
 
 // Open returns a reader for the state stream in a backup. The reader returns io.EOF only after the

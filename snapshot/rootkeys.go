@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
 )
 
 // maxRootKeys is the maximum size of a key file in a manifest, in bytes.

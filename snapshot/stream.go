@@ -6,8 +6,8 @@ import (
 	"io"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/seal"
-	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
+	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 )
 
 // A Stream reads a snapshot file in a single pass, such as from a network connection. It is not

@@ -12,7 +12,7 @@ import (
 	"testing/iotest"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
 )
 
 func fileBytes(t *testing.T, p seal.Policy, n int) []byte {

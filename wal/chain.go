@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/blob"
+	"github.com/mcpraft/mcpraft/internal/storage/blob"
 )
 
 // A Chain describes how the segments of one timeline link together.

@@ -14,7 +14,7 @@
 // segments are contiguous, where the gaps are, and which uploads are orphans. [Chain.Retain]
 // determines which segments are still needed.
 //
-// Segments are immutable. Package server/archive decides when to cut and write them, and package
+// Segments are immutable. Package server/operations/archive decides when to cut and write them, and package
 // snapshot/recovery replays them.
 package wal
 

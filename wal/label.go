@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/blob"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/storage/blob"
 )
 
 // A Label is an archived named log position. It is encoded in an object name, so that labels can be

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/blob/blobtest"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/storage/blob/blobtest"
 )
 
 func testLabel(index uint64, name string) Label {

@@ -11,9 +11,9 @@ import (
 	"iter"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/blob"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/storage/blob"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
 )
 
 // A Reader reads and verifies one untrusted segment. Its memory use is bounded regardless of the

@@ -17,10 +17,10 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/blob"
-	"github.com/mcpraft/mcpraft/internal/blob/blobtest"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/storage/blob"
+	"github.com/mcpraft/mcpraft/internal/storage/blob/blobtest"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite golden files")

@@ -65,5 +65,5 @@ jobs:
       - uses: actions/setup-go@v6
         with: {go-version: "1.26", check-latest: true}
       - run: CGO_ENABLED=0 go build -trimpath -o bin/mcpraft ./cmd/mcpraft
-      - run: CGO_ENABLED=0 go test -trimpath -count=1 -v -run HasRead ./internal/process
+      - run: CGO_ENABLED=0 go test -trimpath -count=1 -v -run HasRead ./server/upstreams/process
       - run: test/macos/setup.sh bin/mcpraft

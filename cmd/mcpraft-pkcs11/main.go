@@ -13,8 +13,8 @@ import (
 	"io"
 	"os"
 
-	"github.com/mcpraft/mcpraft/internal/rootkey"
-	"github.com/mcpraft/mcpraft/internal/savedfile"
+	"github.com/mcpraft/mcpraft/internal/storage/rootkey"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 )
 
 const usage = `mcpraft-pkcs11 lets mcpraft use an AES key in a PKCS#11 token as a root key.

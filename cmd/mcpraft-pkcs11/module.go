@@ -12,7 +12,7 @@ import (
 
 	"github.com/ebitengine/purego"
 
-	"github.com/mcpraft/mcpraft/internal/rootkey"
+	"github.com/mcpraft/mcpraft/internal/storage/rootkey"
 )
 
 // functionList is CK_FUNCTION_LIST: a version followed by the functions in the standard's order.

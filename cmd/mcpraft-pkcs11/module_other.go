@@ -2,7 +2,7 @@
 
 package main
 
-import "github.com/mcpraft/mcpraft/internal/rootkey"
+import "github.com/mcpraft/mcpraft/internal/storage/rootkey"
 
 func lockModule(string) (unlock func()) { return func() {} }
 

@@ -6,7 +6,7 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/internal/rootkey"
+	"github.com/mcpraft/mcpraft/internal/storage/rootkey"
 )
 
 // A wrapped key is the AES-GCM IV, ciphertext and tag, in that order.

@@ -3,7 +3,7 @@ package record
 import (
 	"unicode/utf8"
 
-	"github.com/mcpraft/mcpraft/internal/safetext"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 )
 
 // Unseen returns a character in text that a model would read but a person would not see, and

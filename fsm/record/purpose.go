@@ -2,7 +2,7 @@ package record
 
 // Purposes of the values that records store sealed under the key ring. A value can be opened only
 // with the purpose that it was sealed with, so these strings must never change. Add each new kind
-// of value to sealedValues in server/auth, which retains the value's key in the ring and opens the
+// of value to sealedValues in server/identity/auth, which retains the value's key in the ring and opens the
 // value during a drill.
 const (
 	PurposeCredential      = "upstream credential"   // Credential.Secret, bound to its name

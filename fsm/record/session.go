@@ -82,7 +82,7 @@ const (
 )
 
 // A Session is the replicated record of a legacy-era MCP session. The node that opens the session
-// chooses its ID (see server/session). The ID is visible ASCII and is opaque to this package.
+// chooses its ID (see server/calls/session). The ID is visible ASCII and is opaque to this package.
 type Session struct {
 	ID           string            `cbor:"1,keyasint"` // 1 to MaxSessionID visible ASCII characters
 	Principal    Principal         `cbor:"2,keyasint"` // the user that it is permanently bound to

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 )
 
 // MetaRequest is the key in a tool's _meta that identifies its request mapping.

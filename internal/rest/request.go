@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 )
 
 const defaultAccept = "application/json, */*;q=0.8"

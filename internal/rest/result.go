@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/text/encoding/htmlindex"
 
-	"github.com/mcpraft/mcpraft/internal/redact"
-	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/internal/text/redact"
+	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 )
 
 var (

@@ -14,11 +14,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/netdial"
-	"github.com/mcpraft/mcpraft/internal/otlp"
-	"github.com/mcpraft/mcpraft/internal/outbound"
-	"github.com/mcpraft/mcpraft/internal/redact"
-	"github.com/mcpraft/mcpraft/internal/safetext"
+	"github.com/mcpraft/mcpraft/internal/net/netdial"
+	"github.com/mcpraft/mcpraft/internal/net/outbound"
+	"github.com/mcpraft/mcpraft/internal/text/redact"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
+	"github.com/mcpraft/mcpraft/internal/trace/otlp"
 	"github.com/mcpraft/mcpraft/internal/wait"
 )
 

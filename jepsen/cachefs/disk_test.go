@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/prereq"
 	"github.com/mcpraft/mcpraft/jepsen/cachefs"
+	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
 // mount gives a disk of 1 MiB, or skips the test where none can be had.

@@ -8,8 +8,8 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/prereq"
 	"github.com/mcpraft/mcpraft/jepsen/cachefs"
+	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
 // What a node says in the end decides whether an operator would give it an empty

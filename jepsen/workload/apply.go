@@ -15,7 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/jepsen/cluster"
 	"github.com/mcpraft/mcpraft/jepsen/history"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
 const (

@@ -9,9 +9,9 @@ import (
 	"testing/iotest"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/sse"
+	"github.com/mcpraft/mcpraft/internal/net/sse"
 	"github.com/mcpraft/mcpraft/jepsen/history"
-	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/test/model"
 )
 

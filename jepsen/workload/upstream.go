@@ -12,10 +12,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/oauthtest"
 	"github.com/mcpraft/mcpraft/jepsen/cluster"
 	"github.com/mcpraft/mcpraft/jepsen/history"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
 
 // A Mood is how the upstream behaves.

@@ -42,7 +42,7 @@ func (r *release) bills() error {
 }
 
 // consoleLibraries is the directory of the console's third-party libraries.
-const consoleLibraries = "server/console/web/vendor"
+const consoleLibraries = "server/admin/console/web/vendor"
 
 var licenceFile = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice)([.-].*)?$`)
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/frame"
+	"github.com/mcpraft/mcpraft/internal/net/frame"
 )
 
 // Response status codes. See docs/format/peer.md.

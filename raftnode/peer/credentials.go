@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/savedfile"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 )
 
 // Credentials holds a node's certificate and key and the CAs that it trusts. It is safe for

@@ -11,9 +11,9 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/netdial"
-	"github.com/mcpraft/mcpraft/internal/peerop"
+	"github.com/mcpraft/mcpraft/internal/net/netdial"
 	"github.com/mcpraft/mcpraft/internal/wait"
+	"github.com/mcpraft/mcpraft/raftnode/peerop"
 )
 
 // Config configures a Port. Its functions must be safe for concurrent use and must not block.

@@ -11,7 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/base/arguments"
+	"github.com/mcpraft/mcpraft/server/base/arguments"
 )
 
 // describedParameters returns the names of an operation's parameters in one place, such as the query.

@@ -9,11 +9,9 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/expiry"
-	"github.com/mcpraft/mcpraft/internal/recent"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/server/access"
+	"github.com/mcpraft/mcpraft/server/admin/console"
 	"github.com/mcpraft/mcpraft/server/admin/internal/apply"
 	"github.com/mcpraft/mcpraft/server/admin/internal/backups"
 	"github.com/mcpraft/mcpraft/server/admin/internal/cluster"
@@ -24,19 +22,21 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/sessions"
 	"github.com/mcpraft/mcpraft/server/admin/internal/upstreams"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/audit"
-	"github.com/mcpraft/mcpraft/server/auth"
-	"github.com/mcpraft/mcpraft/server/console"
-	"github.com/mcpraft/mcpraft/server/credential"
-	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/firewall"
-	"github.com/mcpraft/mcpraft/server/internal/observability/problems"
-	"github.com/mcpraft/mcpraft/server/internal/policy/approval"
-	"github.com/mcpraft/mcpraft/server/internal/policy/guardrail"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/lastseen"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/sources"
-	"github.com/mcpraft/mcpraft/server/upstream"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/observability/audit"
+	"github.com/mcpraft/mcpraft/server/observability/logbuffer"
+	"github.com/mcpraft/mcpraft/server/observability/problems"
+	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
+	"github.com/mcpraft/mcpraft/server/policy/access"
+	"github.com/mcpraft/mcpraft/server/policy/approval"
+	"github.com/mcpraft/mcpraft/server/policy/firewall"
+	"github.com/mcpraft/mcpraft/server/policy/guardrail"
+	"github.com/mcpraft/mcpraft/server/upstreams/credential"
+	"github.com/mcpraft/mcpraft/server/upstreams/lastseen"
+	"github.com/mcpraft/mcpraft/server/upstreams/sources"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
+	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
 )
 
 // Config holds the dependencies of an [API]. Every field without a documented default is required.
@@ -65,7 +65,7 @@ type Config struct {
 	Sessions      Sessions
 	Streams       func(ctx context.Context, sessions []string) map[string]uint64 // counts the open GET streams of sessions on all nodes; nil disables counting
 	Settings      string                                                         // this node's configuration with the source of each value, without secrets
-	Log           *recent.Lines                                                  // this node's recent log lines; nil if they are not retained
+	Log           *logbuffer.Lines                                               // this node's recent log lines; nil if they are not retained
 	Console       *console.Console
 	Logins        Logins
 	Browsers      BrowserSessions                                                          // if nil, a console session lasts as long as its token
@@ -94,7 +94,7 @@ type Config struct {
 	// Sources queries registries. If it is nil, searches and update checks are unsupported.
 	Sources *sources.Sources
 	// Connections manages users' accounts at upstreams. If it is nil, they are unsupported.
-	Connections *connection.Manager
+	Connections *useraccount.Manager
 	// PublicURL is the URL at which clients reach the MCP listener, or "" if there is none.
 	PublicURL string
 	// SignInURL is the URL of the gateway as an authorization server, or "" if it is not one.
@@ -142,9 +142,9 @@ type Config struct {
 	// IgnoredAddresses, if not nil, returns how many addresses in DNS exceed an upstream's limit of replicas.
 	IgnoredAddresses func(alias string) int
 	// NodeCertificates, if not nil, returns the state of a node's certificate files.
-	NodeCertificates func(ctx context.Context, node string) (expiry.Report, error)
+	NodeCertificates func(ctx context.Context, node string) (certexpiry.Report, error)
 	// UpstreamCertificates, if not nil, returns the stored certificates of the enabled upstreams, by alias.
-	UpstreamCertificates func(ctx context.Context) (map[string][]expiry.Certificate, error)
+	UpstreamCertificates func(ctx context.Context) (map[string][]certexpiry.Certificate, error)
 	// LastResponses, if not nil, returns the time of each upstream's latest response to a node. If the node
 	// does not respond, the result still has Since.
 	LastResponses func(ctx context.Context, node string) (upstream.Responses, error)

@@ -26,7 +26,7 @@
 // # Authorization
 //
 // An operation requires the permission with the same name on the request's adminapi.Resource.
-// execute checks this with server/access (authorize.go). A request that covers several resources
+// execute checks this with server/policy/access (authorize.go). A request that covers several resources
 // proceeds if the caller has the permission on at least one, and the handler then checks each
 // resource. A caller must hold a permission in order to pass it on, even indirectly through a
 // token, a virtual server or a new upstream address.

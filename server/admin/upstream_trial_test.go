@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/audit"
-	"github.com/mcpraft/mcpraft/server/upstream"
+	"github.com/mcpraft/mcpraft/server/observability/audit"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 )
 
 func TestAConnectionTestIsDeniedLikeAPut(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/netdial/dialtest"
+	"github.com/mcpraft/mcpraft/internal/net/netdial/dialtest"
 )
 
 // node is an admin port that answers as it is told.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/notation"
-	"github.com/mcpraft/mcpraft/internal/redact"
+	"github.com/mcpraft/mcpraft/internal/text/notation"
+	"github.com/mcpraft/mcpraft/internal/text/redact"
 )
 
 // The functions in this file convert stored records to the form used in API responses and audit

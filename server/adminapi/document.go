@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/notation"
+	"github.com/mcpraft/mcpraft/internal/text/notation"
 )
 
 // A Document declares one configuration object.

@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/netdial"
+	"github.com/mcpraft/mcpraft/internal/net/netdial"
 )
 
 // maxResponseBytes limits the size of a response that the client reads. The server keeps list pages

@@ -5,7 +5,7 @@ import (
 	"net/url"
 	"reflect"
 
-	"github.com/mcpraft/mcpraft/server/internal/base/arguments"
+	"github.com/mcpraft/mcpraft/server/base/arguments"
 )
 
 // A request is an operation with its arguments. Path arguments and options are fields next to the

@@ -14,7 +14,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/frame"
+	"github.com/mcpraft/mcpraft/internal/net/frame"
 )
 
 // Stream limits, which are the same for client and server.

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// defaultDialers matches the names that connect without internal/netdial.
+// defaultDialers matches the names that connect without internal/net/netdial.
 var defaultDialers = regexp.MustCompile(`^((net|tls|smtp)\.Dial\w*|http\.(Default(Client|Transport)|Get|Head|Post|PostForm)|httputil\.NewSingleHostReverseProxy)$`)
 
 // dialFields names, for each type, the field without which it uses a default dialer.

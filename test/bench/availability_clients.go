@@ -15,7 +15,7 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 
-	"github.com/mcpraft/mcpraft/internal/oauthtest"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
 
 const (

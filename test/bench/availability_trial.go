@@ -21,9 +21,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/oauthtest"
 	jepsen "github.com/mcpraft/mcpraft/jepsen/cluster"
 	"github.com/mcpraft/mcpraft/jepsen/network"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
 
 // Each trial has a separate network namespace, so its ports are free.

@@ -17,8 +17,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mcpraft/mcpraft/server/mcp"
-	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/base/pipe"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/server/base/pipe"
 )
 
 // A nuisance is a kind of client that does what it should not. Each comes again a second after it was cut off.

@@ -15,8 +15,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mcpraft/mcpraft/server/mcp"
-	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/base/pipe"
 )
 
 // A pipeLoad is clients that each keep one connection full of messages, no two of which are equal.

@@ -17,7 +17,7 @@ var (
 // benchSearch: how often a search finds a right tool, and how long each query takes among 10,000. The
 // tools and the queries are in the folder that MCPRAFT_SEARCH_DATA names.
 func benchSearch(ctx context.Context, _ options) error {
-	cmd := exec.CommandContext(ctx, "go", "test", "./server/catalog", "-run", "^$", "-bench", "^BenchmarkSearch$", "-benchtime", "1x")
+	cmd := exec.CommandContext(ctx, "go", "test", "./server/upstreams/catalog", "-run", "^$", "-bench", "^BenchmarkSearch$", "-benchtime", "1x")
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"net/http/httptest"
 	"os"
 
-	"github.com/mcpraft/mcpraft/internal/oauthtest"
 	"github.com/mcpraft/mcpraft/test/internal/fakeserver"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
 
 // soakServers are the servers to which the nodes of a soak connect.

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mcpraft/mcpraft/internal/oauthtest"
-	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/server/base/pipe"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
 
 // idleTime is how long a stream or connection stays open after its last message.

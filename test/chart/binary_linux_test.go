@@ -28,7 +28,7 @@ func TestTheChartAgreesWithTheBinary(t *testing.T) {
 	}
 	if out, err := isolated("").CombinedOutput(); err != nil {
 		end := t.Skipf
-		if os.Getenv("CI") != "" { // the rule of internal/prereq, which is in another module
+		if os.Getenv("CI") != "" { // the rule of test/kit/prereq, which is in another module
 			end = t.Fatalf
 		}
 		end("missing prerequisite: cannot create a network: %v %s; install iproute2, and run the test as root", err, out)

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/outbound"
-	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/internal/net/outbound"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 

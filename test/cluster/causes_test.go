@@ -18,10 +18,10 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
@@ -227,73 +227,73 @@ func (c *faultyCluster) failures(t *testing.T) []failure {
 	}
 	none, numbered := func(int) string { return "" }, func(i int) string { return fmt.Sprintf(`{"n":%d}`, i) }
 	return []failure{
-		fails("crm__nothing", cause.UnknownName, notSent, "not found", "No tool has this name"),
-		fails("crm__hidden", cause.Denied, "denied", "not found", "is hidden"),
-		fails("/servers/crm/mcp mismatched-good", cause.InvalidRequest, notSent, "Mcp-Name", "invalid"),
-		fails("off__good", cause.Disabled, notSent, "off is disabled", "off is disabled"),
-		fails("local__good", cause.RunsInClients, notSent, "runs in its clients", "runs in its clients"),
+		fails("crm__nothing", callcause.UnknownName, notSent, "not found", "No tool has this name"),
+		fails("crm__hidden", callcause.Denied, "denied", "not found", "is hidden"),
+		fails("/servers/crm/mcp mismatched-good", callcause.InvalidRequest, notSent, "Mcp-Name", "invalid"),
+		fails("off__good", callcause.Disabled, notSent, "off is disabled", "off is disabled"),
+		fails("local__good", callcause.RunsInClients, notSent, "runs in its clients", "runs in its clients"),
 		before(func() { c.MustAll("upstreams add slow " + c.address + "/hang --wait 0") },
-			fails("slow__good", cause.NotListed, notSent, "not been listed yet", "not been listed yet")),
-		before(func() { time.Sleep(time.Minute) }, fails("slow__good", cause.ListFailed, notSent, "could not be listed", "could not be listed")),
+			fails("slow__good", callcause.NotListed, notSent, "not been listed yet", "not been listed yet")),
+		before(func() { time.Sleep(time.Minute) }, fails("slow__good", callcause.ListFailed, notSent, "could not be listed", "could not be listed")),
 		before(func() {
 			c.MustAll("upstreams add moved "+c.address, "upstreams set moved --url http://127.0.0.1:1/mcp")
 		},
-			fails("moved__new", cause.ListOutdated, notSent, "could not be listed", "last list of moved")),
+			fails("moved__new", callcause.ListOutdated, notSent, "could not be listed", "last list of moved")),
 
-		fails("stopped__good", cause.Connect, notSent, "connection refused", "could not connect to stopped, so its tools are unknown"),
-		fails("untrusted__good", cause.TLS, notSent, "not trusted", "TLS handshake"),
-		fails("locked__good", cause.CredentialMissing, notSent, "requires credentials", "has none (HTTP 401)"),
-		fails("missing__good", cause.NotStarted, notSent, "cannot be started", "could not be started"),
-		fails("moved__good", cause.Connect, notSent, "connection refused", "could not connect to moved"),
-		fails("/servers/typo/mcp good", cause.DNS, notSent, "does not resolve", "did not resolve"),
-		fails("/servers/private/mcp good", cause.AddressBlocked, notSent, "address is not allowed", "is not allowed"),
-		fails("/servers/silent/mcp good", cause.ConnectTimeout, notSent, "timed out", "timed out"),
-		fails("/servers/plain/mcp good", cause.NoTLS, notSent, "does not support TLS", "does not use TLS"),
-		fails("/servers/ancient/mcp good", cause.UnsupportedVersion, notSent, "1999-01-01", "protocol version"),
-		fails("/servers/forgetful/mcp good", cause.SessionsLost, notSent, "keeps losing", "keeps losing"),
-		fails("/servers/unkeyed/mcp good", cause.CredentialUnusable, notSent, "no upstream secret", "could not load"),
-		fails("/servers/desk/mcp good", cause.LoginRequired, notSent, "/connections/", "No working account"),
+		fails("stopped__good", callcause.Connect, notSent, "connection refused", "could not connect to stopped, so its tools are unknown"),
+		fails("untrusted__good", callcause.TLS, notSent, "not trusted", "TLS handshake"),
+		fails("locked__good", callcause.CredentialMissing, notSent, "requires credentials", "has none (HTTP 401)"),
+		fails("missing__good", callcause.NotStarted, notSent, "cannot be started", "could not be started"),
+		fails("moved__good", callcause.Connect, notSent, "connection refused", "could not connect to moved"),
+		fails("/servers/typo/mcp good", callcause.DNS, notSent, "does not resolve", "did not resolve"),
+		fails("/servers/private/mcp good", callcause.AddressBlocked, notSent, "address is not allowed", "is not allowed"),
+		fails("/servers/silent/mcp good", callcause.ConnectTimeout, notSent, "timed out", "timed out"),
+		fails("/servers/plain/mcp good", callcause.NoTLS, notSent, "does not support TLS", "does not use TLS"),
+		fails("/servers/ancient/mcp good", callcause.UnsupportedVersion, notSent, "1999-01-01", "protocol version"),
+		fails("/servers/forgetful/mcp good", callcause.SessionsLost, notSent, "keeps losing", "keeps losing"),
+		fails("/servers/unkeyed/mcp good", callcause.CredentialUnusable, notSent, "no upstream secret", "could not load"),
+		fails("/servers/desk/mcp good", callcause.LoginRequired, notSent, "/connections/", "No working account"),
 
-		fails("crm__421", cause.HTTPStatus, "failed", "--host-header", "HTTP 421"),
-		fails("crm__429", cause.HTTPStatus, "failed", "HTTP 429", "HTTP 429"),
-		fails("crm__500", cause.HTTPStatus, mayHaveRun, "HTTP 500", "HTTP 500"),
-		fails("crm__502", cause.HTTPStatus, mayHaveRun, "HTTP 502", "HTTP 502"),
-		fails("keyed__401", cause.CredentialRejected, mayHaveRun, "rejected this gateway's credentials", "rejected the gateway's credential"),
-		fails("keyed__scope", cause.ScopeMissing, "failed", "another scope", "requires a scope"),
-		fails("keyed__firewall", cause.WebPage, "failed", "firewall or proxy", "A web page responded"),
-		fails("crm__rpc", cause.RPCError, "failed", "no database", "JSON-RPC error -32000"),
-		fails("crm__error", cause.ToolError, "tool error", "no customer", "reported an error"),
-		fails("crm__html", cause.NotMCP, mayHaveRun, "an MCP message", "other than MCP"),
-		fails("crm__garbage", cause.MalformedHTTP, mayHaveRun, "malformed HTTP", "malformed HTTP"),
-		fails("crm__empty", cause.EmptyResponse, mayHaveRun, "without a message", "without a message"),
-		fails("crm__brotli", cause.UnsupportedEncoding, mayHaveRun, "compressed", "compressed"),
-		fails("crm__large", cause.TooLarge, mayHaveRun, "exceeds the limit", "size limit"),
-		fails("crm__redirect", cause.Redirect, mayHaveRun, "redirects", "redirects"),
-		fails("crm__id", cause.BadResponse, mayHaveRun, "violated the protocol", "cannot use"),
-		fails("crm__drop", cause.ConnectionLost, mayHaveRun, "was lost", "was lost"),
-		fails("crm__once", cause.Unavailable, "repeat", "your identical call", "identical call is unknown"),
-		fails("exits__good", cause.ProcessExited, mayHaveRun, "ended before it responded", "process of exits"),
-		fails("hasty__hang", cause.Timeout, mayHaveRun, "did not respond", "did not respond"),
-		twice(fails("small__hang", cause.Overloaded, notSent, "pool slots", "no capacity")),
-		beside((512<<20)/hoardBytes, none, func() {}, fails("crm__hoard", cause.NoMemory, notSent, "memory for large results", "no free memory")),
+		fails("crm__421", callcause.HTTPStatus, "failed", "--host-header", "HTTP 421"),
+		fails("crm__429", callcause.HTTPStatus, "failed", "HTTP 429", "HTTP 429"),
+		fails("crm__500", callcause.HTTPStatus, mayHaveRun, "HTTP 500", "HTTP 500"),
+		fails("crm__502", callcause.HTTPStatus, mayHaveRun, "HTTP 502", "HTTP 502"),
+		fails("keyed__401", callcause.CredentialRejected, mayHaveRun, "rejected this gateway's credentials", "rejected the gateway's credential"),
+		fails("keyed__scope", callcause.ScopeMissing, "failed", "another scope", "requires a scope"),
+		fails("keyed__firewall", callcause.WebPage, "failed", "firewall or proxy", "A web page responded"),
+		fails("crm__rpc", callcause.RPCError, "failed", "no database", "JSON-RPC error -32000"),
+		fails("crm__error", callcause.ToolError, "tool error", "no customer", "reported an error"),
+		fails("crm__html", callcause.NotMCP, mayHaveRun, "an MCP message", "other than MCP"),
+		fails("crm__garbage", callcause.MalformedHTTP, mayHaveRun, "malformed HTTP", "malformed HTTP"),
+		fails("crm__empty", callcause.EmptyResponse, mayHaveRun, "without a message", "without a message"),
+		fails("crm__brotli", callcause.UnsupportedEncoding, mayHaveRun, "compressed", "compressed"),
+		fails("crm__large", callcause.TooLarge, mayHaveRun, "exceeds the limit", "size limit"),
+		fails("crm__redirect", callcause.Redirect, mayHaveRun, "redirects", "redirects"),
+		fails("crm__id", callcause.BadResponse, mayHaveRun, "violated the protocol", "cannot use"),
+		fails("crm__drop", callcause.ConnectionLost, mayHaveRun, "was lost", "was lost"),
+		fails("crm__once", callcause.Unavailable, "repeat", "your identical call", "identical call is unknown"),
+		fails("exits__good", callcause.ProcessExited, mayHaveRun, "ended before it responded", "process of exits"),
+		fails("hasty__hang", callcause.Timeout, mayHaveRun, "did not respond", "did not respond"),
+		twice(fails("small__hang", callcause.Overloaded, notSent, "pool slots", "no capacity")),
+		beside((512<<20)/hoardBytes, none, func() {}, fails("crm__hoard", callcause.NoMemory, notSent, "memory for large results", "no free memory")),
 
-		fails("crm__limited", cause.Denied, "denied", "rate limit closed", "Rate limit closed"),
-		fails("crm__blocked", cause.Denied, "denied", "never", "Guardrail never blocked"),
-		fails("crm__leak", cause.Denied, "denied", "leaks", "Guardrail leaks withheld"),
-		fails("crm__unchecked", cause.Denied, "denied", "dlp", "its check failed"),
-		fails("crm__approve", cause.AwaitingApproval, waiting, "is pending", "had not decided"),
-		fails("crm__confirm", cause.AwaitingConfirmation, waiting, "to confirm", "had not confirmed"),
-		during(func(func()) { c.decide("deny", "deny") }, fails("crm__deny", cause.ApprovalDenied, "denied", "was denied", "was denied")),
-		during(func(func()) {}, fails("crm__expire", cause.ApprovalExpired, "denied", "has expired", "expired")),
+		fails("crm__limited", callcause.Denied, "denied", "rate limit closed", "Rate limit closed"),
+		fails("crm__blocked", callcause.Denied, "denied", "never", "Guardrail never blocked"),
+		fails("crm__leak", callcause.Denied, "denied", "leaks", "Guardrail leaks withheld"),
+		fails("crm__unchecked", callcause.Denied, "denied", "dlp", "its check failed"),
+		fails("crm__approve", callcause.AwaitingApproval, waiting, "is pending", "had not decided"),
+		fails("crm__confirm", callcause.AwaitingConfirmation, waiting, "to confirm", "had not confirmed"),
+		during(func(func()) { c.decide("deny", "deny") }, fails("crm__deny", callcause.ApprovalDenied, "denied", "was denied", "was denied")),
+		during(func(func()) {}, fails("crm__expire", callcause.ApprovalExpired, "denied", "has expired", "expired")),
 		during(func(func()) { c.MustAll("guardrails put changing --approvals 2") },
-			fails("crm__cancel", cause.ApprovalCanceled, "denied", "was canceled", "was canceled")),
+			fails("crm__cancel", callcause.ApprovalCanceled, "denied", "was canceled", "was canceled")),
 		twice(during(func(func()) { time.Sleep(10 * time.Second); c.decide("allow", "share") },
-			fails("crm__share", cause.ApprovalUsed, "denied", "has used approval", "used the approval"))),
-		with(`{"text":"`+strings.Repeat("x", record.MaxApprovalArguments)+`"}`, fails("crm__bulky", cause.ApprovalTooLarge, "denied", "Split it", "too large for an approval")),
-		with(`{},"inputResponses":{"a":{"action":"accept"}}`, fails("modern__good", cause.ApprovalNotContinued, "denied", "does not continue", "did not continue")),
+			fails("crm__share", callcause.ApprovalUsed, "denied", "has used approval", "used the approval"))),
+		with(`{"text":"`+strings.Repeat("x", record.MaxApprovalArguments)+`"}`, fails("crm__bulky", callcause.ApprovalTooLarge, "denied", "Split it", "too large for an approval")),
+		with(`{},"inputResponses":{"a":{"action":"accept"}}`, fails("modern__good", callcause.ApprovalNotContinued, "denied", "does not continue", "did not continue")),
 		beside(1, none, func() { time.Sleep(time.Second); c.decide("allow", "hang"); time.Sleep(10 * time.Second) },
-			fails("patient__hang", cause.ApprovalRunning, "denied", "has not finished", "had not finished")),
-		beside(fsm.MaxUserActiveApprovals, numbered, func() {}, fails("crm__bulky", cause.ApprovalLimit, "denied", "open approval requests", "Too many approvals")),
+			fails("patient__hang", callcause.ApprovalRunning, "denied", "has not finished", "had not finished")),
+		beside(fsm.MaxUserActiveApprovals, numbered, func() {}, fails("crm__bulky", callcause.ApprovalLimit, "denied", "open approval requests", "Too many approvals")),
 		before(func() { c.Nodes[0].Kill(); c.Nodes[2].Kill() }, during(func(func()) {
 			time.Sleep(15 * time.Second)
 			c.Start(0)
@@ -302,12 +302,12 @@ func (c *faultyCluster) failures(t *testing.T) []failure {
 				c.Ready(i)
 			}
 			c.AwaitApplied()
-		}, fails("crm__bulky", cause.ApprovalNotRequested, "denied", "cannot record it now", "could not request an approval"))),
+		}, fails("crm__bulky", callcause.ApprovalNotRequested, "denied", "cannot record it now", "could not request an approval"))),
 
-		during(func(disconnect func()) { disconnect() }, fails("crm__hang", cause.Canceled, "canceled", "canceled", "canceled")),
+		during(func(disconnect func()) { disconnect() }, fails("crm__hang", callcause.Canceled, "canceled", "canceled", "canceled")),
 		before(func() { c.network.panics.Store(true); t.Cleanup(func() { c.network.panics.Store(false) }) },
-			fails("/servers/bug/mcp good", cause.Internal, mayHaveRun, "internal error", "internal error")),
-		during(func(func()) { c.network.panics.Store(false); c.StopAndStart(1) }, fails("crm__hang", cause.NodeLost, mayHaveRun, "node", "node stopped")),
+			fails("/servers/bug/mcp good", callcause.Internal, mayHaveRun, "internal error", "internal error")),
+		during(func(func()) { c.network.panics.Store(false); c.StopAndStart(1) }, fails("crm__hang", callcause.NodeLost, mayHaveRun, "node", "node stopped")),
 	}
 }
 
@@ -315,12 +315,12 @@ func TestTheClientTheRecordAndThePortalAgreeOnEveryCause(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T) {
 		c := startFaultyCluster(t, "mcp.approval_hold=20s")
 		c.addFaults(t)
-		unseen, messages, advice := cause.All(), make(map[string]string), make(map[string]bool)
-		unseen = slices.DeleteFunc(unseen, func(code string) bool { return code == cause.ProviderDenied }) // needs a sign-in; see TestIDJAGDenial
+		unseen, messages, advice := callcause.All(), make(map[string]string), make(map[string]bool)
+		unseen = slices.DeleteFunc(unseen, func(code string) bool { return code == callcause.ProviderDenied }) // needs a sign-in; see TestIDJAGDenial
 		for _, f := range c.failures(t) {
 			id, message := c.provoke(f)
 			r := c.recordOf(id)
-			code, call := cause.Join(r.Details.Cause, r.Details.Subcause), r.Call
+			code, call := callcause.Join(r.Details.Cause, r.Details.Subcause), r.Call
 			unseen = slices.DeleteFunc(unseen, func(other string) bool { return other == code })
 			if !strings.Contains(message, f.client) || code != f.cause || call.Status != f.status || !strings.Contains(call.Summary, f.summary) {
 				t.Errorf("%s: the client read %.300q, and the record has %s, %+v; want %q, %s, %s, %q", f.target, message, code, call, f.client, f.cause, f.status, f.summary)
@@ -337,7 +337,7 @@ func TestTheClientTheRecordAndThePortalAgreeOnEveryCause(t *testing.T) {
 
 			status, summary := call.Status, call.Summary
 			switch {
-			case r.Details.Denial == "hidden", code == cause.ListOutdated:
+			case r.Details.Denial == "hidden", code == callcause.ListOutdated:
 				status, summary = "not sent", "No tool has this name"
 			case r.Details.Denial == "rate_limit":
 				summary = "A rate limit was exceeded"
@@ -346,7 +346,7 @@ func TestTheClientTheRecordAndThePortalAgreeOnEveryCause(t *testing.T) {
 				t.Errorf("%s: the portal has %q, want %s and %q", f.target, own, status, summary)
 			}
 
-			for filter, want := range map[string]bool{cause.General(code): true, code[strings.Index(code, "/")+1:]: true, cause.Errors: cause.IsError(code), cause.Denied: f.status == "denied"} {
+			for filter, want := range map[string]bool{callcause.General(code): true, code[strings.Index(code, "/")+1:]: true, callcause.Errors: callcause.IsError(code), callcause.Denied: f.status == "denied"} {
 				page, _, err := c.Client().Audit(t.Context(), &adminapi.AuditRequest{AuditFilter: adminapi.AuditFilter{Calls: true, RequestID: id, Cause: filter}})
 				if err != nil || len(page.Items) > 0 != want {
 					t.Errorf("%s: the cause %s selects %d calls, %v", f.target, filter, len(page.Items), err)
@@ -370,7 +370,7 @@ func (c *faultyCluster) followAdvice(t *testing.T, commands map[string]bool) {
 	id, _ := c.send(t.Context(), "crm__good", "")
 	user := c.recordOf(id).User
 	for _, denial := range []string{"", "role", "scope", "block", "token", "approval"} {
-		call := cause.Call{Outcome: "refused", Cause: cause.Denied, Denial: denial, User: user, Action: record.MayCallTools, Resource: "tool/crm/good"}
+		call := callcause.Call{Outcome: "refused", Cause: callcause.Denied, Denial: denial, User: user, Action: record.MayCallTools, Resource: "tool/crm/good"}
 		_, next := call.Explain()
 		_, command, _ := strings.Cut(next, "run: mcpraft ")
 		commands[command] = true
@@ -442,7 +442,7 @@ func TestAFailedListOfPromptsDoesNotExplainAnUnknownTool(t *testing.T) {
 		c.MustAll("upstreams add part " + c.address + "/partial")
 		c.Says(0, "upstreams show part", "its other lists work")
 		id, message := c.send(t.Context(), "part__typo", "")
-		if r := c.recordOf(id); r.Details.Cause != cause.UnknownName || strings.Contains(message, "listed") {
+		if r := c.recordOf(id); r.Details.Cause != callcause.UnknownName || strings.Contains(message, "listed") {
 			t.Errorf("the client read %q, and the record has %+v", message, r.Call)
 		}
 	})

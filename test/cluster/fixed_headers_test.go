@@ -14,13 +14,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/demo"
 	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/internal/oauthtest"
-	"github.com/mcpraft/mcpraft/server/demo"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 	"github.com/mcpraft/mcpraft/test/internal/logintest"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
 
 // A headerLog records the headers of the latest request for each path.

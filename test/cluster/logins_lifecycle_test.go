@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/oauthtest"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/logintest"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
 
 // TestLoginsHaveALifecycle needs no other program. test/proof/signin repeats it with oidc-provider.

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/oauthtest"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 	"github.com/mcpraft/mcpraft/test/internal/logintest"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
 
 // TestLoginsAreRefreshedOnce is the short version of the tests with real providers in test/proof/signin.

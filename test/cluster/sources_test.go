@@ -8,9 +8,9 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/registrytest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/kit/registrytest"
 )
 
 func TestUpdateChecksSurviveALostLeaderAndARestore(t *testing.T) {

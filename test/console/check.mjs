@@ -8,7 +8,7 @@ import './types.mjs';
 
 const here = import.meta.dirname;
 const require = createRequire(import.meta.url);
-const vendor = path.join(here, '../../server/console/web/vendor');
+const vendor = path.join(here, '../../server/admin/console/web/vendor');
 let failed = false;
 const fail = (text) => {
 	failed = true;
@@ -29,7 +29,7 @@ for (const [file, want] of Object.entries({
 	'uplot.js': packaged('uplot/dist/uPlot.iife.min.js'),
 	'uplot.css': packaged('uplot/dist/uPlot.min.css'),
 })) {
-	if (fs.readFileSync(path.join(vendor, file), 'utf8') !== want) fail(`server/console/web/vendor/${file} is not what its package has`);
+	if (fs.readFileSync(path.join(vendor, file), 'utf8') !== want) fail(`server/admin/console/web/vendor/${file} is not what its package has`);
 }
 
 /** @type {Set<string>} */

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/oauthtest"
-	"github.com/mcpraft/mcpraft/server/demo"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/demo"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
 
 // browser accepts the consent page of a sign-in, and follows the redirects back to the CLI.

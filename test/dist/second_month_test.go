@@ -10,8 +10,8 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/trial"
 	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/internal/oauthtest"
-	"github.com/mcpraft/mcpraft/internal/savedfile"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
 
 // stdioServer is an MCP server whose tool returns the variable API_KEY. The machines have no

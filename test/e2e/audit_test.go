@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mcpraft/mcpraft/server/observability/auditstore"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
-	"github.com/mcpraft/mcpraft/trail"
 )
 
 // Loss that is stated, and what a busy machine adds.
@@ -59,12 +59,12 @@ func rowsOfCalls(c *clustertest.Cluster) map[string]bool {
 	keys := make(map[string]bool)
 	for _, n := range c.Nodes {
 		dir := filepath.Join(n.DataDir(), "audit")
-		chains, err := trail.Chains(dir)
+		chains, err := auditstore.Chains(dir)
 		if err != nil {
 			c.T.Fatal(err)
 		}
 		for _, chain := range chains {
-			for b, err := range trail.Plain.Blocks(filepath.Join(dir, chain), nil) {
+			for b, err := range auditstore.Plain.Blocks(filepath.Join(dir, chain), nil) {
 				if err != nil {
 					c.T.Fatal(err)
 				}

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/internal/prereq"
+	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
 // freeReasonReleases are the releases whose allowed differences can have any reason. Do not add a release.

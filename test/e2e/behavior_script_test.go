@@ -21,11 +21,11 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 
-	"github.com/mcpraft/mcpraft/internal/oauthtest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
 
 const behaviorDir = "test/e2e/testdata/behavior"

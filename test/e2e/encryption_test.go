@@ -16,9 +16,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/demo"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/trial"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/demo"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fixture"
 	"github.com/mcpraft/mcpraft/test/internal/procs"

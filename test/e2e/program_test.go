@@ -15,9 +15,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/server/bridge"
-	"github.com/mcpraft/mcpraft/server/mcp"
-	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/stdiobridge"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/base/pipe"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/fixture"
@@ -36,8 +36,8 @@ func runProgram(url string) {
 	if os.Getenv(modernVariable) != "" {
 		in = onlyModern(in, os.Stdout)
 	}
-	server := bridge.HTTP{Logger: slog.New(slog.NewTextHandler(os.Stderr, nil))}
-	if err := bridge.Run(context.Background(), in, os.Stdout, server, pipe.Options{Endpoint: url}); err != nil {
+	server := stdiobridge.HTTP{Logger: slog.New(slog.NewTextHandler(os.Stderr, nil))}
+	if err := stdiobridge.Run(context.Background(), in, os.Stdout, server, pipe.Options{Endpoint: url}); err != nil {
 		os.Exit(1)
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/prereq"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
+	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
 // buildRelease returns the binary of a release, built from the history of this repository. With -short, it

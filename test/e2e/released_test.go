@@ -19,8 +19,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/prereq"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
 const left = "testdata/ae578aa" // what a node of that release left

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/mcpraft/mcpraft/internal/prereq"
+	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
 // simulateKernel makes the kernel report a Landlock ABI to this process and its descendants, and

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/demo"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/registrytest"
-	"github.com/mcpraft/mcpraft/server/demo"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
+	"github.com/mcpraft/mcpraft/test/kit/registrytest"
 )
 
 // serveWithKey returns the URL of a server that must receive only the given key.

@@ -63,4 +63,4 @@ bench-openapi: test/openapi/node_modules/.complete ## measure the time and memor
 
 .PHONY: bench-usage
 bench-usage: ## measure the counting of calls, and usage reports and storage with 10,000 users
-	$(GO) test -run '^$$' -bench . ./server/internal/observability/usage
+	$(GO) test -run '^$$' -bench . ./server/observability/usage

@@ -14,7 +14,7 @@ administration-proof: ## run the model of administration for SEQUENCES=5000 sequ
 
 .PHONY: cache-proof
 cache-proof: ## check random rules, calls and changes on three nodes against a model of cache isolation; STEPS=1000000
-	CACHE_STEPS=$(or $(STEPS),1000000) $(GO) test -count=1 -timeout 1h -run TestNobodyGets ./server/cache
+	CACHE_STEPS=$(or $(STEPS),1000000) $(GO) test -count=1 -timeout 1h -run TestNobodyGets ./server/calls/cache
 
 .PHONY: pitr-proof
 pitr-proof: ## restore random histories to a thousand random points and compare each with the state at that point
@@ -124,7 +124,7 @@ CERBOS_PACKAGE = cerbos-$(shell node -p 'process.platform + "-" + process.arch')
 .PHONY: cerbos
 cerbos: ## run the AuthZEN examples of the docs against Cerbos; needs npm
 	npm install --prefix bin/cerbos --ignore-scripts --no-audit --no-fund --loglevel=error @cerbos/$(CERBOS_PACKAGE)@0.55.0
-	CERBOS=$(abspath bin/cerbos/node_modules/@cerbos/$(CERBOS_PACKAGE)/$(CERBOS_PACKAGE)) $(GO) test -v -count=1 -run Cerbos ./server/internal/policy/guardrail
+	CERBOS=$(abspath bin/cerbos/node_modules/@cerbos/$(CERBOS_PACKAGE)/$(CERBOS_PACKAGE)) $(GO) test -v -count=1 -run Cerbos ./server/policy/guardrail
 
 REGISTRY_MODULE := github.com/modelcontextprotocol/registry/cmd/registry@v1.8.21
 REAL_ENTRIES    := github.com/stacklok/toolhive-catalog@v0.20260824.0
@@ -136,7 +136,7 @@ registry-proof: test-binary ## test against the official registry server and 110
 	$(GO) mod download $(REAL_ENTRIES)
 	REGISTRY_SERVER=$(abspath bin/registry) POSTGRES_BIN=$$(pg_config --bindir) \
 		REGISTRY_CATALOG=$$($(GO) env GOMODCACHE)/$(REAL_ENTRIES)/pkg/catalog/toolhive/data/registry-upstream.json \
-		$(PROCESS_TEST) -v -timeout 20m ./test/proof/registry ./internal/serverentry
+		$(PROCESS_TEST) -v -timeout 20m ./test/proof/registry ./server/upstreams/serverentry
 
 .PHONY: sandbox-servers
 sandbox-servers: bin/python/installed chromium test-binary ## install published stdio servers into empty caches and compare them across sandbox levels; needs npm and micromamba

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/openapi"
 	"github.com/mcpraft/mcpraft/internal/rest"
+	"github.com/mcpraft/mcpraft/server/upstreams/openapi"
 )
 
 // checkAccounts checks that every input that a JSON description declares is sent, fixed, or reported as

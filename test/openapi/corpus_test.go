@@ -13,10 +13,10 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/openapi"
-	"github.com/mcpraft/mcpraft/internal/prereq"
 	"github.com/mcpraft/mcpraft/internal/rest"
-	"github.com/mcpraft/mcpraft/server/catalog"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
+	"github.com/mcpraft/mcpraft/server/upstreams/openapi"
+	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
 // convert uses Parse, which never follows a reference to a URL.

@@ -5,13 +5,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/server/bridge"
-	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/stdiobridge"
+	"github.com/mcpraft/mcpraft/server/base/pipe"
 )
 
 // openBridge returns the transport of mcpraft stdio. It knows all nodes, unless the client has a process.
 func (c *connection) openBridge(o pipe.Options) *pipe.Pipe {
-	gateway, nodes := bridge.HTTP{CurrentToken: c.currentToken}, slices.Concat(c.nodes[c.home:], c.nodes[:c.home])
+	gateway, nodes := stdiobridge.HTTP{CurrentToken: c.currentToken}, slices.Concat(c.nodes[c.home:], c.nodes[:c.home])
 	if c.own != nil {
 		gateway.Process, nodes = c.own.id, nodes[:1]
 	}

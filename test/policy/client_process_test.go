@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/processrelay"
-	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/server/base/pipe"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/processrelay"
 )
 
 // With the transport client, each client runs a separate process of the server, and uses mcpraft stdio:

@@ -15,8 +15,8 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
 )
 
 // callTimeout exceeds the sum of all delays in a plan, except the delay in hangTimeout.
@@ -311,6 +311,6 @@ func (s *scenario) recordAudit(row adminapi.AuditRow) {
 	}
 	s.log = slices.Insert(s.log, len(earlier), entry{at, len(earlier.of(called)), audited, text})
 	if d := row.Details; d.Cause != "" || d.Outcome != "ok" && d.Outcome != "began" {
-		s.log = slices.Insert(s.log, len(earlier)+1, entry{at, len(earlier.of(called)), explained, causeText(cause.BeforeSubcauses(d.Cause), d.UpstreamStatus)})
+		s.log = slices.Insert(s.log, len(earlier)+1, entry{at, len(earlier.of(called)), explained, causeText(callcause.BeforeSubcauses(d.Cause), d.UpstreamStatus)})
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/server/base/pipe"
 )
 
 // An upstream is one instance of the MCP server of a history. Its tool "work" follows the plan, "slow"

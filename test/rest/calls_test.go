@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/oauthtest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
 
 func TestAnApprovedPOSTArrivesOnceDespiteAKilledNode(t *testing.T) {

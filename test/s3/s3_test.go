@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/blob"
-	"github.com/mcpraft/mcpraft/internal/blob/blobtest"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/storage/blob"
+	"github.com/mcpraft/mcpraft/internal/storage/blob/blobtest"
 )
 
 func open(t *testing.T, o blob.S3Options) *blob.S3 {

@@ -25,7 +25,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/mcprafttest"
-	"github.com/mcpraft/mcpraft/internal/blob"
+	"github.com/mcpraft/mcpraft/internal/storage/blob"
 )
 
 const (

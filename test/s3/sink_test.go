@@ -5,17 +5,17 @@ import (
 	"io"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/blob"
+	"github.com/mcpraft/mcpraft/internal/storage/blob"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/sink"
+	"github.com/mcpraft/mcpraft/server/observability/auditsink"
 )
 
 // A batch that is sent again, since its answer was lost, leaves the object that is there.
 func TestSinkStoresEachBatchOnce(t *testing.T) {
 	server := Start(t, false)
 	bucket := open(t, server.Bucket("audit"))
-	target := sink.NewBlob(bucket)
-	b := &sink.Batch{Name: "n1/0000000000000001-0000000000000002", Lines: []sink.Line{
+	target := auditsink.NewBlob(bucket)
+	b := &auditsink.Batch{Name: "n1/0000000000000001-0000000000000002", Lines: []auditsink.Line{
 		{Row: adminapi.AuditRow{ID: "n1-1"}, JSON: []byte(`{"id":"n1-1"}`)},
 		{Row: adminapi.AuditRow{ID: "n1-2"}, JSON: []byte(`{"id":"n1-2"}`)},
 	}}

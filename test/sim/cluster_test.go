@@ -17,7 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/logstore"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
-	"github.com/mcpraft/mcpraft/server/session"
+	"github.com/mcpraft/mcpraft/server/calls/session"
 	"github.com/mcpraft/mcpraft/test/model/memnet"
 	"github.com/mcpraft/mcpraft/test/sim/simstore"
 )
@@ -198,7 +198,7 @@ func (h *host) tryStart() error {
 // run starts what a server runs beside its node for sessions.
 func (l *life) run(name string, failf func(string, ...any)) {
 	actor := record.Principal{Issuer: record.NodeIssuer, Subject: name}
-	// The model knows of no suspension that no client asked for: server/session has
+	// The model knows of no suspension that no client asked for: server/calls/session has
 	// the stories of those.
 	expiry := session.NewExpiry(session.ExpiryConfig{Replica: l.node, Actor: actor, IdleAfter: record.MaxSessionTTL})
 	l.node.Duty("expiry", expiry.Run)

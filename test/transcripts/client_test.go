@@ -11,8 +11,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/mcpraft/mcpraft/internal/sse"
-	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/internal/net/sse"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
 // A client is an MCP client that does what the transcript says.

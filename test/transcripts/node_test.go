@@ -9,9 +9,9 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/raftnode"
 	gateway "github.com/mcpraft/mcpraft/server"
-	"github.com/mcpraft/mcpraft/server/auth"
-	"github.com/mcpraft/mcpraft/server/cache"
-	"github.com/mcpraft/mcpraft/server/upstream"
+	"github.com/mcpraft/mcpraft/server/calls/cache"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 	"github.com/mcpraft/mcpraft/test/model/bubble"
 	"github.com/mcpraft/mcpraft/test/model/cluster"
 )

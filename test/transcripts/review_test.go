@@ -7,7 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/server/catalog"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 )
 
 // aboutReviews are the sentences about definitions that change.

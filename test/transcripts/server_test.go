@@ -12,8 +12,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/mcpraft/mcpraft/internal/sse"
-	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/internal/net/sse"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
 // A server is an MCP server whose part the transcript plays. What every server does

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/mcpraft/mcpraft/server/observability/auditstore"
 	"github.com/mcpraft/mcpraft/test/model/cluster"
-	"github.com/mcpraft/mcpraft/trail"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the transcripts as they go now")
@@ -50,11 +50,11 @@ func TestTranscripts(t *testing.T) {
 // initCompressor writes an audit block outside any bubble. The shared compressor creates a channel
 // on first use, and a channel from one bubble cannot be used in another.
 func initCompressor(t *testing.T) {
-	w, err := trail.Plain.Open(t.TempDir(), trail.Chain{Cluster: cluster.ID, Name: "n1"})
+	w, err := auditstore.Plain.Open(t.TempDir(), auditstore.Chain{Cluster: cluster.ID, Name: "n1"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendErr := w.Append(&trail.Row{Time: 1, Action: "tools.call"})
+	appendErr := w.Append(&auditstore.Row{Time: 1, Action: "tools.call"})
 	_, sealErr := w.Seal()
 	if err := errors.Join(appendErr, sealErr, w.Close()); err != nil {
 		t.Fatal(err)

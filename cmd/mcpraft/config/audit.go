@@ -16,12 +16,12 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/blob"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/redact"
-	"github.com/mcpraft/mcpraft/internal/savedfile"
-	"github.com/mcpraft/mcpraft/internal/shell"
-	"github.com/mcpraft/mcpraft/server/sink"
+	"github.com/mcpraft/mcpraft/internal/storage/blob"
+	"github.com/mcpraft/mcpraft/internal/text/redact"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
+	"github.com/mcpraft/mcpraft/server/observability/auditsink"
 )
 
 // Audit holds the initial audit log settings of a cluster that this node bootstraps, and this
@@ -71,7 +71,7 @@ type AuditSink struct {
 
 // setDefaults is called for each new entry of audit.sinks.
 func (s *AuditSink) setDefaults() {
-	s.S3.PathStyle, s.Framing, s.EnterpriseNumber = "auto", "counted", sink.DefaultEnterpriseNumber
+	s.S3.PathStyle, s.Framing, s.EnterpriseNumber = "auto", "counted", auditsink.DefaultEnterpriseNumber
 }
 
 // toStdout reports whether s writes to standard output. Opening standard output by path would fail
@@ -103,8 +103,8 @@ var uses = map[string][]string{
 
 func (l *loader) checkAudit() {
 	sinks := l.config.Audit.Sinks
-	if len(sinks) > sink.MaxSinks {
-		l.addProblem("audit.sinks", "", "%d sinks exceed the limit of %d", len(sinks), sink.MaxSinks)
+	if len(sinks) > auditsink.MaxSinks {
+		l.addProblem("audit.sinks", "", "%d sinks exceed the limit of %d", len(sinks), auditsink.MaxSinks)
 	}
 	for _, name := range slices.Sorted(maps.Keys(sinks)) {
 		at, s := "audit.sinks."+name, sinks[name]
@@ -134,7 +134,7 @@ func (l *loader) checkUnused(at string, s *AuditSink) {
 	for key, given := range map[string]bool{
 		"path": s.Path != "", "url": s.URL != "", "ca_file": s.CAFile != "", "cert_file": s.CertFile != "", "key_file": s.KeyFile != "",
 		"header_file": s.HeaderFile != "", "s3": s.S3.Endpoint+s.S3.Bucket != "",
-		"framing": s.Framing == "lines", "enterprise_number": s.EnterpriseNumber != sink.DefaultEnterpriseNumber,
+		"framing": s.Framing == "lines", "enterprise_number": s.EnterpriseNumber != auditsink.DefaultEnterpriseNumber,
 	} {
 		if given && !slices.Contains(uses[s.Type], key) {
 			l.addProblem(at+"."+key, "this sink type accepts "+cmp.Or(strings.Join(uses[s.Type], ", "), "only required"), "cannot be used with type %s", s.Type)
@@ -220,34 +220,34 @@ func checkFilePath(path string) error {
 }
 
 // SinkOptions returns the options for the configured audit sinks.
-func (c *Config) SinkOptions() (list []sink.Options, err error) {
+func (c *Config) SinkOptions() (list []auditsink.Options, err error) {
 	for _, name := range slices.Sorted(maps.Keys(c.Audit.Sinks)) {
 		s := c.Audit.Sinks[name]
 		target, err := s.target(c.Cluster.Name, c.Node.Name)
 		if err != nil {
 			return nil, fmt.Errorf("audit.sinks.%s: %w", name, err)
 		}
-		list = append(list, sink.Options{Name: name, Type: s.Type, Required: s.Required, Target: target})
+		list = append(list, auditsink.Options{Name: name, Type: s.Type, Required: s.Required, Target: target})
 	}
 	return list, nil
 }
 
 // target returns the sink's target. cluster and node identify the sender.
-func (s *AuditSink) target(cluster, node string) (sink.Target, error) {
+func (s *AuditSink) target(cluster, node string) (auditsink.Target, error) {
 	if s.toStdout() {
-		return sink.NewStdout(), nil
+		return auditsink.NewStdout(), nil
 	}
 	switch s.Type {
 	case "file":
-		return sink.NewFile(s.Path), nil
+		return auditsink.NewFile(s.Path), nil
 	case "local":
-		return sink.NewBlob(blob.OpenFolder(s.Path, nil)), nil
+		return auditsink.NewBlob(blob.OpenFolder(s.Path, nil)), nil
 	case "s3":
 		store, err := blob.OpenS3(s.S3.Options())
 		if err != nil {
 			return nil, err
 		}
-		return sink.NewBlob(store), nil
+		return auditsink.NewBlob(store), nil
 	}
 	u, err := url.Parse(s.URL)
 	if err != nil {
@@ -258,12 +258,12 @@ func (s *AuditSink) target(cluster, node string) (sink.Target, error) {
 		return nil, err
 	}
 	if s.Type == "otlp" {
-		return sink.NewOTLP(sink.OTLPOptions{URL: s.URL, TLS: secure, Headers: func() (http.Header, error) { return headersIn(s.HeaderFile) }, Cluster: cluster, Node: node}), nil
+		return auditsink.NewOTLP(auditsink.OTLPOptions{URL: s.URL, TLS: secure, Headers: func() (http.Header, error) { return headersIn(s.HeaderFile) }, Cluster: cluster, Node: node}), nil
 	}
 	if u.Scheme == "tcp" {
 		secure = nil
 	}
-	return sink.NewSyslog(sink.SyslogOptions{
+	return auditsink.NewSyslog(auditsink.SyslogOptions{
 		Address: net.JoinHostPort(u.Hostname(), u.Port()), TLS: secure, Node: node, Lines: s.Framing == "lines", EnterpriseNumber: s.EnterpriseNumber,
 	}), nil
 }

@@ -3,7 +3,7 @@ package config
 import (
 	"reflect"
 
-	"github.com/mcpraft/mcpraft/internal/awsauth"
+	"github.com/mcpraft/mcpraft/internal/net/awsauth"
 )
 
 // AWSSigning configures an upstream secret that signs requests with AWS Signature Version 4.

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/blob"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/seal"
-	"github.com/mcpraft/mcpraft/server/archive"
+	"github.com/mcpraft/mcpraft/internal/storage/blob"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
+	"github.com/mcpraft/mcpraft/server/operations/archive"
 	"github.com/mcpraft/mcpraft/snapshot"
 )
 

@@ -5,8 +5,8 @@ import (
 	"net"
 	"strconv"
 
-	"github.com/mcpraft/mcpraft/internal/savedfile"
-	"github.com/mcpraft/mcpraft/server/cache"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
+	"github.com/mcpraft/mcpraft/server/calls/cache"
 )
 
 // Cache configures this node's response cache.

@@ -6,13 +6,13 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/internal/expiry"
-	"github.com/mcpraft/mcpraft/internal/savedfile"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
+	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
 )
 
 // Certificates returns a source for each listener with TLS, and for each other cert_file and ca_file. It
 // reads the CA files now, as a starting node does. The other files are read by each Load.
-func (l *Loaded) Certificates() (sources []expiry.Source) {
+func (l *Loaded) Certificates() (sources []certexpiry.Source) {
 	c := &l.Config
 	eachSetting("", reflect.ValueOf(*c), func(key string, f field, v reflect.Value) {
 		switch {
@@ -42,7 +42,7 @@ func (l *Loaded) Certificates() (sources []expiry.Source) {
 }
 
 // ProfileCertificate returns the source for a setting that names a TLS profile.
-func (c *Config) ProfileCertificate(setting, profile string) expiry.Source {
+func (c *Config) ProfileCertificate(setting, profile string) certexpiry.Source {
 	p := c.TLS.Profiles[profile]
 	s := presented(setting, p.CertFile, p.CAFile)
 	if peer, ok := c.TLS.Profiles[c.Listen.Peer.TLS]; ok && peer.CertFile == p.CertFile {
@@ -52,8 +52,8 @@ func (c *Config) ProfileCertificate(setting, profile string) expiry.Source {
 	return s
 }
 
-func presented(setting, certFile, caFile string) expiry.Source {
-	return expiry.Source{
+func presented(setting, certFile, caFile string) certexpiry.Source {
+	return certexpiry.Source{
 		Setting: setting,
 		Fix:     fmt.Sprintf("get a new certificate from its issuer, and replace %s and its key; no restart is needed", certFile),
 		Load: func() (chain, cas []*x509.Certificate, err error) {
@@ -65,9 +65,9 @@ func presented(setting, certFile, caFile string) expiry.Source {
 	}
 }
 
-func trusted(setting, caFile string) expiry.Source {
+func trusted(setting, caFile string) certexpiry.Source {
 	list, err := savedfile.Certificates(caFile)
-	return expiry.Source{
+	return certexpiry.Source{
 		Setting: setting,
 		Fix:     fmt.Sprintf("add the server's new CA to %s, and restart the node", caFile),
 		Load:    func() (_, _ []*x509.Certificate, _ error) { return nil, list, err },

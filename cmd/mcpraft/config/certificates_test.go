@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/expiry"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
 )
 
 func TestEveryCertificateSettingIsMonitored(t *testing.T) {
@@ -54,7 +54,7 @@ func TestOTelCertificatesAreMonitored(t *testing.T) {
 		t.Errorf("without a collector: %v", list)
 	}
 	l.Config.Telemetry.OTLP.Endpoint = "https://collector.example"
-	if list := expiry.Inspect(l.Certificates()...); len(list) != 2 || list[0].Kind != expiry.Leaf || list[1].Kind != expiry.CA {
+	if list := certexpiry.Inspect(l.Certificates()...); len(list) != 2 || list[0].Kind != certexpiry.Leaf || list[1].Kind != certexpiry.CA {
 		t.Errorf("got %v", list)
 	}
 }

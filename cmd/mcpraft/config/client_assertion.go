@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/expiry"
-	"github.com/mcpraft/mcpraft/internal/oauth"
-	"github.com/mcpraft/mcpraft/server/credential"
+	"github.com/mcpraft/mcpraft/internal/net/oauth"
+	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
+	"github.com/mcpraft/mcpraft/server/upstreams/credential"
 )
 
 // A ClientAssertion is a platform's token with which the gateway authenticates to token endpoints.
@@ -105,8 +105,8 @@ func (c *fileChecker) clientAssertions(starting bool) {
 }
 
 // keyCertificate returns the source for the optional certificate in a client's key file.
-func keyCertificate(setting, file string) expiry.Source {
-	return expiry.Source{
+func keyCertificate(setting, file string) certexpiry.Source {
+	return certexpiry.Source{
 		Setting: setting,
 		Fix:     fmt.Sprintf("register a new certificate at the issuer, and save it with its key in %s; no restart is needed", file),
 		Load: func() (chain, _ []*x509.Certificate, _ error) {

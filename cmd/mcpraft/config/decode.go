@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/internal/strictyaml"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/strictyaml"
 )
 
 // Limits for one file.

@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/seal"
-	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
 )
 
 // The checks for fips: true reject settings that Go's FIPS mode would accept, or would reject only

@@ -10,11 +10,11 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/process"
-	"github.com/mcpraft/mcpraft/server/auth"
-	"github.com/mcpraft/mcpraft/server/front"
-	"github.com/mcpraft/mcpraft/server/router"
-	"github.com/mcpraft/mcpraft/server/upstream"
+	"github.com/mcpraft/mcpraft/server/calls/frontend"
+	"github.com/mcpraft/mcpraft/server/calls/router"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 )
 
 // MCP configures the MCP listener.
@@ -108,11 +108,11 @@ func defaultMCP() MCP {
 		RequestTimeout:      Duration(upstream.DefaultTimeout),
 		ApprovalHold:        Duration(router.ApprovalHoldDefault),
 		InputTimeout:        Duration(router.DefaultInputTimeout),
-		IdleTimeout:         Duration(front.DefaultIdleTimeout),
-		MaxRequestSize:      front.MaxBody,
+		IdleTimeout:         Duration(frontend.DefaultIdleTimeout),
+		MaxRequestSize:      frontend.MaxBody,
 		Tasks:               Tasks{PromoteAfter: Duration(router.DefaultPromoteAfter), TTL: Duration(router.DefaultTaskRetention), MaxResult: record.MaxTaskResult},
-		MaxRequests:         front.DefaultRequests,
-		StreamsPerPrincipal: front.DefaultStreamsPerPrincipal,
+		MaxRequests:         frontend.DefaultRequests,
+		StreamsPerPrincipal: frontend.DefaultStreamsPerPrincipal,
 		Apps:                Apps{Names: true},
 	}
 }
@@ -141,7 +141,7 @@ func (c *Config) UpstreamSecrets() map[string]upstream.Secret {
 
 func (l *loader) checkGateway() {
 	for n, origin := range l.config.MCP.AllowedOrigins {
-		if _, err := front.ParseOrigin(origin); err != nil && !hasOriginSyntax(origin) {
+		if _, err := frontend.ParseOrigin(origin); err != nil && !hasOriginSyntax(origin) {
 			l.addProblem(fmt.Sprintf("mcp.allowed_origins[%d]", n), "use the origin of the page, such as https://app.example, https://*.preview.example or chrome-extension://ID", "%v", err)
 		}
 	}

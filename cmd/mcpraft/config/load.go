@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/savedfile"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 )
 
 // Layers are the sources of a configuration, from lowest to highest precedence. The zero value

@@ -1,6 +1,6 @@
 package config
 
-import "github.com/mcpraft/mcpraft/internal/notation"
+import "github.com/mcpraft/mcpraft/internal/text/notation"
 
 // Durations and sizes use the same syntax as in flags and API requests.
 type (

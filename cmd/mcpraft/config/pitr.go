@@ -1,6 +1,6 @@
 package config
 
-import "github.com/mcpraft/mcpraft/server/archive"
+import "github.com/mcpraft/mcpraft/server/operations/archive"
 
 // PITR configures log archiving for point-in-time recovery.
 type PITR struct {

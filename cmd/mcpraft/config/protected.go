@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/internal/awsauth"
-	"github.com/mcpraft/mcpraft/internal/confine"
+	"github.com/mcpraft/mcpraft/internal/net/awsauth"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
 
 // Values of the path tag, which every setting that names a file or directory must have. The tag

@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/internal/redact"
+	"github.com/mcpraft/mcpraft/internal/text/redact"
 )
 
 // Discreet returns a copy of l with possible secrets redacted. A configuration only names secret

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/internal/confine"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/settings"
+	"github.com/mcpraft/mcpraft/server/operations/configdiff"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
 
 // reloadable lists the keys and sections that a running node can change. They wait for the restart
@@ -20,7 +20,7 @@ var reloadable = []struct{ keys, dependsOn []string }{
 		keys:      []string{"backup.schedule", "backup.timezone", "backup.verify", "backup.prune", "backup.retention", "backup.alert_if_older", "pitr.retention"},
 		dependsOn: []string{"backup.destination", "pitr.enabled"},
 	},
-	{keys: []string{settings.Commands}, dependsOn: []string{"upstreams.sandbox"}},
+	{keys: []string{configdiff.Commands}, dependsOn: []string{"upstreams.sandbox"}},
 }
 
 // Reload returns the configuration of a node that runs with l and has read next. It also returns the keys
@@ -38,7 +38,7 @@ func (l *Loaded) Reload(next *Loaded, fromFile map[string]Command) (now *Loaded,
 	now.origins = maps.Clone(l.origins)
 	different := l.changedKeys(next)
 	for _, group := range reloadable {
-		if slices.ContainsFunc(different, func(key string) bool { return settings.Within(key, group.dependsOn...) }) {
+		if slices.ContainsFunc(different, func(key string) bool { return configdiff.Within(key, group.dependsOn...) }) {
 			continue
 		}
 		for _, key := range group.keys {
@@ -48,7 +48,7 @@ func (l *Loaded) Reload(next *Loaded, fromFile map[string]Command) (now *Loaded,
 	now.Config.Upstreams.Commands = l.withoutNewSecrets(now.Config.Upstreams.Commands, fromFile)
 	changed = l.changedKeys(now)
 	for _, s := range next.Settings() {
-		if settings.Within(s.Path, changed...) {
+		if configdiff.Within(s.Path, changed...) {
 			now.origins[s.Path] = s.Origin
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/settings"
+	"github.com/mcpraft/mcpraft/server/operations/configdiff"
 )
 
 func loadWith(t *testing.T, assignments string) *Loaded {
@@ -81,9 +81,9 @@ func TestReportsDifferInSharedSettingsOnly(t *testing.T) {
 		{"upstreams.commands.old.args=secret1", "upstreams.commands.old.args=secret2", "(value 2)"},
 		{"upstreams.commands.old.args=x,y", "upstreams.commands.old.args=y,x", "upstreams.commands.old.args"},
 	} {
-		older := settings.Report{Values: map[string]settings.Value{"fips": {Text: "false"}}}
+		older := configdiff.Report{Values: map[string]configdiff.Value{"fips": {Text: "false"}}}
 		var got []string
-		for _, d := range settings.Compare(map[string]settings.Report{"a": loadWith(t, c.a).Report(nil), "b": loadWith(t, c.b).Report(nil), "c": older}) {
+		for _, d := range configdiff.Compare(map[string]configdiff.Report{"a": loadWith(t, c.a).Report(nil), "b": loadWith(t, c.b).Report(nil), "c": older}) {
 			got = append(got, fmt.Sprint(d.Key, " ", d.Values))
 		}
 		if text := strings.Join(got, "\n"); len(got) != min(1, len(c.want)) || !strings.Contains(text, c.want) || strings.Contains(text, "secret1") {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/confine"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
 
 var (

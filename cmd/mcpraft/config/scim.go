@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/oauth"
-	"github.com/mcpraft/mcpraft/internal/savedfile"
-	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/internal/net/oauth"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
 )
 
 // maxSCIMTokens allows the old and the new token during a rotation.

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/internal/settings"
-	"github.com/mcpraft/mcpraft/server/router"
+	"github.com/mcpraft/mcpraft/server/calls/router"
+	"github.com/mcpraft/mcpraft/server/operations/configdiff"
 )
 
 // nodeKeys lists the keys and sections that are not compared between nodes. File paths are not compared
@@ -30,41 +30,41 @@ var seedKeys = []string{
 }
 
 // IsSeed reports whether a key applies only to a new cluster.
-func IsSeed(key string) bool { return settings.Within(key, seedKeys...) }
+func IsSeed(key string) bool { return configdiff.Within(key, seedKeys...) }
 
 // Report returns the settings that should be the same on all nodes. fromFile holds the commands of the
 // command file.
-func (l *Loaded) Report(fromFile map[string]Command) settings.Report {
+func (l *Loaded) Report(fromFile map[string]Command) configdiff.Report {
 	c := l.Config
 	c.Upstreams.Commands = make(map[string]Command)
 	maps.Copy(c.Upstreams.Commands, fromFile)
 	maps.Copy(c.Upstreams.Commands, l.Config.Upstreams.Commands)
 	c.MCP.StreamAfter = cmp.Or(c.MCP.StreamAfter, Duration(router.DefaultStreamAfter)) // older releases report this default
-	r := settings.Report{Values: make(map[string]settings.Value), MayDiffer: c.Cluster.MayDiffer}
+	r := configdiff.Report{Values: make(map[string]configdiff.Value), MayDiffer: c.Cluster.MayDiffer}
 	addShared(r.Values, "", reflect.ValueOf(c), redacted(reflect.ValueOf(c)))
 	return r
 }
 
 // addShared adds the shared settings in v, whose key is at. shown is v with its secrets redacted.
-func addShared(values map[string]settings.Value, at string, v, shown reflect.Value) {
-	if settings.Within(at, nodeKeys...) {
+func addShared(values map[string]configdiff.Value, at string, v, shown reflect.Value) {
+	if configdiff.Within(at, nodeKeys...) {
 		return
 	}
 	switch shapeOf(v.Type()) {
 	case section:
 		for _, f := range fieldsOf(v.Type()) {
-			if v.Type().Field(f.index).Tag.Get("path") == "" || settings.Within(at, settings.Commands) {
+			if v.Type().Field(f.index).Tag.Get("path") == "" || configdiff.Within(at, configdiff.Commands) {
 				addShared(values, under(at, f.key), v.Field(f.index), shown.Field(f.index))
 			}
 		}
 	case named:
-		values[at] = settings.Value{Named: true}
+		values[at] = configdiff.Value{Named: true}
 		for name, entry := range v.Seq2() {
-			values[under(at, name.String())] = settings.Value{Text: settings.Defined}
+			values[under(at, name.String())] = configdiff.Value{Text: configdiff.Defined}
 			addShared(values, under(at, name.String()), entry, shown.MapIndex(name))
 		}
 	default:
-		value := settings.Value{Text: canonical(at, shown)}
+		value := configdiff.Value{Text: canonical(at, shown)}
 		if whole := canonical(at, v); whole != value.Text {
 			value.Hash = fmt.Sprintf("%x", sha256.Sum256([]byte(whole)))
 		}

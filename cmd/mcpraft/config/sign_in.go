@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/oauth"
-	"github.com/mcpraft/mcpraft/internal/weburl"
-	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/internal/net/oauth"
+	"github.com/mcpraft/mcpraft/internal/net/weburl"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
 )
 
 // SignIn configures the gateway as an OAuth authorization server.

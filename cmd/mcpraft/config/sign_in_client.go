@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/oauth"
-	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/internal/net/oauth"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
 )
 
 // maxSignInClients limits the entries in auth.sign_in.clients.

@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/internal/notation"
+	"github.com/mcpraft/mcpraft/internal/text/notation"
 )
 
 // pathsOfKey returns the paths of all nested fields named key.

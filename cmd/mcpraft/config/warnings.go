@@ -8,14 +8,14 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/mcpraft/mcpraft/internal/confine"
-	"github.com/mcpraft/mcpraft/server/front"
+	"github.com/mcpraft/mcpraft/server/calls/frontend"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
 
 // Warnings describes the settings that are valid but are unlikely to have the intended effect.
 func (l *Loaded) Warnings() (warnings []string) {
 	for _, origin := range l.Config.MCP.AllowedOrigins {
-		if _, err := front.ParseOrigin(origin); err != nil {
+		if _, err := frontend.ParseOrigin(origin); err != nil {
 			warnings = append(warnings, fmt.Sprintf("mcp.allowed_origins: ignoring %v", err))
 		}
 	}
@@ -58,7 +58,7 @@ func gitStorage(dir string) string {
 // BrowserOrigins returns the allowed origins that a browser can send.
 func (c *Config) BrowserOrigins() []string {
 	return slices.DeleteFunc(slices.Clone(c.MCP.AllowedOrigins), func(origin string) bool {
-		_, err := front.ParseOrigin(origin)
+		_, err := frontend.ParseOrigin(origin)
 		return err != nil
 	})
 }

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/mcpclient"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/wait"
-	"github.com/mcpraft/mcpraft/server/mcp"
-	"github.com/mcpraft/mcpraft/server/mcpclient"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
 // A client is one simulated MCP client. It has one session and makes one call at a time.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mcpraft/mcpraft/server/demo"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/demo"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/server/demo"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/demo"
 )
 
 // run lets three clients work for a moment through a gateway, which is handed each

@@ -32,8 +32,8 @@ import (
 
 	"golang.org/x/tools/txtar"
 
-	"github.com/mcpraft/mcpraft/internal/sse"
-	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/internal/net/sse"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/test/clients"
 	"github.com/mcpraft/mcpraft/test/internal/fakemodel"
 )

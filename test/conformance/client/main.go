@@ -1,5 +1,5 @@
 // Command client performs the client scenarios of the official conformance suite
-// through server/upstream, so that the suite judges how the gateway behaves
+// through server/upstreams/upstream, so that the suite judges how the gateway behaves
 // towards its upstreams. The suite starts it once for each scenario:
 //
 //	MCP_CONFORMANCE_SCENARIO=http-custom-headers MCP_CONFORMANCE_CONTEXT='{…}' client http://localhost:1234
@@ -19,9 +19,9 @@ import (
 	"strconv"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/strictjson"
-	"github.com/mcpraft/mcpraft/server/mcp"
-	"github.com/mcpraft/mcpraft/server/upstream"
+	"github.com/mcpraft/mcpraft/internal/text/strictjson"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 )
 
 const alias = "suite"

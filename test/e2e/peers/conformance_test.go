@@ -135,7 +135,7 @@ func TestConformanceWithKills(t *testing.T) {
 }
 
 // TestConformanceOfTheUpstreamClient lets the suite be the upstream: it judges the
-// headers, the retries and the metadata of what server/upstream sends.
+// headers, the retries and the metadata of what server/upstreams/upstream sends.
 func TestConformanceOfTheUpstreamClient(t *testing.T) {
 	client := filepath.Join(t.TempDir(), "client")
 	procs.Build(t, client, "test/conformance/client")

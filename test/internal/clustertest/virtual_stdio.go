@@ -4,7 +4,7 @@ import (
 	"context"
 	"net"
 
-	"github.com/mcpraft/mcpraft/internal/process"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
 )
 
 // simulateCommands makes p the simulator of all commands from source.

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/server/demo"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/demo"
 
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )

@@ -15,7 +15,7 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"github.com/mcpraft/mcpraft/internal/oauthtest"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
 
 // A Provider is an OAuth provider on loopback.

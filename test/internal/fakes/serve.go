@@ -14,8 +14,8 @@ import (
 	"github.com/coder/websocket"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"github.com/mcpraft/mcpraft/internal/oauthtest"
 	"github.com/mcpraft/mcpraft/test/internal/fakeserver"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/sse"
+	"github.com/mcpraft/mcpraft/internal/net/sse"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/internal/oauthtest"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/nodejs"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
 
 // A Vendor is an MCP server with an authorization server that redeems the ID-JAGs of an identity provider.

@@ -13,11 +13,11 @@ import (
 
 	"github.com/modelcontextprotocol/registry/pkg/model"
 
-	"github.com/mcpraft/mcpraft/internal/registrytest"
-	"github.com/mcpraft/mcpraft/internal/serverentry"
+	"github.com/mcpraft/mcpraft/server/upstreams/serverentry"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/officialregistry"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
+	"github.com/mcpraft/mcpraft/test/kit/registrytest"
 )
 
 // npmFlags gives a package this machine's access to npm, which the environment of a test lacks.

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/prereq"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
+	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
 func TestMovedServersBehaveAsBefore(t *testing.T) {

@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/oauthtest"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakemodel"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/fixture"
 	"github.com/mcpraft/mcpraft/test/internal/logintest"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
 
 // An agent is Claude Code or Codex, with a home directory and a model that calls one tool.

@@ -13,12 +13,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/oauthtest"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/logintest"
 	"github.com/mcpraft/mcpraft/test/internal/nodejs"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
 
 // watchClient starts a proxy for the provider at addr, which fails the test if a request has a client secret.

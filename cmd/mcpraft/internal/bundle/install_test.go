@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
 )
 
 // A testNode is a running member with an installed bundle. test/dist uses real programs.

@@ -11,10 +11,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
-	"github.com/mcpraft/mcpraft/internal/durable"
+	"github.com/mcpraft/mcpraft/internal/clientfile"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/internal/storage/durable"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
 )
 
 // A ClientFile is an MCP client's configuration file as it was read from disk.

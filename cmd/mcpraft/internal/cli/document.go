@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/strictyaml"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/notation"
-	"github.com/mcpraft/mcpraft/internal/strictyaml"
+	"github.com/mcpraft/mcpraft/internal/text/notation"
 )
 
 // documentRules apply to every document. Any list or string that is not named here must not be

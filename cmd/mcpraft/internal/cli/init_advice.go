@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
-	"github.com/mcpraft/mcpraft/internal/savedfile"
-	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
 )
 
 // Signs of a cluster from mcpraft init. Every release of init has produced them.

@@ -6,8 +6,8 @@ import (
 	"os"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/oauth"
-	"github.com/mcpraft/mcpraft/internal/savedfile"
+	"github.com/mcpraft/mcpraft/internal/net/oauth"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 )
 
 // maxInput limits the size of argument input. No message can be larger.

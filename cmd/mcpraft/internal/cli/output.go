@@ -16,7 +16,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/safetext"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 )
 
 // A Format is an output format for command results.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/savedfile"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 

@@ -22,13 +22,13 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/devnode"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/expiry"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/netdial"
-	"github.com/mcpraft/mcpraft/internal/savedfile"
-	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/internal/net/netdial"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
 )
 
 // FullSpacePercent is the free space below which a node accepts only deletes and administration.
@@ -130,18 +130,18 @@ func checkCertificates(loaded *config.Loaded) *Section {
 			continue
 		}
 		left := time.Until(pair.Leaf.NotAfter)
-		if left < expiry.Period {
+		if left < certexpiry.Period {
 			e.warn(loaded.Config.ProfileCertificate("", name).Fix, "profile %s expires in %d days", name, int(left.Hours()/24))
 			continue
 		}
 		e.OK("profile %s: valid until %s", name, pair.Leaf.NotAfter.UTC().Format(time.DateOnly))
 	}
-	for _, c := range expiry.Inspect(loaded.Certificates()...) {
+	for _, c := range certexpiry.Inspect(loaded.Certificates()...) {
 		switch now := time.Now(); {
 		case !c.Valid(now):
 			e.fail(c.Fix, "%s", c.Describe(now))
-		case strings.HasPrefix(c.Setting, "listen.") && c.Kind == expiry.Leaf: // reported with its profile
-		case c.NotAfter.Sub(now) < expiry.Period:
+		case strings.HasPrefix(c.Setting, "listen.") && c.Kind == certexpiry.Leaf: // reported with its profile
+		case c.NotAfter.Sub(now) < certexpiry.Period:
 			e.warn(c.Fix, "%s", c.Describe(now))
 		}
 	}

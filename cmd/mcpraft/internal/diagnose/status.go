@@ -13,7 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/turn"
+	"github.com/mcpraft/mcpraft/server/operations/restartlock"
 )
 
 // A ClusterView is the result of status.
@@ -69,7 +69,7 @@ func OlderStatus(ctx context.Context, c *adminapi.Client) (adminapi.ClusterStatu
 		}
 	}
 	view := adminapi.ClusterStatusOf(status, info.Timeline, own, status.Committed)
-	if trouble := turn.Trouble(ctx, c, status.Members); len(trouble) > 0 {
+	if trouble := restartlock.Trouble(ctx, c, status.Members); len(trouble) > 0 {
 		view.Problems, view.Degraded = append(view.Problems, trouble...), true
 	}
 	r := &adminapi.UpstreamsRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}, Limit: adminapi.MaxListLimit}

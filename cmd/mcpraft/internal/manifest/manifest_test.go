@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/prereq"
+	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
 const clean = `kind: upstream

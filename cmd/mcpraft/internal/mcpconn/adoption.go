@@ -1,6 +1,6 @@
 package mcpconn
 
-import "github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
+import "github.com/mcpraft/mcpraft/internal/clientfile"
 
 // An Adoption asks for the upstream of a server that setup moves.
 type Adoption struct {

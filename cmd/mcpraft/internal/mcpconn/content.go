@@ -13,7 +13,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
 // A content is one item in a tool, resource or prompt result: text, binary data or a link.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
 const form = `{"message":"Who are you?\u001b[2J","requestedSchema":{"type":"object","required":["age","name"],"properties":{

@@ -5,10 +5,10 @@ import (
 	"path/filepath"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
-	"github.com/mcpraft/mcpraft/internal/atrest"
-	"github.com/mcpraft/mcpraft/internal/rootkey"
-	"github.com/mcpraft/mcpraft/internal/seal"
-	"github.com/mcpraft/mcpraft/server/custody"
+	"github.com/mcpraft/mcpraft/internal/storage/atrest"
+	"github.com/mcpraft/mcpraft/internal/storage/rootkey"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
+	"github.com/mcpraft/mcpraft/server/operations/keymanager"
 )
 
 // RootKeys returns the root keys named in c. If c names none, validation guarantees a single node
@@ -38,8 +38,8 @@ func RingKeys(c *config.Config, roots rootkey.Set) (root seal.Ring, reread func(
 }
 
 // KeyManagerOptions returns the key manager's options for the configuration c.
-func KeyManagerOptions(c *config.Config, roots rootkey.Set, log *slog.Logger) custody.Options {
-	o := custody.Options{
+func KeyManagerOptions(c *config.Config, roots rootkey.Set, log *slog.Logger) keymanager.Options {
+	o := keymanager.Options{
 		Roots: roots, KitRequired: c.Keys.Backup, Recovered: filepath.Join(c.Node.DataDir, RecoveredFile), RecoveredContext: RecoveredContext,
 		PlainBackups: c.Backup.Destination.Type != "none" && c.Backup.Encryption.Cipher == seal.None.String(),
 	}

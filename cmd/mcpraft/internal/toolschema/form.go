@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/internal/notation"
-	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/internal/text/notation"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
 // An Option is one of the values that a form field allows.

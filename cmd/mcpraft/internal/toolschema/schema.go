@@ -12,9 +12,9 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/internal/savedfile"
-	"github.com/mcpraft/mcpraft/internal/strictjson"
-	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
+	"github.com/mcpraft/mcpraft/internal/text/strictjson"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
 // A Schema is a JSON Schema or subschema. It is interpreted only as far as needed to convert,

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/internal/shell"
-	"github.com/mcpraft/mcpraft/internal/strictjson"
-	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
+	"github.com/mcpraft/mcpraft/internal/text/strictjson"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
 // maxExampleDepth limits the nesting of examples for recursive schemas.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
+	"github.com/mcpraft/mcpraft/internal/clientfile"
 )
 
 // A Placeholder is a reference that has no value and was left in place.

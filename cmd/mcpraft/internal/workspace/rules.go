@@ -10,11 +10,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/strictyaml"
+	"github.com/mcpraft/mcpraft/internal/clientfile"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/shell"
-	"github.com/mcpraft/mcpraft/internal/strictyaml"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
 )
 
 // A Rule is a tool rule with the file that has it. A file that cannot be read counts as a rule for all tools.

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
+	"github.com/mcpraft/mcpraft/internal/clientfile"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/jsonc"
+	"github.com/mcpraft/mcpraft/internal/text/jsonc"
 )
 
 // Disable marks the servers that are disabled outside their entries. For a server that another file

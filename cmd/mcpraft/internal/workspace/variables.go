@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
+	"github.com/mcpraft/mcpraft/internal/clientfile"
 )
 
 // maxValueFile limits the size in bytes of a file with a value or with variables.

@@ -9,7 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/admin/internal/people"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/observability/usage"
+	"github.com/mcpraft/mcpraft/server/observability/usage"
 )
 
 // prepareImpact authorizes a request for the impact of a plan, and then calls FlushUsage. The impact

@@ -7,15 +7,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/expiry"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
 )
 
 // certificateReports queries all nodes for the state of their certificate files.
-func (h *Handlers) certificateReports(ctx context.Context) []operation.NodeResponse[expiry.Report] {
+func (h *Handlers) certificateReports(ctx context.Context) []operation.NodeResponse[certexpiry.Report] {
 	if h.NodeCertificates == nil {
 		return nil
 	}
@@ -27,7 +27,7 @@ func (h *Handlers) certificateReports(ctx context.Context) []operation.NodeRespo
 
 // addNodeCertificates replaces the certificate alarms of each node, which can be a minute old, with its
 // report. A node without a report retains its alarms.
-func addNodeCertificates(view *adminapi.ClusterStatus, reports []operation.NodeResponse[expiry.Report]) {
+func addNodeCertificates(view *adminapi.ClusterStatus, reports []operation.NodeResponse[certexpiry.Report]) {
 	for _, r := range reports {
 		prefix := r.Node + ": "
 		switch {
@@ -56,11 +56,11 @@ func (h *Handlers) addUpstreamCertificates(ctx context.Context, view *adminapi.C
 		view.Notices = append(view.Notices, "the expiry of the upstreams' certificates is unknown: "+fault.As(err).Message)
 	}
 	for _, alias := range view.Upstreams {
-		addCertificates(view, "", expiry.NewReport(stored[alias], time.Now()))
+		addCertificates(view, "", certexpiry.NewReport(stored[alias], time.Now()))
 	}
 }
 
-func addCertificates(view *adminapi.ClusterStatus, prefix string, r expiry.Report) {
+func addCertificates(view *adminapi.ClusterStatus, prefix string, r certexpiry.Report) {
 	for _, line := range r.Problems {
 		view.Problems = append(view.Problems, prefix+line)
 	}

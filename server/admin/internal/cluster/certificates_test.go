@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/expiry"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
 )
 
 func TestMissingCertificateReportIsUnknown(t *testing.T) {
@@ -18,8 +18,8 @@ func TestMissingCertificateReportIsUnknown(t *testing.T) {
 		Members:  []adminapi.MemberStatus{{Node: "slow", State: adminapi.MemberReady}, {Node: "down", State: adminapi.MemberUnreachable}},
 		Problems: []string{"new" + alarm, "old" + alarm},
 	}
-	addNodeCertificates(&view, []operation.NodeResponse[expiry.Report]{
-		{Node: "new", Value: expiry.Report{Problems: []string{"it has expired"}}},
+	addNodeCertificates(&view, []operation.NodeResponse[certexpiry.Report]{
+		{Node: "new", Value: certexpiry.Report{Problems: []string{"it has expired"}}},
 		{Node: "old", Err: fault.New(fault.Unsupported, "unknown operation")},
 		{Node: "slow", Err: context.DeadlineExceeded},
 		{Node: "down", Err: context.DeadlineExceeded},

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/mcpraft/mcpraft/internal/expiry"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/admin/internal/upstreams"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/observability/problems"
+	"github.com/mcpraft/mcpraft/server/observability/problems"
+	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
 )
 
 // ClusterStatus combines the self-reported statuses of all members. It requires no leader and
@@ -35,7 +35,7 @@ func (h *Handlers) ClusterStatus(ctx context.Context, c *operation.Call, r *admi
 		}
 	}
 	var settings []string
-	var certificates []operation.NodeResponse[expiry.Report]
+	var certificates []operation.NodeResponse[certexpiry.Report]
 	var queries sync.WaitGroup
 	queries.Go(func() { settings = h.settingsProblems(ctx) })
 	queries.Go(func() { certificates = h.certificateReports(ctx) })

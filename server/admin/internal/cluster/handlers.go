@@ -5,12 +5,12 @@ import (
 	"net/http"
 
 	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/internal/expiry"
-	"github.com/mcpraft/mcpraft/internal/recent"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/admin/internal/tools"
 	"github.com/mcpraft/mcpraft/server/admin/internal/upstreams"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/observability/logbuffer"
+	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
 )
 
 // Handlers holds the parts of a node that the operations use.
@@ -22,9 +22,9 @@ type Handlers struct {
 	Membership  Membership
 	Observer    Observer
 	Numbers     Numbers
-	NodeConfigs NodeConfigs   // can be nil
-	Log         *recent.Lines // can be nil
-	Gathered    http.Handler  // serves /metrics
+	NodeConfigs NodeConfigs      // can be nil
+	Log         *logbuffer.Lines // can be nil
+	Gathered    http.Handler     // serves /metrics
 
 	Workers         func() adminapi.Worker
 	CurrentSettings func() string
@@ -34,8 +34,8 @@ type Handlers struct {
 	// These functions can be nil.
 	Directories          func(view *fsm.View, withUsers bool) ([]adminapi.DirectoryStatus, error)
 	IgnoredAddresses     func(alias string) int
-	NodeCertificates     func(ctx context.Context, node string) (expiry.Report, error)
-	UpstreamCertificates func(ctx context.Context) (map[string][]expiry.Certificate, error)
+	NodeCertificates     func(ctx context.Context, node string) (certexpiry.Report, error)
+	UpstreamCertificates func(ctx context.Context) (map[string][]certexpiry.Certificate, error)
 
 	peers peersCheck
 	saves operation.Slots

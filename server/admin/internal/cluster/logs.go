@@ -7,15 +7,15 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/recent"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/observability/logbuffer"
 )
 
 // logs returns recent lines of this node's log.
 func (h *Handlers) logs(ctx context.Context, c *operation.Call, r *adminapi.LogsRequest) (adminapi.NodeLog, adminapi.Info, error) {
 	none := adminapi.NodeLog{}
-	q := recent.Query{After: r.After, Level: slog.LevelDebug, MaxLines: int(min(r.Limit, adminapi.MaxNodeLogLines+1)), MaxBytes: operation.MaxPageBytes}
+	q := logbuffer.Query{After: r.After, Level: slog.LevelDebug, MaxLines: int(min(r.Limit, adminapi.MaxNodeLogLines+1)), MaxBytes: operation.MaxPageBytes}
 	switch {
 	case r.Limit == 0:
 		q.MaxLines = adminapi.DefaultNodeLogLines

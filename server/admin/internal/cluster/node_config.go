@@ -8,16 +8,16 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/settings"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/operations/configdiff"
 )
 
 // NodeConfigs reaches the configuration of any member. Its methods return fault.Unsupported for a node
 // of an older release.
 type NodeConfigs interface {
 	Reload(ctx context.Context, node string) (adminapi.NodeReload, error)
-	Settings(ctx context.Context, node string) (settings.Report, error)
+	Settings(ctx context.Context, node string) (configdiff.Report, error)
 }
 
 // maxNamedKeys limits the keys in one line of the status.
@@ -71,12 +71,12 @@ func nodeFailure(err error) string {
 }
 
 // nodeSettings returns the report of each node that responds, and the reason for each other node.
-func (h *Handlers) nodeSettings(ctx context.Context) (reports map[string]settings.Report, failures map[string]string, err error) {
+func (h *Handlers) nodeSettings(ctx context.Context) (reports map[string]configdiff.Report, failures map[string]string, err error) {
 	if h.NodeConfigs == nil {
 		return nil, nil, errNoNodeConfigs
 	}
 	nodes, err := h.knownNodes()
-	reports, failures = make(map[string]settings.Report), make(map[string]string)
+	reports, failures = make(map[string]configdiff.Report), make(map[string]string)
 	for _, response := range operation.QueryNodes(ctx, nodes, h.NodeConfigs.Settings) {
 		if response.Err != nil {
 			failures[response.Node] = nodeFailure(response.Err)
@@ -95,7 +95,7 @@ func (h *Handlers) configDiff(ctx context.Context, c *operation.Call, r *adminap
 	view.Close()
 	reports, failures, err := h.nodeSettings(ctx)
 	diff := adminapi.ConfigDiff{Nodes: slices.Sorted(maps.Keys(reports)), Differences: []adminapi.ConfigDifference{}, NotCompared: failures}
-	for _, d := range settings.Compare(reports) {
+	for _, d := range configdiff.Compare(reports) {
 		diff.Differences = append(diff.Differences, adminapi.ConfigDifference(d))
 	}
 	return diff, info, err
@@ -107,9 +107,9 @@ func (h *Handlers) SettingsMismatch(ctx context.Context) string {
 	return mismatchOf(reports)
 }
 
-func mismatchOf(reports map[string]settings.Report) string {
+func mismatchOf(reports map[string]configdiff.Report) string {
 	var keys []string
-	for _, d := range settings.Compare(reports) {
+	for _, d := range configdiff.Compare(reports) {
 		if !d.Placement() {
 			keys = append(keys, d.String())
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/pulse"
+	"github.com/mcpraft/mcpraft/server/observability/nodestats"
 )
 
 // Numbers fetches the recent metrics of a node.
@@ -43,7 +43,7 @@ func (h *Handlers) nodeMetrics(ctx context.Context, c *operation.Call, r *admina
 		return adminapi.Numbers{}, adminapi.Info{}, fault.New(fault.Invalid, "invalid since=%v: must not be in the future; the time is %v on %s", r.Since, adminapi.TimeOf(now), h.Node).
 			WithHint("use a duration, such as since=10m, or omit since for the whole hour")
 	}
-	if w := r.Window.Duration(); w != 0 && (w < pulse.Window || w > time.Hour) {
+	if w := r.Window.Duration(); w != 0 && (w < nodestats.Window || w > time.Hour) {
 		return adminapi.Numbers{}, adminapi.Info{}, fault.New(fault.Invalid, "invalid window=%v: must be from 1m to 1h", r.Window)
 	}
 	if r.Server != "" {
@@ -69,7 +69,7 @@ func (h *Handlers) nodeMetrics(ctx context.Context, c *operation.Call, r *admina
 		}
 		nodes = []string{r.Node}
 	}
-	step := max(r.Step.Duration(), pulse.Interval)
+	step := max(r.Step.Duration(), nodestats.Interval)
 	all := adminapi.Numbers{Step: adminapi.DurationOf(step)}
 	var tools, servers, users, denials []adminapi.UseNumbers
 	ctx, cancel := context.WithTimeout(ctx, operation.StatusTimeout)
@@ -95,10 +95,10 @@ func (h *Handlers) nodeMetrics(ctx context.Context, c *operation.Call, r *admina
 		denials, n.Busy = append(denials, n.Busy.Denials...), adminapi.Busy{}
 		all.Nodes = append(all.Nodes, n)
 	}
-	all.Cluster, all.Tools, all.Servers = pulse.Cluster(all.Nodes, step), pulse.Busiest(tools), pulse.Busiest(servers)
-	all.Denials = pulse.Busiest(denials)
+	all.Cluster, all.Tools, all.Servers = nodestats.Cluster(all.Nodes, step), nodestats.Busiest(tools), nodestats.Busiest(servers)
+	all.Denials = nodestats.Busiest(denials)
 	if c.CheckAllowed(adminapi.OpSessions.String(), record.Pattern{What: record.PatternSession, Prefix: true}) == nil { // permission to read metrics must not reveal user names
-		all.Users = pulse.Busiest(users)
+		all.Users = nodestats.Busiest(users)
 	}
 	return all, info, nil
 }

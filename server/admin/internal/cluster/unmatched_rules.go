@@ -8,8 +8,8 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/observability/problems"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/toolrules"
+	"github.com/mcpraft/mcpraft/server/observability/problems"
+	"github.com/mcpraft/mcpraft/server/upstreams/toolrules"
 )
 
 // addUnmatchedRules adds the rules that have lost a tool of an upstream in status. It omits the rules that the

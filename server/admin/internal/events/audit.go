@@ -13,13 +13,13 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/audit"
-	"github.com/mcpraft/mcpraft/trail"
+	"github.com/mcpraft/mcpraft/server/observability/audit"
+	"github.com/mcpraft/mcpraft/server/observability/auditstore"
+	"github.com/mcpraft/mcpraft/server/policy/access"
 )
 
 // auditView opens a linearizable view by default. Without a leader it falls back to the local
@@ -188,7 +188,7 @@ func cursorOf(p *audit.Position) string {
 	if p.Chain == "" {
 		return strconv.FormatInt(p.Time, 10)
 	}
-	return fmt.Sprintf("%d.%s", p.Time, trail.ID(p.Chain, p.Number))
+	return fmt.Sprintf("%d.%s", p.Time, auditstore.ID(p.Chain, p.Number))
 }
 
 func parseCursor(text string) (*audit.Position, error) {
@@ -200,7 +200,7 @@ func parseCursor(text string) (*audit.Position, error) {
 	var err error
 	ok := true
 	if p.Time, err = strconv.ParseInt(at, 10, 64); row {
-		p.Chain, p.Number, ok = trail.ParseID(id)
+		p.Chain, p.Number, ok = auditstore.ParseID(id)
 	}
 	if err != nil || !ok {
 		return nil, fault.New(fault.Invalid, "invalid cursor %.80q: must be the next value of a previous page", text).WithHint("omit the cursor to start from the first page")

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/audit"
-	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/observability/audit"
 )
 
 // setDetailFilters validates the filters of from that apply to the details of an event, and sets them in to.
@@ -20,7 +20,7 @@ func setDetailFilters(to *audit.Filter, from *adminapi.AuditFilter) (err error) 
 	if len(to.Outcomes) == 1 { // faster, and older nodes apply it too
 		to.Outcome, to.Outcomes = to.Outcomes[0], nil
 	}
-	if to.Causes, err = alternatives("cause", from.Cause, cause.Filters()); err != nil {
+	if to.Causes, err = alternatives("cause", from.Cause, callcause.Filters()); err != nil {
 		return err
 	}
 	var denials []string

@@ -8,7 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/audit"
+	"github.com/mcpraft/mcpraft/server/observability/audit"
 )
 
 // Handlers holds the parts of a node that the operations use.

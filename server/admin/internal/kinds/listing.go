@@ -10,7 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/listings"
+	"github.com/mcpraft/mcpraft/server/upstreams/listings"
 )
 
 // listingFields annotates the properties of a listing.

@@ -14,8 +14,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/policy/guardrail"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/listings"
+	"github.com/mcpraft/mcpraft/server/policy/guardrail"
+	"github.com/mcpraft/mcpraft/server/upstreams/listings"
 )
 
 // objectKind derives the routes and the documents of a kind in record.Kinds.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/google/jsonschema-go/jsonschema"
 
-	"github.com/mcpraft/mcpraft/internal/samplekind"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/test/kit/samplekind"
 )
 
 func TestEveryPropertyOfEveryKindHasATitle(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/firewall"
+	"github.com/mcpraft/mcpraft/server/policy/firewall"
 )
 
 func showFirewall(ctx context.Context, c *operation.Call, r *adminapi.FirewallRequest) (adminapi.Firewall, adminapi.Info, error) {

@@ -6,7 +6,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/firewall"
+	"github.com/mcpraft/mcpraft/server/policy/firewall"
 )
 
 // Handlers holds the parts of a node that the operations use.

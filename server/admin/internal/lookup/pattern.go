@@ -8,7 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
-	"github.com/mcpraft/mcpraft/server/catalog"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 )
 
 // ParsePattern is Edition.Pattern for this cluster. During a rolling upgrade it translates listed

@@ -10,9 +10,9 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/audit"
+	"github.com/mcpraft/mcpraft/server/observability/audit"
 )
 
 // This file protects the literal meaning of text that can also be a user's name or address.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/base/arguments"
+	"github.com/mcpraft/mcpraft/server/base/arguments"
 )
 
 // bindTagged fills r from the arguments that its options and its tags declare.

@@ -9,8 +9,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/roles"
 	"github.com/mcpraft/mcpraft/server/admin/internal/sessions"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/identity/users"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
+	"github.com/mcpraft/mcpraft/server/identity/users"
+	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
 )
 
 // Handlers holds the parts of a node that the operations use.
@@ -19,7 +19,7 @@ type Handlers struct {
 	Roles       *roles.Handlers
 	Sessions    *sessions.Handlers
 	Events      *events.Handlers
-	Connections *connection.Manager
+	Connections *useraccount.Manager
 	SCIMGroups  map[string]string // the setting scim.groups of each issuer that uses SCIM, by ID
 
 	// FlushNode, if not nil, makes a node commit its usage counts, and reports whether it did.

@@ -11,7 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/identity/users"
+	"github.com/mcpraft/mcpraft/server/identity/users"
 )
 
 // WithNames adds the member names to the JSON object of a result that mentions users. It finds them by

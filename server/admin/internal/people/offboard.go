@@ -14,8 +14,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/admin/internal/sessions"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/identity/authserver"
-	"github.com/mcpraft/mcpraft/server/session"
+	"github.com/mcpraft/mcpraft/server/calls/session"
+	"github.com/mcpraft/mcpraft/server/identity/authserver"
 )
 
 // responseReserve is the part of an operation's timeout that a cleanup leaves for the response.

@@ -7,7 +7,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/identity/users"
+	"github.com/mcpraft/mcpraft/server/identity/users"
 )
 
 func (h *Handlers) sources() users.Sources {

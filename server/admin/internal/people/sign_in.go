@@ -15,8 +15,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/auth"
-	"github.com/mcpraft/mcpraft/server/internal/identity/authserver"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/authserver"
 )
 
 func (h *Handlers) signIns(ctx context.Context, c *operation.Call, r *adminapi.SignInsRequest) (none adminapi.Page[adminapi.SignIn], info adminapi.Info, err error) {

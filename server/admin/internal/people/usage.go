@@ -9,7 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/observability/usage"
+	"github.com/mcpraft/mcpraft/server/observability/usage"
 )
 
 const (

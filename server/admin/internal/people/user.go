@@ -15,8 +15,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/admin/internal/upstreams"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/identity/authserver"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
+	"github.com/mcpraft/mcpraft/server/identity/authserver"
+	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
 )
 
 const (
@@ -165,7 +165,7 @@ func addCredentials(c *operation.Call, view *fsm.View, p record.Principal, shown
 		if u.Credential == "" || !c.AllowedAny(operation.UpstreamNamed(u.Alias), adminapi.OpConnections) {
 			continue
 		}
-		t, err := connection.TargetOf(view, u.Alias, record.Principal{})
+		t, err := useraccount.TargetOf(view, u.Alias, record.Principal{})
 		if err != nil { // it uses no accounts
 			continue
 		}

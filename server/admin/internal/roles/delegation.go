@@ -3,8 +3,8 @@ package roles
 import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/policy/access"
 )
 
 // mayGive returns an error unless the caller permanently holds the role or is permanently allowed

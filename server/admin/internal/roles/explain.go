@@ -11,17 +11,17 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/notation"
-	"github.com/mcpraft/mcpraft/internal/shell"
-	"github.com/mcpraft/mcpraft/internal/weburl"
-	"github.com/mcpraft/mcpraft/server/access"
+	"github.com/mcpraft/mcpraft/internal/net/weburl"
+	"github.com/mcpraft/mcpraft/internal/text/notation"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/auth"
-	"github.com/mcpraft/mcpraft/server/catalog"
-	"github.com/mcpraft/mcpraft/server/door"
-	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/calls/dispatch"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/policy/access"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 )
 
 // A Refusal counts one user's attempts at an action that no role allowed. Nodes exchange these
@@ -133,7 +133,7 @@ func (q *permissionQuery) resolveAtVirtual(others bool) error {
 	if !ok {
 		return missing
 	}
-	target, item, ok := door.Resolve(view, on.What, on.Name)
+	target, item, ok := dispatch.Resolve(view, on.What, on.Name)
 	act := access.Act{On: target, Via: on.Server}
 	if item != nil {
 		act.ReadOnly, act.Destructive = item.ReadOnly, item.Destructive

@@ -9,8 +9,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/auth"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
 )
 
 // Handlers holds the parts of a node that the operations use.
@@ -19,7 +19,7 @@ type Handlers struct {
 	Names       *lookup.Names
 	Operations  operation.Routes
 	Credentials Credentials
-	Connections *connection.Manager // can be nil
+	Connections *useraccount.Manager // can be nil
 	Observer    interface{ Status() adminapi.Status }
 	Tracer      *trace.Tracer // can be nil
 	PublicURL   string

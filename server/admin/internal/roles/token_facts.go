@@ -10,8 +10,8 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/auth"
-	"github.com/mcpraft/mcpraft/server/internal/policy/condition"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/policy/condition"
 )
 
 // This file keeps an API token from shedding the restrictions of its creators.

@@ -8,8 +8,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/policy/approval"
-	"github.com/mcpraft/mcpraft/server/internal/policy/guardrail"
+	"github.com/mcpraft/mcpraft/server/policy/approval"
+	"github.com/mcpraft/mcpraft/server/policy/guardrail"
 )
 
 // Handlers holds the parts of a node that the operations use.

@@ -11,7 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/calls/task"
+	"github.com/mcpraft/mcpraft/server/calls/task"
 )
 
 func (h *Handlers) tasks(ctx context.Context, c *operation.Call, r *adminapi.TasksRequest) (none adminapi.Page[adminapi.Task], info adminapi.Info, err error) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/catalog"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 )
 
 // maxClientWarnings limits the warnings about the limits of clients in one response.

@@ -6,7 +6,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/catalog"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 )
 
 // LastSeenOf describes the last tool list of u, or returns nil unless u runs in its clients and has one.

@@ -6,7 +6,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/lastseen"
+	"github.com/mcpraft/mcpraft/server/upstreams/lastseen"
 )
 
 // Handlers holds the parts of a node that the operations use.

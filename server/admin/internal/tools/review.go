@@ -14,7 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/catalog"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 )
 
 func (h *Handlers) definitions(ctx context.Context, c *operation.Call, r *adminapi.DefinitionsRequest) (adminapi.Page[adminapi.Definition], adminapi.Info, error) {

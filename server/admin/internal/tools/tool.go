@@ -15,8 +15,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/catalog"
-	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 )
 
 func (h *Handlers) tools(ctx context.Context, c *operation.Call, r *adminapi.ToolsRequest) (adminapi.Page[adminapi.Tool], adminapi.Info, error) {

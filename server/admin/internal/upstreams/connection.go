@@ -11,14 +11,14 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
+	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
 )
 
-func ConnectionOf(t *connection.Target, c *record.Connection) adminapi.Connection {
+func ConnectionOf(t *useraccount.Target, c *record.Connection) adminapi.Connection {
 	shown := adminapi.ConnectionOf(c)
 	shown.Upstream, shown.Catalog = t.Upstream.Alias, c.Key.User == t.Credential.Login.Catalog
 	switch {
-	case connection.Unusable(c):
+	case useraccount.Unusable(c):
 		shown.State = adminapi.ConnectionNeedsLogin
 	case c.Refresh.Failures > 0:
 		shown.State = adminapi.ConnectionRetrying
@@ -28,7 +28,7 @@ func ConnectionOf(t *connection.Target, c *record.Connection) adminapi.Connectio
 	return shown
 }
 
-func RemovedOf(r connection.Removal) adminapi.RemovedConnections {
+func RemovedOf(r useraccount.Removal) adminapi.RemovedConnections {
 	return adminapi.RemovedConnections{Removed: uint64(r.Removed), Revoked: uint64(r.Revoked)}
 }
 
@@ -45,7 +45,7 @@ func (h *Handlers) upstreamLogin(view *fsm.View, u *adminapi.Upstream) (*adminap
 	if c.Login.Personal {
 		login.URL = h.Connections.Link(u.Alias)
 	}
-	login.Connected, _, err = connection.CatalogState(view, &c)
+	login.Connected, _, err = useraccount.CatalogState(view, &c)
 	login.Connected = login.Connected || c.Login.Personal && u.Transport == record.TransportREST // it is listed without an account
 	return login, err
 }
@@ -81,9 +81,9 @@ func (h *Handlers) connections(ctx context.Context, c *operation.Call, r *admina
 				if err == nil && (u.Credential == "" || u.Alias < afterAlias || r.Upstream != "" && u.Alias != r.Upstream || !c.CanSee(operation.UpstreamNamed(u.Alias))) {
 					continue
 				}
-				var t *connection.Target
+				var t *useraccount.Target
 				if err == nil {
-					t, err = connection.TargetOf(view, u.Alias, record.Principal{})
+					t, err = useraccount.TargetOf(view, u.Alias, record.Principal{})
 				}
 				if fault.Of(err) == fault.Unsupported {
 					continue
@@ -143,7 +143,7 @@ func findConnections(ctx context.Context, c *operation.Call, alias string, user 
 		return nil, info, err
 	}
 	defer view.Close()
-	t, err := connection.TargetOf(view, alias, record.Principal{})
+	t, err := useraccount.TargetOf(view, alias, record.Principal{})
 	if err != nil {
 		return nil, info, err
 	}

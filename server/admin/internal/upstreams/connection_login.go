@@ -10,13 +10,13 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/door"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
+	"github.com/mcpraft/mcpraft/server/calls/dispatch"
+	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
 )
 
 // loginTarget authorizes a change to the caller's connection at an upstream, and returns its target.
 // Every user who is allowed to use a personal upstream can connect to it.
-func (h *Handlers) loginTarget(ctx context.Context, c *operation.Call, o adminapi.WriteOptions, alias string, catalog bool) (*connection.Target, error) {
+func (h *Handlers) loginTarget(ctx context.Context, c *operation.Call, o adminapi.WriteOptions, alias string, catalog bool) (*useraccount.Target, error) {
 	if err := operation.RejectOptions(o, true, true, "a login cannot be repeated"); err != nil {
 		return nil, err
 	}
@@ -30,18 +30,18 @@ func (h *Handlers) loginTarget(ctx context.Context, c *operation.Call, o adminap
 		return nil, err
 	}
 	c.Rights = policy.Of(&c.Caller)
-	allowed, err := door.CanUse(policy, view, &c.Caller, alias)
+	allowed, err := dispatch.CanUse(policy, view, &c.Caller, alias)
 	if err != nil {
 		return nil, err
 	}
-	t, err := connection.TargetOf(view, alias, c.Caller.Principal)
+	t, err := useraccount.TargetOf(view, alias, c.Caller.Principal)
 	switch {
 	case fault.Of(err) == fault.NotFound, !allowed && (c.MCPOnly || !c.CanSeeServer(alias)):
-		return nil, door.NoServer(alias)
+		return nil, dispatch.NoServer(alias)
 	case err != nil:
 		return nil, err
 	case t.Credential.Login.Personal && c.Caller.Delegated:
-		return nil, fault.New(fault.Forbidden, "permission denied: %s", connection.ErrDelegated(alias).Message).WithHint("%s", connection.ErrDelegated(alias).Hint)
+		return nil, fault.New(fault.Forbidden, "permission denied: %s", useraccount.ErrDelegated(alias).Message).WithHint("%s", useraccount.ErrDelegated(alias).Hint)
 	case t.Credential.Login.Personal && !catalog:
 		return t, nil
 	case c.MCPOnly:
@@ -79,7 +79,7 @@ func (h *Handlers) beginUpstreamLogin(ctx context.Context, c *operation.Call, r 
 	if err != nil {
 		return result, info, err
 	}
-	var attempt *connection.Attempt
+	var attempt *useraccount.Attempt
 	if result.URL, attempt, err = h.Connections.Begin(ctx, t, to); err == nil {
 		result.Attempt, err = h.Connections.SealAttempt(attempt)
 	}
@@ -87,12 +87,12 @@ func (h *Handlers) beginUpstreamLogin(ctx context.Context, c *operation.Call, r 
 }
 
 // loginDestination returns where the browser ends after an OAuth login.
-func (h *Handlers) loginDestination(o *adminapi.LoginOptions) (to connection.Destination, err error) {
+func (h *Handlers) loginDestination(o *adminapi.LoginOptions) (to useraccount.Destination, err error) {
 	switch {
 	case o.Port == 0 && o.Console == "":
 		return to, fault.New(fault.Invalid, "invalid port: must be the loopback port at which the browser ends")
 	case o.Console == "":
-		return connection.Destination{Port: o.Port}, nil
+		return useraccount.Destination{Port: o.Port}, nil
 	case o.Port != 0:
 		return to, fault.New(fault.Invalid, "invalid console: must not be combined with port")
 	}
@@ -104,7 +104,7 @@ func (h *Handlers) loginDestination(o *adminapi.LoginOptions) (to connection.Des
 	for _, m := range members {
 		addrs = append(addrs, m.AdminAddr)
 	}
-	to.Console, err = connection.ConsoleURL(o.Console, addrs)
+	to.Console, err = useraccount.ConsoleURL(o.Console, addrs)
 	return to, err
 }
 
@@ -127,7 +127,7 @@ func (h *Handlers) connect(ctx context.Context, c *operation.Call, r *adminapi.C
 	if h.Connections == nil {
 		return result, info, fault.New(fault.Unsupported, "this node does not support logins")
 	}
-	attempt := &connection.Attempt{Catalog: r.Catalog}
+	attempt := &useraccount.Attempt{Catalog: r.Catalog}
 	if r.Attempt != "" {
 		if attempt, err = h.Connections.OpenAttempt(r.Attempt); err != nil {
 			return result, info, err
@@ -151,7 +151,7 @@ func (h *Handlers) connect(ctx context.Context, c *operation.Call, r *adminapi.C
 		return result, info, err
 	}
 	defer view.Close()
-	if t, err = connection.TargetOf(view, r.Alias, t.User); err != nil {
+	if t, err = useraccount.TargetOf(view, r.Alias, t.User); err != nil {
 		return result, info, err
 	}
 	stored, err := t.Connection(view)

@@ -5,11 +5,11 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/openapi"
 	"github.com/mcpraft/mcpraft/internal/rest"
-	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/openapi"
 )
 
 func (h *Handlers) convertOpenAPI(ctx context.Context, c *operation.Call, r *adminapi.ConvertOpenAPIRequest) (none adminapi.Conversion, info adminapi.Info, err error) {

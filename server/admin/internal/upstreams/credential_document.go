@@ -7,11 +7,11 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/redact"
+	"github.com/mcpraft/mcpraft/internal/text/redact"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
+	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
 )
 
 // credentialDocument returns the spec with which an export declares c. For a login, it omits what
@@ -23,7 +23,7 @@ func credentialDocument(c *record.Credential) any {
 	}
 	l := &c.Login
 	spec.Login = &adminapi.LoginSpec{Personal: l.Personal, Origins: l.Origins, Issuer: l.Issuer, Registration: l.Registration, Params: l.Params, OmitResource: l.OmitResource}
-	if l.Issuer == connection.Undiscovered { // in a plan
+	if l.Issuer == useraccount.Undiscovered { // in a plan
 		spec.Login.Issuer = ""
 	}
 	if l.Explicit {
@@ -32,7 +32,7 @@ func credentialDocument(c *record.Credential) any {
 		spec.TokenURL = ""
 	}
 	if l.RedirectURL != "" {
-		spec.Login.Upstream = connection.CallbackAlias(c)
+		spec.Login.Upstream = useraccount.CallbackAlias(c)
 	}
 	if l.Registration == record.RegistrationManual {
 		spec.Login.AuthMethod = l.AuthMethod
@@ -138,7 +138,7 @@ func discovers(c *operation.Call, credential string) bool {
 
 // configureLogin is Manager.Configure, except in a plan that has not been accepted yet, which must
 // not contact a provider or register a client.
-func (h *Handlers) configureLogin(ctx context.Context, c *operation.Call, s connection.Setup, old *record.Credential) (record.Credential, error) {
+func (h *Handlers) configureLogin(ctx context.Context, c *operation.Call, s useraccount.Setup, old *record.Credential) (record.Credential, error) {
 	if discovers(c, s.Name) || s.TokenURL != "" { // explicit endpoints need no request
 		return h.Connections.Configure(ctx, s, old)
 	}

@@ -9,12 +9,12 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/oauth"
-	"github.com/mcpraft/mcpraft/internal/redact"
+	"github.com/mcpraft/mcpraft/internal/net/oauth"
+	"github.com/mcpraft/mcpraft/internal/text/redact"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
-	"github.com/mcpraft/mcpraft/server/upstream"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
+	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
 )
 
 // loginCredential returns the record for a request of kind login, key or exchange. For a login, and for an
@@ -55,7 +55,7 @@ func (h *Handlers) loginCredential(ctx context.Context, c *operation.Call, r *ad
 		}
 	} else if r.Kind == record.CredentialExchange {
 		login.Scopes, login.Resource, login.Login.Params = r.Scopes, r.Resource, l.Params
-		if err := cmp.Or(checkSecureOrigins(l.Origins), connection.CheckParams(l.Params)); err != nil {
+		if err := cmp.Or(checkSecureOrigins(l.Origins), useraccount.CheckParams(l.Params)); err != nil {
 			return login, err
 		}
 	}
@@ -165,7 +165,7 @@ func (h *Handlers) discoverLogin(ctx context.Context, c *operation.Call, r *admi
 			return none, err
 		}
 	}
-	login, err := h.configureLogin(ctx, c, connection.Setup{
+	login, err := h.configureLogin(ctx, c, useraccount.Setup{
 		Query: oauth.Query{URL: address, Issuer: l.Issuer, Resource: r.Resource, Scopes: r.Scopes, Params: l.Params},
 		Name:  r.Name, Alias: l.Upstream, Registration: l.Registration, ServerCA: cmp.Or(ca, named.ServerCA),
 		Client:       oauth.Client{ID: r.ClientID, Secret: r.Secret, AuthMethod: l.AuthMethod},
@@ -229,7 +229,7 @@ func checkAccounts(ctx context.Context, caller *operation.Call, u *record.Upstre
 	case !c.HasConnections():
 		return nil
 	}
-	if err := connection.CheckPinned(u, &c); err != nil {
+	if err := useraccount.CheckPinned(u, &c); err != nil {
 		return err
 	}
 	if err := checkRetainsIDJAG(view, caller, u, &c); err != nil {
@@ -239,7 +239,7 @@ func checkAccounts(ctx context.Context, caller *operation.Call, u *record.Upstre
 	if err != nil {
 		return err
 	}
-	unverified, err := connection.CheckPaths(view, u, &c, len(connected) > 0)
+	unverified, err := useraccount.CheckPaths(view, u, &c, len(connected) > 0)
 	if unverified && !caller.IsAdmin() {
 		return fault.New(fault.Forbidden, "permission denied: the accounts of credential %s may belong to another server on the same host", c.Name).
 			WithHint("ask a full administrator to add the upstream, or use a new credential")
@@ -253,7 +253,7 @@ func checkRetainsIDJAG(view *fsm.View, caller *operation.Call, u *record.Upstrea
 	if caller.Version == 0 || caller.Version >= fsm.IDJAGSince || caller.Agent != operation.OwnAgent || next.Kind != record.CredentialExchange || next.UsesIDJAG() {
 		return nil
 	}
-	t, err := connection.TargetOf(view, u.Alias, record.Catalogue)
+	t, err := useraccount.TargetOf(view, u.Alias, record.Catalogue)
 	if k := fault.Of(err); k == fault.NotFound || k == fault.Unsupported {
 		return nil
 	}

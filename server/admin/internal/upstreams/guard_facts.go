@@ -11,12 +11,12 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/rest"
-	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/door"
-	"github.com/mcpraft/mcpraft/server/internal/policy/condition"
+	"github.com/mcpraft/mcpraft/server/calls/dispatch"
+	"github.com/mcpraft/mcpraft/server/policy/condition"
 )
 
 // This file keeps a delegate from changing the facts that another administrator's rule reads. The cluster
@@ -137,7 +137,7 @@ func endpointsOf(d *objects.Delegate, alias string) (matches func(record.Pattern
 		if err != nil {
 			return nil, err
 		}
-		if door.Includes(&v, alias) {
+		if dispatch.Includes(&v, alias) {
 			endpoints = append(endpoints, operation.ServerNamed(v.Name))
 		}
 	}

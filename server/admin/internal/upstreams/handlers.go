@@ -5,17 +5,17 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/openapi"
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/admin/internal/tools"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/credential"
-	"github.com/mcpraft/mcpraft/server/internal/observability/problems"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/connection"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/sources"
-	"github.com/mcpraft/mcpraft/server/upstream"
+	"github.com/mcpraft/mcpraft/server/observability/problems"
+	"github.com/mcpraft/mcpraft/server/upstreams/credential"
+	"github.com/mcpraft/mcpraft/server/upstreams/openapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/sources"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
+	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
 )
 
 // Handlers holds the parts of a node that the operations use.
@@ -26,9 +26,9 @@ type Handlers struct {
 	Upstreams   Upstreams
 	Sealer      Sealer
 	Assertions  credential.Assertions
-	Keys        objects.Keys        // can be nil
-	Connections *connection.Manager // can be nil
-	Sources     *sources.Sources    // can be nil
+	Keys        objects.Keys         // can be nil
+	Connections *useraccount.Manager // can be nil
+	Sources     *sources.Sources     // can be nil
 	SignInURL   string
 
 	Membership interface {

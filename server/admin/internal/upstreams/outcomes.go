@@ -8,7 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/observability/problems"
+	"github.com/mcpraft/mcpraft/server/observability/problems"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/upstream"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 )
 
 // processCandidates describes which members can run the processes of a stdio upstream.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
-	"github.com/mcpraft/mcpraft/server/upstream"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 )
 
 func TestLogsOfAllNodesAreJoinedByTimeAndCutToTheNewest(t *testing.T) {

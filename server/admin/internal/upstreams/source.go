@@ -11,12 +11,12 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/redact"
-	"github.com/mcpraft/mcpraft/internal/serverentry"
+	"github.com/mcpraft/mcpraft/internal/text/redact"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/sources"
+	"github.com/mcpraft/mcpraft/server/upstreams/serverentry"
+	"github.com/mcpraft/mcpraft/server/upstreams/sources"
 )
 
 // sourceTimeout leaves time to return partial results.

@@ -9,7 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/upstreams/sources"
+	"github.com/mcpraft/mcpraft/server/upstreams/sources"
 )
 
 func updates(ctx context.Context, c *operation.Call, r *adminapi.UpdatesRequest) (adminapi.Page[adminapi.Update], adminapi.Info, error) {

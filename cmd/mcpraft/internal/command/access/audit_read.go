@@ -15,12 +15,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/notation"
-	"github.com/mcpraft/mcpraft/internal/safetext"
-	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/internal/text/notation"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
 )
 
 func newAuditListCommand(a *cli.App) *cobra.Command {
@@ -72,7 +72,7 @@ var denialTexts = map[string]string{
 // endOf returns the outcome of an event. Configuration changes have no outcome and show as "ok".
 func endOf(r *adminapi.AuditRow) string {
 	text := cli.FirstNonEmpty(r.Details.Outcome, "ok")
-	if r.Details.Cause == cause.AwaitingApproval {
+	if r.Details.Cause == callcause.AwaitingApproval {
 		text += ": waiting for approval"
 	} else if r.Details.Denial != "" {
 		text += ": " + cli.FirstNonEmpty(denialTexts[r.Details.Denial], r.Details.Denial)

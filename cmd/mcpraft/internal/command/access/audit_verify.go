@@ -19,12 +19,12 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/nodeconf"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/rootkey"
+	"github.com/mcpraft/mcpraft/internal/storage/atrest"
+	"github.com/mcpraft/mcpraft/internal/storage/rootkey"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/trail"
+	"github.com/mcpraft/mcpraft/server/observability/auditstore"
 )
 
 // exitAltered is the exit code for an audit log that fails verification.
@@ -123,7 +123,7 @@ func drawAuditVerification(p *cli.Page, v *adminapi.AuditVerification) {
 // verifyFiles compares all chains and copies in dirs with each other and with the heads in the
 // anchors file.
 func verifyFiles(a *cli.App, dirs []string, anchors string, from *nodeconf.ConfigFlags) (v adminapi.AuditVerification, err error) {
-	found, err := trail.Find(dirs...)
+	found, err := auditstore.Find(dirs...)
 	if err != nil {
 		return v, fault.New(fault.NotFound, "cannot read the audit log: %v", err)
 	}
@@ -145,21 +145,21 @@ func verifyFiles(a *cli.App, dirs []string, anchors string, from *nodeconf.Confi
 			return v, err
 		}
 	}
-	places := make(map[trail.Chain][]trail.Place)
+	places := make(map[auditstore.Chain][]auditstore.Place)
 	for _, f := range found {
 		disk, err := auditDisk(f.Dir, roots)
 		if err != nil {
 			return v, err
 		}
-		places[f.Chain] = append(places[f.Chain], trail.Place{Disk: disk, Dir: f.Dir, Copy: !isOwnChain(f)})
+		places[f.Chain] = append(places[f.Chain], auditstore.Place{Disk: disk, Dir: f.Dir, Copy: !isOwnChain(f)})
 	}
 	for name := range heads {
-		if chain := (trail.Chain{Cluster: found[0].Chain.Cluster, Name: name}); places[chain] == nil {
+		if chain := (auditstore.Chain{Cluster: found[0].Chain.Cluster, Name: name}); places[chain] == nil {
 			places[chain] = nil // so that Compare reports it as missing
 		}
 	}
-	for _, chain := range slices.SortedFunc(maps.Keys(places), func(a, b trail.Chain) int { return strings.Compare(a.Name, b.Name) }) {
-		reports, missing, err := trail.Compare(chain, heads[chain.Name], places[chain]...)
+	for _, chain := range slices.SortedFunc(maps.Keys(places), func(a, b auditstore.Chain) int { return strings.Compare(a.Name, b.Name) }) {
+		reports, missing, err := auditstore.Compare(chain, heads[chain.Name], places[chain]...)
 		if err != nil {
 			return v, err
 		}
@@ -173,20 +173,20 @@ func verifyFiles(a *cli.App, dirs []string, anchors string, from *nodeconf.Confi
 
 // auditDisk returns a Disk for reading the chain in folder, using the data keys of the enclosing
 // data directory if it has any.
-func auditDisk(folder string, roots rootkey.Set) (trail.Disk, error) {
+func auditDisk(folder string, roots rootkey.Set) (auditstore.Disk, error) {
 	dir := filepath.Join(folder, "..", "..")
 	if _, err := os.Stat(filepath.Join(dir, atrest.KeysFile)); err != nil {
-		return trail.Plain, nil //nolint:nilerr // a sealed block says what it lacks
+		return auditstore.Plain, nil //nolint:nilerr // a sealed block says what it lacks
 	}
 	keys, err := raftnode.ReadDataKeys(dir, roots.Ring())
 	if keys == nil || err != nil {
-		return trail.Plain, err
+		return auditstore.Plain, err
 	}
-	return trail.Disk{Keys: keys}, nil
+	return auditstore.Disk{Keys: keys}, nil
 }
 
 // chainOf converts a local report to the form that the admin API returns.
-func chainOf(chain string, p trail.Place, r *trail.Report) adminapi.AuditChain {
+func chainOf(chain string, p auditstore.Place, r *auditstore.Report) adminapi.AuditChain {
 	c := adminapi.AuditChain{
 		Place: p.Dir, Chain: chain, Copy: p.Copy, First: r.First.First, Last: r.Last.First + r.Last.Rows,
 		Blocks: r.Blocks, Rows: r.Rows, Erased: r.Erased, More: r.More, Findings: []adminapi.AuditFinding{},
@@ -203,7 +203,7 @@ func chainOf(chain string, p trail.Place, r *trail.Report) adminapi.AuditChain {
 // isOwnChain reports whether f is a node's own chain rather than a copy, which may be incomplete.
 // It takes the node name from the data directory, or else looks for a parent directory named after
 // the node.
-func isOwnChain(f trail.Found) bool {
+func isOwnChain(f auditstore.Found) bool {
 	node, _, _ := strings.Cut(f.Chain.Name, ".")
 	path, err := filepath.Abs(f.Dir)
 	if err != nil {

@@ -12,12 +12,12 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/nodeconf"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/storage/atrest"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/server/audit"
-	"github.com/mcpraft/mcpraft/trail"
+	"github.com/mcpraft/mcpraft/server/observability/audit"
+	"github.com/mcpraft/mcpraft/server/observability/auditstore"
 )
 
 // A formerAudit is the audit log in a node's previous data directory.
@@ -50,7 +50,7 @@ func openFormerAudit(dir string, roots seal.Ring) (formerAudit, error) {
 // belongsTo returns an error if the audit log belongs to another cluster. A zero ID matches any
 // cluster.
 func (f formerAudit) belongsTo(cluster record.ID) error {
-	found, _ := trail.Find(audit.DirIn(f.dir)) // importInto reports read errors
+	found, _ := auditstore.Find(audit.DirIn(f.dir)) // importInto reports read errors
 	if len(found) > 0 && !cluster.IsZero() && !found[0].Chain.Cluster.IsZero() && found[0].Chain.Cluster != cluster {
 		return fault.New(fault.Conflict, "cannot import the audit log: %s belongs to cluster %v, not %v", f.dir, found[0].Chain.Cluster, cluster).
 			WithHint("specify a previous data directory of this cluster")
@@ -63,7 +63,7 @@ func (f formerAudit) belongsTo(cluster record.ID) error {
 func (f formerAudit) importInto(dir string, to *atrest.Store, others ...*atrest.Store) (done ImportedAudit, err error) {
 	done = ImportedAudit{From: f.dir, DataDir: dir}
 	keys := atrest.Transfer{To: to, From: append(others, f.keys)}
-	done.Copied, done.Present, err = audit.Import(trail.Disk{Keys: keys}, f.dir, dir)
+	done.Copied, done.Present, err = audit.Import(auditstore.Disk{Keys: keys}, f.dir, dir)
 	return done, err
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/turn"
+	"github.com/mcpraft/mcpraft/server/operations/restartlock"
 )
 
 // rollingRestartFlags are the flags of cluster in-turn.
@@ -110,7 +110,7 @@ func rollingRestart(ctx context.Context, a *cli.App, f *rollingRestartFlags, arg
 	if err != nil && (node == "" || !fault.Of(err).Retryable()) { // otherwise the node may be starting; wait for it
 		return t.Explain(err)
 	}
-	o := turn.Options{Node: cli.FirstNonEmpty(f.node, node, localNode(t, status)), Wait: f.wait, Grace: f.grace, Say: func(what string) { a.Note("%s", what) }}
+	o := restartlock.Options{Node: cli.FirstNonEmpty(f.node, node, localNode(t, status)), Wait: f.wait, Grace: f.grace, Say: func(what string) { a.Note("%s", what) }}
 	if f.config.Given() {
 		o.Own = own
 		if status.ClusterVersion > fsm.MaxVersion {
@@ -134,9 +134,9 @@ func rollingRestart(ctx context.Context, a *cli.App, f *rollingRestartFlags, arg
 	}
 	result := rollingRestartResult{Node: o.Node, ClusterVersion: status.ClusterVersion, DryRun: f.dryRun}
 	if f.dryRun {
-		result.WaitsFor, err = turn.Obstacle(ctx, o)
+		result.WaitsFor, err = restartlock.Obstacle(ctx, o)
 	} else {
-		result.Restarted, err = turn.Take(ctx, o, func(ctx context.Context) error { return runRestartCommand(ctx, a, args) })
+		result.Restarted, err = restartlock.Take(ctx, o, func(ctx context.Context) error { return runRestartCommand(ctx, a, args) })
 	}
 	if err != nil {
 		return t.Explain(err)

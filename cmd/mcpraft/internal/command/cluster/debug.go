@@ -24,7 +24,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/diagnose"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/nodeconf"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/redact"
+	"github.com/mcpraft/mcpraft/internal/text/redact"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/redact"
+	"github.com/mcpraft/mcpraft/internal/text/redact"
 )
 
 func TestBundleMasksThirdPartyText(t *testing.T) {

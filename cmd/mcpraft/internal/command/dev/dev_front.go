@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/netdial"
+	"github.com/mcpraft/mcpraft/internal/net/netdial"
 	"github.com/mcpraft/mcpraft/internal/wait"
 )
 

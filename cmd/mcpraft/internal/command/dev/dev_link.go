@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/netdial"
+	"github.com/mcpraft/mcpraft/internal/net/netdial"
 )
 
 // A devLink is a private connection between mcpraft dev and one process of a node. The process

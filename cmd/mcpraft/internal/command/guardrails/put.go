@@ -15,9 +15,9 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/kindcmd"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/detect"
-	"github.com/mcpraft/mcpraft/internal/notation"
+	"github.com/mcpraft/mcpraft/internal/text/notation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/policy/detect"
 )
 
 func newPutCommand(a *cli.App) *cobra.Command {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/notation"
+	"github.com/mcpraft/mcpraft/internal/text/notation"
 )
 
 // checkOf names the check of g, or returns "" if g has none.

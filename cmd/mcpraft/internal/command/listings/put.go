@@ -14,7 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/kindcmd"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/savedfile"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 

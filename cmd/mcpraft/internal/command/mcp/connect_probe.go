@@ -12,13 +12,13 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/mcpconn"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/mcpclient"
+	"github.com/mcpraft/mcpraft/internal/clientfile"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/strictjson"
-	"github.com/mcpraft/mcpraft/server/mcp"
-	"github.com/mcpraft/mcpraft/server/mcpclient"
+	"github.com/mcpraft/mcpraft/internal/text/strictjson"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
 // Probe opens a session with exactly the settings in e, as client would, and counts the tools.

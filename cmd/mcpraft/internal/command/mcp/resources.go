@@ -9,10 +9,10 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/mcpconn"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/mcpclient"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/shell"
-	"github.com/mcpraft/mcpraft/server/mcp"
-	"github.com/mcpraft/mcpraft/server/mcpclient"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
 func newResourcesCommand(a *cli.App) *cobra.Command {

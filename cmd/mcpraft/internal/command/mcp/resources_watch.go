@@ -16,11 +16,11 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/mcpconn"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/stdiobridge"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/bridge"
-	"github.com/mcpraft/mcpraft/server/catalog"
-	"github.com/mcpraft/mcpraft/server/mcp"
-	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/base/pipe"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 )
 
 // watchEvents lists the resource changes that can be watched.
@@ -108,14 +108,14 @@ func (w *resourceWatch) run(ctx context.Context) error {
 	if w.joined() {
 		at = cli.Endpoint{}
 	}
-	cluster := bridge.HTTP{
+	cluster := stdiobridge.HTTP{
 		CurrentToken: t.CurrentToken,
 		Find:         func(ctx context.Context) ([]string, error) { return mcpconn.Endpoints(ctx, w.app, t, at) },
 		Logger:       slog.New(slog.NewTextHandler(w.app.Stderr, nil)),
 	}
 	ended := make(chan error, 1)
 	go func() { // waited for below
-		err := bridge.Run(ctx, in, out, cluster, pipe.Options{Header: pipe.Bearer(t.Token), TLS: roots})
+		err := stdiobridge.Run(ctx, in, out, cluster, pipe.Options{Header: pipe.Bearer(t.Token), TLS: roots})
 		in.Close() // unblocks the writer
 		out.Close()
 		ended <- err

@@ -15,9 +15,9 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/mcpconn"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/stdiobridge"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/server/bridge"
-	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/server/base/pipe"
 )
 
 // viaTimeout is the connection timeout for --via.
@@ -91,7 +91,7 @@ Logs are written to standard error.`,
 				return runClientProcess(cmd.Context(), a, wakeLaptop(cmd.Context(), a, t, anyNode(a, t, e)), o, command, sandbox)
 			}
 			if node == "" {
-				return bridge.Run(cmd.Context(), a.Stdin, a.Stdout, wakeLaptop(cmd.Context(), a, t, anyNode(a, t, e)), o)
+				return stdiobridge.Run(cmd.Context(), a.Stdin, a.Stdout, wakeLaptop(cmd.Context(), a, t, anyNode(a, t, e)), o)
 			}
 			transport, err := transportTo(node)
 			if err != nil {
@@ -101,7 +101,7 @@ Logs are written to standard error.`,
 				return err
 			}
 			o.Endpoint = strings.TrimSuffix(node, "/") + e.Path()
-			return bridge.Run(cmd.Context(), a.Stdin, a.Stdout, transport, o)
+			return stdiobridge.Run(cmd.Context(), a.Stdin, a.Stdout, transport, o)
 		},
 	}
 	at.Add(a, cmd, cli.ToolsAll)
@@ -113,10 +113,10 @@ Logs are written to standard error.`,
 }
 
 // anyNode returns a transport that reaches an endpoint through any available node.
-func anyNode(a *cli.App, t cli.Target, at cli.Endpoint) bridge.HTTP {
+func anyNode(a *cli.App, t cli.Target, at cli.Endpoint) stdiobridge.HTTP {
 	log := slog.New(slog.NewTextHandler(a.Stderr, nil))
 	var silent sync.Once // warn only once; clients display this log
-	return bridge.HTTP{Logger: log, CurrentToken: a.RenewingToken(t, log), Find: func(ctx context.Context) ([]string, error) {
+	return stdiobridge.HTTP{Logger: log, CurrentToken: a.RenewingToken(t, log), Find: func(ctx context.Context) ([]string, error) {
 		urls, err := mcpconn.Endpoints(ctx, a, t, at)
 		if err != nil {
 			silent.Do(func() {

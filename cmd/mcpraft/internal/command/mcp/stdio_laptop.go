@@ -12,10 +12,10 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/service"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/stdiobridge"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/redact"
-	"github.com/mcpraft/mcpraft/internal/shell"
-	"github.com/mcpraft/mcpraft/server/bridge"
+	"github.com/mcpraft/mcpraft/internal/text/redact"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
 )
 
 // wakeTimeout limits the request to the service manager, which does not wait for the node.
@@ -24,7 +24,7 @@ const wakeTimeout = 5 * time.Second
 // wakeLaptop starts the service of the laptop's node if t is that node and it is stopped. It makes the errors
 // of gateway name the next step. It starts the service only once, so that a running client does not undo a
 // later stop.
-func wakeLaptop(ctx context.Context, a *cli.App, t cli.Target, gateway bridge.HTTP) bridge.HTTP {
+func wakeLaptop(ctx context.Context, a *cli.App, t cli.Target, gateway stdiobridge.HTTP) stdiobridge.HTTP {
 	contexts, err := a.LoadContexts()
 	if err != nil {
 		return gateway

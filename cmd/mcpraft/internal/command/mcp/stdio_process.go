@@ -15,13 +15,13 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/internal/confine"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/stdiobridge"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/process"
-	"github.com/mcpraft/mcpraft/internal/processrelay"
-	"github.com/mcpraft/mcpraft/server/bridge"
-	"github.com/mcpraft/mcpraft/server/mcp"
-	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/base/pipe"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/processrelay"
 )
 
 const (
@@ -35,7 +35,7 @@ const (
 
 // runClientProcess runs a stdio server for the client on the standard streams, and passes their messages
 // through one node. The server receives the signals of this process, which exits with the server's code.
-func runClientProcess(ctx context.Context, a *cli.App, gateway bridge.HTTP, o pipe.Options, command []string, sandbox bool) error {
+func runClientProcess(ctx context.Context, a *cli.App, gateway stdiobridge.HTTP, o pipe.Options, command []string, sandbox bool) error {
 	signals := make(chan os.Signal, 4)
 	for _, s := range []os.Signal{os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT} {
 		if !signal.Ignored(s) { // the server inherits an ignored signal
@@ -58,7 +58,7 @@ func runClientProcess(ctx context.Context, a *cli.App, gateway bridge.HTTP, o pi
 	shown := shownCommand(command, a.Environ())
 	gateway.Process, gateway.Find = processrelay.NewID(), firstOnly(gateway.Find)
 	input, feed := io.Pipe()
-	go func() { // ends with the process, like the reader in bridge.Run
+	go func() { // ends with the process, like the reader in stdiobridge.Run
 		_, err := io.Copy(feed, a.Stdin)
 		feed.CloseWithError(err)
 	}()
@@ -66,7 +66,7 @@ func runClientProcess(ctx context.Context, a *cli.App, gateway bridge.HTTP, o pi
 	clientDone, outputDone, exited := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	running.Go(func() {
 		defer close(clientDone)
-		clientErr = bridge.Run(ctx, input, a.Stdout, gateway, o)
+		clientErr = stdiobridge.Run(ctx, input, a.Stdout, gateway, o)
 	})
 	running.Go(func() {
 		defer close(outputDone)
@@ -113,7 +113,7 @@ func firstOnly(find func(context.Context) ([]string, error)) func(context.Contex
 }
 
 // attach returns a function that opens the connection for the process of gateway.
-func attach(gateway bridge.HTTP, base pipe.Options, command string) func(context.Context, pipe.Options) (*pipe.Pipe, error) {
+func attach(gateway stdiobridge.HTTP, base pipe.Options, command string) func(context.Context, pipe.Options) (*pipe.Pipe, error) {
 	return func(ctx context.Context, o pipe.Options) (*pipe.Pipe, error) {
 		ctx, cancel := context.WithTimeout(ctx, viaTimeout)
 		defer cancel()

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
-	"github.com/mcpraft/mcpraft/internal/expiry"
-	"github.com/mcpraft/mcpraft/internal/savedfile"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 	"github.com/mcpraft/mcpraft/server"
+	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
 )
 
 // certificateInterval is how often a handshake checks the files for changes.
@@ -82,8 +82,8 @@ func (k *certificateReloader) refresh() {
 
 // logLoaded reports a renewal only if the whole chain is valid.
 func (k *certificateReloader) logLoaded() {
-	load := func() (_, _ []*x509.Certificate, _ error) { return expiry.Chain(k.current.Certificate), nil, nil }
-	for _, c := range expiry.Inspect(expiry.Source{Setting: k.certFile, Load: load}) {
+	load := func() (_, _ []*x509.Certificate, _ error) { return certexpiry.Chain(k.current.Certificate), nil, nil }
+	for _, c := range certexpiry.Inspect(certexpiry.Source{Setting: k.certFile, Load: load}) {
 		if now := time.Now(); !c.Valid(now) {
 			k.log.Error("loaded a certificate that clients will reject; replace the file", "file", k.certFile, "reason", c.Describe(now))
 			return
@@ -103,7 +103,7 @@ func (k *certificateReloader) times() (written [2]time.Time, err error) {
 
 // certificatesInUse returns the certificate settings of a node. A listener's source loads the chain that
 // the listener serves, which differs from the file after a failed reload.
-func certificatesInUse(loaded *config.Loaded, c *server.Config) []expiry.Source {
+func certificatesInUse(loaded *config.Loaded, c *server.Config) []certexpiry.Source {
 	listeners := map[string]*tls.Config{"listen.admin.tls": c.AdminTLS, "listen.mcp.tls": c.MCPTLS, "listen.tcp.tls": c.TCPTLS}
 	sources, peer := loaded.Certificates(), c.Node.Credentials
 	for i, s := range sources {
@@ -116,7 +116,7 @@ func certificatesInUse(loaded *config.Loaded, c *server.Config) []expiry.Source 
 			sources[i].Load = func() (_, cas []*x509.Certificate, _ error) {
 				_, cas, _ = s.Load()
 				pair, _ := listener.GetCertificate(nil) // see certificateReloader.get
-				return expiry.Chain(pair.Certificate), cas, nil
+				return certexpiry.Chain(pair.Certificate), cas, nil
 			}
 		}
 	}

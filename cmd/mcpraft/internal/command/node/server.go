@@ -19,18 +19,18 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/devnode"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/manifest"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/nodeconf"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/systemd"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/recent"
-	"github.com/mcpraft/mcpraft/internal/redact"
-	"github.com/mcpraft/mcpraft/internal/safetext"
-	"github.com/mcpraft/mcpraft/internal/systemd"
+	"github.com/mcpraft/mcpraft/internal/text/redact"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/observability/logbuffer"
 )
 
 func newServerCommand(a *cli.App) *cobra.Command {
@@ -137,7 +137,7 @@ func Configure(a *cli.App, flags *nodeconf.ConfigFlags) (server.Config, *config.
 	if err := loaded.CheckFilesAtStart(); err != nil {
 		return server.Config{}, nil, err
 	}
-	lines := recent.New(adminapi.MaxNodeLogLines, maxLogBytes)
+	lines := logbuffer.New(adminapi.MaxNodeLogLines, maxLogBytes)
 	level := new(slog.LevelVar)
 	level.Set(logLevel(&loaded.Config))
 	log := logger(a, &loaded.Config, level, lines)
@@ -163,7 +163,7 @@ func Configure(a *cli.App, flags *nodeconf.ConfigFlags) (server.Config, *config.
 const maxLogBytes = 1 << 20
 
 // logger returns a logger that writes to standard error in the configured format, and to lines.
-func logger(a *cli.App, c *config.Config, level slog.Leveler, lines *recent.Lines) *slog.Logger {
+func logger(a *cli.App, c *config.Config, level slog.Leveler, lines *logbuffer.Lines) *slog.Logger {
 	options := &slog.HandlerOptions{Level: level}
 	var handler slog.Handler = slog.NewJSONHandler(safetext.JSONWriter{To: a.Stderr}, options)
 	if c.Log.Format == "text" || c.Log.Format == "auto" && cli.IsTerminal(a.Stderr) {

@@ -12,8 +12,8 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/nodeconf"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/rootkey"
-	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/internal/storage/rootkey"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
 )
 
 // authOptions returns the authentication options, reading the secrets named in c.

@@ -13,8 +13,8 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/devnode"
-	"github.com/mcpraft/mcpraft/internal/confine"
-	"github.com/mcpraft/mcpraft/internal/process"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
 
 // ReapCommand is the hidden subcommand that kills the child processes of a node

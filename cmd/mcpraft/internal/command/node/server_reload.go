@@ -12,10 +12,10 @@ import (
 	"syscall"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
-	"github.com/mcpraft/mcpraft/internal/process"
-	"github.com/mcpraft/mcpraft/internal/settings"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server"
+	"github.com/mcpraft/mcpraft/server/operations/configdiff"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
 )
 
 // A liveConfig is the configuration with which a node is running. It implements server.ConfigSource.
@@ -45,7 +45,7 @@ func (l *liveConfig) Text() string {
 	return l.text
 }
 
-func (l *liveConfig) Report() settings.Report {
+func (l *liveConfig) Report() configdiff.Report {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.commands.current()

@@ -10,11 +10,11 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/bundle"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/durable"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/savedfile"
-	"github.com/mcpraft/mcpraft/internal/seal"
-	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/internal/storage/durable"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 

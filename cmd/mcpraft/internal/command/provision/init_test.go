@@ -12,7 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/bundle"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/internal/oauthtest"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
 
 // A workstation runs init on one directory.

@@ -8,7 +8,7 @@ import (
 	"text/template"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
-	"github.com/mcpraft/mcpraft/internal/weburl"
+	"github.com/mcpraft/mcpraft/internal/net/weburl"
 )
 
 //go:embed templates

@@ -10,8 +10,8 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/mcpconn"
-	"github.com/mcpraft/mcpraft/internal/confine"
-	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
 
 // A conversion changes the placement of a stdio server that has been moved. Release 0.4 shared every such

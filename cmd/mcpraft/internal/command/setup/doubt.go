@@ -18,12 +18,12 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/workspace"
-	"github.com/mcpraft/mcpraft/internal/netdial"
-	"github.com/mcpraft/mcpraft/internal/redact"
-	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/internal/clientfile"
+	"github.com/mcpraft/mcpraft/internal/net/netdial"
+	"github.com/mcpraft/mcpraft/internal/text/redact"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
 )
 
 // A doubt is a reason why a server may behave differently after the move, although it passes the test. Such a

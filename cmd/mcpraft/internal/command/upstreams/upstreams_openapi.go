@@ -18,11 +18,11 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/netdial"
-	"github.com/mcpraft/mcpraft/internal/openapi"
+	"github.com/mcpraft/mcpraft/internal/net/netdial"
 	"github.com/mcpraft/mcpraft/internal/rest"
-	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/openapi"
 )
 
 // openAPIFlags are the flags of add and set that convert an API description.

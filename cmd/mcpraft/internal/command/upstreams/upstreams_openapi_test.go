@@ -8,7 +8,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/rest"
-	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 )
 
 func TestNewDescriptionRetainsEdits(t *testing.T) {

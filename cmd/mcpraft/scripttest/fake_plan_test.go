@@ -1,0 +1,27 @@
+package scripttest
+
+import (
+	"encoding/json"
+	"net/http"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// planImport responds to the dry run of an import. It denies the upstream named denied.
+func planImport(r *http.Request) (any, error) {
+	var spec adminapi.ApplySpec
+	if err := json.NewDecoder(r.Body).Decode(&spec); err != nil {
+		return nil, err
+	}
+	for i, d := range spec.Documents {
+		switch {
+		case !spec.DryRun || strings.Trim(d.Secret, "x \n") != "":
+			return nil, fault.New(fault.Invalid, "the request writes or has a secret")
+		case d.Name == "denied":
+			return nil, fault.New(fault.Forbidden, "documents[%d]: upstream denied: permission denied", i)
+		}
+	}
+	return adminapi.Plan{}, nil
+}

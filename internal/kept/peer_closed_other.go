@@ -1,8 +1,0 @@
-//go:build !linux
-
-package kept
-
-import "syscall"
-
-// peerClosed always returns false on this platform, where only a write detects a close.
-func peerClosed(syscall.RawConn) bool { return false }

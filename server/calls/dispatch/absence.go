@@ -1,0 +1,112 @@
+package dispatch
+
+import (
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
+)
+
+// An outage is the reason why the catalog can lack the items of an upstream. It is zero if there is none.
+type outage struct {
+	record.ListFailure
+	text string // for the client
+}
+
+// outageOf returns the outage of one kind of items of an upstream, whose listing is s, or nil.
+func outageOf(s *catalog.Slice, what record.PatternKind, alias string, lookup func(string) (record.Upstream, error)) outage {
+	of := func(code, text string) outage { return outage{record.ListFailure{Cause: code}, text} }
+	switch listed := s != nil; {
+	case listed && s.Outdated(what):
+		return outage{listFailure(s), "could not be listed: " + s.Err}
+	case listed, record.ValidAlias(alias) != nil:
+		return outage{}
+	}
+	switch u, err := lookup(alias); {
+	case err != nil:
+		return outage{}
+	case u.Disabled:
+		return of(callcause.Disabled, "is disabled")
+	case u.Transport == record.TransportClient:
+		return of(callcause.RunsInClients, "runs in its clients, so only their own entries reach it")
+	}
+	return of(callcause.NotListed, "has not been listed yet")
+}
+
+// listFailure returns the cause of a call for a name that the failed listing s lacks. It is the cause of
+// the listing, unless the advice for that cause applies only to calls.
+func listFailure(s *catalog.Slice) record.ListFailure {
+	if !s.Listed.IsZero() {
+		return record.ListFailure{Cause: callcause.ListOutdated}
+	}
+	switch s.Failure.Cause {
+	case "", callcause.Denied, callcause.InvalidRequest, callcause.Unavailable, callcause.Overloaded, callcause.NoMemory, callcause.Timeout, callcause.Canceled, callcause.TooLarge, callcause.NodeLost, callcause.Internal:
+		return record.ListFailure{Cause: callcause.ListFailed}
+	}
+	return s.Failure
+}
+
+// withLikelyCause returns e, the error for an unknown item, with the outage of the upstream alias. It adds
+// nothing at a virtual server or if the client is not allowed to use the upstream.
+func (d *Door) withLikelyCause(v *catalog.View, m *exchange.Message, what record.PatternKind, alias string, e *mcp.Error) error {
+	sight := SightOf(d.access.Now(), &m.Request.Caller, "")
+	if v.Virtual != nil || record.ValidAlias(alias) != nil || !sight.Reaches(alias) {
+		return e
+	}
+	s, listed := v.Slice(alias)
+	if o := outageOf(s, what, alias, d.lookup); o.text != "" {
+		e.Message += "; upstream " + alias + " " + o.text
+	} else if listed && what == record.PatternTool && d.local != nil && sight.Whole() { // otherwise roles are the likelier cause
+		e.Message += d.withheldBySharing(s, m.Request.Prefix)
+	}
+	return e
+}
+
+// withheldBySharing explains why the listing s of an upstream can lack a tool that a direct client has.
+// It returns "" if there is no such reason. The text is the same for every name, so it reveals no hidden tool.
+func (d *Door) withheldBySharing(s *catalog.Slice, prefix string) string {
+	u, err := d.local(s.Alias)
+	stdio := u.Transport == record.TransportStdio
+	switch shared := u.SessionMode == record.ModeShared || stdio && u.SessionMode == ""; {
+	case stdio && shared && s.Modern && u.ProtocolVersion == "":
+		return "; if the server offers it only after initialize, upstream " + s.Alias + " needs --protocol-version 2025-11-25"
+	case err != nil, s.SpeaksModern() && (shared || !stdio):
+	case stdio && shared:
+		return "; if it needs elicitation, sampling or roots, upstream " + s.Alias + " needs --isolation per_session"
+	case !shared && u.SessionMode != record.ModePerCall && string(mcp.Field(s.Capabilities, "tools", "listChanged")) == "true":
+		return "; if the server has added it to your session, use " + prefix + "/servers/" + s.Alias + "/mcp"
+	}
+	return ""
+}
+
+// RecordAbsence records on m why v has no item with the given name, if the item is hidden or its upstream
+// has an outage. It changes nothing that the client receives.
+func (d *Door) RecordAbsence(v *catalog.View, m *exchange.Message, what record.PatternKind, name string) {
+	if d.edition == nil {
+		return
+	}
+	edition, via := d.edition(), ""
+	if edition == nil {
+		return
+	}
+	if v.Virtual != nil {
+		via = v.Virtual.Name
+	}
+	alias, own, listed := edition.Origin(v, what, name)
+	s, _ := edition.All.Slice(alias)
+	o, denial := outageOf(s, what, alias, d.local), exchange.NotDenied
+	switch {
+	case listed && o.Cause != callcause.Disabled && d.hides(what, alias, own, nil):
+		denial = exchange.DeniedHidden
+	case o.Cause == "":
+		return
+	case !SightOf(d.access.Now(), &m.Request.Caller, via).Reaches(alias):
+		denial = exchange.DeniedRole
+	}
+	m.Server, m.What, m.Item = alias, what, own
+	m.Outcome = exchange.OutcomeOf(nil, exchange.Deny(denial, &mcp.Error{Code: mcp.CodeInvalidParams, Cause: o.Cause}))
+	if denial == exchange.NotDenied {
+		m.Outcome.UpstreamStatus = int(o.Status)
+	}
+}

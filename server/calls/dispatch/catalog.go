@@ -1,0 +1,55 @@
+package dispatch
+
+import (
+	"context"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
+)
+
+// listedFor holds the capabilities for listing upstreams. A client that lacks a capability finds out
+// when it calls the tool.
+var listedFor = []byte(upstream.CatalogCapabilities)
+
+// listedForApps adds the MCP Apps extension to listedFor.
+var listedForApps = mcp.WithField(listedFor, []byte(`{"mimeTypes":["text/html;profile=mcp-app"]}`), "extensions", mcp.ExtensionUI)
+
+// Catalogue returns the catalog's client for upstreams. It uses a dedicated principal, and
+// rejects server-to-client requests.
+func (d *Door) Catalogue() catalog.Upstreams {
+	return lister{d, upstream.Caller{Principal: record.Catalogue, Capabilities: listedFor}}
+}
+
+type lister struct {
+	door   *Door
+	caller upstream.Caller
+}
+
+// WithApps implements catalog.AppUpstreams.
+func (l lister) WithApps() catalog.Upstreams {
+	l.caller.Capabilities = listedForApps
+	return l
+}
+
+func (l lister) Open(ctx context.Context, alias string) (catalog.Opened, error) {
+	o, err := l.door.Open(ctx, l.caller, ForUpstream(alias, false, nil))
+	return catalog.Opened{Modern: o.Modern, Version: string(o.Version), Initialize: o.Initialize, Discover: o.Discover, Dual: o.Dual, NoDiscover: o.NoDiscover, Personal: o.Personal}, err
+}
+
+func (l lister) Request(ctx context.Context, alias, method string, params []byte) ([]byte, error) {
+	answer, err := l.door.Call(ctx, l.caller, ForUpstream(alias, false, mcp.Request(mcp.NumberID(0), method, params)), nil)
+	if err != nil {
+		return nil, err
+	}
+	if answer.Kind() != mcp.KindResult {
+		return nil, answer.Err()
+	}
+	return answer.Result(), nil
+}
+
+func (l lister) Listen(ctx context.Context, alias string, heard func(method string), gap func()) error {
+	w := upstream.Watch{Tools: true, Prompts: true, Resources: true, AnyEra: true, Missed: gap}
+	return l.door.Listen(ctx, l.caller, ForUpstream(alias, false, nil), w, func(m *mcp.Message) { heard(m.Method()) })
+}

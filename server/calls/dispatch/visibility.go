@@ -1,0 +1,70 @@
+package dispatch
+
+import (
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/policy/access"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
+)
+
+// A Sight is a visibility filter that determines what a caller can see at an endpoint. The zero
+// value shows everything. Sights are comparable, and callers with the same permissions have equal
+// Sights.
+type Sight struct {
+	rights *access.Rights // nil if access is not enforced
+	via    string         // the virtual server, or ""
+}
+
+var _ catalog.SplitSight = Sight{}
+
+// SightOf returns the visibility filter of a caller under rules. via is the virtual server, or ""
+// for none.
+func SightOf(rules *access.Policy, c *exchange.Caller, via string) Sight {
+	rights := rules.Of(c)
+	if rights.Mode != record.AccessEnforce {
+		return Sight{}
+	}
+	return Sight{rights, via}
+}
+
+// Whole reports whether s shows everything.
+func (s Sight) Whole() bool { return s.rights == nil }
+
+// Split implements catalog.SplitSight.
+func (s Sight) Split() (catalog.Sight, []string) {
+	if s.Whole() {
+		return s, nil
+	}
+	common, named := s.rights.Split(s.via)
+	if common == nil {
+		return nil, named
+	}
+	return Sight{common, s.via}, named
+}
+
+// Sees reports whether an item is visible.
+func (s Sight) Sees(i *catalog.Item) bool {
+	return s.visibleAs(i.ListedName(), record.PatternOf(i.Kind), i.Alias, i.Name, i.Hints)
+}
+
+func (s Sight) visible(what record.PatternKind, server, name string, hints catalog.Hints) bool {
+	return s.visibleAs("", what, server, name, hints)
+}
+
+func (s Sight) visibleAs(listed string, what record.PatternKind, server, name string, hints catalog.Hints) bool {
+	return s.Whole() || s.rights.Sees(&access.Act{
+		On: record.Pattern{What: what, Server: server, Name: name}, Via: s.via, ListedAs: listed,
+		Facts: access.Facts{ReadOnly: hints.ReadOnly, Destructive: hints.Destructive},
+	})
+}
+
+// Reads reports whether the caller is allowed to read a resource, given by its upstream URI.
+func (s Sight) Reads(server, uri string) bool {
+	return s.visible(record.PatternResource, server, uri, catalog.Hints{})
+}
+
+// Reaches reports whether the caller is allowed to use any item of an upstream, including unlisted
+// items.
+func (s Sight) Reaches(server string) bool {
+	return s.Whole() || s.rights.Reaches(server, s.via)
+}

@@ -1,0 +1,262 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/base/capacity"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
+)
+
+// shortCall is the duration below which a call counts as short. A call that takes longer always
+// gets an event stream, because proxies and clients close silent connections.
+const shortCall = 5 * time.Second
+
+// CallOptions describe what the client of a call can receive.
+type CallOptions struct {
+	JSONOnly bool // no event stream; only the response can be sent
+	Shared   bool // the stream also carries other calls and is not resumable
+	// StreamAt is when the response becomes an event stream, if the call has not finished by
+	// then. If it is zero, or if Shared is set, that happens after five seconds.
+	StreamAt time.Time
+	// Progress receives the client's progress notifications for a server-to-client request, with
+	// the request's original token. If it is nil, they are discarded.
+	Progress func(*mcp.Message)
+}
+
+// A Call is a client request in flight on the node that received it. Its stream outlives the
+// connection, and the client can fetch missed events through any node. The caller of OpenCall must
+// end it with Finish. Until then, the other methods may be called from any goroutine.
+type Call struct {
+	*stream
+	s           *Sessions
+	live        *Live
+	options     CallOptions
+	ctx         context.Context
+	cancel      context.CancelCauseFunc
+	startedAt   time.Time
+	streamTimer *time.Timer
+
+	requests pendingRequests
+	writes   callWrites // call record state; guarded by Sessions.records
+
+	ending   sync.Once
+	response exchange.Answer
+}
+
+// Cancelled is the context.Cause of a call that its client canceled. Such a call gets no response.
+type Cancelled struct{}
+
+func (Cancelled) Error() string { return "the client canceled the call" }
+
+// OpenCall starts a call for a request. The call inherits the values of ctx but not its
+// cancellation, because a disconnect does not cancel a call. The error is of kind Quota if a
+// shared session has too many detached calls, and Unavailable if the node has been drained.
+func (s *Sessions) OpenCall(ctx context.Context, l *Live, request mcp.ID, carrier exchange.Stream, o CallOptions) (*Call, error) {
+	select {
+	case <-s.stopped:
+		return nil, errDraining()
+	default:
+	}
+	select {
+	case <-s.draining:
+		s.late.Add(1)
+	default:
+	}
+	c := s.newCall(ctx, l, request, carrier, o)
+	sh := s.shard(l.Record.ID)
+	sh.mu.Lock()
+	h := sh.hubFor(l)
+	if c.detached() && len(h.calls) >= maxCalls {
+		sh.mu.Unlock()
+		c.cancel(nil)
+		return nil, fault.New(fault.Quota, "the session already has the maximum of %d calls in flight on this node", maxCalls).After(time.Second)
+	}
+	h.calls[c.id] = c
+	c.shared = &h.ringBytes
+	was := s.callStatuses.update(l.Record.ID, request, func(callStatus) callStatus { return unknown })
+	a, _ := ctx.(*arrival)
+	if e, ok := sh.arrivals[a]; ok {
+		e.opened = true
+		if sh.arrivals[a] = e; a.Err() != nil {
+			was = cancelled
+		}
+	}
+	ended := s.callStatuses.update(l.Record.ID, wholeSession, func(was callStatus) callStatus { return was }) == cancelled
+	sh.mu.Unlock()
+	s.metrics.calls.Inc()
+	if was == cancelled {
+		c.cancel(Cancelled{})
+	} else if ended {
+		c.cancel(errEnded())
+	}
+	if !o.JSONOnly {
+		delay := shortCall
+		if !o.StreamAt.IsZero() && !o.Shared {
+			delay = time.Until(o.StreamAt)
+		}
+		if delay > 0 {
+			c.streamTimer = time.AfterFunc(delay, c.switchToStream)
+		} else {
+			c.switchToStream() // the usual case after the fast path, which needs no goroutine
+		}
+	}
+	return c, nil
+}
+
+func (s *Sessions) newCall(ctx context.Context, l *Live, request mcp.ID, carrier exchange.Stream, o CallOptions) *Call {
+	c := &Call{s: s, live: l, options: o, startedAt: time.Now(), stream: s.newStream(l, request, carrier)}
+	c.ctx, c.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
+	if o.JSONOnly || o.Shared {
+		c.ids, c.prime = false, false
+	}
+	return c
+}
+
+func (s *Sessions) newStream(l *Live, request mcp.ID, carrier exchange.Stream) *stream {
+	v := l.Version()
+	return &stream{
+		id: s.newStreamID(), session: l.Record.ID, request: request, owner: s.c.Self, keys: s.keys,
+		ids:    v.AtLeast(mcp.V20250326), // earlier versions cannot resume
+		prime:  v.AtLeast(mcp.V20251125), // older clients do not know priming events
+		events: &s.events, principal: l.Record.Principal,
+		transport: carrier,
+	}
+}
+
+// switchToStream switches the response to a resumable event stream. A client that does not support
+// priming events receives its event ID with a ping, which every client must accept.
+func (c *Call) switchToStream() {
+	c.openNow()
+	if c.lacksEventIDs() {
+		ping := mcp.Request(mcp.TextID(c.s.requestToken(c.stream, primingRequestNumber)), mcp.Ping, nil)
+		c.writeToClient(ping.Bytes(), true)
+	}
+}
+
+// Context returns a context that is canceled when the client cancels the call on any node, when the
+// session ends, or when this node abandons the call. Its context.Cause is Cancelled, HandedOver if
+// another node takes over the call, or a *fault.Error.
+func (c *Call) Context() context.Context { return c.ctx }
+
+// Abort cancels the context of the call with err.
+func (c *Call) Abort(err error) { c.cancel(err) }
+
+// HasReader reports whether a client has resumed the call's stream, at any node, and still reads it.
+func (c *Call) HasReader() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.reading.Load() > 0 || time.Now().Before(c.leased)
+}
+
+// Request returns the client's JSON-RPC ID for the call.
+func (c *Call) Request() mcp.ID { return c.request }
+
+// Notify sends a notification related to the call. It is lost if the client is disconnected,
+// because only requests and the response are retained.
+func (c *Call) Notify(m *mcp.Message) {
+	if !c.options.JSONOnly {
+		c.writeToClient(m.Bytes(), false)
+	}
+}
+
+// Finish ends the call with the response m and returns what the transport should write. m is nil
+// for a canceled call. If another node takes over the call (see Drain), m is discarded.
+func (c *Call) Finish(m *mcp.Message) exchange.Answer {
+	c.ending.Do(func() { c.response = c.finish(m) })
+	return c.response
+}
+
+func (c *Call) finish(m *mcp.Message) exchange.Answer {
+	if c.streamTimer != nil {
+		c.streamTimer.Stop()
+	}
+	cancelled, handed := false, false
+	if cause := context.Cause(c.ctx); cause != nil {
+		_, cancelled = errors.AsType[Cancelled](cause)
+		_, handed = errors.AsType[HandedOver](cause)
+	}
+	if cancelled || handed {
+		m = nil
+	}
+	if c.detached() {
+		c.s.makeRoom(c.session, m)
+	}
+	answer := c.stream.finish(m, handed)
+	c.cancel(nil)
+	c.requests.close()
+	c.s.removeCall(c, !handed)
+	return answer
+}
+
+// removeCall removes a finished call from the calls in flight. It retains the stream if the client
+// may resume it.
+func (s *Sessions) removeCall(c *Call, answered bool) {
+	now := time.Now()
+	sh := s.shard(c.session)
+	sh.mu.Lock()
+	s.callStatuses.markFinished(c.session, c.request)
+	if h := sh.hubs[c.session]; h != nil {
+		delete(h.calls, c.id)
+		h.used = now
+		switch retention := c.retention(now); {
+		case retention == 0:
+			c.discard()
+		case c.detached():
+			c.detach()
+			c.retainUntil, h.retained[c.id], h.finished = now.Add(retention), c.stream, append(h.finished, c.id)
+		default:
+			c.detach()
+			h.retainStream(c.stream, now.Add(retention))
+		}
+	} else {
+		c.discard()
+	}
+	sh.mu.Unlock()
+	s.metrics.calls.Dec()
+	if answered {
+		s.records.drop(c)
+	}
+}
+
+// retention returns how long the events of a finished call stay available for resumption. Short
+// calls are frequent, and their clients rarely reconnect. Their events are therefore retained
+// briefly, and with memory that long calls may need only if the client has missed the response.
+func (c *Call) retention(now time.Time) time.Duration {
+	switch {
+	case !c.resumable():
+		return 0
+	case now.Sub(c.startedAt) >= shortCall || !c.responseOnly():
+		return retentionPeriod
+	case c.clientLeft(), c.events.mostlyFree() && c.shared.Load() <= maxSessionBytes/2:
+		return shortRetentionPeriod
+	default:
+		return 0
+	}
+}
+
+// clientLeft reports whether the client has disconnected, which the stream detects only at its next write.
+func (c *Call) clientLeft() bool {
+	request := capacity.UsageOf(c.ctx)
+	return request != nil && !c.detached() && request.Err() != nil
+}
+
+// retainStream retains the events of a finished call until the given time. At the limit, it drops
+// the streams that would expire first.
+func (h *hub) retainStream(st *stream, until time.Time) {
+	for len(h.retained) >= maxRetained {
+		oldest := st
+		for _, other := range h.retained {
+			if oldest == st || other.retainUntil.Before(oldest.retainUntil) {
+				oldest = other
+			}
+		}
+		h.drop(oldest.id)
+	}
+	st.retainUntil = until
+	h.retained[st.id] = st
+}

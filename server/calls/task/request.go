@@ -1,0 +1,149 @@
+package task
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/text/strictjson"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/policy/condition"
+)
+
+// MaxParams is the maximum size in bytes of Request.Params.
+const MaxParams = record.TaskPageBytes - 4<<10
+
+// A Request is the call that created a task.
+type Request struct {
+	Params  []byte `cbor:"1,keyasint"`           // of tools/call, in the client's names
+	Partial bool   `cbor:"2,keyasint,omitempty"` // Params is abridged, because it exceeds MaxParams
+	Session string `cbor:"3,keyasint,omitempty"` // the client's session ID; "" for a modern client
+	Holder  Holder `cbor:"4,keyasint,omitzero"`
+
+	Abridged []string           `cbor:"5,keyasint,omitempty"` // see Unknown
+	Creators []record.Principal `cbor:"6,keyasint,omitempty"` // of the API token; a block of any of them ends the task
+
+	ID string `cbor:"7,keyasint,omitempty"` // the request ID, which identifies the call in the audit log
+
+	Sender record.ID `cbor:"8,keyasint,omitzero"` // of a claim, see Call.Sender; otherwise a hash of the client's own process
+}
+
+// NewRequest returns the Request for a tool call. Arguments that are too large are abridged instead of
+// omitted, because the conditions of roles read them each time the task is polled.
+func NewRequest(params []byte, session string, by *exchange.Caller) Request {
+	for _, name := range []string{"task", "requestState", "inputResponses"} {
+		params = mcp.WithoutField(params, name)
+	}
+	r := Request{Params: params, Partial: len(params) > MaxParams, Session: session, Holder: HolderOf(by), Creators: by.Creators}
+	if r.Partial {
+		if r.Params, r.Abridged = Abridge(params, MaxParams); r.Abridged == nil {
+			r.Abridged = []string{""} // only other members were large; an empty list would mean all arguments
+		}
+	}
+	return r
+}
+
+// Unknown returns the names of the arguments that r does not have in full; see condition.Request.
+func (r *Request) Unknown() []string {
+	if r.Partial && r.Abridged == nil { // stored before cluster version 4
+		return []string{condition.AllArguments}
+	}
+	return r.Abridged
+}
+
+// maxAbridgedNames limits the names that Abridge returns, in bytes.
+const maxAbridgedNames = 1 << 10
+
+// Abridge returns the name and the arguments in params in about limit bytes, and the names of the
+// arguments that it had to change.
+func Abridge(params []byte, limit int) (short []byte, changed []string) {
+	short, arguments := mcp.WithField(nil, mcp.Field(params, "name"), "name"), mcp.Field(params, "arguments")
+	stored := abridge(arguments, limit-len(short)-len(`,"arguments":`), maxAbridgedDepth)
+	if stored != nil {
+		short = mcp.WithField(short, stored, "arguments")
+	}
+	sizes, room := make(map[string]int), maxAbridgedNames
+	for m := range strictjson.Members(stored) {
+		sizes[string(m.Name)] = len(m.Value)
+	}
+	for m := range strictjson.Members(arguments) {
+		if sizes[string(m.Name)] == len(m.Value) {
+			continue
+		}
+		if room -= len(m.Name); room < 0 {
+			return short, []string{condition.AllArguments}
+		}
+		name, _ := mcp.Text(m.Name)
+		changed = append(changed, name)
+	}
+	return short, changed
+}
+
+const (
+	maxAbridgedDepth = 4 // of objects; limits how often a large value is scanned
+	maxEscapeRatio   = 6 // size of \u0000
+)
+
+// abridge returns a JSON value of the same type that has at most limit bytes, or nil. Strings and arrays
+// lose their end. The members of an object share the limit, and the smallest are served first.
+func abridge(value []byte, limit, depth int) []byte {
+	switch {
+	case len(value) <= limit:
+		return value
+	case limit < len(`""`):
+		return nil
+	case value[0] == '"':
+		text, _ := mcp.Text(value)
+		return mcp.Quote(strings.ToValidUTF8(text[:min(len(text), (limit-len(`""`))/maxEscapeRatio)], ""))
+	case value[0] == '[':
+		var kept [][]byte
+		for element := range strictjson.Elements(value) {
+			if limit -= len(element) + len(","); limit < len("[") {
+				break
+			}
+			kept = append(kept, element)
+		}
+		return mcp.Array(kept)
+	case value[0] == '{' && depth > 0:
+		return abridgeObject(value, limit, depth-1)
+	default:
+		return nil
+	}
+}
+
+func abridgeObject(object []byte, limit, depth int) []byte {
+	members := slices.SortedStableFunc(strictjson.Members(object), func(a, b strictjson.Member) int { return len(a.Value) - len(b.Value) })
+	out := []byte("{")
+	for i, m := range members {
+		share := (limit - len(out) - len("}")) / (len(members) - i)
+		if value := abridge(m.Value, share-len(m.Name)-len(",:"), depth); value != nil {
+			if len(out) > len("{") {
+				out = append(out, ',')
+			}
+			out = append(append(append(out, m.Name...), ':'), value...)
+		}
+	}
+	return append(out, '}')
+}
+
+// A Holder distinguishes the callers of one principal that must not share a call. Taints and approvals
+// belong to one OAuth client, and a delegated token must not see results from the user's own accounts.
+type Holder struct {
+	Client    string `cbor:"1,keyasint,omitempty"` // if the token names it
+	Delegated bool   `cbor:"2,keyasint,omitempty"`
+}
+
+// HolderOf returns the Holder that c is.
+func HolderOf(c *exchange.Caller) Holder {
+	if c.SelfReported {
+		return Holder{Delegated: c.Delegated}
+	}
+	return Holder{c.ClientID, c.Delegated}
+}
+
+// HeldBy reports whether c, a caller of the task's user, is allowed to use the task. Delegated tokens
+// must also have the same creators. Those are not stored before cluster version 4.
+func (r *Request) HeldBy(c *exchange.Caller) bool {
+	return r.Holder == HolderOf(c) && (!c.Delegated || r.Creators == nil || slices.Equal(r.Creators, c.Creators))
+}

@@ -1,0 +1,234 @@
+package auth
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+)
+
+// This file computes the facts by which rules match a caller.
+
+// A Binder computes those facts with the settings of a node's issuers. The zero value has no issuers.
+type Binder []Issuer
+
+// BindUser sets the standing, groups, addresses and creators by which rules match c, from the claims of c and the
+// record u of its user. No other function computes them. It can bind a bound caller again.
+func (b Binder) BindUser(view *fsm.View, u *record.User, c *exchange.Caller) error {
+	return b.bind(view, u, c, c.Claims())
+}
+
+// bind is BindUser with a result of groupsToStore. The restrictions of all groups in stored apply to c.
+func (b Binder) bind(view *fsm.View, u *record.User, c *exchange.Caller, stored []string) error {
+	bindGroups(c)
+	listed, err := b.bindDirectory(view, c)
+	err = cmp.Or(err, bindAddresses(view, u, c))
+	c.Inherited = withGroups(*c, append(listed, namesIn(stored)...))
+	if err := cmp.Or(err, b.bindInherited(view, u, c)); err != nil {
+		return err
+	}
+	*c = c.Identified()
+	return nil
+}
+
+// BindStored is like BindUser, for a caller whose credentials are not at hand. A user has the groups of the
+// newest token. They are unknown if none is recorded.
+func (b Binder) BindStored(view *fsm.View, c *exchange.Caller) error {
+	u, err := view.UserOrNew(0, c.Principal)
+	if err == nil && c.Method == MethodJWT {
+		var seen record.Presence
+		if seen, err = view.Presence(0, c.Principal); u.FirstSeen == 0 { // the record predates fsm.UsersSince
+			seen.Groups = u.Profile.Groups
+		}
+		c.ClaimedGroups, c.Groups = record.JoinGroups(seen.Groups, !hasStoredGroups(&u, &seen)), nil
+	}
+	return cmp.Or(err, b.BindUser(view, &u, c))
+}
+
+// hasStoredGroups reports whether seen has the groups of u, which can be none.
+func hasStoredGroups(u *record.User, seen *record.Presence) bool {
+	return u.Known() && (u.Erased == 0 || max(seen.Issued, u.Identity.Issued) > u.Erased)
+}
+
+// IsBlocked reports whether a block applies to a stored caller. It returns true if it cannot read the user.
+func (a *Auth) IsBlocked(stored *exchange.Caller) bool {
+	c := *stored
+	err := a.readUser(context.Background(), c.Principal, func(view *fsm.View, u *record.User) error { return a.binder.BindUser(view, u, &c) })
+	return err != nil || a.c.Blocked(&c)
+}
+
+func bindGroups(c *exchange.Caller) {
+	claimed := c.Claims()
+	if c.ClaimedGroups = claimed; claimed == nil { // so that the effective groups never count as claims
+		c.ClaimedGroups = []string{}
+	}
+	if slices.ContainsFunc(claimed, isMarker) {
+		claimed = slices.DeleteFunc(slices.Clone(claimed), isMarker)
+	}
+	if c.Groups, _ = record.SplitGroups(claimed); len(c.Groups) == 0 {
+		c.Groups = nil
+	}
+	c.GroupsUnknown = areUnknown(c.ClaimedGroups)
+	if c.GroupsUnknown && len(c.Remarks) == 0 {
+		c.Remarks = []string{exchange.GroupsDoubt + ": ask an administrator to run mcpraft status"}
+	}
+}
+
+func bindAddresses(view *fsm.View, u *record.User, c *exchange.Caller) error {
+	if view.Meta().ClusterVersion < fsm.UsersSince {
+		return nil
+	}
+	claimed := *cmp.Or(c.Identity, new(record.Identity))
+	current := u.IdentityWith(claimed)
+	c.Email, c.Addresses, c.Unverified = "", slices.Clone(u.Addresses), nil
+	for _, email := range []string{claimed.VerifiedEmail(), current.VerifiedEmail()} {
+		if email != "" {
+			c.Addresses = append(c.Addresses, record.AddressOf(c.Principal.Issuer, email))
+		}
+	}
+	slices.SortFunc(c.Addresses, func(a, b record.Hash) int { return bytes.Compare(a[:], b[:]) })
+	c.Addresses = slices.Compact(c.Addresses)
+	for _, email := range slices.Compact([]string{claimed.Email, current.Email}) {
+		if h := record.AddressOf(c.Principal.Issuer, email); email != "" && !slices.Contains(c.Addresses, h) {
+			c.Unverified = append(c.Unverified, h)
+		}
+	}
+	if email := current.VerifiedEmail(); email != "" {
+		owner, err := view.AddressOwner(0, record.AddressOf(c.Principal.Issuer, email))
+		if err != nil {
+			return err
+		}
+		if owner == c.Principal || owner == (record.Principal{}) && len(u.Addresses) < record.MaxUserAddresses {
+			c.Email = email
+		}
+	}
+	return nil
+}
+
+// withGroups returns the entry of Caller.Inherited that gives c the restrictions of more groups, or nil if c
+// has all of those groups.
+func withGroups(c exchange.Caller, more []string) []exchange.Caller {
+	all := slices.Compact(slices.Sorted(slices.Values(append(more, c.Groups...))))
+	if len(all) <= len(c.Groups) {
+		return nil
+	}
+	c.Groups, c.Inherited = all, nil
+	return []exchange.Caller{c.Identified()}
+}
+
+// bindInherited adds the creators and the user of an API token to c.Inherited. The user is last, because a
+// rate limit counts the first match, and a creator can invent any number of users.
+func (b Binder) bindInherited(view *fsm.View, u *record.User, c *exchange.Caller) error {
+	people := c.Creators
+	if p := c.Principal; c.Method == MethodToken && !Reserved(p.Issuer) && !slices.Contains(people, p) && (u.Known() || b.Issuer(p.Issuer) != nil) {
+		people = append(slices.Clip(people), p)
+	}
+	for _, p := range people {
+		if !fsm.PassesRestrictions(p) || p == c.Principal && Reserved(p.Issuer) {
+			continue
+		}
+		creator := exchange.Caller{Principal: p, Method: MethodJWT}
+		if Reserved(p.Issuer) {
+			switch t, err := view.Token(0, p.Subject); {
+			case err == nil && t.Principal == p:
+				creator = HolderOf(&t)
+				creator.Creators = nil // they are in c.Creators
+			case err == nil || fault.Of(err) == fault.NotFound: // only its ID is known
+				creator = exchange.Caller{Principal: p, Method: MethodToken, ClientID: c.ClientID, Scopes: c.Scopes}
+			default:
+				return err
+			}
+		}
+		if err := b.BindStored(view, &creator); err != nil {
+			return err
+		}
+		c.Inherited = append(append(c.Inherited, creator), creator.Inherited...)
+	}
+	return nil
+}
+
+// rebindInterval limits the age of what a node knows about the user and the creators of an API token.
+const rebindInterval = 5 * time.Second
+
+// followUsers starts the due provider checks of the people behind an API token, and limits how long its
+// grant is cached.
+func (a *Auth) followUsers(view *fsm.View, g *grant) {
+	c, interval := &g.caller, cmp.Or(a.c.SignIn.CheckInterval, DefaultCheckInterval)
+	if len(c.Inherited) == 0 && !a.SignsIn(c.Principal.Issuer) {
+		return
+	}
+	g.refresh = time.Now().Add(min(rebindInterval, interval))
+	if c.Rebind = g.refresh; c.Lockout(nil).Denies() { // a rejection would delete the user's connection
+		return
+	}
+	for _, user := range append(slices.Clip(c.Creators), c.Principal) {
+		if Reserved(user.Issuer) || !a.SignsIn(user.Issuer) {
+			continue
+		}
+		if at, err := view.Connection(0, record.IssuerKey(user)); err == nil && time.Since(at.Checked.Time()) > interval && a.checks.begin(user, interval) {
+			a.c.CheckUser(user, interval)
+		}
+	}
+}
+
+// recentChecks holds the start of each user's latest check, so that a failing provider gets no more requests.
+type recentChecks struct {
+	mu      sync.Mutex
+	started map[record.Principal]time.Time
+}
+
+// begin reports whether a check of user can start now.
+func (r *recentChecks) begin(user record.Principal, interval time.Duration) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Since(r.started[user]) < interval {
+		return false
+	}
+	if r.started == nil {
+		r.started = make(map[record.Principal]time.Time)
+	}
+	maps.DeleteFunc(r.started, func(_ record.Principal, at time.Time) bool { return time.Since(at) >= interval })
+	r.started[user] = time.Now()
+	return true
+}
+
+// subjectClaims returns the claims that have identified the users of an issuer. They always include the
+// default, because a cluster that was just upgraded has no history.
+func (a *Auth) subjectClaims(ctx context.Context, i *Issuer) ([]string, error) {
+	names := []string{"sub"}
+	err := a.readUser(ctx, record.Principal{}, func(view *fsm.View, _ *record.User) error {
+		for h, err := range view.IssuerHistories(0) {
+			if err != nil {
+				return err
+			}
+			if h.Name == i.Name || slices.Contains(h.IDs, i.PrincipalIssuer()) {
+				names = append(names, h.Claims...)
+			}
+		}
+		return nil
+	})
+	return names, err
+}
+
+// addFormerIDs sets caller.FormerIDs from the claims of a valid token.
+func (v *verifier) addFormerIDs(ctx context.Context, c claims, caller *exchange.Caller) error {
+	if v.subjectClaims == nil {
+		return nil
+	}
+	names, err := v.subjectClaims(ctx, &v.c)
+	for _, name := range names {
+		id, _ := c.text(name)
+		if id != "" && id != caller.Principal.Subject && len(id) <= record.MaxPrincipal && !slices.Contains(caller.FormerIDs, id) {
+			caller.FormerIDs = append(caller.FormerIDs, id)
+		}
+	}
+	return err
+}

@@ -1,0 +1,230 @@
+package auth
+
+import (
+	"bytes"
+	"cmp"
+	"compress/flate"
+	"context"
+	"encoding/base64"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/oauth2"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/net/oauth"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+)
+
+const (
+	loginPrefix  = "mcpraft-login." // marks the credentials of a user who signed in at an issuer
+	loginPurpose = "console person" // sealing purpose (docs/format/console.md)
+	loginAge     = time.Hour        // login lifetime; renewal usually needs no user interaction
+	loginWait    = 10 * time.Second // timeout for requests to the issuer
+	maxLogin     = 64 << 10         // maximum size of a loginRecord in bytes, including groups
+)
+
+// A Login is the gateway's client at an issuer, for the OpenID Connect authorization code flow.
+type Login struct {
+	ClientID string // the OAuth client ID; "" disables sign-in
+	Secret   string // "" for a public client
+
+	// PrivateKeyFile, or else AssertionFile, replaces Secret. Each request to the issuer reads the file.
+	PrivateKeyFile string // a key that signs client assertions
+	AssertionFile  string // a platform's token, which is the assertion
+}
+
+// A Begun holds the state of a pending login, which the caller must store until the issuer
+// redirects back.
+type Begun struct {
+	Issuer, State, Nonce, Verifier, Redirect string
+
+	IssuerURL   string // the expected iss parameter of the response (RFC 9207)
+	NamesIssuer bool   // the issuer always sends that parameter
+}
+
+// Logins returns the names of the issuers at which a browser can sign in.
+func (a *Auth) Logins() (names []string) {
+	for _, v := range a.verifiers {
+		if v.c.Login.ClientID != "" {
+			names = append(names, v.c.Name)
+		}
+	}
+	return names
+}
+
+// BeginLogin starts a login at the named issuer and returns the URL to send the user to. The issuer
+// sends the user back to redirect, which must be registered with the issuer.
+func (a *Auth) BeginLogin(ctx context.Context, issuer, redirect string) (address string, b Begun, err error) {
+	return a.begin(ctx, issuer, redirect, false)
+}
+
+// BeginSignIn is like BeginLogin, but also requests tokens with which the gateway can check the user
+// later. The issuer must be one of SignIn.Issuers.
+func (a *Auth) BeginSignIn(ctx context.Context, issuer, redirect string) (address string, b Begun, err error) {
+	if !slices.Contains(a.c.SignIn.Issuers, issuer) {
+		return "", b, fault.New(fault.NotFound, "sign-in is not configured for issuer %.40q", issuer).WithHint("add the issuer to auth.sign_in.issuers")
+	}
+	return a.begin(ctx, issuer, redirect, true)
+}
+
+func (a *Auth) begin(ctx context.Context, issuer, redirect string, offline bool) (address string, b Begun, err error) {
+	v, err := a.loginAt(issuer)
+	if err != nil {
+		return "", b, err
+	}
+	server, err := v.metadata(ctx)
+	if err != nil {
+		return "", b, err
+	}
+	b = Begun{
+		Issuer: v.c.Name, State: oauth2.GenerateVerifier(), Nonce: oauth2.GenerateVerifier(), Verifier: oauth2.GenerateVerifier(), Redirect: redirect,
+		IssuerURL: server.Issuer, NamesIssuer: server.NamesIssuer,
+	}
+	p := &oauth.Provider{Scopes: append([]string{"openid", "profile"}, v.c.LoginScopes...)}
+	switch {
+	case v.c.IsGitHub():
+		p.Scopes = append([]string{"read:org"}, v.c.LoginScopes...)
+	case offline:
+		p = oauth.SignInProvider(server, v.c.LoginScopes)
+	case v.signIn || len(v.c.Require) > 0: // the user must get the same claims as at a sign-in
+		p.Scopes = slices.DeleteFunc(oauth.SignInProvider(server, v.c.LoginScopes).Scopes, func(scope string) bool { return scope == "offline_access" })
+	case slices.Contains(server.Scopes, "email") && !slices.Contains(p.Scopes, "email"):
+		p.Scopes = append(p.Scopes, "email")
+	}
+	options := append(oauth.AuthOptions(p.Params), oauth2.SetAuthURLParam("nonce", b.Nonce), oauth2.S256ChallengeOption(b.Verifier))
+	flow := oauth2.Config{ClientID: v.c.Login.ClientID, RedirectURL: redirect, Scopes: p.Scopes, Endpoint: oauth2.Endpoint{AuthURL: server.AuthorizeURL}}
+	return flow.AuthCodeURL(b.State, options...), b, nil
+}
+
+// An Identity is the result of a login at an issuer.
+type Identity struct {
+	Caller      exchange.Caller
+	Profile     record.Profile // to store with Tokens
+	Credentials string         // accepted by Authenticate and AuthenticateAdmin on every node
+	Tokens      oauth.Token    // the issuer's
+}
+
+// FinishLogin exchanges an authorization code for user credentials that Authenticate and
+// AuthenticateAdmin accept on every node.
+func (a *Auth) FinishLogin(ctx context.Context, b Begun, code string) (credentials string, err error) {
+	id, err := a.FinishSignIn(ctx, b, code)
+	a.DiscardTokens(ctx, b.Issuer, id)
+	return id.Credentials, err
+}
+
+// FinishSignIn is like FinishLogin, but also returns the user and the issuer's tokens.
+func (a *Auth) FinishSignIn(ctx context.Context, b Begun, code string) (id Identity, err error) {
+	ctx, cancel := context.WithTimeout(ctx, loginWait)
+	defer cancel()
+	v, err := a.loginAt(b.Issuer)
+	if err != nil {
+		return id, err
+	}
+	if id.Tokens, err = v.requestToken(ctx, oauth.CodeGrant(code, b.Verifier, b.Redirect)); err != nil {
+		kind := fault.Unavailable
+		if response, ok := errors.AsType[*oauth.Error](err); ok && response.Status < 500 {
+			kind = fault.Unauthenticated
+		}
+		return id, fault.New(kind, "issuer %s did not confirm your identity: %w", v.c.Name, err).
+			WithHint("sign in again; if that fails, check client_id and %s under auth.issuers.%s.login", v.c.Login.setting(), v.c.Name)
+	}
+	var issued issuance
+	if id.Caller, err = v.identify(ctx, id.Tokens, b.Nonce, record.User{}); err == nil {
+		id.Profile, issued, err = a.admitLogin(ctx, &id.Caller)
+	}
+	if err == nil {
+		id.Credentials, err = a.loginOf(&id.Caller, issued)
+	}
+	return id, err
+}
+
+func (a *Auth) loginAt(name string) (*verifier, error) {
+	i := slices.IndexFunc(a.verifiers, func(v *verifier) bool { return v.c.Name == name && v.c.Login.ClientID != "" })
+	if i < 0 {
+		return nil, fault.New(fault.NotFound, "sign-in is not configured for issuer %.40q", name).WithHint("configure the gateway's client under auth.issuers.NAME.login")
+	}
+	return a.verifiers[i], nil
+}
+
+// A loginRecord identifies a signed-in user. The browser stores it, sealed, and presents it to any
+// node.
+type loginRecord struct {
+	Issuer  string   `cbor:"1,keyasint"`
+	Subject string   `cbor:"2,keyasint"`
+	Groups  []string `cbor:"3,keyasint,omitempty"`
+	Expires int64    `cbor:"4,keyasint"` // Unix milliseconds
+
+	Issued    record.LogTime   `cbor:"10,keyasint,omitempty"` // 0 in earlier releases
+	Timeline  record.Timeline  `cbor:"11,keyasint,omitzero"`
+	Identity  *record.Identity `cbor:"12,keyasint,omitempty"`
+	FormerIDs []string         `cbor:"13,keyasint,omitempty"`
+}
+
+// loginOf seals the identity of c into credentials that every node can read and only a node can
+// create.
+func (a *Auth) loginOf(c *exchange.Caller, issued issuance) (string, error) {
+	plain, err := record.Encode(loginRecord{
+		Issuer: c.Principal.Issuer, Subject: c.Principal.Subject, Groups: c.Claims(), Expires: time.Now().Add(loginAge).UnixMilli(),
+		Issued: issued.at, Timeline: issued.timeline, Identity: c.Identity, FormerIDs: c.FormerIDs,
+	})
+	if err != nil {
+		return "", err
+	}
+	var packed bytes.Buffer
+	w, _ := flate.NewWriter(&packed, flate.BestCompression) // cookies are small, and group names compress well
+	_, _ = w.Write(plain)
+	_ = w.Close()
+	sealed, err := a.keys.Seal(loginPurpose, nil, packed.Bytes())
+	if err != nil {
+		return "", err
+	}
+	return loginPrefix + base64.RawURLEncoding.EncodeToString(sealed), nil
+}
+
+// checkLogin verifies credentials created by loginOf.
+func (a *Auth) checkLogin(credentials string) (grant, error) {
+	bad := fault.New(fault.Unauthenticated, "you are no longer signed in").WithHint("sign in again")
+	sealed, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(credentials, loginPrefix))
+	if err != nil {
+		return grant{}, bad
+	}
+	packed, err := a.keys.Open(loginPurpose, nil, sealed)
+	if fault.Of(err) == fault.Unavailable {
+		return grant{}, err // this node has no keys yet
+	}
+	if err != nil {
+		return grant{}, bad
+	}
+	var l loginRecord
+	plain, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(packed)), maxLogin))
+	if err != nil || record.DecodeMessage(plain, &l) != nil {
+		return grant{}, bad
+	}
+	if time.Now().UnixMilli() >= l.Expires {
+		return grant{proof: proof{record.Principal{Issuer: l.Issuer, Subject: l.Subject}, callcause.TokenExpired}}, bad
+	}
+	if _, trusted := a.issuerNamed(l.Issuer); !trusted {
+		return grant{}, bad
+	}
+	issued := issuance{at: cmp.Or(l.Issued, record.LogTimeAt(time.UnixMilli(l.Expires).Add(-loginAge))), session: true, timeline: l.Timeline}
+	return grant{login: true, issued: issued, caller: exchange.Caller{
+		Principal: record.Principal{Issuer: l.Issuer, Subject: l.Subject}, Method: MethodJWT, ClaimedGroups: l.Groups, Expires: time.UnixMilli(l.Expires), Identity: l.Identity,
+		FormerIDs: l.FormerIDs,
+	}}, nil
+}
+
+// issuerNamed returns the verifier for the issuer in a user's ID, if this node trusts that issuer.
+func (a *Auth) issuerNamed(issuer string) (*verifier, bool) {
+	for _, v := range a.verifiers {
+		if v.c.PrincipalIssuer() == issuer {
+			return v, true
+		}
+	}
+	return nil, false
+}

@@ -1,0 +1,54 @@
+package auth
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
+)
+
+func TestTheRingLeavesNoMemberWithoutARootKey(t *testing.T) {
+	var old, next seal.Key
+	for _, k := range []*seal.Key{&old, &next} {
+		var err error
+		if *k, err = seal.NewKey(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	onlyOld, onlyNext, both := seal.NewRing(old), seal.NewRing(next), seal.NewRing(old).WithFile(next)
+	sealedFor := func(root seal.Ring) []byte {
+		stored, err := NewRing(root, record.LogTime(1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return stored.Sealed
+	}
+	for name, c := range map[string]struct {
+		leader, member seal.Ring // an empty member does not answer
+		version        uint32
+		former         []byte
+		want           seal.Ring
+		refusal        string
+	}{
+		"a key is added without asking":       {both, seal.Ring{}, 2, sealedFor(onlyOld), both, ""},
+		"a key leaves when all have another":  {onlyNext, both, 2, sealedFor(both), onlyNext, ""},
+		"not while a member has no other":     {onlyNext, onlyOld, 2, sealedFor(both), seal.Ring{}, "n2 would have none"},
+		"not while a member is away":          {onlyNext, seal.Ring{}, 2, sealedFor(both), seal.Ring{}, "until every member has reported"},
+		"the release before keeps its key":    {both, onlyOld, 1, sealedFor(onlyOld), onlyOld, ""},
+		"a new cluster waits for its version": {both, both, 1, nil, seal.Ring{}, "cluster version 2"},
+	} {
+		r := NewRotation(RotationConfig{Keys: NewKeyRing(c.leader, nil, nil), Openers: func(context.Context) (map[string][]seal.KeyID, error) {
+			if c.member.Empty() {
+				return nil, errors.New("n2 is away")
+			}
+			return map[string][]seal.KeyID{"n1": c.leader.Openers(), "n2": c.member.Openers()}, nil
+		}})
+		got, err := r.rootsFor(t.Context(), c.version, c.former)
+		if c.refusal != "" && (err == nil || !strings.Contains(err.Error(), c.refusal)) || c.refusal == "" && (err != nil || !seal.SameKeys(got.Wanted(), c.want.Wanted())) {
+			t.Errorf("%s: sealed for %v, %v", name, got.Wanted(), err)
+		}
+	}
+}

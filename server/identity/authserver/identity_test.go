@@ -1,0 +1,90 @@
+package authserver
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/users"
+	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
+)
+
+func TestABrowserSessionFollowsNewerGroups(t *testing.T) {
+	inWorld(t, corp, func(_ *testing.T, w *world) {
+		w.provider.SetGroups("ann", "sales")
+		tokens := w.signIn("ann")
+		browser, _, err := w.identify("ann")
+		w.check(err)
+		w.wantCaller(browser.Credentials, "ann sales")
+		w.provider.SetGroups("ann", "legal")
+		w.wantOK(w.later(tokens))
+		w.wantCaller(browser.Credentials, "ann legal")
+	})
+}
+
+func TestABlockOfAFormerIDEndsASignIn(t *testing.T) {
+	byObject := corp
+	byObject.Subject = "oid"
+	inWorld(t, byObject, func(_ *testing.T, w *world) {
+		w.provider.EditClaims(func(_ string, c jwt.MapClaims) { c["oid"] = "object-" + c["sub"].(string) })
+		ann, bob := w.signIn("ann"), w.signIn("bob")
+		w.blockedFormerID.Store(new(oauthtest.Subject("ann")))
+		w.want("a refresh", w.later(ann), "invalid_grant")
+		w.wantOK(w.later(bob))
+	})
+}
+
+func TestAnAlarmNamesTheWorkingTokensOfARejectedUser(t *testing.T) {
+	inWorld(t, corp, func(t *testing.T, w *world) {
+		w.Must(t, node, &fsm.SetClusterVersion{Version: fsm.UsersSince})
+		w.signIn("ann")
+		w.signIn("bob")
+		ann, ci := w.principal("ann"), record.Principal{Issuer: record.TokenIssuer, Subject: "ci"}
+		for i, token := range []record.Token{
+			{Name: "by-ann", Principal: ci, Creators: []record.Principal{ann}},
+			{Name: "expired", Principal: ann, Expires: record.LogTimeAt(time.Now().Add(time.Minute))},
+			{Name: "for-ann", Principal: ann},
+			{Name: "for-bob", Principal: w.principal("bob")},
+			{Name: "stopped", Principal: ann},
+		} {
+			token.Declared, token.Hash = true, append(make([]byte, 31), byte(i))
+			w.Must(t, node, &fsm.PutToken{Token: token})
+		}
+		d := users.New(users.Config{
+			Replica: w, Actor: node, Issuers: map[string]string{corp.Name: corp.Issuer}, Alarms: w, Logger: slog.New(slog.DiscardHandler),
+			TokenWorks: func(_ *fsm.View, t *record.Token) (bool, error) { return t.Name != "stopped", nil },
+		})
+		w.Watch(d.Changed)
+		ctx, stop := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer stop()
+		running.Go(func() { _ = d.Run(ctx) })
+		wantAlarm := func(want string) {
+			t.Helper()
+			time.Sleep(5 * time.Second)
+			synctest.Wait()
+			stored, _ := w.alarms.Load(users.AlarmRejected)
+			if got, _ := stored.(string); !strings.Contains(got, want) || (got == "") != (want == "") {
+				t.Errorf("the alarm is %q, want %q", got, want)
+			}
+		}
+		wantAlarm("")
+		w.provider.EditClaims(func(_ string, c jwt.MapClaims) { c["sub"] = "somebody-else" })
+		time.Sleep(auth.DefaultCheckInterval + time.Minute)
+		w.c.Connections.StartCheck(ann, auth.DefaultCheckInterval)
+		wantAlarm("(by-ann, for-ann)")
+		w.provider.EditClaims(func(string, jwt.MapClaims) {})
+		w.signIn("ann")
+		wantAlarm("")
+	})
+}

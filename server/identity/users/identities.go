@@ -1,0 +1,151 @@
+package users
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/wait"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+)
+
+const (
+	// AlarmUnknown is raised while users have unknown groups, or unverified addresses that rules name.
+	AlarmUnknown = "identity_unknown"
+	// AlarmRejected is raised while API tokens work although the identity provider has rejected their user.
+	AlarmRejected = "rejected_user_tokens"
+)
+
+const (
+	maxDoubts   = 10_000
+	doubtAge    = 2 * fsm.PresenceInterval // an active user is admitted again in that time
+	reviewDelay = time.Second
+	maxNamed    = 10
+)
+
+// A doubt holds the unknown facts of a user's latest credentials.
+type doubt struct {
+	groups    bool
+	addresses []record.Hash
+	at        time.Time
+}
+
+// Admitted records the unknown facts of a user for AlarmUnknown. It does not block.
+func (d *Directory) Admitted(c *exchange.Caller) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	old, had := d.doubts[c.Principal]
+	if !c.GroupsUnknown && len(c.Unverified) == 0 {
+		delete(d.doubts, c.Principal)
+	} else if had || len(d.doubts) < maxDoubts {
+		d.doubts[c.Principal] = doubt{c.GroupsUnknown, c.Unverified, time.Now()}
+	}
+	if now := d.doubts[c.Principal]; now.groups != old.groups || !slices.Equal(now.addresses, old.addresses) {
+		wait.Wake(d.stale)
+	}
+}
+
+// checkIdentities updates AlarmUnknown and AlarmRejected.
+func (d *Directory) checkIdentities(view *fsm.View) error {
+	if len(d.c.Issuers) == 0 {
+		return nil
+	}
+	if err := d.reportDoubts(view); err != nil {
+		return err
+	}
+	return d.reportRejected(view)
+}
+
+func (d *Directory) reportDoubts(view *fsm.View) error {
+	withoutGroups, unverified := make(map[string]int), make(map[record.Hash]bool)
+	d.mu.Lock()
+	maps.DeleteFunc(d.doubts, func(_ record.Principal, one doubt) bool { return time.Since(one.at) > doubtAge })
+	for user, one := range d.doubts {
+		if one.groups {
+			withoutGroups[user.Issuer]++
+		}
+		for _, address := range one.addresses {
+			unverified[address] = true
+		}
+	}
+	d.mu.Unlock()
+	rules := make(map[string]int) // by issuer
+	if len(unverified) > 0 {
+		subjects, err := view.RuleSubjects(0)
+		if err != nil {
+			return err
+		}
+		for _, s := range subjects {
+			if s.Kind == record.SubjectEmail && unverified[s.Address()] {
+				rules[s.Issuer]++
+			}
+		}
+	}
+	var problems []string
+	for _, name := range slices.Sorted(maps.Keys(d.c.Issuers)) {
+		if n := withoutGroups[d.c.Issuers[name]]; n > 0 {
+			problems = append(problems, fmt.Sprintf("issuer %[1]s did not report all groups of some users (%[2]d), so every restriction on a group applies to them, and grants to their missing groups do not: "+
+				"let it send only the groups that are assigned to this application, or set auth.issuers.%[1]s.claims.groups to a complete list of strings, such as roles; if its ID-JAGs have no groups, set auth.issuers.%[1]s.scim.groups", name, n))
+		}
+		if n := rules[d.c.Issuers[name]]; n > 0 {
+			problems = append(problems, fmt.Sprintf("rules name email addresses that issuer %[1]s has not verified (%[2]d), so restrictions match them and grants do not: "+
+				"let it send email_verified (Entra ID: xms_edov), or set auth.issuers.%[1]s.trust_email if users cannot choose their address", name, n))
+		}
+	}
+	d.setAlarm(AlarmUnknown, problems)
+	return nil
+}
+
+func (d *Directory) reportRejected(view *fsm.View) error {
+	var names []string
+	now := record.LogTimeAt(time.Now())
+	for t, err := range view.Tokens(0, "") {
+		if err != nil {
+			return err
+		}
+		if t.Expires != 0 && t.Expires <= now {
+			continue
+		}
+		rejected := slices.ContainsFunc(append(t.Creators, t.Principal), func(p record.Principal) bool {
+			if p.Issuer == record.TokenIssuer {
+				return false
+			}
+			u, err := view.UserOrNew(0, p)
+			return err != nil || u.Rejected != 0
+		})
+		if !rejected {
+			continue
+		}
+		if works, err := d.c.TokenWorks(view, &t); err != nil {
+			return err
+		} else if works {
+			names = append(names, t.Name)
+		}
+	}
+	var problems []string
+	if len(names) > 0 {
+		problems = append(problems, "the identity provider has rejected the user or a creator of API tokens that still work ("+abbreviate(names)+
+			"): if the user has left, run mcpraft users offboard USER; otherwise ask the user to sign in again")
+	}
+	d.setAlarm(AlarmRejected, problems)
+	return nil
+}
+
+func (d *Directory) setAlarm(name string, problems []string) {
+	if len(problems) == 0 {
+		d.c.Alarms.Clear(name)
+	} else {
+		d.c.Alarms.Raise(name, strings.Join(problems, "; "))
+	}
+}
+
+func abbreviate(names []string) string {
+	if len(names) > maxNamed {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), len(names)-maxNamed)
+	}
+	return strings.Join(names, ", ")
+}

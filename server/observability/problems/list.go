@@ -1,0 +1,209 @@
+package problems
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
+)
+
+var activityNames = [activities]string{"calls", "connections", "tool lists", "logins", "token refreshes"}
+
+// Evidence holds what the nodes know about an upstream, besides its state.
+type Evidence struct {
+	Outcomes []Outcome
+	Listing  record.ListFailure // why the last listing failed, if it did
+	NoTools  bool               // the listing declares tools, but has no items
+	Members  int                // the size of the cluster
+}
+
+// OfUpstream returns the problems of u, whose listing and health are set. Failures precede warnings. It
+// sets u.RecentErrors.
+func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
+	if u.Disabled {
+		return nil
+	}
+	add := func(level, kind, code, text, next string) {
+		list = append(list, adminapi.Problem{Level: level, Kind: kind, Upstream: u.Alias, Cause: callcause.General(code), Text: text, NextStep: next})
+	}
+	warn := func(kind, next, format string, args ...any) {
+		add(adminapi.ProblemWarn, kind, "", "upstream "+u.Alias+" "+fmt.Sprintf(format, args...), next)
+	}
+	var verdicts [activities]verdict
+	var recent []Outcome
+	for a := range activities {
+		verdicts[a] = evaluate(u, a, e.Outcomes)
+		if a < Logins {
+			recent = append(recent, verdicts[a].failures...)
+		}
+	}
+	down := u.DownText(e.Members)
+	if down != "" {
+		o := Outcome{Activity: Connections, Cause: e.Listing.Cause, Status: int(e.Listing.Status)}
+		if part, failing := u.FailingPart(); failing && len(recent) > 0 {
+			o = commonest(recent)
+		} else {
+			o.Node = part.Node
+		}
+		if i := slices.IndexFunc(recent, func(r Outcome) bool { return r.Cause == o.Cause }); i >= 0 {
+			o.Target = recent[i].Target
+		}
+		_, next := explain(u, o)
+		add(adminapi.ProblemFail, adminapi.ProblemUpstreamDown, o.Cause, down, next)
+	}
+	for a, v := range verdicts {
+		if v.of > 0 && (down == "" || Activity(a) >= Logins) {
+			o := commonest(v.failures)
+			sentence, next := explain(u, o)
+			level, doubt := adminapi.ProblemFail, ""
+			if v.doubtful {
+				level, doubt = adminapi.ProblemWarn, ", possibly because of one user's requests"
+			}
+			text := fmt.Sprintf("upstream %s has errors: %d of the last %d %s failed%s. %s", u.Alias, len(v.failures), v.of, activityNames[a], doubt, sentence)
+			add(level, adminapi.ProblemUpstreamErrors, o.Cause, text, next)
+		}
+	}
+	slices.SortStableFunc(list, bySeverity)
+	failed, of := lastMinute(recent, e.Outcomes)
+	if len(list) == 0 && failed > 0 && 10*failed >= of {
+		warn(adminapi.ProblemUpstreamErrors, "For their causes, run: mcpraft calls ls --on server/"+u.Alias+" --failed", "has errors: %d in the last minute", failed)
+	}
+	if len(list) > 0 {
+		u.RecentErrors = uint64(failed)
+	}
+
+	show, c := "For details, run: mcpraft upstreams show "+u.Alias, cmp.Or(u.Catalogue, new(adminapi.Catalogue))
+	part, _ := u.FailingPart()
+	switch state, _ := u.StateOf(); state {
+	case adminapi.UpstreamNeedsLogin:
+		if len(list) == 0 {
+			warn(adminapi.ProblemUpstreamLogin, loginStep(u), "needs a login: the gateway has no working account to list its tools")
+		}
+	case adminapi.UpstreamFallback:
+		warn(adminapi.ProblemUpstreamDegraded, show, "is degraded: it uses a fallback URL, because %s is failing: %s", part.Target, part.Reason)
+	case adminapi.UpstreamDegraded:
+		warn(adminapi.ProblemUpstreamDegraded, show, "is degraded: a replica is failing: %s", part.Reason)
+	case adminapi.UpstreamPartly:
+		warn(adminapi.ProblemUpstreamDegraded, show, "is degraded: %s", c.Error)
+	}
+	if e.NoTools && len(list) == 0 {
+		warn(adminapi.ProblemUpstreamDegraded, "Check the server's configuration and credential, and then run: mcpraft upstreams refresh "+u.Alias, "is degraded: it lists no tools")
+	}
+	if c.Truncated {
+		warn(adminapi.ProblemUpstreamDegraded, show, "is degraded: it lists more items than the gateway accepts")
+	}
+	if t := c.FirstWithheld; t != nil {
+		warn(adminapi.ProblemUpstreamOverride, "Change the override, or hide these tools. To list them, run: mcpraft tools ls "+u.Alias+" --all",
+			"has tools that an override withholds (%d), such as %s: %s", c.OverrideWithholds, t.Name, t.Reason)
+	}
+	if n := c.Unapproved; n > 0 { // a rejected definition stays held, but has had its review
+		warn(adminapi.ProblemUpstreamReview, "To review them, run: mcpraft tools review "+u.Alias, "needs review: new or changed definitions (%d)", n)
+		if c.Held == 0 { // they are already in use
+			list[len(list)-1].Level = adminapi.ProblemNotice
+		}
+	}
+	return list
+}
+
+// lastMinute counts the failures of the last minute, and the latest requests of that minute. A missing login
+// is not an error.
+func lastMinute(failures, all []Outcome) (failed, of int) {
+	count := func(list []Outcome) (n int) {
+		for _, o := range list {
+			if o.Age < time.Minute.Milliseconds() && o.Activity < Logins && o.Cause != callcause.LoginRequired {
+				n++
+			}
+		}
+		return n
+	}
+	return count(failures), min(count(all), window)
+}
+
+func loginStep(u *adminapi.Upstream) string {
+	step := "To connect an account, run: mcpraft upstreams login " + u.Alias
+	if isPersonal(u) {
+		step += " --catalog"
+	}
+	return step
+}
+
+// explain returns the cause of a failure at u, and the next step.
+func explain(u *adminapi.Upstream, o Outcome) (sentence, next string) {
+	switch {
+	case o.Activity >= Logins:
+		return "The reason: " + o.Reason, callcause.ProviderStep(u.Alias)
+	case o.Cause == callcause.LoginRequired && u.NeedsLogin():
+		return "No working account is connected", loginStep(u)
+	}
+	if o.Target != "" {
+		o.Target = shell.Quote(o.Target)
+	}
+	return callcause.Outage{
+		Call:       callcause.Call{Cause: o.Cause, UpstreamStatus: o.Status, Reason: o.Reason, Server: u.Alias, Node: o.Node, InClients: u.Transport == record.TransportClient},
+		Connecting: o.Activity != Calls, Process: u.Transport == record.TransportStdio, Target: o.Target,
+	}.Explain()
+}
+
+// Unknown returns the entry for a node that has not reported its outcomes.
+func Unknown(node string, older bool) adminapi.Problem {
+	reason := "did not report in time"
+	if older {
+		reason = "runs an older release"
+	}
+	return adminapi.UnknownOutcomes(node, reason)
+}
+
+// Add adds entries to s.Attention, and the lines of those that degrade the cluster to s.Problems.
+func Add(s *adminapi.ClusterStatus, list ...adminapi.Problem) {
+	for _, p := range list {
+		if s.Attention = append(s.Attention, p); p.Level == adminapi.ProblemFail {
+			s.Problems = append(s.Problems, p.String())
+		}
+	}
+}
+
+// Complete adds the lines of s.Problems that s.Attention lacks, and sorts s.Attention by severity. Those
+// lines describe the cluster and its nodes, and include every alarm.
+func Complete(s *adminapi.ClusterStatus) {
+	listed := make(map[string]bool)
+	for _, p := range s.Attention {
+		listed[p.Text], listed[p.String()] = true, true
+	}
+	list := []adminapi.Problem{}
+	for _, line := range s.Problems {
+		if !listed[line] {
+			list = append(list, ofCluster(s, line))
+		}
+	}
+	s.Attention = append(list, s.Attention...)
+	slices.SortStableFunc(s.Attention, bySeverity)
+}
+
+func bySeverity(a, b adminapi.Problem) int {
+	order := []string{adminapi.ProblemFail, adminapi.ProblemUnknown, adminapi.ProblemWarn, adminapi.ProblemNotice}
+	return slices.Index(order, a.Level) - slices.Index(order, b.Level)
+}
+
+func ofCluster(s *adminapi.ClusterStatus, line string) adminapi.Problem {
+	p := adminapi.Problem{Level: adminapi.ProblemFail, Kind: adminapi.ProblemCluster, Text: line}
+	first, _, _ := strings.Cut(line, " ")
+	if i := slices.IndexFunc(s.Members, func(m adminapi.MemberStatus) bool { return m.Node == strings.TrimSuffix(first, ":") }); i >= 0 {
+		p.Node = s.Members[i].Node
+	}
+	switch {
+	case strings.Contains(line, "mcpraft "), strings.Contains(line, ": restart needed"): // it names its own next step
+	case strings.HasPrefix(line, p.Node+" is "+adminapi.MemberUnreachable):
+		p.NextStep = "Start the node, or restore its network. On its machine, run: mcpraft doctor --config FILE"
+	case p.Node != "":
+		p.NextStep = "To read the node's log, run: mcpraft logs " + p.Node
+	case s.Leader == "" && len(s.Members) > 0:
+		p.NextStep = "Start the voters that are unreachable. On their machines, run: mcpraft doctor --config FILE"
+	}
+	return p
+}

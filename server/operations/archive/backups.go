@@ -1,0 +1,296 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/storage/blob"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/snapshot"
+	"github.com/mcpraft/mcpraft/snapshot/recovery"
+)
+
+// Options configures the destination, encryption and retention of backups.
+type Options struct {
+	Store     blob.Store // nil if no destination is configured; methods then return an error
+	Policy    seal.Policy
+	Retention snapshot.Retention
+	PITR      PITR
+	Schedule  Schedule
+	Limits    Limits
+
+	// RootKeys is the content of the key file that this node generated, which exists nowhere else.
+	// Encrypted backups include it. It is nil if the operator manages the cluster's key file.
+	RootKeys []byte
+}
+
+// Config configures Backups.
+type Config struct {
+	Options
+	Replica raftnode.Replica
+	Actor   record.Principal // this node
+	Node    string
+	Process record.ID
+	Creator string // human-readable node name and version
+	Scratch string // local directory in which restore drills run
+	Keys    Keys   // if nil, drills do not open sealed values
+
+	// TestRing returns an error unless this node's root keys decrypt the key ring in a view without cached secrets.
+	TestRing func(context.Context, *fsm.View) error
+	// ProbeKeys probes this node's root keys and waits for any reseal. It reports whether they would decrypt a new
+	// backup. If it is nil, backups that no key decrypts are not replaced.
+	ProbeKeys func(context.Context) bool
+}
+
+// Keys are the root keys of this node; *auth.KeyRing implements the interface.
+type Keys interface {
+	// Openers returns the IDs of the root keys.
+	Openers() []seal.KeyID
+	// OpenSealed opens the key ring in view and every value that is sealed under it.
+	OpenSealed(view *fsm.View) (opened int, err error)
+}
+
+// Backups takes, verifies and deletes the cluster's backups. It is safe for concurrent use. Only
+// one backup or prune runs at a time across the cluster, and a second returns Conflict.
+type Backups struct {
+	c        Config
+	working  atomic.Bool           // this process is running a backup or prune
+	reloaded atomic.Pointer[Rules] // overrides c; see current
+
+	// queryWorking queries another node's working flag. NewArchiver sets it. If it is nil, no node
+	// is queried.
+	queryWorking func(ctx context.Context, node string) (working bool, err error)
+	// checkRules returns an error if another node has different retention rules. NewArchiver sets
+	// it.
+	checkRules func(ctx context.Context) error
+}
+
+// New returns a Backups for c.
+func New(c Config) *Backups { return &Backups{c: c} }
+
+// A Progress is called with the number of bytes processed so far. It may be nil.
+type Progress = func(bytes int64)
+
+// Run takes a backup that includes every write acknowledged before the call.
+func (b *Backups) Run(ctx context.Context, reason string, told Progress) (m snapshot.Manifest, err error) {
+	err = b.withClaim(ctx, func(backups snapshot.Backups) error {
+		view, _, err := b.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
+		if err != nil {
+			return err
+		}
+		stream := fsm.SnapshotOf(view)
+		defer stream.Close()
+		state, err := recovery.StateOf(view)
+		if err != nil {
+			return err
+		}
+		if m, err = backups.Save(ctx, state, counting{stream, told}, snapshot.Origin{Creator: b.c.Creator, Reason: reason, RootKeys: b.c.RootKeys}); err != nil {
+			return err
+		}
+		return b.recordBackup(ctx, m)
+	})
+	return m, err
+}
+
+// recordBackup records a backup in the replicated state, so that every node knows the age of the
+// latest backup.
+func (b *Backups) recordBackup(ctx context.Context, m snapshot.Manifest) error {
+	err := b.propose(ctx, 0, &fsm.NoteBackup{
+		Timeline: m.State.Timeline,
+		Backup:   record.Backup{ID: m.ID, Index: m.State.Index, LogTime: m.State.LogTime},
+	})
+	if err != nil {
+		return fmt.Errorf("backup %s is stored, but could not be recorded in the cluster: %w", m.ID, err)
+	}
+	return nil
+}
+
+// counting wraps a stream and reports its progress.
+type counting struct {
+	stream     io.WriterTo
+	onProgress Progress
+}
+
+func (c counting) WriteTo(w io.Writer) (int64, error) {
+	return c.stream.WriteTo(&countingWriter{w: w, onProgress: c.onProgress})
+}
+
+type countingWriter struct {
+	w          io.Writer
+	onProgress Progress
+	n          int64
+}
+
+func (c *countingWriter) Write(p []byte) (int, error) {
+	n, err := c.w.Write(p)
+	if c.n += int64(n); c.onProgress != nil {
+		c.onProgress(c.n)
+	}
+	return n, err
+}
+
+// List returns all backups, oldest first.
+func (b *Backups) List(ctx context.Context) ([]snapshot.Backup, error) {
+	backups, err := b.backups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return backups.List(ctx)
+}
+
+// Show returns the backup with the given ID.
+func (b *Backups) Show(ctx context.Context, id string) (snapshot.Backup, error) {
+	backups, err := b.backups(ctx)
+	if err != nil {
+		return snapshot.Backup{}, err
+	}
+	return backups.Show(ctx, id)
+}
+
+// Verify verifies a backup and stores the result next to it. If the backup passes, Verify also
+// records that in the replicated state. A drill additionally recovers the backup's point from the
+// previous backup and the archived log, if the log covers that range.
+//
+// Corruption is an Integrity error that names the object. If such an error accompanies a passed
+// check, the backup itself is intact and the damage is in the archived log, a hold or the previous
+// check result. A drill that cannot open a sealed value also fails. The backup then counts as
+// verified at level decode, because the rest of it can still be restored.
+func (b *Backups) Verify(ctx context.Context, id string, level snapshot.Level, told Progress) (*snapshot.Check, error) {
+	backup, err := b.Show(ctx, id)
+	if err == nil {
+		err = backup.Damage
+	}
+	if err != nil {
+		return nil, err
+	}
+	backups, err := b.backups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var sealed, locked error
+	check, err := b.verify(ctx, backups, backup.Manifest, level, told, func(view *fsm.View) error {
+		if sealed = b.openSealed(id, view); b.c.TestRing != nil {
+			locked = b.c.TestRing(ctx, view)
+		}
+		return nil
+	})
+	if check == nil {
+		return nil, err
+	}
+	if err == nil && level == snapshot.LevelDrill {
+		if err := backups.TestKeys(ctx, backup.Manifest); err != nil {
+			return nil, err
+		}
+		if locked != nil {
+			return nil, fault.New(fault.Of(locked), "backup %s: %v: %w", id, locked, errLockedRing).
+				WithHint("run mcpraft keys test; when it passes, run mcpraft backup run")
+		}
+	}
+	if sealed != nil {
+		level = snapshot.LevelDecode
+	}
+	check.Level = level
+	var history error
+	if err == nil && level == snapshot.LevelDrill {
+		var took time.Duration
+		if took, history = b.testRecovery(ctx, backups, backup.Manifest); took > 0 && history == nil {
+			check.TookMS = took.Milliseconds() // report the recovery time, not the time to read the backup
+		}
+		if history != nil && !errors.Is(history, errHistory) && !errors.Is(history, errAmbiguous) {
+			return nil, history
+		}
+	}
+	if err = errors.Join(err, backups.Note(ctx, id, *check)); err == nil {
+		err = b.recordVerified(ctx, backup.Manifest, check)
+	}
+	return check, cmp.Or(err, sealed, history, backup.Beside.Err())
+}
+
+// openSealed opens the sealed values in the restored state of a backup.
+func (b *Backups) openSealed(id string, view *fsm.View) error {
+	if b.c.Keys == nil {
+		return nil
+	}
+	if _, err := b.c.Keys.OpenSealed(view); err != nil {
+		return fault.New(fault.Of(err), "backup %s: %v", id, err).WithHint("%s", fault.As(err).Hint)
+	}
+	return nil
+}
+
+// verify checks a backup at the given level. At the drill level it also restores the data that it
+// reads.
+func (b *Backups) verify(ctx context.Context, backups snapshot.Backups, m snapshot.Manifest, level snapshot.Level, told Progress, inspect func(*fsm.View) error) (*snapshot.Check, error) {
+	if level == snapshot.LevelFiles {
+		return backups.Verify(ctx, m, level, nil)
+	}
+	return backups.Verify(ctx, m, snapshot.LevelDecode, func(r io.Reader) error {
+		r = io.TeeReader(r, &countingWriter{w: io.Discard, onProgress: told})
+		if level == snapshot.LevelDecode {
+			_, err := io.Copy(io.Discard, r)
+			return err
+		}
+		return b.drill(ctx, recovery.Copy{State: m.State, Stream: r, Inspect: inspect})
+	})
+}
+
+func (b *Backups) drill(ctx context.Context, c recovery.Copy) error {
+	return b.inScratch(func(fs vfs.FS, dir string) error {
+		c.FS = fs
+		return recovery.Drill(ctx, c, dir)
+	})
+}
+
+// Hold protects a backup from pruning until Release is called.
+func (b *Backups) Hold(ctx context.Context, id string, h snapshot.Hold) error {
+	backups, err := b.backups(ctx)
+	if err != nil {
+		return err
+	}
+	return backups.Hold(ctx, id, h)
+}
+
+// Release removes a backup's hold.
+func (b *Backups) Release(ctx context.Context, id string) error {
+	backups, err := b.backups(ctx)
+	if err != nil {
+		return err
+	}
+	return backups.Release(ctx, id)
+}
+
+// Probe tests every operation that the destination must support. See blob.Probe.
+func (b *Backups) Probe(ctx context.Context) ([]blob.Step, error) {
+	backups, err := b.backups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return blob.Probe(ctx, backups.Store)
+}
+
+func (b *Backups) configured() error {
+	if b.c.Store == nil {
+		return fault.New(fault.Precondition, "node %s has no backup destination", b.c.Node).
+			WithHint("set backup.destination in the node's configuration, and restart the node")
+	}
+	return nil
+}
+
+// backups returns the backup store for this node's cluster.
+func (b *Backups) backups(ctx context.Context) (snapshot.Backups, error) {
+	if err := b.configured(); err != nil {
+		return snapshot.Backups{}, err
+	}
+	at, err := b.position(ctx)
+	return snapshot.Backups{Store: b.c.Store, Cluster: at.cluster, Policy: b.c.Policy}, err
+}

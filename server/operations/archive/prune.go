@@ -1,0 +1,205 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/failpoint"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/storage/blob"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/snapshot"
+	"github.com/mcpraft/mcpraft/wal"
+)
+
+// A Pruning describes what Prune deleted, or would delete in a dry run.
+type Pruning struct {
+	snapshot.PrunePlan
+	PrunedArchive
+	Deleted []string // IDs of the deleted backups; empty after a dry run
+	Removed int      // number of segments deleted
+}
+
+// Prune deletes archived data that is no longer needed. It deletes segments and labels first, then
+// the backups that neither the retention policy nor the point-in-time recovery window requires.
+// With dryRun it only returns the plan. It deletes nothing while another node has different
+// retention rules.
+func (b *Backups) Prune(ctx context.Context, dryRun bool) (p Pruning, err error) {
+	if dryRun {
+		backups, err := b.backups(ctx)
+		if err != nil {
+			return p, err
+		}
+		return b.planPrune(ctx, backups)
+	}
+	if b.checkRules != nil {
+		if err := b.checkRules(ctx); err != nil {
+			return p, err
+		}
+	}
+	err = b.withClaim(ctx, func(backups snapshot.Backups) error {
+		if p, err = b.planPrune(ctx, backups); err != nil {
+			return err
+		}
+		if p.Removed, err = b.remove(ctx, p.PrunedArchive); err != nil {
+			return err
+		}
+		p.Deleted, err = backups.Prune(ctx, p.PrunePlan)
+		return err
+	})
+	return p, err
+}
+
+// planPrune decides what to delete, based on a survey of the destination.
+func (b *Backups) planPrune(ctx context.Context, backups snapshot.Backups) (p Pruning, err error) {
+	s, err := b.Survey(ctx)
+	if err != nil {
+		return p, err
+	}
+	since := record.LogTimeAt(time.Now().Add(-b.current().History))
+	needed, gone := s.expired(since)
+	p.PrunedArchive = gone
+	p.PrunePlan, err = backups.PlanPrune(ctx, b.current().Retention, time.UTC, func(x snapshot.Backup) bool {
+		return needed[baseName{x.State.Timeline, x.State.Index}]
+	})
+	return p, err
+}
+
+// A PrunedArchive lists the parts of the archived log that are no longer needed.
+type PrunedArchive struct {
+	Segments []wal.Ref // oldest first, grouped by timeline
+	Labels   []wal.Label
+}
+
+// Bytes returns the total stored size of the segments.
+func (p PrunedArchive) Bytes() (n int64) {
+	for _, r := range p.Segments {
+		n += r.Size
+	}
+	return n
+}
+
+// expired returns what can be deleted while every restorable point from since onward stays
+// restorable, and the backups that those points need.
+func (s *Survey) expired(since record.LogTime) (needed map[baseName]bool, gone PrunedArchive) {
+	needed = map[baseName]bool{}
+	for _, c := range s.Chains {
+		if s.abandoned(c, since) {
+			for _, run := range c.Runs {
+				gone.Segments = append(gone.Segments, run...)
+			}
+			gone.Segments = append(gone.Segments, c.Orphans...)
+			continue
+		}
+		bases, expired := c.Retain(s.Bases(c.Timeline), since)
+		gone.Segments = append(gone.Segments, expired...)
+		for _, b := range bases {
+			needed[baseName{c.Timeline, b.Index}] = true
+		}
+	}
+	for _, l := range s.Labels {
+		if l.LogTime < since && !s.restorable(l) {
+			gone.Labels = append(gone.Labels, l)
+		}
+	}
+	return needed, gone
+}
+
+// abandoned reports whether the cluster abandoned c's timeline before since. A timeline that is
+// newer than the current one, or is still growing, belongs to another site, and this cluster may be
+// the abandoned one.
+func (s *Survey) abandoned(c wal.Chain, since record.LogTime) bool {
+	current := s.Chain(s.Timeline).Runs
+	if len(current) == 0 || current[0][0].FirstTime >= since || wal.CompareTimelines(c.Timeline, s.Timeline) >= 0 {
+		return false
+	}
+	end := c.Runs[len(c.Runs)-1]
+	return end[len(end)-1].FirstTime < since
+}
+
+// A baseName identifies a base backup by timeline and index.
+type baseName struct {
+	timeline record.Timeline
+	index    uint64
+}
+
+func (s *Survey) restorable(l wal.Label) bool {
+	for _, stretch := range s.Chain(l.Timeline).Stretches(s.Bases(l.Timeline)) {
+		if stretch.Covers(l.Index) {
+			return true
+		}
+	}
+	return false
+}
+
+// remove deletes the objects in gone and returns the number of segments deleted. It deletes the
+// oldest first, so that an interruption leaves an unbroken chain that merely starts later.
+func (b *Backups) remove(ctx context.Context, gone PrunedArchive) (segments int, err error) {
+	for i, r := range gone.Segments {
+		if err := b.c.Store.Delete(ctx, r.Name()); err != nil {
+			return i, cannotDelete(b.c.Store, r.String(), err)
+		}
+		if err := failpoint.Eval("archive/prune"); err != nil {
+			return i + 1, err
+		}
+	}
+	// Remove labels from the state first. A label in the state without its object would be reported
+	// as missing, whereas a leftover object is deleted by the next prune.
+	if err := b.removeLabels(ctx, gone.Labels); err != nil {
+		return len(gone.Segments), err
+	}
+	for _, l := range gone.Labels {
+		if err := failpoint.Eval("archive/forgotten"); err != nil {
+			return len(gone.Segments), err
+		}
+		if err := b.c.Store.Delete(ctx, l.Object()); err != nil {
+			return len(gone.Segments), cannotDelete(b.c.Store, "label "+l.Name, err)
+		}
+	}
+	return len(gone.Segments), nil
+}
+
+func cannotDelete(s blob.Store, what string, err error) error {
+	if fault.Of(err) != fault.Forbidden {
+		return err
+	}
+	return fault.New(fault.Forbidden, "cannot delete %s in %s: %w", what, s, err).
+		WithHint("%s", cmp.Or(fault.As(err).Hint, "to find the missing permission, run `mcpraft backup test-destination`"))
+}
+
+// removeLabels removes labels whose points can no longer be restored from the replicated state.
+func (b *Backups) removeLabels(ctx context.Context, gone []wal.Label) error {
+	names, err := b.labelsInState(ctx, gone)
+	if err != nil {
+		return err
+	}
+	for batch := range slices.Chunk(names, fsm.MaxBatchItems) {
+		if err := b.propose(ctx, 0, &fsm.RemoveLabels{Names: batch}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// labelsInState returns the names of the labels in gone that the state still has at the same
+// timeline and index.
+func (b *Backups) labelsInState(ctx context.Context, gone []wal.Label) (names []string, err error) {
+	view, _, err := b.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return nil, err
+	}
+	defer view.Close()
+	for _, l := range gone {
+		have, err := view.Label(l.Name)
+		if err == nil && have.Timeline == l.Timeline && have.Index == l.Index {
+			names = append(names, l.Name)
+		} else if err != nil && fault.Of(err) != fault.NotFound {
+			return nil, err
+		}
+	}
+	return names, nil
+}

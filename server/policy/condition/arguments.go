@@ -1,0 +1,209 @@
+package condition
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+
+	"github.com/mcpraft/mcpraft/internal/text/strictjson"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
+)
+
+// maxExact is the smallest integer that shares its float64 representation with another integer.
+// From there on, parsers can disagree about a number's value.
+const maxExact = 1 << 53
+
+// An argument is a value that the client has sent, at any depth. CEL's functions cannot use it, so it
+// reaches them only through the checks in operators.go.
+type argument struct {
+	ref.Val // for an array or object, its elements are *argument, errors or unknown
+
+	parent *argument // nil for args
+	name   string    // in the parent object
+	index  int       // in the parent array, or -1
+
+	declared bool // the tool's schema declares the type of the value
+	listed   bool // the tool's schema has a property with this name
+	isName   bool // the value is the name of a member, from a loop over an object
+
+	members []*argument          // of an object, in order
+	folded  map[string]*argument // the members by their folded names
+}
+
+// plain returns v without its origin.
+func plain(v ref.Val) ref.Val {
+	if a, ok := v.(*argument); ok {
+		return a.Val
+	}
+	return v
+}
+
+func isArgument(v ref.Val) bool {
+	_, ok := v.(*argument)
+	return ok
+}
+
+// value returns a, or the error or unknown that takes its place.
+func (a *argument) value() ref.Val {
+	if types.IsUnknownOrError(a.Val) {
+		return a.Val
+	}
+	return a
+}
+
+// path returns the expression that selects a, such as args.rows[2].id.
+func (a *argument) path() string {
+	switch {
+	case a.parent == nil:
+		return "args"
+	case a.index >= 0:
+		return fmt.Sprintf("%s[%d]", a.parent.path(), a.index)
+	default:
+		return a.parent.pathOf(a.name)
+	}
+}
+
+func (a *argument) pathOf(member string) string {
+	if len(member) > 40 || strings.ContainsFunc(member, func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r) }) {
+		return fmt.Sprintf("%s[%.40q]", a.path(), member)
+	}
+	return a.path() + "." + member
+}
+
+// fold returns a string that is equal for names that a decoder could treat as the same. It covers
+// Unicode's simple case folding, which Go's encoding/json uses, and the dotted and dotless i.
+func fold(name string) string {
+	return strings.Map(func(r rune) rune { return unicode.ToLower(unicode.ToUpper(r)) }, name)
+}
+
+// A decoder converts JSON to arguments.
+type decoder struct {
+	*budget
+	values int
+}
+
+// read decodes the call arguments that the condition uses. It parses them strictly, as untrusted
+// input, so that the upstream cannot interpret them differently.
+func (p *program) read(r *Request, b *budget) (*argument, error) {
+	text := bytes.TrimSpace(r.Args)
+	if len(text) == 0 || string(text) == "null" {
+		text = []byte("{}")
+	}
+	if err := (strictjson.Rules{}).Valid(text); err != nil {
+		return nil, &Error{Reason: "cannot parse the arguments", cause: err}
+	}
+	args, d := new(argument), decoder{budget: b}
+	if text[0] != '{' {
+		return nil, &Error{Reason: "args must be an object", Mistyped: true}
+	}
+	for _, name := range r.Unknown {
+		if args.folded[fold(name)] == nil {
+			args.add(&argument{Val: unknown, parent: args, name: name, index: -1})
+		}
+	}
+	input := mcp.Field(r.Tool, "inputSchema")
+	err := d.object(args, text, newSchema(input, input), func(name string) bool {
+		used := p.anyArg || slices.Contains(p.foldedArgs, fold(name))
+		return used && !slices.Contains(r.Unknown, name)
+	})
+	return args, err
+}
+
+// object decodes the members that include selects into a. include can be nil.
+func (d *decoder) object(a *argument, text []byte, s *schema, include func(name string) bool) error {
+	for m := range strictjson.Members(text) {
+		name, _ := strictjson.Text(m.Name)
+		if include != nil && !include(name) {
+			continue
+		}
+		of, listed := s.member(name, d.budget)
+		member := &argument{parent: a, name: name, index: -1, listed: listed}
+		if other := a.add(member); other != nil {
+			return wrongCase(member, "that of "+other.path())
+		}
+		if err := d.decode(member, m.Value, of); err != nil {
+			return err
+		}
+	}
+	entries := make(map[ref.Val]ref.Val, len(a.members))
+	for _, m := range a.members {
+		entries[types.String(m.name)] = m.value()
+	}
+	a.Val = types.NewRefValMap(types.DefaultTypeAdapter, entries)
+	return nil
+}
+
+// add adds a member to an object, and returns the member whose name differs only in case, if any.
+func (a *argument) add(member *argument) (other *argument) {
+	if a.folded == nil {
+		a.folded = make(map[string]*argument)
+	}
+	key := fold(member.name)
+	other, a.folded[key], a.members = a.folded[key], member, append(a.members, member)
+	return other
+}
+
+// decode sets the value of a. A value that contradicts s becomes an error, which has an effect only if
+// the condition reads it.
+func (d *decoder) decode(a *argument, text []byte, s *schema) error {
+	if d.values++; d.values > maxValues {
+		return errorf("the arguments that the condition reads have more than %d values", maxValues)
+	}
+	if err := d.spend(1); err != nil {
+		return err
+	}
+	switch text[0] {
+	case '{':
+		if err := d.object(a, text, s, nil); err != nil {
+			return err
+		}
+	case '[':
+		var elements []ref.Val
+		for item := range strictjson.Elements(text) {
+			element := &argument{parent: a, index: len(elements)}
+			if err := d.decode(element, item, s.element(element.index)); err != nil {
+				return err
+			}
+			elements = append(elements, element.value())
+		}
+		a.Val = types.NewRefValList(types.DefaultTypeAdapter, elements)
+	case '"':
+		value, _ := strictjson.Text(text)
+		if a.Val = types.String(value); s != nil && s.encodes(value) {
+			a.Val = mustBe(a, (s.kinds&(kindList|kindObject)).String()+", not a string that contains JSON")
+			return nil
+		}
+		if s != nil && s.kinds&kindNull != 0 && strings.TrimSpace(value) == "null" { // the Python SDK parses this too
+			a.Val = mustBe(a, `null, not the string "null"`)
+			return nil
+		}
+	case 't', 'f':
+		a.Val = types.Bool(text[0] == 't')
+	case 'n':
+		a.Val = types.NullValue
+		return nil // clients send null for any optional argument
+	default:
+		n, err := strconv.ParseFloat(string(text), 64)
+		if err != nil || n <= -maxExact || n >= maxExact {
+			a.Val = types.WrapErr(errorf("%s exceeds 2^53, so servers could read a different value", a.path()))
+			return nil
+		}
+		if a.Val = types.Double(n); s != nil && s.kinds&kindNumber != 0 && !s.fractions && n != math.Trunc(n) {
+			a.Val = mustBe(a, "an integer")
+			return nil
+		}
+	}
+	if s != nil && s.kinds&kindOf(a) != 0 {
+		a.declared = !s.open
+	} else if s != nil && (!s.open || s.converts(a)) {
+		a.Val = mustBe(a, s.kinds)
+	}
+	return nil
+}

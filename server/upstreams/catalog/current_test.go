@@ -1,0 +1,63 @@
+package catalog
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/base/reload"
+	"github.com/mcpraft/mcpraft/test/model/solo"
+)
+
+func TestCurrentHasWhatWasWrittenBefore(t *testing.T) {
+	replica := solo.New(t)
+	synctest.Test(t, func(t *testing.T) {
+		ctx, stop := context.WithCancel(t.Context())
+		defer synctest.Wait()
+		defer stop()
+		c := New(replica, nil)
+		replica.Watch(c.Changed)
+		ended, end := context.WithCancel(ctx)
+		end()
+		if _, err := c.Current(ended); fault.Of(err) != fault.Unavailable {
+			t.Errorf("before anything is read = %v", err)
+		}
+		go c.Run(ctx)
+		for _, name := range []string{"a", "b", "c", "d"} {
+			replica.Must(t, record.Principal{Issuer: "i", Subject: "s"}, &fsm.PutVirtual{Virtual: record.Virtual{Name: name}})
+			edition, err := c.Current(ctx)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, ok := edition.Virtual(name); !ok {
+				t.Errorf("virtual server %s is not there yet", name)
+			}
+		}
+	})
+}
+
+func TestCurrentTellsAtOnceThatTheStateCannotBeRead(t *testing.T) {
+	replica := solo.New(t)
+	replica.Break(errors.New("broken"))
+	synctest.Test(t, func(t *testing.T) {
+		ctx, stop := context.WithCancel(t.Context())
+		defer synctest.Wait()
+		defer stop()
+		c := New(replica, nil)
+		go c.Run(ctx)
+		began := time.Now()
+		edition, err := c.Current(ctx)
+		if edition == nil || fault.Of(err) != fault.Unavailable || time.Since(began) > reload.Retry {
+			t.Errorf("after %v: %v, %v", time.Since(began), edition, err)
+		}
+		replica.Break(nil)
+		if _, err := c.Current(ctx); err != nil {
+			t.Errorf("when it can be read again: %v", err)
+		}
+	})
+}

@@ -1,0 +1,456 @@
+package catalog
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/trace"
+	"github.com/mcpraft/mcpraft/internal/wait"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/upstreams/toolrules"
+)
+
+const (
+	listEvery   = time.Second      // minimum interval between listings of an upstream
+	listBytes   = 256 << 10        // bytes per second per upstream; larger lists wait longer
+	listTimeout = 30 * time.Second // for opening, and again for each list
+	defaultTTL  = 5 * time.Minute  // if the upstream gives no TTL
+	longestTTL  = time.Hour        // cap on the upstream's TTL
+	firstRetry  = time.Second      // initial backoff after a failed listing
+	lastRetry   = 30 * time.Second // maximum backoff
+	manyChanges = 20               // notifications between two listings that trigger a warning
+	maxNamed    = 8                // quarantined items logged per listing
+)
+
+// A watcher keeps one upstream's slice up to date. It lists the upstream when the upstream is
+// registered or its record changes, when it reports a list change, when its stream reconnects after
+// a gap, and when the lists expire.
+type watcher struct {
+	of     *Watchers
+	record watcherConfig
+	client Upstreams
+	term   raftnode.Term
+	pace   *pace
+	log    *slog.Logger
+	stop   context.CancelFunc
+	ended  chan struct{}
+	wake   chan struct{}
+
+	refresh chan struct{}                 // like wake, but also ends a backoff
+	next    atomic.Pointer[listingResult] // of the listing that begins next
+
+	inherits bool         // this is the upstream's first watcher in this term
+	changes  atomic.Int64 // change notifications since the last listing
+}
+
+// listenAndList listens for changes and lists the upstream until ctx is done. A panic caused by an
+// upstream's data affects only that upstream's watcher.
+func (w *watcher) listenAndList(ctx context.Context) error {
+	if w.inherits {
+		if wait.SleepOr(ctx, w.inheritedDelay(ctx), w.refresh) != nil {
+			return nil
+		}
+	}
+	crew, ctx := supervise.NewCrew(ctx)
+	defer crew.Stop()
+	crew.Go(func() { w.listen(ctx) })
+	w.run(ctx)
+	return nil
+}
+
+func (w *watcher) failed(err error) {
+	w.of.c.Metrics.listings.WithLabelValues("failed").Inc()
+	w.log.Error("cannot watch the upstream; will retry", "err", err)
+}
+
+// listen receives change notifications until ctx is done.
+func (w *watcher) listen(ctx context.Context) {
+	err := w.client.Listen(ctx, w.record.Alias, w.changed, w.scheduleListing)
+	if err != nil && ctx.Err() == nil {
+		w.log.Info("cannot receive list change notifications; falling back to polling", "err", err)
+	}
+}
+
+// changed handles a notification from the upstream.
+func (w *watcher) changed(method string) {
+	switch method {
+	case mcp.ToolsListChanged, mcp.PromptsListChanged, mcp.ResourcesListChanged:
+	default:
+		return
+	}
+	w.changes.Add(1)
+	w.of.c.Metrics.notifications.WithLabelValues(w.record.Alias).Inc()
+	w.scheduleListing()
+}
+
+// scheduleListing schedules a listing.
+func (w *watcher) scheduleListing() {
+	wait.Wake(w.wake)
+}
+
+// run lists the upstream repeatedly until ctx is done.
+func (w *watcher) run(ctx context.Context) {
+	retry := firstRetry
+	for wait.Sleep(ctx, time.Until(w.pace.next)) == nil {
+		begun := time.Now()
+		select {
+		case <-w.wake: // only later notifications trigger another listing
+		default:
+		}
+		select {
+		case <-w.refresh:
+		default:
+		}
+		result := w.next.Swap(newListingResult())
+		w.count()
+		w.pace.next = begun.Add(listEvery) // also applies to a replacement watcher
+		found, err := w.list(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		result.finish(err)
+		longest := lastRetry
+		if err == nil {
+			w.pace.next = begun.Add(max(listEvery, time.Duration(found.bytes)*time.Second/listBytes))
+			longest = found.ttl()
+		}
+		pause := longest
+		if err != nil || found.isIncomplete() {
+			pause = retry/2 + rand.N(retry/2)
+			retry = min(2*retry, longest)
+		} else {
+			retry = firstRetry
+		}
+		if err == nil {
+			err = found.rejection
+		}
+		wake := w.wake
+		if wait := mcp.Backoff(err, pause); wait > 0 {
+			pause, wake = wait, nil // notifications do not shorten the delay
+		}
+		expired := time.After(pause)
+		if err == nil && !found.isIncomplete() && w.record.StartsOnDemand() {
+			expired = nil // a listing would start the process; it is listed again whenever it starts
+		}
+		select {
+		case <-wake:
+		case <-w.refresh:
+		case <-expired:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// count resets the notification count and logs a warning if it was excessive.
+func (w *watcher) count() {
+	changes := w.changes.Swap(0)
+	if changes < manyChanges {
+		return
+	}
+	w.pace.warn.Do(func() {
+		w.log.Warn("the upstream reports frequent list changes; listing it at most once per second", "times", changes)
+	})
+}
+
+// list fetches all lists and writes them to the state.
+func (w *watcher) list(ctx context.Context) (_ *listing, err error) {
+	ctx, span := w.of.c.Tracer.Begin(ctx, trace.Internal, "catalogue "+w.record.Alias, time.Now())
+	defer func() { span.End(exchange.OutcomeOf(nil, err).Error) }()
+	found, err := w.walk(ctx)
+	blame := err != nil && fault.Of(err) != fault.NotFound // NotFound means the record was removed, which also stops the watcher
+	if err == nil {
+		err = w.write(ctx, found)
+		blame = fault.Of(err) == fault.Quota
+	}
+	switch {
+	case ctx.Err() != nil:
+		return nil, ctx.Err()
+	case blame:
+		w.fail(ctx, failureText(reason(err), err, record.MaxSliceError), err)
+	case err != nil:
+		w.log.InfoContext(ctx, "cannot store the upstream listing yet", "err", err)
+	}
+	if err != nil {
+		w.of.c.Metrics.listings.WithLabelValues("failed").Inc()
+		return nil, err
+	}
+	return found, nil
+}
+
+// ttl returns how long the lists stay valid: the upstream's TTL, clamped to the limits.
+func (l *listing) ttl() time.Duration {
+	if l.slice.TTL == 0 {
+		return defaultTTL
+	}
+	said := time.Duration(min(l.slice.TTL, uint64(longestTTL/time.Millisecond))) * time.Millisecond
+	return max(said, listEvery)
+}
+
+// walk fetches the upstream's lists.
+func (w *watcher) walk(ctx context.Context) (*listing, error) {
+	alias := w.record.Alias
+	opening, cancel := ctx, context.CancelFunc(func() {})
+	if w.record.Transport != record.TransportStdio { // a stdio server may install itself first; its node applies a timeout
+		opening, cancel = context.WithTimeout(ctx, listTimeout)
+	}
+	defer cancel()
+	opened, err := w.client.Open(opening, alias)
+	if err != nil {
+		return nil, err
+	}
+	// Acquire a slot only after Open, so that unreachable upstreams do not block the others.
+	if err := w.of.walks.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer w.of.walks.Release(1)
+	l := newListing(alias, opened)
+	l.slice.Upstream = w.record.Revision
+	if w.record.extensions {
+		l.markSkills()
+	}
+	mark := w.of.c.Mark()
+	if l.loop = IsMarked(opened.Initialize, mark) || IsMarked(opened.Discover, mark); l.loop {
+		l.finish()
+		return l, nil
+	}
+	l.loops = newLoopDetector(w.of.c.Now(), mcp.Meta(opened.Initialize, mcp.MetaCluster) != nil || mcp.Meta(opened.Discover, mcp.MetaCluster) != nil)
+	err = l.walk(ctx, func(ctx context.Context, method string, params []byte) ([]byte, error) {
+		return w.client.Request(ctx, alias, method, params)
+	})
+	if err != nil {
+		return nil, err
+	}
+	if len(l.failed) > 0 {
+		former, err := w.previousItems(ctx)
+		if err != nil {
+			return nil, err
+		}
+		l.restore(former)
+	}
+	l.finish()
+	return l, nil
+}
+
+// previousItems returns the items of the previous listing.
+func (w *watcher) previousItems(ctx context.Context) ([]record.ListItem, error) {
+	view, _, err := w.of.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return nil, err
+	}
+	defer view.Close()
+	s, err := view.Slice(0, record.SliceID{Alias: w.record.Alias})
+	if fault.Of(err) == fault.NotFound {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return readItems(view, s.ID, s.Generation, s.Pages)
+}
+
+// write stores the listing if it differs from the current slice. Clients are notified of actual
+// differences, not of the upstream's change notifications.
+func (w *watcher) write(ctx context.Context, l *listing) error {
+	old, err := w.storedListing(ctx)
+	if err != nil {
+		return err
+	}
+	problem := l.problem()
+	same := old != nil && slices.Equal(old.Digest, l.slice.Digest)
+	if same && old.Error == problem && old.Upstream == l.slice.Upstream {
+		w.of.c.Metrics.listings.WithLabelValues("same").Inc()
+		return nil
+	}
+	var announce []Kind
+	if old != nil && old.Error != "" && problem == "" && !strings.HasSuffix(old.Error, partialSuffix) {
+		announce = l.kinds() // the upstream has recovered; clients may have seen calls fail
+	}
+	if same {
+		l.slice.Generation, l.slice.Pages = old.Generation, old.Pages
+	} else {
+		others, err := w.of.sizes.without(ctx, w.of.c.Replica, w.record.Alias)
+		if err != nil {
+			return err
+		}
+		if room := w.of.c.MaxBytes - others; l.bytes > room {
+			return fault.New(fault.Quota, "its lists have %d bytes, but the catalog has room for %d", l.bytes, max(room, 0))
+		}
+		if err := w.stage(ctx, l); err != nil {
+			return err
+		}
+	}
+	if l.slice.Removed, err = w.removedTools(ctx, old, l); err != nil {
+		return err
+	}
+	if _, err := w.of.propose(ctx, w.term, &fsm.SwapSlice{Slice: l.slice, Announce: announce}); err != nil {
+		return err
+	}
+	w.of.c.Metrics.listings.WithLabelValues("written").Inc()
+	w.logProblems(old, l)
+	if old != nil && !same {
+		w.drop(ctx, old)
+	}
+	if problem != "" {
+		w.fail(ctx, problem, errors.New(problem))
+	}
+	return nil
+}
+
+// removedTools returns the value of record.Slice.Removed for l, which replaces old.
+func (w *watcher) removedTools(ctx context.Context, old *record.Slice, l *listing) ([]string, error) {
+	view, _, err := w.of.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return nil, err
+	}
+	defer view.Close()
+	if old == nil || view.Meta().ClusterVersion < fsm.RemovedToolsSince {
+		return nil, nil
+	}
+	tools := func(items []record.ListItem) (names []string) {
+		for i := range items {
+			if items[i].Kind == Tool {
+				names = append(names, items[i].Name)
+			}
+		}
+		return names
+	}
+	former, _ := readItems(view, old.ID, old.Generation, old.Pages) // a damaged listing must not prevent its replacement
+	return toolrules.Removed(view, old, tools(former), tools(l.items))
+}
+
+// storedListing returns the stored slice, or nil if it does not exist.
+func (w *watcher) storedListing(ctx context.Context) (*record.Slice, error) {
+	view, _, err := w.of.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return nil, err
+	}
+	defer view.Close()
+	s, err := view.Slice(0, record.SliceID{Alias: w.record.Alias})
+	if fault.Of(err) == fault.NotFound {
+		return nil, nil
+	}
+	return &s, err
+}
+
+// kinds returns the kinds that have at least one item. Skills count as resources.
+func (l *listing) kinds() []Kind {
+	var list []Kind
+	for i := range l.items {
+		k := l.items[i].Kind
+		if k == Skill {
+			k = Resource
+		}
+		list = append(list, k)
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
+// stage writes the pages of a new generation.
+func (w *watcher) stage(ctx context.Context, l *listing) (err error) {
+	l.slice.Generation, l.slice.Pages, err = Stage(l.slice.ID, l.items, func(c *fsm.StagePage) (fsm.Outcome, error) {
+		if err := w.of.staged.WaitN(ctx, c.Page.Size()); err != nil {
+			return fsm.Outcome{}, err
+		}
+		return w.of.propose(ctx, w.term, c)
+	})
+	return err
+}
+
+// Stage writes items, in order, as the pages of a new generation of a slice.
+func Stage(id record.SliceID, items []record.ListItem, propose func(*fsm.StagePage) (fsm.Outcome, error)) (generation uint64, pages uint32, err error) {
+	for _, items := range pagesOf(items) {
+		o, err := propose(&fsm.StagePage{Page: record.SlicePage{Slice: id, Generation: generation, Number: pages, Items: items}})
+		if err != nil {
+			return 0, 0, err
+		}
+		if pages == 0 {
+			generation = o.Revision
+		}
+		pages++
+	}
+	return generation, pages, nil
+}
+
+// drop deletes the pages of a replaced generation. The sweep removes any that remain.
+func (w *watcher) drop(ctx context.Context, old *record.Slice) {
+	var pages []record.PageID
+	for n := range old.Pages {
+		pages = append(pages, record.PageID{Slice: old.ID, Generation: old.Generation, Number: n})
+	}
+	if err := w.of.drop(ctx, w.term, pages); err != nil {
+		w.log.Debug("cannot remove pages of the old listing yet", "err", err)
+	}
+}
+
+// fail records why a listing failed or was incomplete, unless that error is already recorded.
+func (w *watcher) fail(ctx context.Context, text string, cause error) {
+	old, err := w.storedListing(ctx)
+	failure := w.failureOf(ctx, cause)
+	if err != nil || old != nil && old.Error == text && old.Failure == failure && old.Upstream == w.record.Revision {
+		return
+	}
+	w.log.WarnContext(ctx, "cannot list all or part of the upstream; keeping its previous listing", "err", cause)
+	_, err = w.of.propose(ctx, w.term, &fsm.FailSlice{ID: record.SliceID{Alias: w.record.Alias}, Upstream: w.record.Revision, Error: text, Failure: failure})
+	if err != nil && ctx.Err() == nil {
+		w.log.Debug("cannot record the listing failure", "err", err)
+	}
+}
+
+// failureOf classifies err, if every member can store the result.
+func (w *watcher) failureOf(ctx context.Context, err error) (f record.ListFailure) {
+	view, _, readErr := w.of.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if readErr != nil {
+		return f
+	}
+	defer view.Close()
+	if o := exchange.OutcomeOf(nil, err); view.Meta().ClusterVersion >= fsm.SubcausesSince {
+		f.Cause, f.Status = o.Cause, uint32(o.UpstreamStatus)
+	}
+	return f
+}
+
+// reason returns a description of err that is safe to show to untrusted clients.
+func reason(err error) string {
+	if e := fault.As(err); e.Message != "" {
+		return e.Message
+	}
+	return "failed: " + fault.Of(err).String()
+}
+
+// logProblems logs the problems in a listing that the previous listing did not have.
+func (w *watcher) logProblems(old *record.Slice, l *listing) {
+	var known []record.Quarantined
+	if old != nil {
+		known = old.Quarantined
+	}
+	named := 0
+	for _, q := range l.slice.Quarantined {
+		if slices.Contains(known, q) {
+			continue
+		}
+		if named++; named > maxNamed {
+			break
+		}
+		w.log.Warn("an upstream item is fully or partly hidden from clients", "kind", strings.TrimSuffix(q.Kind.String(), "s"), "name", q.Name, "reason", q.Reason)
+	}
+	if named > 0 {
+		w.log.Warn("upstream items are quarantined", "items", l.slice.Hidden)
+	}
+	if l.slice.Truncated && (old == nil || !old.Truncated) {
+		w.log.Warn("the upstream's lists exceed the catalog limits; the remaining items are hidden", "items", len(l.items), "max_items", record.MaxSliceItems, "max_bytes", record.MaxSliceBytes)
+	}
+}

@@ -1,0 +1,140 @@
+package placement
+
+import (
+	"context"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait/aligned"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
+)
+
+// Run renews this node's lease until ctx is done. After that, the node keeps its claims until the
+// lease expires.
+func (p *Placement) Run(ctx context.Context) error {
+	renew := aligned.NewTicker(renewEvery)
+	defer renew.Stop()
+	renewed := make(chan struct{}, 1)
+	renewed <- struct{}{} // semaphore: one renewal at a time
+	for {
+		p.notifyChange()
+		select {
+		case <-p.expiry(): // detects the end of the lease even while a renewal hangs
+		case <-renew.C:
+			select {
+			case <-renewed:
+				go func() { // waited for below, through renewed
+					p.renew(ctx)
+					renewed <- struct{}{}
+				}()
+			default:
+			}
+		case <-ctx.Done():
+			<-renewed
+			return ctx.Err()
+		}
+	}
+}
+
+// expiry returns a channel that receives when the current lease ends, or nil if it has ended.
+func (p *Placement) expiry() <-chan time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if left := time.Until(p.until); left > 0 {
+		return time.After(left)
+	}
+	return nil
+}
+
+// renew requests a lease extension from the leader.
+func (p *Placement) renew(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, Lease)
+	defer cancel()
+	p.mu.Lock()
+	leaving := p.leaving || time.Now().Before(p.paused)
+	p.mu.Unlock()
+	sent := time.Now()
+	answer, err := callLeader(ctx, p, opRenew, renewRequest{Node: p.c.Self, Process: p.c.Process, Leaving: leaving}, p.renewed)
+	if err != nil {
+		p.log.Debug("lease not renewed", "error", err)
+		return
+	}
+	// Apply any revocations locally before the new lease takes effect.
+	view, _, err := p.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any, MinIndex: answer.Index})
+	if err != nil {
+		p.log.Debug("lease not renewed", "error", err)
+		return
+	}
+	view.Close()
+	p.mu.Lock()
+	p.until = sent.Add(Lease)
+	p.mu.Unlock()
+	p.notifyChange()
+}
+
+// leased reports whether the lease is valid at now. It also checks the wall clock, because the
+// monotonic clock stops while the machine is suspended.
+func (p *Placement) leased(now time.Time) bool {
+	p.mu.Lock()
+	until := p.until
+	p.mu.Unlock()
+	return now.Before(until) && now.Round(0).Before(until.Round(0)) || !until.IsZero() && p.alone()
+}
+
+func (p *Placement) alone() bool { return p.c.Members != nil && p.c.Members.IsOnlyMember() }
+
+// notifyChange signals Changes if the lease was gained or lost since the last call.
+func (p *Placement) notifyChange() {
+	leased := p.leased(time.Now())
+	p.mu.Lock()
+	news := leased != p.signaled
+	p.signaled = leased
+	if news {
+		p.wake()
+	}
+	p.mu.Unlock()
+	if !news {
+		return
+	}
+	if leased {
+		p.log.Info("this node acquired a lease and can run child processes")
+	} else {
+		p.log.Warn("this node lost its lease; stopping its child processes", "after", Lease.String())
+	}
+	p.changed()
+}
+
+// Leave marks this node as about to stop, so that the leader assigns it no more claims.
+func (p *Placement) Leave() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.leaving = true
+}
+
+// Pause is like Leave, but lasts only for the time d. It replaces the time of an earlier call.
+func (p *Placement) Pause(d time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.paused = time.Now().Add(d)
+}
+
+// callLeader sends a request to the leader. If this node is the leader, it calls here directly.
+func callLeader[Q, A any](ctx context.Context, p *Placement, op peer.Op[Q, A], q Q, here func(context.Context, Q) (A, error)) (A, error) {
+	leader, _, ok := p.node.Leader()
+	if !ok {
+		var none A
+		return none, fault.New(fault.NoLeader, "no leader is known").After(askEvery)
+	}
+	if leader == p.c.Self {
+		return here(ctx, q)
+	}
+	return op.Call(ctx, p.node, leader, q)
+}
+
+// ask sends a placement request to the leader.
+func (p *Placement) ask(ctx context.Context, q placeRequest) (record.Claim, error) {
+	answer, err := callLeader(ctx, p, opPlace, q, p.placed)
+	return answer.Claim, err
+}

@@ -1,0 +1,387 @@
+package process
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/egress"
+)
+
+const (
+	// StallLimit is how long a child may leave its input unread before it is
+	// killed.
+	StallLimit = 10 * time.Second
+
+	// MaxProcesses is the maximum number of processes for a child and its descendants. On Linux,
+	// they are killed if they exceed it. Browsers start dozens of processes.
+	MaxProcesses = 512
+
+	eofGrace   = 500 * time.Millisecond // between closing stdin and SIGTERM
+	termGrace  = 2 * time.Second        // between SIGTERM and SIGKILL
+	drainLimit = time.Second            // time allowed to read remaining output after exit
+)
+
+// ErrEnded indicates that the child has exited.
+var ErrEnded = errors.New("the process has exited")
+
+// A Trouble is a kind of child misbehavior that should be reported to the operator.
+type Trouble string
+
+// Trouble values. They are suitable as metric labels.
+const (
+	StderrFlood    Trouble = "stderr_flood"    // stderr was throttled; reported once
+	OverMemory     Trouble = "memory_limit"    // killed for exceeding its memory limit
+	OverProcesses  Trouble = "process_limit"   // killed for exceeding MaxProcesses
+	SIGTERMIgnored Trouble = "sigterm_ignored" // killed because it did not exit after SIGTERM
+	InputUnread    Trouble = "input_unread"    // killed because it did not read its input
+)
+
+// A Process is a child process. It is safe for concurrent use, but only one goroutine may call
+// Read.
+type Process struct {
+	runner *Runner
+	cmd    *exec.Cmd
+	log    *Log
+	began  uint64 // see startTime
+	limit  int64  // resident memory limit in bytes; 0 means no limit
+
+	env      []string // before the sandbox changes it; ends with the variables from envFiles
+	envFiles []string
+
+	plan  confine.Plan  // of its sandbox
+	proxy *egress.Proxy // nil unless its sandbox has a proxy
+
+	volumesChanged func() bool // see SandboxOutdated
+	exposesSecret  func() bool
+	overMemory     atomic.Bool
+
+	in, out pipeEnd // the parent's ends of the pipes
+	errs    *os.File
+
+	simulated *simulatedChild // replaces cmd if the command has a Simulator
+
+	turn     chan struct{} // write lock: a writer takes the single token
+	written  atomic.Int64  // bytes of input
+	ignored  atomic.Bool   // see ExitedUnread
+	resident atomic.Int64
+	why      atomic.Pointer[string] // reason this process stopped or killed the child
+
+	onTrouble func(Trouble)
+
+	mu               sync.Mutex     // guards over and descendantGroups
+	over             bool           // the child has exited and its PID may be reused
+	descendantGroups map[int]uint64 // groups created by descendants, with their leaders' start times
+
+	begun chan error    // result of starting the child
+	done  chan struct{} // closed after the child and its group have exited
+	err   error         // exit status; set before done is closed
+}
+
+// A pipeEnd is a file, or the connection to a simulated child.
+type pipeEnd interface {
+	io.ReadWriteCloser
+	SetReadDeadline(time.Time) error
+	SetWriteDeadline(time.Time) error
+}
+
+// PID returns the process ID, which is also the process group ID.
+func (p *Process) PID() int {
+	if p.simulated != nil {
+		return p.simulated.pid
+	}
+	return p.cmd.Process.Pid
+}
+
+// Resident returns the resident memory in bytes of the child and its descendants at the last
+// measurement, or 0 before the first.
+func (p *Process) Resident() int64 { return p.resident.Load() }
+
+// Done returns a channel that is closed when the process and its group have exited.
+func (p *Process) Done() <-chan struct{} { return p.done }
+
+// Err returns an error that describes how the process exited. It is valid after Done is closed.
+func (p *Process) Err() error { return p.err }
+
+// Read reads the child's stdout. It returns io.EOF after the child has exited.
+func (p *Process) Read(b []byte) (int, error) {
+	n, err := p.out.Read(b)
+	if err != nil && !errors.Is(err, io.EOF) {
+		err = io.EOF // treat a locally closed pipe as EOF too
+	}
+	return n, err
+}
+
+// Send writes one line to the child's stdin. ctx limits only the wait for other writers. Once Send
+// starts writing, it completes the line or kills the child, because a partial line would corrupt
+// the next. Send returns ErrEnded if the child exited before anything was written; see also
+// NotSent.
+func (p *Process) Send(ctx context.Context, line []byte) error {
+	return p.SendIf(ctx, line, func() error { return nil })
+}
+
+// SendIf is like Send, but calls check after waiting for earlier lines. If check fails, SendIf writes nothing
+// and returns its error.
+func (p *Process) SendIf(ctx context.Context, line []byte, check func() error) error {
+	select {
+	case <-p.turn:
+	case <-p.done:
+		return ErrEnded
+	case <-ctx.Done():
+		return fmt.Errorf("%w: %w", errNotBegun, context.Cause(ctx))
+	}
+	defer func() { p.turn <- struct{}{} }()
+	if err := check(); err != nil {
+		return err
+	}
+	framed := append(append(make([]byte, 0, len(line)+1), line...), '\n')
+	for begun := false; len(framed) > 0; begun = true {
+		_ = p.in.SetWriteDeadline(time.Now().Add(StallLimit))
+		n, err := p.in.Write(framed[:min(len(framed), lineBuffer)])
+		if n == 0 && err != nil && !begun && !errors.Is(err, os.ErrDeadlineExceeded) {
+			return ErrEnded
+		}
+		if err != nil {
+			p.onTrouble(InputUnread)
+			p.Kill(fmt.Sprintf("it has not read its input for %v", StallLimit))
+			return fmt.Errorf("cannot write to the process: %w", err)
+		}
+		p.written.Add(int64(n))
+		framed = framed[n:]
+	}
+	return nil
+}
+
+// HasRead reports whether the child has read all input sent to it. It returns true if the system
+// cannot determine this.
+func (p *Process) HasRead() bool { return p.unreadInput() <= 0 }
+
+// ExitedUnread reports whether the child is known to have exited without reading any input.
+func (p *Process) ExitedUnread() bool { return p.ignored.Load() }
+
+// unreadInput returns the number of bytes that the child has yet to read, or -1 if that is unknown.
+func (p *Process) unreadInput() int {
+	left := -1
+	if file, ok := p.in.(*os.File); ok {
+		if raw, err := file.SyscallConn(); err == nil {
+			_ = raw.Control(func(fd uintptr) { left = unread(int(fd)) }) // fails if the input is closed
+		}
+	}
+	return left
+}
+
+var errNotBegun = errors.New("nothing was written")
+
+// NotSent reports whether an error from Send guarantees that the child did not receive the line.
+func NotSent(err error) bool { return errors.Is(err, ErrEnded) || errors.Is(err, errNotBegun) }
+
+// Stop stops the child gracefully. It closes stdin, then sends SIGTERM to the group, and finally
+// SIGKILL. It returns when the group has exited.
+func (p *Process) Stop() {
+	p.because("stopped")
+	if p.simulated == nil {
+		p.follow(readProcessTable())
+	}
+	_ = p.in.Close()
+	if p.within(eofGrace) {
+		return
+	}
+	p.signal(syscall.SIGTERM)
+	if p.within(termGrace) {
+		return
+	}
+	p.onTrouble(SIGTERMIgnored)
+	p.Kill("it ignored SIGTERM")
+	<-p.done
+}
+
+// Kill sends SIGKILL to the group and returns without waiting.
+func (p *Process) Kill(why string) {
+	p.because(why)
+	if p.simulated != nil {
+		p.simulated.exit()
+		return
+	}
+	p.follow(readProcessTable())
+	p.signal(syscall.SIGKILL)
+}
+
+// follow records the process groups created by the child's descendants, so that they are killed
+// with the child, and returns the total usage. It misses a group whose parent exits before a scan.
+func (p *Process) follow(c *processTable) usage {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.over {
+		return usage{}
+	}
+	known := append([]int{p.PID()}, slices.Collect(maps.Keys(p.descendantGroups))...)
+	groups, u := c.family(known)
+	descendantGroups := make(map[int]uint64)
+	for _, g := range groups {
+		if began, ok := p.descendantGroups[g]; ok {
+			descendantGroups[g] = began
+		} else if g != p.PID() {
+			descendantGroups[g] = startTime(g)
+		}
+	}
+	p.descendantGroups = descendantGroups
+	p.resident.Store(u.resident)
+	return u
+}
+
+// groups returns the child's process group and those of its descendants, with their leaders' start
+// times.
+func (p *Process) groups() map[int]uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.over {
+		return nil
+	}
+	groups := map[int]uint64{p.PID(): p.began}
+	maps.Copy(groups, p.descendantGroups)
+	return groups
+}
+
+// signal sends s to the process group unless the child has exited.
+func (p *Process) signal(s syscall.Signal) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.over {
+		signalGroup(p.PID(), s)
+	}
+}
+
+// last kills the rest of the process group, before its ID can be reused, and all descendant groups.
+func (p *Process) last() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	signalGroup(p.PID(), syscall.SIGKILL)
+	for group, began := range p.descendantGroups {
+		killGroup(group, began)
+	}
+	p.over = true
+}
+
+func (p *Process) because(why string) { p.why.CompareAndSwap(nil, &why) }
+
+func (p *Process) within(d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-p.done:
+		return true
+	case <-t.C:
+		return false
+	}
+}
+
+// live starts the child and waits for it to exit. The kernel sends the parent-death signal when the
+// thread that started the child exits, so the goroutine stays locked to its thread.
+func (p *Process) live(c *Command, theirs []*os.File) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	closeSandbox, err := p.start(c)
+	for _, f := range theirs {
+		f.Close()
+	}
+	if err != nil {
+		p.closePipes()
+		p.begun <- err
+		return
+	}
+	p.began = startTime(p.PID())
+	p.runner.started(p)
+	p.begun <- nil
+	var readers sync.WaitGroup
+	readers.Go(p.readErrors)
+	await(p.cmd, p.last) // the exit status is in ProcessState
+	deadline := time.Now().Add(drainLimit)
+	_ = p.out.SetReadDeadline(deadline) // a process that left the group may still hold the write end
+	_ = p.errs.SetReadDeadline(deadline)
+	readers.Wait()
+	closeSandbox()
+	p.err = p.ending()
+	p.log.Say("mcpraft: " + p.err.Error())
+	p.runner.ended(p)
+	p.ignored.Store(int64(p.unreadInput()) == p.written.Load())
+	_ = p.in.Close()
+	close(p.done)
+}
+
+// ExceededMemory reports whether the child was killed for exceeding its memory limit.
+func (p *Process) ExceededMemory() bool { return p.overMemory.Load() }
+
+// How describes how the process exited, including its last relevant output. The text is safe to
+// show to unauthenticated clients. It is valid after Done is closed.
+func (p *Process) How() string {
+	how := p.exitStatus()
+	if why := p.why.Load(); why != nil {
+		return how + ": " + *why
+	}
+	if reason := p.log.Reason(); reason != "" {
+		return how + ": " + reason + p.sandboxNote(reason)
+	}
+	return how + ", with no output"
+}
+
+func (p *Process) exitStatus() string {
+	if p.simulated != nil {
+		return "connection closed"
+	}
+	return p.cmd.ProcessState.String()
+}
+
+func (p *Process) ending() error {
+	how := p.exitStatus()
+	if why := p.why.Load(); why != nil {
+		return fmt.Errorf("process %d exited (%s): %s", p.PID(), how, *why)
+	}
+	return fmt.Errorf("process %d exited: %s", p.PID(), how)
+}
+
+func (p *Process) closePipes() {
+	for _, f := range []io.Closer{p.in, p.out, p.errs} {
+		f.Close()
+	}
+}
+
+// readErrors copies stderr into the log, no faster than LogRate.
+func (p *Process) readErrors() {
+	pace := rate.NewLimiter(LogRate, LogRate)
+	buffer := make([]byte, 16<<10)
+	onTrouble := false
+	for {
+		n, err := p.errs.Read(buffer)
+		_, _ = p.log.Write(buffer[:n])
+		if err != nil {
+			return
+		}
+		wait := pace.ReserveN(time.Now(), n).Delay()
+		if wait > 0 && !onTrouble {
+			onTrouble = true
+			p.onTrouble(StderrFlood)
+		}
+		if wait > 0 && p.within(wait) {
+			return
+		}
+	}
+}
+
+// Close discards any remaining output. Call it once, after the last Read.
+func (p *Process) Close() {
+	p.out.Close()
+	p.errs.Close()
+}

@@ -1,0 +1,135 @@
+package process
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/mcpraft/mcpraft/internal/net/outbound"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/egress"
+)
+
+// Plan returns the sandbox in which Start would run c, or the reason why c cannot run.
+func (r *Runner) Plan(c *Command) (confine.Plan, error) { return r.launcher.Plan(&c.Sandbox) }
+
+// SandboxWarnings describes how the sandboxes of l change the behavior of c.
+func (c *Command) SandboxWarnings(l *confine.Launcher) []string {
+	env, _ := c.environment() // on error, the command does not start
+	return l.Warnings(c.Path, env, &c.Sandbox)
+}
+
+// absolutePath matches an absolute path within an argument or a variable.
+var absolutePath = regexp.MustCompile(`/[^\s"',:;&=()]*`)
+
+// SandboxOutdated reports whether an update to a Kubernetes volume has replaced files that the child's
+// sandbox granted individually. Only a new process can read the new files.
+func (p *Process) SandboxOutdated() bool { return p.volumesChanged() }
+
+// CanReadSecret reports whether a protected file was replaced with a file that the child can read.
+func (p *Process) CanReadSecret() bool { return p.exposesSecret() }
+
+// namedPaths returns everything in c that looks like an absolute path.
+func (c *Command) namedPaths() (used []string) {
+	for _, text := range slices.Concat([]string{c.Path, c.Dir}, c.Args, c.Env, c.EnvFiles) {
+		used = append(used, absolutePath.FindAllString(text, -1)...)
+		if i := strings.Index(text, "/"); i >= 0 {
+			used = append(used, text[i:]) // a path can also contain the separators
+		}
+	}
+	for _, name := range c.Pass {
+		used = append(used, absolutePath.FindAllString(os.Getenv(name), -1)...)
+	}
+	return used
+}
+
+// start starts the child in its sandbox, and serves the sandbox's proxy until stop is called.
+func (p *Process) start(c *Command) (stop func(), err error) {
+	for _, warning := range c.SandboxWarnings(p.runner.launcher) {
+		p.log.Say("mcpraft: " + warning)
+	}
+	used := c.namedPaths()
+	versions := c.Sandbox.VolumeVersions(used)
+	p.volumesChanged = func() bool { return !slices.Equal(versions, c.Sandbox.VolumeVersions(used)) }
+	sandbox, err := p.runner.launcher.Start(p.cmd, &c.Sandbox)
+	if _, ok := err.(*fs.PathError); ok { //nolint:errorlint // errors that wrap one are already explained
+		err = explain(p.cmd, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	p.plan, p.exposesSecret = sandbox.Plan, sandbox.ExposesSecret
+	if detail := sandbox.Plan.Detail(); detail != "" {
+		p.log.Say(fmt.Sprintf("mcpraft: sandbox level %s: %s", p.plan.Level, detail))
+	} else if p.plan.Level != confine.Off {
+		p.log.Say(fmt.Sprintf("mcpraft: sandbox level %s", p.plan.Level))
+	}
+	if limits := p.plan.Limits(); limits != "" {
+		p.log.Say("mcpraft: in this sandbox, " + limits)
+	}
+	if sandbox.Proxy == nil {
+		return sandbox.Close, nil
+	}
+	hosts, _ := egress.ParseHosts(c.Hosts) // validated by prepare
+	p.proxy = egress.New(egress.Config{
+		Hosts:   hosts,
+		Observe: c.Sandbox.Network == confine.Observed,
+		Dial:    outbound.Guard{AllowPrivate: p.runner.c.AllowPrivate, Private: p.runner.c.Private}.Dial,
+		Report: func(e egress.Event) {
+			p.log.Say("mcpraft: " + describeConnections(e))
+			if c.OnConnections != nil {
+				c.OnConnections(e)
+			}
+		},
+	})
+	ctx, cancel := context.WithCancel(context.Background())
+	var serving sync.WaitGroup
+	serving.Go(func() { p.proxy.Serve(ctx, sandbox.Proxy) })
+	return func() {
+		cancel()
+		serving.Wait()
+		sandbox.Close()
+	}, nil
+}
+
+func describeConnections(e egress.Event) string {
+	what := "a connection"
+	if e.Count > 1 {
+		what = fmt.Sprintf("%d more connections", e.Count)
+	}
+	if e.Reason == "" {
+		return fmt.Sprintf("the sandbox observed %s to %s", what, e.Destination)
+	}
+	return fmt.Sprintf("the sandbox denied %s to %s: %s", what, e.Destination, e.Reason)
+}
+
+// Connections returns the connections that the child's sandbox has denied or observed.
+func (p *Process) Connections() []egress.Event {
+	if p.proxy == nil {
+		return nil
+	}
+	return p.proxy.Totals()
+}
+
+// denialLines is the number of last lines of output in which a denial is likely to explain an exit.
+// It is enough for the end of a stack trace and for the errors that follow from the denial.
+const denialLines = 24
+
+// sandboxNote returns a suffix for the reason why the child exited, if the sandbox may be the cause.
+func (p *Process) sandboxNote(reason string) string {
+	for _, e := range p.Connections() {
+		if e.Reason != "" {
+			return fmt.Sprintf(" (the sandbox denied a connection to %s; check sandbox.network and upstreams.allow_private)", e.Destination)
+		}
+	}
+	lines := p.log.words()
+	if advice := p.plan.Advice(strings.Join(append(lines[max(len(lines)-denialLines, 0):], reason), "\n")); advice != "" {
+		return fmt.Sprintf(" (the sandbox may be the cause: its level is %s; %s)", p.plan.Level, advice)
+	}
+	return ""
+}

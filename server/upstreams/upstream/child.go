@@ -1,0 +1,306 @@
+package upstream
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/stdio"
+)
+
+// Claims provides the locks, with fencing tokens, that assign each child process to a node. It also
+// reports whether this node currently holds a claim.
+type Claims interface {
+	Find(ctx context.Context, name, command string, limit int) (record.Claim, error)
+	Known(name string) (record.Claim, error) // reads the local replica; NotFound if unclaimed
+	Held(name string) (token uint64, ok bool)
+	Own() ([]record.Claim, error)
+	Release(ctx context.Context, name string, token uint64) error
+	Move(ctx context.Context, name string, token uint64, command string) error
+}
+
+// Children configures the upstreams that one node holds for the whole cluster: stdio servers, and
+// servers whose sessions are connections.
+type Children struct {
+	Self    string // name of this node
+	Claims  Claims
+	Changes <-chan struct{} // receives a value after a claim or this node's lease changes
+	Peers   Peers
+	Others  func() []string // names of the other nodes; nil if there are none
+	Runner  *process.Runner
+	Command func(name string) (process.Command, bool) // from the node's configuration
+
+	// Denied, if not nil, is called when the sandbox of a process has denied connections. user is
+	// zero for a shared process. It must not block.
+	Denied func(alias string, user record.Principal, h HostUse)
+
+	// Present reports whether a user may have a session or a running task. A full pool stops only the
+	// processes of other users, and none if Present is nil.
+	Present func(ctx context.Context, user record.Principal) bool
+
+	// HoldConnections reports whether all nodes support having one node hold an upstream's
+	// connections. If it is nil or returns false, each node opens its own connections.
+	HoldConnections func() bool
+}
+
+// errNotHeld returns the error for a claim that this node does not hold. The error means that
+// nothing was executed.
+func errNotHeld(name string) *fault.Error {
+	return fault.New(fault.Fenced, "this node does not hold the lock %s", name).WithDetail(detailClaim, name).After(time.Second)
+}
+
+// detailClaim is the detail key that identifies an errNotHeld error, including across nodes.
+const detailClaim = "claim"
+
+// childManager tracks the processes on this node.
+type childManager struct {
+	ups          *Upstreams
+	reconcileNow chan struct{} // capacity 1; triggers a check of the claims
+
+	stopping    atomic.Bool // see leaving
+	pausedUntil atomic.Pointer[time.Time]
+
+	table *stdio.Table
+
+	mu         sync.Mutex
+	supervised map[string]bool // claims that have a supervisor
+}
+
+func newChildManager(u *Upstreams) *childManager {
+	return &childManager{ups: u, reconcileNow: make(chan struct{}, 1), table: stdio.NewTable(DefaultCheckThreshold), supervised: make(map[string]bool)}
+}
+
+// holdsClaim reports whether this node currently holds the claim that c runs under.
+func (cs *childManager) holdsClaim(c *stdio.Child) bool {
+	name, token := c.Claim()
+	current, ok := cs.ups.config.Children.Claims.Held(name)
+	return ok && current == token
+}
+
+// handshakeChild returns a session with the process for k. It promotes a standby or starts a new
+// process. If a standby is still starting, it waits for the standby.
+func (up *upstream) handshakeChild(ctx context.Context, k sessionKey, c *Caller) (*sessionState, error) {
+	sl := up.ups.children.table.Slot(up.claimName(k))
+	for {
+		if st := up.promote(k); st != nil {
+			return st, nil
+		}
+		before := sl.Starting()
+		if before == nil {
+			break
+		}
+		select {
+		case <-before:
+		case <-ctx.Done():
+			return nil, errNotHeld(sl.Name)
+		}
+	}
+	defer sl.BeginStart()()
+	st, _, err := up.initializeChild(ctx, k, sl.Name, c)
+	return st, err
+}
+
+// initializeChild starts the process for k under claim and opens a session with it. It first waits
+// for the backoff from the last failure. A shared process is not given any caller's capabilities.
+func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim string, c *Caller) (*sessionState, *stdio.Child, error) {
+	if k.mode == modeShared {
+		c = new(Caller)
+	} else if k.mode == modePerPrincipal {
+		one := *c
+		one.Capabilities, c = processCapabilities(c), &one
+	}
+	cs := up.ups.children
+	sl := cs.table.Slot(up.claimName(k))
+	if ctx.Err() == nil { // a retired upstream must not reset the backoff of its successor
+		sl.SetOwner(up)
+	}
+	if sl.Prepare(ctx) != nil {
+		return nil, nil, errNotHeld(sl.Name)
+	}
+	command, ok := up.ups.config.Children.Command(up.rec.Command)
+	if !ok {
+		if claim == sl.Name && cs.moveToCommand(ctx, up, claim) {
+			return nil, nil, errNotHeld(claim)
+		}
+		return nil, nil, up.startFailed(sl, fmt.Errorf("the node has no command %q in upstreams.commands", up.rec.Command))
+	}
+	if !reflect.DeepEqual(command, up.command) {
+		up.startedOther.Store(true)
+	}
+	if !up.canEnforce(&command) {
+		cs.requestReconcile() // releases the claim; placement then finds another node or reports the reason
+		return nil, nil, errNotHeld(claim)
+	}
+	ran, finish, err := cs.table.AwaitInstall(ctx, up.rec.Command, command)
+	if err != nil {
+		return nil, nil, errNotHeld(claim)
+	}
+	responded := false
+	defer func() { finish(responded) }()
+	mark := up.harmMark(&command)
+	if emptyHome := up.adaptSandbox(&command, k); emptyHome {
+		ran = false
+	}
+	if err := up.addPersonalKey(ctx, &command, c); err != nil {
+		return nil, nil, up.startFailed(sl, err)
+	}
+	var (
+		ch      *channel
+		started *stdio.Child
+		st      *sessionState
+	)
+	known := up.discoverSupport(k, mark)
+	support := known
+	for { // at most three times: as broken, as untried, and as harmed
+		if ch, started, err = up.startChild(k, claim, sl, command, !ran, support == untried); err != nil {
+			return nil, nil, err
+		}
+		up.stopWithAccount(ch, k, c, started.Proc.Done())
+		ch.startupTimeout = up.startupTimeout(ran)
+		if support == untried {
+			st, support, err = up.runTrial(ctx, c, ch, started)
+		} else if st, err = up.initializeProcess(ctx, c, ch, started); err == nil && support == broken {
+			started.Trial.Store(true)
+			support, err = untried, errTrialEnded
+		}
+		if !errors.Is(err, errTrialEnded) || ctx.Err() != nil || started.Stopping() {
+			break
+		}
+		sl.Log.Say("mcpraft: starting again to detect the protocol version")
+		if ch.close(); sl.Prepare(ctx) != nil {
+			return nil, nil, errNotHeld(claim)
+		}
+	}
+	if started.Trial.Store(false); support == harmed && known != harmed && err != nil {
+		support = broken
+	}
+	if support != skipped {
+		up.support.Store(support)
+	}
+	if err != nil {
+		return nil, nil, up.handshakeFailed(ctx, k, ch, started, claim, err)
+	}
+	if support == harmed && !st.version.Modern() {
+		st.harmMark = mark
+	}
+	responded = true
+	if advice := passEnvAdvice(started.Proc); advice != "" { // its tools can still fail
+		sl.Log.Say("mcpraft: " + advice)
+	}
+	started.Touch()
+	up.ups.spawn(func() { ch.stopWhenOutdated(k) })
+	up.ups.spawn(func() { ch.probeWhenIdle(started, st) })
+	return st, started, nil
+}
+
+// handshakeFailed stops a process whose handshake failed and returns the error to report. A process
+// that was stopped on purpose does not count as failed.
+func (up *upstream) handshakeFailed(ctx context.Context, k sessionKey, ch *channel, c *stdio.Child, claim string, err error) error {
+	if errors.Is(err, process.ErrEnded) { // a write can notice the exit before the reader has recorded it
+		select {
+		case <-ch.mux.Done():
+		case <-time.After(exitGrace):
+		}
+	}
+	unwanted := ctx.Err() != nil || c.Stopping()
+	ended := ch.ended()
+	ch.close()
+	if unwanted {
+		return errNotHeld(claim)
+	}
+	sl := c.Slot
+	up.lastFailedSlot.Store(sl)
+	advice := up.startAdvice(k, c.Proc)
+	defer sl.ExplainFailure(advice)
+	if ended {
+		return up.childFault("exited before it was ready: " + sl.LastExit() + advice)
+	}
+	if fault.Of(err) != fault.Timeout {
+		sl.RecordFailure("it cannot be used: " + fault.As(up.toFault(err)).Message)
+		return err
+	}
+	what := fmt.Sprintf("did not respond within %v of starting", ch.startupTimeout)
+	if text := sl.Log.Newest(); text != "" {
+		what += ": " + text
+	}
+	sl.RecordFailure("it " + what)
+	f := up.childFault(what + advice)
+	f.Hint += fmt.Sprintf("; to allow more time, run: mcpraft upstreams set %s --request-timeout 30m", up.rec.Alias)
+	return f
+}
+
+// childFault returns an error that describes a problem with a process.
+func (up *upstream) childFault(what string) *fault.Error {
+	return fault.New(fault.Unavailable, "the process of upstream %q on node %s %s", up.rec.Alias, up.ups.config.Children.Self, what).
+		WithDetail(callcause.Detail, callcause.ProcessExited).
+		WithHint("mcpraft upstreams logs %s", up.rec.Alias).WithDetail("upstream", up.rec.Alias).After(time.Second)
+}
+
+// startFailed records a failure to start a process and returns the error to report.
+func (up *upstream) startFailed(sl *stdio.Slot, err error) error {
+	sl.Log.Say("mcpraft: not started: " + err.Error())
+	up.lastFailedSlot.Store(sl)
+	sl.RecordFailure("it cannot be started: " + err.Error())
+	return up.childFault("cannot be started: "+err.Error()).WithDetail(callcause.Detail, callcause.NotStarted)
+}
+
+// startChild starts the process for k under the named claim. first is set if the command has not
+// yet run on this node, and trial if runTrial follows.
+func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, command process.Command, first, trial bool) (*channel, *stdio.Child, error) {
+	o := &up.ups.config.Children
+	token, held := o.Claims.Held(name)
+	if !held || up.ups.children.leaving() {
+		return nil, nil, errNotHeld(name)
+	}
+	proc, err := o.Runner.Start(command, &sl.Log, func(t process.Trouble) {
+		up.metrics.processProblem(string(t))
+		up.log.Warn("process has a problem", "claim", name, "reason", string(t))
+	})
+	if err != nil {
+		return nil, nil, up.startFailed(sl, err)
+	}
+	c := stdio.NewChild(sl, proc, name, token)
+	c.Trial.Store(trial)
+	restarted, ok := up.ups.children.table.Add(c, first, up.settings().checks.threshold)
+	if !ok { // the claim is moving; the process has received nothing
+		proc.Kill("its lock is being transferred")
+		<-proc.Done()
+		proc.Close()
+		return nil, nil, errNotHeld(name)
+	}
+	if restarted {
+		up.metrics.restarted()
+	}
+	ch := newChannel(up.sites.all[0], &childLink{manager: up.ups.children, child: c}, k.mode == modeShared)
+	lifetime, stop := context.WithCancel(context.Background())
+	ch.stop = func() { c.MarkStopping(); stop() }
+	context.AfterFunc(lifetime, proc.Stop)
+	if !up.ups.spawn(func() { ch.runChild(lifetime, c) }) {
+		stop()
+		<-proc.Done()
+		proc.Close()
+		return nil, nil, errNotHeld(name) // this node is stopping
+	}
+	up.log.Info("process started", "claim", name, "pid", proc.PID(), "token", token, "first", first)
+	return ch, c, nil
+}
+
+// childExited is called by a process's goroutine after the process has exited.
+func (cs *childManager) childExited(ch *channel, c *stdio.Child) {
+	cs.table.Exited(c)
+	log := ch.up.log.Info
+	if !c.Stopping() && !c.EndedAsTrial() {
+		log = ch.up.log.Warn
+		ch.up.metrics.crashed()
+		ch.up.lastFailedSlot.Store(c.Slot)
+	}
+	log("process ended", "claim", c.Slot.Name, "how", c.Proc.Err().Error())
+}

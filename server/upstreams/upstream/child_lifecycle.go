@@ -1,0 +1,386 @@
+package upstream
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait"
+	"github.com/mcpraft/mcpraft/internal/wait/aligned"
+)
+
+const (
+	// reconcileInterval is how often claims are reconciled with processes, in addition to after
+	// each change.
+	reconcileInterval = 5 * time.Second
+
+	// fenceInterval is how often processes are checked against this node's lease. Other nodes take
+	// over its claims one lease duration after the lease expires.
+	fenceInterval = 250 * time.Millisecond
+
+	// unusedClaimTimeout is how long a claim may be held while nothing uses it.
+	unusedClaimTimeout = time.Minute
+
+	releaseTimeout = 5 * time.Second
+
+	// handOffPollInterval is how often a supervisor checks whether a claim has finished moving to
+	// another node.
+	handOffPollInterval = 50 * time.Millisecond
+
+	// failedStartDelay paces the moves of a process that starts on no node. Each move resets its backoff.
+	failedStartDelay = 250 * time.Millisecond
+)
+
+// requestReconcile triggers a reconciliation by reconcileLoop.
+func (cs *childManager) requestReconcile() {
+	wait.Wake(cs.reconcileNow)
+}
+
+// reconcileLoop reconciles this node's processes and connections with its claims, until ctx ends.
+func (cs *childManager) reconcileLoop(ctx context.Context) {
+	if cs.ups.config.Children.Claims == nil {
+		return
+	}
+	tick := aligned.NewTicker(reconcileInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-cs.reconcileNow:
+		case <-cs.ups.config.Children.Changes:
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		own, err := cs.ups.config.Children.Claims.Own()
+		if err != nil {
+			cs.ups.config.Logger.Debug("cannot read process locks", "error", err)
+			continue
+		}
+		cs.table.RemoveLost(cs.claimLost)
+		cs.disconnectLost()
+		for _, claim := range own {
+			cs.reconcileClaim(ctx, claim)
+		}
+	}
+}
+
+// fenceLoop kills processes that run without a claim, until ctx ends. It is separate from
+// reconcileLoop, which can block for a long time while releasing a claim without a leader.
+func (cs *childManager) fenceLoop(ctx context.Context) {
+	if cs.ups.config.Children.Claims == nil {
+		return
+	}
+	for wait.Sleep(ctx, aligned.Next(fenceInterval)) == nil {
+		cs.table.KillFenced(cs.holdsClaim)
+	}
+}
+
+// reconcileClaim reconciles one of this node's claims.
+func (cs *childManager) reconcileClaim(ctx context.Context, claim record.Claim) {
+	if _, held := cs.ups.config.Children.Claims.Held(claim.Name); !held {
+		return
+	}
+	if alias, slot, ok := record.ParseStandbyClaim(claim.Name); ok {
+		cs.reconcileStandby(ctx, alias, slot, claim)
+		return
+	}
+	alias, slot, ok := record.ParseChildClaim(claim.Name)
+	if !ok {
+		return
+	}
+	if slot == record.ConnectionsSlot {
+		cs.reconcileConnections(ctx, alias, claim)
+		return
+	}
+	up, err := cs.ups.find(alias)
+	switch {
+	case err != nil && fault.Of(err) != fault.NotFound && fault.Of(err) != fault.Unavailable:
+	case err != nil:
+		cs.stopAndRelease(ctx, claim.Name)
+	case !up.processes || !up.wantsSlot(slot) || up.cannotStart(cs.table.Slot(claim.Name)):
+		cs.releaseWhenDrained(ctx, claim)
+	case up.settings().StartsOnDemand():
+	case record.SharedSlot(slot):
+		cs.startSupervisor(ctx, up, claim)
+	case up.claimUnused(claim):
+		cs.releaseWhenDrained(ctx, claim)
+	}
+}
+
+// wantsSlot reports whether the current upstream record calls for the slot.
+func (up *upstream) wantsSlot(slot string) bool {
+	shared := sharesChildren(&up.rec)
+	if shared != record.SharedSlot(slot) {
+		return false
+	}
+	if !shared {
+		return up.rec.SessionMode == modePerSession || !strings.HasPrefix(slot, sessionSlotPrefix)
+	}
+	for n := range up.maxChildren() {
+		if (sessionKey{mode: modeShared, slot: uint32(n)}).childSlot() == slot {
+			return true
+		}
+	}
+	return false
+}
+
+// claimUnused reports whether a claim is older than unusedClaimTimeout and has no session or
+// starting process on this node.
+func (up *upstream) claimUnused(claim record.Claim) bool {
+	if time.Since(claim.Acquired.Time()) < unusedClaimTimeout || up.ups.children.table.Slot(claim.Name).Starting() != nil {
+		return false
+	}
+	up.mu.Lock()
+	defer up.mu.Unlock()
+	for k := range up.sessions {
+		if up.claimName(k) == claim.Name {
+			return false
+		}
+	}
+	return true
+}
+
+// stopAndRelease stops the process of a claim, if any, and then releases the claim.
+func (cs *childManager) stopAndRelease(ctx context.Context, name string) {
+	token, held := cs.ups.config.Children.Claims.Held(name)
+	if !held {
+		return
+	}
+	sl := cs.table.Slot(name)
+	sl.BlockAndStop()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
+	defer cancel()
+	if err := cs.ups.config.Children.Claims.Release(ctx, name, token); err != nil {
+		sl.Unblock()
+		cs.ups.config.Logger.Warn("cannot release a process lock", "claim", name, "error", err)
+		return
+	}
+	cs.table.Remove(sl)
+}
+
+// claimLost reports whether neither the named claim nor its standby claim is assigned to this node,
+// regardless of the lease.
+func (cs *childManager) claimLost(name string) bool {
+	alias, slot, _ := record.ParseChildClaim(name)
+	for _, name := range []string{name, record.StandbyClaim(alias, slot)} {
+		claim, err := cs.ups.config.Children.Claims.Known(name)
+		if err == nil && claim.Node == cs.ups.config.Children.Self || err != nil && fault.Of(err) != fault.NotFound {
+			return false
+		}
+	}
+	return true
+}
+
+// startSupervisor starts a supervisor, which keeps a shared process running while this node holds
+// the claim with the same token.
+func (cs *childManager) startSupervisor(ctx context.Context, up *upstream, claim record.Claim) {
+	_, slot, _ := record.ParseChildClaim(claim.Name)
+	cs.startLoop(ctx, claim, func() bool { return cs.superviseOnce(ctx, up.rec.Alias, slot, claim) })
+}
+
+// startLoop starts a goroutine that calls once until it returns false. It does nothing if the claim
+// already has such a goroutine.
+func (cs *childManager) startLoop(ctx context.Context, claim record.Claim, once func() bool) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if cs.supervised[claim.Name] {
+		return
+	}
+	cs.supervised[claim.Name] = true
+	started := cs.ups.spawn(func() {
+		defer func() {
+			cs.mu.Lock()
+			delete(cs.supervised, claim.Name)
+			cs.mu.Unlock()
+			cs.requestReconcile() // a new supervisor may be needed
+		}()
+		for ctx.Err() == nil && once() {
+		}
+	})
+	if !started {
+		delete(cs.supervised, claim.Name)
+	}
+}
+
+// superviseOnce starts the process and waits until it exits, the upstream is retired or ctx ends.
+// It reports whether the supervisor should continue.
+func (cs *childManager) superviseOnce(ctx context.Context, alias, slot string, claim record.Claim) bool {
+	claims := cs.ups.config.Children.Claims
+	if token, held := claims.Held(claim.Name); !held || token != claim.Token {
+		return false
+	}
+	up, err := cs.ups.find(alias)
+	if err != nil || !up.processes || !up.wantsSlot(slot) || up.settings().StartsOnDemand() {
+		return false // reconcileLoop releases a claim that is no longer needed
+	}
+	k, ok := sharedKey(slot)
+	if !ok {
+		return false
+	}
+	s := up.acquireSession(k)
+	defer s.release()
+	st, err := s.ensureOpen(ctx, new(Caller), false)
+	if misrouted(err) { // the claim is moving; continue in case the move fails
+		return wait.Sleep(ctx, handOffPollInterval) == nil
+	}
+	if err != nil {
+		up.log.Warn("process not usable", "claim", claim.Name, "error", err)
+		return wait.Sleep(ctx, failedStartDelay) == nil && cs.applyRecovery(ctx, up, claim)
+	}
+	select {
+	case <-st.channel.mux.Done():
+		planned := up.ctx.Err() != nil || st.channel.childLink().child.IsDraining()
+		return planned || cs.applyRecovery(ctx, up, claim)
+	case <-up.ctx.Done():
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// applyRecovery applies the upstream's recovery policy after a failure. It reports whether to
+// restart the process on this node.
+func (cs *childManager) applyRecovery(ctx context.Context, up *upstream, claim record.Claim) bool {
+	if ctx.Err() != nil {
+		return false
+	}
+	if recovery := up.settings().Recovery; recovery != record.RecoverRelocate && recovery != record.RecoverTakeover {
+		return true
+	}
+	if token, held := cs.ups.config.Children.Claims.Held(claim.Name); !held || token != claim.Token {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	if err := cs.move(ctx, up, claim); err != nil {
+		up.log.Warn("cannot move the process; restarting it on the same node", "claim", claim.Name, "error", err)
+		return true
+	}
+	return false
+}
+
+// move stops the process of a claim and transfers the claim to another node.
+func (cs *childManager) move(ctx context.Context, up *upstream, claim record.Claim) error {
+	sl := cs.table.Slot(claim.Name)
+	sl.BlockAndStop()
+	if err := cs.ups.config.Children.Claims.Move(ctx, claim.Name, claim.Token, up.rec.Command); err != nil {
+		sl.Unblock()
+		return err
+	}
+	cs.table.Remove(sl)
+	return nil
+}
+
+// moveToCommand transfers a claim whose command this node lacks, and reports whether another node has
+// taken it.
+func (cs *childManager) moveToCommand(ctx context.Context, up *upstream, name string) bool {
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	token, held := cs.ups.config.Children.Claims.Held(name)
+	return !held || cs.move(ctx, up, record.Claim{Name: name, Token: token}) == nil
+}
+
+// handOffTime is the time that Leave reserves for handing off claims.
+const handOffTime = 2 * time.Second
+
+// Leave stops this node's processes before shutdown and hands off their claims. Connections move to
+// another node immediately. Each process first gets time to finish its calls from all nodes, while
+// new calls wait for its replacement. Shared processes then move to other nodes, and isolated
+// processes start elsewhere on demand. Claims that cannot be handed off before ctx ends are taken
+// over after the lease expires.
+func (u *Upstreams) Leave(ctx context.Context) { u.LeaveWhile(ctx, func() bool { return false }) }
+
+// LeaveWhile is like Leave, for a node that can still have calls to send. While hasOwnCalls returns true, a busy
+// process accepts new calls from this node, because the next process might start only after they are abandoned.
+func (u *Upstreams) LeaveWhile(ctx context.Context, hasOwnCalls func() bool) {
+	u.children.stopping.Store(true)
+	u.HandOver(ctx, hasOwnCalls)
+}
+
+// PauseProcesses lets no process start on this node for the time d. It replaces the time of an earlier call.
+func (u *Upstreams) PauseProcesses(d time.Duration) {
+	u.children.pausedUntil.Store(new(time.Now().Add(d)))
+}
+
+// leaving reports whether no process is allowed to start.
+func (cs *childManager) leaving() bool {
+	until := cs.pausedUntil.Load()
+	return cs.stopping.Load() || until != nil && time.Now().Before(*until)
+}
+
+// HandOver is like LeaveWhile, for a node that may stay. Call PauseProcesses first. If the pause ends, the node
+// retains the processes that are still busy.
+func (u *Upstreams) HandOver(ctx context.Context, hasOwnCalls func() bool) {
+	claims := u.config.Children.Claims
+	if claims == nil {
+		return
+	}
+	calls, cancel := ctx, context.CancelFunc(func() {})
+	if end, ok := ctx.Deadline(); ok {
+		calls, cancel = context.WithDeadline(ctx, end.Add(-handOffTime))
+	}
+	defer cancel()
+	own, err := claims.Own()
+	if err != nil {
+		u.config.Logger.Warn("cannot read process locks", "error", err)
+		return
+	}
+	var wg sync.WaitGroup
+	for _, claim := range own {
+		wg.Go(func() { u.children.handOff(ctx, calls, claim, hasOwnCalls) })
+	}
+	wg.Wait()
+	// A call can outlast the claim on its connection, for example if the upstream was disabled.
+	for u.children.leaving() && u.forwarder.running.Load() > 0 && wait.Sleep(calls, handOffPollInterval) == nil {
+	}
+}
+
+// handOff hands off one claim once it has no running calls, or the calls context ends.
+func (cs *childManager) handOff(ctx, calls context.Context, claim record.Claim, hasOwnCalls func() bool) {
+	if alias, slot, ok := record.ParseStandbyClaim(claim.Name); ok {
+		cs.releaseStandby(ctx, alias, slot, claim)
+		return
+	}
+	alias, slot, _ := record.ParseChildClaim(claim.Name)
+	if slot == record.ConnectionsSlot {
+		cs.handOffConnections(ctx, calls, alias, claim)
+		return
+	}
+	sl := cs.table.Slot(claim.Name)
+	// A drain is permanent, so a node that may stay relies on awaitHandOff to hold new calls.
+	for cs.leaving() && (hasOwnCalls() || !cs.stopping.Load()) {
+		if running, _ := sl.Accepting(); running == 0 || wait.Sleep(calls, handOffPollInterval) != nil {
+			break
+		}
+	}
+	if !cs.leaving() {
+		return
+	}
+	select {
+	case <-sl.Drain():
+	case <-calls.Done():
+	}
+	up, err := cs.ups.find(alias)
+	if err == nil && record.SharedSlot(slot) && up.wantsSlot(slot) {
+		if err := cs.move(ctx, up, claim); err == nil {
+			return
+		}
+	}
+	cs.stopAndRelease(ctx, claim.Name)
+}
+
+// awaitHandOff delays a new call from another node while the process for k accepts only this node's calls.
+func (up *upstream) awaitHandOff(ctx context.Context, k sessionKey) error {
+	for cs := up.ups.children; up.processes && cs.leaving(); {
+		if _, ok := cs.table.Slot(up.claimName(k)).Accepting(); !ok {
+			break
+		}
+		if wait.Sleep(ctx, handOffPollInterval) != nil {
+			return errNotHeld(up.claimName(k))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,73 @@
+package upstream
+
+import (
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/egress"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/stdio"
+)
+
+// A HostUse counts the connections to one host that the sandbox of a process denied or observed.
+type HostUse struct {
+	Host        string `cbor:"1,keyasint"`
+	Connections uint64 `cbor:"2,keyasint"`
+	Denied      string `cbor:"3,keyasint,omitempty"` // the reason; "" if the connections were allowed
+}
+
+// A ProcessNetwork describes the use of a sandbox's proxy by one process.
+type ProcessNetwork struct {
+	Hosts []HostUse `cbor:"1,keyasint,omitempty"`
+}
+
+func hostUseOf(e egress.Event) HostUse {
+	return HostUse{Host: e.Destination, Connections: e.Count, Denied: e.Reason}
+}
+
+// networkOf returns nil if there are no events.
+func networkOf(events []egress.Event) *ProcessNetwork {
+	if len(events) == 0 {
+		return nil
+	}
+	n := new(ProcessNetwork)
+	for _, e := range events {
+		n.Hosts = append(n.Hosts, hostUseOf(e))
+	}
+	return n
+}
+
+// canEnforce reports whether this node can enforce both the policy of command and the level that the
+// upstream requires. Placement checks the same, but with an older view of this node.
+func (up *upstream) canEnforce(command *process.Command) bool {
+	plan, err := up.ups.config.Children.Runner.Plan(command)
+	return err == nil && record.Sandbox{Enforced: string(plan.Enforced)}.Enforces(up.rec.RequireSandbox)
+}
+
+// cannotStart reports whether the slot has no process, and its sandbox prevents starting one on this
+// node. The claim should then go to another node.
+func (up *upstream) cannotStart(sl *stdio.Slot) bool {
+	if sl.Status().PID != 0 {
+		return false
+	}
+	command, ok := up.ups.config.Children.Command(up.rec.Command)
+	return ok && !up.canEnforce(&command)
+}
+
+// adaptSandbox prepares command for the process of k. It reports whether the process gets an empty
+// home directory, in which it may have to install itself.
+func (up *upstream) adaptSandbox(command *process.Command, k sessionKey) (emptyHome bool) {
+	command.OnConnections = func(e egress.Event) {
+		if e.Reason == "" {
+			return
+		}
+		up.metrics.connectionsDenied(e.Count)
+		if report := up.ups.config.Children.Denied; report != nil {
+			report(up.rec.Alias, k.principal, hostUseOf(e))
+		}
+	}
+	if k.mode == modeShared || command.Sandbox.Level != confine.Strict {
+		return false
+	}
+	command.Sandbox.Home = "" // users must not share files
+	return true
+}

@@ -1,0 +1,150 @@
+package upstream
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"sync"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
+)
+
+// maxTrialPages limits the pages of tools that a trial requests.
+const maxTrialPages = 1000
+
+// A Trial describes a connection test for an upstream that need not be stored.
+type Trial struct {
+	Upstream       record.Upstream // must not be a stdio server, or need a connected account
+	Header, Secret string          // if Secret is set, they replace the record's credential; see Credentials
+	Operations     []byte          // of a REST upstream; see record.EncodeOperations
+}
+
+// A TrialResult holds what a trial learned before it finished or failed.
+type TrialResult struct {
+	Protocol      mcp.Version
+	Name, Version string // as reported by the server
+	Tools         int
+	Status        int  // the HTTP status with which the server rejected a request; otherwise 0
+	NeedsLogin    bool // the server responded with 401 and named its OAuth metadata
+}
+
+// Try connects to an upstream from this node, counts its tools and ends the sessions that it opened.
+// It uses a separate client with the same address policy, so it does not affect the sessions, health
+// or metrics of a stored upstream. Ending the sessions can take cleanupTimeout after ctx has ended.
+func (u *Upstreams) Try(ctx context.Context, t Trial) (TrialResult, error) {
+	rec, config := t.Upstream, u.config
+	rec.Disabled, rec.HealthCheck = false, record.HealthCheck{}
+	config.Lookup = func(string) (record.Upstream, error) { return rec, nil }
+	config.trial = true
+	config.Operations = func(context.Context, *record.Upstream) ([]record.Operation, error) {
+		return record.DecodeOperations(t.Operations)
+	}
+	config.Sessions, config.Accounts, config.ListChanged, config.Metrics, config.Logger, config.Children = nil, nil, nil, nil, nil, Children{}
+	if t.Secret != "" {
+		rec.Credential, config.Credentials = unsavedCredential, trialCredentials{&t, config.Credentials}
+	}
+	var opened sync.Map // *upstream by *sessionState, including those of handshakes that failed later
+	config.initialized = func(up *upstream, st *sessionState) { opened.Store(st, up) }
+	client := New(config)
+	client.config.dialProxy, client.extra = u.config.dialProxy, u.extra
+	defer client.close()
+
+	result, err := client.countTools(ctx, rec.Alias)
+	if err != nil {
+		err = result.explain(fault.As(err), ctx.Err() != nil, config.Secrets.signer(rec.SecretRef) != nil)
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	for st, up := range opened.Range {
+		up.(*upstream).deleteSession(ctx, st.(*sessionState))
+	}
+	return result, err
+}
+
+// unsavedCredential stands for the secret of a Trial. No stored credential has this name.
+const unsavedCredential = "(unsaved)"
+
+// trialCredentials provides the secret of a Trial, and the stored fixed headers that accompany it.
+type trialCredentials struct {
+	*Trial
+	stored Credentials // may be nil
+}
+
+func (c trialCredentials) Get(ctx context.Context, name string) (header, value string, err error) {
+	if name == unsavedCredential || c.stored == nil {
+		return c.Trial.Get(ctx, name)
+	}
+	return c.stored.Get(ctx, name)
+}
+
+// Get implements Credentials.
+func (t *Trial) Get(context.Context, string) (header, value string, err error) {
+	return strings.Join(record.HeaderNames(t.Header), ","), t.Secret, nil
+}
+
+// Refused implements Credentials.
+func (*Trial) Refused(_, _, _ string) bool { return false }
+
+func (u *Upstreams) countTools(ctx context.Context, alias string) (r TrialResult, err error) {
+	caller := Caller{Principal: record.Catalogue, Modern: true}
+	opened, err := u.Open(ctx, alias, caller)
+	if err != nil {
+		return r, err
+	}
+	info := func(name string) string {
+		text, _ := mcp.Text(mcp.Field(opened.Initialize, "serverInfo", name))
+		return sanitize(text)
+	}
+	r.Protocol, r.Name, r.Version = opened.Version, info("name"), info("version")
+	if mcp.Field(opened.Initialize, "capabilities", "tools") == nil {
+		return r, nil
+	}
+	var params []byte
+	for range maxTrialPages {
+		reply, err := u.Call(ctx, alias, caller, mcp.Request(mcp.NumberID(0), mcp.ToolsList, params), nil)
+		if err != nil {
+			return r, err
+		}
+		if reply.Kind() == mcp.KindFailure {
+			return r, fault.New(fault.Unreachable, "cannot list the tools of upstream %q: %s", alias, sanitize(reply.Err().Message))
+		}
+		var tools []struct{}
+		if mcp.Unmarshal(mcp.Field(reply.Result(), "tools"), &tools) != nil {
+			return r, fault.New(fault.Unreachable, "cannot list the tools of upstream %q: the response has no valid list", alias)
+		}
+		r.Tools += len(tools)
+		cursor, _ := mcp.Text(mcp.Field(reply.Result(), "nextCursor"))
+		if cursor == "" {
+			return r, nil
+		}
+		params = mcp.WithField(nil, mcp.Quote(cursor), "cursor")
+	}
+	return r, fault.New(fault.Unreachable, "cannot list the tools of upstream %q: the list has more than %d pages", alias, maxTrialPages)
+}
+
+// explain records a rejection in r. It returns a copy of e with a hint that does not assume that
+// the upstream is stored.
+func (r *TrialResult) explain(e *fault.Error, timedOut, signed bool) error {
+	var target string
+	if rejected, ok := errors.AsType[*rejection](e); ok {
+		target = rejected.target
+		r.Status, r.NeedsLogin = rejected.status, rejected.status == http.StatusUnauthorized && rejected.challenge.Metadata != ""
+	}
+	hint, _, _ := strings.Cut(e.Hint, ": mcpraft upstreams set")
+	hint, _, _ = strings.Cut(hint, " with mcpraft upstreams show")
+	switch {
+	case timedOut:
+		return fault.New(fault.Timeout, "the server did not respond in time").WithHint("check the URL, and that this node can reach it")
+	case target != "":
+		hint = "if you trust the new address, use --url " + shell.Quote(target)
+	case !signed && (r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden && e.RetryAfter == 0):
+		hint = "provide a credential that the server accepts"
+	case hint == "", e.Kind == fault.OutcomeUnknown:
+		hint = "check that the URL is the server's MCP endpoint, and see the server's log"
+	}
+	return fault.New(e.Kind, "%s", e.Message).WithHint("%s", hint)
+}
