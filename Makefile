@@ -134,8 +134,8 @@ conformance: peers test-binary rerun ## run the official MCP conformance suite, 
 
 .PHONY: console
 console: browser test-binary rerun ## check the console's types and third-party modules, and test its pages in Chromium while nodes fail; needs npm
-	node test/console/check.mjs
-	node --test test/console/lib.test.mjs
+	node test/e2e/browser/scripts/check.mjs
+	node --test test/e2e/browser/scripts/lib.test.mjs
 	$(RERUN_TEST) -timeout 25m ./test/e2e/browser
 
 .PHONY: vet

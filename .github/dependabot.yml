@@ -9,7 +9,7 @@ updates:
         # These modules define stored data, so review them separately (docs/adr/0007-library-versions.md).
         exclude-patterns: ["*/raft*", "*/pebble*", "*/bbolt", "*/cbor*"]
   - package-ecosystem: npm
-    directories: [/test/console, /test/frameworks, /test/peers, /test/proof/setup, /test/proof/setup/agents, /test/signin]
+    directories: [/test/e2e/browser/scripts, /test/frameworks, /test/e2e/peers/programs, /test/proof/setup, /test/proof/setup/agents, /test/proof/signin/programs]
     schedule: {interval: monthly}
     groups:
       npm: {update-types: [minor, patch]}

@@ -1,6 +1,6 @@
 // What is recorded of the TypeScript SDK, version 1: node typescript1.mjs URL TOKEN
 import { createRequire } from "node:module";
-const require = createRequire(new URL("../peers/package.json", import.meta.url));
+const require = createRequire(new URL("../e2e/peers/programs/package.json", import.meta.url));
 const { Client } = await import(require.resolve("@modelcontextprotocol/sdk/client/index.js").replace("/cjs/", "/esm/"));
 const { StreamableHTTPClientTransport } = await import(require.resolve("@modelcontextprotocol/sdk/client/streamableHttp.js").replace("/cjs/", "/esm/"));
 

@@ -1,7 +1,7 @@
 // What is recorded of the TypeScript SDK, version 2: node typescript2.mjs URL TOKEN legacy|2026-07-28
 import { createRequire } from "node:module";
 import { pathToFileURL } from "node:url";
-const require = createRequire(new URL("../peers/package.json", import.meta.url));
+const require = createRequire(new URL("../e2e/peers/programs/package.json", import.meta.url));
 const { Client, StreamableHTTPClientTransport } = await import(pathToFileURL(require.resolve("@modelcontextprotocol/client")));
 
 const [url, token, era] = process.argv.slice(2);

@@ -41,7 +41,7 @@ var machines atomic.Int32
 // boot boots machines that know each other by their names.
 func boot(t *testing.T, names ...string) []*machine {
 	t.Helper()
-	return bootImage(t, "debian", "rpm,man-db,npm,bash-completion", "--bind-ro="+repository+"/test/peers/node_modules:/srv/node_modules", names...)
+	return bootImage(t, "debian", "rpm,man-db,npm,bash-completion", "--bind-ro="+repository+"/test/e2e/peers/programs/node_modules:/srv/node_modules", names...)
 }
 
 // bootImage is like boot, with the arguments of debianRoot and a mount option of systemd-nspawn.

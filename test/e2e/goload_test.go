@@ -50,7 +50,7 @@ func TestTheGoSDKSurvivesKills(t *testing.T) {
 // stepLimit is how long a client of the tests waits for an answer.
 const stepLimit = 15 * time.Second
 
-// A goLoad does with a client of the go-sdk what test/peers/load.mjs does with those
+// A goLoad does with a client of the go-sdk what test/e2e/peers/programs/load.mjs does with those
 // in TypeScript, and writes the same lines.
 type goLoad struct {
 	client *goclient.Session

@@ -34,21 +34,21 @@ dist-tools:
 	@dpkg -s $(DIST_TOOLS) >/dev/null 2>&1 || { apt-get update && apt-get install -y --no-install-recommends $(DIST_TOOLS); }
 
 .PHONY: peers
-peers: test/peers/node_modules/.package-lock.json test/peers/bin/everything-server ## install the official clients, servers and conformance suite for the tests; needs npm
+peers: test/e2e/peers/programs/node_modules/.package-lock.json test/e2e/peers/programs/bin/everything-server ## install the official clients, servers and conformance suite for the tests; needs npm
 
-test/peers/node_modules/.package-lock.json: test/peers/package-lock.json
+test/e2e/peers/programs/node_modules/.package-lock.json: test/e2e/peers/programs/package-lock.json
 	@command -v npm >/dev/null || { echo "make peers needs npm: install Node.js 20 or newer"; exit 1; }
-	npm --prefix test/peers ci --no-audit --no-fund --loglevel=error
+	npm --prefix test/e2e/peers/programs ci --no-audit --no-fund --loglevel=error
 	@touch $@
 
-test/peers/bin/everything-server: test/tools/peers.mod test/tools/peers.sum
+test/e2e/peers/programs/bin/everything-server: test/tools/peers.mod test/tools/peers.sum
 	$(GO) build -modfile=test/tools/peers.mod -o $@ github.com/modelcontextprotocol/go-sdk/conformance/everything-server
 	@touch $@
 
 .PHONY: framework-clients
 framework-clients: test/frameworks/node_modules/.package-lock.json test/frameworks/bin/mcpgo
 
-# The frameworks run with the Node.js of test/peers.
+# The frameworks run with the Node.js of test/e2e/peers/programs.
 test/frameworks/node_modules/.package-lock.json: test/frameworks/package-lock.json
 	@command -v npm >/dev/null || { echo "make frameworks needs npm: install Node.js 20 or newer"; exit 1; }
 	npm --prefix test/frameworks ci --ignore-scripts --loglevel=error
@@ -63,21 +63,21 @@ versitygw:
 	$(GO) tool -modfile=test/tools/s3.mod -n versitygw >/dev/null
 
 .PHONY: browser
-browser: test/console/node_modules/.package-lock.json test/console/types chromium
+browser: test/e2e/browser/scripts/node_modules/.package-lock.json test/e2e/browser/scripts/types chromium
 
 # The console stage generates files here. If it also created the directory, make check would see an
 # added file and not record the running stages as passed.
-test/console/types:
+test/e2e/browser/scripts/types:
 	@mkdir $@
 
-test/console/node_modules/.package-lock.json: test/console/package-lock.json
+test/e2e/browser/scripts/node_modules/.package-lock.json: test/e2e/browser/scripts/package-lock.json
 	@command -v npm >/dev/null || { echo "make console needs npm: install Node.js 20 or newer"; exit 1; }
-	npm --prefix test/console ci --no-audit --no-fund --loglevel=error
+	npm --prefix test/e2e/browser/scripts ci --no-audit --no-fund --loglevel=error
 	@touch $@
 
-test/signin/node_modules/.package-lock.json: test/signin/package-lock.json
+test/proof/signin/programs/node_modules/.package-lock.json: test/proof/signin/programs/package-lock.json
 	@command -v npm >/dev/null || { echo "make sign-in needs npm: install Node.js 20 or newer"; exit 1; }
-	npm --prefix test/signin ci --no-audit --no-fund --loglevel=error
+	npm --prefix test/proof/signin/programs ci --no-audit --no-fund --loglevel=error
 	@touch $@
 
 test/proof/setup/node_modules/.package-lock.json: test/proof/setup/package-lock.json

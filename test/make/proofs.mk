@@ -76,7 +76,7 @@ python-clients: bin/python/installed test-binary ## run Python clients and serve
 	PYTHON_SDK1=$(abspath bin/python/bin/python) $(PROCESS_TEST) -v -timeout 30m ./test/proof/python
 
 .PHONY: sign-in
-sign-in: peers browser bin/python/installed test/signin/node_modules/.package-lock.json test-binary ## test logins and sign-ins with third-party providers and clients; TIME=5m per phase of load; needs npm and micromamba
+sign-in: peers browser bin/python/installed test/proof/signin/programs/node_modules/.package-lock.json test-binary ## test logins and sign-ins with third-party providers and clients; TIME=5m per phase of load; needs npm and micromamba
 	SIGN_IN=1 SIGN_IN_TIME=$(or $(TIME),5m) HYDRA=$(HYDRA) ZITADEL=$$($(GO) tool -modfile=test/tools/zitadel.mod -n server) \
 	  PYTHON_SDK1=$(abspath bin/python/bin/python) SIGN_IN_PICTURES=$(abspath bin/pictures) \
 	  $(PROCESS_TEST) -v -timeout 1h ./test/proof/signin
@@ -101,7 +101,7 @@ bin/releases/$(LOWER_RELEASE)/mcpraft:
 	rm -r $(@D)/source
 
 .PHONY: portal-proof
-portal-proof: browser bin/vscode/installed test/signin/node_modules/.package-lock.json test-binary ## test the portal with Chromium, and the Registry API with VS Code; needs npm and micromamba
+portal-proof: browser bin/vscode/installed test/proof/signin/programs/node_modules/.package-lock.json test-binary ## test the portal with Chromium, and the Registry API with VS Code; needs npm and micromamba
 	SIGN_IN=1 VSCODE=$(abspath bin/vscode) SIGN_IN_PICTURES=$(abspath bin/pictures) $(PROCESS_TEST) -v ./test/proof/portal
 
 RUN_SCRIPT := $(PROCESS_TEST) -v -timeout 20m ./test/proof/console

@@ -1,4 +1,4 @@
-// An extension for test/console/vscode.mjs. It calls a tool as a chat does, and shows the result in the status bar.
+// An extension for test/e2e/browser/scripts/vscode.mjs. It calls a tool as a chat does, and shows the result in the status bar.
 const vscode = require("vscode");
 const { setTimeout: pause } = require("node:timers/promises");
 

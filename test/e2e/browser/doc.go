@@ -1,3 +1,3 @@
-// Package browser tests the console in Chromium. It needs the packages of test/console. make console
+// Package browser tests the console in Chromium. It needs the packages of test/e2e/browser/scripts. make console
 // runs it.
 package browser

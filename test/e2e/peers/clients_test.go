@@ -37,7 +37,7 @@ func TestClientsSurviveKills(t *testing.T) {
 	t.Logf("%d kills", kills)
 }
 
-// sdks are the official TypeScript clients, as test/peers/client.mjs names them:
+// sdks are the official TypeScript clients, as test/e2e/peers/programs/client.mjs names them:
 // version 1, and version 2 with sessions and with the newest revision that it is offered.
 var sdks = []string{"1", "legacy", "auto"}
 

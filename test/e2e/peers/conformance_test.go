@@ -138,7 +138,7 @@ func TestConformanceWithKills(t *testing.T) {
 // headers, the retries and the metadata of what server/upstreams/upstream sends.
 func TestConformanceOfTheUpstreamClient(t *testing.T) {
 	client := filepath.Join(t.TempDir(), "client")
-	procs.Build(t, client, "test/conformance/client")
+	procs.Build(t, client, "test/e2e/peers/conformanceclient")
 	for _, scenario := range []string{"http-standard-headers", "http-custom-headers", "http-invalid-tool-headers", "sse-retry", "request-metadata"} {
 		t.Run(scenario, func(t *testing.T) {
 			output, code := nodejs.Run(t, t.TempDir(), nil,

@@ -50,7 +50,7 @@ func TestOfficialTypeScriptClientsTalkToAnOfficialServer(t *testing.T) {
 	}
 }
 
-// officialSteps are those of test/peers/official.mjs.
+// officialSteps are those of test/e2e/peers/programs/official.mjs.
 var officialSteps = []string{
 	"tools", "call", "progress", "resource", "prompt", "completion", "session", "elicitation", "updated", "silent", "after", "delete",
 }

@@ -63,7 +63,7 @@ func (s *nameServer) serve() {
 	}
 }
 
-// counters is a cluster in front of replicas of test/peers/counter.mjs.
+// counters is a cluster in front of replicas of test/e2e/peers/programs/counter.mjs.
 type counters struct {
 	*clustertest.Cluster
 	dns      *nameServer

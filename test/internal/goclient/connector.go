@@ -64,7 +64,7 @@ func (call ToolCaller) Start(t *testing.T, tool string, arguments map[string]any
 // at a time.
 type Connector func(t *testing.T, url, token string) ToolCaller
 
-// SDKConnector returns a connector for the Go SDK. It responds to elicitations as test/peers/calls.mjs
+// SDKConnector returns a connector for the Go SDK. It responds to elicitations as test/e2e/peers/programs/calls.mjs
 // does.
 func SDKConnector(era string) Connector {
 	confirm := func(_ context.Context, r *mcp.ElicitRequest) (*mcp.ElicitResult, error) {

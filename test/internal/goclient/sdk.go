@@ -91,7 +91,7 @@ func CacheLevel(meta mcp.Meta) string {
 	return level
 }
 
-// A Call is a tool call. The scripts of test/peers and test/python read it as JSON.
+// A Call is a tool call. The scripts of test/e2e/peers/programs and test/proof/python/programs read it as JSON.
 type Call struct {
 	Tool      string `json:"tool"`
 	Arguments Object `json:"arguments"`

@@ -20,13 +20,13 @@ import (
 	"github.com/mcpraft/mcpraft/test/internal/procs"
 )
 
-// SignInFile returns the path of a file in test/signin, and skips the test unless make sign-in runs it.
+// SignInFile returns the path of a file in test/proof/signin/programs, and skips the test unless make sign-in runs it.
 func SignInFile(t *testing.T, parts ...string) string {
 	t.Helper()
 	if os.Getenv("SIGN_IN") == "" {
 		t.Skip("needs the programs that make sign-in installs")
 	}
-	return clustertest.RepoFile(append([]string{"test", "signin"}, parts...)...)
+	return clustertest.RepoFile(append([]string{"test/proof/signin/programs"}, parts...)...)
 }
 
 // WithOIDCProvider starts a cluster in front of oidc-provider, without dynamic registration.
@@ -127,10 +127,10 @@ func (u *User) RunSigningIn(t *testing.T, env []string, paste bool, args ...stri
 	return output.String()
 }
 
-// RunBrowserScript runs a script of test/console, whose first argument is the public URL.
+// RunBrowserScript runs a script of test/e2e/browser/scripts, whose first argument is the public URL.
 func (c *SignInCluster) RunBrowserScript(name string, args ...string) {
 	t := c.T
-	cmd := exec.CommandContext(t.Context(), nodejs.Binary(t), append([]string{SignInFile(t, "..", "console", name), c.URL}, args...)...)
+	cmd := exec.CommandContext(t.Context(), nodejs.Binary(t), append([]string{clustertest.RepoFile("test/e2e/browser/scripts", name), c.URL}, args...)...)
 	cmd.Env = append(CLIUser{c.UserWith("", ""), t.TempDir()}.Env(), "TMPDIR="+procs.Scratch, "SIGN_IN_PICTURES="+os.Getenv("SIGN_IN_PICTURES"))
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
 	if err := cmd.Run(); err != nil {

@@ -12,11 +12,11 @@ import (
 	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
-// InBrowser runs a script of test/console against three nodes of mcpraft dev with these flags, and
+// InBrowser runs a script of test/e2e/browser/scripts against three nodes of mcpraft dev with these flags, and
 // returns its output.
 func InBrowser(t *testing.T, script string, flags ...string) string {
 	t.Helper()
-	folder := clustertest.RepoFile("test", "console")
+	folder := clustertest.RepoFile("test/e2e/browser/scripts")
 	if _, err := os.Stat(filepath.Join(folder, "node_modules")); err != nil {
 		prereq.Missing(t, "run `make console`, which needs npm and Chromium")
 	}

@@ -12,13 +12,13 @@ import (
 	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
-// PeerFile returns the path of a file in test/peers, which make peers fills.
+// PeerFile returns the path of a file in test/e2e/peers/programs, which make peers fills.
 func PeerFile(t *testing.T, parts ...string) string {
 	t.Helper()
-	path := clustertest.RepoFile(append([]string{"test", "peers"}, parts...)...)
+	path := clustertest.RepoFile(append([]string{"test/e2e/peers/programs"}, parts...)...)
 	if _, err := os.Stat(path); err != nil {
 		skipUnlessInstalled(t)
-		t.Fatalf("cannot find a file of test/peers: %v; correct the path, or run make peers again", err)
+		t.Fatalf("cannot find a file of test/e2e/peers/programs: %v; correct the path, or run make peers again", err)
 	}
 	return path
 }
@@ -42,7 +42,7 @@ func Run(t *testing.T, dir string, env []string, args ...string) (output string,
 // Binary returns the pinned Node.js, or the machine's if the pinned version is not installed.
 func Binary(t *testing.T) string {
 	t.Helper()
-	found, err := filepath.Glob(clustertest.RepoFile("test/peers/node_modules/node-*/bin/node"))
+	found, err := filepath.Glob(clustertest.RepoFile("test/e2e/peers/programs/node_modules/node-*/bin/node"))
 	if err == nil && len(found) == 1 {
 		return found[0]
 	}
@@ -57,7 +57,7 @@ func Binary(t *testing.T) string {
 // skipUnlessInstalled ends the test if make peers has not run. After it has, a missing file is a defect.
 func skipUnlessInstalled(t *testing.T) {
 	t.Helper()
-	if _, err := os.Stat(clustertest.RepoFile("test/peers/node_modules")); err != nil {
+	if _, err := os.Stat(clustertest.RepoFile("test/e2e/peers/programs/node_modules")); err != nil {
 		prereq.Missing(t, "the JavaScript clients and servers are not installed: run make peers, which needs npm")
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/test/internal/procs"
 )
 
-// pythonLibraries are the clients in test/python/libraries.py. The client sdk2-auto negotiates the
+// pythonLibraries are the clients in test/proof/python/programs/libraries.py. The client sdk2-auto negotiates the
 // era, and the other two of that SDK insist on one.
 var pythonLibraries = []string{"sdk1", "sdk2-legacy", "sdk2-auto", "sdk2-modern", "fastmcp", "openai-agents"}
 
@@ -42,10 +42,10 @@ func python(t *testing.T, library string) string {
 	return path
 }
 
-// pythonFile returns the absolute path of a program in test/python.
+// pythonFile returns the absolute path of a program in test/proof/python/programs.
 func pythonFile(t *testing.T, name string) string {
 	t.Helper()
-	return clustertest.RepoFile("test", "python", name)
+	return clustertest.RepoFile("test/proof/python/programs", name)
 }
 
 // runPython runs a program to its end and returns its standard output.
@@ -61,7 +61,7 @@ func runPython(t *testing.T, library string, env []string, args ...string) strin
 	return strings.TrimSpace(string(out))
 }
 
-// startPythonServer starts test/python/server_LIBRARY.py and returns the process and its URL.
+// startPythonServer starts test/proof/python/programs/server_LIBRARY.py and returns the process and its URL.
 func startPythonServer(t *testing.T, library string) (*clustertest.Process, string) {
 	t.Helper()
 	addr := clustertest.FreeAddrs(t, 1)[0]
@@ -94,7 +94,7 @@ func gatewayEndpoints(b *fakes.Balancer, upstream string) []pythonEndpoint {
 	}
 }
 
-// A pythonClient is a running test/python/client.py.
+// A pythonClient is a running test/proof/python/programs/client.py.
 type pythonClient struct {
 	t      *testing.T
 	stdin  io.Writer

@@ -43,7 +43,7 @@ func TestLoginsAtTheOfficialOIDCProvider(t *testing.T) {
 	logintest.RefreshUnderFaults(t, watch, issuer, introspect("http://server:server@"+addr+"/token/introspection"), 50, signInTime(t))
 }
 
-// TestLoginsAtHydra needs HYDRA, the path of the program; see test/signin/README.md.
+// TestLoginsAtHydra needs HYDRA, the path of the program; see test/proof/signin/programs/README.md.
 func TestLoginsAtHydra(t *testing.T) {
 	program, addrs := os.Getenv("HYDRA"), clustertest.FreeAddrs(t, 2)
 	if program == "" {

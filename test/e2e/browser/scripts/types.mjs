@@ -4,7 +4,7 @@ import fs from 'node:fs';
 import openapi, { astToString } from 'openapi-typescript';
 
 const here = new URL('.', import.meta.url);
-const described = new URL('../../docs/api/openapi.yaml', here);
+const described = new URL('../../../../docs/api/openapi.yaml', here);
 const text = astToString(await openapi(described));
 const names = [...text.matchAll(/^        (\w+): /gm)].map((m) => m[1]);
 const schemas = text.slice(text.indexOf('    schemas: {'), text.indexOf('\n    responses: {'));

@@ -1,7 +1,7 @@
 // Tests the Usage page and the usage command with real calls on all nodes.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
-import { csv } from '../../server/admin/console/web/lib/csv.js';
+import { csv } from '../../../../server/admin/console/web/lib/csv.js';
 import { callTool, click, finish, inspect, loaded, mcpraft, open, ready, signIn, step } from './harness.mjs';
 
 const { token, nodes } = ready();

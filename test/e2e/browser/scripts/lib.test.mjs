@@ -1,14 +1,14 @@
 // Unit tests for the console's modules that do not need a browser.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { indent, lineOf, read } from '../../server/admin/console/web/lib/json.js';
-import { validate, Schema, InvalidInput } from '../../server/admin/console/web/lib/schema.js';
-import { hostLabel, interpret, nameFrom, programLabel } from '../../server/admin/console/web/lib/address.js';
-import { allowsTool, reachOf } from '../../server/admin/console/web/lib/reach.js';
-import { coverageOf, resourcesText, subjectsText } from '../../server/admin/console/web/lib/names.js';
-import { merge, mergeTerms, minutes, restartedNodes, timeSeries } from '../../server/admin/console/web/lib/samples.js';
-import { bytes, clientName, command, duration, issuers, latency, learnNames, number, plain, sentence, span, summary } from '../../server/admin/console/web/lib/format.js';
-import { lanes } from '../../server/admin/console/web/pages/backups-timeline.js';
+import { indent, lineOf, read } from '../../../../server/admin/console/web/lib/json.js';
+import { validate, Schema, InvalidInput } from '../../../../server/admin/console/web/lib/schema.js';
+import { hostLabel, interpret, nameFrom, programLabel } from '../../../../server/admin/console/web/lib/address.js';
+import { allowsTool, reachOf } from '../../../../server/admin/console/web/lib/reach.js';
+import { coverageOf, resourcesText, subjectsText } from '../../../../server/admin/console/web/lib/names.js';
+import { merge, mergeTerms, minutes, restartedNodes, timeSeries } from '../../../../server/admin/console/web/lib/samples.js';
+import { bytes, clientName, command, duration, issuers, latency, learnNames, number, plain, sentence, span, summary } from '../../../../server/admin/console/web/lib/format.js';
+import { lanes } from '../../../../server/admin/console/web/pages/backups-timeline.js';
 
 const violations = (value, schema) => validate(value, schema).map((m) => `${m.pointer} ${m.text}`);
 
@@ -122,7 +122,7 @@ test('sentence capitalizes text unless it starts with a name or a command', () =
 
 test('every polls only while the tab is visible', async (t) => {
 	const tab = (globalThis.document = Object.assign(new EventTarget(), { baseURI: 'http://node.test/console/', hidden: true }));
-	const { every } = await import('../../server/admin/console/web/lib/data.js');
+	const { every } = await import('../../../../server/admin/console/web/lib/data.js');
 	t.mock.timers.enable({ apis: ['setTimeout'] });
 	let calls = 0;
 	const after = async (seconds, change) => {
@@ -162,7 +162,7 @@ test('restartedNodes returns nodes whose history starts late', () => {
 
 test('raftSeries does not report sampling skew as lag', async () => {
 	globalThis.document ??= { baseURI: 'http://node.test/console/' };
-	const { commitRate, raftSeries } = await import('../../server/admin/console/web/pages/cluster-history.js');
+	const { commitRate, raftSeries } = await import('../../../../server/admin/console/web/pages/cluster-history.js');
 	const samples = (...indexes) => indexes.map((index, i) => ({ timestamp: at(5 * i), raft: { committed_index: index, applied_index: index } }));
 	const { lag } = raftSeries(new Map([['leader', samples(100, 200, 300)], ['skewed', samples(90, 190, 290)], ['behind', samples(10, 20, 30)]]), 5);
 	assert.deepEqual([lag('skewed'), lag('behind')], [[0, 0, 0], [0, 80, 170]]);

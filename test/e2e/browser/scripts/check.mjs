@@ -8,7 +8,7 @@ import './types.mjs';
 
 const here = import.meta.dirname;
 const require = createRequire(import.meta.url);
-const vendor = path.join(here, '../../server/admin/console/web/vendor');
+const vendor = path.join(here, '../../../../server/admin/console/web/vendor');
 let failed = false;
 const fail = (text) => {
 	failed = true;
