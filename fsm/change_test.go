@@ -22,7 +22,7 @@ func TestChangesAreToldWhenTheyCanBeSeen(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer v.Close()
-		if list[0].Noun == ChangedUpstream {
+		if list[0].Kind == ChangedUpstream {
 			if _, err := v.Upstream(7, list[0].Key); err != nil {
 				t.Errorf("told of %+v, but: %v", list[0], err)
 			}
@@ -71,7 +71,7 @@ func TestChangesAreToldWhenTheyCanBeSeen(t *testing.T) {
 	if err := m.Restore(bytes.NewReader(snapshotBytes(t, m)), Installed{}); err != nil {
 		t.Fatal(err)
 	}
-	if want := []Change{{Noun: ChangedAll}}; !slices.Equal(told, want) {
+	if want := []Change{{Kind: ChangedAll}}; !slices.Equal(told, want) {
 		t.Errorf("a restore told %+v, want %+v", told, want)
 	}
 }

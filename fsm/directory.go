@@ -229,7 +229,7 @@ func (t *tx) storeDirectoryGroup(g *record.DirectoryGroup) {
 	directories.put(t, nil, d)
 	directoryGroups.put(t, nil, g)
 	if old.DisplayName != g.DisplayName || old.ExternalID != g.ExternalID { // members report their own changes
-		t.changes = append(t.changes, Change{Noun: ChangedDirectoryGroup, Scope: t.scope, Key: g.Issuer + "\x00" + g.ID.String()})
+		t.changes = append(t.changes, Change{Kind: ChangedDirectoryGroup, Scope: t.scope, Key: g.Issuer + "\x00" + g.ID.String()})
 	}
 }
 

@@ -165,12 +165,12 @@ func TestMembersNotifyTheirUsersAndNotTheGroup(t *testing.T) {
 		command Command
 		want    Change
 	}{
-		{&AddDirectoryMembers{Group: group, Users: []record.ID{{1}}}, Change{Noun: ChangedDirectoryUser, Key: "corp\x00ann@x"}},
-		{&RemoveDirectoryGroup{group}, Change{Noun: ChangedDirectoryGroup, Key: "corp\x00" + group.ID.String()}},
+		{&AddDirectoryMembers{Group: group, Users: []record.ID{{1}}}, Change{Kind: ChangedDirectoryUser, Key: "corp\x00ann@x"}},
+		{&RemoveDirectoryGroup{group}, Change{Kind: ChangedDirectoryGroup, Key: "corp\x00" + group.ID.String()}},
 	} {
 		tx := NewDraft(v, testActor, 100).tx
 		tx.apply(c.command)
-		if got := slices.DeleteFunc(tx.changes, func(c Change) bool { return c.Noun == ChangedLog }); !slices.Equal(got, []Change{c.want}) {
+		if got := slices.DeleteFunc(tx.changes, func(c Change) bool { return c.Kind == ChangedLog }); !slices.Equal(got, []Change{c.want}) {
 			t.Errorf("%T reports %v", c.command, got)
 		}
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
-// A Newer is a version gate. It describes a part of a proposal that members at older cluster
+// A VersionGate is a version gate. It describes a part of a proposal that members at older cluster
 // versions cannot decode or would validate differently, such as a new field or a new value for a
 // field. An older member that received such a proposal would have to stop or diverge.
-type Newer struct {
+type VersionGate struct {
 	Since uint32 // first cluster version that supports it: the latest release's version plus one
 	What  string // subject for messages such as "... needs cluster version 2"
 	In    func(*Proposal) bool
@@ -70,9 +70,9 @@ const OmitResourceSince = 6
 // RemovedToolsSince is the cluster version from which a listing names the removed tools that rules match.
 const RemovedToolsSince = 7
 
-// Newers lists the version gates for additions to existing commands. A new command has its version
-// in kinds instead. Only tests that simulate a newer release modify Newers.
-var Newers = []Newer{
+// VersionGates lists the version gates for additions to existing commands. A new command has its version
+// in kinds instead. Only tests that simulate a newer release modify VersionGates.
+var VersionGates = []VersionGate{
 	{AuditSince, "a request that records its origin", func(p *Proposal) bool { return p.Origin != (record.Origin{}) }},
 	{2, "an API token with roles", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutToken)
@@ -318,7 +318,7 @@ func newestVersion() uint32 {
 	for _, row := range kinds {
 		version = max(version, row.since)
 	}
-	for _, n := range Newers {
+	for _, n := range VersionGates {
 		version = max(version, n.Since)
 	}
 	for _, k := range record.Kinds {
@@ -332,7 +332,7 @@ func newestVersion() uint32 {
 func Needs(p *Proposal) (version uint32, what string) {
 	row := &kinds[p.Command.kind()]
 	version, what = row.since, row.name
-	for _, n := range Newers {
+	for _, n := range VersionGates {
 		if n.Since > version && n.In(p) {
 			version, what = n.Since, n.What
 		}

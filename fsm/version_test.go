@@ -23,7 +23,7 @@ import (
 const released = 6
 
 // The file has every field that a proposal can carry, by the numbers of its encoding,
-// with the cluster version that it needs. A field that is forgotten in Newers would stop
+// with the cluster version that it needs. A field that is forgotten in VersionGates would stop
 // each node of the release before. `go test ./fsm -rewrite` adds what is new.
 func TestNewFieldsWaitForTheCluster(t *testing.T) {
 	const file = "testdata/fields.txt"
@@ -38,7 +38,7 @@ func TestNewFieldsWaitForTheCluster(t *testing.T) {
 			version, _ := Needs(p)
 			line := fmt.Sprintf("%s %d\n", key, version)
 			if now = append(now, line); version <= released && !slices.Contains(before, line) {
-				t.Errorf("%s is new, and members of cluster version %d cannot read it: add it to Newers in fsm/version.go, since %d", name, released, released+1)
+				t.Errorf("%s is new, and members of cluster version %d cannot read it: add it to VersionGates in fsm/version.go, since %d", name, released, released+1)
 			}
 		}
 	}
@@ -164,9 +164,9 @@ func eachField(v reflect.Value, key, name string, set func(key, name string)) {
 
 func TestNewestPartDecidesWhatAProposalNeeds(t *testing.T) {
 	row := &kinds[kindPutLabel]
-	defer func(since uint32, newers []Newer) { row.since, Newers = since, newers }(row.since, Newers)
+	defer func(since uint32, newers []VersionGate) { row.since, VersionGates = since, newers }(row.since, VersionGates)
 	row.since = 3
-	Newers = []Newer{
+	VersionGates = []VersionGate{
 		{2, "a label with a dot", func(p *Proposal) bool { c, ok := p.Command.(*PutLabel); return ok && strings.Contains(c.Name, ".") }},
 		{MaxVersion + 1, "a request id", func(p *Proposal) bool { return p.RequestID != "" }},
 	}

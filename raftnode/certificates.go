@@ -16,7 +16,7 @@ const certificateInterval = time.Minute
 func (n *Node) watchCertificates(ctx context.Context) {
 	var revoked signal
 	n.Watch(func(changes []fsm.Change) {
-		if slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Noun == fsm.ChangedRevokedNode || c.Noun == fsm.ChangedAll }) {
+		if slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Kind == fsm.ChangedRevokedNode || c.Kind == fsm.ChangedAll }) {
 			revoked.fire()
 		}
 	})

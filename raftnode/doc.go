@@ -1,12 +1,12 @@
 // Package raftnode implements one node of the cluster. It runs hashicorp/raft on the durable state
-// machine of package fsm and exposes proposals, reads and leader tasks (duties). Only this package
+// machine of package fsm and exposes proposals, reads and leader tasks. Only this package
 // and its subpackages import the Raft library.
 //
 //	n, err := raftnode.Start(ctx, raftnode.Config{…})
 //	err = n.Ready(ctx)
 //	receipt, err := n.Propose(ctx, raftnode.Request{Actor: who, Command: &fsm.RegisterEntry{…}})
 //	view, info, err := n.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
-//	n.Duty("archiver", func(ctx context.Context, term raftnode.Term) error { … })
+//	n.LeaderTask("archiver", func(ctx context.Context, term raftnode.Term) error { … })
 //	err = n.Close()
 //
 // # Guarantees

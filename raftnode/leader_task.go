@@ -13,14 +13,14 @@ import (
 // and the state machine then rejects the request with Fenced in any other term.
 type Term uint64
 
-// Duty registers a leader task. Each time this node becomes leader and its epoch has started, run
+// LeaderTask registers a leader task. Each time this node becomes leader and its epoch has started, run
 // is called in a new goroutine with a context that is canceled when the term ends. run must then
 // return promptly, because this node's next term waits for it.
 //
 // If run returns an error or panics during the term, it is restarted with increasing backoff. If it
-// returns nil, it is not called again in that term. Duty may be called at any time. name identifies
+// returns nil, it is not called again in that term. LeaderTask may be called at any time. name identifies
 // the task in logs.
-func (n *Node) Duty(name string, run func(ctx context.Context, term Term) error) {
+func (n *Node) LeaderTask(name string, run func(ctx context.Context, term Term) error) {
 	n.leaderTasks.add(leaderTask{name: name, run: run})
 }
 

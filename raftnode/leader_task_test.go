@@ -11,14 +11,14 @@ import (
 
 // Two nodes may do a duty for a moment, because the former leader has not heard
 // yet that it is one. What they propose in that moment is told apart by the term.
-func TestDutyMovesWithTheLeaderAndItsCommandsAreFenced(t *testing.T) {
+func TestLeaderTaskMovesWithTheLeaderAndItsCommandsAreFenced(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := form(t, nil)
 		defer c.closeAll()
 		var running atomic.Int32
 		terms := make(chan Term, 16)
 		for _, name := range three {
-			c.host(name).node.Duty("test", func(ctx context.Context, term Term) error {
+			c.host(name).node.LeaderTask("test", func(ctx context.Context, term Term) error {
 				running.Add(1)
 				defer running.Add(-1)
 				terms <- term
@@ -43,14 +43,14 @@ func TestDutyMovesWithTheLeaderAndItsCommandsAreFenced(t *testing.T) {
 	})
 }
 
-func TestFailedDutyIsTriedAgain(t *testing.T) {
+func TestFailedLeaderTaskIsTriedAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, nil)
 		defer c.closeAll()
 		h := c.host("n1")
 		h.start(1)
 		var runs atomic.Int32
-		h.node.Duty("fails twice", func(context.Context, Term) error {
+		h.node.LeaderTask("fails twice", func(context.Context, Term) error {
 			if runs.Add(1) < 3 {
 				return errTest
 			}

@@ -330,10 +330,10 @@ func (s *sealable) StoreLogs(logs []*raft.Log) error {
 
 // startLoops starts the background goroutines that run until Close.
 func (n *Node) startLoops() {
-	n.Duty("cluster", n.clusterTask)
-	n.Duty("promote", n.promoteTask)
-	n.Duty("digest", n.digestTask)
-	n.Duty("sweep", n.sweepTask)
+	n.LeaderTask("cluster", n.clusterTask)
+	n.LeaderTask("promote", n.promoteTask)
+	n.LeaderTask("digest", n.digestTask)
+	n.LeaderTask("sweep", n.sweepTask)
 
 	port, stopPort := context.WithCancel(context.Background())
 	n.stopPort, n.portDone = stopPort, make(chan struct{})

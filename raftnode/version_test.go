@@ -37,7 +37,7 @@ func TestNewClusterTakesNewCommandsAtOnce(t *testing.T) {
 func TestWhatIsNewWaitsForTheLastNodeToBeUpgraded(t *testing.T) {
 	bubble(t, func(t *testing.T) { // in a process of its own
 		fsm.MaxVersion = 2
-		fsm.Newers = []fsm.Newer{
+		fsm.VersionGates = []fsm.VersionGate{
 			{Since: 2, What: "PutLabel", In: func(p *fsm.Proposal) bool { _, ok := p.Command.(*fsm.PutLabel); return ok }},
 			{Since: 2, What: "transport sse", In: func(p *fsm.Proposal) bool {
 				c, ok := p.Command.(*fsm.PutUpstream)

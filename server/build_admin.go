@@ -28,9 +28,9 @@ func (s *Server) buildAdmin() (err error) {
 		return err
 	}
 	if directory != nil {
-		s.node.Duty("state directory", directory.Lead)
+		s.node.LeaderTask("state directory", directory.Lead)
 	}
-	s.node.Duty("settings", s.watchSettings)
+	s.node.LeaderTask("settings", s.watchSettings)
 	s.node.Handle(opOperation.ServedBy(s.executeOperation))
 	s.buildAdminPort()
 	return nil
@@ -55,14 +55,14 @@ func (s *Server) newAPI(directory admin.Directory) (*admin.API, error) {
 		TryUpstream:          s.upstreams.Try,
 		CheckSecret:          s.upstreams.CheckSecret,
 		Sources:              s.sources,
-		Custody:              s.custody,
+		KeyManager:           s.keyManager,
 		Sealer:               s.credentials,
 		Assertions:           s.c.Gateway.Assertions,
 		Connections:          s.accounts,
 		Backups:              s.archiver.Backups,
 		Archive:              s.archiver,
 		Upstreams:            s.upstreams,
-		Catalogue:            s.catalog,
+		Catalog:              s.catalog,
 		Access:               s.access,
 		Firewall:             s.firewall,
 		Proxies:              s.c.Gateway.Proxies,
@@ -71,7 +71,7 @@ func (s *Server) newAPI(directory admin.Directory) (*admin.API, error) {
 		Ended:                s.audit.Operation,
 		Sinks:                s.sinks.List,
 		Audit:                s.auditReader,
-		Numbers:              nodemetrics.NewReader(s.node, s.pulse),
+		Numbers:              nodemetrics.NewReader(s.node, s.nodeStats),
 		Cache:                s.cache,
 		Nodes:                nodes{s.node},
 		Sessions:             s.sessions,

@@ -87,7 +87,7 @@ func (s *dataPlane) buildSessions(self record.Principal) {
 
 func (s *dataPlane) buildDispatcher(upstreamRecords *upstreamcache.Cache) {
 	s.gate = &configgate.Gate{Source: s.node, Load: s.rules.Load}
-	s.door = dispatch.New(required(dispatch.Config{
+	s.dispatcher = dispatch.New(required(dispatch.Config{
 		Gate:         s.gate,
 		Upstreams:    s.upstreams,
 		Accounts:     s.upstreams,
@@ -98,7 +98,7 @@ func (s *dataPlane) buildDispatcher(upstreamRecords *upstreamcache.Cache) {
 		Hides: func(what record.PatternKind, alias, name string, raw []byte) bool {
 			return s.catalog.Now().Hides(what, alias, name, raw)
 		},
-		Edition: func() *catalog.Edition {
+		Snapshot: func() *catalog.Snapshot {
 			if s.node.ClusterVersion() < fsm.SubcausesSince { // the portal of an older node would reveal the cause
 				return nil
 			}
@@ -123,7 +123,7 @@ func (s *dataPlane) buildRouter(self record.Principal) {
 	g := s.c.Gateway
 	s.router = router.New(required(router.Config{
 		Sessions:     s.sessions,
-		Door:         s.door,
+		Dispatcher:   s.dispatcher,
 		Catalog:      s.catalog,
 		Access:       s.access,
 		Gate:         s.gate,
@@ -145,7 +145,7 @@ func (s *dataPlane) buildRouter(self record.Principal) {
 	expiry := session.NewExpiry(required(session.ExpiryConfig{
 		Replica: s.node, Actor: self, Metrics: s.sessionMetrics, Sealer: s.auth.Keys(), LetGo: s.releaseSession,
 	}))
-	s.node.Duty("session expiry", expiry.Run)
+	s.node.LeaderTask("session expiry", expiry.Run)
 }
 
 func (s *dataPlane) buildFrontend(budget frontend.Budget) (err error) {
@@ -215,7 +215,7 @@ func (n sessionNode) Read(ctx context.Context, o raftnode.ReadOptions) (*fsm.Vie
 // recheckCalls notifies the router if an upstream or an account may be gone.
 func (s *dataPlane) recheckCalls(changes []fsm.Change) {
 	for _, c := range changes {
-		switch c.Noun {
+		switch c.Kind {
 		case fsm.ChangedUpstream, fsm.ChangedCredential, fsm.ChangedConnection, fsm.ChangedAll:
 			s.router.Recheck()
 			return

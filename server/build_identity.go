@@ -68,7 +68,7 @@ func (s *dataPlane) buildSignIns(self record.Principal) {
 		Exchanged:     s.auditExchange,
 		LeaderChanged: s.node.LeaderChanged, Documents: outbound.NewPublicTransport().WithDial(s.c.Gateway.Dial), Registerer: s.registry, Logger: s.log,
 	}))
-	s.node.Duty("sign-ins", s.signIns.Purge)
+	s.node.LeaderTask("sign-ins", s.signIns.Purge)
 }
 
 // auditExchange records a request to redeem an ID-JAG. A failure has no user, so the limit on the events of
@@ -170,7 +170,7 @@ func (s *dataPlane) buildUsers(self record.Principal) {
 	}
 	s.users = users.New(required(users.Config{Replica: s.node, Actor: self, Claims: claims, Issuers: s.issuerIDs(), TokenWorks: s.tokenWorks, Alarms: s.node, Logger: s.log}))
 	s.node.Watch(s.users.Changed)
-	s.node.Duty("users", s.users.Purge)
+	s.node.LeaderTask("users", s.users.Purge)
 }
 
 // namesOf returns the names of a user and the user's client.

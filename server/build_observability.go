@@ -120,10 +120,10 @@ var opFlushUsage = peer.Op[struct{}, bool](peerop.FlushUsage)
 func (s *dataPlane) buildUsage(self record.Principal) {
 	s.usage = usage.New(required(usage.Config{
 		Replica: s.node, Actor: self, Dir: s.c.Node.Dir, Mode: s.audit.UsageMode, Logger: s.log,
-		Catalog: func() *catalog.Edition { return s.catalog.Now() },
+		Catalog: func() *catalog.Snapshot { return s.catalog.Now() },
 	}))
 	s.node.Watch(s.usage.Changed)
-	s.node.Duty("usage", s.usage.Maintain)
+	s.node.LeaderTask("usage", s.usage.Maintain)
 }
 
 // messageEnded counts and audits a message. Audit rules do not affect the count.
@@ -169,9 +169,9 @@ func (s *Server) serveOutcomes() func(ctx context.Context, node string, aliases 
 func (s *Server) resetOutcomes(changes []fsm.Change) {
 	var credentials []string
 	for _, c := range changes {
-		if c.Noun == fsm.ChangedUpstream {
+		if c.Kind == fsm.ChangedUpstream {
 			s.outcomes.Reset(c.Key)
-		} else if c.Noun == fsm.ChangedCredential {
+		} else if c.Kind == fsm.ChangedCredential {
 			credentials = append(credentials, c.Key)
 		}
 	}
@@ -195,8 +195,8 @@ func (s *Server) resetOutcomes(changes []fsm.Change) {
 
 // buildNodeMetrics creates the statistics and the metrics of the node itself.
 func (s *Server) buildNodeMetrics() {
-	s.pulse = nodestats.New(machine.New(s.c.Node.Dir).Read, s.app)
-	s.registry.MustRegister(nodemetrics.NewCollector(s.node, s.pulse.Machine, s.c.Node.Binary, s.started))
+	s.nodeStats = nodestats.New(machine.New(s.c.Node.Dir).Read, s.app)
+	s.registry.MustRegister(nodemetrics.NewCollector(s.node, s.nodeStats.Machine, s.c.Node.Binary, s.started))
 }
 
 // app returns this node's application statistics for a sample.
@@ -223,7 +223,7 @@ func (s *dataPlane) lists(upstream, tool string) bool {
 // deleteToolMetrics deletes the tool metrics of removed upstreams.
 func (s *Server) deleteToolMetrics(changes []fsm.Change) {
 	for _, c := range changes {
-		if c.Noun != fsm.ChangedUpstream {
+		if c.Kind != fsm.ChangedUpstream {
 			continue
 		}
 		view, _, err := s.node.Read(context.Background(), raftnode.ReadOptions{Mode: raftnode.Any})

@@ -33,7 +33,7 @@ func (s *Server) buildOperations(self record.Principal) {
 func (s *Server) buildSeeder(self record.Principal) {
 	if s.c.Seed != nil {
 		seedTask := &seed.Seeder{Node: s.node, Actor: self, Name: s.c.Node.Node, Process: s.node.Status().Process, Seeds: s.c.Seed.seeds()}
-		s.node.Duty("seed", seedTask.Run)
+		s.node.LeaderTask("seed", seedTask.Run)
 	}
 }
 
@@ -52,7 +52,7 @@ func (s *Server) buildArchive(self record.Principal) {
 		Keys:    s.auth.Keys(),
 
 		TestRing:  s.auth.Keys().TestRing,
-		ProbeKeys: func(ctx context.Context) bool { return s.custody.ProbeKeys(ctx) }, // custody is built later
+		ProbeKeys: func(ctx context.Context) bool { return s.keyManager.ProbeKeys(ctx) }, // the key manager is built later
 	}, "Options"))
 	s.archiver = archive.NewArchiver(backups, required(archive.ArchiverConfig{
 		Log: s.node, Peers: s.node, Alarms: s.node,
@@ -60,17 +60,17 @@ func (s *Server) buildArchive(self record.Principal) {
 	}))
 	s.registry.MustRegister(s.archiver)
 	if s.c.Backup.Store != nil {
-		s.node.Duty("backup", s.archiver.BackUp)
+		s.node.LeaderTask("backup", s.archiver.BackUp)
 		s.node.Watch(s.archiver.Changed)
-		s.node.Duty("verify", s.archiver.Check)
-		s.node.Duty("prune", s.archiver.Retain)
-		s.node.Duty("watch", s.archiver.Watch)
+		s.node.LeaderTask("verify", s.archiver.Check)
+		s.node.LeaderTask("prune", s.archiver.Retain)
+		s.node.LeaderTask("watch", s.archiver.Watch)
 	}
 	if !s.c.Backup.PITR.Enabled {
 		return
 	}
-	s.node.Duty("archive", s.archiver.Run)
-	s.node.Duty("base", s.archiver.Rebase)
+	s.node.LeaderTask("archive", s.archiver.Run)
+	s.node.LeaderTask("base", s.archiver.Rebase)
 }
 
 // buildKeyManager creates this node's key manager. It then registers the leader task that maintains
@@ -89,14 +89,14 @@ func (s *Server) buildKeyManager() {
 	if s.c.Backup.Store != nil {
 		c.Backups = s.archiver.Backups
 	}
-	s.custody = keymanager.New(c)
-	s.node.Duty("key ring", s.auth.Rotation().Run)
+	s.keyManager = keymanager.New(c)
+	s.node.LeaderTask("key ring", s.auth.Rotation().Run)
 }
 
-func (s *Server) rootKeys(ctx context.Context) []auth.Member { return s.custody.Members(ctx) }
+func (s *Server) rootKeys(ctx context.Context) []auth.Member { return s.keyManager.Members(ctx) }
 
 func (s *Server) tryKeyRing(ctx context.Context, head []byte, uncached bool) []auth.TrialResult {
-	return s.custody.Trial(ctx, head, uncached)
+	return s.keyManager.Trial(ctx, head, uncached)
 }
 
 // buildStateDirectory returns this node's state directory, or nil if it has none. The leader task

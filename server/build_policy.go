@@ -92,7 +92,7 @@ func (s *dataPlane) buildGuardrails(self record.Principal) {
 		InSkill:   func(alias, uri string) bool { return s.catalog.Now().InSkill(alias, uri) },
 		Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,
 	}))
-	s.node.Duty("taints", s.guardrails.PurgeTaints)
+	s.node.LeaderTask("taints", s.guardrails.PurgeTaints)
 	s.node.Handle(opGuardrailCounts.ServedBy(func(ctx context.Context, _ peer.From, _ struct{}) ([]adminapi.GuardrailCounts, error) {
 		return s.guardrails.Counts(ctx)
 	}))
@@ -101,8 +101,8 @@ func (s *dataPlane) buildGuardrails(self record.Principal) {
 		Replica: s.node, Keys: s.auth.Keys(), Actor: self, Link: s.approvalLink, Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,
 	}))
 	s.node.Watch(s.approvals.Changed)
-	s.node.Duty("approvals", s.approvals.Purge)
-	s.node.Duty("approval notifications", s.approvals.Announce)
+	s.node.LeaderTask("approvals", s.approvals.Purge)
+	s.node.LeaderTask("approval notifications", s.approvals.Announce)
 }
 
 // guardrailCounts returns the guardrail counters of a node.

@@ -117,13 +117,13 @@ func (s *dataPlane) buildCredentials(self record.Principal) {
 		Logger:     s.log,
 	}))
 	s.node.Watch(s.credentials.Changed)
-	s.node.Duty("credentials", s.credentials.Reseal)
+	s.node.LeaderTask("credentials", s.credentials.Reseal)
 }
 
 // renewCertificates makes upstreams reconnect after their client certificate is replaced.
 func (s *dataPlane) renewCertificates(changes []fsm.Change) {
 	for _, c := range changes {
-		switch c.Noun {
+		switch c.Kind {
 		case fsm.ChangedCredential:
 			s.upstreams.CredentialChanged(c.Key)
 		case fsm.ChangedAll:
@@ -166,7 +166,7 @@ func (s *dataPlane) buildAccounts(self record.Principal) {
 		Outcome:    s.outcomes.Account,
 	}))
 	s.node.Watch(s.accounts.Changed)
-	s.node.Duty("connections", s.accounts.Maintain)
+	s.node.LeaderTask("connections", s.accounts.Maintain)
 }
 
 // upstreamAccounts adapts the manager to the interface of package upstream.
@@ -184,7 +184,7 @@ func (s *dataPlane) buildSources(self record.Principal) {
 		Alarms: s.node, Registerer: s.registry,
 	}))
 	s.node.Watch(s.sources.Changed)
-	s.node.Duty("update checks", s.sources.Monitor)
+	s.node.LeaderTask("update checks", s.sources.Monitor)
 }
 
 // buildListings creates the index behind the Registry API and the portal.
@@ -233,7 +233,7 @@ func (s *dataPlane) buildCatalog(self record.Principal) {
 	s.registry.MustRegister(s.catalog.Collector())
 	watchers := catalog.NewWatchers(required(catalog.WatchersConfig{
 		Replica:   s.node,
-		Upstreams: s.door.Catalogue(),
+		Upstreams: s.dispatcher.Catalog(),
 		Actor:     self,
 		Mark:      s.mark,
 		Now:       func() *catalog.View { return s.catalog.Now().All },
@@ -244,7 +244,7 @@ func (s *dataPlane) buildCatalog(self record.Principal) {
 	s.changeForwarder = catalogrelay.NewForwarder(s.node, watchers, s.log) // first, because the leader task can start immediately
 	s.refreshUpstream = catalogrelay.NewRefresher(s.node, watchers)
 	s.node.Watch(watchers.Changed)
-	s.node.Duty("catalogue", func(ctx context.Context, term raftnode.Term) error {
+	s.node.LeaderTask("catalogue", func(ctx context.Context, term raftnode.Term) error {
 		// Without the keys, the listing of an upstream with a credential would be recorded as failed.
 		waiting, cancel := context.WithTimeout(ctx, keysWait)
 		_ = s.auth.Keys().Ready(waiting) // other upstreams are listed even if the keys never load

@@ -93,15 +93,15 @@ type dataPlane struct {
 	lastSeen        *lastseen.Store
 	outcomes        *problems.Tracker
 	rules           *reload.Table
-	gate            *configgate.Gate // holds back messages while a new configuration is loaded
-	door            *dispatch.Door   // dispatcher to the upstreams
+	gate            *configgate.Gate     // holds back messages while a new configuration is loaded
+	dispatcher      *dispatch.Dispatcher // dispatcher to the upstreams
 	cache           *cache.Cache
 	catalog         *catalog.Catalog
 	largeCalls      *largecall.Calls
 	changeForwarder *catalogrelay.Forwarder
 	refreshUpstream func(ctx context.Context, alias string) (failure string, err error)
 	router          *router.Router
-	front           *frontend.Front
+	front           *frontend.Frontend
 	tracer          *trace.Tracer // nil if tracing is off
 	clients         []*port.Port  // MCP ports: HTTP and, if enabled, TCP
 

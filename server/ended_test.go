@@ -50,7 +50,7 @@ func startHolding(t *testing.T) (p *instance, ended chan string) {
 	await(t, "the cluster version", func() bool { return p.server.node.ClusterVersion() >= fsm.SkillsSince })
 	put := &adminapi.PutUpstreamRequest{Alias: "holds", UpstreamSpec: adminapi.UpstreamSpec{Transport: "http", URL: s.URL + "/mcp"}}
 	listed := make(chan struct{})
-	p.server.catalog.Watch(func(before, now *catalog.Edition) {
+	p.server.catalog.Watch(func(before, now *catalog.Snapshot) {
 		if len(before.All.Items(catalog.Tool)) == 0 && len(now.All.Items(catalog.Tool)) == 1 {
 			close(listed)
 		}

@@ -31,7 +31,7 @@ func (s *Server) Status() adminapi.Status {
 		Alarms:      membership.AlarmTexts(node.Alarms),
 		DiskWarning: s.node.DiskWarning(),
 		Attention:   slices.Concat(s.scim.Problems(node.Node), s.auth.Problems(node.Node), s.secrets.Problems(node.Node)),
-		Protection:  s.custody.Protection(),
+		Protection:  s.keyManager.Protection(),
 		OwnSessions: s.sessions.Own(),
 		Messages:    s.front.RecentMessages(),
 	}

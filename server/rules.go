@@ -28,7 +28,7 @@ func (s *dataPlane) ruleSets() []*reload.Rules {
 		Name: "limits", Supervisor: "auth", Kinds: []string{record.KindLimit},
 		Load: s.limits.Load, Run: s.limits.Run, // limit.New watches the node
 	}, {
-		Name: "guardrails", Supervisor: "auth", Kinds: []string{record.GuardrailKind.Name}, Changes: []fsm.Noun{fsm.ChangedObject},
+		Name: "guardrails", Supervisor: "auth", Kinds: []string{record.GuardrailKind.Name}, Changes: []fsm.ChangeKind{fsm.ChangedObject},
 		Load:    func(ctx context.Context) error { return s.guardrails.Load(ctx, s.router.SchemasChanged) },
 		Changed: s.guardrails.Changed,
 	}, {

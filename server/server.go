@@ -36,14 +36,14 @@ type Server struct {
 
 	node         *raftnode.Node // dataPlane.node, with its other methods
 	started      time.Time
-	custody      *keymanager.Custody // key manager
+	keyManager   *keymanager.Manager // key manager
 	archiver     *archive.Archiver
 	sinks        *auditsink.Sinks // audit log sinks
 	auditReader  *audit.Reader
 	membership   *membership.Membership
 	restartLocks *restartlock.Watcher
 	certificates *certificates.Monitor
-	pulse        *nodestats.Pulse
+	nodeStats    *nodestats.Recorder
 	commits      nodestats.Latency // Raft commit latency since the last sample
 	api          *admin.API
 	tree         *supervise.Supervisor

@@ -214,7 +214,7 @@ func TestAPanicEndsNoMoreThanItsPart(t *testing.T) {
 	broken.Store(true)
 	lives := make(chan int, 2)
 	life := 0
-	p.server.node.Duty("clumsy", func(context.Context, raftnode.Term) error {
+	p.server.node.LeaderTask("clumsy", func(context.Context, raftnode.Term) error {
 		life++
 		lives <- life
 		if life == 1 {

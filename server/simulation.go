@@ -36,7 +36,7 @@ func Simulate(ctx context.Context, c Config, replica raftnode.Replica, identify 
 	if err := s.plane.buildDataPlane(ctx, node); err != nil {
 		return nil, err
 	}
-	node.Duty("key ring", s.plane.auth.Rotation().Run)
+	node.LeaderTask("key ring", s.plane.auth.Rotation().Run)
 	return s, nil
 }
 

@@ -16,7 +16,7 @@ import (
 
 // supervision builds the supervision tree. The parts of core hold views of the same state and
 // restart together; the others restart independently. Leader-only work runs as leader tasks
-// (raftnode.Node.Duty), whose failures the node contains in the same way.
+// (raftnode.Node.LeaderTask), whose failures the node contains in the same way.
 func (s *Server) supervision() *supervise.Supervisor {
 	t := s.superviseDataPlane()
 	t.registry.Add("commands", func(ctx context.Context) error { return s.commands.Watch(ctx, s.node.Announce) }, supervise.Permanent)
@@ -29,7 +29,7 @@ func (s *Server) supervision() *supervise.Supervisor {
 		t.observability.Add("traces", s.tracer.Run, supervise.Permanent)
 	}
 	t.validation.Add("scrub", s.node.Scrub, supervise.Permanent)
-	t.validation.Add("custody of keys", s.custody.Run, supervise.Permanent)
+	t.validation.Add("custody of keys", s.keyManager.Run, supervise.Permanent)
 	t.transport.Add("admin", s.admin.Serve, supervise.Permanent)
 	s.superviseClients(t.transport)
 	return t.root
@@ -117,7 +117,7 @@ func (s *Server) watchReadiness(ctx context.Context) error {
 	defer tick.Stop()
 	ready, told := false, ""
 	for wait.For(ctx, tick.C) == nil {
-		s.pulse.Take(time.Now()) // reuse this tick, so that idle nodes wake as rarely as possible
+		s.nodeStats.Take(time.Now()) // reuse this tick, so that idle nodes wake as rarely as possible
 		err := s.ready()
 		if s.c.Condition != nil && !s.draining.Load() {
 			if now := s.statusLine(err); now != told {

@@ -71,7 +71,7 @@ func (c *Credential) ConnectionOf(user Principal) (key ConnectionKey, ok bool) {
 	switch {
 	case !c.Login.Personal:
 		return ConnectionKey{Credential: c.Name}, true
-	case user == Catalogue:
+	case user == Catalog:
 		user = c.Login.Catalog
 	}
 	if c.Kind == CredentialExchange {

@@ -130,10 +130,10 @@ func parseSlot(name, prefix string) (alias, slot string, ok bool) {
 // SharedSlot reports whether all callers share the child in slot.
 func SharedSlot(slot string) bool { return slot != "" && slot[0] >= '0' && slot[0] <= '9' }
 
-// Catalogue is the principal that the catalog uses to list upstreams. It does not depend on which
+// Catalog is the principal that the catalog uses to list upstreams. It does not depend on which
 // node is the leader, so the catalog always uses the same child of an upstream. Its subject is not
 // a valid node or upstream name.
-var Catalogue = Principal{Issuer: NodeIssuer, Subject: "(catalogue)"}
+var Catalog = Principal{Issuer: NodeIssuer, Subject: "(catalogue)"}
 
 // OwnerOf returns the hash that identifies p in slot names.
 func OwnerOf(p Principal) string {

@@ -53,7 +53,7 @@ type Config struct {
 	Backups       Backups
 	Archive       Archive
 	Upstreams     Upstreams
-	Catalogue     Catalogue
+	Catalog       Catalog
 	Access        *access.Access // the access rules
 	Firewall      *firewall.Firewall
 	Proxies       auth.Proxies // proxies trusted to report the client's address
@@ -72,7 +72,7 @@ type Config struct {
 	AwaitsRestore func() error                                                             // see raftnode.Node.AwaitsRestore; can be nil
 	MCP           http.Handler                                                             // serves the console's MCP requests like the MCP listener, but without checking their source
 	Ended         func(*audit.Operation)                                                   // if not nil, called after each operation that was not already audited as a change
-	Custody       Custody                                                                  // the key manager; if nil, key operations are unsupported
+	KeyManager    KeyManager                                                               // the key manager; if nil, key operations are unsupported
 	Sinks         func(context.Context) ([]adminapi.AuditSink, error)                      // lists the audit sinks; nil means no sinks
 	Audit         *audit.Reader                                                            // reads the audit log
 	Issuers       map[string]string                                                        // IDs of the trusted issuers, by configured name
@@ -180,8 +180,8 @@ type (
 	Sealer interface{ upstreams.Sealer }
 	// Upstreams reports the state of the nodes' upstream connections and processes.
 	Upstreams interface{ upstreams.Upstreams }
-	// A Catalogue provides the merged lists of all upstreams.
-	Catalogue interface{ lookup.Catalog }
+	// A Catalog provides the merged lists of all upstreams.
+	Catalog interface{ lookup.Catalog }
 	// Sessions reaches the sessions of every backend.
 	Sessions interface{ sessions.Sessions }
 	// Cache reaches the response cache of any node.
@@ -192,8 +192,8 @@ type (
 	Backups interface{ backups.Backups }
 	// Archive is the log archive in this node's destination.
 	Archive interface{ backups.Archive }
-	// Custody is the key manager.
-	Custody interface{ backups.Custody }
+	// KeyManager is the key manager.
+	KeyManager interface{ backups.KeyManager }
 	// Keys provides the keyed functions of the cluster's key ring, as auth.KeyRing does.
 	Keys interface{ objects.Keys }
 	// A Directory provides this node's copy of the state directory.

@@ -50,7 +50,7 @@ func (a *API) addTopics() {
 	c := &a.c
 	a.routes = make(operation.Routes)
 	names := &lookup.Names{
-		Catalog: c.Catalogue, Issuers: c.Issuers, OpenIssuers: c.OpenIssuers, Standing: c.Standing, Binder: c.Binder, Audit: c.Audit, Flush: c.FlushUsers,
+		Catalog: c.Catalog, Issuers: c.Issuers, OpenIssuers: c.OpenIssuers, Standing: c.Standing, Binder: c.Binder, Audit: c.Audit, Flush: c.FlushUsers,
 	}
 	eventAPI := &events.Handlers{Names: names, Reader: c.Audit, Sinks: c.Sinks}
 	sessionAPI := &sessions.Handlers{
@@ -82,7 +82,7 @@ func (a *API) addTopics() {
 	}
 	a.apply.AllKinds = a.collect(
 		eventAPI, sessionAPI, toolAPI, a.upstreams, a.roles, a.people, a.cluster, a.apply,
-		&backups.Handlers{Custody: c.Custody, Credentials: c.Credentials, RevokeKeys: c.RevokeKeys, Backups: c.Backups, Archive: c.Archive},
+		&backups.Handlers{KeyManager: c.KeyManager, Credentials: c.Credentials, RevokeKeys: c.RevokeKeys, Backups: c.Backups, Archive: c.Archive},
 		&limits.Handlers{Names: names, Limits: c.Limits, Firewall: c.Firewall},
 		&guardrails.Handlers{Names: names, Roles: a.roles, Guardrails: c.Guardrails, GuardrailCounts: c.GuardrailCounts},
 		&kinds.Handlers{Names: names, Keys: c.Keys, HasConsoleURL: c.HasConsoleURL, RegistryNamespace: c.RegistryNamespace},

@@ -12,17 +12,17 @@ import (
 // senders lists, for each method that leads to an upstream, every use in the router, the dispatcher
 // and the upstream client.
 var senders = map[string][]string{
-	"(*door.Door).Send":        {"run"},
-	"(*door.Door).Call":        {"Request", "listedTool", "setLogLevel"}, // the gateway's own requests
-	"(*door.Door).Resume":      {"resumeStream"},
-	"(*door.Door).ResumeTask":  {"continueFrom"},
-	"(*door.round).run":        {"sendRound"},
-	"(*door.round).transmit":   {"run"},
-	"(*door.Door).fetch":       {"transmit"},
-	"(*door.Door).send":        {"fetch", "fetch", "fetchWatched"},
-	"(door.deliverer).Deliver": {"send", "send"},
-	"(door.Upstreams).Call":    {"Deliver", "follow"},
-	"(*door.Target).SetDriver": {"run"},
+	"(*dispatch.Dispatcher).Send":       {"run"},
+	"(*dispatch.Dispatcher).Call":       {"Request", "listedTool", "setLogLevel"}, // the gateway's own requests
+	"(*dispatch.Dispatcher).Resume":     {"resumeStream"},
+	"(*dispatch.Dispatcher).ResumeTask": {"continueFrom"},
+	"(*dispatch.round).run":             {"sendRound"},
+	"(*dispatch.round).transmit":        {"run"},
+	"(*dispatch.Dispatcher).fetch":      {"transmit"},
+	"(*dispatch.Dispatcher).send":       {"fetch", "fetch", "fetchWatched"},
+	"(dispatch.deliverer).Deliver":      {"send", "send"},
+	"(dispatch.Upstreams).Call":         {"Deliver", "follow"},
+	"(*dispatch.Target).SetDriver":      {"run"},
 
 	"(*upstream.upstream).callLocal":      {"callHeld", "callInstance", "deliver", "deliverForwarded"},
 	"(*upstream.upstream).callRouted":     {"callInstance", "deliver", "deliver"},

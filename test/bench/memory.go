@@ -82,7 +82,7 @@ func benchIdleStreams(ctx context.Context, o options) error {
 	return nil
 }
 
-// benchMemoryCatalogue: what a hundred upstreams of a hundred tools each cost a node,
+// benchMemoryCatalog: what a hundred upstreams of a hundred tools each cost a node,
 // once all are listed.
 func benchMemoryCatalogue(ctx context.Context, o options) error {
 	const upstreams, tools = 100, 100

@@ -201,7 +201,7 @@ func (l *life) run(name string, failf func(string, ...any)) {
 	// The model knows of no suspension that no client asked for: server/calls/session has
 	// the stories of those.
 	expiry := session.NewExpiry(session.ExpiryConfig{Replica: l.node, Actor: actor, IdleAfter: record.MaxSessionTTL})
-	l.node.Duty("expiry", expiry.Run)
+	l.node.LeaderTask("expiry", expiry.Run)
 	l.activity = session.NewActivity(session.ActivityConfig{Replica: l.node, Actor: actor})
 	ctx, stop := context.WithCancel(context.Background())
 	l.stop = stop

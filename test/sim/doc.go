@@ -1,5 +1,5 @@
 // Package sim has tests only: whole clusters in virtual time. Three or five
-// unmodified nodes (raft and its transport, TLS, Pebble, duties) run in one
+// unmodified nodes (raft and its transport, TLS, Pebble, leader tasks) run in one
 // testing/synctest bubble, over a network and disks in memory, while clients
 // work on all of them and a nemesis takes them apart.
 //

@@ -13,20 +13,20 @@ import (
 // nameAt returns the name of an upstream's tool or prompt at a virtual server, or "" if the user's list
 // there lacks it.
 func (v *visit) nameAt(virtual, kind, upstream, name string) string {
-	edition, _ := v.c.Catalog.Current(v.r.Context()) // without it, no name is shown
-	if edition == nil {
+	snapshot, _ := v.c.Catalog.Current(v.r.Context()) // without it, no name is shown
+	if snapshot == nil {
 		return ""
 	}
-	whole, ok := edition.Virtual(virtual)
+	whole, ok := snapshot.Virtual(virtual)
 	if !ok {
 		return ""
 	}
-	items, sight := whole.Items(catalog.Tool), dispatch.SightOf(v.c.Access.Now(), &v.caller, virtual)
+	items, visibility := whole.Items(catalog.Tool), dispatch.VisibilityOf(v.c.Access.Now(), &v.caller, virtual)
 	if kind == string(record.PatternPrompt) {
 		items = whole.Items(catalog.Prompt)
 	}
 	for _, item := range items {
-		if item.Alias == upstream && item.Name == name && sight.Sees(item) {
+		if item.Alias == upstream && item.Name == name && visibility.Sees(item) {
 			return item.Public
 		}
 	}
@@ -35,7 +35,7 @@ func (v *visit) nameAt(virtual, kind, upstream, name string) string {
 
 // toolName returns the name of an upstream's tool, for a record that does not have the endpoint of its call.
 func (v *visit) toolName(view *fsm.View, upstream, name string) string {
-	if dispatch.SightOf(v.c.Access.Now(), &v.caller, "").Reaches(upstream) {
+	if dispatch.VisibilityOf(v.c.Access.Now(), &v.caller, "").Reaches(upstream) {
 		return upstream + record.NameSeparator + name
 	}
 	for virtual, err := range view.Virtuals(0, "") {

@@ -28,7 +28,7 @@ type reach struct {
 
 	caller   *exchange.Caller
 	rules    *access.Policy
-	catalog  *catalog.Edition
+	catalog  *catalog.Snapshot
 	expiries access.Expiries
 	accounts map[string]server // by the alias of each enabled upstream that needs the user's account
 }
@@ -53,13 +53,13 @@ func (v *visit) reach() (*reach, error) {
 }
 
 func (r *reach) addUpstreams() {
-	sight := dispatch.SightOf(r.rules, r.caller, "")
+	visibility := dispatch.VisibilityOf(r.rules, r.caller, "")
 	for alias := range r.accounts { // such an upstream may list nothing without an account
-		if sight.Reaches(alias) {
+		if visibility.Reaches(alias) {
 			r.add(alias, "", &usable{upstreams: []string{alias}})
 		}
 	}
-	for listed := range r.catalog.Shown.Only(sight).Slices() {
+	for listed := range r.catalog.Shown.Only(visibility).Slices() {
 		if !listed.Empty() {
 			tools := toolNames(listed.Items(catalog.Tool), func(i *catalog.Item) string { return i.Name })
 			r.add(listed.Alias, "", &usable{tools: tools, upstreams: []string{listed.Alias}})
@@ -77,17 +77,17 @@ func (r *reach) addVirtuals(view *fsm.View) error {
 		if !ok {
 			continue
 		}
-		sight := dispatch.SightOf(r.rules, r.caller, virtual.Name)
-		r.idle[virtual.Name] = whole.Empty() && reachesAny(sight, &virtual)
-		seen := whole.Only(sight)
+		visibility := dispatch.VisibilityOf(r.rules, r.caller, virtual.Name)
+		r.idle[virtual.Name] = whole.Empty() && reachesAny(visibility, &virtual)
+		seen := whole.Only(visibility)
 		u := &usable{title: virtual.Title, tools: toolNames(seen.Items(catalog.Tool), func(i *catalog.Item) string { return i.Public })}
 		for listed := range seen.Slices() {
 			if !listed.Empty() {
 				u.upstreams = append(u.upstreams, listed.Alias)
 			}
 		}
-		if sight.Reaches("") { // a narrower role might not match any item of this virtual server
-			u.upstreams = append(u.upstreams, r.awaitingAccount(sight, &virtual)...)
+		if visibility.Reaches("") { // a narrower role might not match any item of this virtual server
+			u.upstreams = append(u.upstreams, r.awaitingAccount(visibility, &virtual)...)
 		}
 		if len(u.upstreams) > 0 {
 			r.add(virtual.Name, virtual.Name, u)
@@ -96,18 +96,18 @@ func (r *reach) addVirtuals(view *fsm.View) error {
 	return nil
 }
 
-// reachesAny reports whether sight includes an upstream that an item of virtual names.
-func reachesAny(sight dispatch.Sight, virtual *record.Virtual) bool {
+// reachesAny reports whether visibility includes an upstream that an item of virtual names.
+func reachesAny(visibility dispatch.Visibility, virtual *record.Virtual) bool {
 	return slices.ContainsFunc(virtual.Items, func(item record.VirtualItem) bool {
 		of, err := record.ParsePattern(item.Of)
-		return err == nil && sight.Reaches(of.Server)
+		return err == nil && visibility.Reaches(of.Server)
 	})
 }
 
 // awaitingAccount returns the upstreams of virtual that need the user's account and list nothing yet.
-func (r *reach) awaitingAccount(sight dispatch.Sight, virtual *record.Virtual) (aliases []string) {
+func (r *reach) awaitingAccount(visibility dispatch.Visibility, virtual *record.Virtual) (aliases []string) {
 	for alias := range r.accounts {
-		if r.listsNothing(alias) && dispatch.Includes(virtual, alias) && sight.Reaches(alias) {
+		if r.listsNothing(alias) && dispatch.Includes(virtual, alias) && visibility.Reaches(alias) {
 			aliases = append(aliases, alias)
 		}
 	}
@@ -140,13 +140,13 @@ func (r *reach) unavailable(name string) bool {
 	if virtual, ok := r.catalog.Virtual(name); ok && !virtual.Empty() {
 		return false
 	}
-	return r.idle[name] || r.listsNothing(name) && dispatch.SightOf(r.rules, r.caller, "").Reaches(name)
+	return r.idle[name] || r.listsNothing(name) && dispatch.VisibilityOf(r.rules, r.caller, "").Reaches(name)
 }
 
 // lacksRole reports whether the access rules leave the user without any server.
 func (v *visit) lacksRole() bool {
 	r, err := v.reach()
-	return err == nil && len(r.servers) == 0 && !dispatch.SightOf(r.rules, r.caller, "").Reaches("")
+	return err == nil && len(r.servers) == 0 && !dispatch.VisibilityOf(r.rules, r.caller, "").Reaches("")
 }
 
 func toolNames(tools []*catalog.Item, name func(*catalog.Item) string) (names []string) {

@@ -8,7 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
-// TestOutcomes has the door note what an upstream did, and the gateway end the message.
+// TestOutcomes has the dispatcher note what an upstream did, and the gateway end the message.
 func TestOutcomes(t *testing.T) {
 	id := mcp.NumberID(1)
 	good := mcp.Answer(id, []byte(`{"content":[]}`))
@@ -28,7 +28,7 @@ func TestOutcomes(t *testing.T) {
 		{"a tool that failed", "files", Outcome{Result: ToolError, Error: "tool_error"}, sick, nil, Outcome{Result: ToolError, Error: "tool_error"}},
 		{"an error of the upstream", "files", Outcome{Result: Failed, Error: "-32602"}, bad, nil, Outcome{Result: Failed, Error: "-32602"}},
 		{"an error of the gateway", nowhere, Outcome{}, bad, nil, Outcome{Result: Refused, Error: "-32602"}},
-		{"a fault before the door", nowhere, Outcome{}, nil, fault.New(fault.Quota, "too many"), Outcome{Result: Refused, Error: fault.Quota.String()}},
+		{"a fault before the dispatcher", nowhere, Outcome{}, nil, fault.New(fault.Quota, "too many"), Outcome{Result: Refused, Error: fault.Quota.String()}},
 		{"an HTTP rejection by the upstream", "files", Outcome{}, nil, fault.New(fault.Overloaded, "busy").WithDetail(mcp.DetailUpstreamStatus, "429"), Outcome{Result: Failed, Error: "overloaded"}},
 		{"lost, and told in other words", "files", Outcome{Result: Lost, Error: "timeout"}, bad, nil, Outcome{Result: Lost, Error: "timeout"}},
 		{"cancelled: nobody waits for an answer", "files", OutcomeOf(nil, context.Canceled), nil, nil, Outcome{Result: Lost, Error: fault.Timeout.String()}},

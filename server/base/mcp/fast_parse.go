@@ -6,13 +6,13 @@ import (
 	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 )
 
-// A Glance is the fast parse of a client request or notification. It takes one strict pass, without
+// A FastParse is the fast parse of a client request or notification. It takes one strict pass, without
 // copying or allocating. Its slices alias the input and are nil for absent members.
 //
 // It accepts only simple messages and never rejects a message as invalid; everything else is left
-// to [Parse]. Parse with the [Inbound] limits accepts every message that a Glance accepts, with the
+// to [Parse]. Parse with the [Inbound] limits accepts every message that a FastParse accepts, with the
 // same result.
-type Glance struct {
+type FastParse struct {
 	Method string // always a method that the protocol defines
 	ID     []byte // nil for a notification
 
@@ -25,7 +25,7 @@ type Glance struct {
 }
 
 // Read parses text into g and reports whether text is a simple message.
-func (g *Glance) Read(text []byte) bool {
+func (g *FastParse) Read(text []byte) bool {
 	if len(text) < 2 || len(text) > Inbound.Bytes || text[0] != '{' || text[len(text)-1] != '}' ||
 		!g.outline.Read(text, Inbound.Depth) || hasLineBreak(text) {
 		return false
@@ -50,7 +50,7 @@ func (g *Glance) Read(text []byte) bool {
 
 // member handles a member of the envelope. Only params can be an object, so all deeper members
 // belong to params.
-func (g *Glance) member(name, value []byte, at int) (plain bool) {
+func (g *FastParse) member(name, value []byte, at int) (plain bool) {
 	var p part
 	switch string(name) {
 	case `"jsonrpc"`:
@@ -84,7 +84,7 @@ func isPlainID(raw []byte) bool {
 	return true
 }
 
-func (g *Glance) param(name, value []byte) (plain bool) {
+func (g *FastParse) param(name, value []byte) (plain bool) {
 	switch string(name) {
 	case `"name"`:
 		g.Name = value
@@ -99,7 +99,7 @@ func (g *Glance) param(name, value []byte) (plain bool) {
 	return true
 }
 
-func (g *Glance) meta(name, value []byte) {
+func (g *FastParse) meta(name, value []byte) {
 	switch string(name[1 : len(name)-1]) {
 	case MetaProtocolVersion:
 		g.Version = value
@@ -111,7 +111,7 @@ func (g *Glance) meta(name, value []byte) {
 }
 
 // Message returns the parsed message as a copy that does not alias the input.
-func (g *Glance) Message() *Message {
+func (g *FastParse) Message() *Message {
 	m := &Message{kind: KindRequest, id: ID(g.ID), method: g.Method, wire: bytes.Clone(g.text), parts: g.parts}
 	if g.ID == nil {
 		m.kind = KindNotification
@@ -121,7 +121,7 @@ func (g *Glance) Message() *Message {
 
 // AppendAnswer appends the response to the parsed request. The bytes are the same as [Answer]
 // produces.
-func (g *Glance) AppendAnswer(to, result []byte) []byte {
+func (g *FastParse) AppendAnswer(to, result []byte) []byte {
 	to = append(append(to, opening+`,"id":`...), g.ID...)
 	return append(append(append(to, `,"result":`...), result...), '}')
 }

@@ -42,8 +42,8 @@ var unusualMessages = []string{
 	`{"jsonrpc":"2.0","id":1,"method":"ping","params":{"a":` + strings.Repeat("[", 64) + strings.Repeat("]", 64) + `}}`,
 }
 
-// glanced reports whether a Glance takes text, and fails t unless the careful parser then finds the same in it.
-func glanced(t *testing.T, g *Glance, text []byte) bool {
+// fastParsed reports whether a FastParse takes text, and fails t unless the careful parser then finds the same in it.
+func fastParsed(t *testing.T, g *FastParse, text []byte) bool {
 	t.Helper()
 	if !g.Read(text) {
 		return false
@@ -71,11 +71,11 @@ func glanced(t *testing.T, g *Glance, text []byte) bool {
 	return true
 }
 
-func TestAGlanceTakesWhatIsPlainAndNothingElse(t *testing.T) {
-	var g Glance // one for all: nothing of a message stays for the next
+func TestFastParseAcceptsOnlyPlainMessages(t *testing.T) {
+	var g FastParse // one for all: nothing of a message stays for the next
 	for _, text := range append(plainMessages, plainMessages[0]) {
 		line := []byte(text)
-		if !glanced(t, &g, line) {
+		if !fastParsed(t, &g, line) {
 			t.Errorf("%s is not taken", text)
 		}
 		if n := testing.AllocsPerRun(10, func() { g.Read(line) }); n != 0 {
@@ -83,7 +83,7 @@ func TestAGlanceTakesWhatIsPlainAndNothingElse(t *testing.T) {
 		}
 	}
 	for _, text := range unusualMessages {
-		if glanced(t, &g, []byte(text)) {
+		if fastParsed(t, &g, []byte(text)) {
 			t.Errorf("%s is taken", text)
 		}
 	}
@@ -106,11 +106,11 @@ func recorded(t testing.TB) (list [][]byte) {
 	return list
 }
 
-func TestAGlanceTakesMostOfWhatRealClientsSend(t *testing.T) {
-	var g Glance
+func TestFastParseAcceptsMostMessagesOfRealClients(t *testing.T) {
+	var g FastParse
 	taken, all := 0, recorded(t)
 	for _, text := range all {
-		if glanced(t, &g, text) {
+		if fastParsed(t, &g, text) {
 			taken++
 		}
 	}
@@ -119,20 +119,20 @@ func TestAGlanceTakesMostOfWhatRealClientsSend(t *testing.T) {
 	}
 }
 
-func FuzzGlance(f *testing.F) {
+func FuzzFastParse(f *testing.F) {
 	for _, text := range append(plainMessages, unusualMessages...) {
 		f.Add([]byte(text))
 	}
 	for _, text := range recorded(f) {
 		f.Add(text)
 	}
-	f.Fuzz(func(t *testing.T, text []byte) { glanced(t, new(Glance), text) })
+	f.Fuzz(func(t *testing.T, text []byte) { fastParsed(t, new(FastParse), text) })
 }
 
-func BenchmarkGlance(b *testing.B) {
+func BenchmarkFastParse(b *testing.B) {
 	for i, name := range []string{"ping", "call", "progress", "modern"} {
 		b.Run(name, func(b *testing.B) {
-			text, g := []byte(plainMessages[i]), new(Glance)
+			text, g := []byte(plainMessages[i]), new(FastParse)
 			for b.Loop() {
 				g.Read(text)
 			}

@@ -12,10 +12,10 @@ import (
 
 // Rules describes one set of rules that decide calls. Most sets need only the first five fields.
 type Rules struct {
-	Name       string     // of the worker
-	Supervisor string     // of the worker
-	Kinds      []string   // the record kinds that the set holds in memory
-	Changes    []fsm.Noun // the changes after which the worker calls Load; fsm.ChangedAll is implied
+	Name       string           // of the worker
+	Supervisor string           // of the worker
+	Kinds      []string         // the record kinds that the set holds in memory
+	Changes    []fsm.ChangeKind // the changes after which the worker calls Load; fsm.ChangedAll is implied
 
 	// Load makes the set at least as new as the changes that it has been notified of. It is called
 	// concurrently.
@@ -37,13 +37,13 @@ type Rules struct {
 	wake chan struct{} // capacity 1
 }
 
-var everything = []fsm.Change{{Noun: fsm.ChangedAll}}
+var everything = []fsm.Change{{Kind: fsm.ChangedAll}}
 
 func (r *Rules) notify(changes []fsm.Change) {
 	if r.Changed != nil {
 		r.Changed(changes)
 	}
-	if r.Run == nil && slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Noun == fsm.ChangedAll || slices.Contains(r.Changes, c.Noun) }) {
+	if r.Run == nil && slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Kind == fsm.ChangedAll || slices.Contains(r.Changes, c.Kind) }) {
 		wait.Wake(r.wake)
 	}
 }

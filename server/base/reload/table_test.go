@@ -15,7 +15,7 @@ func TestWorkerLoadsAfterItsChangesAndRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var loads atomic.Int32
 		var failing atomic.Bool
-		r := &Rules{Changes: []fsm.Noun{fsm.ChangedLimit}, Load: func(context.Context) error {
+		r := &Rules{Changes: []fsm.ChangeKind{fsm.ChangedLimit}, Load: func(context.Context) error {
 			if loads.Add(1); failing.Swap(false) {
 				return errors.New("the replica is closed")
 			}
@@ -26,13 +26,13 @@ func TestWorkerLoadsAfterItsChangesAndRetries(t *testing.T) {
 		go r.Work(t.Context())
 		synctest.Wait()
 		for _, step := range []struct {
-			change fsm.Noun
+			change fsm.ChangeKind
 			fails  bool
 			want   int32
 		}{{fsm.ChangedToken, false, 0}, {fsm.ChangedLimit, false, 1}, {fsm.ChangedAll, false, 1}, {fsm.ChangedLimit, true, 2}} {
 			loads.Store(0)
 			failing.Store(step.fails)
-			table.Changed([]fsm.Change{{Noun: step.change}})
+			table.Changed([]fsm.Change{{Kind: step.change}})
 			if time.Sleep(time.Minute); loads.Load() != step.want {
 				t.Errorf("%+v: got %d loads", step, loads.Load())
 			}
@@ -43,7 +43,7 @@ func TestWorkerLoadsAfterItsChangesAndRetries(t *testing.T) {
 func TestRestartedWorkerReloadsEverything(t *testing.T) {
 	stale := false
 	r := &Rules{
-		Changed: func(changes []fsm.Change) { stale = changes[0].Noun == fsm.ChangedAll },
+		Changed: func(changes []fsm.Change) { stale = changes[0].Kind == fsm.ChangedAll },
 		Run: func(context.Context) error {
 			if !stale {
 				t.Error("the worker starts without a full reload")

@@ -9,7 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
-// benchCall is a call with a result of some size, as the door makes it.
+// benchCall is a call with a result of some size, as the dispatcher makes it.
 func benchCall(b *testing.B, o Options, size int, rules ...record.CacheRule) (c *Cache, call func(Request)) {
 	c = New(Config{Options: o, Lookup: func(string) (record.Upstream, error) { return record.Upstream{Revision: 1, Cache: rules}, nil }})
 	fetched := mcp.Answer(mcp.NumberID(7), []byte(`{"text":"`+strings.Repeat("x", size-len(`{"text":""}`))+`"}`))

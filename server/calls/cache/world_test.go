@@ -181,7 +181,7 @@ func read(who, uri string) Request {
 	return request(who, mcp.ResourcesRead, uri, fmt.Sprintf(`{"uri":%q}`, uri))
 }
 
-// ask does what the door does. It gives the result, and the level that had it: "" if the upstream was asked.
+// ask does what the dispatcher does. It gives the result, and the level that had it: "" if the upstream was asked.
 func (n *node) ask(r Request, upstream func() string) (result []byte, level string) {
 	ctx := n.w.t.Context()
 	q := n.Consider(r).Question

@@ -49,15 +49,15 @@ func listFailure(s *catalog.Slice) record.ListFailure {
 
 // withLikelyCause returns e, the error for an unknown item, with the outage of the upstream alias. It adds
 // nothing at a virtual server or if the client is not allowed to use the upstream.
-func (d *Door) withLikelyCause(v *catalog.View, m *exchange.Message, what record.PatternKind, alias string, e *mcp.Error) error {
-	sight := SightOf(d.access.Now(), &m.Request.Caller, "")
-	if v.Virtual != nil || record.ValidAlias(alias) != nil || !sight.Reaches(alias) {
+func (d *Dispatcher) withLikelyCause(v *catalog.View, m *exchange.Message, what record.PatternKind, alias string, e *mcp.Error) error {
+	visibility := VisibilityOf(d.access.Now(), &m.Request.Caller, "")
+	if v.Virtual != nil || record.ValidAlias(alias) != nil || !visibility.Reaches(alias) {
 		return e
 	}
 	s, listed := v.Slice(alias)
 	if o := outageOf(s, what, alias, d.lookup); o.text != "" {
 		e.Message += "; upstream " + alias + " " + o.text
-	} else if listed && what == record.PatternTool && d.local != nil && sight.Whole() { // otherwise roles are the likelier cause
+	} else if listed && what == record.PatternTool && d.local != nil && visibility.Whole() { // otherwise roles are the likelier cause
 		e.Message += d.withheldBySharing(s, m.Request.Prefix)
 	}
 	return e
@@ -65,7 +65,7 @@ func (d *Door) withLikelyCause(v *catalog.View, m *exchange.Message, what record
 
 // withheldBySharing explains why the listing s of an upstream can lack a tool that a direct client has.
 // It returns "" if there is no such reason. The text is the same for every name, so it reveals no hidden tool.
-func (d *Door) withheldBySharing(s *catalog.Slice, prefix string) string {
+func (d *Dispatcher) withheldBySharing(s *catalog.Slice, prefix string) string {
 	u, err := d.local(s.Alias)
 	stdio := u.Transport == record.TransportStdio
 	switch shared := u.SessionMode == record.ModeShared || stdio && u.SessionMode == ""; {
@@ -82,26 +82,26 @@ func (d *Door) withheldBySharing(s *catalog.Slice, prefix string) string {
 
 // RecordAbsence records on m why v has no item with the given name, if the item is hidden or its upstream
 // has an outage. It changes nothing that the client receives.
-func (d *Door) RecordAbsence(v *catalog.View, m *exchange.Message, what record.PatternKind, name string) {
-	if d.edition == nil {
+func (d *Dispatcher) RecordAbsence(v *catalog.View, m *exchange.Message, what record.PatternKind, name string) {
+	if d.snapshot == nil {
 		return
 	}
-	edition, via := d.edition(), ""
-	if edition == nil {
+	snapshot, via := d.snapshot(), ""
+	if snapshot == nil {
 		return
 	}
 	if v.Virtual != nil {
 		via = v.Virtual.Name
 	}
-	alias, own, listed := edition.Origin(v, what, name)
-	s, _ := edition.All.Slice(alias)
+	alias, own, listed := snapshot.Origin(v, what, name)
+	s, _ := snapshot.All.Slice(alias)
 	o, denial := outageOf(s, what, alias, d.local), exchange.NotDenied
 	switch {
 	case listed && o.Cause != callcause.Disabled && d.hides(what, alias, own, nil):
 		denial = exchange.DeniedHidden
 	case o.Cause == "":
 		return
-	case !SightOf(d.access.Now(), &m.Request.Caller, via).Reaches(alias):
+	case !VisibilityOf(d.access.Now(), &m.Request.Caller, via).Reaches(alias):
 		denial = exchange.DeniedRole
 	}
 	m.Server, m.What, m.Item = alias, what, own

@@ -15,7 +15,7 @@ type Accounts interface {
 
 // Scope returns which callers can get the same responses from an upstream as by. If by has to log in
 // first, exchange.LoginOf recognizes the error.
-func (d *Door) Scope(server string, by upstream.Caller) (upstream.Scope, error) {
+func (d *Dispatcher) Scope(server string, by upstream.Caller) (upstream.Scope, error) {
 	if d.accounts == nil {
 		return upstream.Scope{}, nil
 	}
@@ -23,7 +23,7 @@ func (d *Door) Scope(server string, by upstream.Caller) (upstream.Scope, error) 
 }
 
 // AwaitLogin waits until user has an account at t's upstream whose login is not rejected.
-func (d *Door) AwaitLogin(ctx context.Context, t *Target, user record.Principal, rejected uint64) error {
+func (d *Dispatcher) AwaitLogin(ctx context.Context, t *Target, user record.Principal, rejected uint64) error {
 	if d.accounts == nil {
 		return nil
 	}

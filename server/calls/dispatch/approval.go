@@ -16,7 +16,7 @@ import (
 // useApproval commits the use of the approval for the request, and sets r.grant, unless the request needs no
 // approval. The error is an *approval.Held or *approval.Rejected if the request has no approval.
 func (r *round) useApproval(ctx context.Context) error {
-	d, t, in, request, needed := r.door, r.target, r.target.call.inspection, r.request, r.needed
+	d, t, in, request, needed := r.dispatcher, r.target, r.target.call.inspection, r.request, r.needed
 	if t.kind != record.PatternTool || !t.usesUpstream() {
 		return nil
 	}
@@ -64,7 +64,7 @@ func (r *round) useApproval(ctx context.Context) error {
 	return nil
 }
 
-func (d *Door) approvalCall(t *Target) *approval.Call {
+func (d *Dispatcher) approvalCall(t *Target) *approval.Call {
 	caller := &t.of.Request.Caller
 	return &approval.Call{
 		Caller: caller, Client: guardrail.TaintKeyOf(caller).Client, Server: t.server, Tool: t.item, Original: t.request,
@@ -73,13 +73,13 @@ func (d *Door) approvalCall(t *Target) *approval.Call {
 }
 
 // mayBeRetry reports whether t could repeat an approved call whose result its client has missed.
-func (d *Door) mayBeRetry(ctx context.Context, t *Target) bool {
+func (d *Dispatcher) mayBeRetry(ctx context.Context, t *Target) bool {
 	return t.kind == record.PatternTool && d.approvals.RecentlyUsed(ctx, t.of.Request.Caller.Principal, t.server, t.item)
 }
 
 // missedDespite returns the error limited, unless t is the retry of an approved call whose result it can
 // get. That call may have used up the rate limit.
-func (d *Door) missedDespite(ctx context.Context, t *Target, limited error) (*mcp.Message, error) {
+func (d *Dispatcher) missedDespite(ctx context.Context, t *Target, limited error) (*mcp.Message, error) {
 	if !d.mayBeRetry(ctx, t) {
 		return nil, limited
 	}
@@ -115,17 +115,17 @@ func HeldOf(err error) (*approval.Held, bool) { return errors.AsType[*approval.H
 
 // AwaitDecision waits until the approval of h is no longer pending or ctx is done, and returns its
 // latest state.
-func (d *Door) AwaitDecision(ctx context.Context, h *approval.Held) *approval.Held {
+func (d *Dispatcher) AwaitDecision(ctx context.Context, h *approval.Held) *approval.Held {
 	return d.approvals.Await(ctx, h)
 }
 
 // Approval returns the latest state of an approval that a task waits for.
-func (d *Door) Approval(ctx context.Context, id record.ApprovalID) (*approval.Held, error) {
+func (d *Dispatcher) Approval(ctx context.Context, id record.ApprovalID) (*approval.Held, error) {
 	return d.approvals.Find(ctx, id)
 }
 
 // Confirm records the decision that the sender of q has made on its own call.
-func (d *Door) Confirm(ctx context.Context, q *exchange.Request, h *approval.Held, allow bool) error {
+func (d *Dispatcher) Confirm(ctx context.Context, q *exchange.Request, h *approval.Held, allow bool) error {
 	return d.approvals.Confirm(ctx, q, h, allow)
 }
 

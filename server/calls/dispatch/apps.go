@@ -14,7 +14,7 @@ const maxConflicts = 5
 
 // FindForApp is like Find, for a tools/call from a client that supports MCP Apps. It also resolves
 // the upstream names that views call. visible is the part of v that the client can see.
-func (d *Door) FindForApp(v, visible *catalog.View, m *exchange.Message) (*Target, error) {
+func (d *Dispatcher) FindForApp(v, visible *catalog.View, m *exchange.Message) (*Target, error) {
 	r, err := referenceOf(m.Message)
 	if _, listed := v.Find(catalog.Tool, r.name); err != nil || listed {
 		return d.Find(v, m)

@@ -13,7 +13,7 @@ import (
 // admit returns t if its client is allowed to send the message. Every Target of a client message
 // passes through it, and gets its fixed arguments here. V is the view of the endpoint, or nil at the endpoint of one upstream. Absent
 // returns the error for an unknown name, which is also the error for a name that is denied.
-func (d *Door) admit(t *Target, v *catalog.View, hints catalog.Hints, absent func() error) (*Target, error) {
+func (d *Dispatcher) admit(t *Target, v *catalog.View, hints catalog.Hints, absent func() error) (*Target, error) {
 	t.hints = hints
 	if v != nil && v.Virtual != nil {
 		t.via = v.Virtual.Name
@@ -52,7 +52,7 @@ func (d *Door) admit(t *Target, v *catalog.View, hints catalog.Hints, absent fun
 }
 
 // authorizeChanged authorizes t's request after its arguments have been replaced.
-func (d *Door) authorizeChanged(t *Target, request *mcp.Message) error {
+func (d *Dispatcher) authorizeChanged(t *Target, request *mcp.Message) error {
 	if t.shape != shapeItem || !t.hasArguments() {
 		return nil
 	}
@@ -66,22 +66,22 @@ func (d *Door) authorizeChanged(t *Target, request *mcp.Message) error {
 // Recheck returns an error if the upstream of t's call has been removed, or if no role allows the call
 // to the sender of q anymore. It does not depend on the catalog, which a call can change itself. It is
 // safe to use while the call runs.
-func (d *Door) Recheck(q *exchange.Request, t *Target) error {
+func (d *Dispatcher) Recheck(q *exchange.Request, t *Target) error {
 	if d.Removed(t.server) {
 		return fault.New(fault.NotFound, "the server of this call has been removed").
 			WithDetail(callcause.Detail, callcause.Unavailable).WithHint("ask an administrator of this gateway")
 	}
-	sight, allowed := SightOf(d.access.Now(), &q.Caller, t.viaFor(q)), true
+	visibility, allowed := VisibilityOf(d.access.Now(), &q.Caller, t.viaFor(q)), true
 	switch {
-	case sight.Whole(), t.shape == shapeControl:
+	case visibility.Whole(), t.shape == shapeControl:
 	case t.shape == shapeItem:
 		act := t.act()
 		act.Args, act.Abridged, act.Remote = t.arguments(), t.call.abridged, q.Remote
-		allowed = sight.rights.May(act).OK
+		allowed = visibility.rights.May(act).OK
 	case t.shape == shapeExtension:
 		allowed = d.canUseAll(q, t.server)
 	default:
-		allowed = sight.Reaches(t.server)
+		allowed = visibility.Reaches(t.server)
 	}
 	if !allowed {
 		return exchange.Deny(exchange.DeniedRole, fault.New(fault.Forbidden, "permission denied: no role allows this call anymore").WithHint("ask an administrator of this gateway"))
@@ -90,7 +90,7 @@ func (d *Door) Recheck(q *exchange.Request, t *Target) error {
 }
 
 // Removed reports whether the leader confirms that an upstream does not exist.
-func (d *Door) Removed(server string) bool {
+func (d *Dispatcher) Removed(server string) bool {
 	_, err := d.lookup(server)
 	return d.hasLookup && fault.Of(err) == fault.NotFound
 }
@@ -104,13 +104,13 @@ func (t *Target) viaFor(q *exchange.Request) string {
 }
 
 // canRead reports whether the resource of t is visible to its client.
-func (d *Door) canRead(t *Target) bool {
-	return !d.hides(t.kind, t.server, t.item, nil) && SightOf(d.access.Now(), &t.of.Request.Caller, t.via).Reads(t.server, t.item)
+func (d *Dispatcher) canRead(t *Target) bool {
+	return !d.hides(t.kind, t.server, t.item, nil) && VisibilityOf(d.access.Now(), &t.of.Request.Caller, t.via).Reads(t.server, t.item)
 }
 
 // canUseAll reports whether a client is allowed to use every tool, prompt and resource of an
 // upstream, without exceptions.
-func (d *Door) canUseAll(q *exchange.Request, server string) bool {
+func (d *Dispatcher) canUseAll(q *exchange.Request, server string) bool {
 	rights := d.access.Now().Of(&q.Caller)
 	if rights.Mode != record.AccessEnforce {
 		return true
@@ -151,7 +151,7 @@ func use(what record.PatternKind, server, name string, hints catalog.Hints) *acc
 }
 
 // authorize returns nil if act is allowed, and the error for the client otherwise.
-func (d *Door) authorize(q *exchange.Request, act *access.Act, absent func() error) error {
+func (d *Dispatcher) authorize(q *exchange.Request, act *access.Act, absent func() error) error {
 	c := &q.Caller
 	act.Remote = q.Remote
 	v := d.access.Judge(c, act)
@@ -189,9 +189,9 @@ func disclosed(rules *access.Policy, c *exchange.Caller, act *access.Act) error 
 
 // Exists returns nil if the endpoint of q is an upstream. The replica catches up with the leader
 // before it reports that the upstream is missing, and returns fault.Unavailable if it cannot.
-func (d *Door) Exists(q *exchange.Request) error {
+func (d *Dispatcher) Exists(q *exchange.Request) error {
 	_, err := d.lookup(q.Alias)
-	if fault.Of(err) == fault.Unavailable && !SightOf(d.access.Now(), &q.Caller, "").Reaches(q.Alias) {
+	if fault.Of(err) == fault.Unavailable && !VisibilityOf(d.access.Now(), &q.Caller, "").Reaches(q.Alias) {
 		return NoServer(q.Alias) // same error as for an existing upstream, to avoid revealing which exist
 	}
 	return err
@@ -199,12 +199,12 @@ func (d *Door) Exists(q *exchange.Request) error {
 
 // Enter denies access to an endpoint at which the client can use nothing, as if the endpoint did
 // not exist. v is the client's view of a virtual server, or nil for an upstream.
-func (d *Door) Enter(q *exchange.Request, v *catalog.View) error {
-	sight, server, via := SightOf(d.access.Now(), &q.Caller, ""), q.Alias, ""
+func (d *Dispatcher) Enter(q *exchange.Request, v *catalog.View) error {
+	visibility, server, via := VisibilityOf(d.access.Now(), &q.Caller, ""), q.Alias, ""
 	if v != nil {
-		sight.via, server, via = q.Alias, "", q.Alias
+		visibility.via, server, via = q.Alias, "", q.Alias
 	}
-	if sight.Whole() || v != nil && !v.Empty() {
+	if visibility.Whole() || v != nil && !v.Empty() {
 		return nil
 	}
 	if v == nil {
@@ -212,7 +212,7 @@ func (d *Door) Enter(q *exchange.Request, v *catalog.View) error {
 			return err
 		}
 	}
-	if sight.Reaches(server) { // usable items may appear later
+	if visibility.Reaches(server) { // usable items may appear later
 		return nil
 	}
 	act := use(record.PatternServer, server, q.Alias, catalog.Hints{})
@@ -222,7 +222,7 @@ func (d *Door) Enter(q *exchange.Request, v *catalog.View) error {
 
 // Missed returns the reason why the client cannot see i, or nil if the item must appear not to
 // exist. via is the virtual server, or "" for none.
-func (d *Door) Missed(q *exchange.Request, via string, i *catalog.Item) error {
+func (d *Dispatcher) Missed(q *exchange.Request, via string, i *catalog.Item) error {
 	act := use(record.PatternOf(i.Kind), i.Alias, i.Name, i.Hints)
 	act.Via = via
 	return d.authorize(q, act, func() error { return nil })
@@ -232,7 +232,7 @@ func (d *Door) Missed(q *exchange.Request, via string, i *catalog.Item) error {
 // upstream URI. via is the virtual server, or "" for none.
 //
 // Deprecated: Use [Subscription.Add], which also audits a denial.
-func (d *Door) Reads(q *exchange.Request, via, server, uri string) bool {
+func (d *Dispatcher) Reads(q *exchange.Request, via, server, uri string) bool {
 	act := use(record.PatternResource, server, uri, catalog.Hints{})
 	act.Via, act.Remote = via, q.Remote
 	return !d.hides(act.On.What, server, uri, nil) && d.access.Judge(&q.Caller, act) == nil

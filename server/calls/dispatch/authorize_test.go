@@ -71,7 +71,7 @@ func TestWhatIsListedCanBeUsedAndNothingElse(t *testing.T) {
 		role := record.Role{Name: "role", Permissions: []string{pick("*", record.MayCallTools, record.MayReadResources)}, Resources: append(on, "tool/files/add")}
 		change(&fsm.ChangeAccess{PutRoles: []record.Role{role}, PutGrants: []record.Grant{{Subject: "anyone", Role: "role"}}})
 		q := &exchange.Request{Caller: exchange.Caller{Principal: record.Principal{Issuer: "i", Subject: "alice"}, Method: "jwt"}}
-		seen := all.Only(SightOf(rules.Now(), &q.Caller, ""))
+		seen := all.Only(VisibilityOf(rules.Now(), &q.Caller, ""))
 		for k, use := range map[catalog.Kind][2]string{
 			catalog.Tool: {mcp.ToolsCall, "name"}, catalog.Prompt: {mcp.PromptsGet, "name"}, catalog.Resource: {mcp.ResourcesRead, "uri"},
 		} {

@@ -11,7 +11,7 @@ import (
 
 // fetch returns the response to t's request, from the cache if possible. The request has already
 // passed authorization, rate limits and auditing. The gateway's own requests bypass the cache.
-func (d *Door) fetch(ctx context.Context, by upstream.Caller, scope upstream.Scope, t *Target, await upstream.Await) (answer *mcp.Message, delivered receipt.Receipt, err error) {
+func (d *Dispatcher) fetch(ctx context.Context, by upstream.Caller, scope upstream.Scope, t *Target, await upstream.Await) (answer *mcp.Message, delivered receipt.Receipt, err error) {
 	if d.cache == nil || t.of == nil {
 		return d.send(ctx, by, t, await)
 	}
@@ -31,7 +31,7 @@ func (d *Door) fetch(ctx context.Context, by upstream.Caller, scope upstream.Sco
 }
 
 // fetchWatched is like fetch, but lets the cache observe the messages that precede the response.
-func (d *Door) fetchWatched(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await, use cache.Use) (answer *mcp.Message, delivered receipt.Receipt, err error) {
+func (d *Dispatcher) fetchWatched(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await, use cache.Use) (answer *mcp.Message, delivered receipt.Receipt, err error) {
 	if await == nil {
 		await = upstream.Awaiting(ctx, nil)
 	}
@@ -68,7 +68,7 @@ func (d *Door) fetchWatched(ctx context.Context, by upstream.Caller, t *Target, 
 }
 
 // observed wraps s so that the cache observes its messages. q may be nil.
-func (d *Door) observed(server string, q *cache.Question, s upstream.Sink) upstream.Sink {
+func (d *Dispatcher) observed(server string, q *cache.Question, s upstream.Sink) upstream.Sink {
 	if s == nil || d.cache == nil {
 		return s
 	}
@@ -96,7 +96,7 @@ func (o *observingSink) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, 
 
 // resumed treats a call resumed from another node as a write for the cache, because its tool is
 // unknown here.
-func (d *Door) resumed(ctx context.Context, server string) {
+func (d *Dispatcher) resumed(ctx context.Context, server string) {
 	if d.cache != nil {
 		d.cache.Wrote(ctx, server)
 	}
@@ -104,7 +104,7 @@ func (d *Door) resumed(ctx context.Context, server string) {
 
 // listening wraps w and deliver so that the cache sees each change first. A notified client reads
 // again immediately.
-func (d *Door) listening(server string, w upstream.Watch, deliver func(*mcp.Message)) (upstream.Watch, func(*mcp.Message)) {
+func (d *Dispatcher) listening(server string, w upstream.Watch, deliver func(*mcp.Message)) (upstream.Watch, func(*mcp.Message)) {
 	if d.cache == nil {
 		return w, deliver
 	}

@@ -16,13 +16,13 @@ import (
 // Send sends one round of a client's call and returns the response, unless the call exceeds a rate limit,
 // its caller has to log in, or it needs an approval (see HeldOf). The current guardrails apply to the
 // request and to everything that the upstream or the cache returns. t must have a Driver.
-func (d *Door) Send(ctx context.Context, by upstream.Caller, t *Target) (*mcp.Message, error) {
+func (d *Dispatcher) Send(ctx context.Context, by upstream.Caller, t *Target) (*mcp.Message, error) {
 	t.call.sends++
 	return d.sendRound(ctx, by, t, t.await)
 }
 
 // Call is like Send, for a request that has no Driver, such as the gateway's own. await can be nil.
-func (d *Door) Call(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await) (*mcp.Message, error) {
+func (d *Dispatcher) Call(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await) (*mcp.Message, error) {
 	if t.call.phase == ended { // its caller repeats it as a new call
 		t = new(*t)
 		t.call = new(callState)
@@ -37,9 +37,9 @@ func (t *Target) await() (context.Context, upstream.Sink, error) {
 	return t.inspected(t.call.driver.Await())
 }
 
-func (d *Door) sendRound(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await) (*mcp.Message, error) {
+func (d *Dispatcher) sendRound(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await) (*mcp.Message, error) {
 	c := t.call
-	c.round, c.relayed = round{door: d, target: t, by: by, from: c.phase}, false
+	c.round, c.relayed = round{dispatcher: d, target: t, by: by, from: c.phase}, false
 	if c.repeats != nil { // the input of a repeat continues the first call
 		c.repeats, t.of.Repeated, t.of.CountedElsewhere = nil, false, !c.counted
 	}
@@ -98,7 +98,7 @@ func (t *Target) with(request *mcp.Message) *Target {
 }
 
 // Resume returns the response to a call that another node started.
-func (d *Door) Resume(ctx context.Context, by upstream.Caller, t *Target, lastEventID string, request, id mcp.ID, s upstream.Sink) (*mcp.Message, error) {
+func (d *Dispatcher) Resume(ctx context.Context, by upstream.Caller, t *Target, lastEventID string, request, id mcp.ID, s upstream.Sink) (*mcp.Message, error) {
 	by.CredentialObserver, by.Instance = (*credentialRecorder)(t), t.call.streamsFrom.Load()
 	return d.resume(ctx, by, t, s, func(s upstream.Sink) (*mcp.Message, error) {
 		return d.upstreams.Resume(ctx, t.server, by, lastEventID, request, id, s)
@@ -107,9 +107,9 @@ func (d *Door) Resume(ctx context.Context, by upstream.Caller, t *Target, lastEv
 
 // resume applies the guardrails, the cache and the translation of names to the rest of a call. If t has
 // no request, every guardrail that covers anything on the upstream applies.
-func (d *Door) resume(ctx context.Context, by upstream.Caller, t *Target, s upstream.Sink, rest func(upstream.Sink) (*mcp.Message, error)) (*mcp.Message, error) {
+func (d *Dispatcher) resume(ctx context.Context, by upstream.Caller, t *Target, s upstream.Sink, rest func(upstream.Sink) (*mcp.Message, error)) (*mcp.Message, error) {
 	c := t.call
-	c.round.door, c.round.by = d, by
+	c.round.dispatcher, c.round.by = d, by
 	c.enter(sent)
 	answer, err := d.pass(ctx, nil, t, func() (*mcp.Message, error) {
 		defer d.resumed(ctx, t.server)

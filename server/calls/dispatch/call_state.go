@@ -22,7 +22,7 @@ type callState struct {
 	driver   Driver   // nil for the gateway's own requests
 	abridged []string // see exchange.Message
 
-	sends   int              // calls of Door.Send
+	sends   int              // calls of Dispatcher.Send
 	counted bool             // rate limits apply once
 	canWait bool             // for a rate limit
 	queued  bool             // it has waited for a rate limit
@@ -34,7 +34,7 @@ type callState struct {
 
 	destination  destination       // of the first round
 	instance     *receipt.Instance // that awaits the next round; nil if unknown
-	secrets      []string          // see Door.retainSecrets
+	secrets      []string          // see Dispatcher.retainSecrets
 	secretsKnown bool              // secrets covers every round of the call
 
 	streamsFrom atomic.Pointer[receipt.Instance] // see Target.StreamsFrom
@@ -50,7 +50,7 @@ type callState struct {
 	claim     atomic.Pointer[task.Claim] // of the latest request under the guardrail action once
 	abandoned atomic.Bool                // its client has left, so it must not be sent anymore
 	writing   atomic.Bool                // the latest request may have been written
-	login     uint64                     // of the latest request; see Door.sender
+	login     uint64                     // of the latest request; see Dispatcher.sender
 	repeats   *task.Task                 // the claim that the latest response comes from, or nil
 
 	sent    atomic.Pointer[mcp.Message] // the latest request that passed the guardrails on this node
@@ -60,7 +60,7 @@ type callState struct {
 
 	round round // the current request
 
-	reportedCredentials atomic.Value // a string; see Door.RecordCredentials
+	reportedCredentials atomic.Value // a string; see Dispatcher.RecordCredentials
 }
 
 // A Driver runs a client's call, and authorizes it again when time has passed. If it has a method
@@ -146,7 +146,7 @@ func (t *Target) ApprovedAndLate() bool {
 	return grant != nil && grant.Late()
 }
 
-// TaintOnRead records that the client receives all further messages through Door.CheckStored, which
+// TaintOnRead records that the client receives all further messages through Dispatcher.CheckStored, which
 // then sets their taints. Otherwise a result would activate guardrails for its own delivery. It is safe
 // for concurrent use.
 func (t *Target) TaintOnRead() { t.call.stored.Store(true) }

@@ -16,15 +16,15 @@ var listedFor = []byte(upstream.CatalogCapabilities)
 // listedForApps adds the MCP Apps extension to listedFor.
 var listedForApps = mcp.WithField(listedFor, []byte(`{"mimeTypes":["text/html;profile=mcp-app"]}`), "extensions", mcp.ExtensionUI)
 
-// Catalogue returns the catalog's client for upstreams. It uses a dedicated principal, and
+// Catalog returns the catalog's client for upstreams. It uses a dedicated principal, and
 // rejects server-to-client requests.
-func (d *Door) Catalogue() catalog.Upstreams {
-	return lister{d, upstream.Caller{Principal: record.Catalogue, Capabilities: listedFor}}
+func (d *Dispatcher) Catalog() catalog.Upstreams {
+	return lister{d, upstream.Caller{Principal: record.Catalog, Capabilities: listedFor}}
 }
 
 type lister struct {
-	door   *Door
-	caller upstream.Caller
+	dispatcher *Dispatcher
+	caller     upstream.Caller
 }
 
 // WithApps implements catalog.AppUpstreams.
@@ -34,12 +34,12 @@ func (l lister) WithApps() catalog.Upstreams {
 }
 
 func (l lister) Open(ctx context.Context, alias string) (catalog.Opened, error) {
-	o, err := l.door.Open(ctx, l.caller, ForUpstream(alias, false, nil))
+	o, err := l.dispatcher.Open(ctx, l.caller, ForUpstream(alias, false, nil))
 	return catalog.Opened{Modern: o.Modern, Version: string(o.Version), Initialize: o.Initialize, Discover: o.Discover, Dual: o.Dual, NoDiscover: o.NoDiscover, Personal: o.Personal}, err
 }
 
 func (l lister) Request(ctx context.Context, alias, method string, params []byte) ([]byte, error) {
-	answer, err := l.door.Call(ctx, l.caller, ForUpstream(alias, false, mcp.Request(mcp.NumberID(0), method, params)), nil)
+	answer, err := l.dispatcher.Call(ctx, l.caller, ForUpstream(alias, false, mcp.Request(mcp.NumberID(0), method, params)), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -51,5 +51,5 @@ func (l lister) Request(ctx context.Context, alias, method string, params []byte
 
 func (l lister) Listen(ctx context.Context, alias string, heard func(method string), gap func()) error {
 	w := upstream.Watch{Tools: true, Prompts: true, Resources: true, AnyEra: true, Missed: gap}
-	return l.door.Listen(ctx, l.caller, ForUpstream(alias, false, nil), w, func(m *mcp.Message) { heard(m.Method()) })
+	return l.dispatcher.Listen(ctx, l.caller, ForUpstream(alias, false, nil), w, func(m *mcp.Message) { heard(m.Method()) })
 }

@@ -96,7 +96,7 @@ func (t *privateListings) invalidate(q *exchange.Request) {
 func (i *inspector) parallel(m *mcp.Message) (others []inspector) {
 	for _, origin := range m.Origins() {
 		if t := origin.(*Target); t.call != i.target.call {
-			others = append(others, inspector{i.door, i.by, t, i.history})
+			others = append(others, inspector{i.dispatcher, i.by, t, i.history})
 		}
 	}
 	return others
@@ -104,7 +104,7 @@ func (i *inspector) parallel(m *mcp.Message) (others []inspector) {
 
 // Attach serves the process that q names, until ctx or its connection ends. The sender must have been
 // admitted to the endpoint. accept opens the connection.
-func (d *Door) Attach(ctx context.Context, q *exchange.Request, accept func(pipe.Limits) (pipe.Wire, error)) error {
+func (d *Dispatcher) Attach(ctx context.Context, q *exchange.Request, accept func(pipe.Limits) (pipe.Wire, error)) error {
 	key, l := processKeyOf(q), &listingHold{cmp.Or(d.listings.of(q), new(privateListing))}
 	defer func() {
 		l.changes.Add(1)
@@ -119,7 +119,7 @@ func (d *Door) Attach(ctx context.Context, q *exchange.Request, accept func(pipe
 // ListProcess updates the private listing that a request with the given method needs. Call it before For, if
 // the client runs its own process. If the process rejects the list, its tools count as destructive, like
 // those of any upstream that is not listed. If it does not respond, the request must not be sent.
-func (d *Door) ListProcess(ctx context.Context, by upstream.Caller, method string) error {
+func (d *Dispatcher) ListProcess(ctx context.Context, by upstream.Caller, method string) error {
 	what, kind := record.PatternTool, catalog.Tool
 	switch method {
 	case mcp.ToolsCall, mcp.TasksGet, mcp.TasksResult, mcp.TasksUpdate, mcp.TasksCancel:
@@ -163,7 +163,7 @@ func (d *Door) ListProcess(ctx context.Context, by upstream.Caller, method strin
 
 // fetchPrivately requests one list of the client's process. It returns nil and no error if the process responds
 // without a valid list.
-func (d *Door) fetchPrivately(ctx context.Context, by upstream.Caller, kind catalog.Kind) (slice *catalog.Slice, unanswered error) {
+func (d *Dispatcher) fetchPrivately(ctx context.Context, by upstream.Caller, kind catalog.Kind) (slice *catalog.Slice, unanswered error) {
 	alias := by.Request.Alias
 	slice, _ = catalog.ListPrivately(ctx, alias, kind, by.Modern, func(ctx context.Context, method string, params []byte) ([]byte, error) {
 		result, err := lister{d, by}.Request(ctx, alias, method, params)
@@ -176,7 +176,7 @@ func (d *Door) fetchPrivately(ctx context.Context, by upstream.Caller, kind cata
 }
 
 // Unsent records that the request m was not sent because ListProcess returned err, and returns err.
-func (d *Door) Unsent(m *exchange.Message, err error) error {
+func (d *Dispatcher) Unsent(m *exchange.Message, err error) error {
 	r, _ := referenceOf(m.Message) // a malformed request names no item
 	err = newTarget(names{server: m.Request.Alias}, m.Message, r.kind, r.name, m).Reject(err)
 	m.Outcome.Result = exchange.Refused

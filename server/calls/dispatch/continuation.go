@@ -30,7 +30,7 @@ func (t *Target) Continuing() *Target {
 	out.call = &callState{abridged: t.call.abridged, counted: true, phase: awaitingInput}
 	if t.of != nil && t.of.Guardrails != "" {
 		var earlier []adminapi.GuardrailDecision
-		_ = mcp.Unmarshal([]byte(t.of.Guardrails), &earlier) // Door.record has encoded it
+		_ = mcp.Unmarshal([]byte(t.of.Guardrails), &earlier) // Dispatcher.record has encoded it
 		out.call.history.Add(earlier...)
 	}
 	return &out
@@ -53,7 +53,7 @@ func (t *Target) WithInput(state, responses []byte) *Target {
 }
 
 // Count counts t against its rate limits, ahead of Send. After ErrMustWait, call AwaitQuota.
-func (d *Door) Count(ctx context.Context, t *Target) error {
+func (d *Dispatcher) Count(ctx context.Context, t *Target) error {
 	t.call.canWait = true
 	switch _, err := d.take(ctx, t); {
 	case err == nil:
@@ -72,7 +72,7 @@ func (t *Target) Refund() { t.call.refund() }
 
 // Abandon reports that t's call sends no further round, so that its process or connection does not wait for one.
 // A call with a claim stays open for its repeats.
-func (d *Door) Abandon(ctx context.Context, t *Target) {
+func (d *Dispatcher) Abandon(ctx context.Context, t *Target) {
 	if c := t.call; c.instance != nil && c.claim.Load() == nil {
 		d.deliverer.Abandon(ctx, c.instance)
 	}

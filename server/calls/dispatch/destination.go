@@ -29,7 +29,7 @@ func destinationOf(u *record.Upstream) destination {
 	return destination{addresses: u.Addresses(), balanced: u.Balance != ""}
 }
 
-func (d *Door) destination(server string) destination {
+func (d *Dispatcher) destination(server string) destination {
 	u, _ := d.lookup(server) // the send reports the error
 	return destinationOf(&u)
 }
@@ -53,7 +53,7 @@ func (d destination) id() record.ID {
 func (t *Target) Destination() record.ID { return t.call.destination.id() }
 
 // canContinue reports whether an alias still refers to the server at which a call has begun.
-func (d *Door) canContinue(server string, at *receipt.Instance, began destination) bool {
+func (d *Dispatcher) canContinue(server string, at *receipt.Instance, began destination) bool {
 	u, _ := d.lookup(server) // a removed upstream has no address
 	if at != nil {
 		return at.In(&u)
@@ -62,14 +62,14 @@ func (d *Door) canContinue(server string, at *receipt.Instance, began destinatio
 }
 
 // moved reports whether t's alias is known to refer to another server than at the start of its call.
-func (d *Door) moved(t *Target) bool {
+func (d *Dispatcher) moved(t *Target) bool {
 	_, unknown := d.lookup(t.server)
 	return unknown == nil && !t.Destination().IsZero() && !d.canContinue(t.server, nil, t.call.destination)
 }
 
 // ContinuingAt is like Continuing, for a call that can send another round to the server with the given
 // Destination.
-func (d *Door) ContinuingAt(t *Target, id record.ID) *Target {
+func (d *Dispatcher) ContinuingAt(t *Target, id record.ID) *Target {
 	t = t.Continuing()
 	t.call.destination.stored = id
 	return t
@@ -77,7 +77,7 @@ func (d *Door) ContinuingAt(t *Target, id record.ID) *Target {
 
 // ContinuingSince is like Continuing, for a call that can send another round unless its upstream has
 // changed after the given time.
-func (d *Door) ContinuingSince(t *Target, since record.LogTime) *Target {
+func (d *Dispatcher) ContinuingSince(t *Target, since record.LogTime) *Target {
 	t = t.Continuing()
 	if u, err := d.lookup(t.server); err == nil && u.Updated <= since {
 		t.call.destination = destinationOf(&u)
@@ -87,7 +87,7 @@ func (d *Door) ContinuingSince(t *Target, since record.LogTime) *Target {
 
 // checkDestination returns an error if the alias no longer refers to the server for which the round was decided.
 func (r *round) checkDestination() error {
-	d, server, began := r.door, r.target.server, r.target.call.destination
+	d, server, began := r.dispatcher, r.target.server, r.target.call.destination
 	switch {
 	case r.from != unsent && !d.canContinue(server, r.by.Instance, began):
 		return errMoved(server)

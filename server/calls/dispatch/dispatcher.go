@@ -32,7 +32,7 @@ type Upstreams interface {
 	Close(ctx context.Context, alias string, c upstream.Caller)
 }
 
-// Config configures a Door.
+// Config configures a Dispatcher.
 type Config struct {
 	Upstreams Upstreams
 
@@ -48,9 +48,9 @@ type Config struct {
 	// hidden.
 	Hides func(what record.PatternKind, alias, name string, raw []byte) bool
 
-	// Edition returns the catalog, with which RecordAbsence explains a missing name. It can be nil, or
+	// Snapshot returns the catalog, with which RecordAbsence explains a missing name. It can be nil, or
 	// return nil. It requires LocalLookup, which is like Lookup but never waits for the leader.
-	Edition     func() *catalog.Edition
+	Snapshot    func() *catalog.Snapshot
 	LocalLookup func(alias string) (record.Upstream, error)
 
 	// Access holds the access rules; nil means no rules. StepUp returns the error for a request
@@ -88,9 +88,9 @@ type Config struct {
 	Audit func(*exchange.Message)
 }
 
-// A Door is a node's dispatcher. Its methods mirror Upstreams, but return messages in the client's
+// A Dispatcher is a node's dispatcher. Its methods mirror Upstreams, but return messages in the client's
 // names. It is safe for concurrent use.
-type Door struct {
+type Dispatcher struct {
 	upstreams Upstreams
 	deliverer deliverer
 	processes ClientProcesses
@@ -98,7 +98,7 @@ type Door struct {
 	lookup    func(alias string) (record.Upstream, error)
 	hasLookup bool
 	local     func(alias string) (record.Upstream, error)
-	edition   func() *catalog.Edition
+	snapshot  func() *catalog.Snapshot
 	hides     func(what record.PatternKind, alias, name string, raw []byte) bool
 	access    *access.Access
 	stepUp    func(c *exchange.Caller, lacking []string) error
@@ -117,8 +117,8 @@ type Door struct {
 	secrets    func(ctx context.Context, alias string, c upstream.Caller) []string
 }
 
-// New returns a Door.
-func New(c Config) *Door {
+// New returns a Dispatcher.
+func New(c Config) *Dispatcher {
 	if c.Hides == nil {
 		c.Hides = func(record.PatternKind, string, string, []byte) bool { return false }
 	}
@@ -140,8 +140,8 @@ func New(c Config) *Door {
 	if c.Audit == nil {
 		c.Audit = func(*exchange.Message) {}
 	}
-	return &Door{
-		upstreams: c.Upstreams, processes: c.Processes, lookup: c.Lookup, hasLookup: hasLookup, local: c.LocalLookup, edition: c.Edition, hides: c.Hides, gate: c.Gate, deliverer: delivererOf(&c),
+	return &Dispatcher{
+		upstreams: c.Upstreams, processes: c.Processes, lookup: c.Lookup, hasLookup: hasLookup, local: c.LocalLookup, snapshot: c.Snapshot, hides: c.Hides, gate: c.Gate, deliverer: delivererOf(&c),
 		access: c.Access, stepUp: c.StepUp, limits: c.Limits, cache: c.Cache, accounts: c.Accounts, before: c.Before, audit: c.Audit,
 		guardrails: c.Guardrails, approvals: c.Approvals, definition: c.Definition, secrets: c.Secrets,
 	}
@@ -150,7 +150,7 @@ func New(c Config) *Door {
 // pass calls send, and records the upstream, the item and the outcome on the client's message. All
 // outgoing messages go through it. The client was already authorized when t was created. pass
 // returns configgate.ErrSwitched if the configuration has been switched since the message's ticket.
-func (d *Door) pass(ctx context.Context, by *upstream.Caller, t *Target, send func() (*mcp.Message, error)) (*mcp.Message, error) {
+func (d *Dispatcher) pass(ctx context.Context, by *upstream.Caller, t *Target, send func() (*mcp.Message, error)) (*mcp.Message, error) {
 	if t.of == nil {
 		if t.request != nil && shapeOf(t.request) != shapeControl {
 			return nil, fault.New(fault.Internal, "cannot send %s to upstream %q: the message was not authorized", t.request.Method(), t.server)
@@ -178,7 +178,7 @@ func (d *Door) pass(ctx context.Context, by *upstream.Caller, t *Target, send fu
 
 // Open connects the caller to t's upstream if necessary and returns the upstream's
 // self-description.
-func (d *Door) Open(ctx context.Context, by upstream.Caller, t *Target) (opened upstream.Opened, err error) {
+func (d *Dispatcher) Open(ctx context.Context, by upstream.Caller, t *Target) (opened upstream.Opened, err error) {
 	_, err = d.pass(ctx, &by, t, func() (*mcp.Message, error) {
 		opened, err = d.upstreams.Open(ctx, t.server, by)
 		return nil, err
@@ -188,7 +188,7 @@ func (d *Door) Open(ctx context.Context, by upstream.Caller, t *Target) (opened 
 
 // filterList removes the items that are hidden from the client from a list response, and applies
 // the overrides. Other responses are returned unchanged.
-func (d *Door) filterList(ctx context.Context, t *Target, answer *mcp.Message) (*mcp.Message, error) {
+func (d *Dispatcher) filterList(ctx context.Context, t *Target, answer *mcp.Message) (*mcp.Message, error) {
 	switch t.request.Method() {
 	case mcp.SkillsGet:
 		return d.filterSkill(ctx, t, answer)
@@ -211,14 +211,14 @@ func (d *Door) filterList(ctx context.Context, t *Target, answer *mcp.Message) (
 		return nil, err
 	}
 	what, named := record.PatternOf(kind), catalog.NameField(kind)
-	sight := SightOf(d.access.Now(), &t.of.Request.Caller, "")
+	visibility := VisibilityOf(d.access.Now(), &t.of.Request.Caller, "")
 	filtered := answer.WithResult(mcp.RewriteList(answer.Result(), field, func(item []byte) []byte {
 		name, _ := mcp.Text(mcp.Field(item, named))
 		shown := catalog.Effective{JSON: item}
 		if kind == catalog.Tool {
 			shown = catalog.EffectiveTool(overrides, name, item)
 		}
-		if shown.Withheld != "" || d.hides(what, t.server, name, item) || !sight.Whole() && !sight.visible(what, t.server, name, shown.Hints()) {
+		if shown.Withheld != "" || d.hides(what, t.server, name, item) || !visibility.Whole() && !visibility.visible(what, t.server, name, shown.Hints()) {
 			return nil
 		}
 		if kind == catalog.Tool {
@@ -230,7 +230,7 @@ func (d *Door) filterList(ctx context.Context, t *Target, answer *mcp.Message) (
 }
 
 // Notify sends the notification of t, unless it exceeds a rate limit.
-func (d *Door) Notify(ctx context.Context, by upstream.Caller, t *Target) error {
+func (d *Dispatcher) Notify(ctx context.Context, by upstream.Caller, t *Target) error {
 	_, err := d.pass(ctx, &by, t, func() (*mcp.Message, error) {
 		taken, err := d.take(ctx, t)
 		if err != nil {
@@ -247,7 +247,7 @@ func (d *Door) Notify(ctx context.Context, by upstream.Caller, t *Target) error 
 
 // Audience returns the group of callers that can share an upstream stream with by, and the identity
 // with which to listen.
-func (d *Door) Audience(server string, by upstream.Caller) (upstream.Audience, upstream.Caller, error) {
+func (d *Dispatcher) Audience(server string, by upstream.Caller) (upstream.Audience, upstream.Caller, error) {
 	return d.upstreams.Audience(server, by)
 }
 
@@ -259,7 +259,7 @@ func Joined(server string, m *mcp.Message) *mcp.Message {
 // Listen calls deliver with the upstream's notifications outside calls until ctx is done. The
 // notifications and the resources in w use upstream names, because one listener can serve clients
 // of many endpoints. Server-to-client requests use the names of t's client.
-func (d *Door) Listen(ctx context.Context, by upstream.Caller, t *Target, w upstream.Watch, deliver func(*mcp.Message)) error {
+func (d *Dispatcher) Listen(ctx context.Context, by upstream.Caller, t *Target, w upstream.Watch, deliver func(*mcp.Message)) error {
 	if ask := w.Ask; ask != nil {
 		w.Ask = func(ctx context.Context, m *mcp.Message) (*mcp.Message, error) { return t.forwardRequest(ctx, m, ask) }
 	}
@@ -272,6 +272,6 @@ func (d *Door) Listen(ctx context.Context, by upstream.Caller, t *Target, w upst
 }
 
 // Close releases the caller's exclusive state at an upstream. It is never denied.
-func (d *Door) Close(ctx context.Context, by upstream.Caller, server string) {
+func (d *Dispatcher) Close(ctx context.Context, by upstream.Caller, server string) {
 	d.upstreams.Close(ctx, server, by)
 }

@@ -1,12 +1,12 @@
 // Package dispatch implements the dispatcher, the only path from the gateway's clients to its
 // upstreams.
 //
-// Everything that the router or the catalog sends to an upstream goes through a [Door]: requests
+// Everything that the router or the catalog sends to an upstream goes through a [Dispatcher]: requests
 // and notifications of both eras, listening streams, calls resumed from another node, and the
 // gateway's own requests. Traffic within an admitted call or session bypasses it: cancellations,
 // responses to server-to-client requests, and the keepalives of server/upstreams/upstream.
 //
-// A Door accepts only a [Target], which only this package can create. Use [Door.For] or [Door.Find]
+// A Dispatcher accepts only a [Target], which only this package can create. Use [Dispatcher.For] or [Dispatcher.Find]
 // for a client message, and [ForUpstream] for an upstream as a whole. One place therefore knows the
 // caller, the upstream, the item's upstream name and the outcome.
 //
@@ -15,7 +15,7 @@
 // fits no class is denied.
 //
 // The dispatcher enforces access rules (server/policy/access). It creates a Target for a client message
-// only if the message is authorized, based on the exact bytes that the upstream receives. A [Sight]
+// only if the message is authorized, based on the exact bytes that the upstream receives. A [Visibility]
 // filters the lists that a client sees. Items that a client is not allowed to know about appear not
 // to exist.
 //

@@ -16,14 +16,14 @@ import (
 // an administrator has allowed them for the upstream.
 
 // allowsWebhooks is false if the record of the upstream cannot be read.
-func (d *Door) allowsWebhooks(server string) bool {
+func (d *Dispatcher) allowsWebhooks(server string) bool {
 	u, err := d.lookup(server)
 	return err == nil && u.EventWebhooks
 }
 
 // eventSettings hides events from a client that is not allowed to use them. It omits listChanged, because the
 // gateway does not relay that notification. No other setting is defined, so any of them could offer webhooks.
-func (d *Door) eventSettings(q *exchange.Request, settings []byte) []byte {
+func (d *Dispatcher) eventSettings(q *exchange.Request, settings []byte) []byte {
 	switch {
 	case settings[0] != '{' || !d.canUseAll(q, q.Alias):
 		return nil
@@ -35,7 +35,7 @@ func (d *Door) eventSettings(q *exchange.Request, settings []byte) []byte {
 }
 
 // checkDelivery denies a message whose events the gateway would not relay.
-func (d *Door) checkDelivery(t *Target) error {
+func (d *Dispatcher) checkDelivery(t *Target) error {
 	if t.request.Method() == mcp.EventsStream && t.of.Request.JSONOnly {
 		return mcp.InvalidRequest("cannot stream events to a client that accepts only JSON; accept text/event-stream, or use %s", mcp.EventsPoll)
 	}
@@ -81,7 +81,7 @@ func canNameTarget(value []byte) bool {
 
 // filterEventTypes leaves only the delivery modes that the gateway relays in a response to events/list, and removes
 // the event types that have none of them.
-func (d *Door) filterEventTypes(t *Target, answer *mcp.Message) *mcp.Message {
+func (d *Dispatcher) filterEventTypes(t *Target, answer *mcp.Message) *mcp.Message {
 	if answer.Err() != nil || d.allowsWebhooks(t.server) {
 		return answer
 	}

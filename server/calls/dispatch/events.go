@@ -57,8 +57,8 @@ type eventSink struct {
 // relayEvents returns the context and the sink for an events/stream request.
 func relayEvents(s *inspectingSink) (context.Context, upstream.Sink) {
 	e := &eventSink{inspectingSink: s}
-	s.ctx, e.end = context.WithCancelCause(s.ctx) // the driver cancels the parent when the call ends
-	e.decided, _ = s.door.guardrails.Now(s.ctx)   // toClient reports an error
+	s.ctx, e.end = context.WithCancelCause(s.ctx)     // the driver cancels the parent when the call ends
+	e.decided, _ = s.dispatcher.guardrails.Now(s.ctx) // toClient reports an error
 	return s.ctx, e
 }
 
@@ -85,12 +85,12 @@ func (s *eventSink) Notification(m *mcp.Message) {
 
 // recheckRequest returns an error if the guardrails have changed, and now block the request itself.
 func (s *eventSink) recheckRequest() error {
-	now, _ := s.door.guardrails.Now(s.ctx)
+	now, _ := s.dispatcher.guardrails.Now(s.ctx)
 	if now == s.decided {
 		return nil
 	}
 	s.decided = now
-	in, err := s.door.inspect(s.ctx, &s.by, s.target, s.history)
+	in, err := s.dispatcher.inspect(s.ctx, &s.by, s.target, s.history)
 	if request := s.target.call.sent.Load(); in != nil && request != nil {
 		_, err = in.DecideRequest(s.ctx, request)
 	}

@@ -16,14 +16,14 @@ type extension struct {
 	// single returns the settings to advertise at the endpoint of an upstream that declares settings. joined
 	// returns the settings that an upstream contributes to an aggregate. A nil function or result hides the
 	// extension.
-	single func(d *Door, q *exchange.Request, settings []byte) []byte
+	single func(d *Dispatcher, q *exchange.Request, settings []byte) []byte
 	joined func(s *catalog.Slice, settings []byte) []byte
 
 	// requests lists the methods that the dispatcher sends. It denies them in another case.
 	requests map[string]shape
 
 	// check, if not nil, can deny a message of shapeExtension that the client's roles allow.
-	check func(d *Door, t *Target) error
+	check func(d *Dispatcher, t *Target) error
 }
 
 // extensions lists every extension that the gateway knows. Any other extension is advertised unchanged at the
@@ -39,7 +39,7 @@ var extensions = []extension{
 		requests: map[string]shape{mcp.SkillsList: shapeControl, mcp.SkillsGet: shapeItem},
 	},
 	{
-		id: mcp.ExtensionEvents, alias: "events", single: (*Door).eventSettings, check: (*Door).checkDelivery,
+		id: mcp.ExtensionEvents, alias: "events", single: (*Dispatcher).eventSettings, check: (*Dispatcher).checkDelivery,
 		requests: map[string]shape{
 			mcp.EventsList: shapeExtension, mcp.EventsPoll: shapeExtension, mcp.EventsStream: shapeExtension,
 			mcp.EventsSubscribe: shapeExtension, mcp.EventsUnsubscribe: shapeExtension,
@@ -54,7 +54,7 @@ func withExtensionRequests(shapes map[string]shape) map[string]shape {
 	return shapes
 }
 
-func asDeclared(_ *Door, _ *exchange.Request, settings []byte) []byte { return settings }
+func asDeclared(_ *Dispatcher, _ *exchange.Request, settings []byte) []byte { return settings }
 
 // joinedSkills omits the optional directoryRead, which an aggregate cannot route.
 func joinedSkills(s *catalog.Slice, _ []byte) []byte {
@@ -66,7 +66,7 @@ func joinedSkills(s *catalog.Slice, _ []byte) []byte {
 
 // Advertise returns an upstream's result of initialize or server/discover with only the extensions that work
 // for the sender of q, at the endpoint of that upstream.
-func (d *Door) Advertise(q *exchange.Request, result []byte) []byte {
+func (d *Dispatcher) Advertise(q *exchange.Request, result []byte) []byte {
 	return mcp.Rewrite(result, "capabilities", func(capabilities []byte) []byte {
 		for _, x := range extensions {
 			advertised := func(settings []byte) []byte {
@@ -103,7 +103,7 @@ func WithExtensions(capabilities []byte, v *catalog.View) []byte {
 
 // checkExtension returns the first error from the checks of the extensions. Each check sees every message of
 // shapeExtension, because a server can accept more methods than the table lists.
-func (d *Door) checkExtension(t *Target) error {
+func (d *Dispatcher) checkExtension(t *Target) error {
 	for _, x := range extensions {
 		if x.check == nil {
 			continue

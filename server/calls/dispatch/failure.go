@@ -18,17 +18,17 @@ import (
 // A failure is an upstream's response, or an error that quotes it, after the guardrails. Its text is
 // extracted only if an audit rule asks for it.
 type failure struct {
-	door   *Door
-	server string
-	by     upstream.Caller
-	sent   []string // see Door.retainSecrets
-	answer *mcp.Message
-	err    error
+	dispatcher *Dispatcher
+	server     string
+	by         upstream.Caller
+	sent       []string // see Dispatcher.retainSecrets
+	answer     *mcp.Message
+	err        error
 }
 
 // recordFailure offers the checked outcome of t's request to the audit log, unless it can quote a
 // secret that was sent by another node or for an earlier message.
-func (d *Door) recordFailure(t *Target, answer *mcp.Message, err error) {
+func (d *Dispatcher) recordFailure(t *Target, answer *mcp.Message, err error) {
 	t.of.Failure = nil
 	if t.call.relayed && t.call.secretsKnown && t.of.Outcome.Result != exchange.OK {
 		t.of.Failure = &failure{d, t.server, t.call.round.by, t.call.secrets, answer, err}
@@ -41,7 +41,7 @@ const secretsWait = time.Second
 // retainSecrets stores the secrets that the upstream is about to receive, if the audit log would store
 // its error. The credential can be replaced or removed before the call ends. It reports whether it has
 // stored them.
-func (d *Door) retainSecrets(ctx context.Context, by upstream.Caller, t *Target) bool {
+func (d *Dispatcher) retainSecrets(ctx context.Context, by upstream.Caller, t *Target) bool {
 	if t.of == nil || !t.of.AuditsFailure {
 		return false
 	}
@@ -60,12 +60,12 @@ func (d *Door) retainSecrets(ctx context.Context, by upstream.Caller, t *Target)
 
 // Text implements exchange.Failure. Servers often repeat the credential that they reject.
 func (f *failure) Text() string {
-	if f.door.secrets == nil {
+	if f.dispatcher.secrets == nil {
 		return f.message()
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), secretsWait)
 	defer cancel()
-	secrets := slices.Concat(f.sent, f.door.secrets(ctx, f.server, f.by))
+	secrets := slices.Concat(f.sent, f.dispatcher.secrets(ctx, f.server, f.by))
 	if ctx.Err() != nil {
 		return ""
 	}

@@ -22,13 +22,13 @@ import (
 )
 
 // Schemas returns the changes that guardrails make to tool definitions in lists.
-func (d *Door) Schemas() *guardrail.Schemas { return d.guardrails.Schemas() }
+func (d *Dispatcher) Schemas() *guardrail.Schemas { return d.guardrails.Schemas() }
 
 // inspect returns the inspection of one message of t under the current guardrails, or nil if none
 // applies. The gateway's own requests are not inspected.
-func (d *Door) inspect(ctx context.Context, by *upstream.Caller, t *Target, h *guardrail.History) (*guardrail.Inspection, error) {
+func (d *Dispatcher) inspect(ctx context.Context, by *upstream.Caller, t *Target, h *guardrail.History) (*guardrail.Inspection, error) {
 	set, err := d.guardrails.Now(ctx)
-	if err != nil || set.Empty() || by.Principal == record.Catalogue {
+	if err != nil || set.Empty() || by.Principal == record.Catalog {
 		return nil, err
 	}
 	c := guardrail.Call{
@@ -54,7 +54,7 @@ func (d *Door) inspect(ctx context.Context, by *upstream.Caller, t *Target, h *g
 // RecordCredentials makes the guardrails of t look for the credentials that the upstream is about to
 // receive with a poll or a resumed stream. It reports whether the call has learned a credential
 // since the previous report, so that its checkpoint needs an update.
-func (d *Door) RecordCredentials(ctx context.Context, by upstream.Caller, t *Target) bool {
+func (d *Dispatcher) RecordCredentials(ctx context.Context, by upstream.Caller, t *Target) bool {
 	_, _ = d.inspect(ctx, &by, t, &t.call.history) // the check of the response reports an error
 	known := t.Credentials(math.MaxInt)
 	reported, _ := t.call.reportedCredentials.Swap(known).(string)
@@ -68,11 +68,11 @@ type credentialRecorder Target
 // CredentialChanged implements upstream.CredentialObserver.
 func (r *credentialRecorder) CredentialChanged(ctx context.Context) {
 	c := r.call
-	_, _ = c.round.door.inspect(ctx, &c.round.by, (*Target)(r), &c.history) // the check of the response reports an error
+	_, _ = c.round.dispatcher.inspect(ctx, &c.round.by, (*Target)(r), &c.history) // the check of the response reports an error
 }
 
 // inspectLater is like inspect, for a message that follows the request.
-func (d *Door) inspectLater(ctx context.Context, by *upstream.Caller, t *Target, h *guardrail.History) (*guardrail.Inspection, error) {
+func (d *Dispatcher) inspectLater(ctx context.Context, by *upstream.Caller, t *Target, h *guardrail.History) (*guardrail.Inspection, error) {
 	in, err := d.inspect(ctx, by, t, h)
 	if in != nil && t.call.sent.Load() == nil {
 		in.AssumeChanged(ctx)
@@ -88,7 +88,7 @@ var errGuardrailsChanging = fault.New(fault.Unavailable, "cannot check the messa
 
 // untilCurrent calls check with the result of inspect, and repeats that if the guardrails in scope have
 // changed in the meantime. An external check can take many seconds. check is not called with nil.
-func (d *Door) untilCurrent(ctx context.Context, inspect func() (*guardrail.Inspection, error), check func(*guardrail.Inspection) error) (last *guardrail.Inspection, err error) {
+func (d *Dispatcher) untilCurrent(ctx context.Context, inspect func() (*guardrail.Inspection, error), check func(*guardrail.Inspection) error) (last *guardrail.Inspection, err error) {
 	for n := 0; ; n++ {
 		before, _ := d.guardrails.Now(ctx) // inspect reports an error
 		in, err := inspect()
@@ -110,7 +110,7 @@ func (d *Door) untilCurrent(ctx context.Context, inspect func() (*guardrail.Insp
 
 // inspectRequest returns t's request after the changes by guardrails, and the guardrails that require an
 // approval. The error is a *guardrail.Blocked if a guardrail stops the request.
-func (d *Door) inspectRequest(ctx context.Context, t *Target) (request *mcp.Message, needed []*guardrail.Rule, err error) {
+func (d *Dispatcher) inspectRequest(ctx context.Context, t *Target) (request *mcp.Message, needed []*guardrail.Rule, err error) {
 	if !t.usesUpstream() {
 		return t.request, nil, nil
 	}
@@ -136,7 +136,7 @@ func (d *Door) inspectRequest(ctx context.Context, t *Target) (request *mcp.Mess
 
 // decide checks the request that t's request was changed to, and returns the guardrails that require an
 // approval.
-func (d *Door) decide(ctx context.Context, t *Target, in *guardrail.Inspection, request *mcp.Message) ([]*guardrail.Rule, error) {
+func (d *Dispatcher) decide(ctx context.Context, t *Target, in *guardrail.Inspection, request *mcp.Message) ([]*guardrail.Rule, error) {
 	if request != t.request {
 		if err := d.authorizeChanged(t, request); err != nil {
 			return nil, err
@@ -152,7 +152,7 @@ func (t *Target) usesUpstream() bool { return t.shape == shapeItem || t.shape ==
 
 // conclude applies the guardrails to the outcome of t's request, and records their decisions. The
 // client gets a response instead of an error if a guardrail stops the request or its response.
-func (d *Door) conclude(ctx context.Context, t *Target, method string, answer *mcp.Message, err error) (*mcp.Message, error) {
+func (d *Dispatcher) conclude(ctx context.Context, t *Target, method string, answer *mcp.Message, err error) (*mcp.Message, error) {
 	c := t.call
 	if err == nil {
 		answer, err = d.checkResponse(ctx, t, method, answer)
@@ -181,7 +181,7 @@ func (d *Door) conclude(ctx context.Context, t *Target, method string, answer *m
 }
 
 // checkResponse returns what the client receives for the upstream's response.
-func (d *Door) checkResponse(ctx context.Context, t *Target, method string, answer *mcp.Message) (*mcp.Message, error) {
+func (d *Dispatcher) checkResponse(ctx context.Context, t *Target, method string, answer *mcp.Message) (*mcp.Message, error) {
 	if t.request != nil && !t.usesUpstream() {
 		return answer, nil
 	}
@@ -200,7 +200,7 @@ func (d *Door) checkResponse(ctx context.Context, t *Target, method string, answ
 
 // withinResultLimit truncates a tool's result at the limit of its upstream. It runs after the guardrails,
 // because a detector could miss a value that was cut.
-func (d *Door) withinResultLimit(t *Target, answer *mcp.Message) *mcp.Message {
+func (d *Dispatcher) withinResultLimit(t *Target, answer *mcp.Message) *mcp.Message {
 	if t.kind != record.PatternTool || len(answer.Result()) <= record.MinResultLimit {
 		return answer
 	}
@@ -218,7 +218,7 @@ func (t *Target) StoredID() mcp.ID { return mcp.TextID(t.call.history.Passed()) 
 // CheckStored returns what the client receives for m, a message from the upstream that a task has stored.
 // Every guardrail applies, unless m is a response whose StoredID lists it. Decisions are recorded on the
 // client's message poll. The result is nil if m is blocked and is not a response. The time is ignored.
-func (d *Door) CheckStored(ctx context.Context, t *Target, _ record.LogTime, poll *exchange.Message, m *mcp.Message) (*mcp.Message, error) {
+func (d *Dispatcher) CheckStored(ctx context.Context, t *Target, _ record.LogTime, poll *exchange.Message, m *mcp.Message) (*mcp.Message, error) {
 	i := inspector{d, upstream.Caller{Principal: poll.Request.Caller.Principal, Request: poll.Request}, t, new(guardrail.History)}
 	checked, err := i.check(ctx, m, func(in *guardrail.Inspection) (*mcp.Message, error) {
 		if m.Method() != "" {
@@ -242,7 +242,7 @@ func (d *Door) CheckStored(ctx context.Context, t *Target, _ record.LogTime, pol
 }
 
 // notifyInspected applies the guardrails to t's notification and sends it.
-func (d *Door) notifyInspected(ctx context.Context, by upstream.Caller, t *Target) (err error) {
+func (d *Dispatcher) notifyInspected(ctx context.Context, by upstream.Caller, t *Target) (err error) {
 	m := t.request
 	if t.call.round.by = by; t.usesUpstream() {
 		m, _, err = d.inspectRequest(ctx, t) // only tool calls can be approved
@@ -257,7 +257,7 @@ func (d *Door) notifyInspected(ctx context.Context, by upstream.Caller, t *Targe
 }
 
 // record adds the decisions in h to the client's message.
-func (d *Door) record(m *exchange.Message, h *guardrail.History) {
+func (d *Dispatcher) record(m *exchange.Message, h *guardrail.History) {
 	if decisions := h.Decisions(); len(decisions) > 0 {
 		text, _ := mcp.Marshal(decisions) // strings and numbers always encode
 		if m.Guardrails = string(text); m.What == record.PatternResource {
@@ -267,7 +267,7 @@ func (d *Door) record(m *exchange.Message, h *guardrail.History) {
 }
 
 // recordApart audits the decisions on messages that belong to no client message on this node.
-func (d *Door) recordApart(by *upstream.Caller, server, method string, h *guardrail.History) {
+func (d *Dispatcher) recordApart(by *upstream.Caller, server, method string, h *guardrail.History) {
 	if len(h.Decisions()) > 0 {
 		m := &exchange.Message{Message: mcp.Notification(method, nil), Request: by.Request, Server: server, Began: time.Now()}
 		d.record(m, h)

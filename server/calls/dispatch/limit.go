@@ -16,7 +16,7 @@ import (
 // take counts the client message of t against the rate limits that match it. It returns nil if
 // nothing was counted. If the configuration has been switched, take counts nothing and returns
 // configgate.ErrSwitched, even if a limit rejects the message.
-func (d *Door) take(ctx context.Context, t *Target) (*ratelimit.Taken, error) {
+func (d *Dispatcher) take(ctx context.Context, t *Target) (*ratelimit.Taken, error) {
 	taken, err := d.count(ctx, t)
 	if switched := t.ticket().Check(); switched != nil {
 		t.call.refund()
@@ -26,7 +26,7 @@ func (d *Door) take(ctx context.Context, t *Target) (*ratelimit.Taken, error) {
 }
 
 // count implements take, without regard to the configuration.
-func (d *Door) count(ctx context.Context, t *Target) (*ratelimit.Taken, error) {
+func (d *Dispatcher) count(ctx context.Context, t *Target) (*ratelimit.Taken, error) {
 	if t.of == nil || t.call.counted || t.shape == shapeControl {
 		return nil, nil //nolint:nilnil // no limit applies
 	}
@@ -52,7 +52,7 @@ func (t *Target) limitCall() ratelimit.Call {
 }
 
 // charge records the decision of the rate limits on t, and returns the error for the client.
-func (d *Door) charge(t *Target, taken *ratelimit.Taken, err error) error {
+func (d *Dispatcher) charge(t *Target, taken *ratelimit.Taken, err error) error {
 	t.call.charge, t.call.counted = taken, err == nil
 	if refused := ratelimit.RefusedOf(err); refused != nil {
 		if refused.CanWait {

@@ -21,9 +21,9 @@ import (
 
 // SetClaims sets the storage for the guardrail action once. Without it, such calls are rejected. Call it
 // before the first Send.
-func (d *Door) SetClaims(claims *task.Claims) { d.claims = claims }
+func (d *Dispatcher) SetClaims(claims *task.Claims) { d.claims = claims }
 
-func (d *Door) onceCall(t *Target) *task.Call {
+func (d *Dispatcher) onceCall(t *Target) *task.Call {
 	return &task.Call{
 		From: t.of.Request, Server: t.server, Tool: t.item, Params: t.request.Params(),
 		Destination: d.destination(t.server).id(), Started: t.AwaitsInput(),
@@ -34,7 +34,7 @@ func (d *Door) onceCall(t *Target) *task.Call {
 // of its virtual server if a webhook has changed the arguments. It returns zero without any of them.
 // They can select an account, a tenant or a project, so a result is valid only for the same sender. They can also
 // change before a retry, so another sender does not make a new call.
-func (d *Door) sender(t *Target) record.ID {
+func (d *Dispatcher) sender(t *Target) record.ID {
 	u, _ := d.lookup(t.server) // the send reports the error
 	var text []byte
 	if t.call.login != 0 {
@@ -68,7 +68,7 @@ func (r *round) continuesClaim() bool { return r.opened != nil && r.opened.Claim
 // claimOnce sets r.claim, or returns the claim of an identical call that came first. It does neither if no
 // guardrail requires a claim.
 func (r *round) claimOnce(ctx context.Context) (first *task.Task, err error) {
-	d, t := r.door, r.target
+	d, t := r.dispatcher, r.target
 	rule := t.call.inspection.Once()
 	if rule == nil && r.continuesClaim() {
 		_, err = d.take(ctx, t)

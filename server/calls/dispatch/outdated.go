@@ -18,7 +18,7 @@ var ErrOutdated = fault.New(fault.Unavailable, "the call was not sent, because i
 // after its own waits.
 func (r *round) checkBeforeSend(ctx context.Context) (err error) {
 	t, c := r.target, r.target.call
-	c.secretsKnown = r.door.retainSecrets(ctx, r.by, t) && (c.secretsKnown || r.from == unsent && !mcp.IsRetry(r.request.Params()))
+	c.secretsKnown = r.dispatcher.retainSecrets(ctx, r.by, t) && (c.secretsKnown || r.from == unsent && !mcp.IsRetry(r.request.Params()))
 	r.by.CredentialObserver = (*credentialRecorder)(t)
 	if c.driver != nil {
 		if err = cmp.Or(c.canceled(), c.driver.BeforeSend(ctx)); t.usesUpstream() {
@@ -35,7 +35,7 @@ func (r *round) checkBeforeSend(ctx context.Context) (err error) {
 // can need an approval.
 func (r *round) Recheck(ctx context.Context) error {
 	c := r.target.call
-	now, err := r.door.inspect(ctx, &r.by, r.target, nil)
+	now, err := r.dispatcher.inspect(ctx, &r.by, r.target, nil)
 	if err == nil && c.canceled() == nil && !c.abandoned.Load() && c.inspection.StillValid(ctx, now) && c.driver.Allowed(ctx) && r.sameUpstream() && (r.revision == 0 || !r.grant.ApproverBlocked()) {
 		return nil
 	}
@@ -46,6 +46,6 @@ func (r *round) Recheck(ctx context.Context) error {
 // sameUpstream reports whether the request was decided for the upstream's current record. A request that
 // waits for a process is sent to whichever process the latest record starts.
 func (r *round) sameUpstream() bool {
-	u, err := r.door.lookup(r.target.server)
+	u, err := r.dispatcher.lookup(r.target.server)
 	return err == nil && !u.Disabled && r.checkDestination() == nil && (r.revision == 0 || r.revision == u.Revision)
 }

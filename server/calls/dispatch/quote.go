@@ -12,7 +12,7 @@ import (
 // checkError applies the guardrails to an error of the gateway that can contain text from the upstream.
 // An error that quotes a response is checked like the upstream's own error. Other errors contain at
 // most a name or an ID, and are only masked.
-func (d *Door) checkError(ctx context.Context, t *Target, method string, err error) error {
+func (d *Dispatcher) checkError(ctx context.Context, t *Target, method string, err error) error {
 	f, ok := errors.AsType[*fault.Error](err)
 	if !ok || !t.Started() && f.Details[mcp.DetailUpstreamStatus] == "" {
 		return err

@@ -12,14 +12,14 @@ import (
 // CanUse reports whether a caller is allowed to use anything of an upstream, directly or through a
 // virtual server. Only such a caller can connect an account to it.
 func CanUse(rules *access.Policy, view *fsm.View, c *exchange.Caller, alias string) (bool, error) {
-	if SightOf(rules, c, "").Reaches(alias) {
+	if VisibilityOf(rules, c, "").Reaches(alias) {
 		return true, nil
 	}
 	for v, err := range view.Virtuals(0, "") {
 		if err != nil {
 			return false, err
 		}
-		if Includes(&v, alias) && SightOf(rules, c, v.Name).Reaches(alias) {
+		if Includes(&v, alias) && VisibilityOf(rules, c, v.Name).Reaches(alias) {
 			return true, nil
 		}
 	}

@@ -28,7 +28,7 @@ var ErrClaimReleased = fault.New(fault.Unavailable, "the call was not sent, beca
 
 // repeat returns the unchecked response of the call that holds the claim first, and waits for it if
 // necessary. A repeat does not count against rate limits.
-func (d *Door) repeat(ctx context.Context, t *Target, first *task.Task, await upstream.Await) (answer *mcp.Message, err error) {
+func (d *Dispatcher) repeat(ctx context.Context, t *Target, first *task.Task, await upstream.Await) (answer *mcp.Message, err error) {
 	c, rule := t.call, t.call.inspection.Once()
 	if !t.Started() {
 		c.refund()
@@ -61,7 +61,7 @@ func (d *Door) repeat(ctx context.Context, t *Target, first *task.Task, await up
 }
 
 // awaitFirst waits until first is no longer running, and applies the guardrails that were added meanwhile.
-func (d *Door) awaitFirst(ctx context.Context, t *Target, first *task.Task, await upstream.Await) (_ *task.Task, err error) {
+func (d *Dispatcher) awaitFirst(ctx context.Context, t *Target, first *task.Task, await upstream.Await) (_ *task.Task, err error) {
 	if await != nil {
 		if ctx, _, err = await(); err != nil {
 			return nil, err
@@ -82,7 +82,7 @@ func (d *Door) awaitFirst(ctx context.Context, t *Target, first *task.Task, awai
 
 // FirstCallNeedsInput reports whether t is known to repeat a call whose claim holds an input_required result. It
 // waits while that call is running.
-func (d *Door) FirstCallNeedsInput(ctx context.Context, t *Target) bool {
+func (d *Dispatcher) FirstCallNeedsInput(ctx context.Context, t *Target) bool {
 	if set, err := d.guardrails.Now(ctx); err != nil || !set.HasOnce() || t.request.Method() != mcp.ToolsCall {
 		return false
 	}
@@ -95,7 +95,7 @@ func (d *Door) FirstCallNeedsInput(ctx context.Context, t *Target) bool {
 }
 
 // responseOf returns what a repeat receives for the claim first, which is not running.
-func (d *Door) responseOf(ctx context.Context, t *Target, first *task.Task) (*mcp.Message, error) {
+func (d *Dispatcher) responseOf(ctx context.Context, t *Target, first *task.Task) (*mcp.Message, error) {
 	from := first.State.Checkpoint
 	state, _ := mcp.RequestState([]byte(from.Round))
 	switch erased, err := d.claims.ErasedSince(ctx, first); {
@@ -144,7 +144,7 @@ func markRepeat(answer *mcp.Message, first *task.Task) *mcp.Message {
 
 // firstDespite returns the claim that t repeats although a rate limit has rejected t with limited, or
 // nil. The first call may have used up that limit.
-func (d *Door) firstDespite(ctx context.Context, t *Target, limited error) *task.Task {
+func (d *Dispatcher) firstDespite(ctx context.Context, t *Target, limited error) *task.Task {
 	if set, err := d.guardrails.Now(ctx); err != nil || !set.HasOnce() || fault.Of(limited) != fault.Quota {
 		return nil
 	}
@@ -160,7 +160,7 @@ func (d *Door) firstDespite(ctx context.Context, t *Target, limited error) *task
 }
 
 // repeatDespite returns the error limited, unless t can get the response of an earlier call.
-func (d *Door) repeatDespite(ctx context.Context, t *Target, limited error, await upstream.Await) (*mcp.Message, error) {
+func (d *Dispatcher) repeatDespite(ctx context.Context, t *Target, limited error, await upstream.Await) (*mcp.Message, error) {
 	first := d.firstDespite(ctx, t, limited)
 	if first == nil {
 		return d.missedDespite(ctx, t, limited)

@@ -12,7 +12,7 @@ import (
 
 // SetEnvelopes sets the sealer for the request states of upstreams. Without it, clients receive those states
 // unchanged. Call it before the first Send.
-func (d *Door) SetEnvelopes(s *requeststate.Sealer) { d.envelopes = s }
+func (d *Dispatcher) SetEnvelopes(s *requeststate.Sealer) { d.envelopes = s }
 
 var errRequestState = mcp.InvalidParams("invalid params.requestState: it has expired, or was not issued for this call; the tool may have run; to start again, send the call without requestState")
 
@@ -32,7 +32,7 @@ func (t *Target) stateBinding() record.ID {
 
 // StateIdentity returns a value that is equal for envelopes of t's call with equal contents. It returns nil if
 // state is no such envelope.
-func (d *Door) StateIdentity(t *Target, state string) []byte {
+func (d *Dispatcher) StateIdentity(t *Target, state string) []byte {
 	contents, ok := d.envelopes.Open(t.stateBinding(), state)
 	if !ok {
 		return nil
@@ -43,7 +43,7 @@ func (d *Door) StateIdentity(t *Target, state string) []byte {
 
 // openState opens the envelope in the request, if it has one, and selects the instance for the round.
 func (r *round) openState() error {
-	t, envelopes := r.target, r.door.envelopes
+	t, envelopes := r.target, r.dispatcher.envelopes
 	if r.from == awaitingInput {
 		r.by.Instance = t.call.instance
 	}
@@ -77,7 +77,7 @@ func (r *round) unsealed(request *mcp.Message) *mcp.Message {
 // sealed returns an input_required result with an envelope as its request state.
 func (r *round) sealed(answer *mcp.Message) (*mcp.Message, error) {
 	t := r.target
-	if !t.hasRounds() || !r.door.envelopes.Enabled() {
+	if !t.hasRounds() || !r.dispatcher.envelopes.Enabled() {
 		return answer, nil
 	}
 	contents := requeststate.Contents{State: mcp.Field(answer.Result(), "requestState"), Instance: t.call.instance, Claimed: r.claim != nil}
@@ -87,7 +87,7 @@ func (r *round) sealed(answer *mcp.Message) (*mcp.Message, error) {
 	if contents.State == nil && mcp.Field(answer.Result(), "inputRequests") == nil {
 		return answer, nil // the result is invalid, and an envelope would invite a retry
 	}
-	text, err := r.door.envelopes.Seal(t.stateBinding(), &contents)
+	text, err := r.dispatcher.envelopes.Seal(t.stateBinding(), &contents)
 	if err != nil {
 		return nil, fault.New(fault.OutcomeUnknown, "cannot ask for input: %v; the tool may have partly run", err).
 			WithDetail(callcause.Detail, callcause.Unavailable).WithHint("check whether it took effect before you call it again")

@@ -64,10 +64,10 @@ func (c *callState) advance(answer *mcp.Message) {
 
 // A round is one request of a call, from its admission to its unchecked response.
 type round struct {
-	door   *Door
-	target *Target
-	by     upstream.Caller
-	from   phase // of the call, before the request
+	dispatcher *Dispatcher
+	target     *Target
+	by         upstream.Caller
+	from       phase // of the call, before the request
 
 	// The steps set these fields in this order.
 	opened   *requeststate.Contents // nil if the request has no envelope
@@ -85,7 +85,7 @@ type round struct {
 // run passes the request through the rate limits, the guardrails, the claim and the approval, in this order,
 // and sends it.
 func (r *round) run(ctx context.Context, await upstream.Await) (answer *mcp.Message, err error) {
-	d, t := r.door, r.target
+	d, t := r.dispatcher, r.target
 	if err := r.admit(ctx); errors.Is(err, mcp.ErrRateLimited) {
 		return d.repeatDespite(ctx, t, err, await)
 	} else if err != nil {
@@ -127,12 +127,12 @@ func (r *round) admit(ctx context.Context) (err error) {
 	if err := cmp.Or(r.target.call.canceled(), r.openState()); err != nil {
 		return err
 	}
-	r.scope, err = r.door.Scope(r.target.server, r.by)
+	r.scope, err = r.dispatcher.Scope(r.target.server, r.by)
 	if r.target.call.login = r.scope.Login(); err != nil {
 		return cmp.Or(r.by.Ticket.Check(), err)
 	}
 	if !r.continuesClaim() || r.opened.Rounds >= maxFreeRounds { // otherwise claimOnce decides
-		_, err = r.door.take(ctx, r.target)
+		_, err = r.dispatcher.take(ctx, r.target)
 	}
 	return err
 }
@@ -140,10 +140,10 @@ func (r *round) admit(ctx context.Context) (err error) {
 // inspect applies the guardrails, for the server that the alias refers to now.
 func (r *round) inspect(ctx context.Context) (err error) {
 	if r.from == unsent {
-		r.target.call.destination = r.door.destination(r.target.server)
+		r.target.call.destination = r.dispatcher.destination(r.target.server)
 	}
 	r.by.Checked = time.Now() // an external check is a wait too
-	if r.request, r.needed, err = r.door.inspectRequest(ctx, r.target); err == nil {
+	if r.request, r.needed, err = r.dispatcher.inspectRequest(ctx, r.target); err == nil {
 		r.request = r.unsealed(r.request)
 	}
 	return err
@@ -159,14 +159,14 @@ func (r *round) transmit(ctx context.Context, await upstream.Await) (*mcp.Messag
 		return nil, fault.New(fault.Internal, "cannot send %s to upstream %q again: it may have run", t.request.Method(), t.server)
 	}
 	r.by.AtMostOnce, r.by.NewCall = r.claim != nil || r.grant != nil, r.from == unsent
-	if r.door.envelopes.Enabled() { // older nodes cannot read a stored instance
+	if r.dispatcher.envelopes.Enabled() { // older nodes cannot read a stored instance
 		r.by.StreamsFrom = &c.streamsFrom
 	}
 	if q := r.by.Request; q != nil && q.Process != "" && t.usesUpstream() {
 		r.by.Origin = new(*t) // a copy, because a message can refer to it after the round
 	}
 	r.transmitted, r.mayHaveRun = true, true // so that a panic does not release the claim
-	answer, delivered, err := r.door.fetch(ctx, r.by, r.scope, t.with(r.request), await)
+	answer, delivered, err := r.dispatcher.fetch(ctx, r.by, r.scope, t.with(r.request), await)
 	if r.mayHaveRun = delivered.MayHaveRun(); r.mayHaveRun {
 		if c.instance = nil; err == nil && answer.NeedsInput() {
 			c.instance = delivered.Instance.IfKnown()

@@ -11,7 +11,7 @@ import (
 
 // filterSkill replaces the response to skills/get with an error if a list would omit its entry. The
 // entry can be newer than the catalog, or have another URI than the one that was authorized.
-func (d *Door) filterSkill(ctx context.Context, t *Target, answer *mcp.Message) (*mcp.Message, error) {
+func (d *Dispatcher) filterSkill(ctx context.Context, t *Target, answer *mcp.Message) (*mcp.Message, error) {
 	entry := mcp.Field(answer.Result(), "skill")
 	if entry == nil {
 		return answer, nil
@@ -25,7 +25,7 @@ func (d *Door) filterSkill(ctx context.Context, t *Target, answer *mcp.Message) 
 	switch {
 	case d.hides(record.PatternResource, t.server, uri, entry) || !catalog.Legible(entry):
 		denial = exchange.DeniedHidden
-	case !SightOf(d.access.Now(), &t.of.Request.Caller, t.via).Reads(t.server, uri):
+	case !VisibilityOf(d.access.Now(), &t.of.Request.Caller, t.via).Reads(t.server, uri):
 		denial = exchange.DeniedRole
 	default:
 		return answer, ticket.Check()

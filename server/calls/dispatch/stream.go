@@ -17,16 +17,18 @@ import (
 
 // An inspector checks the messages on a stream, each under the rules of its moment.
 type inspector struct {
-	door    *Door
-	by      upstream.Caller
-	target  *Target
-	history *guardrail.History
+	dispatcher *Dispatcher
+	by         upstream.Caller
+	target     *Target
+	history    *guardrail.History
 }
 
 // check returns the result of apply, or m if no guardrail is in scope.
 func (i *inspector) check(ctx context.Context, m *mcp.Message, apply func(*guardrail.Inspection) (*mcp.Message, error)) (checked *mcp.Message, err error) {
-	inspect := func() (*guardrail.Inspection, error) { return i.door.inspectLater(ctx, &i.by, i.target, i.history) }
-	in, err := i.door.untilCurrent(ctx, inspect, func(in *guardrail.Inspection) (err error) {
+	inspect := func() (*guardrail.Inspection, error) {
+		return i.dispatcher.inspectLater(ctx, &i.by, i.target, i.history)
+	}
+	in, err := i.dispatcher.untilCurrent(ctx, inspect, func(in *guardrail.Inspection) (err error) {
 		checked, err = apply(in)
 		return err
 	})
@@ -77,7 +79,7 @@ func (i *inspector) toUpstream(ctx context.Context, method string, m *mcp.Messag
 	case driver != nil:
 		err = driver.BeforeReply(ctx)
 	case i.by.Request != nil:
-		err = i.door.Recheck(i.by.Request, i.target)
+		err = i.dispatcher.Recheck(i.by.Request, i.target)
 	}
 	return checked, err
 }
@@ -106,9 +108,9 @@ func (i *inspector) ask(ctx context.Context, m *mcp.Message, client func(context
 // recheckBeforeSend stops a checked reply if the guardrails change before it is sent, unless they still
 // pass it unchanged.
 func (i *inspector) recheckBeforeSend(ctx context.Context, method string, reply *mcp.Message, others []inspector) {
-	before, _ := i.door.guardrails.Now(ctx) // check reports an error
+	before, _ := i.dispatcher.guardrails.Now(ctx) // check reports an error
 	upstream.ReplyGateOf(ctx).Set(func(ctx context.Context) error {
-		if now, _ := i.door.guardrails.Now(ctx); now == before {
+		if now, _ := i.dispatcher.guardrails.Now(ctx); now == before {
 			return nil
 		}
 		again, err := i.checkAll(ctx, others, reply, func(in *guardrail.Inspection, m *mcp.Message) (*mcp.Message, error) { return in.Reply(ctx, method, m) })
@@ -123,7 +125,7 @@ func (i *inspector) recheckBeforeSend(ctx context.Context, method string, reply 
 // and translated.
 func (t *Target) inspected(ctx context.Context, s upstream.Sink, err error) (context.Context, upstream.Sink, error) {
 	if c := t.call; s != nil {
-		checked := &inspectingSink{t.sink(s), ctx, inspector{c.round.door, c.round.by, t, &c.history}}
+		checked := &inspectingSink{t.sink(s), ctx, inspector{c.round.dispatcher, c.round.by, t, &c.history}}
 		if s = checked; t.request != nil && t.request.Method() == mcp.EventsStream {
 			ctx, s = relayEvents(checked)
 		}
@@ -152,7 +154,7 @@ func (s *inspectingSink) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message,
 }
 
 // inspectListening wraps w and deliver so that each message outside calls is checked.
-func (d *Door) inspectListening(ctx context.Context, by upstream.Caller, t *Target, w upstream.Watch, deliver func(*mcp.Message)) (upstream.Watch, func(*mcp.Message)) {
+func (d *Dispatcher) inspectListening(ctx context.Context, by upstream.Caller, t *Target, w upstream.Watch, deliver func(*mcp.Message)) (upstream.Watch, func(*mcp.Message)) {
 	if ask := w.Ask; ask != nil {
 		w.Ask = func(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
 			i := inspector{d, by, t, new(guardrail.History)}

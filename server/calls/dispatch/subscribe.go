@@ -12,7 +12,7 @@ import (
 
 // Local runs a request that the gateway serves in place of the upstream, such as a subscription
 // that joins a shared stream. The request is counted and audited as if it had been sent.
-func (d *Door) Local(ctx context.Context, t *Target, run func(context.Context) error) error {
+func (d *Dispatcher) Local(ctx context.Context, t *Target, run func(context.Context) error) error {
 	_, err := d.pass(ctx, nil, t, func() (*mcp.Message, error) {
 		taken, err := d.take(ctx, t)
 		if err != nil {
@@ -29,16 +29,16 @@ func (d *Door) Local(ctx context.Context, t *Target, run func(context.Context) e
 // A Subscription is the resources of one subscriptions/listen request. Each resource is
 // authorized, counted and audited like a resources/subscribe request.
 type Subscription struct {
-	door    *Door
-	of      *exchange.Message
-	view    *catalog.View // nil at the endpoint of one upstream
-	targets []*Target
+	dispatcher *Dispatcher
+	of         *exchange.Message
+	view       *catalog.View // nil at the endpoint of one upstream
+	targets    []*Target
 }
 
 // NewSubscription returns an empty Subscription for m. V is the view of the endpoint, or nil at
 // the endpoint of one upstream.
-func (d *Door) NewSubscription(m *exchange.Message, v *catalog.View) *Subscription {
-	return &Subscription{door: d, of: m, view: v}
+func (d *Dispatcher) NewSubscription(m *exchange.Message, v *catalog.View) *Subscription {
+	return &Subscription{dispatcher: d, of: m, view: v}
 }
 
 // Add adds a resource, given by its upstream URI, and reports whether the client is allowed to read
@@ -48,7 +48,7 @@ func (s *Subscription) Add(server, uri string) bool {
 	t := newTarget(names{server: server}, part.Message, record.PatternResource, uri, part)
 	t.shape = shapeItem
 	absent := func() error { return noItem(record.PatternResource, uri) }
-	if _, err := s.door.admit(t, s.view, catalog.Hints{}, absent); err != nil {
+	if _, err := s.dispatcher.admit(t, s.view, catalog.Hints{}, absent); err != nil {
 		if s.of.Ticket.Check() == nil { // otherwise Start fails, and the request is decided again
 			s.end(t, err)
 		}
@@ -72,7 +72,7 @@ func (s *Subscription) Start(ctx context.Context) (err error) {
 	}()
 	for _, t := range s.targets {
 		var one *ratelimit.Taken
-		if one, err = s.door.take(ctx, t); one != nil {
+		if one, err = s.dispatcher.take(ctx, t); one != nil {
 			taken = append(taken, one)
 		}
 		if t.of.Limit.Name != "" {
@@ -87,7 +87,7 @@ func (s *Subscription) Start(ctx context.Context) (err error) {
 	}
 	for _, t := range s.targets {
 		if err == nil {
-			_, err = s.door.pass(ctx, nil, t, func() (*mcp.Message, error) { return nil, nil })
+			_, err = s.dispatcher.pass(ctx, nil, t, func() (*mcp.Message, error) { return nil, nil })
 		}
 	}
 	for _, t := range s.targets {
@@ -99,5 +99,5 @@ func (s *Subscription) Start(ctx context.Context) (err error) {
 func (s *Subscription) end(t *Target, err error) {
 	t.describe()
 	t.of.Ended(nil, err)
-	s.door.audit(t.of)
+	s.dispatcher.audit(t.of)
 }

@@ -58,7 +58,7 @@ func (t *Target) ticket() configgate.Ticket {
 }
 
 // ForUpstream returns the target of an upstream as a whole, or of a control message m that uses
-// no item, such as a list request. It is not authorized, so a Door rejects it with any other
+// no item, such as a list request. It is not authorized, so a Dispatcher rejects it with any other
 // message. Joined is true if the client knows the upstream's items by their catalog names.
 func ForUpstream(server string, joined bool, m *mcp.Message) *Target {
 	return newTarget(names{server: server, joined: joined}, m, "", "", nil)
@@ -92,7 +92,7 @@ func (t *Target) Received() time.Time {
 
 // For returns the target of a client message at the endpoint of one upstream. Listed is the
 // upstream's listing, or nil if there is none yet. Use Find at the other endpoints.
-func (d *Door) For(server string, listed *catalog.Slice, m *exchange.Message) (*Target, error) {
+func (d *Dispatcher) For(server string, listed *catalog.Slice, m *exchange.Message) (*Target, error) {
 	r, err := referenceOf(m.Message)
 	t := newTarget(names{server: server}, m.WithParams(r.params), r.kind, r.name, m)
 	if err != nil {
@@ -210,7 +210,7 @@ func (t *Target) Again(state []byte) *Target {
 // Find returns the target of a request at an aggregate or virtual server whose unfiltered view is
 // v. Names are looked up in v. Only unlisted URIs are parsed to find the upstream, because results
 // can link to resources that are not listed.
-func (d *Door) Find(v *catalog.View, m *exchange.Message) (*Target, error) {
+func (d *Dispatcher) Find(v *catalog.View, m *exchange.Message) (*Target, error) {
 	r, err := referenceOf(m.Message)
 	switch {
 	case err != nil:
@@ -227,7 +227,7 @@ func (d *Door) Find(v *catalog.View, m *exchange.Message) (*Target, error) {
 }
 
 // namedTarget returns the target of a request that names a tool or a prompt.
-func (d *Door) namedTarget(v *catalog.View, k catalog.Kind, m *exchange.Message, r reference) (*Target, error) {
+func (d *Dispatcher) namedTarget(v *catalog.View, k catalog.Kind, m *exchange.Message, r reference) (*Target, error) {
 	name := r.name
 	absent := func() error {
 		alias, _, _ := strings.Cut(name, "__")
@@ -251,7 +251,7 @@ func (d *Door) namedTarget(v *catalog.View, k catalog.Kind, m *exchange.Message,
 }
 
 // admitItem returns the target of a request for a tool or prompt of v.
-func (d *Door) admitItem(v *catalog.View, item *catalog.Item, m *exchange.Message, r reference, absent func() error) (*Target, error) {
+func (d *Dispatcher) admitItem(v *catalog.View, item *catalog.Item, m *exchange.Message, r reference, absent func() error) (*Target, error) {
 	t := resolvedTarget(v, item.Alias, item.Name, m, r)
 	if item.Kind == catalog.Tool {
 		t.tool = item
@@ -260,7 +260,7 @@ func (d *Door) admitItem(v *catalog.View, item *catalog.Item, m *exchange.Messag
 }
 
 // located returns the target of a request that names a resource or a template.
-func (d *Door) located(v *catalog.View, m *exchange.Message, r reference) (*Target, error) {
+func (d *Dispatcher) located(v *catalog.View, m *exchange.Message, r reference) (*Target, error) {
 	uri := r.name
 	absent := func() error {
 		alias, _, _ := catalog.UnwrapURI(uri)

@@ -43,7 +43,7 @@ func (t *Target) FollowingTask(request bool, started func(task.Upstream)) *Targe
 }
 
 // send sends t's request, and returns the response or the result of its task.
-func (d *Door) send(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await) (*mcp.Message, receipt.Receipt, error) {
+func (d *Dispatcher) send(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await) (*mcp.Message, receipt.Receipt, error) {
 	by.Tool = t.definition()
 	if t.following == nil {
 		return d.deliverer.Deliver(ctx, t.server, by, t.request, await)
@@ -95,12 +95,12 @@ func (d *Door) send(ctx context.Context, by upstream.Caller, t *Target, await up
 }
 
 // ResumeTask returns the result of a task that another node started at the upstream for t.
-func (d *Door) ResumeTask(ctx context.Context, by upstream.Caller, t *Target, u task.Upstream, s upstream.Sink) (*mcp.Message, error) {
+func (d *Dispatcher) ResumeTask(ctx context.Context, by upstream.Caller, t *Target, u task.Upstream, s upstream.Sink) (*mcp.Message, error) {
 	by.CredentialObserver = (*credentialRecorder)(t)
 	return d.resume(ctx, by, t, s, func(s upstream.Sink) (*mcp.Message, error) { return d.follow(ctx, by, t, u, nil, s) })
 }
 
-func (d *Door) follow(ctx context.Context, by upstream.Caller, t *Target, u task.Upstream, description []byte, s upstream.Sink) (*mcp.Message, error) {
+func (d *Dispatcher) follow(ctx context.Context, by upstream.Caller, t *Target, u task.Upstream, description []byte, s upstream.Sink) (*mcp.Message, error) {
 	if t.call.followsTask.Store(true); s == nil {
 		s = taskSink{}
 	}

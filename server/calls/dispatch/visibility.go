@@ -7,31 +7,31 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 )
 
-// A Sight is a visibility filter that determines what a caller can see at an endpoint. The zero
-// value shows everything. Sights are comparable, and callers with the same permissions have equal
-// Sights.
-type Sight struct {
+// A Visibility is a visibility filter that determines what a caller can see at an endpoint. The zero
+// value shows everything. Visibilities are comparable, and callers with the same permissions have equal
+// Visibilities.
+type Visibility struct {
 	rights *access.Rights // nil if access is not enforced
 	via    string         // the virtual server, or ""
 }
 
-var _ catalog.SplitSight = Sight{}
+var _ catalog.SplitVisibility = Visibility{}
 
-// SightOf returns the visibility filter of a caller under rules. via is the virtual server, or ""
+// VisibilityOf returns the visibility filter of a caller under rules. via is the virtual server, or ""
 // for none.
-func SightOf(rules *access.Policy, c *exchange.Caller, via string) Sight {
+func VisibilityOf(rules *access.Policy, c *exchange.Caller, via string) Visibility {
 	rights := rules.Of(c)
 	if rights.Mode != record.AccessEnforce {
-		return Sight{}
+		return Visibility{}
 	}
-	return Sight{rights, via}
+	return Visibility{rights, via}
 }
 
 // Whole reports whether s shows everything.
-func (s Sight) Whole() bool { return s.rights == nil }
+func (s Visibility) Whole() bool { return s.rights == nil }
 
-// Split implements catalog.SplitSight.
-func (s Sight) Split() (catalog.Sight, []string) {
+// Split implements catalog.SplitVisibility.
+func (s Visibility) Split() (catalog.Visibility, []string) {
 	if s.Whole() {
 		return s, nil
 	}
@@ -39,19 +39,19 @@ func (s Sight) Split() (catalog.Sight, []string) {
 	if common == nil {
 		return nil, named
 	}
-	return Sight{common, s.via}, named
+	return Visibility{common, s.via}, named
 }
 
 // Sees reports whether an item is visible.
-func (s Sight) Sees(i *catalog.Item) bool {
+func (s Visibility) Sees(i *catalog.Item) bool {
 	return s.visibleAs(i.ListedName(), record.PatternOf(i.Kind), i.Alias, i.Name, i.Hints)
 }
 
-func (s Sight) visible(what record.PatternKind, server, name string, hints catalog.Hints) bool {
+func (s Visibility) visible(what record.PatternKind, server, name string, hints catalog.Hints) bool {
 	return s.visibleAs("", what, server, name, hints)
 }
 
-func (s Sight) visibleAs(listed string, what record.PatternKind, server, name string, hints catalog.Hints) bool {
+func (s Visibility) visibleAs(listed string, what record.PatternKind, server, name string, hints catalog.Hints) bool {
 	return s.Whole() || s.rights.Sees(&access.Act{
 		On: record.Pattern{What: what, Server: server, Name: name}, Via: s.via, ListedAs: listed,
 		Facts: access.Facts{ReadOnly: hints.ReadOnly, Destructive: hints.Destructive},
@@ -59,12 +59,12 @@ func (s Sight) visibleAs(listed string, what record.PatternKind, server, name st
 }
 
 // Reads reports whether the caller is allowed to read a resource, given by its upstream URI.
-func (s Sight) Reads(server, uri string) bool {
+func (s Visibility) Reads(server, uri string) bool {
 	return s.visible(record.PatternResource, server, uri, catalog.Hints{})
 }
 
 // Reaches reports whether the caller is allowed to use any item of an upstream, including unlisted
 // items.
-func (s Sight) Reaches(server string) bool {
+func (s Visibility) Reaches(server string) bool {
 	return s.Whole() || s.rights.Reaches(server, s.via)
 }

@@ -18,15 +18,15 @@ type admission struct {
 	resource resourceKind
 	path     string // the endpoint's Streamable HTTP path
 	request  exchange.Request
-	known    bool   // request.Caller is authenticated
-	token    string // the caller's token
-	front    *Front // set with token
-	epoch    uint64 // Front.epoch before authentication
+	known    bool      // request.Caller is authenticated
+	token    string    // the caller's token
+	front    *Frontend // set with token
+	epoch    uint64    // Frontend.epoch before authentication
 }
 
 // identify authenticates token for any transport. It records the caller even if the caller is
 // blocked.
-func (f *Front) identify(ctx context.Context, a *admission, token string) (err error) {
+func (f *Frontend) identify(ctx context.Context, a *admission, token string) (err error) {
 	a.token, a.front, a.request.Admission = token, f, a
 	a.request.Caller, err = f.c.Authenticator.Authenticate(ctx, "", token, a.path)
 	a.known = err == nil
@@ -40,7 +40,7 @@ func (a *admission) Authenticate(ctx context.Context) (exchange.Caller, error) {
 
 // recheckCaller authenticates a again and returns the current caller, or the reason why it is no
 // longer admitted. source is the original HTTP request, if any.
-func (f *Front) recheckCaller(ctx context.Context, a *admission, source *http.Request) (exchange.Caller, error) {
+func (f *Frontend) recheckCaller(ctx context.Context, a *admission, source *http.Request) (exchange.Caller, error) {
 	if source != nil {
 		if err := f.checkFirewall(source, a.request.Remote); err != nil {
 			return exchange.Caller{}, err
@@ -53,7 +53,7 @@ func (f *Front) recheckCaller(ctx context.Context, a *admission, source *http.Re
 	return caller, err
 }
 
-func (f *Front) checkFirewall(r *http.Request, client string) error {
+func (f *Frontend) checkFirewall(r *http.Request, client string) error {
 	err := f.c.Firewall(r, client)
 	if fault.Of(err) == fault.Forbidden {
 		return callcause.With(callcause.Firewall, err)
@@ -82,7 +82,7 @@ func (v *requestState) useConnection() error {
 
 // enterSubscription takes a stream slot for a subscription with the given method and size. A
 // subscription can last for hours, so it counts against the stream limit.
-func (f *Front) enterSubscription(t *ticket, method string, bytes int) error {
+func (f *Frontend) enterSubscription(t *ticket, method string, bytes int) error {
 	if bytes > maxSubscription {
 		return fault.New(fault.TooLarge, "a %s request must have at most %d bytes", method, maxSubscription).
 			WithHint("subscribe to the rest in a separate request")

@@ -60,7 +60,7 @@ type Budget interface {
 	Release(n int64)
 }
 
-// Config configures a Front.
+// Config configures a Frontend.
 type Config struct {
 	Node          string           // this node's name
 	Handler       exchange.Handler // serves all endpoints
@@ -68,7 +68,7 @@ type Config struct {
 	Again         func(*exchange.Caller) bool // reports whether a cached caller is still valid without Authenticate; nil means true
 	Blocked       func(*exchange.Caller) bool // cheaply selects the callers whose streams are revalidated first; nil means none
 	Budget        Budget                      // for request bodies; shared with other holders of messages
-	Capacity      *capacity.Node              // the node's limits, which replace Requests; nil means limits for only this Front
+	Capacity      *capacity.Node              // the node's limits, which replace Requests; nil means limits for only this Frontend
 
 	// Loopback is true if the listener accepts only local connections. The Host header must then
 	// name this machine, which prevents DNS rebinding attacks, and local origins are allowed.

@@ -36,7 +36,7 @@ const (
 // One goroutine reads from it (read_batch.go). Each message that has to wait becomes a call
 // (call.go) on another goroutine.
 type connection struct {
-	f       *Front
+	f       *Frontend
 	traffic *traffic
 	source  *http.Request // the request that opened the connection; nil for TCP
 	slot    ticket        // its stream slot
@@ -67,7 +67,7 @@ type connection struct {
 
 // connect creates the connection of an admitted client and takes its slots. On success, the caller
 // must call release.
-func (f *Front) connect(a admission, source *http.Request, conn *capacity.Conn, transport string) (*connection, error) {
+func (f *Frontend) connect(a admission, source *http.Request, conn *capacity.Conn, transport string) (*connection, error) {
 	c := &connection{f: f, traffic: f.metrics.traffic[transport], source: source, calls: make(map[mcp.ID]*call), idle: make(chan struct{}, 1)}
 	c.idleWorkers, c.subscribing = make(chan *call), make(chan struct{}, maxSubscribing)
 	c.ctx, c.end = context.WithCancelCause(context.Background())

@@ -30,9 +30,9 @@ type terminal struct {
 	lines *bufio.Reader
 }
 
-// A desk is a Front at a TCP port in virtual time.
+// A desk is a Frontend at a TCP port in virtual time.
 type desk struct {
-	*Front
+	*Frontend
 	*script
 	dial func() *terminal
 }
@@ -43,7 +43,7 @@ func atDesk(t *testing.T, test func(*testing.T, *desk), change ...func(*Config))
 	synctest.Test(t, func(t *testing.T) {
 		budget := semaphore.NewWeighted(testBudget)
 		d := &desk{script: newScript(t)}
-		d.Front = newFront(t, &d.fakeHandler, append(change, func(c *Config) { c.Budget = budget })...)
+		d.Frontend = newFront(t, &d.fakeHandler, append(change, func(c *Config) { c.Budget = budget })...)
 		t.Cleanup(func() {
 			n := d.c.Capacity
 			if held := unitsInUse(n.Requests, n.ControlMessages, n.RequestMemory, n.MediumResults, n.LargeResults, d.streams.limiter.Limiter); !budget.TryAcquire(testBudget) || held != 0 {
@@ -55,7 +55,7 @@ func atDesk(t *testing.T, test func(*testing.T, *desk), change ...func(*Config))
 		if err != nil {
 			t.Fatal(err)
 		}
-		serveTCP(t, d.Front, l, 10)
+		serveTCP(t, d.Frontend, l, 10)
 		d.dial = func() *terminal {
 			nc, err := network.Host("client").Dial(t.Context(), "node:7443")
 			if err != nil {
@@ -253,7 +253,7 @@ func (p pings) Block(_ context.Context, q *exchange.Request) exchange.Responder 
 	return p
 }
 
-func (pings) Respond(g *mcp.Glance) ([]byte, bool) { return []byte("{}"), g.Method == mcp.Ping }
+func (pings) Respond(g *mcp.FastParse) ([]byte, bool) { return []byte("{}"), g.Method == mcp.Ping }
 
 func quickly(c *Config) {
 	c.Handler, c.Notes = pings{fakeHandler: c.Handler.(*fakeHandler)}, func(string) bool { return false }

@@ -60,7 +60,7 @@ func (s *connections) close() []*connection {
 
 // AwaitConnections waits until all TCP, WebSocket and HTTP+SSE connections and their sessions have
 // ended, or until ctx is done. Call it after LetGo.
-func (f *Front) AwaitConnections(ctx context.Context) {
+func (f *Frontend) AwaitConnections(ctx context.Context) {
 	select {
 	case <-f.connections.empty:
 	case <-ctx.Done():
@@ -69,7 +69,7 @@ func (f *Front) AwaitConnections(ctx context.Context) {
 
 // CutConnections immediately ends all TCP, WebSocket and HTTP+SSE connections and waits for their
 // goroutines.
-func (f *Front) CutConnections() {
+func (f *Frontend) CutConnections() {
 	for _, c := range f.connections.close() {
 		c.end(errShutDown)
 	}

@@ -86,7 +86,7 @@ func newScript(t *testing.T) *script {
 	return s
 }
 
-// A station is a Front with all its ports.
+// A station is a Frontend with all its ports.
 type station struct {
 	*site
 	tcp, tls string
@@ -108,14 +108,14 @@ func serveAll(t *testing.T, h *fakeHandler, change ...func(*Config)) *station {
 		if config != nil {
 			l = tls.NewListener(l, config)
 		}
-		serveTCP(t, s.Front, l, 100)
+		serveTCP(t, s.Frontend, l, 100)
 		return l.Addr().String()
 	}
 	s.tcp, s.tls = listen(nil), listen(&tls.Config{Certificates: certified.TLS.Certificates})
 	return s
 }
 
-func serveTCP(t *testing.T, f *Front, l net.Listener, strangers int) {
+func serveTCP(t *testing.T, f *Frontend, l net.Listener, strangers int) {
 	server := f.TCPServer(strangers)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

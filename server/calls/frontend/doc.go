@@ -50,7 +50,7 @@
 //
 // # Reporting
 //
-// Each message is reported once to the log and the metrics when it ends (Front.report). This
+// Each message is reported once to the log and the metrics when it ends (Frontend.report). This
 // includes each message of a batch, subscriptions, and requests from which no message was read.
 //
 // # JSON and event streams

@@ -35,7 +35,7 @@ var oauthPaths = map[string]bool{"/register": true, "/authorize": true, "/token"
 
 // resourceKindOf is like the function resourceKindOf, and also knows the paths of the gateway's own
 // authorization server.
-func (f *Front) resourceKindOf(path string) (p resourceKind, alias string, find bool) {
+func (f *Frontend) resourceKindOf(path string) (p resourceKind, alias string, find bool) {
 	if f.c.SCIM != nil && isSCIM(path) {
 		return provisioning, "", false
 	}
@@ -51,7 +51,7 @@ func (f *Front) resourceKindOf(path string) (p resourceKind, alias string, find 
 }
 
 // route returns path without the prefix of the public URL, whether or not an ingress removed it.
-func (f *Front) route(path string) string {
+func (f *Frontend) route(path string) string {
 	if f.prefix == portalPath && strings.TrimSuffix(path, "/") == portalPath { // the root, which is a health check
 		return "/"
 	}
@@ -117,7 +117,7 @@ func pathOf(p resourceKind, alias string, find bool) string {
 }
 
 // noSuchResource returns the error for an unknown path.
-func (f *Front) noSuchResource(path string) error {
+func (f *Frontend) noSuchResource(path string) error {
 	return callcause.With(callcause.UnknownPath, fault.New(fault.NotFound, "path %s not found", path).
 		WithHint("MCP is at %[1]s/servers/{name}/mcp for a single server, and at %[1]s/mcp for all servers; the admin API uses a separate port", f.prefix))
 }

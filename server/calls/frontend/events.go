@@ -121,7 +121,7 @@ func senderKey(c *exchange.Caller) exchange.CallerKey {
 // Deliver passes a message to an HTTP+SSE connection on this node. The sender must have exactly the
 // permissions with which the connection was opened, because the message runs with those
 // permissions.
-func (f *Front) Deliver(ctx context.Context, p Posted) error {
+func (f *Frontend) Deliver(ctx context.Context, p Posted) error {
 	found, ok := f.events.Load(p.Stream)
 	if !ok {
 		return ErrNoStream()
@@ -142,7 +142,7 @@ func (f *Front) Deliver(ctx context.Context, p Posted) error {
 }
 
 // DeliverForwarded is like Deliver for a message that another node has received.
-func (f *Front) DeliverForwarded(ctx context.Context, p Posted) error {
+func (f *Frontend) DeliverForwarded(ctx context.Context, p Posted) error {
 	found, ok := f.events.Load(p.Stream)
 	if !ok || senderKey(&found.(eventStream).c.now.Load().request.Caller) != p.Caller {
 		return ErrNoStream()

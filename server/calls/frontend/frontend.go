@@ -19,9 +19,9 @@ import (
 	"github.com/mcpraft/mcpraft/server/identity/auth"
 )
 
-// A Front is the http.Handler of the MCP port. A custom http.Server must not set WriteTimeout or
-// ReadTimeout, because the Front sets its own deadlines.
-type Front struct {
+// A Frontend is the http.Handler of the MCP port. A custom http.Server must not set WriteTimeout or
+// ReadTimeout, because the Frontend sets its own deadlines.
+type Frontend struct {
 	c           Config
 	log         *slog.Logger
 	origins     atomic.Pointer[origins]
@@ -43,13 +43,13 @@ type Front struct {
 	draining        atomic.Bool
 }
 
-// New validates c and returns a Front.
-func New(c Config) (*Front, error) {
+// New validates c and returns a Frontend.
+func New(c Config) (*Frontend, error) {
 	if err := c.Validate(); err != nil {
 		return nil, fault.New(fault.Invalid, "mcp: %w", err)
 	}
 	c = c.withDefaults()
-	f := &Front{
+	f := &Frontend{
 		c:       c,
 		log:     c.Logger,
 		prefix:  weburl.Prefix(c.PublicURL),
@@ -70,7 +70,7 @@ func New(c Config) (*Front, error) {
 }
 
 // SetTrust replaces Config.Origins and Config.Proxies for later requests. Open connections remain.
-func (f *Front) SetTrust(origins []string, proxies auth.Proxies) {
+func (f *Frontend) SetTrust(origins []string, proxies auth.Proxies) {
 	f.origins.Store(newOrigins(&Config{Origins: origins, Loopback: f.c.Loopback, PublicURL: f.c.PublicURL}))
 	f.proxies.Store(&proxies)
 }
@@ -78,11 +78,11 @@ func (f *Front) SetTrust(origins []string, proxies auth.Proxies) {
 // EndStreams cancels the context of every current and future GET stream and subscription during
 // shutdown. Requests continue, even if their response is a stream. EndStreams does not wait;
 // http.Server.Shutdown does.
-func (f *Front) EndStreams() { f.streams.end(errStopping()) }
+func (f *Frontend) EndStreams() { f.streams.end(errStopping()) }
 
 // GiveUp cancels all running requests and rejects new ones when the shutdown deadline has passed.
 // Clients of canceled requests are told that the outcome is unknown.
-func (f *Front) GiveUp() {
+func (f *Frontend) GiveUp() {
 	for _, c := range f.connections.close() {
 		c.end(errStopping())
 	}
@@ -92,26 +92,26 @@ func (f *Front) GiveUp() {
 // LetGo starts a graceful shutdown. Every later HTTP response closes its connection, so that
 // clients move to another node. Connections of the other transports finish their running requests,
 // send the reason and close.
-func (f *Front) LetGo() {
+func (f *Frontend) LetGo() {
 	f.draining.Store(true)
 	for _, c := range f.connections.close() {
 		c.cancelStreams(errStopping())
 	}
 }
 
-func (f *Front) closesConnections() bool {
+func (f *Frontend) closesConnections() bool {
 	return f.draining.Load() || f.c.Sheds != nil && f.c.Sheds()
 }
 
 // Running returns the number of requests in flight, excluding subscriptions.
-func (f *Front) Running() int { return f.running.count() }
+func (f *Frontend) Running() int { return f.running.count() }
 
 // RecentMessages returns the number of client messages handled in the last ten whole seconds. A
 // batch counts as one.
-func (f *Front) RecentMessages() uint64 { return f.metrics.recent.recent(time.Now()) }
+func (f *Frontend) RecentMessages() uint64 { return f.metrics.recent.recent(time.Now()) }
 
 // ServeHTTP admits a request, passes it to the handler and writes the response.
-func (f *Front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (f *Frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.ProtoMajor == 2 && r.Method == http.MethodPost {
 		f.postHTTP2(w, r)
 		return
@@ -121,9 +121,9 @@ func (f *Front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // ServeKnown is like ServeHTTP for a request whose origin and client address the caller has already
 // checked.
-func (f *Front) ServeKnown(w http.ResponseWriter, r *http.Request) { f.serve(w, r, true) }
+func (f *Frontend) ServeKnown(w http.ResponseWriter, r *http.Request) { f.serve(w, r, true) }
 
-func (f *Front) serve(w http.ResponseWriter, r *http.Request, seen bool) {
+func (f *Frontend) serve(w http.ResponseWriter, r *http.Request, seen bool) {
 	v := f.newRequestState(w, r, seen)
 	defer func() {
 		p := recover()
@@ -153,7 +153,7 @@ func (f *Front) serve(w http.ResponseWriter, r *http.Request, seen bool) {
 
 // newRequestState parses the request headers and sets the common response headers. It is a separate
 // function so that its frame is off the stack while a stream waits.
-func (f *Front) newRequestState(w http.ResponseWriter, r *http.Request, seen bool) *requestState {
+func (f *Frontend) newRequestState(w http.ResponseWriter, r *http.Request, seen bool) *requestState {
 	v := &requestState{f: f, w: w, r: r, seen: seen, rc: http.NewResponseController(w), startedAt: time.Now(), label: labelOf(r.Method, nil)}
 	limitBody(r, v.rc)
 	if !v.reuseAdmission() {
@@ -497,7 +497,7 @@ func (v *requestState) endSession() error {
 
 // recordRequest counts a finished request and reports each of its messages, or the request itself
 // if no message was read.
-func (f *Front) recordRequest(v *requestState) {
+func (f *Frontend) recordRequest(v *requestState) {
 	f.metrics.count(v)
 	if v.messages == nil {
 		v.messages = []*exchange.Message{{Request: &v.request, Began: v.startedAt, Server: v.request.Alias}}

@@ -89,7 +89,7 @@ func (h *fakeHandler) End(ctx context.Context, r *exchange.Request) error {
 	return h.end(ctx, r)
 }
 
-func newFront(t testing.TB, h *fakeHandler, change ...func(*Config)) *Front {
+func newFront(t testing.TB, h *fakeHandler, change ...func(*Config)) *Frontend {
 	t.Helper()
 	h.t = t
 	c := Config{
@@ -106,9 +106,9 @@ func newFront(t testing.TB, h *fakeHandler, change ...func(*Config)) *Front {
 	return f
 }
 
-// A site is a Front that is served at an address.
+// A site is a Frontend that is served at an address.
 type site struct {
-	*Front
+	*Frontend
 	addr string
 	url  string
 }
@@ -130,7 +130,7 @@ func serve(t testing.TB, h *fakeHandler, change ...func(*Config)) *site {
 		server.Close()
 		<-done
 	})
-	return &site{Front: f, addr: l.Addr().String(), url: "http://" + l.Addr().String()}
+	return &site{Frontend: f, addr: l.Addr().String(), url: "http://" + l.Addr().String()}
 }
 
 // request builds a good one: what a test wants otherwise it changes.

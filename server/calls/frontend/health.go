@@ -43,4 +43,4 @@ func (v *requestState) probe() {
 	v.json(http.StatusServiceUnavailable, []byte(`{"status":"failing"}`+"\n"))
 }
 
-func (f *Front) ready() bool { return !f.draining.Load() && f.c.Ready() }
+func (f *Frontend) ready() bool { return !f.draining.Load() && f.c.Ready() }

@@ -25,7 +25,7 @@ const (
 type handlersKey struct{}
 
 // postHTTP2 serves a POST request over HTTP/2.
-func (f *Front) postHTTP2(w http.ResponseWriter, r *http.Request) {
+func (f *Frontend) postHTTP2(w http.ResponseWriter, r *http.Request) {
 	if handlers, ok := r.Context().Value(handlersKey{}).(*atomic.Int32); ok {
 		if handlers.Add(1) > maxInHandler {
 			handlers.Add(-1)
@@ -39,7 +39,7 @@ func (f *Front) postHTTP2(w http.ResponseWriter, r *http.Request) {
 }
 
 // serveDetachable serves r in a new goroutine. Like any request, it is in f.running, for which a shutdown waits.
-func (f *Front) serveDetachable(w http.ResponseWriter, r *http.Request) {
+func (f *Frontend) serveDetachable(w http.ResponseWriter, r *http.Request) {
 	d := &detachableWriter{w: w, header: make(http.Header)}
 	ended := make(chan any, 1)
 	go func() {

@@ -101,7 +101,7 @@ func TestPrefixIsOptionalOverWebSocketAndTCP(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		serveTCP(t, s.Front, l, 10)
+		serveTCP(t, s.Frontend, l, 10)
 		for base, transport := range map[string]pipe.Transport{"ws://" + s.addr: pipe.WebSocket{}, "tcp://" + l.Addr().String(): pipe.TCP{}} {
 			p, err := transport.Open(t.Context(), pipe.Options{Endpoint: base + sent + "/servers/a/mcp", Header: pipe.Bearer(goodToken)})
 			if err != nil {

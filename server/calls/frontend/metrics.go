@@ -72,7 +72,7 @@ type metrics struct {
 	recent         rate                                              // request bodies read
 }
 
-func newMetrics(r prometheus.Registerer, f *Front) *metrics {
+func newMetrics(r prometheus.Registerer, f *Frontend) *metrics {
 	requests := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "mcpraft_mcp_requests_total",
 		Help: "Requests to the MCP port, by message method (or HTTP method if the request has no message) and HTTP status class.",

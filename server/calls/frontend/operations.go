@@ -101,7 +101,7 @@ func (o *operations) observe(method string, m *exchange.Message) {
 }
 
 // Outlived adds a call that has ended after its client's request to the usage statistics.
-func (f *Front) Outlived(m *exchange.Message) {
+func (f *Frontend) Outlived(m *exchange.Message) {
 	if m.Continued {
 		return
 	}
@@ -236,11 +236,11 @@ func (o *operations) deleteUpstream(server string) {
 }
 
 // Forget deletes the tool metrics of a removed upstream.
-func (f *Front) Forget(server string) { f.operations.deleteUpstream(server) }
+func (f *Frontend) Forget(server string) { f.operations.deleteUpstream(server) }
 
 // Sample returns the usage statistics of this port. The fields of [nodestats.App] that cover the time
 // since the previous sample are reset.
-func (f *Front) Sample() nodestats.App {
+func (f *Frontend) Sample() nodestats.App {
 	o := f.operations
 	a := nodestats.App{
 		Messages: o.messages.Load(), Errors: o.errors.Load(), ToolErrors: o.toolErrors.Load(),

@@ -26,7 +26,7 @@ func tooLarge(limit int) *fault.Error {
 }
 
 // checkSize rejects a body whose declared length exceeds the limit.
-func (f *Front) checkSize(r *http.Request) error {
+func (f *Frontend) checkSize(r *http.Request) error {
 	if r.ContentLength > int64(f.c.MaxRequestSize) {
 		return tooLarge(f.c.MaxRequestSize).WithDetail("found", "declared")
 	}

@@ -21,7 +21,7 @@ const (
 
 // A reader holds the state of the goroutine that reads a connection.
 type reader struct {
-	glance     mcp.Glance
+	fastParse  mcp.FastParse
 	unreadable int   // consecutive invalid messages
 	large      *body // the memory of the message that is being read, or nil
 }
@@ -62,17 +62,17 @@ func (c *connection) handleBatch(lines [][]byte) {
 	c.traffic.count(inbound, len(lines), size)
 	c.f.metrics.recent.mark(b.startedAt, len(lines))
 	for _, line := range lines {
-		if !c.glance.Read(line) {
+		if !c.fastParse.Read(line) {
 			if b.parse(line); c.ctx.Err() != nil {
 				break
 			}
 			continue
 		}
-		if c.unreadable = 0; !b.respond(&c.glance) {
-			b.dispatch(c.glance.Message())
+		if c.unreadable = 0; !b.respond(&c.fastParse) {
+			b.dispatch(c.fastParse.Message())
 		}
 	}
-	c.glance = mcp.Glance{} // do not retain the read buffer
+	c.fastParse = mcp.FastParse{} // do not retain the read buffer
 	b.flush()
 }
 
@@ -100,7 +100,7 @@ func (b *readBatch) admit() bool {
 }
 
 // respond handles a message on the fast path and reports whether it could.
-func (b *readBatch) respond(g *mcp.Glance) bool {
+func (b *readBatch) respond(g *mcp.FastParse) bool {
 	if b.fastPath == nil {
 		return false
 	}

@@ -31,17 +31,17 @@ var errRevoked = errors.New("the credentials were revoked")
 // open stream and connection. It does not block and is safe for concurrent use.
 //
 // A request in flight is not interrupted. Its credentials are revalidated if it becomes a stream.
-func (f *Front) Recheck() {
+func (f *Frontend) Recheck() {
 	f.epoch.Add(1)
 	f.wake()
 }
 
-func (f *Front) wake() {
+func (f *Frontend) wake() {
 	wait.Wake(f.recheck)
 }
 
 // wakeIfChanged schedules a scan for a newly registered stream if a scan since its admission could have missed it.
-func (f *Front) wakeIfChanged(admitted uint64) {
+func (f *Frontend) wakeIfChanged(admitted uint64) {
 	if admitted != f.epoch.Load() {
 		f.wake()
 	}
@@ -49,7 +49,7 @@ func (f *Front) wakeIfChanged(admitted uint64) {
 
 // Run ends streams and connections whose credentials were revoked or whose address the firewall now
 // denies. It returns when ctx is done.
-func (f *Front) Run(ctx context.Context) error {
+func (f *Frontend) Run(ctx context.Context) error {
 	var retry <-chan time.Time
 	for {
 		select {
@@ -71,7 +71,7 @@ func (f *Front) Run(ctx context.Context) error {
 //
 // After a change that empties the token cache, such as a new group, a scan verifies every token again and
 // can take seconds. A blocked or deactivated caller must not wait for that.
-func (f *Front) closeRevoked(ctx context.Context) (complete bool) {
+func (f *Frontend) closeRevoked(ctx context.Context) (complete bool) {
 	selected := make(map[*admission]bool) // a stream that ends slowly must not delay the scan again
 	isNewlyBlocked := func(a *admission) bool {
 		if selected[a] || !f.c.Blocked(&a.request.Caller) {
@@ -95,7 +95,7 @@ func (f *Front) closeRevoked(ctx context.Context) (complete bool) {
 //
 // A subscription is authorized with the roles, groups and addresses that its caller had at the start. It
 // ends when those change, and the client subscribes again.
-func (f *Front) revalidate(ctx context.Context, selects func(*admission) bool) (complete bool) {
+func (f *Frontend) revalidate(ctx context.Context, selects func(*admission) bool) (complete bool) {
 	type verdict struct {
 		key exchange.CallerKey
 		err error

@@ -175,7 +175,7 @@ func TestARevokedTokenHearsOfACallThatGoesOnOnlyThatItIsCutOff(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { _ = s.Run(ctx) })
-	h2 := httptest.NewUnstartedServer(s.Front)
+	h2 := httptest.NewUnstartedServer(s.Frontend)
 	h2.EnableHTTP2 = true
 	h2.StartTLS()
 	defer h2.Close()

@@ -13,7 +13,7 @@ import (
 // report passes the outcome of m to the metrics, the audit log, the tracer and the log. It is
 // called once per message. verb is the HTTP method or its equivalent, err is the rejection, if any,
 // and more holds extra log attributes.
-func (f *Front) report(ctx context.Context, m *exchange.Message, verb, path string, err error, more ...any) {
+func (f *Frontend) report(ctx context.Context, m *exchange.Message, verb, path string, err error, more ...any) {
 	method, q := labelOf(verb, m.Message), m.Request
 	f.metrics.messages[method][m.Outcome.Result].Inc()
 	f.c.Ended(m, verb, path)
@@ -33,7 +33,7 @@ func (f *Front) report(ctx context.Context, m *exchange.Message, verb, path stri
 
 // panicError logs a handler's panic with its stack, and returns an error without details for the
 // client.
-func (f *Front) panicError(ctx context.Context, q *exchange.Request, method string, panicked error) error {
+func (f *Frontend) panicError(ctx context.Context, q *exchange.Request, method string, panicked error) error {
 	f.log.ErrorContext(ctx, "panic", "request_id", q.ID, "method", method, "error", panicked)
 	return fault.New(fault.Internal, "internal error").WithHint("search the node's log for this request ID")
 }

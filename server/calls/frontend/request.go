@@ -25,7 +25,7 @@ const (
 )
 
 // requestOf builds the exchange.Request for r, without the caller.
-func (f *Front) requestOf(r *http.Request, alias string, find bool) exchange.Request {
+func (f *Frontend) requestOf(r *http.Request, alias string, find bool) exchange.Request {
 	h := r.Header
 	req := exchange.Request{Alias: alias, Find: find, Prefix: f.prefix, Remote: f.proxies.Load().Client(r), Agent: auth.Agent(h), Transport: transportHTTP, Header: h}
 	req.Peer = r.RemoteAddr

@@ -18,7 +18,7 @@ import (
 
 // A requestState is the state of one HTTP request. It is also the exchange.Stream of the response.
 type requestState struct {
-	f         *Front
+	f         *Frontend
 	w         http.ResponseWriter
 	r         *http.Request
 	rc        *http.ResponseController

@@ -19,11 +19,11 @@ const (
 
 // Server returns a new server for f that accepts plain connections and *tls.Conn, with HTTP/2 if
 // negotiated. The HTTP/1.1 fast path serves common requests, and net/http serves the rest.
-func (f *Front) Server() *http1.Server { return http1.New(f.netServer()) }
+func (f *Frontend) Server() *http1.Server { return http1.New(f.netServer()) }
 
 // netServer returns the net/http server. It has no ReadTimeout or WriteTimeout, which would end
 // streams.
-func (f *Front) netServer() *http.Server {
+func (f *Frontend) netServer() *http.Server {
 	return &http.Server{
 		Handler:           f,
 		ReadHeaderTimeout: headerTimeout,

@@ -21,7 +21,7 @@ import (
 // A TCPServer serves MCP over TCP, for plain connections and for *tls.Conn (docs/format/tcp.md). It behaves like an
 // http.Server.
 type TCPServer struct {
-	f                  *Front
+	f                  *Frontend
 	maxUnauthenticated int // maximum length of unauthenticated
 	work               sync.WaitGroup
 
@@ -35,7 +35,7 @@ type TCPServer struct {
 // TCPServer returns a new server for f. The argument limits the number of unauthenticated
 // connections. At the limit, a new connection evicts the oldest, so that they cannot lock out
 // clients that authenticate promptly.
-func (f *Front) TCPServer(strangers int) *TCPServer {
+func (f *Frontend) TCPServer(strangers int) *TCPServer {
 	return &TCPServer{f: f, maxUnauthenticated: max(strangers, 1), open: make(map[*connection]struct{})}
 }
 
@@ -132,7 +132,7 @@ func (s *TCPServer) remove(stranger *list.Element, c *connection) {
 
 // admitTCP reads the first line, resolves the endpoint and authenticates the caller. It returns the
 // ID for the response.
-func (f *Front) admitTCP(wire *pipe.Conn, a *admission) (mcp.ID, error) {
+func (f *Frontend) admitTCP(wire *pipe.Conn, a *admission) (mcp.ID, error) {
 	line, err := wire.First()
 	switch {
 	case errors.Is(err, pipe.ErrTooLarge):
@@ -159,7 +159,7 @@ func (f *Front) admitTCP(wire *pipe.Conn, a *admission) (mcp.ID, error) {
 const maxShownPath = 256 // bytes
 
 // rejectTCP sends a client the reason for its rejection, unless it has disconnected.
-func (f *Front) rejectTCP(wire *pipe.Conn, nc net.Conn, id mcp.ID, m *exchange.Message, path string, err error) {
+func (f *Frontend) rejectTCP(wire *pipe.Conn, nc net.Conn, id mcp.ID, m *exchange.Message, path string, err error) {
 	_, ours := errors.AsType[*fault.Error](err)
 	if _, wrong := errors.AsType[*mcp.Error](err); !ours && !wrong {
 		return
@@ -174,7 +174,7 @@ func (f *Front) rejectTCP(wire *pipe.Conn, nc net.Conn, id mcp.ID, m *exchange.M
 }
 
 // opened returns the result for a successful first line.
-func (f *Front) opened() []byte {
+func (f *Frontend) opened() []byte {
 	type limits struct {
 		MessageBytes int `json:"messageBytes"`
 		Requests     int `json:"requests"`
@@ -186,7 +186,7 @@ func (f *Front) opened() []byte {
 	return result
 }
 
-// Shutdown stops accepting connections and waits for the open ones, which Front.LetGo ends. It
+// Shutdown stops accepting connections and waits for the open ones, which Frontend.LetGo ends. It
 // closes them when ctx is done.
 func (s *TCPServer) Shutdown(ctx context.Context) error {
 	s.stopAccepting()

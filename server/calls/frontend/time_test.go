@@ -24,7 +24,7 @@ import (
 	"github.com/mcpraft/mcpraft/test/model/memnet"
 )
 
-// inBubble runs a test in virtual time against a Front on a network in memory.
+// inBubble runs a test in virtual time against a Frontend on a network in memory.
 // dial opens connections to it; config is nil for plain text.
 func inBubble(t *testing.T, h *fakeHandler, config *tls.Config, test func(t *testing.T, dial func(context.Context) (net.Conn, error)), change ...func(*Config)) {
 	synctest.Test(t, func(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 // traced begins the span of each message that is recorded, and attaches the client's trace context to
 // every message. It returns the context of a single message. A subscription has no span, because it lasts
 // indefinitely. h is nil for the messages of a connection.
-func (f *Front) traced(ctx context.Context, h http.Header, messages []*exchange.Message) context.Context {
+func (f *Frontend) traced(ctx context.Context, h http.Header, messages []*exchange.Message) context.Context {
 	t := f.c.Tracer
 	header := t.Extract(h)
 	for _, m := range messages {
@@ -53,7 +53,7 @@ func (c *connection) traceContext(m *exchange.Message) trace.Context {
 
 // withTraceContext copies the trace headers of an HTTP+SSE POST into the _meta of its requests, because
 // only the body reaches the connection, which can be on another node.
-func (f *Front) withTraceContext(body []byte, h http.Header) []byte {
+func (f *Frontend) withTraceContext(body []byte, h http.Header) []byte {
 	header := f.c.Tracer.Extract(h)
 	if header == (trace.Context{}) {
 		return body
@@ -85,7 +85,7 @@ func (v *requestState) logContext() context.Context {
 }
 
 // tracedFast is like traced for the fast path, which can handle a million messages per second.
-func (f *Front) tracedFast(g *mcp.Glance, began time.Time) trace.Span {
+func (f *Frontend) tracedFast(g *mcp.FastParse, began time.Time) trace.Span {
 	t := f.c.Tracer
 	if !t.Enabled() {
 		return trace.Span{}

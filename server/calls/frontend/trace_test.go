@@ -159,7 +159,7 @@ func TestTraceHeadersOfEveryTransportAreCarried(t *testing.T) {
 	want := trace.Context{Parent: trace.Read(unsampled, "a=1"), Baggage: "user=alice"}
 	const ping = `{"jsonrpc":"2.0","id":1,"method":"ping"}`
 	check := func(tracer *trace.Tracer) {
-		f := &Front{c: Config{Tracer: tracer}}
+		f := &Frontend{c: Config{Tracer: tracer}}
 		for _, body := range []string{ping, "[" + ping + "," + strings.Replace(ping, "1", "2", 1) + "]"} {
 			for _, transport := range []string{transportHTTP, transportWebSocket, transportSSE} {
 				q, h, data := &exchange.Request{Transport: transport}, http.Header(nil), []byte(body)
@@ -191,7 +191,7 @@ func TestTraceHeadersOfEveryTransportAreCarried(t *testing.T) {
 }
 
 func TestRequestWithoutTraceHeadersAllocatesNothing(t *testing.T) {
-	f, h := new(Front), http.Header{"Accept": {"*/*"}}
+	f, h := new(Frontend), http.Header{"Accept": {"*/*"}}
 	messages := []*exchange.Message{{Message: mcp.Request("1", mcp.Ping, nil), Request: new(exchange.Request)}}
 	if n := testing.AllocsPerRun(10, func() { f.traced(t.Context(), h, messages) }); n != 0 {
 		t.Errorf("%v allocations", n)
@@ -202,7 +202,7 @@ func TestSecretsAreRedactedFromSpans(t *testing.T) {
 	const secret = "ghp_hunter2hunter2hunter2"
 	var all tracetest.Collector
 	all.Record(t, func(tracer *trace.Tracer) {
-		f := &Front{c: Config{Tracer: tracer}}
+		f := &Frontend{c: Config{Tracer: tracer}}
 		for _, m := range []*exchange.Message{
 			{Message: mcp.Request("1", mcp.ResourcesRead, nil), Server: "files", Item: "https://files.example/" + secret + "/report"},
 			{Message: mcp.Request("1", mcp.ResourcesRead, nil), Server: "files", Item: "db://app:" + secret + "@db.example/?key=" + secret},

@@ -16,7 +16,7 @@ import (
 // operator can look up every ID that a client receives. They count in no metric and in no usage history.
 
 // auditError records that the client of q receives answer or err. verb is the HTTP method or its equivalent.
-func (f *Front) auditError(q *exchange.Request, verb, server string, answer *mcp.Message, err error) {
+func (f *Frontend) auditError(q *exchange.Request, verb, server string, answer *mcp.Message, err error) {
 	m := &exchange.Message{Request: q, Began: time.Now(), Server: server}
 	m.Ended(answer, err)
 	f.c.Ended(m, verb, q.Path())
@@ -24,7 +24,7 @@ func (f *Front) auditError(q *exchange.Request, verb, server string, answer *mcp
 
 // auditResponse records an error in the response to m that the event of m omits. A retry with input is
 // audited under the ID of its call's first request, and reading a failed task is a success.
-func (f *Front) auditResponse(q *exchange.Request, m *exchange.Message, answer *mcp.Message, err error) {
+func (f *Frontend) auditResponse(q *exchange.Request, m *exchange.Message, answer *mcp.Message, err error) {
 	switch {
 	case m.Request != q, m.Continued && mcp.IsRetry(m.Params()):
 		if err != nil || answer != nil && answer.Err() != nil && hasRequestID(answer.Err().Data, q) {
@@ -36,7 +36,7 @@ func (f *Front) auditResponse(q *exchange.Request, m *exchange.Message, answer *
 }
 
 // auditEncoded records the member "error" of object, if that error has the ID of q.
-func (f *Front) auditEncoded(q *exchange.Request, verb, server string, object []byte) {
+func (f *Frontend) auditEncoded(q *exchange.Request, verb, server string, object []byte) {
 	if !bytes.Contains(object, []byte(q.ID)) { // faster than parsing
 		return
 	}

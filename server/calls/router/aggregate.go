@@ -23,8 +23,8 @@ type aggregate struct {
 	r          *Router
 	virtual    string // name of the virtual server; "" for all upstreams
 	q          *exchange.Request
-	unfiltered *catalog.View  // unfiltered view when q arrived; nil after forStream
-	by         dispatch.Sight // the caller's visibility filter, applied to the unfiltered view
+	unfiltered *catalog.View       // unfiltered view when q arrived; nil after forStream
+	by         dispatch.Visibility // the caller's visibility filter, applied to the unfiltered view
 }
 
 func (e aggregate) name() string { return e.virtual }
@@ -33,8 +33,8 @@ func (aggregate) joined() bool { return true }
 
 func (e aggregate) isVirtual() bool { return e.virtual != "" }
 
-func (e aggregate) visibility(now stateSnapshot) dispatch.Sight {
-	return dispatch.SightOf(now.rules, &e.q.Caller, e.virtual)
+func (e aggregate) visibility(now stateSnapshot) dispatch.Visibility {
+	return dispatch.VisibilityOf(now.rules, &e.q.Caller, e.virtual)
 }
 
 func (e aggregate) viewAt(now stateSnapshot) viewKey {
@@ -52,7 +52,7 @@ func (e aggregate) visibleView(now stateSnapshot) *catalog.View {
 func (e aggregate) view() *catalog.View { return e.r.view(e.unfiltered, e.by) }
 
 func (e aggregate) forStream() endpoint {
-	e.unfiltered, e.by = nil, dispatch.Sight{}
+	e.unfiltered, e.by = nil, dispatch.Visibility{}
 	return e
 }
 
@@ -69,9 +69,9 @@ func (e aggregate) includes(b *changeBatch, alias string) bool {
 
 // commonChanges includes the changes to the definition of a virtual server. It also includes those to
 // hidden upstreams, if they can have taken the name of a visible item and returned it.
-func (e aggregate) commonChanges(b *changeBatch, by dispatch.Sight) int {
+func (e aggregate) commonChanges(b *changeBatch, by dispatch.Visibility) int {
 	if b.virtuals[e.virtual] > 0 {
-		return b.editions
+		return b.snapshots
 	}
 	if e.virtual == "" || !b.contested {
 		return 0
@@ -80,14 +80,14 @@ func (e aggregate) commonChanges(b *changeBatch, by dispatch.Sight) int {
 	visible := e.r.view(whole, by)
 	contested := func(i *catalog.Item) bool { return b.names[i.Name] > 1 }
 	if slices.ContainsFunc(visible.Items(catalog.Tool), contested) || slices.ContainsFunc(visible.Items(catalog.Prompt), contested) {
-		return b.editions
+		return b.snapshots
 	}
 	return 0
 }
 
 func (aggregate) announced() filter { return allLists }
 
-func (e aggregate) differs(b *changeBatch, was, is dispatch.Sight) (lists filter) {
+func (e aggregate) differs(b *changeBatch, was, is dispatch.Visibility) (lists filter) {
 	for _, k := range b.difference(e.virtual).Changed(was, is) {
 		lists = lists.or(listOf(k))
 	}
@@ -96,9 +96,9 @@ func (e aggregate) differs(b *changeBatch, was, is dispatch.Sight) (lists filter
 
 func (e aggregate) target(m *exchange.Message) (*dispatch.Target, error) {
 	if e.unfiltered.HasApps() && e.r.appNames && m.Method() == mcp.ToolsCall && declaresApps(m) {
-		return e.r.door.FindForApp(e.unfiltered, e.view(), m)
+		return e.r.dispatcher.FindForApp(e.unfiltered, e.view(), m)
 	}
-	return e.r.door.Find(e.unfiltered, m)
+	return e.r.dispatcher.Find(e.unfiltered, m)
 }
 
 func (e aggregate) list(ctx context.Context, q *exchange.Request, m *exchange.Message, c *claim, v mcp.Version) (exchange.Answer, bool) {
@@ -171,7 +171,7 @@ func (e aggregate) setLogLevel(ctx context.Context, q *exchange.Request, m *mcp.
 	caller, _, err := e.r.sessionCaller(q, alias, l)
 	if err == nil {
 		var answer *mcp.Message
-		answer, err = e.r.door.Call(ctx, caller, dispatch.ForUpstream(alias, true, m), nil)
+		answer, err = e.r.dispatcher.Call(ctx, caller, dispatch.ForUpstream(alias, true, m), nil)
 		if err == nil && answer.Err() != nil {
 			err = answer.Err()
 		}
@@ -196,7 +196,7 @@ func (e aggregate) checkEvents(_ *session.Live, server string, events record.Eve
 // grant accepts every list, and each readable resource that belongs to an upstream, with the events
 // that can be delivered.
 func (e aggregate) grant(_ context.Context, m *exchange.Message, _ upstream.Caller, asked filter, events record.Events) (filter, []interest, *dispatch.Subscription, error) {
-	granted, wanted, sub := asked, []interest(nil), e.r.door.NewSubscription(m, e.unfiltered)
+	granted, wanted, sub := asked, []interest(nil), e.r.dispatcher.NewSubscription(m, e.unfiltered)
 	granted.URIs = nil
 	for _, public := range asked.URIs {
 		server, uri, ok := dispatch.Locate(e.unfiltered, public)

@@ -54,7 +54,7 @@ func (c *callLoop) awaitApproval(h *approval.Held) (again bool, _ *mcp.Message, 
 		if !decided {
 			return held()
 		}
-		if err := c.r.door.Confirm(ctx, c.q, h, allow); err != nil {
+		if err := c.r.dispatcher.Confirm(ctx, c.q, h, allow); err != nil {
 			return false, mcp.Answer(c.to.Request().ID(), mcp.ToolError(err.Error())), nil
 		}
 	} else if h = c.awaitDecision(ctx, sink, h, c.to.Received().Add(hold)); h.State != record.ApprovalApproved && h.State != record.ApprovalUsed {
@@ -75,7 +75,7 @@ func (c *callLoop) awaitDecision(ctx context.Context, sink upstream.Sink, h *app
 			sink.Notification(mcp.Notification(mcp.Progress, fmt.Appendf(nil, `{"progressToken":%s,"progress":%g,"message":"Waiting for approval %v"}`, token, float64(n)/1e6, h.ID)))
 		}
 		waiting, cancel := context.WithTimeout(ctx, min(heldProgressEvery, time.Until(until)))
-		h = c.r.door.AwaitDecision(waiting, h)
+		h = c.r.dispatcher.AwaitDecision(waiting, h)
 		cancel()
 	}
 	return h

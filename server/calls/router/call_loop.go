@@ -79,7 +79,7 @@ func (c *callLoop) run(resume func() (*mcp.Message, error)) (answer *mcp.Message
 		if resume != nil {
 			answer, err = resume()
 		} else {
-			answer, err = c.r.door.Send(c.ctx, c.caller, to)
+			answer, err = c.r.dispatcher.Send(c.ctx, c.caller, to)
 		}
 
 		again := false
@@ -114,7 +114,7 @@ func (c *callLoop) run(resume func() (*mcp.Message, error)) (answer *mcp.Message
 // outcome returns answer and err, unless the call has lost its permission.
 func (c *callLoop) outcome(answer *mcp.Message, err error) (*mcp.Message, error) {
 	if (answer == nil || !answer.NeedsInput()) && !c.continuesLater(err) {
-		c.r.door.Abandon(c.ctx, c.to)
+		c.r.dispatcher.Abandon(c.ctx, c.to)
 	}
 	// A client can repeat a request with its input, but not the rounds that the gateway has sent for it.
 	if err != nil && !switched(err) && (c.rounds != nil && c.to.Started() || c.to.AwaitsInput() && fault.Of(err) == fault.Overloaded) {

@@ -93,7 +93,7 @@ func (r *Router) restoreCall(q *exchange.Request, l *session.Live, call *session
 		}
 		if c.Method == "" {
 			to = dispatch.ForUpstream(u.Alias, e.joined(), nil)
-			return r.door.Recheck(q, to)
+			return r.dispatcher.Recheck(q, to)
 		}
 		original := *q
 		original.ID = cmp.Or(c.RequestID, q.ID)
@@ -153,8 +153,8 @@ func (c *callLoop) resumeStream(u session.ResumePoint, id mcp.ID) (*mcp.Message,
 	if err != nil {
 		return nil, err
 	}
-	if c.r.door.RecordCredentials(ctx, c.caller, c.to) {
+	if c.r.dispatcher.RecordCredentials(ctx, c.caller, c.to) {
 		sink.Progressed(u.LastEventID, u.Session, u.Request) // stores them for the next takeover
 	}
-	return c.r.door.Resume(ctx, c.caller, c.to, u.LastEventID, u.Request, id, sink)
+	return c.r.dispatcher.Resume(ctx, c.caller, c.to, u.LastEventID, u.Request, id, sink)
 }

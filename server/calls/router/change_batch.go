@@ -22,10 +22,10 @@ type changeBatch struct {
 	unknown     bool              // anything may have changed, and only at is set
 
 	rules     access.Changes
-	editions  int            // catalog snapshots that changed a list or a virtual server
+	snapshots int            // catalog snapshots that changed a list or a virtual server
 	upstreams map[string]int // changes to the lists of each relisted upstream; can be 0
 	virtuals  map[string]int // changes to each definition
-	names     map[string]int // editions in which an upstream gained or lost an item, by its name
+	names     map[string]int // snapshots in which an upstream gained or lost an item, by its name
 	contested bool           // a count in names is above one
 	schemas   bool
 
@@ -48,7 +48,7 @@ func (b *changeBatch) addRules(now *access.Policy) {
 	}
 }
 
-func (b *changeBatch) addCatalog(old, now *catalog.Edition) {
+func (b *changeBatch) addCatalog(old, now *catalog.Snapshot) {
 	if b.before.catalog == nil {
 		b.before.catalog = old
 	}
@@ -68,11 +68,11 @@ func (b *changeBatch) addCatalog(old, now *catalog.Edition) {
 	for _, name := range virtuals {
 		b.virtuals[name]++
 	}
-	b.editions += min(len(upstreams)+len(virtuals), 1)
+	b.snapshots += min(len(upstreams)+len(virtuals), 1)
 }
 
 // changesNoList reports whether every client has the same lists throughout b.
-func (b *changeBatch) changesNoList() bool { return b.editions == 0 && !b.schemas && b.rules.Empty() }
+func (b *changeBatch) changesNoList() bool { return b.snapshots == 0 && !b.schemas && b.rules.Empty() }
 
 // difference compares the unfiltered views of a virtual server, or of all upstreams if virtual is "".
 func (b *changeBatch) difference(virtual string) *catalog.Difference {
@@ -95,7 +95,7 @@ type effect struct {
 // An audience identifies the clients on which a batch has the same effect.
 type audience struct {
 	endpoint    string
-	was, is     dispatch.Sight
+	was, is     dispatch.Visibility
 	ruleChanges int
 }
 
@@ -132,7 +132,7 @@ func (b *changeBatch) compute(e endpoint, a audience) (result effect) {
 			result.affected, changes = true, max(changes, n)
 		}
 	}
-	if a.ruleChanges+min(changes, b.editions) > 1 {
+	if a.ruleChanges+min(changes, b.snapshots) > 1 {
 		result.lists = e.announced()
 	} else {
 		result.lists = e.differs(b, a.was, a.is)
@@ -142,13 +142,13 @@ func (b *changeBatch) compute(e endpoint, a audience) (result effect) {
 	return result
 }
 
-// reachedBy yields the entries of b.upstreams that one of the Sights reaches.
-func (b *changeBatch) reachedBy(was, is dispatch.Sight) iter.Seq2[string, int] {
+// reachedBy yields the entries of b.upstreams that one of the Visibilities reaches.
+func (b *changeBatch) reachedBy(was, is dispatch.Visibility) iter.Seq2[string, int] {
 	return func(yield func(string, int) bool) {
-		for _, sight := range slices.Compact([]dispatch.Sight{was, is}) {
-			common, named := sight.Split()
+		for _, visibility := range slices.Compact([]dispatch.Visibility{was, is}) {
+			common, named := visibility.Split()
 			for _, alias := range named {
-				if n, ok := b.upstreams[alias]; ok && sight.Reaches(alias) && !yield(alias, n) {
+				if n, ok := b.upstreams[alias]; ok && visibility.Reaches(alias) && !yield(alias, n) {
 					return
 				}
 			}

@@ -68,7 +68,7 @@ func (in *installation) publish() {
 	for _, s := range in.listings {
 		all = append(all, s)
 	}
-	in.now.catalog = catalog.NewEdition(catalog.NewView(all...), new(in.hidden), []record.Virtual{in.virtual}, in.now.catalog)
+	in.now.catalog = catalog.NewSnapshot(catalog.NewView(all...), new(in.hidden), []record.Virtual{in.virtual}, in.now.catalog)
 }
 
 // record applies a change and adds it to b.
@@ -94,7 +94,7 @@ func (in *installation) endpoints(user int, upstream string) []endpoint {
 }
 
 // unsplit hides the method Split, so that every item is checked.
-type unsplit struct{ catalog.Sight }
+type unsplit struct{ catalog.Visibility }
 
 // toolsAt returns the tools that a client of an aggregate lists, without any cache.
 func toolsAt(e endpoint, at stateSnapshot) (list [][]byte) {
@@ -167,7 +167,7 @@ type countingEndpoint struct {
 	compared *int
 }
 
-func (e countingEndpoint) differs(b *changeBatch, was, is dispatch.Sight) filter {
+func (e countingEndpoint) differs(b *changeBatch, was, is dispatch.Visibility) filter {
 	*e.compared++
 	return e.endpoint.differs(b, was, is)
 }

@@ -89,7 +89,7 @@ func (c *changes) start(now session.Timestamp) {
 }
 
 // take returns the pending batch, or nil. current is the catalog of a batch that has none.
-func (c *changes) take(current *catalog.Edition) *changeBatch {
+func (c *changes) take(current *catalog.Snapshot) *changeBatch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	b := c.pending

@@ -18,7 +18,7 @@ func (r *Router) Attach(ctx context.Context, q *exchange.Request, accept func(pi
 	if _, _, err := r.enter(ctx, q); err != nil {
 		return err
 	}
-	return r.door.Attach(ctx, q, accept)
+	return r.dispatcher.Attach(ctx, q, accept)
 }
 
 var errProcessAtAggregate = fault.New(fault.Invalid, "a client can run a process only for one upstream").
@@ -46,10 +46,10 @@ func (r *Router) listProcess(ctx context.Context, q *exchange.Request, m *exchan
 		caller, _, err = r.sessionCaller(q, q.Alias, l)
 	}
 	if err == nil {
-		err = r.door.ListProcess(ctx, caller, m.Method())
+		err = r.dispatcher.ListProcess(ctx, caller, m.Method())
 	}
 	if err != nil {
-		return r.door.Unsent(m, err)
+		return r.dispatcher.Unsent(m, err)
 	}
 	return nil
 }

@@ -28,7 +28,7 @@ type endpoint interface {
 	isVirtual() bool
 
 	// visibility returns the client's visibility filter in the given snapshot.
-	visibility(now stateSnapshot) dispatch.Sight
+	visibility(now stateSnapshot) dispatch.Visibility
 
 	// viewAt identifies the view that visibleView returns, without building it.
 	viewAt(now stateSnapshot) viewKey
@@ -43,14 +43,14 @@ type endpoint interface {
 	includes(b *changeBatch, alias string) bool
 
 	// commonChanges counts the changes in b that can affect a client apart from those to its upstreams.
-	commonChanges(b *changeBatch, by dispatch.Sight) int
+	commonChanges(b *changeBatch, by dispatch.Visibility) int
 
 	// announced returns the lists whose changes the client expects to be notified of.
 	announced() filter
 
 	// differs returns the lists that differ between the snapshots of b, for a client whose visibility
 	// filter changes from was to is.
-	differs(b *changeBatch, was, is dispatch.Sight) filter
+	differs(b *changeBatch, was, is dispatch.Visibility) filter
 
 	// forStream returns the endpoint for a long-lived stream. It does not retain the catalog view
 	// from the request's arrival.
@@ -97,13 +97,13 @@ func (r *Router) endpoint(ctx context.Context, q *exchange.Request) (endpoint, e
 		return nil, err
 	}
 	whole, joined := now.unfilteredView(q.Alias)
-	e := aggregate{r, q.Alias, q, whole, dispatch.SightOf(now.rules, &q.Caller, q.Alias)}
+	e := aggregate{r, q.Alias, q, whole, dispatch.VisibilityOf(now.rules, &q.Caller, q.Alias)}
 	switch {
 	case q.Alias == "":
 	case joined:
-		err = r.door.Enter(q, e.view())
+		err = r.dispatcher.Enter(q, e.view())
 	default:
-		err = r.door.Enter(q, nil)
+		err = r.dispatcher.Enter(q, nil)
 	}
 	switch {
 	case q.Find && (!joined || fault.Of(err) == fault.NotFound):

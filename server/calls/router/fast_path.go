@@ -38,7 +38,7 @@ func (r *Router) Block(ctx context.Context, q *exchange.Request) exchange.Respon
 
 var emptyResult = []byte("{}")
 
-func (b *fastBatch) Respond(g *mcp.Glance) (result []byte, done bool) {
+func (b *fastBatch) Respond(g *mcp.FastParse) (result []byte, done bool) {
 	switch {
 	case g.ID == nil:
 		return nil, g.Method == mcp.Progress && b.protocolVersion(g) != "" && !b.requestPending
@@ -58,7 +58,7 @@ func (b *fastBatch) Respond(g *mcp.Glance) (result []byte, done bool) {
 
 // protocolVersion returns the protocol version of a message whose caller can use the endpoint, or
 // "" if Post must handle the message.
-func (b *fastBatch) protocolVersion(g *mcp.Glance) mcp.Version {
+func (b *fastBatch) protocolVersion(g *mcp.FastParse) mcp.Version {
 	if !b.loaded {
 		b.load()
 	}
@@ -89,7 +89,7 @@ func (b *fastBatch) load() {
 
 // localResult returns the result of a request that the endpoint can serve successfully without an
 // upstream.
-func (b *fastBatch) localResult(g *mcp.Glance, v mcp.Version) ([]byte, bool) {
+func (b *fastBatch) localResult(g *mcp.FastParse, v mcp.Version) ([]byte, bool) {
 	if v == "" {
 		return nil, false
 	}
@@ -109,7 +109,7 @@ func (b *fastBatch) localResult(g *mcp.Glance, v mcp.Version) ([]byte, bool) {
 }
 
 // search handles find_tools. Results are cached for as long as the caller's view is unchanged.
-func (b *fastBatch) search(g *mcp.Glance) ([]byte, bool) {
+func (b *fastBatch) search(g *mcp.FastParse) ([]byte, bool) {
 	v := b.protocolVersion(g)
 	if v == "" {
 		return nil, false

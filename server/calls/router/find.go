@@ -78,7 +78,7 @@ func (e find) name() string { return e.aggregate.name() + "/find" }
 func (e find) forStream() endpoint { return find{e.aggregate.forStream().(aggregate)} }
 
 // differs reports a change of the tools only if the listed tools change, and not the searched tools.
-func (e find) differs(b *changeBatch, was, is dispatch.Sight) filter {
+func (e find) differs(b *changeBatch, was, is dispatch.Visibility) filter {
 	lists := e.aggregate.differs(b, was, is)
 	lists.Tools = false
 	old, _ := b.before.unfilteredView(e.virtual)
@@ -197,7 +197,7 @@ func (e find) list(ctx context.Context, q *exchange.Request, m *exchange.Message
 		for i, tool := range list {
 			name, _ := mcp.Text(mcp.Field(tool, "name"))
 			if pinned, ok := view.Find(catalog.Tool, name); ok {
-				tool = relaxed(e.r.door.Schemas(), pinned, e.virtual, tool)
+				tool = relaxed(e.r.dispatcher.Schemas(), pinned, e.virtual, tool)
 			}
 			list[i] = c.tasks.restore(toolForEra(tool, v.Modern()), catalog.HintsOf(tool))
 		}
@@ -266,7 +266,7 @@ func (e find) checkCall(by string, arguments []byte, isObject bool) error {
 	switch {
 	case !ok:
 		if hidden, there := e.unfiltered.Find(catalog.Tool, tool); there && !hidden.AppOnly() {
-			if err := e.r.door.Missed(e.q, e.virtual, hidden); err != nil {
+			if err := e.r.dispatcher.Missed(e.q, e.virtual, hidden); err != nil {
 				return exchange.Deny(exchange.DenialOf(err), errors.New(mcp.FromFault(err, "").Message))
 			}
 			return exchange.Deny(exchange.DeniedRole, e.unknown(tool))
@@ -296,7 +296,7 @@ func (e find) deny(m *exchange.Message, tool []byte, denial exchange.Denial) {
 	m.Outcome = exchange.OutcomeOf(nil, exchange.Deny(denial, &mcp.Error{Code: mcp.CodeInvalidParams}))
 	if m.Item == "" {
 		m.Outcome.Cause = callcause.UnknownName
-		e.r.door.RecordAbsence(e.unfiltered, m, record.PatternTool, name)
+		e.r.dispatcher.RecordAbsence(e.unfiltered, m, record.PatternTool, name)
 	}
 }
 
@@ -322,7 +322,7 @@ func objectIn(value []byte) ([]byte, bool) {
 
 // unknown returns the error for an unknown tool name, with similar names as suggestions.
 func (e find) unknown(name string) error {
-	if why := e.r.door.WithheldByRestore(e.q, e.unfiltered, name); why != "" {
+	if why := e.r.dispatcher.WithheldByRestore(e.q, e.unfiltered, name); why != "" {
 		return fmt.Errorf("there is no tool %q%s", name, why)
 	}
 	near := e.searched().Search(name[:min(len(name), maxQuery)], 3).Tools

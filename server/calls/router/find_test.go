@@ -23,7 +23,7 @@ func listed(alias string, tools ...string) *catalog.Slice {
 }
 
 func searching(v *catalog.View) find {
-	return find{aggregate{r: &Router{door: new(dispatch.Door)}, q: new(exchange.Request), unfiltered: v}}
+	return find{aggregate{r: &Router{dispatcher: new(dispatch.Dispatcher)}, q: new(exchange.Request), unfiltered: v}}
 }
 
 // said is the text of a result, and whether it is an error.
@@ -91,7 +91,7 @@ func TestAVirtualServerIsSearched(t *testing.T) {
 	desk := record.Virtual{Name: "desk", Instructions: "Be kind.", Revision: 1, Items: []record.VirtualItem{
 		{Of: "tool/crm/find_customer", As: "lookup", Pinned: true}, {Of: "tool/crm/call_tool", Pinned: true}, {Of: "tool/crm/delete_customer"},
 	}}
-	v, _ := catalog.NewEdition(all, new(record.HiddenTools), []record.Virtual{desk}, nil).Virtual("desk")
+	v, _ := catalog.NewSnapshot(all, new(record.HiddenTools), []record.Virtual{desk}, nil).Virtual("desk")
 	e := searching(v)
 	var names []string
 	for _, tool := range listedByFind(v) {
@@ -109,7 +109,7 @@ func TestAVirtualServerIsSearched(t *testing.T) {
 	for i := range 30 {
 		many = append(many, fmt.Sprintf(`{"name":"t%d"}`, i))
 	}
-	v, _ = catalog.NewEdition(catalog.NewView(listed("many", many...)), new(record.HiddenTools), []record.Virtual{desk}, nil).Virtual("desk")
+	v, _ = catalog.NewSnapshot(catalog.NewView(listed("many", many...)), new(record.HiddenTools), []record.Virtual{desk}, nil).Virtual("desk")
 	if n := len(listedByFind(v)); n != 3+record.MaxVirtualPinned {
 		t.Errorf("a pattern that pins 30 tools lists %d", n)
 	}

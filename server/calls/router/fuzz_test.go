@@ -46,7 +46,7 @@ func (o *oracle) ask(t testing.TB) *Router {
 		lists = catalog.New(n, nil)
 	})
 	way := dispatch.New(dispatch.Config{Upstreams: o, Lookup: func(alias string) (record.Upstream, error) { return record.Upstream{Alias: alias}, nil }})
-	return New(Config{Sessions: sessions, Door: way, Catalog: lists, Mark: func() []byte { return nil }})
+	return New(Config{Sessions: sessions, Dispatcher: way, Catalog: lists, Mark: func() []byte { return nil }})
 }
 
 func from(version, method, name, session string) *exchange.Request {

@@ -81,13 +81,13 @@ func (r *Router) checkMirrored(ctx context.Context, q *exchange.Request, to *dis
 	if bad == nil || to.Joined() {
 		return bad
 	}
-	scope, err := r.door.Scope(to.Server(), caller)
+	scope, err := r.dispatcher.Scope(to.Server(), caller)
 	if err != nil {
 		return nil //nolint:nilerr // the call reports it
 	}
 	tool, _, _ := r.relisting.Do(to.Server()+" "+strconv.Quote(to.Item())+scope.Key, func() (any, error) { return r.listedTool(context.WithoutCancel(ctx), to, caller), nil })
 	if raw, _ := tool.([]byte); raw != nil {
-		overrides, _ := r.door.Overrides(to.Server()) // a client cannot mirror a fixed argument
+		overrides, _ := r.dispatcher.Overrides(to.Server()) // a client cannot mirror a fixed argument
 		mirrored, _ := mcp.HeaderParams(mcp.Field(catalog.EffectiveTool(overrides, to.Item(), raw).JSON, "inputSchema"))
 		return checkParams(q, params, mirrored)
 	}
@@ -105,7 +105,7 @@ func (r *Router) listedTool(ctx context.Context, to *dispatch.Target, caller ups
 		if cursor != nil {
 			params = mcp.WithField(params, cursor, "cursor")
 		}
-		answer, err := r.door.Call(ctx, caller, dispatch.ForUpstream(to.Server(), false, mcp.Request(mcp.NumberID(1), mcp.ToolsList, params)), nil)
+		answer, err := r.dispatcher.Call(ctx, caller, dispatch.ForUpstream(to.Server(), false, mcp.Request(mcp.NumberID(1), mcp.ToolsList, params)), nil)
 		if err != nil {
 			return nil, err
 		}

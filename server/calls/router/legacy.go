@@ -64,7 +64,7 @@ func (r *Router) sessionMessage(ctx context.Context, q *exchange.Request, e endp
 func (r *Router) notify(ctx context.Context, q *exchange.Request, to *dispatch.Target, l *session.Live) error {
 	caller, _, err := r.sessionCaller(q, to.Server(), l)
 	if err == nil {
-		err = r.door.Notify(ctx, caller, to)
+		err = r.dispatcher.Notify(ctx, caller, to)
 	}
 	if switched(err) {
 		return err
@@ -217,7 +217,7 @@ func (r *Router) releaseSession(ctx context.Context, p record.Principal, recordI
 	var all supervise.Crew
 	for i := range held {
 		all.Go(func() {
-			r.door.Close(ctx, upstream.Caller{Principal: p, Session: recordID, Attachment: &held[i]}, held[i].Alias)
+			r.dispatcher.Close(ctx, upstream.Caller{Principal: p, Session: recordID, Attachment: &held[i]}, held[i].Alias)
 		})
 	}
 	all.Wait()

@@ -16,7 +16,7 @@ func (c *callLoop) awaitQuota(to *dispatch.Target) error {
 	usage := capacity.UsageOf(c.ctx)
 	usage.Enqueue()
 	c.awaitsQuota.Store(true)
-	err := c.r.door.AwaitQuota(c.ctx, c.r.draining, to, c.Await)
+	err := c.r.dispatcher.AwaitQuota(c.ctx, c.r.draining, to, c.Await)
 	if err == nil {
 		err = c.reauthorize()
 	}

@@ -123,7 +123,7 @@ func (l *listener) attempt(ctx context.Context) (err error) {
 			}
 		}
 	}
-	return src.t.door.Listen(ctx, as, dispatch.ForUpstream(src.alias, joined, nil), w, hear)
+	return src.t.dispatcher.Listen(ctx, as, dispatch.ForUpstream(src.alias, joined, nil), w, hear)
 }
 
 // hasFallback reports whether l is about to replace a working listener of a modern upstream. If so,

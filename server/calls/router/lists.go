@@ -27,7 +27,7 @@ func (r *Router) list(ctx context.Context, q *exchange.Request, m *exchange.Mess
 	if e != nil {
 		return reject(q, m, e)
 	}
-	k := pageKey{view, m.Method(), v.Modern(), r.door.Schemas(), c.tasks}
+	k := pageKey{view, m.Method(), v.Modern(), r.dispatcher.Schemas(), c.tasks}
 	if u := capacity.UsageOf(ctx); u != nil {
 		if err := u.AwaitResponse(ctx, int64(r.pageSize(k, cursor))); err != nil {
 			return reject(q, m, mcp.FromFault(err, q.ID))

@@ -54,7 +54,7 @@ func (c *callLoop) awaitLogin(login exchange.Login) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, loginWait)
 	defer cancel()
-	if c.r.door.AwaitLogin(ctx, c.to, c.q.Caller.Principal, login.Rejected) != nil {
+	if c.r.dispatcher.AwaitLogin(ctx, c.to, c.q.Caller.Principal, login.Rejected) != nil {
 		return false
 	}
 	c.awaitsLogin.Store(false)
@@ -77,7 +77,7 @@ func (c *callLoop) awaitReplicatedLogin(login exchange.Login) bool {
 	c.waitedForLog = true
 	ctx, cancel := context.WithTimeout(c.ctx, replicatedLoginWait)
 	defer cancel()
-	return c.r.door.AwaitLogin(ctx, c.to, c.q.Caller.Principal, login.Rejected) == nil
+	return c.r.dispatcher.AwaitLogin(ctx, c.to, c.q.Caller.Principal, login.Rejected) == nil
 }
 
 // respondWithoutLogin responds to a modern request that failed with the login error err.
@@ -113,7 +113,7 @@ func (r *Router) withoutLogin(q *exchange.Request, to *dispatch.Target, err erro
 	var items [][]byte
 	if listed, ok := (single{r, to.Server(), q}).visibleView(r.now()).Slice(to.Server()); ok {
 		for _, item := range listed.Items(kind) {
-			items = append(items, relaxed(r.door.Schemas(), item, "", item.Effective.JSON))
+			items = append(items, relaxed(r.dispatcher.Schemas(), item, "", item.Effective.JSON))
 		}
 	}
 	return mcp.Answer(m.ID(), encodeList(field, false, items, ""))

@@ -117,7 +117,7 @@ func (c *modernCall) fetchProfile(opener upstream.Caller) (*profile, error) {
 	switch state, _ := mcp.RequestState(c.m.Params()); {
 	case strings.HasPrefix(state, statePrefix):
 		version = mcp.NewestLegacy
-	case state != "" && mcp.TakesInput(c.m.Method()) && c.r.door.StateIdentity(c.to, state) != nil:
+	case state != "" && mcp.TakesInput(c.m.Method()) && c.r.dispatcher.StateIdentity(c.to, state) != nil:
 		version = mcp.V20260728
 	default:
 		return c.fetchFirstProfile(opener)
@@ -141,7 +141,7 @@ func (c *modernCall) fetchFirstProfile(opener upstream.Caller) (*profile, error)
 	ctx, cancel := context.WithCancel(c.ctx)
 	needsInput := make(chan bool, 1)
 	check := time.AfterFunc(retryProfileWait, func() {
-		needs := c.r.door.FirstCallNeedsInput(ctx, c.to)
+		needs := c.r.dispatcher.FirstCallNeedsInput(ctx, c.to)
 		if needsInput <- needs; needs {
 			cancel()
 		}

@@ -38,7 +38,7 @@ type profileKey struct{ alias, scope string }
 
 // cachedProfile returns the caller's scope at an upstream, and its cached profile or nil.
 func (r *Router) cachedProfile(alias string, caller upstream.Caller) (*profile, upstream.Scope, error) {
-	scope, err := r.door.Scope(alias, caller)
+	scope, err := r.dispatcher.Scope(alias, caller)
 	if err = cmp.Or(caller.Ticket.Check(), err); err != nil {
 		return nil, scope, err
 	}
@@ -57,7 +57,7 @@ func (r *Router) profile(ctx context.Context, alias string, caller upstream.Call
 	caller.Modern = true
 	// If this opens a session at a legacy upstream, later calls use that session.
 	r.declare(&caller, caller.Capabilities, r.modernPath(mcp.NewestLegacy), false)
-	opened, err := r.door.Open(ctx, caller, dispatch.ForUpstream(alias, false, nil))
+	opened, err := r.dispatcher.Open(ctx, caller, dispatch.ForUpstream(alias, false, nil))
 	if err != nil {
 		return nil, err
 	}

@@ -21,7 +21,7 @@ func (r *Router) reauthorize(ctx context.Context, q *exchange.Request, to *dispa
 		if err != nil {
 			return err
 		}
-		return r.door.Recheck(q, to)
+		return r.dispatcher.Recheck(q, to)
 	})
 }
 

@@ -28,7 +28,7 @@ func forModern(q *exchange.Request, m *mcp.Message, p *profile, caps mcp.ClientC
 // personal sets the cache scope of result to private if the upstream identifies users, or if
 // access rules, which the upstream does not know, filter what the caller of q sees.
 func (r *Router) personal(q *exchange.Request, perUser bool, result []byte) []byte {
-	if !perUser && dispatch.SightOf(r.access.Now(), &q.Caller, "").Whole() || mcp.Field(result, "cacheScope") == nil {
+	if !perUser && dispatch.VisibilityOf(r.access.Now(), &q.Caller, "").Whole() || mcp.Field(result, "cacheScope") == nil {
 		return result
 	}
 	return mcp.WithField(result, []byte(`"private"`), "cacheScope")

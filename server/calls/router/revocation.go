@@ -151,7 +151,7 @@ var errDisconnected = fault.New(fault.Forbidden, "the account for the server of 
 func (r *Router) checkWaiting(ctx context.Context, w *watchedCall) error {
 	q, err := r.readmitted(ctx, w.q, true)
 	if err == nil {
-		err = r.door.Recheck(q, asExposed(r.catalog.Now(), w.to))
+		err = r.dispatcher.Recheck(q, asExposed(r.catalog.Now(), w.to))
 	}
 	if err == nil && !w.awaitsLogin.Load() && r.disconnected(w.to.Server(), q.Caller.Principal) {
 		return errDisconnected
@@ -161,7 +161,7 @@ func (r *Router) checkWaiting(ctx context.Context, w *watchedCall) error {
 
 // asExposed returns to without its virtual server if that no longer includes the item. A role on the
 // virtual server then does not allow the call.
-func asExposed(e *catalog.Edition, to *dispatch.Target) *dispatch.Target {
+func asExposed(e *catalog.Snapshot, to *dispatch.Target) *dispatch.Target {
 	via, kind := to.Via()
 	if via == "" {
 		return to

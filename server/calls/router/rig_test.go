@@ -91,17 +91,17 @@ func (g *rig) start(ctx context.Context, host *memnet.Host) {
 		rules, lists := access.New(access.Config{Replica: n}), catalog.New(n, nil)
 		way := dispatch.New(dispatch.Config{Upstreams: upstreams, Access: rules, Lookup: func(string) (record.Upstream, error) { return g.record() }})
 		watchers := catalog.NewWatchers(catalog.WatchersConfig{
-			Replica: n, Actor: actor, Mark: mark, Now: func() *catalog.View { return lists.Now().All }, Upstreams: way.Catalogue(),
+			Replica: n, Actor: actor, Mark: mark, Now: func() *catalog.View { return lists.Now().All }, Upstreams: way.Catalog(),
 		})
 		n.Watch(rules.Changed)
 		n.Watch(lists.Changed)
 		n.Watch(watchers.Changed)
 		n.Watch(func(changes []fsm.Change) {
-			if slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Noun == fsm.ChangedUpstream }) {
+			if slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Kind == fsm.ChangedUpstream }) {
 				upstreams.Changed("files")
 			}
 		})
-		g.Router = New(Config{Sessions: sessions, Door: way, Catalog: lists, Access: rules, Mark: mark})
+		g.Router = New(Config{Sessions: sessions, Dispatcher: way, Catalog: lists, Access: rules, Mark: mark})
 		parts = append(parts, sessions.Run, upstreams.Run, rules.Run, lists.Run, g.Router.Run, func(ctx context.Context) error { return watchers.Run(ctx, 1) })
 	})
 	for _, run := range parts {

@@ -26,10 +26,10 @@ import (
 
 // Config configures a Router.
 type Config struct {
-	Sessions *session.Sessions
-	Door     *dispatch.Door   // dispatcher to the upstreams
-	Catalog  *catalog.Catalog // items that aggregates serve
-	Access   *access.Access   // access rules; nil means no rules
+	Sessions   *session.Sessions
+	Dispatcher *dispatch.Dispatcher // dispatcher to the upstreams
+	Catalog    *catalog.Catalog     // items that aggregates serve
+	Access     *access.Access       // access rules; nil means no rules
 
 	// Gate, if not nil, makes the router decide each message under one configuration. Readmit, if not
 	// nil, repeats the transport's checks for a request that arrived before the configuration was
@@ -85,14 +85,14 @@ type TaskStorage = task.Config
 
 // A Router is the exchange.Handler of a node. It is safe for concurrent use.
 type Router struct {
-	sessions *session.Sessions
-	door     *dispatch.Door
-	catalog  *catalog.Catalog
-	access   *access.Access
-	gate     *configgate.Gate
-	readmit  func(*exchange.Request) error
-	mark     func() []byte
-	log      *slog.Logger
+	sessions   *session.Sessions
+	dispatcher *dispatch.Dispatcher
+	catalog    *catalog.Catalog
+	access     *access.Access
+	gate       *configgate.Gate
+	readmit    func(*exchange.Request) error
+	mark       func() []byte
+	log        *slog.Logger
 
 	streamAfter  time.Duration // see streamDelay
 	approvalHold time.Duration
@@ -153,7 +153,7 @@ func New(c Config) *Router {
 	r := &Router{
 		gate: c.Gate, readmit: c.Readmit, disconnected: c.Disconnected, handoffs: c.Handoffs,
 		inFlight: inFlight{changed: make(chan struct{}, 1), calls: make(map[*watchedCall]struct{})},
-		sessions: c.Sessions, door: c.Door, catalog: c.Catalog, access: c.Access, mark: c.Mark, log: c.Logger,
+		sessions: c.Sessions, dispatcher: c.Dispatcher, catalog: c.Catalog, access: c.Access, mark: c.Mark, log: c.Logger,
 		streamAfter:  c.StreamAfter,
 		approvalHold: cmp.Or(c.ApprovalHold, ApprovalHoldDefault),
 		appNames:     !c.NoAppNames,
@@ -169,14 +169,14 @@ func New(c Config) *Router {
 		r.tasks = task.New(c.Tasks)
 		r.tasks.RevokeUnowned(r.isTaskRevoked, r.cancelAtUpstream)
 		r.envelopes = requeststate.New(c.Tasks.Keys, func() uint32 { return c.Tasks.Node.Meta().ClusterVersion }, r.inputTimeout)
-		r.door.SetEnvelopes(r.envelopes)
-		r.door.SetClaims(&task.Claims{Tasks: r.tasks, InputTimeout: r.inputTimeout, Lifetime: r.background.context, Go: r.background.run})
+		r.dispatcher.SetEnvelopes(r.envelopes)
+		r.dispatcher.SetClaims(&task.Claims{Tasks: r.tasks, InputTimeout: r.inputTimeout, Lifetime: r.background.context, Go: r.background.run})
 	}
 	r.background.lifetime, r.background.cancel = context.WithCancel(context.Background())
 	r.draining, r.startDraining = context.WithCancel(context.Background())
-	r.table = newTable(r.door, r.now, r.view, r.log)
+	r.table = newTable(r.dispatcher, r.now, r.view, r.log)
 	r.changes.wake, r.changes.newest.rules = make(chan struct{}, 1), r.access.Now()
-	r.catalog.Watch(func(before, now *catalog.Edition) {
+	r.catalog.Watch(func(before, now *catalog.Snapshot) {
 		r.Recheck()
 		r.recordChange(func(b *changeBatch) { b.addCatalog(before, now) })
 	})

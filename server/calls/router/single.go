@@ -29,8 +29,8 @@ func (single) isVirtual() bool { return false }
 
 func (e single) forStream() endpoint { return e }
 
-func (e single) visibility(now stateSnapshot) dispatch.Sight {
-	return dispatch.SightOf(now.rules, &e.q.Caller, "")
+func (e single) visibility(now stateSnapshot) dispatch.Visibility {
+	return dispatch.VisibilityOf(now.rules, &e.q.Caller, "")
 }
 
 func (e single) viewAt(now stateSnapshot) viewKey {
@@ -45,7 +45,7 @@ func (e single) caller() *exchange.Caller { return &e.q.Caller }
 
 func (e single) includes(_ *changeBatch, alias string) bool { return alias == e.server }
 
-func (single) commonChanges(*changeBatch, dispatch.Sight) int { return 0 }
+func (single) commonChanges(*changeBatch, dispatch.Visibility) int { return 0 }
 
 // announced returns the lists for which the upstream declares listChanged.
 func (e single) announced() filter {
@@ -55,7 +55,7 @@ func (e single) announced() filter {
 
 // differs reports the changes that the upstream cannot know about: items that became hidden or
 // visible, and tools with other overrides.
-func (e single) differs(b *changeBatch, was, is dispatch.Sight) (lists filter) {
+func (e single) differs(b *changeBatch, was, is dispatch.Visibility) (lists filter) {
 	listing := func(v *catalog.View) *catalog.Slice {
 		s, _ := v.Slice(e.server)
 		return s
@@ -80,7 +80,7 @@ func (e single) differs(b *changeBatch, was, is dispatch.Sight) (lists filter) {
 
 func (e single) target(m *exchange.Message) (*dispatch.Target, error) {
 	listed, _ := e.r.catalog.Now().All.Slice(e.server)
-	return e.r.door.For(e.server, listed, m)
+	return e.r.dispatcher.For(e.server, listed, m)
 }
 
 func (single) list(context.Context, *exchange.Request, *exchange.Message, *claim, mcp.Version) (exchange.Answer, bool) {
@@ -103,9 +103,9 @@ func (e single) open(ctx context.Context, m *exchange.Message, d *session.Draft)
 	if err != nil {
 		return nil, err
 	}
-	opened, err := e.r.door.Open(ctx, caller, to)
+	opened, err := e.r.dispatcher.Open(ctx, caller, to)
 	if _, needsLogin := exchange.LoginOf(err); needsLogin { // the upstream session is opened after the login
-		return e.r.door.Advertise(e.q, initialized(e.r.listedProfile(e.server, err).initialize, d.Protocol)), nil
+		return e.r.dispatcher.Advertise(e.q, initialized(e.r.listedProfile(e.server, err).initialize, d.Protocol)), nil
 	}
 	if err == nil {
 		caller.Attachment = opened.Attachment(e.server)
@@ -114,7 +114,7 @@ func (e single) open(ctx context.Context, m *exchange.Message, d *session.Draft)
 		}
 	}
 	if err != nil { // a process may already have been placed for the session
-		e.r.door.Close(context.WithoutCancel(ctx), caller, e.server)
+		e.r.dispatcher.Close(context.WithoutCancel(ctx), caller, e.server)
 		return nil, err
 	}
 	d.Attachments = []record.Attachment{*caller.Attachment}
@@ -123,7 +123,7 @@ func (e single) open(ctx context.Context, m *exchange.Message, d *session.Draft)
 		d.Protocol = min(d.Protocol, mcp.NegotiateLegacy(selected)) // nothing is translated
 	}
 	listed, _ := e.r.catalog.Now().All.Slice(e.server)
-	return e.r.door.Advertise(e.q, initialized(listed.Declare(opened.Initialize), d.Protocol)), nil
+	return e.r.dispatcher.Advertise(e.q, initialized(listed.Declare(opened.Initialize), d.Protocol)), nil
 }
 
 func (e single) discover(ctx context.Context, caller upstream.Caller) ([]byte, bool, error) {
@@ -132,7 +132,7 @@ func (e single) discover(ctx context.Context, caller upstream.Caller) ([]byte, b
 		return nil, false, err
 	}
 	listed, _ := e.r.catalog.Now().All.Slice(e.server)
-	return e.r.personal(e.q, p.personal, e.r.door.Advertise(e.q, listed.Declare(discovery(p)))), p.modern(), nil
+	return e.r.personal(e.q, p.personal, e.r.dispatcher.Advertise(e.q, listed.Declare(discovery(p)))), p.modern(), nil
 }
 
 // setLevel persists the level after the upstream accepts it. A modern upstream instead receives the
@@ -187,7 +187,7 @@ func (e single) grant(ctx context.Context, m *exchange.Message, caller upstream.
 	if err != nil {
 		return filter{}, nil, nil, err
 	}
-	granted, sub := asked.granted(mcp.Field(p.initialize, "capabilities")), e.r.door.NewSubscription(m, nil)
+	granted, sub := asked.granted(mcp.Field(p.initialize, "capabilities")), e.r.dispatcher.NewSubscription(m, nil)
 	var wanted []interest
 	granted.URIs = slices.DeleteFunc(slices.Clone(granted.URIs), func(uri string) bool { return !sub.Add(e.server, uri) })
 	for _, uri := range granted.URIs {

@@ -15,7 +15,7 @@ import (
 // A stateSnapshot holds one version of the catalog and the access rules, which together determine
 // what clients see.
 type stateSnapshot struct {
-	catalog *catalog.Edition
+	catalog *catalog.Snapshot
 	rules   *access.Policy
 }
 
@@ -34,7 +34,7 @@ func (r *Router) snapshotFor(ctx context.Context, q *exchange.Request) (stateSna
 	if _, listed := now.catalog.All.Slice(q.Alias); listed {
 		return now, nil
 	}
-	if err := r.door.Exists(q); fault.Of(err) != fault.NotFound {
+	if err := r.dispatcher.Exists(q); fault.Of(err) != fault.NotFound {
 		return now, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, catalogWait)
@@ -59,13 +59,13 @@ type views = bytecache.Cache[viewKey, *catalog.View]
 
 type viewKey struct {
 	unfiltered *catalog.View
-	by         dispatch.Sight
+	by         dispatch.Visibility
 	forModel   bool // without app-only tools
 	forApps    bool // with the unprefixed names that views call
 }
 
 // view returns whole, filtered by a visibility filter.
-func (r *Router) view(whole *catalog.View, by dispatch.Sight) *catalog.View {
+func (r *Router) view(whole *catalog.View, by dispatch.Visibility) *catalog.View {
 	if by.Whole() {
 		return whole
 	}

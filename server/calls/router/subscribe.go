@@ -41,7 +41,7 @@ func (r *Router) subscribe(ctx context.Context, q *exchange.Request, e endpoint,
 	if events&(record.EventUpdate|record.EventCreate) == record.EventUpdate && !r.isModern(to.Server(), l) {
 		return r.call(ctx, q, withoutEvents(to), l, s, note)
 	}
-	return r.saveAndRespond(ctx, q, m, func(ctx context.Context) error { return r.door.Local(ctx, to, note) })
+	return r.saveAndRespond(ctx, q, m, func(ctx context.Context) error { return r.dispatcher.Local(ctx, to, note) })
 }
 
 // unsubscribe removes the given events from a subscription, or all events by default. The request
@@ -63,7 +63,7 @@ func (r *Router) unsubscribe(ctx context.Context, q *exchange.Request, m *exchan
 	if l.Told(to.Server(), to.Item()) && events&record.EventUpdate != 0 && !r.isModern(to.Server(), l) {
 		return r.call(ctx, q, withoutEvents(to), l, s, note)
 	}
-	return r.saveAndRespond(ctx, q, m, func(ctx context.Context) error { return r.door.Local(ctx, to, note) })
+	return r.saveAndRespond(ctx, q, m, func(ctx context.Context) error { return r.dispatcher.Local(ctx, to, note) })
 }
 
 // subscribed reports whether a session is subscribed to the resource of t.

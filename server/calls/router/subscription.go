@@ -50,7 +50,7 @@ type subscription struct {
 	feed       *feed
 	seen       viewKey // the view at the last reevaluation, if joined; a key avoids retaining a view per client
 	rules      *access.Policy
-	visibility dispatch.Sight // derived from rules
+	visibility dispatch.Visibility // derived from rules
 	outbox     outbox
 	err        error // why it ends; nil for a graceful end or a disconnected client
 }
@@ -301,7 +301,7 @@ func (s *subscription) changes(batch []delivery, j *noticeAuthorizer) []delivery
 // last decision, which applies to all clients with the same permissions.
 type noticeAuthorizer struct {
 	now        stateSnapshot
-	visibility dispatch.Sight
+	visibility dispatch.Visibility
 	of         *notice
 	allowed    bool
 }

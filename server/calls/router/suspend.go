@@ -25,7 +25,7 @@ type suspendedCall struct {
 // suspensionKey returns the key for the request state in object, which is a result or the params of a retry.
 func (c *modernCall) suspensionKey(object []byte) record.ID {
 	state, _ := mcp.RequestState(object)
-	if identity := c.r.door.StateIdentity(c.to, state); identity != nil { // the server cannot tell such calls apart
+	if identity := c.r.dispatcher.StateIdentity(c.to, state); identity != nil { // the server cannot tell such calls apart
 		return handoff.Key(&c.q.Caller, []byte("sealed round"), stateBinding(c.q, c.to), identity)
 	}
 	return handoff.Key(&c.q.Caller, []byte("round"), stateBinding(c.q, c.to), []byte(state))
@@ -70,7 +70,7 @@ func (c *modernCall) rejoin() (rounds int, err error) {
 	if found := c.r.handoffs.Get(c.ctx, handoff.Query{Key: c.suspensionKey(params), Take: true}); record.DecodeMessage(found.Value, &s) == nil {
 		c.q = new(*c.q)
 		c.q.ID, c.m.Request, c.m.Guardrails = s.RequestID, c.q, s.Guardrails
-		c.to = c.r.door.ContinuingAt(c.to, s.Destination)
+		c.to = c.r.dispatcher.ContinuingAt(c.to, s.Destination)
 	}
 	return s.Rounds, nil
 }

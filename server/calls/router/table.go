@@ -18,10 +18,10 @@ import (
 //
 // One lock guards the whole structure. It is never held while waiting for an upstream or a client.
 type table struct {
-	door *dispatch.Door
-	now  func() stateSnapshot
-	view func(*catalog.View, dispatch.Sight) *catalog.View
-	log  *slog.Logger
+	dispatcher *dispatch.Dispatcher
+	now        func() stateSnapshot
+	view       func(*catalog.View, dispatch.Visibility) *catalog.View
+	log        *slog.Logger
 
 	mu          sync.Mutex
 	sources     map[sourceKey]*source
@@ -38,9 +38,9 @@ type sourceKey struct {
 	only     *sessionClient // nil unless the upstream session is exclusive to this client
 }
 
-func newTable(d *dispatch.Door, now func() stateSnapshot, view func(*catalog.View, dispatch.Sight) *catalog.View, log *slog.Logger) *table {
+func newTable(d *dispatch.Dispatcher, now func() stateSnapshot, view func(*catalog.View, dispatch.Visibility) *catalog.View, log *slog.Logger) *table {
 	return &table{
-		door: d, now: now, view: view, log: log,
+		dispatcher: d, now: now, view: view, log: log,
 		sources: make(map[sourceKey]*source), feeds: make(map[*feed]struct{}), connections: make(map[exchange.Connection]*feed),
 	}
 }
@@ -117,7 +117,7 @@ func (t *table) sourceFor(s *subscription, to target) (sourceKey, upstream.Calle
 	key := sourceKey{alias: to.alias, modern: to.modern}
 	caller, err := s.client.caller(to.alias)
 	if err == nil {
-		key.audience, caller, err = t.door.Audience(to.alias, caller)
+		key.audience, caller, err = t.dispatcher.Audience(to.alias, caller)
 	}
 	if session, ok := s.client.(*sessionClient); ok && (key.audience.Alone() || err != nil) {
 		key.only = session

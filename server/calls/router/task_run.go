@@ -81,7 +81,7 @@ func (r *Router) startTask(ctx context.Context, q *exchange.Request, m *exchange
 		return nil
 	}
 	w := &sessionCall{live: l, path: path, request: ctx, stream: s}
-	switch err = r.door.Count(ctx, to); {
+	switch err = r.dispatcher.Count(ctx, to); {
 	case err == nil:
 		err = create(ctx)
 	case switched(err):
@@ -196,7 +196,7 @@ func (p *polledTask) adopt(ctx context.Context) bool {
 	var denial error
 	if from.Approval != 0 {
 		wasAsking := from.AskAgain || len(p.State.Inputs) > 0
-		switch h, err := r.door.Approval(ctx, from.Approval); {
+		switch h, err := r.dispatcher.Approval(ctx, from.Approval); {
 		case err != nil, h.State == record.ApprovalPending && !wasAsking:
 			return false
 		case !h.State.Active() && h.State != record.ApprovalUsed:
@@ -227,9 +227,9 @@ func (p *polledTask) adopt(ctx context.Context) bool {
 func (r *Router) continuing(to *dispatch.Target, t *task.Task) *dispatch.Target {
 	switch from := t.State.Checkpoint; {
 	case !from.Destination.IsZero():
-		return r.door.ContinuingAt(to, from.Destination)
+		return r.dispatcher.ContinuingAt(to, from.Destination)
 	case from.Approval == 0:
-		return r.door.ContinuingSince(to, t.Created)
+		return r.dispatcher.ContinuingSince(to, t.Created)
 	default:
 		return to
 	}
@@ -283,7 +283,7 @@ func (b *backgroundCall) continueFrom(request task.Request, from task.Checkpoint
 	case from.UpstreamTask != "":
 		return b.run(func() (*mcp.Message, error) {
 			ctx, sink, _ := b.Await() // open cannot fail
-			return b.r.door.ResumeTask(ctx, b.caller, b.to, task.Upstream{ID: from.UpstreamTask, Modern: from.Modern, Replica: from.Replica, Created: from.Created, Instance: from.Instance}, sink)
+			return b.r.dispatcher.ResumeTask(ctx, b.caller, b.to, task.Upstream{ID: from.UpstreamTask, Modern: from.Modern, Replica: from.Replica, Created: from.Created, Instance: from.Instance}, sink)
 		})
 	default:
 		b.to.ResumeFrom(from.Instance)

@@ -57,7 +57,7 @@ func NewExpiry(c ExpiryConfig) *Expiry {
 	return &Expiry{c: c}
 }
 
-// Run is the leader task for term (see raftnode.Node.Duty). It runs the first round after
+// Run is the leader task for term (see raftnode.Node.LeaderTask). It runs the first round after
 // ReportInterval, and then one round per configured cleanup interval until ctx is done. If a round
 // fails, Run returns the error and should be called again later. Its proposals take effect only in
 // term.

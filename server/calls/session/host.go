@@ -148,7 +148,7 @@ func conditionOf(r *record.Session) sessionStatus {
 func (s *Sessions) watchLocal(changes []fsm.Change) {
 	s.watch(changes)
 	for _, c := range changes {
-		if c.Noun == fsm.ChangedSession && s.isExported(c.Key) {
+		if c.Kind == fsm.ChangedSession && s.isExported(c.Key) {
 			s.toNotify.add(c.Key, "")
 		}
 	}

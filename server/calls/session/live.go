@@ -274,11 +274,11 @@ func (l *Live) size() int {
 func (s *Sessions) watch(changes []fsm.Change) {
 	for _, c := range changes {
 		switch {
-		case c.Noun == fsm.ChangedAll:
+		case c.Kind == fsm.ChangedAll:
 			for i := range s.shards {
 				s.shards[i].invalidateAll(&s.changed)
 			}
-		case c.Noun == fsm.ChangedSession && c.Scope == 0:
+		case c.Kind == fsm.ChangedSession && c.Scope == 0:
 			s.shard(c.Key).invalidate(c.Key, &s.changed)
 		}
 	}

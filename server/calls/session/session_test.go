@@ -42,7 +42,7 @@ func TestLife(t *testing.T) {
 		{"tombstones are purged after their time", tombstonesArePurged},
 		{"a leader lets go what ended sessions held upstream", upstreamSessionsAreLetGo},
 		{"expiry is batched and paced", expiryIsPaced},
-		{"a failed round ends the duty, to be called again", failedRoundEndsTheDuty},
+		{"a failed round ends the duty, to be called again", failedRoundEndsTheTask},
 	}
 	synctest.Test(t, func(t *testing.T) {
 		for _, s := range stories {
@@ -433,7 +433,7 @@ func expiryIsPaced(t *testing.T, s *story) {
 	}
 }
 
-func failedRoundEndsTheDuty(t *testing.T, s *story) {
+func failedRoundEndsTheTask(t *testing.T, s *story) {
 	s.create(t, "a", time.Second)
 	broken := errors.New("no reading today")
 	ended := s.lead(1)

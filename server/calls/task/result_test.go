@@ -15,7 +15,7 @@ import (
 
 type follower struct{ *cluster.Node }
 
-func (follower) Duty(string, func(context.Context, raftnode.Term) error) {}
+func (follower) LeaderTask(string, func(context.Context, raftnode.Term) error) {}
 
 func TestReadResultsMakeRoomForNewResults(t *testing.T) {
 	c := cluster.New(t, t.Context())

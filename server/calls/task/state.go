@@ -53,9 +53,9 @@ type Checkpoint struct {
 	Session     string `cbor:"7,keyasint,omitempty"`
 	RequestID   string `cbor:"8,keyasint,omitempty"`
 
-	Destination record.ID `cbor:"9,keyasint,omitzero"`   // see door.Target.Destination and Tasks.StoresDestinations
+	Destination record.ID `cbor:"9,keyasint,omitzero"`   // see dispatch.Target.Destination and Tasks.StoresDestinations
 	Replica     string    `cbor:"10,keyasint,omitempty"` // see Upstream.Replica
-	Credentials string    `cbor:"11,keyasint,omitempty"` // see door.Target.Credentials; for a claim, those in Round
+	Credentials string    `cbor:"11,keyasint,omitempty"` // see dispatch.Target.Credentials; for a claim, those in Round
 	Mixed       bool      `cbor:"12,keyasint,omitempty"` // the requests of a claim had different senders; see Call.Sender
 	AskAgain    bool      `cbor:"13,keyasint,omitempty"` // the owner stopped before the requester confirmed Approval
 	Created     int64     `cbor:"14,keyasint,omitempty"` // see Upstream.Created

@@ -54,7 +54,7 @@ type Node interface {
 	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
 	Meta() fsm.Meta
 	Watch(func(changes []fsm.Change))
-	Duty(name string, run func(context.Context, raftnode.Term) error)
+	LeaderTask(name string, run func(context.Context, raftnode.Term) error)
 }
 
 // Keys seals values. *auth.KeyRing implements it.
@@ -124,7 +124,7 @@ func New(c Config) *Tasks {
 	}
 	c.Node.Handle(opProcess.ServedBy(func(context.Context, peer.From, struct{}) (record.ID, error) { return c.Self.Process, nil }))
 	c.Node.Watch(t.changed)
-	c.Node.Duty("tasks", t.lead)
+	c.Node.LeaderTask("tasks", t.lead)
 	return t
 }
 
@@ -221,14 +221,14 @@ func (t *Tasks) open(view *fsm.View, id record.TaskID) (_ *Task, err error) {
 // changed processes state changes from this replica. It does not block.
 func (t *Tasks) changed(changes []fsm.Change) {
 	for _, c := range changes {
-		if c.Noun != fsm.ChangedTask && c.Noun != fsm.ChangedAll {
+		if c.Kind != fsm.ChangedTask && c.Kind != fsm.ChangedAll {
 			continue
 		}
 		t.mu.Lock()
 		for watcher := range t.watchers[c.Key] {
 			wait.Wake(watcher)
 		}
-		if c.Noun == fsm.ChangedAll {
+		if c.Kind == fsm.ChangedAll {
 			for _, watchers := range t.watchers {
 				for watcher := range watchers {
 					wait.Wake(watcher)

@@ -309,7 +309,7 @@ func (a *Auth) Changed(changes []fsm.Change) {
 	var users map[string]bool
 	var subjects []string
 	for _, c := range changes {
-		switch c.Noun {
+		switch c.Kind {
 		case fsm.ChangedUser:
 			if isClientCutoff(c.Key) { // the cache has no index by client
 				a.cache.clear()

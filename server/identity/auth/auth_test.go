@@ -158,7 +158,7 @@ func TestAPITokenIsItsHolderUntilItIsRevoked(t *testing.T) {
 		_, err := f.Authenticate(t.Context(), "", text, "/mcp")
 		wantKind(t, err, fault.Unauthenticated)
 	})
-	f.Changed([]fsm.Change{{Noun: fsm.ChangedToken, Key: "alice-laptop"}})
+	f.Changed([]fsm.Change{{Kind: fsm.ChangedToken, Key: "alice-laptop"}})
 	_, err := f.Authenticate(t.Context(), "", text, "/mcp")
 	wantKind(t, err, fault.Unauthenticated)
 	if told != 1 {
@@ -271,7 +271,7 @@ func TestAnswersFromBeforeAChangeAreNotRemembered(t *testing.T) {
 	// The token is revoked while it is looked up: the view is from before.
 	f.c.Replica = &overtaken{Replica: f.replica, onView: func() {
 		f.replica.Must(t, admin, &fsm.RevokeToken{Name: "ci"})
-		f.Changed([]fsm.Change{{Noun: fsm.ChangedToken, Key: "ci"}})
+		f.Changed([]fsm.Change{{Kind: fsm.ChangedToken, Key: "ci"}})
 	}}
 	if _, err := f.Authenticate(t.Context(), "", text, "/mcp"); err != nil {
 		t.Fatalf("the view was from before: %v", err)
@@ -330,7 +330,7 @@ func TestRunEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- f.Run(ctx) }()
-	f.Changed([]fsm.Change{{Noun: fsm.ChangedAll}})
+	f.Changed([]fsm.Change{{Kind: fsm.ChangedAll}})
 	cancel()
 	if err := <-ended; err != nil && !errors.Is(err, context.Canceled) {
 		t.Error(err)

@@ -258,7 +258,7 @@ func TestRotationOverlaps(t *testing.T) {
 	}
 	_, err = f.keys.Open("p", nil, sealed)
 	wantKind(t, err, fault.Forbidden)
-	f.Changed([]fsm.Change{{Noun: fsm.ChangedKeyRing}})
+	f.Changed([]fsm.Change{{Kind: fsm.ChangedKeyRing}})
 	if _, err := f.Authenticate(t.Context(), "", text, "/mcp"); err != nil {
 		t.Errorf("the API token from before: %v", err)
 	}
@@ -365,7 +365,7 @@ func TestNodeWhoseKeyFileIsGoneSaysThatItHasNotTheKey(t *testing.T) {
 	}
 }
 
-func TestDutyMakesTheFirstRingAndEndsWithItsTerm(t *testing.T) {
+func TestRotationCreatesTheFirstRingAndEndsWithItsTerm(t *testing.T) {
 	f := &fixture{root: rootRing(t), replica: solo.New(t)}
 	keys := NewKeyRing(f.root, f.replica, nil)
 	rotation := NewRotation(RotationConfig{Replica: f.replica, Keys: keys, Actor: self})

@@ -69,7 +69,7 @@ func (r *Rotation) Wake() {
 	wait.Wake(r.wake)
 }
 
-// Run is the leader task for term (see raftnode.Node.Duty). It creates the first key ring and
+// Run is the leader task for term (see raftnode.Node.LeaderTask). It creates the first key ring and
 // applies scheduled changes until ctx is done. Its proposals take effect only in that term.
 func (r *Rotation) Run(ctx context.Context, term raftnode.Term) error {
 	defer r.waiting.Store(nil)

@@ -224,7 +224,7 @@ func TestCachedTokensFromIDJAGsEnd(t *testing.T) {
 		time.Sleep(time.Second)
 		m.Must(t, node, &fsm.ChangeAccess{PutBlocks: []record.Block{{Subject: record.Subject{Kind: record.SubjectUser, Issuer: ann.Issuer, Name: ann.Subject}.String()}}})
 		both(3) // the dispatcher denies the calls of a blocked user
-		m.c.Connections.Changed([]fsm.Change{{Noun: fsm.ChangedAll}})
+		m.c.Connections.Changed([]fsm.Change{{Kind: fsm.ChangedAll}})
 		both(5)
 		m.check(m.c.Connections.SignOut(t.Context(), ann, m.propose))
 		m.wantCall("ann", signInLink)

@@ -13,7 +13,7 @@ import (
 // purgePause is the time between commands, which leaves room for other writes.
 const purgePause = 100 * time.Millisecond
 
-// Purge is the leader task for term (see raftnode.Node.Duty). It deletes obsolete sign-ins. It also
+// Purge is the leader task for term (see raftnode.Node.LeaderTask). It deletes obsolete sign-ins. It also
 // runs if the server is disabled, because sign-ins can remain from an earlier configuration.
 func (s *Server) Purge(ctx context.Context, term raftnode.Term) error {
 	pause, behind := record.SignInRetention, record.ID{}

@@ -47,14 +47,14 @@ func New(c Config) *Reviewer {
 	return r
 }
 
-var watched = []fsm.Noun{
+var watched = []fsm.ChangeKind{
 	fsm.ChangedAll, fsm.ChangedDirectoryUser, fsm.ChangedDirectoryGroup, fsm.ChangedUser, fsm.ChangedToken, fsm.ChangedAccess,
 	fsm.ChangedObject, fsm.ChangedLimit, fsm.ChangedAudit, fsm.ChangedUpstream, fsm.ChangedCredential, fsm.ChangedConnection,
 }
 
 // Changed processes state changes from this replica (see raftnode.Node.Watch). It does not block.
 func (r *Reviewer) Changed(changes []fsm.Change) {
-	if slices.ContainsFunc(changes, func(c fsm.Change) bool { return slices.Contains(watched, c.Noun) }) {
+	if slices.ContainsFunc(changes, func(c fsm.Change) bool { return slices.Contains(watched, c.Kind) }) {
 		wait.Wake(r.changed)
 	}
 }

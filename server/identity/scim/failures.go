@@ -32,7 +32,7 @@ type failure struct {
 // reach another node.
 func (s *Server) Changed(changes []fsm.Change) {
 	if slices.ContainsFunc(changes, func(c fsm.Change) bool {
-		return c.Noun == fsm.ChangedDirectoryUser || c.Noun == fsm.ChangedDirectoryGroup
+		return c.Kind == fsm.ChangedDirectoryUser || c.Kind == fsm.ChangedDirectoryGroup
 	}) {
 		s.successes.Add(1)
 	}

@@ -36,7 +36,7 @@ func namedInRules(view *fsm.View) (userSet, error) {
 	return named, err
 }
 
-// Purge is the leader task for term (see raftnode.Node.Duty). It deletes users who have been idle for
+// Purge is the leader task for term (see raftnode.Node.LeaderTask). It deletes users who have been idle for
 // 400 days, unless a rule, a connection, a token or a revocation needs their record.
 func (d *Directory) Purge(ctx context.Context, term raftnode.Term) error {
 	for wait.Sleep(ctx, purgeInterval) == nil {

@@ -106,12 +106,12 @@ func (d *Directory) Observe(o fsm.Observation) {
 // Changed processes state changes from this replica (see raftnode.Node.Watch). It does not block.
 func (d *Directory) Changed(changes []fsm.Change) {
 	if slices.ContainsFunc(changes, func(c fsm.Change) bool {
-		return c.Noun == fsm.ChangedAccess || c.Noun == fsm.ChangedIssuer || c.Noun == fsm.ChangedAll
+		return c.Kind == fsm.ChangedAccess || c.Kind == fsm.ChangedIssuer || c.Kind == fsm.ChangedAll
 	}) {
 		wait.Wake(d.changed)
 	}
 	if slices.ContainsFunc(changes, func(c fsm.Change) bool {
-		return slices.Contains([]fsm.Noun{fsm.ChangedUser, fsm.ChangedToken, fsm.ChangedObject, fsm.ChangedLimit}, c.Noun)
+		return slices.Contains([]fsm.ChangeKind{fsm.ChangedUser, fsm.ChangedToken, fsm.ChangedObject, fsm.ChangedLimit}, c.Kind)
 	}) {
 		wait.Wake(d.stale)
 	}

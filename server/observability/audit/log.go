@@ -32,7 +32,7 @@ type Node interface {
 	Watch(func(changes []fsm.Change))
 	Handle(op uint16, h peer.Handler)
 	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
-	Duty(name string, run func(ctx context.Context, term raftnode.Term) error)
+	LeaderTask(name string, run func(ctx context.Context, term raftnode.Term) error)
 	Raise(alarm, message string)
 	Clear(alarm string)
 }
@@ -140,7 +140,7 @@ func New(c Config) (*Log, error) {
 	l.metrics = newMetrics(c.Registerer)
 	c.Node.Watch(l.handleChanges)
 	c.Node.Handle(opStore.ServedBy(l.serveStore))
-	c.Node.Duty("rows of changes", l.move)
+	c.Node.LeaderTask("rows of changes", l.move)
 	return l, nil
 }
 

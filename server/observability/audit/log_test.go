@@ -39,11 +39,11 @@ type world struct {
 type node struct {
 	*world
 	*Log
-	name     string
-	dir      string
-	handlers map[uint16]peer.Handler
-	duty     func(context.Context, raftnode.Term) error
-	stop     func()
+	name       string
+	dir        string
+	handlers   map[uint16]peer.Handler
+	leaderTask func(context.Context, raftnode.Term) error
+	stop       func()
 
 	mu     sync.Mutex
 	down   bool
@@ -131,7 +131,9 @@ func (n *node) Call(ctx context.Context, to string, op uint16, body []byte) ([]b
 	return other.handlers[op](ctx, peer.From{Node: n.name}, body)
 }
 
-func (n *node) Duty(_ string, run func(context.Context, raftnode.Term) error) { n.duty = run }
+func (n *node) LeaderTask(_ string, run func(context.Context, raftnode.Term) error) {
+	n.leaderTask = run
+}
 
 func (n *node) isDown() bool {
 	n.mu.Lock()
@@ -401,7 +403,7 @@ func TestTheLeaderMovesRowsOfChanges(t *testing.T) {
 		n1 := w.nodes["n1"]
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
-		go func() { done <- n1.duty(ctx, 1) }()
+		go func() { done <- n1.leaderTask(ctx, 1) }()
 		_ = wait.Sleep(t.Context(), 2*time.Second)
 		w.Must(t, alice.Principal, &fsm.PutUpstream{Upstream: record.Upstream{Alias: "crm", Transport: "http", URL: "https://crm.example.com/mcp"}})
 		_ = wait.Sleep(t.Context(), 3*time.Second)

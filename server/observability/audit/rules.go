@@ -136,16 +136,16 @@ const rereadAfter = time.Second // retry delay if the settings are unreadable or
 // block.
 func (l *Log) handleChanges(changes []fsm.Change) {
 	for _, c := range changes {
-		if c.Noun == fsm.ChangedAudit || c.Noun == fsm.ChangedAll {
+		if c.Kind == fsm.ChangedAudit || c.Kind == fsm.ChangedAll {
 			wait.Wake(l.reread)
 		}
-		if c.Noun == fsm.ChangedLog {
+		if c.Kind == fsm.ChangedLog {
 			wait.Wake(l.changes)
 			if r := l.rules.Load(); r == nil || !r.subcauses { // the cluster version may have increased
 				wait.Wake(l.reread)
 			}
 		}
-		if c.Noun == fsm.ChangedErasure || c.Noun == fsm.ChangedAll {
+		if c.Kind == fsm.ChangedErasure || c.Kind == fsm.ChangedAll {
 			l.erasures.due.Store(true)
 			wait.Wake(l.erasures.wake)
 		}

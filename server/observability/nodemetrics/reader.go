@@ -26,12 +26,12 @@ type metricsRequest struct {
 
 // A Reader provides the metrics of any node.
 type Reader struct {
-	node  *raftnode.Node
-	pulse *nodestats.Pulse
+	node      *raftnode.Node
+	nodeStats *nodestats.Recorder
 }
 
 // NewReader returns a Reader, and serves the samples of p to the other nodes.
-func NewReader(node *raftnode.Node, p *nodestats.Pulse) *Reader {
+func NewReader(node *raftnode.Node, p *nodestats.Recorder) *Reader {
 	n := &Reader{node, p}
 	node.Handle(opMetrics.ServedBy(func(_ context.Context, _ peer.From, q metricsRequest) (adminapi.NodeNumbers, error) {
 		return n.local(q), nil
@@ -40,9 +40,9 @@ func NewReader(node *raftnode.Node, p *nodestats.Pulse) *Reader {
 }
 
 func (n *Reader) local(q metricsRequest) adminapi.NodeNumbers {
-	numbers := adminapi.NodeNumbers{Samples: n.pulse.ServerSince(q.Server, time.Duration(q.Since)*time.Millisecond, time.Duration(q.Step)*time.Millisecond), Busy: n.pulse.Busy()}
+	numbers := adminapi.NodeNumbers{Samples: n.nodeStats.ServerSince(q.Server, time.Duration(q.Since)*time.Millisecond, time.Duration(q.Step)*time.Millisecond), Busy: n.nodeStats.Busy()}
 	if window := time.Duration(q.Window) * time.Millisecond; window > 0 {
-		numbers.Busy, numbers.Window = n.pulse.BusyOver(window), adminapi.DurationOf(window)
+		numbers.Busy, numbers.Window = n.nodeStats.BusyOver(window), adminapi.DurationOf(window)
 	}
 	return numbers
 }

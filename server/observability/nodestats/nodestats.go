@@ -1,5 +1,5 @@
 // Package nodestats stores the last hour of a node's metrics and aggregates them across the cluster. It
-// does not require a leader. Create a [Pulse] with [New], and call [Pulse.Take] about once a
+// does not require a leader. Create a [Recorder] with [New], and call [Recorder.Take] about once a
 // second.
 //
 // The package does not depend on HTTP, on the sources of the metrics, or on their consumers.
@@ -40,8 +40,8 @@ type App struct {
 	Denials     []Used // by reason
 }
 
-// A Pulse stores the metrics of one node. It is safe for concurrent use.
-type Pulse struct {
+// A Recorder stores the metrics of one node. It is safe for concurrent use.
+type Recorder struct {
 	machine func() machine.Sample
 	app     func() App
 
@@ -62,14 +62,14 @@ type reading struct {
 	app     App
 }
 
-// New returns a Pulse that reads system metrics from machine and application metrics from app.
-func New(machine func() machine.Sample, app func() App) *Pulse {
-	return &Pulse{machine: machine, app: app}
+// New returns a Recorder that reads system metrics from machine and application metrics from app.
+func New(machine func() machine.Sample, app func() App) *Recorder {
+	return &Recorder{machine: machine, app: app}
 }
 
 // Take records a sample if a new Interval has begun. Intervals are aligned to the wall clock, so
 // that samples from different nodes can be combined. Call Take about once a second.
-func (p *Pulse) Take(now time.Time) {
+func (p *Recorder) Take(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.former != nil && slot(p.former.at, Interval) == slot(now, Interval) {
@@ -95,7 +95,7 @@ func (p *Pulse) Take(now time.Time) {
 
 // Busy returns the most used tools, servers and users in the last Window. The caller must not
 // modify the slices.
-func (p *Pulse) Busy() adminapi.Busy {
+func (p *Recorder) Busy() adminapi.Busy {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.busy == nil {
@@ -105,7 +105,7 @@ func (p *Pulse) Busy() adminapi.Busy {
 }
 
 // Machine returns the system reading from the latest sample, or false if there is no sample yet.
-func (p *Pulse) Machine() (machine.Sample, bool) {
+func (p *Recorder) Machine() (machine.Sample, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.former == nil {
@@ -116,12 +116,12 @@ func (p *Pulse) Machine() (machine.Sample, bool) {
 
 // Since returns the samples taken after since, an offset from the Unix epoch, merged into one
 // sample per step. A step shorter than Interval is treated as Interval.
-func (p *Pulse) Since(since, step time.Duration) []adminapi.Sample {
+func (p *Recorder) Since(since, step time.Duration) []adminapi.Sample {
 	return p.ServerSince("", since, step)
 }
 
 // ServerSince is like Since, and adds the traffic of server to the samples unless server is "".
-func (p *Pulse) ServerSince(server string, since, step time.Duration) []adminapi.Sample {
+func (p *Recorder) ServerSince(server string, since, step time.Duration) []adminapi.Sample {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	first := len(p.samples)

@@ -40,7 +40,7 @@ func countsOf(a *App) (all counts) {
 
 // BusyOver is like Busy for a period that ends with the latest sample. A rate is the mean over the
 // period, and a latency is the highest value of any sample.
-func (p *Pulse) BusyOver(period time.Duration) adminapi.Busy {
+func (p *Recorder) BusyOver(period time.Duration) adminapi.Busy {
 	p.mu.Lock()
 	first := len(p.samples)
 	for first > 0 && slotOf(&p.samples[len(p.samples)-1], 0)-slotOf(&p.samples[first-1], 0) < int64(period/Interval) {

@@ -19,7 +19,7 @@ import (
 type configuration struct {
 	history *History
 	view    *fsm.View
-	catalog *catalog.Edition
+	catalog *catalog.Snapshot
 	policy  *access.Policy
 
 	operations map[string][]record.Operation // caches those of REST upstreams

@@ -22,7 +22,7 @@ type History struct {
 	View    *fsm.View
 	Now     time.Time
 	Missing []string          // the nodes that could not commit their counts
-	Catalog *catalog.Edition  // a recent snapshot
+	Catalog *catalog.Snapshot // a recent snapshot
 	Issuers map[string]string // the IDs of the configured issuers, by name
 
 	OpenIssuers []string // IDs of the issuers that the subject anyone does not include

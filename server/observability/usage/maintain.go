@@ -20,7 +20,7 @@ const (
 	purgeAbove       = fsm.MaxUsageBytes - 16<<20 // old months go before new rows overflow
 )
 
-// Maintain is the leader task for term (see raftnode.Node.Duty). It removes old months, and records
+// Maintain is the leader task for term (see raftnode.Node.LeaderTask). It removes old months, and records
 // the ages of tools.
 func (r *Recorder) Maintain(ctx context.Context, term raftnode.Term) error {
 	for wait.Sleep(ctx, maintainInterval) == nil {
@@ -54,7 +54,7 @@ func (r *Recorder) maintain(ctx context.Context, term raftnode.Term) error {
 }
 
 // maintenance returns the next commands that are due.
-func maintenance(view *fsm.View, listings *catalog.Edition) (commands []*fsm.MaintainUsage, err error) {
+func maintenance(view *fsm.View, listings *catalog.Snapshot) (commands []*fsm.MaintainUsage, err error) {
 	h, err := view.UsageHistory(0)
 	if err != nil || h.Since == 0 {
 		return nil, err

@@ -31,7 +31,7 @@ type Config struct {
 	Actor   record.Principal // this node
 	Dir     string           // the node's data directory
 	Mode    func() record.UsageMode
-	Catalog func() *catalog.Edition
+	Catalog func() *catalog.Snapshot
 	Logger  *slog.Logger
 }
 
@@ -65,7 +65,7 @@ func New(c Config) *Recorder {
 // Changed processes state changes from this replica (see raftnode.Node.Watch). It does not block.
 func (r *Recorder) Changed(changes []fsm.Change) {
 	for _, c := range changes {
-		if c.Noun == fsm.ChangedToken { // a new token can have the name of a revoked token
+		if c.Kind == fsm.ChangedToken { // a new token can have the name of a revoked token
 			r.mu.Lock()
 			delete(r.tokenDays, c.Key)
 			r.mu.Unlock()

@@ -28,7 +28,7 @@ type fixture struct {
 	t        testing.TB
 	replica  *solo.Replica
 	mode     record.UsageMode
-	listings *catalog.Edition
+	listings *catalog.Snapshot
 	now      time.Time // of calls and reports
 }
 
@@ -36,7 +36,7 @@ func newFixture(t testing.TB) *fixture {
 	f := &fixture{t: t, replica: solo.New(t), mode: record.UsageUsers, now: time.Now()}
 	f.Recorder = New(Config{
 		Replica: f.replica, Actor: record.Principal{Issuer: record.NodeIssuer, Subject: "n1"}, Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler),
-		Mode: func() record.UsageMode { return f.mode }, Catalog: func() *catalog.Edition { return f.listings },
+		Mode: func() record.UsageMode { return f.mode }, Catalog: func() *catalog.Snapshot { return f.listings },
 	})
 	f.apply(&fsm.SetClusterVersion{Version: fsm.UsageSince})
 	f.addServer("crm")
@@ -65,7 +65,7 @@ func (f *fixture) list(tools ...string) {
 	listing := func(alias string) *catalog.Slice {
 		return catalog.NewSlice(&record.Slice{ID: record.SliceID{Alias: alias}, Listed: record.LogTimeAt(f.now)}, items)
 	}
-	f.listings = catalog.NewEdition(catalog.NewView(listing("crm"), listing("wiki")), new(record.HiddenTools), nil, nil)
+	f.listings = catalog.NewSnapshot(catalog.NewView(listing("crm"), listing("wiki")), new(record.HiddenTools), nil, nil)
 }
 
 func (f *fixture) call(user, server, tool string, groups ...string) *exchange.Message {

@@ -87,13 +87,13 @@ func (w *world) make(o Options) *Archiver {
 func (w *world) lead(a *Archiver) (depose func()) { return w.serve(a.Run, a.Rebase) }
 
 // serve runs duties until the function it returns is called.
-func (w *world) serve(duties ...func(context.Context, raftnode.Term) error) (depose func()) {
+func (w *world) serve(leaderTasks ...func(context.Context, raftnode.Term) error) (depose func()) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	var running sync.WaitGroup
-	for _, duty := range duties {
+	for _, leaderTask := range leaderTasks {
 		running.Go(func() {
 			for ctx.Err() == nil {
-				if duty(ctx, 1) != nil {
+				if leaderTask(ctx, 1) != nil {
 					_ = wait.Sleep(ctx, time.Second)
 				}
 			}

@@ -252,7 +252,7 @@ func (p archivePosition) predatesReseal() bool {
 
 // Changed processes state changes from this replica (see raftnode.Node.Watch). It does not block.
 func (a *Archiver) Changed(changes []fsm.Change) {
-	if slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Noun == fsm.ChangedKeyRing }) {
+	if slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Kind == fsm.ChangedKeyRing }) {
 		wait.Wake(a.resealed)
 	}
 }

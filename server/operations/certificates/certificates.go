@@ -53,7 +53,7 @@ func NewMonitor(node *raftnode.Node, files []certexpiry.Source, credentials *cre
 	m := &Monitor{node: node, files: files, credentials: credentials}
 	node.Watch(func(changes []fsm.Change) {
 		if slices.ContainsFunc(changes, func(c fsm.Change) bool {
-			return c.Noun == fsm.ChangedUpstream || c.Noun == fsm.ChangedCredential || c.Noun == fsm.ChangedAll
+			return c.Kind == fsm.ChangedUpstream || c.Kind == fsm.ChangedCredential || c.Kind == fsm.ChangedAll
 		}) {
 			m.current.Store(false)
 		}

@@ -1,5 +1,5 @@
 // Package keymanager implements the key manager of a running node. Create it with [New] and call
-// [Custody.Run].
+// [Manager.Run].
 //
 // The key manager creates a data key whenever the cluster's key ring gains a key, reseals the
 // node's files to match the encryption mode and the current key, and probes the root keys. It also

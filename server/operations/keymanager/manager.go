@@ -42,7 +42,7 @@ type Options struct {
 	RecoveredContext string // context with which Recovered is sealed
 }
 
-// Config holds the settings and dependencies of a Custody.
+// Config holds the settings and dependencies of a Manager.
 type Config struct {
 	Options
 	Self     string
@@ -55,8 +55,8 @@ type Config struct {
 	Logger   *slog.Logger
 }
 
-// A Custody is the key manager of one node. It is safe for concurrent use.
-type Custody struct {
+// A Manager is the key manager of one node. It is safe for concurrent use.
+type Manager struct {
 	c           Config
 	probePassed chan struct{} // capacity 1; signaled when a root key passes a probe
 	probeFailed chan struct{} // capacity 1; signaled when a probe raises the alarm
@@ -69,9 +69,9 @@ type Custody struct {
 	probedHeads [][]byte // header of the loaded key ring when each result was recorded
 }
 
-// New returns a Custody and registers its handler for requests from other nodes.
-func New(c Config) *Custody {
-	k := &Custody{
+// New returns a Manager and registers its handler for requests from other nodes.
+func New(c Config) *Manager {
+	k := &Manager{
 		c: c, probePassed: make(chan struct{}, 1), probeFailed: make(chan struct{}, 1),
 		reading: make(chan struct{}, 1), probing: make(chan struct{}, 1),
 		probeErrs: make([]error, len(c.Roots.Entries)), probedHeads: make([][]byte, len(c.Roots.Entries)),
@@ -81,7 +81,7 @@ func New(c Config) *Custody {
 }
 
 // Run manages the node's keys until ctx is done.
-func (k *Custody) Run(ctx context.Context) error {
+func (k *Manager) Run(ctx context.Context) error {
 	crew, ctx := supervise.NewCrew(ctx)
 	crew.Go(func() { k.watchRoots(ctx) })
 	crew.Go(func() { k.watchRing(ctx) })
@@ -107,7 +107,7 @@ func awaitEither(ctx context.Context, d time.Duration, one, other <-chan struct{
 
 // resealLoop reseals the data directory whenever necessary to match the encryption mode and the key
 // ring.
-func (k *Custody) resealLoop(ctx context.Context) {
+func (k *Manager) resealLoop(ctx context.Context) {
 	for retry := firstRetry; ; {
 		ring, pause := k.c.Ring.Report(), probeEvery
 		switch err := k.reseal(ctx, ring); {
@@ -127,7 +127,7 @@ func (k *Custody) resealLoop(ctx context.Context) {
 	}
 }
 
-func (k *Custody) reseal(ctx context.Context, ring auth.Report) error {
+func (k *Manager) reseal(ctx context.Context, ring auth.Report) error {
 	if len(ring.Keys) == 0 {
 		return nil // the node has not loaded the cluster's key ring yet
 	}
@@ -151,7 +151,7 @@ func (k *Custody) reseal(ctx context.Context, ring auth.Report) error {
 
 // watchRing checks the recovery kit and the file left by keys recover, periodically and whenever
 // the key ring changes.
-func (k *Custody) watchRing(ctx context.Context) {
+func (k *Manager) watchRing(ctx context.Context) {
 	for {
 		ring := k.c.Ring.Report()
 		if len(ring.Keys) > 0 {
@@ -164,7 +164,7 @@ func (k *Custody) watchRing(ctx context.Context) {
 	}
 }
 
-func (k *Custody) checkKit(ring auth.Report) {
+func (k *Manager) checkKit(ring auth.Report) {
 	if problem := kitProblem(k.c.Options, ring, time.Now()); problem != "" {
 		k.c.Node.Raise(raftnode.AlarmKit, problem+": retrieve the kit, and run `mcpraft keys kit verify FILE`")
 		return
@@ -186,7 +186,7 @@ func kitProblem(o Options, ring auth.Report, now time.Time) string {
 
 // dropRecovered removes the file left by keys recover once the root keys can open the key ring.
 // Comparing key IDs is not enough, because a new root key may have the same name as the lost key.
-func (k *Custody) dropRecovered(ring auth.Report) {
+func (k *Manager) dropRecovered(ring auth.Report) {
 	if _, err := os.Stat(k.c.Recovered); err != nil {
 		return
 	}

@@ -18,7 +18,7 @@ import (
 // the files as soon as the key ring needs such a key, so it does not have to restart first. Its data keys,
 // however, remain sealed for the root keys that it started with. It returns the root keys with the
 // current contents of the files, or an empty set if it cannot read them.
-func (k *Custody) reportKeyFiles(ctx context.Context, n *adminapi.NodeKeys) (files rootkey.Set) {
+func (k *Manager) reportKeyFiles(ctx context.Context, n *adminapi.NodeKeys) (files rootkey.Set) {
 	select {
 	case k.reading <- struct{}{}:
 		defer func() { <-k.reading }()
@@ -47,7 +47,7 @@ func describeFiles(n *adminapi.NodeKeys, m auth.Member, files []rootkey.Entry) {
 }
 
 // Members implements auth.Members.
-func (k *Custody) Members(ctx context.Context) (members []auth.Member) {
+func (k *Manager) Members(ctx context.Context) (members []auth.Member) {
 	for _, n := range k.nodes(ctx, keysRequest{}) {
 		m := auth.Member{Node: n.Node, Opens: usable(n), Replaced: replaced(n)}
 		if n.Unsafe != "" {
@@ -62,7 +62,7 @@ func (k *Custody) Members(ctx context.Context) (members []auth.Member) {
 }
 
 // Trial implements auth.Trial.
-func (k *Custody) Trial(ctx context.Context, head []byte, uncached bool) (results []auth.TrialResult) {
+func (k *Manager) Trial(ctx context.Context, head []byte, uncached bool) (results []auth.TrialResult) {
 	nodes, responding := k.queryResponding(ctx, keysRequest{Head: head, Uncached: uncached})
 	for _, n := range nodes {
 		results = append(results, auth.TrialResult{Node: n.Node, Responded: slices.Contains(responding, n.Node), Err: trialError(n)})
@@ -93,8 +93,8 @@ func replaced(n adminapi.NodeKeys) []seal.KeyID {
 
 // Openers implements auth.Openers.
 //
-// Deprecated: Use [Custody.Members].
-func (k *Custody) Openers(ctx context.Context) (map[string][]seal.KeyID, error) {
+// Deprecated: Use [Manager.Members].
+func (k *Manager) Openers(ctx context.Context) (map[string][]seal.KeyID, error) {
 	opens := make(map[string][]seal.KeyID)
 	for _, m := range k.Members(ctx) {
 		if m.Err != nil {

@@ -36,7 +36,7 @@ var errResealPending error = fault.New(fault.Unavailable, "the key was recreated
 // watchRoots probes the root keys periodically, so that a lost key is detected before the next restart. It also
 // probes them when the key ring changes, because another node could have found a recreated key. This node would
 // otherwise continue to seal for the earlier key.
-func (k *Custody) watchRoots(ctx context.Context) {
+func (k *Manager) watchRoots(ctx context.Context) {
 	for previous := k.c.Ring.Report().Head; ; {
 		ring := k.c.Ring.Report()
 		replaced := previous != nil && !bytes.Equal(previous, ring.Head)
@@ -51,7 +51,7 @@ func (k *Custody) watchRoots(ctx context.Context) {
 
 // probe tests all root keys concurrently and reports whether all of them work. If renew is set, each token and KMS
 // must also wrap a new secret.
-func (k *Custody) probe(ctx context.Context, renew bool) bool {
+func (k *Manager) probe(ctx context.Context, renew bool) bool {
 	select {
 	case k.probing <- struct{}{}:
 		defer func() { <-k.probing }()
@@ -99,14 +99,14 @@ func (k *Custody) probe(ctx context.Context, renew bool) bool {
 
 // ProbeKeys probes the root keys, and reports whether they decrypt the stored key ring without cached secrets. If a
 // key was recreated, it first waits for the reseal.
-func (k *Custody) ProbeKeys(ctx context.Context) bool {
+func (k *Manager) ProbeKeys(ctx context.Context) bool {
 	k.probe(ctx, false) // one working key is enough
 	return k.c.Ring.TryHead(ctx, k.c.Ring.StoredHead(ctx, raftnode.Any), true) == nil
 }
 
 // probeKey tests the root key e. If e is in a token or a KMS, it must also decrypt its entries in the key ring and
 // the data keys. If it was recreated, probeKey waits until both are sealed only for the new key.
-func (k *Custody) probeKey(ctx context.Context, e rootkey.Entry, renew bool) error {
+func (k *Manager) probeKey(ctx context.Context, e rootkey.Entry, renew bool) error {
 	test := e.Probe
 	if renew && e.Root() != nil {
 		test = e.Root().Renew
@@ -172,7 +172,7 @@ func awaitReseal(ctx context.Context, head func() []byte, check func(head []byte
 
 // missingRootKey describes why roots could not open the key ring or the data keys at the next start, or returns "".
 // For these two it compares only key IDs, because probeKey tests the keys themselves.
-func (k *Custody) missingRootKey(ctx context.Context, roots seal.Ring) string {
+func (k *Manager) missingRootKey(ctx context.Context, roots seal.Ring) string {
 	check := func(subject string, ids []seal.KeyID) string {
 		if len(ids) == 0 || slices.ContainsFunc(ids, roots.Has) {
 			return ""
@@ -200,7 +200,7 @@ func (k *Custody) missingRootKey(ctx context.Context, roots seal.Ring) string {
 }
 
 // openRecovered describes why roots could not open the file left by keys recover after a restart, or returns "".
-func (k *Custody) openRecovered(ctx context.Context, roots seal.Ring, file []byte) string {
+func (k *Manager) openRecovered(ctx context.Context, roots seal.Ring, file []byte) string {
 	err := roots.TryHead(ctx, file, true)
 	if err == nil {
 		_, err = roots.OpenObject(k.c.RecoveredContext, file)
@@ -222,7 +222,7 @@ func needsReseal(err error) bool {
 
 // preventsRevocation reports whether this node has a recreated root key that cannot decrypt the key ring in use, and
 // no other key. The new keys could then be sealed only for a key that no longer exists. k.mu must be held.
-func (k *Custody) preventsRevocation() bool {
+func (k *Manager) preventsRevocation() bool {
 	if !k.c.Ring.Loaded() || slices.ContainsFunc(k.probeErrs, opensAfterRestart) {
 		return false
 	}
@@ -236,7 +236,7 @@ func (k *Custody) preventsRevocation() bool {
 
 // latestHead waits until the local replica has the cluster's latest key ring, and returns its header. It returns nil
 // if the node has no token or KMS, or the leader does not respond.
-func (k *Custody) latestHead(ctx context.Context) []byte {
+func (k *Manager) latestHead(ctx context.Context) []byte {
 	if len(k.c.Roots.Ring().Roots()) == 0 {
 		return nil
 	}
@@ -246,7 +246,7 @@ func (k *Custody) latestHead(ctx context.Context) []byte {
 }
 
 // testNodes makes every member probe its root keys.
-func (k *Custody) testNodes(ctx context.Context) []adminapi.NodeKeys {
+func (k *Manager) testNodes(ctx context.Context) []adminapi.NodeKeys {
 	return repeatAfterReseal(func() []byte { return k.latestHead(ctx) }, func() []adminapi.NodeKeys {
 		nodes, _ := k.queryResponding(ctx, keysRequest{Test: true})
 		return nodes

@@ -40,7 +40,7 @@ type keysRequest struct {
 	Uncached bool   `cbor:"4,keyasint,omitempty"` // decrypt Head as after a restart
 }
 
-func (k *Custody) serve(ctx context.Context, _ peer.From, q keysRequest) (adminapi.NodeKeys, error) {
+func (k *Manager) serve(ctx context.Context, _ peer.From, q keysRequest) (adminapi.NodeKeys, error) {
 	if q.Test {
 		k.latestHead(ctx)
 		k.probe(ctx, true)
@@ -64,7 +64,7 @@ func (k *Custody) serve(ctx context.Context, _ peer.From, q keysRequest) (admina
 
 // Protection returns the encryption summary for this node's status. It returns nil if the node has
 // at most one key file and no other encryption settings.
-func (k *Custody) Protection() *adminapi.Protection {
+func (k *Manager) Protection() *adminapi.Protection {
 	p, roots := k.protection(), k.c.Roots.Entries
 	if p.Mode == "" && p.Kit == "" && p.FIPS == "" && (len(roots) == 0 || len(roots) == 1 && len(roots[0].Keys()) > 0) {
 		return nil
@@ -72,7 +72,7 @@ func (k *Custody) Protection() *adminapi.Protection {
 	return &p
 }
 
-func (k *Custody) protection() adminapi.Protection {
+func (k *Manager) protection() adminapi.Protection {
 	p := adminapi.Protection{Mode: string(k.c.Mode), Percent: 100, FIPS: fipsMode(), PlainBackups: k.c.PlainBackups}
 	if keys := k.c.Node.DataKeys(); keys != nil {
 		r := keys.Report()
@@ -104,7 +104,7 @@ func fipsMode() string {
 	return ""
 }
 
-func (k *Custody) localReport(measure bool) adminapi.NodeKeys {
+func (k *Manager) localReport(measure bool) adminapi.NodeKeys {
 	n := adminapi.NodeKeys{Node: k.c.Self, Protection: k.protection(), Opens: texts(k.c.Ring.Openers()), BackupKeys: texts(k.c.BackupKeys)}
 	if err := k.c.Rotation.Waiting(); err != nil {
 		n.Waiting = formatError(err, "the node will retry")
@@ -155,7 +155,7 @@ func texts(ids []seal.KeyID) (list []string) {
 }
 
 // nodes queries all members concurrently and returns the results sorted by node name.
-func (k *Custody) nodes(ctx context.Context, q keysRequest) []adminapi.NodeKeys {
+func (k *Manager) nodes(ctx context.Context, q keysRequest) []adminapi.NodeKeys {
 	status := k.c.Node.Status()
 	return k.query(ctx, slices.Compact(slices.Sorted(slices.Values(slices.Concat(status.Voters, status.Replicas, []string{k.c.Self})))), q)
 }
@@ -163,7 +163,7 @@ func (k *Custody) nodes(ctx context.Context, q keysRequest) []adminapi.NodeKeys 
 // queryResponding is like nodes, for a request that uses the root keys. It first finds the members that respond,
 // so that a hung member neither delays the result for long nor is confused with a member whose KMS hangs. It also
 // returns their names.
-func (k *Custody) queryResponding(ctx context.Context, q keysRequest) (list []adminapi.NodeKeys, responding []string) {
+func (k *Manager) queryResponding(ctx context.Context, q keysRequest) (list []adminapi.NodeKeys, responding []string) {
 	list = k.nodes(ctx, keysRequest{})
 	for _, n := range list {
 		if n.Problem == "" {
@@ -177,7 +177,7 @@ func (k *Custody) queryResponding(ctx context.Context, q keysRequest) (list []ad
 }
 
 // query queries the named members concurrently and returns the results in the same order.
-func (k *Custody) query(ctx context.Context, names []string, q keysRequest) []adminapi.NodeKeys {
+func (k *Manager) query(ctx context.Context, names []string, q keysRequest) []adminapi.NodeKeys {
 	limit := peerTimeout
 	if q.Test {
 		limit = testTimeout
@@ -205,7 +205,7 @@ func (k *Custody) query(ctx context.Context, names []string, q keysRequest) []ad
 
 // Keys returns the keys of the key ring and of every node. If test is set, each node first probes
 // its root keys.
-func (k *Custody) Keys(ctx context.Context, test bool) (adminapi.Keys, error) {
+func (k *Manager) Keys(ctx context.Context, test bool) (adminapi.Keys, error) {
 	keys := adminapi.Keys{Ring: []adminapi.Key{}}
 	if test {
 		keys.Nodes = k.testNodes(ctx)
@@ -228,7 +228,7 @@ func (k *Custody) Keys(ctx context.Context, test bool) (adminapi.Keys, error) {
 
 // Sealed lists the data protected by the root keys and the backup keys: the key ring, the data keys
 // of each node, and then backups and samples of the archived log, oldest first.
-func (k *Custody) Sealed(ctx context.Context) ([]adminapi.Sealed, error) {
+func (k *Manager) Sealed(ctx context.Context) ([]adminapi.Sealed, error) {
 	if err := k.c.Ring.Err(); err != nil {
 		return nil, err
 	}
@@ -255,7 +255,7 @@ func (k *Custody) Sealed(ctx context.Context) ([]adminapi.Sealed, error) {
 }
 
 // NoteKit records in the key ring that actor has verified a recovery kit.
-func (k *Custody) NoteKit(ctx context.Context, actor record.Principal, kit seal.KeyID) error {
+func (k *Manager) NoteKit(ctx context.Context, actor record.Principal, kit seal.KeyID) error {
 	_, err := k.c.Rotation.NoteKit(ctx, actor, kit)
 	return err
 }

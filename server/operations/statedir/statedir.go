@@ -97,7 +97,7 @@ func New(c Config) *Directory {
 		return c.Keys.MAC(hashPurpose, own.digest), nil
 	}))
 	c.Node.Watch(func(changes []fsm.Change) {
-		if slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Noun == fsm.ChangedOwnership || c.Noun == fsm.ChangedAll }) {
+		if slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Kind == fsm.ChangedOwnership || c.Kind == fsm.ChangedAll }) {
 			d.ownersChanged.Store(true)
 		}
 	})

@@ -64,7 +64,7 @@ func New(c Config) *Access {
 
 // fullReload returns a change set that forces a full reload.
 func fullReload() map[fsm.Change]struct{} {
-	return map[fsm.Change]struct{}{{Noun: fsm.ChangedAll}: {}}
+	return map[fsm.Change]struct{}{{Kind: fsm.ChangedAll}: {}}
 }
 
 // Now returns this node's current Policy.
@@ -97,10 +97,10 @@ func (a *Access) Changed(changes []fsm.Change) {
 	defer a.mu.Unlock()
 	ours := false
 	for _, c := range changes {
-		switch c.Noun {
+		switch c.Kind {
 		case fsm.ChangedAddress: // a load in progress may add a block of the address
 			if ours || a.read != a.notifications || a.Now().blocksAddress(c.Key) {
-				ours, a.changed[fsm.Change{Noun: c.Noun}] = true, struct{}{}
+				ours, a.changed[fsm.Change{Kind: c.Kind}] = true, struct{}{}
 			}
 		case fsm.ChangedDirectoryUser, fsm.ChangedIssuer, fsm.ChangedAccess, fsm.ChangedRole, fsm.ChangedGrant, fsm.ChangedBlock, fsm.ChangedAll:
 			ours = true
@@ -208,13 +208,13 @@ func (a *Access) load(ctx context.Context, changed map[fsm.Change]struct{}) (*Po
 	defer view.Close()
 	now := record.LogTimeAt(time.Now())
 	var p *Policy
-	if slices.ContainsFunc(slices.Collect(maps.Keys(changed)), func(c fsm.Change) bool { return c.Noun == fsm.ChangedAll }) {
+	if slices.ContainsFunc(slices.Collect(maps.Keys(changed)), func(c fsm.Change) bool { return c.Kind == fsm.ChangedAll }) {
 		if p, err = PolicyOf(view, now); err == nil {
 			p.standings, err = loadStandings(view)
 		}
 	} else {
 		for c := range changed {
-			if c.Noun != fsm.ChangedDirectoryUser {
+			if c.Kind != fsm.ChangedDirectoryUser {
 				continue
 			}
 			if err := a.Now().standings.update(view, c.Key); err != nil {

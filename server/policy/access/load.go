@@ -70,7 +70,7 @@ func (p *Policy) with(view *fsm.View, changed map[fsm.Change]struct{}, now recor
 	next := &Policy{Settings: all.Settings, Revision: all.Revision, roles: maps.Clone(p.roles), grants: maps.Clone(p.grants), blocks: maps.Clone(p.blocks), shared: p.shared, listed: p.listed, standings: p.standings}
 	for c := range changed {
 		gone := false
-		switch c.Noun {
+		switch c.Kind {
 		case fsm.ChangedRole:
 			r, err := view.Role(0, c.Key)
 			if gone, err = isDeleted(err); err != nil {

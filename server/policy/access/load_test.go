@@ -288,7 +288,7 @@ func BenchmarkRules(b *testing.B) {
 		b.ReportAllocs()
 		from := processor(b)
 		for b.Loop() {
-			s.Changed([]fsm.Change{{Noun: fsm.ChangedAccess}, {Noun: fsm.ChangedGrant, Key: user("person-7") + "\x00role-49"}})
+			s.Changed([]fsm.Change{{Kind: fsm.ChangedAccess}, {Kind: fsm.ChangedGrant, Key: user("person-7") + "\x00role-49"}})
 			if err := s.reread(b.Context()); err != nil {
 				b.Fatal(err)
 			}

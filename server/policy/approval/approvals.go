@@ -110,13 +110,13 @@ func New(c Config) *Approvals {
 // Changed processes state changes from this replica (see raftnode.Node.Watch). It does not block.
 func (a *Approvals) Changed(changes []fsm.Change) {
 	for _, c := range changes {
-		if c.Noun == fsm.ChangedObject || c.Noun == fsm.ChangedUpstream || c.Noun == fsm.ChangedDirectoryUser {
+		if c.Kind == fsm.ChangedObject || c.Kind == fsm.ChangedUpstream || c.Kind == fsm.ChangedDirectoryUser {
 			wait.Wake(a.toPurge)
 		}
-		if c.Noun != fsm.ChangedApproval && c.Noun != fsm.ChangedAll {
+		if c.Kind != fsm.ChangedApproval && c.Kind != fsm.ChangedAll {
 			continue
 		}
-		if c.Noun == fsm.ChangedApproval {
+		if c.Kind == fsm.ChangedApproval {
 			a.recent.add(c.Key)
 		} else {
 			a.recent.addAll()
@@ -127,7 +127,7 @@ func (a *Approvals) Changed(changes []fsm.Change) {
 		for waiter := range a.waiters[c.Key] {
 			wait.Wake(waiter)
 		}
-		if c.Noun == fsm.ChangedAll {
+		if c.Kind == fsm.ChangedAll {
 			for _, waiters := range a.waiters {
 				for waiter := range waiters {
 					wait.Wake(waiter)

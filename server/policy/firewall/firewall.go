@@ -82,7 +82,7 @@ func (f *Firewall) Watch(watch func()) {
 // Changed processes state changes from this replica (see raftnode.Node.Watch). It does not block.
 func (f *Firewall) Changed(changes []fsm.Change) {
 	for _, c := range changes {
-		if c.Noun == fsm.ChangedFirewall || c.Noun == fsm.ChangedAll {
+		if c.Kind == fsm.ChangedFirewall || c.Kind == fsm.ChangedAll {
 			wait.Wake(f.wake)
 			return
 		}

@@ -101,10 +101,10 @@ var kindPrefix = string(binary.BigEndian.AppendUint16(nil, record.GuardrailKind.
 // Changed processes state changes from this replica (see raftnode.Node.Watch). It does not block.
 func (g *Guardrails) Changed(changes []fsm.Change) {
 	for _, c := range changes {
-		if c.Noun == fsm.ChangedAll || c.Noun == fsm.ChangedTaint {
+		if c.Kind == fsm.ChangedAll || c.Kind == fsm.ChangedTaint {
 			wait.Wake(g.taintChanged)
 		}
-		if c.Noun == fsm.ChangedAll || c.Noun == fsm.ChangedObject && strings.HasPrefix(c.Key, kindPrefix) {
+		if c.Kind == fsm.ChangedAll || c.Kind == fsm.ChangedObject && strings.HasPrefix(c.Key, kindPrefix) {
 			g.mu.Lock()
 			g.changes++
 			g.current.Store(nil)

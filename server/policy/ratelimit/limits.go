@@ -34,7 +34,7 @@ type Node interface {
 	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
 	Leader() (node, addr string, ok bool)
 	Status() raftnode.Status
-	Duty(name string, run func(ctx context.Context, term raftnode.Term) error)
+	LeaderTask(name string, run func(ctx context.Context, term raftnode.Term) error)
 }
 
 // Config holds the dependencies of Limits.
@@ -83,7 +83,7 @@ func New(c Config) *Limits {
 	}
 	l.serve()
 	c.Node.Watch(l.changed)
-	c.Node.Duty("limits", l.lead)
+	c.Node.LeaderTask("limits", l.lead)
 	return l
 }
 
@@ -93,7 +93,7 @@ func (l *Limits) SetNameLookup(f record.NameLookup) { l.listed = f }
 
 // changed wakes Run if changes affect any limit.
 func (l *Limits) changed(changes []fsm.Change) {
-	if !slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Noun == fsm.ChangedLimit || c.Noun == fsm.ChangedAll }) {
+	if !slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Kind == fsm.ChangedLimit || c.Kind == fsm.ChangedAll }) {
 		return
 	}
 	wait.Wake(l.wake)
@@ -119,7 +119,7 @@ func (l *Limits) Run(ctx context.Context) error {
 	defer tick.Stop()
 	var looked, reread, last time.Time
 	idle := false
-	l.changed([]fsm.Change{{Noun: fsm.ChangedAll}}) // also after a restart, which can have interrupted a load
+	l.changed([]fsm.Change{{Kind: fsm.ChangedAll}}) // also after a restart, which can have interrupted a load
 	for {
 		read := false
 		select {

@@ -22,12 +22,12 @@ type Reader interface {
 	Read(ctx context.Context, o raftnode.ReadOptions) (*fsm.View, raftnode.ReadInfo, error)
 }
 
-// A Catalog keeps this node's Edition in sync with its replica. Changed records which parts are out
+// A Catalog keeps this node's Snapshot in sync with its replica. Changed records which parts are out
 // of date, and Run reloads them. All methods may be called from any goroutine.
 type Catalog struct {
 	reader   Reader
 	log      *slog.Logger
-	snapshot atomic.Pointer[Edition]
+	snapshot atomic.Pointer[Snapshot]
 	loaded   chan struct{} // closed after the first successful load
 	wake     chan struct{}
 
@@ -38,7 +38,7 @@ type Catalog struct {
 	published   uint64          // how many of those changes Now reflects
 	failure     error           // error of the latest load
 	attempt     chan struct{}   // closed and replaced after each load
-	watchers    []func(before, now *Edition)
+	watchers    []func(before, now *Snapshot)
 }
 
 // New returns a Catalog, which is empty until Run has read the replica. A nil logger discards
@@ -51,12 +51,12 @@ func New(reader Reader, log *slog.Logger) *Catalog {
 		reader: reader, log: log, loaded: make(chan struct{}), wake: make(chan struct{}, 1),
 		all: true, dirty: make(map[string]bool), changeCount: 1, attempt: make(chan struct{}),
 	}
-	c.snapshot.Store(NewEdition(noView, new(record.HiddenTools), nil, nil))
+	c.snapshot.Store(NewSnapshot(noView, new(record.HiddenTools), nil, nil))
 	return c
 }
 
 // Now returns this node's current catalog snapshot, which is immutable.
-func (c *Catalog) Now() *Edition { return c.snapshot.Load() }
+func (c *Catalog) Now() *Snapshot { return c.snapshot.Load() }
 
 // Err returns an error until the replica has been read for the first time. Until then, the result
 // of Now is not valid.
@@ -79,10 +79,10 @@ func (c *Catalog) Ready(ctx context.Context) error {
 	}
 }
 
-// Watch registers f to be called with the previous and the new Edition after each change, once Now
-// returns the new Edition. Calls are serialized, and f must not block. f is not called for the
+// Watch registers f to be called with the previous and the new Snapshot after each change, once Now
+// returns the new Snapshot. Calls are serialized, and f must not block. f is not called for the
 // initial load. Watch may be called at any time.
-func (c *Catalog) Watch(f func(before, now *Edition)) {
+func (c *Catalog) Watch(f func(before, now *Snapshot)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.watchers = append(c.watchers, f)
@@ -93,7 +93,7 @@ func (c *Catalog) Changed(changes []fsm.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := range changes {
-		switch changes[i].Noun {
+		switch changes[i].Kind {
 		case fsm.ChangedAll:
 			c.all = true
 		case fsm.ChangedUpstream, fsm.ChangedSlice, fsm.ChangedReview:
@@ -136,7 +136,7 @@ func (c *Catalog) prepare() {
 	}
 }
 
-// load reads the pending changes and publishes a new Edition.
+// load reads the pending changes and publishes a new Snapshot.
 func (c *Catalog) load(ctx context.Context) error {
 	all, dirty, told := c.take()
 	next, err := c.read(ctx, all, dirty)
@@ -171,8 +171,8 @@ func (c *Catalog) take() (all bool, dirty map[string]bool, told uint64) {
 	return all, dirty, c.changeCount
 }
 
-// read builds an Edition from the latest state, reusing the unchanged parts of the current Edition.
-func (c *Catalog) read(ctx context.Context, all bool, dirty map[string]bool) (*Edition, error) {
+// read builds a Snapshot from the latest state, reusing the unchanged parts of the current Snapshot.
+func (c *Catalog) read(ctx context.Context, all bool, dirty map[string]bool) (*Snapshot, error) {
 	state, err := c.state(ctx)
 	if err != nil {
 		return nil, err
@@ -185,19 +185,19 @@ func (c *Catalog) read(ctx context.Context, all bool, dirty map[string]bool) (*E
 			return nil, err
 		}
 	}
-	return readEdition(state, view, old)
+	return readSnapshot(state, view, old)
 }
 
 // At returns the catalog of state, which can be a draft. It reuses the unchanged listings of e.
-func (e *Edition) At(state *fsm.View) (*Edition, error) {
+func (e *Snapshot) At(state *fsm.View) (*Snapshot, error) {
 	view, err := readView(state, e.All, true, nil)
 	if err != nil {
 		return nil, err
 	}
-	return readEdition(state, view, nil)
+	return readSnapshot(state, view, nil)
 }
 
-func readEdition(state *fsm.View, view *View, old *Edition) (*Edition, error) {
+func readSnapshot(state *fsm.View, view *View, old *Snapshot) (*Snapshot, error) {
 	hidden, err := state.HiddenTools(0)
 	if err != nil {
 		return nil, err
@@ -209,7 +209,7 @@ func readEdition(state *fsm.View, view *View, old *Edition) (*Edition, error) {
 		}
 		virtuals = append(virtuals, v)
 	}
-	return NewEdition(view, &hidden, virtuals, old), nil
+	return NewSnapshot(view, &hidden, virtuals, old), nil
 }
 
 // state returns a view of the replica. After a crash the replica may be far behind and lack the

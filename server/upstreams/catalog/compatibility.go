@@ -33,13 +33,13 @@ func ForProviders(tool []byte) ([]byte, []Incompatibility) {
 }
 
 // Withheld reports whether a tool is hidden from clients because model providers reject its schema.
-func (e *Edition) Withheld(i *Item) bool { return e.All.slices[i.Alias].withholds(i) }
+func (e *Snapshot) Withheld(i *Item) bool { return e.All.slices[i.Alias].withholds(i) }
 
 func (s *Slice) withholds(i *Item) bool {
 	return s != nil && s.withholding && i != nil && len(i.Incompatible) > 0
 }
 
-// withholdsNamed is like withholds, with the arguments of Edition.Hides. A tool that the upstream
+// withholdsNamed is like withholds, with the arguments of Snapshot.Hides. A tool that the upstream
 // lists directly to a client can be newer than the catalog, or exist only for that client.
 func (s *Slice) withholdsNamed(name string, raw []byte) bool {
 	if s == nil || !s.withholding {

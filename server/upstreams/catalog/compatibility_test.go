@@ -74,7 +74,7 @@ func TestRepairsDoNotChangeTheHash(t *testing.T) {
 func TestToolsOutsideTheCatalogAreWithheld(t *testing.T) {
 	s := slice("crm", 1, tool("known"))
 	s.withholding = true
-	e := NewEdition(NewView(s), hiding(t), nil, nil)
+	e := NewSnapshot(NewView(s), hiding(t), nil, nil)
 	for keywords, want := range map[string]bool{`"anyOf":[{}]`: true, `"properties":{"a":{"type":"array"}}`: false, `"properties":1`: false} {
 		for _, name := range []string{"known", "new"} {
 			if got := e.Hides(record.PatternTool, "crm", name, toolWithKeywords(name, keywords).Raw); got != want {

@@ -11,7 +11,7 @@ import (
 // Current is like Now, but first waits for every change that this node had received before the
 // call. A caller that has read the state at some index therefore gets a catalog that is at least as
 // new. On error, Current still returns the result of Now.
-func (c *Catalog) Current(ctx context.Context) (*Edition, error) {
+func (c *Catalog) Current(ctx context.Context) (*Snapshot, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for until := c.changeCount; c.published < until; {

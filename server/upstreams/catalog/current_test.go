@@ -30,11 +30,11 @@ func TestCurrentHasWhatWasWrittenBefore(t *testing.T) {
 		go c.Run(ctx)
 		for _, name := range []string{"a", "b", "c", "d"} {
 			replica.Must(t, record.Principal{Issuer: "i", Subject: "s"}, &fsm.PutVirtual{Virtual: record.Virtual{Name: name}})
-			edition, err := c.Current(ctx)
+			snapshot, err := c.Current(ctx)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, ok := edition.Virtual(name); !ok {
+			if _, ok := snapshot.Virtual(name); !ok {
 				t.Errorf("virtual server %s is not there yet", name)
 			}
 		}
@@ -51,9 +51,9 @@ func TestCurrentTellsAtOnceThatTheStateCannotBeRead(t *testing.T) {
 		c := New(replica, nil)
 		go c.Run(ctx)
 		began := time.Now()
-		edition, err := c.Current(ctx)
-		if edition == nil || fault.Of(err) != fault.Unavailable || time.Since(began) > reload.Retry {
-			t.Errorf("after %v: %v, %v", time.Since(began), edition, err)
+		snapshot, err := c.Current(ctx)
+		if snapshot == nil || fault.Of(err) != fault.Unavailable || time.Since(began) > reload.Retry {
+			t.Errorf("after %v: %v, %v", time.Since(began), snapshot, err)
 		}
 		replica.Break(nil)
 		if _, err := c.Current(ctx); err != nil {

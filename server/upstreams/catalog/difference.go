@@ -13,7 +13,7 @@ import (
 func Changed(old, now *View) []Kind { return NewDifference(old, now).Changed(nil, nil) }
 
 // A Difference compares two views upstream by upstream, for any number of clients. The work for a client
-// with an unchanged Sight depends only on the upstreams that have changed. A Difference is immutable.
+// with an unchanged Visibility depends only on the upstreams that have changed. A Difference is immutable.
 type Difference struct {
 	old, now *View
 	changed  []string // upstreams with a list that differs, or with other pinned tools
@@ -74,9 +74,9 @@ func (d *Difference) Names() map[string]bool {
 }
 
 // Visible yields the old and the new listing of each upstream that may look different to a client whose
-// Sight has changed from was to is. A nil Sight shows everything, and other Sights must be comparable.
+// Visibility has changed from was to is. A nil Visibility shows everything, and other Visibilities must be comparable.
 // A listing is nil if the client does not see the upstream.
-func (d *Difference) Visible(was, is Sight) iter.Seq2[*Slice, *Slice] {
+func (d *Difference) Visible(was, is Visibility) iter.Seq2[*Slice, *Slice] {
 	return func(yield func(before, after *Slice) bool) {
 		if was == is && len(d.changed) == 0 {
 			return
@@ -100,8 +100,8 @@ func (d *Difference) Visible(was, is Sight) iter.Seq2[*Slice, *Slice] {
 	}
 }
 
-// Changed is like the function Changed for the views that the Sights was and is show. See Visible.
-func (d *Difference) Changed(was, is Sight) (list []Kind) {
+// Changed is like the function Changed for the views that the Visibilities was and is show. See Visible.
+func (d *Difference) Changed(was, is Visibility) (list []Kind) {
 	var changed [kinds]bool
 	for before, after := range d.Visible(was, is) {
 		for k := Tool; k < kinds && before != after; k++ {

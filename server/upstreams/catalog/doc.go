@@ -2,16 +2,16 @@
 // upstreams, under their public names in the aggregate endpoint.
 //
 // Start with [New], which returns the node's [Catalog]. It follows the local replica and notifies
-// watchers of each new [Edition] once that is visible. [Watchers] runs on the leader, lists the
+// watchers of each new [Snapshot] once that is visible. [Watchers] runs on the leader, lists the
 // upstreams and writes the changes to the log.
 //
 // The replicated state has one slice per upstream. A slice is the upstream's listing, stored as
 // pages of items that are staged one by one and then swapped in by a single command. Every node
-// holds all slices in memory as an Edition, an immutable snapshot that is replaced on each change,
+// holds all slices in memory as an immutable Snapshot that is replaced on each change,
 // and serves clients from it. Results do not depend on which node did the listing, and no list
 // request waits for an upstream.
 //
-// A [View] is the part of an Edition that the clients of an endpoint see: everything except hidden
+// A [View] is the part of a Snapshot that the clients of an endpoint see: everything except hidden
 // tools, or a virtual server's selection from that. To exclude more, derive a smaller View with
 // [View.Only]; all operations on that View respect the filter. Filtering, its cache and the
 // comparison of views ([Difference]) all work on one upstream at a time.

@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// A Sight is a visibility filter.
-type Sight interface {
+// A Visibility is a visibility filter.
+type Visibility interface {
 	// Sees reports whether an item is visible.
 	Sees(i *Item) bool
 
@@ -14,27 +14,27 @@ type Sight interface {
 	Reaches(alias string) bool
 }
 
-// A SplitSight is a comparable Sight that shares its rules for most upstreams with other Sights. The
+// A SplitVisibility is a comparable Visibility that shares its rules for most upstreams with other Visibilities. The
 // catalog caches the result of the shared rules with each upstream's listing.
-type SplitSight interface {
-	Sight
+type SplitVisibility interface {
+	Visibility
 
-	// Split returns a comparable Sight that makes the same decisions at every upstream that is not in
+	// Split returns a comparable Visibility that makes the same decisions at every upstream that is not in
 	// the sorted list named. common is nil if no other upstream is visible.
-	Split() (common Sight, named []string)
+	Split() (common Visibility, named []string)
 }
 
-// A filter applies a Sight to one upstream at a time.
+// A filter applies a Visibility to one upstream at a time.
 type filter struct {
-	sight  Sight // nil shows everything
-	split  bool
-	common Sight
-	named  []string
+	visibility Visibility // nil shows everything
+	split      bool
+	common     Visibility
+	named      []string
 }
 
-func filterOf(s Sight) filter {
-	f := filter{sight: s}
-	if s, ok := s.(SplitSight); ok {
+func filterOf(s Visibility) filter {
+	f := filter{visibility: s}
+	if s, ok := s.(SplitVisibility); ok {
 		f.common, f.named = s.Split()
 		f.split = true
 	}
@@ -51,10 +51,10 @@ func (f *filter) isCommonAt(alias string) bool {
 // result was allocated by this call.
 func (f *filter) apply(s *Slice) (visible *Slice, created bool) {
 	switch {
-	case s == nil || f.sight == nil:
+	case s == nil || f.visibility == nil:
 		return s, false
 	case !f.isCommonAt(s.Alias):
-		visible = s.seenBy(f.sight)
+		visible = s.seenBy(f.visibility)
 		return visible, visible != nil && visible != s
 	case f.common == nil:
 		return nil, false
@@ -62,19 +62,19 @@ func (f *filter) apply(s *Slice) (visible *Slice, created bool) {
 	return s.filtered.get(s, f.common)
 }
 
-// Only returns the part of s that sight shows. It returns nil if s is nil, or if sight does not reach
+// Only returns the part of s that visibility shows. It returns nil if s is nil, or if visibility does not reach
 // the upstream.
-func (s *Slice) Only(sight Sight) *Slice {
-	f := filterOf(sight)
+func (s *Slice) Only(visibility Visibility) *Slice {
+	f := filterOf(visibility)
 	visible, _ := f.apply(s)
 	return visible
 }
 
-func (s *Slice) seenBy(sight Sight) *Slice {
-	if !sight.Reaches(s.Alias) {
+func (s *Slice) seenBy(visibility Visibility) *Slice {
+	if !visibility.Reaches(s.Alias) {
 		return nil
 	}
-	return s.only(sight.Sees)
+	return s.only(visibility.Sees)
 }
 
 // only returns s filtered by include, or s itself if include accepts every item.
@@ -101,37 +101,37 @@ func (s *Slice) only(include func(*Item) bool) *Slice {
 // maxFiltered is the maximum number of cached results for one listing. Each takes about sliceBytes.
 const maxFiltered = 32
 
-// filteredSlices caches the parts of one Slice that the common Sights show. A change to another upstream
+// filteredSlices caches the parts of one Slice that the common Visibilities show. A change to another upstream
 // does not invalidate it.
 type filteredSlices struct {
-	mu      sync.Mutex
-	bySight map[Sight]*Slice
+	mu           sync.Mutex
+	byVisibility map[Visibility]*Slice
 }
 
-func (c *filteredSlices) get(s *Slice, common Sight) (visible *Slice, created bool) {
+func (c *filteredSlices) get(s *Slice, common Visibility) (visible *Slice, created bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if visible, ok := c.bySight[common]; ok {
+	if visible, ok := c.byVisibility[common]; ok {
 		return visible, false
 	}
 	if visible = s.seenBy(common); visible == nil { // cheap, and would evict useful results
 		return nil, false
 	}
-	if c.bySight == nil {
-		c.bySight = make(map[Sight]*Slice)
+	if c.byVisibility == nil {
+		c.byVisibility = make(map[Visibility]*Slice)
 	}
-	for other := range c.bySight { // order: evicts an arbitrary entry
-		if len(c.bySight) < maxFiltered {
+	for other := range c.byVisibility { // order: evicts an arbitrary entry
+		if len(c.byVisibility) < maxFiltered {
 			break
 		}
-		delete(c.bySight, other)
+		delete(c.byVisibility, other)
 	}
-	c.bySight[common] = visible
+	c.byVisibility[common] = visible
 	return visible, visible != s
 }
 
 // Only returns v filtered by s, or v itself if s hides nothing.
-func (v *View) Only(s Sight) *View {
+func (v *View) Only(s Visibility) *View {
 	f, aliases := filterOf(s), v.order
 	if f.split && f.common == nil {
 		aliases = f.named

@@ -27,8 +27,8 @@ type everywhereAndOwn struct {
 	own string
 }
 
-func (e everywhereAndOwn) Sees(i *Item) bool        { return e.everywhere.Sees(i) || i.Alias == e.own }
-func (e everywhereAndOwn) Split() (Sight, []string) { return e.everywhere, []string{e.own} }
+func (e everywhereAndOwn) Sees(i *Item) bool             { return e.everywhere.Sees(i) || i.Alias == e.own }
+func (e everywhereAndOwn) Split() (Visibility, []string) { return e.everywhere, []string{e.own} }
 
 func numberedTools(alias string, n int) *Slice {
 	var items []record.ListItem
@@ -45,7 +45,7 @@ func TestAnUpstreamIsFilteredOnceForAllWhoShareItsRules(t *testing.T) {
 		all = append(all, numberedTools(fmt.Sprint("u", i), tools))
 	}
 	decisions := 0
-	forAll := func(what string, want int, do func(user int, s Sight)) {
+	forAll := func(what string, want int, do func(user int, s Visibility)) {
 		t.Helper()
 		decisions = 0
 		for user := range users {
@@ -56,17 +56,17 @@ func TestAnUpstreamIsFilteredOnceForAllWhoShareItsRules(t *testing.T) {
 		}
 	}
 	old := NewView(all...)
-	forAll("the first list", (upstreams+users)*tools, func(_ int, s Sight) { old.Only(s) })
+	forAll("the first list", (upstreams+users)*tools, func(_ int, s Visibility) { old.Only(s) })
 
 	all[upstreams-1] = numberedTools(all[upstreams-1].Alias, tools+1)
 	now := NewView(all...)
 	d := NewDifference(old, now)
-	forAll("the comparison", tools+1, func(user int, s Sight) {
+	forAll("the comparison", tools+1, func(user int, s Visibility) {
 		if got := d.Changed(s, s); !slices.Equal(got, []Kind{Tool}) {
 			t.Errorf("user %d has the changes %v", user, got)
 		}
 	})
-	forAll("the next list", users*tools, func(user int, s Sight) {
+	forAll("the next list", users*tools, func(user int, s Visibility) {
 		if got := len(now.Only(s).Items(Tool)); got != tools+1 {
 			t.Errorf("user %d has %d tools, want %d", user, got, tools+1)
 		}
@@ -78,7 +78,7 @@ func TestTheCacheOfAnUpstreamIsLimited(t *testing.T) {
 	for i := range 3 * maxFiltered {
 		s.Only(everywhereAndOwn{everywhere{fmt.Sprint("t", i), new(int)}, "other"})
 	}
-	if n := len(s.filtered.bySight); n != maxFiltered {
+	if n := len(s.filtered.byVisibility); n != maxFiltered {
 		t.Errorf("%d results are cached, want %d", n, maxFiltered)
 	}
 }

@@ -55,7 +55,7 @@ type collector struct{ of *Catalog }
 // Describe sends nothing, which makes the collector unchecked. Its descriptors are fixed.
 func (collector) Describe(chan<- *prometheus.Desc) {}
 
-// Collect reports metrics from the current Edition.
+// Collect reports metrics from the current Snapshot.
 func (c collector) Collect(out chan<- prometheus.Metric) {
 	send := func(d *prometheus.Desc, v int, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(v), labels...)

@@ -8,7 +8,7 @@ import (
 )
 
 // LastListing returns the listing of an upstream, also if the upstream is disabled.
-func (e *Edition) LastListing(alias string) (*Slice, bool) {
+func (e *Snapshot) LastListing(alias string) (*Slice, bool) {
 	if i := slices.IndexFunc(e.All.disabled, func(s *Slice) bool { return s.Alias == alias }); i >= 0 {
 		return e.All.disabled[i], true
 	}
@@ -17,7 +17,7 @@ func (e *Edition) LastListing(alias string) (*Slice, bool) {
 
 // Origin returns the upstream and the upstream's name for a name that v lacks, or "" if the name refers
 // to no upstream. listed is set if a listing has the item. The upstream does not have to exist otherwise.
-func (e *Edition) Origin(v *View, what record.PatternKind, name string) (alias, own string, listed bool) {
+func (e *Snapshot) Origin(v *View, what record.PatternKind, name string) (alias, own string, listed bool) {
 	k := Tool
 	switch what {
 	case record.PatternResource:
@@ -41,7 +41,7 @@ func (e *Edition) Origin(v *View, what record.PatternKind, name string) (alias, 
 }
 
 // originAt implements Origin for a tool or prompt at a virtual server, whose names have no prefix.
-func (e *Edition) originAt(v *Virtual, k Kind, name string) (alias, own string, listed bool) {
+func (e *Snapshot) originAt(v *Virtual, k Kind, name string) (alias, own string, listed bool) {
 	sources := slices.AppendSeq(slices.Clone(e.All.disabled), e.All.Slices())
 	for _, by := range v.items {
 		for _, s := range sources {

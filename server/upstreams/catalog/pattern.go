@@ -11,7 +11,7 @@ import (
 )
 
 // ListedName implements record.NameLookup for e. Hidden and held tools still have public names.
-func (e *Edition) ListedName(alias, own string) string {
+func (e *Snapshot) ListedName(alias, own string) string {
 	if s, ok := e.All.Slice(alias); ok {
 		if tool := s.Tool(own); tool != nil {
 			return tool.Public
@@ -54,7 +54,7 @@ func (i *Item) CoveredBy(p record.Pattern) bool {
 //
 // The result uses the upstream's name if that selects the same tools, or if it identifies a listed
 // tool better: the name is unchanged, or ends in a hash that can disappear.
-func (e *Edition) Pattern(text string) (record.Pattern, error) {
+func (e *Snapshot) Pattern(text string) (record.Pattern, error) {
 	if strings.Contains(text, "/") {
 		return record.ParsePattern(text)
 	}
@@ -71,7 +71,7 @@ func (e *Edition) Pattern(text string) (record.Pattern, error) {
 }
 
 // notATool returns the error for a name without a separator.
-func (e *Edition) notATool(text string) error {
+func (e *Snapshot) notATool(text string) error {
 	if _, known := e.All.Slice(text); known {
 		return fault.New(fault.Invalid, "%q is a server, not a tool", text).WithHint("to match all of its tools, use %s%s*", text, separator)
 	}
@@ -85,7 +85,7 @@ func (e *Edition) notATool(text string) error {
 // ByOwnNames translates a pattern of public names into the upstream's names, based on the tools
 // currently listed. The result can miss tools that p selects. Other patterns are returned
 // unchanged.
-func (e *Edition) ByOwnNames(p record.Pattern) record.Pattern {
+func (e *Snapshot) ByOwnNames(p record.Pattern) record.Pattern {
 	s, known := e.All.Slice(p.Server)
 	translate := p.Listed && known && !p.Glob
 	p.Listed = false

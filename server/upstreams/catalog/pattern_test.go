@@ -10,7 +10,7 @@ import (
 )
 
 func TestPatternsSelectToolsThatAreListedLater(t *testing.T) {
-	empty := NewEdition(NewView(), new(record.HiddenTools), nil, nil)
+	empty := NewSnapshot(NewView(), new(record.HiddenTools), nil, nil)
 	all := NewView(
 		slice("crm", 1, tool("search"), tool("admin_reset"), tool("admin.delete"), tool("admin/purge"), tool("a_b"), tool("a.b"), tool("get_"+strings.Repeat("x", 60))),
 		slice("crm-eu", 1, tool("page delete"), tool("admin.list")),
@@ -37,7 +37,7 @@ func TestPatternsSelectToolsThatAreListedLater(t *testing.T) {
 		if text == "crm__a_b" {
 			want = []string{"a.b", "a_b"} // a.b has that name too until a_b appears
 		}
-		e := NewEdition(all, hiding(t, p.Restricting().String()), nil, nil)
+		e := NewSnapshot(all, hiding(t, p.Restricting().String()), nil, nil)
 		for _, i := range all.Items(Tool) {
 			_, shown := e.Shown.Find(Tool, i.Public)
 			if hidden := slices.Contains(want, i.Name); shown == hidden || e.Hides(record.PatternTool, i.Alias, i.Name, nil) != hidden {
@@ -48,7 +48,7 @@ func TestPatternsSelectToolsThatAreListedLater(t *testing.T) {
 }
 
 func TestOlderClustersGetTheUpstreamsNames(t *testing.T) {
-	e := NewEdition(NewView(slice("crm", 1, tool("get.user"), tool("search"))), new(record.HiddenTools), nil, nil)
+	e := NewSnapshot(NewView(slice("crm", 1, tool("get.user"), tool("search"))), new(record.HiddenTools), nil, nil)
 	for text, want := range map[string]string{
 		"crm__get_user": "tool/crm/get.user", "crm__get_*": "tool/crm/get.*", "*__delete_*": "tool/*/delete_*", "crm__not_yet": "tool/crm/not_yet",
 	} {

@@ -51,7 +51,7 @@ func TestSearchSeesWhatClientsSee(t *testing.T) {
 		{Of: "tool/crm/*"},
 		{Of: "tool/files/search", As: "browse_papers", Description: "Looks through the archive"},
 	}}
-	e := NewEdition(all, hiding(t, "tool/crm/delete_*"), []record.Virtual{desk}, nil)
+	e := NewSnapshot(all, hiding(t, "tool/crm/delete_*"), []record.Virtual{desk}, nil)
 	v, _ := e.Virtual("desk")
 	for _, c := range []struct {
 		view        *View

@@ -55,7 +55,7 @@ func RenameSkill(entry []byte, rename func(uri string) string) []byte {
 
 // InSkill reports whether a resource is a file of a skill that its upstream lists. For an upstream with
 // skills, it also reports every SKILL.md, because a skill does not have to be listed.
-func (e *Edition) InSkill(alias, uri string) bool {
+func (e *Snapshot) InSkill(alias, uri string) bool {
 	s, ok := e.All.Slice(alias)
 	if !ok {
 		return false

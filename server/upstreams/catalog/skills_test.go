@@ -58,7 +58,7 @@ func TestFilesOfSkillsAreKnownWithAnyScheme(t *testing.T) {
 	const entry = `{"uri":"file:///pdf/SKILL.md","frontmatter":{},"resources":[{"uri":"file:///shared/a.md"}]}`
 	books := record.Slice{ID: record.SliceID{Alias: "books"}, Capabilities: []byte(`{"experimental":{"` + metaSkills + `":{}}}`)}
 	all := NewView(NewSlice(&books, []record.ListItem{{Kind: Skill, Name: "file:///pdf/SKILL.md", Raw: []byte(entry)}}), slice("crm", 1))
-	e := NewEdition(all, new(record.HiddenTools), nil, nil)
+	e := NewSnapshot(all, new(record.HiddenTools), nil, nil)
 	for uri, want := range map[string]bool{
 		"file:///pdf/forms.md": true, "file:///shared/a.md": true, "file:///unlisted/SKILL.md": true, "file:///pdfs/a.md": false,
 	} {

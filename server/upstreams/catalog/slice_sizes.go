@@ -30,7 +30,7 @@ type sliceSizes struct {
 func (s *sliceSizes) invalidate(change *fsm.Change) {
 	s.changedMu.Lock()
 	defer s.changedMu.Unlock()
-	if change.Noun == fsm.ChangedAll || len(s.changed) == maxChangedSlices {
+	if change.Kind == fsm.ChangedAll || len(s.changed) == maxChangedSlices {
 		s.changed = nil
 	} else if s.changed != nil {
 		s.changed[change.Key] = true
@@ -42,7 +42,7 @@ func (s *sliceSizes) without(ctx context.Context, replica raftnode.Replica, alia
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.update(ctx, replica); err != nil {
-		s.invalidate(&fsm.Change{Noun: fsm.ChangedAll})
+		s.invalidate(&fsm.Change{Kind: fsm.ChangedAll})
 		return 0, err
 	}
 	return s.total - s.byAlias[alias], nil

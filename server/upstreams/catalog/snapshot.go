@@ -7,9 +7,9 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
-// An Edition is a snapshot of the catalog: everything that upstreams list, and the parts that
+// An Snapshot is a snapshot of the catalog: everything that upstreams list, and the parts that
 // clients see. It is immutable and safe for concurrent use.
-type Edition struct {
+type Snapshot struct {
 	All   *View // everything listed, including hidden items
 	Shown *View // what clients of the aggregate endpoint see
 
@@ -21,12 +21,12 @@ type Edition struct {
 // noView is the empty view, which clients of a removed virtual server see.
 var noView = NewView()
 
-// NewEdition returns a new Edition. It reuses the unchanged parts of before, which may be nil.
-func NewEdition(all *View, hidden *record.HiddenTools, virtuals []record.Virtual, before *Edition) *Edition {
+// NewSnapshot returns a new Snapshot. It reuses the unchanged parts of before, which may be nil.
+func NewSnapshot(all *View, hidden *record.HiddenTools, virtuals []record.Virtual, before *Snapshot) *Snapshot {
 	if before == nil {
-		before = &Edition{All: noView, Shown: noView, hidden: new(record.HiddenTools)}
+		before = &Snapshot{All: noView, Shown: noView, hidden: new(record.HiddenTools)}
 	}
-	e := &Edition{All: all, hidden: hidden, hiding: hidden.Compile(), virtuals: make(map[string]*virtual, len(virtuals))}
+	e := &Snapshot{All: all, hidden: hidden, hiding: hidden.Compile(), virtuals: make(map[string]*virtual, len(virtuals))}
 	e.Shown = e.visible(before)
 	for _, r := range virtuals {
 		from, disabled := sourcesOf(&r, e.Shown), disabledAppsOf(&r, e.Shown)
@@ -40,7 +40,7 @@ func NewEdition(all *View, hidden *record.HiddenTools, virtuals []record.Virtual
 }
 
 // visible returns e.All without hidden and withheld tools and held items.
-func (e *Edition) visible(before *Edition) *View {
+func (e *Snapshot) visible(before *Snapshot) *View {
 	same := e.hidden.Revision == before.hidden.Revision
 	if same && e.All == before.All {
 		return before.Shown
@@ -65,7 +65,7 @@ func (e *Edition) visible(before *Edition) *View {
 	return shown
 }
 
-func (e *Edition) visiblePart(s *Slice) *Slice {
+func (e *Snapshot) visiblePart(s *Slice) *Slice {
 	return s.only(func(i *Item) bool {
 		return !s.Holds(i) && !s.withholds(i) && i.Effective.Withheld == "" && (i.Kind != Tool || e.hiding.RuleFor(i.toolName()) == nil)
 	})
@@ -73,7 +73,7 @@ func (e *Edition) visiblePart(s *Slice) *Slice {
 
 // Hidden returns the rule that hides a tool from all clients, or nil if no rule does. tool is the
 // upstream's name for it.
-func (e *Edition) Hidden(alias, tool string) *record.HidingRule {
+func (e *Snapshot) Hidden(alias, tool string) *record.HidingRule {
 	if len(e.hidden.Rules) == 0 {
 		return nil
 	}
@@ -81,13 +81,13 @@ func (e *Edition) Hidden(alias, tool string) *record.HidingRule {
 }
 
 // Held reports whether an item is withheld from clients until its definition is approved.
-func (e *Edition) Held(i *Item) bool {
+func (e *Snapshot) Held(i *Item) bool {
 	s := e.All.slices[i.Alias]
 	return s != nil && s.Holds(i)
 }
 
 // AwaitsReview reports whether the definition of an item is neither approved nor rejected.
-func (e *Edition) AwaitsReview(i *Item) bool {
+func (e *Snapshot) AwaitsReview(i *Item) bool {
 	s := e.All.slices[i.Alias]
 	one, ok := s.hashedItems(itemName{i.Kind, i.Name})
 	return ok && s.verdict.awaitsReview(one.hash)
@@ -95,7 +95,7 @@ func (e *Edition) AwaitsReview(i *Item) bool {
 
 // Hides reports whether an item is hidden from clients or held. name is the upstream's name for it.
 // raw is the item as listed, or nil if a call only refers to it by name.
-func (e *Edition) Hides(what record.PatternKind, alias, name string, raw []byte) bool {
+func (e *Snapshot) Hides(what record.PatternKind, alias, name string, raw []byte) bool {
 	s := e.All.slices[alias]
 	switch {
 	case what == record.PatternTool && (e.Hidden(alias, name) != nil || s.withholdsNamed(name, raw) || s.overrideWithholds(name)):
@@ -110,7 +110,7 @@ func (e *Edition) Hides(what record.PatternKind, alias, name string, raw []byte)
 }
 
 // HiddenOf returns the upstream's names for its hidden tools, in list order.
-func (e *Edition) HiddenOf(alias string) []string {
+func (e *Snapshot) HiddenOf(alias string) []string {
 	all, ok := e.All.Slice(alias)
 	if !ok || len(e.hidden.Rules) == 0 {
 		return nil
@@ -125,7 +125,7 @@ func (e *Edition) HiddenOf(alias string) []string {
 }
 
 // Virtual returns the view of the named virtual server, or false if it does not exist.
-func (e *Edition) Virtual(name string) (*View, bool) {
+func (e *Snapshot) Virtual(name string) (*View, bool) {
 	if v := e.virtuals[name]; v != nil {
 		return v.view(), true
 	}
@@ -134,7 +134,7 @@ func (e *Edition) Virtual(name string) (*View, bool) {
 
 // RedefinedVirtuals returns the names of the virtual servers that were created, changed or removed
 // since old. It does not build their views.
-func (e *Edition) RedefinedVirtuals(old *Edition) (names []string) {
+func (e *Snapshot) RedefinedVirtuals(old *Snapshot) (names []string) {
 	for name, v := range e.virtuals { // order: a set
 		if was := old.virtuals[name]; was == nil || was.revision != v.revision {
 			names = append(names, name)
@@ -150,7 +150,7 @@ func (e *Edition) RedefinedVirtuals(old *Edition) (names []string) {
 
 // Relisted returns the aliases of the upstreams whose listings were replaced since old, even if their
 // lists are the same.
-func (e *Edition) Relisted(old *Edition) (aliases []string) {
+func (e *Snapshot) Relisted(old *Snapshot) (aliases []string) {
 	for alias := range (&Difference{old: old.All, now: e.All}).aliases() {
 		if old.All.slices[alias] != e.All.slices[alias] {
 			aliases = append(aliases, alias)
@@ -160,13 +160,13 @@ func (e *Edition) Relisted(old *Edition) (aliases []string) {
 }
 
 // Draws reports whether the virtual server selects from an upstream.
-func (e *Edition) Draws(virtual, alias string) bool {
+func (e *Snapshot) Draws(virtual, alias string) bool {
 	v := e.virtuals[virtual]
 	return v != nil && v.from[alias] != nil
 }
 
 // VirtualsFrom returns the sorted names of the virtual servers that select from an upstream, or of all
 // virtual servers if alias is empty.
-func (e *Edition) VirtualsFrom(alias string) []string {
+func (e *Snapshot) VirtualsFrom(alias string) []string {
 	return filtered(slices.Sorted(maps.Keys(e.virtuals)), func(name string) bool { return alias == "" || e.Draws(name, alias) })
 }

@@ -34,7 +34,7 @@ func virtualOf(t *testing.T, all *View, items ...record.VirtualItem) *View {
 	if err := r.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	v, ok := NewEdition(all, new(record.HiddenTools), []record.Virtual{r}, nil).Virtual("desk")
+	v, ok := NewSnapshot(all, new(record.HiddenTools), []record.Virtual{r}, nil).Virtual("desk")
 	if !ok {
 		t.Fatal("there is no virtual server")
 	}
@@ -44,7 +44,7 @@ func virtualOf(t *testing.T, all *View, items ...record.VirtualItem) *View {
 func TestHiddenToolsAreInNoView(t *testing.T) {
 	all := NewView(slice("crm", 1, tool("search"), tool("delete_account"), prompt("delete_all")), slice("notes", 1, tool("add")))
 	r := record.Virtual{Name: "desk", Items: []record.VirtualItem{{Of: "tool/crm/delete_account"}, {Of: "tool/crm/search"}}}
-	e := NewEdition(all, hiding(t, "tool/*/delete_*"), []record.Virtual{r}, nil)
+	e := NewSnapshot(all, hiding(t, "tool/*/delete_*"), []record.Virtual{r}, nil)
 	if got, want := publics(e.Shown.Items(Tool)), []string{"crm__search", "notes__add"}; !slices.Equal(got, want) {
 		t.Errorf("clients see %v, want %v", got, want)
 	}
@@ -152,8 +152,8 @@ func TestOnlyWhatChangedIsMadeAnew(t *testing.T) {
 		{Name: "a", Revision: 1, Items: []record.VirtualItem{{Of: "tool/crm/search"}}},
 		{Name: "b", Revision: 2, Items: []record.VirtualItem{{Of: "tool/*/*"}}},
 	}
-	before := NewEdition(NewView(crm, notes), hiding(t, "tool/notes/x"), virtuals, nil)
-	now := NewEdition(NewView(crm, slice("notes", 2, tool("add"), tool("x"))), hiding(t, "tool/notes/x"), virtuals, before)
+	before := NewSnapshot(NewView(crm, notes), hiding(t, "tool/notes/x"), virtuals, nil)
+	now := NewSnapshot(NewView(crm, slice("notes", 2, tool("add"), tool("x"))), hiding(t, "tool/notes/x"), virtuals, before)
 	was, _ := before.Virtual("a")
 	if is, _ := now.Virtual("a"); is != was {
 		t.Error("a virtual server was made anew because of an upstream that it does not have")
@@ -163,7 +163,7 @@ func TestOnlyWhatChangedIsMadeAnew(t *testing.T) {
 	}
 	changed := slices.Clone(virtuals)
 	changed[0].Revision, changed[0].Items = 3, nil
-	after := NewEdition(now.All, hiding(t, "tool/notes/x"), changed, now)
+	after := NewSnapshot(now.All, hiding(t, "tool/notes/x"), changed, now)
 	if is, _ := after.Virtual("a"); len(is.Items(Tool)) != 0 {
 		t.Error("the virtual server is as it was before its record changed")
 	}
@@ -173,7 +173,7 @@ func TestOnlyWhatChangedIsMadeAnew(t *testing.T) {
 }
 
 func TestPeopleNameToolsAsTheySeeThem(t *testing.T) {
-	e := NewEdition(NewView(slice("crm", 1, tool("get.user"), tool("search"))), new(record.HiddenTools), nil, nil)
+	e := NewSnapshot(NewView(slice("crm", 1, tool("get.user"), tool("search"))), new(record.HiddenTools), nil, nil)
 	for text, want := range map[string]string{
 		"crm__search":       "tool/crm/search",
 		"crm__get_user":     "tool/crm__get_user",

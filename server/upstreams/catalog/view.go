@@ -185,7 +185,7 @@ type View struct {
 	apps         []*Slice // the slices with a tool that has a view, in order of alias
 	appOnly      bool     // a tool is only for views
 	disabledApps []*Slice // like apps, for disabled upstreams, whose views can still be open
-	disabled     []*Slice // the last listings of all disabled upstreams; only in Edition.All
+	disabled     []*Slice // the last listings of all disabled upstreams; only in Snapshot.All
 
 	words func() *wordsearch.List // search list of the tools, in list order; built on first use
 

@@ -47,7 +47,7 @@ func TestWatching(t *testing.T) {
 		{"a change that nobody heard of is found when the list is old", oldListIsRenewed},
 		{"bad items are quarantined by name, the others are shown", badItemsAreQuarantined},
 		{"a hundred thousand tools are cut", hugeListIsCut},
-		{"what does not fit into the catalogue is refused, and what was there stays", fullCatalogueRefuses},
+		{"what does not fit into the catalogue is refused, and what was there stays", fullCatalogRejects},
 		{"nothing of another term is written", otherTermIsFenced},
 		{"an upstream that is disabled or removed goes with its items and pages", removedGoes},
 		{"pages that a leader left behind are swept", loosePagesAreSwept},
@@ -90,7 +90,7 @@ func newStory(t *testing.T) *story {
 	ctx, cancel := context.WithCancel(t.Context())
 	for i := range s.told {
 		c := New(s.replica, nil)
-		c.Watch(func(before, now *Edition) {
+		c.Watch(func(before, now *Snapshot) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			s.told[i] = append(s.told[i], Changed(before.Shown, now.Shown)...)
@@ -485,7 +485,7 @@ func hugeListIsCut(t *testing.T, s *story) {
 	}
 }
 
-func fullCatalogueRefuses(t *testing.T, s *story) {
+func fullCatalogRejects(t *testing.T, s *story) {
 	s.leader.c.MaxBytes = 200
 	s.register(t, "a", "x")
 	s.register(t, "b", "y")

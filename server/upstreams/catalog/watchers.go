@@ -113,7 +113,7 @@ func NewWatchers(c WatchersConfig) *Watchers {
 // Changed receives every change to the local replica (see raftnode.Node.Watch). It does not block.
 func (w *Watchers) Changed(changes []fsm.Change) {
 	for i := range changes {
-		n := changes[i].Noun
+		n := changes[i].Kind
 		if n == fsm.ChangedSlice || n == fsm.ChangedAll {
 			w.sizes.invalidate(&changes[i])
 		}
@@ -134,7 +134,7 @@ func (w *Watchers) ListChanged(alias, method string) {
 	}
 }
 
-// Run is the leader task for term (see raftnode.Node.Duty). It watches all enabled upstreams until
+// Run is the leader task for term (see raftnode.Node.LeaderTask). It watches all enabled upstreams until
 // ctx is done and then waits for the watchers to stop. Their proposals take effect only in term. If
 // the replica cannot be read, Run returns an error and should be called again.
 func (w *Watchers) Run(ctx context.Context, term raftnode.Term) error {

@@ -123,7 +123,7 @@ func (c *Credentials) Changed(list []fsm.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, change := range list {
-		switch change.Noun {
+		switch change.Kind {
 		case fsm.ChangedCredential:
 			delete(c.known, change.Key)
 			delete(c.failed, change.Key)

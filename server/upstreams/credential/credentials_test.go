@@ -243,7 +243,7 @@ func TestEndpointThatRefusesIsLeftInPeaceAndNotQuoted(t *testing.T) {
 		t.Errorf("asked again at once: %v", again)
 	}
 	e.refuses.Store(false)
-	c.Changed([]fsm.Change{{Noun: fsm.ChangedCredential, Key: "tracker"}}) // an administrator put another secret
+	c.Changed([]fsm.Change{{Kind: fsm.ChangedCredential, Key: "tracker"}}) // an administrator put another secret
 	must(t, c, fmt.Sprintf("Bearer token-%d", asked+1))
 }
 
@@ -286,7 +286,7 @@ func TestOnlyTheHolderOfTheClaimFetches(t *testing.T) {
 	other.Process = record.ID{10}
 	replica.Must(t, self, &fsm.PutMember{Member: other})
 	revision = replica.Must(t, self, &fsm.PutCredential{Credential: rec, IfRevision: fence + 1}).Revision
-	c.Changed([]fsm.Change{{Noun: fsm.ChangedCredential, Key: "tracker"}})
+	c.Changed([]fsm.Change{{Kind: fsm.ChangedCredential, Key: "tracker"}})
 	must(t, c, "Bearer token-1")
 	// What the former holder brings late is not taken.
 	late := request(&fsm.SealCredential{Name: "tracker", IfRevision: revision, Fence: fence, Token: sealed})
@@ -306,7 +306,7 @@ func TestHeaderIsWhatWasPut(t *testing.T) {
 		o := replica.Must(t, self, &fsm.PutCredential{IfRevision: revision, Credential: record.Credential{
 			Name: "tracker", Kind: record.CredentialHeader, Header: "x-api-key", Secret: sealed,
 		}})
-		c.Changed([]fsm.Change{{Noun: fsm.ChangedCredential, Key: "tracker"}})
+		c.Changed([]fsm.Change{{Kind: fsm.ChangedCredential, Key: "tracker"}})
 		return o.Revision
 	}
 	if _, err := c.Get(t.Context(), "tracker"); fault.Of(err) != fault.Unavailable || !strings.Contains(err.Error(), `credential "tracker" not found`) {
@@ -347,7 +347,7 @@ func TestSecretsMoveToTheNewestKey(t *testing.T) {
 	if err := c.resealAll(context.Background(), 1); err != nil {
 		t.Fatal(err)
 	}
-	c.Changed([]fsm.Change{{Noun: fsm.ChangedAll}})
+	c.Changed([]fsm.Change{{Kind: fsm.ChangedAll}})
 	must(t, c, "Bearer token-1")
 	if view, err = replica.Machine.View(); err != nil {
 		t.Fatal(err)

@@ -90,7 +90,7 @@ func (c *Credentials) fetchWithLock(ctx context.Context, name string, fence uint
 	if _, err := c.c.Replica.Propose(ctx, raftnode.Request{Actor: c.c.Actor, Command: change}); err != nil {
 		return decryptedCredential{}, err
 	}
-	c.Changed([]fsm.Change{{Noun: fsm.ChangedCredential, Key: name}})
+	c.Changed([]fsm.Change{{Kind: fsm.ChangedCredential, Key: name}})
 	rec.Token, rec.TokenExpires = sealed, ends
 	return c.open(&rec)
 }

@@ -20,7 +20,7 @@ const (
 	resealAfter = 5 * time.Minute
 )
 
-// Reseal is the leader task for term (see raftnode.Node.Duty). It reseals secrets that are sealed
+// Reseal is the leader task for term (see raftnode.Node.LeaderTask). It reseals secrets that are sealed
 // with a retired cluster key, so that the key ring can drop that key.
 func (c *Credentials) Reseal(ctx context.Context, term raftnode.Term) error {
 	if c.c.Sealer.Ready(ctx) != nil {

@@ -48,7 +48,7 @@ var kindPrefix = string(binary.BigEndian.AppendUint16(nil, record.ListingKind.ID
 // Changed processes state changes from this replica (see raftnode.Node.Watch). It does not block.
 func (x *Index) Changed(changes []fsm.Change) {
 	for _, c := range changes {
-		if c.Noun == fsm.ChangedAll || c.Noun == fsm.ChangedUpstream || c.Noun == fsm.ChangedObject && strings.HasPrefix(c.Key, kindPrefix) {
+		if c.Kind == fsm.ChangedAll || c.Kind == fsm.ChangedUpstream || c.Kind == fsm.ChangedObject && strings.HasPrefix(c.Key, kindPrefix) {
 			x.fresh.Store(false)
 		}
 	}

@@ -256,7 +256,7 @@ func (p *Placement) placed(ctx context.Context, q placeRequest) (placeResponse, 
 // Children from before a change of the pool or the isolation can still be draining. They do not keep a
 // shared child from starting, and shared children do not count against isolated children.
 func within(view *fsm.View, alias, wanted string, limit int) error {
-	owner, catalogue := record.SlotOwner(wanted), record.OwnerOf(record.Catalogue)
+	owner, catalogue := record.SlotOwner(wanted), record.OwnerOf(record.Catalog)
 	if index, err := strconv.Atoi(wanted); owner == catalogue || err == nil && index < limit {
 		return nil
 	}

@@ -37,16 +37,16 @@ type Peers interface {
 	Leader() (node, addr string, ok bool)
 }
 
-// Duties registers leader tasks. *raftnode.Node implements it.
-type Duties interface {
-	Duty(name string, run func(ctx context.Context, term raftnode.Term) error)
+// LeaderTasks registers leader tasks. *raftnode.Node implements it.
+type LeaderTasks interface {
+	LeaderTask(name string, run func(ctx context.Context, term raftnode.Term) error)
 }
 
 // A Node is the cluster node that a Placement runs on. *raftnode.Node implements it.
 type Node interface {
 	Replica
 	Peers
-	Duties
+	LeaderTasks
 }
 
 // Config configures a Placement.
@@ -91,7 +91,7 @@ func New(c Config) *Placement {
 	p := &Placement{c: c, node: c.Node, log: c.Logger, changes: make(chan struct{}, 1), known: make(map[string]record.Claim), moved: make(chan struct{})}
 	p.serve()
 	c.Node.Watch(p.watch)
-	c.Node.Duty("placement", p.lead)
+	c.Node.LeaderTask("placement", p.lead)
 	return p
 }
 
@@ -100,7 +100,7 @@ func (p *Placement) watch(changes []fsm.Change) {
 	relevant := false
 	p.mu.Lock()
 	for _, c := range changes {
-		switch c.Noun {
+		switch c.Kind {
 		case fsm.ChangedAll:
 			clear(p.known)
 			relevant = true

@@ -37,15 +37,15 @@ type cluster struct {
 // A node is one of its nodes.
 type node struct {
 	*placement.Placement
-	c        *cluster
-	name     string
-	process  record.ID
-	machine  *fsm.Machine
-	watchers []func([]fsm.Change)
-	handlers map[uint16]peer.Handler
-	duty     func(context.Context, raftnode.Term) error
-	stepDown context.CancelFunc
-	stop     context.CancelFunc
+	c          *cluster
+	name       string
+	process    record.ID
+	machine    *fsm.Machine
+	watchers   []func([]fsm.Change)
+	handlers   map[uint16]peer.Handler
+	leaderTask func(context.Context, raftnode.Term) error
+	stepDown   context.CancelFunc
+	stop       context.CancelFunc
 
 	// cluster.mu guards these.
 	cut     bool // from all others
@@ -111,7 +111,7 @@ func (c *cluster) lead(n *node) {
 	}
 	ctx, cancel := context.WithCancel(c.t.Context())
 	n.stepDown = cancel
-	go n.duty(ctx, raftnode.Term(term))
+	go n.leaderTask(ctx, raftnode.Term(term))
 }
 
 func (c *cluster) append(term uint64, command fsm.Command) fsm.Outcome {
@@ -188,7 +188,9 @@ func (n *node) Propose(_ context.Context, r raftnode.Request) (raftnode.Receipt,
 func (n *node) Watch(watch func([]fsm.Change))   { n.watchers = append(n.watchers, watch) }
 func (n *node) Handle(op uint16, h peer.Handler) { n.handlers[op] = h }
 
-func (n *node) Duty(_ string, run func(context.Context, raftnode.Term) error) { n.duty = run }
+func (n *node) LeaderTask(_ string, run func(context.Context, raftnode.Term) error) {
+	n.leaderTask = run
+}
 
 func (n *node) Leader() (string, string, bool) {
 	n.c.mu.Lock()
@@ -420,7 +422,7 @@ func TestTheCataloguesChildTakesNobodysPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "n1", "n2", "n3")
 		settle()
-		catalogues := "p1-" + record.OwnerOf(record.Catalogue)
+		catalogues := "p1-" + record.OwnerOf(record.Catalog)
 		for alias, slots := range map[string][]string{"early": {catalogues, "sa-1"}, "late": {"sa-1", catalogues}} {
 			for _, slot := range slots {
 				if _, err := c.nodes[0].find(record.ChildClaim(alias, slot), 1); err != nil {

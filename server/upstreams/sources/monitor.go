@@ -28,7 +28,7 @@ const (
 // Changed wakes Monitor. It does not block.
 func (s *Sources) Changed(changes []fsm.Change) {
 	if slices.ContainsFunc(changes, func(c fsm.Change) bool {
-		return c.Noun == fsm.ChangedUpstream || c.Noun == fsm.ChangedOriginCheck || c.Noun == fsm.ChangedAll
+		return c.Kind == fsm.ChangedUpstream || c.Kind == fsm.ChangedOriginCheck || c.Kind == fsm.ChangedAll
 	}) {
 		wait.Wake(s.changed)
 	}

@@ -146,7 +146,7 @@ func (up *upstream) identify(c *Caller) (id identity, err error) {
 		return id, err
 	}
 	id.account, err = up.ups.config.Accounts.Account(&up.settings().Upstream, c.Principal, c.delegated())
-	if _, needsLogin := exchange.LoginOf(err); needsLogin && c.Principal == record.Catalogue {
+	if _, needsLogin := exchange.LoginOf(err); needsLogin && c.Principal == record.Catalog {
 		return identity{user: id.user}, nil
 	}
 	return id, err
@@ -156,7 +156,7 @@ func (up *upstream) identify(c *Caller) (id identity, err error) {
 // cannot show how it authenticated.
 func (c *Caller) delegated() bool {
 	if c.Request == nil {
-		return c.Principal != record.Catalogue && !c.closing
+		return c.Principal != record.Catalog && !c.closing
 	}
 	return c.Request.Caller.Delegated
 }

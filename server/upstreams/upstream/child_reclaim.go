@@ -72,7 +72,7 @@ func (up *upstream) idleProcesses() (list []idleProcess) {
 	defer up.mu.Unlock()
 	for k, s := range up.sessions {
 		s.mu.Lock()
-		if k.mode == modePerPrincipal && k.principal != record.Catalogue && s.users == 0 && s.state != nil {
+		if k.mode == modePerPrincipal && k.principal != record.Catalog && s.users == 0 && s.state != nil {
 			if l := s.state.channel.childLink(); l != nil && !l.child.IsDraining() {
 				list = append(list, idleProcess{k, l.child, l.child.Idle()})
 			}

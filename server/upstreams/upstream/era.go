@@ -96,7 +96,7 @@ func (up *upstream) setEra(e *era) bool {
 		up.ups.spawn(func() { up.review(e) })
 	}
 	changed := old == nil || !old.same(e)
-	if changed && (old != nil || !up.perUser() || up.user == record.Catalogue) { // not once for each user
+	if changed && (old != nil || !up.perUser() || up.user == record.Catalog) { // not once for each user
 		up.log.Info("upstream probed", "modern", e.modern, "legacy", !e.modern || e.legacy != nil, "connected", e.connectionBased, "version", string(e.version))
 	}
 	return changed

@@ -90,7 +90,7 @@ func (up *upstream) loginFault(r *rejection) *fault.Error {
 	case r.challenge.Error == "insufficient_scope":
 		return up.account.LacksScopes(up.rec.Alias, r.challenge.Scopes)
 	case r.status == http.StatusUnauthorized:
-		return up.account.Unauthorized(up.rec.Alias, up.user == record.Catalogue)
+		return up.account.Unauthorized(up.rec.Alias, up.user == record.Catalog)
 	}
 	return nil
 }
@@ -141,7 +141,7 @@ func (up *upstream) credentialFault(r *rejection, f func(fault.Kind, string, ...
 			WithHint("%s, or add the token that it requires with --header", up.clientCertificateHint())
 	case up.rec.IdentityHeader != "":
 		return because(callcause.CredentialRejected, "upstream %q does not accept the caller's identity (HTTP %d)", alias, r.status).
-			WithHint("check the server's rules; the gateway lists tools as %s#%s", record.Catalogue.Issuer, record.Catalogue.Subject)
+			WithHint("check the server's rules; the gateway lists tools as %s#%s", record.Catalog.Issuer, record.Catalog.Subject)
 	case r.challenge.Metadata != "":
 		return because(callcause.CredentialMissing, "upstream %q requires an OAuth login, but none is configured (HTTP %d)", alias, r.status).
 			WithHint("an administrator can run: mcpraft upstreams set %s --login personal (an account for each user) or --login shared (one account)", alias)

@@ -107,7 +107,7 @@ func (s *replicaSet) choose(c *Caller, stable bool) *member {
 	switch {
 	case len(candidates) == 0:
 		return nil
-	case c == nil || c.Principal == record.Catalogue:
+	case c == nil || c.Principal == record.Catalog:
 		return candidates[max(0, slices.IndexFunc(candidates, func(m *member) bool { return !m.differs }))]
 	case s.weighted:
 		url := bestScore(candidates, hashOf(c.Principal.Issuer, c.Principal.Subject), true).position

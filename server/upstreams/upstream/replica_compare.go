@@ -58,7 +58,7 @@ func (b *balancer) compareLoop(ctx context.Context) {
 // compare lists all replicas. It publishes the results together, so that a change to all of them does not
 // appear as a difference.
 func (b *balancer) compare(ctx context.Context) {
-	c := &Caller{Principal: record.Catalogue, Capabilities: []byte(CatalogCapabilities)}
+	c := &Caller{Principal: record.Catalog, Capabilities: []byte(CatalogCapabilities)}
 	up, err := serving(b.up, c)
 	if err == nil {
 		_, err = withFailover(ctx, up, func() (*era, error) { return up.currentEra(ctx) })

@@ -71,7 +71,7 @@ func (up *upstream) sessionsByReplica() map[*replica]int {
 		each.mu.Unlock()
 		for _, s := range sessions {
 			s.mu.Lock()
-			if st := s.state; st != nil && s.key.principal != record.Catalogue && (st.id != "" || st.channel != nil) {
+			if st := s.state; st != nil && s.key.principal != record.Catalog && (st.id != "" || st.channel != nil) {
 				counts[st.site.replica]++
 			}
 			s.mu.Unlock()

@@ -53,7 +53,7 @@ func (up *upstream) detectCommonSession(ctx context.Context, c *Caller) {
 
 // perReplica reports whether each replica has a separate session for the key k of c.
 func (up *upstream) perReplica(c *Caller, k sessionKey) bool {
-	return k.mode == modeShared || c.Principal == record.Catalogue || up.stateless() && (!k.exclusive() || c.replica != 0)
+	return k.mode == modeShared || c.Principal == record.Catalog || up.stateless() && (!k.exclusive() || c.replica != 0)
 }
 
 // withReplica adds a replica to k if k needs one.
@@ -65,7 +65,7 @@ func (up *upstream) withReplica(ctx context.Context, c *Caller, k sessionKey) (s
 	if err != nil {
 		return k, err
 	}
-	if k.replica = m.replica.id; c.Principal == record.Catalogue && !up.oneSession() {
+	if k.replica = m.replica.id; c.Principal == record.Catalog && !up.oneSession() {
 		k.principal = c.Principal // see sessionsByReplica
 	}
 	return k, nil

@@ -365,7 +365,7 @@ func TestRequestStateStartsNoCallAtAHeldReplica(t *testing.T) {
 func TestPinHoldsADifferingCanary(t *testing.T) {
 	withFleet(t, record.BalanceURLs, modern, func(f *fleet) {
 		f.replicas[1].script("tools/list", func(h *fakeRequest) { h.result(`{"tools":[{"name":"t","description":"changed"}]}`) })
-		catalog := upstream.Caller{Principal: record.Catalogue}
+		catalog := upstream.Caller{Principal: record.Catalog}
 		f.wantSpread(0, 1, 2)
 		synctest.Wait()
 		if h, _ := f.ups.Health(f.Context(), "", "up"); h[0].Replica.Differs || !h[1].Replica.Differs || h[1].Replica.Calls != uint64(len(f.replicas[1].called())) {

@@ -95,7 +95,7 @@ func (up *upstream) withSender(cred *credential, c *Caller) (*credential, error)
 	case c != nil && c.Request != nil:
 		q = up.senderOf(c)
 	case q == nil:
-		q = up.senderOf(&Caller{Principal: cmp.Or(up.user, record.Catalogue)})
+		q = up.senderOf(&Caller{Principal: cmp.Or(up.user, record.Catalog)})
 	}
 	var names, values []string
 	add := func(name, value string) { names, values = append(names, name), append(values, value) }

@@ -13,7 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 )
 
-var catalogCaller = upstream.Caller{Principal: record.Catalogue, Capabilities: []byte(upstream.CatalogCapabilities)}
+var catalogCaller = upstream.Caller{Principal: record.Catalog, Capabilities: []byte(upstream.CatalogCapabilities)}
 
 // oneSessionServer rejects a second initialize with status, even after the first session has ended.
 func oneSessionServer(status int) (f *fake, restart func()) {

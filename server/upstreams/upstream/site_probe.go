@@ -76,7 +76,7 @@ func (mcpTransport) checkHealth(ctx context.Context, s *site) {
 func (s *site) ping(ctx context.Context) error {
 	var err error
 	if up := s.up; up.oneSession() && !up.expectsCallers() && s.inService() {
-		ping := newDelivery(Caller{Principal: record.Catalogue, replica: s.id}, mcp.Request(mcp.NumberID(0), mcp.Ping, nil))
+		ping := newDelivery(Caller{Principal: record.Catalog, replica: s.id}, mcp.Request(mcp.NumberID(0), mcp.Ping, nil))
 		if _, err = up.sendUntilDelivered(ctx, ping, nil); !errors.Is(err, errInstanceLost) { // otherwise the session is at another URL
 			return err
 		}

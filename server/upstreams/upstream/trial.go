@@ -90,7 +90,7 @@ func (t *Trial) Get(context.Context, string) (header, value string, err error) {
 func (*Trial) Refused(_, _, _ string) bool { return false }
 
 func (u *Upstreams) countTools(ctx context.Context, alias string) (r TrialResult, err error) {
-	caller := Caller{Principal: record.Catalogue, Modern: true}
+	caller := Caller{Principal: record.Catalog, Modern: true}
 	opened, err := u.Open(ctx, alias, caller)
 	if err != nil {
 		return r, err

@@ -39,7 +39,7 @@ func (r *Cache) Follow(watch func(func([]fsm.Change)), renewed func(alias string
 	r.renewed = renewed
 	r.mu.Unlock()
 	watch(r.changed)
-	r.changed([]fsm.Change{{Noun: fsm.ChangedAll}})
+	r.changed([]fsm.Change{{Kind: fsm.ChangedAll}})
 }
 
 // changed invalidates the entries affected by changes to the replica.
@@ -47,7 +47,7 @@ func (r *Cache) changed(list []fsm.Change) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range list {
-		switch c.Noun {
+		switch c.Kind {
 		case fsm.ChangedUpstream:
 			delete(r.known, c.Key)
 			r.generation++

@@ -23,7 +23,7 @@ func TestUpstreamCacheDropsRecordsReadBeforeItFollows(t *testing.T) {
 	if len(r.known) != 0 {
 		t.Errorf("still known: %v", r.known)
 	}
-	tell([]fsm.Change{{Noun: fsm.ChangedUpstream, Key: "crm"}})
+	tell([]fsm.Change{{Kind: fsm.ChangedUpstream, Key: "crm"}})
 	if !slices.Equal(renewed, []string{"crm"}) {
 		t.Errorf("told of %q", renewed)
 	}

@@ -24,7 +24,7 @@ const (
 	batchPause    = 100 * time.Millisecond // between commands, to leave room for other writes
 )
 
-// Maintain is the leader task for term (see raftnode.Node.Duty). It raises the alarms about logins,
+// Maintain is the leader task for term (see raftnode.Node.LeaderTask). It raises the alarms about logins,
 // removes invalid and idle connections, and reseals tokens so that the key ring can drop old keys.
 func (m *Manager) Maintain(ctx context.Context, term raftnode.Term) error {
 	defer m.setRejectedRefreshes(nil)
@@ -81,7 +81,7 @@ func (m *Manager) checkCredentials(ctx context.Context) (generations map[string]
 			if generations[u.Credential] == 0 || u.Disabled {
 				continue
 			}
-			t, err := TargetOf(view, u.Alias, record.Catalogue)
+			t, err := TargetOf(view, u.Alias, record.Catalog)
 			if err != nil {
 				return err
 			}
@@ -104,7 +104,7 @@ func (m *Manager) checkCredentials(ctx context.Context) (generations map[string]
 // CatalogState reports whether the upstreams of a credential can be listed with a connection, and
 // if not, whether they could before.
 func CatalogState(view *fsm.View, of *record.Credential) (connected, lost bool, err error) {
-	key, named := of.ConnectionOf(record.Catalogue)
+	key, named := of.ConnectionOf(record.Catalog)
 	if !named {
 		return false, false, nil
 	}

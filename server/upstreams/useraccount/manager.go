@@ -136,7 +136,7 @@ func New(c Config) *Manager {
 // reflects them.
 func (m *Manager) Changed(list []fsm.Change) {
 	for _, c := range list {
-		switch c.Noun {
+		switch c.Kind {
 		case fsm.ChangedConnection:
 			m.invalidate(c.Key)
 			m.attempts.changed(c.Key)

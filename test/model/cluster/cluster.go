@@ -54,17 +54,17 @@ type Node struct {
 	Name string
 	Disk record.ID // the same for each process of that name, until it is removed
 
-	c        *Cluster
-	machine  *fsm.Machine
-	handlers map[uint16]peer.Handler
-	watchers []func([]fsm.Change)
-	ctx      context.Context // ends when it is killed
-	kill     context.CancelFunc
-	process  record.ID
-	files    vfs.FS
-	duties   []func(context.Context, raftnode.Term) error
-	switches atomic.Uint64 // see AppliedSwitches
-	switched chan struct{}
+	c           *Cluster
+	machine     *fsm.Machine
+	handlers    map[uint16]peer.Handler
+	watchers    []func([]fsm.Change)
+	ctx         context.Context // ends when it is killed
+	kill        context.CancelFunc
+	process     record.ID
+	files       vfs.FS
+	leaderTasks []func(context.Context, raftnode.Term) error
+	switches    atomic.Uint64 // see AppliedSwitches
+	switched    chan struct{}
 
 	// Only Change changes these.
 	Held     bool   // it applies nothing

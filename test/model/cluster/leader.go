@@ -8,15 +8,15 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
-// Duty registers a leader task. Call it from the build function of Start.
-func (n *Node) Duty(_ string, run func(context.Context, raftnode.Term) error) {
-	n.duties = append(n.duties, run)
+// LeaderTask registers a leader task. Call it from the build function of Start.
+func (n *Node) LeaderTask(_ string, run func(context.Context, raftnode.Term) error) {
+	n.leaderTasks = append(n.leaderTasks, run)
 }
 
 // Lead makes n the leader, and runs its leader tasks in wg until ctx is done.
 func (n *Node) Lead(ctx context.Context, term raftnode.Term, wg *sync.WaitGroup) {
 	n.c.Change(func() { n.c.leader, n.c.elected = n.Name, time.Now() })
-	for _, run := range n.duties {
+	for _, run := range n.leaderTasks {
 		wg.Go(func() { _ = run(ctx, term) })
 	}
 }

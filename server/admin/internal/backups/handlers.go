@@ -13,7 +13,7 @@ import (
 type Handlers struct {
 	Backups     Backups
 	Archive     Archive
-	Custody     Custody
+	KeyManager  KeyManager
 	Credentials interface {
 		RotateKeys(ctx context.Context, actor record.Principal) (raftnode.Receipt, error)
 	}

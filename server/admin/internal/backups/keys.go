@@ -10,15 +10,15 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// Custody is the key manager. It reports on the keys of all nodes and never returns key material.
-type Custody interface {
+// KeyManager is the key manager. It reports on the keys of all nodes and never returns key material.
+type KeyManager interface {
 	// Keys queries every node. If test is true, each node first tests its root keys.
 	Keys(ctx context.Context, test bool) (adminapi.Keys, error)
 	Sealed(ctx context.Context) ([]adminapi.Sealed, error)
 	NoteKit(ctx context.Context, actor record.Principal, kit seal.KeyID) error
 }
 
-// NoKeyManager is the default for Config.Custody.
+// NoKeyManager is the default for Config.KeyManager.
 type NoKeyManager struct{}
 
 var errNoKeyManager = fault.New(fault.Unsupported, "this node does not manage keys")
@@ -34,17 +34,17 @@ func (NoKeyManager) NoteKit(context.Context, record.Principal, seal.KeyID) error
 }
 
 func (h *Handlers) keys(ctx context.Context, _ *operation.Call, _ *operation.Empty) (adminapi.Keys, adminapi.Info, error) {
-	keys, err := h.Custody.Keys(ctx, false)
+	keys, err := h.KeyManager.Keys(ctx, false)
 	return keys, adminapi.Info{}, err
 }
 
 func (h *Handlers) testKeys(ctx context.Context, _ *operation.Call, _ *operation.Empty) (adminapi.Keys, adminapi.Info, error) {
-	keys, err := h.Custody.Keys(ctx, true)
+	keys, err := h.KeyManager.Keys(ctx, true)
 	return keys, adminapi.Info{}, err
 }
 
 func (h *Handlers) sealedHeads(ctx context.Context, _ *operation.Call, _ *operation.Empty) ([]adminapi.Sealed, adminapi.Info, error) {
-	list, err := h.Custody.Sealed(ctx)
+	list, err := h.KeyManager.Sealed(ctx)
 	return list, adminapi.Info{}, err
 }
 
@@ -53,7 +53,7 @@ func (h *Handlers) recordKit(ctx context.Context, c *operation.Call, r *adminapi
 	if err != nil {
 		return *r, adminapi.Info{}, fault.New(fault.Invalid, "invalid id: %v", err).WithHint("to verify the kit and record the result, run: mcpraft keys kit verify FILE")
 	}
-	return *r, adminapi.Info{}, h.Custody.NoteKit(ctx, c.Caller.Principal, kit)
+	return *r, adminapi.Info{}, h.KeyManager.NoteKit(ctx, c.Caller.Principal, kit)
 }
 
 func (h *Handlers) rotateKeys(ctx context.Context, c *operation.Call, r *adminapi.RotateKeysRequest) (adminapi.Receipt, adminapi.Info, error) {

@@ -15,9 +15,9 @@ import (
 // addUnmatchedRules adds the rules that have lost a tool of an upstream in status. It omits the rules that the
 // caller is not allowed to see.
 func (h *Handlers) addUnmatchedRules(ctx context.Context, c *operation.Call, status *adminapi.ClusterStatus) error {
-	edition, _ := h.Tools.Names.Catalog.Current(ctx) // a stale catalog is sufficient
+	snapshot, _ := h.Tools.Names.Catalog.Current(ctx) // a stale catalog is sufficient
 	changed := slices.DeleteFunc(slices.Clone(status.Upstreams), func(alias string) bool {
-		listing, ok := edition.All.Slice(alias)
+		listing, ok := snapshot.All.Slice(alias)
 		return !ok || len(listing.Removed) == 0
 	})
 	if len(changed) == 0 {
@@ -31,7 +31,7 @@ func (h *Handlers) addUnmatchedRules(ctx context.Context, c *operation.Call, sta
 	rules, err := toolrules.All(view)
 	rules = slices.DeleteFunc(rules, func(r toolrules.Rule) bool { return !canSeeRule(c, &r) })
 	for _, alias := range changed {
-		listing, _ := edition.All.Slice(alias)
+		listing, _ := snapshot.All.Slice(alias)
 		problems.Add(status, problems.OfRules(rules, listing)...)
 	}
 	return err

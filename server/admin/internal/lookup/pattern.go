@@ -11,20 +11,20 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 )
 
-// ParsePattern is Edition.Pattern for this cluster. During a rolling upgrade it translates listed
+// ParsePattern is Snapshot.Pattern for this cluster. During a rolling upgrade it translates listed
 // names into the upstream's names, as the older nodes do, so that the request still succeeds.
-func ParsePattern(ctx context.Context, c *operation.Call, edition *catalog.Edition, text string) (record.Pattern, error) {
+func ParsePattern(ctx context.Context, c *operation.Call, snapshot *catalog.Snapshot, text string) (record.Pattern, error) {
 	if c.Plan != nil { // the same files must give the same plan before and after a server is listed
-		return EmptyEdition().Pattern(text)
+		return EmptySnapshot().Pattern(text)
 	}
-	p, err := edition.Pattern(text)
+	p, err := snapshot.Pattern(text)
 	if err != nil || !p.Listed || strings.Contains(text, "/") {
 		return p, err
 	}
 	if ok, err := c.AllSupport(ctx, fsm.PatternsSince); ok || err != nil {
 		return p, err
 	}
-	return edition.ByOwnNames(p), nil
+	return snapshot.ByOwnNames(p), nil
 }
 
 // Restricting is Pattern.Restricting for the text of a valid pattern.
@@ -33,7 +33,7 @@ func Restricting(text string) string {
 	return p.Restricting().String()
 }
 
-// EmptyEdition returns a catalog without servers.
-var EmptyEdition = sync.OnceValue(func() *catalog.Edition {
-	return catalog.NewEdition(catalog.NewView(), new(record.HiddenTools), nil, nil)
+// EmptySnapshot returns a catalog without servers.
+var EmptySnapshot = sync.OnceValue(func() *catalog.Snapshot {
+	return catalog.NewSnapshot(catalog.NewView(), new(record.HiddenTools), nil, nil)
 })

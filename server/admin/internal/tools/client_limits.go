@@ -15,23 +15,23 @@ const maxClientWarnings = 10
 
 // ClusterClientWarnings describes the limits of clients that any endpoint exceeds.
 func (h *Handlers) ClusterClientWarnings(ctx context.Context, c *operation.Call) (warnings []string) {
-	edition, _ := h.Names.Catalog.Current(ctx) // a stale catalog is sufficient
-	if aliases := visibleUpstreams(c, edition.Shown.Footprint().Incompatible); len(aliases) > 0 {
+	snapshot, _ := h.Names.Catalog.Current(ctx) // a stale catalog is sufficient
+	if aliases := visibleUpstreams(c, snapshot.Shown.Footprint().Incompatible); len(aliases) > 0 {
 		warnings = append(warnings, fmt.Sprintf("tools of %s can make a model provider reject every request of a client; for details, run: mcpraft upstreams show %s",
 			operation.AbbreviateList(aliases), aliases[0]))
 	}
-	return append(warnings, ClientWarnings(c, edition, "")...)
+	return append(warnings, ClientWarnings(c, snapshot, "")...)
 }
 
 // ClientWarnings describes the limits that the endpoints with an upstream exceed, or all endpoints if
 // alias is empty. It omits the virtual servers that the caller is not allowed to see.
-func ClientWarnings(c *operation.Call, edition *catalog.Edition, alias string) (warnings []string) {
-	if _, ok := edition.Shown.Slice(alias); ok || alias == "" {
-		warnings = endpointWarnings(c, edition.Shown)
+func ClientWarnings(c *operation.Call, snapshot *catalog.Snapshot, alias string) (warnings []string) {
+	if _, ok := snapshot.Shown.Slice(alias); ok || alias == "" {
+		warnings = endpointWarnings(c, snapshot.Shown)
 	}
-	for _, name := range edition.VirtualsFrom(alias) {
+	for _, name := range snapshot.VirtualsFrom(alias) {
 		if c.AllowedAny(operation.VirtualNamed(name), adminapi.OpVirtuals, adminapi.OpVirtual) {
-			view, _ := edition.Virtual(name)
+			view, _ := snapshot.Virtual(name)
 			warnings = append(warnings, endpointWarnings(c, view)...)
 		}
 		if len(warnings) > maxClientWarnings {

@@ -10,14 +10,14 @@ import (
 )
 
 // LastSeenOf describes the last tool list of u, or returns nil unless u runs in its clients and has one.
-func (h *Handlers) LastSeenOf(c *operation.Call, edition *catalog.Edition, u *adminapi.Upstream) *adminapi.LastSeen {
+func (h *Handlers) LastSeenOf(c *operation.Call, snapshot *catalog.Snapshot, u *adminapi.Upstream) *adminapi.LastSeen {
 	l, found := h.LastSeen.Get(u.Alias, u.Created.Time())
 	if !found || u.Transport != record.TransportClient {
 		return nil
 	}
 	seen := &adminapi.LastSeen{At: adminapi.TimeOf(l.At)}
 	for _, t := range l.Tools {
-		if edition.Hidden(u.Alias, t.Name) == nil {
+		if snapshot.Hidden(u.Alias, t.Name) == nil {
 			seen.Tools++
 		}
 	}
@@ -28,13 +28,13 @@ func (h *Handlers) LastSeenOf(c *operation.Call, edition *catalog.Edition, u *ad
 }
 
 // lastSeenTools yields the tools of u that match the filters of r. u must run in its clients.
-func (h *Handlers) lastSeenTools(edition *catalog.Edition, u *record.Upstream, r *adminapi.ToolsRequest) iter.Seq2[adminapi.Tool, error] {
+func (h *Handlers) lastSeenTools(snapshot *catalog.Snapshot, u *record.Upstream, r *adminapi.ToolsRequest) iter.Seq2[adminapi.Tool, error] {
 	const tokenBytes = 4
 	l, _ := h.LastSeen.Get(u.Alias, u.Created.Time())
 	return func(yield func(adminapi.Tool, error) bool) {
 		for _, seen := range l.Tools {
 			t := adminapi.Tool{Name: u.Alias + "__" + seen.Name, Server: u.Alias, Own: seen.Name, Title: seen.Title, Description: seen.Description}
-			t.Tokens, t.Hidden = (len(seen.Name)+seen.Bytes+tokenBytes-1)/tokenBytes, hiddenBy(edition, u.Alias, seen.Name)
+			t.Tokens, t.Hidden = (len(seen.Name)+seen.Bytes+tokenBytes-1)/tokenBytes, hiddenBy(snapshot, u.Alias, seen.Name)
 			if t.Name > r.After && containsWords(t.Name, r.Query) && (r.Hidden == nil || *r.Hidden == (t.Hidden != nil)) && !yield(t, nil) {
 				return
 			}

@@ -52,7 +52,7 @@ func hiddenToolsKind() *objects.Kind {
 func resolveHidingRules(d *objects.Document) error {
 	d.Restricts = nil
 	return operation.Each("rules", d.Value.(*adminapi.HiddenToolsDocument).Rules, func(_ string, r *adminapi.HidingRule) error {
-		of, err := lookup.EmptyEdition().Pattern(r.Of)
+		of, err := lookup.EmptySnapshot().Pattern(r.Of)
 		if err != nil {
 			return err
 		}

@@ -31,11 +31,11 @@ func (h *Handlers) definitions(ctx context.Context, c *operation.Call, r *admina
 	if _, err := view.Upstream(0, r.Alias); err != nil {
 		return none, info, err
 	}
-	edition, err := h.Names.Catalog.Current(ctx)
+	snapshot, err := h.Names.Catalog.Current(ctx)
 	if err != nil {
 		return none, info, err
 	}
-	s, ok := edition.All.Slice(r.Alias)
+	s, ok := snapshot.All.Slice(r.Alias)
 	if !ok {
 		return adminapi.Page[adminapi.Definition]{Items: []adminapi.Definition{}}, info, nil
 	}
@@ -113,7 +113,7 @@ func (h *Handlers) reviewDefinitions(ctx context.Context, c *operation.Call, r *
 // fault.Fenced if the listing or the review changed concurrently.
 func (h *Handlers) tryReview(ctx context.Context, c *operation.Call, r *adminapi.JudgeRequest, approve, reject []catalog.Hash) (adminapi.Receipt, adminapi.Info, error) {
 	var none adminapi.Receipt
-	edition, err := h.latestCatalog(ctx, c)
+	snapshot, err := h.latestCatalog(ctx, c)
 	if err != nil {
 		return none, adminapi.Info{}, err
 	}
@@ -125,7 +125,7 @@ func (h *Handlers) tryReview(ctx context.Context, c *operation.Call, r *adminapi
 	if _, err := view.Upstream(0, r.Alias); err != nil {
 		return none, info, err
 	}
-	s, ok := edition.All.Slice(r.Alias)
+	s, ok := snapshot.All.Slice(r.Alias)
 	if !ok {
 		return none, info, fault.New(fault.Conflict, "nothing to approve or reject: upstream %s is disabled or has never been listed", r.Alias)
 	}

@@ -36,12 +36,12 @@ func (h *Handlers) tools(ctx context.Context, c *operation.Call, r *adminapi.Too
 			return none, info, err
 		}
 	}
-	edition, err := h.Names.Catalog.Current(ctx)
+	snapshot, err := h.Names.Catalog.Current(ctx)
 	if err != nil {
 		return none, info, err
 	}
 	if u.Transport == record.TransportClient {
-		page, err := operation.Collect(ctx, c, h.lastSeenTools(edition, &u, r), limit, 0, operation.Listing[adminapi.Tool, adminapi.Tool]{
+		page, err := operation.Collect(ctx, c, h.lastSeenTools(snapshot, &u, r), limit, 0, operation.Listing[adminapi.Tool, adminapi.Tool]{
 			Size: func(t *adminapi.Tool) int { return 1024 + len(t.Description) },
 			Show: func(t *adminapi.Tool) adminapi.Tool { return *t },
 			Key:  func(t *adminapi.Tool) string { return t.Name },
@@ -51,9 +51,9 @@ func (h *Handlers) tools(ctx context.Context, c *operation.Call, r *adminapi.Too
 		})
 		return page, info, err
 	}
-	page, err := operation.Collect(ctx, c, toolsOf(edition, r), limit, 0, operation.Listing[*catalog.Item, adminapi.Tool]{
+	page, err := operation.Collect(ctx, c, toolsOf(snapshot, r), limit, 0, operation.Listing[*catalog.Item, adminapi.Tool]{
 		Size: func(i **catalog.Item) int { return 256 + len((*i).Raw) },
-		Show: func(i **catalog.Item) adminapi.Tool { return toolOf(edition, *i) },
+		Show: func(i **catalog.Item) adminapi.Tool { return toolOf(snapshot, *i) },
 		Key:  func(i **catalog.Item) string { return (*i).Public },
 		On: func(i **catalog.Item) record.Pattern {
 			return record.Pattern{What: record.PatternTool, Server: (*i).Alias, Name: (*i).Name}
@@ -63,12 +63,12 @@ func (h *Handlers) tools(ctx context.Context, c *operation.Call, r *adminapi.Too
 }
 
 // toolsOf yields the tools that match the filters of r.
-func toolsOf(edition *catalog.Edition, r *adminapi.ToolsRequest) iter.Seq2[*catalog.Item, error] {
+func toolsOf(snapshot *catalog.Snapshot, r *adminapi.ToolsRequest) iter.Seq2[*catalog.Item, error] {
 	return func(yield func(*catalog.Item, error) bool) {
-		for _, i := range edition.All.Items(catalog.Tool) {
+		for _, i := range snapshot.All.Items(catalog.Tool) {
 			switch {
 			case i.Public <= r.After, r.Server != "" && r.Server != i.Alias, !containsWords(i.Public, r.Query):
-			case r.Hidden != nil && *r.Hidden != edition.Hides(record.PatternTool, i.Alias, i.Name, nil):
+			case r.Hidden != nil && *r.Hidden != snapshot.Hides(record.PatternTool, i.Alias, i.Name, nil):
 			case !yield(i, nil):
 				return
 			}
@@ -81,18 +81,18 @@ func containsWords(name, query string) bool {
 	return !slices.ContainsFunc(strings.Fields(strings.ToLower(query)), func(word string) bool { return !strings.Contains(strings.ToLower(name), word) })
 }
 
-func toolOf(edition *catalog.Edition, i *catalog.Item) adminapi.Tool {
+func toolOf(snapshot *catalog.Snapshot, i *catalog.Item) adminapi.Tool {
 	t := adminapi.Tool{Name: i.Public, Server: i.Alias, Own: i.Name, Tokens: i.Tokens()}
-	t.Held, t.Withheld, t.Unapproved, t.OverrideWithholds = edition.Held(i), edition.Withheld(i), edition.AwaitsReview(i), i.Effective.Withheld
+	t.Held, t.Withheld, t.Unapproved, t.OverrideWithholds = snapshot.Held(i), snapshot.Withheld(i), snapshot.AwaitsReview(i), i.Effective.Withheld
 	t.Title, _ = mcp.Text(mcp.Field(i.Raw, "title"))
 	t.Description, _ = mcp.Text(mcp.Field(i.Raw, "description"))
-	t.Hidden = hiddenBy(edition, i.Alias, i.Name)
+	t.Hidden = hiddenBy(snapshot, i.Alias, i.Name)
 	return t
 }
 
 // hiddenBy returns the rule that hides a tool, or nil.
-func hiddenBy(edition *catalog.Edition, alias, tool string) *adminapi.Hidden {
-	rule := edition.Hidden(alias, tool)
+func hiddenBy(snapshot *catalog.Snapshot, alias, tool string) *adminapi.Hidden {
+	rule := snapshot.Hidden(alias, tool)
 	if rule == nil {
 		return nil
 	}
@@ -104,9 +104,9 @@ const maxIncompatible = 64
 
 // IncompatibleTools describes and counts the tools of s that model providers reject. It omits hidden
 // tools, because hiding a tool solves the problem.
-func IncompatibleTools(edition *catalog.Edition, s *catalog.Slice) (list []adminapi.IncompatibleTool, tools uint32) {
+func IncompatibleTools(snapshot *catalog.Snapshot, s *catalog.Slice) (list []adminapi.IncompatibleTool, tools uint32) {
 	for _, i := range s.Items(catalog.Tool) {
-		if len(i.Incompatible) == 0 || edition.Hidden(i.Alias, i.Name) != nil {
+		if len(i.Incompatible) == 0 || snapshot.Hidden(i.Alias, i.Name) != nil {
 			continue
 		}
 		if tools++; tools > maxIncompatible {
@@ -121,9 +121,9 @@ func IncompatibleTools(edition *catalog.Edition, s *catalog.Slice) (list []admin
 
 // WithheldByOverrides returns the first of the tools of s that an override withholds, and their number. Like
 // IncompatibleTools, it omits hidden tools.
-func WithheldByOverrides(edition *catalog.Edition, s *catalog.Slice) (first *adminapi.WithheldTool, tools uint32) {
+func WithheldByOverrides(snapshot *catalog.Snapshot, s *catalog.Slice) (first *adminapi.WithheldTool, tools uint32) {
 	for _, i := range s.Items(catalog.Tool) {
-		if i.Effective.Withheld != "" && edition.Hidden(i.Alias, i.Name) == nil {
+		if i.Effective.Withheld != "" && snapshot.Hidden(i.Alias, i.Name) == nil {
 			first, tools = cmp.Or(first, &adminapi.WithheldTool{Name: i.Public, Reason: i.Effective.Withheld}), tools+1
 		}
 	}
@@ -140,7 +140,7 @@ func TokensOf(tools []*catalog.Item) (n int) {
 
 // latestCatalog returns a catalog snapshot that includes every change that any node has
 // acknowledged, so that names resolve as the caller sees them.
-func (h *Handlers) latestCatalog(ctx context.Context, c *operation.Call) (*catalog.Edition, error) {
+func (h *Handlers) latestCatalog(ctx context.Context, c *operation.Call) (*catalog.Snapshot, error) {
 	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
 	if err != nil {
 		return nil, err
@@ -154,13 +154,13 @@ func (h *Handlers) hideTools(ctx context.Context, c *operation.Call, r *adminapi
 	if err := operation.RejectOptions(r.WriteOptions, true, false, "the latest rule for a tool always wins"); err != nil {
 		return none, adminapi.Info{}, err
 	}
-	edition, err := h.latestCatalog(ctx, c)
+	snapshot, err := h.latestCatalog(ctx, c)
 	if err != nil {
 		return none, adminapi.Info{}, err
 	}
 	of := make([]string, len(r.Tools))
 	for i, text := range r.Tools {
-		if of[i], err = patternOf(ctx, c, edition, fmt.Sprintf("tools[%d]", i), text); err != nil {
+		if of[i], err = patternOf(ctx, c, snapshot, fmt.Sprintf("tools[%d]", i), text); err != nil {
 			return none, adminapi.Info{}, err
 		}
 		if !r.Show {
@@ -175,19 +175,19 @@ func (h *Handlers) hideTools(ctx context.Context, c *operation.Call, r *adminapi
 		return none, info, err
 	}
 	answer := adminapi.HiddenTools{Receipt: receipt}
-	answer.Tools, answer.Unmatched = countMatchingTools(edition, r.Tools, of, r.Show)
+	answer.Tools, answer.Unmatched = countMatchingTools(snapshot, r.Tools, of, r.Show)
 	return answer, info, nil
 }
 
 // countMatchingTools counts the tools that the patterns match. It also returns the original texts
 // of the patterns that match nothing.
-func countMatchingTools(edition *catalog.Edition, texts, of []string, show bool) (tools int, unmatched []string) {
+func countMatchingTools(snapshot *catalog.Snapshot, texts, of []string, show bool) (tools int, unmatched []string) {
 	matched := make([]bool, len(of))
 	patterns := make([]record.Pattern, len(of))
 	for i := range of {
 		patterns[i], _ = record.ParsePattern(of[i]) // already validated
 	}
-	for _, tool := range edition.All.Items(catalog.Tool) {
+	for _, tool := range snapshot.All.Items(catalog.Tool) {
 		hit := 0
 		for i := range patterns {
 			if tool.SelectedBy(patterns[i], !show) {
@@ -214,8 +214,8 @@ func guardListTools(d *objects.Delegate, r *adminapi.ToolsRequest) error {
 }
 
 // patternOf returns the pattern to store for the text in a field of the request.
-func patternOf(ctx context.Context, c *operation.Call, edition *catalog.Edition, field, text string) (string, error) {
-	of, err := lookup.ParsePattern(ctx, c, edition, text)
+func patternOf(ctx context.Context, c *operation.Call, snapshot *catalog.Snapshot, field, text string) (string, error) {
+	of, err := lookup.ParsePattern(ctx, c, snapshot, text)
 	if fault.Of(err) == fault.Invalid {
 		said := fault.As(err)
 		return "", fault.New(fault.Invalid, "%s: %s", field, said.Message).WithHint("%s", said.Hint)

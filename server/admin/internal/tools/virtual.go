@@ -37,13 +37,13 @@ func (h *Handlers) virtualKind() *objects.Kind {
 }
 
 func (h *Handlers) putVirtual(ctx context.Context, c *operation.Call, r *adminapi.PutVirtualRequest) (adminapi.Receipt, adminapi.Info, error) {
-	edition, err := h.latestCatalog(ctx, c)
+	snapshot, err := h.latestCatalog(ctx, c)
 	if err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
 	v := record.Virtual{Name: r.Name, Title: r.Title, Instructions: r.Instructions}
 	for n, i := range r.Items {
-		if i.Of, err = patternOf(ctx, c, edition, fmt.Sprintf("items[%d].of", n), i.Of); err != nil {
+		if i.Of, err = patternOf(ctx, c, snapshot, fmt.Sprintf("items[%d].of", n), i.Of); err != nil {
 			return adminapi.Receipt{}, adminapi.Info{}, err
 		}
 		v.Items = append(v.Items, record.VirtualItem(i))
@@ -52,10 +52,10 @@ func (h *Handlers) putVirtual(ctx context.Context, c *operation.Call, r *adminap
 }
 
 func (h *Handlers) describeVirtual(ctx context.Context, c *operation.Call, view *fsm.View, v *record.Virtual, shown *adminapi.Virtual) error {
-	edition, err := h.Names.Catalog.Current(ctx)
-	countItems(edition, shown)
-	if seen, ok := edition.Virtual(v.Name); ok {
-		shown.Shown, shown.Left = shownItems(seen), omittedItems(edition, v, seen.Virtual.Left)
+	snapshot, err := h.Names.Catalog.Current(ctx)
+	countItems(snapshot, shown)
+	if seen, ok := snapshot.Virtual(v.Name); ok {
+		shown.Shown, shown.Left = shownItems(seen), omittedItems(snapshot, v, seen.Virtual.Left)
 		shown.ClientWarnings = endpointWarnings(c, seen)
 	}
 	for i, left := range shown.Left {
@@ -82,7 +82,7 @@ func shownItems(seen *catalog.View) (list []adminapi.ShownItem) {
 	return list
 }
 
-func omittedItems(edition *catalog.Edition, v *record.Virtual, left []catalog.Left) (list []adminapi.LeftItem) {
+func omittedItems(snapshot *catalog.Snapshot, v *record.Virtual, left []catalog.Left) (list []adminapi.LeftItem) {
 	bytes := 0
 	for _, l := range left {
 		if l.Item >= len(v.Items) {
@@ -90,7 +90,7 @@ func omittedItems(edition *catalog.Edition, v *record.Virtual, left []catalog.Le
 		}
 		of := v.Items[l.Item].Of
 		if l.Name == "" {
-			l.Why = cmp.Or(noMatchReason(edition, of), l.Why)
+			l.Why = cmp.Or(noMatchReason(snapshot, of), l.Why)
 		}
 		if bytes += 64 + len(of) + len(l.Name) + len(l.Why); bytes > maxSeenBytes {
 			break
@@ -102,28 +102,28 @@ func omittedItems(edition *catalog.Edition, v *record.Virtual, left []catalog.Le
 
 // noMatchReason returns a more specific reason than the catalog's for why an item matches nothing
 // visible, or "".
-func noMatchReason(edition *catalog.Edition, of string) string {
+func noMatchReason(snapshot *catalog.Snapshot, of string) string {
 	p, err := record.ParsePattern(of)
 	if err != nil {
 		return ""
 	}
-	if _, ok := edition.Virtual(p.Server); ok {
+	if _, ok := snapshot.Virtual(p.Server); ok {
 		return p.Server + " is a virtual server: refer to its items by their upstream names"
 	}
 	if p.What != record.PatternTool {
 		return ""
 	}
-	for _, i := range edition.All.Items(catalog.Tool) {
+	for _, i := range snapshot.All.Items(catalog.Tool) {
 		if !i.MatchedBy(p) {
 			continue
 		}
-		if rule := edition.Hidden(i.Alias, i.Name); rule != nil {
+		if rule := snapshot.Hidden(i.Alias, i.Name); rule != nil {
 			return fmt.Sprintf("it is hidden from all clients: %s hid %s", rule.By, rule.Of)
 		}
 		if reason := i.Effective.Withheld; reason != "" {
 			return "an override withholds it: " + reason
 		}
-		if edition.Withheld(i) {
+		if snapshot.Withheld(i) {
 			return "model providers reject its schema, and upstream " + i.Alias + " has withhold_incompatible"
 		}
 		return ""
@@ -132,9 +132,9 @@ func noMatchReason(edition *catalog.Edition, of string) string {
 }
 
 func (h *Handlers) summarizeVirtuals(ctx context.Context, _ *operation.Call, _ *fsm.View, items []adminapi.Virtual) error {
-	edition, err := h.Names.Catalog.Current(ctx)
+	snapshot, err := h.Names.Catalog.Current(ctx)
 	for i := range items {
-		countItems(edition, &items[i])
+		countItems(snapshot, &items[i])
 	}
 	return err
 }
@@ -158,8 +158,8 @@ func virtualOf(v *record.Virtual) adminapi.Virtual {
 	}
 }
 
-func countItems(edition *catalog.Edition, shown *adminapi.Virtual) {
-	seen, _ := edition.Virtual(shown.Name)
+func countItems(snapshot *catalog.Snapshot, shown *adminapi.Virtual) {
+	seen, _ := snapshot.Virtual(shown.Name)
 	tools := seen.Items(catalog.Tool)
 	shown.Tools, shown.Tokens = len(tools), TokensOf(tools)
 	shown.Prompts = len(seen.Items(catalog.Prompt))
@@ -226,7 +226,7 @@ func checkVirtualDocument(d *objects.Document) error {
 	spec := d.Value.(*adminapi.VirtualSpec)
 	v := record.Virtual{Name: d.Name, Title: spec.Title, Instructions: spec.Instructions}
 	for i, item := range spec.Items {
-		of, err := lookup.EmptyEdition().Pattern(item.Of)
+		of, err := lookup.EmptySnapshot().Pattern(item.Of)
 		if err != nil {
 			return operation.WithField(fmt.Sprintf("items[%d].of", i), err)
 		}

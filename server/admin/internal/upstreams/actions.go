@@ -44,11 +44,11 @@ func (h *Handlers) refreshUpstream(ctx context.Context, c *operation.Call, r *ad
 		return none, info, err
 	}
 	defer view.Close()
-	edition, err := h.Names.Catalog.Current(ctx)
+	snapshot, err := h.Names.Catalog.Current(ctx)
 	if err != nil {
 		return none, info, err
 	}
-	listed, err := catalogOf(view, edition, r.Alias)
+	listed, err := catalogOf(view, snapshot, r.Alias)
 	listed = cmp.Or(listed, &none)
 	listed.Error = cmp.Or(failure, listed.Error)
 	return *listed, info, err

@@ -28,8 +28,8 @@ func (h *Handlers) cacheRulesOf(ctx context.Context, c *operation.Call, r *admin
 	if r.Cache == nil {
 		return old.Cache, nil
 	}
-	edition, _ := h.Names.Catalog.Current(ctx) // stale is fine: each call is checked against the latest catalog
-	listed, _ := edition.All.Slice(r.Alias)
+	snapshot, _ := h.Names.Catalog.Current(ctx) // stale is fine: each call is checked against the latest catalog
+	listed, _ := snapshot.All.Slice(r.Alias)
 	var rules []record.CacheRule
 	for _, given := range r.Cache[:min(len(r.Cache), record.MaxCacheRules+1)] {
 		rule := given.Record()

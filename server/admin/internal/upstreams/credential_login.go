@@ -253,7 +253,7 @@ func checkRetainsIDJAG(view *fsm.View, caller *operation.Call, u *record.Upstrea
 	if caller.Version == 0 || caller.Version >= fsm.IDJAGSince || caller.Agent != operation.OwnAgent || next.Kind != record.CredentialExchange || next.UsesIDJAG() {
 		return nil
 	}
-	t, err := useraccount.TargetOf(view, u.Alias, record.Catalogue)
+	t, err := useraccount.TargetOf(view, u.Alias, record.Catalog)
 	if k := fault.Of(err); k == fault.NotFound || k == fault.Unsupported {
 		return nil
 	}

@@ -82,9 +82,9 @@ func (e *upstreamEvidence) apply(u *adminapi.Upstream) (state string) {
 }
 
 // addProblems sets u.Attention and u.RecentErrors. It must follow apply.
-func (e *upstreamEvidence) addProblems(u *adminapi.Upstream, edition *catalog.Edition) {
+func (e *upstreamEvidence) addProblems(u *adminapi.Upstream, snapshot *catalog.Snapshot) {
 	evidence := problems.Evidence{Outcomes: e.outcomes[u.Alias], Members: e.members}
-	if listing, ok := edition.All.Slice(u.Alias); ok {
+	if listing, ok := snapshot.All.Slice(u.Alias); ok {
 		evidence.Listing = listing.Failure
 		evidence.NoTools = listing.Empty() && mcp.Field(listing.Capabilities, "tools") != nil
 	}

@@ -33,12 +33,12 @@ func (h *Handlers) addOverrides(ctx context.Context, c *operation.Call, u *recor
 	if err != nil || len(u.Overrides) == 0 || old.Compare(u).Has(record.ClassAddress) { // the listing describes the old address
 		return err
 	}
-	edition, _ := h.Names.Catalog.Current(ctx) // stale is fine: a tool that does not fit is withheld
-	return checkNewOverrides(listedTools(edition, u.Alias), &old, u)
+	snapshot, _ := h.Names.Catalog.Current(ctx) // stale is fine: a tool that does not fit is withheld
+	return checkNewOverrides(listedTools(snapshot, u.Alias), &old, u)
 }
 
-func listedTools(edition *catalog.Edition, alias string) []*catalog.Item {
-	if s, ok := edition.All.Slice(alias); ok {
+func listedTools(snapshot *catalog.Snapshot, alias string) []*catalog.Item {
+	if s, ok := snapshot.All.Slice(alias); ok {
 		return s.Items(catalog.Tool)
 	}
 	return nil
@@ -121,16 +121,16 @@ func (h *Handlers) planOverride(ctx context.Context, c *operation.Call, r *admin
 		return next, plan, info, err
 	}
 	defer view.Close()
-	edition, err := h.Names.Catalog.Current(ctx)
+	snapshot, err := h.Names.Catalog.Current(ctx)
 	if err != nil {
 		return next, plan, info, err
 	}
-	alias, rule, invalid := ruleOf(edition, r)
+	alias, rule, invalid := ruleOf(snapshot, r)
 	old, err := overridable(view, alias)
 	if err = cmp.Or(invalid, err); err != nil {
 		return next, plan, info, err
 	}
-	tools := listedTools(edition, alias)
+	tools := listedTools(snapshot, alias)
 	if next = old; r.Remove {
 		next.Overrides, err = withoutOverride(&old, rule)
 	} else if next.Overrides, err = withOverride(&old, rule, tools); err == nil {
@@ -140,7 +140,7 @@ func (h *Handlers) planOverride(ctx context.Context, c *operation.Call, r *admin
 	plan = adminapi.OverriddenTools{Server: alias, Tools: len(selectedBy(&rule, tools)), Overrides: append([]record.ToolOverride{}, next.Overrides...)}
 	plan.Removed = slices.DeleteFunc(slices.Clone(old.Overrides), func(o record.ToolOverride) bool { return slices.ContainsFunc(next.Overrides, o.Equal) })
 	for _, i := range tools {
-		if reason := catalog.EffectiveTool(next.Overrides, i.Name, i.Raw).Withheld; reason != "" && i.Effective.Withheld == "" && edition.Hidden(alias, i.Name) == nil {
+		if reason := catalog.EffectiveTool(next.Overrides, i.Name, i.Raw).Withheld; reason != "" && i.Effective.Withheld == "" && snapshot.Hidden(alias, i.Name) == nil {
 			plan.Withheld = append(plan.Withheld, adminapi.WithheldTool{Name: i.Public, Reason: reason})
 		}
 	}
@@ -148,13 +148,13 @@ func (h *Handlers) planOverride(ctx context.Context, c *operation.Call, r *admin
 }
 
 // ruleOf returns the upstream that r names, and r as a rule with one pattern in that upstream's names.
-func ruleOf(edition *catalog.Edition, r *adminapi.OverrideToolsSpec) (alias string, rule record.ToolOverride, err error) {
+func ruleOf(snapshot *catalog.Snapshot, r *adminapi.OverrideToolsSpec) (alias string, rule record.ToolOverride, err error) {
 	if changes := len(r.Set) > 0 || r.Hint != ""; r.Remove == changes || r.Remove && len(r.Except) > 0 {
 		return "", rule, fault.New(fault.Invalid, "invalid override: must either have a fixed argument or a hint, or only remove an override")
 	}
 	var names []string
 	for i, text := range append([]string{r.Tools}, r.Except...) {
-		p, err := edition.Pattern(text)
+		p, err := snapshot.Pattern(text)
 		switch {
 		case i == 0 && err != nil:
 			return "", rule, err
@@ -166,7 +166,7 @@ func ruleOf(edition *catalog.Edition, r *adminapi.OverrideToolsSpec) (alias stri
 			return "", rule, fault.New(fault.Invalid, "invalid exception %.80q: must select tools of %s", text, alias).WithHint("write --except %s__NAME (in the API: except)", alias)
 		}
 		if i > 0 || p.One() { // a restricting pattern also matches the listed names
-			p = edition.ByOwnNames(p)
+			p = snapshot.ByOwnNames(p)
 		}
 		names = append(names, strings.TrimPrefix(p.Restricting().String(), "tool/"+alias+"/"))
 	}

@@ -193,12 +193,12 @@ func (h *Handlers) describeUpstream(ctx context.Context, c *operation.Call, view
 	if c.IsAdmin() { // an upgrade reuses the inputs
 		shown.Origin = u.Origin
 	}
-	edition, _ := h.Names.Catalog.Current(ctx) // a stale catalog is sufficient, and upstream problems must stay visible
-	if shown.Catalogue, err = catalogOf(view, edition, u.Alias); err != nil {
+	snapshot, _ := h.Names.Catalog.Current(ctx) // a stale catalog is sufficient, and upstream problems must stay visible
+	if shown.Catalogue, err = catalogOf(view, snapshot, u.Alias); err != nil {
 		return err
 	}
-	if shown.LastSeen = h.Tools.LastSeenOf(c, edition, shown); shown.Catalogue != nil {
-		shown.Catalogue.ClientWarnings = tools.ClientWarnings(c, edition, u.Alias)
+	if shown.LastSeen = h.Tools.LastSeenOf(c, snapshot, shown); shown.Catalogue != nil {
+		shown.Catalogue.ClientWarnings = tools.ClientWarnings(c, snapshot, u.Alias)
 	}
 	if shown.Operations, err = storedOperations(view, u); err != nil {
 		return err
@@ -224,12 +224,12 @@ func (h *Handlers) describeUpstream(ctx context.Context, c *operation.Call, view
 	evidence := h.collectEvidence(ctx, view)
 	shown.Health, err = h.health(ctx, view, u)
 	shown.State = evidence.apply(shown)
-	evidence.addProblems(shown, edition)
+	evidence.addProblems(shown, snapshot)
 	return err
 }
 
 // catalogOf summarizes the listing of an upstream. It returns nil if no listing is recorded.
-func catalogOf(view *fsm.View, edition *catalog.Edition, alias string) (*adminapi.Catalogue, error) {
+func catalogOf(view *fsm.View, snapshot *catalog.Snapshot, alias string) (*adminapi.Catalogue, error) {
 	s, err := view.Slice(0, record.SliceID{Alias: alias})
 	if fault.Of(err) == fault.NotFound || lookup.RunsInClients(view, alias) {
 		return nil, nil
@@ -249,17 +249,17 @@ func catalogOf(view *fsm.View, edition *catalog.Edition, alias string) (*adminap
 		Truncated: s.Truncated,
 		Upstream:  s.Upstream,
 	}
-	if seen, ok := edition.Shown.Slice(alias); ok {
+	if seen, ok := snapshot.Shown.Slice(alias); ok {
 		listed := seen.Items(catalog.Tool)
-		c.Tools, c.HiddenTools = uint32(len(listed)), uint32(len(edition.HiddenOf(alias)))
+		c.Tools, c.HiddenTools = uint32(len(listed)), uint32(len(snapshot.HiddenOf(alias)))
 		c.Resources, c.Templates, c.Prompts = uint32(len(seen.Items(catalog.Resource))), uint32(len(seen.Items(catalog.Template))), uint32(len(seen.Items(catalog.Prompt)))
 		c.Tokens = tools.TokensOf(listed)
 	}
-	if all, ok := edition.All.Slice(alias); ok {
+	if all, ok := snapshot.All.Slice(alias); ok {
 		asked, held := all.Asked()
 		c.Unapproved, c.Held = uint32(asked), uint32(held)
-		c.Incompatible, c.IncompatibleTools = tools.IncompatibleTools(edition, all)
-		c.FirstWithheld, c.OverrideWithholds = tools.WithheldByOverrides(edition, all)
+		c.Incompatible, c.IncompatibleTools = tools.IncompatibleTools(snapshot, all)
+		c.FirstWithheld, c.OverrideWithholds = tools.WithheldByOverrides(snapshot, all)
 	}
 	if s.Listed != 0 {
 		c.Listed = adminapi.TimeOf(s.Listed.Time())
@@ -288,14 +288,14 @@ func (h *Handlers) UpstreamPage(ctx context.Context, c *operation.Call, r *admin
 
 // summarizeUpstreams adds their status to items. call is nil if no client has asked for them.
 func (h *Handlers) summarizeUpstreams(ctx context.Context, call *operation.Call, view *fsm.View, items []adminapi.Upstream, states bool, unknown func([]adminapi.Problem)) error {
-	edition, _ := h.Names.Catalog.Current(ctx) // a stale catalog is sufficient, as in describeUpstream
+	snapshot, _ := h.Names.Catalog.Current(ctx) // a stale catalog is sufficient, as in describeUpstream
 	evidence := h.collectEvidence(ctx, view)
 	for i := range items {
 		items[i].Pin, items[i].Cache = "", nil // omitted to keep the list small
 		if call != nil {
 			markForOlderClient(call, &items[i].UpstreamSpec)
 		}
-		c, err := catalogOf(view, edition, items[i].Alias)
+		c, err := catalogOf(view, snapshot, items[i].Alias)
 		if err != nil {
 			return err
 		}
@@ -305,7 +305,7 @@ func (h *Handlers) summarizeUpstreams(ctx context.Context, call *operation.Call,
 		if err := h.undecided.add(view, &items[i]); err != nil {
 			return err
 		}
-		if items[i].LastSeen = h.Tools.LastSeenOf(call, edition, &items[i]); c != nil {
+		if items[i].LastSeen = h.Tools.LastSeenOf(call, snapshot, &items[i]); c != nil {
 			c.Quarantined, c.Incompatible, c.Upstream, c.Tokens, c.HiddenTools = nil, nil, 0, 0, 0 // omitted to keep the list small
 			if !states {
 				c.Unapproved, c.Held = 0, 0
@@ -321,7 +321,7 @@ func (h *Handlers) summarizeUpstreams(ctx context.Context, call *operation.Call,
 		if state := evidence.apply(&items[i]); states {
 			items[i].State = state
 		}
-		evidence.addProblems(&items[i], edition)
+		evidence.addProblems(&items[i], snapshot)
 	}
 	if unknown != nil && len(items) > 0 {
 		unknown(evidence.unknown)
