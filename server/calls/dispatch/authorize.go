@@ -228,16 +228,6 @@ func (d *Dispatcher) Missed(q *exchange.Request, via string, i *catalog.Item) er
 	return d.authorize(q, act, func() error { return nil })
 }
 
-// Reads reports whether a client is allowed to receive notifications for a resource, given by its
-// upstream URI. via is the virtual server, or "" for none.
-//
-// Deprecated: Use [Subscription.Add], which also audits a denial.
-func (d *Dispatcher) Reads(q *exchange.Request, via, server, uri string) bool {
-	act := use(record.PatternResource, server, uri, catalog.Hints{})
-	act.Via, act.Remote = via, q.Remote
-	return !d.hides(act.On.What, server, uri, nil) && d.access.Judge(&q.Caller, act) == nil
-}
-
 // NoServer returns the error for an alias that names neither an upstream nor a virtual server.
 func NoServer(alias string) *fault.Error {
 	return fault.New(fault.NotFound, "server %q not found", alias).

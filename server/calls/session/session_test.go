@@ -58,7 +58,7 @@ func TestLife(t *testing.T) {
 			}
 		}
 		for _, backend := range record.Backends() {
-			tellStories(t, backend, "", getStories, evictionStories, backendStories, deprecatedStories)
+			tellStories(t, backend, "", getStories, evictionStories, backendStories)
 			// In these a, b and c come and go. What follows from the loss of a session's home, keepsPromises tells.
 			tellStories(t, backend, "home", streamStories, listenStories, questionStories, lossStories, replayStories)
 		}

@@ -142,8 +142,6 @@ type Config struct {
 	// Trial is called before a change to a key ring that is sealed for a hardware token or a KMS. It is nil
 	// if there are no other nodes.
 	Trial Trial
-	// Deprecated: Use Members.
-	Openers Openers
 	// Alarms, if not nil, receives the alarms about identity providers.
 	Alarms Alarms
 
@@ -230,7 +228,7 @@ func New(c Config) (*Auth, error) {
 		a.keys.awaitsRestore = c.AwaitsRestore
 	}
 	a.rotation = NewRotation(RotationConfig{
-		Replica: c.Replica, Keys: a.keys, Actor: c.Actor, Period: c.Rotation, Members: c.Members, Trial: c.Trial, Openers: c.Openers, Logger: c.Logger,
+		Replica: c.Replica, Keys: a.keys, Actor: c.Actor, Period: c.Rotation, Members: c.Members, Trial: c.Trial, Logger: c.Logger,
 	})
 	for _, s := range c.Static {
 		a.static = append(a.static, staticSum{sha256.Sum256([]byte(s.Secret)), exchange.Caller{

@@ -332,8 +332,8 @@ func TestNewKeyFileIsUsedOnlyWhenEveryMemberHasIt(t *testing.T) {
 	both, member := seal.NewRing(append(f.root.Keys(), newerKey(t))...), f.root
 	leader := NewRotation(RotationConfig{
 		Replica: f.replica, Keys: NewKeyRing(both, f.replica, nil), Actor: self,
-		Openers: func(context.Context) (map[string][]seal.KeyID, error) {
-			return map[string][]seal.KeyID{"n1": both.Openers(), "n2": member.Openers()}, nil
+		Members: func(context.Context) []Member {
+			return []Member{{Node: "n1", Opens: both.Openers()}, {Node: "n2", Opens: member.Openers()}}
 		},
 	})
 	reconcile := func() (memberErr error) {

@@ -40,11 +40,11 @@ func TestTheRingLeavesNoMemberWithoutARootKey(t *testing.T) {
 		"the release before keeps its key":    {both, onlyOld, 1, sealedFor(onlyOld), onlyOld, ""},
 		"a new cluster waits for its version": {both, both, 1, nil, seal.Ring{}, "cluster version 2"},
 	} {
-		r := NewRotation(RotationConfig{Keys: NewKeyRing(c.leader, nil, nil), Openers: func(context.Context) (map[string][]seal.KeyID, error) {
+		r := NewRotation(RotationConfig{Keys: NewKeyRing(c.leader, nil, nil), Members: func(context.Context) []Member {
 			if c.member.Empty() {
-				return nil, errors.New("n2 is away")
+				return []Member{{Node: "n2", Err: errors.New("n2 is away")}}
 			}
-			return map[string][]seal.KeyID{"n1": c.leader.Openers(), "n2": c.member.Openers()}, nil
+			return []Member{{Node: "n1", Opens: c.leader.Openers()}, {Node: "n2", Opens: c.member.Openers()}}
 		}})
 		got, err := r.rootsFor(t.Context(), c.version, c.former)
 		if c.refusal != "" && (err == nil || !strings.Contains(err.Error(), c.refusal)) || c.refusal == "" && (err != nil || !seal.SameKeys(got.Wanted(), c.want.Wanted())) {

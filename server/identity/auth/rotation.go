@@ -34,9 +34,6 @@ type RotationConfig struct {
 	Members Members          // if nil, other members' root keys are not checked
 	Trial   Trial            // if nil, other members do not try to open a new ring
 	Logger  *slog.Logger     // nil discards logs
-
-	// Deprecated: Use Members.
-	Openers Openers
 }
 
 // A Rotation creates the cluster's keys and rotates them on schedule.
@@ -55,7 +52,7 @@ func NewRotation(c RotationConfig) *Rotation {
 		c.Period = DefaultRotation
 	}
 	if c.Members == nil {
-		c.Members = c.Openers.members
+		c.Members = func(context.Context) []Member { return nil }
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

@@ -91,20 +91,6 @@ func replaced(n adminapi.NodeKeys) []seal.KeyID {
 	return parseIDs(n.Replaced)
 }
 
-// Openers implements auth.Openers.
-//
-// Deprecated: Use [Manager.Members].
-func (k *Manager) Openers(ctx context.Context) (map[string][]seal.KeyID, error) {
-	opens := make(map[string][]seal.KeyID)
-	for _, m := range k.Members(ctx) {
-		if m.Err != nil {
-			return nil, m.Err
-		}
-		opens[m.Node] = m.Opens
-	}
-	return opens, nil
-}
-
 // usable returns the IDs of a node's root keys, except those that failed their last probe or have
 // not been probed yet.
 func usable(n adminapi.NodeKeys) []seal.KeyID {

@@ -1,8 +1,0 @@
-package archive
-
-import "github.com/mcpraft/mcpraft/raftnode"
-
-// Replica reads and changes the replicated state.
-//
-// Deprecated: Use [raftnode.Replica].
-type Replica = raftnode.Replica
