@@ -7,7 +7,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/storage/atrest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 	"github.com/mcpraft/mcpraft/server/operations/archive"
 	"github.com/mcpraft/mcpraft/server/operations/certificates"
 	"github.com/mcpraft/mcpraft/server/operations/keymanager"
@@ -93,9 +93,9 @@ func (s *Server) buildKeyManager() {
 	s.node.LeaderTask("key ring", s.auth.Rotation().Run)
 }
 
-func (s *Server) rootKeys(ctx context.Context) []auth.Member { return s.keyManager.Members(ctx) }
+func (s *Server) rootKeys(ctx context.Context) []keyring.Member { return s.keyManager.Members(ctx) }
 
-func (s *Server) tryKeyRing(ctx context.Context, head []byte, uncached bool) []auth.TrialResult {
+func (s *Server) tryKeyRing(ctx context.Context, head []byte, uncached bool) []keyring.TrialResult {
 	return s.keyManager.Trial(ctx, head, uncached)
 }
 

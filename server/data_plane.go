@@ -30,6 +30,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/identity/auth"
 	"github.com/mcpraft/mcpraft/server/identity/authserver"
 	"github.com/mcpraft/mcpraft/server/identity/challenges"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 	"github.com/mcpraft/mcpraft/server/identity/provisioning"
 	"github.com/mcpraft/mcpraft/server/identity/scim"
 	"github.com/mcpraft/mcpraft/server/identity/users"
@@ -125,9 +126,9 @@ type dataPlaneOwner interface {
 	// sheds reports whether clients should move to other nodes.
 	sheds() bool
 	// rootKeys returns each node's root keys.
-	rootKeys(context.Context) []auth.Member
-	// tryKeyRing implements auth.Trial.
-	tryKeyRing(ctx context.Context, head []byte, uncached bool) []auth.TrialResult
+	rootKeys(context.Context) []keyring.Member
+	// tryKeyRing implements keyring.Trial.
+	tryKeyRing(ctx context.Context, head []byte, uncached bool) []keyring.TrialResult
 	// exported returns the last event of an audit chain that all required sinks have.
 	exported(chain string) uint64
 	// portalNode returns the rest of the node for the portal, or nil if there is no portal.

@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/calls/frontend"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 )
 
 // A Simulation is the MCP data plane of a Server on a simulated cluster node. It exists for this
@@ -81,9 +82,9 @@ func (*Simulation) sheds() bool { return false }
 
 func (*Simulation) portalNode() portal.Node { return nil }
 
-func (*Simulation) rootKeys(context.Context) []auth.Member { return nil }
+func (*Simulation) rootKeys(context.Context) []keyring.Member { return nil }
 
-func (*Simulation) tryKeyRing(context.Context, []byte, bool) []auth.TrialResult { return nil }
+func (*Simulation) tryKeyRing(context.Context, []byte, bool) []keyring.TrialResult { return nil }
 
 func (*Simulation) exported(string) uint64 { return math.MaxUint64 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 	"github.com/mcpraft/mcpraft/server/observability/audit"
 	"github.com/mcpraft/mcpraft/server/observability/logbuffer"
 	"github.com/mcpraft/mcpraft/server/observability/problems"
@@ -110,9 +111,9 @@ type Config struct {
 	Keys Keys
 	// Directory is nil if this node has no state directory.
 	Directory Directory
-	// HashToken returns the stored form of an API token's secret, as [auth.KeyRing.HashToken] does.
-	HashToken func(name, secret string) (auth.Secret, error)
-	// RevokeKeys replaces the cluster's keys, as [auth.Rotation.Revoke] does. If it is nil, the request is
+	// HashToken returns the stored form of an API token's secret, as [keyring.KeyRing.HashToken] does.
+	HashToken func(name, secret string) (keyring.Secret, error)
+	// RevokeKeys replaces the cluster's keys, as [keyring.Rotation.Revoke] does. If it is nil, the request is
 	// unsupported.
 	RevokeKeys func(ctx context.Context, actor record.Principal) (raftnode.Receipt, error)
 
@@ -194,7 +195,7 @@ type (
 	Archive interface{ backups.Archive }
 	// KeyManager is the key manager.
 	KeyManager interface{ backups.KeyManager }
-	// Keys provides the keyed functions of the cluster's key ring, as auth.KeyRing does.
+	// Keys provides the keyed functions of the cluster's key ring, as keyring.KeyRing does.
 	Keys interface{ objects.Keys }
 	// A Directory provides this node's copy of the state directory.
 	Directory interface{ apply.Directory }

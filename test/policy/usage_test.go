@@ -13,7 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/demo"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
@@ -46,7 +46,7 @@ func withCompany(t *testing.T, test func(*testing.T, *company)) {
 		c := &company{cluster: &cluster{t: t, ctx: t.Context(), nodes: []int{0, 1, 2}}}
 		c.start()
 		clustertest.Serve(t, strings.TrimPrefix(origin, "http://"), upstream)
-		secret, err := auth.NewDeclaredToken("ci")
+		secret, err := keyring.NewDeclaredToken("ci")
 		c.check(err)
 		c.admin, c.tokens = c.adminAs(c.Token), map[string]string{"ci": secret.Text}
 		c.expand = strings.NewReplacer("ORIGIN", origin, "TOMORROW", time.Now().Add(24*time.Hour).Format(time.RFC3339), "HASH", fmt.Sprintf("%x", secret.Hash))

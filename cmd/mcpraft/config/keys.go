@@ -22,6 +22,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 )
 
 // AtRest configures encryption of the data directory.
@@ -89,7 +90,7 @@ func defaultAtRest() AtRest {
 	return AtRest{Algorithm: seal.AESGCM.String(), KeyLength: 256, IVLength: 96}
 }
 
-func defaultKeys() Keys { return Keys{Rotation: int(auth.DefaultRotation.Hours()) / 24} }
+func defaultKeys() Keys { return Keys{Rotation: int(keyring.DefaultRotation.Hours()) / 24} }
 
 // kinds returns the names of the fields of r that are set.
 func (r RootKey) kinds() (given []string) {

@@ -37,7 +37,7 @@ type Options struct {
 	Redis   RedisOptions
 }
 
-// Keys provides the cluster's keys. *auth.KeyRing implements it.
+// Keys provides the cluster's keys. *keyring.KeyRing implements it.
 type Keys interface {
 	Seal(purpose string, aad, plaintext []byte) ([]byte, error)
 	Open(purpose string, aad, sealed []byte) ([]byte, error)

@@ -57,7 +57,7 @@ type Node interface {
 	LeaderTask(name string, run func(context.Context, raftnode.Term) error)
 }
 
-// Keys seals values. *auth.KeyRing implements it.
+// Keys seals values. *keyring.KeyRing implements it.
 type Keys interface {
 	Seal(purpose string, aad, plaintext []byte) ([]byte, error)
 	Open(purpose string, aad, sealed []byte) ([]byte, error)

@@ -24,6 +24,7 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 )
 
 // Authentication methods, as recorded in exchange.Caller.Method.
@@ -138,10 +139,10 @@ type Config struct {
 
 	// Members is called before a revocation, and before a root key loses access to the key ring. It is nil
 	// if there are no other nodes.
-	Members Members
+	Members keyring.Members
 	// Trial is called before a change to a key ring that is sealed for a hardware token or a KMS. It is nil
 	// if there are no other nodes.
-	Trial Trial
+	Trial keyring.Trial
 	// Alarms, if not nil, receives the alarms about identity providers.
 	Alarms Alarms
 
@@ -160,8 +161,8 @@ type Auth struct {
 	static    []staticSum
 	verifiers []*verifier // in configuration order
 	stores    []*keyStore
-	keys      *KeyRing
-	rotation  *Rotation
+	keys      *keyring.KeyRing
+	rotation  *keyring.Rotation
 	cache     cache
 	newest    *raftnode.PacedReader // looks up API tokens that this replica does not have yet
 
@@ -199,6 +200,9 @@ func New(c Config) (*Auth, error) {
 	if c.Fresh == nil {
 		c.Fresh = func() error { return nil }
 	}
+	if c.AwaitsRestore == nil {
+		c.AwaitsRestore = func() error { return nil }
+	}
 	if c.Challenged == nil {
 		c.Challenged = func(Challenged) {}
 	}
@@ -218,16 +222,12 @@ func New(c Config) (*Auth, error) {
 		c:       c,
 		log:     c.Logger,
 		binder:  c.Issuers,
-		keys:    NewKeyRing(c.Root, c.Replica, c.Logger),
 		newest:  raftnode.NewPacedReader(c.Replica),
 		metrics: newMetrics(c.Registerer),
 	}
 	a.stepUps.last.Limit = maxStepUpBytes
-	a.keys.reread = c.Reread
-	if c.AwaitsRestore != nil {
-		a.keys.awaitsRestore = c.AwaitsRestore
-	}
-	a.rotation = NewRotation(RotationConfig{
+	a.keys = keyring.New(c.Root, c.Replica, keyring.Options{Reread: c.Reread, AwaitsRestore: c.AwaitsRestore, OnLoad: a.invalidateCache, Logger: c.Logger})
+	a.rotation = keyring.NewRotation(keyring.RotationConfig{
 		Replica: c.Replica, Keys: a.keys, Actor: c.Actor, Period: c.Rotation, Members: c.Members, Trial: c.Trial, Logger: c.Logger,
 	})
 	for _, s := range c.Static {
@@ -262,7 +262,6 @@ func New(c Config) (*Auth, error) {
 	if a.servers = newServers(c.Issuers, c.HTTP); c.SignIn.Enabled() { // clients use only the first server
 		a.servers = &servers{list: []string{c.PublicURL}}
 	}
-	a.keys.loads = a.invalidateCache
 	if c.Peers != nil {
 		c.Peers.Handle(opIssuerKeys.ServedBy(a.exchangeKeys))
 	}
@@ -270,10 +269,10 @@ func New(c Config) (*Auth, error) {
 }
 
 // Keys returns the cluster's key ring.
-func (a *Auth) Keys() *KeyRing { return a.keys }
+func (a *Auth) Keys() *keyring.KeyRing { return a.keys }
 
 // Rotation returns the leader task that maintains the key ring.
-func (a *Auth) Rotation() *Rotation { return a.rotation }
+func (a *Auth) Rotation() *keyring.Rotation { return a.rotation }
 
 // Watch registers f to be called whenever a token, a cluster key or an issuer key changes.
 // Authenticate already reflects the change when f runs. f must not block. Watch can be called at
@@ -329,7 +328,7 @@ func (a *Auth) Changed(changes []fsm.Change) {
 			a.Recheck()
 		case fsm.ChangedKeyRing, fsm.ChangedAll:
 			a.invalidateCache()
-			a.keys.changed()
+			a.keys.Changed()
 			a.rotation.Wake()
 		}
 	}
@@ -481,11 +480,11 @@ func (a *Auth) check(ctx context.Context, credentials string, sum tokenSum) (met
 	if caller, ok := a.checkStatic(sum); ok {
 		return caller.Method, grant{caller: caller, static: true}, nil
 	}
-	if err := a.keys.awaitsRestore(); err != nil { // only static tokens work then
+	if err := a.c.AwaitsRestore(); err != nil { // only static tokens work then
 		return "none", grant{}, err
 	}
 	switch {
-	case strings.HasPrefix(credentials, tokenPrefix):
+	case strings.HasPrefix(credentials, keyring.TokenPrefix):
 		g, err = a.checkToken(ctx, credentials)
 		if err != nil {
 			err = rejected(err, reasonAPIToken, err.Error(), "")
@@ -527,9 +526,9 @@ func (a *Auth) checkStatic(sum tokenSum) (caller exchange.Caller, ok bool) {
 var errUnknownToken = fault.New(fault.Unauthenticated, "unknown API token: it was revoked or belongs to another cluster")
 
 func (a *Auth) checkToken(ctx context.Context, text string) (grant, error) {
-	name, secret, ok := parseToken(text)
+	name, secret, ok := keyring.ParseToken(text)
 	if !ok {
-		return grant{}, fault.New(fault.Unauthenticated, "incomplete API token: must have the form mcpraft_NAME_SECRET with a secret of %d characters", secretBytes)
+		return grant{}, fault.New(fault.Unauthenticated, "incomplete API token: must have the form mcpraft_NAME_SECRET with a secret of %d characters", keyring.SecretBytes)
 	}
 	view, _, err := a.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
@@ -557,7 +556,7 @@ func (a *Auth) verifyAPIToken(view *fsm.View, name, secret string) (grant, error
 	if err != nil {
 		return grant{}, err
 	}
-	same, err := a.keys.verifyToken(&t, secret)
+	same, err := a.keys.VerifyToken(&t, secret)
 	if err != nil {
 		return grant{}, err
 	}
@@ -580,7 +579,7 @@ func (a *Auth) checkJWT(ctx context.Context, token string) (grant, error) {
 		// The cause can quote the token, so only the message is logged.
 		return grant{}, rejected(err, reasonFormat, fault.As(err).Message, "")
 	}
-	if i := slices.IndexFunc(a.verifiers, func(v *verifier) bool { return v.c.Issuer == issuer }); i >= 0 && !a.keys.signedAssertion(token) {
+	if i := slices.IndexFunc(a.verifiers, func(v *verifier) bool { return v.c.Issuer == issuer }); i >= 0 && !a.keys.SignedAssertion(token) {
 		return a.verifiers[i].verify(ctx, token)
 	}
 	return grant{}, a.unknownIssuer(issuer)
@@ -647,7 +646,7 @@ func (a *Auth) IssuerURL(name string) (url string, ok bool) {
 }
 
 // NewToken generates the secret for the named API token; see KeyRing.NewToken.
-func (a *Auth) NewToken(name string) (Secret, error) { return a.keys.NewToken(name) }
+func (a *Auth) NewToken(name string) (keyring.Secret, error) { return a.keys.NewToken(name) }
 
 // RotateKeys starts a key ring rotation; see Rotation.Now.
 func (a *Auth) RotateKeys(ctx context.Context, actor record.Principal) (raftnode.Receipt, error) {

@@ -3,6 +3,7 @@ package auth
 import (
 	"context"
 	"errors"
+	"flag"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 	"github.com/mcpraft/mcpraft/test/model/solo"
 )
 
@@ -22,6 +24,8 @@ var (
 	admin = record.Principal{Issuer: TokenIssuer, Subject: "admin"}
 	self  = record.Principal{Issuer: "node", Subject: solo.Node}
 )
+
+var rewrite = flag.Bool("rewrite", false, "write golden files instead of comparing with them")
 
 const bootstrap = "a-bootstrap-token-of-forty-characters-xx"
 
@@ -45,9 +49,11 @@ func newFixture(t testing.TB, issuers ...Issuer) *fixture {
 	t.Helper()
 	f := &fixture{replica: solo.New(t), root: rootRing(t)}
 	f.Auth = f.open(t, issuers...)
-	if _, err := f.rotation.reconcile(t.Context(), 1, clock{record.LogTimeAt(time.Now()), time.Now()}); err != nil {
+	ring, err := keyring.NewRing(f.root, record.LogTimeAt(time.Now()))
+	if err != nil {
 		t.Fatal(err)
 	}
+	f.replica.Must(t, self, &fsm.PutKeyRing{Ring: ring})
 	f.read(t)
 	return f
 }
@@ -73,7 +79,7 @@ func (f *fixture) open(t testing.TB, issuers ...Issuer) *Auth {
 // read has the key ring follow the state.
 func (f *fixture) read(t testing.TB) {
 	t.Helper()
-	if err := f.keys.load(t.Context()); err != nil {
+	if err := f.keys.Load(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -175,7 +181,7 @@ func TestWhoWatchesIsToldOfOtherKeys(t *testing.T) {
 	told := 0
 	other.Watch(func() { told++ })
 	for range 2 {
-		if err := other.keys.load(t.Context()); err != nil {
+		if err := other.keys.Load(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -258,7 +264,7 @@ func TestANodeWithoutKeysSignsNobodyOut(t *testing.T) {
 	wantKind(t, err, fault.Unavailable)
 	f.root = rootRing(t) // that does not open the cluster's keys
 	lockedOut := f.open(t)
-	lockedOut.keys.problem.Store(new(lockedOut.keys.load(t.Context())))
+	wantKind(t, lockedOut.keys.Load(t.Context()), fault.Forbidden)
 	_, err = lockedOut.AuthenticateAdmin(t.Context(), login)
 	wantKind(t, err, fault.Unavailable)
 	_, err = f.AuthenticateAdmin(t.Context(), loginPrefix+strings.Repeat("x", 200)) // of no version of a seal

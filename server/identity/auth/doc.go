@@ -1,5 +1,5 @@
-// Package auth authenticates callers and manages the keys that the cluster uses to sign and seal
-// data. Create an [Auth] with [New], call [Auth.Run], and pass state changes to [Auth.Changed].
+// Package auth authenticates callers. Create an [Auth] with [New], call [Auth.Run], and pass state
+// changes to [Auth.Changed].
 //
 // # Authentication
 //
@@ -24,14 +24,6 @@
 // an authorization server (RFC 9728). If no issuer is configured, they advertise nothing, because
 // clients would otherwise try to register. [Auth.StepUp] challenges a client to request more scopes
 // and prevents challenge loops.
-//
-// # Key ring
-//
-// [KeyRing] computes and verifies MACs, which protect IDs that clients send back, and seals small
-// secrets for the replicated state. Its keys are stored in one record, sealed under root keys that
-// are never replicated (docs/format/key-ring.md). [Rotation] is the leader task that creates the
-// first keys and rotates them on schedule. A new key is distributed to the nodes before it is used,
-// and the old key still verifies during a grace period.
 //
 // # Issuer keys
 //

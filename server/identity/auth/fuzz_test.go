@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 )
 
 // Whatever a stranger sends is refused in words, never accepted and never a
@@ -19,11 +20,11 @@ func FuzzAuthenticate(f *testing.F) {
 			f.Add(token)
 		}
 	}
-	for _, token := range []string{"", "mcpraft_", "mcpraft__", "mcpraft_a_" + strings.Repeat("A", secretBytes), good().sign(f), goodSmall().sign(f), bootstrap} {
+	for _, token := range []string{"", "mcpraft_", "mcpraft__", "mcpraft_a_" + strings.Repeat("A", keyring.SecretBytes), good().sign(f), goodSmall().sign(f), bootstrap} {
 		f.Add(token)
 	}
 	f.Fuzz(func(t *testing.T, token string) {
-		if name, secret, ok := parseToken(token); ok && tokenPrefix+name+"_"+secret != token {
+		if name, secret, ok := keyring.ParseToken(token); ok && keyring.TokenPrefix+name+"_"+secret != token {
 			t.Errorf("%q is taken apart into %q and %q", token, name, secret)
 		}
 		caller, err := fixture.Authenticate(t.Context(), "", token, "/mcp")
@@ -34,25 +35,6 @@ func FuzzAuthenticate(f *testing.F) {
 			t.Errorf("%q is accepted as nobody", token)
 		case err != nil && fault.Of(err) != fault.Unauthenticated:
 			t.Errorf("%q: %v", token, err)
-		}
-	})
-}
-
-func FuzzRing(f *testing.F) {
-	data, err := encodeRing(goldenRing())
-	if err != nil {
-		f.Fatal(err)
-	}
-	f.Add(data)
-	f.Add([]byte{ringVersion})
-	f.Fuzz(func(t *testing.T, data []byte) {
-		r, err := decodeRing(data)
-		if err != nil {
-			return
-		}
-		again, err := encodeRing(r)
-		if err != nil || string(again) != string(data) {
-			t.Errorf("%x reads as %+v, which is written as %x (%v)", data, r, again, err)
 		}
 	})
 }

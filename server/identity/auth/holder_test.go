@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 )
 
 func TestOnlyAProofNamesTheHolderOfARejectedToken(t *testing.T) {
@@ -19,7 +20,7 @@ func TestOnlyAProofNamesTheHolderOfARejectedToken(t *testing.T) {
 	brief := record.Token{Name: "ci", Principal: record.Principal{Issuer: TokenIssuer, Subject: "ci"}, Expires: record.LogTimeAt(time.Now().Add(2 * time.Second))}
 	tokens["expired API token"] = f.token(t, brief)
 	<-time.After(time.Until(brief.Expires.Time()))
-	tokens["wrong secret"] = tokenPrefix + "ci_" + strings.Repeat("A", secretBytes)
+	tokens["wrong secret"] = keyring.TokenPrefix + "ci_" + strings.Repeat("A", keyring.SecretBytes)
 	for name, want := range map[string][2]string{
 		"exp past":          {"alice", callcause.TokenExpired},
 		"aud foreign":       {"alice", callcause.Denied},

@@ -140,7 +140,7 @@ func errorBody(err error) []byte {
 func (a *Auth) document(r *http.Request) ([]byte, error) {
 	path := r.URL.Path
 	if a.unprefixed(path) == assertionKeysPath {
-		return a.keys.assertionKeySet()
+		return a.keys.AssertionKeySet()
 	}
 	if len(a.servers.list) == 0 {
 		return nil, fault.New(fault.NotFound, "%s not found: this gateway does not use an OAuth server", path).

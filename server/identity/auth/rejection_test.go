@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 )
 
 func TestRejectionShowsBothValuesOnlyToTheOperator(t *testing.T) {
@@ -58,7 +59,7 @@ func TestEveryRejectionIsBoundedAndOmitsTheToken(t *testing.T) {
 	f := newFixture(t, corp(t), small())
 	tokens := forgeries(t)
 	tokens["long issuer"] = tokenWith(t, map[string]any{"iss": strings.Repeat("\x1b[2J\n\u202e", 400)})
-	tokens["API token"] = tokenPrefix + "ci_" + strings.Repeat("A", secretBytes)
+	tokens["API token"] = keyring.TokenPrefix + "ci_" + strings.Repeat("A", keyring.SecretBytes)
 	for name, token := range tokens {
 		_, err := f.AuthenticateAdmin(t.Context(), token)
 		r := exchange.RejectionOf(err)

@@ -1,63 +1,38 @@
 package auth
 
 import (
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 )
 
-func TestRevokeExpiresRetiredCurrentAndUpcomingKeys(t *testing.T) {
+func TestRevokingTheKeysEndsSignInsButNotAPITokens(t *testing.T) {
 	issuer := small()
-	f, begin := newFixture(t, issuer), time.Now()
-	must := func(_ any, err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		f.read(t)
+	f := newFixture(t, issuer)
+	apiToken := f.token(t, record.Token{Name: "ci"})
+	accessToken, err := f.SealAccessToken(AccessToken{})
+	if err != nil {
+		t.Fatal(err)
 	}
-	reconcile := func(after time.Duration) {
-		t.Helper()
-		must(f.rotation.reconcile(t.Context(), 1, clock{record.LogTimeAt(begin.Add(after)), time.Now()}))
-	}
-	token := f.token(t, record.Token{Name: "ci"})
 	login, err := f.loginOf(&exchange.Caller{Principal: record.Principal{Issuer: issuer.PrincipalIssuer(), Subject: "ann"}}, issuance{})
-	must(nil, err)
-	inFlight, err := f.keys.Seal(record.PurposeCredential, nil, []byte("secret"))
-	must(nil, err)
-	must(f.RotateKeys(t.Context(), admin))
-	reconcile(2 * time.Minute)
-	must(f.RotateKeys(t.Context(), admin))
-	stolen := f.keys.keys.Load()
+	if err != nil {
+		t.Fatal(err)
+	}
 	if _, err := f.checkLogin(login); err != nil {
 		t.Fatal(err)
 	}
 
-	must(f.rotation.Revoke(t.Context(), admin))
-	reconcile(time.Hour)
+	if _, err := f.rotation.Revoke(t.Context(), admin); err != nil {
+		t.Fatal(err)
+	}
+	f.read(t)
+	_, err = f.OpenAccessToken(accessToken)
+	wantKind(t, err, fault.Unauthenticated)
 	_, err = f.checkLogin(login)
 	wantKind(t, err, fault.Unauthenticated)
-	published, err := f.keys.assertionKeySet()
-	if err != nil || strings.Count(string(published), "kid\":") != 1 {
-		t.Errorf("JWK set = %s, %v, want one key", published, err)
+	if _, err := f.Authenticate(t.Context(), "", apiToken, "/mcp"); err != nil {
+		t.Errorf("the API token: %v", err)
 	}
-	for _, key := range stolen.signers {
-		if f.keys.Verify("p", key.of.mac("p", nil)) || strings.Contains(string(published), key.id) {
-			t.Errorf("key %d is still valid", key.of.ID)
-		}
-	}
-	must(f.keys.Open(record.PurposeCredential, nil, inFlight))
-	if f.keys.Current(inFlight) {
-		t.Error("a value under a revoked key would not be resealed")
-	}
-
-	reconcile(8 * day)
-	if n := len(f.keys.Report().Keys); n != 2 {
-		t.Errorf("the ring has %d keys after the grace period, want the token's key and the current key", n)
-	}
-	must(f.Authenticate(t.Context(), "", token, "/mcp"))
 }

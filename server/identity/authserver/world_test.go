@@ -24,6 +24,7 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
 	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 	"github.com/mcpraft/mcpraft/test/model/solo"
@@ -134,7 +135,7 @@ func inWorld(t *testing.T, issuer auth.Issuer, test func(*testing.T, *world)) {
 		key, err := seal.NewKey()
 		w.check(err)
 		root := seal.NewRing(key)
-		ring, err := auth.NewRing(root, record.LogTimeAt(time.Now()))
+		ring, err := keyring.NewRing(root, record.LogTimeAt(time.Now()))
 		w.check(err)
 		w.Must(t, node, &fsm.SetClusterVersion{Version: fsm.SignInsSince})
 		w.Must(t, node, &fsm.PutKeyRing{Ring: ring})

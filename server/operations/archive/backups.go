@@ -53,7 +53,7 @@ type Config struct {
 	ProbeKeys func(context.Context) bool
 }
 
-// Keys are the root keys of this node; *auth.KeyRing implements the interface.
+// Keys are the root keys of this node; *keyring.KeyRing implements the interface.
 type Keys interface {
 	// Openers returns the IDs of the root keys.
 	Openers() []seal.KeyID

@@ -17,7 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 	"github.com/mcpraft/mcpraft/server/operations/archive"
 )
 
@@ -48,8 +48,8 @@ type Config struct {
 	Self     string
 	Mode     atrest.Mode
 	Node     *raftnode.Node
-	Ring     *auth.KeyRing
-	Rotation *auth.Rotation
+	Ring     *keyring.KeyRing
+	Rotation *keyring.Rotation
 	Parts    []atrest.Part    // parts of the data directory in addition to Node's
 	Backups  *archive.Backups // nil if no backup destination is configured
 	Logger   *slog.Logger
@@ -127,7 +127,7 @@ func (k *Manager) resealLoop(ctx context.Context) {
 	}
 }
 
-func (k *Manager) reseal(ctx context.Context, ring auth.Report) error {
+func (k *Manager) reseal(ctx context.Context, ring keyring.Report) error {
 	if len(ring.Keys) == 0 {
 		return nil // the node has not loaded the cluster's key ring yet
 	}
@@ -164,7 +164,7 @@ func (k *Manager) watchRing(ctx context.Context) {
 	}
 }
 
-func (k *Manager) checkKit(ring auth.Report) {
+func (k *Manager) checkKit(ring keyring.Report) {
 	if problem := kitProblem(k.c.Options, ring, time.Now()); problem != "" {
 		k.c.Node.Raise(raftnode.AlarmKit, problem+": retrieve the kit, and run `mcpraft keys kit verify FILE`")
 		return
@@ -172,7 +172,7 @@ func (k *Manager) checkKit(ring auth.Report) {
 	k.c.Node.Clear(raftnode.AlarmKit)
 }
 
-func kitProblem(o Options, ring auth.Report, now time.Time) string {
+func kitProblem(o Options, ring keyring.Report, now time.Time) string {
 	switch kit := o.Roots.Kit; {
 	case !o.KitRequired || kit == nil:
 		return ""
@@ -186,7 +186,7 @@ func kitProblem(o Options, ring auth.Report, now time.Time) string {
 
 // dropRecovered removes the file left by keys recover once the root keys can open the key ring.
 // Comparing key IDs is not enough, because a new root key may have the same name as the lost key.
-func (k *Manager) dropRecovered(ring auth.Report) {
+func (k *Manager) dropRecovered(ring keyring.Report) {
 	if _, err := os.Stat(k.c.Recovered); err != nil {
 		return
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/storage/rootkey"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 )
 
 func TestARequiredKitMustBeVerifiedEveryYear(t *testing.T) {
@@ -19,7 +19,7 @@ func TestARequiredKitMustBeVerifiedEveryYear(t *testing.T) {
 	}
 	now, id := time.Now(), kit.Public().ID()
 	o := Options{Roots: rootkey.Set{Kit: new(kit.Public())}, KitRequired: true}
-	for want, ring := range map[string]auth.Report{
+	for want, ring := range map[string]keyring.Report{
 		"never been verified":  {Kit: seal.KeyID{1}, Verified: record.LogTimeAt(now)}, // another one was
 		"more than a year ago": {Kit: id, Verified: record.LogTimeAt(now.AddDate(0, 0, -366))},
 		"":                     {Kit: id, Verified: record.LogTimeAt(now.AddDate(0, 0, -364))},
@@ -28,7 +28,7 @@ func TestARequiredKitMustBeVerifiedEveryYear(t *testing.T) {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}
-	if o.KitRequired = false; kitProblem(o, auth.Report{}, now) != "" {
+	if o.KitRequired = false; kitProblem(o, keyring.Report{}, now) != "" {
 		t.Error("a kit that is not required raises an alarm")
 	}
 }

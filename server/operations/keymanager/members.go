@@ -11,7 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/storage/rootkey"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 )
 
 // reportKeyFiles adds the keys that were added to the key files after the node started. The node rereads
@@ -32,7 +32,7 @@ func (k *Manager) reportKeyFiles(ctx context.Context, n *adminapi.NodeKeys) (fil
 }
 
 // describeFiles completes n, which lists the root keys that the node started with.
-func describeFiles(n *adminapi.NodeKeys, m auth.Member, files []rootkey.Entry) {
+func describeFiles(n *adminapi.NodeKeys, m keyring.Member, files []rootkey.Entry) {
 	n.Opens, n.Replaced = texts(m.Opens), texts(m.Replaced)
 	for i, started := range n.Roots {
 		if slices.Contains(n.Replaced, started.ID) && i < len(files) && files[i].ID().String() != started.ID {
@@ -46,10 +46,10 @@ func describeFiles(n *adminapi.NodeKeys, m auth.Member, files []rootkey.Entry) {
 	}
 }
 
-// Members implements auth.Members.
-func (k *Manager) Members(ctx context.Context) (members []auth.Member) {
+// Members implements keyring.Members.
+func (k *Manager) Members(ctx context.Context) (members []keyring.Member) {
 	for _, n := range k.nodes(ctx, keysRequest{}) {
-		m := auth.Member{Node: n.Node, Opens: usable(n), Replaced: replaced(n)}
+		m := keyring.Member{Node: n.Node, Opens: usable(n), Replaced: replaced(n)}
 		if n.Unsafe != "" {
 			m.Unsafe = errors.New(n.Unsafe)
 		}
@@ -61,11 +61,11 @@ func (k *Manager) Members(ctx context.Context) (members []auth.Member) {
 	return members
 }
 
-// Trial implements auth.Trial.
-func (k *Manager) Trial(ctx context.Context, head []byte, uncached bool) (results []auth.TrialResult) {
+// Trial implements keyring.Trial.
+func (k *Manager) Trial(ctx context.Context, head []byte, uncached bool) (results []keyring.TrialResult) {
 	nodes, responding := k.queryResponding(ctx, keysRequest{Head: head, Uncached: uncached})
 	for _, n := range nodes {
-		results = append(results, auth.TrialResult{Node: n.Node, Responded: slices.Contains(responding, n.Node), Err: trialError(n)})
+		results = append(results, keyring.TrialResult{Node: n.Node, Responded: slices.Contains(responding, n.Node), Err: trialError(n)})
 	}
 	return results
 }

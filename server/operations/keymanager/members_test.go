@@ -10,7 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/storage/rootkey"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 )
 
 func TestReportIncludesKeysAddedToAKeyFile(t *testing.T) {
@@ -26,7 +26,7 @@ func TestReportIncludesKeysAddedToAKeyFile(t *testing.T) {
 	}
 	for started, roots := range map[seal.KeyID]int{old.ID(): 2, next.ID(): 1} {
 		n := adminapi.NodeKeys{Roots: []adminapi.RootKey{{ID: started.String(), Kind: "file", Probed: 1}}}
-		m := auth.Member{Opens: []seal.KeyID{old.ID(), next.ID()}, Replaced: []seal.KeyID{old.ID()}}
+		m := keyring.Member{Opens: []seal.KeyID{old.ID(), next.ID()}, Replaced: []seal.KeyID{old.ID()}}
 		describeFiles(&n, m, []rootkey.Entry{file})
 		if !slices.Equal(usable(n), m.Opens) || !slices.Equal(replaced(n), m.Replaced) || len(n.Roots) != roots {
 			t.Errorf("got %+v, want %d root keys", n, roots)

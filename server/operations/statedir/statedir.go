@@ -51,7 +51,7 @@ type Node interface {
 	Clear(name string)
 }
 
-// Keys computes and verifies keyed hashes, as auth.KeyRing does.
+// Keys computes and verifies keyed hashes, as keyring.KeyRing does.
 type Keys interface {
 	MAC(purpose string, parts ...[]byte) []byte
 	MACs(purpose string, parts ...[]byte) [][]byte

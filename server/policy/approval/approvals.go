@@ -29,7 +29,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/handoff"
 )
 
-// Keys seals and authenticates values. *auth.KeyRing implements it.
+// Keys seals and authenticates values. *keyring.KeyRing implements it.
 type Keys interface {
 	Seal(purpose string, aad, plaintext []byte) ([]byte, error)
 	Open(purpose string, aad, sealed []byte) ([]byte, error)

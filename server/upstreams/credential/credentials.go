@@ -33,7 +33,7 @@ const (
 	tokenPurpose  = record.PurposeAccessToken
 )
 
-// A Sealer encrypts secrets for the replicated state. *auth.KeyRing implements it.
+// A Sealer encrypts secrets for the replicated state. *keyring.KeyRing implements it.
 type Sealer interface {
 	Seal(purpose string, aad, plaintext []byte) ([]byte, error)
 	Open(purpose string, aad, sealed []byte) ([]byte, error)

@@ -27,7 +27,7 @@ const (
 	idleTimeout    = 15 * time.Minute // how long unused tokens stay decrypted in memory
 )
 
-// Keys gives access to the cluster's key ring. *auth.KeyRing implements it.
+// Keys gives access to the cluster's key ring. *keyring.KeyRing implements it.
 type Keys interface {
 	Seal(purpose string, aad, plaintext []byte) ([]byte, error)
 	Open(purpose string, aad, sealed []byte) ([]byte, error)

@@ -10,7 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/storage/blob"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 	"github.com/mcpraft/mcpraft/snapshot"
 	"github.com/mcpraft/mcpraft/snapshot/recovery"
 )
@@ -66,7 +66,7 @@ func (c *Cluster) recover(n *Node, label string, report *mcprafttest.RecoveryRep
 	later := histories[0].ReadLater(ctx, recovery.Point{Timeline: plan.From, Index: plan.Index, LogTime: reached.LogTime}, d.fs, "/scratch")
 	c.check(recovery.Finish(d.fs, reached.Dir, func(view *fsm.View) (fsm.Recovery, error) {
 		done, err := report.Compare(&later, view)
-		done.Merge.Reseal, done.Merge.Keys = auth.ValueResealer(root), auth.KeyRevoker(root)
+		done.Merge.Reseal, done.Merge.Keys = keyring.ValueResealer(root), keyring.KeyRevoker(root)
 		done.Event = record.Recovery{Command: "pitr restore", From: plan.From, To: plan.To, Index: plan.Index, LogTime: reached.LogTime, Kept: report.Kept}
 		return done, err
 	}))

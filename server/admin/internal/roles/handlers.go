@@ -9,7 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
 )
 
@@ -26,7 +26,7 @@ type Handlers struct {
 	SignInURL   string
 
 	Refusals  func(ctx context.Context, node string) ([]Refusal, error)
-	HashToken func(name, secret string) (auth.Secret, error)
+	HashToken func(name, secret string) (keyring.Secret, error)
 }
 
 var givesRoles = &operation.Guard{Reason: "its handler calls mayGive with the revision of the rules that it writes against"}

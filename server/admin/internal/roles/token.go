@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 	"github.com/mcpraft/mcpraft/server/policy/access"
 )
 
@@ -313,7 +314,7 @@ func rolesSize(roles []record.HeldRole) (n int) {
 // Credentials manages the secrets that authenticate callers. Its methods work on any node.
 type Credentials interface {
 	// NewToken generates the secret for the named API token. It stores nothing.
-	NewToken(name string) (auth.Secret, error)
+	NewToken(name string) (keyring.Secret, error)
 	// RotateKeys starts a rotation of the cluster's key ring on behalf of actor.
 	RotateKeys(ctx context.Context, actor record.Principal) (raftnode.Receipt, error)
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
-	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 	"github.com/mcpraft/mcpraft/snapshot"
 	"github.com/mcpraft/mcpraft/snapshot/recovery"
 )
@@ -173,13 +173,13 @@ func (k *RestoredKeys) Settle(disk vfs.FS, dir string) error {
 			return nil, err
 		}
 		if k.kit != nil && slices.Contains(ids, k.kit.Public().ID()) {
-			ring, err := auth.Reseal(k.ring.OpeningKit(k.kit), stored)
+			ring, err := keyring.Reseal(k.ring.OpeningKit(k.kit), stored)
 			return []fsm.Command{&fsm.PutKeyRing{Ring: ring, IfRevision: stored.Revision}}, err
 		}
 		if !slices.ContainsFunc(ids, k.ring.Has) && !k.fresh {
 			return nil, k.missing(ids) // find could not check: this key ring is newer than the backup
 		}
-		err = auth.Opens(k.ring, stored)
+		err = keyring.Opens(k.ring, stored)
 		if err == nil || !k.fresh || fault.Of(err) != fault.Forbidden {
 			return nil, err
 		}
@@ -190,7 +190,7 @@ func (k *RestoredKeys) Settle(disk vfs.FS, dir string) error {
 // renew returns the commands that create a new key ring and remove the tokens and credentials that
 // depended on the old one.
 func (k *RestoredKeys) renew(v *fsm.View, stored record.KeyRing) ([]fsm.Command, error) {
-	ring, err := auth.NewRing(k.ring, v.Meta().LogTime)
+	ring, err := keyring.NewRing(k.ring, v.Meta().LogTime)
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/storage/atrest"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
-	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 	"github.com/mcpraft/mcpraft/snapshot"
 	"github.com/mcpraft/mcpraft/snapshot/recovery"
 )
@@ -54,7 +54,7 @@ func (d *snapshotDrill) run(ctx context.Context, a *cli.App, ring seal.Ring, v *
 					return nil
 				}
 				v.SealedValues = new(int)
-				*v.SealedValues, sealed = auth.OpenSealed(roots, view)
+				*v.SealedValues, sealed = keyring.OpenSealed(roots, view)
 				return nil
 			}
 			return recovery.Drill(ctx, c, dir)

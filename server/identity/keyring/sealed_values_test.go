@@ -1,4 +1,4 @@
-package auth
+package keyring
 
 import (
 	"strings"
@@ -70,7 +70,7 @@ func TestKeyStaysWhileAValueIsSealedUnderIt(t *testing.T) {
 				return OpenSealed(root, view)
 			}
 			old := current()
-			if _, err := f.RotateKeys(t.Context(), admin); err != nil {
+			if _, err := f.rotation.Now(t.Context(), admin); err != nil {
 				t.Fatal(err)
 			}
 			keysAfter(2 * time.Minute)

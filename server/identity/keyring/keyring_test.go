@@ -1,4 +1,4 @@
-package auth
+package keyring
 
 import (
 	"bytes"
@@ -11,12 +11,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/golang-jwt/jwt/v5"
+
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/test/model/solo"
 )
 
@@ -24,7 +25,7 @@ var rewrite = flag.Bool("rewrite", false, "write golden files instead of compari
 
 func TestMACIsForOnePurposeAndTheseParts(t *testing.T) {
 	f := newFixture(t)
-	other := f.open(t)
+	other := f.open()
 	if err := other.keys.load(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +57,7 @@ func TestMACIsForOnePurposeAndTheseParts(t *testing.T) {
 
 func TestSealedValueOpensOnEveryNodeAndOnlyInItsPlace(t *testing.T) {
 	f := newFixture(t)
-	other := f.open(t)
+	other := f.open()
 	if err := other.keys.load(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +77,7 @@ func TestSealedValueOpensOnEveryNodeAndOnlyInItsPlace(t *testing.T) {
 func TestRingWithoutKeysMakesAndVerifiesNothing(t *testing.T) {
 	f := newFixture(t)
 	mac := f.keys.MAC("p", []byte("x"))
-	empty := NewKeyRing(f.root, f.replica, nil)
+	empty := New(f.root, f.replica, Options{})
 	if empty.MAC("p", []byte("x")) != nil || empty.Verify("p", mac, []byte("x")) || empty.Verify("p", nil) {
 		t.Error("a ring without keys verifies")
 	}
@@ -98,7 +99,7 @@ func TestRingWithoutKeysMakesAndVerifiesNothing(t *testing.T) {
 
 func TestNodeWithAnotherKeyFileSaysSoAndKeepsWhatItHas(t *testing.T) {
 	f := newFixture(t)
-	stranger := NewKeyRing(rootRing(t), f.replica, nil)
+	stranger := New(rootRing(t), f.replica, Options{})
 	stranger.report(stranger.load(t.Context()))
 	if err := stranger.Err(); fault.Of(err) != fault.Forbidden || !strings.Contains(err.Error(), "auth.key_file") {
 		t.Errorf("error = %v", err)
@@ -113,7 +114,7 @@ func TestNodeWithAnotherKeyFileSaysSoAndKeepsWhatItHas(t *testing.T) {
 
 func TestOutdatedKeysAreNotUsedForCredentials(t *testing.T) {
 	f := newFixture(t)
-	token, err := f.SealAccessToken(AccessToken{})
+	token, err := f.keys.Seal("access token", nil, []byte("secret"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,15 +129,15 @@ func TestOutdatedKeysAreNotUsedForCredentials(t *testing.T) {
 
 	f.keys.root.Store(new(rootRing(t)))
 	wantKind(t, f.keys.load(t.Context()), fault.Forbidden)
-	_, err = f.OpenAccessToken(token)
+	_, err = f.keys.Open("access token", nil, token)
 	wantKind(t, err, fault.Unavailable)
 	_, err = f.keys.Seal("p", nil, []byte("secret"))
 	wantKind(t, err, fault.Unavailable)
-	_, err = f.NewToken("ci")
+	_, err = f.keys.NewToken("ci")
 	wantKind(t, err, fault.Unavailable)
-	_, err = f.Assert("https://upstream.example", &exchange.Caller{})
+	_, err = f.keys.SignAssertion(jwt.MapClaims{})
 	wantKind(t, err, fault.Unavailable)
-	_, err = f.keys.assertionKeySet()
+	_, err = f.keys.AssertionKeySet()
 	wantKind(t, err, fault.Unavailable)
 	if f.keys.Loaded() {
 		t.Error("the outdated keys count as loaded")
@@ -144,8 +145,8 @@ func TestOutdatedKeysAreNotUsedForCredentials(t *testing.T) {
 
 	f.keys.root.Store(&f.root)
 	f.read(t)
-	_, err = f.OpenAccessToken(token)
-	wantKind(t, err, fault.Unauthenticated)
+	_, err = f.keys.Open("access token", nil, token)
+	wantKind(t, err, fault.Forbidden)
 	if err := f.keys.CatchUp(t.Context()); err != nil || !f.keys.Loaded() {
 		t.Errorf("after the reload: CatchUp returned %v, and Loaded %v", err, f.keys.Loaded())
 	}
@@ -222,17 +223,17 @@ func lives(r *ring) string {
 
 func TestRotationOverlaps(t *testing.T) {
 	f := newFixture(t)
-	text := f.token(t, record.Token{Name: "ci"})
+	verifyToken := f.token(t, "ci")
 	mac := f.keys.MAC("p", []byte("x"))
 	sealed, err := f.keys.Seal("p", nil, []byte("secret"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	begin := time.Now()
-	if _, err := f.RotateKeys(t.Context(), admin); err != nil {
+	if _, err := f.rotation.Now(t.Context(), admin); err != nil {
 		t.Fatal(err)
 	}
-	_, err = f.RotateKeys(t.Context(), admin)
+	_, err = f.rotation.Now(t.Context(), admin)
 	wantKind(t, err, fault.Conflict)
 	f.read(t)
 	if f.keys.keys.Load().current.ID != 1 || len(f.keys.keys.Load().byID) != 2 {
@@ -258,10 +259,7 @@ func TestRotationOverlaps(t *testing.T) {
 	}
 	_, err = f.keys.Open("p", nil, sealed)
 	wantKind(t, err, fault.Forbidden)
-	f.Changed([]fsm.Change{{Kind: fsm.ChangedKeyRing}})
-	if _, err := f.Authenticate(t.Context(), "", text, "/mcp"); err != nil {
-		t.Errorf("the API token from before: %v", err)
-	}
+	verifyToken()
 }
 
 // newerKey is a root key that is newer than all others.
@@ -283,14 +281,14 @@ func TestNewRootKeySealsTheRingAnew(t *testing.T) {
 	mac := f.keys.MAC("p")
 	newer := newerKey(t)
 	both := seal.NewRing(append(f.root.Keys(), newer)...)
-	rotation := NewRotation(RotationConfig{Replica: f.replica, Keys: NewKeyRing(both, f.replica, nil), Actor: self})
+	rotation := NewRotation(RotationConfig{Replica: f.replica, Keys: New(both, f.replica, Options{}), Actor: self})
 	now := clock{record.LogTimeAt(time.Now()), time.Now()}
 	for range 2 {
 		if _, err := rotation.reconcile(t.Context(), 1, now); err != nil {
 			t.Fatal(err)
 		}
 	}
-	only := NewKeyRing(seal.NewRing(newer), f.replica, nil)
+	only := New(seal.NewRing(newer), f.replica, Options{})
 	if err := only.load(t.Context()); err != nil || !only.Verify("p", mac) {
 		t.Errorf("the new root key alone: %v", err)
 	}
@@ -316,7 +314,7 @@ func TestNodeThatIsNotRestartedYetTakesTheNewKeyFileWhenAnotherUsesIt(t *testing
 	if look(f.rotation) != before {
 		t.Error("it uses the new key although other nodes may not have it")
 	}
-	restarted := NewRotation(RotationConfig{Replica: f.replica, Keys: NewKeyRing(both, f.replica, nil), Actor: self})
+	restarted := NewRotation(RotationConfig{Replica: f.replica, Keys: New(both, f.replica, Options{}), Actor: self})
 	if look(restarted) != before+1 {
 		t.Fatal("the restarted node has not sealed the ring anew")
 	}
@@ -331,7 +329,7 @@ func TestNewKeyFileIsUsedOnlyWhenEveryMemberHasIt(t *testing.T) {
 	f.replica.Must(t, self, &fsm.SetClusterVersion{Version: forAllSince})
 	both, member := seal.NewRing(append(f.root.Keys(), newerKey(t))...), f.root
 	leader := NewRotation(RotationConfig{
-		Replica: f.replica, Keys: NewKeyRing(both, f.replica, nil), Actor: self,
+		Replica: f.replica, Keys: New(both, f.replica, Options{}), Actor: self,
 		Members: func(context.Context) []Member {
 			return []Member{{Node: "n1", Opens: both.Openers()}, {Node: "n2", Opens: member.Openers()}}
 		},
@@ -358,7 +356,7 @@ func TestNodeWhoseKeyFileIsGoneSaysThatItHasNotTheKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := NewKeyRing(seal.NewRing(newerKey(t)), f.replica, nil)
+	other := New(seal.NewRing(newerKey(t)), f.replica, Options{})
 	other.reread = func() (seal.Ring, error) { return seal.Ring{}, fault.New(fault.NotFound, "there is no such file") }
 	if _, err := other.open(stored); fault.Of(err) != fault.Forbidden {
 		t.Errorf("open = %v, want Forbidden", err)
@@ -367,7 +365,7 @@ func TestNodeWhoseKeyFileIsGoneSaysThatItHasNotTheKey(t *testing.T) {
 
 func TestRotationCreatesTheFirstRingAndEndsWithItsTerm(t *testing.T) {
 	f := &fixture{root: rootRing(t), replica: solo.New(t)}
-	keys := NewKeyRing(f.root, f.replica, nil)
+	keys := New(f.root, f.replica, Options{})
 	rotation := NewRotation(RotationConfig{Replica: f.replica, Keys: keys, Actor: self})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)

@@ -1,4 +1,4 @@
-package auth
+package keyring
 
 import (
 	"context"
@@ -40,7 +40,7 @@ func TestTheRingLeavesNoMemberWithoutARootKey(t *testing.T) {
 		"the release before keeps its key":    {both, onlyOld, 1, sealedFor(onlyOld), onlyOld, ""},
 		"a new cluster waits for its version": {both, both, 1, nil, seal.Ring{}, "cluster version 2"},
 	} {
-		r := NewRotation(RotationConfig{Keys: NewKeyRing(c.leader, nil, nil), Members: func(context.Context) []Member {
+		r := NewRotation(RotationConfig{Keys: New(c.leader, nil, Options{}), Members: func(context.Context) []Member {
 			if c.member.Empty() {
 				return []Member{{Node: "n2", Err: errors.New("n2 is away")}}
 			}

@@ -1,4 +1,4 @@
-package auth
+package keyring
 
 import (
 	"cmp"
@@ -51,7 +51,7 @@ type KeyRing struct {
 	once   sync.Once
 	loads  func() // called after new keys are loaded, or the keys become outdated
 
-	awaitsRestore func() error // see Config.AwaitsRestore
+	awaitsRestore func() error // see Options.AwaitsRestore
 
 	problem atomic.Pointer[error] // error from the last load; nil if it succeeded
 }
@@ -70,31 +70,49 @@ type keys struct {
 	outdated atomic.Bool   // the replica has a newer revision that this node failed to open
 }
 
-// NewKeyRing returns a KeyRing for a node with the given root keys. It is empty until Run loads the
-// record.
-func NewKeyRing(root seal.Ring, reader Reader, log *slog.Logger) *KeyRing {
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
+// Options holds the optional settings of a KeyRing.
+type Options struct {
+	// Reread, if not nil, reads the root keys again when they do not open the stored ring.
+	Reread func() (seal.Ring, error)
+	// AwaitsRestore, if not nil, returns an error while this node has no data and waits for a restore.
+	AwaitsRestore func() error
+	// OnLoad, if not nil, is called after new keys are loaded, or the keys become outdated.
+	OnLoad func()
+	Logger *slog.Logger // nil discards logs
+}
+
+// New returns a KeyRing for a node with the given root keys. It is empty until Run loads the record.
+func New(root seal.Ring, reader Reader, o Options) *KeyRing {
+	k := &KeyRing{
+		reader: reader, reread: o.Reread, awaitsRestore: o.AwaitsRestore, loads: o.OnLoad,
+		log: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), wake: make(chan struct{}, 1), loaded: make(chan struct{}),
 	}
-	k := &KeyRing{reader: reader, log: log, wake: make(chan struct{}, 1), loaded: make(chan struct{}), loads: func() {}}
-	k.awaitsRestore = func() error { return nil }
+	if k.loads == nil {
+		k.loads = func() {}
+	}
+	if k.awaitsRestore == nil {
+		k.awaitsRestore = func() error { return nil }
+	}
 	k.root.Store(&root)
 	return k
 }
 
 // Run reloads the key ring whenever its record changes, until ctx is done.
 func (k *KeyRing) Run(ctx context.Context) error {
-	return reload.Follow(ctx, k.wake, func(ctx context.Context) error {
-		err := k.load(ctx)
-		if err != nil && ctx.Err() == nil {
-			k.report(err)
-		}
-		return err
-	})
+	return reload.Follow(ctx, k.wake, k.Load)
 }
 
-// changed wakes Run to reload the record. It does not block.
-func (k *KeyRing) changed() {
+// Load reads the record once, and retains a failure for Err.
+func (k *KeyRing) Load(ctx context.Context) error {
+	err := k.load(ctx)
+	if err != nil && ctx.Err() == nil {
+		k.report(err)
+	}
+	return err
+}
+
+// Changed wakes Run to reload the record. It does not block.
+func (k *KeyRing) Changed() {
 	wait.Wake(k.wake)
 }
 

@@ -1,4 +1,4 @@
-package auth
+package keyring
 
 import (
 	"context"
@@ -41,7 +41,7 @@ type kmsNode struct {
 // restart first ends an outage of the KMS, because a node waits for a minute after a failed request.
 func (c *kmsCluster) restart(n *kmsNode) {
 	n.kms.down, n.root = false, seal.NewRoot("kms", &n.kms)
-	keys := NewKeyRing(c.others.WithRoot(n.root), c.replica, nil)
+	keys := New(c.others.WithRoot(n.root), c.replica, Options{})
 	keys.root.Load().Answering()
 	n.Rotation = NewRotation(RotationConfig{Replica: c.replica, Keys: keys, Actor: self, Trial: c.trial})
 }

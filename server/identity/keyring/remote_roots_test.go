@@ -1,4 +1,4 @@
-package auth
+package keyring
 
 import (
 	"context"
@@ -66,7 +66,7 @@ func TestLeaderResealsForARecreatedKeyWhileItWaitsForSomethingElse(t *testing.T)
 			kms, replica := &testKMS{}, solo.New(t)
 			replica.Must(t, self, &fsm.SetClusterVersion{Version: version})
 			root := seal.NewRoot("kms", kms)
-			keys := NewKeyRing(c.before.WithRoot(root), replica, nil)
+			keys := New(c.before.WithRoot(root), replica, Options{})
 			r := NewRotation(RotationConfig{
 				Replica: replica, Keys: keys, Actor: self,
 				Members: func(context.Context) []Member { return []Member{{Node: "n3", Err: errors.New("timeout")}} },
@@ -104,7 +104,7 @@ func TestLeaderResealsForARecreatedKeyWhileItWaitsForSomethingElse(t *testing.T)
 func TestRingChangesDuringAnUpgradeUnlessAKeyWasRecreated(t *testing.T) {
 	kms, replica := &testKMS{}, solo.New(t)
 	replica.Must(t, self, &fsm.SetClusterVersion{Version: retainsEntriesSince - 1})
-	keys := NewKeyRing(seal.Ring{}.WithRoot(seal.NewRoot("kms", kms)), replica, nil)
+	keys := New(seal.Ring{}.WithRoot(seal.NewRoot("kms", kms)), replica, Options{})
 	r := NewRotation(RotationConfig{Replica: replica, Keys: keys, Actor: self, Trial: func(context.Context, []byte, bool) []TrialResult {
 		return []TrialResult{{Node: "n2", Responded: true, Err: fault.New(fault.Unsupported, "it runs an earlier release")}}
 	}})
@@ -124,7 +124,7 @@ func TestTwoEntriesOfOneKeyDoNotHideAnotherRootKey(t *testing.T) {
 	kms, spare, replica := &testKMS{}, &testKMS{down: true}, solo.New(t)
 	replica.Must(t, self, &fsm.SetClusterVersion{Version: retainsEntriesSince})
 	root := seal.Ring{}.WithRoot(seal.NewRoot("kms", kms))
-	keys := NewKeyRing(root, replica, nil)
+	keys := New(root, replica, Options{})
 	r := NewRotation(RotationConfig{Replica: replica, Keys: keys, Actor: self})
 	lead := func() {
 		r.refreshRoots(t.Context())
@@ -148,7 +148,7 @@ func TestKeyThatOnlySeemedRecreatedDoesNotWaitForAMember(t *testing.T) {
 	kms, replica := &testKMS{}, solo.New(t)
 	replica.Must(t, self, &fsm.SetClusterVersion{Version: retainsEntriesSince})
 	roots := func() seal.Ring { return seal.Ring{}.WithRoot(seal.NewRoot("kms", kms)) }
-	keys := NewKeyRing(roots(), replica, nil)
+	keys := New(roots(), replica, Options{})
 	r := NewRotation(RotationConfig{Replica: replica, Keys: keys, Actor: self, Trial: func(context.Context, []byte, bool) []TrialResult {
 		return []TrialResult{{Node: "n3", Err: errors.New("timeout")}}
 	}})

@@ -1,4 +1,4 @@
-package auth
+package keyring
 
 import (
 	"context"
@@ -22,7 +22,7 @@ func TestNodeRereadsItsKeyFileBeforeItWaitsForTheKMS(t *testing.T) {
 		t.Fatal(err)
 	}
 	down := seal.NewRoot("kms", testKMS{down: true, observer: func() error { t.Error("the node sent a request to the KMS"); return nil }})
-	keys := NewKeyRing(old.WithRoot(down), nil, nil)
+	keys := New(old.WithRoot(down), nil, Options{})
 	keys.reread = func() (seal.Ring, error) { return both.WithRoot(down), nil }
 	if _, err := keys.open(stored); err != nil {
 		t.Error(err)
@@ -51,7 +51,7 @@ func TestRevocationRemovesARootKeyWhileAMemberIsDown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := NewRotation(RotationConfig{Keys: NewKeyRing(file, nil, nil), Members: func(context.Context) []Member {
+	r := NewRotation(RotationConfig{Keys: New(file, nil, Options{}), Members: func(context.Context) []Member {
 		return []Member{{Node: "n1", Opens: file.Openers()}, {Node: "n2", Err: errors.New("n2 did not respond")}}
 	}})
 	if _, err := r.rootsForRevocation(t.Context(), forAllSince, stored.Sealed); err != nil {
@@ -83,11 +83,11 @@ func TestHintNamesAMemberThatHasTheNewKey(t *testing.T) {
 
 func TestNodeWithAnotherRootKeyReportsTheKeysOfTheStoredRing(t *testing.T) {
 	root, replica := rootRing(t), solo.New(t)
-	locked := NewKeyRing(rootRing(t), replica, nil)
+	locked := New(rootRing(t), replica, Options{})
 	if got := locked.StoredSealedFor(t.Context()); got != nil {
 		t.Errorf("got %v before the ring exists", got)
 	}
-	r := NewRotation(RotationConfig{Replica: replica, Keys: NewKeyRing(root, replica, nil), Actor: self})
+	r := NewRotation(RotationConfig{Replica: replica, Keys: New(root, replica, Options{}), Actor: self})
 	if _, err := r.reconcile(t.Context(), 1, clock{record.LogTimeAt(time.Now()), time.Now()}); err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package auth
+package keyring
 
 import (
 	"context"
@@ -61,7 +61,7 @@ func (c *keyFileCluster) roots(n *keyFileNode) seal.Ring {
 func (c *keyFileCluster) restart(n *keyFileNode) {
 	c.kms.down, n.kms = false, seal.NewRoot("kms", &c.kms)
 	c.roots(n).Answering()
-	keys := NewKeyRing(c.roots(n), c.replica, nil)
+	keys := New(c.roots(n), c.replica, Options{})
 	n.unreadable = false
 	keys.reread = func() (seal.Ring, error) {
 		if n.unreadable {
