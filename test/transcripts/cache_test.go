@@ -14,7 +14,7 @@ var aboutCaches = []sentence{
 		if err != nil {
 			return err
 		}
-		s.cluster.Upgrade()
+		s.cluster.Announce()
 		view, err := s.cluster.View()
 		if err != nil {
 			return err

@@ -18,7 +18,7 @@ var aboutGuardrails = []sentence{
 		if err != nil {
 			return err
 		}
-		s.cluster.Upgrade()
+		s.cluster.Announce()
 		return s.order(&fsm.PutObject{Object: record.Object{Kind: record.GuardrailKind.ID, Name: part[1], Spec: spec}})
 	}),
 	form(`(\S+) has (a|no) credential`, func(s *stage, part []string) error {

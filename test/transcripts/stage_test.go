@@ -255,7 +255,7 @@ var sentences = []sentence{
 		return nil
 	}),
 	form(`the cluster is upgraded`, func(s *stage, _ []string) error {
-		s.cluster.Upgrade()
+		s.cluster.Announce()
 		return nil
 	}),
 	form(`new sessions are (\S+)`, func(s *stage, part []string) (err error) {
@@ -263,7 +263,7 @@ var sentences = []sentence{
 		if settings.Backend, err = record.ParseBackend(part[1]); err != nil {
 			return err
 		}
-		s.cluster.Upgrade()
+		s.cluster.Announce()
 		return s.order(&fsm.PutSessionSettings{Settings: settings})
 	}),
 	form(`a caller may have (\d+) sessions`, func(s *stage, part []string) error {
@@ -272,11 +272,11 @@ var sentences = []sentence{
 		return s.order(&fsm.PutSessionSettings{Settings: settings})
 	}),
 	form(`(\S+) is pinned to (\S+)`, func(s *stage, part []string) error {
-		s.cluster.Upgrade()
+		s.cluster.Announce()
 		return s.register(record.Upstream{Alias: part[1], URL: "http://" + part[1] + "/mcp", ProtocolVersion: part[2]})
 	}),
 	form(`(\S+) allows event webhooks`, func(s *stage, part []string) error {
-		s.cluster.Upgrade()
+		s.cluster.Announce()
 		return s.register(record.Upstream{Alias: part[1], URL: "http://" + part[1] + "/mcp", EventWebhooks: true})
 	}),
 	form(`(\S+) leads to (\S+)`, func(s *stage, part []string) error {

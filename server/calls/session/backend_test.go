@@ -78,7 +78,7 @@ var mishaps = map[string]func(w *world, id string){
 		w.Remove("a")
 		delete(w.disks, "a")
 		w.start("a")
-		w.Upgrade()
+		w.Announce()
 	},
 	"has a damaged session directory": func(w *world, _ string) {
 		w.die(w.node("a"))
@@ -332,7 +332,7 @@ func newIDsWaitForTheVersion(t *testing.T, w *world) {
 	if got := old.node("a").chosen(choice); got != record.BackendReplicated {
 		t.Errorf("at the first version: %v", got)
 	}
-	old.Upgrade()
+	old.Announce()
 	if got := old.node("a").chosen(choice); got != record.BackendMemory {
 		t.Errorf("after the upgrade: %v", got)
 	}

@@ -52,7 +52,7 @@ func newWorld(t *testing.T, ctx context.Context, backend record.Backend, nodes .
 		w.start(name)
 	}
 	if backend != record.BackendReplicated { // those are as they were at the first cluster version
-		w.Upgrade()
+		w.Announce()
 	}
 	synctest.Wait()
 	return w

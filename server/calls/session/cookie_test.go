@@ -50,7 +50,7 @@ func TestCookiesAreStoredSealedFromClusterVersion3(t *testing.T) {
 				id := create()
 				attach(id, []byte("second"))
 				want(id, "")
-				w.Upgrade()
+				w.Announce()
 				synctest.Wait()
 			}
 			id := create()

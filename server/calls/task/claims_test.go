@@ -34,7 +34,7 @@ func withClaims(t *testing.T, test func(*testing.T, *claimRig)) {
 		ann := record.Principal{Issuer: "corp", Subject: "ann"}
 		g := &claimRig{t: t, ring: []int{1}, call: &Call{From: &exchange.Request{Caller: exchange.Caller{Principal: ann}}, Server: "crm", Tool: "refund", Window: time.Minute}}
 		c := cluster.New(t, t.Context())
-		c.Upgrade()
+		c.Announce()
 		c.Start("n1", func(n *cluster.Node) {
 			g.follower = follower{n}
 			tasks := New(Config{Node: g, Keys: cluster.Keys{}, MACs: g.macs, Self: record.TaskOwner{Node: "n1", Process: record.ID{1}}, Actor: ann})

@@ -19,7 +19,7 @@ func (follower) LeaderTask(string, func(context.Context, raftnode.Term) error) {
 
 func TestReadResultsMakeRoomForNewResults(t *testing.T) {
 	c := cluster.New(t, t.Context())
-	c.Upgrade()
+	c.Announce()
 	ann, ctx := record.Principal{Issuer: "corp", Subject: "ann"}, t.Context()
 	var tasks *Tasks
 	c.Start("n1", func(n *cluster.Node) {

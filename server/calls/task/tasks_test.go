@@ -13,7 +13,7 @@ func TestLaggingNodeFindsANewTask(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ann, self := record.Principal{Issuer: "corp", Subject: "ann"}, record.TaskOwner{Node: "n1", Process: record.ID{1}}
 		c := cluster.New(t, t.Context())
-		c.Upgrade()
+		c.Announce()
 		var owner, lagging *Tasks
 		c.Start("n1", func(n *cluster.Node) {
 			owner = New(Config{Node: follower{n}, Keys: cluster.Keys{}, Self: self, Actor: ann})

@@ -19,7 +19,7 @@ func startTaintNode(t *testing.T, c *cluster.Cluster, name string) *Set {
 func TestResultIsWithheldIfItsTaintCannotCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := cluster.New(t, t.Context())
-		c.Upgrade()
+		c.Announce()
 		s, n := startTaintNode(t, c, "n1"), c.Node("n1")
 		isolate := func() { c.Change(func() { n.Isolated = true }) }
 		c.Change(func() { n.OnRead = isolate }) // the read of existing taints succeeds
@@ -33,7 +33,7 @@ func TestResultIsWithheldIfItsTaintCannotCommit(t *testing.T) {
 func TestLaggingNodeMissesNoTaint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := cluster.New(t, t.Context())
-		c.Upgrade()
+		c.Announce()
 		current, lagging, n := startTaintNode(t, c, "n1"), startTaintNode(t, c, "n2"), c.Node("n2")
 		c.Change(func() { n.Held = true })
 		if _, err := current.Inspect(refund()).Response(t.Context(), mcp.ToolsCall, result(`{"content":[]}`)); err != nil {

@@ -84,6 +84,7 @@ func New(t testing.TB, ctx context.Context) *Cluster {
 	actor := record.Principal{Issuer: "node", Subject: "truth"}
 	c.Append(actor, &fsm.EpochStart{Node: "truth", Process: record.ID{1}, Supports: fsm.MaxVersion})
 	c.Append(actor, &fsm.InitCluster{ID: ID, Name: "test", Timeline: Timeline})
+	c.Append(actor, &fsm.SetClusterVersion{Version: fsm.MaxVersion})
 	return c
 }
 
@@ -131,10 +132,9 @@ func (c *Cluster) diskOf(name string) record.ID {
 	return record.ID(sum[:16])
 }
 
-// Upgrade gives the cluster the newest version, and each node its record as a member.
-func (c *Cluster) Upgrade() {
+// Announce stores the member record of each node.
+func (c *Cluster) Announce() {
 	actor := record.Principal{Issuer: "node", Subject: "truth"}
-	c.Append(actor, &fsm.SetClusterVersion{Version: fsm.MaxVersion})
 	c.mu.Lock()
 	nodes := slices.Clone(c.nodes)
 	c.mu.Unlock()

@@ -65,9 +65,15 @@ func (r *Replica) Log() []fsm.Command {
 }
 
 // New opens a Replica of a cluster that was founded; the test closes it.
-func New(t testing.TB) *Replica {
+func New(t testing.TB) *Replica { return NewAt(t, fsm.MaxVersion) }
+
+// NewAt is like New for an earlier cluster version. Use it to store data as that release did.
+func NewAt(t testing.TB, version uint32) *Replica {
 	r := NewUnfounded(t)
 	r.Found(t)
+	if version > 1 {
+		r.Must(t, self, &fsm.SetClusterVersion{Version: version})
+	}
 	return r
 }
 
