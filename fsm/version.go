@@ -17,10 +17,6 @@ type VersionGate struct {
 	In    func(*Proposal) bool
 }
 
-// MinVersion is the lowest cluster version at which this binary serves, which is the version of the
-// previous release. Below it, a node only replicates and reads the state.
-const MinVersion = 7
-
 // HeldConnectionsSince is the cluster version from which one node holds the network connections to an
 // upstream for all nodes.
 const HeldConnectionsSince = 2

@@ -22,7 +22,7 @@ func (n *Node) announce(ctx context.Context) {
 	for {
 		moved := n.moved.wait()
 		pause := announceInterval
-		if n.cfg.Sandboxes != nil && n.ClusterVersion() < fsm.SandboxesSince && len(n.cfg.Sandboxes()) > 0 {
+		if n.cfg.Sandboxes != nil && n.ClusterVersion() < fsm.MinVersion && len(n.cfg.Sandboxes()) > 0 {
 			pause = announceRetry // report them soon after the version rises
 		}
 		if !n.isMember() {
@@ -114,7 +114,7 @@ func (n *Node) memberRecord() record.Member {
 		PeerAddr: n.cfg.PeerAddr, AdminAddr: n.cfg.AdminAddr, MCPAddr: n.cfg.MCPAddr,
 		Binary: n.cfg.Binary, Supports: n.cfg.supports, Commands: n.cfg.Commands(),
 	}
-	if n.cfg.Sandboxes != nil && n.ClusterVersion() >= fsm.SandboxesSince {
+	if n.cfg.Sandboxes != nil && n.ClusterVersion() >= fsm.MinVersion { // not every earlier release can decode them
 		m.Sandboxes = n.cfg.Sandboxes()
 	}
 	return m

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
 // A Term is a Raft term in which this node is the leader. A leader task sets it in Request.Term,
@@ -15,13 +16,24 @@ type Term uint64
 
 // LeaderTask registers a leader task. Each time this node becomes leader and its epoch has started, run
 // is called in a new goroutine with a context that is canceled when the term ends. run must then
-// return promptly, because this node's next term waits for it.
+// return promptly, because this node's next term waits for it. No task starts below fsm.MinVersion.
 //
 // If run returns an error or panics during the term, it is restarted with increasing backoff. If it
 // returns nil, it is not called again in that term. LeaderTask may be called at any time. name identifies
 // the task in logs.
 func (n *Node) LeaderTask(name string, run func(ctx context.Context, term Term) error) {
-	n.leaderTasks.add(leaderTask{name: name, run: run})
+	n.servingTasks.add(leaderTask{name: name, run: run})
+}
+
+// runServingTasks runs the tasks of LeaderTask once the cluster version allows it.
+func (n *Node) runServingTasks(ctx context.Context, term Term) error {
+	for n.ClusterVersion() < fsm.MinVersion {
+		if wait.Sleep(ctx, routeRetry) != nil {
+			return nil //nolint:nilerr // the term is over
+		}
+	}
+	n.servingTasks.run(ctx, term)
+	return nil
 }
 
 type leaderTask struct {

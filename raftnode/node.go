@@ -75,7 +75,8 @@ type Node struct {
 	forwards     *inFlightBatches // from the queue to the leader
 	confirm      *confirmer
 	freshness    freshness
-	leaderTasks  leaderTasks
+	leaderTasks  leaderTasks // of this package
+	servingTasks leaderTasks // of LeaderTask
 	watchers     watchers
 	changing     chan struct{} // capacity 1; serializes membership changes
 
@@ -123,6 +124,7 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 		n.metrics.taskFailures.WithLabelValues(name).Inc()
 		n.log.Warn("leader task failed and will be retried", "duty", name, "term", uint64(term), "error", err)
 	}
+	n.servingTasks.failed = n.leaderTasks.failed
 	n.confirm = newConfirmer(func(ctx context.Context) (uint64, error) { return n.readIndex(ctx, false) })
 	defer context.AfterFunc(ctx, func() { n.stalls.stopping.Store(true) })()
 	if err := n.open(ctx); err != nil {
@@ -330,10 +332,11 @@ func (s *sealable) StoreLogs(logs []*raft.Log) error {
 
 // startLoops starts the background goroutines that run until Close.
 func (n *Node) startLoops() {
-	n.LeaderTask("cluster", n.clusterTask)
-	n.LeaderTask("promote", n.promoteTask)
-	n.LeaderTask("digest", n.digestTask)
-	n.LeaderTask("sweep", n.sweepTask)
+	n.leaderTasks.add(leaderTask{"cluster", n.clusterTask})
+	n.leaderTasks.add(leaderTask{"promote", n.promoteTask})
+	n.leaderTasks.add(leaderTask{"digest", n.digestTask})
+	n.leaderTasks.add(leaderTask{"sweep", n.sweepTask})
+	n.leaderTasks.add(leaderTask{"serving", n.runServingTasks})
 
 	port, stopPort := context.WithCancel(context.Background())
 	n.stopPort, n.portDone = stopPort, make(chan struct{})

@@ -32,12 +32,12 @@ func (n *Node) Propose(ctx context.Context, r Request) (Receipt, error) {
 		Scope: r.Scope, Actor: r.Actor, RequestID: r.RequestID,
 		Term: r.Term, Idempotency: r.Idempotency, Command: r.Command,
 	}
-	if r.Command != nil && fsm.HasRows(r.Command) && n.fsm.Meta().ClusterVersion >= fsm.AuditSince { // an Origin would make the command wait for that version
-		p.Origin = r.Origin
-	}
 	if err := n.admit(ctx, p); err != nil {
 		n.metrics.countRejected(err)
 		return Receipt{}, err
+	}
+	if fsm.HasRows(r.Command) && n.ClusterVersion() >= fsm.AuditSince { // members of version 1 cannot decode an Origin
+		p.Origin = r.Origin
 	}
 	t, err := n.producer.begin(ctx, flowOf(p))
 	if err != nil {
@@ -76,6 +76,11 @@ func (n *Node) admit(ctx context.Context, p *fsm.Proposal) error {
 	if n.health.readOnly.Load() {
 		return fault.New(fault.Unavailable, "the cluster is read-only: the state digests of its nodes differ and no majority agrees").
 			WithHint("compare `mcpraft status` on all nodes, then recover from a backup or from the node with the correct state")
+	}
+	if !fsm.AllowedBelowMinVersion(p.Command) {
+		if err := n.AwaitVersion(ctx); err != nil {
+			return err
+		}
 	}
 	if err := n.allSupport(ctx, p); err != nil {
 		return err

@@ -156,7 +156,7 @@ func TestHoldKeepsTheVersionUntilItIsRemoved(t *testing.T) {
 				}
 				c.awaitVersion(fsm.MaxVersion)
 				upgrade(cmp.Or(holding, "n1"))
-				if c.leader().node.versionIsHeld() {
+				if c.leader().node.versionBlock(fsm.MaxVersion).Held {
 					t.Error("a restart after the raise placed another hold")
 				}
 			})
@@ -169,7 +169,7 @@ func TestNewClusterIsNotHeld(t *testing.T) {
 		c := form(t, func(c *Config) { c.HoldVersion = true })
 		defer c.closeAll()
 		c.awaitVersion(fsm.MaxVersion)
-		if c.leader().node.versionIsHeld() {
+		if c.leader().node.versionBlock(fsm.MaxVersion).Held {
 			t.Error("a new cluster has a hold")
 		}
 	})

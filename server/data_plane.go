@@ -149,7 +149,7 @@ type clusterNode interface {
 	DiskStalled(time.Duration)
 	AwaitsRestore() error
 	LeaderChanged() time.Time
-	Unannounced() []string
+	VersionErr() error
 	Files() vfs.FS
 	DataKeys() *atrest.Store
 }

@@ -95,18 +95,17 @@ func TestStartingNodeRespondsDuringAKMSOutage(t *testing.T) {
 // An unformedNode belongs to a cluster that waits for its members or for a restore.
 type unformedNode struct {
 	*cluster.Node
-	missing []string
+	version error
 	restore error
 }
 
-func (n unformedNode) Unannounced() []string { return n.missing }
-func (n unformedNode) AwaitsRestore() error  { return n.restore }
-func (unformedNode) ClusterVersion() uint32  { return 1 }
+func (n unformedNode) VersionErr() error    { return n.version }
+func (n unformedNode) AwaitsRestore() error { return n.restore }
 
 func TestNodeThatWaitsForAnOperatorHoldsNoClient(t *testing.T) {
 	inBubble(t, func() {
 		for want, node := range map[string]unformedNode{
-			"start n3":         {missing: []string{"n3"}},
+			"start n3":         {version: fault.New(fault.Unavailable, "start n3")},
 			"restore a backup": {restore: fault.New(fault.Unavailable, "restore a backup")},
 		} {
 			t.Run(want, func(t *testing.T) {

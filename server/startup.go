@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -14,9 +13,6 @@ import (
 
 // policyRetry is the pause between two attempts to load the policy.
 const policyRetry = 50 * time.Millisecond
-
-// seedsSince is the cluster version that the seeds wait for.
-const seedsSince = 2
 
 // A starting node holds the connections to its MCP ports for at most these times.
 const (
@@ -95,19 +91,16 @@ func (s *dataPlane) policyErr() error {
 		WithHint("try again, or use another node").After(time.Second)
 }
 
-// operatorErr returns an error while the policy waits for a restore or for the members of a new
-// cluster. Either can take hours, and the error states what to do.
+// operatorErr returns an error while the policy waits for a restore, or for an operator to let the
+// cluster version rise. Either can take hours, and the error states what to do.
 func (s *dataPlane) operatorErr() error {
 	if err := s.node.AwaitsRestore(); err != nil {
 		return err
 	}
-	missing := s.node.Unannounced()
-	if len(missing) == 0 || s.node.ClusterVersion() >= seedsSince {
-		return nil
+	if err := s.node.VersionErr(); err != nil && !errors.Is(err, raftnode.ErrVersionRising) {
+		return fault.New(fault.Unavailable, "cannot serve MCP yet: %v", err).After(time.Second)
 	}
-	// The step is in the message, because health checks and status do not show hints.
-	return fault.New(fault.Unavailable, "cannot serve MCP yet: the new cluster stores its access rules, limits and firewall when every member has joined; start %s, or run: mcpraft cluster remove %s",
-		strings.Join(missing, " and "), missing[0]).After(time.Second)
+	return nil
 }
 
 // loadPolicy tries to load the policy until it succeeds or ctx is done. Afterward each part follows
@@ -120,7 +113,7 @@ func (s *dataPlane) loadPolicy(ctx context.Context) error {
 			// would enforce the seeds after an administrator has made them stricter.
 			mode = raftnode.Linearizable
 		}
-		if ok && s.rules.Load(ctx) == nil {
+		if ok && s.node.VersionErr() == nil && s.rules.Load(ctx) == nil {
 			s.hasPolicy.Store(true)
 			close(s.policyLoaded)
 			break

@@ -25,8 +25,8 @@ func (n *Node) AwaitsRestore() error { return nil }
 // Members returns nothing, because the nodes have no addresses.
 func (n *Node) Members(context.Context) ([]raftnode.MemberStatus, error) { return nil, nil }
 
-// Unannounced returns nil.
-func (n *Node) Unannounced() []string { return nil }
+// VersionErr returns nil, because the model starts at the highest version.
+func (n *Node) VersionErr() error { return nil }
 
 // Files returns an in-memory file system that is empty at each start.
 func (n *Node) Files() vfs.FS { return n.files }

@@ -203,3 +203,14 @@ func (r *Replica) Cut(index uint64) {
 	defer r.mu.Unlock()
 	r.kept = slices.DeleteFunc(slices.Clone(r.kept), func(e wal.Entry) bool { return e.Index <= index })
 }
+
+// VersionErr returns an error below fsm.MinVersion, as a node does whose version is held.
+func (r *Replica) VersionErr() error {
+	if why := (fsm.VersionBlock{Version: r.Machine.Meta().ClusterVersion, Held: true}).BelowMinVersion(); why != "" {
+		return fault.New(fault.Unavailable, "%s", why)
+	}
+	return nil
+}
+
+// AwaitVersion returns VersionErr without waiting.
+func (r *Replica) AwaitVersion(context.Context) error { return r.VersionErr() }

@@ -1,0 +1,59 @@
+package fsm
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+// MinVersion is the lowest cluster version at which this binary serves, which is the version of the
+// previous release. Below it, a node only replicates and reads the state, so that it writes nothing
+// that members of earlier releases cannot apply.
+const MinVersion = 7
+
+// minRelease is the release that introduced MinVersion.
+const minRelease = "0.7"
+
+// AllowedBelowMinVersion reports whether c can be proposed below MinVersion. Those are the commands
+// with which an administrator lets the version rise.
+func AllowedBelowMinVersion(c Command) bool {
+	switch c := c.(type) {
+	case *RevokeNode:
+		return true
+	case *UnregisterEntry:
+		return c.Type == record.TypeResource && c.Key == record.VersionHoldKey
+	}
+	return false
+}
+
+// A VersionBlock lists what prevents the cluster version from rising.
+type VersionBlock struct {
+	Version uint32   // the current version
+	Older   []string // members that last ran a release without the needed version
+	Absent  []string // members that have never announced themselves
+	Held    bool
+}
+
+// BelowMinVersion returns why the cluster cannot serve with this binary, and the steps that an
+// operator must take. It returns "" if the version is high enough, or will rise without help.
+func (b VersionBlock) BelowMinVersion() string {
+	if b.Version >= MinVersion {
+		return ""
+	}
+	var steps []string
+	if len(b.Older) > 0 {
+		steps = append(steps, fmt.Sprintf("the last known release of %[1]s is earlier than %[2]s, so either upgrade the nodes to %[2]s first, one at a time, "+
+			"or stop all nodes and start them with this release (if a node is lost, run: mcpraft cluster remove NODE)", strings.Join(b.Older, " and "), minRelease))
+	}
+	if len(b.Absent) > 0 {
+		steps = append(steps, fmt.Sprintf("every member must join, so start %s, or run: mcpraft cluster remove %s", strings.Join(b.Absent, " and "), b.Absent[0]))
+	}
+	if b.Held {
+		steps = append(steps, "end the version hold, which rules out a downgrade: mcpraft cluster version raise")
+	}
+	if len(steps) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the cluster is at version %d, and this release needs version %d; %s", b.Version, MinVersion, strings.Join(steps, "; then "))
+}
