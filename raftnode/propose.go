@@ -32,7 +32,11 @@ func (n *Node) Propose(ctx context.Context, r Request) (Receipt, error) {
 		Scope: r.Scope, Actor: r.Actor, RequestID: r.RequestID,
 		Term: r.Term, Idempotency: r.Idempotency, Command: r.Command,
 	}
-	if err := n.admit(ctx, p); err != nil {
+	err := n.admit(ctx, p)
+	if err == nil && !fsm.AllowedBelowMinVersion(r.Command) { // not in admit, which also sees the commands of other nodes
+		err = n.AwaitVersion(ctx)
+	}
+	if err != nil {
 		n.metrics.countRejected(err)
 		return Receipt{}, err
 	}
@@ -76,11 +80,6 @@ func (n *Node) admit(ctx context.Context, p *fsm.Proposal) error {
 	if n.health.readOnly.Load() {
 		return fault.New(fault.Unavailable, "the cluster is read-only: the state digests of its nodes differ and no majority agrees").
 			WithHint("compare `mcpraft status` on all nodes, then recover from a backup or from the node with the correct state")
-	}
-	if !fsm.AllowedBelowMinVersion(p.Command) {
-		if err := n.AwaitVersion(ctx); err != nil {
-			return err
-		}
 	}
 	if err := n.allSupport(ctx, p); err != nil {
 		return err
