@@ -113,9 +113,6 @@ func (s *Server) newAPI(directory admin.Directory) (*admin.API, error) {
 	}, "Directory", "Log", "Tracer"))
 }
 
-// portalSince is the cluster version from which every node serves the portal.
-const portalSince = 4
-
 // portalPages returns the handler of the pages on the MCP port.
 func (s *dataPlane) portalPages() func(http.ResponseWriter, *http.Request, string, *exchange.Request) {
 	c := required(portal.Config{
@@ -138,11 +135,10 @@ func (s *dataPlane) portalPages() func(http.ResponseWriter, *http.Request, strin
 	return portal.New(c).Serve
 }
 
-// approvalLink returns the page on which a person decides an approval. During an upgrade it is in the
-// console, because the load balancer can choose a node that has no portal.
+// approvalLink returns the page on which a person decides an approval.
 func (s *dataPlane) approvalLink(id record.ApprovalID) string {
 	noSignIn := s.c.Gateway.ClientProcesses && len(s.issuerIDs()) == 0 // a laptop's owner cannot use the portal
-	if s.c.Gateway.ConsoleURL != "" || noSignIn || s.node.ClusterVersion() < portalSince {
+	if s.c.Gateway.ConsoleURL != "" || noSignIn {
 		return s.consoleLink(id.String())
 	}
 	return s.publicURL() + portal.ApprovalPath(id)

@@ -71,8 +71,8 @@ func (s *Server) serveLastResponses() nodeQuery[upstream.Responses] {
 	query := serveQuery(s, opLastResponses, s.upstreams.LastResponses)
 	return func(ctx context.Context, node string) (upstream.Responses, error) {
 		r, err := query(ctx, node)
-		if err == nil || fault.Of(err) == fault.Unsupported {
-			return r, err
+		if err == nil {
+			return r, nil
 		}
 		r.Since = time.Now().UnixMilli()
 		for _, p := range s.node.Status().Peers {
@@ -101,8 +101,6 @@ func (s *dataPlane) forwardPosted(ctx context.Context, node string, p frontend.P
 	switch fault.Of(err) {
 	case 0, fault.NotFound, fault.Overloaded, fault.TooLarge:
 		return err
-	case fault.Unsupported: // the node's release does not support HTTP+SSE
-		return frontend.ErrNoStream()
 	default:
 		return fault.New(fault.OutcomeUnknown, "node %s, which holds this session's stream, did not respond: %v", node, err).
 			WithHint("if the stream has ended, open a new stream; the message may have been processed")

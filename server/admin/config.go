@@ -171,10 +171,6 @@ type (
 	NodeConfigs interface{ cluster.NodeConfigs }
 	// Numbers fetches the recent metrics of a node.
 	Numbers interface{ cluster.Numbers }
-	// ServerNumbers is implemented by a Numbers that can add the traffic of one upstream to the samples.
-	ServerNumbers interface{ cluster.ServerNumbers }
-	// WindowNumbers is implemented by a Numbers that supports both Server and Window of a request.
-	WindowNumbers interface{ cluster.WindowNumbers }
 	// Credentials manages the secrets that authenticate callers.
 	Credentials interface{ roles.Credentials }
 	// A Sealer encrypts the secret of the named upstream credential.

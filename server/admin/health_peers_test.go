@@ -50,7 +50,6 @@ func TestRestartGateWaitsForEveryLiveVoter(t *testing.T) {
 		"connected":                {connected, connected, false},
 		"down":                     {connected, voterReport{failure: fault.Unreachable}, false},
 		"failed":                   {connected, voterReport{failure: fault.Unavailable}, false},
-		"too old to report":        {voterReport{reaches: []adminapi.Member{self, n3}}, voterReport{failure: fault.Unsupported}, false},
 		"has the old address":      {connected, voterReport{reaches: []adminapi.Member{{Node: solo.Node}}}, true},
 		"reaches the old process":  {connected, voterReport{reaches: []adminapi.Member{{Node: solo.Node, Reachable: true, Process: "old"}}}, true},
 		"late":                     {connected, voterReport{failure: fault.Timeout}, true},

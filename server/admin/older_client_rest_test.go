@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/model/solo"
@@ -28,7 +26,6 @@ var version4CLI = []string{"User-Agent", operation.OwnAgent, adminapi.HeaderClie
 
 func newRESTFixture(t *testing.T) *fixture {
 	replica := solo.New(t)
-	replica.Must(t, record.Principal{Issuer: record.NodeIssuer, Subject: solo.Node}, &fsm.SetClusterVersion{Version: fsm.MaxVersion})
 	return newFixture(t, replica)
 }
 

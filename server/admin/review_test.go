@@ -43,7 +43,6 @@ func (f *fixture) relist(t *testing.T, alias, about string, tools ...string) {
 
 func TestDefinitionsAreJudgedOnBothCarriers(t *testing.T) {
 	f := newFixture(t, solo.New(t))
-	f.replica.(*solo.Replica).Must(t, record.Principal{Issuer: record.NodeIssuer, Subject: solo.Node}, &fsm.SetClusterVersion{Version: 2})
 	f.lists(t, "crm", []datadriven.CmdArg{{Key: "tools", Vals: []string{"add", "search"}}})
 	server := httptest.NewServer(f.api)
 	defer server.Close()

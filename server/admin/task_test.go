@@ -25,7 +25,6 @@ func (f *fixture) storeTask(t *testing.T, id byte, server, user string, owner re
 func TestTasks(t *testing.T) {
 	replica, owner := solo.New(t), record.TaskOwner{Node: "n1", Process: record.ID{1}}
 	f, self := newFixture(t, replica), record.Principal{Issuer: record.NodeIssuer, Subject: solo.Node}
-	replica.Must(t, self, &fsm.SetClusterVersion{Version: fsm.TasksSince})
 	f.storeTask(t, 1, "crm", "ann", owner)
 	f.storeTask(t, 2, "wiki", "ann", record.TaskOwner{})
 	f.storeTask(t, 3, "crm", "bob", owner)

@@ -6,15 +6,12 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/model/solo"
 )
 
-func TestListedNamesAreStoredOnceTheClusterCanReadThem(t *testing.T) {
-	replica := solo.New(t)
-	f := newFixture(t, replica)
+func TestListedNamesAreStored(t *testing.T) {
+	f := newFixture(t, solo.New(t))
 	f.lists(t, "crm", []datadriven.CmdArg{{Key: "tools", Vals: []string{"admin.delete", "admin/purge", "search"}}})
 	client := rulesClient(t, f)
 	put := func(wantOf string, wantTools int) {
@@ -39,13 +36,10 @@ func TestListedNamesAreStoredOnceTheClusterCanReadThem(t *testing.T) {
 	}
 	admins := adminapi.HeldRole{Role: "user", On: []string{"crm__admin_*"}}
 
-	put("tool/crm/admin.*", 1)
-	change(adminapi.AccessChange{Grants: []adminapi.GrantSpec{{Subject: "anyone", HeldRole: admins}}})
-
-	replica.Must(t, record.Principal{Issuer: record.NodeIssuer, Subject: solo.Node}, &fsm.SetClusterVersion{Version: fsm.PatternsSince})
+	change(adminapi.AccessChange{Grants: []adminapi.GrantSpec{{Subject: "anyone", HeldRole: adminapi.HeldRole{Role: "user", On: []string{"tool/crm/admin.*"}}}}})
 	put("tool/crm__admin_*", 2)
 
-	// The text that created a grant before the upgrade still revokes it.
+	// Earlier releases stored that grant for this text, which must still revoke it.
 	var revoke adminapi.AccessChange
 	revoke.Remove.Grants = []adminapi.RemovedGrant{{Subject: "anyone", HeldRole: admins}}
 	change(revoke)

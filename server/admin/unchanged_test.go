@@ -4,8 +4,6 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/model/solo"
@@ -35,7 +33,6 @@ func TestUnchangedPutRetainsTheRevision(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			replica := solo.New(t)
-			replica.Must(t, record.Principal{Issuer: "mcpraft", Subject: "root"}, &fsm.SetClusterVersion{Version: fsm.MaxVersion})
 			f := newFixture(t, replica)
 			f.do(t, http.MethodPut, "/v1/credentials/header-a", `{"kind":"header","header":"X-Key","secret":"s"}`)
 			first := f.do(t, http.MethodPut, c.path, c.body)

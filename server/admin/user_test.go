@@ -26,7 +26,6 @@ func seenAs(subject, name, email string, groups ...string) fsm.Observation {
 func usersFixture(t *testing.T, commands ...fsm.Command) func(request string, want ...string) {
 	replica := solo.New(t)
 	f := newFixture(t, replica)
-	replica.Must(t, thisNode, &fsm.SetClusterVersion{Version: fsm.UsersSince})
 	replica.Must(t, thisNode, &fsm.ObserveUsers{Observations: []fsm.Observation{
 		seenAs("u1", "Alice Example", "alice@example.org", "sales"), seenAs("u2", "Alice <alice@example.org>", "alice@example.org"), seenAs("u3", "Bob Ünal", "bob@example.org"),
 	}})
@@ -130,7 +129,7 @@ func TestOffboardingCoversFormerIssuerIDs(t *testing.T) {
 }
 
 func TestARestrictionNamesTheIDUnderAnotherSubjectClaim(t *testing.T) {
-	expect := usersFixture(t, &fsm.SetClusterVersion{Version: fsm.SubjectClaimsSince}, &fsm.RecordIssuer{Name: "corp", ID: "https://id.example.com", Claim: "oid"})
+	expect := usersFixture(t, &fsm.RecordIssuer{Name: "corp", ID: "https://id.example.com", Claim: "oid"})
 	expect("POST /v1/access\n\n"+`{"blocks":[{"subject":"corp#u3"}]}`, "200", "!claims.subject")
 	expect("POST /v1/users/offboard\n\n"+`{"user":"corp#u2"}`, "200", "also that of corp#u1")
 	expect("POST /v1/access\n\n"+`{"blocks":[{"subject":"corp#u1"}]}`, "200", "!claims.subject")
@@ -210,7 +209,6 @@ func TestAddressesOfAnIDRequireUsersRead(t *testing.T) {
 func BenchmarkUserSearch(b *testing.B) {
 	replica := solo.New(b)
 	f := newFixture(b, replica)
-	replica.Must(b, thisNode, &fsm.SetClusterVersion{Version: fsm.UsersSince})
 	for n := 0; n < 100_000; {
 		c := new(fsm.ObserveUsers)
 		for ; len(c.Observations) < 250; n++ {

@@ -28,7 +28,6 @@ func TestNewFieldsDeclareTheirVersion(t *testing.T) {
 		return strings.Fields(string(data))
 	}
 	untagged, tagged := read("testdata/untagged_fields.txt"), read("testdata/tagged_fields.txt")
-	newest, _ := strconv.Atoi(clientVersion)
 	var check func(path string, of reflect.Type)
 	check = func(path string, of reflect.Type) {
 		switch of.Kind() {
@@ -39,7 +38,7 @@ func TestNewFieldsDeclareTheirVersion(t *testing.T) {
 				name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 				switch since, _ := strconv.Atoi(f.Tag.Get("since")); {
 				case name == "" || name == "-":
-				case since > newest:
+				case since > clientVersion:
 					t.Errorf("%s.%s is newer than clientVersion", path, name)
 				case since > releasedVersion: // no released client knows the field or its parts
 				case since > 0 && !slices.Contains(tagged, fmt.Sprintf("%s.%s=%d", path, name, since)):

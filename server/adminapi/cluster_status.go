@@ -39,7 +39,7 @@ type ClusterStatus struct {
 	ClientWarnings []string `cbor:"29,keyasint,omitempty" json:"client_warnings,omitempty"`
 
 	// Attention lists everything that needs attention, most severe first. The entries with the level
-	// [ProblemFail] correspond to Problems. It is nil if the responding node runs an older release.
+	// [ProblemFail] correspond to Problems.
 	Attention []Problem `cbor:"50,keyasint" json:"attention,omitzero"`
 }
 
@@ -77,8 +77,7 @@ type ClusterStatusRequest struct{ ReadOptions }
 func (*ClusterStatusRequest) op() Op          { return OpClusterStatus }
 func (*ClusterStatusRequest) About() Resource { return cluster }
 
-// ClusterStatus returns a summary of the cluster. A node of an older release responds with
-// [CodeNotFound].
+// ClusterStatus returns a summary of the cluster.
 func (c *Client) ClusterStatus(ctx context.Context, r *ClusterStatusRequest) (ClusterStatus, Info, error) {
 	return call[ClusterStatus](ctx, c, r)
 }

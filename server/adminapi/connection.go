@@ -26,8 +26,8 @@ const (
 const DetailDisconnects = "disconnects"
 
 // A LoginSpec holds the settings of a credential of kind login, key or exchange. When a login
-// credential is saved, the cluster discovers the settings that the request leaves empty. From cluster
-// version 6, it does the same for an exchange with a client ID, which uses ID-JAGs.
+// credential is saved, the cluster discovers the settings that the request leaves empty. It
+// does the same for an exchange with a client ID, which uses ID-JAGs.
 type LoginSpec struct {
 	Personal bool     `cbor:"1,keyasint,omitempty" json:"personal"`          // always set for kind key
 	Origins  []string `cbor:"2,keyasint,omitempty" json:"origins,omitempty"` // the only destinations of tokens: SCHEME://HOST[:PORT] or command:NAME

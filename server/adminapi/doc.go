@@ -4,8 +4,8 @@
 //
 // # Compatibility
 //
-// This package is the supported Go API of mcpraft. The other packages of the module remain
-// importable, but they are not intended for new programs. Releases add names and fields, and do not
+// This package is the supported Go API of mcpraft. The other packages of the module can
+// change in any release. Releases add names and fields, and do not
 // remove them or change their meaning, so use field names in struct literals. Readers ignore
 // unknown fields. [MaxOp] grows when a release adds an operation.
 //

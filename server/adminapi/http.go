@@ -162,7 +162,7 @@ const userAgent = "mcpraft"
 
 func (h *httpTransport) authorize(header http.Header) {
 	header.Set("User-Agent", userAgent)
-	header.Set(HeaderClientVersion, clientVersion)
+	header.Set(HeaderClientVersion, strconv.Itoa(clientVersion))
 	if token := h.token(); token != "" {
 		header.Set("Authorization", "Bearer "+token)
 	}

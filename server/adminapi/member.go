@@ -162,8 +162,7 @@ func (c *Client) DemoteMember(ctx context.Context, r *DemoteMemberRequest) (Memb
 	return call[MemberChange](ctx, c, r)
 }
 
-// DrainMember returns when load balancers have had time to avoid a node. A node of an older release responds
-// with [CodeNotFound].
+// DrainMember returns when load balancers have had time to avoid a node.
 func (c *Client) DrainMember(ctx context.Context, r *DrainMemberRequest) (MemberChange, Info, error) {
 	return call[MemberChange](ctx, c, r)
 }

@@ -42,7 +42,7 @@ type Status struct {
 
 	PublicURL string `cbor:"30,keyasint,omitempty" json:"public_url,omitempty"` // auth.public_url, unless it is the node's own MCP address
 
-	Sandbox *SandboxStatus `cbor:"31,keyasint,omitempty" json:"sandbox,omitempty"` // nil on a node of an older release
+	Sandbox *SandboxStatus `cbor:"31,keyasint,omitempty" json:"sandbox,omitempty"`
 
 	DiskWarning string `cbor:"32,keyasint,omitempty" json:"disk_warning,omitempty"` // set while the disk is filling up, before the alarm
 

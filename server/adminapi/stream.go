@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strconv"
 	"sync"
 	"time"
 
@@ -204,7 +205,7 @@ func (s *streamTransport) negotiate(nc net.Conn, t target) (net.Conn, error) {
 	req.Header.Set("Connection", "Upgrade")
 	req.Header.Set("Upgrade", StreamProtocol)
 	req.Header.Set("User-Agent", userAgent)
-	req.Header.Set(HeaderClientVersion, clientVersion)
+	req.Header.Set(HeaderClientVersion, strconv.Itoa(clientVersion))
 	if s.token != "" {
 		req.Header.Set("Authorization", "Bearer "+s.token)
 	}

@@ -104,8 +104,7 @@ type RevokeTokenRequest struct {
 type RotateKeysRequest struct {
 	WriteOptions
 
-	// Revoke makes the new key current immediately, and expires all earlier keys. Nodes of earlier
-	// releases reject the request.
+	// Revoke makes the new key current immediately, and expires all earlier keys.
 	Revoke bool `cbor:"10,keyasint,omitempty" query:"revoke"`
 }
 

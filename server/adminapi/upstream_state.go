@@ -161,11 +161,11 @@ func (s *ClusterStatus) AddUpstreams(list []Upstream) {
 		s.Upstreams = append(s.Upstreams, u.Alias)
 		s.Notices = append(s.Notices, u.replicaNotices()...)
 		if u.OpenAPI != nil && len(u.OpenAPI.Set) > 0 && !u.OpenAPI.FixedFields {
-			s.Notices = append(s.Notices, fmt.Sprintf("the constants of upstream %s can miss fields and other spellings; at cluster version 5, run: mcpraft upstreams set %[1]s --openapi FILE", u.Alias))
+			s.Notices = append(s.Notices, fmt.Sprintf("the constants of upstream %s can miss fields and other spellings; run: mcpraft upstreams set %[1]s --openapi FILE", u.Alias))
 		}
 		if len(u.UndecidedSlashes) > 0 {
 			s.Notices = append(s.Notices, fmt.Sprintf("upstream %s needs a decision: it rejects a slash in the path arguments %s, because the API's other routes are unknown; "+
-				"at cluster version 5, run: mcpraft upstreams set %[1]s --openapi FILE, or --slashes NAME=encoded, literal or none", u.Alias, strings.Join(u.UndecidedSlashes, ", ")))
+				"run: mcpraft upstreams set %[1]s --openapi FILE, or --slashes NAME=encoded, literal or none", u.Alias, strings.Join(u.UndecidedSlashes, ", ")))
 		}
 		if start := u.Start(); start != "" && !u.NeedsLogin() {
 			s.Starting = append(s.Starting, fmt.Sprintf("upstream %s is %s", u.Alias, start))

@@ -48,12 +48,7 @@ func (n *Reader) local(q metricsRequest) adminapi.NodeNumbers {
 }
 
 // Numbers returns the recent metrics of the given node.
-func (n *Reader) Numbers(ctx context.Context, node string, since adminapi.Time, step time.Duration) (adminapi.NodeNumbers, error) {
-	return n.WindowNumbers(ctx, node, "", since, step, 0)
-}
-
-// WindowNumbers implements admin.WindowNumbers.
-func (n *Reader) WindowNumbers(ctx context.Context, node, server string, since adminapi.Time, step, window time.Duration) (adminapi.NodeNumbers, error) {
+func (n *Reader) Numbers(ctx context.Context, node, server string, since adminapi.Time, step, window time.Duration) (adminapi.NodeNumbers, error) {
 	q := metricsRequest{int64(since), step.Milliseconds(), server, window.Milliseconds()}
 	if node == n.node.Status().Node {
 		return n.local(q), nil

@@ -151,12 +151,8 @@ func explain(u *adminapi.Upstream, o Outcome) (sentence, next string) {
 }
 
 // Unknown returns the entry for a node that has not reported its outcomes.
-func Unknown(node string, older bool) adminapi.Problem {
-	reason := "did not report in time"
-	if older {
-		reason = "runs an older release"
-	}
-	return adminapi.UnknownOutcomes(node, reason)
+func Unknown(node string) adminapi.Problem {
+	return adminapi.UnknownOutcomes(node, "did not report in time")
 }
 
 // Add adds entries to s.Attention, and the lines of those that degrade the cluster to s.Problems.

@@ -236,7 +236,7 @@ func TestEveryCauseHasANextStep(t *testing.T) {
 
 func TestCompleteListsEachProblemOnce(t *testing.T) {
 	s := adminapi.ClusterStatus{Leader: "n1", Members: []adminapi.MemberStatus{{Node: "n1"}}, Problems: []string{"n1: new_alarm: it rings"}}
-	s.Attention = []adminapi.Problem{Unknown("n2", true)}
+	s.Attention = []adminapi.Problem{Unknown("n2")}
 	s.AddUpstreams([]adminapi.Upstream{{Alias: "crm", Attention: []adminapi.Problem{{Level: adminapi.ProblemFail, Text: "it fails", NextStep: "Wait."}}}})
 	Complete(&s)
 	if a := s.Attention; len(a) != 3 || a[0].Node != "n1" || a[0].NextStep == "" || a[1].Text != "it fails" || a[2].Level != adminapi.ProblemUnknown || len(s.Problems) != 2 {

@@ -202,7 +202,7 @@ func (p *applier) commit(last *record.Applied, digest string, term uint64) (info
 		return info, err
 	}
 	command.Staged, command.Pages = staged.Id, staged.Pages
-	if p.Base.Meta().ClusterVersion >= max(fsm.ApplySince, command.Version) { // otherwise the proposal is rejected
+	if p.Base.Meta().ClusterVersion >= command.Version { // otherwise the proposal is rejected
 		for _, do := range p.BeforeApply {
 			if err := do(ctx); err != nil {
 				return info, err

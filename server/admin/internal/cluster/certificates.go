@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -36,9 +35,6 @@ func addNodeCertificates(view *adminapi.ClusterStatus, reports []operation.NodeR
 				return strings.HasPrefix(p, prefix+raftnode.AlarmCertificate+": ") || strings.HasPrefix(p, prefix+raftnode.AlarmTLS+": ")
 			})
 			addCertificates(view, prefix, r.Value)
-		case fault.Of(r.Err) == fault.Unsupported:
-			view.Notices = append(view.Notices, fmt.Sprintf("%s runs an older release, so the expiry of its certificates is unknown, except for its peer certificate; "+
-				"on its machine, run: mcpraft doctor --config FILE", r.Node))
 		case slices.ContainsFunc(view.Members, func(m adminapi.MemberStatus) bool { return m.Node == r.Node && m.State == adminapi.MemberReady }):
 			view.Notices = append(view.Notices, r.Node+" did not report its certificates, so their expiry is unknown; try again")
 		}

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
@@ -16,16 +15,15 @@ func TestMissingCertificateReportIsUnknown(t *testing.T) {
 	const alarm = ": certificate: it expires"
 	view := adminapi.ClusterStatus{
 		Members:  []adminapi.MemberStatus{{Node: "slow", State: adminapi.MemberReady}, {Node: "down", State: adminapi.MemberUnreachable}},
-		Problems: []string{"new" + alarm, "old" + alarm},
+		Problems: []string{"new" + alarm, "slow" + alarm},
 	}
 	addNodeCertificates(&view, []operation.NodeResponse[certexpiry.Report]{
 		{Node: "new", Value: certexpiry.Report{Problems: []string{"it has expired"}}},
-		{Node: "old", Err: fault.New(fault.Unsupported, "unknown operation")},
 		{Node: "slow", Err: context.DeadlineExceeded},
 		{Node: "down", Err: context.DeadlineExceeded},
 	})
-	if !slices.Equal(view.Problems, []string{"old" + alarm, "new: it has expired"}) || len(view.Notices) != 2 ||
-		!strings.HasPrefix(view.Notices[0], "old runs an older release") || !strings.HasPrefix(view.Notices[1], "slow did not report") {
+	if !slices.Equal(view.Problems, []string{"slow" + alarm, "new: it has expired"}) || len(view.Notices) != 1 ||
+		!strings.HasPrefix(view.Notices[0], "slow did not report") {
 		t.Errorf("got %q and %q", view.Problems, view.Notices)
 	}
 }

@@ -41,7 +41,7 @@ func (h *Handlers) ClusterStatus(ctx context.Context, c *operation.Call, r *admi
 	queries.Go(func() { certificates = h.certificateReports(ctx) })
 	defer queries.Wait()
 	h.fetchStatus(ctx, c, others, told)
-	if len(told) <= len(others) { // a silent or older member may still respond to the membership query
+	if len(told) <= len(others) { // a silent member may still respond to the membership query
 		if here.Members, err = h.Membership.Members(ctx); err != nil {
 			return adminapi.ClusterStatus{}, info, err
 		}

@@ -73,11 +73,8 @@ func (h *Handlers) unconnectedVoters(ctx context.Context) ([]string, error) {
 	process := h.Observer.Status().Process
 	live, done := map[string]bool{}, map[string]bool{}
 	for _, r := range operation.QueryNodes(ctx, voters, h.membersSeenBy) {
-		switch kind := fault.Of(r.Err); {
-		case r.Err == nil, kind == fault.Timeout, kind == fault.Overloaded, kind == fault.OutcomeUnknown:
+		if kind := fault.Of(r.Err); r.Err == nil || kind == fault.Timeout || kind == fault.Overloaded || kind == fault.OutcomeUnknown {
 			live[r.Node] = true
-		case kind == fault.Unsupported: // release 0.1 cannot report its connections
-			done[r.Node] = true
 		}
 		for _, m := range r.Value {
 			switch {

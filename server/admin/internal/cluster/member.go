@@ -41,13 +41,7 @@ func (h *Handlers) demoteMember(ctx context.Context, c *operation.Call, r *admin
 
 func (h *Handlers) drainMember(ctx context.Context, c *operation.Call, r *adminapi.DrainMemberRequest) (adminapi.MemberChange, adminapi.Info, error) {
 	return changeMember(ctx, c, r.WriteOptions, r.Node, func(ctx context.Context, node string) error {
-		m, ok := h.Membership.(interface {
-			DrainForRestart(ctx context.Context, node string, cancel bool) error
-		})
-		if !ok {
-			return fault.New(fault.Unsupported, "this server cannot drain a node")
-		}
-		return m.DrainForRestart(ctx, node, r.Cancel)
+		return h.Membership.DrainForRestart(ctx, node, r.Cancel)
 	})
 }
 
@@ -153,6 +147,10 @@ type Membership interface {
 	Promote(ctx context.Context, node string) error
 	Demote(ctx context.Context, node string) error
 	Remove(ctx context.Context, node string) error
+	// RemoveAtOnce removes node without a drain, which a compromised node could prolong.
+	RemoveAtOnce(ctx context.Context, node string) error
+	// DrainForRestart returns when load balancers have had time to avoid node. cancel ends the drain.
+	DrainForRestart(ctx context.Context, node string, cancel bool) error
 	// TransferLeadership transfers leadership to the named voter, or to the most up-to-date voter
 	// if to is empty. It returns once that voter is the leader.
 	TransferLeadership(ctx context.Context, to string) error

@@ -13,8 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/operations/configdiff"
 )
 
-// NodeConfigs reaches the configuration of any member. Its methods return fault.Unsupported for a node
-// of an older release.
+// NodeConfigs reaches the configuration of any member.
 type NodeConfigs interface {
 	Reload(ctx context.Context, node string) (adminapi.NodeReload, error)
 	Settings(ctx context.Context, node string) (configdiff.Report, error)
@@ -61,10 +60,7 @@ func (h *Handlers) reloadConfig(ctx context.Context, _ *operation.Call, r *admin
 }
 
 func nodeFailure(err error) string {
-	switch fault.Of(err) {
-	case fault.Unsupported:
-		return "it runs an older release"
-	case fault.Timeout, fault.OutcomeUnknown:
+	if kind := fault.Of(err); kind == fault.Timeout || kind == fault.OutcomeUnknown {
 		return "it did not respond in time"
 	}
 	return fault.As(err).Message

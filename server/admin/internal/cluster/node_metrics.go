@@ -15,17 +15,7 @@ import (
 
 // Numbers fetches the recent metrics of a node.
 type Numbers interface {
-	Numbers(ctx context.Context, node string, since adminapi.Time, step time.Duration) (adminapi.NodeNumbers, error)
-}
-
-// ServerNumbers is implemented by a Numbers that can add the traffic of one upstream to the samples.
-type ServerNumbers interface {
-	ServerNumbers(ctx context.Context, node, server string, since adminapi.Time, step time.Duration) (adminapi.NodeNumbers, error)
-}
-
-// WindowNumbers is implemented by a Numbers that supports both Server and Window of a request.
-type WindowNumbers interface {
-	WindowNumbers(ctx context.Context, node, server string, since adminapi.Time, step, window time.Duration) (adminapi.NodeNumbers, error)
+	Numbers(ctx context.Context, node, server string, since adminapi.Time, step, window time.Duration) (adminapi.NodeNumbers, error)
 }
 
 // maxAhead is the tolerated clock skew of the since parameter, which can come from another node's
@@ -75,13 +65,7 @@ func (h *Handlers) nodeMetrics(ctx context.Context, c *operation.Call, r *admina
 	ctx, cancel := context.WithTimeout(ctx, operation.StatusTimeout)
 	defer cancel()
 	for _, told := range operation.QueryNodes(ctx, nodes, func(ctx context.Context, node string) (adminapi.NodeNumbers, error) {
-		if source, ok := h.Numbers.(WindowNumbers); ok {
-			return source.WindowNumbers(ctx, node, r.Server, r.Since, step, r.Window.Duration())
-		}
-		if source, ok := h.Numbers.(ServerNumbers); ok {
-			return source.ServerNumbers(ctx, node, r.Server, r.Since, step)
-		}
-		return h.Numbers.Numbers(ctx, node, r.Since, step)
+		return h.Numbers.Numbers(ctx, node, r.Server, r.Since, step, r.Window.Duration())
 	}) {
 		n := told.Value
 		n.Node = told.Node

@@ -17,7 +17,7 @@ func setDetailFilters(to *audit.Filter, from *adminapi.AuditFilter) (err error) 
 	if to.Outcomes, err = alternatives("outcome", from.Outcome, audit.Outcomes); err != nil {
 		return err
 	}
-	if len(to.Outcomes) == 1 { // faster, and older nodes apply it too
+	if len(to.Outcomes) == 1 { // faster
 		to.Outcome, to.Outcomes = to.Outcomes[0], nil
 	}
 	if to.Causes, err = alternatives("cause", from.Cause, callcause.Filters()); err != nil {

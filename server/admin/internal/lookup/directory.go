@@ -34,7 +34,7 @@ func (ns *Names) ReadUser(view *fsm.View, p record.Principal) (u StoredUser, err
 	if u.seen, err = view.Presence(0, p); err != nil {
 		return u, err
 	}
-	if u.FirstSeen == 0 { // the record predates fsm.UsersSince
+	if u.FirstSeen == 0 { // the record predates cluster version 4
 		u.seen.Groups = u.Profile.Groups
 	}
 	if u.offboarded, err = view.IsOffboarded(0, record.UserOf(p).String()); err != nil {

@@ -81,6 +81,6 @@ func (n *Resolver) CheckOneMeaning(literal record.Principal, owners []record.Pri
 		}
 		other := strings.TrimPrefix(n.Short(others[0]), string(record.SubjectUser)+":")
 		return fault.New(fault.Invalid, "invalid user %.100q: it can mean %s or %s, and both are in use", literal.Subject, literal, other).
-			WithHint("replace it with %s for the identity of API tokens (an older CLI cannot; in the API, also set literal_user), or with %s for the provider's user", shell.Quote(literal.String()), shell.Quote(other))
+			WithHint("replace it with %s for the identity of API tokens (in the API, also set literal_user), or with %s for the provider's user", shell.Quote(literal.String()), shell.Quote(other))
 	})
 }

@@ -84,9 +84,6 @@ func (h *Handlers) holdingsOf(ctx context.Context, c *operation.Call, p record.P
 		return nil, info, err
 	}
 	defer view.Close()
-	if !lookup.HasUsers(view) {
-		return nil, info, errNoUsers(view)
-	}
 	held := &holdings{caller: c, Offboarded: adminapi.Offboarded{
 		User: adminapi.Principal(p), Grants: []string{}, Tokens: []string{}, Connections: []string{}, Stopped: []string{}, Managed: []string{}, Unfinished: []string{},
 	}}

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/identity/users"
@@ -24,9 +23,6 @@ func (h *Handlers) searchSubjects(ctx context.Context, c *operation.Call, r *adm
 		return none, info, err
 	}
 	defer view.Close()
-	if !lookup.HasUsers(view) {
-		return none, info, errNoUsers(view)
-	}
 	found, err := h.subjects.Find(view, h.sources(), r.Query)
 	if err != nil {
 		return none, info, err

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -94,10 +93,9 @@ func (h *Handlers) signOut(ctx context.Context, c *operation.Call, r *adminapi.S
 	if err != nil {
 		return result, info, err
 	}
-	hasCutoffs, version := lookup.HasUsers(view), view.Meta().ClusterVersion
 	live, err := authserver.SignInsOf(view, *user)
 	former, formerErr := h.Names.OtherIDs(view, *user)
-	for i := 0; i < len(former) && hasCutoffs && r.ID == "" && err == nil; i++ {
+	for i := 0; i < len(former) && r.ID == "" && err == nil; i++ {
 		var more []record.SignIn
 		more, err = authserver.SignInsOf(view, former[i])
 		live = append(live, more...)
@@ -110,14 +108,8 @@ func (h *Handlers) signOut(ctx context.Context, c *operation.Call, r *adminapi.S
 		if n, err := h.Names.NewResolver(ctx, c); err == nil {
 			result.Note = n.UnknownUserWarning(record.UserOf(*user).String(), "sign out", "")
 		}
-		if result.Note == "" && version < fsm.OffboardingSince {
-			result.Note = fmt.Sprintf("warning: below cluster version %d, a browser session that began with a token lasts as long as that token; "+
-				"to see why the version is %d, run: mcpraft status", fsm.OffboardingSince, version)
-		}
-		if hasCutoffs || r.All {
-			err = c.Proposer(&info)(ctx, &fsm.SignOutUser{User: *user, All: r.All})
-		}
-		for i := 0; i < len(former) && hasCutoffs && err == nil; i++ {
+		err = c.Proposer(&info)(ctx, &fsm.SignOutUser{User: *user, All: r.All})
+		for i := 0; i < len(former) && err == nil; i++ {
 			err = c.Proposer(&info)(ctx, &fsm.SignOutUser{User: former[i], All: r.All})
 		}
 		if err == nil {

@@ -98,10 +98,6 @@ func (h *Handlers) FlushUsage(ctx context.Context, c *operation.Call) (missing [
 		return nil, err
 	}
 	defer view.Close()
-	if version := view.Meta().ClusterVersion; version < fsm.UsageSince {
-		return nil, view.ExplainHold(fault.New(fault.Unsupported, "usage history needs cluster version %d, but the cluster has version %d", fsm.UsageSince, version).
-			WithHint("upgrade all nodes; to see their versions, run: mcpraft status"))
-	}
 	nodes, err := operation.NodeNames(view)
 	if err != nil || h.FlushNode == nil {
 		return nil, err

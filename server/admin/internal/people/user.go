@@ -24,11 +24,6 @@ const (
 	problemsAge = 24 * time.Hour
 )
 
-func errNoUsers(view *fsm.View) error {
-	return view.ExplainHold(fault.New(fault.Unsupported, "cannot manage users: that needs cluster version %d, and the cluster has version %d", fsm.UsersSince, view.Meta().ClusterVersion).
-		WithHint("upgrade every node; until then, use mcpraft auth block and mcpraft auth sign-out"))
-}
-
 func (h *Handlers) users(ctx context.Context, c *operation.Call, r *adminapi.UsersRequest) (none adminapi.Page[adminapi.User], info adminapi.Info, err error) {
 	behind, err := base64.RawURLEncoding.DecodeString(r.After)
 	if err != nil {
@@ -45,10 +40,6 @@ func (h *Handlers) users(ctx context.Context, c *operation.Call, r *adminapi.Use
 	policy := c.Access.Now()
 	matching := func(view *fsm.View) iter.Seq2[match, error] {
 		return func(yield func(match, error) bool) {
-			if !lookup.HasUsers(view) {
-				yield(match{}, errNoUsers(view))
-				return
-			}
 			query := r.Query[strings.Index(r.Query, "#")+1:] // omits the issuer of an ID
 			for found, err := range searchUsers(ctx, view, query, string(behind)) {
 				m := match{cursor: found.Cursor}

@@ -49,7 +49,7 @@ func (h *Handlers) access(ctx context.Context, c *operation.Call, r *adminapi.Ac
 		add()
 	}
 	roles, grants, blocks := policy.Rules()
-	for _, role := range withBuiltInRoles(c, roles) {
+	for _, role := range withBuiltInRoles(roles) {
 		page(operation.RoleNamed(role.Name), roleSize(&role), func() { all.Roles = append(all.Roles, showRole(terms, &role)) })
 	}
 	for _, g := range grants {

@@ -84,29 +84,16 @@ func (d *proposedChange) grant(subject, role string) (int, bool) {
 
 // exists returns an error unless the role exists or the proposedChange creates it.
 func (d *proposedChange) exists(role string) error {
-	if _, ok := d.role(role); ok || record.IsBuiltIn(role) || d.named["role "+role] {
+	if _, ok := d.role(role); ok || record.IsBuiltIn(role) || role == record.RoleApprover || d.named["role "+role] {
 		return nil
-	}
-	if role == record.RoleApprover {
-		return d.resolver.Read(checkApproverVersion)
 	}
 	return noRole(d.Call, role, slices.Concat(d.roles, d.command.PutRoles))
 }
 
-// checkApproverVersion returns an error while a member can lack the built-in approver role.
-func checkApproverVersion(view *fsm.View) error {
-	if version := view.Meta().ClusterVersion; version < fsm.ApproverSince {
-		return view.ExplainHold(fault.New(fault.Unsupported, "the built-in role approver needs cluster version %d, but the cluster has version %d", fsm.ApproverSince, version).
-			WithHint("upgrade every node, or create the role: mcpraft auth roles put approver --permissions %s --on '*'", strings.Join(record.BuiltInApprover().Permissions, ",")))
-	}
-	return nil
-}
-
 // withBuiltInRoles returns the built-in roles that stored does not replace, followed by stored.
-func withBuiltInRoles(c *operation.Call, stored []record.Role) []record.Role {
+func withBuiltInRoles(stored []record.Role) []record.Role {
 	list := record.BuiltInRoles()
-	olderCLI := c.Version != 0 && c.Version < fsm.ApproverSince && c.Agent == operation.OwnAgent // its "roles put approver" would start from the built-in role
-	if !olderCLI && !slices.ContainsFunc(stored, func(r record.Role) bool { return r.Name == record.RoleApprover }) {
+	if !slices.ContainsFunc(stored, func(r record.Role) bool { return r.Name == record.RoleApprover }) {
 		list = append(list, record.BuiltInApprover())
 	}
 	return append(list, stored...)
@@ -114,7 +101,7 @@ func withBuiltInRoles(c *operation.Call, stored []record.Role) []record.Role {
 
 func noRole(c *operation.Call, name string, roles []record.Role) error {
 	var known []string
-	for _, r := range withBuiltInRoles(c, roles) {
+	for _, r := range withBuiltInRoles(roles) {
 		if c.CanSeeRole(r.Name) {
 			known = append(known, r.Name)
 		}
@@ -319,7 +306,7 @@ func (d *proposedChange) removeRoles() error {
 		switch {
 		case record.IsBuiltIn(name):
 			return fault.New(fault.Conflict, "cannot remove %s: it is a built-in role", name)
-		case d.policy.IsBuiltInApprover(name): // as in releases without that role
+		case d.policy.IsBuiltInApprover(name):
 			return fault.New(fault.NotFound, "cannot remove %s: there is only the built-in role of that name", name).
 				WithHint("to see who holds it, run: mcpraft auth review")
 		case !ok:

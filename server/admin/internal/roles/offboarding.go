@@ -8,7 +8,6 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/text/shell"
-	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -20,26 +19,12 @@ func (h *Handlers) Offboarding(ctx context.Context, c *operation.Call, user reco
 	if err != nil {
 		return nil, operation.WithoutField("blocks[0]", err)
 	}
-	offboarding := record.Block{Subject: block.Subject, Reason: block.Reason}
+	offboarding := record.Block{Subject: block.Subject, Reason: block.Reason, Kind: record.BlockOffboarding}
 	if at, ok := d.block(block.Subject); ok && d.blocks[at].Until == 0 && r.Reason == "" {
 		offboarding.Reason = d.blocks[at].Reason
 	}
-	if offboarding.Kind, err = storedBlockKind(d.resolver, record.BlockOffboarding); err != nil {
-		return nil, err
-	}
 	d.command.PutBlocks, d.command.Revoke, d.command.RemoveGrants = []record.Block{offboarding}, &user, grants
 	return &d.command, h.checkAdminRemains(d)
-}
-
-// storedBlockKind returns kind, or 0 while the cluster has members that cannot store it.
-func storedBlockKind(n *lookup.Resolver, kind record.BlockKind) (record.BlockKind, error) {
-	err := n.Read(func(view *fsm.View) error {
-		if view.Meta().ClusterVersion < fsm.OffboardingSince {
-			kind = 0
-		}
-		return nil
-	})
-	return kind, err
 }
 
 // staysOffboarded reports whether subject is an offboarded user, whose block d must leave as it is. It

@@ -216,9 +216,7 @@ func (d *proposedChange) putBlocks() error {
 				return err
 			}
 		}
-		if b.Kind, err = storedBlockKind(d.resolver, record.BlockRule); err != nil {
-			return err
-		}
+		b.Kind = record.BlockRule
 		if d.change("block of "+subject, before, adminapi.BlockOf(&b).BlockSpec) {
 			d.command.PutBlocks = append(d.command.PutBlocks, b)
 			if !d.warnUnverified(subject) {

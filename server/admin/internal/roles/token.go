@@ -177,17 +177,13 @@ func checkTokenTTL(ttl adminapi.Duration) error {
 	return nil
 }
 
-// creators returns the creators of a token that the caller creates, followed by the earlier creators. It
-// returns nil while the cluster has members that cannot store them.
+// creators returns the creators of a token that the caller creates, followed by the earlier creators.
 func (h *Handlers) creators(ctx context.Context, c *operation.Call, earlier ...record.Principal) ([]record.Principal, error) {
 	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Any) // authorizeToken has caught up
 	if err != nil {
 		return nil, err
 	}
 	defer view.Close()
-	if view.Meta().ClusterVersion < fsm.TokenCreatorsSince {
-		return nil, nil
-	}
 	h.Names.FlushUsers(ctx, c) // the token inherits the caller's groups and addresses from the caller's record
 	var chain []record.Principal
 	for _, creator := range slices.Concat([]record.Principal{c.Caller.Principal}, c.Caller.Creators, earlier) {
@@ -209,11 +205,8 @@ func (h *Handlers) creators(ctx context.Context, c *operation.Call, earlier ...r
 
 // roleExists returns an error unless the role exists, or the current plan creates it.
 func roleExists(n *lookup.Resolver, policy *access.Policy, role string) error {
-	if record.IsBuiltIn(role) || planDeclaresRole(n, role) {
+	if record.IsBuiltIn(role) || policy.IsBuiltInApprover(role) || planDeclaresRole(n, role) {
 		return nil
-	}
-	if policy.IsBuiltInApprover(role) {
-		return n.Read(checkApproverVersion)
 	}
 	err := n.Read(func(view *fsm.View) error {
 		_, err := view.Role(0, role)

@@ -41,7 +41,7 @@ type Sessions interface {
 func replicated(recordID string) bool { return session.BackendOf(recordID) == record.BackendReplicated }
 
 // singleNodeBackend returns the backend of a session that is stored on a single node. It returns ""
-// for a replicated session, for compatibility with release 0.1.
+// for a replicated session.
 func singleNodeBackend(recordID string) string {
 	if replicated(recordID) {
 		return ""
@@ -459,9 +459,8 @@ func sessionSettingsRecord(r *adminapi.SessionSettings, backend record.Backend) 
 	}
 }
 
-// backendOf returns the value to store for a backend name. An empty name, which older clients send,
-// preserves the current backend. The default is stored as zero, which members of every release can
-// read.
+// backendOf returns the value to store for a backend name. An empty name preserves the current
+// backend. The default is stored as zero.
 func backendOf(ctx context.Context, c *operation.Call, name string) (record.Backend, error) {
 	backend, err := record.ParseBackend(name)
 	if err != nil || backend == record.BackendReplicated {

@@ -171,9 +171,8 @@ func dropSeen(ctx context.Context, c *operation.Call, r *adminapi.JudgeRequest, 
 	}
 }
 
-// PinOf returns the pin to store for r. An empty pin preserves the stored value, so that clients
-// without pin support do not remove it. The default is stored as empty, because members that run
-// the previous release would not recognize it.
+// PinOf returns the pin to store for r. An empty pin preserves the stored value. The default is
+// stored as empty.
 func PinOf(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamRequest) (string, error) {
 	switch {
 	case r.Pin == "report":

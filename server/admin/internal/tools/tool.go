@@ -160,7 +160,7 @@ func (h *Handlers) hideTools(ctx context.Context, c *operation.Call, r *adminapi
 	}
 	of := make([]string, len(r.Tools))
 	for i, text := range r.Tools {
-		if of[i], err = patternOf(ctx, c, snapshot, fmt.Sprintf("tools[%d]", i), text); err != nil {
+		if of[i], err = patternOf(c, snapshot, fmt.Sprintf("tools[%d]", i), text); err != nil {
 			return none, adminapi.Info{}, err
 		}
 		if !r.Show {
@@ -214,8 +214,8 @@ func guardListTools(d *objects.Delegate, r *adminapi.ToolsRequest) error {
 }
 
 // patternOf returns the pattern to store for the text in a field of the request.
-func patternOf(ctx context.Context, c *operation.Call, snapshot *catalog.Snapshot, field, text string) (string, error) {
-	of, err := lookup.ParsePattern(ctx, c, snapshot, text)
+func patternOf(c *operation.Call, snapshot *catalog.Snapshot, field, text string) (string, error) {
+	of, err := lookup.ParsePattern(c, snapshot, text)
 	if fault.Of(err) == fault.Invalid {
 		said := fault.As(err)
 		return "", fault.New(fault.Invalid, "%s: %s", field, said.Message).WithHint("%s", said.Hint)

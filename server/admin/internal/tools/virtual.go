@@ -43,7 +43,7 @@ func (h *Handlers) putVirtual(ctx context.Context, c *operation.Call, r *adminap
 	}
 	v := record.Virtual{Name: r.Name, Title: r.Title, Instructions: r.Instructions}
 	for n, i := range r.Items {
-		if i.Of, err = patternOf(ctx, c, snapshot, fmt.Sprintf("items[%d].of", n), i.Of); err != nil {
+		if i.Of, err = patternOf(c, snapshot, fmt.Sprintf("items[%d].of", n), i.Of); err != nil {
 			return adminapi.Receipt{}, adminapi.Info{}, err
 		}
 		v.Items = append(v.Items, record.VirtualItem(i))
@@ -179,7 +179,7 @@ func guardPutVirtual(d *objects.Delegate, r *adminapi.PutVirtualRequest) error {
 		had[item.Of] = true
 	}
 	return operation.Each("items", r.Items, func(field string, item *adminapi.VirtualItem) error {
-		if of, err := lookup.ParsePattern(d.Resolver.Ctx, d.Call, d.Resolver.Snapshot, item.Of); err == nil && had[of.String()] {
+		if of, err := lookup.ParsePattern(d.Call, d.Resolver.Snapshot, item.Of); err == nil && had[of.String()] {
 			return nil
 		}
 		of, err := d.Resolver.Item(item.Of)

@@ -20,14 +20,10 @@ func (h *Handlers) convertOpenAPI(ctx context.Context, c *operation.Call, r *adm
 		return none, info, fault.New(fault.Overloaded, "this node is already converting a description").WithHint("try again in a few seconds").After(time.Second)
 	}
 	defer h.conversions.Release()
-	extended, err := c.AllSupport(ctx, rest.ExtendedSince)
-	if err != nil {
-		return none, info, err
-	}
 	result, err := openapi.ConvertIsolated(ctx, []byte(r.Document), openapi.Options{
 		Selection: openapi.Selection{Only: r.Only, All: true},
 		BaseURL:   r.URL, Set: r.Set, Reserved: rest.Reserved{Headers: r.Headers, Query: r.Query},
-		Authorized: len(r.Headers)+len(r.Query) > 0, Unextended: !extended,
+		Authorized: len(r.Headers)+len(r.Query) > 0,
 	})
 	if err != nil {
 		return none, info, err

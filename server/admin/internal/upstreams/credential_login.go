@@ -113,16 +113,6 @@ func (h *Handlers) discoverLogin(ctx context.Context, c *operation.Call, r *admi
 	if err != nil {
 		return none, err
 	}
-	var tooOld error
-	what, needed := "a login", uint32(fsm.LoginsSince)
-	if idJAG {
-		what, needed = "a token exchange with a client ID", fsm.IDJAGSince
-	} else if l.OmitResource {
-		what, needed = "a login that omits the resource", fsm.OmitResourceSince
-	}
-	if version := view.Meta().ClusterVersion; version < needed { // checked early, so that no client is registered in vain
-		tooOld = view.ExplainHold(fault.New(fault.Unsupported, "%s needs cluster version %d, and the cluster has version %d", what, needed, version).WithHint("upgrade all nodes first"))
-	}
 	old, err := operation.Optional(view.Credential(0, r.Name))
 	var named record.Upstream
 	var unread error
@@ -130,7 +120,7 @@ func (h *Handlers) discoverLogin(ctx context.Context, c *operation.Call, r *admi
 		named, unread = operation.Optional(view.Upstream(0, l.Upstream))
 	}
 	view.Close()
-	if err := cmp.Or(err, unread, tooOld); err != nil {
+	if err := cmp.Or(err, unread); err != nil {
 		return none, err
 	}
 	fixed := cmp.Or(l.HeaderCredential, inheritedHeaders(r, &named))

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/observability/problems"
@@ -43,7 +42,7 @@ func (h *Handlers) collectOutcomes(ctx context.Context, nodes []string) (all pro
 		nodes = nil
 		for _, r := range responses {
 			if r.Err != nil {
-				unknown = append(unknown, problems.Unknown(r.Node, fault.Of(r.Err) == fault.Unsupported))
+				unknown = append(unknown, problems.Unknown(r.Node))
 				continue
 			}
 			nodes = append(nodes, r.Node)

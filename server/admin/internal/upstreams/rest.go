@@ -77,9 +77,6 @@ func requestedOperations(ctx context.Context, c *operation.Call, r *adminapi.Put
 			return nil, err
 		}
 	}
-	if err := checkOperationVersion(ctx, c, view, specs); err != nil {
-		return nil, err
-	}
 	if u.Disabled { // a credential that has changed must not prevent an emergency action
 		return encodeOperations(specs, rest.Reserved{})
 	}
@@ -92,21 +89,6 @@ func requestedOperations(ctx context.Context, c *operation.Call, r *adminapi.Put
 		return nil, err
 	}
 	return encodeOperations(specs, upstream.ReservedParameters(u, strings.Join(append(fixed, credential.SentIn()), ",")))
-}
-
-// checkOperationVersion rejects operations that some node would drop.
-func checkOperationVersion(ctx context.Context, c *operation.Call, view *fsm.View, specs []json.RawMessage) error {
-	if ok, err := c.AllSupport(ctx, rest.ExtendedSince); ok || err != nil {
-		return err
-	}
-	for _, spec := range specs {
-		var o rest.Operation
-		if json.Unmarshal(spec, &o) == nil && o.IsExtended() {
-			return view.ExplainHold(fault.New(fault.Unsupported, "operation %.80q needs cluster version %d for other_routes, encoded_slashes, fixed, insert, response_headers or file", o.Name, rest.ExtendedSince).
-				WithHint("upgrade all nodes first, or remove those fields"))
-		}
-	}
-	return nil
 }
 
 func retainedOperations(view *fsm.View, r *adminapi.PutUpstreamRequest) ([]json.RawMessage, error) {

@@ -32,12 +32,8 @@ func requiredSandbox(ctx context.Context, c *operation.Call, r *adminapi.PutUpst
 	return u.RequireSandbox, err
 }
 
-// sandboxesOf returns how each member that has the command runs it. Members report their sandboxes
-// only from cluster version 3.
+// sandboxesOf returns how each member that has the command runs it.
 func sandboxesOf(view *fsm.View, command string) (list []adminapi.Sandbox, err error) {
-	if view.Meta().ClusterVersion < fsm.SandboxesSince {
-		return nil, nil
-	}
 	for m, err := range view.Members() {
 		if err != nil {
 			return nil, err

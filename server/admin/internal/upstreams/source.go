@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/redact"
@@ -134,11 +133,7 @@ func (h *Handlers) planEntry(ctx context.Context, c *operation.Call, r *planEntr
 	}
 	o := serverentry.Options{Variant: r.Variant, Inputs: r.Inputs, OmitHeaders: r.OmitHeaders}
 	if r.Login {
-		supported, err := c.AllSupport(ctx, fsm.FixedHeadersSince)
-		if err != nil {
-			return result, info, err
-		}
-		o.HasCredential, o.CredentialHeaders, o.OmitHeaders = true, []string{"Authorization"}, o.OmitHeaders || !supported
+		o.HasCredential, o.CredentialHeaders = true, []string{"Authorization"}
 	}
 	if result.Plan, err = e.Plan(o); err == nil {
 		result.Plan.Origin.Source = found.Source

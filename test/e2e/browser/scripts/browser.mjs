@@ -88,7 +88,7 @@ await mcpraft('limits', 'put', 'closed', '--limit', '0', '--window', '1m', '--on
 broken = true;
 for (let i = 0; i < 3; i++) await assert.rejects(mcpraft('tools', 'call', 'demo__echo', 'text=x'));
 for (let i = 0; i < 2; i++) await assert.rejects(mcpraft('tools', 'call', 'billing__refund'));
-await go(page, '#/now'); // the link of earlier releases
+await go(page, '#/overview');
 await page.getByRole('row', { name: 'Rate limit exceeded 3' }).waitFor();
 await tile('Upstream errors').getByText('2 from billing').waitFor();
 await page.getByRole('link', { name: /^billing (has errors|is failing)/ }).waitFor();
@@ -187,11 +187,9 @@ for (const name of ['markup', 'loop', 'many']) {
 }
 assert.equal(await page.evaluate(() => globalThis.broken), undefined, 'a page interpreted markup');
 
-step('follow the links of earlier releases');
-for (const [hash, title] of Object.entries({ '#/access/limits/marked': 'marked', '#/access/credentials': 'Credentials', '#/access/rules': 'Roles', '#/access/explain': 'Check access', '#/servers/support': 'Preview' })) {
-	await go(page, hash);
-	await page.getByRole('main').locator('h1, h2, [aria-current]').getByText(title, { exact: true }).first().waitFor();
-}
+step('follow the link of a server to a virtual server');
+await go(page, '#/servers/support');
+await page.getByRole('main').locator('h1, h2, [aria-current]').getByText('Preview', { exact: true }).first().waitFor();
 
 step('close a dialog on Back');
 await click(page, 'Edit');

@@ -101,7 +101,7 @@ export async function callTool(server, tool, args, { signal, onNotification, pro
 async function isModern(server, signal) {
 	try {
 		const { result } = await request(server, 'server/discover', {}, { signal });
-		return Boolean(result.supportedVersions?.includes(protocolVersion)); // nodes of earlier releases omit the version
+		return Boolean(result.supportedVersions?.includes(protocolVersion));
 	} catch (error) {
 		if (error instanceof APIError && error.code === legacyServer) return false;
 		throw error;

@@ -1,15 +1,6 @@
 // The location in the URL fragment: #/servers/crm?tab=tools.
 import { store, useStore } from './store.js';
 
-/** Maps the links of earlier releases to their pages. @type {[RegExp, string][]} */
-const moved = [
-	[/^now\b/, 'overview'],
-	[/^access\/limits\b/, 'limits'],
-	[/^access\/credentials\b/, 'credentials'],
-	[/^access\/rules\b/, 'access/roles'],
-	[/^access\/explain\b/, 'access/check'],
-];
-
 /** @param {string} segment */
 function decode(segment) {
 	try {
@@ -22,8 +13,7 @@ function decode(segment) {
 /** @returns {{path: string[], query: Record<string, string>}} */
 function parse() {
 	const [, path, query] = /^#?\/?([^?]*)\??(.*)$/s.exec(location.hash);
-	const current = moved.reduce((text, [from, to]) => text.replace(from, to), path);
-	return { path: current.split('/').filter(Boolean).map(decode), query: Object.fromEntries(new URLSearchParams(query)) };
+	return { path: path.split('/').filter(Boolean).map(decode), query: Object.fromEntries(new URLSearchParams(query)) };
 }
 
 /** The current location. */

@@ -14,7 +14,7 @@ import { RecentCalls } from './recent-calls.js';
 export const total = (list, count) => list.reduce((sum, use) => sum + count(use), 0);
 
 /** gapsOf explains why the numbers of nodes are incomplete. @param {Props['metrics']} metrics */
-const gapsOf = ({ nodes }) => nodes.flatMap((n) => (n.problem ? `The traffic of ${n.node} is missing: ${plain(n.problem)}.` : n.window ? [] : `${n.node} runs an older release, so tables have only its last minute.`));
+const gapsOf = ({ nodes }) => nodes.filter((n) => n.problem).map((n) => `The traffic of ${n.node} is missing: ${plain(n.problem)}.`);
 
 /** isQuiet reports whether every node is known to have had no traffic in the range. @param {Props['metrics']} metrics */
 export const isQuiet = (metrics) => !metrics.minutes.totals.requests && !metrics.minutes.totals.denials && metrics.minutes.requests.at(-1) === 0 && !metrics.nodes.some((n) => n.problem);
