@@ -19,7 +19,7 @@ func TestTheStateIsSentAsASnapshotFile(t *testing.T) {
 	f := newFixture(t, replica)
 	for _, query := range []string{"", "?compression=none", "?consistency=any&min_index=1"} {
 		w := f.do(t, http.MethodGet, "/v1/snapshot"+query, "")
-		if w.Code != http.StatusOK || w.Header().Get("Content-Type") != adminapi.SnapshotType || w.Header().Get("Mcpraft-Index") != "2" {
+		if w.Code != http.StatusOK || w.Header().Get("Content-Type") != adminapi.SnapshotType || w.Header().Get("Mcpraft-Index") != "3" {
 			t.Fatalf("%s: %d %v", query, w.Code, w.Header())
 		}
 		s, err := snapshot.NewStream(bytes.NewReader(w.Body.Bytes()), seal.Ring{})
