@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/model/solo"
 )
@@ -17,19 +16,16 @@ func TestUnchangedPutRetainsTheRevision(t *testing.T) {
 		sealed   = `{"transport":"http","url":"https://a.example/mcp","credential":"header-a"}`
 		approval = `{"on":["*"],"action":"approve"}`
 	)
-	current := []string{adminapi.HeaderClientVersion, "4"}
-	forced := append(current, adminapi.HeaderNewRevision, "true")
+	forced := []string{adminapi.HeaderNewRevision, "true"}
 	for name, c := range map[string]struct {
 		path, body string
 		header     []string
 		renewed    bool
 	}{
-		"command":                {upstream, program, current, false},
-		"credential":             {upstream, sealed, current, false},
-		"guardrail":              {guardrail, approval, current, false},
-		"requested":              {upstream, program, forced, true},
-		"older CLI, credential":  {upstream, sealed, nil, false},
-		"older CLI, dev program": {upstream, program, nil, true},
+		"command":    {upstream, program, nil, false},
+		"credential": {upstream, sealed, nil, false},
+		"guardrail":  {guardrail, approval, nil, false},
+		"requested":  {upstream, program, forced, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			replica := solo.New(t)
@@ -37,7 +33,7 @@ func TestUnchangedPutRetainsTheRevision(t *testing.T) {
 			f.do(t, http.MethodPut, "/v1/credentials/header-a", `{"kind":"header","header":"X-Key","secret":"s"}`)
 			first := f.do(t, http.MethodPut, c.path, c.body)
 			etag := first.Header().Get("ETag")
-			put := f.do(t, http.MethodPut, c.path, c.body, append(c.header, "User-Agent", operation.OwnAgent, "If-Match", etag)...)
+			put := f.do(t, http.MethodPut, c.path, c.body, append(c.header, "If-Match", etag)...)
 			if first.Code != http.StatusOK || put.Code != http.StatusOK || (put.Header().Get("ETag") != etag) != c.renewed {
 				t.Errorf("first: %ssecond: %s", first.Body, put.Body)
 			}

@@ -13,7 +13,7 @@ import (
 // releasedVersion is the clientVersion of the latest release.
 const releasedVersion = 6
 
-// A field without a since tag is lost when a client that predates it updates the object. So is a new
+// A field without a since tag is silently lost when a client that predates it updates the object. So is a new
 // field that is tagged with the version of a released client.
 //
 // The fields in testdata/untagged_fields.txt are as old as their kind or their parent field, or their

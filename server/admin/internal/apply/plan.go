@@ -164,8 +164,8 @@ func (p *applier) prepare(d *objects.Document) (old *objects.Stored, differs boo
 	if old, err = k.Get(p.View, d.Name); err != nil || d.IsStoredAs(old) {
 		return old, false, err
 	}
-	if version := p.Call.Version; version != 0 {
-		if err := preserve(d.Value, old, max(version, fsm.ApplySince, objects.VersionUsed(d.Value, d.Spec))); err != nil {
+	if !p.Spec.Resume { // the documents of the state directory do not pass through the client
+		if err := checkKnownFields(p.Call, d.Value, old); err != nil {
 			return nil, false, err
 		}
 	}

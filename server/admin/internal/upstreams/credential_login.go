@@ -222,9 +222,6 @@ func checkAccounts(ctx context.Context, caller *operation.Call, u *record.Upstre
 	if err := useraccount.CheckPinned(u, &c); err != nil {
 		return err
 	}
-	if err := checkRetainsIDJAG(view, caller, u, &c); err != nil {
-		return err
-	}
 	connected, err := firstConnections(view, &c, nil)
 	if err != nil {
 		return err
@@ -233,22 +230,6 @@ func checkAccounts(ctx context.Context, caller *operation.Call, u *record.Upstre
 	if unverified && !caller.IsAdmin() {
 		return fault.New(fault.Forbidden, "permission denied: the accounts of credential %s may belong to another server on the same host", c.Name).
 			WithHint("ask a full administrator to add the upstream, or use a new credential")
-	}
-	return err
-}
-
-// checkRetainsIDJAG rejects the move of an upstream from ID-JAGs to a plain exchange by an older CLI. That CLI
-// omits the client of a new credential, so the server would receive tokens for the identity provider's own APIs.
-func checkRetainsIDJAG(view *fsm.View, caller *operation.Call, u *record.Upstream, next *record.Credential) error {
-	if caller.Version == 0 || caller.Version >= fsm.IDJAGSince || caller.Agent != operation.OwnAgent || next.Kind != record.CredentialExchange || next.UsesIDJAG() {
-		return nil
-	}
-	t, err := useraccount.TargetOf(view, u.Alias, record.Catalog)
-	if k := fault.Of(err); k == fault.NotFound || k == fault.Unsupported {
-		return nil
-	}
-	if err == nil && t.Credential.UsesIDJAG() {
-		return fault.New(fault.Invalid, "invalid upstream: %s would lose the client of its token exchange", u.Alias).WithHint("upgrade the CLI, and run the command again")
 	}
 	return err
 }

@@ -48,11 +48,7 @@ func (h *Handlers) putUpstream(ctx context.Context, c *operation.Call, r *admina
 	if err != nil {
 		return none, info, err
 	}
-	// An older CLI cannot set NewRevision. It saves an unchanged upstream after it has changed the program
-	// or the login, which it stores under these names, and then waits for the listing of the new revision.
-	o, u := r.WriteOptions, &put.Upstream
-	o.NewRevision = o.NewRevision || operation.IsOlderCLI(c) && (u.Command == u.Alias || strings.HasPrefix(u.Credential, "login"))
-	return writeUpstream(ctx, c, o, r, put)
+	return writeUpstream(ctx, c, r.WriteOptions, r, put)
 }
 
 // checkedUpstream returns the command that stores r, after the checks that the state machine
@@ -189,7 +185,6 @@ func knownCommandsHint(commands []string, complete bool) string {
 }
 
 func (h *Handlers) describeUpstream(ctx context.Context, c *operation.Call, view *fsm.View, u *record.Upstream, shown *adminapi.Upstream) (err error) {
-	markForOlderClient(c, &shown.UpstreamSpec)
 	if c.IsAdmin() { // an upgrade reuses the inputs
 		shown.Origin = u.Origin
 	}
@@ -202,9 +197,6 @@ func (h *Handlers) describeUpstream(ctx context.Context, c *operation.Call, view
 	}
 	if shown.Operations, err = storedOperations(view, u); err != nil {
 		return err
-	}
-	if RejectsExtendedOperations(c) {
-		reduceOperations(&shown.UpstreamSpec)
 	}
 	if err := h.undecided.add(view, shown); err != nil {
 		return err
@@ -292,9 +284,6 @@ func (h *Handlers) summarizeUpstreams(ctx context.Context, call *operation.Call,
 	evidence := h.collectEvidence(ctx, view)
 	for i := range items {
 		items[i].Pin, items[i].Cache = "", nil // omitted to keep the list small
-		if call != nil {
-			markForOlderClient(call, &items[i].UpstreamSpec)
-		}
 		c, err := catalogOf(view, snapshot, items[i].Alias)
 		if err != nil {
 			return err
