@@ -9,10 +9,10 @@ import (
 // Rewrap returns a copy of a value from SealForAll that the current keys of the roots in ids can open.
 // It copies the entries of all other recipients, so it needs none of their keys.
 //
-// If retain is set, Rewrap also copies the earlier entries of those roots, so every key that opened the
+// Rewrap also copies the earlier entries of those roots, so every key that opened the
 // value opens the result. In a full header, a new entry replaces the latest entry of its root,
 // because other nodes are the most likely to depend on the first entry.
-func (r Ring) Rewrap(purpose string, aad, sealed []byte, ids []KeyID, retain bool) ([]byte, error) {
+func (r Ring) Rewrap(purpose string, aad, sealed []byte, ids []KeyID) ([]byte, error) {
 	plaintext, err := r.Open(purpose, aad, sealed)
 	if err != nil {
 		return nil, err
@@ -24,9 +24,6 @@ func (r Ring) Rewrap(purpose string, aad, sealed []byte, ids []KeyID, retain boo
 	key, err := h.open(r, valueContext(purpose, aad))
 	if err != nil {
 		return nil, err
-	}
-	if !retain {
-		h.recipients = slices.DeleteFunc(h.recipients, func(rec recipient) bool { return slices.Contains(ids, rec.id) })
 	}
 	for _, root := range r.roots {
 		if slices.Contains(ids, root.id) {

@@ -33,21 +33,19 @@ func TestRewrapRetainsTheOtherRecipients(t *testing.T) {
 	sealed := sure(first.SealForAll("ring", nil, []byte("secret")))
 	next := withVersion(Ring{}, 1).Granted(sure(first.Grant(sealed)))
 	next.Answering()
-	for _, retain := range []bool{true, false} {
-		rewrapped := sure(next.Rewrap("ring", nil, sealed, next.Outdated(t.Context(), ValueHead(sealed)), retain))
-		for name, r := range map[string]Ring{
-			"file": file, "kit": Ring{}.OpeningKit(kit), "new key": withVersion(Ring{}, 1), "earlier key": withVersion(Ring{}, 0),
-		} {
-			if got, err := r.Open("ring", nil, rewrapped); (string(got) == "secret") != (retain || name != "earlier key") {
-				t.Errorf("retain = %v: the %s returned %q, %v", retain, name, got, err)
-			}
+	rewrapped := sure(next.Rewrap("ring", nil, sealed, next.Outdated(t.Context(), ValueHead(sealed))))
+	for name, r := range map[string]Ring{
+		"file": file, "kit": Ring{}.OpeningKit(kit), "new key": withVersion(Ring{}, 1), "earlier key": withVersion(Ring{}, 0),
+	} {
+		if got, err := r.Open("ring", nil, rewrapped); string(got) != "secret" {
+			t.Errorf("the %s returned %q, %v", name, got, err)
 		}
-		if ids := sure(SealedFor(rewrapped)); len(ids) != len(first.Wanted()) {
-			t.Errorf("retain = %v: sealed for %v", retain, ids)
-		}
-		if outdated, recreated := next.Outdated(t.Context(), ValueHead(rewrapped)), next.Recreated(ValueHead(rewrapped)); outdated != nil || (recreated != nil) != retain {
-			t.Errorf("retain = %v: %v are outdated, and %v are recreated", retain, outdated, recreated)
-		}
+	}
+	if ids := sure(SealedFor(rewrapped)); len(ids) != len(first.Wanted()) {
+		t.Errorf("sealed for %v", ids)
+	}
+	if outdated, recreated := next.Outdated(t.Context(), ValueHead(rewrapped)), next.Recreated(ValueHead(rewrapped)); outdated != nil || recreated == nil {
+		t.Errorf("%v are outdated, and %v are recreated", outdated, recreated)
 	}
 }
 
@@ -56,7 +54,7 @@ func TestRewrapRetainsTheFirstEntryOfAFullHeader(t *testing.T) {
 	sealed := sure(withVersion(file, 0).SealForAll("ring", nil, nil))
 	for v := range keyVersion(MaxRecipients - 1) {
 		r := withVersion(file, v+1)
-		sealed = sure(r.Rewrap("ring", nil, sealed, r.Wanted()[1:], true))
+		sealed = sure(r.Rewrap("ring", nil, sealed, r.Wanted()[1:]))
 	}
 	sure(file.Open("ring", nil, sealed))
 	for v := range keyVersion(MaxRecipients) {
@@ -78,7 +76,7 @@ func TestGoldenValueOfARecreatedKey(t *testing.T) {
 	value := golden(t, "value-recreated.hex", func() []byte {
 		first := withVersion(Ring{}, 0)
 		sealed := sure(first.SealForAll("golden", nil, []byte(goldenPlain)))
-		return sure(withVersion(Ring{}, 1).Granted(sure(first.Grant(sealed))).Rewrap("golden", nil, sealed, first.Wanted(), true))
+		return sure(withVersion(Ring{}, 1).Granted(sure(first.Grant(sealed))).Rewrap("golden", nil, sealed, first.Wanted()))
 	})
 	for v := range keyVersion(2) {
 		if got, err := withVersion(Ring{}, v).Open("golden", nil, value); string(got) != goldenPlain {

@@ -56,7 +56,7 @@ func (v *visit) authorize() error {
 	} else if ok {
 		return v.renderError(page{Title: "This client cannot sign in", Final: true}, fault.New(e.Kind(), "%s", e.Description))
 	}
-	if err := cmp.Or(err, server.Ready(v.r.Context())); err != nil {
+	if err != nil {
 		return err
 	}
 	if r.IsCLI() {

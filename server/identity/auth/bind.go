@@ -45,7 +45,7 @@ func (b Binder) BindStored(view *fsm.View, c *exchange.Caller) error {
 	u, err := view.UserOrNew(0, c.Principal)
 	if err == nil && c.Method == MethodJWT {
 		var seen record.Presence
-		if seen, err = view.Presence(0, c.Principal); u.FirstSeen == 0 { // the record predates fsm.UsersSince
+		if seen, err = view.Presence(0, c.Principal); u.FirstSeen == 0 { // a release before 0.4 wrote the record
 			seen.Groups = u.Profile.Groups
 		}
 		c.ClaimedGroups, c.Groups = record.JoinGroups(seen.Groups, !hasStoredGroups(&u, &seen)), nil
@@ -83,9 +83,6 @@ func bindGroups(c *exchange.Caller) {
 }
 
 func bindAddresses(view *fsm.View, u *record.User, c *exchange.Caller) error {
-	if view.Meta().ClusterVersion < fsm.UsersSince {
-		return nil
-	}
 	claimed := *cmp.Or(c.Identity, new(record.Identity))
 	current := u.IdentityWith(claimed)
 	c.Email, c.Addresses, c.Unverified = "", slices.Clone(u.Addresses), nil

@@ -47,7 +47,6 @@ func TestRequireAppliesToJWTs(t *testing.T) {
 func TestACallerHasTheIDsOfFormerSubjectClaims(t *testing.T) {
 	i := small()
 	f := newFixture(t, i)
-	f.replica.Must(t, self, &fsm.SetClusterVersion{Version: fsm.SubjectClaimsSince})
 	f.replica.Must(t, self, &fsm.RecordIssuer{Name: "former-name", ID: i.Issuer, Claim: "oid"})
 	c, err := f.Authenticate(t.Context(), "", small2JWT(t, func(f *forgery) { f.claims["oid"] = "object-1" }), "/mcp")
 	if err != nil || !slices.Equal(c.FormerIDs, []string{"object-1"}) {
@@ -90,7 +89,6 @@ func TestRetainedGroupsRestrictAndNeverGrant(t *testing.T) {
 	i := small()
 	i.Groups = "groups"
 	f := newFixture(t, i)
-	f.replica.Must(t, self, &fsm.SetClusterVersion{Version: fsm.DirectorySince})
 	var observed fsm.Observation
 	f.c.Observe = func(o fsm.Observation) { observed = o }
 	admins := record.Subject{Kind: record.SubjectGroup, Issuer: i.PrincipalIssuer(), Name: "admins"}

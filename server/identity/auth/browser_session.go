@@ -12,13 +12,10 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 )
 
-// SessionStart returns the text that the cookie of a new browser session must hold for CheckSession. It
-// returns "" while the cluster has members that cannot read such a cookie.
+// SessionStart returns the text that the cookie of a new browser session must hold for CheckSession.
 func (a *Auth) SessionStart(ctx context.Context) (start string, err error) {
 	err = a.readUser(ctx, record.Principal{}, func(view *fsm.View, _ *record.User) error {
-		if meta := view.Meta(); meta.ClusterVersion >= fsm.OffboardingSince {
-			start = fmt.Sprintf("%d %s", meta.LogTime+1, meta.Timeline)
-		}
+		start = fmt.Sprintf("%d %s", view.Meta().LogTime+1, view.Meta().Timeline)
 		return nil
 	})
 	return start, err
@@ -26,13 +23,8 @@ func (a *Auth) SessionStart(ctx context.Context) (start string, err error) {
 
 // CheckSession returns fault.Unauthenticated if a sign-out, a block or a restore has ended a browser session
 // of c. The token in the session's cookie can still be valid. A session without a start counts as older than
-// every sign-out, once new sessions have one.
+// every sign-out.
 func (a *Auth) CheckSession(ctx context.Context, c *exchange.Caller, start string) error {
-	if start == "" {
-		if now, err := a.SessionStart(ctx); now == "" {
-			return err
-		}
-	}
 	at, timeline, _ := strings.Cut(start, " ")
 	since, _ := strconv.ParseUint(at, 10, 64) // the cookie is sealed
 	issued := issuance{at: record.LogTime(since), session: true}

@@ -46,7 +46,7 @@ func (i *Issuer) IsClaimValue(group string) bool {
 // record under the user's current ID takes precedence, because a corrected mapping leaves a tombstone under
 // the former subject. Otherwise the strictest record under any ID of the user applies.
 func (b Binder) DirectoryUser(view *fsm.View, user record.Principal, formerIDs []string) (found record.DirectoryUser, err error) {
-	if Reserved(user.Issuer) || view.Meta().ClusterVersion < fsm.DirectorySince {
+	if Reserved(user.Issuer) {
 		return found, nil
 	}
 	var name string
@@ -222,7 +222,7 @@ func (a *Auth) CheckProvisioned(ctx context.Context, user record.Principal, sinc
 // linkSubjects reports the former subjects of c that the directory or a credential can still have. Sign-ins
 // and API tokens have no claims, so only this link lets a deactivation of either subject reach them.
 func (a *Auth) linkSubjects(view *fsm.View, u *record.User, c *exchange.Caller) error {
-	if len(c.FormerIDs) == 0 || view.Meta().ClusterVersion < fsm.DirectorySince {
+	if len(c.FormerIDs) == 0 {
 		return nil
 	}
 	if i := a.binder.Issuer(c.Principal.Issuer); (i == nil || i.SCIM == nil) && c.Standing == exchange.InGoodStanding {

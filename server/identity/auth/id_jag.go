@@ -46,15 +46,9 @@ type IDJAGRequest struct {
 	Expires   time.Time // of the access token
 }
 
-// OffersIDJAGs reports whether an issuer has IDJAG set, and every node can verify the resulting tokens.
-func (a *Auth) OffersIDJAGs(ctx context.Context) (offers bool, err error) {
-	if slices.ContainsFunc(a.verifiers, (*verifier).acceptsIDJAGs) {
-		err = a.readUser(ctx, record.Principal{}, func(view *fsm.View, _ *record.User) error {
-			offers = view.Meta().ClusterVersion >= fsm.IDJAGSince
-			return nil
-		})
-	}
-	return offers, err
+// OffersIDJAGs reports whether an issuer has IDJAG set.
+func (a *Auth) OffersIDJAGs() bool {
+	return slices.ContainsFunc(a.verifiers, (*verifier).acceptsIDJAGs)
 }
 
 func (v *verifier) acceptsIDJAGs() bool { return v.c.IDJAG && v.signIn }

@@ -123,7 +123,7 @@ func (s *keyStore) share(ctx context.Context) {
 }
 
 // exchange exchanges records with all other nodes, and reports whether a majority of the voters took
-// part. A node of an older release counts, although it has no record.
+// part.
 func (s *keyStore) exchange(ctx context.Context) bool {
 	status, own := s.peers.Status(), s.keys.record()
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
@@ -134,7 +134,7 @@ func (s *keyStore) exchange(ctx context.Context) bool {
 		crew.Go(func() {
 			if node != status.Node {
 				other, err := opIssuerKeys.Call(ctx, s.peers, node, *own)
-				if err != nil && fault.Of(err) != fault.Unsupported {
+				if err != nil {
 					return
 				}
 				s.receive(&other)

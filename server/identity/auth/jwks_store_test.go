@@ -411,20 +411,6 @@ func TestHungDiskAndHungNodeDoNotBlockKeys(t *testing.T) {
 	})
 }
 
-func TestStoredKeysAreUsedAmongOlderNodes(t *testing.T) {
-	withKeyCluster(t, 3, func(c *keyCluster, n []*keyNode) {
-		for _, older := range n[1:] {
-			older.Handle(peerop.IssuerKeys, func(context.Context, peer.From, []byte) ([]byte, error) {
-				return nil, fault.New(fault.Unsupported, "unknown operation")
-			})
-		}
-		n[0].start()
-		c.set("503")
-		n[0].start()
-		n[0].has(oldKey)
-	})
-}
-
 func TestFailingFetchesRaiseAnAlarm(t *testing.T) {
 	withKeyCluster(t, 1, func(c *keyCluster, n []*keyNode) {
 		c.start()

@@ -156,7 +156,7 @@ func (a *Auth) document(r *http.Request) ([]byte, error) {
 	}
 	if of, ok := strings.CutPrefix(route, serverPath); ok && isResource(a.unprefixed(of)) {
 		if a.c.SignIn.Enabled() {
-			return a.serverMetadata(r.Context())
+			return a.serverMetadata()
 		}
 		return a.servers.metadata(r.Context())
 	}

@@ -195,7 +195,7 @@ func (a *Auth) SignInURL() string {
 }
 
 // serverMetadata returns the gateway's own authorization server metadata (RFC 8414).
-func (a *Auth) serverMetadata(ctx context.Context) ([]byte, error) {
+func (a *Auth) serverMetadata() ([]byte, error) {
 	base, methods := a.c.PublicURL, []string{"none"}
 	if slices.ContainsFunc(a.c.SignIn.Clients, func(c SignInClient) bool { return c.Secret != "" }) {
 		methods = append(methods, "client_secret_basic", "client_secret_post")
@@ -216,9 +216,7 @@ func (a *Auth) serverMetadata(ctx context.Context) ([]byte, error) {
 		"authorization_response_iss_parameter_supported": true,
 		"client_id_metadata_document_supported":          a.c.SignIn.CIMD,
 	}
-	if offers, err := a.OffersIDJAGs(ctx); err != nil {
-		return nil, err
-	} else if offers {
+	if a.OffersIDJAGs() {
 		metadata["grant_types_supported"] = []string{"authorization_code", "refresh_token", IDJAGGrantType}
 		metadata["authorization_grant_profiles_supported"] = []string{"urn:ietf:params:oauth:grant-profile:id-jag"}
 	}

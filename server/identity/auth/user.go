@@ -109,7 +109,7 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 		g.user = record.FoldASCII(fsm.UserKey(c.Principal)) // it also depends on the record of its fsm.FoldedID
 	}
 	return a.readUser(ctx, c.Principal, func(view *fsm.View, u *record.User) error {
-		claimed, hasUsers := *cmp.Or(c.Identity, new(record.Identity)), view.Meta().ClusterVersion >= fsm.UsersSince
+		claimed := *cmp.Or(c.Identity, new(record.Identity))
 		if g.issued.session {
 			if v, ok := a.issuerNamed(c.Principal.Issuer); ok {
 				c.OpenIssuer = v.c.opensLogins()
@@ -139,7 +139,7 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 		switch err := cmp.Or(g.issued.check(view, u), a.checkRequire(g)); {
 		case err != nil && a.c.Blocked(c): // signing in again does not help
 			return errBlocked
-		case err != nil || !hasUsers:
+		case err != nil:
 			return err
 		case u.IsOtherAccount(claimed.Account):
 			return errAccountChanged
@@ -266,9 +266,6 @@ func (a *Auth) admitLogin(ctx context.Context, c *exchange.Caller) (profile reco
 	err = a.readUser(ctx, c.Principal, func(view *fsm.View, u *record.User) error {
 		meta := view.Meta()
 		profile, issued = record.Profile{Groups: c.Claims()}, issuance{at: meta.LogTime + 1, session: true, timeline: meta.Timeline}
-		if meta.ClusterVersion < fsm.UsersSince {
-			return a.binder.BindUser(view, u, c)
-		}
 		if u.IsOtherAccount(c.Identity.Account) {
 			return errAccountChanged
 		}

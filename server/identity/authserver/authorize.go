@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/net/oauth"
@@ -138,30 +137,20 @@ type code struct {
 	Issued   record.LogTime   `cbor:"10,keyasint,omitempty"`
 }
 
-// Ready returns an error while the cluster cannot store sign-ins.
-func (s *Server) Ready(ctx context.Context) error {
-	_, err := s.timeline(ctx, fsm.SignInsSince, "sign-in")
-	return err
-}
-
-// timeline returns the cluster's timeline, and an error if the cluster version is below since.
-func (s *Server) timeline(ctx context.Context, since uint32, feature string) (record.Timeline, error) {
+// timeline returns the cluster's timeline.
+func (s *Server) timeline(ctx context.Context) (record.Timeline, error) {
 	view, _, err := s.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return record.Timeline{}, err
 	}
 	defer view.Close()
-	if version := view.Meta().ClusterVersion; version < since {
-		err = view.ExplainHold(fault.New(fault.Unavailable, "%s needs cluster version %d, and the cluster has version %d", feature, since, version).
-			WithHint("an administrator must upgrade all nodes first"))
-	}
-	return view.Meta().Timeline, err
+	return view.Meta().Timeline, nil
 }
 
 // Approve returns the URL that gives the client of r an authorization code. The caller must have
 // obtained the consent and the identity of user in the browser that it sends there.
 func (s *Server) Approve(ctx context.Context, r *Request, user record.Principal) (string, error) {
-	timeline, err := s.timeline(ctx, fsm.SignInsSince, "sign-in")
+	timeline, err := s.timeline(ctx)
 	if err != nil {
 		return "", err
 	}

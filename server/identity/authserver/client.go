@@ -66,8 +66,7 @@ func formerID(id string) string {
 func (s *Server) client(ctx context.Context, id string) (client, error) {
 	switch d, ok := s.declared(id); {
 	case ok:
-		_, err := s.timeline(ctx, clientsSince, "a declared client")
-		return client{Name: cleanName(d.Name), RedirectURIs: d.RedirectURIs, declared: true}, err
+		return client{Name: cleanName(d.Name), RedirectURIs: d.RedirectURIs, declared: true}, nil
 	case id == oauth.CLIClientID:
 		return cliClient, nil
 	case strings.HasPrefix(id, "https://") && s.c.CIMD:
@@ -147,7 +146,7 @@ func (c *call) register() (any, error) {
 	if err != nil || len(id) > maxClientID {
 		return nil, oauthError(invalidMetadata, "the redirect URIs are too long; register fewer")
 	}
-	if _, err := c.timeline(c.ctx, clientsSince, "this client ID"); err == nil && slices.ContainsFunc(registered.RedirectURIs, oauth.IsLoopbackRedirect) {
+	if slices.ContainsFunc(registered.RedirectURIs, oauth.IsLoopbackRedirect) {
 		id = portlessPrefix + strings.TrimPrefix(id, registeredPrefix)
 	}
 	return map[string]any{

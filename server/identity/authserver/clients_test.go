@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
 	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
@@ -18,10 +17,6 @@ func TestADeclaredClientNeedsItsSecret(t *testing.T) {
 	inWorld(t, corp, func(t *testing.T, w *world) {
 		const hosted = "https://hosted.example/callback"
 		w.clientID, w.c.Clients = "hosted", []auth.SignInClient{{ID: "hosted", RedirectURIs: []string{hosted}, Secret: "a+b"}}
-		if _, err := w.ParseRequest(t.Context(), w.query("redirect_uri", hosted)); err == nil || !strings.Contains(err.Error(), "cluster version 4") {
-			t.Errorf("beside a node that checks no secret: %v", err)
-		}
-		w.Must(t, node, &fsm.SetClusterVersion{Version: clientsSince})
 		if got := w.outcome(w.query()); got != "page: "+invalidRedirect {
 			t.Errorf("another redirect URI: %s", got)
 		}
@@ -59,13 +54,13 @@ func TestTwoProcessesShareASignIn(t *testing.T) {
 
 func TestAnotherLoopbackPortIsTheSameClient(t *testing.T) {
 	inWorld(t, corp, func(t *testing.T, w *world) {
-		w.Must(t, node, &fsm.SetClusterVersion{Version: clientsSince})
+		w.clientID = registeredPrefix + strings.TrimPrefix(w.clientID, portlessPrefix) // as an older release registered it
 		same := w.register(`{"client_name":"Editor","redirect_uris":["` + callback + `"]}`).ClientID
 		other := w.register(`{"client_name":"Editor","redirect_uris":["http://127.0.0.1:5000/callback"]}`).ClientID
 		if publicID(same) != publicID(other) || formerID(same) != publicID(w.clientID) {
 			t.Errorf("got %s and %s, formerly %s", publicID(same), publicID(other), formerID(same))
 		}
-		w.signIn("ann") // a client of an older release
+		w.signIn("ann")
 	})
 }
 

@@ -11,10 +11,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/identity/auth"
 )
 
-// clientsSince is the cluster version from which every node checks the secrets of declared clients,
-// and ignores the loopback ports of registered clients.
-const clientsSince = 4
-
 // declared returns the client that the configuration declares with the given ID.
 func (s *Server) declared(id string) (auth.SignInClient, bool) {
 	i := slices.IndexFunc(s.c.Clients, func(c auth.SignInClient) bool { return c.ID == id })

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/net/oauth"
@@ -55,12 +54,9 @@ func (c *call) exchangeIDJAG(form url.Values, client string, formErr error) (any
 }
 
 func (c *call) redeemIDJAG(form url.Values, client string) (token string, caller exchange.Caller, err error) {
-	offered, err := c.c.Auth.OffersIDJAGs(c.ctx)
 	switch allowed := c.c.Auth.AllowsIDJAGClient(client); {
-	case err != nil:
-		return "", caller, err
-	case !offered:
-		return "", caller, oauthError(unsupportedGrant, "this gateway does not accept ID-JAGs; that needs auth.issuers.NAME.id_jag and cluster version %d", fsm.IDJAGSince)
+	case !c.c.Auth.OffersIDJAGs():
+		return "", caller, oauthError(unsupportedGrant, "this gateway does not accept ID-JAGs; that needs auth.issuers.NAME.id_jag")
 	case !allowed && (strings.HasPrefix(client, publicPrefix) || client == oauth.CLIClientID):
 		return "", caller, oauthError(unauthorizedClient, "this client cannot redeem ID-JAGs; an administrator can declare a client in auth.sign_in.clients")
 	case !allowed:

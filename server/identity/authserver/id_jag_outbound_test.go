@@ -44,7 +44,6 @@ func inManaged(t *testing.T, test func(*testing.T, managed)) {
 		})
 		secret, err := w.c.Auth.Keys().Seal(record.PurposeCredential, []byte("crm"), []byte("vendor-secret"))
 		w.check(err)
-		w.Must(t, node, &fsm.SetClusterVersion{Version: fsm.IDJAGSince})
 		w.Must(t, node, &fsm.PutCredential{Credential: record.Credential{
 			Name: "crm", Kind: record.CredentialExchange, Scopes: []string{"read"}, Resource: u.URL, TokenURL: issuer + "/token", ClientID: "gateway", Secret: secret,
 			Login: record.Login{Personal: true, Origins: u.Origins(), Issuer: issuer, Registration: record.RegistrationManual, AuthMethod: "client_secret_basic"},

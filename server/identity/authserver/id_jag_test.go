@@ -24,13 +24,6 @@ import (
 
 var enterprise = auth.Issuer{Name: "corp", Issuer: corp.Issuer, Groups: "groups", Audiences: []string{gateway}, IDJAG: true}
 
-func withIDJAGs(t *testing.T, issuer auth.Issuer, test func(*testing.T, *world)) {
-	inWorld(t, issuer, func(t *testing.T, w *world) {
-		w.Must(t, node, &fsm.SetClusterVersion{Version: fsm.IDJAGSince})
-		test(t, w)
-	})
-}
-
 // jagClaims returns the claims of a valid ID-JAG for Ann, with changes. A nil value removes a claim.
 func (w *world) jagClaims(changes jwt.MapClaims) jwt.MapClaims {
 	claims := jwt.MapClaims{
@@ -61,7 +54,7 @@ func (w *world) wantRejection(what string, r reply, code, reason string) {
 }
 
 func TestAnIDJAGYieldsATokenOnlyForMCP(t *testing.T) {
-	withIDJAGs(t, enterprise, func(t *testing.T, w *world) {
+	inWorld(t, enterprise, func(t *testing.T, w *world) {
 		commits, assertion := len(w.Log()), w.jag(jwt.MapClaims{"aud": []string{gateway + "/"}, "azp": "other"})
 		w.wantOK(w.redeemJAG(assertion))
 		r := w.wantOK(w.redeemJAG(assertion))
@@ -88,7 +81,7 @@ func TestAnIDJAGYieldsATokenOnlyForMCP(t *testing.T) {
 func TestEachWrongIDJAGHasItsErrorAndReason(t *testing.T) {
 	issuer := enterprise
 	issuer.Require = []string{"staff"}
-	withIDJAGs(t, issuer, func(t *testing.T, w *world) {
+	inWorld(t, issuer, func(t *testing.T, w *world) {
 		for _, c := range []struct {
 			claim        string
 			value        any
@@ -133,7 +126,7 @@ func TestEachWrongIDJAGHasItsErrorAndReason(t *testing.T) {
 }
 
 func TestAClientWithADocumentRedeemsIDJAGs(t *testing.T) {
-	withIDJAGs(t, enterprise, func(t *testing.T, w *world) {
+	inWorld(t, enterprise, func(t *testing.T, w *world) {
 		const site = "https://agent.example"
 		w.serveWeb(func(out http.ResponseWriter, r *http.Request) {
 			switch r.URL.String() {
@@ -155,7 +148,7 @@ func TestAClientWithADocumentRedeemsIDJAGs(t *testing.T) {
 }
 
 func TestARequestOnlyNarrowsAnIDJAG(t *testing.T) {
-	withIDJAGs(t, enterprise, func(t *testing.T, w *world) {
+	inWorld(t, enterprise, func(t *testing.T, w *world) {
 		const all, crm = "/mcp", "/servers/crm/mcp"
 		for _, c := range []struct {
 			resource        any
@@ -213,7 +206,7 @@ func TestCutoffsEndAnIDJAGAndItsToken(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withIDJAGs(t, issuer, func(t *testing.T, w *world) {
+			inWorld(t, issuer, func(t *testing.T, w *world) {
 				time.Sleep(time.Minute)
 				fresh := func() string {
 					return w.jag(jwt.MapClaims{"oid": ann.Subject, "exp": time.Now().Add(24 * time.Hour).Unix()})
@@ -233,7 +226,7 @@ func TestCutoffsEndAnIDJAGAndItsToken(t *testing.T) {
 }
 
 func TestAnIDJAGIsNoRefreshToken(t *testing.T) {
-	withIDJAGs(t, enterprise, func(_ *testing.T, w *world) {
+	inWorld(t, enterprise, func(_ *testing.T, w *world) {
 		assertion := w.jag(jwt.MapClaims{"exp": time.Now().AddDate(5, 0, 0).Unix()})
 		time.Sleep(auth.DefaultCheckInterval)
 		w.wantOK(w.redeemJAG(assertion))
@@ -243,7 +236,7 @@ func TestAnIDJAGIsNoRefreshToken(t *testing.T) {
 }
 
 func TestAChangedConfigurationEndsTheTokenForAnIDJAG(t *testing.T) {
-	withIDJAGs(t, enterprise, func(t *testing.T, w *world) {
+	inWorld(t, enterprise, func(t *testing.T, w *world) {
 		token := w.wantOK(w.redeemJAG(w.jag(nil))).Access
 		for name, change := range map[string]func(*auth.Options){
 			"none":    func(*auth.Options) {},
@@ -270,21 +263,18 @@ func TestAChangedConfigurationEndsTheTokenForAnIDJAG(t *testing.T) {
 	})
 }
 
-func TestIDJAGsNeedTheSettingAndTheClusterVersion(t *testing.T) {
+func TestIDJAGsNeedTheSetting(t *testing.T) {
 	for _, issuer := range []auth.Issuer{corp, enterprise} {
 		inWorld(t, issuer, func(t *testing.T, w *world) {
-			for _, version := range []uint32{fsm.IDJAGSince - 1, fsm.IDJAGSince} {
-				w.Must(t, node, &fsm.SetClusterVersion{Version: version})
-				metadata, want := httptest.NewRecorder(), issuer.IDJAG && version == fsm.IDJAGSince
-				w.c.Auth.Metadata().ServeHTTP(metadata, httptest.NewRequest(http.MethodGet, gateway+"/.well-known/oauth-authorization-server", nil))
-				if text := metadata.Body.String(); strings.Contains(text, auth.IDJAGGrantType) != want || strings.Contains(text, "grant-profile:id-jag") != want {
-					t.Errorf("version %d: %s", version, text)
-				}
-				if r := w.redeemJAG(w.jag(nil)); want {
-					w.wantOK(r)
-				} else {
-					w.want("the grant", r, unsupportedGrant)
-				}
+			metadata, want := httptest.NewRecorder(), issuer.IDJAG
+			w.c.Auth.Metadata().ServeHTTP(metadata, httptest.NewRequest(http.MethodGet, gateway+"/.well-known/oauth-authorization-server", nil))
+			if text := metadata.Body.String(); strings.Contains(text, auth.IDJAGGrantType) != want || strings.Contains(text, "grant-profile:id-jag") != want {
+				t.Errorf("the metadata is %s", text)
+			}
+			if r := w.redeemJAG(w.jag(nil)); want {
+				w.wantOK(r)
+			} else {
+				w.want("the grant", r, unsupportedGrant)
 			}
 		})
 	}
@@ -293,7 +283,7 @@ func TestIDJAGsNeedTheSettingAndTheClusterVersion(t *testing.T) {
 func TestTheDirectoryAppliesToIDJAGs(t *testing.T) {
 	issuer := enterprise
 	issuer.Require, issuer.Claims, issuer.SCIM = []string{"sales"}, []string{"site"}, &auth.SCIM{Groups: auth.SCIMGroupsByName}
-	withIDJAGs(t, issuer, func(t *testing.T, w *world) {
+	inWorld(t, issuer, func(t *testing.T, w *world) {
 		time.Sleep(time.Minute)
 		ann, sales := fsm.DirectoryRef{Issuer: issuer.Issuer, ID: record.ID{1}}, fsm.DirectoryRef{Issuer: issuer.Issuer, ID: record.ID{2}}
 		assertion := w.jag(jwt.MapClaims{"groups": nil, "site": "oslo"})

@@ -45,7 +45,6 @@ func TestABlockOfAFormerIDEndsASignIn(t *testing.T) {
 
 func TestAnAlarmNamesTheWorkingTokensOfARejectedUser(t *testing.T) {
 	inWorld(t, corp, func(t *testing.T, w *world) {
-		w.Must(t, node, &fsm.SetClusterVersion{Version: fsm.UsersSince})
 		w.signIn("ann")
 		w.signIn("bob")
 		ann, ci := w.principal("ann"), record.Principal{Issuer: record.TokenIssuer, Subject: "ci"}

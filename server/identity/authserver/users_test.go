@@ -15,13 +15,10 @@ import (
 	"github.com/mcpraft/mcpraft/test/kit/oauthtest"
 )
 
-// withUsers is like inWorld, for a cluster that stores users and also accepts the provider's JWTs.
+// withUsers is like inWorld, for a cluster that also accepts the provider's JWTs.
 func withUsers(t *testing.T, issuer auth.Issuer, test func(*testing.T, *world)) {
 	issuer.Audiences = []string{"gw"}
-	inWorld(t, issuer, func(t *testing.T, w *world) {
-		w.Must(t, node, &fsm.SetClusterVersion{Version: fsm.UsersSince})
-		test(t, w)
-	})
+	inWorld(t, issuer, test)
 }
 
 func (w *world) jwtOf(subject string, claims jwt.MapClaims) string {

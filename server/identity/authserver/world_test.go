@@ -137,7 +137,6 @@ func inWorld(t *testing.T, issuer auth.Issuer, test func(*testing.T, *world)) {
 		root := seal.NewRing(key)
 		ring, err := keyring.NewRing(root, record.LogTimeAt(time.Now()))
 		w.check(err)
-		w.Must(t, node, &fsm.SetClusterVersion{Version: fsm.SignInsSince})
 		w.Must(t, node, &fsm.PutKeyRing{Ring: ring})
 		w.Must(t, node, &fsm.PutMember{Member: record.Member{Node: "n1", Disk: record.ID{1}, Process: record.ID{1}, PeerAddr: "n:1", Supports: fsm.MaxVersion}})
 		settings := auth.SignIn{Issuers: []string{issuer.Name}, Scopes: []string{"write"}, RedirectURIs: []string{"https://chat.example/oauth/*"}, CIMD: true}

@@ -1,7 +1,7 @@
 // Package cookie stores values that exceed the size of one browser cookie, such as a login with 200
 // groups. Pass the plaintext through [Pack] before sealing it, and store the result with [Set].
 //
-// A short value is stored unchanged, so older releases can read it.
+// A short value is stored unchanged.
 package cookie
 
 import (

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
@@ -54,14 +53,13 @@ func TestRevocationRemovesARootKeyWhileAMemberIsDown(t *testing.T) {
 	r := NewRotation(RotationConfig{Keys: New(file, nil, Options{}), Members: func(context.Context) []Member {
 		return []Member{{Node: "n1", Opens: file.Openers()}, {Node: "n2", Err: errors.New("n2 did not respond")}}
 	}})
-	if _, err := r.rootsForRevocation(t.Context(), forAllSince, stored.Sealed); err != nil {
+	if _, err := r.rootsForRevocation(t.Context(), stored.Sealed); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestRevocationFailsIfAnotherFileSealsWithAReplacedKey(t *testing.T) {
 	f := newFixture(t)
-	f.replica.Must(t, self, &fsm.SetClusterVersion{Version: forAllSince})
 	old := f.keys.root.Load().Keys()
 	f.keys.root.Store(new(seal.NewRing(newerKey(t), old[0]).WithFile(old...)))
 	if _, err := f.rotation.Revoke(t.Context(), admin); err == nil || !strings.Contains(err.Error(), "latest key of another") {

@@ -292,7 +292,7 @@ func TestNewRootKeySealsTheRingAnew(t *testing.T) {
 	if err := only.load(t.Context()); err != nil || !only.Verify("p", mac) {
 		t.Errorf("the new root key alone: %v", err)
 	}
-	if n := len(f.replica.Log()); n != 4 { // epoch, cluster, ring, ring
+	if n := len(f.replica.Log()); n != 5 { // epoch, cluster, version, ring, ring
 		t.Errorf("%d commands, want the ring sealed anew once", n)
 	}
 }
@@ -326,7 +326,6 @@ func TestNodeThatIsNotRestartedYetTakesTheNewKeyFileWhenAnotherUsesIt(t *testing
 
 func TestNewKeyFileIsUsedOnlyWhenEveryMemberHasIt(t *testing.T) {
 	f := newFixture(t)
-	f.replica.Must(t, self, &fsm.SetClusterVersion{Version: forAllSince})
 	both, member := seal.NewRing(append(f.root.Keys(), newerKey(t))...), f.root
 	leader := NewRotation(RotationConfig{
 		Replica: f.replica, Keys: New(both, f.replica, Options{}), Actor: self,

@@ -17,10 +17,6 @@ import (
 // The ID of a root key in a hardware token or a KMS is derived from its name. The ID therefore does not show
 // whether the key is available, or whether it was recreated. This file has the checks for both cases.
 
-// retainsEntriesSince is the first cluster version in which the ring can have several entries for a recreated
-// key. A leader of release 0.5 would replace them with its cached secret, which the earlier key could have wrapped.
-const retainsEntriesSince = 6
-
 // refreshTimeout limits refreshRoots during a command, because a hung KMS must not prevent a revocation.
 const refreshTimeout = 2 * time.Second
 
@@ -31,7 +27,7 @@ type Trial func(ctx context.Context, head []byte, uncached bool) []TrialResult
 type TrialResult struct {
 	Node      string
 	Responded bool
-	Err       error // why the member did not respond or failed; fault.Unsupported if it ignored the request
+	Err       error // why the member did not respond or failed
 }
 
 // TryHead returns an error if this node could not open a ring with the given header. It caches the result, so
@@ -139,7 +135,7 @@ func (r *Rotation) try(ctx context.Context, p proposal) error {
 	for _, m := range r.c.Trial(ctx, seal.ValueHead(p.next), recreated != nil) {
 		switch {
 		case m.Err == nil, p.revocation && !m.Responded:
-		case !m.Responded, fault.Of(m.Err) == fault.Unsupported:
+		case !m.Responded:
 			unknown = &m
 		default:
 			problems = append(problems, m.Node+" could not decrypt the new keys: "+m.Err.Error())
@@ -158,22 +154,18 @@ func (r *Rotation) try(ctx context.Context, p proposal) error {
 	case unknown == nil || recreated == nil:
 		return nil
 	}
-	hint := "start that node, or remove it with mcpraft cluster remove"
-	if unknown.Responded {
-		hint = "run mcpraft keys test, and try again when it passes on every node"
-	}
 	return fault.New(fault.Unavailable, "root key %v was recreated, and %s could need the earlier key: %v", recreated[0], unknown.Node, unknown.Err).
-		WithHint("%s", hint)
+		WithHint("start that node, or remove it with mcpraft cluster remove")
 }
 
 // repair makes the stored ring open with each root key of this node that was recreated, and reports whether it
 // changed the ring. Until then, a restart of all nodes could lose the ring, so repair needs no member and no
-// other root key. If the cluster version allows it, repair retains the entry of the earlier key, and therefore
-// locks out no member. reconcile removes that entry when every member has the new key.
+// other root key. It retains the entry of the earlier key, and therefore locks out no member.
+// reconcile removes that entry when every member has the new key.
 //
 // While the rotation is blocked, Run polls frequently, so repair then sends requests only after a probe or a call
 // of Wake.
-func (r *Rotation) repair(ctx context.Context, term raftnode.Term, version uint32, stored record.KeyRing) (bool, error) {
+func (r *Rotation) repair(ctx context.Context, term raftnode.Term, stored record.KeyRing) (bool, error) {
 	if woken := r.woken.Swap(false); stored.Sealed == nil || !woken && r.Waiting() != nil {
 		return false, nil
 	}
@@ -186,7 +178,7 @@ func (r *Rotation) repair(ctx context.Context, term raftnode.Term, version uint3
 		return false, err
 	}
 	r.c.Logger.Warn("a root key cannot open the key ring; resealing the key ring for it. If the key was recreated, it cannot open older backups: take a new backup", "keys", ids)
-	sealed, err := r.c.Keys.root.Load().Rewrap(ringPurpose, nil, stored.Sealed, ids, version >= retainsEntriesSince)
+	sealed, err := r.c.Keys.root.Load().Rewrap(ringPurpose, nil, stored.Sealed, ids)
 	if err != nil {
 		return false, err
 	}

@@ -3,14 +3,12 @@ package keyring
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"testing"
 	"time"
 
 	"pgregory.net/rapid"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
@@ -23,7 +21,6 @@ const kmsVersions = 3
 // A kmsCluster models three nodes whose KMS keys fail and are recreated independently.
 type kmsCluster struct {
 	replica *solo.Replica
-	version uint32    // of the cluster
 	others  seal.Ring // the root keys that all nodes have besides the KMS
 	nodes   []*kmsNode
 	now     time.Time
@@ -35,7 +32,6 @@ type kmsNode struct {
 	kms  testKMS
 	root *seal.Root
 	hung bool
-	old  bool // ignores trials, like release 0.5, and is never asked to change the ring
 }
 
 // restart first ends an outage of the KMS, because a node waits for a minute after a failed request.
@@ -52,8 +48,6 @@ func (c *kmsCluster) trial(ctx context.Context, head []byte, uncached bool) (res
 		switch {
 		case n.hung:
 			result.Err = errors.New("timeout")
-		case n.old:
-			result.Err = fault.New(fault.Unsupported, "it runs an earlier release")
 		default:
 			result.Err = n.c.Keys.TryHead(ctx, head, uncached)
 		}
@@ -96,10 +90,10 @@ func (c *kmsCluster) lead(t *rapid.T, n *kmsNode) {
 // change returns an action that runs do on a serving node. The change can lock out only a node whose trial
 // result is unknown, and only a revocation can do so after a key was recreated.
 func (c *kmsCluster) change(action string, do func(*rapid.T, *kmsNode)) func(*rapid.T) {
-	revokes, leads := action == "revoke", action == "lead"
+	revokes := action == "revoke"
 	return func(t *rapid.T) {
 		before, n := c.state(t), rapid.SampledFrom(c.nodes).Draw(t, "node")
-		if n.hung || n.old || !slices.Contains(before.serving, n) || len(n.c.Keys.Report().Keys) >= maxRingKeys-1 {
+		if n.hung || !slices.Contains(before.serving, n) || len(n.c.Keys.Report().Keys) >= maxRingKeys-1 {
 			t.Skip()
 		}
 		do(t, n)
@@ -108,12 +102,9 @@ func (c *kmsCluster) change(action string, do func(*rapid.T, *kmsNode)) func(*ra
 		if after.stored.Revision != before.stored.Revision && !n.kms.down && !slices.Contains(after.versions, n.kms.version) {
 			t.Fatalf("%s has version %d, but sealed the ring for versions %v", n.name, n.kms.version, after.versions)
 		}
-		if added && leads && c.version < retainsEntriesSince {
-			return // the leader must choose between the ring and the other nodes
-		}
 		recreated := len(before.versions) > 1 || added && !n.kms.down && slices.Contains(after.versions, n.kms.version)
 		for _, other := range before.serving {
-			excused := other.hung && revokes || (other.hung || other.old) && !recreated
+			excused := other.hung && revokes || other.hung && !recreated
 			if !slices.Contains(after.serving, other) && !excused {
 				t.Fatalf("%s is locked out", other.name)
 			}
@@ -142,7 +133,7 @@ func (c *kmsCluster) test(t *rapid.T, n *kmsNode) {
 
 func (c *kmsCluster) revoke(t *rapid.T, n *kmsNode) {
 	_, err := n.Revoke(t.Context(), admin)
-	healthy := !slices.ContainsFunc(c.nodes, func(o *kmsNode) bool { return !o.hung && (o.old || o.kms.down || o.kms.version != n.kms.version) })
+	healthy := !slices.ContainsFunc(c.nodes, func(o *kmsNode) bool { return !o.hung && (o.kms.down || o.kms.version != n.kms.version) })
 	outage := !c.others.Empty() && !slices.ContainsFunc(c.nodes, func(o *kmsNode) bool { return !o.kms.down })
 	if err != nil && (healthy || outage || fault.Of(err) != fault.Precondition || fault.As(err).Hint == "") {
 		t.Fatalf("Revoke: %v", err)
@@ -154,21 +145,18 @@ func (c *kmsCluster) revoke(t *rapid.T, n *kmsNode) {
 
 func TestRecreatedKeyLosesNoRingAndLocksOutNoNode(t *testing.T) {
 	for name, others := range map[string]seal.Ring{"alone": {}, "with a key file": rootRing(t)} {
-		for _, version := range []uint32{retainsEntriesSince - 1, retainsEntriesSince} {
-			t.Run(fmt.Sprint(name, ", version ", version), func(parent *testing.T) {
-				rapid.Check(parent, func(t *rapid.T) {
-					c := &kmsCluster{replica: solo.New(sequenceTB{parent, t}), version: version, others: others, now: time.Now()}
-					c.replica.Must(parent, self, &fsm.SetClusterVersion{Version: version})
-					c.run(t)
-				})
+		t.Run(name, func(parent *testing.T) {
+			rapid.Check(parent, func(t *rapid.T) {
+				c := &kmsCluster{replica: solo.New(sequenceTB{parent, t}), others: others, now: time.Now()}
+				c.run(t)
 			})
-		}
+		})
 	}
 }
 
 func (c *kmsCluster) run(t *rapid.T) {
 	for _, name := range []string{"n1", "n2", "n3"} {
-		n := &kmsNode{name: name, old: name == "n3" && c.version < retainsEntriesSince && rapid.Bool().Draw(t, "old")}
+		n := &kmsNode{name: name}
 		c.nodes = append(c.nodes, n)
 		c.restart(n)
 	}
@@ -212,7 +200,7 @@ func (c *kmsCluster) run(t *rapid.T) {
 	}
 	leader, last := serving[0], version.Draw(t, "last version")
 	for _, n := range c.nodes {
-		n.kms, n.hung, n.old = testKMS{version: last}, false, false
+		n.kms, n.hung = testKMS{version: last}, false
 	}
 	c.test(t, leader)
 	if s := c.state(t); len(s.serving) != len(c.nodes) || !slices.Equal(s.versions, []byte{last}) || leader.Waiting() != nil {

@@ -4,13 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/test/model/solo"
@@ -62,67 +59,44 @@ func TestLeaderResealsForARecreatedKeyWhileItWaitsForSomethingElse(t *testing.T)
 		"a failed root key":    {elapsed: DefaultRotation, before: seal.Ring{}.WithRoot(seal.NewRoot("spare", testKMS{})), after: seal.Ring{}.WithRoot(down())},
 		"the removal of a key": {before: rootRing(t)},
 	} {
-		for _, version := range []uint32{retainsEntriesSince - 1, retainsEntriesSince} {
-			kms, replica := &testKMS{}, solo.New(t)
-			replica.Must(t, self, &fsm.SetClusterVersion{Version: version})
-			root := seal.NewRoot("kms", kms)
-			keys := New(c.before.WithRoot(root), replica, Options{})
-			r := NewRotation(RotationConfig{
-				Replica: replica, Keys: keys, Actor: self,
-				Members: func(context.Context) []Member { return []Member{{Node: "n3", Err: errors.New("timeout")}} },
-				Trial: func(context.Context, []byte, bool) []TrialResult {
-					return []TrialResult{{Node: "n2", Responded: true, Err: errors.New("the KMS is down")}}
-				},
-			})
-			lead := func(elapsed time.Duration) {
-				if _, err := r.reconcile(t.Context(), 1, clock{record.LogTimeAt(time.Now().Add(elapsed)), time.Now()}); err != nil {
-					t.Fatal(err)
-				}
-			}
-			lead(0)
-			keys.root.Store(new(c.after.WithRoot(root)))
-			if lead(c.elapsed); (r.Waiting() == nil) != (name == "nothing") {
-				t.Fatalf("%s: Waiting returned %v", name, r.Waiting())
-			}
-			kms.version++
-			if err := root.Probe(t.Context()); err != nil {
+		kms, replica := &testKMS{}, solo.New(t)
+		root := seal.NewRoot("kms", kms)
+		keys := New(c.before.WithRoot(root), replica, Options{})
+		r := NewRotation(RotationConfig{
+			Replica: replica, Keys: keys, Actor: self,
+			Members: func(context.Context) []Member { return []Member{{Node: "n3", Err: errors.New("timeout")}} },
+			Trial: func(context.Context, []byte, bool) []TrialResult {
+				return []TrialResult{{Node: "n2", Responded: true, Err: errors.New("the KMS is down")}}
+			},
+		})
+		lead := func(elapsed time.Duration) {
+			if _, err := r.reconcile(t.Context(), 1, clock{record.LogTimeAt(time.Now().Add(elapsed)), time.Now()}); err != nil {
 				t.Fatal(err)
 			}
-			r.Wake()
-			lead(c.elapsed)
-			stored, err := readRing(t.Context(), replica, raftnode.Any)
-			if err := errors.Join(err, Opens(seal.Ring{}.WithRoot(seal.NewRoot("kms", kms)), stored)); err != nil {
-				t.Errorf("%s, version %d: a restarted node cannot open the ring: %v", name, version, err)
-			}
-			if !c.before.Empty() && Opens(c.before, stored) != nil {
-				t.Errorf("%s, version %d: the other root key lost the ring", name, version)
-			}
 		}
-	}
-}
-
-func TestRingChangesDuringAnUpgradeUnlessAKeyWasRecreated(t *testing.T) {
-	kms, replica := &testKMS{}, solo.New(t)
-	replica.Must(t, self, &fsm.SetClusterVersion{Version: retainsEntriesSince - 1})
-	keys := New(seal.Ring{}.WithRoot(seal.NewRoot("kms", kms)), replica, Options{})
-	r := NewRotation(RotationConfig{Replica: replica, Keys: keys, Actor: self, Trial: func(context.Context, []byte, bool) []TrialResult {
-		return []TrialResult{{Node: "n2", Responded: true, Err: fault.New(fault.Unsupported, "it runs an earlier release")}}
-	}})
-	if _, err := r.reconcile(t.Context(), 1, clock{record.LogTimeAt(time.Now()), time.Now()}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := r.Revoke(t.Context(), admin); err != nil {
-		t.Fatal(err)
-	}
-	kms.version++
-	if _, err := r.Revoke(t.Context(), admin); err == nil || !strings.Contains(err.Error(), "n2 could need the earlier key") {
-		t.Errorf("after the key was recreated, Revoke returned %+v", err)
+		lead(0)
+		keys.root.Store(new(c.after.WithRoot(root)))
+		if lead(c.elapsed); (r.Waiting() == nil) != (name == "nothing") {
+			t.Fatalf("%s: Waiting returned %v", name, r.Waiting())
+		}
+		kms.version++
+		if err := root.Probe(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		r.Wake()
+		lead(c.elapsed)
+		stored, err := readRing(t.Context(), replica, raftnode.Any)
+		if err := errors.Join(err, Opens(seal.Ring{}.WithRoot(seal.NewRoot("kms", kms)), stored)); err != nil {
+			t.Errorf("%s: a restarted node cannot open the ring: %v", name, err)
+		}
+		if !c.before.Empty() && Opens(c.before, stored) != nil {
+			t.Errorf("%s: the other root key lost the ring", name)
+		}
 	}
 }
 
 func TestTwoEntriesOfOneKeyDoNotHideAnotherRootKey(t *testing.T) {
 	kms, spare, replica := &testKMS{}, &testKMS{down: true}, solo.New(t)
-	replica.Must(t, self, &fsm.SetClusterVersion{Version: retainsEntriesSince})
 	root := seal.Ring{}.WithRoot(seal.NewRoot("kms", kms))
 	keys := New(root, replica, Options{})
 	r := NewRotation(RotationConfig{Replica: replica, Keys: keys, Actor: self})
@@ -146,7 +120,6 @@ func TestTwoEntriesOfOneKeyDoNotHideAnotherRootKey(t *testing.T) {
 
 func TestKeyThatOnlySeemedRecreatedDoesNotWaitForAMember(t *testing.T) {
 	kms, replica := &testKMS{}, solo.New(t)
-	replica.Must(t, self, &fsm.SetClusterVersion{Version: retainsEntriesSince})
 	roots := func() seal.Ring { return seal.Ring{}.WithRoot(seal.NewRoot("kms", kms)) }
 	keys := New(roots(), replica, Options{})
 	r := NewRotation(RotationConfig{Replica: replica, Keys: keys, Actor: self, Trial: func(context.Context, []byte, bool) []TrialResult {

@@ -26,8 +26,7 @@ const (
 	maxRingKeys = 32
 )
 
-// revoked is the Retired time of a revoked key. It is in 1970, so the key has expired by any clock, also
-// on nodes of releases that cannot revoke keys.
+// revoked is the Retired time of a revoked key. It is in 1970, so the key has expired by any clock.
 const revoked record.LogTime = 1
 
 // A ring is the decrypted content of record.KeyRing. It is encoded as a version byte followed by
@@ -36,8 +35,7 @@ type ring struct {
 	Keys []ringKey `cbor:"1,keyasint"` // sorted by ID
 
 	// Kit and Verified record the most recently verified recovery kit and the time of verification.
-	// They are set only in a ring that is sealed for a kit, which nodes of release 0.1 never
-	// see.
+	// They are set only in a ring that is sealed for a kit.
 	Kit      []byte         `cbor:"2,keyasint,omitempty"`
 	Verified record.LogTime `cbor:"3,keyasint,omitempty"`
 }

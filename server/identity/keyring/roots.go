@@ -10,11 +10,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
 )
 
-// forAllSince is the first cluster version in which the ring can be sealed for several root keys, a
-// hardware token, a KMS or a recovery kit. Nodes of release 0.1 can open it only with a single
-// key from a key file.
-const forAllSince = 2
-
 // A Member describes the root keys of a cluster member.
 type Member struct {
 	Node     string
@@ -32,14 +27,14 @@ func oneFile(root seal.Ring) bool { return len(root.Wanted()) == 1 && len(root.R
 
 // rootsFor returns this node's root keys, to seal the next ring for. It returns an error if that could
 // lock out a member. former is the sealed ring being replaced, or nil for the first ring.
-func (r *Rotation) rootsFor(ctx context.Context, version uint32, former []byte) (seal.Ring, error) {
-	return checkRoots(*r.c.Keys.root.Load(), version, former, func() []Member { return r.c.Members(ctx) })
+func (r *Rotation) rootsFor(ctx context.Context, former []byte) (seal.Ring, error) {
+	return checkRoots(*r.c.Keys.root.Load(), former, func() []Member { return r.c.Members(ctx) })
 }
 
 // rootsForUpdate is like rootsFor, but does not let a new key file delay a change to the ring's content.
 // A ring that is sealed for a single key retains that key until every member has the new file.
-func (r *Rotation) rootsForUpdate(ctx context.Context, version uint32, former []byte) (seal.Ring, error) {
-	root, err := r.rootsFor(ctx, version, former)
+func (r *Rotation) rootsForUpdate(ctx context.Context, former []byte) (seal.Ring, error) {
+	root, err := r.rootsFor(ctx, former)
 	if err != nil && former != nil && !seal.IsForAll(former) {
 		id, _ := seal.SealedBy(former) // cannot fail: the ring was already opened
 		if key, ok := root.Find(id); ok {
@@ -54,7 +49,7 @@ func (r *Rotation) rootsForUpdate(ctx context.Context, version uint32, former []
 //
 // A failed member must not prevent a revocation, so members that do not respond are ignored. The exception
 // is an exchange of a key that this node lacks for one that it has, because that could be a step back.
-func (r *Rotation) rootsForRevocation(ctx context.Context, version uint32, former []byte) (seal.Ring, error) {
+func (r *Rotation) rootsForRevocation(ctx context.Context, former []byte) (seal.Ring, error) {
 	root, err := r.c.Keys.latestRoots()
 	if err != nil {
 		return root, err
@@ -75,7 +70,7 @@ func (r *Rotation) rootsForRevocation(ctx context.Context, version uint32, forme
 	if len(without(root.Wanted(), had)) == 0 || len(without(had, append(root.Openers(), root.Wanted()...))) == 0 {
 		members = slices.DeleteFunc(members, func(m Member) bool { return m.Err != nil })
 	}
-	root, err = checkRoots(root, version, former, func() []Member { return members })
+	root, err = checkRoots(root, former, func() []Member { return members })
 	if err != nil {
 		return root, err
 	}
@@ -84,16 +79,13 @@ func (r *Rotation) rootsForRevocation(ctx context.Context, version uint32, forme
 
 // checkRoots returns root if the ring that replaces former can be sealed for it. It calls members only if
 // a root key would lose access.
-func checkRoots(root seal.Ring, version uint32, former []byte, members func() []Member) (seal.Ring, error) {
+func checkRoots(root seal.Ring, former []byte, members func() []Member) (seal.Ring, error) {
 	var had []seal.KeyID
 	if former != nil {
 		var err error
 		if had, err = seal.SealedFor(former); err != nil {
 			return root, err
 		}
-	}
-	if version < forAllSince && (!oneFile(root) || seal.IsForAll(former)) {
-		return oneKeyOf(root, had)
 	}
 	answering := root.Answering()
 	leaves := without(had, answering)
@@ -115,23 +107,6 @@ func checkRoots(root seal.Ring, version uint32, former []byte, members func() []
 // without returns the IDs that are not in omit.
 func without(ids, omit []seal.KeyID) []seal.KeyID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id seal.KeyID) bool { return slices.Contains(omit, id) })
-}
-
-// oneKeyOf returns the key that the ring is already sealed for, which nodes of the previous release
-// can still use. A new cluster has no such key and must wait until its version is set, so that no
-// backup contains a ring that only one of its root keys opens.
-func oneKeyOf(root seal.Ring, had []seal.KeyID) (seal.Ring, error) {
-	for _, id := range had {
-		if key, ok := root.Find(id); ok {
-			return seal.NewRing(key), nil
-		}
-	}
-	return root, errVersion()
-}
-
-func errVersion() error {
-	return fault.New(fault.Unavailable, "root keys other than a single key file require cluster version %d", forAllSince).
-		WithHint("upgrade all nodes; the cluster version then increases automatically")
 }
 
 // noneReplaced returns an error if a member's key file has replaced one of the root keys in ids.

@@ -11,7 +11,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
@@ -181,7 +180,6 @@ func TestKeyFileRotationLocksOutNoNodeAndReusesNoReplacedKey(t *testing.T) {
 		t.Run(name, func(parent *testing.T) {
 			rapid.Check(parent, func(t *rapid.T) {
 				c := &keyFileCluster{replica: solo.New(sequenceTB{parent, t}), keys: keys, others: others, hasKMS: name == "with a KMS", now: time.Now()}
-				c.replica.Must(parent, self, &fsm.SetClusterVersion{Version: forAllSince})
 				for _, name := range []string{"n1", "n2", "n3"} {
 					n := &keyFileNode{name: name}
 					c.nodes = append(c.nodes, n)

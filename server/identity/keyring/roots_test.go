@@ -28,17 +28,14 @@ func TestTheRingLeavesNoMemberWithoutARootKey(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		leader, member seal.Ring // an empty member does not answer
-		version        uint32
 		former         []byte
 		want           seal.Ring
 		refusal        string
 	}{
-		"a key is added without asking":       {both, seal.Ring{}, 2, sealedFor(onlyOld), both, ""},
-		"a key leaves when all have another":  {onlyNext, both, 2, sealedFor(both), onlyNext, ""},
-		"not while a member has no other":     {onlyNext, onlyOld, 2, sealedFor(both), seal.Ring{}, "n2 would have none"},
-		"not while a member is away":          {onlyNext, seal.Ring{}, 2, sealedFor(both), seal.Ring{}, "until every member has reported"},
-		"the release before keeps its key":    {both, onlyOld, 1, sealedFor(onlyOld), onlyOld, ""},
-		"a new cluster waits for its version": {both, both, 1, nil, seal.Ring{}, "cluster version 2"},
+		"a key is added without asking":      {both, seal.Ring{}, sealedFor(onlyOld), both, ""},
+		"a key leaves when all have another": {onlyNext, both, sealedFor(both), onlyNext, ""},
+		"not while a member has no other":    {onlyNext, onlyOld, sealedFor(both), seal.Ring{}, "n2 would have none"},
+		"not while a member is away":         {onlyNext, seal.Ring{}, sealedFor(both), seal.Ring{}, "until every member has reported"},
 	} {
 		r := NewRotation(RotationConfig{Keys: New(c.leader, nil, Options{}), Members: func(context.Context) []Member {
 			if c.member.Empty() {
@@ -46,7 +43,7 @@ func TestTheRingLeavesNoMemberWithoutARootKey(t *testing.T) {
 			}
 			return []Member{{Node: "n1", Opens: c.leader.Openers()}, {Node: "n2", Opens: c.member.Openers()}}
 		}})
-		got, err := r.rootsFor(t.Context(), c.version, c.former)
+		got, err := r.rootsFor(t.Context(), c.former)
 		if c.refusal != "" && (err == nil || !strings.Contains(err.Error(), c.refusal)) || c.refusal == "" && (err != nil || !seal.SameKeys(got.Wanted(), c.want.Wanted())) {
 			t.Errorf("%s: sealed for %v, %v", name, got.Wanted(), err)
 		}

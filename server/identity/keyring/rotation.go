@@ -18,10 +18,9 @@ import (
 )
 
 const (
-	rotationPollInterval = time.Hour              // maximum interval between checks
-	rootsPollInterval    = 2 * time.Second        // interval until the ring is sealed for this node's root keys
-	trialPollInterval    = 10 * time.Second       // interval after a failed trial, which sends requests to every member's KMS
-	initialPollInterval  = 100 * time.Millisecond // interval until a new cluster has a version
+	rotationPollInterval = time.Hour        // maximum interval between checks
+	rootsPollInterval    = 2 * time.Second  // interval until the ring is sealed for this node's root keys
+	trialPollInterval    = 10 * time.Second // interval after a failed trial, which sends requests to every member's KMS
 	proposalTimeout      = 10 * time.Second
 )
 
@@ -115,7 +114,7 @@ func (r *Rotation) reconcile(ctx context.Context, term raftnode.Term, c clock) (
 	if err != nil && fault.Of(err) != fault.NotFound {
 		return 0, err
 	}
-	if changed, err := r.repair(ctx, term, view.Meta().ClusterVersion, stored); changed || err != nil {
+	if changed, err := r.repair(ctx, term, stored); changed || err != nil {
 		return 0, err
 	}
 	content, what, wait, err := r.due(view, stored, c.now())
@@ -135,15 +134,9 @@ func (r *Rotation) reconcile(ctx context.Context, term raftnode.Term, c clock) (
 	if what == "" {
 		roots = r.rootsFor
 	}
-	root, err := roots(ctx, view.Meta().ClusterVersion, stored.Sealed)
+	root, err := roots(ctx, stored.Sealed)
 	if err == nil && what == "" && sealedAsWanted(stored, root.Answering()) { // resealing would change nothing
-		if err = errVersion(); view.Meta().ClusterVersion >= forAllSince {
-			err = fault.New(fault.Unavailable, "some of the leader's root keys %v are not responding", wanted).WithHint("to see the cause, run: mcpraft keys test")
-		}
-	}
-	if err != nil && stored.Sealed == nil {
-		r.waiting.Store(new(err))
-		return initialPollInterval, nil
+		err = fault.New(fault.Unavailable, "some of the leader's root keys %v are not responding", wanted).WithHint("to see the cause, run: mcpraft keys test")
 	}
 	if err != nil {
 		r.postpone(err)
@@ -289,7 +282,7 @@ func (r *Rotation) change(ctx context.Context, actor record.Principal, what stri
 		defer cancel()
 		failed = r.refreshRoots(limited)
 	})
-	root, err := roots(ctx, view.Meta().ClusterVersion, stored.Sealed)
+	root, err := roots(ctx, stored.Sealed)
 	if crew.Wait(); err != nil {
 		return none, errNotNow(err)
 	}

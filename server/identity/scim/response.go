@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -44,11 +43,6 @@ var (
 	errBusy         = &scimError{status: http.StatusTooManyRequests, detail: "this node is serving too many SCIM requests of this kind; send the request again"}
 	errBodyTooLarge = &scimError{status: http.StatusRequestEntityTooLarge, detail: "invalid body: must have at most 16 MiB; change the members of a large group with PATCH"}
 )
-
-func errOldCluster(version uint32) error {
-	return &scimError{status: http.StatusServiceUnavailable, detail: fmt.Sprintf(
-		"SCIM needs cluster version %d, but the cluster has version %d; upgrade all nodes and end any hold (see mcpraft status), and then retry", fsm.DirectorySince, version)}
-}
 
 // StatusFor returns the status that the sender of r receives instead of status. A temporary error is 429 for
 // Okta, which repeats nothing else.

@@ -363,9 +363,6 @@ func (q *request) read(f func(*fsm.View) error) error {
 		return err
 	}
 	defer view.Close()
-	if version := view.Meta().ClusterVersion; version < fsm.DirectorySince {
-		return errOldCluster(version)
-	}
 	d, err := view.Directory(0, q.ID)
 	if err != nil {
 		return err

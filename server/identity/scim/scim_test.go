@@ -48,9 +48,8 @@ func (w *world) Propose(ctx context.Context, r raftnode.Request) (raftnode.Recei
 	return w.Replica.Propose(ctx, r)
 }
 
-func newWorld(t testing.TB, version uint32) *world {
+func newWorld(t testing.TB) *world {
 	w := &world{Replica: solo.New(t), t: t}
-	w.Must(t, testNode, &fsm.SetClusterVersion{Version: version})
 	corp := Issuer{
 		Name: "corp", ID: "corp",
 		Tokens: func() ([]string, error) { return []string{"former", testToken}, w.tokenErr },
@@ -141,7 +140,7 @@ func membersOf(ids ...string) string {
 const deactivation = `{"op":"replace","path":"active","value":false}`
 
 func TestDiscoveryAndAuthentication(t *testing.T) {
-	w := newWorld(t, fsm.DirectorySince)
+	w := newWorld(t)
 	w.expect(200, "GET /ServiceProviderConfig", "", `"patch":{"supported":true}`, `"location":"https://gw.example/scim/corp/v2/ServiceProviderConfig"`)
 	w.expect(200, "GET /ResourceTypes", "", `"totalResults":2`, `"endpoint":"/Groups"`)
 	w.expect(200, "GET /ResourceTypes/User", "", `"endpoint":"/Users"`)
@@ -160,17 +159,8 @@ func TestDiscoveryAndAuthentication(t *testing.T) {
 	w.expect(503, "GET /Users", "", "token_file")
 }
 
-func TestOlderClusterAsksForARetry(t *testing.T) {
-	w := newWorld(t, fsm.DirectorySince-1)
-	for _, line := range []string{"GET /Users", "POST /Users", "POST /Groups", "DELETE /Users/x", "GET /Schemas"} {
-		if res := w.send(line, "{}", testToken); res.Code != 503 || res.Header().Get("Retry-After") == "" || !strings.Contains(res.Body.String(), "cluster version 6") {
-			t.Errorf("%s: %d %s", line, res.Code, res.Body)
-		}
-	}
-}
-
 func TestUserPatches(t *testing.T) {
-	w := newWorld(t, fsm.DirectorySince)
+	w := newWorld(t)
 	at := "PATCH /Users/" + w.user("ann")
 	for _, c := range [][]string{
 		{`{"op":"Replace","path":"emails[type eq \"work\"].value","value":"new@x"}`, `[{"type":"work","value":"new@x"}]`},
@@ -192,7 +182,7 @@ func TestUserPatches(t *testing.T) {
 }
 
 func TestBadInputChangesNothing(t *testing.T) {
-	w := newWorld(t, fsm.DirectorySince)
+	w := newWorld(t)
 	ann, bob := w.user("ann"), w.user("bob")
 	group := w.expect(201, "POST /Groups", `{"displayName":"Sales"}`, `"members":[]`)
 	w.expect(201, "POST /Groups", `{"displayName":"Ops"}`)
@@ -244,7 +234,7 @@ func TestBadInputChangesNothing(t *testing.T) {
 }
 
 func TestNothingPreventsADeactivation(t *testing.T) {
-	w := newWorld(t, fsm.DirectorySince)
+	w := newWorld(t)
 	w.user("taken")
 	attributes := []string{
 		`"userName":"taken"`, `"userName":null`, `"userName":7`, `"externalId":"sub-taken"`, `"externalId":"\u0000"`, `"externalId":{}`, `"emails":"x"`,
@@ -298,7 +288,7 @@ func TestNothingPreventsADeactivation(t *testing.T) {
 }
 
 func TestGroupRequestsDoNotDelayADeactivation(t *testing.T) {
-	w := newWorld(t, fsm.DirectorySince)
+	w := newWorld(t)
 	ann := w.user("ann")
 	stalled, resume := make(chan struct{}), make(chan struct{})
 	w.before = func(c fsm.Command) error {
@@ -324,7 +314,7 @@ func TestGroupRequestsDoNotDelayADeactivation(t *testing.T) {
 }
 
 func TestUserRequestsDoNotDelayADeactivation(t *testing.T) {
-	w := newWorld(t, fsm.DirectorySince)
+	w := newWorld(t)
 	ann, bob, eve := w.user("ann"), w.user("bob"), w.user("eve")
 	stalled, resume := make(chan struct{}), make(chan struct{})
 	w.before = func(c fsm.Command) error {
@@ -352,7 +342,7 @@ func TestUserRequestsDoNotDelayADeactivation(t *testing.T) {
 }
 
 func TestSlowSendersHoldOnlyTheBytesThatTheySent(t *testing.T) {
-	w := newWorld(t, fsm.DirectorySince)
+	w := newWorld(t)
 	var wg sync.WaitGroup
 	var senders []*io.PipeWriter
 	stall := func(count, size int) {
@@ -380,7 +370,7 @@ func TestSlowSendersHoldOnlyTheBytesThatTheySent(t *testing.T) {
 }
 
 func TestGroupsWithOneName(t *testing.T) {
-	w := newWorld(t, fsm.DirectorySince)
+	w := newWorld(t)
 	w.expect(201, "POST /Groups", `{"displayName":"Sales","externalId":"1"}`)
 	w.expect(409, "POST /Groups", `{"displayName":"Sales","externalId":"2"}`)
 
@@ -401,7 +391,7 @@ func TestGroupsWithOneName(t *testing.T) {
 }
 
 func TestLargeGroupChangeHasOneEventAndConverges(t *testing.T) {
-	w := newWorld(t, fsm.DirectorySince)
+	w := newWorld(t)
 	var ids []string
 	for i := range fsm.MaxUserBatch + 20 {
 		id := newID()
@@ -429,7 +419,7 @@ func TestLargeGroupChangeHasOneEventAndConverges(t *testing.T) {
 }
 
 func TestSearches(t *testing.T) {
-	w := newWorld(t, fsm.DirectorySince)
+	w := newWorld(t)
 	ann, bob := w.user("ann"), w.user("bob")
 	w.expect(201, "POST /Users", `{"userName":"CORP\\Émile \"E\"","active":false}`, "!externalId")
 	sales := w.expect(201, "POST /Groups", `{"displayName":"Sales","externalId":"g1","members":`+membersOf(ann)+`}`)
@@ -524,7 +514,7 @@ func FuzzPatch(f *testing.F) {
 }
 
 func TestAMemberThatIsNoUserIsSkipped(t *testing.T) {
-	w := newWorld(t, fsm.DirectorySince)
+	w := newWorld(t)
 	ann, bob, nested := w.user("ann"), w.user("bob"), w.expect(201, "POST /Groups", `{"displayName":"Nested"}`)
 	group := w.expect(201, "POST /Groups", `{"displayName":"All","members":`+membersOf(nested, ann)+`}`, ann, "!"+nested)
 	w.expect(204, "PATCH /Groups/"+group, patch(`{"op":"Add","path":"members","value":`+membersOf("unknown", "", nested, bob)+`}`))
@@ -535,7 +525,8 @@ func TestAMemberThatIsNoUserIsSkipped(t *testing.T) {
 }
 
 func TestOnlyOktaGets429ForATemporaryError(t *testing.T) {
-	w := newWorld(t, fsm.DirectorySince-1)
+	w := newWorld(t)
+	w.tokenErr = fault.New(fault.Unavailable, "cannot read the token file")
 	for agent, want := range map[string]int{"Okta SCIM Client 1.0.0": 429, "OKTA SCIM CLIENT": 429, "authentik": 503, "": 503} {
 		r, res := httptest.NewRequest(http.MethodGet, "/scim/corp/v2/Users", nil), httptest.NewRecorder()
 		r.Header.Set("Authorization", "Bearer "+testToken)

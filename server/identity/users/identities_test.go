@@ -42,7 +42,6 @@ func tokenBy(name string, creator record.Principal) *fsm.PutToken {
 func TestAnAlarmNamesRulesForTheUsersOfAFormerSubjectClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, replica, raised := newDirectory(t)
-		replica.Must(t, node, &fsm.SetClusterVersion{Version: fsm.SubjectClaimsSince})
 		check := func(claim, want string) {
 			t.Helper()
 			time.Sleep(time.Minute)

@@ -22,7 +22,6 @@ func (d *Directory) checkIssuers(ctx context.Context) (done bool) {
 	var missing []*fsm.RecordIssuer
 	histories := make(map[string]record.IssuerHistory)
 	err := d.read(ctx, func(view *fsm.View) error {
-		done = view.Meta().ClusterVersion >= fsm.UsersSince
 		former := make(map[string]string) // names by ID
 		for h, err := range view.IssuerHistories(0) {
 			if err != nil {
@@ -32,10 +31,10 @@ func (d *Directory) checkIssuers(ctx context.Context) (done bool) {
 		}
 		for name, id := range d.c.Issuers {
 			c := &fsm.RecordIssuer{Name: name, ID: id}
-			if view.Meta().ClusterVersion >= fsm.SubjectClaimsSince && !slices.Contains(histories[name].Claims, d.c.Claims[name]) {
+			if !slices.Contains(histories[name].Claims, d.c.Claims[name]) {
 				c.Claim = d.c.Claims[name]
 			}
-			if done && (c.Claim != "" || !slices.Contains(histories[name].IDs, id)) {
+			if c.Claim != "" || !slices.Contains(histories[name].IDs, id) {
 				missing = append(missing, c)
 			}
 			ids, err := view.FormerIssuerIDs(0, name, id)
@@ -51,10 +50,11 @@ func (d *Directory) checkIssuers(ctx context.Context) (done bool) {
 		}
 		return d.reportFormer(view, former, histories)
 	})
+	done = err == nil
 	for _, c := range missing {
 		done = d.propose(ctx, c) == nil && done
 	}
-	return done && err == nil
+	return done
 }
 
 func (d *Directory) reportFormer(view *fsm.View, former map[string]string, histories map[string]record.IssuerHistory) error {

@@ -59,7 +59,7 @@ func (d *Directory) Purge(ctx context.Context, term raftnode.Term) error {
 
 func idleUsers(view *fsm.View, before record.LogTime) (idle []record.Principal, err error) {
 	needed, err := namedInRules(view)
-	if err != nil || view.Meta().ClusterVersion < fsm.UsersSince {
+	if err != nil {
 		return nil, err
 	}
 	for h := range needed.addresses {

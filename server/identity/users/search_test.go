@@ -14,7 +14,6 @@ import (
 func TestSearchFindsProvisionedUsersAndGroups(t *testing.T) {
 	const corp = "https://id.example.com"
 	replica, actor, id := solo.New(t), record.Principal{Issuer: record.NodeIssuer, Subject: solo.Node}, byte(0)
-	replica.Must(t, actor, &fsm.SetClusterVersion{Version: fsm.DirectorySince})
 	put := func(subject, login, name string) {
 		id++
 		replica.Must(t, actor, &fsm.PutDirectoryUser{

@@ -25,7 +25,6 @@ func (a alarms) Clear(name string)          { delete(a, name) }
 
 func newDirectory(t *testing.T) (*Directory, *solo.Replica, alarms) {
 	replica, raised := solo.New(t), make(alarms)
-	replica.Must(t, node, &fsm.SetClusterVersion{Version: fsm.UsersSince})
 	return New(Config{Replica: replica, Actor: node, Issuers: map[string]string{"corp": issuer}, Alarms: raised, Logger: slog.New(slog.DiscardHandler)}), replica, raised
 }
 
