@@ -27,7 +27,6 @@ func TestRulesOutOnlyCallersThatNoRoleCanAllow(t *testing.T) {
 		}}
 	}
 	for _, c := range []fsm.Command{
-		&fsm.SetClusterVersion{Version: fsm.MaxVersion},
 		&fsm.ObserveUsers{Observations: []fsm.Observation{seen("ann", "sales"), seen("bob", "support"), seen("cat"), seen("dan"), seen("eve")}},
 		token("crm-bot", "server/crm"),
 		&fsm.ChangeAccess{

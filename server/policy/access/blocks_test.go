@@ -14,7 +14,6 @@ func TestBlocksFollowAddressesAndIssuers(t *testing.T) {
 	a := New(Config{Replica: replica, Issuers: map[string]string{"corp": "new"}})
 	replica.Watch(a.Changed)
 	for _, c := range []fsm.Command{
-		&fsm.SetClusterVersion{Version: fsm.UsersSince},
 		&fsm.RecordIssuer{Name: "former-name", ID: "old"},
 		&fsm.RecordIssuer{Name: "former-name", ID: "new"},
 		&fsm.ChangeAccess{PutBlocks: []record.Block{{Subject: "user:old#1"}, {Subject: "user:new#4"}, {Subject: "user:old#eVe@example.org"}, {Subject: "email:old#a@example.org"}}},

@@ -47,9 +47,6 @@ type Call struct {
 	byCreators bool // the binding covers the creators of a delegated token
 }
 
-// creatorsSince is the cluster version from which a delegated token has separate approvals.
-const creatorsSince = 4
-
 // mayUse reports whether c is allowed to use an approval of its user. A delegated token can be held by the
 // approver, so it is limited to the requests of tokens with the same creators.
 func (c *Call) mayUse(a *record.Approval) bool {
@@ -175,9 +172,9 @@ func (a *Approvals) byBlocked(d record.Decision) bool {
 func (a *Approvals) latest(ctx context.Context, c *Call, arguments []byte, afterCommand bool) (h *Held, answers bool, err error) {
 	h = new(Held)
 	err = a.read(ctx, raftnode.Linearizable, func(view *fsm.View) (err error) {
-		c.byCreators = false // for the approvals from before creatorsSince
+		c.byCreators = false // for the approvals that releases before 0.4 stored
 		bindings := a.c.Keys.MACs(bindingPurpose, c.identity(arguments)...)
-		if c.byCreators = c.Caller.Delegated && view.Meta().ClusterVersion >= creatorsSince; c.byCreators {
+		if c.byCreators = c.Caller.Delegated; c.byCreators {
 			bindings = append(bindings, a.c.Keys.MACs(bindingPurpose, c.identity(arguments)...)...)
 		}
 		for _, binding := range bindings {

@@ -76,8 +76,6 @@ func (f *Firewall) checkNodeFile(ctx context.Context, node string) string {
 	}
 	answer, err := opFile.Call(ctx, f.c.Peers, node, struct{}{})
 	switch {
-	case fault.Of(err) == fault.Unsupported:
-		return node + " (older release)"
 	case err != nil:
 		return node + " (unreachable)"
 	case !answer.Has:
