@@ -57,8 +57,7 @@ func (s *dataPlane) buildUpstreams(self record.Principal, upstreamRecords *upstr
 				s.audit.DeniedConnections(alias, user, h.Host, h.Denied, h.Connections)
 			},
 
-			Present:         s.userIsPresent,
-			HoldConnections: func() bool { return s.node.ClusterVersion() >= fsm.HeldConnectionsSince },
+			Present: s.userIsPresent,
 		},
 		Lookup:      upstreamRecords.Get,
 		Operations:  upstreamRecords.Operations,
@@ -76,7 +75,6 @@ func (s *dataPlane) buildUpstreams(self record.Principal, upstreamRecords *upstr
 		Dial:        g.Dial,
 		Resolve:     upstream.Resolver(g.DNSServer),
 		Keys:        s.auth.Keys(),
-		Receipts:    func() bool { return s.node.ClusterVersion() >= fsm.ReceiptsSince },
 		Compare: func(alias, method string, item []byte) ([32]byte, bool) {
 			return s.catalog.Compare(alias, method, item)
 		},

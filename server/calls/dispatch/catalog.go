@@ -10,11 +10,8 @@ import (
 )
 
 // listedFor holds the capabilities for listing upstreams. A client that lacks a capability finds out
-// when it calls the tool.
-var listedFor = []byte(upstream.CatalogCapabilities)
-
-// listedForApps adds the MCP Apps extension to listedFor.
-var listedForApps = mcp.WithField(listedFor, []byte(`{"mimeTypes":["text/html;profile=mcp-app"]}`), "extensions", mcp.ExtensionUI)
+// when it calls the tool. Some upstreams list their views only to a client that supports MCP Apps.
+var listedFor = mcp.WithField([]byte(upstream.CatalogCapabilities), []byte(`{"mimeTypes":["text/html;profile=mcp-app"]}`), "extensions", mcp.ExtensionUI)
 
 // Catalog returns the catalog's client for upstreams. It uses a dedicated principal, and
 // rejects server-to-client requests.
@@ -25,12 +22,6 @@ func (d *Dispatcher) Catalog() catalog.Upstreams {
 type lister struct {
 	dispatcher *Dispatcher
 	caller     upstream.Caller
-}
-
-// WithApps implements catalog.AppUpstreams.
-func (l lister) WithApps() catalog.Upstreams {
-	l.caller.Capabilities = listedForApps
-	return l
 }
 
 func (l lister) Open(ctx context.Context, alias string) (catalog.Opened, error) {

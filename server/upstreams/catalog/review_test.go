@@ -32,12 +32,9 @@ func replaced(pairs ...string) []string {
 	return strings.Split(strings.NewReplacer(pairs...).Replace(strings.Join(pinned(), "\n")), "\n")
 }
 
-// pin registers an upstream with that pin, in a cluster whose members all know of pins.
+// pin registers an upstream with that pin.
 func (s *story) pin(t *testing.T, alias, pin string, tools ...string) {
 	t.Helper()
-	if m := s.replica.Machine.Meta(); m.ClusterVersion < 2 {
-		s.replica.Must(t, self, &fsm.SetClusterVersion{Version: 2})
-	}
 	s.fakes.add(alias, tools...)
 	s.repin(t, alias, pin)
 }

@@ -24,8 +24,7 @@ func servesSkills(capabilities []byte) bool {
 }
 
 // ServesSkills reports whether aggregates serve the upstream's skills, and keep the scheme of its
-// skill:// URIs. It is false during an upgrade, while some nodes would reject those URIs. s may be
-// nil.
+// skill:// URIs. s may be nil.
 func (s *Slice) ServesSkills() bool { return s != nil && s.skills }
 
 // isManifest reports whether value lists the files of a skill, or states that they are not fixed.

@@ -40,7 +40,6 @@ const (
 type watcher struct {
 	of     *Watchers
 	record watcherConfig
-	client Upstreams
 	term   raftnode.Term
 	pace   *pace
 	log    *slog.Logger
@@ -77,7 +76,7 @@ func (w *watcher) failed(err error) {
 
 // listen receives change notifications until ctx is done.
 func (w *watcher) listen(ctx context.Context) {
-	err := w.client.Listen(ctx, w.record.Alias, w.changed, w.scheduleListing)
+	err := w.of.c.Upstreams.Listen(ctx, w.record.Alias, w.changed, w.scheduleListing)
 	if err != nil && ctx.Err() == nil {
 		w.log.Info("cannot receive list change notifications; falling back to polling", "err", err)
 	}
@@ -207,7 +206,7 @@ func (w *watcher) walk(ctx context.Context) (*listing, error) {
 		opening, cancel = context.WithTimeout(ctx, listTimeout)
 	}
 	defer cancel()
-	opened, err := w.client.Open(opening, alias)
+	opened, err := w.of.c.Upstreams.Open(opening, alias)
 	if err != nil {
 		return nil, err
 	}
@@ -218,9 +217,7 @@ func (w *watcher) walk(ctx context.Context) (*listing, error) {
 	defer w.of.walks.Release(1)
 	l := newListing(alias, opened)
 	l.slice.Upstream = w.record.Revision
-	if w.record.extensions {
-		l.markSkills()
-	}
+	l.markSkills()
 	mark := w.of.c.Mark()
 	if l.loop = IsMarked(opened.Initialize, mark) || IsMarked(opened.Discover, mark); l.loop {
 		l.finish()
@@ -228,7 +225,7 @@ func (w *watcher) walk(ctx context.Context) (*listing, error) {
 	}
 	l.loops = newLoopDetector(w.of.c.Now(), mcp.Meta(opened.Initialize, mcp.MetaCluster) != nil || mcp.Meta(opened.Discover, mcp.MetaCluster) != nil)
 	err = l.walk(ctx, func(ctx context.Context, method string, params []byte) ([]byte, error) {
-		return w.client.Request(ctx, alias, method, params)
+		return w.of.c.Upstreams.Request(ctx, alias, method, params)
 	})
 	if err != nil {
 		return nil, err
@@ -316,7 +313,7 @@ func (w *watcher) removedTools(ctx context.Context, old *record.Slice, l *listin
 		return nil, err
 	}
 	defer view.Close()
-	if old == nil || view.Meta().ClusterVersion < fsm.RemovedToolsSince {
+	if old == nil {
 		return nil, nil
 	}
 	tools := func(items []record.ListItem) (names []string) {
@@ -399,7 +396,8 @@ func (w *watcher) drop(ctx context.Context, old *record.Slice) {
 // fail records why a listing failed or was incomplete, unless that error is already recorded.
 func (w *watcher) fail(ctx context.Context, text string, cause error) {
 	old, err := w.storedListing(ctx)
-	failure := w.failureOf(ctx, cause)
+	outcome := exchange.OutcomeOf(nil, cause)
+	failure := record.ListFailure{Cause: outcome.Cause, Status: uint32(outcome.UpstreamStatus)}
 	if err != nil || old != nil && old.Error == text && old.Failure == failure && old.Upstream == w.record.Revision {
 		return
 	}
@@ -408,19 +406,6 @@ func (w *watcher) fail(ctx context.Context, text string, cause error) {
 	if err != nil && ctx.Err() == nil {
 		w.log.Debug("cannot record the listing failure", "err", err)
 	}
-}
-
-// failureOf classifies err, if every member can store the result.
-func (w *watcher) failureOf(ctx context.Context, err error) (f record.ListFailure) {
-	view, _, readErr := w.of.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
-	if readErr != nil {
-		return f
-	}
-	defer view.Close()
-	if o := exchange.OutcomeOf(nil, err); view.Meta().ClusterVersion >= fsm.SubcausesSince {
-		f.Cause, f.Status = o.Cause, uint32(o.UpstreamStatus)
-	}
-	return f
 }
 
 // reason returns a description of err that is safe to show to untrusted clients.

@@ -29,7 +29,6 @@ const (
 	stageRate    = 4 << 20  // page bytes per second written to the log, for all upstreams
 	stageBurst   = 32 << 20 // burst size for stageRate
 	sweepEvery   = time.Hour
-	versionEvery = time.Second // between checks of the cluster version, until it supports skills
 	proposeLimit = 10 * time.Second
 )
 
@@ -45,12 +44,6 @@ type Upstreams interface {
 	// notifications may have been missed. The calls are serialized. Listen reconnects automatically
 	// and returns when ctx is done or the upstream can no longer be listened to.
 	Listen(ctx context.Context, alias string, heard func(method string), gap func()) error
-}
-
-// AppUpstreams is implemented by Upstreams that can declare support for MCP Apps. Some upstreams list
-// their views only to such a client.
-type AppUpstreams interface {
-	WithApps() Upstreams
 }
 
 // WatchersConfig configures Watchers.
@@ -153,13 +146,8 @@ func (w *Watchers) Run(ctx context.Context, term raftnode.Term) error {
 		if err := w.reconcile(ctx, term, running); err != nil {
 			return err
 		}
-		var upgraded <-chan time.Time // the replica does not report a new cluster version
-		if slices.ContainsFunc(slices.Collect(maps.Values(running)), func(one *watcher) bool { return !one.record.extensions }) {
-			upgraded = time.After(versionEvery)
-		}
 		select {
 		case <-w.wake:
-		case <-upgraded:
 		case <-sweep.C:
 			if err := w.sweep(ctx, term); err != nil {
 				w.c.Logger.Warn("cannot remove pages of old listings yet", "err", err)
@@ -180,7 +168,7 @@ func (w *Watchers) reconcile(ctx context.Context, term raftnode.Term, running ma
 	}
 	before := maps.Clone(running)
 	for alias, one := range running {
-		if u, ok := records[alias]; ok && u.Revision == one.record.Revision && u.credential == one.record.credential && u.extensions == one.record.extensions {
+		if u, ok := records[alias]; ok && u.Revision == one.record.Revision && u.credential == one.record.credential {
 			continue
 		}
 		one.stop()
@@ -215,10 +203,6 @@ func (w *Watchers) publish(running map[string]*watcher) {
 type watcherConfig struct {
 	record.Upstream
 	credential record.LogTime // when its credential or its fixed headers were last replaced; a new access token does not count
-
-	// extensions is true once every member can serve skills and apps. Until then, all leaders write
-	// the same listing.
-	extensions bool
 }
 
 // records returns the upstreams to list, by alias.
@@ -247,7 +231,7 @@ func (w *Watchers) records(ctx context.Context) (map[string]watcherConfig, error
 			}
 			replaced = max(replaced, credential.Updated)
 		}
-		found[u.Alias] = watcherConfig{u, replaced, view.Meta().ClusterVersion >= fsm.SkillsSince}
+		found[u.Alias] = watcherConfig{u, replaced}
 	}
 	return found, nil
 }
@@ -260,12 +244,9 @@ func (w *Watchers) start(ctx context.Context, term raftnode.Term, u watcherConfi
 	}
 	ctx, stop := context.WithCancel(ctx)
 	one := &watcher{
-		of: w, record: u, client: w.c.Upstreams, term: term, pace: p, stop: stop, inherits: inherits,
+		of: w, record: u, term: term, pace: p, stop: stop, inherits: inherits,
 		ended: make(chan struct{}), wake: make(chan struct{}, 1), refresh: make(chan struct{}, 1),
 		log: w.c.Logger.With("upstream", u.Alias),
-	}
-	if apps, ok := one.client.(AppUpstreams); ok && u.extensions {
-		one.client = apps.WithApps()
 	}
 	one.next.Store(newListingResult())
 	go func() { // callers wait on ended

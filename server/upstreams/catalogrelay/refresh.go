@@ -38,10 +38,6 @@ func NewRefresher(node Node, watchers *catalog.Watchers) func(ctx context.Contex
 			r.Failure, err = refreshLocally(ctx, watchers, alias)
 		default:
 			r, err = opRefresh.Call(ctx, node, leader, refreshRequest{alias})
-			if fault.Of(err) == fault.Unsupported {
-				err = fault.New(fault.Unsupported, "cannot refresh upstream %s: the leader, %s, runs an older release", alias, leader).
-					WithHint("upgrade that node, or run: mcpraft cluster leader transfer --to %s", node.Status().Node)
-			}
 		}
 		if err != nil && (ctx.Err() != nil || fault.Of(err) == fault.Timeout) {
 			err = fault.New(fault.Timeout, "cannot refresh upstream %s: the listing did not finish in time, and continues in the background", alias).

@@ -20,7 +20,6 @@ func TestPrivateKeyIsUsedOnlyAsACertificate(t *testing.T) {
 	text := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: pkcs8})...)
 
 	replica := solo.New(t)
-	replica.Must(t, self, &fsm.SetClusterVersion{Version: fsm.MaxVersion})
 	c := node(replica, &sealer{key: "k1"}, "a")
 	for _, kind := range []string{record.CredentialCertificate, record.CredentialHeader} {
 		sealed, _ := c.Seal(kind, text)

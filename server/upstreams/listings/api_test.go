@@ -32,7 +32,6 @@ var node = record.Principal{Issuer: record.NodeIssuer, Subject: solo.Node}
 
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{Replica: solo.New(t), t: t}
-	f.Must(t, node, &fsm.SetClusterVersion{Version: fsm.MaxVersion})
 	f.index = New(Config{Replica: f, Gateway: Gateway{PublicURL: "https://example.org/gw", Namespace: "org"}, Ready: func() error { return nil }})
 	f.Watch(f.index.Changed)
 	return f

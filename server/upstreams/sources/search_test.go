@@ -51,7 +51,6 @@ func TestSearchRanksOwnNamesFirst(t *testing.T) {
 func TestOnlyARegistryReportsADeletion(t *testing.T) {
 	replica, actor := solo.New(t), record.Principal{Issuer: record.NodeIssuer, Subject: solo.Node}
 	spec, _ := record.Encode(&record.Source{URL: "https://catalog.example"})
-	replica.Must(t, actor, &fsm.SetClusterVersion{Version: fsm.MaxVersion})
 	replica.Must(t, actor, &fsm.PutObject{Object: record.Object{Kind: record.SourceKind.ID, Name: "corp", Spec: spec}})
 	for _, test := range []struct{ contentType, list, want string }{
 		{"text/html", `{"servers":[]}`, ""},

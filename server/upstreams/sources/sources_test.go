@@ -151,7 +151,6 @@ func TestTheLeaderChecksOncePerDay(t *testing.T) {
 			}
 		}
 		spec, _ := record.Encode(&record.Source{URL: "https://catalog.example"})
-		replica.Must(t, actor, &fsm.SetClusterVersion{Version: fsm.MaxVersion})
 		replica.Must(t, actor, &fsm.PutObject{Object: record.Object{Kind: record.SourceKind.ID, Name: record.OfficialSource, Spec: spec}})
 		lead(day, 0, "", false)
 

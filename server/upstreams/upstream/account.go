@@ -45,6 +45,8 @@ type Account interface {
 	Context() context.Context
 	// Header returns the header with the token or API key. It may wait for a refresh.
 	Header(ctx context.Context, alias string) (name, value string, err error)
+	// Resource returns the resource (RFC 8707) for which the token was issued, or "".
+	Resource() string
 	// Refused records that the upstream rejected value, and reports whether to retry.
 	Refused(value string) bool
 	// Unauthorized returns the error for a request that is not retried after HTTP 401. catalog is

@@ -45,10 +45,6 @@ type Children struct {
 	// Present reports whether a user may have a session or a running task. A full pool stops only the
 	// processes of other users, and none if Present is nil.
 	Present func(ctx context.Context, user record.Principal) bool
-
-	// HoldConnections reports whether all nodes support having one node hold an upstream's
-	// connections. If it is nil or returns false, each node opens its own connections.
-	HoldConnections func() bool
 }
 
 // errNotHeld returns the error for a claim that this node does not hold. The error means that

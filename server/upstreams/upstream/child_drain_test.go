@@ -223,6 +223,8 @@ func TestDisablingEndsADrain(t *testing.T) {
 
 type revocable struct{ revoked atomic.Bool }
 
+func (*revocable) BeforeWrite() error { return nil }
+
 func (r *revocable) Recheck(context.Context) error {
 	if r.revoked.Load() {
 		return fault.New(fault.Forbidden, "revoked")

@@ -75,10 +75,6 @@ type Config struct {
 	Resolve ResolveFunc // finds the replicas for record.BalanceDNS; nil means the system's resolver
 	Keys    Sealer      // required for input_required results of balanced upstreams
 
-	// Receipts reports whether all nodes use receipts. If it is nil or returns false, results name their
-	// replica; see MetaReplica.
-	Receipts func() bool
-
 	InputTimeout time.Duration // how long a process or connection stays in use for a call that awaits input
 
 	// Compare returns the hash of the definition of an item in a replica's response to method, and whether
@@ -120,9 +116,6 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	if c.Receipts == nil {
-		c.Receipts = func() bool { return false }
-	}
 	if c.Children.Command == nil {
 		c.Children.Command = func(string) (process.Command, bool) { return process.Command{}, false }
 	}

@@ -122,6 +122,7 @@ func TestAnotherNodeContinuesWithTheCookies(t *testing.T) {
 		restart()
 		b.wantCookie(c, "late=1")
 
+		c.Attachment.Address = record.ID{} // as releases before 0.5 stored it
 		defer b.serve("other.example:80", f)()
 		b.change(func(u *record.Upstream) { u.URL = "http://other.example/mcp" })
 		b.wantCookie(c, "")

@@ -92,7 +92,7 @@ func newForwarder(u *Upstreams) *forwarder {
 		return r
 	}
 	peerproto.OpOpen.Handle(r.endpoint, r.serveOpen)
-	peerproto.Op[peerproto.Operation, any](peerproto.OpCall).Handle(r.endpoint, r.serveCall) // an older caller gets only the message
+	peerproto.OpCall.Handle(r.endpoint, r.serveCall)
 	peerproto.OpNotify.Handle(r.endpoint, r.serveNotify)
 	peerproto.OpListen.Handle(r.endpoint, r.serveListen)
 	peerproto.OpEnd.Handle(r.endpoint, r.serveEnd)
@@ -162,7 +162,7 @@ func (r *forwarder) call(ctx context.Context, up *upstream, node string, d *deli
 	if err := c.recheck(ctx); err != nil {
 		return nil, err
 	}
-	confirms := c.AtMostOnce && c.Rechecker != nil && r.ups.config.Receipts()
+	confirms := c.AtMostOnce && c.Rechecker != nil
 	a, err := peerproto.OpCall.Call(ctx, r.endpoint, node, &peerproto.Operation{
 		Alias: up.rec.Alias, Caller: c.toWire(up), Message: d.message.Bytes(), ID: number, Span: spanOf(ctx), Recheck: c.Rechecker != nil,
 		Revision: up.settings().Revision, WantsReceipt: true,
@@ -305,12 +305,8 @@ func (r *forwarder) serveServerRequest(ctx context.Context, from peer.From, q *p
 }
 
 func (c *Caller) toWire(up *upstream) peerproto.Caller {
-	capabilities, selects := c.Capabilities, up.processes && up.rec.SessionMode == modePerPrincipal && !c.Modern
-	if !selects { // an older node ignores Tasks and NoInput
-		capabilities = c.modernCapabilities()
-	}
 	return peerproto.Caller{
-		Principal: c.Principal, Session: c.Session, Capabilities: capabilities, Tasks: c.Tasks && selects, NoInput: c.NoInput && selects, ClientInfo: c.ClientInfo,
+		Principal: c.Principal, Session: c.Session, Capabilities: c.Capabilities, Tasks: c.Tasks, NoInput: c.NoInput, ClientInfo: c.ClientInfo,
 		Attachment: c.Attachment, Version: string(c.Version), Modern: c.Modern, LogLevel: c.LogLevel,
 		Sender: up.senderToWire(c), NewCall: c.NewCall, AtMostOnce: c.AtMostOnce, Instance: c.Instance,
 	}

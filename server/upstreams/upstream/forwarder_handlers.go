@@ -48,8 +48,7 @@ func (r *forwarder) serveOpen(ctx context.Context, _ peer.From, q *peerproto.Ope
 	return peerproto.OpenResponse{Initialize: opened.Initialize, Version: string(opened.Version), Discover: opened.Discover, Dual: opened.Dual, NoDiscover: opened.NoDiscover}, err
 }
 
-// serveCall returns a peerproto.CallResponse. An older node receives only the message or the error.
-func (r *forwarder) serveCall(ctx context.Context, from peer.From, q *peerproto.Operation) (any, error) {
+func (r *forwarder) serveCall(ctx context.Context, from peer.From, q *peerproto.Operation) (peerproto.CallResponse, error) {
 	r.running.Add(1)
 	defer r.running.Add(-1)
 	usage := r.ups.config.Capacity.NewUsage(ctx, capacity.Holder{User: capacity.User(q.Caller.Principal)}, nil)
@@ -72,17 +71,13 @@ func (r *forwarder) serveCall(ctx context.Context, from peer.From, q *peerproto.
 		data = reply.Bytes()
 		r.announceResult(ctx, from.Node, q.ID, len(data))
 	}
-	if q.WantsReceipt {
-		return peerproto.NewCallResponse(data, d.receipt, err), nil
-	}
-	return data, err
+	return peerproto.NewCallResponse(data, d.receipt, err), nil
 }
 
 // minAnnounced is the size from which a result is worth another round trip.
 const minAnnounced = 256 << 10
 
-// announceResult waits until node has memory for a large result, which it would otherwise drop. An older node
-// responds with an error, and needs no announcement.
+// announceResult waits until node has memory for a large result, which it would otherwise drop.
 func (r *forwarder) announceResult(ctx context.Context, node string, operation uint64, size int) {
 	if size >= minAnnounced {
 		ctx, cancel := context.WithTimeout(ctx, maxProcessPause)
@@ -225,6 +220,9 @@ func (s *remoteSink) Recheck(ctx context.Context) error {
 	}
 	return nil
 }
+
+// BeforeWrite returns nil, because a cancellation at the other node ends the context of the call.
+func (s *remoteSink) BeforeWrite() error { return nil }
 
 // Ask relays a request to the client on the other node. Such requests can wait a long time for a
 // person, so their number is limited.

@@ -102,7 +102,13 @@ func TestAnOperationAtANodeThatHasStoppedIsTriedElsewhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, op := range []uint16{peerop.UpstreamOpen, peerop.UpstreamCall, peerop.UpstreamNotify, peerop.UpstreamListen} {
-		if _, err := handlers[op](t.Context(), peer.From{Node: "n2"}, append([]byte{inlineBody}, body...)); !misrouted(err) {
+		data, err := handlers[op](t.Context(), peer.From{Node: "n2"}, append([]byte{inlineBody}, body...))
+		if response := new(peerproto.CallResponse); op == peerop.UpstreamCall && err == nil {
+			if err = record.DecodeMessage(data[1:], response); err == nil {
+				err = response.Err()
+			}
+		}
+		if !misrouted(err) {
 			t.Errorf("operation %d: %v", op, err)
 		}
 	}
@@ -116,7 +122,7 @@ func (blockingPeers) Call(ctx context.Context, _ string, op uint16, _ []byte) ([
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	answer, err := record.Encode([]byte(`{"jsonrpc":"2.0","id":1,"result":{}}`))
+	answer, err := record.Encode(peerproto.CallResponse{Message: []byte(`{"jsonrpc":"2.0","id":1,"result":{}}`)})
 	return append([]byte{inlineBody}, answer...), err
 }
 

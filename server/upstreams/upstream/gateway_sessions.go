@@ -22,6 +22,9 @@ type Sessions interface {
 	// session.
 	Common(ctx context.Context, caller, principal record.Principal, alias string, capabilities []byte) (session string, held *record.Attachment, err error)
 
+	// FindCommon is like Common, but creates no session. It returns the upstream state, or nil.
+	FindCommon(ctx context.Context, principal record.Principal, alias string, capabilities []byte) *record.Attachment
+
 	// Subscribed returns the upstream's resources that a session currently subscribes to, through
 	// any node. ok is false if that cannot be determined.
 	Subscribed(session, alias string) (uris []string, ok bool)
@@ -31,19 +34,16 @@ type Sessions interface {
 	Follow(session string) (changed <-chan struct{}, stop func())
 }
 
-// commonFinder is an optional extension of Sessions.
-type commonFinder interface {
-	// FindCommon is like Common, but creates no session. It returns the upstream
-	// state, or nil.
-	FindCommon(ctx context.Context, principal record.Principal, alias string, capabilities []byte) *record.Attachment
-}
-
 // noSessions implements Sessions for a node without gateway sessions.
 type noSessions struct{}
 
 func (noSessions) Attach(string, record.Attachment, []string) *record.Attachment { return nil }
 func (noSessions) Common(context.Context, record.Principal, record.Principal, string, []byte) (string, *record.Attachment, error) {
 	return "", nil, nil
+}
+
+func (noSessions) FindCommon(context.Context, record.Principal, string, []byte) *record.Attachment {
+	return nil
 }
 func (noSessions) Subscribed(string, string) ([]string, bool)           { return nil, false }
 func (noSessions) Follow(string) (changed <-chan struct{}, stop func()) { return nil, func() {} }

@@ -30,10 +30,9 @@ func (up *upstream) connectionBased() bool {
 }
 
 // needsHolder reports whether operations must go to the node that holds a claim. That applies to
-// stdio upstreams, and to dialed upstreams once all nodes support holders.
+// stdio upstreams, and to dialed upstreams outside a trial.
 func (up *upstream) needsHolder() bool {
-	hold := up.ups.config.Children.HoldConnections
-	return up.processes || up.connectionBased() && hold != nil && hold()
+	return up.processes || up.connectionBased() && up.ups.config.Children.Claims != nil
 }
 
 // heldElsewhere reports whether the upstream's connections need a holder and this node is not the

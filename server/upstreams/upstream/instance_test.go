@@ -12,7 +12,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/base/receipt"
-	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 )
 
 func TestStreamIsResumedOnlyAtItsURL(t *testing.T) {
@@ -95,7 +94,7 @@ func TestSessionIDReachesOnlyItsAddress(t *testing.T) {
 		if id := b.fake.seen("tools/call")[0].in.Header.Get(mcp.HeaderSession); id == opened.Session {
 			b.Errorf("another virtual host received the session ID %q", id)
 		}
-	}, func(c *upstream.Config) { c.Receipts = func() bool { return true } })
+	})
 }
 
 func TestTaskWithoutASessionEndsWithItsCredential(t *testing.T) {

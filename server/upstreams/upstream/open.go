@@ -36,7 +36,7 @@ func (up *upstream) openFor(ctx context.Context, c *Caller) (Opened, error) {
 	opened.Dual = !opened.Modern && !up.processes && e != nil && e.modern
 	if p.session.key.belongsTo(c) {
 		opened.Session, opened.Cookies, opened.Login = st.id, st.cookies(), up.login()
-		opened.Site, opened.Replica, opened.Address = uint8(st.site.urlIndex()), uint64(st.site.replicaID()), st.site.storedAddress()
+		opened.Site, opened.Replica, opened.Address = uint8(st.site.urlIndex()), uint64(st.site.replicaID()), st.site.address
 	}
 	return opened, nil
 }

@@ -178,7 +178,6 @@ func (p *path) eraContradictedBy(r *rejection) bool {
 // applyResult records the state that a result implies: tools and their headers, or session
 // settings. It returns the response to give to the caller.
 func (p *path) applyResult(c *Caller, m, reply *mcp.Message) *mcp.Message {
-	reply = p.nameReplica(c, m, reply)
 	if p.session != nil {
 		p.session.recordSettings(c, m)
 		return reply

@@ -490,7 +490,7 @@ func (p *nodePair) first(c *upstream.Config) {
 	for i, name := range []string{"n1", "n2"} {
 		posts[name] = &fakePeers{self: name, nodes: posts, ops: make(map[uint16]peer.Handler)}
 		p.offices[i], p.configs[i] = &singleNodeClaims{self: name, owner: "n1", token: 1}, *c
-		p.configs[i].Children = upstream.Children{Self: name, Claims: p.offices[i], Peers: posts[name], HoldConnections: func() bool { return true }}
+		p.configs[i].Children = upstream.Children{Self: name, Claims: p.offices[i], Peers: posts[name]}
 	}
 	*c = p.configs[0]
 }

@@ -11,12 +11,14 @@ import (
 // A call can wait for seconds between its checks and its send: for a pool slot, a process, a session, a
 // token, a connection or another node. The rules can change meanwhile.
 
-// A Rechecker checks a request again just before it is sent. If it has a method BeforeWrite() error, that
-// method is called before every write outside the fast path, however short the wait was.
+// A Rechecker checks a request again just before it is sent.
 type Rechecker interface {
 	// Recheck returns an error if the request must not be sent. It can be called concurrently with the
 	// Sink of the call.
 	Recheck(context.Context) error
+	// BeforeWrite is called before every write outside the fast path, however short the wait was. An error
+	// prevents the write.
+	BeforeWrite() error
 }
 
 // recheckAfter is the wait from which a request is checked again.
@@ -25,8 +27,8 @@ const recheckAfter = 100 * time.Millisecond
 // recheck returns an error if the request must not be written, or forwarded to another node.
 func (c *Caller) recheck(ctx context.Context) error {
 	err := c.recheckRules(ctx)
-	if r, ok := c.Rechecker.(interface{ BeforeWrite() error }); ok && err == nil {
-		err = r.BeforeWrite()
+	if err == nil && c.Rechecker != nil {
+		err = c.Rechecker.BeforeWrite()
 	}
 	return cmp.Or(err, context.Cause(ctx))
 }

@@ -1,9 +1,9 @@
 package upstream
 
 import (
+	"encoding/base64"
 	"net/netip"
 	"testing"
-	"unicode/utf8"
 
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
@@ -18,6 +18,13 @@ func TestReplicaIDsArePermanent(t *testing.T) {
 			t.Errorf("the ID at %v is %v, want %s", addr, got, want)
 		}
 	}
+}
+
+// NamingState returns the request state with which releases before 0.5 named the replica of a tool call.
+func (u *Upstreams) NamingState(alias string, c *Caller, tool string, replica uint64, state string) string {
+	binding := appendTexts(nil, alias, c.Principal.Issuer, c.Principal.Subject, mcp.ToolsCall, tool, "", state)
+	sealed, _ := u.config.Keys.Seal(replicaStatePurpose, binding, []byte(replicaID(replica).String()))
+	return replicaStatePrefix + base64.RawURLEncoding.EncodeToString(sealed) + "." + state
 }
 
 func FuzzReplicaState(f *testing.F) {
@@ -37,12 +44,13 @@ func FuzzReplicaState(f *testing.F) {
 		if id, _ := up.namedReplica(c, retry(state)); id != 0 {
 			t.Errorf("a forged state names replica %v", id)
 		}
-		wrapped, err := up.wrapState(c, retry(""), 7, retry(state).Params())
+		state, _ = mcp.RequestState(retry(state).Params())
+		wrapped := up.ups.NamingState("", c, "", 7, state)
 		id, m := up.namedReplica(c, retry(wrapped))
-		if err != nil || id != 7 {
-			t.Fatalf("the state names replica %v: %v", id, err)
+		if id != 7 {
+			t.Fatalf("the state names replica %v", id)
 		}
-		if got, ok := mcp.RequestState(m.Params()); !ok || got != state && utf8.ValidString(state) {
+		if got, ok := mcp.RequestState(m.Params()); !ok || got != state {
 			t.Errorf("the upstream receives %q, want %q", got, state)
 		}
 	})

@@ -45,9 +45,8 @@ func (up *upstream) detectCommonSession(ctx context.Context, c *Caller) {
 		return
 	}
 	unknown := func(m member) bool { return !m.replica.noSessions.Load() && !m.failing() }
-	finder, ok := up.ups.config.Sessions.(commonFinder)
-	if ok && slices.ContainsFunc(up.balancer.current.Load().members, unknown) {
-		up.observeSession(finder.FindCommon(ctx, c.Principal, up.rec.Alias, SharedCapabilities(c.Capabilities)))
+	if slices.ContainsFunc(up.balancer.current.Load().members, unknown) {
+		up.observeSession(up.ups.config.Sessions.FindCommon(ctx, c.Principal, up.rec.Alias, SharedCapabilities(c.Capabilities)))
 	}
 }
 
@@ -99,14 +98,6 @@ func (up *upstream) locateSession(ctx context.Context, a *record.Attachment) (er
 		_, err = up.balancer.locate(ctx, replicaID(a.Replica))
 	}
 	return err
-}
-
-// storedAddress returns the address of s for an Attachment, or zero if an older node could not read it.
-func (s *site) storedAddress() record.ID {
-	if !s.up.ups.config.Receipts() {
-		return record.ID{}
-	}
-	return s.address
 }
 
 // attachedSite returns the site that has the session a, or nil if this node knows no such address or replica.

@@ -2,18 +2,16 @@ package upstream
 
 import (
 	"encoding/base64"
-	"errors"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/base/receipt"
 )
 
-// Nodes before cluster version 5 have no receipts. They name the replica of a call inside its messages: each
-// intermediate result has the name, and the next request returns it. The upstream never sees it.
+// Releases before 0.5 named the replica of a call inside its results. Clients and stored tasks can still hold
+// such a name, and return it with the next request. The upstream never sees it.
 
-// MetaReplica is the _meta key that names the replica in a result that announces a task. The caller must
-// copy it to each request about that task.
+// MetaReplica is the _meta key that names the replica in a request about a task.
 const MetaReplica = "io.github.mcpraft/replica"
 
 // The format of a request state that names a replica (docs/format/ids.md).
@@ -33,38 +31,6 @@ var errReplicaState = mcp.InvalidParams("invalid params.requestState: it was not
 // mayNameReplica reports whether m must pass through bindNamedReplica.
 func (p *path) mayNameReplica(m *mcp.Message) bool {
 	return p.up.balancer != nil && (concernsTask(m) || p.modern() && mcp.IsRetry(m.Params()))
-}
-
-// nameReplica adds the replica of p to reply, if the call m continues in another request.
-func (p *path) nameReplica(c *Caller, m, reply *mcp.Message) *mcp.Message {
-	id := p.site().replicaID()
-	switch {
-	case id == 0 || p.up.ups.config.Receipts() || !mcp.TakesInput(m.Method()):
-	case p.modern() && reply.NeedsInput():
-		state, err := p.up.wrapState(c, m, id, reply.Result())
-		if err != nil {
-			return mcp.Failed(m.ID(), mcp.FromFault(cannotContinue(p.up.rec.Alias, err), ""))
-		}
-		return reply.WithResult(mcp.WithField(reply.Result(), mcp.Quote(state), "requestState"))
-	case announcesTask(m, reply):
-		return reply.WithResult(mcp.WithField(reply.Result(), mcp.Quote(id.String()), "_meta", MetaReplica))
-	}
-	return reply
-}
-
-// wrapState returns the request state for an input_required result of m. The ID is sealed, so that a
-// client cannot call another tool at a replica that is held or drained.
-func (up *upstream) wrapState(c *Caller, m *mcp.Message, id replicaID, result []byte) (string, error) {
-	if up.ups.config.Keys == nil {
-		return "", errors.New("this node has no keys")
-	}
-	state, hasState := mcp.RequestState(result)
-	sealed, err := up.ups.config.Keys.Seal(replicaStatePurpose, up.stateBinding(c, m, state), []byte(id.String()))
-	wrapped := replicaStatePrefix + base64.RawURLEncoding.EncodeToString(sealed)
-	if hasState {
-		wrapped += "." + state
-	}
-	return wrapped, err
 }
 
 func (up *upstream) stateBinding(c *Caller, m *mcp.Message, state string) []byte {

@@ -316,12 +316,18 @@ func TestConnectionsSurviveAChangeOfReplicas(t *testing.T) {
 	})
 }
 
+// oldRetry starts a call, and returns the parameters of its retry with the request state of release 0.4.
+func (f *fleet) oldRetry(c upstream.Caller) string {
+	began, _ := f.deliver(c, mcp.ToolsCall)
+	return fmt.Sprintf(`{"name":"t","requestState":%q}`, f.ups.NamingState("up", &c, "t", began.Instance.Replica, "a.b"))
+}
+
 func TestRetryWithInputReturnsToItsReplica(t *testing.T) {
 	withFleet(t, record.BalanceURLs, modern, func(f *fleet) {
 		f.replicas[1].script("tools/call", func(h *fakeRequest) { h.result(`{"resultType":"input_required","requestState":"a.b"}`) })
 		f.weigh(0, 1, 0)
 		alice := modernUser("alice")
-		retry := fmt.Sprintf(`{"name":"t","requestState":%s}`, mcp.Field(f.ok(alice, nil).Result(), "requestState"))
+		retry := f.oldRetry(alice)
 		f.weigh(1, 0, 1)
 		f.ups = f.nodes[1]
 		if got := f.receiver("tools/call", func() { _, _ = f.request(alice, "tools/call", retry, nil) }); got != 1 {
@@ -346,10 +352,10 @@ func TestRetryWithInputReturnsToItsReplica(t *testing.T) {
 func TestRequestStateStartsNoCallAtAHeldReplica(t *testing.T) {
 	withFleet(t, record.BalanceURLs, modern, func(f *fleet) {
 		f.replicas[1].script("tools/list", func(h *fakeRequest) { h.result(`{"tools":[{"name":"t","description":"changed"}]}`) })
-		f.replicas[1].script("tools/call", func(h *fakeRequest) { h.result(`{"resultType":"input_required","requestState":"a"}`) })
+		f.replicas[1].script("tools/call", func(h *fakeRequest) { h.result(`{"resultType":"input_required","requestState":"a.b"}`) })
 		f.weigh(0, 1, 0)
 		alice := modernUser("alice")
-		retry := fmt.Sprintf(`{"name":"t","requestState":%s}`, mcp.Field(f.ok(alice, nil).Result(), "requestState"))
+		retry := f.oldRetry(alice)
 		time.Sleep(2 * time.Minute) // for a comparison
 		f.weigh(1, 1, 1)
 		f.change(func(u *record.Upstream) { u.Pin = record.PinChanges })

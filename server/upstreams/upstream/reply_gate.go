@@ -39,3 +39,6 @@ func (g *ReplyGate) Recheck(ctx context.Context) error {
 	}
 	return (*g.check.Load())(ctx)
 }
+
+// BeforeWrite implements Rechecker.
+func (*ReplyGate) BeforeWrite() error { return nil }

@@ -443,7 +443,7 @@ func (s *session) attachment(st *sessionState) record.Attachment {
 	defer s.mu.Unlock()
 	return record.Attachment{
 		Alias: s.up.rec.Alias, Protocol: string(st.version), Session: []byte(st.id),
-		Site: uint8(st.site.urlIndex()), Replica: uint64(st.site.replicaID()), Address: st.site.storedAddress(),
+		Site: uint8(st.site.urlIndex()), Replica: uint64(st.site.replicaID()), Address: st.site.address,
 		Subscriptions: slices.Sorted(maps.Keys(s.subscriptions)), Cookies: st.cookies(), Login: s.up.login(),
 	}
 }

@@ -28,12 +28,12 @@ func (up *upstream) declaredFor(c *Caller) []byte {
 	return SharedCapabilities(c.Capabilities)
 }
 
-// commonCapabilities is declaredFor for a common session. Older nodes open a session for each set of
+// commonCapabilities is declaredFor for a common session. Earlier releases stored a session for each set of
 // capabilities. Its clients stay in it until it ends, because it has their state and tasks.
 func (up *upstream) commonCapabilities(ctx context.Context, c *Caller, k sessionKey) []byte {
-	if finder, ok := up.ups.config.Sessions.(commonFinder); ok && up.oneSession() && c.Principal != record.Catalog {
+	if up.oneSession() && c.Principal != record.Catalog {
 		own := SharedCapabilities(c.Capabilities)
-		if finder.FindCommon(ctx, k.principal, up.rec.Alias, k.groupCapabilities(own)) != nil {
+		if up.ups.config.Sessions.FindCommon(ctx, k.principal, up.rec.Alias, k.groupCapabilities(own)) != nil {
 			return own
 		}
 	}

@@ -143,11 +143,7 @@ func (s *site) accountReaches(allowed func(resource, from, to string) bool, from
 	if s == nil || s.up.account == nil {
 		return true
 	}
-	var resource string
-	if account, ok := s.up.account.(interface{ Resource() string }); ok {
-		resource = account.Resource()
-	}
-	return allowed(resource, from.String(), to.String())
+	return allowed(s.up.account.Resource(), from.String(), to.String())
 }
 
 // post sends a message that expects no response: a notification, or the response to a

@@ -92,7 +92,6 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t, replica: solo.New(t), keys: new(testKeys), provider: oauthtest.NewProvider("https://id.example", time.Hour)}
 		w.server = oauthtest.NewServer("https://crm.example", "https://id.example", w.provider.Verify, nil)
-		w.replica.Must(t, admin, &fsm.SetClusterVersion{Version: fsm.LoginsSince})
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		defer running.Wait()
@@ -374,7 +373,7 @@ func TestTheLeaderResealsAndRemovesConnections(t *testing.T) {
 		w.check(w.call(2, "0"))
 
 		c := w.target("0").Credential
-		c.ClientID = "another"
+		c.ClientID, c.Login.Generation = "another", 0 // not a renewal
 		w.replica.Must(t, admin, &fsm.PutCredential{Credential: c, IfRevision: c.Revision})
 		if _, needsLogin := exchange.LoginOf(w.call(2, "0")); !needsLogin {
 			t.Error("a token of the former client is still in use")

@@ -171,13 +171,9 @@ func (m *Manager) hasAccount(ctx context.Context, c *record.Credential) (found b
 // because the login replaces it. Neither does an access token that outlasts the client, and is never refreshed.
 func (m *Manager) mayHaveWorkingAccount(ctx context.Context, t *Target, found difference) bool {
 	var newest []*record.Connection
-	works, untested, retained := false, false, false
-	_ = m.read(ctx, raftnode.Any, func(view *fsm.View) error { // on error, every account counts
-		retained = view.Meta().ClusterVersion >= fsm.RenewedClientsSince
-		return nil
-	})
+	works, untested := false, false
 	err := m.eachAccount(ctx, &t.Credential, func(c *record.Connection) bool {
-		if found != noDifference && (c.Key == t.Key() || retained && !c.Tokens.Refreshable) {
+		if found != noDifference && (c.Key == t.Key() || !c.Tokens.Refreshable) {
 			return true
 		}
 		unexpired := c.Tokens.Expires == 0 || time.Now().Before(c.Tokens.Expires.Time())
@@ -214,7 +210,7 @@ func (m *Manager) refreshFails(ctx context.Context, c *record.Connection, found 
 	}
 }
 
-// replaceClient stores a new client in c, and reloads c. See fsm.RenewedClientsSince for its connections.
+// replaceClient stores a new client in c, and reloads c. Its connections remain.
 func (m *Manager) replaceClient(ctx context.Context, c *record.Credential, client oauth.Client) error {
 	err := m.setClient(c, client)
 	if err == nil {

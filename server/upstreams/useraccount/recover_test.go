@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -111,7 +110,6 @@ func TestLoginsDoNotEndAnotherUsersAccount(t *testing.T) {
 
 func TestAccessTokensOutlastAForgottenClient(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.replica.Must(t, admin, &fsm.SetClusterVersion{Version: fsm.RenewedClientsSince})
 		w.login("ann")
 		w.provider.ForgetClients()
 		w.login("bob")
@@ -132,7 +130,6 @@ func TestAccessTokensOutlastAForgottenClient(t *testing.T) {
 
 func TestAnOldRefreshTokenDoesNotDiscreditTheNewClient(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.replica.Must(t, admin, &fsm.SetClusterVersion{Version: fsm.RenewedClientsSince})
 		w.login("ann")
 		time.Sleep(2 * time.Hour)
 		w.provider.ForgetClients()

@@ -137,7 +137,7 @@ type secrets struct {
 	history
 }
 
-// A history is the part of secrets that outlasts a refresh. Older releases ignore it.
+// A history is the part of secrets that outlasts a refresh.
 type history struct {
 	Replaced []string `cbor:"20,keyasint,omitempty"` // tokens of earlier logins, oldest first; see withReplaced
 	Extra    []string `cbor:"21,keyasint,omitempty"` // granted scopes that the credential did not list

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/base/receipt"
 )
@@ -25,8 +24,8 @@ type callFault struct {
 }
 
 // NewCallResponse returns the response for a call that ended with message or err.
-func NewCallResponse(message []byte, r receipt.Receipt, err error) *CallResponse {
-	a := &CallResponse{Message: message, Receipt: r}
+func NewCallResponse(message []byte, r receipt.Receipt, err error) CallResponse {
+	a := CallResponse{Message: message, Receipt: r}
 	if f := fault.As(err); f != nil {
 		a.Fault = &callFault{f.Kind, strings.ToValidUTF8(f.Message, ""), strings.ToValidUTF8(f.Hint, ""), f.Details, f.RetryAfter.Milliseconds()}
 	}
@@ -40,14 +39,4 @@ func (a *CallResponse) Err() error {
 		return nil
 	}
 	return &fault.Error{Kind: f.Kind, Message: f.Message, Hint: f.Hint, Details: f.Details, RetryAfter: time.Duration(f.RetryAfterMS) * time.Millisecond}
-}
-
-// UnmarshalCBOR also accepts the response of an older node, which is only the message. Its receipt is zero.
-func (a *CallResponse) UnmarshalCBOR(data []byte) error {
-	const byteString = 2 // a major type of CBOR
-	if data[0]>>5 == byteString {
-		return record.DecodeMessage(data, &a.Message)
-	}
-	type fields CallResponse
-	return record.DecodeMessage(data, (*fields)(a))
 }

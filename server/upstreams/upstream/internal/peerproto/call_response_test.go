@@ -10,10 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/receipt"
 )
 
-const (
-	goldenResponse = "a202a2010202a2020705626e3103a2010102616d"
-	olderResponse  = "427b7d"
-)
+const goldenResponse = "a202a2010202a2020705626e3103a2010102616d"
 
 func TestCallResponseFormat(t *testing.T) {
 	declined := receipt.Receipt{Status: receipt.Declined, Instance: receipt.Instance{Replica: 7, Node: "n1"}}
@@ -21,23 +18,16 @@ func TestCallResponseFormat(t *testing.T) {
 	if data, err := record.Encode(want); err != nil || hex.EncodeToString(data) != goldenResponse {
 		t.Errorf("the encoding is %x: %v", data, err)
 	}
-	for text, want := range map[string]*CallResponse{goldenResponse: want, olderResponse: {Message: []byte("{}")}} {
-		data, _ := hex.DecodeString(text)
-		got := new(CallResponse)
-		if err := record.DecodeMessage(data, got); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s decodes to %+v: %v", text, got, err)
-		}
-		if got.Receipt.MayHaveRun() != (text == olderResponse) {
-			t.Errorf("%s has the receipt %+v", text, got.Receipt)
-		}
+	data, _ := hex.DecodeString(goldenResponse)
+	var got CallResponse
+	if err := record.DecodeMessage(data, &got); err != nil || !reflect.DeepEqual(got, want) || got.Receipt.MayHaveRun() {
+		t.Errorf("it decodes to %+v: %v", got, err)
 	}
 }
 
 func FuzzCallResponse(f *testing.F) {
-	for _, text := range []string{goldenResponse, olderResponse} {
-		data, _ := hex.DecodeString(text)
-		f.Add(data)
-	}
+	data, _ := hex.DecodeString(goldenResponse)
+	f.Add(data)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var first, second CallResponse
 		if record.DecodeMessage(data, &first) != nil {

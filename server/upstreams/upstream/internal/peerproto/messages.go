@@ -38,7 +38,7 @@ type (
 		// Revision is the revision of the upstream's record at the sender, for OpOpen and OpCall.
 		Revision uint64 `cbor:"8,keyasint,omitempty"`
 
-		WantsReceipt bool `cbor:"9,keyasint,omitempty"` // for OpCall: respond with a CallResponse
+		WantsReceipt bool `cbor:"9,keyasint,omitempty"` // always set for OpCall, because release 0.7 requires it
 	}
 
 	// A Caller identifies the client of an operation.
@@ -163,5 +163,5 @@ type Span struct {
 	Parent     string `cbor:"1,keyasint,omitempty"` // traceparent of a recorded span
 	State      string `cbor:"2,keyasint,omitempty"`
 	Baggage    string `cbor:"3,keyasint,omitempty"`
-	Unrecorded string `cbor:"4,keyasint,omitempty"` // the client's traceparent; older nodes would record a Parent
+	Unrecorded string `cbor:"4,keyasint,omitempty"` // the client's traceparent, if no span is recorded
 }
