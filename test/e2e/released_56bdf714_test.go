@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
@@ -31,14 +33,16 @@ func TestStoredDataOf56bdf714Opens(t *testing.T) {
 	}
 	t.Run("held", func(t *testing.T) {
 		s := open(t, "held.tar.gz")
-		s.StartAll()
-		s.checkOffboarded("bob", "carol")
-		s.endHold(4)
+		s.startHeld(4)
+		s.checkPackageScripts()
+		s.wantUserState("bob", "offboarded")
+		s.wantUserState("carol", "offboarded")
+		s.endHold()
 		s.checkOffboarded("bob", "carol")
 	})
 	t.Run("data", func(t *testing.T) {
 		s := open(t, "data.tar.gz", "backup.tar.gz")
-		s.StartAll()
+		s.startHeld(5)
 		s.checkRecords()
 		alice := s.connect(s.tokenOf("alice", nil))
 		alice.Session = s.clientSecret("session") // its URL has since become the fallback
@@ -53,13 +57,13 @@ func TestStoredDataOf56bdf714Opens(t *testing.T) {
 	t.Run("backup", func(t *testing.T) {
 		s := open(t, "backup.tar.gz")
 		s.restoreLastBackup()
-		s.StartAll()
-		s.checkRecords("calls") // a backup has no audit events of requests
+		s.startHeld(5, fsm.MinVersion) // a restore can raise the version
+		s.checkRecords("calls")        // a backup has no audit events of requests
 	})
 	t.Run("log", func(t *testing.T) {
 		s := open(t, "backup.tar.gz")
 		s.replayLog(3)
-		s.StartAll()
+		s.startHeld(5, fsm.MinVersion) // a restore can raise the version
 		s.checkRecords("calls")
 	})
 	t.Run("laptop", func(t *testing.T) { open(t, "laptop.tar.gz").checkLaptop() })
@@ -72,7 +76,7 @@ type fifthReleaseNode struct{ servedNode }
 // checkRecords checks the state that the data directory and both restores must have.
 func (s fifthReleaseNode) checkRecords(ignoredListings ...string) {
 	s.T.Helper()
-	s.endHold(5)
+	s.endHold()
 	s.compareListings("expected.json", ignoredListings...)
 	s.Must("diff", "-f", "export.yaml", "--owner", "platform") // exits with 0 only if nothing would change
 	s.wantTokenStatus("approver", http.StatusOK)
@@ -84,6 +88,18 @@ func (s fifthReleaseNode) checkRecords(ignoredListings ...string) {
 	s.wantSent(alice, "crm__refund", goclient.Object{"amount": 10}, "io.github.mcpraft/repeat", "") // sealed before the keys were revoked
 	s.checkRESTCalls(alice)
 	s.checkOperationNames()
+}
+
+// checkPackageScripts checks that in-turn declines a restart at version 4, with the phrases that the scripts
+// of the packages search for.
+func (s fifthReleaseNode) checkPackageScripts() {
+	s.T.Helper()
+	for script, phrase := range map[string]string{"preinstall.sh": "the cluster is at version ", "postinstall.sh": "cannot restart a node with this release"} {
+		s.Says(fault.Unsupported.Exit(), "cluster in-turn --dry-run --node released-1", phrase)
+		if !strings.Contains(clustertest.ReadRepoFile(s.T, "packaging/linux/"+script), phrase) {
+			s.T.Errorf("%s does not search for %q", script, phrase)
+		}
+	}
 }
 
 // checkOffboarded applies a file without blocks, and checks that the users stay offboarded and that the

@@ -71,6 +71,16 @@ func TestStoredDataOf8e31d79cOpens(t *testing.T) {
 	})
 }
 
+// These are the commits of the releases, and the names of their directories in testdata.
+const (
+	secondRelease  = "8e31d79c"
+	thirdRelease   = "d6aab6e1"
+	fourthRelease  = "1514de36"
+	fifthRelease   = "56bdf714"
+	sixthRelease   = "92388e66"
+	seventhRelease = "7a8f7885"
+)
+
 // A storedNode is a copy of a release's stored data, configured as a single node that is not running.
 type storedNode struct{ *clustertest.Cluster }
 

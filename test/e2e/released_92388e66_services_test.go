@@ -151,7 +151,7 @@ func (f *sixthReleaseServices) latestExchange() url.Values {
 	return f.exchange
 }
 
-// storedKMSArg makes the test binary the root key program of testdata/92388e66.
+// storedKMSArg makes the test binary the root key program of testdata/92388e66 and testdata/7a8f7885.
 const storedKMSArg = "stored-kms"
 
 // runStoredKMS handles one request with the key in a file. A wrapped secret is its HMAC, followed by the

@@ -17,6 +17,7 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
@@ -42,7 +43,7 @@ func TestStoredDataOf92388e66Opens(t *testing.T) {
 		s.renewIssuerKeys()
 		services.keysDown.Store(true) // so that the JWTs need the stored keys
 		defer services.keysDown.Store(false)
-		s.StartAll()
+		s.startHeld(6)
 		s.checkRecords()
 		s.checkIDJAGs()
 		s.MustAll("audit verify", "keys test")
@@ -54,13 +55,13 @@ func TestStoredDataOf92388e66Opens(t *testing.T) {
 		s.offline("pitr", "verify")
 		last := strings.TrimSuffix(filepath.Base(s.manifests(2)[1]), ".json")
 		s.offline("snapshot", "restore", "--backup", last, "--audit-from", "data/previous.1", "--yes")
-		s.StartAll()
+		s.startHeld(6, fsm.MinVersion) // a restore can raise the version
 		s.checkRecords()
 	})
 	t.Run("log", func(t *testing.T) {
 		s := open(t, "backup.tar.gz")
 		s.replayLog(2)
-		s.StartAll()
+		s.startHeld(6, fsm.MinVersion)         // a restore can raise the version
 		s.checkRecords("audit show released-") // a backup has no audit events of requests
 	})
 	for _, key := range []string{"kms-old.key", "kms-new.key"} {
@@ -83,7 +84,7 @@ type sixthReleaseNode struct {
 	services *sixthReleaseServices
 }
 
-func (s sixthReleaseNode) editConfig(old, new string) {
+func (s storedNode) editConfig(old, new string) {
 	s.T.Helper()
 	s.WriteFile("node.yaml", strings.Replace(s.read("node.yaml"), old, new, 1)+"\n")
 }
@@ -159,7 +160,7 @@ func (s sixthReleaseNode) checkHeaders() {
 // that start with one of ignored.
 func (s sixthReleaseNode) checkRecords(ignored ...string) {
 	s.T.Helper()
-	s.endHold(6)
+	s.endHold()
 	var listings goclient.Object
 	s.decode(s.read("expected.json"), &listings)
 	for command, want := range listings {

@@ -17,6 +17,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -145,15 +146,36 @@ func (s servedNode) clientSecret(name string) string {
 	return secret
 }
 
-// endHold checks that the cluster is held at version, ends the hold, and waits for the migrations.
-func (s servedNode) endHold(version uint32) {
+// startHeld starts the node, and checks that the cluster is held at one of versions. It does not wait until
+// the node is ready, which it is not below fsm.MinVersion.
+func (s servedNode) startHeld(versions ...uint32) {
 	s.T.Helper()
-	status, _, err := s.Client().ClusterStatus(s.T.Context(), &adminapi.ClusterStatusRequest{})
-	if err != nil || status.Version != version || status.VersionHold == nil {
-		s.T.Fatalf("the status is %+v, %v, want a hold at version %d", status, err, version)
+	s.Start(0)
+	var status adminapi.ClusterStatus
+	clustertest.Eventually(s.T, "the status has a leader and a hold", func() bool {
+		var err error
+		status, _, err = s.Client().ClusterStatus(s.T.Context(), &adminapi.ClusterStatusRequest{})
+		return err == nil && status.Leader != "" && status.VersionHold != nil
+	})
+	if !slices.Contains(versions, status.Version) {
+		s.T.Fatalf("the cluster is held at version %d, want one of %v", status.Version, versions)
 	}
-	s.Must("registry", "unregister", "resource", "mcpraft://version-hold")
+}
+
+// endHold ends the hold, and waits for the migrations and until the node is ready.
+func (s servedNode) endHold() {
+	s.T.Helper()
+	if s.Status(0).ClusterVersion < fsm.MaxVersion {
+		clustertest.Eventually(s.T, "raising the version", func() bool { // the node must first announce its binary
+			_, _, code := s.Run("cluster", "version", "raise", "--yes")
+			return code == 0
+		})
+	} else {
+		s.Ready(0)
+		s.Must("registry", "unregister", "resource", "mcpraft://version-hold")
+	}
 	s.AwaitClusterVersion(fsm.MaxVersion)
+	s.Ready(0)
 }
 
 // manifests returns the manifest files of the backups, oldest first, and checks their count.
@@ -167,21 +189,22 @@ func (s servedNode) manifests(count int) []string {
 }
 
 // restoreLastBackup verifies the archive and restores the last backup.
-func (s servedNode) restoreLastBackup() {
+func (s servedNode) restoreLastBackup(flags ...string) {
 	s.T.Helper()
 	s.offline("pitr", "verify")
-	s.offline("snapshot", "restore", "--backup", strings.TrimSuffix(filepath.Base(s.manifests(3)[2]), ".json"), "--yes")
+	last := strings.TrimSuffix(filepath.Base(s.manifests(3)[2]), ".json")
+	s.offline(append([]string{"snapshot", "restore", "--backup", last, "--yes"}, flags...)...)
 }
 
 // replayLog restores the first of the backups, and replays the archived log.
-func (s servedNode) replayLog(backups int) {
+func (s servedNode) replayLog(backups int, flags ...string) {
 	s.T.Helper()
 	for _, manifest := range s.manifests(backups)[1:] { // so that the restore replays every change
 		if err := os.Remove(manifest); err != nil {
 			s.T.Fatal(err)
 		}
 	}
-	s.offline("pitr", "restore", "--to-label", "complete", "--yes")
+	s.offline(append([]string{"pitr", "restore", "--to-label", "complete", "--yes"}, flags...)...)
 }
 
 // tokenOf returns a JWT of the issuer corp. Without claims, it has no email address or groups.
