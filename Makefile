@@ -10,10 +10,9 @@ LDFLAGS := -s -w
 # The linker discards debug information, so the compiler does not need to generate it.
 COMPILE := -trimpath -gcflags=all=-dwarf=false
 
-# The commit of the latest release, 0.6. docs/releases/README.md lists all releases.
-RELEASE := 92388e66
-# The latest release whose cluster version is below fsm.MaxVersion. An upgrade from it can raise the version.
-LOWER_RELEASE := 92388e66
+# The commit of the previous release, 0.7. The checks of compatibility build only this release.
+# docs/releases/README.md lists all releases.
+RELEASE := 7a8f7885
 
 # make check starts with the cheap stages, and stops if one fails. It then runs two lanes in parallel.
 # Tests have deadlines, so they run one stage at a time. Static checks have none, so they run at the
@@ -33,7 +32,8 @@ UNIT      = $(call packages,./...,$(NOT_UNIT))
 # The packages on the path of a tool call, and all packages that start goroutines. The transcripts take
 # longest, so they start first.
 CALL_PATH  := ./test/transcripts ./server/upstreams/upstream/... ./server ./server/calls/frontend/... ./server/calls/router ./server/calls/session ./server/calls/dispatch
-CONCURRENT := ./test/transcripts ./raftnode/... ./server/... ./internal/... ./snapshot/... ./test/model/...
+CONCURRENT := ./test/transcripts ./raftnode/... ./server/... ./internal/... ./snapshot/... ./test/model/... ./test/kit/... \
+  ./cmd/mcpraft/stdiobridge ./cmd/mcpraft/mcpclient ./cmd/mcpraft/demo ./cmd/mcpraft/internal/systemd
 # The packages that have tests with the build tag failpoint.
 FAILPOINTS := ./internal/failpoint ./snapshot ./snapshot/recovery ./server/operations/archive ./raftnode
 
@@ -67,7 +67,7 @@ stress: $(if $(findstring test/e2e,$(PKG)),test-binary) ## repeat each test for 
 .PHONY: check check-all
 check: check-runner ## run every stage of CI that has not passed with the same inputs; ALL=1 skips no stage
 	@$(call run_stages,check-install,$(FOREGROUND),$(BACKGROUND))
-check-all: check-runner ## like check, with long iteration counts, every release and the slow suites
+check-all: check-runner ## like check, with long iteration counts and the slow suites
 	@$(call run_stages,check-all-install,$(ALL_FOREGROUND),$(ALL_BACKGROUND)) -target $@ -precompile test-tools
 
 # The packages whose tests accept -rewrite. The names in test/e2e change only with a release.
@@ -125,7 +125,7 @@ race: $(CI_PROGRAMS) ## test the path of a tool call with the race detector; nee
 	$(RACE_TEST) -short $(CALL_PATH)
 
 .PHONY: e2e
-e2e: softhsm2 test-binary rerun ## test real processes, the upgrade from the latest release and every release's stored data; needs the Git history
+e2e: softhsm2 test-binary rerun ## test real processes, the upgrade from the previous release and every release's stored data; needs the Git history
 	$(RERUN_TEST) -short -timeout 25m ./test/e2e
 
 .PHONY: conformance
@@ -150,7 +150,7 @@ staticcheck: ## run staticcheck on all packages
 	$(GO) tool -modfile=test/tools/tools.mod staticcheck ./...
 
 .PHONY: apidiff
-apidiff: ## check that the exported Go API is compatible with the latest release; needs the Git history
+apidiff: ## check that server/adminapi is compatible with the previous release; needs the Git history
 	GO=$(GO) test/apidiff.sh $(RELEASE)
 
 .PHONY: actionlint
@@ -176,7 +176,7 @@ race-full: $(CI_PROGRAMS) ## like race, for all concurrent packages and with lon
 	$(RACE_TEST) $(CONCURRENT)
 
 .PHONY: e2e-full
-e2e-full: softhsm2 test-binary rerun ## like e2e, with the binaries of all releases
+e2e-full: softhsm2 test-binary rerun ## like e2e, with every case of the long tests
 	$(RERUN_TEST) -timeout 40m ./test/e2e
 
 .PHONY: frameworks

@@ -39,7 +39,7 @@ jobs:
         stage: ${{ fromJSON(needs.stages.outputs.list) }}
     steps:
       - uses: actions/checkout@v5
-        with: {fetch-depth: 0, persist-credentials: false} # the upgrade tests build earlier releases
+        with: {fetch-depth: 0, persist-credentials: false} # the upgrade tests build the previous release
       - uses: actions/setup-node@v5
         with: {node-version: 20}
       - uses: actions/cache@v5

@@ -17,7 +17,7 @@ jobs:
     container: {image: "golang:1.26-bookworm", options: --privileged --init, volumes: [/tmp]}
     steps:
       - uses: actions/checkout@v5
-        with: {fetch-depth: 0, persist-credentials: false} # the upgrade starts at the latest release
+        with: {fetch-depth: 0, persist-credentials: false} # the upgrade starts at the previous release
       - uses: mamba-org/setup-micromamba@v2
       - run: git config --system --add safe.directory "$PWD"
       - run: make kubernetes-proof

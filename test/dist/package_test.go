@@ -127,14 +127,14 @@ func TestTheRPMFromInstallToErase(t *testing.T) {
 	m.must(`rpm --erase --force-debian mcpraft; test ! -d /proc/$1; test ! -e /usr/bin/mcpraft; test -f /etc/mcpraft/token; test -f /var/lib/mcpraft/node.json`, m.process())
 }
 
-// As the manual of the first release had it done, but with a user who is not as ours would be.
+// The manual installation has the previous release, and a user that differs from the package's user.
 func TestAnInstallationByHandIsLeftAloneUntilItsOwnerChangesOver(t *testing.T) {
 	m := boot(t, "alone")[0]
 	m.must(`install "$1/mcpraft" /usr/local/bin; cp "$1/docs/samples/mcpraft.service" /etc/systemd/system
 		useradd --uid 4711 --user-group mcpraft; mkdir /etc/mcpraft; cd /etc/mcpraft; printf %040d 7 >secret
 		echo '{cluster: {bootstrap_expect: 1}, auth: {bootstrap_token_file: /etc/mcpraft/secret}, upstreams: {allow_private: true}}' >mcpraft.yaml
 		chown -R root:mcpraft .; chmod -R u=rwX,g=rX,o= .; systemctl enable --now mcpraft
-		mcpraft context add local --addr 127.0.0.1:7441 --token-file secret`, firstTree(t))
+		mcpraft context add local --addr 127.0.0.1:7441 --token-file secret`, previousTree(t))
 	_, url := serveDemo(t)
 	m.says("mcpraft upstreams add demo "+url+"; "+addsUp, "42")
 	const all = "getent passwd mcpraft; ls -l /etc/mcpraft; cat /etc/mcpraft/* /etc/systemd/system/mcpraft.service; systemctl show -p MainPID mcpraft"

@@ -66,7 +66,11 @@ func TestProductionSurvivesItsSecondMonth(t *testing.T) {
 	m.planned("hold, upgrade, offboard and downgrade", func() { m.tryUpgrade(previous, next) })
 	m.planned("upgrade and raise", func() {
 		m.installPackage(next)
-		wantWords(t, p.desk.must("mcpraft cluster version raise --yes"), fmt.Sprint("to ", fsm.MaxVersion))
+		if fsm.MaxVersion > fsm.MinVersion {
+			wantWords(t, p.desk.must("mcpraft cluster version raise --yes"), fmt.Sprint("to ", fsm.MaxVersion))
+		} else {
+			p.desk.must("mcpraft registry unregister resource mcpraft://version-hold")
+		}
 		m.wantOffboarded()
 	})
 	m.planned("renew the certificates", m.renewCertificates)
@@ -131,7 +135,7 @@ func (m *secondMonth) tryUpgrade(previous, next string) {
 	m.followPage(readPage(m.t, "operations/upgrade.md"), "Try an upgrade")
 	m.desk.must("mcpraft backup run")
 	m.installPackage(next)
-	m.desk.says("mcpraft status", "cluster version is held at 6")
+	m.desk.says("mcpraft status", fmt.Sprint("cluster version is held at ", fsm.MinVersion))
 	m.desk.must("mcpraft users offboard $1 --reason 'left the company' --yes", "corp#"+oauthtest.Subject("alice"))
 	m.wantOffboarded()
 	m.installPackage(previous)

@@ -167,7 +167,7 @@ func (c *cluster) oneIsNotBack() (others []*machine) {
 
 func TestThreeNodesUpgradedAtTheSameMoment(t *testing.T) {
 	deb := released(t, "*.deb")
-	c := formCluster(t, firstPackage(t))
+	c := formCluster(t, previousPackage(t))
 	end := c.watch()
 	begun := time.Now()
 	c.all(aptInstall, deb)
@@ -179,7 +179,7 @@ func TestThreeNodesUpgradedAtTheSameMoment(t *testing.T) {
 	m := c.nodes[0]
 	m.says("mcpraft status", fmt.Sprint("version ", fsm.MaxVersion))
 	before := m.process()
-	said, err := m.try(aptInstall, firstPackage(t))
+	said, err := m.try(aptInstall, outdatedPackage(t))
 	if wantWords(t, said, fmt.Sprintf("the cluster is at version %d, and this package supports up to 1", fsm.MaxVersion)); err == nil || m.process() != before {
 		t.Errorf("the downgrade was not refused:\n%s", said)
 	}
@@ -201,15 +201,15 @@ func TestThreeNodesUpgradedAtTheSameMoment(t *testing.T) {
 	}
 }
 
-// Once with nodes of the first release, which can raise no alarm of it, and once with those of this one.
+// The other nodes run the previous release in the first round, and this release in the second.
 func TestAReleaseThatDoesNotStartTakesOneNode(t *testing.T) {
 	brokenPackage(t)
-	c := formCluster(t, firstPackage(t))
+	c := formCluster(t, previousPackage(t))
 	end := c.watch()
-	for _, alarms := range []bool{false, true} {
+	for range 2 {
 		others := c.oneIsNotBack()
-		if said := others[0].must("mcpraft status"); strings.Contains(said, ": turn: ") != alarms {
-			t.Errorf("an alarm is wanted: %v\n%s", alarms, said)
+		if said := others[0].must("mcpraft status"); !strings.Contains(said, ": turn: ") {
+			t.Errorf("the status lacks the alarm:\n%s", said)
 		}
 		c.all(aptInstall, released(t, "*.deb"))
 		c.upgraded()

@@ -4,10 +4,9 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-)
 
-// firstRelease is the commit that every later release can be upgraded from. It had no packages.
-const firstRelease = "ae578aa"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
+)
 
 // made is a file of scratch that script makes as $1, the first time that it is asked for.
 func made(t *testing.T, name, script string, args ...string) string {
@@ -19,18 +18,18 @@ func made(t *testing.T, name, script string, args ...string) string {
 	return path
 }
 
-// firstTree is the source of the first release, with its binary at the top.
-func firstTree(t *testing.T) string {
-	return made(t, firstRelease, `git -C "$2" archive $3 | tar x; CGO_ENABLED=0 go build -ldflags=-X=main.version=$3 ./cmd/mcpraft; chmod 755 .; cp -a . "$1"`, clone, firstRelease)
+// previousTree returns a directory with the binary and the samples of the previous release.
+func previousTree(t *testing.T) string {
+	return made(t, "previous", `dpkg-deb -x "$2" deb; git -C "$3" archive $4 docs/samples | tar x
+		mkdir -m 755 "$1"; cp -a deb/usr/bin/mcpraft docs "$1"`, previousPackage(t), clone, clustertest.PreviousRelease(t))
 }
 
 // repack is the end of a script that has changed the package in the folder deb: $3 is its version.
 const repack = `; sed -i "s/^Version: .*/Version: $3/" deb/DEBIAN/control; rm deb/DEBIAN/md5sums; dpkg-deb -Znone --build deb "$1"`
 
-// firstPackage is what a package of the first release would have been: its binary and its unit.
-func firstPackage(t *testing.T) string {
-	return made(t, "first.deb", `dpkg-deb -R "$2" deb; cp "$4/mcpraft" deb/usr/bin; sed -i s/^supports=.*/supports=1/ deb/DEBIAN/preinst
-		sed s,/usr/local/bin,/usr/bin, "$4/docs/samples/mcpraft.service" >deb/lib/systemd/system/mcpraft.service`+repack, released(t, "*.deb"), "0.1.0-1", firstTree(t))
+// outdatedPackage returns a package that states that it supports only cluster version 1.
+func outdatedPackage(t *testing.T) string {
+	return made(t, "outdated.deb", `dpkg-deb -R "$2" deb; sed -i s/^supports=.*/supports=1/ deb/DEBIAN/preinst`+repack, released(t, "*.deb"), "0.1.0-1")
 }
 
 // brokenPackage is a later release whose commands all work, but for the server.
@@ -46,12 +45,8 @@ func nextRPM(t *testing.T) string {
 	return made(t, "next.rpm", `git clone -q "$2" .; git tag v0.9.1; make dist TAG=v0.9.1 PLATFORMS=linux/$3 RUNTIMES=none; cp dist/*.rpm "$1"`, clone, arch)
 }
 
-// previousRelease is the latest released commit whose cluster version is below fsm.MaxVersion, so that an
-// upgrade can hold and raise the version.
-const previousRelease = "92388e66"
-
 // previousPackage returns the deb that the previous release builds.
 func previousPackage(t *testing.T) string {
 	return made(t, "previous.deb", `git clone -q "$2" .; git checkout -q $4; git tag v0.8.0
-		make dist TAG=v0.8.0 PLATFORMS=linux/$3 RUNTIMES=none; cp dist/*.deb "$1"`, clone, arch, previousRelease)
+		make dist TAG=v0.8.0 PLATFORMS=linux/$3 RUNTIMES=none; cp dist/*.deb "$1"`, clone, arch, clustertest.PreviousRelease(t))
 }

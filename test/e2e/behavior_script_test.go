@@ -11,9 +11,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
-	"path"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -34,7 +32,7 @@ const behaviorDir = "test/e2e/testdata/behavior"
 type behaviorStep struct {
 	name, command string
 	code          int
-	since         string // the commit of the first release that runs the step, or "" for all
+	unreleased    bool // the previous release does not run the step
 	options       map[string]string
 }
 
@@ -54,39 +52,25 @@ var (
 	}, "|"))
 )
 
-// behaviorLines returns the lines of a file, without comments.
-func behaviorLines(t *testing.T, file string) []string {
-	t.Helper()
-	lines := strings.Split(clustertest.ReadRepoFile(t, path.Join(behaviorDir, file)), "\n")
-	return slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, "#") })
-}
-
 func readBehaviorScript(t *testing.T) (steps []behaviorStep) {
 	t.Helper()
 	everywhere := map[string]string{} // the options before the first step
 	options, used := everywhere, map[string]bool{}
-	since := ""
-	for _, line := range behaviorLines(t, "script.txt") {
+	unreleased := false
+	for _, line := range strings.Split(clustertest.ReadRepoFile(t, behaviorDir+"/script.txt"), "\n") {
 		if m := behaviorOptionLine.FindStringSubmatch(line); m != nil {
 			options[m[1]] = strings.TrimSpace(options[m[1]] + " " + m[2])
 		} else if m := behaviorStepLine.FindStringSubmatch(line); m != nil && !used[m[1]] {
 			code, _ := strconv.Atoi(m[2])
 			options, used[m[1]] = maps.Clone(everywhere), true
-			steps = append(steps, behaviorStep{m[1], m[3], code, since, options})
-		} else if commit, ok := strings.CutPrefix(line, "since "); ok && slices.Index(behaviorReleases, commit) > slices.Index(behaviorReleases, since) {
-			since = commit
-		} else if line != "" {
-			t.Fatalf("script.txt: invalid line %q: must be an option, a step with a unique name, or since with a later release", line)
+			steps = append(steps, behaviorStep{m[1], m[3], code, unreleased, options})
+		} else if line == "unreleased" {
+			unreleased = true
+		} else if line != "" && !strings.HasPrefix(line, "#") {
+			t.Fatalf("script.txt: invalid line %q: must be an option, a step with a unique name, or unreleased", line)
 		}
 	}
 	return steps
-}
-
-// stepsOfRelease returns the steps that a release runs.
-func stepsOfRelease(steps []behaviorStep, commit string) []behaviorStep {
-	return slices.DeleteFunc(slices.Clone(steps), func(s behaviorStep) bool {
-		return slices.Index(behaviorReleases, s.since) > slices.Index(behaviorReleases, commit)
-	})
 }
 
 // A behaviorResult has the "code" of a step, its "out", and its "err" if the CLI has reported an error.

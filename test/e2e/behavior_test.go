@@ -11,17 +11,11 @@ import (
 	"github.com/mcpraft/mcpraft/test/internal/procs"
 )
 
-// behaviorReleases are the releases that run the script, oldest first.
-var behaviorReleases = []string{fourthRelease, fifthRelease, sixthRelease}
-
-// TestBehaviorMatchesEarlierReleases runs testdata/behavior/script.txt with a release, with the current
+// TestBehaviorMatchesThePreviousRelease runs testdata/behavior/script.txt with the release, with the current
 // binary, and with the release's CLI at a current node. That file explains how to add a step and how to
 // allow a difference.
-func TestBehaviorMatchesEarlierReleases(t *testing.T) {
+func TestBehaviorMatchesThePreviousRelease(t *testing.T) {
 	t.Parallel()
-	if !slices.Contains(behaviorReleases, latestRelease) {
-		t.Fatalf("behaviorReleases omits the latest release, %s", latestRelease)
-	}
 	steps := readBehaviorScript(t)
 	current := runBehaviorScript(t, steps, procs.Binary, procs.Binary)
 	for _, s := range steps {
@@ -34,21 +28,20 @@ func TestBehaviorMatchesEarlierReleases(t *testing.T) {
 			t.Errorf("step %s must not match %s, but returned %s", s.name, lacks, encodeBehavior(got))
 		}
 	}
-	for _, commit := range behaviorReleases {
-		t.Run(commit, func(t *testing.T) {
-			old, steps := buildRelease(t, commit), stepsOfRelease(steps, commit)
-			released := runBehaviorScript(t, steps, old, old)
-			oldCLI := runBehaviorScript(t, steps, procs.Binary, old)
+	old := buildPreviousRelease(t)
+	steps = slices.DeleteFunc(steps, func(s behaviorStep) bool { return s.unreleased })
+	released := runBehaviorScript(t, steps, old, old)
+	oldCLI := runBehaviorScript(t, steps, procs.Binary, old)
+	for _, s := range steps {
+		for cli, results := range map[string]map[string]behaviorResult{"current": current, "previous": oldCLI} {
 			found := differences{}
-			for _, s := range steps {
-				found.compare("new-cli "+s.name+" ", released[s.name], current[s.name])
-				found.compare("old-cli "+s.name+" ", released[s.name], oldCLI[s.name])
+			found.compare(s.name+" ", released[s.name], results[s.name])
+			for _, at := range slices.Sorted(maps.Keys(found)) {
+				if !hasUpgradeStep(t, at) {
+					t.Errorf("with the %s CLI, %s %v; restore the result, or add <!-- `%[2]s` --> to its upgrade step in CHANGELOG.md", cli, at, found[at])
+				}
 			}
-			file := "allowed/" + commit + ".txt"
-			for _, problem := range found.check(behaviorLines(t, file), reasonRuleOf(t, commit)) {
-				t.Errorf("%s: %s", file, problem)
-			}
-		})
+		}
 	}
 }
 
@@ -65,7 +58,7 @@ func (d difference) String() string {
 	return fmt.Sprintf("was %s, and is %s", encodeBehavior(d.before), encodeBehavior(d.after))
 }
 
-// differences has the values that have changed, by "RUN STEP PATH".
+// differences has the values that have changed, by "STEP PATH".
 type differences map[string]difference
 
 // compare adds the parts of a JSON value that were removed or changed. It ignores new fields.

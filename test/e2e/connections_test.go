@@ -1,18 +1,11 @@
 package e2e
 
 import (
-	"context"
-	"encoding/json"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/modelcontextprotocol/go-sdk/mcp"
-
-	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/fixture"
@@ -72,69 +65,4 @@ func TestServersOverTCPAndWebSocketServeClientsOfBothEras(t *testing.T) {
 	if c.Holder(servers[0].Alias) == victim {
 		t.Errorf("%s is still held by the node that was killed", servers[0].Alias)
 	}
-}
-
-// TestServersThatAreConnectionsAreReachedAllThroughAnUpgrade has a program and a server of HTTP+SSE in a cluster of
-// the first release. Every node reaches both after each step. With the last one, the connections of all nodes
-// become one, and TCP is taken.
-func TestServersThatAreConnectionsAreReachedAllThroughAnUpgrade(t *testing.T) {
-	t.Parallel()
-	old := buildRelease(t, firstRelease)
-	c := clustertest.New(t, "e2e", 3)
-	overTCP := fakes.StartConnected(c, "tcp", "")
-	server := mcp.NewServer(&mcp.Implementation{Name: "old", Version: "1"}, nil)
-	server.AddTool(&mcp.Tool{Name: "where", InputSchema: json.RawMessage(`{"type":"object"}`)}, func(_ context.Context, r *mcp.CallToolRequest) (*mcp.CallToolResult, error) {
-		return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: fmt.Sprintf("%p", r.Session)}}}, nil
-	})
-	web := httptest.NewServer(mcp.NewSSEHandler(func(*http.Request) *mcp.Server { return server }, nil))
-	t.Cleanup(func() { web.CloseClientConnections(); web.Close() })
-	for _, n := range c.Nodes {
-		n.Program = old
-	}
-	startWithProgram(c, fakes.StartCounted(t).URL+"/mcp")
-	if out, talk, code := c.Run("upstreams", "add", "old", web.URL, "--transport", "sse", "--session-mode", "shared"); code != 0 {
-		t.Fatalf("adding the upstream: %d\n%s%s", code, out, talk)
-	}
-	fixture.AwaitListed(c, 2)
-	calls := func(step string) (sessions map[string]bool) {
-		sessions = make(map[string]bool)
-		for i, at := range c.MCPAddrs() {
-			g := goclient.Connect(t, "go", "http://"+at+"/mcp", c.Token, goclient.LegacyEra)
-			if _, err := g.Call(t.Context(), "kid__count", map[string]any{"key": step}); err != nil {
-				t.Errorf("%s: the program through n%d: %v", step, i+1, err)
-			}
-			where, err := g.Call(t.Context(), "old__where", map[string]any{})
-			if err != nil {
-				t.Errorf("%s: the server of HTTP+SSE through n%d: %v", step, i+1, err)
-			}
-			sessions[where] = true
-			_ = g.Close()
-		}
-		return sessions
-	}
-	for i, n := range c.Nodes {
-		if sessions := calls("before " + n.ID); len(sessions) != len(c.Nodes) {
-			t.Errorf("before %s: callers who share a session are in %d through three nodes", n.ID, len(sessions))
-		}
-		if i > 0 {
-			_, _, err := c.Client(0).PutUpstream(t.Context(), &adminapi.PutUpstreamRequest{Alias: "new", UpstreamSpec: adminapi.UpstreamSpec{Transport: "tcp", URL: overTCP.URL}})
-			if err == nil || !strings.Contains(err.Error(), "over TCP or WebSocket requires cluster version 2") {
-				t.Errorf("TCP before %s: %v", n.ID, err)
-			}
-		}
-		n.Stop()
-		n.Program = ""
-		c.Start(i)
-		c.Ready(i)
-	}
-	for i := range c.Nodes {
-		clustertest.Eventually(t, "the version is raised", func() bool { return c.Status(i).ClusterVersion > 1 })
-	}
-	if sessions := calls("after"); len(sessions) != 1 {
-		t.Errorf("after the upgrade callers who share a session are in %d", len(sessions))
-	}
-	if out, talk, code := c.Run("upstreams", "add", "new", overTCP.URL, "--wait", "1m"); code != 0 || !strings.Contains(talk, " responded: ") {
-		t.Errorf("TCP after the upgrade: %d\n%s%s", code, out, talk)
-	}
-	c.SameDigest(0, 1, 2)
 }

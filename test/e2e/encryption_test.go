@@ -270,43 +270,6 @@ func onlyListedFilesArePlain(t *testing.T, dir string) {
 	}
 }
 
-// A cluster goes back to the release only while one of its nodes has never left it.
-func TestADirectoryOfTheReleaseIsEncryptedAndGivenBack(t *testing.T) {
-	t.Parallel()
-	old := buildRelease(t, firstRelease)
-	c := clustertest.New(t, "e2e", 3)
-	for _, n := range c.Nodes {
-		n.Program = old
-	}
-	c.StartAll()
-	c.Register("before", fixture.PlantedMark)
-	n := c.Nodes[0]
-	n.Program, c.Settings = "", []string{fixture.Encrypt, fixture.NoKeyFile, rootFile(c, "keys"), rootFile(c, "next")}
-	c.StopAndStart(0)
-	c.Register("during", fixture.PlantedMark)
-	n.Says("all data on this node is encrypted")
-	if found := fixture.Planted(t, n.DataDir()); len(found) > 0 {
-		clustertest.Violation(t, "there are words in %v", found)
-	}
-	c.Says(0, "--addr "+n.Admin+" keys rotate") // the release must still open the ring
-
-	n.Stop()
-	n.Program, c.Settings = old, nil
-	c.Start(0)
-	if n.Says("has format 2, this binary reads 1"); n.Wait() == 0 || strings.Contains(n.Output.String(), "damaged") {
-		t.Errorf("the release says of an encrypted directory:\n%s", n.Output.String())
-	}
-	n.Program, c.Settings = "", []string{fixture.Decrypt}
-	c.Start(0)
-	n.Says("all data on this node is decrypted")
-	n.Program, c.Settings = old, nil
-	c.StopAndStart(0)
-	if c.Location(0, "before") != fixture.PlantedMark || c.Location(0, "during") != fixture.PlantedMark {
-		t.Error("the release does not find what was written")
-	}
-	c.SameDigest(0, 1, 2)
-}
-
 func TestWhatAReleaseLeftIsRestoredIntoAnEncryptedDirectory(t *testing.T) {
 	needsChaCha(t)
 	c := leftNode(t)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
@@ -103,26 +102,11 @@ func TestPersonalKeysReachOnlyTheirUsersServer(t *testing.T) {
 	alice.Wants(t, "web", "")
 }
 
-// TestLoginsWaitForTheUpgradeAndSurviveARestore starts with a node of the newest release.
-func TestLoginsWaitForTheUpgradeAndSurviveARestore(t *testing.T) {
+func TestLoginsSurviveARestore(t *testing.T) {
 	t.Parallel()
 	c, p := logintest.NewLoginCluster(t), fakes.StartProvider(t, time.Hour)
 	_, address := p.Protect(t, oauthtest.Streamable(true))
-	c.Nodes[2].Program = buildRelease(t, secondRelease)
 	c.StartAll()
-	for _, flags := range []string{"--login personal", "--personal-key X-Api-Key", "--identity-header Authorization"} {
-		args := append([]string{"upstreams", "add", "crm", address, "--addr", c.Nodes[0].Admin, "--token", c.Token, "--timeout", "2s"}, strings.Fields(flags)...)
-		if _, talk, code := clustertest.RunCLI(t, c.Dir, args...); code == 0 || !strings.Contains(talk, "cluster version 3") {
-			t.Errorf("%s beside an older node: %d\n%s", flags, code, talk)
-		}
-		args[4] = c.Nodes[2].Admin
-		if _, talk, code := clustertest.RunCLI(t, c.Dir, args...); code == 0 {
-			t.Errorf("the older node accepts %s:\n%s", flags, talk)
-		}
-	}
-	c.Nodes[2].Program = ""
-	c.StopAndStart(2)
-	c.AwaitClusterVersion(fsm.MaxVersion)
 	c.AddWithLogin("crm", address)
 	alice := c.User("alice")
 	alice.Connect("crm")

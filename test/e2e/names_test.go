@@ -16,11 +16,11 @@ import (
 	"github.com/mcpraft/mcpraft/test/internal/fixture"
 )
 
-var rewrite = flag.Bool("rewrite", false, "add the names of this binary to those that may not go")
+var rewrite = flag.Bool("rewrite", false, "record the names of this binary as those of the previous release")
 
-// TestReleasedNamesAreThere holds every name that programs and people can have written down
-// against those of the newest release: commands with their flags, configuration keys and
-// metrics. With a release come its new names: go test ./test/e2e -run ReleasedNames -rewrite
+// TestReleasedNamesAreThere checks that each command, flag, configuration key and metric of the previous
+// release exists, or has an upgrade step. To record the names of a release, run its binary:
+// MCPRAFT_BINARY=FILE go test ./test/e2e -run ReleasedNames -rewrite
 func TestReleasedNamesAreThere(t *testing.T) {
 	t.Parallel()
 	const file = "testdata/names.txt"
@@ -42,8 +42,9 @@ func TestReleasedNamesAreThere(t *testing.T) {
 	slices.Sort(names)
 	names = slices.Compact(names)
 	for _, name := range released {
-		if _, found := slices.BinarySearch(names, name); !found {
-			t.Errorf("%s is gone, and scripts, configurations or dashboards of the release have it: keep it, also where another name takes its place", name)
+		_, bare, _ := strings.Cut(name, " ") // without its kind
+		if _, found := slices.BinarySearch(names, name); !found && !hasUpgradeStep(t, bare) {
+			t.Errorf("%s is gone; restore it, or name `%s` in the upgrade steps of CHANGELOG.md", name, bare)
 		}
 	}
 	if *rewrite && !t.Failed() {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -42,9 +41,7 @@ func (l *modernLoad) send(method string, params goclient.Object) (r goclient.Raw
 		if r.HTTP == 0 && errors.Is(err, syscall.ECONNRESET) && refusesConnections(addr) {
 			continue
 		}
-		// Release ae578aa rejects calls with this text just after it starts. This version does not use it.
-		starting := strings.Contains(string(r.Body), "was not listed yet")
-		if !goclient.IsDial(err) && r.HTTP != http.StatusServiceUnavailable && !starting {
+		if !goclient.IsDial(err) && r.HTTP != http.StatusServiceUnavailable {
 			break
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 
@@ -15,25 +16,33 @@ import (
 	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
-// buildRelease returns the binary of a release, built from the history of this repository. With -short, it
-// skips the test unless the release is the latest.
-func buildRelease(t *testing.T, commit string) string {
+// buildPreviousRelease returns the binary of the previous release, built from the history of this repository.
+// Its highest cluster version is fsm.MinVersion.
+func buildPreviousRelease(t *testing.T) string {
 	t.Helper()
-	if testing.Short() && commit != latestRelease {
-		t.Skipf("-short omits release %s; to include it, run: make e2e-full", commit)
-	}
+	commit := clustertest.PreviousRelease(t)
 	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", commit+"^{commit}").Run() != nil {
 		prereq.Missing(t, "the release to upgrade from, commit %s, is not in this clone: git fetch --unshallow", commit)
 	}
-	program, err := releaseBuilds[commit]()
+	releaseBuild.Lock()
+	defer releaseBuild.Unlock()
+	program, err := cachedRelease(commit)
 	if err != nil {
 		t.Fatalf("cannot build release %s: %v", commit, err)
 	}
 	return program
 }
 
-func buildOnce(commit string) func() (string, error) {
-	return sync.OnceValues(func() (string, error) { return cachedRelease(commit) })
+// releaseBuild makes parallel tests wait for one build.
+var releaseBuild sync.Mutex
+
+// hasUpgradeStep reports whether the upgrade steps of the changelog have name in backticks. test/apidiff.sh
+// applies the same rule.
+func hasUpgradeStep(t *testing.T, name string) bool {
+	t.Helper()
+	_, steps, _ := strings.Cut(clustertest.ReadRepoFile(t, "CHANGELOG.md"), "\n### Upgrade steps\n")
+	steps, _, _ = strings.Cut(steps, "\n#")
+	return strings.Contains(steps, "`"+name+"`")
 }
 
 // releaseScript builds the commit $0 in the new directory $1, and writes the binary to $2.

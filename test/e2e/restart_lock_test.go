@@ -54,15 +54,10 @@ func statusSays(c *clustertest.Cluster, i int, words ...string) func() bool {
 	}
 }
 
-// All nodes of the first release ask for the turn at once. The first does not come back for a while.
-func TestNodesOfTheReleaseAreUpgradedInTurn(t *testing.T) {
+// All nodes request the restart lock at once. The first node to restart stays down for a while.
+func TestNodesRestartOneAtATime(t *testing.T) {
 	t.Parallel()
-	old := buildRelease(t, firstRelease)
-	c := clustertest.New(t, "e2e", 3)
-	for _, n := range c.Nodes {
-		n.Program = old
-	}
-	c.StartAll()
+	c := clustertest.Start(t, 3)
 	waiting := []int{0, 1, 2}
 	turns := []*clustertest.Process{inTurn(c, 0), inTurn(c, 1), inTurn(c, 2)}
 	for len(waiting) > 0 {
@@ -75,7 +70,6 @@ func TestNodesOfTheReleaseAreUpgradedInTurn(t *testing.T) {
 		}
 		n := c.Nodes[i]
 		n.Stop()
-		n.Program = ""
 		if len(waiting) < 2 {
 			c.Start(i)
 			endCommand(c, i, 0)

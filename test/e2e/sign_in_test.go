@@ -17,7 +17,6 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/fixture"
@@ -253,32 +252,6 @@ func TestSignInsSurviveEverythingButARestore(t *testing.T) {
 		t.Errorf("after a restore: %s", got)
 	}
 	ann.Client.SignIn("ann").Settles(t, "wiki", logintest.FromAnyone)
-}
-
-func TestSignInWaitsForTheUpgrade(t *testing.T) {
-	t.Parallel()
-	idp, c := fakes.StartProvider(t, time.Hour), logintest.NewSignInCluster(t)
-	idp.SetClient("web", "secret")
-	c.Nodes[2].Program = buildRelease(t, secondRelease)
-	c.Start(2) // that release does not know auth.sign_in
-	c.Settings = c.SignInSettings(idp.URL)
-	for i := range 2 {
-		c.Start(i)
-	}
-	c.Ready(0)
-	through := *c.LoginCluster
-	through.URL = "http://" + c.Nodes[0].MCP
-	client := (&logintest.SignInCluster{LoginCluster: &through}).RegisterClient("Editor")
-	if _, err := through.UserWith("ann", "").Approve(client.AuthorizeURL()); err == nil || !strings.Contains(err.Error(), "503") || !strings.Contains(err.Error(), "cluster version 3") {
-		t.Errorf("beside an older node: %v", err)
-	}
-	c.Nodes[2].Program = ""
-	c.StopAndStart(2)
-	c.AwaitClusterVersion(fsm.MaxVersion)
-	clustertest.Eventually(t, "every node has the new version", func() bool {
-		_, err := c.UserWith("ann", "").Approve(c.RegisterClient("Editor").AuthorizeURL())
-		return err == nil
-	})
 }
 
 func TestSignInOfTheCLI(t *testing.T) {

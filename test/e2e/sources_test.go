@@ -181,7 +181,7 @@ func testEntryInputs(l procs.Laptop) {
 		l.Lacks(l.Run(0, read+" --token "+viewer, "(hidden)"), "planted")
 	}
 	l.Lacks(l.Run(0, "audit ls -o json"), "planted")
-	l.Run(0, "auth roles put db --may upstreams.* --on upstream/db")
+	l.Run(0, "auth roles put db --permissions upstreams.* --on upstream/db")
 	editor, _, _ := clustertest.RunCLI(l.T, l.Home, "token", "create", "db", "--role", "db")
 	l.Run(0, "upstreams set db --request-timeout 9s --force --token "+editor)
 	l.Write("db.yaml", marks.ReplaceAllString(printed, "dsn: (hidden)${1}replica: (hidden)"))
@@ -220,7 +220,7 @@ func testEarlierInputs(l procs.Laptop) {
   origin: {name: com.example/crm, version: 1.0.0, variant: %q, inputs: {db: %q}}}}`, spec, variant, db))
 	}
 	const apply, upgradeOld = "apply -f crm.yaml --owner crm", "upstreams upgrade crm-old --yes --force --from crm.json"
-	l.Run(0, "auth roles put crm --may upstreams.* --on upstream/crm-old")
+	l.Run(0, "auth roles put crm --permissions upstreams.* --on upstream/crm-old")
 	editor, _, _ := clustertest.RunCLI(l.T, l.Home, "token", "create", "crm", "--role", "crm")
 	viewer, _, _ := clustertest.RunCLI(l.T, l.Home, "token", "create", "crm-reader", "--role", "viewer")
 	declare(`url: "http://127.0.0.1:1/"`, "http:http://127.0.0.1:1/", "(hidden)")
@@ -258,7 +258,7 @@ func testDelegatedSource(l procs.Laptop, url string) {
 	l.Run(2, "sources put corp --url https://other.example", "would receive")
 	l.Run(5, "credentials rm own")
 	l.Run(2, "upstreams add x --from com.example/wiki", "--source corp or --source official")
-	l.Run(0, "auth roles put team --may sources.*,upstreams.* --on source/official,upstream/team")
+	l.Run(0, "auth roles put team --permissions sources.*,upstreams.* --on source/official,upstream/team")
 	token, _, _ := clustertest.RunCLI(l.T, l.Home, "token", "create", "team", "--role", "team")
 	as := " --token " + token
 	l.Lacks(l.Run(0, "search wiki"+as, "official"), "corp")

@@ -277,9 +277,9 @@ func TestACallIsFollowedThroughAllNodesIntoTheServer(t *testing.T) {
 func TestEventsSayWhatACallWaitedFor(t *testing.T) {
 	t.Parallel()
 	c := startTraced(t)
-	c.Must("upstreams", "cache", "web", "--tool", "hello", "--ttl", "1h", "--even-if-it-writes")
+	c.Must("upstreams", "cache", "web", "--tool", "hello", "--ttl", "1h", "--allow-mutating")
 	c.Must("limits", "put", "few", "--limit", "5", "--window", "1h", "--on", "server/modern")
-	c.Must("upstreams", "cache", "web", "--tool", "hold", "--ttl", "1h", "--even-if-it-writes")
+	c.Must("upstreams", "cache", "web", "--tool", "hold", "--ttl", "1h", "--allow-mutating")
 	follower := (c.Leader() + 1) % 3
 	g := goclient.Connect(t, "client", "http://"+c.MCPAddrs()[follower]+"/mcp", c.Token, goclient.ModernEra)
 	patience := time.Minute

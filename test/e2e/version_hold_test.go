@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/golang-jwt/jwt/v5"
-
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -17,12 +15,13 @@ import (
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 )
 
-// TestHeldUpgradeCanBeUndone holds the version on nodes of the fourth release, upgrades them, offboards a user,
-// downgrades them, and then upgrades them and raises the version. It needs a release whose cluster version
-// is below fsm.MaxVersion.
+// TestHeldUpgradeCanBeUndone holds the version on nodes of the previous release, upgrades them, offboards a user,
+// downgrades them, and upgrades them again. If this binary has a higher cluster version, the test then raises the
+// version, and checks that the release no longer starts.
 func TestHeldUpgradeCanBeUndone(t *testing.T) {
 	t.Parallel()
-	old := buildRelease(t, fourthRelease)
+	canRise := fsm.MaxVersion > fsm.MinVersion
+	old := buildPreviousRelease(t)
 	c := clustertest.New(t, "e2e", 3)
 	c.EnableArchive()
 	c.Settings = append(c.Settings, "encryption.mode=encrypt")
@@ -31,7 +30,7 @@ func TestHeldUpgradeCanBeUndone(t *testing.T) {
 		n.Program = old
 	}
 	c.StartAll()
-	c.AwaitClusterVersion(4)
+	c.AwaitClusterVersion(fsm.MinVersion)
 	install := func(program string, nodes ...int) {
 		for _, i := range nodes {
 			c.Nodes[i].Stop()
@@ -40,19 +39,17 @@ func TestHeldUpgradeCanBeUndone(t *testing.T) {
 			c.Ready(i)
 		}
 	}
-	alice, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{
-		"iss": "https://id.example", "aud": "mcp", "sub": "alice", "exp": time.Now().Add(time.Hour).Unix(),
-	}).SignedString([]byte(secret))
-	if err != nil {
-		t.Fatal(err)
-	}
+	alice := corpToken(t, secret, "alice", "mcp", time.Hour)
 	c.MustAll("upstreams add demo "+fakes.StartCounted(t).URL+"/mcp", "audit settings --calls", "guardrails put once --on tool/demo/echo --action once")
 	fixture.AwaitListed(c, 1)
-	c.Says(0, "cluster version hold", "held at 4")
-	c.Says(0, "status", "held at 4", "waiting for cluster version 5")
+	held := fmt.Sprint("held at ", fsm.MinVersion)
+	c.Says(0, "cluster version hold", held)
+	c.Says(0, "status", held)
 
 	install("", 0, 1)
-	c.Says(fault.Conflict.Exit(), "cluster version raise --yes", "support only version 4: n3")
+	if canRise {
+		c.Says(fault.Conflict.Exit(), "cluster version raise --yes", fmt.Sprintf("support only version %d: n3", fsm.MinVersion))
+	}
 	install("", 2)
 	client := &goclient.Raw{UpstreamPath: goclient.PathsOf("demo")[0], Token: c.Token, Era: goclient.LegacyEra}
 	client.Initialize(t, c.Nodes[0].MCP)
@@ -63,12 +60,9 @@ func TestHeldUpgradeCanBeUndone(t *testing.T) {
 	c.AwaitBackup()
 	c.Says(0, "backup run")
 	status, _, err := c.Client().ClusterStatus(t.Context(), &adminapi.ClusterStatusRequest{})
-	if err != nil || status.Version != 4 || status.VersionHold == nil || len(status.VersionHold.Waiting) == 0 {
+	if err != nil || status.Version != fsm.MinVersion || status.VersionHold == nil {
 		t.Fatalf("the status during the hold is %+v, %v", status, err)
 	}
-	c.Says(fault.Unsupported.Exit(), "upstreams add own --transport client", "held at 4", "mcpraft cluster version raise")
-	c.WriteFile("rest.yaml", `{kind: upstream, name: shop, spec: {transport: rest, url: "https://shop.example", operations: [{name: a, request: GET /a, response_headers: [X-Id]}]}}`)
-	c.Says(fault.Unsupported.Exit(), "apply -f rest.yaml --owner shop", "held at 4")
 
 	wantRetained := func() {
 		t.Helper()
@@ -88,8 +82,21 @@ func TestHeldUpgradeCanBeUndone(t *testing.T) {
 	c.Says(0, "backup verify --level drill")
 
 	install("", 0, 1, 2)
-	c.Says(0, "cluster version raise --yes", fmt.Sprint("raised the cluster version from 4 to ", fsm.MaxVersion))
+	if canRise {
+		c.Says(0, "cluster version raise --yes", fmt.Sprintf("raised the cluster version from %d to %d", fsm.MinVersion, fsm.MaxVersion))
+	}
 	c.AwaitClusterVersion(fsm.MaxVersion)
 	wantRetained()
 	c.Says(0, "users show corp#alice", "offboarded")
+	if !canRise {
+		return
+	}
+	n := c.Nodes[0]
+	n.Stop()
+	n.Program = old
+	c.Start(0)
+	if n.Wait() == 0 {
+		t.Error("the release exits with 0 in a cluster of a later version")
+	}
+	n.Says(fmt.Sprint("this binary supports up to ", fsm.MinVersion))
 }

@@ -85,18 +85,18 @@ sign-in: peers browser bin/python/installed test/proof/signin/programs/node_modu
 workloads-proof: bin/kubernetes/bin/kube-apiserver test-binary ## call tools with the service account tokens of a real kube-apiserver; needs micromamba
 	KUBERNETES_BIN=$(abspath bin/kubernetes/bin) $(PROCESS_TEST) -timeout 10m -run Workloads ./test/proof/kubernetes
 
-RELEASE_BINARY ?= bin/releases/$(LOWER_RELEASE)/mcpraft
+RELEASE_BINARY ?= bin/releases/$(RELEASE)/mcpraft
 
 .PHONY: kubernetes-proof
 kubernetes-proof: bin/kubelet/installed $(RELEASE_BINARY) iproute2 nftables openssl test-binary ## run the Kubernetes guide on a real kubelet while clients call a tool; needs root, apt, micromamba and the Git history
 	@# An interrupted test cannot remove its directory.
 	dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && trap 'exit 1' INT TERM && chmod 755 "$$dir" && \
-	  TMPDIR=$$dir KUBELET_BIN=$(abspath bin/kubelet/programs) RELEASE=$(LOWER_RELEASE) RELEASE_BINARY=$(abspath $(RELEASE_BINARY)) \
+	  TMPDIR=$$dir KUBELET_BIN=$(abspath bin/kubelet/programs) RELEASE=$(RELEASE) RELEASE_BINARY=$(abspath $(RELEASE_BINARY)) \
 	  $(PROCESS_TEST) -v -timeout 45m -run KubernetesGuide ./test/proof/kubernetes
 
-bin/releases/$(LOWER_RELEASE)/mcpraft:
+bin/releases/$(RELEASE)/mcpraft:
 	mkdir -p $(@D)/source
-	git archive $(LOWER_RELEASE) | tar -x -C $(@D)/source
+	git archive $(RELEASE) | tar -x -C $(@D)/source
 	CGO_ENABLED=0 $(GO) -C $(@D)/source build $(COMPILE) -buildvcs=false -o ../mcpraft ./cmd/mcpraft
 	rm -r $(@D)/source
 

@@ -3,6 +3,7 @@ package clustertest
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -36,6 +37,17 @@ func ReadRepoFile(t *testing.T, path string) string {
 		t.Fatal(err)
 	}
 	return string(text)
+}
+
+// PreviousRelease returns the commit of the previous release, which is RELEASE in the Makefile.
+func PreviousRelease(t *testing.T) string {
+	t.Helper()
+	_, rest, found := strings.Cut(ReadRepoFile(t, "Makefile"), "\nRELEASE := ")
+	if !found {
+		t.Fatal("the Makefile does not set RELEASE")
+	}
+	commit, _, _ := strings.Cut(rest, "\n")
+	return commit
 }
 
 // MoveFile renames a file or directory, and creates the new parent directory if necessary.

@@ -5,6 +5,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/mcpraft/mcpraft/fsm"
 )
 
 // notRun lists the shell blocks of the guide that the test does not run, with the reason.
@@ -34,7 +36,7 @@ const declared = `
   - {kind: upstream, name: crm, spec: {url: "http://search.tools.svc:8080/mcp", credential: crm}}
 `
 
-// TestKubernetesGuide runs docs/operations/kubernetes.md. The guide's VERSION is LOWER_RELEASE of the
+// TestKubernetesGuide runs docs/operations/kubernetes.md. The guide's VERSION is RELEASE of the
 // Makefile, built as 0.9.0, and its NEW_VERSION is the working tree, built as 0.9.1.
 func TestKubernetesGuide(t *testing.T) {
 	inCluster(t, func() {
@@ -99,7 +101,11 @@ func (s *stream) upgrade() {
 		s.expect(images, "v0.9.0 v0.9.0 v0.9.0")
 		s.run(s.block(`^helm upgrade \S+ \S+0.9.1.tgz -n mcp -f values.yaml --wait`))
 		s.expect(images, "v0.9.1 v0.9.1 v0.9.1")
-		s.forwarding(func() { s.run("mcpraft cluster version raise --yes") })
+		endHold := "mcpraft registry unregister resource mcpraft://version-hold"
+		if fsm.MaxVersion > fsm.MinVersion {
+			endHold = "mcpraft cluster version raise --yes"
+		}
+		s.forwarding(func() { s.run(endHold) })
 	})
 }
 

@@ -21,7 +21,7 @@ const id = await ann.getByRole('status').locator('code').innerText();
 
 // After a grant, the user connects an account and installs the server.
 mcpraft('auth', 'grant', 'user', id, '--on', 'server/crm,server/wiki');
-mcpraft('auth', 'roles', 'put', 'billing', '--may', 'tools.call', '--on', 'server/billing');
+mcpraft('auth', 'roles', 'put', 'billing', '--permissions', 'tools.call', '--on', 'server/billing');
 mcpraft('auth', 'grant', 'billing', id, '--for', '8h');
 await ann.reload();
 await inspect(ann, 'portal');
