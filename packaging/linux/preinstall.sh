@@ -8,9 +8,10 @@ supports=@SUPPORTS@ # the highest cluster version of this package's binary
 [ "$1" != abort-upgrade ] || exit 0
 [ -f /etc/mcpraft/mcpraft.yaml ] || exit 0
 
+# If in-turn declines the restart, its error states the version.
 at=$(grep '^MCPRAFT_' /etc/default/mcpraft 2>/dev/null |
-	xargs sh -c 'exec env "$@" mcpraft cluster in-turn --dry-run --timeout 2s -o json' - 2>/dev/null |
-	sed -n 's/.*"cluster_version": *\([0-9]*\).*/\1/p')
+	xargs sh -c 'exec env "$@" mcpraft cluster in-turn --dry-run --timeout 2s -o json' - 2>&1 |
+	sed -n -e 's/.*"cluster_version": *\([0-9]*\).*/\1/p' -e 's/.*the cluster is at version \([0-9]*\).*/\1/p' | head -n 1)
 if [ "${at:-0}" -gt $supports ]; then
 	echo "mcpraft: the cluster is at version $at, and this package supports up to $supports: the node would not start with it." >&2
 	echo "mcpraft: nothing was changed. Install a later release, or restore a backup from before the upgrade into a new cluster." >&2
