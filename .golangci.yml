@@ -39,7 +39,7 @@ linters:
         # These change their receiver and return it.
         - (*github.com/mcpraft/mcpraft/internal/fault.Error).WithDetail
         - (*github.com/mcpraft/mcpraft/internal/fault.Error).WithHint
-        - (*github.com/mcpraft/mcpraft/internal/frame.Conn).Close
+        - (*github.com/mcpraft/mcpraft/internal/net/frame.Conn).Close
         - os.Remove
         - (*net/http.ResponseController).Flush
         - (*net/http.ResponseController).SetWriteDeadline

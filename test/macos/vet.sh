@@ -12,7 +12,7 @@ packages=$($go list -deps -f '{{if and .Module .Module.Main}}{{.ImportPath}}{{en
 # hides them, except in the package that the macOS job tests.
 overlay=$(mktemp)
 trap 'rm -f "$overlay"' EXIT
-hidden=$(find . -name node_modules -prune -o -name '*_test.go' ! -path './internal/process/*' -print |
+hidden=$(find . -name node_modules -prune -o -name '*_test.go' ! -path './server/upstreams/process/*' -print |
 	sed 's/.*/"&":""/' | paste -sd, -)
 printf '{"Replace":{%s}}\n' "$hidden" >"$overlay"
 
