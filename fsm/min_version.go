@@ -43,11 +43,11 @@ func (b VersionBlock) BelowMinVersion() string {
 	}
 	var steps []string
 	if len(b.Older) > 0 {
-		steps = append(steps, fmt.Sprintf("the last known release of %[1]s is earlier than %[2]s, so either upgrade the nodes to %[2]s first, one at a time, "+
-			"or stop all nodes and start them with this release (if a node is lost, run: mcpraft cluster remove NODE)", strings.Join(b.Older, " and "), minRelease))
+		steps = append(steps, fmt.Sprintf("%s last ran a release before %s, so either upgrade the nodes to %[2]s first, one at a time, or stop all nodes "+
+			"and start them with this release (if a node is lost, run: mcpraft cluster remove NODE)", nameList(b.Older), minRelease))
 	}
 	if len(b.Absent) > 0 {
-		steps = append(steps, fmt.Sprintf("every member must join, so start %s, or run: mcpraft cluster remove %s", strings.Join(b.Absent, " and "), b.Absent[0]))
+		steps = append(steps, fmt.Sprintf("every member must join, so start %s, or run: mcpraft cluster remove %s", nameList(b.Absent), b.Absent[0]))
 	}
 	if b.Held {
 		steps = append(steps, "end the version hold, which rules out a downgrade: mcpraft cluster version raise")
@@ -56,4 +56,13 @@ func (b VersionBlock) BelowMinVersion() string {
 		return ""
 	}
 	return fmt.Sprintf("the cluster is at version %d, and this release needs version %d; %s", b.Version, MinVersion, strings.Join(steps, "; then "))
+}
+
+// nameList joins names as in "a, b and c".
+func nameList(names []string) string {
+	last := len(names) - 1
+	if last == 0 {
+		return names[0]
+	}
+	return strings.Join(names[:last], ", ") + " and " + names[last]
 }

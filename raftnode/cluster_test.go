@@ -234,6 +234,9 @@ func form(t *testing.T, tune func(*Config)) *cluster {
 		c.host(name).start(3, three...)
 	}
 	c.ready(three...)
+	for _, name := range three {
+		c.eventually(name+" has the first raised version", func() bool { return c.host(name).node.ClusterVersion() > 1 })
+	}
 	return c
 }
 

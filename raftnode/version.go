@@ -53,9 +53,15 @@ func (n *Node) allSupport(ctx context.Context, p *fsm.Proposal) error {
 // is upgraded. awaitVersion waits for that if no member is known to be too old and the version is not held.
 func (n *Node) awaitVersion(ctx context.Context, version uint32, what string) error {
 	for n.ClusterVersion() < version {
+		if err := n.serving(); err != nil {
+			return err
+		}
 		b := n.versionBlock(version)
 		if !b.Held && len(b.Older) == 0 && wait.Sleep(ctx, routeRetry) == nil {
 			continue
+		}
+		if _, _, led := n.Leader(); !led && ctx.Err() != nil {
+			return n.notProposed(ctx.Err())
 		}
 		if err := n.VersionErr(); err != nil || version <= fsm.MinVersion {
 			return err

@@ -6,12 +6,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// A Cluster is the subset of [adminapi.Client] that the restart lock needs. Release 0.1
-// supports every method except ClusterStatus.
+// A Cluster is the subset of [adminapi.Client] that the restart lock needs.
 type Cluster interface {
 	Status(context.Context, *adminapi.StatusRequest) (adminapi.Status, adminapi.Info, error)
 	ClusterStatus(context.Context, *adminapi.ClusterStatusRequest) (adminapi.ClusterStatus, adminapi.Info, error)
@@ -35,18 +36,14 @@ func readClusterState(ctx context.Context, c Cluster) (clusterState, error) {
 	if err != nil {
 		return clusterState{}, err
 	}
-	status, _, err := c.Status(ctx, &adminapi.StatusRequest{})
+	status, _, err := c.Status(ctx, &adminapi.StatusRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}})
 	if err != nil {
 		return clusterState{}, err
 	}
-	all, _, err := c.ClusterStatus(ctx, &adminapi.ClusterStatusRequest{})
-	if fault.Of(err) == fault.NotFound { // a node of release 0.1 knows only its own readiness
-		own := make([]*adminapi.Status, len(status.Members))
-		if i := slices.IndexFunc(status.Members, func(m adminapi.Member) bool { return m.Node == status.Node && !m.Former }); i >= 0 {
-			own[i] = &status
-		}
-		all, err = adminapi.ClusterStatusOf(status, "", own, 0), nil
+	if err := checkVersion(ctx, c, &status); err != nil {
+		return clusterState{}, err
 	}
+	all, _, err := c.ClusterStatus(ctx, &adminapi.ClusterStatusRequest{})
 	for _, told := range all.Members {
 		for i := range status.Members {
 			if m := &status.Members[i]; m.Node == told.Node && m.Reachable && (told.State == adminapi.MemberNotReady || told.State == adminapi.MemberUnreachable) {
@@ -55,6 +52,31 @@ func readClusterState(ctx context.Context, c Cluster) (clusterState, error) {
 		}
 	}
 	return clusterState{turns, index, status.Members}, err
+}
+
+// checkVersion returns an error if a node would not serve after it restarts with this binary.
+func checkVersion(ctx context.Context, c Cluster, s *adminapi.Status) error {
+	if s.ClusterVersion >= fsm.MinVersion {
+		return nil
+	}
+	holds, _, err := c.Entries(ctx, &adminapi.EntriesRequest{Type: record.TypeResource.String(), Prefix: record.VersionHoldKey, Limit: 1})
+	if err != nil {
+		return err
+	}
+	b := fsm.VersionBlock{Version: s.ClusterVersion, Held: len(holds.Items) > 0 && holds.Items[0].Key == record.VersionHoldKey}
+	for _, m := range s.Members {
+		switch {
+		case m.Former:
+		case m.Supports == 0:
+			b.Absent = append(b.Absent, m.Node)
+		case m.Supports < fsm.MinVersion:
+			b.Older = append(b.Older, m.Node)
+		}
+	}
+	if why := b.BelowMinVersion(); why != "" {
+		return fault.New(fault.Unsupported, "cannot restart a node with this release: %s", why)
+	}
+	return fault.New(fault.Unavailable, "the cluster has not reached version %d yet", fsm.MinVersion)
 }
 
 func readEntries(ctx context.Context, c Cluster, consistency adminapi.Consistency) (map[string]lockEntry, uint64, error) {

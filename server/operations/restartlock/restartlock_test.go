@@ -13,6 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -30,10 +32,11 @@ type cluster struct {
 	members []adminapi.Member
 	behind  map[string]bool
 	starts  int
+	version uint32
 }
 
 func newCluster(t *testing.T, nodes int) *cluster {
-	c := &cluster{t: t, random: rand.New(rand.NewPCG(1, 1)), index: 1, entries: make(map[string]adminapi.Entry), behind: make(map[string]bool)}
+	c := &cluster{t: t, random: rand.New(rand.NewPCG(1, 1)), index: 1, version: fsm.MaxVersion, entries: make(map[string]adminapi.Entry), behind: make(map[string]bool)}
 	for i := range nodes {
 		c.members = append(c.members, adminapi.Member{Node: fmt.Sprint("n", i+1), Process: "first", Voter: true, Reachable: true, Serving: true})
 	}
@@ -65,11 +68,11 @@ func (c *cluster) Status(context.Context, *adminapi.StatusRequest) (adminapi.Sta
 			members[i].Applied = c.index
 		}
 	}
-	return adminapi.Status{Members: members, Ready: true}, adminapi.Info{}, nil
+	return adminapi.Status{Members: members, Ready: true, ClusterVersion: c.version}, adminapi.Info{}, nil
 }
 
 func (c *cluster) ClusterStatus(context.Context, *adminapi.ClusterStatusRequest) (adminapi.ClusterStatus, adminapi.Info, error) {
-	return adminapi.ClusterStatus{}, adminapi.Info{}, fault.New(fault.NotFound, "there is no route")
+	return adminapi.ClusterStatus{}, adminapi.Info{}, nil
 }
 
 func (c *cluster) Entries(context.Context, *adminapi.EntriesRequest) (adminapi.Page[adminapi.Entry], adminapi.Info, error) {
@@ -153,7 +156,8 @@ func (c *cluster) take(ctx context.Context, node string, command func(context.Co
 
 func (c *cluster) trouble() string {
 	status, _, _ := c.Status(c.t.Context(), nil)
-	return strings.Join(Trouble(c.t.Context(), c, status.Members), "\n")
+	entries, _, _ := readEntries(c.t.Context(), c, adminapi.Any)
+	return strings.Join(alarmMessages(entries, status.Members, time.Now()), "\n")
 }
 
 func wantWords(t *testing.T, text any, words ...string) {
@@ -361,6 +365,38 @@ func TestLoadBalancersGetNoticeUntilTheRestart(t *testing.T) {
 			})
 			if got := strings.Join(steps, " "); err != nil || restarted != k.restarts || got != k.want {
 				t.Errorf("%s: steps %q, restarted %v, error %v; want %q", k.name, got, restarted, err, k.want)
+			}
+		})
+	}
+}
+
+func TestNoNodeRestartsBelowTheMinimumVersion(t *testing.T) {
+	for want, prepare := range map[string]func(*cluster){
+		"n1, n2 and n3 last ran a release before 0.7": func(*cluster) {},
+		"mcpraft cluster version raise": func(c *cluster) {
+			c.entries[record.VersionHoldKey] = adminapi.Entry{Key: record.VersionHoldKey}
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 3)
+			c.version = fsm.MinVersion - 1
+			for i := range c.members {
+				c.members[i].Supports = c.version
+			}
+			prepare(c)
+			o := Options{Cluster: c, Node: "n1", Wait: time.Minute, Say: func(string) {}}
+			_, dryRun := Obstacle(t.Context(), o)
+			_, err := Take(t.Context(), o, func(context.Context) error {
+				t.Error("the command ran")
+				return nil
+			})
+			for _, err := range []error{dryRun, err} {
+				if fault.Of(err) != fault.Unsupported || !strings.Contains(err.Error(), want) {
+					t.Errorf("got %v, want an error with %q", err, want)
+				}
+			}
+			if c.index != 1 {
+				t.Error("the cluster was changed")
 			}
 		})
 	}

@@ -29,7 +29,6 @@ const (
 type Options struct {
 	Cluster Cluster // must also reach nodes other than Node, so that a failure is reported immediately
 	Node    string  // the node to restart
-	Own     Cluster // optional client for Node alone; release 0.1 cannot report another node's readiness
 
 	Wait  time.Duration // timeout for the lock, reset for each new holder, and again for the node's return
 	Grace time.Duration // how long after the command the node may still go down, as with reboot
@@ -215,7 +214,7 @@ func (t *acquirer) run(ctx context.Context, command func(context.Context) error)
 		t.report("waiting: load balancers are moving traffic away from " + t.Node)
 		if err := t.Drain(ctx, false); ctx.Err() != nil {
 			return ctx.Err()
-		} else if err != nil { // a cluster must remain restartable, also by an older node or a narrow role
+		} else if err != nil { // a cluster must remain restartable, also by a narrow role
 			t.report(fmt.Sprintf("cannot give load balancers notice, so %s restarts without it: %v", t.Node, err))
 		}
 	}
@@ -254,11 +253,6 @@ func (t *acquirer) awaitReturn(ctx context.Context, failure error) (restarted bo
 			continue
 		}
 		why := notReadyReason(m, index)
-		if why == "" && t.Own != nil {
-			if own, _, err := t.Own.Status(ctx, &adminapi.StatusRequest{}); err == nil && !own.Ready {
-				why = t.Node + " is not ready"
-			}
-		}
 		switch {
 		case err != nil:
 			if why, err = t.waitIfTransient(err); err != nil {

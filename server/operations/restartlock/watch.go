@@ -13,31 +13,29 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-const (
-	watchInterval = 2 * time.Second
-
-	// watchedSince is the first cluster version at which every leader runs a Watcher.
-	watchedSince = 2
-)
+const watchInterval = 2 * time.Second
 
 // A Node is the subset of [raftnode.Node] that a Watcher needs.
 type Node interface {
 	raftnode.Replica
 	Leader() (node, addr string, ok bool)
-	ClusterVersion() uint32
 	Raise(name, message string)
 	Clear(name string)
 }
 
 // A Watcher raises an alarm when a node does not return from its restart or timed out waiting for
-// the lock. It also removes abandoned entries. Normally only the leader does this work. During an
-// upgrade the leader may run an older release, so every node does it.
+// the lock. It also removes abandoned entries. Only the leader does this work.
 type Watcher struct {
-	Node    Node
-	Self    record.Principal // its Subject is the node name
-	Members func(context.Context) ([]adminapi.Member, error)
+	node    Node
+	self    record.Principal // its Subject is the node name
+	members func(context.Context) ([]adminapi.Member, error)
 
 	stale staleTimer
+}
+
+// NewWatcher returns the Watcher of the node self.
+func NewWatcher(node Node, self record.Principal, members func(context.Context) ([]adminapi.Member, error)) *Watcher {
+	return &Watcher{node: node, self: self, members: members}
 }
 
 // Run monitors the restart lock until ctx is done.
@@ -48,7 +46,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 		case err != nil: // a node that cannot read reports that elsewhere
 		case len(turns) == 0:
 			w.stale = staleTimer{}
-			w.Node.Clear(raftnode.AlarmTurn)
+			w.node.Clear(raftnode.AlarmTurn)
 		default:
 			w.reconcile(ctx, turns)
 		}
@@ -58,10 +56,10 @@ func (w *Watcher) Run(ctx context.Context) error {
 
 // entries returns the entries that this node is responsible for.
 func (w *Watcher) entries(ctx context.Context) (map[string]lockEntry, error) {
-	if leader, _, _ := w.Node.Leader(); leader != w.Self.Subject && w.Node.ClusterVersion() >= watchedSince {
+	if leader, _, _ := w.node.Leader(); leader != w.self.Subject {
 		return nil, nil
 	}
-	view, _, err := w.Node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := w.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, err
 	}
@@ -83,14 +81,14 @@ func (w *Watcher) entries(ctx context.Context) (map[string]lockEntry, error) {
 func (w *Watcher) reconcile(ctx context.Context, turns map[string]lockEntry) {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	members, err := w.Members(ctx)
+	members, err := w.members(ctx)
 	if err != nil || len(members) == 0 {
 		return
 	}
 	if all := alarmMessages(turns, members, time.Now()); len(all) > 0 {
-		w.Node.Raise(raftnode.AlarmTurn, strings.Join(all, ". "))
+		w.node.Raise(raftnode.AlarmTurn, strings.Join(all, ". "))
 	} else {
-		w.Node.Clear(raftnode.AlarmTurn)
+		w.node.Clear(raftnode.AlarmTurn)
 	}
 	for _, t := range turns {
 		over := t.settled(members)
@@ -98,7 +96,7 @@ func (w *Watcher) reconcile(ctx context.Context, turns map[string]lockEntry) {
 			over = w.stale.abandoned(t, over)
 		}
 		if over { // a failure is retried at the next poll
-			_, _ = w.Node.Propose(ctx, raftnode.Request{Actor: w.Self, Command: &fsm.UnregisterEntry{Type: entryType, Key: t.key, IfRevision: t.revision}})
+			_, _ = w.node.Propose(ctx, raftnode.Request{Actor: w.self, Command: &fsm.UnregisterEntry{Type: entryType, Key: t.key, IfRevision: t.revision}})
 		}
 	}
 }

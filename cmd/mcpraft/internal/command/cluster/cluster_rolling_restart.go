@@ -57,6 +57,9 @@ On a node, the node's name, address and token are read from its configuration, w
 --config or ` + cli.InstalledPath + `. The configuration is validated first, to avoid
 stopping a node that cannot start again. On other machines, use a context and --node.
 
+The command is not run if the cluster version is too low for this release. The error then
+lists the upgrade steps.
+
 The exit code is the command's exit code, or 9 if waiting for the lock or the node times out.`,
 		Example: `  mcpraft cluster in-turn -- systemctl restart mcpraft
   mcpraft cluster in-turn -- reboot
@@ -111,12 +114,9 @@ func rollingRestart(ctx context.Context, a *cli.App, f *rollingRestartFlags, arg
 		return t.Explain(err)
 	}
 	o := restartlock.Options{Node: cli.FirstNonEmpty(f.node, node, localNode(t, status)), Wait: f.wait, Grace: f.grace, Say: func(what string) { a.Note("%s", what) }}
-	if f.config.Given() {
-		o.Own = own
-		if status.ClusterVersion > fsm.MaxVersion {
-			return fault.New(fault.Conflict, "the cluster is at version %d, but mcpraft %s supports only up to %d, so %s would fail to start", status.ClusterVersion, cli.CurrentBuild().Version, fsm.MaxVersion, o.Node).
-				WithHint("reinstall %s, which the node is running now, or install a later release", status.Version)
-		}
+	if f.config.Given() && status.ClusterVersion > fsm.MaxVersion {
+		return fault.New(fault.Conflict, "the cluster is at version %d, but mcpraft %s supports only up to %d, so %s would fail to start", status.ClusterVersion, cli.CurrentBuild().Version, fsm.MaxVersion, o.Node).
+			WithHint("reinstall %s, which the node is running now, or install a later release", status.Version)
 	}
 	all, err := newEitherToken(a.Flags.Timeout, t, previous, t.WithMembers(status.Members))
 	if err != nil {

@@ -62,7 +62,7 @@ func newVersionHoldCommand(a *cli.App) *cobra.Command {
 		Use:   "hold",
 		Short: "Keep the cluster version, so that an upgrade can be undone",
 		Long: `Keep the cluster at its version until an administrator raises it. The hold lasts through
-restarts, upgrades and downgrades. Nodes of an earlier release accept this command too.
+restarts, upgrades and downgrades.
 
 The hold is the registry entry resource ` + record.VersionHoldKey + `. Unregister that entry to
 cancel the hold. If every node is upgraded, the version then rises at once.`,
