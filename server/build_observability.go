@@ -38,23 +38,23 @@ func (s *dataPlane) buildAudit(self record.Principal) (err error) {
 	if s.c.Seed != nil {
 		awaited = seeded
 	}
-	s.audit, err = audit.New(required(audit.Config{
-		Stalled:    s.node.DiskStalled,
-		Node:       s.node,
-		Self:       s.c.Node.Node,
-		Actor:      self,
-		Dir:        s.c.Node.Dir,
-		Disk:       s.auditDisk(),
-		Session:    sessionHash,
-		Hash:       func(value []byte) []byte { return s.auth.Keys().MAC("audit argument", value) },
-		Kept:       s.owner.exported,
-		Seeded:     awaited,
-		ListedName: s.listedName,
-		MaskVia:    func(server, via string, value []byte) []byte { return s.guardrails.Mask(server, via, value) },
-		Registerer: s.registry,
-		Logger:     s.log,
-	}, "Disk.Keys", "Seeded", "Mask"))
+	s.audit, err = audit.New(s.node, auditRedactor{s}, s.listedName, s.owner.exported, audit.Config{
+		Self: s.c.Node.Node, Actor: self, Dir: s.c.Node.Dir, Disk: s.auditDisk(), Seeded: awaited, Registerer: s.registry, Logger: s.log,
+	})
 	return err
+}
+
+// An auditRedactor implements audit.Redactor.
+type auditRedactor struct{ s *dataPlane }
+
+func (auditRedactor) HashSession(id string) string { return sessionHash(id) }
+
+func (r auditRedactor) HashArgument(value []byte) []byte {
+	return r.s.auth.Keys().MAC("audit argument", value)
+}
+
+func (r auditRedactor) Mask(server, via string, value []byte) []byte {
+	return r.s.guardrails.Mask(server, via, value)
 }
 
 // auditDisk returns the audit storage settings, which seal events with the same keys as the node's
@@ -76,26 +76,14 @@ func sessionHash(id string) string {
 
 // newReader returns a reader for audit log queries.
 func (s *Server) newReader() *audit.Reader {
-	return audit.NewReader(required(audit.ReaderConfig{
-		Node: s.node, Self: s.c.Node.Node, Dir: audit.DirIn(s.c.Node.Dir), Disk: s.auditDisk(), Flush: s.audit.Flush, Hash: s.audit.Hash,
-	}, "Disk.Keys"))
+	return audit.NewReader(s.node, s.audit, audit.ReaderConfig{Self: s.c.Node.Node, Dir: audit.DirIn(s.c.Node.Dir), Disk: s.auditDisk()})
 }
 
 // buildSinks creates the sinks that export audit events.
 func (s *Server) buildSinks(self record.Principal) {
-	s.sinks = auditsink.New(required(auditsink.Config{
-		Sinks:      s.c.Sinks,
-		Dir:        audit.DirIn(s.c.Node.Dir),
-		Disk:       s.auditDisk(),
-		Node:       s.c.Node.Node,
-		Replica:    s.node,
-		Actor:      self,
-		Alarms:     s.node,
-		Row:        audit.RowOf,
-		Members:    s.reachable,
-		Registerer: s.registry,
-		Logger:     s.log,
-	}, "Disk.Keys"))
+	s.sinks = auditsink.New(s.node, s.node, s.reachable, audit.RowOf, auditsink.Config{
+		Sinks: s.c.Sinks, Dir: audit.DirIn(s.c.Node.Dir), Disk: s.auditDisk(), Node: s.c.Node.Node, Actor: self, Registerer: s.registry, Logger: s.log,
+	})
 }
 
 // reachable reports for each node of the cluster whether it is reachable.
@@ -118,10 +106,8 @@ var opFlushUsage = peer.Op[struct{}, bool](peerop.FlushUsage)
 
 // buildUsage creates the recorder of usage history.
 func (s *dataPlane) buildUsage(self record.Principal) {
-	s.usage = usage.New(required(usage.Config{
-		Replica: s.node, Actor: self, Dir: s.c.Node.Dir, Mode: s.audit.UsageMode, Logger: s.log,
-		Catalog: func() *catalog.Snapshot { return s.catalog.Now() },
-	}))
+	snapshot := func() *catalog.Snapshot { return s.catalog.Now() }
+	s.usage = usage.New(s.node, s.audit.UsageMode, snapshot, usage.Config{Actor: self, Dir: s.c.Node.Dir, Logger: s.log})
 	s.node.Watch(s.usage.Changed)
 	s.node.LeaderTask("usage", s.usage.Maintain)
 }

@@ -21,10 +21,8 @@ import (
 func (s *Server) buildOperations(self record.Principal) {
 	s.buildArchive(self)
 	s.buildKeyManager()
-	s.membership = membership.New(required(membership.Config{
-		Node: s.node, Self: s.c.Node.Node, Drain: s.c.Drain, Placement: s.placement, Upstreams: s.upstreams, Running: s.front.Running, Logger: s.log,
-	}))
-	s.restartLocks = &restartlock.Watcher{Node: s.node, Self: self, Members: s.membership.Members}
+	s.membership = membership.New(s.node, s.placement, s.upstreams, s.front.Running, membership.Config{Self: s.c.Node.Node, Drain: s.c.Drain, Logger: s.log})
+	s.restartLocks = restartlock.NewWatcher(s.node, self, s.membership.Members)
 	s.certificates = certificates.NewMonitor(s.node, s.c.Certificates, s.credentials)
 	s.registry.MustRegister(s.certificates)
 }
@@ -41,23 +39,16 @@ func (s *Server) buildSeeder(self record.Principal) {
 // tasks. Restore drills use the data directory's disk, which is large enough for the restored
 // state.
 func (s *Server) buildArchive(self record.Principal) {
-	backups := archive.New(required(archive.Config{
+	backups := archive.New(s.node, s.auth.Keys(), archive.Config{
 		Options: s.c.Backup,
-		Replica: s.node,
 		Actor:   self,
 		Node:    s.c.Node.Node,
 		Process: s.node.Status().Process,
 		Creator: s.c.Node.Node + " mcpraft " + s.c.Node.Binary,
 		Scratch: filepath.Join(s.c.Node.Dir, "spool"),
-		Keys:    s.auth.Keys(),
-
-		TestRing:  s.auth.Keys().TestRing,
-		ProbeKeys: func(ctx context.Context) bool { return s.keyManager.ProbeKeys(ctx) }, // the key manager is built later
-	}, "Options"))
-	s.archiver = archive.NewArchiver(backups, required(archive.ArchiverConfig{
-		Log: s.node, Peers: s.node, Alarms: s.node,
-		Metrics: archive.NewMetrics(s.registry), Logger: s.log,
-	}))
+	})
+	probeKeys := func(ctx context.Context) bool { return s.keyManager.ProbeKeys(ctx) } // the key manager needs the backups
+	s.archiver = archive.NewArchiver(backups, s.node, s.node, s.node, probeKeys, archive.ArchiverConfig{Metrics: archive.NewMetrics(s.registry), Logger: s.log})
 	s.registry.MustRegister(s.archiver)
 	if s.c.Backup.Store != nil {
 		s.node.LeaderTask("backup", s.archiver.BackUp)
@@ -76,20 +67,12 @@ func (s *Server) buildArchive(self record.Principal) {
 // buildKeyManager creates this node's key manager. It then registers the leader task that maintains
 // the key ring, which queries the key manager for the other nodes' root keys.
 func (s *Server) buildKeyManager() {
-	c := required(keymanager.Config{
-		Options:  s.c.Keys,
-		Self:     s.c.Node.Node,
-		Mode:     s.c.Node.Encryption.Mode,
-		Node:     s.node,
-		Ring:     s.auth.Keys(),
-		Rotation: s.auth.Rotation(),
-		Parts:    append(s.sealedSessions(), atrest.Part{Measure: s.audit.Measure, Reseal: s.audit.Reseal}),
-		Logger:   s.log,
-	}, "Options", "Backups")
+	c := keymanager.Config{Options: s.c.Keys, Self: s.c.Node.Node, Mode: s.c.Node.Encryption.Mode, Logger: s.log}
 	if s.c.Backup.Store != nil {
 		c.Backups = s.archiver.Backups
 	}
-	s.keyManager = keymanager.New(c)
+	parts := append(s.sealedSessions(), atrest.Part{Measure: s.audit.Measure, Reseal: s.audit.Reseal})
+	s.keyManager = keymanager.New(s.node, s.auth.Keys(), s.auth.Rotation(), parts, c)
 	s.node.LeaderTask("key ring", s.auth.Rotation().Run)
 }
 
@@ -106,11 +89,9 @@ func (s *Server) buildStateDirectory() *statedir.Directory {
 	if c.Read == nil {
 		return nil
 	}
-	return statedir.New(required(statedir.Config{
-		Node: s.node, Self: s.c.Node.Node, Keys: s.auth.Keys(), Logger: s.log, Read: c.Read,
-		Ready: func() bool { return s.hasPolicy.Load() && s.auth.Keys().Err() == nil },
-		Apply: func(ctx context.Context, term uint64) (adminapi.Plan, error) {
-			return s.api.ApplyDirectory(ctx, term, c.Role, c.Adopt)
-		},
-	}))
+	ready := func() bool { return s.hasPolicy.Load() && s.auth.Keys().Err() == nil }
+	apply := func(ctx context.Context, term uint64) (adminapi.Plan, error) {
+		return s.api.ApplyDirectory(ctx, term, c.Role, c.Adopt)
+	}
+	return statedir.New(s.node, s.auth.Keys(), c.Read, ready, apply, statedir.Config{Self: s.c.Node.Node, Logger: s.log})
 }

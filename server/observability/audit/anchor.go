@@ -82,7 +82,7 @@ func (l *Log) anchor(ctx context.Context) error {
 func (l *Log) propose(ctx context.Context, c fsm.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, anchorLimit)
 	defer cancel()
-	_, err := l.c.Node.Propose(ctx, raftnode.Request{Actor: l.c.Actor, Command: c})
+	_, err := l.node.Propose(ctx, raftnode.Request{Actor: l.c.Actor, Command: c})
 	return err
 }
 
@@ -136,7 +136,7 @@ func (l *Log) moveBatch(ctx context.Context) (more bool, err error) {
 // pendingChanges returns the oldest change events that are not in a chain yet, and the number of
 // the last of them. If the state has lost events, an event that reports the loss comes first.
 func (l *Log) pendingChanges(ctx context.Context) (rows []*auditstore.Row, last uint64, err error) {
-	view, _, err := l.c.Node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := l.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, 0, err
 	}

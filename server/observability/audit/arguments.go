@@ -63,16 +63,11 @@ func (l *Log) arguments(r *record.AuditRule, n *rawEvent) []byte {
 
 // mask returns a JSON value without the matches of the guardrails that apply to the target of n.
 func (l *Log) mask(n *rawEvent, value []byte) []byte {
-	switch {
-	case l.c.MaskVia != nil && n.request != nil:
-		return l.c.MaskVia(n.server, n.request.Alias, value)
-	case l.c.MaskVia != nil:
-		return l.c.MaskVia(n.server, "", value)
-	case l.c.Mask != nil:
-		return l.c.Mask(n.server, value)
-	default:
-		return value
+	var via string
+	if n.request != nil {
+		via = n.request.Alias
 	}
+	return l.redactor.Mask(n.server, via, value)
 }
 
 // An argumentWriter builds a JSON list or object of at most maxArguments bytes. A last entry counts
@@ -125,7 +120,7 @@ func (l *Log) Hash(value []byte) string {
 	if text, ok := mcp.Text(value); ok {
 		value = []byte(text)
 	}
-	return hex.EncodeToString(l.c.Hash(value))
+	return hex.EncodeToString(l.redactor.HashArgument(value))
 }
 
 // plainArguments returns the members of a JSON object in order and without secrets, and whether it

@@ -12,7 +12,7 @@ import (
 
 func storedArguments(t *testing.T, rule record.AuditRule, arguments string) string {
 	t.Helper()
-	stored := new(Log).arguments(&rule, &rawEvent{message: call(alice, arguments).Message})
+	stored := (&Log{redactor: fakeRedactor{}}).arguments(&rule, &rawEvent{message: call(alice, arguments).Message})
 	if len(stored) > maxArguments || !json.Valid(stored) {
 		t.Fatalf("%d bytes: %s", len(stored), stored)
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/text/redact"
-	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/observability/auditstore"
@@ -58,18 +57,10 @@ func (l *Log) rowOf(n *rawEvent, r *rules) *auditstore.Row {
 		},
 	})
 	row := &l.rowBuf[len(l.rowBuf)-1] // stable: save reserved enough capacity
-	if r.denials {
-		row.Details.Denial, row.Details.Guardrails, row.Details.Approval = n.outcome.Denial.String(), n.guardrails, n.approval
-		row.Details.Task = n.task
-	}
-	if r.causes {
-		row.Details.Cause, row.Details.Rule, row.Details.ErrorText = n.outcome.Cause, n.outcome.Rule, n.errorText
-		if !r.subcauses {
-			row.Details.Cause = callcause.BeforeSubcauses(n.outcome.Cause)
-		}
-		if status := n.outcome.UpstreamStatus; status != 0 {
-			row.Details.UpstreamStatus = strconv.Itoa(status)
-		}
+	row.Details.Denial, row.Details.Guardrails, row.Details.Approval, row.Details.Task = n.outcome.Denial.String(), n.guardrails, n.approval, n.task
+	row.Details.Cause, row.Details.Rule, row.Details.ErrorText = n.outcome.Cause, n.outcome.Rule, n.errorText
+	if status := n.outcome.UpstreamStatus; status != 0 {
+		row.Details.UpstreamStatus = strconv.Itoa(status)
 	}
 	if n.outcome.FallsBack {
 		row.Details.Error = fallsBack
@@ -100,7 +91,7 @@ func (l *Log) sessionOf(id string) string {
 		if l.sessions == nil || len(l.sessions) >= maxSessions {
 			l.sessions = make(map[string]string)
 		}
-		hash = l.c.Session(id)
+		hash = l.redactor.HashSession(id)
 		l.sessions[id] = hash
 	}
 	return hash

@@ -14,7 +14,6 @@ import (
 
 func TestAdviceNamesWhoRunsTheProcess(t *testing.T) {
 	replica, node := solo.New(t), record.Principal{Issuer: record.NodeIssuer, Subject: solo.Node}
-	replica.Must(t, node, &fsm.SetClusterVersion{Version: fsm.ClientProcessesSince})
 	replica.Must(t, node, &fsm.PutUpstream{Upstream: record.Upstream{Alias: "local", Transport: record.TransportClient}})
 	replica.Must(t, node, &fsm.PutUpstream{Upstream: record.Upstream{Alias: "shared", Transport: record.TransportStdio, Command: "shared"}})
 	for server, want := range map[string]string{"local": "restart the client.", "shared": "upstreams logs shared", "removed": "upstreams logs removed"} {

@@ -55,7 +55,7 @@ func (l *Log) open(ctx context.Context) (*chain, error) {
 	if c := l.chain.Load(); c != nil {
 		return c, nil
 	}
-	cluster := l.c.Node.Status().ClusterID
+	cluster := l.node.Status().ClusterID
 	if cluster.IsZero() {
 		return nil, errNoCluster
 	}
@@ -134,7 +134,7 @@ func (l *Log) anchoredChains(ctx context.Context, has bool) (newest int, block u
 	if has {
 		o.Mode = raftnode.Any
 	}
-	view, _, err := l.c.Node.Read(ctx, o)
+	view, _, err := l.node.Read(ctx, o)
 	if err != nil {
 		return 0, 0, 0, err
 	}

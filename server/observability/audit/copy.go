@@ -96,7 +96,7 @@ func (l *Log) use(k *chainCopy, name string, f func(*auditstore.Writer) error) (
 		return fault.New(fault.Unavailable, "this node is stopping")
 	}
 	if k.w == nil {
-		if k.w, err = l.c.Disk.Open(filepath.Join(l.dir, name), auditstore.Chain{Cluster: l.c.Node.Status().ClusterID, Name: name}); err != nil {
+		if k.w, err = l.c.Disk.Open(filepath.Join(l.dir, name), auditstore.Chain{Cluster: l.node.Status().ClusterID, Name: name}); err != nil {
 			k.w = nil
 			return err
 		}
@@ -176,7 +176,7 @@ func (l *Log) send(ctx context.Context) {
 
 // peers returns the other members in name order, starting after this node and wrapping around.
 func (l *Log) peers() []string {
-	s := l.c.Node.Status()
+	s := l.node.Status()
 	nodes := append(slices.Clone(s.Voters), s.Replicas...)
 	slices.Sort(nodes)
 	at, _ := slices.BinarySearch(nodes, l.c.Self)
@@ -221,14 +221,14 @@ func (l *Log) sendTo(ctx context.Context, node string) error {
 func (l *Log) storeOn(ctx context.Context, node string, q storeRequest) (storeResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, copyLimit)
 	defer cancel()
-	return opStore.Call(ctx, l.c.Node, node, q)
+	return opStore.Call(ctx, l.node, node, q)
 }
 
 // lastCopiedToOther returns the last event of chain that was copied to a member other than node, or
 // 0. That member is currently unavailable, and the new copy on node continues from there. If the
 // member has left the cluster, the new copy gets the whole chain.
 func (l *Log) lastCopiedToOther(ctx context.Context, node, chain string) (row uint64, err error) {
-	view, _, err := l.c.Node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := l.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return 0, err
 	}

@@ -90,7 +90,7 @@ func (l *Log) watch(ctx context.Context) {
 // checkWritable checks whether events can be written, and raises or clears the audit alarm. A stall alone rejects
 // no request, because the other nodes may have the same storage.
 func (l *Log) checkWritable(now time.Time) {
-	l.diskLow.Store(slices.ContainsFunc(l.c.Node.Status().Alarms, func(a raftnode.Alarm) bool { return a.Name == raftnode.AlarmDisk }))
+	l.diskLow.Store(slices.ContainsFunc(l.node.Status().Alarms, func(a raftnode.Alarm) bool { return a.Name == raftnode.AlarmDisk }))
 	var err error
 	var longest time.Duration
 	for _, s := range []*step{&l.writing, &l.sealing, &l.syncing} {
@@ -100,8 +100,8 @@ func (l *Log) checkWritable(now time.Time) {
 		longest = max(longest, s.running(now))
 	}
 	stalled := longest > diskTimeout
-	if stalled && l.c.Stalled != nil {
-		l.c.Stalled(longest)
+	if stalled {
+		l.node.DiskStalled(longest)
 	}
 	if stalled && err == nil && l.queue.almostFull() {
 		err = errQueueFull
@@ -118,9 +118,9 @@ func (l *Log) checkWritable(now time.Time) {
 		failure, what = writeFailureOf(err), "this node rejects requests until writes succeed"
 	}
 	if l.failure.Store(failure); err != nil {
-		l.c.Node.Raise(raftnode.AlarmAudit, fmt.Sprintf("cannot write audit events: %v; %s", err, what))
+		l.node.Raise(raftnode.AlarmAudit, fmt.Sprintf("cannot write audit events: %v; %s", err, what))
 	} else {
-		l.c.Node.Clear(raftnode.AlarmAudit)
+		l.node.Clear(raftnode.AlarmAudit)
 	}
 }
 

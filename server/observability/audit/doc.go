@@ -2,7 +2,7 @@
 // node appends its events to a hash chain that package trail stores in the data directory. One
 // other node holds a copy of the chain.
 //
-//	l, err := audit.New(config)
+//	l, err := audit.New(node, redactor, listedName, exported, config)
 //	go l.Run(ctx)
 //	l.Message(m, method, endpoint) // after a client message completes
 //	err = l.Before(ctx, m)         // before a message is sent upstream

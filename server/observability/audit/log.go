@@ -35,48 +35,46 @@ type Node interface {
 	LeaderTask(name string, run func(ctx context.Context, term raftnode.Term) error)
 	Raise(alarm, message string)
 	Clear(alarm string)
+	DiskStalled(took time.Duration) // is called several times a second while a write is overdue
 }
 
-// Config holds the options and dependencies of a Log.
+// A Redactor keeps secrets out of events.
+type Redactor interface {
+	// HashSession maps a session ID to a pseudonym that is unusable as an ID.
+	HashSession(id string) string
+	// HashArgument hashes a value with a cluster key.
+	HashArgument(value []byte) []byte
+	// Mask returns a JSON value without what the guardrails of a server detect. via is the server in the
+	// client's endpoint, which can be a virtual server, or "".
+	Mask(server, via string, value []byte) []byte
+}
+
+// Config holds the options of a Log.
 type Config struct {
-	Node  Node
 	Self  string // name of this node
 	Actor record.Principal
 	Dir   string          // data directory; chains are stored below it
 	Disk  auditstore.Disk // storage and encryption of the chains
-
-	Session func(id string) string    // maps a session ID to a pseudonym that is unusable as an ID
-	Hash    func(value []byte) []byte // keyed with a cluster key
-
-	ListedName record.NameLookup // resolves listed tool names for rule patterns
-
-	Kept func(chain string) uint64 // last event of chain that required sinks have; nil if none are required
 
 	// Seeded reports whether the cluster has received its initial settings. Until then, missing
 	// audit settings do not mean that auditing is off. Seeded is nil if the cluster has no initial
 	// settings.
 	Seeded func(*fsm.View) (bool, error)
 
-	// Stalled, if not nil, is called several times a second while a write is overdue; see raftnode.Node.DiskStalled.
-	Stalled func(took time.Duration)
-
 	Registerer prometheus.Registerer // nil disables metrics
 	Logger     *slog.Logger          // nil discards logs
-
-	// Mask, if not nil, returns a JSON value without what the guardrails of a server detect.
-	Mask func(server string, value []byte) []byte
-
-	// MaskVia, if not nil, replaces Mask. via is the server in the client's endpoint, which can be a
-	// virtual server, or "".
-	MaskVia func(server, via string, value []byte) []byte
 }
 
 // A Log is one node's audit log. It is safe for concurrent use, and its methods can be called
 // before Run.
 type Log struct {
-	c   Config
-	log *slog.Logger
-	dir string
+	node       Node
+	redactor   Redactor
+	listedName record.NameLookup
+	exported   func(chain string) uint64
+	c          Config
+	log        *slog.Logger
+	dir        string
 
 	oldChainsMu sync.Mutex // serializes access to this node's older chains
 
@@ -122,14 +120,14 @@ type Log struct {
 
 // New returns a Log. It fails if the directory has chains that c.Disk cannot decrypt. Nothing is
 // written until Run is called.
-func New(c Config) (*Log, error) {
-	if c.Node == nil || c.Self == "" || c.Dir == "" || c.Session == nil || c.Hash == nil {
-		return nil, errors.New("audit: a required Config field is missing")
-	}
+// listedName resolves the tool names in rules. exported returns the last event of a chain that all
+// required sinks have.
+func New(node Node, redactor Redactor, listedName record.NameLookup, exported func(chain string) uint64, c Config) (*Log, error) {
 	if err := c.Disk.CheckKeys(DirIn(c.Dir)); fault.Of(err) == fault.Precondition { // Run reports disk errors
 		return nil, err
 	}
 	l := &Log{
+		node: node, redactor: redactor, listedName: listedName, exported: exported,
 		c: c, log: cmp.Or(c.Logger, slog.New(slog.DiscardHandler)), dir: DirIn(c.Dir),
 		reread: make(chan struct{}, 1), loaded: make(chan struct{}), settled: make(chan struct{}),
 		queue: queue{wake: make(chan struct{}, 1)}, syncs: syncs{wake: make(chan struct{}, 1)},
@@ -138,9 +136,9 @@ func New(c Config) (*Log, error) {
 	}
 	l.erasures.due.Store(true)
 	l.metrics = newMetrics(c.Registerer)
-	c.Node.Watch(l.handleChanges)
-	c.Node.Handle(opStore.ServedBy(l.serveStore))
-	c.Node.LeaderTask("rows of changes", l.move)
+	node.Watch(l.handleChanges)
+	node.Handle(opStore.ServedBy(l.serveStore))
+	node.LeaderTask("rows of changes", l.move)
 	return l, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -52,7 +53,6 @@ type node struct {
 
 func newWorld(t *testing.T, settings *record.AuditSettings, names ...string) *world {
 	w := &world{Replica: solo.New(t), t: t, nodes: make(map[string]*node)}
-	w.Must(t, record.Principal{Issuer: "mcpraft", Subject: "root"}, &fsm.SetClusterVersion{Version: fsm.AuditSince})
 	if settings != nil {
 		w.Must(t, record.Principal{Issuer: "mcpraft", Subject: "root"}, &fsm.PutAuditSettings{Settings: *settings})
 	}
@@ -69,12 +69,10 @@ func newWorld(t *testing.T, settings *record.AuditSettings, names ...string) *wo
 func (n *node) start() {
 	n.handlers = make(map[uint16]peer.Handler)
 	var err error
-	n.Log, err = New(Config{
-		Node: n, Self: n.name, Actor: record.Principal{Issuer: record.NodeIssuer, Subject: n.name}, Dir: n.dir,
-		Session: func(id string) string { return "hash of " + id },
-		Hash:    func(value []byte) []byte { return []byte{byte(len(value))} },
-		Seeded:  func(*fsm.View) (bool, error) { return n.seeded.Load(), nil },
-		Logger:  slog.New(slog.NewTextHandler(n.t.Output(), nil)),
+	n.Log, err = New(n, fakeRedactor{}, func(_, own string) string { return own }, func(string) uint64 { return math.MaxUint64 }, Config{
+		Self: n.name, Actor: record.Principal{Issuer: record.NodeIssuer, Subject: n.name}, Dir: n.dir,
+		Seeded: func(*fsm.View) (bool, error) { return n.seeded.Load(), nil },
+		Logger: slog.New(slog.NewTextHandler(n.t.Output(), nil)),
 	})
 	if err != nil {
 		n.t.Fatal(err)
@@ -429,7 +427,6 @@ func TestTheLeaderReportsLostChangeEvents(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		w := newWorld(t, &record.AuditSettings{}, "n1")
 		defer w.end()
-		w.Must(t, alice.Principal, &fsm.SetClusterVersion{Version: fsm.MaxVersion})
 		change := new(fsm.ChangeAccess)
 		for i := range 100 { // each event has two versions of a role
 			change.PutRoles = append(change.PutRoles, record.Role{Name: fmt.Sprint("r", i), Permissions: []string{"*"}, Resources: []string{"*"}, When: strings.Repeat("x", 1900)})
@@ -527,7 +524,7 @@ func BenchmarkMessage(b *testing.B) {
 // BenchmarkRow is what a row costs away from the call's goroutine, until it is in a block.
 func BenchmarkRow(b *testing.B) {
 	l := &Log{queue: queue{wake: make(chan struct{}, 1)}, sealed: make(chan struct{}, 1), metrics: newMetrics(nil), log: slog.New(slog.DiscardHandler)}
-	l.c.Session = func(id string) string { return id }
+	l.redactor = fakeRedactor{}
 	l.rules.Store(newRules(&record.AuditSettings{Calls: true}))
 	w, err := auditstore.Plain.Open(b.TempDir(), auditstore.Chain{Cluster: record.ID{1}, Name: "n1"})
 	if err != nil {
@@ -573,3 +570,18 @@ func TestOldRowsGoEverywhere(t *testing.T) {
 		}
 	})
 }
+
+func (*node) DiskStalled(time.Duration) {}
+
+// A fakeRedactor masks nothing.
+type fakeRedactor struct{}
+
+func (fakeRedactor) HashSession(id string) string          { return "hash of " + id }
+func (fakeRedactor) HashArgument(value []byte) []byte      { return []byte{byte(len(value))} }
+func (fakeRedactor) Mask(_, _ string, value []byte) []byte { return value }
+
+// An idleWriter has no queued events.
+type idleWriter struct{}
+
+func (idleWriter) Flush() error             { return nil }
+func (idleWriter) Hash(value []byte) string { return "hash of " + string(value) }

@@ -70,14 +70,17 @@ type Kept struct {
 	To    int64  `cbor:"4,keyasint,omitempty"` // time of the latest event in Unix µs
 }
 
-// ReaderConfig holds the options and dependencies of a Reader.
+// A Writer is the part of this node's Log that a Reader needs.
+type Writer interface {
+	Flush() error             // writes queued events
+	Hash(value []byte) string // hashes an argument value
+}
+
+// ReaderConfig holds the options of a Reader.
 type ReaderConfig struct {
-	Node  Asked
-	Self  string                    // name of this node
-	Dir   string                    // contains one subdirectory per chain
-	Disk  auditstore.Disk           // storage and encryption of the chains
-	Flush func() error              // writes queued events; nil if there is no queue
-	Hash  func(value []byte) string // hashes an argument value as Log.Hash does
+	Self string          // name of this node
+	Dir  string          // contains one subdirectory per chain
+	Disk auditstore.Disk // storage and encryption of the chains
 }
 
 // Asked is the peer interface that a Reader needs from a node.
@@ -104,14 +107,11 @@ type Reader struct {
 }
 
 // NewReader returns a Reader and registers its handlers for requests from other nodes.
-func NewReader(c ReaderConfig) *Reader {
-	r := &Reader{node: c.Node, self: c.Self, dir: c.Dir, disk: c.Disk, flush: c.Flush, Hash: c.Hash, checking: make(chan struct{}, 1)}
+func NewReader(node Asked, w Writer, c ReaderConfig) *Reader {
+	r := &Reader{node: node, self: c.Self, dir: c.Dir, disk: c.Disk, flush: w.Flush, Hash: w.Hash, checking: make(chan struct{}, 1)}
 	r.ownSearches = make(chan struct{}, maxOwnSearches)
 	r.slots = make(cpuSlots, max(runtime.GOMAXPROCS(0)/2, 1))
 	r.index = &index{free: maxIndexBytes, segments: make(map[string]*segmentIndex)}
-	if r.flush == nil {
-		r.flush = func() error { return nil }
-	}
 	r.node.Handle(opFind.ServedBy(func(ctx context.Context, _ peer.From, q Query) (*Answer, error) {
 		ctx, cancel := context.WithTimeout(ctx, min(time.Duration(q.Within)*time.Millisecond, searchTimeout))
 		defer cancel()
@@ -212,7 +212,6 @@ func (r *Reader) Find(ctx context.Context, view *fsm.View, q *Query) (*Answer, e
 		return nil, err
 	}
 	answer := mergePages(all, q)
-	answer.Rows = slices.DeleteFunc(answer.Rows, func(f Found) bool { return !s.matchDetails(&f.Row) })
 	answer.Missing = append(answer.Missing, known.missing(all, q)...)
 	return answer, nil
 }

@@ -24,7 +24,7 @@ var resultWindows = []time.Duration{time.Minute, 15 * time.Minute, time.Hour, 5 
 // Filter.Failures, it also returns the other requests that failed.
 func (r *Reader) Calls(ctx context.Context, view *fsm.View, q *Query) (*Answer, error) {
 	next, all := *q, new(Answer)
-	next.Filter.Calls = !q.Filter.Failures // older nodes would apply Calls, and omit their failures
+	next.Filter.Calls = !q.Filter.Failures // Calls would omit the other failures
 	for start := time.Now(); ; {
 		page, err := r.Find(ctx, view, &next)
 		if err == nil {

@@ -131,7 +131,6 @@ func TestOwnCallsShowResolvedAndUnknownNamesAlike(t *testing.T) {
 
 func TestOwnCallsOmitTheFormerHolderOfAnID(t *testing.T) {
 	b, user := newBench(t), record.Principal{Issuer: caller.Issuer, Subject: "pat@example.org"}
-	b.replica.Must(t, caller, &fsm.SetClusterVersion{Version: fsm.MaxVersion})
 	b.replica.Must(t, caller, &fsm.SignOutUser{User: user, All: true})
 	b.replica.Must(t, caller, &fsm.ReleaseAddress{Email: user.Subject, From: user})
 	ok := auditstore.Details{Outcome: "ok"}
@@ -210,7 +209,7 @@ func BenchmarkCallsAround(b *testing.B) {
 	noError(b, err)
 	disk, dir, middle := auditstore.Disk{Keys: keys}, b.TempDir(), time.Now().Add(-12*time.Hour)
 	writeDay(b, disk, dir, middle.Add(-12*time.Hour))
-	r := NewReader(ReaderConfig{Node: asked{&net{handlers: make(map[string]peer.Handler)}, "n1"}, Self: "n1", Dir: dir, Disk: disk})
+	r := NewReader(asked{&net{handlers: make(map[string]peer.Handler)}, "n1"}, idleWriter{}, ReaderConfig{Self: "n1", Dir: dir, Disk: disk})
 	view := viewOf(b, solo.New(b))
 	filter := Filter{Users: []string{UserOf(caller)}, Since: middle.Add(-5 * time.Minute).UnixMicro(), Until: middle.Add(5 * time.Minute).UnixMicro()}
 	for b.Loop() {

@@ -28,7 +28,7 @@ type Filter struct {
 	Chain  string `cbor:"8,keyasint,omitempty"`
 	Number uint64 `cbor:"9,keyasint,omitempty"`
 
-	// Older nodes ignore the following fields, so Find applies them again. A list matches any of its values.
+	// A list matches any of its values.
 	Outcomes    []string `cbor:"10,keyasint,omitempty"`
 	Causes      []string `cbor:"11,keyasint,omitempty"` // can include subcauses and "errors"
 	Denials     []string `cbor:"12,keyasint,omitempty"`
@@ -191,7 +191,7 @@ func (m *matcher) match(row *adminapi.AuditRow) bool {
 		m.matchDetails(row)
 }
 
-// matchDetails applies the filters that older nodes ignore.
+// matchDetails applies the filters on the details of an event.
 func (m *matcher) matchDetails(row *adminapi.AuditRow) bool {
 	d := &row.Details
 	if d.Endpoint == adminEndpoint && d.Outcome != "refused" && slices.Contains(m.HiddenReads, row.Action) {

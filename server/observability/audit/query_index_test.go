@@ -59,7 +59,7 @@ type randomLog struct {
 
 func newRandomLog(t *testing.T, seed uint64, chain string) *randomLog {
 	l := &randomLog{t: t, random: rand.New(rand.NewPCG(seed, 0)), keys: &fakeKeys{key: 1}, chain: chain}
-	l.Reader = NewReader(ReaderConfig{Node: asked{&net{handlers: make(map[string]peer.Handler)}, "n1"}, Self: "n1", Dir: t.TempDir(), Disk: auditstore.Disk{Keys: l.keys}})
+	l.Reader = NewReader(asked{&net{handlers: make(map[string]peer.Handler)}, "n1"}, idleWriter{}, ReaderConfig{Self: "n1", Dir: t.TempDir(), Disk: auditstore.Disk{Keys: l.keys}})
 	var err error
 	l.writer, err = l.disk.Open(filepath.Join(l.dir, chain), auditstore.Chain{Cluster: cluster, Name: chain})
 	l.must(err)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
 // replicatedState holds the records that determine which chains and blocks should exist.
@@ -90,7 +89,7 @@ func rangesText(ranges []record.Range) string {
 func (k *replicatedState) missing(all []nodeResponse, q *Query) (list []string) {
 	away := make(map[string]string)
 	for _, t := range all {
-		if t.err != nil && fault.Of(t.err) != fault.Unsupported { // older releases have no audit log
+		if t.err != nil {
 			away[t.node] = t.node + " is not responding"
 		}
 	}

@@ -61,7 +61,7 @@ func newBench(t *testing.T) *bench {
 			Node: node, Disk: record.ID{byte(i + 1)}, Process: record.ID{byte(i + 1)}, PeerAddr: "a:1", Supports: fsm.MaxVersion,
 		}})
 		b.dirs[node] = t.TempDir()
-		b.readers[node] = NewReader(ReaderConfig{Node: asked{b.net, node}, Self: node, Dir: b.dirs[node]})
+		b.readers[node] = NewReader(asked{b.net, node}, idleWriter{}, ReaderConfig{Self: node, Dir: b.dirs[node]})
 	}
 	return b
 }
@@ -217,7 +217,6 @@ func TestCopiesStandInForNodesThatAreAway(t *testing.T) {
 // A row of a change stays in the state after it was moved to a chain.
 func TestMovedChangesAreShownOnce(t *testing.T) {
 	b := newBench(t)
-	b.replica.Must(t, record.Principal{Issuer: "node", Subject: "n1"}, &fsm.SetClusterVersion{Version: fsm.AuditSince})
 	alice := record.Principal{Issuer: "https://idp", Subject: "alice"}
 	for range 3 {
 		b.replica.Must(t, alice, &fsm.HideTools{Of: []string{"tool/crm/x"}})
@@ -248,7 +247,6 @@ func TestMovedChangesAreShownOnce(t *testing.T) {
 
 func TestRowIsFoundByItsID(t *testing.T) {
 	b := newBench(t)
-	b.replica.Must(t, record.Principal{Issuer: "node", Subject: "n1"}, &fsm.SetClusterVersion{Version: fsm.AuditSince})
 	b.replica.Must(t, record.Principal{Issuer: "https://idp", Subject: "alice"}, &fsm.HideTools{Of: []string{"tool/crm/x"}})
 	for range 5 {
 		b.write(t, "n3", []string{"n2"}, &auditstore.Row{Time: time.Now().UnixMicro(), Action: "a"}, &auditstore.Row{Time: time.Now().UnixMicro(), Action: "b"})

@@ -47,7 +47,7 @@ func (l *Log) resealChain(name string, did func(examined, written int64) error) 
 // resealStep reseals the next segment of a chain. That includes a chain of another cluster, which this
 // node cannot open, but which can be sealed with a data key that this node is about to drop.
 func (l *Log) resealStep(name, after string) (step auditstore.Resealed, err error) {
-	if l.c.Node.Status().ClusterID.IsZero() { // every chain would seem to be of another cluster
+	if l.node.Status().ClusterID.IsZero() { // every chain would seem to be of another cluster
 		return step, errNoCluster
 	}
 	use, lock := l.withLocalChain, &l.oldChainsMu

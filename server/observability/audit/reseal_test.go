@@ -22,7 +22,7 @@ func encryptedDisk(t *testing.T) auditstore.Disk {
 
 func TestResealLosesNoEventsOfAnotherCluster(t *testing.T) {
 	own, other := encryptedDisk(t), encryptedDisk(t)
-	l := &Log{dir: t.TempDir(), c: Config{Node: &node{world: new(world)}, Self: "n1", Disk: own}}
+	l := &Log{dir: t.TempDir(), node: &node{world: new(world)}, c: Config{Self: "n1", Disk: own}}
 	l.chain.Store(&chain{name: chainOf("n1", 2)})
 	open := func(disk auditstore.Disk, name string) *auditstore.Writer {
 		w, err := disk.Open(filepath.Join(l.dir, name), auditstore.Chain{Cluster: record.ID{9}, Name: name})

@@ -39,7 +39,7 @@ func (l *Log) retain(ctx context.Context) {
 }
 
 func (l *Log) heads(ctx context.Context) (map[string]record.AuditHead, error) {
-	view, _, err := l.c.Node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := l.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func (l *Log) exceedsRetention(chain string, next *auditstore.Head, total int64)
 		bytes = record.DefaultAuditBytes
 	}
 	old := next.From < time.Now().Add(-age).UnixMicro()
-	return total > bytes || old && (l.c.Kept == nil || next.First-1 <= l.c.Kept(chain))
+	return total > bytes || old && next.First-1 <= l.exported(chain)
 }
 
 var errNotOpen = errors.New("this node's audit chain is not open yet")
@@ -124,7 +124,7 @@ func (l *Log) withLocalChain(name string, f func(*auditstore.Writer) error) erro
 	}
 	l.oldChainsMu.Lock()
 	defer l.oldChainsMu.Unlock()
-	w, err := l.c.Disk.Open(filepath.Join(l.dir, name), auditstore.Chain{Cluster: l.c.Node.Status().ClusterID, Name: name})
+	w, err := l.c.Disk.Open(filepath.Join(l.dir, name), auditstore.Chain{Cluster: l.node.Status().ClusterID, Name: name})
 	if fault.Of(err) == fault.Conflict {
 		return nil // belongs to another cluster, which could still need it
 	}
@@ -166,7 +166,7 @@ func (l *Log) erase(ctx context.Context) {
 }
 
 func (l *Log) eraseNew(ctx context.Context) error {
-	view, info, err := l.c.Node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, info, err := l.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return err
 	}

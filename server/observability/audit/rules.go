@@ -20,9 +20,6 @@ type rules struct {
 	everything bool // some rule has the level record.AuditEverything
 	before     bool // some rule requires the event to be written before the call
 	errorText  bool // some rule has record.ErrorsText
-	denials    bool // the cluster version allows trail.Details.Denial
-	causes     bool // and trail.Details.Cause
-	subcauses  bool // and subcauses
 	list       []rule
 	listed     record.NameLookup
 }
@@ -141,9 +138,6 @@ func (l *Log) handleChanges(changes []fsm.Change) {
 		}
 		if c.Kind == fsm.ChangedLog {
 			wait.Wake(l.changes)
-			if r := l.rules.Load(); r == nil || !r.subcauses { // the cluster version may have increased
-				wait.Wake(l.reread)
-			}
 		}
 		if c.Kind == fsm.ChangedErasure || c.Kind == fsm.ChangedAll {
 			l.erasures.due.Store(true)
@@ -151,12 +145,6 @@ func (l *Log) handleChanges(changes []fsm.Change) {
 		}
 	}
 }
-
-// denialsSince is the cluster version from which events have the reason for a denial.
-const denialsSince = 3
-
-// causesSince is the cluster version from which events have the cause of a failure.
-const causesSince = 4
 
 // follow keeps the rules in sync with the replicated state.
 func (l *Log) follow(ctx context.Context) {
@@ -181,7 +169,7 @@ func (l *Log) follow(ctx context.Context) {
 func (l *Log) Load(ctx context.Context) error {
 	l.loading.Lock()
 	defer l.loading.Unlock()
-	view, _, err := l.c.Node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := l.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return err
 	}
@@ -199,8 +187,7 @@ func (l *Log) Load(ctx context.Context) error {
 	l.anonymous.fit(&s)
 	l.proven.fit(&s)
 	compiled := newRules(&s)
-	compiled.listed, compiled.denials = l.c.ListedName, view.Meta().ClusterVersion >= denialsSince
-	compiled.causes, compiled.subcauses = view.Meta().ClusterVersion >= causesSince, view.Meta().ClusterVersion >= fsm.SubcausesSince
+	compiled.listed = l.listedName
 	if known && l.rules.Swap(compiled) == nil {
 		close(l.settled)
 	}

@@ -40,19 +40,17 @@ type Alarms interface {
 	Clear(name string)
 }
 
-// Config holds the options and dependencies of Sinks.
-type Config struct {
-	Sinks   []Options
-	Dir     string          // contains one subdirectory per chain
-	Disk    auditstore.Disk // storage and encryption of the chains
-	Node    string
-	Replica raftnode.Replica
-	Actor   record.Principal
-	Alarms  Alarms
-	Row     func(chain string, r *auditstore.Row) adminapi.AuditRow
+// Members returns the cluster's nodes and whether each node is reachable.
+type Members func(context.Context) (map[string]bool, error)
 
-	// Members returns the cluster's nodes and whether each node is reachable.
-	Members    func(ctx context.Context) (map[string]bool, error)
+// Config holds the options of Sinks.
+type Config struct {
+	Sinks []Options
+	Dir   string          // contains one subdirectory per chain
+	Disk  auditstore.Disk // storage and encryption of the chains
+	Node  string
+	Actor record.Principal
+
 	Registerer prometheus.Registerer // nil disables metrics
 	Logger     *slog.Logger
 
@@ -73,6 +71,10 @@ var defaultPace = pace{poll: time.Second, checkpoint: 5 * time.Second, failover:
 
 // Sinks exports audit events from one node to its configured sinks.
 type Sinks struct {
+	replica raftnode.Replica
+	alarms  Alarms
+	members Members
+	row     func(chain string, r *auditstore.Row) adminapi.AuditRow
 	c       Config
 	metrics metrics
 	workers []*worker
@@ -86,21 +88,21 @@ type Sinks struct {
 type replicatedState struct {
 	read    bool
 	cluster record.ID
-	version uint32 // cluster version
 	cursors map[fsm.SinkID]record.SinkCursor
 	heads   []record.AuditHead
 	members map[string]bool // nil if not needed
 }
 
 // New returns the Sinks for c. Nothing is sent until Run is called.
-func New(c Config) *Sinks {
+// row converts a stored event.
+func New(replica raftnode.Replica, alarms Alarms, members Members, row func(chain string, r *auditstore.Row) adminapi.AuditRow, c Config) *Sinks {
 	if c.pace == (pace{}) {
 		c.pace = defaultPace
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	s := &Sinks{c: c, metrics: newMetrics(c.Registerer), unreachableSince: make(map[string]time.Time)}
+	s := &Sinks{replica: replica, alarms: alarms, members: members, row: row, c: c, metrics: newMetrics(c.Registerer), unreachableSince: make(map[string]time.Time)}
 	for _, o := range c.Sinks {
 		s.workers = append(s.workers, newWorker(s, o))
 	}
@@ -172,7 +174,7 @@ func (s *Sinks) refresh(ctx context.Context) {
 	}
 	for _, chain := range chains {
 		if nodeOf(chain) != s.c.Node && k.members == nil && len(s.workers) > 0 {
-			if k.members, err = s.c.Members(ctx); err != nil {
+			if k.members, err = s.members(ctx); err != nil {
 				return
 			}
 		}
@@ -190,7 +192,7 @@ func (s *Sinks) refresh(ctx context.Context) {
 }
 
 func (s *Sinks) read(ctx context.Context) (k replicatedState, err error) {
-	view, _, err := s.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := s.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return k, err
 	}
@@ -202,7 +204,7 @@ func (s *Sinks) read(ctx context.Context) (k replicatedState, err error) {
 	if err != nil {
 		return k, err
 	}
-	k = replicatedState{read: true, cluster: view.Meta().ClusterID, version: view.Meta().ClusterVersion, cursors: make(map[fsm.SinkID]record.SinkCursor)}
+	k = replicatedState{read: true, cluster: view.Meta().ClusterID, cursors: make(map[fsm.SinkID]record.SinkCursor)}
 	for _, c := range list {
 		k.cursors[fsm.SinkID{Sink: c.Sink, Chain: c.Chain}] = c
 	}
@@ -279,9 +281,6 @@ func (s *Sinks) saveCursors(ctx context.Context) {
 	var c fsm.NoteSinks
 	for _, w := range s.workers {
 		for _, at := range w.cursors() {
-			if k.version < fsm.SinkRejectionsSince {
-				at.Rejected, at.Rejection = 0, ""
-			}
 			old := k.cursors[fsm.SinkID{Sink: at.Sink, Chain: at.Chain}]
 			if at.Row > old.Row || at.Row == old.Row && (at.Error != old.Error || at.Since != old.Since || at.Rejected > old.Rejected) {
 				c.Put = append(c.Put, at)
@@ -292,7 +291,7 @@ func (s *Sinks) saveCursors(ctx context.Context) {
 	if len(c.Put)+len(c.Drop) == 0 {
 		return
 	}
-	if _, err := s.c.Replica.Propose(ctx, raftnode.Request{Actor: s.c.Actor, Command: &c}); err != nil {
+	if _, err := s.replica.Propose(ctx, raftnode.Request{Actor: s.c.Actor, Command: &c}); err != nil {
 		s.c.Logger.Debug("cannot record audit sink positions", "err", err)
 	}
 }
@@ -345,10 +344,10 @@ func (s *Sinks) alarm() {
 		}
 	}
 	if len(texts) == 0 {
-		s.c.Alarms.Clear(raftnode.AlarmSink)
+		s.alarms.Clear(raftnode.AlarmSink)
 		return
 	}
-	s.c.Alarms.Raise(raftnode.AlarmSink, strings.Join(texts, "; "))
+	s.alarms.Raise(raftnode.AlarmSink, strings.Join(texts, "; "))
 }
 
 func (s *Sinks) dir(chain string) string { return filepath.Join(s.c.Dir, chain) }

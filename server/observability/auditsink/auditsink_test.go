@@ -205,10 +205,10 @@ var quick = pace{
 
 // run starts the sinks of a node; the function that it returns stops them.
 func (w *world) run(node string, o ...Options) (*Sinks, func()) {
-	s := New(Config{
-		Sinks: o, Dir: w.dir, Node: node, Replica: w.replica, Actor: actor, Alarms: &w.alarms, Row: rowOf,
-		Members: func(context.Context) (map[string]bool, error) { return maps.Clone(w.members), nil },
-		Logger:  slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug})), pace: quick,
+	members := func(context.Context) (map[string]bool, error) { return maps.Clone(w.members), nil }
+	s := New(w.replica, &w.alarms, members, rowOf, Config{
+		Sinks: o, Dir: w.dir, Node: node, Actor: actor,
+		Logger: slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug})), pace: quick,
 	})
 	ctx, cancel := context.WithCancel(w.t.Context())
 	done := make(chan error, 1)

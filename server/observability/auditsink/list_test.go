@@ -5,13 +5,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/mcpraft/mcpraft/fsm"
 )
 
 func TestListShowsRejectedEventsAcrossRestarts(t *testing.T) {
 	w, g := newWorld(t), newGot()
-	w.replica.Must(t, actor, &fsm.SetClusterVersion{Version: fsm.SinkRejectionsSince})
 	for run := uint64(1); run <= 2; run++ {
 		w.write("n1", 5)
 		w.anchor("n1", "")

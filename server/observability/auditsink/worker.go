@@ -393,7 +393,7 @@ func (c *chain) fill(limit int) {
 		if c.batch == nil {
 			c.batch, c.batchStart, c.first = new(Batch), time.Now(), c.unbatched[0].Number
 		}
-		c.batch.add(lineOf(c.w.s.c.Row(c.name, &c.unbatched[0])))
+		c.batch.add(lineOf(c.w.s.row(c.name, &c.unbatched[0])))
 		c.last = position{row: c.unbatched[0].Number, time: time.UnixMicro(c.unbatched[0].Time)}
 		c.unbatched = c.unbatched[1:]
 	}

@@ -20,7 +20,7 @@ type metricsRequest struct {
 	Since int64 `cbor:"1,keyasint,omitempty"`
 	Step  int64 `cbor:"2,keyasint,omitempty"`
 
-	Server string `cbor:"3,keyasint,omitempty"` // see adminapi.NumbersRequest; older releases ignore it
+	Server string `cbor:"3,keyasint,omitempty"` // see adminapi.NumbersRequest
 	Window int64  `cbor:"4,keyasint,omitempty"` // likewise, in milliseconds
 }
 
@@ -54,10 +54,7 @@ func (n *Reader) Numbers(ctx context.Context, node, server string, since adminap
 		return n.local(q), nil
 	}
 	told, err := opMetrics.Call(ctx, n.node, node, q)
-	switch fault.Of(err) {
-	case fault.Unsupported:
-		err = fault.New(fault.Unsupported, "%s runs an older release that does not report statistics", node)
-	case fault.Timeout, fault.OutcomeUnknown:
+	if kind := fault.Of(err); kind == fault.Timeout || kind == fault.OutcomeUnknown {
 		err = fault.New(fault.Timeout, "%s did not respond in time", node)
 	}
 	return told, err

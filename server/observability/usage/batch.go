@@ -39,9 +39,7 @@ func (b *batcher) withRoom(day record.Day, size int) *fsm.AddUsage {
 
 // commands returns the commands that add t to the state. For applied, see fsm.AddUsage.
 func (t *tally) commands(view *fsm.View, applied record.LogTime) []*fsm.AddUsage {
-	if view.Meta().ClusterVersion >= fsm.OffboardingSince {
-		t.markVaryingGroups(view)
-	}
+	t.markVaryingGroups(view)
 	for key, c := range t.callers {
 		c.shrink(view, key.day)
 	}

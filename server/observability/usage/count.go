@@ -50,7 +50,7 @@ type caller struct {
 // Count counts a message that has ended, if it ends a call. It does no I/O, and allocates only for a
 // caller's first call to a target since the last commit.
 func (r *Recorder) Count(m *exchange.Message) {
-	mode := r.c.Mode()
+	mode := r.mode()
 	if mode == record.UsageOff || m.Request == nil || m.Request.Caller.Principal.Subject == "" {
 		return
 	}
@@ -87,7 +87,7 @@ func (r *Recorder) Count(m *exchange.Message) {
 
 // CountToken records that the named API token was presented. It ignores an empty name.
 func (r *Recorder) CountToken(name string) {
-	if name == "" || r.c.Mode() == record.UsageOff {
+	if name == "" || r.mode() == record.UsageOff {
 		return
 	}
 	r.mu.Lock()
@@ -129,7 +129,7 @@ func itemOf(m *exchange.Message) string {
 
 // listed replaces the names that no server lists, so that clients cannot create rows.
 func (r *Recorder) listed(t record.UsageTarget, m *exchange.Message) record.UsageTarget {
-	listing, ok := r.c.Catalog().LastListing(t.Server)
+	listing, ok := r.snapshot().LastListing(t.Server)
 	exists := m.Outcome.Cause == callcause.Disabled || m.Outcome.Cause == callcause.NotListed
 	switch {
 	case !ok && !m.Private && (m.Outcome.Result == exchange.Refused && !exists || record.ValidAlias(t.Server) != nil):

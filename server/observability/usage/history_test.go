@@ -200,7 +200,6 @@ func TestImpactAssumesNoAnnotationsOfAClientsTool(t *testing.T) {
 		{"", "tool.destructive", "undetermined: local__read"},
 	} {
 		f := newFixture(t)
-		f.apply(&fsm.SetClusterVersion{Version: fsm.ClientProcessesSince})
 		f.apply(&fsm.PutUpstream{Upstream: record.Upstream{Alias: "local", Transport: record.TransportClient}})
 		var revision uint64
 		allow := func(when string) {

@@ -33,17 +33,17 @@ func (r *Recorder) Maintain(ctx context.Context, term raftnode.Term) error {
 
 func (r *Recorder) maintain(ctx context.Context, term raftnode.Term) error {
 	for {
-		view, _, err := r.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
+		view, _, err := r.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
 		if err != nil {
 			return err
 		}
-		commands, err := maintenance(view, r.c.Catalog())
+		commands, err := maintenance(view, r.snapshot())
 		view.Close()
 		if err != nil || len(commands) == 0 {
 			return err
 		}
 		for _, c := range commands {
-			if _, err := r.c.Replica.Propose(ctx, raftnode.Request{Actor: r.c.Actor, Term: uint64(term), Command: c}); err != nil {
+			if _, err := r.replica.Propose(ctx, raftnode.Request{Actor: r.c.Actor, Term: uint64(term), Command: c}); err != nil {
 				return err
 			}
 		}

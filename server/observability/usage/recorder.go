@@ -27,19 +27,19 @@ const (
 
 // Config holds the dependencies of a Recorder.
 type Config struct {
-	Replica raftnode.Replica
-	Actor   record.Principal // this node
-	Dir     string           // the node's data directory
-	Mode    func() record.UsageMode
-	Catalog func() *catalog.Snapshot
-	Logger  *slog.Logger
+	Actor  record.Principal // this node
+	Dir    string           // the node's data directory
+	Logger *slog.Logger
 }
 
 // A Recorder counts the calls of one node. It is safe for concurrent use.
 type Recorder struct {
-	c       Config
-	grown   chan struct{} // capacity 1; the tally has its first count, or is half full
-	flushes chan chan error
+	replica  raftnode.Replica
+	mode     func() record.UsageMode
+	snapshot func() *catalog.Snapshot
+	c        Config
+	grown    chan struct{} // capacity 1; the tally has its first count, or is half full
+	flushes  chan chan error
 
 	mu        sync.Mutex
 	tally     tally
@@ -53,8 +53,9 @@ type Recorder struct {
 }
 
 // New returns a Recorder. It starts no goroutines.
-func New(c Config) *Recorder {
+func New(replica raftnode.Replica, mode func() record.UsageMode, snapshot func() *catalog.Snapshot, c Config) *Recorder {
 	r := &Recorder{
+		replica: replica, mode: mode, snapshot: snapshot,
 		c: c, grown: make(chan struct{}, 1), flushes: make(chan chan error),
 		tally: newTally(), tokenDays: make(map[string]record.Day), since: time.Now(),
 	}
@@ -114,7 +115,7 @@ func (r *Recorder) Run(ctx context.Context) error {
 		case <-commits.Done():
 		}
 	})
-	if view, _, err := r.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any}); err == nil {
+	if view, _, err := r.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any}); err == nil {
 		r.applied = view.Meta().LogTime
 		view.Close()
 	}
@@ -162,7 +163,7 @@ func (r *Recorder) commit(ctx context.Context, forReport bool) error {
 
 // prepare turns the tally into r.unsent.
 func (r *Recorder) prepare(ctx context.Context, forReport bool) error {
-	view, _, err := r.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := r.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return err
 	}
@@ -171,19 +172,12 @@ func (r *Recorder) prepare(ctx context.Context, forReport bool) error {
 	if err != nil {
 		return err
 	}
-	supported := view.Meta().ClusterVersion >= fsm.UsageSince
 	r.mu.Lock()
 	t := r.tally
-	if r.tally = newTally(); !supported {
-		clear(r.tokenDays)
-	}
+	r.tally = newTally()
 	r.mu.Unlock()
 	applied := r.applied
 	r.applied = view.Meta().LogTime
-	if !supported { // other nodes count nothing yet
-		r.since, r.gaps = time.Now(), nil
-		return nil
-	}
 	if r.unsent = t.commands(view, applied); len(r.unsent) == 0 && (len(r.gaps) > 0 || forReport && history.Since == 0) {
 		r.unsent = []*fsm.AddUsage{{}}
 	}
@@ -197,7 +191,7 @@ func (r *Recorder) send(ctx context.Context) error {
 		c := *r.unsent[0]
 		c.Since, c.Gaps = record.LogTimeAt(r.since), slices.Clone(r.gaps)
 		proposing, cancel := context.WithTimeout(ctx, commitTimeout)
-		_, err := r.c.Replica.Propose(proposing, raftnode.Request{Actor: r.c.Actor, Command: &c})
+		_, err := r.replica.Propose(proposing, raftnode.Request{Actor: r.c.Actor, Command: &c})
 		cancel()
 		switch fault.Of(err) {
 		case 0:

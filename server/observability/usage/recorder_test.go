@@ -34,11 +34,9 @@ type fixture struct {
 
 func newFixture(t testing.TB) *fixture {
 	f := &fixture{t: t, replica: solo.New(t), mode: record.UsageUsers, now: time.Now()}
-	f.Recorder = New(Config{
-		Replica: f.replica, Actor: record.Principal{Issuer: record.NodeIssuer, Subject: "n1"}, Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler),
-		Mode: func() record.UsageMode { return f.mode }, Catalog: func() *catalog.Snapshot { return f.listings },
+	f.Recorder = New(f.replica, func() record.UsageMode { return f.mode }, func() *catalog.Snapshot { return f.listings }, Config{
+		Actor: record.Principal{Issuer: record.NodeIssuer, Subject: "n1"}, Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler),
 	})
-	f.apply(&fsm.SetClusterVersion{Version: fsm.UsageSince})
 	f.addServer("crm")
 	f.addServer("wiki")
 	f.list("read", "write")

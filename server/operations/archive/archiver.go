@@ -29,7 +29,7 @@ const (
 // destination does not increase memory use. A new leader resumes from the position in the
 // replicated state.
 func (a *Archiver) Run(ctx context.Context, term raftnode.Term) error {
-	defer a.c.Alarms.Clear(raftnode.AlarmArchive)
+	defer a.alarms.Clear(raftnode.AlarmArchive)
 	r := run{Archiver: a, term: uint64(term)}
 	backoff := wait.Backoff{Min: minPause, Max: maxPause}
 	for ctx.Err() == nil {
@@ -83,7 +83,7 @@ func (r *run) succeeded() {
 	}
 	r.log.Info("log archiving has recovered", "failed_for", time.Since(r.failing).Round(time.Second).String())
 	r.failing = time.Time{}
-	r.c.Alarms.Clear(raftnode.AlarmArchive)
+	r.alarms.Clear(raftnode.AlarmArchive)
 }
 
 func (r *run) failed(err error) {
@@ -96,6 +96,6 @@ func (r *run) failed(err error) {
 	if now.Sub(r.failing) < max(alarmAfter, r.pitr.Flush) {
 		return
 	}
-	r.c.Alarms.Raise(raftnode.AlarmArchive, fmt.Sprintf("log archiving has been failing since %s: %s; the log uses %d MiB of its %d MiB limit",
-		r.failing.UTC().Format(time.RFC3339), fault.As(err).Message, r.c.Log.LogBytes()>>20, r.pitr.SpoolBytes>>20))
+	r.alarms.Raise(raftnode.AlarmArchive, fmt.Sprintf("log archiving has been failing since %s: %s; the log uses %d MiB of its %d MiB limit",
+		r.failing.UTC().Format(time.RFC3339), fault.As(err).Message, r.raftLog.LogBytes()>>20, r.pitr.SpoolBytes>>20))
 }

@@ -76,11 +76,11 @@ func (w *world) make(o Options) *Archiver {
 	if w.disk != nil {
 		o.Store = w.disk
 	}
-	b := New(Config{
+	b := New(w.replica, noRing{}, Config{
 		Options: o,
-		Replica: w.replica, Actor: self, Node: solo.Node, Process: record.ID{1}, Creator: "test", Scratch: w.t.TempDir(),
+		Actor:   self, Node: solo.Node, Process: record.ID{1}, Creator: "test", Scratch: w.t.TempDir(),
 	})
-	return NewArchiver(b, ArchiverConfig{Log: w.replica, Peers: (*fakePeers)(w), Alarms: &w.raised, Logger: slog.New(slog.NewTextHandler(w.t.Output(), nil))})
+	return NewArchiver(b, w.replica, (*fakePeers)(w), &w.raised, func(context.Context) bool { return false }, ArchiverConfig{Logger: slog.New(slog.NewTextHandler(w.t.Output(), nil))})
 }
 
 // lead runs the duties of an archiver until the function it returns is called.
@@ -263,7 +263,7 @@ func (p *fakePeers) Call(ctx context.Context, node string, op uint16, body []byt
 	if err := record.Decode(body, &q); err != nil {
 		return nil, err
 	}
-	a := Archiver{c: ArchiverConfig{Log: log}}
+	a := Archiver{raftLog: log}
 	answer, err := a.serveEntries(ctx, peer.From{}, q)
 	if err != nil {
 		return nil, err
@@ -313,7 +313,7 @@ func changesAreArchivedInTime(w *world) {
 	defer w.lead(a)()
 	w.write(3, 10)
 	time.Sleep(DefaultFlush - time.Second)
-	if lag, err := a.Lag(w.t.Context()); err != nil || lag.Age(time.Now()) != DefaultFlush-time.Second || lag.Entries != 5 {
+	if lag, err := a.Lag(w.t.Context()); err != nil || lag.Age(time.Now()) != DefaultFlush-time.Second || lag.Entries != 6 {
 		w.t.Errorf("lag is %+v, %v", lag, err)
 	}
 	time.Sleep(2 * time.Second)

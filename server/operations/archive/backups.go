@@ -38,19 +38,11 @@ type Options struct {
 // Config configures Backups.
 type Config struct {
 	Options
-	Replica raftnode.Replica
 	Actor   record.Principal // this node
 	Node    string
 	Process record.ID
 	Creator string // human-readable node name and version
 	Scratch string // local directory in which restore drills run
-	Keys    Keys   // if nil, drills do not open sealed values
-
-	// TestRing returns an error unless this node's root keys decrypt the key ring in a view without cached secrets.
-	TestRing func(context.Context, *fsm.View) error
-	// ProbeKeys probes this node's root keys and waits for any reseal. It reports whether they would decrypt a new
-	// backup. If it is nil, backups that no key decrypts are not replaced.
-	ProbeKeys func(context.Context) bool
 }
 
 // Keys are the root keys of this node; *keyring.KeyRing implements the interface.
@@ -59,11 +51,15 @@ type Keys interface {
 	Openers() []seal.KeyID
 	// OpenSealed opens the key ring in view and every value that is sealed under it.
 	OpenSealed(view *fsm.View) (opened int, err error)
+	// TestRing returns an error unless the root keys decrypt the key ring in view without cached secrets.
+	TestRing(ctx context.Context, view *fsm.View) error
 }
 
 // Backups takes, verifies and deletes the cluster's backups. It is safe for concurrent use. Only
 // one backup or prune runs at a time across the cluster, and a second returns Conflict.
 type Backups struct {
+	replica  raftnode.Replica
+	keys     Keys
 	c        Config
 	working  atomic.Bool           // this process is running a backup or prune
 	reloaded atomic.Pointer[Rules] // overrides c; see current
@@ -77,7 +73,9 @@ type Backups struct {
 }
 
 // New returns a Backups for c.
-func New(c Config) *Backups { return &Backups{c: c} }
+func New(replica raftnode.Replica, keys Keys, c Config) *Backups {
+	return &Backups{replica: replica, keys: keys, c: c}
+}
 
 // A Progress is called with the number of bytes processed so far. It may be nil.
 type Progress = func(bytes int64)
@@ -85,7 +83,7 @@ type Progress = func(bytes int64)
 // Run takes a backup that includes every write acknowledged before the call.
 func (b *Backups) Run(ctx context.Context, reason string, told Progress) (m snapshot.Manifest, err error) {
 	err = b.withClaim(ctx, func(backups snapshot.Backups) error {
-		view, _, err := b.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
+		view, _, err := b.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
 		if err != nil {
 			return err
 		}
@@ -180,9 +178,7 @@ func (b *Backups) Verify(ctx context.Context, id string, level snapshot.Level, t
 	}
 	var sealed, locked error
 	check, err := b.verify(ctx, backups, backup.Manifest, level, told, func(view *fsm.View) error {
-		if sealed = b.openSealed(id, view); b.c.TestRing != nil {
-			locked = b.c.TestRing(ctx, view)
-		}
+		sealed, locked = b.openSealed(id, view), b.keys.TestRing(ctx, view)
 		return nil
 	})
 	if check == nil {
@@ -219,10 +215,7 @@ func (b *Backups) Verify(ctx context.Context, id string, level snapshot.Level, t
 
 // openSealed opens the sealed values in the restored state of a backup.
 func (b *Backups) openSealed(id string, view *fsm.View) error {
-	if b.c.Keys == nil {
-		return nil
-	}
-	if _, err := b.c.Keys.OpenSealed(view); err != nil {
+	if _, err := b.keys.OpenSealed(view); err != nil {
 		return fault.New(fault.Of(err), "backup %s: %v", id, err).WithHint("%s", fault.As(err).Hint)
 	}
 	return nil

@@ -30,9 +30,9 @@ func newBackups(t *testing.T) (*Backups, *solo.Replica, *blobtest.Memory) {
 		t.Fatal(err)
 	}
 	replica, store := solo.New(t), blobtest.NewMemory()
-	return New(Config{
+	return New(replica, noRing{}, Config{
 		Options: Options{Store: store, Policy: seal.Policy{Compression: seal.Zstd, Cipher: seal.AESGCM, Ring: seal.NewRing(key)}},
-		Replica: replica, Actor: self, Node: solo.Node, Process: record.ID{1}, Creator: "test", Scratch: t.TempDir(),
+		Actor:   self, Node: solo.Node, Process: record.ID{1}, Creator: "test", Scratch: t.TempDir(),
 	}), replica, store
 }
 
@@ -176,7 +176,7 @@ func TestABackupThatIsGivenUpWaitsForNobody(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		b, replica := w.make(Options{}).Backups, &leaderless{Replica: w.replica}
-		b.c.Replica = replica
+		b.replica = replica
 		w.store.Inject(blobtest.Fault{Delay: time.Hour})
 		ctx, cancel := context.WithCancel(t.Context())
 		var over time.Time
@@ -216,3 +216,10 @@ func TestOnlyATimelineThatWasLeftIsDeleted(t *testing.T) {
 		}
 	}
 }
+
+// noRing is the Keys of a cluster without a key ring.
+type noRing struct{}
+
+func (noRing) Openers() []seal.KeyID                     { return nil }
+func (noRing) OpenSealed(*fsm.View) (int, error)         { return 0, nil }
+func (noRing) TestRing(context.Context, *fsm.View) error { return nil }

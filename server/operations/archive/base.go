@@ -26,7 +26,7 @@ const (
 func (a *Archiver) Rebase(ctx context.Context, _ raftnode.Term) error {
 	defer func() {
 		if ctx.Err() != nil { // otherwise the task failed and will be restarted
-			a.c.Alarms.Clear(raftnode.AlarmGap)
+			a.alarms.Clear(raftnode.AlarmGap)
 		}
 	}()
 	var looked time.Time // when the backup was last seen intact

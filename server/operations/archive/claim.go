@@ -31,7 +31,7 @@ func (b *Backups) withClaim(ctx context.Context, work func(snapshot.Backups) err
 	if err != nil {
 		return err
 	}
-	claims := raftnode.Claims{Replica: b.c.Replica, Actor: b.c.Actor, Node: b.c.Node, Process: b.c.Process}
+	claims := raftnode.Claims{Replica: b.replica, Actor: b.c.Actor, Node: b.c.Node, Process: b.c.Process}
 	claim, ok, err := claims.Take(ctx, claimName, func(held record.Claim) bool { return b.holderStopped(ctx, held) })
 	if err != nil {
 		return err
@@ -69,6 +69,6 @@ func (b *Backups) holderStopped(ctx context.Context, claim record.Claim) bool {
 
 // propose applies a command only if term is current. A term of 0 means any term.
 func (b *Backups) propose(ctx context.Context, term uint64, c fsm.Command) error {
-	_, err := b.c.Replica.Propose(ctx, raftnode.Request{Actor: b.c.Actor, Term: term, Command: c})
+	_, err := b.replica.Propose(ctx, raftnode.Request{Actor: b.c.Actor, Term: term, Command: c})
 	return err
 }

@@ -133,7 +133,7 @@ func TestALabelWhosePruningDiesIsPrunedByTheNext(t *testing.T) {
 			}
 		}
 		time.Sleep(2 * time.Hour)
-		a.Backups.c.Retention = snapshot.Retention{Last: 1}
+		a.c.Retention = snapshot.Retention{Last: 1}
 		if err := failpoint.Set("archive/forgotten", "error(EIO)"); err != nil {
 			t.Fatal(err)
 		}

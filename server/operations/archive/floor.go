@@ -37,7 +37,7 @@ func (f *Floor) Index() uint64 {
 	if !f.pitr.KeepSpool && on.log.LogBytes() > f.pitr.SpoolBytes {
 		return math.MaxUint64 // the archiver detects and reports the gap
 	}
-	b := Backups{c: Config{Replica: on.replica}}
+	b := Backups{replica: on.replica}
 	at, err := b.position(context.Background()) // a local read does not block
 	if err != nil {
 		return 0

@@ -35,7 +35,7 @@ func (a *Archiver) Flush(ctx context.Context) error {
 	if err := a.archiving(); err != nil {
 		return err
 	}
-	view, info, err := a.Backups.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
+	view, info, err := a.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
 	if err != nil {
 		return err
 	}
@@ -63,15 +63,15 @@ func (a *Archiver) Flush(ctx context.Context) error {
 }
 
 func (a *Archiver) requestFlush(ctx context.Context, index uint64) error {
-	leader, _, ok := a.c.Peers.Leader()
+	leader, _, ok := a.rpc.Leader()
 	if !ok {
 		return nil // Flush retries once there is a leader
 	}
-	if leader == a.Backups.c.Node {
+	if leader == a.c.Node {
 		a.wanted.want(index)
 		return nil
 	}
-	_, err := opFlush.Call(ctx, a.c.Peers, leader, flushRequest{Index: index})
+	_, err := opFlush.Call(ctx, a.rpc, leader, flushRequest{Index: index})
 	if fault.Of(err).Retryable() {
 		return nil
 	}
@@ -92,7 +92,7 @@ func (a *Archiver) archiving() error {
 		return err
 	}
 	if !a.pitr.Enabled {
-		return fault.New(fault.Precondition, "log archiving is not enabled on node %s", a.Backups.c.Node).
+		return fault.New(fault.Precondition, "log archiving is not enabled on node %s", a.c.Node).
 			WithHint("set pitr.enabled in the configuration of every node, and restart the nodes")
 	}
 	return nil

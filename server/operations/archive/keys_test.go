@@ -12,9 +12,7 @@ import (
 )
 
 // lostValue is a Keys for a state with a sealed value that does not open.
-type lostValue struct{}
-
-func (lostValue) Openers() []seal.KeyID { return nil }
+type lostValue struct{ noRing }
 
 func (lostValue) OpenSealed(*fsm.View) (int, error) {
 	return 0, fault.New(fault.Integrity, "cannot open 1 of 1 sealed values")
@@ -22,7 +20,7 @@ func (lostValue) OpenSealed(*fsm.View) (int, error) {
 
 func TestDrillFailsOnASealedValueAndTheBackupStaysRestorable(t *testing.T) {
 	b, _, _ := newBackups(t)
-	b.c.Keys = lostValue{}
+	b.keys = lostValue{}
 	m, err := b.Run(t.Context(), "", nil)
 	if err != nil {
 		t.Fatal(err)

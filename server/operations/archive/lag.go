@@ -38,18 +38,18 @@ func (a *Archiver) Lag(ctx context.Context) (Lag, error) {
 }
 
 func (a *Archiver) lag(at archivePosition) (Lag, error) {
-	span, err := a.c.Log.LogRange()
+	span, err := a.raftLog.LogRange()
 	if err != nil {
 		return Lag{}, err
 	}
 	from := max(at.Last+1, span.First) // only entries in the local log can be scanned
-	lag := Lag{Bytes: a.c.Log.LogBytes()}
+	lag := Lag{Bytes: a.raftLog.LogBytes()}
 	behind := a.scan.logTimeLag(at.now, time.Now())
 	if span.Applied <= at.Last {
 		return lag, nil
 	}
 	lag.Entries = span.Applied - at.Last
-	oldest, err := a.scan.oldest(a.c.Log, from, span)
+	oldest, err := a.scan.oldest(a.raftLog, from, span)
 	if oldest != 0 {
 		lag.Since = oldest.Time().Add(behind)
 	}

@@ -26,8 +26,8 @@ const firstBackup = 10 * time.Minute
 // These are a latest backup that is too old, because there is no schedule or a backup hangs, and a
 // key that is due for rotation.
 func (a *Archiver) Watch(ctx context.Context, _ raftnode.Term) error {
-	defer a.c.Alarms.Clear(raftnode.AlarmAge)
-	defer a.c.Alarms.Clear(raftnode.AlarmKey)
+	defer a.alarms.Clear(raftnode.AlarmAge)
+	defer a.alarms.Clear(raftnode.AlarmKey)
 	if err := a.awaitBootstrap(ctx); err != nil {
 		return err
 	}
@@ -36,10 +36,10 @@ func (a *Archiver) Watch(ctx context.Context, _ raftnode.Term) error {
 		if err != nil {
 			return err
 		}
-		limits, now := a.Backups.c.Limits, time.Now()
+		limits, now := a.c.Limits, time.Now()
 		limits.BackupAge = a.current().BackupAge
 		a.alarm(raftnode.AlarmAge, limits.tooOld(at.backedUp(now), began, now))
-		a.alarm(raftnode.AlarmKey, limits.keysDue(a.Backups.c.Policy, now))
+		a.alarm(raftnode.AlarmKey, limits.keysDue(a.c.Policy, now))
 	}
 	return nil
 }
@@ -47,10 +47,10 @@ func (a *Archiver) Watch(ctx context.Context, _ raftnode.Term) error {
 // alarm raises the named alarm, or clears it if message is empty.
 func (a *Archiver) alarm(name, message string) {
 	if message == "" {
-		a.c.Alarms.Clear(name)
+		a.alarms.Clear(name)
 		return
 	}
-	a.c.Alarms.Raise(name, message)
+	a.alarms.Raise(name, message)
 }
 
 // tooOld returns an alarm message if the latest backup is too old, and "" otherwise. If there is no

@@ -94,7 +94,7 @@ func (a *Archiver) Collect(out chan<- prometheus.Metric) {
 	if err != nil {
 		return
 	}
-	if a.Backups.c.Store == nil {
+	if a.c.Store == nil {
 		return // without a destination, nothing can be overdue
 	}
 	send(descBackup, seconds(at.backedUp(time.Now())))

@@ -59,7 +59,7 @@ type (
 )
 
 func (a *Archiver) fetchEntries(ctx context.Context, node string, q entriesRequest) (entriesResponse, error) {
-	return opEntries.Call(ctx, a.c.Peers, node, q)
+	return opEntries.Call(ctx, a.rpc, node, q)
 }
 
 func (a *Archiver) serveWorking(context.Context, peer.From, empty) (workingResponse, error) {
@@ -67,13 +67,13 @@ func (a *Archiver) serveWorking(context.Context, peer.From, empty) (workingRespo
 }
 
 func (a *Archiver) queryWorking(ctx context.Context, node string) (bool, error) {
-	answer, err := opWorking.Call(ctx, a.c.Peers, node, empty{})
+	answer, err := opWorking.Call(ctx, a.rpc, node, empty{})
 	return answer.Working, err
 }
 
 // serveEntries responds with up to about maxResponseBytes of entries from the local log.
 func (a *Archiver) serveEntries(_ context.Context, _ peer.From, q entriesRequest) (entriesResponse, error) {
-	span, err := a.c.Log.LogRange()
+	span, err := a.raftLog.LogRange()
 	if err != nil {
 		return entriesResponse{}, err
 	}
@@ -83,7 +83,7 @@ func (a *Archiver) serveEntries(_ context.Context, _ peer.From, q entriesRequest
 		return answer, nil
 	}
 	bytes := 0
-	for e, err := range a.c.Log.Entries(q.From, to) {
+	for e, err := range a.raftLog.Entries(q.From, to) {
 		if err != nil {
 			return entriesResponse{}, err
 		}
@@ -99,7 +99,7 @@ func (a *Archiver) serveEntries(_ context.Context, _ peer.From, q entriesRequest
 
 // peers returns the names of the other cluster members.
 func (a *Archiver) peers(ctx context.Context) ([]string, error) {
-	view, _, err := a.Backups.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := a.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +109,7 @@ func (a *Archiver) peers(ctx context.Context) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		if m.Node != a.Backups.c.Node {
+		if m.Node != a.c.Node {
 			nodes = append(nodes, m.Node)
 		}
 	}

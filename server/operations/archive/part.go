@@ -44,7 +44,7 @@ func (r *run) gather(ctx context.Context) (*part, error) {
 	}
 	p := &part{at: at, first: at.Last + 1, last: at.Last}
 	if at.Sequence == 0 {
-		if err := p.begin(r.c.Log); err != nil {
+		if err := p.begin(r.raftLog); err != nil {
 			return nil, err
 		}
 	}
@@ -89,7 +89,7 @@ func (r *run) isDue(p *part) bool {
 
 // fill adds newly applied entries to p, up to the segment size.
 func (r *run) fill(ctx context.Context, p *part) error {
-	span, err := r.c.Log.LogRange()
+	span, err := r.raftLog.LogRange()
 	if err != nil || span.Applied <= p.last {
 		return err
 	}
@@ -97,7 +97,7 @@ func (r *run) fill(ctx context.Context, p *part) error {
 		return r.fetch(ctx, p, span)
 	}
 	r.missing = time.Time{}
-	for e, err := range r.c.Log.Entries(p.last+1, span.Applied) {
+	for e, err := range r.raftLog.Entries(p.last+1, span.Applied) {
 		if err != nil {
 			return err
 		}

@@ -94,9 +94,6 @@ type Alarms interface {
 // ArchiverConfig configures an Archiver. The destination, encryption and other settings come from
 // its Backups.
 type ArchiverConfig struct {
-	Log     Log
-	Peers   Peers
-	Alarms  Alarms
 	Metrics *Metrics     // nil means unregistered
 	Logger  *slog.Logger // nil means discard
 }
@@ -106,31 +103,39 @@ type ArchiverConfig struct {
 // safe for concurrent use.
 type Archiver struct {
 	*Backups
-	c       ArchiverConfig
-	pitr    PITR
-	log     *slog.Logger
-	metrics *Metrics
-	wanted  flushTarget
-	scan    lagScan
+	raftLog   Log
+	rpc       Peers
+	alarms    Alarms
+	probeKeys func(context.Context) bool
+	pitr      PITR
+	log       *slog.Logger
+	metrics   *Metrics
+	wanted    flushTarget
+	scan      lagScan
 
 	resealed chan struct{} // capacity 1; signals a change of the key ring
 }
 
 // NewArchiver returns an Archiver and registers its peer RPC handlers, which let other nodes fetch
 // this node's log entries. Nothing is archived until its leader tasks run.
-func NewArchiver(b *Backups, c ArchiverConfig) *Archiver {
+// probeKeys probes this node's root keys, waits for any reseal, and reports whether they would decrypt
+// a new backup.
+func NewArchiver(b *Backups, log Log, peers Peers, alarms Alarms, probeKeys func(context.Context) bool, c ArchiverConfig) *Archiver {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	if c.Metrics == nil {
 		c.Metrics = NewMetrics(nil)
 	}
-	a := &Archiver{Backups: b, c: c, pitr: b.c.PITR.withDefaults(), log: c.Logger, metrics: c.Metrics, resealed: make(chan struct{}, 1)}
+	a := &Archiver{
+		Backups: b, raftLog: log, rpc: peers, alarms: alarms, probeKeys: probeKeys,
+		pitr: b.c.PITR.withDefaults(), log: c.Logger, metrics: c.Metrics, resealed: make(chan struct{}, 1),
+	}
 	a.wanted.wake = make(chan struct{}, 1)
-	c.Peers.Handle(opEntries.ServedBy(a.serveEntries))
-	c.Peers.Handle(opFlush.ServedBy(a.serveFlush))
-	c.Peers.Handle(opWorking.ServedBy(a.serveWorking))
-	c.Peers.Handle(opRules.ServedBy(a.serveRules))
+	peers.Handle(opEntries.ServedBy(a.serveEntries))
+	peers.Handle(opFlush.ServedBy(a.serveFlush))
+	peers.Handle(opWorking.ServedBy(a.serveWorking))
+	peers.Handle(opRules.ServedBy(a.serveRules))
 	b.queryWorking, b.checkRules = a.queryWorking, a.checkPeerRules
 	return a
 }
@@ -154,7 +159,7 @@ func (b *Backups) expect(a record.Archive) {
 
 // position reads the archive's position from the local replica.
 func (b *Backups) position(ctx context.Context) (archivePosition, error) {
-	view, _, err := b.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := b.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return archivePosition{}, err
 	}

@@ -188,7 +188,7 @@ func (b *Backups) removeLabels(ctx context.Context, gone []wal.Label) error {
 // labelsInState returns the names of the labels in gone that the state still has at the same
 // timeline and index.
 func (b *Backups) labelsInState(ctx context.Context, gone []wal.Label) (names []string, err error) {
-	view, _, err := b.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := b.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, err
 	}

@@ -188,7 +188,7 @@ func (a *Archiver) VerifySegments(ctx context.Context, told Progress) (Verificat
 			return found, err
 		}
 	}
-	a.c.Alarms.Clear(raftnode.AlarmHistory)
+	a.alarms.Clear(raftnode.AlarmHistory)
 	return found, nil
 }
 

@@ -95,7 +95,7 @@ func testRecreatedKey(t *testing.T, restart bool) {
 	}
 	s.After = snapshot.LevelDrill
 	a := w.make(Options{Schedule: s})
-	a.Backups.c.ProbeKeys = func(ctx context.Context) bool { return w.policy.Ring.Roots()[0].Probe(ctx) == nil }
+	a.probeKeys = func(ctx context.Context) bool { return w.policy.Ring.Roots()[0].Probe(ctx) == nil }
 	defer w.serve(a.Check)()
 	time.Sleep(2 * minSchedulePause)
 	if id, alarm := w.place().Backup.ID, w.raised.now(raftnode.AlarmVerify); id != before || alarm == "" {
@@ -123,7 +123,7 @@ func TestOneFailedRequestToTheKMSReplacesNoBackup(t *testing.T) {
 		k.key.Store("first")
 		w.policy.Ring = seal.Ring{}.WithRoot(seal.NewRoot("kms", k))
 		a := w.make(Options{Schedule: Schedule{After: snapshot.LevelDrill}})
-		a.Backups.c.ProbeKeys = func(context.Context) bool { return true }
+		a.probeKeys = func(context.Context) bool { return true }
 		m, err := a.Backups.Run(t.Context(), "", nil)
 		if err != nil {
 			t.Fatal(err)

@@ -60,7 +60,7 @@ func (a *Archiver) checkPeerRules(ctx context.Context) error {
 	var others []string
 	for _, node := range nodes {
 		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
-		answer, err := opRules.Call(ctx, a.c.Peers, node, empty{})
+		answer, err := opRules.Call(ctx, a.rpc, node, empty{})
 		cancel()
 		if err == nil && answer.Rules != "" && answer.Rules != a.rules() {
 			others = append(others, fmt.Sprintf("node %s has %s", node, answer.Rules))
@@ -69,6 +69,6 @@ func (a *Archiver) checkPeerRules(ctx context.Context) error {
 	if len(others) == 0 {
 		return nil
 	}
-	return fault.New(fault.Precondition, "cannot prune while the nodes have different retention settings: node %s has %s; %s", a.Backups.c.Node, a.rules(), strings.Join(others, "; ")).
+	return fault.New(fault.Precondition, "cannot prune while the nodes have different retention settings: node %s has %s; %s", a.c.Node, a.rules(), strings.Join(others, "; ")).
 		WithHint("set backup.retention and pitr.retention to the same values on every node, and run: mcpraft config reload")
 }

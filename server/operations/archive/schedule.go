@@ -93,7 +93,7 @@ func (a *Archiver) backUpIfPlain(ctx context.Context, encrypted *string) error {
 // replaced immediately, because until then recovery depends on the previous good backup and all of
 // the log after it. At the times in Schedule.Verify, Check also verifies the archived log.
 func (a *Archiver) Check(ctx context.Context, _ raftnode.Term) error {
-	defer a.c.Alarms.Clear(raftnode.AlarmHistory)
+	defer a.alarms.Clear(raftnode.AlarmHistory)
 	var listed, verified time.Time // last listing of the archived log, and last scheduled verification
 	damaged := false               // the last listing found damage, so list again on every check
 	return a.runScheduled(ctx, scheduledJob{name: "verify", alarm: raftnode.AlarmVerify, times: func() Times { return a.current().Schedule.Verify }, wake: a.resealed, do: func(ctx context.Context) error {
@@ -127,7 +127,7 @@ type scheduledJob struct {
 // next success, and is retried with backoff. A conflict with other work on the backups is not a
 // failure, since that may be the very work that is due.
 func (a *Archiver) runScheduled(ctx context.Context, c scheduledJob) error {
-	defer a.c.Alarms.Clear(c.alarm)
+	defer a.alarms.Clear(c.alarm)
 	if err := a.awaitBootstrap(ctx); err != nil {
 		return err
 	}
@@ -138,7 +138,7 @@ func (a *Archiver) runScheduled(ctx context.Context, c scheduledJob) error {
 		case ctx.Err() != nil:
 		case err == nil:
 			backoff.Reset()
-			a.c.Alarms.Clear(c.alarm)
+			a.alarms.Clear(c.alarm)
 			_ = wait.SleepOr(ctx, c.times().wait(schedulePollInterval), c.wake)
 		case fault.Of(err) == fault.Conflict:
 			a.log.Info("scheduled backup task postponed", "work", c.name, "reason", fault.As(err).Message)
@@ -166,12 +166,12 @@ func (a *Archiver) wait(ctx context.Context, d time.Duration) {
 // destinationResponds reports whether the destination responds, by looking up an object that does
 // not exist.
 func (a *Archiver) destinationResponds(ctx context.Context) bool {
-	if a.Backups.c.Store == nil {
+	if a.c.Store == nil {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	_, err := a.Backups.c.Store.Stat(ctx, "probe/none")
+	_, err := a.c.Store.Stat(ctx, "probe/none")
 	return err == nil || fault.Of(err) == fault.NotFound
 }
 
@@ -191,7 +191,7 @@ func (a *Archiver) awaitBootstrap(ctx context.Context) error {
 func (a *Archiver) jobFailed(c scheduledJob, err error, pause time.Duration) {
 	a.metrics.jobs.WithLabelValues(c.name, fault.Of(err).String()).Inc()
 	a.log.Error("scheduled backup task failed", "work", c.name, "again_in", pause.String(), "error", err)
-	a.c.Alarms.Raise(c.alarm, fmt.Sprintf("scheduled %s failed: %s", c.name, fault.As(err).Message))
+	a.alarms.Raise(c.alarm, fmt.Sprintf("scheduled %s failed: %s", c.name, fault.As(err).Message))
 }
 
 func (a *Archiver) backUpIfDue(ctx context.Context) error {
@@ -265,7 +265,7 @@ func (a *Archiver) verifyIfDue(ctx context.Context, last *time.Time) error {
 		return err
 	}
 	level, audit := at.verifyDue(a.current().Schedule, *last, time.Now())
-	if !a.current().Schedule.Verify.None() && len(a.Backups.c.Policy.Ring.Roots()) > 0 && at.predatesReseal() {
+	if !a.current().Schedule.Verify.None() && len(a.c.Policy.Ring.Roots()) > 0 && at.predatesReseal() {
 		level = snapshot.LevelDrill
 	}
 	if level == "" {
@@ -277,7 +277,7 @@ func (a *Archiver) verifyIfDue(ctx context.Context, last *time.Time) error {
 		}
 	}
 	check, err := a.Backups.Verify(ctx, at.Backup.ID, level, nil)
-	keysWork := isUndecryptable(err) && a.Backups.c.ProbeKeys != nil && a.Backups.c.ProbeKeys(ctx)
+	keysWork := isUndecryptable(err) && a.probeKeys(ctx)
 	if keysWork { // either a key was recreated, or it failed only briefly
 		check, err = a.Backups.Verify(ctx, at.Backup.ID, level, nil)
 	}

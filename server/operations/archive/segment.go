@@ -29,7 +29,7 @@ type sealed struct {
 
 func (r *run) seal(p *part) (*sealed, error) {
 	var object bytes.Buffer
-	w, err := wal.NewWriter(&object, r.Backups.c.Policy, wal.Header{
+	w, err := wal.NewWriter(&object, r.c.Policy, wal.Header{
 		Cluster: p.at.cluster, Timeline: p.at.Timeline, Sequence: p.at.Sequence + 1,
 		First: p.first, FirstTime: p.firstTime(), Previous: p.at.Hash,
 	})
@@ -65,7 +65,7 @@ func (r *run) deliver(ctx context.Context, s *sealed) (done bool, err error) {
 
 // store uploads a segment and reads it back to verify that it was stored intact.
 func (r *run) store(ctx context.Context, s *sealed) error {
-	store, name := r.Backups.c.Store, s.Ref().Name()
+	store, name := r.c.Store, s.Ref().Name()
 	err := store.Put(ctx, name, bytes.NewReader(s.object), blob.IfAbsent)
 	if err != nil && fault.Of(err) != fault.Conflict { // Conflict means that an earlier attempt succeeded
 		return err
@@ -96,7 +96,7 @@ func (r *run) storeLabels(ctx context.Context, s *sealed) error {
 	if err := r.readLabels(ctx, s.Header.Cluster, s.Header.Timeline); err != nil {
 		return err
 	}
-	view, _, err := r.Backups.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := r.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func (r *run) storeLabels(ctx context.Context, s *sealed) error {
 		}
 		label := wal.Label{Cluster: s.Header.Cluster, Timeline: l.Timeline, Index: l.Index, LogTime: l.LogTime, Name: l.Name}
 		if l.Timeline == s.Header.Timeline && l.Index >= s.Header.First && l.Index <= s.Footer.Last {
-			if err := wal.PutLabel(ctx, r.Backups.c.Store, label); err != nil {
+			if err := wal.PutLabel(ctx, r.c.Store, label); err != nil {
 				return err
 			}
 			r.labels[label.Object()] = true
@@ -119,7 +119,7 @@ func (r *run) storeLabels(ctx context.Context, s *sealed) error {
 		if known[object] {
 			continue
 		}
-		if err := r.Backups.c.Store.Delete(ctx, object); err != nil {
+		if err := r.c.Store.Delete(ctx, object); err != nil {
 			return err
 		}
 		delete(r.labels, object)
@@ -132,7 +132,7 @@ func (r *run) readLabels(ctx context.Context, cluster record.ID, t record.Timeli
 	if r.labels != nil {
 		return nil
 	}
-	archived, err := wal.Labels(ctx, r.Backups.c.Store, cluster)
+	archived, err := wal.Labels(ctx, r.c.Store, cluster)
 	if err != nil {
 		return err
 	}

@@ -47,7 +47,7 @@ func (a *Archiver) Status(ctx context.Context) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	s := Status{PITR: a.pitr, Destination: a.Backups.c.Store.String(), Archive: at.Archive, Schedule: a.current().Schedule}
+	s := Status{PITR: a.pitr, Destination: a.c.Store.String(), Archive: at.Archive, Schedule: a.current().Schedule}
 	s.PITR.Retention = a.current().History
 	if s.Lag, err = a.lag(at); err != nil {
 		return Status{}, err
@@ -94,7 +94,7 @@ func (b *Backups) addLocked(list []Locked, m snapshot.Manifest, rejected bool) [
 	keys := m.Keys
 	if rejected = rejected && slices.ContainsFunc(keys, b.c.Policy.Ring.Has); len(keys) == 0 || !rejected && slices.ContainsFunc(keys, b.c.Policy.Ring.Has) {
 		keys = m.State.RootKeys()
-		if len(keys) == 0 || b.c.Keys == nil || slices.ContainsFunc(b.c.Keys.Openers(), func(id seal.KeyID) bool { return slices.Contains(keys, id) }) {
+		if len(keys) == 0 || slices.ContainsFunc(b.keys.Openers(), func(id seal.KeyID) bool { return slices.Contains(keys, id) }) {
 			return list
 		}
 	}

@@ -78,7 +78,7 @@ func (b *Backups) Changes(ctx context.Context, from, to time.Time) ([]recovery.C
 // archive returns the archive record from the replicated state, and fills in the fields of s that
 // come from that state.
 func (b *Backups) archive(ctx context.Context, s *Survey) (record.Archive, error) {
-	view, _, err := b.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := b.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return record.Archive{}, err
 	}

@@ -70,7 +70,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 	return nil
 }
 
-// CheckFiles updates the alarm, through which an older node and the log also learn of the problems.
+// CheckFiles updates the alarm, through which the log also learns of the problems.
 func (m *Monitor) CheckFiles(context.Context) certexpiry.Report {
 	m.alarm.Lock()
 	defer m.alarm.Unlock()

@@ -42,21 +42,22 @@ type Options struct {
 	RecoveredContext string // context with which Recovered is sealed
 }
 
-// Config holds the settings and dependencies of a Manager.
+// Config holds the options of a Manager.
 type Config struct {
 	Options
-	Self     string
-	Mode     atrest.Mode
-	Node     *raftnode.Node
-	Ring     *keyring.KeyRing
-	Rotation *keyring.Rotation
-	Parts    []atrest.Part    // parts of the data directory in addition to Node's
-	Backups  *archive.Backups // nil if no backup destination is configured
-	Logger   *slog.Logger
+	Self    string
+	Mode    atrest.Mode
+	Backups *archive.Backups // nil if no backup destination is configured
+	Logger  *slog.Logger
 }
 
 // A Manager is the key manager of one node. It is safe for concurrent use.
 type Manager struct {
+	node       *raftnode.Node
+	ring       *keyring.KeyRing
+	rotation   *keyring.Rotation
+	otherParts []atrest.Part
+
 	c           Config
 	probePassed chan struct{} // capacity 1; signaled when a root key passes a probe
 	probeFailed chan struct{} // capacity 1; signaled when a probe raises the alarm
@@ -70,13 +71,15 @@ type Manager struct {
 }
 
 // New returns a Manager and registers its handler for requests from other nodes.
-func New(c Config) *Manager {
+// parts are the parts of the data directory in addition to the node's.
+func New(node *raftnode.Node, ring *keyring.KeyRing, rotation *keyring.Rotation, parts []atrest.Part, c Config) *Manager {
 	k := &Manager{
+		node: node, ring: ring, rotation: rotation, otherParts: parts,
 		c: c, probePassed: make(chan struct{}, 1), probeFailed: make(chan struct{}, 1),
 		reading: make(chan struct{}, 1), probing: make(chan struct{}, 1),
 		probeErrs: make([]error, len(c.Roots.Entries)), probedHeads: make([][]byte, len(c.Roots.Entries)),
 	}
-	c.Node.Handle(opKeys.ServedBy(k.serve))
+	node.Handle(opKeys.ServedBy(k.serve))
 	return k
 }
 
@@ -85,7 +88,7 @@ func (k *Manager) Run(ctx context.Context) error {
 	crew, ctx := supervise.NewCrew(ctx)
 	crew.Go(func() { k.watchRoots(ctx) })
 	crew.Go(func() { k.watchRing(ctx) })
-	if k.c.Node.DataKeys() != nil {
+	if k.node.DataKeys() != nil {
 		crew.Go(func() { k.resealLoop(ctx) })
 	}
 	crew.Wait()
@@ -109,15 +112,15 @@ func awaitEither(ctx context.Context, d time.Duration, one, other <-chan struct{
 // ring.
 func (k *Manager) resealLoop(ctx context.Context) {
 	for retry := firstRetry; ; {
-		ring, pause := k.c.Ring.Report(), probeEvery
+		ring, pause := k.ring.Report(), probeEvery
 		switch err := k.reseal(ctx, ring); {
 		case ctx.Err() != nil:
 		case err == nil:
 			retry = firstRetry
-			k.c.Node.Clear(raftnode.AlarmSealing)
+			k.node.Clear(raftnode.AlarmSealing)
 		default:
 			if retry >= alarmRetry { // no alarm for the transient errors that follow startup
-				k.c.Node.Raise(raftnode.AlarmSealing, "cannot rewrite files, so they remain unchanged: "+formatError(err, "if the disk is full, free some space; the node will retry"))
+				k.node.Raise(raftnode.AlarmSealing, "cannot rewrite files, so they remain unchanged: "+formatError(err, "if the disk is full, free some space; the node will retry"))
 			}
 			pause, retry = retry, min(2*retry, lastRetry)
 		}
@@ -131,14 +134,14 @@ func (k *Manager) reseal(ctx context.Context, ring keyring.Report) error {
 	if len(ring.Keys) == 0 {
 		return nil // the node has not loaded the cluster's key ring yet
 	}
-	keys, began := k.c.Node.DataKeys(), time.Now()
+	keys, began := k.node.DataKeys(), time.Now()
 	refreshed := keys.Refresh(ctx)
 	if fault.Of(refreshed) == fault.Unavailable {
 		refreshed = nil // an unavailable root key raises a separate alarm
 	}
 	followed := keys.Follow(ring.Keys[len(ring.Keys)-1].ID)
 	settled := keys.Report().Settled
-	if err := errors.Join(refreshed, followed, k.c.Node.Reseal(ctx, k.c.Parts...)); err != nil || settled {
+	if err := errors.Join(refreshed, followed, k.node.Reseal(ctx, k.otherParts...)); err != nil || settled {
 		return err
 	}
 	done := "all data on this node is encrypted with its latest data key"
@@ -153,7 +156,7 @@ func (k *Manager) reseal(ctx context.Context, ring keyring.Report) error {
 // the key ring changes.
 func (k *Manager) watchRing(ctx context.Context) {
 	for {
-		ring := k.c.Ring.Report()
+		ring := k.ring.Report()
 		if len(ring.Keys) > 0 {
 			k.checkKit(ring)
 			k.dropRecovered(ring)
@@ -166,10 +169,10 @@ func (k *Manager) watchRing(ctx context.Context) {
 
 func (k *Manager) checkKit(ring keyring.Report) {
 	if problem := kitProblem(k.c.Options, ring, time.Now()); problem != "" {
-		k.c.Node.Raise(raftnode.AlarmKit, problem+": retrieve the kit, and run `mcpraft keys kit verify FILE`")
+		k.node.Raise(raftnode.AlarmKit, problem+": retrieve the kit, and run `mcpraft keys kit verify FILE`")
 		return
 	}
-	k.c.Node.Clear(raftnode.AlarmKit)
+	k.node.Clear(raftnode.AlarmKit)
 }
 
 func kitProblem(o Options, ring keyring.Report, now time.Time) string {

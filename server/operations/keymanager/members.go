@@ -25,7 +25,7 @@ func (k *Manager) reportKeyFiles(ctx context.Context, n *adminapi.NodeKeys) (fil
 	case <-ctx.Done():
 		return files
 	}
-	m := k.c.Ring.Member()
+	m := k.ring.Member()
 	files, _ = k.c.Roots.Reread() // m has the error
 	describeFiles(n, m, files.Entries)
 	return files
@@ -49,7 +49,7 @@ func describeFiles(n *adminapi.NodeKeys, m keyring.Member, files []rootkey.Entry
 // Members implements keyring.Members.
 func (k *Manager) Members(ctx context.Context) (members []keyring.Member) {
 	for _, n := range k.nodes(ctx, keysRequest{}) {
-		m := keyring.Member{Node: n.Node, Opens: usable(n), Replaced: replaced(n)}
+		m := keyring.Member{Node: n.Node, Opens: usable(n), Replaced: parseIDs(n.Replaced)}
 		if n.Unsafe != "" {
 			m.Unsafe = errors.New(n.Unsafe)
 		}
@@ -70,25 +70,15 @@ func (k *Manager) Trial(ctx context.Context, head []byte, uncached bool) (result
 	return results
 }
 
-// trialError returns the result of a trial on a node. Release 0.5 ignores the request.
+// trialError returns the result of a trial on a node.
 func trialError(n adminapi.NodeKeys) error {
 	if problem := cmp.Or(n.Problem, n.Locked); problem != "" {
 		return errors.New(problem)
 	}
 	if !n.Tried {
-		return fault.New(fault.Unsupported, "the node runs an earlier release")
+		return errors.New("the node did not try the key ring")
 	}
 	return nil
-}
-
-// replaced returns the root keys that a node's key files have replaced. Release 0.5 does not report them,
-// but lists the keys of a file first, starting with the latest.
-func replaced(n adminapi.NodeKeys) []seal.KeyID {
-	files := slices.DeleteFunc(slices.Clone(n.Roots), func(r adminapi.RootKey) bool { return r.Kind != "file" })
-	if inFile := len(n.Opens) - (len(n.Roots) - 1); len(n.Replaced) == 0 && len(files) == 1 && inFile > 1 {
-		return parseIDs(n.Opens[1:inFile])
-	}
-	return parseIDs(n.Replaced)
 }
 
 // usable returns the IDs of a node's root keys, except those that failed their last probe or have

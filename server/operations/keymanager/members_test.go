@@ -28,20 +28,8 @@ func TestReportIncludesKeysAddedToAKeyFile(t *testing.T) {
 		n := adminapi.NodeKeys{Roots: []adminapi.RootKey{{ID: started.String(), Kind: "file", Probed: 1}}}
 		m := keyring.Member{Opens: []seal.KeyID{old.ID(), next.ID()}, Replaced: []seal.KeyID{old.ID()}}
 		describeFiles(&n, m, []rootkey.Entry{file})
-		if !slices.Equal(usable(n), m.Opens) || !slices.Equal(replaced(n), m.Replaced) || len(n.Roots) != roots {
+		if !slices.Equal(usable(n), m.Opens) || !slices.Equal(parseIDs(n.Replaced), m.Replaced) || len(n.Roots) != roots {
 			t.Errorf("got %+v, want %d root keys", n, roots)
 		}
-	}
-}
-
-func TestReplacedKeysOfThePreviousRelease(t *testing.T) {
-	old, next, kms := seal.KeyID{1}, seal.KeyID{2}, seal.KeyID{3}
-	n := adminapi.NodeKeys{Opens: texts([]seal.KeyID{next, old, kms}), Roots: []adminapi.RootKey{{Kind: "vault"}, {Kind: "file"}}}
-	if got := replaced(n); !slices.Equal(got, []seal.KeyID{old}) {
-		t.Errorf("with a key file and a KMS, got %v, want %v", got, old)
-	}
-	n.Opens = texts([]seal.KeyID{next, kms})
-	if got := replaced(n); got != nil {
-		t.Errorf("with one key in the file, got %v", got)
 	}
 }

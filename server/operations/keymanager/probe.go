@@ -37,8 +37,8 @@ var errResealPending error = fault.New(fault.Unavailable, "the key was recreated
 // probes them when the key ring changes, because another node could have found a recreated key. This node would
 // otherwise continue to seal for the earlier key.
 func (k *Manager) watchRoots(ctx context.Context) {
-	for previous := k.c.Ring.Report().Head; ; {
-		ring := k.c.Ring.Report()
+	for previous := k.ring.Report().Head; ; {
+		ring := k.ring.Report()
 		replaced := previous != nil && !bytes.Equal(previous, ring.Head)
 		previous = ring.Head
 		k.probe(ctx, replaced)
@@ -65,7 +65,7 @@ func (k *Manager) probe(ctx context.Context, renew bool) bool {
 			if found[i] = k.probeKey(ctx, e, renew); ctx.Err() == nil { // recorded now, because another key could hang
 				k.mu.Lock()
 				defer k.mu.Unlock()
-				k.probeErrs[i], k.probedHeads[i] = found[i], k.c.Ring.Report().Head
+				k.probeErrs[i], k.probedHeads[i] = found[i], k.ring.Report().Head
 			}
 		})
 	}
@@ -89,11 +89,11 @@ func (k *Manager) probe(ctx context.Context, renew bool) bool {
 		failing = append(failing, "the node keeps running, but could not start again")
 	}
 	if len(failing) > 0 {
-		k.c.Node.Raise(raftnode.AlarmRootKey, strings.Join(failing, "; "))
+		k.node.Raise(raftnode.AlarmRootKey, strings.Join(failing, "; "))
 		wait.Wake(k.probeFailed)
 		return false
 	}
-	k.c.Node.Clear(raftnode.AlarmRootKey)
+	k.node.Clear(raftnode.AlarmRootKey)
 	return true
 }
 
@@ -101,7 +101,7 @@ func (k *Manager) probe(ctx context.Context, renew bool) bool {
 // key was recreated, it first waits for the reseal.
 func (k *Manager) ProbeKeys(ctx context.Context) bool {
 	k.probe(ctx, false) // one working key is enough
-	return k.c.Ring.TryHead(ctx, k.c.Ring.StoredHead(ctx, raftnode.Any), true) == nil
+	return k.ring.TryHead(ctx, k.ring.StoredHead(ctx, raftnode.Any), true) == nil
 }
 
 // probeKey tests the root key e. If e is in a token or a KMS, it must also decrypt its entries in the key ring and
@@ -114,14 +114,14 @@ func (k *Manager) probeKey(ctx context.Context, e rootkey.Entry, renew bool) err
 	if err := test(ctx); err != nil {
 		return err
 	}
-	k.c.Rotation.Wake()
+	k.rotation.Wake()
 	wait.Wake(k.probePassed)
 	root := e.Root()
 	if root == nil {
 		return nil
 	}
 	const noRestart = "do not restart this node before mcpraft keys test passes"
-	ring := awaitReseal(ctx, func() []byte { return k.c.Ring.StoredHead(ctx, raftnode.Any) }, func(head []byte) error {
+	ring := awaitReseal(ctx, func() []byte { return k.ring.StoredHead(ctx, raftnode.Any) }, func(head []byte) error {
 		err := root.Check(ctx, head)
 		if err == nil && slices.Contains(k.c.Roots.Ring().Recreated(head), root.ID()) {
 			return errResealPending
@@ -132,7 +132,7 @@ func (k *Manager) probeKey(ctx context.Context, e rootkey.Entry, renew bool) err
 		return fault.New(fault.Forbidden, "cannot decrypt the key ring: %w", ring).
 			WithHint("if the key was recreated, make sure that every node has the same key; " + noRestart)
 	}
-	if keys := k.c.Node.DataKeys(); keys != nil {
+	if keys := k.node.DataKeys(); keys != nil {
 		disk := awaitReseal(ctx, func() []byte { return keys.Report().Head }, func(head []byte) error { return root.Check(ctx, head) })
 		if errors.Is(disk, seal.ErrOutdated) {
 			return fault.New(fault.Forbidden, "cannot decrypt this node's data keys: %v", disk).
@@ -190,10 +190,10 @@ func (k *Manager) missingRootKey(ctx context.Context, roots seal.Ring) string {
 		info, _ := seal.Inspect(bytes.NewReader(file)) // openRecovered reports a malformed file
 		recovered = cmp.Or(check(k.c.Recovered+" is", info.Keys), k.openRecovered(ctx, roots, file))
 	}
-	if file == nil || !k.c.Ring.Loaded() { // otherwise the file opens the key ring
-		ring = check("the key ring is", k.c.Ring.StoredSealedFor(ctx))
+	if file == nil || !k.ring.Loaded() { // otherwise the file opens the key ring
+		ring = check("the key ring is", k.ring.StoredSealedFor(ctx))
 	}
-	if keys := k.c.Node.DataKeys(); keys != nil {
+	if keys := k.node.DataKeys(); keys != nil {
 		disk = check("the data keys are", keys.Report().SealedFor)
 	}
 	return cmp.Or(recovered, ring, disk)
@@ -223,11 +223,11 @@ func needsReseal(err error) bool {
 // preventsRevocation reports whether this node has a recreated root key that cannot decrypt the key ring in use, and
 // no other key. The new keys could then be sealed only for a key that no longer exists. k.mu must be held.
 func (k *Manager) preventsRevocation() bool {
-	if !k.c.Ring.Loaded() || slices.ContainsFunc(k.probeErrs, opensAfterRestart) {
+	if !k.ring.Loaded() || slices.ContainsFunc(k.probeErrs, opensAfterRestart) {
 		return false
 	}
 	for i, err := range k.probeErrs {
-		if errors.Is(err, seal.ErrOutdated) && bytes.Equal(k.probedHeads[i], k.c.Ring.Report().Head) {
+		if errors.Is(err, seal.ErrOutdated) && bytes.Equal(k.probedHeads[i], k.ring.Report().Head) {
 			return true
 		}
 	}
@@ -242,7 +242,7 @@ func (k *Manager) latestHead(ctx context.Context) []byte {
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	return k.c.Ring.StoredHead(ctx, raftnode.Linearizable)
+	return k.ring.StoredHead(ctx, raftnode.Linearizable)
 }
 
 // testNodes makes every member probe its root keys.

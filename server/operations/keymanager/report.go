@@ -4,14 +4,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/fips140"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/atrest"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/internal/supervise"
@@ -55,7 +53,7 @@ func (k *Manager) serve(ctx context.Context, _ peer.From, q keysRequest) (admina
 	}
 	if q.Head != nil && ctx.Err() == nil {
 		n.Tried = true
-		if err := k.c.Ring.TryHead(ctx, q.Head, q.Uncached); err != nil {
+		if err := k.ring.TryHead(ctx, q.Head, q.Uncached); err != nil {
 			n.Locked = strings.ReplaceAll(err.Error(), "\n", "; ")
 		}
 	}
@@ -74,7 +72,7 @@ func (k *Manager) Protection() *adminapi.Protection {
 
 func (k *Manager) protection() adminapi.Protection {
 	p := adminapi.Protection{Mode: string(k.c.Mode), Percent: 100, FIPS: fipsMode(), PlainBackups: k.c.PlainBackups}
-	if keys := k.c.Node.DataKeys(); keys != nil {
+	if keys := k.node.DataKeys(); keys != nil {
 		r := keys.Report()
 		p.Encrypted, p.Percent = !r.Plain, uint32(r.Percent)
 		if keys.Sealing() {
@@ -86,7 +84,7 @@ func (k *Manager) protection() adminapi.Protection {
 	}
 	if kit := k.c.Roots.Kit; kit != nil {
 		p.Kit = kit.ID().String()
-		if ring := k.c.Ring.Report(); ring.Kit == kit.ID() {
+		if ring := k.ring.Report(); ring.Kit == kit.ID() {
 			p.KitVerified = adminapi.TimeOf(ring.Verified.Time())
 		}
 	}
@@ -105,8 +103,8 @@ func fipsMode() string {
 }
 
 func (k *Manager) localReport(measure bool) adminapi.NodeKeys {
-	n := adminapi.NodeKeys{Node: k.c.Self, Protection: k.protection(), Opens: texts(k.c.Ring.Openers()), BackupKeys: texts(k.c.BackupKeys)}
-	if err := k.c.Rotation.Waiting(); err != nil {
+	n := adminapi.NodeKeys{Node: k.c.Self, Protection: k.protection(), Opens: texts(k.ring.Openers()), BackupKeys: texts(k.c.BackupKeys)}
+	if err := k.rotation.Waiting(); err != nil {
 		n.Waiting = formatError(err, "the node will retry")
 	}
 	k.mu.Lock()
@@ -122,14 +120,14 @@ func (k *Manager) localReport(measure bool) adminapi.NodeKeys {
 		n.Unsafe = "a root key works, but cannot decrypt the key ring; mcpraft keys test must pass on this node first"
 	}
 	k.mu.Unlock()
-	keys := k.c.Node.DataKeys()
+	keys := k.node.DataKeys()
 	if keys == nil {
 		return n
 	}
 	r := keys.Report()
 	var under map[seal.KeyID]int64
 	if measure {
-		under = atrest.Measure(append(k.c.Node.SealedParts(), k.c.Parts...)...)
+		under = atrest.Measure(append(k.node.SealedParts(), k.otherParts...)...)
 	}
 	n.SealedFor, n.Head, n.PlainBytes = texts(r.SealedFor), r.Head, under[seal.KeyID{}]
 	for i, key := range r.Keys {
@@ -156,7 +154,7 @@ func texts(ids []seal.KeyID) (list []string) {
 
 // nodes queries all members concurrently and returns the results sorted by node name.
 func (k *Manager) nodes(ctx context.Context, q keysRequest) []adminapi.NodeKeys {
-	status := k.c.Node.Status()
+	status := k.node.Status()
 	return k.query(ctx, slices.Compact(slices.Sorted(slices.Values(slices.Concat(status.Voters, status.Replicas, []string{k.c.Self})))), q)
 }
 
@@ -191,10 +189,7 @@ func (k *Manager) query(ctx context.Context, names []string, q keysRequest) []ad
 		if name == k.c.Self {
 			keys, err = k.serve(ctx, peer.From{}, q)
 		} else {
-			keys, err = opKeys.Call(ctx, k.c.Node, name, q)
-		}
-		if fault.Of(err) == fault.Unsupported {
-			err = fmt.Errorf("node %s runs an older release that has no encryption at rest and uses one key file", name)
+			keys, err = opKeys.Call(ctx, k.node, name, q)
 		}
 		if err != nil {
 			return adminapi.NodeKeys{Node: name, Problem: err.Error()}
@@ -212,7 +207,7 @@ func (k *Manager) Keys(ctx context.Context, test bool) (adminapi.Keys, error) {
 	} else {
 		keys.Nodes = k.nodes(ctx, keysRequest{Measure: true})
 	}
-	ring := k.c.Ring.Report()
+	ring := k.ring.Report()
 	keys.SealedFor = texts(ring.SealedFor)
 	for _, key := range ring.Keys {
 		mode := "encrypt"
@@ -229,10 +224,10 @@ func (k *Manager) Keys(ctx context.Context, test bool) (adminapi.Keys, error) {
 // Sealed lists the data protected by the root keys and the backup keys: the key ring, the data keys
 // of each node, and then backups and samples of the archived log, oldest first.
 func (k *Manager) Sealed(ctx context.Context) ([]adminapi.Sealed, error) {
-	if err := k.c.Ring.Err(); err != nil {
+	if err := k.ring.Err(); err != nil {
 		return nil, err
 	}
-	ring := k.c.Ring.Report()
+	ring := k.ring.Report()
 	list := []adminapi.Sealed{{Kind: adminapi.SealedRing, Keys: texts(ring.SealedFor), Head: ring.Head}}
 	for _, n := range k.nodes(ctx, keysRequest{}) {
 		list = append(list, adminapi.Sealed{Kind: adminapi.SealedNode, Name: n.Node, Keys: n.SealedFor, Head: n.Head, Problem: n.Problem})
@@ -256,6 +251,6 @@ func (k *Manager) Sealed(ctx context.Context) ([]adminapi.Sealed, error) {
 
 // NoteKit records in the key ring that actor has verified a recovery kit.
 func (k *Manager) NoteKit(ctx context.Context, actor record.Principal, kit seal.KeyID) error {
-	_, err := k.c.Rotation.NoteKit(ctx, actor, kit)
+	_, err := k.rotation.NoteKit(ctx, actor, kit)
 	return err
 }

@@ -38,35 +38,38 @@ type drainRequest struct {
 	Restart bool  `cbor:"2,keyasint,omitempty"` // the node retains its processes, which its shutdown hands over
 }
 
-// Config holds what a drain of this node needs.
+// Processes are the stdio servers and held connections of this node.
+type Processes interface {
+	PauseProcesses(time.Duration)
+	HandOver(ctx context.Context, busy func() bool)
+}
+
+// Config holds the options of a drain of this node.
 type Config struct {
-	Node      *raftnode.Node
-	Self      string
-	Drain     time.Duration // the wait for calls in flight
-	Placement *placement.Placement
-	Upstreams interface {
-		PauseProcesses(time.Duration)
-		HandOver(ctx context.Context, busy func() bool)
-	}
-	Running func() int // returns the number of requests in flight
-	Logger  *slog.Logger
+	Self   string
+	Drain  time.Duration // the wait for calls in flight
+	Logger *slog.Logger
 }
 
 // Membership adapts the node to the admin API. It drains a running node before it removes the node.
 type Membership struct {
 	*raftnode.Node
-	c      Config
-	drains atomic.Int64 // running drains of this node
+	placement *placement.Placement
+	processes Processes
+	running   func() int
+	c         Config
+	drains    atomic.Int64 // running drains of this node
 }
 
 // New returns a Membership, and serves the drain requests of other nodes.
-func New(c Config) *Membership {
-	m := &Membership{Node: c.Node, c: c}
-	c.Node.Handle(opDrain.ServedBy(m.serveDrain))
+// running returns the number of requests in flight.
+func New(node *raftnode.Node, p *placement.Placement, processes Processes, running func() int, c Config) *Membership {
+	m := &Membership{Node: node, placement: p, processes: processes, running: running, c: c}
+	node.Handle(opDrain.ServedBy(m.serveDrain))
 	return m
 }
 
-// Remove removes node even if the drain fails, because the node can be hung or run an older release.
+// Remove removes node even if the drain fails, because the node can be hung.
 func (m *Membership) Remove(ctx context.Context, node string) error {
 	if !m.shouldDrain(ctx, node) {
 		return m.Node.Remove(ctx, node)
@@ -162,7 +165,7 @@ func (m *Membership) serveDrain(ctx context.Context, _ peer.From, q drainRequest
 		leave(wait + grace)
 	} else {
 		m.Leave(wait + grace)
-		m.c.Placement.Pause(wait + grace) // this node's processes can still restart
+		m.placement.Pause(wait + grace) // this node's processes can still restart
 	}
 	defer context.AfterFunc(ctx, func() { end(0) })()                      // also during the handover
 	calls, cancel := context.WithTimeout(context.WithoutCancel(ctx), wait) // a canceled handoff would end calls
@@ -176,16 +179,16 @@ func (m *Membership) serveDrain(ctx context.Context, _ peer.From, q drainRequest
 		}
 		return false
 	}
-	busy := func() bool { return m.c.Running() > 0 }
+	busy := func() bool { return m.running() > 0 }
 	if pause(min(balancerDelay, wait*2/3)) && !q.Restart {
 		// A removed node loses its lease and stops its processes, which also serve the other nodes.
-		if own, err := m.c.Placement.Own(); err != nil || len(own) > 0 {
+		if own, err := m.placement.Own(); err != nil || len(own) > 0 {
 			m.c.Logger.Info("handing over stdio servers and held connections")
-			m.c.Upstreams.PauseProcesses(wait + removalGrace)
+			m.processes.PauseProcesses(wait + removalGrace)
 			if ctx.Err() == nil {
-				m.c.Upstreams.HandOver(calls, busy)
+				m.processes.HandOver(calls, busy)
 			} else if m.drains.Load() == 0 { // the interruption can have preceded the pause
-				m.c.Upstreams.PauseProcesses(0)
+				m.processes.PauseProcesses(0)
 			}
 		}
 	}
@@ -205,6 +208,6 @@ func (m *Membership) serveDrain(ctx context.Context, _ peer.From, q drainRequest
 // leave diverts requests and new processes to the other nodes for the time d.
 func (m *Membership) leave(d time.Duration) {
 	m.Leave(d)
-	m.c.Placement.Pause(d)
-	m.c.Upstreams.PauseProcesses(d)
+	m.placement.Pause(d)
+	m.processes.PauseProcesses(d)
 }

@@ -40,11 +40,11 @@ func (d *Directory) Lead(ctx context.Context, term raftnode.Term) error {
 	l := &leader{Directory: d, term: uint64(term), agreedAt: time.Now()}
 	d.ownersChanged.Store(true)
 	for _, alarm := range []string{raftnode.AlarmState, raftnode.AlarmStateMismatch, raftnode.AlarmStateDrift} {
-		defer d.c.Node.Clear(alarm)
+		defer d.node.Clear(alarm)
 	}
 	for {
 		pause := startupInterval
-		if d.c.Ready() {
+		if d.ready() {
 			pause = pollInterval
 			if err := l.poll(ctx); err != nil && ctx.Err() == nil {
 				l.report(fault.As(err))
@@ -64,12 +64,12 @@ func (l *leader) report(e *fault.Error) {
 		l.clear()
 	}
 	l.problem = message
-	l.c.Node.Raise(raftnode.AlarmState, message)
+	l.node.Raise(raftnode.AlarmState, message)
 }
 
 func (l *leader) clear() {
 	l.problem = ""
-	l.c.Node.Clear(raftnode.AlarmState)
+	l.node.Clear(raftnode.AlarmState)
 }
 
 // poll returns an error if the directory needs an operator's attention.
@@ -87,7 +87,7 @@ func (l *leader) poll(ctx context.Context) error {
 	majority := l.checkVoters(ctx, own)
 	// The hash is not a credential, so it counts under a revoked key too. Applying unchanged files would
 	// revert the changes that an administrator has made during an incident.
-	current := slices.ContainsFunc(l.c.Keys.MACs(hashPurpose, own.digest), func(mac []byte) bool { return bytes.Equal(mac, last.Hash) })
+	current := slices.ContainsFunc(l.keys.MACs(hashPurpose, own.digest), func(mac []byte) bool { return bytes.Equal(mac, last.Hash) })
 	switch {
 	case last.Hash == nil && len(own.documents) == 0:
 	case last.Timeline != timeline && (last.Hash != nil || timeline.Number > 1):
@@ -112,7 +112,7 @@ func (l *leader) poll(ctx context.Context) error {
 func (l *leader) apply(ctx context.Context, own content) error {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
-	plan, err := l.c.Apply(ctx, l.term)
+	plan, err := l.applyFiles(ctx, l.term)
 	if err != nil {
 		if fault.As(err).Details[adminapi.DetailConcurrent] != "" {
 			return nil // the next poll shows whether there is still something to apply
@@ -136,9 +136,9 @@ func (l *leader) checkVoters(ctx context.Context, own content) bool {
 	differing, majority := l.compare(ctx, own)
 	if len(differing) == 0 {
 		l.agreedAt = time.Now()
-		l.c.Node.Clear(raftnode.AlarmStateMismatch)
+		l.node.Clear(raftnode.AlarmStateMismatch)
 	} else if time.Since(l.agreedAt) > mismatchAfter {
-		l.c.Node.Raise(raftnode.AlarmStateMismatch, fmt.Sprintf("%s did not report the same state directory as the leader %s for %v; compare the files and secrets on the nodes",
+		l.node.Raise(raftnode.AlarmStateMismatch, fmt.Sprintf("%s did not report the same state directory as the leader %s for %v; compare the files and secrets on the nodes",
 			strings.Join(differing, " and "), l.c.Self, mismatchAfter))
 	}
 	return majority
@@ -147,19 +147,19 @@ func (l *leader) checkVoters(ctx context.Context, own content) bool {
 // renewHash stores the hash under the current key after a rotation. Otherwise the old key would
 // expire, and unchanged files would be applied again and revert drift.
 func (l *leader) renewHash(ctx context.Context, applied *record.Applied, own content) {
-	hash := l.c.Keys.MAC(hashPurpose, own.digest)
+	hash := l.keys.MAC(hashPurpose, own.digest)
 	if bytes.Equal(hash, applied.Directory.Hash) {
 		return
 	}
 	empty, _ := record.Encode(new(fsm.Plan)) // always encodes
 	command := &fsm.ApplyChanges{Owner: record.DirectoryOwner, IfRevision: applied.Revision, Tail: empty, Directory: hash}
-	_, _ = l.c.Node.Propose(ctx, raftnode.Request{Actor: record.DirectoryActor, Term: l.term, Command: command}) // the next poll tries again
+	_, _ = l.node.Propose(ctx, raftnode.Request{Actor: record.DirectoryActor, Term: l.term, Command: command}) // the next poll tries again
 }
 
 // readState returns the latest apply and the cluster's timeline, and maintains the alarm for drift.
 func (l *leader) readState(ctx context.Context) (applied record.Applied, timeline record.Timeline, err error) {
 	changed := l.ownersChanged.Swap(false)
-	view, _, err := l.c.Node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := l.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		l.ownersChanged.Store(true)
 		return applied, timeline, err
@@ -175,9 +175,9 @@ func (l *leader) readState(ctx context.Context) (applied record.Applied, timelin
 func (l *leader) checkDrift(view *fsm.View) {
 	for o, err := range view.Ownerships(0) {
 		if err == nil && o.Owner == record.DirectoryOwner && o.DriftAt != 0 {
-			l.c.Node.Raise(raftnode.AlarmStateDrift, "a forced change overrides the state directory; to see it, run: mcpraft diff --resume; to revert it, run: mcpraft apply --resume")
+			l.node.Raise(raftnode.AlarmStateDrift, "a forced change overrides the state directory; to see it, run: mcpraft diff --resume; to revert it, run: mcpraft apply --resume")
 			return
 		}
 	}
-	l.c.Node.Clear(raftnode.AlarmStateDrift)
+	l.node.Clear(raftnode.AlarmStateDrift)
 }

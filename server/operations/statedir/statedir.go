@@ -58,20 +58,25 @@ type Keys interface {
 	Verify(purpose string, mac []byte, parts ...[]byte) bool
 }
 
-// Config configures a Directory. All fields are required.
+// Config holds the options of a Directory.
 type Config struct {
-	Node   Node
 	Self   string
-	Keys   Keys
 	Logger *slog.Logger
-
-	Read  func() ([]adminapi.Document, error)                           // reads this node's copy; calls are serialized
-	Ready func() bool                                                   // reports whether the cluster has its initial settings
-	Apply func(ctx context.Context, term uint64) (adminapi.Plan, error) // applies the result of Directory.Agreed
 }
+
+// A ReadFunc reads this node's copy of the directory. Its calls are serialized.
+type ReadFunc func() ([]adminapi.Document, error)
+
+// An ApplyFunc applies the result of Directory.Agreed in a term.
+type ApplyFunc func(ctx context.Context, term uint64) (adminapi.Plan, error)
 
 // A Directory is one node's view of the state directory.
 type Directory struct {
+	node          Node
+	keys          Keys
+	readFiles     ReadFunc
+	ready         func() bool
+	applyFiles    ApplyFunc
 	c             Config
 	ownersChanged atomic.Bool
 
@@ -87,16 +92,17 @@ type content struct {
 }
 
 // New returns a Directory, and registers its peer operation and state watcher with c.Node.
-func New(c Config) *Directory {
-	d := &Directory{c: c}
-	c.Node.Handle(opHash.ServedBy(func(context.Context, peer.From, struct{}) ([]byte, error) {
+// ready reports whether the cluster has its initial settings.
+func New(node Node, keys Keys, read ReadFunc, ready func() bool, apply ApplyFunc, c Config) *Directory {
+	d := &Directory{node: node, keys: keys, readFiles: read, ready: ready, applyFiles: apply, c: c}
+	node.Handle(opHash.ServedBy(func(context.Context, peer.From, struct{}) ([]byte, error) {
 		own, err := d.read()
 		if err != nil {
 			return nil, err
 		}
-		return c.Keys.MAC(hashPurpose, own.digest), nil
+		return keys.MAC(hashPurpose, own.digest), nil
 	}))
-	c.Node.Watch(func(changes []fsm.Change) {
+	node.Watch(func(changes []fsm.Change) {
 		if slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Kind == fsm.ChangedOwnership || c.Kind == fsm.ChangedAll }) {
 			d.ownersChanged.Store(true)
 		}
@@ -108,7 +114,7 @@ func New(c Config) *Directory {
 func (d *Directory) read() (content, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	documents, err := d.c.Read()
+	documents, err := d.readFiles()
 	if err != nil {
 		d.latest = content{}
 		return d.latest, err
@@ -139,12 +145,12 @@ func (d *Directory) Agreed(ctx context.Context) (documents []adminapi.Document, 
 		return nil, nil, fault.New(fault.Unavailable, "cannot apply the state directory: node %s does not have the same files and secrets as a majority of voters (not the same: %s)", d.c.Self, strings.Join(differing, ", ")).
 			WithHint("wait until the files have reached every node, and try again")
 	}
-	return own.documents, d.c.Keys.MAC(hashPurpose, own.digest), nil
+	return own.documents, d.keys.MAC(hashPurpose, own.digest), nil
 }
 
 // compare asks the voters for their content. differing lists those that do not confirm own.
 func (d *Directory) compare(ctx context.Context, own content) (differing []string, majority bool) {
-	members, _ := d.c.Node.Membership() // without members, there is no majority
+	members, _ := d.node.Membership() // without members, there is no majority
 	voters := slices.DeleteFunc(members, func(m raftnode.MemberStatus) bool { return !m.Voter })
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -152,8 +158,8 @@ func (d *Directory) compare(ctx context.Context, own content) (differing []strin
 		if m.Node == d.c.Self {
 			return true
 		}
-		mac, err := opHash.Call(ctx, d.c.Node, m.Node, struct{}{})
-		return err == nil && d.c.Keys.Verify(hashPurpose, mac, own.digest)
+		mac, err := opHash.Call(ctx, d.node, m.Node, struct{}{})
+		return err == nil && d.keys.Verify(hashPurpose, mac, own.digest)
 	})
 	for i, m := range voters {
 		if !same[i] {
