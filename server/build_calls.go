@@ -4,11 +4,8 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"math"
 	"net/http"
 	"path/filepath"
-	"slices"
-	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -25,6 +22,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/calls/largecall"
 	"github.com/mcpraft/mcpraft/server/calls/router"
 	"github.com/mcpraft/mcpraft/server/calls/session"
+	"github.com/mcpraft/mcpraft/server/calls/task"
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstreamcache"
 )
@@ -63,88 +61,43 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 
 func (s *dataPlane) buildSessions(self record.Principal) {
 	s.largeCalls = largecall.New(s.node, s.capacity.RequestMemory)
-	s.sessions = session.New(required(session.Config{
-		Node:   sessionNode{s.node, s.largeCalls},
-		Self:   s.c.Node.Node,
-		Actor:  self,
-		Keys:   s.auth.Keys(),
-		Sealer: s.auth.Keys(),
-		Ended: func(r *record.Session) {
-			s.upstreams.ReleaseOf(r.Principal, r.ID)
-			s.router.Release(r.ID)
-		},
-		Activity: s.activity,
-		Dir:      s.sessionsDir(),
-		Store:    s.owner.storeOptions(),
-		LetGo:    s.releaseSession,
-		Metrics:  s.sessionMetrics,
-		Logger:   s.log,
-
+	ended := func(r *record.Session) {
+		s.upstreams.ReleaseOf(r.Principal, r.ID)
+		s.router.Release(r.ID)
+	}
+	s.sessions = session.New(sessionNode{s.node, s.largeCalls}, self, s.auth.Keys(), s.activity, s.releaseSession, ended, session.Config{
+		Dir:         s.sessionsDir(),
+		Store:       s.owner.storeOptions(),
 		CreateRate:  sessionRate,
 		CreateBurst: sessionBurst,
-	}, "Store"))
+		Metrics:     s.sessionMetrics,
+		Logger:      s.log,
+	})
 }
 
 func (s *dataPlane) buildDispatcher(upstreamRecords *upstreamcache.Cache) {
-	s.gate = &configgate.Gate{Source: s.node, Load: s.rules.Load}
-	s.dispatcher = dispatch.New(required(dispatch.Config{
-		Gate:         s.gate,
-		Upstreams:    s.upstreams,
-		Accounts:     s.upstreams,
-		Processes:    s.upstreams,
-		HoldsReplica: s.upstreams.HoldsReplica,
-		Lookup:       upstreamRecords.Get,
-		LocalLookup:  upstreamRecords.Local,
-		Hides: func(what record.PatternKind, alias, name string, raw []byte) bool {
-			return s.catalog.Now().Hides(what, alias, name, raw)
-		},
-		Snapshot: func() *catalog.Snapshot {
-			if s.node.ClusterVersion() < fsm.SubcausesSince { // the portal of an older node would reveal the cause
-				return nil
-			}
-			return s.catalog.Now()
-		},
-		Access: s.access,
-		StepUp: s.auth.StepUp,
-		Limits: s.limits,
-		Cache:  s.cache,
-		Before: s.audit.Before,
-		Audit:  s.partEnded,
-
-		Guardrails: s.guardrails,
-		Approvals:  s.approvals,
-		Definition: s.toolDefinition,
-		Secrets:    s.upstreams.SentSecrets,
-	}))
+	s.gate = configgate.New(s.node, s.rules.Load)
+	policy := dispatch.NewPolicy(s.gate, s.access, s.auth.StepUp, s.limits, s.guardrails, s.approvals)
+	snapshot := func() *catalog.Snapshot { return s.catalog.Now() } // the catalog is built later, and lists through the dispatcher
+	s.dispatcher = dispatch.New(policy, callAuditor{s}, s.upstreams, upstreamRecords, snapshot, s.cache, s.auth.Keys())
 }
 
 // buildRouter creates the router, and registers the leader task that ends expired sessions through it.
 func (s *dataPlane) buildRouter(self record.Principal) {
 	g := s.c.Gateway
-	s.router = router.New(required(router.Config{
-		Sessions:     s.sessions,
-		Dispatcher:   s.dispatcher,
-		Catalog:      s.catalog,
-		Access:       s.access,
-		Gate:         s.gate,
-		Readmit:      s.readmit,
-		Disconnected: s.upstreams.Disconnected,
-		Handoffs:     s.handoffs,
-		Mark:         s.mark,
+	owner := record.TaskOwner{Node: s.c.Node.Node, Process: s.node.Status().Process}
+	tasks := task.New(s.node, s.auth.Keys(), owner, self, task.Config{Retention: g.Tasks.Retention, MaxResult: g.Tasks.MaxResult, Registerer: s.registry, Logger: s.log})
+	s.router = router.New(s.dispatcher, s.sessions, s.catalog, tasks, s.handoffs, s.auth.Keys(), routerHost{s}, router.Config{
 		StreamAfter:  g.StreamAfter,
 		ApprovalHold: g.ApprovalHold,
 		NoAppNames:   g.NoAppNames,
 		PortalURL:    s.publicURL() + "/portal",
-		Tasks:        s.taskStorage(self),
 		InputTimeout: g.InputTimeout,
 		PromoteAfter: g.Tasks.PromoteAfter,
-		Ended:        s.auditOutlived,
 		Version:      s.c.Node.Binary,
 		Logger:       s.log,
-	}))
-	expiry := session.NewExpiry(required(session.ExpiryConfig{
-		Replica: s.node, Actor: self, Metrics: s.sessionMetrics, Sealer: s.auth.Keys(), LetGo: s.releaseSession,
-	}))
+	})
+	expiry := session.NewExpiry(s.node, self, s.auth.Keys(), s.releaseSession, session.ExpiryConfig{Metrics: s.sessionMetrics})
 	s.node.LeaderTask("session expiry", expiry.Run)
 }
 
@@ -154,44 +107,79 @@ func (s *dataPlane) buildFrontend(budget frontend.Budget) (err error) {
 	if !g.ClientProcesses {
 		attach = nil
 	}
-	s.front, err = frontend.New(required(frontend.Config{
-		Attach:              attach,
+	host := frontendHost{s, s.portalPages()}
+	s.front, err = frontend.New(s.router, s.owner.authenticator(), mcpGuard{s}, callAuditor{s}, host, s.capacity, budget, frontend.Config{
 		Node:                s.c.Node.Node,
-		Handler:             s.router,
+		Attach:              attach,
 		SSE:                 g.SSE,
-		Forward:             s.forwardPosted,
-		Authenticator:       s.owner.authenticator(),
-		Again:               s.auth.Again,
-		Blocked:             s.blocked,
-		Budget:              budget,
 		Loopback:            isLoopback(s.c.MCP.Addr()),
 		Origins:             g.Origins,
 		PublicURL:           s.c.Auth.PublicURL,
-		Ready:               func() bool { return s.owner.passes(adminapi.Readyz) },
-		Live:                func() bool { return s.owner.passes(adminapi.Livez) },
-		Sheds:               s.owner.sheds,
 		Proxies:             g.Proxies,
-		Firewall:            s.firewall.Request,
-		Challenge:           s.auth.Challenge,
-		Metadata:            s.auth.Metadata(),
-		Pages:               s.portalPages(),
-		Registry:            s.listings.Serve,
 		SCIM:                s.scimEndpoints(),
 		OAuth:               s.oauthEndpoints(),
-		Capacity:            s.capacity,
 		StreamsPerPrincipal: g.StreamsPerPrincipal,
 		MaxRequestSize:      g.MaxRequestSize,
 		IdleTimeout:         g.IdleTimeout,
-		Refuses:             s.mcpRejection,
-		Starting:            s.startingErr,
-		Ended:               s.messageEnded,
-		Notes:               s.audit.NotesEach,
-		Lists:               s.lists,
 		Tracer:              s.tracer,
 		Registerer:          s.registry,
 		Logger:              s.log,
-	}, "Attach", "OAuth", "SCIM", "Tracer"))
+	})
 	return err
+}
+
+// mcpGuard implements frontend.Guard.
+type mcpGuard struct{ s *dataPlane }
+
+func (g mcpGuard) Starting() error                           { return g.s.startingErr() }
+func (g mcpGuard) Refuses() error                            { return g.s.mcpRejection() }
+func (g mcpGuard) Blocked(c *exchange.Caller) bool           { return g.s.blocked(c) }
+func (g mcpGuard) Firewall(r *http.Request, ip string) error { return g.s.firewall.Request(r, ip) }
+
+// callAuditor implements frontend.Auditor and dispatch.Auditor.
+type callAuditor struct{ s *dataPlane }
+
+func (a callAuditor) Ended(m *exchange.Message, verb, path string) { a.s.messageEnded(m, verb, path) }
+func (a callAuditor) Part(m *exchange.Message)                     { a.s.partEnded(m) }
+func (a callAuditor) Notes(method string) bool                     { return a.s.audit.NotesEach(method) }
+
+func (a callAuditor) Lists(server, tool string) bool { return a.s.lists(server, tool) }
+
+func (a callAuditor) Before(ctx context.Context, m *exchange.Message) error {
+	return a.s.audit.Before(ctx, m)
+}
+
+// frontendHost implements frontend.Host.
+type frontendHost struct {
+	s     *dataPlane
+	pages func(http.ResponseWriter, *http.Request, string, *exchange.Request)
+}
+
+func (h frontendHost) Ready() bool { return h.s.owner.passes(adminapi.Readyz) }
+func (h frontendHost) Live() bool  { return h.s.owner.passes(adminapi.Livez) }
+func (h frontendHost) Sheds() bool { return h.s.owner.sheds() }
+
+func (h frontendHost) Forward(ctx context.Context, node string, p frontend.Posted) error {
+	return h.s.forwardPosted(ctx, node, p)
+}
+
+func (h frontendHost) Pages(w http.ResponseWriter, r *http.Request, path string, q *exchange.Request) {
+	h.pages(w, r, path, q)
+}
+
+func (h frontendHost) Registry(w http.ResponseWriter, r *http.Request, path string, q *exchange.Request) {
+	h.s.listings.Serve(w, r, path, q)
+}
+
+// routerHost implements router.Host.
+type routerHost struct{ s *dataPlane }
+
+func (h routerHost) Readmit(q *exchange.Request) error { return h.s.readmit(q) }
+func (h routerHost) Mark() []byte                      { return h.s.mark() }
+
+func (h routerHost) Outlived(m *exchange.Message) {
+	h.s.front.Outlived(m)
+	h.s.messageEnded(m, http.MethodPost, m.Request.Path())
 }
 
 // sessionNode is the node of the sessions. Their indexes come from signed session IDs and from receipts,
@@ -260,55 +248,16 @@ func (s *Server) storeOptions() fsm.Options {
 	return fsm.Options{FS: s.node.Files(), Fatal: s.fatal, Notice: func(text string) { s.log.Warn(text, "of", "sessions") }}
 }
 
-// buildCache creates the response cache. The cache is inactive until all nodes are upgraded,
-// because older nodes do not report calls of writing tools.
+// buildCache creates the response cache.
 func (s *dataPlane) buildCache(lookup func(alias string) (record.Upstream, error)) {
-	upgraded := func() bool { return s.node.ClusterVersion() >= fsm.CacheSince }
-	s.cache = cache.New(required(cache.Config{
-		Options:    s.c.Cache,
-		Dir:        filepath.Join(s.c.Node.Dir, "cache"),
-		FS:         s.c.Node.FS,
-		Keys:       s.auth.Keys(),
-		Self:       s.c.Node.Node,
-		Peers:      s.node,
-		ListedName: s.listedName,
-		Members: func() []string {
-			if !upgraded() {
-				return nil
-			}
-			status := s.node.Status()
-			return slices.Concat(status.Voters, status.Replicas)
-		},
-		Staleness: func() time.Duration {
-			if !upgraded() {
-				return math.MaxInt64
-			}
-			return s.node.Staleness()
-		},
-		Lookup: lookup,
-		Generation: func(alias string) uint64 {
-			if listed, ok := s.catalog.Now().All.Slice(alias); ok {
-				return listed.Generation
-			}
-			return 0
-		},
-		Raise:  s.node.Raise,
-		Clear:  s.node.Clear,
-		Logger: s.log,
-	}, "Options", "FS"))
-	s.registry.MustRegister(s.cache.Collector())
-}
-
-func (s *dataPlane) taskStorage(self record.Principal) router.TaskStorage {
-	c := s.c.Gateway.Tasks
-	return router.TaskStorage{
-		Node: s.node, Keys: s.auth.Keys(), MACs: s.auth.Keys().MACs, Self: record.TaskOwner{Node: s.c.Node.Node, Process: s.node.Status().Process}, Actor: self,
-		Retention: c.Retention, MaxResult: c.MaxResult, Registerer: s.registry, Logger: s.log,
+	generation := func(alias string) uint64 {
+		if listed, ok := s.catalog.Now().All.Slice(alias); ok {
+			return listed.Generation
+		}
+		return 0
 	}
-}
-
-// auditOutlived records a call that has ended after its client's request.
-func (s *dataPlane) auditOutlived(m *exchange.Message) {
-	s.front.Outlived(m)
-	s.messageEnded(m, http.MethodPost, m.Request.Path())
+	s.cache = cache.New(s.node, s.c.Node.Node, s.auth.Keys(), lookup, generation, s.listedName, cache.Config{
+		Options: s.c.Cache, Dir: filepath.Join(s.c.Node.Dir, "cache"), FS: s.c.Node.FS, Logger: s.log,
+	})
+	s.registry.MustRegister(s.cache.Collector())
 }

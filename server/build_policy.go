@@ -112,11 +112,3 @@ func (s *dataPlane) guardrailCounts(ctx context.Context, node string) ([]adminap
 	}
 	return opGuardrailCounts.Call(ctx, s.node, node, struct{}{})
 }
-
-// toolDefinition returns a tool as its upstream lists it, or nil.
-func (s *dataPlane) toolDefinition(alias, name string) []byte {
-	if listed, ok := s.catalog.Now().All.Slice(alias); ok && listed.Tool(name) != nil {
-		return listed.Tool(name).Raw
-	}
-	return nil
-}

@@ -175,7 +175,7 @@ func (s *dataPlane) buildDataPlane(ctx context.Context, node clusterNode) (err e
 	s.node.Watch(s.rules.Changed) // first, because other watchers cause calls to be decided again
 	self := s.principal()
 	s.sessionMetrics = session.NewMetrics(s.registry)
-	s.activity = session.NewActivity(required(session.ActivityConfig{Replica: s.node, Actor: self, Logger: s.log}))
+	s.activity = session.NewActivity(s.node, self, s.log)
 	s.buildTracing()
 	s.buildFirewall(ctx)
 	s.buildUsers(self)

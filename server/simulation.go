@@ -69,7 +69,7 @@ func (s *Simulation) Drain(ctx context.Context) {
 }
 
 func (s *Simulation) authenticator() frontend.Authenticator {
-	return unverifiedTokens{auth: s.plane.auth, identify: s.identify}
+	return unverifiedTokens{Auth: s.plane.auth, identify: s.identify}
 }
 
 func (s *Simulation) storeOptions() fsm.Options {
@@ -90,11 +90,11 @@ func (*Simulation) exported(string) uint64 { return math.MaxUint64 }
 
 // unverifiedTokens accepts every token whose caller is not blocked.
 type unverifiedTokens struct {
-	auth     *auth.Auth
+	*auth.Auth
 	identify func(token string) exchange.Caller
 }
 
 func (u unverifiedTokens) Authenticate(_ context.Context, _, token, _ string) (exchange.Caller, error) {
 	caller := u.identify(token)
-	return caller, u.auth.CheckBlocked(&caller)
+	return caller, u.CheckBlocked(&caller)
 }

@@ -200,9 +200,9 @@ func (l *life) run(name string, failf func(string, ...any)) {
 	actor := record.Principal{Issuer: record.NodeIssuer, Subject: name}
 	// The model knows of no suspension that no client asked for: server/calls/session has
 	// the stories of those.
-	expiry := session.NewExpiry(session.ExpiryConfig{Replica: l.node, Actor: actor, IdleAfter: record.MaxSessionTTL})
+	expiry := session.NewExpiry(l.node, actor, nil, func(context.Context, *session.Live) {}, session.ExpiryConfig{IdleAfter: record.MaxSessionTTL})
 	l.node.LeaderTask("expiry", expiry.Run)
-	l.activity = session.NewActivity(session.ActivityConfig{Replica: l.node, Actor: actor})
+	l.activity = session.NewActivity(l.node, actor, nil)
 	ctx, stop := context.WithCancel(context.Background())
 	l.stop = stop
 	l.tasks.Go(func() { _ = l.activity.Run(ctx) }) // always nil

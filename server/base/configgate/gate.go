@@ -39,18 +39,20 @@ type Source interface {
 	AppliedSwitches() (uint64, <-chan struct{})
 }
 
-// A Gate holds back readers while the parts of the configuration are reloaded. Set its fields before
-// the first use. A nil Gate admits every reader.
+// A Gate holds back readers while the parts of the configuration are reloaded.
 type Gate struct {
 	Source Source
-
-	// Load makes every part at least as new as the changes that it has been notified of.
-	Load func(context.Context) error
+	load   func(context.Context) error
 
 	loaded atomic.Pointer[load] // nil before the first reload
 
 	mu   sync.Mutex
 	next chan struct{} // closed after the next reload; nil if no reader waits
+}
+
+// New returns a Gate. load makes every part at least as new as the changes that it has been notified of.
+func New(source Source, load func(context.Context) error) *Gate {
+	return &Gate{Source: source, load: load}
 }
 
 // A load is a completed reload.
@@ -65,7 +67,7 @@ func (g *Gate) Run(ctx context.Context) error {
 	for {
 		var retry <-chan time.Time
 		switches, rose := g.Source.AppliedSwitches()
-		if err := g.Load(ctx); err != nil { // each part logs its own failures
+		if err := g.load(ctx); err != nil { // each part logs its own failures
 			retry = time.After(loadRetry)
 		} else {
 			g.publish(&load{g.Source, switches, time.Now()})
@@ -101,9 +103,6 @@ func (g *Gate) nextLoad() <-chan struct{} {
 
 // TryEnter returns a Ticket, or false if the latest switch has not been loaded yet.
 func (g *Gate) TryEnter() (Ticket, bool) {
-	if g == nil {
-		return Ticket{}, true
-	}
 	t := Ticket{g.loaded.Load()}
 	return t, t.load != nil && t.Check() == nil
 }

@@ -27,7 +27,7 @@ func TestGateOpensOnlyAfterTheLatestSwitchIsLoaded(t *testing.T) {
 		c, results := &counter{rose: make(chan struct{}, 1)}, make(chan error)
 		c.begun.Store(1)
 		c.applied.Store(1)
-		g := &Gate{Source: c, Load: func(context.Context) error { return <-results }}
+		g := New(c, func(context.Context) error { return <-results })
 		go func() { _ = g.Run(t.Context()) }()
 		closed := func(when string) {
 			t.Helper()

@@ -1,18 +1,8 @@
 package exchange
 
 import (
-	"context"
-
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
-
-// A Quick is a Handler with a fast path, which handles some messages of a Connection on the
-// goroutine that reads them.
-type Quick interface {
-	// Block returns a Responder for the batch of messages from one read. Authorization is evaluated
-	// once for the batch, no earlier than the call to Block.
-	Block(ctx context.Context, r *Request) Responder
-}
 
 // A Responder handles one batch. It is not safe for concurrent use.
 type Responder interface {

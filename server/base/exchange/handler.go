@@ -74,4 +74,8 @@ type Handler interface {
 
 	// End serves a DELETE request. A nil error (status 204) means that the session has ended.
 	End(ctx context.Context, r *Request) error
+
+	// Block returns the fast path for the batch of messages from one read of a Connection, or nil. It runs on
+	// the goroutine that reads them. Authorization is evaluated once for the batch, no earlier than the call.
+	Block(ctx context.Context, r *Request) Responder
 }

@@ -4,20 +4,13 @@
 // send that state with other arguments would skip every rule that reads the arguments. An envelope opens only
 // for the same caller, item and arguments, and names the instance that has to receive the next round. The format
 // is specified in docs/format/ids.md.
-//
-// Create a [Sealer] with [New], and call [Sealer.Run].
 package requeststate
 
 import (
-	"context"
 	"encoding/base64"
 	"strings"
-	"sync/atomic"
-	"time"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/base/receipt"
 )
 
@@ -40,45 +33,11 @@ type Keys interface {
 	Open(purpose string, aad, sealed []byte) ([]byte, error)
 }
 
-// A Sealer seals and opens envelopes. It is safe for concurrent use. A nil Sealer is never enabled.
-type Sealer struct {
-	keys     Keys
-	version  func() uint32
-	lifetime time.Duration
-	lastOld  atomic.Pointer[time.Time] // when this node last saw the cluster version of an earlier release
-}
+// A Sealer seals and opens envelopes. It is safe for concurrent use.
+type Sealer struct{ keys Keys }
 
-// New returns a Sealer. version returns the cluster version, and lifetime is how long a call waits for input.
-func New(keys Keys, version func() uint32, lifetime time.Duration) *Sealer {
-	s := &Sealer{keys: keys, version: version, lifetime: lifetime}
-	s.observe()
-	return s
-}
-
-// Run records the end of a rolling upgrade. It returns then, or when ctx is done.
-func (s *Sealer) Run(ctx context.Context) {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for s.observe(); !s.Enabled(); s.observe() {
-		if wait.For(ctx, tick.C) != nil {
-			return
-		}
-	}
-}
-
-func (s *Sealer) observe() {
-	if v := s.version(); v > 1 && v < fsm.ReceiptsSince { // a new cluster starts at version 1
-		s.lastOld.Store(new(time.Now()))
-	}
-}
-
-// Enabled reports whether every node can open an envelope.
-func (s *Sealer) Enabled() bool { return s != nil && s.version() >= fsm.ReceiptsSince }
-
-// Required reports whether every state that was issued without an envelope has expired.
-func (s *Sealer) Required() bool {
-	return s.Enabled() && (s.lastOld.Load() == nil || time.Since(*s.lastOld.Load()) > s.lifetime+time.Second)
-}
+// New returns a Sealer.
+func New(keys Keys) *Sealer { return &Sealer{keys} }
 
 // Seal returns the envelope for c. binding identifies the call.
 func (s *Sealer) Seal(binding record.ID, c *Contents) (string, error) {
@@ -95,7 +54,7 @@ func Is(text string) bool { return strings.HasPrefix(text, prefix) }
 
 // Open reports whether text is an envelope that was sealed with binding.
 func (s *Sealer) Open(binding record.ID, text string) (c Contents, ok bool) {
-	if s == nil || !Is(text) || strings.ContainsAny(text, "\r\n") { // the decoder ignores line breaks
+	if !Is(text) || strings.ContainsAny(text, "\r\n") { // the decoder ignores line breaks
 		return c, false
 	}
 	sealed, err := base64.RawURLEncoding.Strict().DecodeString(text[len(prefix):])

@@ -6,12 +6,8 @@ import (
 	"errors"
 	"reflect"
 	"slices"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
-	"time"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/base/receipt"
 )
@@ -34,7 +30,7 @@ func (k hashKeys) Open(purpose string, aad, sealed []byte) ([]byte, error) {
 
 const golden = "mcpraft-state-1.YM9MA6mGdIqjAUMicyICqAFQL3efZv3B4EKwIoUz1HiL1gICA2F2BGFzBWFuBmFjBwcIYTgD9Q"
 
-var sealer = New(hashKeys{}, func() uint32 { return fsm.ReceiptsSince }, time.Minute)
+var sealer = New(hashKeys{})
 
 func TestFormatIsPermanent(t *testing.T) {
 	address := receipt.AddressID(record.UpstreamAddress{Transport: "http", URL: "u", Host: "h", TLSName: "t", Command: "c"})
@@ -59,25 +55,4 @@ func FuzzOpen(f *testing.F) {
 			t.Errorf("opening %q returned %v", text, ok)
 		}
 	})
-}
-
-func TestUnsealedStatesOutliveOnlyAnUpgrade(t *testing.T) {
-	for from, upgraded := range map[uint32]bool{1: false, fsm.ReceiptsSince - 1: true} {
-		synctest.Test(t, func(t *testing.T) {
-			var version atomic.Uint32
-			version.Store(from)
-			s := New(hashKeys{}, version.Load, time.Minute)
-			go s.Run(t.Context())
-			if time.Sleep(time.Hour); s.Enabled() || s.Required() {
-				t.Errorf("version %d uses envelopes", from)
-			}
-			version.Store(fsm.ReceiptsSince)
-			if time.Sleep(time.Minute); !s.Enabled() || s.Required() == upgraded {
-				t.Errorf("after version %d, Required returns %v", from, s.Required())
-			}
-			if time.Sleep(2 * time.Second); !s.Required() {
-				t.Error("unsealed states outlive the input timeout")
-			}
-		})
-	}
 }

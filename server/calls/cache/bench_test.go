@@ -6,12 +6,13 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
 // benchCall is a call with a result of some size, as the dispatcher makes it.
 func benchCall(b *testing.B, o Options, size int, rules ...record.CacheRule) (c *Cache, call func(Request)) {
-	c = New(Config{Options: o, Lookup: func(string) (record.Upstream, error) { return record.Upstream{Revision: 1, Cache: rules}, nil }})
+	c = newCache(&node{handlers: make(map[uint16]peer.Handler)}, nil, func(string) (record.Upstream, error) { return record.Upstream{Revision: 1, Cache: rules}, nil }, Config{Options: o})
 	fetched := mcp.Answer(mcp.NumberID(7), []byte(`{"text":"`+strings.Repeat("x", size-len(`{"text":""}`))+`"}`))
 	return c, func(r Request) {
 		if q := c.Consider(r).Question; q != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/internal/wait/aligned"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
 // Defaults and limits.
@@ -44,32 +45,33 @@ type Keys interface {
 	MAC(purpose string, parts ...[]byte) []byte
 }
 
-// Config holds the options and dependencies of a Cache.
+// A Node is the cluster node of a Cache. *raftnode.Node implements it.
+type Node interface {
+	Handle(op uint16, h peer.Handler)
+	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
+	Status() raftnode.Status
+	Staleness() time.Duration // since the last contact with the leader
+	Raise(alarm, message string)
+	Clear(alarm string)
+}
+
+// Config holds the options of a Cache.
 type Config struct {
 	Options
-	Dir  string // directory of the disk level; other files in it are deleted
-	FS   vfs.FS // nil means the real file system
-	Keys Keys
-
-	Self    string          // name of this node
-	Peers   Peers           // nil if there are no other nodes
-	Members func() []string // returns the cluster's nodes; nil means only this node
-
-	// Staleness returns the time since this node last had contact with the leader. If it is nil,
-	// the node is never stale.
-	Staleness func() time.Duration
-
-	Lookup     func(alias string) (record.Upstream, error)
-	Generation func(alias string) uint64 // version of an upstream's catalog lists; nil if they never change
-	ListedName record.NameLookup         // for rules that use listed names
-
-	Raise  func(alarm, message string) // nil disables alarms
-	Clear  func(alarm string)
+	Dir    string       // directory of the disk level; other files in it are deleted
+	FS     vfs.FS       // nil means the real file system
 	Logger *slog.Logger // nil discards logs
 }
 
 // A Cache is one node's response cache. It is safe for concurrent use.
 type Cache struct {
+	node       Node
+	self       string
+	keys       Keys
+	lookup     func(alias string) (record.Upstream, error)
+	generation func(alias string) uint64
+	listedName record.NameLookup
+
 	c             Config
 	invalidations *invalidationLog
 	peers         *peers
@@ -85,25 +87,16 @@ type Cache struct {
 	sweeping       sync.Mutex
 }
 
-// New returns a Cache. Until Run is called, it sends no invalidations to other nodes and does no
-// write-back.
-func New(c Config) *Cache {
+// New returns the Cache of the node named self. generation returns the version of an upstream's catalog
+// lists. Until Run is called, the Cache sends no invalidations to other nodes and does no write-back.
+func New(node Node, self string, keys Keys, lookup func(alias string) (record.Upstream, error), generation func(alias string) uint64, listedName record.NameLookup, c Config) *Cache {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	if c.Raise == nil {
-		c.Raise, c.Clear = func(string, string) {}, func(string) {}
+	k := &Cache{
+		node: node, self: self, keys: keys, lookup: lookup, generation: generation, listedName: listedName,
+		c: c, invalidations: newInvalidationLog(), startedAt: time.Now(),
 	}
-	if c.Members == nil {
-		c.Members = func() []string { return nil }
-	}
-	if c.Staleness == nil {
-		c.Staleness = func() time.Duration { return 0 }
-	}
-	if c.Generation == nil {
-		c.Generation = func(string) uint64 { return 0 }
-	}
-	k := &Cache{c: c, invalidations: newInvalidationLog(), startedAt: time.Now()}
 	k.connectedUntil.Store(-1)
 	k.peers = newPeers(k)
 	if c.Memory > 0 {
@@ -111,10 +104,10 @@ func New(c Config) *Cache {
 	}
 	if c.Disk > 0 {
 		k.disk = newDisk(c.FS, c.Dir, c.Disk)
-		k.outer = append(k.outer, newLevel(&k.c, onDisk, k.disk, raftnode.AlarmCacheDisk))
+		k.outer = append(k.outer, newLevel(k, onDisk, k.disk, raftnode.AlarmCacheDisk))
 	}
 	if c.Redis.Addr != "" {
-		k.outer = append(k.outer, newLevel(&k.c, inRedis, newRedis(c.Redis, c.Keys), raftnode.AlarmCacheRedis))
+		k.outer = append(k.outer, newLevel(k, inRedis, newRedis(c.Redis, keys), raftnode.AlarmCacheRedis))
 	}
 	return k
 }
@@ -167,7 +160,7 @@ func (c *Cache) connected() bool {
 func (c *Cache) refreshConnected() (here bool) {
 	c.connectedMu.Lock()
 	defer c.connectedMu.Unlock()
-	stale := c.c.Staleness()
+	stale := c.node.Staleness()
 	if stale >= AwayAfter {
 		return false
 	}
@@ -187,7 +180,7 @@ func (c *Cache) prune() {
 		if s.plan.Load() == nil && s.wanted.Load() == 0 || !c.connected() {
 			continue
 		}
-		if _, err := c.c.Lookup(s.alias); fault.Of(err) == fault.NotFound {
+		if _, err := c.lookup(s.alias); fault.Of(err) == fault.NotFound {
 			c.servers.Delete(s.alias)
 		}
 	}

@@ -67,7 +67,7 @@ func (b *breaker) open() bool { return b.failures.Load() >= maxFailures }
 // A level wraps a store with sealing, circuit breakers and a write-back queue. Reads and writes
 // have separate breakers, because a full store can still serve reads.
 type level struct {
-	c     *Config
+	c     *Cache
 	id    levelID
 	store store
 	alarm string
@@ -88,7 +88,7 @@ type queued struct {
 	entry *entry
 }
 
-func newLevel(c *Config, id levelID, s store, alarm string) *level {
+func newLevel(c *Cache, id levelID, s store, alarm string) *level {
 	return &level{c: c, id: id, store: s, alarm: alarm, queue: make(chan queued, maxQueued)}
 }
 
@@ -105,7 +105,7 @@ func (l *level) get(ctx context.Context, k key) *entry {
 	if l.recordResult(&l.reads, err, 1); sealed == nil {
 		return nil
 	}
-	plain, err := l.c.Keys.Open(purpose, k[:], sealed)
+	plain, err := l.c.keys.Open(purpose, k[:], sealed)
 	var e *entry
 	if err == nil {
 		e, err = decodeEntry(plain)
@@ -130,7 +130,7 @@ func (l *level) written(ctx context.Context, k key, e *entry) bool {
 	if err != nil {
 		return false
 	}
-	sealed, err := l.c.Keys.Seal(purpose, k[:], plain)
+	sealed, err := l.c.keys.Seal(purpose, k[:], plain)
 	if err != nil { // too large to seal together with its metadata
 		return false
 	}
@@ -202,9 +202,9 @@ func (l *level) probe(ctx context.Context) {
 	l.recordResult(&l.reads, read, probeWeight)
 	l.recordResult(&l.writes, write, probeWeight)
 	if problem := l.problem(); problem != "" {
-		l.c.Raise(l.alarm, problem)
+		l.c.node.Raise(l.alarm, problem)
 	} else {
-		l.c.Clear(l.alarm)
+		l.c.node.Clear(l.alarm)
 	}
 }
 

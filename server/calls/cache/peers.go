@@ -27,12 +27,6 @@ const (
 	firstRetry  = 25 * time.Millisecond // initial retry delay; doubles up to tick
 )
 
-// Peers provides access to the other nodes. *raftnode.Node implements it.
-type Peers interface {
-	Handle(op uint16, h peer.Handler)
-	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
-}
-
 // invalidationBatch is the message that carries the invalidations that a node has not confirmed
 // yet. It is built from the tables at send time, so there is no queue and nothing can be lost.
 type invalidationBatch struct {
@@ -68,12 +62,10 @@ type peers struct {
 
 func newPeers(c *Cache) *peers {
 	p := &peers{c: c, members: make(chan struct{}, 1), links: make(map[string]*link)}
-	if c.c.Peers != nil {
-		c.c.Peers.Handle(opInvalidations.ServedBy(p.receive))
-		c.c.Peers.Handle(opStatus.ServedBy(func(context.Context, peer.From, struct{}) (adminapi.NodeCache, error) {
-			return c.status(), nil
-		}))
-	}
+	c.node.Handle(opInvalidations.ServedBy(p.receive))
+	c.node.Handle(opStatus.ServedBy(func(context.Context, peer.From, struct{}) (adminapi.NodeCache, error) {
+		return c.status(), nil
+	}))
 	return p
 }
 
@@ -162,7 +154,8 @@ func (p *peers) run(ctx context.Context) {
 	t := aligned.NewTicker(tick)
 	defer t.Stop()
 	for {
-		p.follow(ctx, crew, p.c.c.Members())
+		status := p.c.node.Status()
+		p.follow(ctx, crew, slices.Concat(status.Voters, status.Replicas))
 		select {
 		case <-p.members:
 		case <-t.C:
@@ -183,7 +176,7 @@ func (p *peers) follow(ctx context.Context, crew *supervise.Crew, members []stri
 		return gone
 	})
 	for _, node := range members {
-		if node == p.c.c.Self || p.links[node] != nil {
+		if node == p.c.self || p.links[node] != nil {
 			continue
 		}
 		ctx, stop := context.WithCancel(ctx)
@@ -233,7 +226,7 @@ func (p *peers) send(ctx context.Context, l *link, has *peerState) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	said, err := opInvalidations.Call(ctx, p.c.c.Peers, l.node, n)
+	said, err := opInvalidations.Call(ctx, p.c.node, l.node, n)
 	if err != nil {
 		return err
 	}

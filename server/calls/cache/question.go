@@ -62,7 +62,7 @@ func (c *Cache) Consider(r Request) Use {
 	if method != mcp.ToolsCall && (!mcp.CacheHints(method) || method == mcp.Discover) {
 		return use
 	}
-	under := p.ruleFor(&r, c.c.ListedName)
+	under := p.ruleFor(&r, c.listedName)
 	if under == nil && method == mcp.ToolsCall {
 		use.Writes = !r.ReadOnly
 		return use
@@ -75,7 +75,7 @@ func (c *Cache) Consider(r Request) Use {
 	}
 	use.Question = &Question{c: c, r: r, plan: p, rule: under, stamp: c.invalidations.stamp()}
 	if under == nil || !under.IgnoreEvents {
-		use.Question.generation = c.c.Generation(r.Server)
+		use.Question.generation = c.generation(r.Server)
 	}
 	return use
 }

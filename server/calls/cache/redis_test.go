@@ -126,19 +126,20 @@ func TestARedisClusterRaisesTheAlarm(t *testing.T) {
 				}
 				return "+OK"
 			})
-			var alarm string
-			c := &Config{Raise: func(_, message string) { alarm = message }, Clear: func(string) { alarm = "" }}
-			l := newLevel(c, inRedis, r, raftnode.AlarmCacheRedis)
+			n := new(node)
+			l := newLevel(&Cache{node: clusterNode{n}}, inRedis, r, raftnode.AlarmCacheRedis)
 			l.get(t.Context(), key{})
 			for range 3 {
 				l.probe(t.Context())
 			}
+			alarm := n.alarm(raftnode.AlarmCacheRedis)
 			code, _, _ := strings.Cut(response, " ")
 			if !strings.Contains(alarm, "Redis Cluster") || !strings.Contains(alarm, code) || !strings.Contains(alarm, "cache.redis.addr") {
 				t.Errorf("alarm after %s = %q", code, alarm)
 			}
 			standalone.Store(true)
-			if l.probe(t.Context()); alarm != "" {
+			l.probe(t.Context())
+			if alarm = n.alarm(raftnode.AlarmCacheRedis); alarm != "" {
 				t.Errorf("alarm with a standalone server = %q", alarm)
 			}
 		})

@@ -96,7 +96,7 @@ type rule struct {
 
 // planOf returns the current plan for alias, or nil if there is no such upstream.
 func (c *Cache) planOf(alias string) *plan {
-	u, err := c.c.Lookup(alias)
+	u, err := c.lookup(alias)
 	if err != nil {
 		return nil
 	}

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -26,21 +25,17 @@ func (n *counts) hit(e *entry) {
 
 // Status returns the cache status of the named node.
 func (c *Cache) Status(ctx context.Context, node string) (adminapi.NodeCache, error) {
-	if node == c.c.Self || c.c.Peers == nil {
+	if node == c.self {
 		return c.status(), nil
 	}
-	told, err := opStatus.Call(ctx, c.c.Peers, node, struct{}{})
-	if fault.Of(err) == fault.Unsupported {
-		err = fault.New(fault.Unsupported, "%s runs an older release that has no response cache", node)
-	}
-	return told, err
+	return opStatus.Call(ctx, c.node, node, struct{}{})
 }
 
 func (c *Cache) status() adminapi.NodeCache {
 	c.sweep()
-	n := adminapi.NodeCache{Node: c.c.Self, Uses: c.uses()}
+	n := adminapi.NodeCache{Node: c.self, Uses: c.uses()}
 	if !c.connected() {
-		n.Problem = "this node serves no cached results until it has contact with a leader and all nodes are upgraded"
+		n.Problem = "this node serves no cached results until it has contact with a leader"
 	}
 	if c.memory != nil {
 		n.Levels = append(n.Levels, adminapi.CacheLevel{Level: inMemory.String(), Room: c.c.Memory})

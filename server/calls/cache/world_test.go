@@ -102,23 +102,30 @@ func (w *world) make(name string, o Options) *node {
 	if old := w.nodes[name]; old != nil {
 		n.fs = old.fs
 	}
-	n.Cache = New(Config{
-		Options: o, Dir: "/cache", FS: n.fs, Keys: w.keys, Self: name, Peers: n, Lookup: w.lookup,
-		Members: func() []string { return nodeNames },
-		Staleness: func() time.Duration {
-			if n.cut.Load() {
-				return math.MaxInt64
-			}
-			return 0
-		},
-		Raise: func(alarm, message string) { n.alarms.Store(alarm, message) },
-		Clear: func(alarm string) { n.alarms.Delete(alarm) },
-	})
+	n.Cache = newCache(n, w.keys, w.lookup, Config{Options: o, Dir: "/cache", FS: n.fs})
 	if w.redis != nil {
-		n.outer = append(n.outer, newLevel(&n.c, inRedis, w.redis, raftnode.AlarmCacheRedis))
+		n.outer = append(n.outer, newLevel(n.Cache, inRedis, w.redis, raftnode.AlarmCacheRedis))
 	}
 	w.nodes[name] = n
 	return n
+}
+
+func newCache(n *node, keys Keys, lookup func(string) (record.Upstream, error), c Config) *Cache {
+	return New(clusterNode{n}, n.name, keys, lookup, func(string) uint64 { return 0 }, nil, c)
+}
+
+// A clusterNode is the Node of a node's Cache.
+type clusterNode struct{ *node }
+
+func (clusterNode) Status() raftnode.Status       { return raftnode.Status{Voters: nodeNames} }
+func (n clusterNode) Raise(alarm, message string) { n.alarms.Store(alarm, message) }
+func (n clusterNode) Clear(alarm string)          { n.alarms.Delete(alarm) }
+
+func (n clusterNode) Staleness() time.Duration {
+	if n.cut.Load() {
+		return math.MaxInt64
+	}
+	return 0
 }
 
 var inMemoryOnly = Options{Memory: DefaultMemory}

@@ -57,7 +57,7 @@ func (d *Dispatcher) withLikelyCause(v *catalog.View, m *exchange.Message, what 
 	s, listed := v.Slice(alias)
 	if o := outageOf(s, what, alias, d.lookup); o.text != "" {
 		e.Message += "; upstream " + alias + " " + o.text
-	} else if listed && what == record.PatternTool && d.local != nil && visibility.Whole() { // otherwise roles are the likelier cause
+	} else if listed && what == record.PatternTool && visibility.Whole() { // otherwise roles are the likelier cause
 		e.Message += d.withheldBySharing(s, m.Request.Prefix)
 	}
 	return e
@@ -83,13 +83,7 @@ func (d *Dispatcher) withheldBySharing(s *catalog.Slice, prefix string) string {
 // RecordAbsence records on m why v has no item with the given name, if the item is hidden or its upstream
 // has an outage. It changes nothing that the client receives.
 func (d *Dispatcher) RecordAbsence(v *catalog.View, m *exchange.Message, what record.PatternKind, name string) {
-	if d.snapshot == nil {
-		return
-	}
 	snapshot, via := d.snapshot(), ""
-	if snapshot == nil {
-		return
-	}
 	if v.Virtual != nil {
 		via = v.Virtual.Name
 	}

@@ -20,7 +20,7 @@ func (r *round) useApproval(ctx context.Context) error {
 	if t.kind != record.PatternTool || !t.usesUpstream() {
 		return nil
 	}
-	if len(needed) == 0 && (d.approvals == nil || !approval.HasRound(request)) && !d.mayBeRetry(ctx, t) {
+	if len(needed) == 0 && !approval.HasRound(request) && !d.mayBeRetry(ctx, t) {
 		return nil
 	}
 	u, err := d.lookup(t.server)
@@ -61,6 +61,14 @@ func (r *round) useApproval(ctx context.Context) error {
 		}
 	}
 	r.grant, r.request = grant, cmp.Or(grant.Request, request)
+	return nil
+}
+
+// definition returns a tool as its upstream lists it, or nil.
+func (d *Dispatcher) definition(server, tool string) []byte {
+	if listed, ok := d.snapshot().All.Slice(server); ok && listed.Tool(tool) != nil {
+		return listed.Tool(tool).Raw
+	}
 	return nil
 }
 

@@ -92,7 +92,7 @@ func (d *Dispatcher) Recheck(q *exchange.Request, t *Target) error {
 // Removed reports whether the leader confirms that an upstream does not exist.
 func (d *Dispatcher) Removed(server string) bool {
 	_, err := d.lookup(server)
-	return d.hasLookup && fault.Of(err) == fault.NotFound
+	return fault.Of(err) == fault.NotFound
 }
 
 // viaFor returns the virtual server through which the sender of q reaches t, or "".

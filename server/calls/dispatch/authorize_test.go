@@ -60,7 +60,7 @@ func TestWhatIsListedCanBeUsedAndNothingElse(t *testing.T) {
 	all := catalog.NewView(slices...)
 	rules, change := rulesOf(t)
 	change(&fsm.ChangeAccess{Settings: &record.AccessSettings{Mode: record.AccessEnforce}})
-	d := New(Config{Access: rules})
+	d := newDispatcher(t, nil, anyUpstream, rules)
 	pick := func(list ...string) string { return list[random.IntN(len(list))] }
 	listed := 0
 	for range 200 {
@@ -112,7 +112,7 @@ var allowed = map[string]string{
 func TestEveryMethodIsForTheRolesThatTheTableSays(t *testing.T) {
 	rules, change := rulesOf(t)
 	change(&fsm.ChangeAccess{Settings: &record.AccessSettings{Mode: record.AccessEnforce}})
-	d := New(Config{Access: rules})
+	d := newDispatcher(t, nil, anyUpstream, rules)
 	for _, method := range append(mcp.Methods(), "vendor/run") {
 		if strings.HasPrefix(method, "notifications/") { // they ask for nothing
 			continue
@@ -146,7 +146,7 @@ func TestEveryMethodIsForTheRolesThatTheTableSays(t *testing.T) {
 
 // A target that was not authorized cannot carry a message that uses an item.
 func TestUnauthorizedTargetsCarryOnlyControlMessages(t *testing.T) {
-	d := New(Config{Upstreams: says{result: "{}"}})
+	d := newDispatcher(t, says{result: "{}"}, anyUpstream, nil)
 	for method, want := range map[string]bool{mcp.ToolsList: true, mcp.ToolsCall: false, "vendor/run": false} {
 		to := ForUpstream("files", false, request(t, method, `{"name":"x"}`).Message)
 		if _, err := d.Call(t.Context(), upstream.Caller{}, to, nil); (err == nil) != want {
@@ -162,12 +162,12 @@ func TestANodeWithoutALeaderDoesNotGiveAwayWhichServersExist(t *testing.T) {
 		PutRoles:  []record.Role{{Name: "role", Permissions: []string{"*"}, Resources: []string{"server/new"}}},
 		PutGrants: []record.Grant{{Subject: "anyone", Role: "role"}},
 	})
-	d := New(Config{Access: rules, Lookup: func(alias string) (record.Upstream, error) {
+	d := newDispatcher(t, nil, func(alias string) (record.Upstream, error) {
 		if alias == "secret" {
 			return record.Upstream{Alias: alias}, nil
 		}
 		return record.Upstream{}, fault.New(fault.Unavailable, "no leader")
-	}})
+	}, rules)
 	for alias, want := range map[string]fault.Kind{"secret": fault.NotFound, "nothing": fault.NotFound, "new": fault.Unavailable} {
 		q := &exchange.Request{Alias: alias, Caller: exchange.Caller{Principal: record.Principal{Issuer: "i", Subject: "alice"}, Method: "jwt"}}
 		if err := d.Enter(q, nil); fault.Of(err) != want {

@@ -12,7 +12,7 @@ import (
 // fetch returns the response to t's request, from the cache if possible. The request has already
 // passed authorization, rate limits and auditing. The gateway's own requests bypass the cache.
 func (d *Dispatcher) fetch(ctx context.Context, by upstream.Caller, scope upstream.Scope, t *Target, await upstream.Await) (answer *mcp.Message, delivered receipt.Receipt, err error) {
-	if d.cache == nil || t.of == nil {
+	if t.of == nil {
 		return d.send(ctx, by, t, await)
 	}
 	use := d.cache.Consider(cache.Request{
@@ -38,7 +38,7 @@ func (d *Dispatcher) fetchWatched(ctx context.Context, by upstream.Caller, t *Ta
 	if q := use.Question; q != nil {
 		defer func() {
 			cacheable := answer
-			if d.deliverer.Holds(t.server, delivered.Instance) {
+			if d.upstreams.Holds(t.server, delivered.Instance) {
 				cacheable = nil // the results of a held replica must not reach others
 			}
 			q.Done(ctx, cacheable)
@@ -69,7 +69,7 @@ func (d *Dispatcher) fetchWatched(ctx context.Context, by upstream.Caller, t *Ta
 
 // observed wraps s so that the cache observes its messages. q may be nil.
 func (d *Dispatcher) observed(server string, q *cache.Question, s upstream.Sink) upstream.Sink {
-	if s == nil || d.cache == nil {
+	if s == nil {
 		return s
 	}
 	return &observingSink{s, d.cache, server, q}
@@ -94,20 +94,9 @@ func (o *observingSink) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, 
 	return o.Sink.Ask(ctx, m)
 }
 
-// resumed treats a call resumed from another node as a write for the cache, because its tool is
-// unknown here.
-func (d *Dispatcher) resumed(ctx context.Context, server string) {
-	if d.cache != nil {
-		d.cache.Wrote(ctx, server)
-	}
-}
-
 // listening wraps w and deliver so that the cache sees each change first. A notified client reads
 // again immediately.
 func (d *Dispatcher) listening(server string, w upstream.Watch, deliver func(*mcp.Message)) (upstream.Watch, func(*mcp.Message)) {
-	if d.cache == nil {
-		return w, deliver
-	}
 	if missed := w.Missed; missed != nil {
 		w.Missed = func() {
 			d.cache.Missed(server)

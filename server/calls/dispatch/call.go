@@ -112,7 +112,7 @@ func (d *Dispatcher) resume(ctx context.Context, by upstream.Caller, t *Target, 
 	c.round.dispatcher, c.round.by = d, by
 	c.enter(sent)
 	answer, err := d.pass(ctx, nil, t, func() (*mcp.Message, error) {
-		defer d.resumed(ctx, t.server)
+		defer d.cache.Wrote(ctx, t.server) // the tool is unknown on this node
 		_, s, _ := t.inspected(ctx, s, nil)
 		return rest(d.observed(t.server, nil, s))
 	})

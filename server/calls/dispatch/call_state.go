@@ -63,8 +63,7 @@ type callState struct {
 	reportedCredentials atomic.Value // a string; see Dispatcher.RecordCredentials
 }
 
-// A Driver runs a client's call, and authorizes it again when time has passed. If it has a method
-// Canceled() error, no request is written after that method has returned an error.
+// A Driver runs a client's call, and authorizes it again when time has passed.
 type Driver interface {
 	// Await implements upstream.Await.
 	Await() (context.Context, upstream.Sink, error)
@@ -74,6 +73,9 @@ type Driver interface {
 	// concurrently.
 	BeforeSend(context.Context) error
 	BeforeReply(context.Context) error
+
+	// Canceled returns the reason why the call has ended, or nil. No request is written after an error.
+	Canceled() error
 
 	// Allowed reports whether BeforeSend would still succeed. It can be called concurrently.
 	Allowed(context.Context) bool

@@ -13,8 +13,8 @@ import (
 // canceled returns an error if the call must send no further request. It uses the Driver, because the
 // context of a request with a claim outlasts its client.
 func (c *callState) canceled() (err error) {
-	if driver, ok := c.driver.(interface{ Canceled() error }); ok {
-		err = driver.Canceled()
+	if c.driver != nil {
+		err = c.driver.Canceled()
 	}
 	if err == nil {
 		return nil

@@ -22,11 +22,6 @@ import (
 // tools. Rules still need the hints and the schema of a tool, so each process has a private listing. It is
 // fetched before the first request that needs it, and again after the client may have seen another list.
 
-// ClientProcesses accepts the processes that clients run. It is implemented by *upstream.Upstreams.
-type ClientProcesses interface {
-	Attach(ctx context.Context, q *exchange.Request, accept func(pipe.Limits) (pipe.Wire, error), listChanged func()) error
-}
-
 type processKey struct {
 	server, id string
 	user       record.Principal
@@ -110,7 +105,7 @@ func (d *Dispatcher) Attach(ctx context.Context, q *exchange.Request, accept fun
 		l.changes.Add(1)
 		time.AfterFunc(listingRetention, func() { d.listings.CompareAndDelete(key, l) })
 	}()
-	return d.processes.Attach(ctx, q, func(limits pipe.Limits) (pipe.Wire, error) {
+	return d.upstreams.Attach(ctx, q, func(limits pipe.Limits) (pipe.Wire, error) {
 		d.listings.Store(key, l)
 		return accept(limits)
 	}, func() { l.changes.Add(1) })

@@ -74,6 +74,6 @@ func (t *Target) Refund() { t.call.refund() }
 // A call with a claim stays open for its repeats.
 func (d *Dispatcher) Abandon(ctx context.Context, t *Target) {
 	if c := t.call; c.instance != nil && c.claim.Load() == nil {
-		d.deliverer.Abandon(ctx, c.instance)
+		d.upstreams.Abandon(ctx, c.instance)
 	}
 }

@@ -12,8 +12,8 @@ import (
 )
 
 // An administrator can point an alias at another server while a call waits. A call continues only while the
-// upstream has the address of its instance. Nodes before cluster version 5 record no instance, only the ID of
-// a destination.
+// upstream has the address of its instance. A call stored before cluster version 5 has no instance, only the ID
+// of a destination.
 
 // A destination is what an alias referred to when a call was decided. It is zero if that is unknown.
 type destination struct {

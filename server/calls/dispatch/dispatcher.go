@@ -10,6 +10,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/configgate"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/base/pipe"
+	"github.com/mcpraft/mcpraft/server/base/receipt"
 	"github.com/mcpraft/mcpraft/server/base/requeststate"
 	"github.com/mcpraft/mcpraft/server/calls/cache"
 	"github.com/mcpraft/mcpraft/server/calls/task"
@@ -30,120 +32,89 @@ type Upstreams interface {
 	Listen(ctx context.Context, alias string, c upstream.Caller, w upstream.Watch, deliver func(*mcp.Message)) error
 	Audience(alias string, c upstream.Caller) (upstream.Audience, upstream.Caller, error)
 	Close(ctx context.Context, alias string, c upstream.Caller)
+
+	// Deliver is like Call, and returns a receipt that states whether the request may have run.
+	Deliver(ctx context.Context, alias string, c upstream.Caller, m *mcp.Message, await upstream.Await) (*mcp.Message, receipt.Receipt, error)
+	Holds(alias string, in receipt.Instance) bool
+	Abandon(ctx context.Context, in *receipt.Instance)
+	SentSecrets(ctx context.Context, alias string, c upstream.Caller) []string
+
+	// These methods know the accounts that users have connected.
+	Scope(alias string, c upstream.Caller) (upstream.Scope, error)
+	AwaitLogin(ctx context.Context, alias string, user record.Principal, rejected uint64) error
+	Disconnected(alias string, user record.Principal) bool
+
+	// Attach accepts a process that a client runs.
+	Attach(ctx context.Context, q *exchange.Request, accept func(pipe.Limits) (pipe.Wire, error), listChanged func()) error
 }
 
-// Config configures a Dispatcher.
-type Config struct {
-	Upstreams Upstreams
-
-	// Processes is required for Attach.
-	Processes ClientProcesses
-
-	// Lookup returns the record of an upstream, or a fault.NotFound error. It is used to explain
-	// why a called item is missing from the catalog. If nil, no upstream is found.
-	Lookup func(alias string) (record.Upstream, error)
-
-	// Hides reports whether an item, given by its upstream name, is hidden from all clients. raw is
-	// the item's listed definition, or nil if a client named the item. If Hides is nil, nothing is
-	// hidden.
-	Hides func(what record.PatternKind, alias, name string, raw []byte) bool
-
-	// Snapshot returns the catalog, with which RecordAbsence explains a missing name. It can be nil, or
-	// return nil. It requires LocalLookup, which is like Lookup but never waits for the leader.
-	Snapshot    func() *catalog.Snapshot
-	LocalLookup func(alias string) (record.Upstream, error)
-
-	// Access holds the access rules; nil means no rules. StepUp returns the error for a request
-	// that would be allowed if the token had the missing scopes.
-	Access *access.Access
-	StepUp func(c *exchange.Caller, lacking []string) error
-
-	Limits *ratelimit.Limits // rate limits; nil means no limits
-	Cache  *cache.Cache      // response cache; nil disables caching
-
-	// HoldsReplica, if not nil, reports whether a pin holds a replica of an upstream. It is used only if
-	// Upstreams returns no receipts.
-	HoldsReplica func(alias string) bool
-
-	// Guardrails inspects calls; nil means no guardrails. Approvals and Definition, which returns a tool
-	// as its upstream lists it, are required with Guardrails. Secrets, if not nil, returns the secrets
-	// that an upstream receives from a caller.
-	Guardrails *guardrail.Guardrails
-	Approvals  *approval.Approvals
-	Definition func(alias, tool string) []byte
-	Secrets    func(ctx context.Context, alias string, c upstream.Caller) []string
-
-	// Gate is the gate that issues the tickets of client messages. It can be nil.
-	Gate *configgate.Gate
-
-	// Accounts, if not nil, knows the accounts that users have connected to upstreams.
-	Accounts Accounts
-
-	// Before, if not nil, is called before a client message is sent upstream. It returns an error,
-	// which rejects the message, if a required audit event cannot be written.
-	Before func(context.Context, *exchange.Message) error
-
-	// Audit, if not nil, records each resource of a subscriptions/listen request. The frontend
-	// records the request itself.
-	Audit func(*exchange.Message)
+// Records returns the record of an upstream, or a fault.NotFound error. Local never waits for the leader.
+type Records interface {
+	Get(alias string) (record.Upstream, error)
+	Local(alias string) (record.Upstream, error)
 }
+
+// An Auditor writes audit events.
+type Auditor interface {
+	// Before is called before a client message is sent upstream. It returns an error, which rejects the
+	// message, if a required audit event cannot be written.
+	Before(context.Context, *exchange.Message) error
+
+	// Part records a message that the frontend does not see, such as one resource of a subscription.
+	Part(*exchange.Message)
+}
+
+// A Policy holds the rules that decide each message. Create it with NewPolicy.
+type Policy struct {
+	gate       *configgate.Gate
+	access     *access.Access
+	stepUp     func(c *exchange.Caller, lacking []string) error
+	limits     *ratelimit.Limits
+	guardrails *guardrail.Guardrails
+	approvals  *approval.Approvals
+}
+
+// NewPolicy returns a Policy. gate issues the tickets of client messages. stepUp returns the error for a
+// request that would be allowed if the token had the missing scopes.
+func NewPolicy(gate *configgate.Gate, rules *access.Access, stepUp func(c *exchange.Caller, lacking []string) error,
+	limits *ratelimit.Limits, guardrails *guardrail.Guardrails, approvals *approval.Approvals,
+) Policy {
+	return Policy{gate, rules, stepUp, limits, guardrails, approvals}
+}
+
+// Gate returns the gate that issues the tickets of client messages.
+func (p *Policy) Gate() *configgate.Gate { return p.gate }
+
+// Access returns the access rules.
+func (p *Policy) Access() *access.Access { return p.access }
 
 // A Dispatcher is a node's dispatcher. Its methods mirror Upstreams, but return messages in the client's
 // names. It is safe for concurrent use.
 type Dispatcher struct {
+	Policy
+	audit     Auditor
 	upstreams Upstreams
-	deliverer deliverer
-	processes ClientProcesses
-	listings  privateListings
-	lookup    func(alias string) (record.Upstream, error)
-	hasLookup bool
-	local     func(alias string) (record.Upstream, error)
+	lookup    func(alias string) (record.Upstream, error) // Records.Get
+	local     func(alias string) (record.Upstream, error) // Records.Local
 	snapshot  func() *catalog.Snapshot
-	hides     func(what record.PatternKind, alias, name string, raw []byte) bool
-	access    *access.Access
-	stepUp    func(c *exchange.Caller, lacking []string) error
-	limits    *ratelimit.Limits
 	cache     *cache.Cache
-	accounts  Accounts
-	gate      *configgate.Gate
-	before    func(context.Context, *exchange.Message) error
-	audit     func(*exchange.Message)
+	envelopes *requeststate.Sealer
+	claims    *task.Claims
+	listings  privateListings
 
-	guardrails *guardrail.Guardrails
-	approvals  *approval.Approvals
-	claims     *task.Claims
-	envelopes  *requeststate.Sealer
-	definition func(alias, tool string) []byte
-	secrets    func(ctx context.Context, alias string, c upstream.Caller) []string
+	// hides reports whether an item, given by its upstream name, is hidden from all clients. raw is the
+	// item's listed definition, or nil if a client named the item.
+	hides func(what record.PatternKind, alias, name string, raw []byte) bool
 }
 
-// New returns a Dispatcher.
-func New(c Config) *Dispatcher {
-	if c.Hides == nil {
-		c.Hides = func(record.PatternKind, string, string, []byte) bool { return false }
-	}
-	hasLookup := c.Lookup != nil
-	if !hasLookup {
-		c.Lookup = func(alias string) (record.Upstream, error) {
-			return record.Upstream{}, NoServer(alias)
-		}
-	}
-	if c.Access == nil {
-		c.Access = access.New(access.Config{})
-	}
-	if c.Limits == nil {
-		c.Limits = ratelimit.New(ratelimit.Config{})
-	}
-	if c.Before == nil {
-		c.Before = func(context.Context, *exchange.Message) error { return nil }
-	}
-	if c.Audit == nil {
-		c.Audit = func(*exchange.Message) {}
-	}
+// New returns a Dispatcher. snapshot returns the current catalog, and keys seals the request states of
+// upstreams.
+func New(policy Policy, audit Auditor, upstreams Upstreams, records Records, snapshot func() *catalog.Snapshot, responses *cache.Cache, keys requeststate.Keys) *Dispatcher {
 	return &Dispatcher{
-		upstreams: c.Upstreams, processes: c.Processes, lookup: c.Lookup, hasLookup: hasLookup, local: c.LocalLookup, snapshot: c.Snapshot, hides: c.Hides, gate: c.Gate, deliverer: delivererOf(&c),
-		access: c.Access, stepUp: c.StepUp, limits: c.Limits, cache: c.Cache, accounts: c.Accounts, before: c.Before, audit: c.Audit,
-		guardrails: c.Guardrails, approvals: c.Approvals, definition: c.Definition, secrets: c.Secrets,
+		Policy: policy, audit: audit, upstreams: upstreams, lookup: records.Get, local: records.Local, snapshot: snapshot, cache: responses, envelopes: requeststate.New(keys),
+		hides: func(what record.PatternKind, alias, name string, raw []byte) bool {
+			return snapshot().Hides(what, alias, name, raw)
+		},
 	}
 }
 
@@ -164,7 +135,7 @@ func (d *Dispatcher) pass(ctx context.Context, by *upstream.Caller, t *Target, s
 		by.Ticket = t.ticket()
 	}
 	t.describe()
-	if err := d.before(ctx, t.of); err != nil {
+	if err := d.audit.Before(ctx, t.of); err != nil {
 		t.of.Outcome = exchange.OutcomeOf(nil, err)
 		return nil, err
 	}

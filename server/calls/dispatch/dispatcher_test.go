@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/base/receipt"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 )
 
@@ -19,6 +20,16 @@ type says struct {
 
 func (s says) Call(_ context.Context, _ string, _ upstream.Caller, m *mcp.Message, _ upstream.Await) (*mcp.Message, error) {
 	return mcp.Answer(m.ID(), []byte(s.result)), nil
+}
+
+func (s says) Deliver(_ context.Context, _ string, _ upstream.Caller, m *mcp.Message, _ upstream.Await) (*mcp.Message, receipt.Receipt, error) {
+	return mcp.Answer(m.ID(), []byte(s.result)), receipt.Receipt{}, nil
+}
+
+func (says) Scope(string, upstream.Caller) (upstream.Scope, error) { return upstream.Scope{}, nil }
+
+func (says) SentSecrets(context.Context, string, upstream.Caller) []string {
+	return []string{"current-key"}
 }
 
 func request(t *testing.T, method, params string) *exchange.Message {
@@ -35,7 +46,8 @@ func TestWhatIsHiddenIsNeitherInLiveListsNorReached(t *testing.T) {
 		{mcp.ResourcesList, `{"resources":[{"uri":"resource:secret"}]}`, `{"resources":[]}`, mcp.ResourcesRead, `{"uri":"resource:secret"}`},
 		{mcp.TemplatesList, `{"resourceTemplates":[{"uriTemplate":"resource:secret{x}"},{"uriTemplate":"a{x}"}]}`, `{"resourceTemplates":[{"uriTemplate":"a{x}"}]}`, mcp.ResourcesSub, `{"uri":"resource:secret/x"}`},
 	} {
-		d := New(Config{Upstreams: says{result: c.result}, Hides: hides})
+		d := newDispatcher(t, says{result: c.result}, anyUpstream, nil)
+		d.hides = hides
 		to, err := d.For("files", nil, request(t, c.list, `{}`))
 		if err != nil {
 			t.Fatal(err)

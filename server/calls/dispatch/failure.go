@@ -45,12 +45,9 @@ func (d *Dispatcher) retainSecrets(ctx context.Context, by upstream.Caller, t *T
 	if t.of == nil || !t.of.AuditsFailure {
 		return false
 	}
-	if d.secrets == nil {
-		return true
-	}
 	ctx, cancel := context.WithTimeout(ctx, secretsWait)
 	defer cancel()
-	for _, secret := range d.secrets(ctx, t.server, by) {
+	for _, secret := range d.upstreams.SentSecrets(ctx, t.server, by) {
 		if !slices.Contains(t.call.secrets, secret) {
 			t.call.secrets = append(t.call.secrets, secret)
 		}
@@ -60,12 +57,9 @@ func (d *Dispatcher) retainSecrets(ctx context.Context, by upstream.Caller, t *T
 
 // Text implements exchange.Failure. Servers often repeat the credential that they reject.
 func (f *failure) Text() string {
-	if f.dispatcher.secrets == nil {
-		return f.message()
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), secretsWait)
 	defer cancel()
-	secrets := slices.Concat(f.sent, f.dispatcher.secrets(ctx, f.server, f.by))
+	secrets := slices.Concat(f.sent, f.dispatcher.upstreams.SentSecrets(ctx, f.server, f.by))
 	if ctx.Err() != nil {
 		return ""
 	}

@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"context"
 	"testing"
 
 	"github.com/mcpraft/mcpraft/server/base/callcause"
@@ -12,10 +11,7 @@ import (
 )
 
 func TestFailureHasTextOnlyIfAllSentSecretsAreKnown(t *testing.T) {
-	d := New(Config{
-		Upstreams: says{result: `{"status":"failed","isError":true,"content":[{"type":"text","text":"bad key"}]}`},
-		Secrets:   func(context.Context, string, upstream.Caller) []string { return []string{"current-key"} },
-	})
+	d := newDispatcher(t, says{result: `{"status":"failed","isError":true,"content":[{"type":"text","text":"bad key"}]}`}, anyUpstream, nil)
 	ctx, by := t.Context(), upstream.Caller{}
 	for name, send := range map[string]func(*Target) (*mcp.Message, error){
 		"first round": func(to *Target) (*mcp.Message, error) { return d.Call(ctx, by, to, nil) },
@@ -36,7 +32,7 @@ func TestFailureHasTextOnlyIfAllSentSecretsAreKnown(t *testing.T) {
 
 func TestUpstreamCannotBlameTheClientForItsTask(t *testing.T) {
 	for _, status := range []string{"cancelled", "completed", "failed"} { // without a result or an error
-		d, m := New(Config{Upstreams: says{result: `{"status":"` + status + `"}`}}), request(t, mcp.ToolsCall, `{"name":"a"}`)
+		d, m := newDispatcher(t, says{result: `{"status":"` + status + `"}`}, anyUpstream, nil), request(t, mcp.ToolsCall, `{"name":"a"}`)
 		to, err := d.For("files", nil, m)
 		if err != nil {
 			t.Fatal(err)

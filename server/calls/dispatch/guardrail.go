@@ -44,10 +44,8 @@ func (d *Dispatcher) inspect(ctx context.Context, by *upstream.Caller, t *Target
 	if q := by.Request; q != nil {
 		c.Caller, c.Remote, c.Via = &q.Caller, q.Remote, t.viaFor(q)
 	}
-	if d.secrets != nil {
-		caller := *by
-		c.Credentials = func() []string { return d.secrets(ctx, t.server, caller) }
-	}
+	caller := *by
+	c.Credentials = func() []string { return d.upstreams.SentSecrets(ctx, t.server, caller) }
 	return set.Inspect(c), nil
 }
 
@@ -217,8 +215,8 @@ func (t *Target) StoredID() mcp.ID { return mcp.TextID(t.call.history.Passed()) 
 
 // CheckStored returns what the client receives for m, a message from the upstream that a task has stored.
 // Every guardrail applies, unless m is a response whose StoredID lists it. Decisions are recorded on the
-// client's message poll. The result is nil if m is blocked and is not a response. The time is ignored.
-func (d *Dispatcher) CheckStored(ctx context.Context, t *Target, _ record.LogTime, poll *exchange.Message, m *mcp.Message) (*mcp.Message, error) {
+// client's message poll. The result is nil if m is blocked and is not a response.
+func (d *Dispatcher) CheckStored(ctx context.Context, t *Target, poll *exchange.Message, m *mcp.Message) (*mcp.Message, error) {
 	i := inspector{d, upstream.Caller{Principal: poll.Request.Caller.Principal, Request: poll.Request}, t, new(guardrail.History)}
 	checked, err := i.check(ctx, m, func(in *guardrail.Inspection) (*mcp.Message, error) {
 		if m.Method() != "" {
@@ -271,7 +269,7 @@ func (d *Dispatcher) recordApart(by *upstream.Caller, server, method string, h *
 	if len(h.Decisions()) > 0 {
 		m := &exchange.Message{Message: mcp.Notification(method, nil), Request: by.Request, Server: server, Began: time.Now()}
 		d.record(m, h)
-		d.audit(m)
+		d.audit.Part(m)
 	}
 }
 

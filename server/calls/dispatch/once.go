@@ -19,8 +19,8 @@ import (
 // Under the guardrail action once, a request commits a claim before it uses an approval or is sent. This
 // file handles the call that gets the claim, and repeat.go handles the identical calls.
 
-// SetClaims sets the storage for the guardrail action once. Without it, such calls are rejected. Call it
-// before the first Send.
+// SetClaims sets the storage for the guardrail action once. The router owns the goroutines of claims,
+// and calls SetClaims before the first Send.
 func (d *Dispatcher) SetClaims(claims *task.Claims) { d.claims = claims }
 
 func (d *Dispatcher) onceCall(t *Target) *task.Call {

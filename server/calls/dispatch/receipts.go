@@ -1,44 +1,10 @@
 package dispatch
 
 import (
-	"context"
 	"net/http"
 
 	"github.com/mcpraft/mcpraft/server/base/exchange"
-	"github.com/mcpraft/mcpraft/server/base/mcp"
-	"github.com/mcpraft/mcpraft/server/base/receipt"
-	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 )
-
-// A deliverer returns a receipt for each request. It is implemented by *upstream.Upstreams.
-type deliverer interface {
-	Deliver(ctx context.Context, alias string, c upstream.Caller, m *mcp.Message, await upstream.Await) (*mcp.Message, receipt.Receipt, error)
-	Holds(alias string, in receipt.Instance) bool
-	Abandon(ctx context.Context, in *receipt.Instance)
-}
-
-var _ deliverer = (*upstream.Upstreams)(nil)
-
-func delivererOf(c *Config) deliverer {
-	if d, ok := c.Upstreams.(deliverer); ok {
-		return d
-	}
-	return withoutReceipts{c}
-}
-
-// withoutReceipts adapts another implementation of Upstreams. Each of its requests may have run.
-type withoutReceipts struct{ *Config }
-
-func (w withoutReceipts) Deliver(ctx context.Context, alias string, c upstream.Caller, m *mcp.Message, await upstream.Await) (*mcp.Message, receipt.Receipt, error) {
-	answer, err := w.Upstreams.Call(ctx, alias, c, m, await)
-	return answer, receipt.Receipt{}, err
-}
-
-func (w withoutReceipts) Holds(alias string, _ receipt.Instance) bool {
-	return w.HoldsReplica != nil && w.HoldsReplica(alias)
-}
-
-func (withoutReceipts) Abandon(context.Context, *receipt.Instance) {}
 
 // correctOutcome makes the audited result of a failed request agree with its receipt, regardless of the kind
 // of its error.

@@ -10,10 +10,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/calls/task"
 )
 
-// SetEnvelopes sets the sealer for the request states of upstreams. Without it, clients receive those states
-// unchanged. Call it before the first Send.
-func (d *Dispatcher) SetEnvelopes(s *requeststate.Sealer) { d.envelopes = s }
-
 var errRequestState = mcp.InvalidParams("invalid params.requestState: it has expired, or was not issued for this call; the tool may have run; to start again, send the call without requestState")
 
 // hasRounds reports whether t is a client's request that an input_required result can interrupt.
@@ -43,7 +39,7 @@ func (d *Dispatcher) StateIdentity(t *Target, state string) []byte {
 
 // openState opens the envelope in the request, if it has one, and selects the instance for the round.
 func (r *round) openState() error {
-	t, envelopes := r.target, r.dispatcher.envelopes
+	t := r.target
 	if r.from == awaitingInput {
 		r.by.Instance = t.call.instance
 	}
@@ -52,12 +48,12 @@ func (r *round) openState() error {
 		return nil
 	}
 	text, _ := mcp.Text(state)
-	if contents, ok := envelopes.Open(t.stateBinding(), text); ok {
+	if contents, ok := r.dispatcher.envelopes.Open(t.stateBinding(), text); ok {
 		r.opened, r.by.Instance = &contents, contents.Instance
 		return nil
 	}
-	// A call that awaits input has received this state itself, and can predate the upgrade.
-	if requeststate.Is(text) && envelopes.Enabled() || envelopes.Required() && r.from != awaitingInput {
+	// A call that awaits input has received this state itself. Tasks stored before cluster version 5 have no envelope.
+	if requeststate.Is(text) || r.from != awaitingInput {
 		return errRequestState
 	}
 	return nil
@@ -77,7 +73,7 @@ func (r *round) unsealed(request *mcp.Message) *mcp.Message {
 // sealed returns an input_required result with an envelope as its request state.
 func (r *round) sealed(answer *mcp.Message) (*mcp.Message, error) {
 	t := r.target
-	if !t.hasRounds() || !r.dispatcher.envelopes.Enabled() {
+	if !t.hasRounds() {
 		return answer, nil
 	}
 	contents := requeststate.Contents{State: mcp.Field(answer.Result(), "requestState"), Instance: t.call.instance, Claimed: r.claim != nil}

@@ -9,10 +9,7 @@ import (
 // WithheldByRestore returns the text to append to the error for a tool that v lacks, if a restore has hidden
 // the tool and the sender of q would be allowed to call it. Otherwise it returns "".
 func (d *Dispatcher) WithheldByRestore(q *exchange.Request, v *catalog.View, name string) string {
-	snapshot, via := d.currentSnapshot(), ""
-	if snapshot == nil {
-		return ""
-	}
+	snapshot, via := d.snapshot(), ""
 	if v.Virtual != nil {
 		via = v.Virtual.Name
 	}
@@ -21,10 +18,7 @@ func (d *Dispatcher) WithheldByRestore(q *exchange.Request, v *catalog.View, nam
 }
 
 func (d *Dispatcher) withheldByRestore(q *exchange.Request, via, alias, name string) string {
-	snapshot := d.currentSnapshot()
-	if snapshot == nil {
-		return ""
-	}
+	snapshot := d.snapshot()
 	rule := snapshot.Hidden(alias, name)
 	listed, ok := snapshot.All.Slice(alias)
 	if rule == nil || rule.By != record.RestoreActor || !ok || listed.Tool(name) == nil {
@@ -36,11 +30,4 @@ func (d *Dispatcher) withheldByRestore(q *exchange.Request, via, alias, name str
 		return ""
 	}
 	return "; " + rule.Conflict()
-}
-
-func (d *Dispatcher) currentSnapshot() *catalog.Snapshot {
-	if d.snapshot == nil {
-		return nil
-	}
-	return d.snapshot()
 }

@@ -159,9 +159,7 @@ func (r *round) transmit(ctx context.Context, await upstream.Await) (*mcp.Messag
 		return nil, fault.New(fault.Internal, "cannot send %s to upstream %q again: it may have run", t.request.Method(), t.server)
 	}
 	r.by.AtMostOnce, r.by.NewCall = r.claim != nil || r.grant != nil, r.from == unsent
-	if r.dispatcher.envelopes.Enabled() { // older nodes cannot read a stored instance
-		r.by.StreamsFrom = &c.streamsFrom
-	}
+	r.by.StreamsFrom = &c.streamsFrom
 	if q := r.by.Request; q != nil && q.Process != "" && t.usesUpstream() {
 		r.by.Origin = new(*t) // a copy, because a message can refer to it after the round
 	}

@@ -99,5 +99,5 @@ func (s *Subscription) Start(ctx context.Context) (err error) {
 func (s *Subscription) end(t *Target, err error) {
 	t.describe()
 	t.of.Ended(nil, err)
-	s.dispatcher.audit(t.of)
+	s.dispatcher.audit.Part(t.of)
 }

@@ -46,7 +46,7 @@ func (t *Target) FollowingTask(request bool, started func(task.Upstream)) *Targe
 func (d *Dispatcher) send(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await) (*mcp.Message, receipt.Receipt, error) {
 	by.Tool = t.definition()
 	if t.following == nil {
-		return d.deliverer.Deliver(ctx, t.server, by, t.request, await)
+		return d.upstreams.Deliver(ctx, t.server, by, t.request, await)
 	}
 	if t.following.request && !t.RequiresTask() {
 		if u, err := d.lookup(t.server); err == nil && u.SessionMode == record.ModePerCall { // a task would end with its session
@@ -71,7 +71,7 @@ func (d *Dispatcher) send(ctx context.Context, by upstream.Caller, t *Target, aw
 		by.StayInSession()
 		request = request.WithParams(mcp.WithField(request.Params(), taskParameter, "task"))
 	}
-	answer, delivered, err := d.deliverer.Deliver(ctx, t.server, by, request, awaitOnce)
+	answer, delivered, err := d.upstreams.Deliver(ctx, t.server, by, request, awaitOnce)
 	if err != nil || answer.Err() != nil {
 		return answer, delivered, err
 	}

@@ -28,7 +28,7 @@ type admission struct {
 // blocked.
 func (f *Frontend) identify(ctx context.Context, a *admission, token string) (err error) {
 	a.token, a.front, a.request.Admission = token, f, a
-	a.request.Caller, err = f.c.Authenticator.Authenticate(ctx, "", token, a.path)
+	a.request.Caller, err = f.auth.Authenticate(ctx, "", token, a.path)
 	a.known = err == nil
 	return err
 }
@@ -46,7 +46,7 @@ func (f *Frontend) recheckCaller(ctx context.Context, a *admission, source *http
 			return exchange.Caller{}, err
 		}
 	}
-	caller, err := f.c.Authenticator.Authenticate(ctx, "", a.token, a.path)
+	caller, err := f.auth.Authenticate(ctx, "", a.token, a.path)
 	if err == nil && caller.Principal != a.request.Caller.Principal {
 		err = fault.New(fault.Unauthenticated, "the token now belongs to a different user")
 	}
@@ -54,7 +54,7 @@ func (f *Frontend) recheckCaller(ctx context.Context, a *admission, source *http
 }
 
 func (f *Frontend) checkFirewall(r *http.Request, client string) error {
-	err := f.c.Firewall(r, client)
+	err := f.guard.Firewall(r, client)
 	if fault.Of(err) == fault.Forbidden {
 		return callcause.With(callcause.Firewall, err)
 	}
@@ -103,7 +103,7 @@ func (v *requestState) reuseAdmission() bool {
 		return false
 	}
 	before, ok := (*lane.Memo()).(*admission)
-	if !ok || before.epoch != v.f.epoch.Load() || before.expired(v.startedAt) || !v.f.c.Again(&before.request.Caller) {
+	if !ok || before.epoch != v.f.epoch.Load() || before.expired(v.startedAt) || !v.f.auth.Again(&before.request.Caller) {
 		return false
 	}
 	v.admission = *before

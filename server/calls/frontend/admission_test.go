@@ -33,8 +33,8 @@ func TestAHeadIsAdmittedOnceUntilCredentialsChangeOrEnd(t *testing.T) {
 			}
 			ids[r.ID] = true
 			return exchange.Answer{Message: mcp.Answer(m.ID(), nil)}, nil
-		}}, func(c *Config) {
-			c.Authenticator, c.Again = credentials, func(*exchange.Caller) bool { counted++; return fresh }
+		}}, func(c *setup) {
+			c.Authenticator, c.again = credentials, func(*exchange.Caller) bool { counted++; return fresh }
 		})
 		var memo any
 		for _, step := range []struct {
@@ -72,7 +72,7 @@ func TestAHeadIsAdmittedOnceUntilCredentialsChangeOrEnd(t *testing.T) {
 // A client that gets a 403 has its user sign in again, which helps nobody who is blocked.
 func TestWhoIsKeptOutReadsSoInTheAnswer(t *testing.T) {
 	blocked := &barredAuth{}
-	f := newFront(t, &fakeHandler{}, func(c *Config) { c.Authenticator = blocked })
+	f := newFront(t, &fakeHandler{}, func(c *setup) { c.Authenticator = blocked })
 	for _, test := range []struct {
 		method, body string
 		status       int

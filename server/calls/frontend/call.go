@@ -51,7 +51,7 @@ func (c *connection) rejection() error {
 	if err := context.Cause(c.streamCtx); err != nil {
 		return err
 	}
-	return c.f.c.Refuses()
+	return c.f.guard.Refuses()
 }
 
 // inFlight reports whether a request with the given ID is awaiting its response.
@@ -106,7 +106,7 @@ func (k *call) startBatch(refused error) {
 	k.c.work.Go(func() {
 		var answers []*mcp.Message
 		err := k.contain(func() (err error) {
-			answers, err = k.c.f.c.Handler.Batch(k.ctx, &k.request, k.messages, k)
+			answers, err = k.c.f.handler.Batch(k.ctx, &k.request, k.messages, k)
 			return err
 		})
 		if k.setBatched(false); err == nil {
@@ -185,7 +185,7 @@ func (k *call) acquireSlot(lasting bool) error {
 	if err != nil {
 		return err
 	}
-	k.body = body{budget: f.c.Budget, usage: k.usage, noWait: true}
+	k.body = body{budget: f.budget, usage: k.usage, noWait: true}
 	return k.body.reserve(k.ctx, int64(size))
 }
 
@@ -214,7 +214,7 @@ func (k *call) register(id mcp.ID) error {
 func (k *call) post() {
 	var answer exchange.Answer
 	err := k.contain(func() (err error) {
-		answer, err = k.c.f.c.Handler.Post(k.ctx, &k.request, k.messages[0], k)
+		answer, err = k.c.f.handler.Post(k.ctx, &k.request, k.messages[0], k)
 		return err
 	})
 	if k.detached {
@@ -317,7 +317,7 @@ func (k *call) deliver() {
 	m := k.messages[0]
 	post := func() {
 		err := k.contain(func() error {
-			a, err := k.c.f.c.Handler.Post(k.ctx, &k.request, m, k)
+			a, err := k.c.f.handler.Post(k.ctx, &k.request, m, k)
 			m.Ended(a.Message, err)
 			return err
 		})

@@ -60,7 +60,7 @@ func (v *requestState) detachLater(why error) {
 func (v *requestState) attach() error {
 	ctx, cancel := v.context()
 	defer cancel(nil)
-	if err := v.f.c.Refuses(); err != nil {
+	if err := v.f.guard.Refuses(); err != nil {
 		return err
 	}
 	if err := v.f.streams.enter(&v.ticket); err != nil {

@@ -11,9 +11,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/net/weburl"
 	"github.com/mcpraft/mcpraft/internal/trace"
-	"github.com/mcpraft/mcpraft/server/base/capacity"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/base/pipe"
@@ -51,24 +51,83 @@ type Authenticator interface {
 	// yields fault.Unauthenticated with a human-readable message and hint. A blocked caller is
 	// returned together with fault.Forbidden.
 	Authenticate(ctx context.Context, clientID, credentials, endpoint string) (exchange.Caller, error)
+
+	// Again reports whether a cached caller is still valid without Authenticate.
+	Again(*exchange.Caller) bool
+
+	// ProvenHolder names a token's user without counting an authentication.
+	ProvenHolder(ctx context.Context, credentials string) record.Principal
+
+	// Challenge returns the WWW-Authenticate value for a request that was rejected with err.
+	Challenge(r *http.Request, err error) string
+
+	// Metadata returns the handler of /.well-known/* (RFC 9728).
+	Metadata() http.Handler
 }
 
-// A Budget limits the total bytes of messages in memory. It is implemented by *semaphore.Weighted.
+// A Guard decides which requests the node accepts.
+type Guard interface {
+	// Starting returns an error while the node lacks the cluster's policy or keys. Every request except a
+	// health probe then gets that error, and a session's stream is told to reconnect.
+	Starting() error
+
+	// Refuses returns the reason why no messages are accepted now, or nil.
+	Refuses() error
+
+	// Firewall rejects requests from denied client addresses, as resolved through Config.Proxies. Call
+	// Recheck when its rules change.
+	Firewall(r *http.Request, client string) error
+
+	// Blocked cheaply selects the callers whose streams are revalidated first.
+	Blocked(*exchange.Caller) bool
+}
+
+// An Auditor counts and audits messages.
+type Auditor interface {
+	// Ended is called for each completed message with its HTTP method and path.
+	Ended(m *exchange.Message, method, endpoint string)
+
+	// Notes reports whether Ended must be called for successful messages of a method.
+	Notes(method string) bool
+
+	// Lists reports whether a server lists a tool. Only listed tools get individual metrics.
+	Lists(server, tool string) bool
+}
+
+// A Host is the rest of the node.
+type Host interface {
+	// Ready reports whether the node can serve MCP, and Live whether the process works. They decide the
+	// health checks.
+	Ready() bool
+	Live() bool
+
+	// Sheds reports whether HTTP responses should close their connection, because a load balancer that
+	// forwards connections diverts only new connections. It is called for every request.
+	Sheds() bool
+
+	// Forward passes an HTTP+SSE message to Deliver on another node.
+	Forward(ctx context.Context, node string, p Posted) error
+
+	// Pages serves /, /portal, and /connections with the paths below it to browsers. It must reject
+	// cross-origin requests itself. path has no prefix, and q has no caller.
+	Pages(w http.ResponseWriter, r *http.Request, path string, q *exchange.Request)
+
+	// Registry serves GET requests for /v0.1/servers and the paths below it, from any origin. q has a caller
+	// only if the request has a token.
+	Registry(w http.ResponseWriter, r *http.Request, path string, q *exchange.Request)
+}
+
+// A Budget limits the total bytes of messages in memory, including request bodies.
+// It is implemented by *semaphore.Weighted.
 type Budget interface {
 	TryAcquire(n int64) bool
 	Acquire(ctx context.Context, n int64) error
 	Release(n int64)
 }
 
-// Config configures a Frontend.
+// Config holds the options of a Frontend.
 type Config struct {
-	Node          string           // this node's name
-	Handler       exchange.Handler // serves all endpoints
-	Authenticator Authenticator
-	Again         func(*exchange.Caller) bool // reports whether a cached caller is still valid without Authenticate; nil means true
-	Blocked       func(*exchange.Caller) bool // cheaply selects the callers whose streams are revalidated first; nil means none
-	Budget        Budget                      // for request bodies; shared with other holders of messages
-	Capacity      *capacity.Node              // the node's limits, which replace Requests; nil means limits for only this Frontend
+	Node string // this node's name
 
 	// Loopback is true if the listener accepts only local connections. The Host header must then
 	// name this machine, which prevents DNS rebinding attacks, and local origins are allowed.
@@ -81,32 +140,10 @@ type Config struct {
 	// as Host. Its path is optional in requests, and starts every path in responses.
 	PublicURL string
 
-	// Ready reports whether the node can serve MCP, and Live whether the process works. They
-	// decide the health checks. A nil function means true.
-	Ready, Live func() bool
-
-	// Sheds reports whether HTTP responses should close their connection, because a load balancer that
-	// forwards connections diverts only new connections. It is called for every request, and can be nil.
-	Sheds func() bool
-
 	Proxies auth.Proxies // proxies that are trusted to report the client's address
-	// Firewall rejects requests from denied client addresses, as resolved through Proxies. Call
-	// Recheck when its rules change. If nil, all addresses are allowed.
-	Firewall func(r *http.Request, client string) error
 
-	// Challenge returns the WWW-Authenticate value for a request that was rejected with err. If
-	// nil, the value is "Bearer".
-	Challenge func(r *http.Request, err error) string
-	// Metadata, if not nil, serves /.well-known/* (RFC 9728).
-	Metadata http.Handler
-	// Pages, if not nil, serves /, /portal, and /connections with the paths below it to browsers. It
-	// must reject cross-origin requests itself. path has no prefix, and q has no caller.
-	Pages func(w http.ResponseWriter, r *http.Request, path string, q *exchange.Request)
-	// OAuth, if not nil, serves /register, /token and /revoke. Pages then also serves /authorize.
+	// OAuth, if not nil, serves /register, /token and /revoke. Host.Pages then also serves /authorize.
 	OAuth func(w http.ResponseWriter, r *http.Request, path string, q *exchange.Request)
-	// Registry, if not nil, serves GET requests for /v0.1/servers and the paths below it, from any origin.
-	// q has a caller only if the request has a token.
-	Registry func(w http.ResponseWriter, r *http.Request, path string, q *exchange.Request)
 	// SCIM, if not nil, serves the paths below /scim/ISSUER/v2.
 	SCIM SCIMHandler
 
@@ -114,34 +151,13 @@ type Config struct {
 	// or the connection ends. It calls accept to open the connection, unless it returns an error first.
 	Attach func(ctx context.Context, q *exchange.Request, accept func(pipe.Limits) (pipe.Wire, error)) error
 
-	// SSE enables HTTP+SSE. Forward, if not nil, passes an HTTP+SSE message to Deliver on another
-	// node.
-	SSE     bool
-	Forward func(ctx context.Context, node string, p Posted) error
+	SSE bool // enables HTTP+SSE
 
-	Requests            int // concurrent POST and DELETE requests; 0 means DefaultRequests
 	Streams             int // concurrent GET streams and subscriptions; 0 means DefaultStreams
 	StreamsPerPrincipal int // the same, per principal; 0 means DefaultStreamsPerPrincipal
 
 	MaxRequestSize int           // bytes per message, up to mcp.MaxInbound; 0 means MaxBody
 	IdleTimeout    time.Duration // between two requests of an HTTP connection; 0 means DefaultIdleTimeout
-
-	// Starting, if not nil, returns an error while the node lacks the cluster's policy or keys. Every
-	// request except a health probe then gets that error, and a session's stream is told to reconnect.
-	Starting func() error
-
-	// Refuses returns the reason why no messages are accepted now, or nil. Ended is called for each
-	// completed message with its HTTP method and path. Both can be nil.
-	Refuses func() error
-	Ended   func(m *exchange.Message, method, endpoint string)
-
-	// Notes reports whether Ended must be called for successful messages of a method. A nil
-	// function means true.
-	Notes func(method string) bool
-
-	// Lists reports whether a server lists a tool. Only listed tools get individual metrics. A nil
-	// function means true.
-	Lists func(server, tool string) bool
 
 	Tracer     *trace.Tracer         // nil disables tracing
 	Registerer prometheus.Registerer // nil disables metrics
@@ -151,16 +167,7 @@ type Config struct {
 // Validate reports all errors in c.
 func (c *Config) Validate() error {
 	var errs []error
-	if c.Handler == nil {
-		errs = append(errs, errors.New("handler: missing"))
-	}
-	if c.Authenticator == nil {
-		errs = append(errs, errors.New("authenticator: missing; MCP always requires authentication"))
-	}
-	if c.Budget == nil {
-		errs = append(errs, errors.New("budget: missing"))
-	}
-	for name, n := range map[string]int{"requests": c.Requests, "streams": c.Streams, "streams_per_principal": c.StreamsPerPrincipal} {
+	for name, n := range map[string]int{"streams": c.Streams, "streams_per_principal": c.StreamsPerPrincipal} {
 		if n < 0 {
 			errs = append(errs, fmt.Errorf("%s: %d is negative", name, n))
 		}
@@ -190,42 +197,8 @@ func (c Config) withDefaults() Config {
 	}
 	c.IdleTimeout = cmp.Or(c.IdleTimeout, DefaultIdleTimeout)
 	orElse(&c.MaxRequestSize, MaxBody)
-	orElse(&c.Requests, DefaultRequests)
 	orElse(&c.Streams, DefaultStreams)
 	orElse(&c.StreamsPerPrincipal, DefaultStreamsPerPrincipal)
-	if c.Capacity == nil {
-		c.Capacity = capacity.NewNode(capacity.Resources{Requests: c.Requests})
-	}
-	if c.Challenge == nil {
-		c.Challenge = func(*http.Request, error) string { return "Bearer" }
-	}
-	if c.Starting == nil {
-		c.Starting = func() error { return nil }
-	}
-	if c.Refuses == nil {
-		c.Refuses = func() error { return nil }
-	}
-	if c.Ready == nil {
-		c.Ready = func() bool { return true }
-	}
-	if c.Live == nil {
-		c.Live = func() bool { return true }
-	}
-	if c.Ended == nil {
-		c.Ended = func(*exchange.Message, string, string) {}
-	}
-	if c.Notes == nil {
-		c.Notes = func(string) bool { return true }
-	}
-	if c.Lists == nil {
-		c.Lists = func(string, string) bool { return true }
-	}
-	if c.Firewall == nil {
-		c.Firewall = func(*http.Request, string) error { return nil }
-	}
-	if c.Again == nil {
-		c.Again = func(*exchange.Caller) bool { return true }
-	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}

@@ -77,7 +77,7 @@ func (f *Frontend) connect(a admission, source *http.Request, conn *capacity.Con
 	a.request.Admission = &a
 	c.now.Store(&a)
 	c.slot.principal, c.slot.conn = q.Caller.Principal, conn
-	if err := f.c.Refuses(); err != nil {
+	if err := f.guard.Refuses(); err != nil {
 		return nil, err
 	}
 	if err := f.streams.enter(&c.slot); err != nil {
@@ -109,7 +109,7 @@ func (c *connection) limits() pipe.Limits {
 			return nil
 		}
 		if c.large == nil {
-			c.large = &body{budget: c.f.c.Budget, usage: c.f.c.Capacity.NewUsage(c.ctx, c.slot.holder(), nil)}
+			c.large = &body{budget: c.f.budget, usage: c.f.capacity.NewUsage(c.ctx, c.slot.holder(), nil)}
 		}
 		return c.large.reserve(c.ctx, int64(bytes))
 	}}
@@ -292,7 +292,7 @@ func (c *connection) listenOnce() (err error) {
 	c.listener, c.cancelListen = a.request.Caller.Key(), cancel
 	c.mu.Unlock()
 	c.f.wakeIfChanged(a.epoch)
-	return c.f.c.Handler.Listen(ctx, &a.request, c)
+	return c.f.handler.Listen(ctx, &a.request, c)
 }
 
 // endSession ends the session of a closed connection. If that fails, the session expires later.
@@ -302,8 +302,8 @@ func (c *connection) endSession() {
 		return
 	}
 	m := &exchange.Message{Request: &a.request, Began: time.Now(), Server: a.request.Alias}
-	if err := c.f.c.Handler.End(context.Background(), m.Request); fault.Of(err) != fault.NotFound {
+	if err := c.f.handler.End(context.Background(), m.Request); fault.Of(err) != fault.NotFound {
 		m.Ended(nil, err)
-		c.f.c.Ended(m, http.MethodDelete, a.path)
+		c.f.audit.Ended(m, http.MethodDelete, a.path)
 	}
 }

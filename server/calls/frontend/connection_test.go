@@ -39,13 +39,13 @@ type desk struct {
 
 const testBudget = 64 << 20
 
-func atDesk(t *testing.T, test func(*testing.T, *desk), change ...func(*Config)) {
+func atDesk(t *testing.T, test func(*testing.T, *desk), change ...func(*setup)) {
 	synctest.Test(t, func(t *testing.T) {
 		budget := semaphore.NewWeighted(testBudget)
 		d := &desk{script: newScript(t)}
-		d.Frontend = newFront(t, &d.fakeHandler, append(change, func(c *Config) { c.Budget = budget })...)
+		d.Frontend = newFront(t, &d.fakeHandler, append(change, func(c *setup) { c.Budget = budget })...)
 		t.Cleanup(func() {
-			n := d.c.Capacity
+			n := d.capacity
 			if held := unitsInUse(n.Requests, n.ControlMessages, n.RequestMemory, n.MediumResults, n.LargeResults, d.streams.limiter.Limiter); !budget.TryAcquire(testBudget) || held != 0 {
 				t.Errorf("something is still held: %d units of capacity, or bytes of the budget", held)
 			}
@@ -255,8 +255,8 @@ func (p pings) Block(_ context.Context, q *exchange.Request) exchange.Responder 
 
 func (pings) Respond(g *mcp.FastParse) ([]byte, bool) { return []byte("{}"), g.Method == mcp.Ping }
 
-func quickly(c *Config) {
-	c.Handler, c.Notes = pings{fakeHandler: c.Handler.(*fakeHandler)}, func(string) bool { return false }
+func quickly(c *setup) {
+	c.Handler, c.notes = pings{fakeHandler: c.Handler.(*fakeHandler)}, func(string) bool { return false }
 }
 
 func TestWhoDoesNotReadIsNotReadAndThenCut(t *testing.T) {
@@ -298,8 +298,8 @@ func TestQuickAnswersAreCountedAndNotedLikeOthers(t *testing.T) {
 			if want := "2 3 1 4 164 3 1"; got != want || noted != (rows == 3) {
 				t.Errorf("the numbers are %s, want %s; %d have rows", got, want, rows)
 			}
-		}, quickly, func(c *Config) {
-			c.Notes, c.Ended = func(string) bool { return noted }, func(*exchange.Message, string, string) { rows++ }
+		}, quickly, func(c *setup) {
+			c.notes, c.ended = func(string) bool { return noted }, func(*exchange.Message, string, string) { rows++ }
 		})
 	}
 }
@@ -336,14 +336,14 @@ func TestAConnectionHasTheRightsThatItsTokenHasNow(t *testing.T) {
 		if idle.ends("revoked"); time.Since(began) > time.Second {
 			t.Errorf("an idle connection ended after %v", time.Since(began))
 		}
-	}, func(c *Config) {
+	}, func(c *setup) {
 		c.Authenticator = authFunc(func() (exchange.Caller, error) { return caller, refused })
 		c.Handler = pings{c.Handler.(*fakeHandler), func(q *exchange.Request) { admin = q.Caller.Admin }}
 	})
 }
 
 func TestAConnectionThatIsToEndFinishesWhatRuns(t *testing.T) {
-	expiring := func(c *Config) { c.Authenticator = fakeAuth{expires: time.Now().Add(time.Minute)} }
+	expiring := func(c *setup) { c.Authenticator = fakeAuth{expires: time.Now().Add(time.Minute)} }
 	for why, end := range map[string]func(*desk){
 		"this node is stopping": func(d *desk) { d.LetGo() },
 		"has expired":           func(*desk) { time.Sleep(time.Minute) },
@@ -373,7 +373,7 @@ func TestConnectionsCountAsStreams(t *testing.T) {
 		c := d.dial()
 		c.say(firstLine(goodToken, ""))
 		c.ends("maximum of 1 open streams")
-	}, func(c *Config) { c.StreamsPerPrincipal = 1 })
+	}, func(c *setup) { c.StreamsPerPrincipal = 1 })
 }
 
 func TestWhoGetsAWebSocket(t *testing.T) {
@@ -443,7 +443,7 @@ func (scopedAuth) Authenticate(ctx context.Context, _, token, _ string) (exchang
 }
 
 func TestOnlyWhoOpenedAStreamOfSSEPostsToIt(t *testing.T) {
-	s := serveAll(t, &newScript(t).fakeHandler, func(c *Config) { c.Authenticator = scopedAuth{} })
+	s := serveAll(t, &newScript(t).fakeHandler, func(c *setup) { c.Authenticator = scopedAuth{} })
 	res, err := http.DefaultClient.Do(s.request(t, http.MethodGet, "/servers/a/sse", ""))
 	if err != nil {
 		t.Fatal(err)

@@ -93,9 +93,9 @@ type station struct {
 	roots    *tls.Config
 }
 
-func serveAll(t *testing.T, h *fakeHandler, change ...func(*Config)) *station {
+func serveAll(t *testing.T, h *fakeHandler, change ...func(*setup)) *station {
 	t.Helper()
-	s := &station{site: serve(t, h, append(change, func(c *Config) { c.SSE, c.Node = true, "n1" })...)}
+	s := &station{site: serve(t, h, append(change, func(c *setup) { c.SSE, c.Node = true, "n1" })...)}
 	certified := httptest.NewTLSServer(nil)
 	certified.Close()
 	s.roots = &tls.Config{RootCAs: x509.NewCertPool()}

@@ -93,8 +93,8 @@ func (v *requestState) postEvent() error {
 	ctx, stop := context.WithTimeout(ctx, postWait)
 	defer stop()
 	p := Posted{Stream: v.r.URL.Query().Get("sessionId"), Caller: senderKey(&v.request.Caller), Path: v.path, Message: v.f.withTraceContext(b.data, v.r.Header)}
-	if node, _, ok := strings.Cut(p.Stream, "."); ok && node != v.f.c.Node && v.f.c.Forward != nil {
-		err = v.f.c.Forward(ctx, node, p)
+	if node, _, ok := strings.Cut(p.Stream, "."); ok && node != v.f.c.Node {
+		err = v.f.host.Forward(ctx, node, p)
 	} else {
 		err = v.f.Deliver(ctx, p)
 	}
@@ -107,7 +107,7 @@ func (v *requestState) postEvent() error {
 }
 
 // senderKey returns the key of c without its creators and unverified addresses. A connection renews the
-// creators only when a message arrives, and nodes of earlier releases know neither.
+// creators only when a message arrives. The key is part of the peer protocol.
 func senderKey(c *exchange.Caller) exchange.CallerKey {
 	if len(c.Inherited)+len(c.Unverified) == 0 {
 		return c.Key()

@@ -38,8 +38,8 @@ func TestTheFirewallCountsInBothLanes(t *testing.T) {
 	g := new(gate)
 	s := serve(t, &fakeHandler{post: func(_ context.Context, r *exchange.Request, m *exchange.Message, _ exchange.Stream) (exchange.Answer, error) {
 		return exchange.Answer{Message: mcp.Answer(m.ID(), fmt.Appendf(nil, "{%q:1}", r.Remote))}, nil
-	}}, func(c *Config) {
-		c.Firewall, c.Proxies = g.request, auth.Proxies{netip.MustParsePrefix("127.0.0.1/32")}
+	}}, func(c *setup) {
+		c.firewall, c.Proxies = g.request, auth.Proxies{netip.MustParsePrefix("127.0.0.1/32")}
 	})
 	for lane, header := range map[string]string{"fast": "X: y", "net/http": "Transfer-Encoding: chunked"} {
 		g.closed.Store(nil)
@@ -89,8 +89,8 @@ func TestStreamsEndWithinASecondWhenTheFirewallClosesTheirAddress(t *testing.T) 
 			defer mu.Unlock()
 			ended[r.Remote] = time.Now()
 			return nil
-		}}, func(c *Config) {
-			c.Firewall, c.Loopback, c.Proxies = g.request, false, auth.Proxies{netip.MustParsePrefix("192.0.2.1/32")}
+		}}, func(c *setup) {
+			c.firewall, c.Loopback, c.Proxies = g.request, false, auth.Proxies{netip.MustParsePrefix("192.0.2.1/32")}
 		})
 		ctx, stop := context.WithCancel(t.Context())
 		var all sync.WaitGroup

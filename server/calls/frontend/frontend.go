@@ -22,6 +22,15 @@ import (
 // A Frontend is the http.Handler of the MCP port. A custom http.Server must not set WriteTimeout or
 // ReadTimeout, because the Frontend sets its own deadlines.
 type Frontend struct {
+	handler  exchange.Handler
+	auth     Authenticator
+	metadata http.Handler
+	guard    Guard
+	audit    Auditor
+	host     Host
+	capacity *capacity.Node
+	budget   Budget
+
 	c           Config
 	log         *slog.Logger
 	origins     atomic.Pointer[origins]
@@ -32,7 +41,6 @@ type Frontend struct {
 	streams     *streams
 	connections *connections
 	events      eventStreams
-	fastPath    exchange.Quick // the handler's fast path; nil if unsupported
 	metrics     *metrics
 	operations  *operations
 	epoch       atomic.Uint64 // incremented by Recheck
@@ -44,27 +52,28 @@ type Frontend struct {
 }
 
 // New validates c and returns a Frontend.
-func New(c Config) (*Frontend, error) {
+func New(handler exchange.Handler, authenticator Authenticator, guard Guard, audit Auditor, host Host, limits *capacity.Node, budget Budget, c Config) (*Frontend, error) {
 	if err := c.Validate(); err != nil {
 		return nil, fault.New(fault.Invalid, "mcp: %w", err)
 	}
 	c = c.withDefaults()
 	f := &Frontend{
+		handler: handler, auth: authenticator, metadata: authenticator.Metadata(), guard: guard, audit: audit, host: host, capacity: limits, budget: budget,
+
 		c:       c,
 		log:     c.Logger,
 		prefix:  weburl.Prefix(c.PublicURL),
 		ids:     requestid.NewSource(),
-		running: newRequests(c.Capacity),
-		streams: newStreams(&c),
+		running: newRequests(limits),
+		streams: newStreams(limits, &c),
 		recheck: make(chan struct{}, 1),
 
-		forwardedPosts:  c.Capacity.NewLimiter(capacity.Bounds{Limit: capacity.ForwardedPosts, Common: maxForwardedPosts, Reserve: maxForwardedPosts}),
+		forwardedPosts:  limits.NewLimiter(capacity.Bounds{Limit: capacity.ForwardedPosts, Common: maxForwardedPosts, Reserve: maxForwardedPosts}),
 		unauthenticated: newUnauthenticatedConns(),
 		connections:     newConnections(),
 	}
-	f.fastPath, _ = c.Handler.(exchange.Quick)
 	f.metrics = newMetrics(c.Registerer, f)
-	f.operations = newOperations(c.Registerer, c.Lists)
+	f.operations = newOperations(c.Registerer, audit.Lists)
 	f.SetTrust(c.Origins, c.Proxies)
 	return f, nil
 }
@@ -100,7 +109,7 @@ func (f *Frontend) LetGo() {
 }
 
 func (f *Frontend) closesConnections() bool {
-	return f.draining.Load() || f.c.Sheds != nil && f.c.Sheds()
+	return f.draining.Load() || f.host.Sheds()
 }
 
 // Running returns the number of requests in flight, excluding subscriptions.
@@ -159,7 +168,7 @@ func (f *Frontend) newRequestState(w http.ResponseWriter, r *http.Request, seen 
 	if !v.reuseAdmission() {
 		path := f.route(r.URL.Path)
 		place, alias, find := f.resourceKindOf(path)
-		if place == readiness && len(path) <= len("/") && f.c.Pages != nil && isNavigation(r) {
+		if place == readiness && len(path) <= len("/") && isNavigation(r) {
 			place = pages
 		}
 		v.resource, v.path, v.request = place, path, f.requestOf(r, alias, find)
@@ -195,7 +204,7 @@ func (v *requestState) serve() error {
 		}
 		return v.post()
 	}
-	starting := v.f.c.Starting() // first, because the firewall allows everything until it is loaded
+	starting := v.f.guard.Starting() // first, because the firewall allows everything until it is loaded
 	if err := v.checkSource(); err != nil {
 		return err
 	}
@@ -207,10 +216,10 @@ func (v *requestState) serve() error {
 		return v.orReconnect(starting)
 	case starting != nil:
 		return starting
-	case v.resource == pages && v.f.c.Pages != nil && !v.seen:
-		v.serveWith(v.f.c.Pages)
+	case v.resource == pages && !v.seen:
+		v.serveWith(v.f.host.Pages)
 		return nil
-	case v.resource == registry && v.f.c.Registry != nil && !v.seen:
+	case v.resource == registry && !v.seen:
 		return v.serveRegistry()
 	case v.resource == provisioning && !v.seen:
 		v.serveSCIM()
@@ -223,7 +232,7 @@ func (v *requestState) serve() error {
 	case v.resource == oauthEndpoint && !v.seen:
 		v.serveWith(v.f.c.OAuth)
 		return nil
-	case v.resource == discovery && v.f.c.Metadata != nil:
+	case v.resource == discovery:
 		v.discover()
 		return nil
 	case (v.resource == events || v.resource == messages) && !v.seen:
@@ -324,11 +333,11 @@ func (v *requestState) discover() {
 	v.deadline(responseTimeout)
 	v.w.Header().Del("Cache-Control")
 	recorded := &recorder{ResponseWriter: v.w, status: http.StatusOK}
-	v.f.c.Metadata.ServeHTTP(recorded, v.r)
+	v.f.metadata.ServeHTTP(recorded, v.r)
 	v.status = recorded.status
 }
 
-// serveWith passes the request to Config.Pages, Config.OAuth or Config.Registry.
+// serveWith passes the request to Host.Pages, Host.Registry or Config.OAuth.
 func (v *requestState) serveWith(handler func(http.ResponseWriter, *http.Request, string, *exchange.Request)) {
 	// Anonymous requests have one share together, and a code or a refresh token must not lose its response.
 	if v.conn == nil {
@@ -383,7 +392,7 @@ func (v *requestState) post() error {
 		if err := v.enterUnlessControl(); err != nil {
 			return err
 		}
-		answers, err := v.f.c.Handler.Batch(ctx, &v.request, v.messages, v)
+		answers, err := v.f.handler.Batch(ctx, &v.request, v.messages, v)
 		if err != nil {
 			return err
 		}
@@ -409,14 +418,14 @@ func (v *requestState) parse(body []byte) (batch bool, err error) {
 // readBody takes a slot and reads the body. The caller must release both, even after an
 // error.
 func (v *requestState) readBody(ctx context.Context) (b body, err error) {
-	if err := v.f.c.Refuses(); err != nil {
+	if err := v.f.guard.Refuses(); err != nil {
 		return b, err
 	}
 	if err := v.enter(ctx); err != nil {
 		return b, err
 	}
 	v.expectContinue()
-	b = body{limit: v.f.c.MaxRequestSize, budget: v.f.c.Budget, usage: v.usage, declared: v.r.ContentLength}
+	b = body{limit: v.f.c.MaxRequestSize, budget: v.f.budget, usage: v.usage, declared: v.r.ContentLength}
 	err = b.read(v.r, v.rc)
 	return b, err
 }
@@ -447,7 +456,7 @@ func (v *requestState) message(ctx context.Context, m *exchange.Message, b *body
 	} else if err := v.enterUnlessControl(); err != nil {
 		return err
 	}
-	answer, err := v.f.c.Handler.Post(ctx, &v.request, m, v)
+	answer, err := v.f.handler.Post(ctx, &v.request, m, v)
 	if err == nil && answer.Message != nil {
 		err = v.holdResponse(v.messages, len(answer.Message.Bytes()))
 	}
@@ -469,7 +478,7 @@ func (v *requestState) listen() error {
 		return err
 	}
 	defer v.f.streams.releaseSlot(&v.ticket)
-	if err := v.f.c.Handler.Listen(ctx, &v.request, v); err != nil {
+	if err := v.f.handler.Listen(ctx, &v.request, v); err != nil {
 		return err
 	}
 	v.open()
@@ -488,7 +497,7 @@ func (v *requestState) endSession() error {
 	if err := v.enter(ctx); err != nil {
 		return err
 	}
-	if err := v.f.c.Handler.End(ctx, &v.request); err != nil {
+	if err := v.f.handler.End(ctx, &v.request); err != nil {
 		return err
 	}
 	v.respondEmpty(http.StatusNoContent)

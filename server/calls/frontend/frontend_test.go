@@ -89,22 +89,7 @@ func (h *fakeHandler) End(ctx context.Context, r *exchange.Request) error {
 	return h.end(ctx, r)
 }
 
-func newFront(t testing.TB, h *fakeHandler, change ...func(*Config)) *Frontend {
-	t.Helper()
-	h.t = t
-	c := Config{
-		Handler: h, Authenticator: fakeAuth{}, Budget: semaphore.NewWeighted(512 << 20), Loopback: true,
-		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
-	}
-	for _, f := range change {
-		f(&c)
-	}
-	f, err := New(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return f
-}
+func (*fakeHandler) Block(context.Context, *exchange.Request) exchange.Responder { return nil }
 
 // A site is a Frontend that is served at an address.
 type site struct {
@@ -113,7 +98,7 @@ type site struct {
 	url  string
 }
 
-func serve(t testing.TB, h *fakeHandler, change ...func(*Config)) *site {
+func serve(t testing.TB, h *fakeHandler, change ...func(*setup)) *site {
 	t.Helper()
 	f := newFront(t, h, change...)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -336,7 +321,7 @@ func TestABodyIsCutAtTheLimitWhileItIsRead(t *testing.T) {
 
 func TestABodyTakesMemoryForWhatCameOnly(t *testing.T) {
 	budget := semaphore.NewWeighted(MaxBody + 1)
-	s := serve(t, &fakeHandler{}, func(c *Config) { c.Budget = budget })
+	s := serve(t, &fakeHandler{}, func(c *setup) { c.Budget = budget })
 	nc, err := net.Dial("tcp", s.addr)
 	if err != nil {
 		t.Fatal(err)
@@ -349,8 +334,8 @@ func TestABodyTakesMemoryForWhatCameOnly(t *testing.T) {
 }
 
 func TestForeignHostsAndOriginsAreRefused(t *testing.T) {
-	loopback := serve(t, &fakeHandler{}, func(c *Config) { c.Origins = []string{"https://gw.example", "vscode-webview://panel"} })
-	open := serve(t, &fakeHandler{}, func(c *Config) { c.Loopback, c.Origins = false, []string{"https://gw.example:8443"} })
+	loopback := serve(t, &fakeHandler{}, func(c *setup) { c.Origins = []string{"https://gw.example", "vscode-webview://panel"} })
+	open := serve(t, &fakeHandler{}, func(c *setup) { c.Loopback, c.Origins = false, []string{"https://gw.example:8443"} })
 	for _, test := range []struct {
 		s            *site
 		host, origin string
@@ -443,9 +428,9 @@ func TestOAuthClientsFindJSONWithoutAnIssuer(t *testing.T) {
 }
 
 func TestMetadataNeedsNoToken(t *testing.T) {
-	s := serve(t, &fakeHandler{}, func(c *Config) {
-		c.Metadata = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "{}", r.URL.Path) })
-		c.Challenge = func(r *http.Request, err error) string { return "Bearer resource_metadata=\"" + r.URL.Path + "\"" }
+	s := serve(t, &fakeHandler{}, func(c *setup) {
+		c.metadata = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "{}", r.URL.Path) })
+		c.challenge = func(r *http.Request, err error) string { return "Bearer resource_metadata=\"" + r.URL.Path + "\"" }
 	})
 	if o := s.do(t, "GET", "/.well-known/oauth-protected-resource/mcp", "", "Authorization", ""); o.StatusCode != 200 || o.text != "{}/.well-known/oauth-protected-resource/mcp" {
 		t.Errorf("metadata = %d %s", o.StatusCode, o.text)
@@ -769,7 +754,7 @@ func TestTheContextEndsWhenTheClientLeaves(t *testing.T) {
 // TestAStreamWhoseTokenCannotBeCheckedYetIsToBeOpenedAgain: an error would end it for
 // good. Everything else is refused.
 func TestAStreamWhoseTokenCannotBeCheckedYetIsToBeOpenedAgain(t *testing.T) {
-	s := serve(t, &fakeHandler{}, func(c *Config) { c.Authenticator = behind{} })
+	s := serve(t, &fakeHandler{}, func(c *setup) { c.Authenticator = behind{} })
 	got := s.do(t, "GET", "/mcp", "", "Mcp-Session-Id", "abc", "Last-Event-Id", "e1")
 	if got.StatusCode != http.StatusOK || !strings.Contains(got.text, "id: e1") || !strings.Contains(got.text, "retry: 1000") {
 		t.Errorf("GET = %d %q", got.StatusCode, got.text)
@@ -796,7 +781,7 @@ func TestStreamsEndWithTheCredentials(t *testing.T) {
 			t.Errorf("cause = %v", context.Cause(ctx))
 		}
 		return nil
-	}}, func(c *Config) { c.Authenticator = fakeAuth{expires: time.Now().Add(100 * time.Millisecond)} })
+	}}, func(c *setup) { c.Authenticator = fakeAuth{expires: time.Now().Add(100 * time.Millisecond)} })
 	s.do(t, "GET", "/mcp", "", "Mcp-Session-Id", "abc")
 }
 
@@ -828,7 +813,7 @@ func TestAPrincipalHoldsSoManyStreams(t *testing.T) {
 		opened <- struct{}{}
 		<-closing
 		return nil
-	}}, func(c *Config) { c.StreamsPerPrincipal = 2 })
+	}}, func(c *setup) { c.StreamsPerPrincipal = 2 })
 	var wg sync.WaitGroup
 	for range 2 {
 		wg.Go(func() { s.do(t, "GET", "/mcp", "", "Mcp-Session-Id", "abc") })
@@ -854,7 +839,7 @@ func TestAPrincipalHoldsSoManyStreams(t *testing.T) {
 }
 
 func TestFullStreamsLeaveAReserve(t *testing.T) {
-	s := newStreams(&Config{Streams: 64, StreamsPerPrincipal: 32})
+	s := newStreams(nil, &Config{Streams: 64, StreamsPerPrincipal: 32})
 	var open []*ticket
 	fill := func(user string) (admitted int) {
 		for ; admitted <= s.limit; admitted++ {
@@ -883,7 +868,7 @@ func TestAFullNodeRefusesAtOnce(t *testing.T) {
 		running <- struct{}{}
 		<-finish
 		return exchange.Answer{Message: mcp.Answer(m.ID(), nil)}, nil
-	}}, func(c *Config) { c.Requests = 1 })
+	}}, func(c *setup) { c.Requests = 1 })
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		if o := s.do(t, "POST", "/mcp", ping); o.StatusCode != 200 {
@@ -906,7 +891,7 @@ func TestOnePrincipalLeavesHalfOfTheNodeToOthers(t *testing.T) {
 			<-finish
 		}
 		return exchange.Answer{Message: mcp.Answer(m.ID(), nil)}, nil
-	}}, func(c *Config) { c.Requests, c.Authenticator = 4, new(revocableAuth) })
+	}}, func(c *setup) { c.Requests, c.Authenticator = 4, new(revocableAuth) })
 	post := func(who string, headers ...string) outcome {
 		return s.do(t, "POST", "/mcp", ping+strings.Repeat(" ", capacity.Small), append(headers, "Authorization", "Bearer "+who)...)
 	}
@@ -924,7 +909,7 @@ func TestOnePrincipalLeavesHalfOfTheNodeToOthers(t *testing.T) {
 	call()
 	<-running
 	var bodies capacity.Hold
-	s.c.Capacity.RequestMemory.TryAcquire(&bodies, capacity.Holder{User: capacity.User{Issuer: "test", Subject: "greedy"}}, 256<<20-2*capacity.Small)
+	s.capacity.RequestMemory.TryAcquire(&bodies, capacity.Holder{User: capacity.User{Issuer: "test", Subject: "greedy"}}, 256<<20-2*capacity.Small)
 	refused("256 MiB")
 	bodies.Release()
 	call()
@@ -932,8 +917,8 @@ func TestOnePrincipalLeavesHalfOfTheNodeToOthers(t *testing.T) {
 	refused("2 requests")
 	close(finish)
 	calls.Wait()
-	if o := post("greedy"); o.StatusCode != 200 || s.running.count() != 0 || unitsInUse(s.c.Capacity.Requests) != 0 {
-		t.Errorf("afterwards: %d %s, %d slots are held", o.StatusCode, o.text, unitsInUse(s.c.Capacity.Requests))
+	if o := post("greedy"); o.StatusCode != 200 || s.running.count() != 0 || unitsInUse(s.capacity.Requests) != 0 {
+		t.Errorf("afterwards: %d %s, %d slots are held", o.StatusCode, o.text, unitsInUse(s.capacity.Requests))
 	}
 }
 
@@ -949,7 +934,7 @@ func TestABrokenHandlerIsAnInternalError(t *testing.T) {
 	var log bytes.Buffer
 	s := serve(t, &fakeHandler{post: func(context.Context, *exchange.Request, *exchange.Message, exchange.Stream) (exchange.Answer, error) {
 		panic("a secret of ours")
-	}}, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+	}}, func(c *setup) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	o := s.do(t, "POST", "/mcp", ping, HeaderRequestID, "find-me")
 	if _, message, id := o.failure(t); o.StatusCode != 500 || id != "7" || strings.Contains(message, "secret") {
 		t.Errorf("answer = %d %s", o.StatusCode, o.text)
@@ -998,7 +983,7 @@ func TestFindIsAnotherFaceOfAnEndpoint(t *testing.T) {
 
 func TestWhatHappensIsCounted(t *testing.T) {
 	registry := prometheus.NewRegistry()
-	s := serve(t, &fakeHandler{}, func(c *Config) { c.Registerer = registry })
+	s := serve(t, &fakeHandler{}, func(c *setup) { c.Registerer = registry })
 	s.do(t, "POST", "/mcp", ping)
 	s.do(t, "POST", "/mcp", ping)
 	s.do(t, "POST", "/mcp", `{"jsonrpc":"2.0","id":7,"method":"made/up"}`)
@@ -1020,8 +1005,8 @@ func TestWhatHappensIsCounted(t *testing.T) {
 }
 
 func TestMistakesOfTheConfigurationAreReportedTogether(t *testing.T) {
-	_, err := New(Config{Requests: -1, Origins: []string{"https://gw.example/path"}})
-	for _, want := range []string{"handler:", "authenticator:", "budget:", "requests:", "https://gw.example/path"} {
+	_, err := New(nil, nil, nil, nil, nil, nil, nil, Config{Streams: -1, Origins: []string{"https://gw.example/path"}})
+	for _, want := range []string{"streams:", "https://gw.example/path"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("New = %v, which does not mention %s", err, want)
 		}
@@ -1101,7 +1086,7 @@ func TestAReplayWithoutMemoryCanBeResumedAgain(t *testing.T) {
 		_ = to.Send(sse.Event{ID: "2", HasID: true, Data: make([]byte, 2<<20)})
 		return nil
 	}})
-	for s.c.Capacity.LargeResults.TryAcquire(new(capacity.Hold), capacity.Holder{}, 1<<20) {
+	for s.capacity.LargeResults.TryAcquire(new(capacity.Hold), capacity.Holder{}, 1<<20) {
 	}
 	if o := s.do(t, "GET", "/mcp", "", "Mcp-Session-Id", "abc", "Last-Event-Id", "1"); !strings.Contains(o.text, "id: 1\n") || !strings.Contains(o.text, "retry: ") {
 		t.Errorf("the stream is %.100q", o.text)
@@ -1109,8 +1094,8 @@ func TestAReplayWithoutMemoryCanBeResumedAgain(t *testing.T) {
 }
 
 func TestAStartingNodeTellsAStreamToReconnect(t *testing.T) {
-	s := serve(t, new(fakeHandler), func(c *Config) {
-		c.Starting = func() error { return fault.New(fault.Unavailable, "starting") }
+	s := serve(t, new(fakeHandler), func(c *setup) {
+		c.starting = func() error { return fault.New(fault.Unavailable, "starting") }
 	})
 	if got := s.do(t, "GET", "/mcp", "", "Mcp-Session-Id", "abc"); got.StatusCode != http.StatusOK || !strings.Contains(got.text, "retry: ") {
 		t.Errorf("a session's stream gets %d: %s", got.StatusCode, got.text)

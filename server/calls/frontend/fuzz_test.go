@@ -60,7 +60,7 @@ func FuzzAdmission(f *testing.F) {
 			end:    func(_ context.Context, req *exchange.Request) error { seen(req); return nil },
 		}
 		w := httptest.NewRecorder()
-		newFront(t, h, func(c *Config) { c.Origins = []string{"https://gw.example"} }).ServeHTTP(w, r)
+		newFront(t, h, func(c *setup) { c.Origins = []string{"https://gw.example"} }).ServeHTTP(w, r)
 		if w.Body.Len() > 0 && w.Header().Get("Content-Type") != "text/event-stream" && !json.Valid(w.Body.Bytes()) {
 			t.Errorf("%d %q is not JSON", w.Code, w.Body)
 		}

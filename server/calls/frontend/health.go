@@ -32,7 +32,7 @@ func (v *requestState) probe() {
 		v.json(http.StatusBadRequest, []byte(`{"status":"unsupported","hint":"send /readyz?voter=true to the admin port"}`+"\n"))
 		return
 	}
-	healthy := v.f.c.Live
+	healthy := v.f.host.Live
 	if v.resource == readiness {
 		healthy = v.f.ready
 	}
@@ -43,4 +43,4 @@ func (v *requestState) probe() {
 	v.json(http.StatusServiceUnavailable, []byte(`{"status":"failing"}`+"\n"))
 }
 
-func (f *Frontend) ready() bool { return !f.draining.Load() && f.c.Ready() }
+func (f *Frontend) ready() bool { return !f.draining.Load() && f.host.Ready() }

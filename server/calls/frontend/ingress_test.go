@@ -37,7 +37,7 @@ func eachIngress(t *testing.T, test func(t *testing.T, s *site, prefix, sent str
 	for _, prefix := range []string{"/gateway", "/a/b", "/user/a@b", "/mcp", "/servers", "/servers/a/mcp", "/sse", "/find", "/health"} {
 		for _, sent := range []string{"", prefix} {
 			t.Run(fmt.Sprintf("%s stripped=%v", prefix, sent == ""), func(t *testing.T) {
-				test(t, serve(t, h, func(c *Config) {
+				test(t, serve(t, h, func(c *setup) {
 					c.PublicURL, c.SSE, c.Authenticator = "https://tools.example"+prefix, true, pathAuth{}
 				}), prefix, sent)
 			})
@@ -114,9 +114,9 @@ func TestPrefixIsOptionalOverWebSocketAndTCP(t *testing.T) {
 
 func TestHealthChecksNeedNothingAndAreNotRecorded(t *testing.T) {
 	var ready, live atomic.Bool
-	f := newFront(t, &fakeHandler{}, func(c *Config) {
-		c.Ready, c.Live = ready.Load, live.Load
-		c.Ended = func(_ *exchange.Message, method, path string) { t.Errorf("%s %s was recorded", method, path) }
+	f := newFront(t, &fakeHandler{}, func(c *setup) {
+		c.ready, c.live = ready.Load, live.Load
+		c.ended = func(_ *exchange.Message, method, path string) { t.Errorf("%s %s was recorded", method, path) }
 	})
 	check := func(readiness, liveness int) {
 		t.Helper()
@@ -146,7 +146,7 @@ func TestHealthChecksNeedNothingAndAreNotRecorded(t *testing.T) {
 
 func TestPreflightAllowsEveryRequestedHeader(t *testing.T) {
 	const page = "https://pr-7.preview.example"
-	s := serve(t, &fakeHandler{}, func(c *Config) { c.Origins, c.SSE = []string{"https://*.Preview.example:443/"}, true })
+	s := serve(t, &fakeHandler{}, func(c *setup) { c.Origins, c.SSE = []string{"https://*.Preview.example:443/"}, true })
 	requested := []string{"traceparent", "baggage", "x-api-key", "sentry-trace"}
 	for i := range 100 {
 		requested = append(requested, fmt.Sprint("mcp-param-", i))
@@ -164,9 +164,9 @@ func TestPreflightAllowsEveryRequestedHeader(t *testing.T) {
 }
 
 func TestOnlyAnAllowedPageCanReadErrors(t *testing.T) {
-	f := newFront(t, &fakeHandler{}, func(c *Config) {
+	f := newFront(t, &fakeHandler{}, func(c *setup) {
 		c.Origins = []string{"https://app.example"}
-		c.Firewall = func(r *http.Request, _ string) error {
+		c.firewall = func(r *http.Request, _ string) error {
 			if r.URL.RawQuery == "blocked" {
 				return fault.New(fault.Forbidden, "blocked")
 			}
@@ -210,7 +210,7 @@ func TestTooLargeNamesTheLimit(t *testing.T) {
 func TestAnAdmittedConnectionRejectsAnOversizedBodyBeforeItArrives(t *testing.T) {
 	s := serve(t, &fakeHandler{post: func(_ context.Context, _ *exchange.Request, m *exchange.Message, _ exchange.Stream) (exchange.Answer, error) {
 		return exchange.Answer{Message: mcp.Answer(m.ID(), nil)}, nil
-	}}, func(c *Config) { c.MaxRequestSize = 1000 })
+	}}, func(c *setup) { c.MaxRequestSize = 1000 })
 	nc, err := net.Dial("tcp", s.addr)
 	if err != nil {
 		t.Fatal(err)

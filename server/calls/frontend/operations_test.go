@@ -63,7 +63,7 @@ func TestOperationsAreCountedUnderBoundedNames(t *testing.T) {
 		call("crm", fmt.Sprintf("tool-%d", i), exchange.Outcome{Result: exchange.Failed, Error: fmt.Sprint(-40_000 - i)})
 	}
 	call("files", "read", exchange.Outcome{Result: exchange.ToolError, Error: "tool_error"})
-	f := &Frontend{operations: o, streams: newStreams(new(Config))}
+	f := &Frontend{operations: o, streams: newStreams(nil, new(Config))}
 	a := f.Sample()
 	if n := uint64(2*(MaxNamed+50) + 2); a.Messages != n || a.Errors != MaxNamed+50+1 || a.ToolErrors != 1 {
 		t.Errorf("%d messages, %d errors, %d of tools", a.Messages, a.Errors, a.ToolErrors)

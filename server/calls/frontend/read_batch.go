@@ -82,7 +82,7 @@ func (b *readBatch) admit() bool {
 	c, f := b.c, b.c.f
 	if b.admission = c.now.Load(); b.expired(b.startedAt) {
 		c.cancelStreams(errTokenEnded())
-	} else if epoch := f.epoch.Load(); b.epoch != epoch || !f.c.Again(&b.request.Caller) {
+	} else if epoch := f.epoch.Load(); b.epoch != epoch || !f.auth.Again(&b.request.Caller) {
 		again := *b.admission
 		caller, err := f.recheckCaller(c.ctx, &again, c.source)
 		if err != nil {
@@ -93,8 +93,8 @@ func (b *readBatch) admit() bool {
 		b.admission = &again
 		c.now.Store(&again)
 	}
-	if b.rejectErr = c.rejection(); b.rejectErr == nil && f.fastPath != nil {
-		b.fastPath = f.fastPath.Block(c.ctx, &b.request)
+	if b.rejectErr = c.rejection(); b.rejectErr == nil {
+		b.fastPath = f.handler.Block(c.ctx, &b.request)
 	}
 	return c.ctx.Err() == nil
 }
@@ -112,7 +112,7 @@ func (b *readBatch) respond(g *mcp.FastParse) bool {
 		b.count()
 		f := b.c.f
 		b.tally = tally{method: g.Method, request: g.ID != nil}
-		b.tally.single = f.c.Notes(g.Method) || f.log.Enabled(b.c.ctx, slog.LevelDebug)
+		b.tally.single = f.audit.Notes(g.Method) || f.log.Enabled(b.c.ctx, slog.LevelDebug)
 	}
 	if span := b.c.f.tracedFast(g, b.startedAt); b.tally.single || span.Records() {
 		b.report(g.Message(), span, nil)

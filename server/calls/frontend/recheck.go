@@ -74,7 +74,7 @@ func (f *Frontend) Run(ctx context.Context) error {
 func (f *Frontend) closeRevoked(ctx context.Context) (complete bool) {
 	selected := make(map[*admission]bool) // a stream that ends slowly must not delay the scan again
 	isNewlyBlocked := func(a *admission) bool {
-		if selected[a] || !f.c.Blocked(&a.request.Caller) {
+		if selected[a] || !f.guard.Blocked(&a.request.Caller) {
 			return false
 		}
 		selected[a] = true
@@ -82,7 +82,7 @@ func (f *Frontend) closeRevoked(ctx context.Context) (complete bool) {
 	}
 	last := time.Now()
 	return f.revalidate(ctx, func(*admission) bool {
-		if f.c.Blocked != nil && time.Since(last) >= blockedInterval {
+		if time.Since(last) >= blockedInterval {
 			f.revalidate(ctx, isNewlyBlocked)
 			last = time.Now()
 		}

@@ -61,6 +61,6 @@ func TestNoStreamRetainsFormerPermissions(t *testing.T) {
 			c.hears(`"id":3,"result"`)
 			close(d.script.release)
 			c.hears(`"id":2,"result"`)
-		}, func(c *Config) { c.Authenticator = authenticate })
+		}, func(c *setup) { c.Authenticator = authenticate })
 	}
 }

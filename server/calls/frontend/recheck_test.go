@@ -79,7 +79,7 @@ func TestStreamsEndWithinASecondWhenTheTokenIsRevoked(t *testing.T) {
 				hold(ctx, r, stream)
 				return exchange.Answer{Message: mcp.Answer(m.ID(), nil)}, nil
 			},
-		}, func(c *Config) { c.Authenticator, c.Loopback = auth, false })
+		}, func(c *setup) { c.Authenticator, c.Loopback = auth, false })
 		ctx, stop := context.WithCancel(t.Context())
 		var all sync.WaitGroup
 		all.Go(func() { _ = f.Run(ctx) })
@@ -146,7 +146,7 @@ func TestACallOutlivesTheCredentialsThatItBeganWith(t *testing.T) {
 			case <-time.After(time.Minute):
 				return exchange.Answer{Message: mcp.Answer(m.ID(), []byte(`{"done":true}`))}, nil
 			}
-		}}, func(c *Config) { c.Authenticator = expiringAuth{until: time.Now().Add(10 * time.Second)} })
+		}}, func(c *setup) { c.Authenticator = expiringAuth{until: time.Now().Add(10 * time.Second)} })
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { _ = f.Run(ctx) })
@@ -171,7 +171,7 @@ func TestARevokedTokenHearsOfACallThatGoesOnOnlyThatItIsCutOff(t *testing.T) {
 		_ = stream.Send(sse.Event{Comment: "open"})
 		<-finish
 		return exchange.Answer{Message: mcp.Answer(m.ID(), nil)}, stream.Send(sse.Event{Comment: "a secret"})
-	}}, func(c *Config) { c.Authenticator = auth })
+	}}, func(c *setup) { c.Authenticator = auth })
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { _ = s.Run(ctx) })
@@ -218,7 +218,7 @@ func TestRevocationFailsAResumedRequest(t *testing.T) {
 			_ = stream.Send(sse.Event{Comment: "resuming"})
 			<-ctx.Done()
 			return nil
-		}}, func(c *Config) { c.Authenticator = auth })
+		}}, func(c *setup) { c.Authenticator = auth })
 		r, w := httptest.NewRequest("GET", "http://localhost/mcp", nil), httptest.NewRecorder()
 		dress(r, "Mcp-Session-Id", "abc")
 		var serving sync.WaitGroup
@@ -252,7 +252,7 @@ func TestOnlyStreamsThatLastEndWhenNobodyCanTellAnyMore(t *testing.T) {
 				called <- ctx.Err()
 				return exchange.Answer{Message: mcp.Answer(m.ID(), nil)}, nil
 			},
-		}, func(c *Config) { c.Authenticator = auth })
+		}, func(c *setup) { c.Authenticator = auth })
 		ctx, stop := context.WithCancel(t.Context())
 		var all sync.WaitGroup
 		all.Go(func() { _ = f.Run(ctx) })
@@ -315,7 +315,7 @@ func TestBlockedCallersDoNotWaitForALongScan(t *testing.T) {
 				<-ctx.Done()
 				return nil
 			},
-		}, func(c *Config) { c.Authenticator, c.Blocked, c.Loopback = auth, auth.blocked, false })
+		}, func(c *setup) { c.Authenticator, c.blocked, c.Loopback = auth, auth.blocked, false })
 		ctx, stop := context.WithCancel(t.Context())
 		var all sync.WaitGroup
 		defer all.Wait()
@@ -353,9 +353,9 @@ func TestALongScanChecksASelectedCallerAtMostTwice(t *testing.T) {
 				<-ctx.Done()
 				return nil
 			},
-		}, func(c *Config) {
+		}, func(c *setup) {
 			c.Authenticator, c.Loopback = auth, false
-			c.Blocked = func(*exchange.Caller) bool { return true } // the streams remain, because the tokens are valid
+			c.blocked = func(*exchange.Caller) bool { return true } // the streams remain, because the tokens are valid
 		})
 		ctx, stop := context.WithCancel(t.Context())
 		var all sync.WaitGroup

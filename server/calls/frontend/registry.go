@@ -33,6 +33,6 @@ func (v *requestState) serveRegistry() error {
 		}
 		v.path = path
 	}
-	v.serveWith(v.f.c.Registry)
+	v.serveWith(v.f.host.Registry)
 	return nil
 }

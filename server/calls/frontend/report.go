@@ -16,7 +16,7 @@ import (
 func (f *Frontend) report(ctx context.Context, m *exchange.Message, verb, path string, err error, more ...any) {
 	method, q := labelOf(verb, m.Message), m.Request
 	f.metrics.messages[method][m.Outcome.Result].Inc()
-	f.c.Ended(m, verb, path)
+	f.audit.Ended(m, verb, path)
 	f.operations.observe(method, m)
 	traceEnded(m)
 	if _, told := errors.AsType[*mcp.Error](err); !told && fault.Of(err) == fault.Internal {

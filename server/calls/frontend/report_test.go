@@ -96,9 +96,9 @@ func TestWhatBecameOfEachMessageIsReportedOnce(t *testing.T) {
 	} {
 		var log bytes.Buffer
 		ended := 0
-		f := newFront(t, answering(), func(c *Config) {
+		f := newFront(t, answering(), func(c *setup) {
 			c.Logger = slog.New(slog.NewJSONHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-			c.Ended = func(m *exchange.Message, method, endpoint string) {
+			c.ended = func(m *exchange.Message, method, endpoint string) {
 				if ended++; m.Request == nil || method != "POST" && m.Message != nil || endpoint == "" {
 					t.Errorf("the audit log hears of %+v, by %s at %q", m, method, endpoint)
 				}
@@ -137,8 +137,8 @@ func TestWhatBecameOfEachMessageIsReportedOnce(t *testing.T) {
 }
 
 func TestANodeWithoutAnAuditLogTakesNoMessages(t *testing.T) {
-	f := newFront(t, answering(), func(c *Config) {
-		c.Refuses = func() error { return fault.New(fault.Unavailable, "the disk is full") }
+	f := newFront(t, answering(), func(c *setup) {
+		c.refuses = func() error { return fault.New(fault.Unavailable, "the disk is full") }
 	})
 	r, w := httptest.NewRequest("POST", "http://localhost/mcp", strings.NewReader(ping)), httptest.NewRecorder()
 	dress(r)

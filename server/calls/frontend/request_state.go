@@ -80,7 +80,7 @@ func (v *requestState) Send(e sse.Event) error {
 		v.f.auditEncoded(&v.request, http.MethodGet, v.request.Alias, e.Data)
 	}
 	if v.longLived && len(e.Data) > capacity.Small { // such as a replayed result, which no request holds
-		memory := v.f.c.Capacity.NewReservation(v.holder(), nil)
+		memory := v.f.capacity.NewReservation(v.holder(), nil)
 		defer memory.Release()
 		if err := memory.Set(int64(len(e.Data))); err != nil {
 			v.askToReconnect()

@@ -187,10 +187,10 @@ func (v *requestState) explain(e *fault.Error, status int) {
 	h := v.w.Header()
 	switch status {
 	case http.StatusUnauthorized:
-		h["Www-Authenticate"] = []string{v.f.c.Challenge(v.r, e)}
+		h["Www-Authenticate"] = []string{v.f.auth.Challenge(v.r, e)}
 	case http.StatusForbidden:
 		if e.Details[detailScope] != "" {
-			h["Www-Authenticate"] = []string{v.f.c.Challenge(v.r, e)}
+			h["Www-Authenticate"] = []string{v.f.auth.Challenge(v.r, e)}
 		}
 	case http.StatusMethodNotAllowed:
 		h["Allow"] = []string{corsMethods}

@@ -21,8 +21,8 @@ type streams struct {
 	ending error // why long-lived streams must end; nil until shutdown
 }
 
-func newStreams(c *Config) *streams {
-	limiter := c.Capacity.NewStreamLimiter(int64(c.Streams), int64(c.StreamsPerPrincipal))
+func newStreams(limits *capacity.Node, c *Config) *streams {
+	limiter := limits.NewStreamLimiter(int64(c.Streams), int64(c.StreamsPerPrincipal))
 	return &streams{limit: c.Streams, limiter: limiter, open: make(map[*requestState]struct{})}
 }
 

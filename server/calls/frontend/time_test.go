@@ -26,7 +26,7 @@ import (
 
 // inBubble runs a test in virtual time against a Frontend on a network in memory.
 // dial opens connections to it; config is nil for plain text.
-func inBubble(t *testing.T, h *fakeHandler, config *tls.Config, test func(t *testing.T, dial func(context.Context) (net.Conn, error)), change ...func(*Config)) {
+func inBubble(t *testing.T, h *fakeHandler, config *tls.Config, test func(t *testing.T, dial func(context.Context) (net.Conn, error)), change ...func(*setup)) {
 	synctest.Test(t, func(t *testing.T) {
 		network := memnet.New()
 		l, err := network.Host("gw").Listen("gw:7440")
@@ -36,7 +36,7 @@ func inBubble(t *testing.T, h *fakeHandler, config *tls.Config, test func(t *tes
 		if config != nil {
 			l = tls.NewListener(l, config)
 		}
-		server := newFront(t, h, append(change, func(c *Config) { c.Loopback = false })...).Server()
+		server := newFront(t, h, append(change, func(c *setup) { c.Loopback = false })...).Server()
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -278,7 +278,7 @@ func TestStrangersKeepNoIdleConnectionOfHTTP2(t *testing.T) {
 func TestWhoAsksInVainForMemoryIsToldToComeAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		budget := semaphore.NewWeighted(1 << 20)
-		f := newFront(t, &fakeHandler{}, func(c *Config) { c.Budget = budget })
+		f := newFront(t, &fakeHandler{}, func(c *setup) { c.Budget = budget })
 		post := func() *httptest.ResponseRecorder {
 			r := httptest.NewRequest("POST", "http://localhost/mcp", strings.NewReader(ping))
 			dress(r)
@@ -313,7 +313,7 @@ func TestSubscriptionsLeaveSlotsAndMemoryToRequests(t *testing.T) {
 				<-ctx.Done()
 			}
 			return exchange.Answer{Message: mcp.Answer(m.ID(), nil)}, nil
-		}}, func(c *Config) { c.Budget, c.Requests = budget, 1 })
+		}}, func(c *setup) { c.Budget, c.Requests = budget, 1 })
 		ctx, hangUp := context.WithCancel(t.Context())
 		post := func(text string) int {
 			r := httptest.NewRequestWithContext(ctx, "POST", "http://localhost/mcp", strings.NewReader(text))
@@ -378,7 +378,7 @@ func TestIdleConnectionsCloseAfterTheConfiguredTimeout(t *testing.T) {
 				if _, _ = io.Copy(io.Discard, nc); time.Since(begun) != want {
 					t.Errorf("%s: closed after %v, want %v", method, time.Since(begun), want)
 				}
-			}, func(c *Config) { c.IdleTimeout = setting })
+			}, func(c *setup) { c.IdleTimeout = setting })
 		}
 	}
 }
@@ -411,6 +411,6 @@ func TestAClientThatSendsBeforeItReadsSeesTheSizeError(t *testing.T) {
 			if got, _ := io.ReadAll(nc); !strings.Contains(string(got), "mcp.max_request_size") || time.Since(sent) > headerTimeout {
 				t.Errorf("%q: after %v: %s", test.header, time.Since(sent), got)
 			}
-		}, func(c *Config) { c.MaxRequestSize = part })
+		}, func(c *setup) { c.MaxRequestSize = part })
 	}
 }

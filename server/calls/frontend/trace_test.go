@@ -36,7 +36,7 @@ func TestASpanHangsUnderWhatTheMessageNames(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var all tracetest.Collector
 			all.Record(t, func(tracer *trace.Tracer) {
-				s := serve(t, &fakeHandler{}, func(o *Config) { o.Tracer = tracer })
+				s := serve(t, &fakeHandler{}, func(o *setup) { o.Tracer = tracer })
 				r := s.request(t, http.MethodPost, "/mcp", fmt.Sprintf(`{"jsonrpc":"2.0","id":1,"method":"ping","params":{"_meta":{"traceparent":%q}}}`, c.meta))
 				r.Header.Set("Traceparent", c.header)
 				res, err := http.DefaultClient.Do(r)
@@ -73,7 +73,7 @@ func TestASpanHangsUnderWhatTheMessageNames(t *testing.T) {
 func TestSpansSayWhatBecameOfAMessage(t *testing.T) {
 	var all tracetest.Collector
 	all.Record(t, func(tracer *trace.Tracer) {
-		s := serve(t, answering(), func(o *Config) { o.Tracer = tracer })
+		s := serve(t, answering(), func(o *setup) { o.Tracer = tracer })
 		for _, text := range []string{
 			`{"jsonrpc":"2.0","id":"seven","method":"tools/call","params":{"name":"now","arguments":{"key":"hunter2"}}}`,
 			`{"jsonrpc":"2.0","id":2,"method":"prompts/get","params":{"name":"now"}}`,
@@ -145,8 +145,8 @@ func TestQuickAnswersAreLookedAtOneByOneOnlyIfTheyAreRecorded(t *testing.T) {
 			if n := d.Sample().Messages; n != 3 {
 				t.Errorf("%d messages are counted", n)
 			}
-		}, quickly, func(c *Config) {
-			c.Tracer, c.Notes, c.Ended = tracer, func(string) bool { return false }, func(*exchange.Message, string, string) { singles++ }
+		}, quickly, func(c *setup) {
+			c.Tracer, c.notes, c.ended = tracer, func(string) bool { return false }, func(*exchange.Message, string, string) { singles++ }
 		})
 	})
 	if got := all.Tree("00f067aa0ba902b7", nil); got != "node SERVER: ping\n" || len(all.Spans()) != 1 || singles != 1 {

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
@@ -19,7 +18,7 @@ import (
 func (f *Frontend) auditError(q *exchange.Request, verb, server string, answer *mcp.Message, err error) {
 	m := &exchange.Message{Request: q, Began: time.Now(), Server: server}
 	m.Ended(answer, err)
-	f.c.Ended(m, verb, q.Path())
+	f.audit.Ended(m, verb, q.Path())
 }
 
 // auditResponse records an error in the response to m that the event of m omits. A retry with input is
@@ -57,18 +56,12 @@ func hasRequestID(data []byte, q *exchange.Request) bool {
 	return id == q.ID
 }
 
-// A holderFinder is an Authenticator that can name a token's user without counting an authentication.
-type holderFinder interface {
-	ProvenHolder(ctx context.Context, credentials string) record.Principal
-}
-
 // nameSender attaches the holder of the request's token to v.err, which rejected the request before
 // authentication.
 func (v *requestState) nameSender() {
-	finder, ok := v.f.c.Authenticator.(holderFinder)
-	if token, err := tokenOf(v.r); ok && err == nil && !v.known && v.resource == endpoint {
+	if token, err := tokenOf(v.r); err == nil && !v.known && v.resource == endpoint {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(v.r.Context()), time.Second) // the client can have left
 		defer cancel()
-		v.err = exchange.HeldBy(finder.ProvenHolder(ctx, token), v.err)
+		v.err = exchange.HeldBy(v.f.auth.ProvenHolder(ctx, token), v.err)
 	}
 }

@@ -66,7 +66,7 @@ func (l *Calls) Handle(op uint16, h peer.Handler) {
 	l.node.Handle(op, h)
 }
 
-// Call runs op on node. A body that fits in a frame is sent as usual, which older releases understand.
+// Call runs op on node. A body that fits in a frame is sent as usual.
 func (l *Calls) Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error) {
 	if len(body) <= maxFrameBody {
 		return l.node.Call(ctx, node, op, body)
@@ -78,12 +78,7 @@ func (l *Calls) Call(ctx context.Context, node string, op uint16, body []byte) (
 	}
 	l.bodies.Store(q.ID, body)
 	defer l.bodies.Delete(q.ID)
-	response, err := l.node.Call(ctx, node, peerop.LargeCall, reference)
-	if fault.Of(err) == fault.Unsupported {
-		return nil, fault.New(fault.TooLarge, "cannot forward %d bytes to node %s: its release accepts at most %d", len(body), node, maxFrameBody).
-			WithHint("send a smaller message, or upgrade that node")
-	}
-	return response, err
+	return l.node.Call(ctx, node, peerop.LargeCall, reference)
 }
 
 func (l *Calls) serveCall(ctx context.Context, from peer.From, reference []byte) ([]byte, error) {

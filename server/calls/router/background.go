@@ -61,10 +61,7 @@ func (r *Router) Run(ctx context.Context) error {
 	defer crew.Stop()
 	crew.Go(func() { r.endRevoked(ctx) })
 	crew.Go(func() { r.announceChanges(ctx) })
-	if r.tasks != nil {
-		crew.Go(func() { r.envelopes.Run(ctx) })
-		r.tasks.Run(ctx)
-	}
+	r.tasks.Run(ctx)
 	<-ctx.Done()
 	b.mu.Lock()
 	b.cancel()
@@ -90,5 +87,5 @@ func (r *Router) report(to *dispatch.Target, answer *mcp.Message, err error) {
 	to.Describe(m)
 	m.Continued = false
 	m.Ended(answer, err)
-	r.ended(m)
+	r.host.Outlived(m)
 }

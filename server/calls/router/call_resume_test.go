@@ -12,7 +12,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/base/receipt"
-	"github.com/mcpraft/mcpraft/server/calls/dispatch"
 )
 
 func FuzzStoredCall(f *testing.F) {
@@ -26,13 +25,14 @@ func FuzzStoredCall(f *testing.F) {
 	}
 	f.Add(`"x"`)
 	f.Add(`"` + strings.Repeat("x", record.MaxCallRequest) + `"`)
+	dispatcher := new(oracle).ask(f).dispatcher
 	f.Fuzz(func(t *testing.T, value string) {
 		_, _ = record.Unmarshal([]byte(value), new(storedCall)), record.DecodeMessage([]byte(value), new(suspendedCall))
 		m, err := mcp.Parse([]byte(`{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"t","arguments":{"b":1,"a":`+value+`}}}`), mcp.Inbound)
 		if err != nil || !json.Valid([]byte(value)) {
 			return
 		}
-		to, err := dispatch.New(dispatch.Config{}).For("crm", nil, &exchange.Message{Message: m, Request: new(exchange.Request)})
+		to, err := dispatcher.For("crm", nil, &exchange.Message{Message: m, Request: new(exchange.Request)})
 		var c storedCall
 		if err := cmp.Or(err, record.Unmarshal([]byte(storeCall(to)), &c)); err != nil {
 			t.Fatal(err)

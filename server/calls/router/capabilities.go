@@ -19,10 +19,9 @@ type eras struct {
 // differ reports whether the client and the upstream are of different eras.
 func (e eras) differ() bool { return e.client.Modern() != e.upstream.Modern() }
 
-// modernPath returns the path from a modern client to an upstream. Nodes of earlier releases reject the
-// request states of the gateway, so the path is bridged only after all nodes have been upgraded.
-func (r *Router) modernPath(upstream mcp.Version) eras {
-	return eras{client: mcp.V20260728, upstream: upstream, bridged: r.tasks.Enabled()}
+// modernPath returns the path from a modern client to an upstream.
+func modernPath(upstream mcp.Version) eras {
+	return eras{client: mcp.V20260728, upstream: upstream, bridged: true}
 }
 
 // declared returns the client capabilities to declare to the upstream: the subset of raw that works
@@ -76,7 +75,7 @@ const legacyTasks = `{"cancel":{},"requests":{"tools":{"call":{}}}}`
 // offersTasks reports whether a new session at e supports tasks. It does if the client or an upstream
 // knows them. d.Tasks is set if the client's own process does.
 func (r *Router) offersTasks(e endpoint, d *session.Draft) bool {
-	if !r.tasks.Enabled() || d.Protocol != mcp.V20251125 {
+	if d.Protocol != mcp.V20251125 {
 		return false
 	}
 	for s := range e.visibleView(r.now()).Slices() {

@@ -22,7 +22,7 @@ func (r *Router) consistently(ctx context.Context, q *exchange.Request, m *excha
 	for attempt := 1; ; attempt++ {
 		var e endpoint
 		if e, m.Ticket, err = r.enter(ctx, q); err == nil && m.Ticket.LoadedAfter(m.Began) {
-			err = r.readmit(q)
+			err = r.host.Readmit(q)
 		}
 		if err != nil {
 			answer = exchange.Answer{}

@@ -243,7 +243,7 @@ func (b *backgroundCall) promote() {
 	}
 	b.respond(outcome{answer: mcp.Answer(b.to.Request().ID(), b.draft.Handle(true)), continues: true})
 	b.task, b.draft = run, nil
-	b.r.becameTask(b.to)
+	becameTask(b.to)
 }
 
 // respond sends the call's result to the waiting request or the detached stream, which then receives

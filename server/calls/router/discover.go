@@ -15,22 +15,20 @@ import (
 // protocol version. A request from this same cluster receives only a minimal result with the cluster's mark,
 // because the upstream being probed may be this gateway.
 func (r *Router) discover(ctx context.Context, q *exchange.Request, e endpoint, m *exchange.Message, caller upstream.Caller) (exchange.Answer, error) {
-	if catalog.IsMarked(m.Params(), r.mark()) {
-		return exchange.Answer{Message: mcp.Answer(m.ID(), catalog.Marked(discovery(new(profile)), r.mark()))}, nil
+	if catalog.IsMarked(m.Params(), r.host.Mark()) {
+		return exchange.Answer{Message: mcp.Answer(m.ID(), catalog.Marked(discovery(new(profile)), r.host.Mark()))}, nil
 	}
 	caller.Ticket = m.Ticket
 	result, modern, err := e.discover(ctx, caller)
 	if err = cmp.Or(m.Ticket.Check(), err); err != nil {
 		return r.notCalled(q, e, m, err)
 	}
-	if r.tasks.Enabled() {
-		result = mcp.WithField(result, []byte("{}"), "capabilities", "extensions", mcp.ExtensionTasks)
-		modern = modern || declaresTasksExtension(caller.Capabilities) // a session would not have the extension
-	}
+	result = mcp.WithField(result, []byte("{}"), "capabilities", "extensions", mcp.ExtensionTasks)
+	modern = modern || declaresTasksExtension(caller.Capabilities) // a session would not have the extension
 	if !modern && !q.Stateless {
 		return fallBackToSession(q, m), nil
 	}
-	return exchange.Answer{Message: mcp.Answer(m.ID(), catalog.Marked(result, r.mark()))}, nil
+	return exchange.Answer{Message: mcp.Answer(m.ID(), catalog.Marked(result, r.host.Mark()))}, nil
 }
 
 var allVersions = marshal(mcp.Versions())

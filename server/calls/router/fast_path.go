@@ -11,8 +11,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 )
 
-var _ exchange.Quick = (*Router)(nil)
-
 // A fastBatch is the fast path for one batch of messages. It handles those that need no upstream
 // and no other node: pings, notifications without a recipient, and catalog lists and searches. It
 // has no rules of its own and leaves anything that is not clearly valid to Post.
@@ -30,7 +28,7 @@ type fastBatch struct {
 	searches       [2]*searches  // for legacy and modern clients; set on first use
 }
 
-// Block implements exchange.Quick.
+// Block implements exchange.Handler.
 func (r *Router) Block(ctx context.Context, q *exchange.Request) exchange.Responder {
 	ticket, ok := r.gate.TryEnter()
 	return &fastBatch{r: r, ctx: ctx, q: q, ticket: ticket, loaded: !ok} // without an endpoint, Post handles everything

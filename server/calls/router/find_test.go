@@ -8,7 +8,6 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
-	"github.com/mcpraft/mcpraft/server/calls/dispatch"
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 )
 
@@ -22,8 +21,8 @@ func listed(alias string, tools ...string) *catalog.Slice {
 	return catalog.NewSlice(&record.Slice{ID: record.SliceID{Alias: alias}}, items)
 }
 
-func searching(v *catalog.View) find {
-	return find{aggregate{r: &Router{dispatcher: new(dispatch.Dispatcher)}, q: new(exchange.Request), unfiltered: v}}
+func searching(t testing.TB, v *catalog.View) find {
+	return find{aggregate{r: new(oracle).ask(t), q: new(exchange.Request), unfiltered: v}}
 }
 
 // said is the text of a result, and whether it is an error.
@@ -52,7 +51,7 @@ func TestAnAnswerHasRoomForSoManyDefinitions(t *testing.T) {
 	for i := range 9 {
 		tools = append(tools, fmt.Sprintf(`{"name":"report_%d","description":"Writes a report, %s","inputSchema":{"type":"object","description":%q}}`, i, strings.Repeat("long ", 99), strings.Repeat("x", 3000)))
 	}
-	e := searching(catalog.NewView(listed("a", tools...)))
+	e := searching(t, catalog.NewView(listed("a", tools...)))
 	result := e.called(whole(call(t, findTools, `{"query":"report","limit":9}`)))
 	text, _ := said(t, result)
 	if whole := strings.Count(text, "inputSchema"); len(result) > 10<<10 || whole != 2 || strings.Count(text, `{"name"`) != 9 {
@@ -92,7 +91,7 @@ func TestAVirtualServerIsSearched(t *testing.T) {
 		{Of: "tool/crm/find_customer", As: "lookup", Pinned: true}, {Of: "tool/crm/call_tool", Pinned: true}, {Of: "tool/crm/delete_customer"},
 	}}
 	v, _ := catalog.NewSnapshot(all, new(record.HiddenTools), []record.Virtual{desk}, nil).Virtual("desk")
-	e := searching(v)
+	e := searching(t, v)
 	var names []string
 	for _, tool := range listedByFind(v) {
 		name, _ := mcp.Text(mcp.Field(tool, "name"))
@@ -138,7 +137,7 @@ func FuzzFind(f *testing.F) {
 	f.Add(callTool, `{"tool_name":"a__add","tool_arguments":"{\"a\": [1]}"}`)
 	f.Add(callReadOnly, `{"tool_name":"a__add","tool_arguments":null}`)
 	f.Add(callTool, `{"tool_name":"a__subtract","a":1}`)
-	e := searching(catalog.NewView(listed("a", `{"name":"add","description":"Adds numbers","annotations":{"readOnlyHint":true}}`, `{"name":"subtract"}`)))
+	e := searching(f, catalog.NewView(listed("a", `{"name":"add","description":"Adds numbers","annotations":{"readOnlyHint":true}}`, `{"name":"subtract"}`)))
 	f.Fuzz(func(t *testing.T, tool, arguments string) {
 		parsed, err := mcp.Parse([]byte(`{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"arguments":`+arguments+`,"name":`+string(mcp.Quote(tool))+`,"_meta":{"progressToken":1}}}`), mcp.Inbound)
 		if err != nil {

@@ -4,12 +4,10 @@ import (
 	"context"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/base/receipt"
 	"github.com/mcpraft/mcpraft/server/calls/dispatch"
-	"github.com/mcpraft/mcpraft/server/calls/session"
-	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 	"github.com/mcpraft/mcpraft/test/model/cluster"
 )
@@ -27,26 +25,20 @@ func (o *oracle) Open(context.Context, string, upstream.Caller) (upstream.Opened
 	return upstream.Opened{Initialize: initialize, Version: o.version, Modern: o.version.Modern()}, nil
 }
 
-func (o *oracle) Call(_ context.Context, _ string, _ upstream.Caller, m *mcp.Message, _ upstream.Await) (*mcp.Message, error) {
-	return o.answer.WithID(m.ID()), nil
+func (o *oracle) Deliver(_ context.Context, _ string, _ upstream.Caller, m *mcp.Message, _ upstream.Await) (*mcp.Message, receipt.Receipt, error) {
+	return o.answer.WithID(m.ID()), receipt.Receipt{}, nil
 }
+
+func (*oracle) Scope(string, upstream.Caller) (upstream.Scope, error) { return upstream.Scope{}, nil }
+
+func (*oracle) Abandon(context.Context, *receipt.Instance) {}
 
 func (o *oracle) Notify(context.Context, string, upstream.Caller, *mcp.Message) error { return nil }
 
 // ask gives a router in front of o, with real sessions.
-func (o *oracle) ask(t testing.TB) *Router {
-	var sessions *session.Sessions
-	var lists *catalog.Catalog
-	cluster.New(t, t.Context()).Start("n1", func(n *cluster.Node) {
-		actor := record.Principal{Issuer: "node", Subject: "n1"}
-		sessions = session.New(session.Config{
-			Node: n, Self: "n1", Actor: actor, Keys: cluster.Keys{}, Sealer: cluster.Keys{},
-			Activity: session.NewActivity(session.ActivityConfig{Replica: n, Actor: actor}),
-		})
-		lists = catalog.New(n, nil)
-	})
-	way := dispatch.New(dispatch.Config{Upstreams: o, Lookup: func(alias string) (record.Upstream, error) { return record.Upstream{Alias: alias}, nil }})
-	return New(Config{Sessions: sessions, Dispatcher: way, Catalog: lists, Mark: func() []byte { return nil }})
+func (o *oracle) ask(t testing.TB) (r *Router) {
+	cluster.New(t, t.Context()).Start("n1", func(n *cluster.Node) { r = newRouter(n, newSessions(n), o, anyUpstream) })
+	return r
 }
 
 func from(version, method, name, session string) *exchange.Request {

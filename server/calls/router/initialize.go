@@ -31,8 +31,8 @@ func (r *Router) initialize(ctx context.Context, q *exchange.Request, e endpoint
 		return exchange.Answer{}, err
 	}
 	var result []byte
-	if catalog.IsMarked(c.params, r.mark()) { // an upstream loops back to this cluster; respond with the mark only
-		draft.ClientInfo = mcp.WithField(nil, r.mark(), mcp.MetaCluster)
+	if catalog.IsMarked(c.params, r.host.Mark()) { // an upstream loops back to this cluster; respond with the mark only
+		draft.ClientInfo = mcp.WithField(nil, r.host.Mark(), mcp.MetaCluster)
 		result = initialized(nil, draft.Protocol)
 	} else if result, err = e.open(ctx, m, draft); err != nil {
 		return r.notCalled(q, e, m, err)
@@ -48,7 +48,7 @@ func (r *Router) initialize(ctx context.Context, q *exchange.Request, e endpoint
 		r.releaseSession(context.WithoutCancel(ctx), q.Caller.Principal, draft.ID, draft.Attachments)
 		return exchange.Answer{}, err
 	}
-	return exchange.Answer{Message: mcp.Answer(m.ID(), catalog.Marked(result, r.mark())), Session: id}, nil
+	return exchange.Answer{Message: mcp.Answer(m.ID(), catalog.Marked(result, r.host.Mark())), Session: id}, nil
 }
 
 // proposedSession builds a proposed session from the params of initialize. Missing capabilities or

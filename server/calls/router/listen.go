@@ -254,6 +254,6 @@ func (l *listenClient) targets() []target {
 
 func (l *listenClient) caller(alias string) (upstream.Caller, error) {
 	caller := l.by
-	l.r.declare(&caller, caller.Capabilities, l.r.modernPath(l.r.listedVersion(alias)), false)
+	l.r.declare(&caller, caller.Capabilities, modernPath(l.r.listedVersion(alias)), false)
 	return caller, nil
 }

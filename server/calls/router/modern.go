@@ -59,7 +59,7 @@ func (r *Router) modernRequest(ctx context.Context, q *exchange.Request, e endpo
 		return r.discover(ctx, q, e, m, caller)
 	case method == mcp.SubscriptionsListen:
 		return r.subscriptionsListen(ctx, q, e, m, c, caller, s)
-	case mcp.LegacyOnly(method), isTask(method) && !r.tasks.Enabled():
+	case mcp.LegacyOnly(method):
 		return reject(q, m, mcp.NoMethod(method)), nil
 	case isTask(method):
 		return r.modernTaskRequest(ctx, q, e, m, c)

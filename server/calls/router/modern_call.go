@@ -187,7 +187,7 @@ func (c *modernCall) reportNotSent(err error) {
 	m := *c.m
 	m.Unfinished = true
 	m.Ended(nil, err)
-	c.r.ended(&m)
+	c.r.host.Outlived(&m)
 	c.m.Continued = true
 }
 
@@ -230,7 +230,7 @@ func (*modernCall) beforeResend() error { return nil }
 
 // prepare decides how the call reaches its upstream, given the client's capabilities.
 func (c *modernCall) prepare() {
-	path, method := c.r.modernPath(c.profile.version), c.m.Method()
+	path, method := modernPath(c.profile.version), c.m.Method()
 	caller, can := c.caller, c.can
 	c.tasks = path.bridged && method == mcp.ToolsCall && can.Extensions != nil && declaresTasksExtension(caller.Capabilities)
 	c.r.declare(&c.caller, caller.Capabilities, path, c.tasks)

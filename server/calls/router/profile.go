@@ -56,12 +56,12 @@ func (r *Router) profile(ctx context.Context, alias string, caller upstream.Call
 	}
 	caller.Modern = true
 	// If this opens a session at a legacy upstream, later calls use that session.
-	r.declare(&caller, caller.Capabilities, r.modernPath(mcp.NewestLegacy), false)
+	r.declare(&caller, caller.Capabilities, modernPath(mcp.NewestLegacy), false)
 	opened, err := r.dispatcher.Open(ctx, caller, dispatch.ForUpstream(alias, false, nil))
 	if err != nil {
 		return nil, err
 	}
-	if catalog.IsMarked(opened.Initialize, r.mark()) || catalog.IsMarked(opened.Discover, r.mark()) {
+	if catalog.IsMarked(opened.Initialize, r.host.Mark()) || catalog.IsMarked(opened.Discover, r.host.Mark()) {
 		return nil, catalog.LeadsBack(alias)
 	}
 	p := profileOf(&opened)

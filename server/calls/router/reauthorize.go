@@ -46,7 +46,7 @@ func (r *Router) readmitted(ctx context.Context, q *exchange.Request, started bo
 			q, changed.Caller = &changed, now
 		}
 	}
-	return q, r.readmit(q)
+	return q, r.host.Readmit(q)
 }
 
 var errUserRejected = fault.New(fault.Forbidden, "the identity provider has rejected the user of this call").WithHint("sign in again, and repeat the call")

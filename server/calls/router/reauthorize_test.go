@@ -22,7 +22,7 @@ func (v verdict) Check(context.Context, exchange.Caller) (exchange.Caller, error
 }
 
 func TestCutoffsEndAStartedCall(t *testing.T) {
-	r := &Router{readmit: func(*exchange.Request) error { return nil }}
+	r := &Router{host: quietHost{}}
 	invalid, rejected := verdict{err: fault.New(fault.Unauthenticated, "invalid token")}, verdict{caller: exchange.Caller{Delegated: true}}
 	for name, c := range map[string]struct {
 		admission, cutoffs verdict

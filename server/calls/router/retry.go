@@ -52,10 +52,7 @@ type pendingInput struct {
 // retry continues a detached call with the responses in a client's retry.
 func (c *modernCall) retry(ctx context.Context, text string) (*mcp.Message, error) {
 	r, params := c.r, c.m.Params()
-	state, ok := requestState{}, r.tasks.Enabled()
-	if ok {
-		state, ok = openState(r.keys, stateBinding(c.q, c.to), text, time.Now())
-	}
+	state, ok := openState(r.keys, stateBinding(c.q, c.to), text, time.Now())
 	if !ok {
 		return nil, c.to.Reject(errState)
 	}

@@ -117,9 +117,7 @@ func (r *Router) endRevoked(ctx context.Context) {
 		if wait.Sleep(ctx, revokeAfter) != nil {
 			return
 		}
-		if r.tasks != nil {
-			r.tasks.Recheck()
-		}
+		r.tasks.Recheck()
 		var checks errgroup.Group
 		checks.SetLimit(checksAtOnce)
 		for _, w := range r.inFlight.list() {
@@ -153,7 +151,7 @@ func (r *Router) checkWaiting(ctx context.Context, w *watchedCall) error {
 	if err == nil {
 		err = r.dispatcher.Recheck(q, asExposed(r.catalog.Now(), w.to))
 	}
-	if err == nil && !w.awaitsLogin.Load() && r.disconnected(w.to.Server(), q.Caller.Principal) {
+	if err == nil && !w.awaitsLogin.Load() && r.dispatcher.Disconnected(w.to.Server(), q.Caller.Principal) {
 		return errDisconnected
 	}
 	return err

@@ -20,9 +20,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
-	"github.com/mcpraft/mcpraft/server/calls/dispatch"
-	"github.com/mcpraft/mcpraft/server/calls/session"
-	"github.com/mcpraft/mcpraft/server/policy/access"
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 	"github.com/mcpraft/mcpraft/test/model/bubble"
@@ -77,19 +74,16 @@ func withRig(t *testing.T, version mcp.Version, mode string, f func(*rig)) {
 }
 
 func (g *rig) start(ctx context.Context, host *memnet.Host) {
-	actor, mark := record.Principal{Issuer: "node", Subject: "n1"}, func() []byte { return catalog.Mark(cluster.ID) }
+	mark := quietHost{}.Mark
 	var parts []func(context.Context) error
 	g.cluster.Start("n1", func(n *cluster.Node) {
-		sessions := session.New(session.Config{
-			Node: n, Self: "n1", Actor: actor, Keys: cluster.Keys{}, Sealer: cluster.Keys{},
-			Activity: session.NewActivity(session.ActivityConfig{Replica: n, Actor: actor}),
-		})
+		sessions := newSessions(n)
 		upstreams := upstream.New(upstream.Config{
 			Lookup: func(string) (record.Upstream, error) { return g.record() }, Sessions: sessions, Mark: mark,
 			Dial: func(ctx context.Context, _, _ string) (net.Conn, error) { return host.Dial(ctx, "files:80") },
 		})
-		rules, lists := access.New(access.Config{Replica: n}), catalog.New(n, nil)
-		way := dispatch.New(dispatch.Config{Upstreams: upstreams, Access: rules, Lookup: func(string) (record.Upstream, error) { return g.record() }})
+		g.Router = newRouter(n, sessions, upstreams, func(string) (record.Upstream, error) { return g.record() })
+		rules, lists, way := g.access, g.catalog, g.dispatcher
 		watchers := catalog.NewWatchers(catalog.WatchersConfig{
 			Replica: n, Actor: actor, Mark: mark, Now: func() *catalog.View { return lists.Now().All }, Upstreams: way.Catalog(),
 		})
@@ -101,7 +95,6 @@ func (g *rig) start(ctx context.Context, host *memnet.Host) {
 				upstreams.Changed("files")
 			}
 		})
-		g.Router = New(Config{Sessions: sessions, Dispatcher: way, Catalog: lists, Access: rules, Mark: mark})
 		parts = append(parts, sessions.Run, upstreams.Run, rules.Run, lists.Run, g.Router.Run, func(ctx context.Context) error { return watchers.Run(ctx, 1) })
 	})
 	for _, run := range parts {

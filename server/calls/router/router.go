@@ -9,14 +9,12 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/base/bytecache"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/configgate"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/handoff"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
-	"github.com/mcpraft/mcpraft/server/base/requeststate"
 	"github.com/mcpraft/mcpraft/server/calls/dispatch"
 	"github.com/mcpraft/mcpraft/server/calls/session"
 	"github.com/mcpraft/mcpraft/server/calls/task"
@@ -24,40 +22,26 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 )
 
-// Config configures a Router.
+// A Host is the rest of the node.
+type Host interface {
+	// Readmit repeats the transport's checks for a request that arrived before the configuration was loaded.
+	Readmit(*exchange.Request) error
+
+	// Mark returns this cluster's catalog.Mark, which detects an upstream that loops back to this cluster.
+	Mark() []byte
+
+	// Outlived audits a call that has outlived its client's message.
+	Outlived(*exchange.Message)
+}
+
+// Config holds the options of a Router.
 type Config struct {
-	Sessions   *session.Sessions
-	Dispatcher *dispatch.Dispatcher // dispatcher to the upstreams
-	Catalog    *catalog.Catalog     // items that aggregates serve
-	Access     *access.Access       // access rules; nil means no rules
-
-	// Gate, if not nil, makes the router decide each message under one configuration. Readmit, if not
-	// nil, repeats the transport's checks for a request that arrived before the configuration was
-	// loaded.
-	Gate    *configgate.Gate
-	Readmit func(*exchange.Request) error
-
-	// Disconnected, if not nil, reports whether a user has no account at an upstream that requires one.
-	Disconnected func(alias string, user record.Principal) bool
-
-	// Handoffs links the retries of a modern client to their call at a modern upstream. If it is nil, each
-	// retry is a separate call.
-	Handoffs *handoff.Table
-
-	// Mark returns this cluster's mark (catalog.Mark), which is used to detect an upstream that
-	// loops back to this cluster.
-	Mark func() []byte
-
 	// StreamAfter is how long an upstream may take before the response becomes an event stream.
 	// Zero means DefaultStreamAfter, or 2 s for Node.js clients.
 	StreamAfter time.Duration
 
 	// ApprovalHold is how long a call waits for its approval. Zero means ApprovalHoldDefault.
 	ApprovalHold time.Duration
-
-	// Tasks configures the storage of tasks. Its Keys also seal request states. If it has no Node, there
-	// are no tasks, and modern clients receive no input requests from legacy upstreams.
-	Tasks TaskStorage
 
 	// InputTimeout is how long a call waits for input from the client, if the gateway translates or stores
 	// the request. Zero means DefaultInputTimeout.
@@ -66,9 +50,6 @@ type Config struct {
 	// PromoteAfter is how long an upstream can be silent before the call becomes a task. Zero means
 	// DefaultPromoteAfter, and a negative value means never.
 	PromoteAfter time.Duration
-
-	// Ended, if not nil, receives the outcome of each call that has outlived its client's message.
-	Ended func(*exchange.Message)
 
 	// NoAppNames disables the unprefixed tool names that the views of MCP Apps call.
 	NoAppNames bool
@@ -80,9 +61,6 @@ type Config struct {
 	Logger  *slog.Logger // nil discards logs
 }
 
-// TaskStorage holds the node that tasks are stored through, and their limits.
-type TaskStorage = task.Config
-
 // A Router is the exchange.Handler of a node. It is safe for concurrent use.
 type Router struct {
 	sessions   *session.Sessions
@@ -90,26 +68,22 @@ type Router struct {
 	catalog    *catalog.Catalog
 	access     *access.Access
 	gate       *configgate.Gate
-	readmit    func(*exchange.Request) error
-	mark       func() []byte
+	host       Host
 	log        *slog.Logger
 
 	streamAfter  time.Duration // see streamDelay
 	approvalHold time.Duration
 	appNames     bool
 	portalURL    string
-	envelopes    *requeststate.Sealer // nil without tasks
 	inputTimeout time.Duration
 	promoteAfter time.Duration
 
 	tasks      *task.Tasks
 	keys       session.Sealer
-	ended      func(*exchange.Message)
 	background background
 	handoffs   *handoff.Table
 
-	inFlight     inFlight
-	disconnected func(alias string, user record.Principal) bool
+	inFlight inFlight
 
 	draining      context.Context // canceled by Drain
 	startDraining context.CancelFunc
@@ -132,46 +106,30 @@ type Router struct {
 
 var _ exchange.Handler = (*Router)(nil)
 
-// New returns a Router. The caller must call Run, or tasks do not work, revocations end no call, and no
-// list changes are announced.
-func New(c Config) *Router {
+// New returns a Router. handoffs links the retries of a modern client to their call, and keys seals request
+// states. The caller must call Run, or tasks do not work, revocations end no call, and no list changes are
+// announced.
+func New(dispatcher *dispatch.Dispatcher, sessions *session.Sessions, items *catalog.Catalog, tasks *task.Tasks, handoffs *handoff.Table, keys session.Sealer, host Host, c Config) *Router {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	if c.Access == nil {
-		c.Access = access.New(access.Config{})
-	}
-	if c.Readmit == nil {
-		c.Readmit = func(*exchange.Request) error { return nil }
-	}
-	if c.Disconnected == nil {
-		c.Disconnected = func(string, record.Principal) bool { return false }
-	}
-	if c.Ended == nil {
-		c.Ended = func(*exchange.Message) {}
-	}
 	r := &Router{
-		gate: c.Gate, readmit: c.Readmit, disconnected: c.Disconnected, handoffs: c.Handoffs,
-		inFlight: inFlight{changed: make(chan struct{}, 1), calls: make(map[*watchedCall]struct{})},
-		sessions: c.Sessions, dispatcher: c.Dispatcher, catalog: c.Catalog, access: c.Access, mark: c.Mark, log: c.Logger,
+		dispatcher: dispatcher, gate: dispatcher.Gate(), access: dispatcher.Access(),
+		sessions: sessions, catalog: items, tasks: tasks, handoffs: handoffs, keys: keys, host: host,
+		inFlight:     inFlight{changed: make(chan struct{}, 1), calls: make(map[*watchedCall]struct{})},
 		streamAfter:  c.StreamAfter,
 		approvalHold: cmp.Or(c.ApprovalHold, ApprovalHoldDefault),
 		appNames:     !c.NoAppNames,
 		portalURL:    c.PortalURL,
 		inputTimeout: cmp.Or(c.InputTimeout, DefaultInputTimeout),
 		promoteAfter: cmp.Or(c.PromoteAfter, DefaultPromoteAfter),
-		keys:         c.Tasks.Keys, ended: c.Ended, background: background{log: c.Logger},
+		log:          c.Logger, background: background{log: c.Logger},
 		profiles: profiles{Limit: maxProfileBytes}, declarations: newDeclarations(),
 		serverInfo: serverInfoOf(c.Version), lists: lists{Limit: maxPages}, views: views{Limit: maxViews},
 		searches: bytecache.Cache[searchKey, *searches]{Limit: allSearchBytes}, requestedPages: bytecache.Cache[pageKey, struct{}]{Limit: maxRequestedPages},
 	}
-	if c.Tasks.Node != nil {
-		r.tasks = task.New(c.Tasks)
-		r.tasks.RevokeUnowned(r.isTaskRevoked, r.cancelAtUpstream)
-		r.envelopes = requeststate.New(c.Tasks.Keys, func() uint32 { return c.Tasks.Node.Meta().ClusterVersion }, r.inputTimeout)
-		r.dispatcher.SetEnvelopes(r.envelopes)
-		r.dispatcher.SetClaims(&task.Claims{Tasks: r.tasks, InputTimeout: r.inputTimeout, Lifetime: r.background.context, Go: r.background.run})
-	}
+	tasks.RevokeUnowned(r.isTaskRevoked, r.cancelAtUpstream)
+	dispatcher.SetClaims(task.NewClaims(tasks, r.inputTimeout, r.background.context, r.background.run))
 	r.background.lifetime, r.background.cancel = context.WithCancel(context.Background())
 	r.draining, r.startDraining = context.WithCancel(context.Background())
 	r.table = newTable(r.dispatcher, r.now, r.view, r.log)
@@ -202,12 +160,10 @@ func (r *Router) DrainCalls(calls context.Context) {
 	defer tasks.Wait()
 	accepting, stop := context.WithCancel(calls)
 	defer stop()
-	if r.tasks != nil {
-		tasks.Go(func() {
-			<-accepting.Done()
-			r.tasks.Drain(calls)
-		})
-	}
+	tasks.Go(func() {
+		<-accepting.Done()
+		r.tasks.Drain(calls)
+	})
 	r.sessions.Drain(calls)
 }
 

@@ -109,7 +109,7 @@ func (e single) open(ctx context.Context, m *exchange.Message, d *session.Draft)
 	}
 	if err == nil {
 		caller.Attachment = opened.Attachment(e.server)
-		if catalog.IsMarked(opened.Initialize, e.r.mark()) {
+		if catalog.IsMarked(opened.Initialize, e.r.host.Mark()) {
 			err = catalog.LeadsBack(e.server)
 		}
 	}

@@ -33,7 +33,7 @@ func (r *Router) Listen(ctx context.Context, q *exchange.Request, s exchange.Str
 	if err != nil {
 		return err
 	}
-	if mark := r.mark(); mark != nil && string(mcp.Field(l.Record.ClientInfo, mcp.MetaCluster)) == string(mark) {
+	if mark := r.host.Mark(); mark != nil && string(mcp.Field(l.Record.ClientInfo, mcp.MetaCluster)) == string(mark) {
 		return errNoSuchStream() // the cluster would listen to itself in a loop
 	}
 	e, _, err := r.enter(ctx, q)

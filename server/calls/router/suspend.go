@@ -48,7 +48,7 @@ func (c *modernCall) suspend(answer *mcp.Message, rounds int) {
 			m.Ended(nil, fault.New(fault.OutcomeUnknown, "the client did not send the input for the call").
 				WithDetail(callcause.Detail, callcause.Canceled))
 		}
-		r.ended(m)
+		r.host.Outlived(m)
 	}})
 	if entry.Fill(value, r.inputTimeout) {
 		c.m.Continued, c.m.Noted = true, nil // the audit log still lists the call as running

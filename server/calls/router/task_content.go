@@ -19,7 +19,7 @@ func (p *polledTask) response(ctx context.Context, m *exchange.Message) (*mcp.Me
 		return nil, errNoTask
 	}
 	if err == nil && p.Pages > 0 && answer.ID() != ownResponse {
-		answer, err = p.r.dispatcher.CheckStored(ctx, p.to, p.Created, m, answer)
+		answer, err = p.r.dispatcher.CheckStored(ctx, p.to, m, answer)
 	}
 	if err != nil {
 		return nil, err
@@ -35,7 +35,7 @@ func (p *polledTask) checkStatus(ctx context.Context, m *exchange.Message) {
 	}
 	progress := mcp.Notification(mcp.Progress, mcp.WithField(nil, mcp.Quote(p.State.Message), "message"))
 	p.State.Message = ""
-	if checked, _ := p.r.dispatcher.CheckStored(ctx, p.to, p.Created, m, progress); checked != nil {
+	if checked, _ := p.r.dispatcher.CheckStored(ctx, p.to, m, progress); checked != nil {
 		p.State.Message, _ = mcp.Text(mcp.Field(checked.Params(), "message"))
 	}
 }
@@ -46,7 +46,7 @@ func (p *polledTask) checkInput(ctx context.Context, m *exchange.Message, in *ta
 	if p.State.Checkpoint.Approval != 0 { // the gateway's own request
 		return true, nil
 	}
-	checked, err := p.r.dispatcher.CheckStored(ctx, p.to, p.Created, m, mcp.Request(mcp.NumberID(0), in.Method, in.Params))
+	checked, err := p.r.dispatcher.CheckStored(ctx, p.to, m, mcp.Request(mcp.NumberID(0), in.Method, in.Params))
 	switch {
 	case err != nil:
 		return false, err

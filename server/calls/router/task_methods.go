@@ -232,7 +232,7 @@ func (r *Router) resumeResult(q *exchange.Request, l *session.Live, call *sessio
 		answer = r.awaitResult(q, m, l, call, u.Alias)
 	}
 	m.Ended(answer, nil)
-	r.ended(m)
+	r.host.Outlived(m)
 	return answer
 }
 

@@ -24,7 +24,7 @@ func creatorOf(t *task.Task) exchange.Caller {
 func (r *Router) isTaskRevoked(ctx context.Context, t *task.Task) (bool, error) {
 	creator := creatorOf(t)
 	switch {
-	case r.access.Now().Blocked(&creator) != nil, r.dispatcher.Removed(t.Server), r.disconnected(t.Server, t.Principal):
+	case r.access.Now().Blocked(&creator) != nil, r.dispatcher.Removed(t.Server), r.dispatcher.Disconnected(t.Server, t.Principal):
 		return true, nil
 	case t.IsClaim(), t.State.Checkpoint.Approval != 0: // nothing runs until an authorized request continues it
 		return false, nil

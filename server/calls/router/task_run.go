@@ -15,7 +15,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/configgate"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
-	"github.com/mcpraft/mcpraft/server/base/receipt"
 	"github.com/mcpraft/mcpraft/server/calls/dispatch"
 	"github.com/mcpraft/mcpraft/server/calls/session"
 	"github.com/mcpraft/mcpraft/server/calls/task"
@@ -38,13 +37,11 @@ func (r *Router) draftOf(q *exchange.Request, m *exchange.Message, to *dispatch.
 }
 
 // becameTask records that the client reads all further messages of a call from its task.
-func (r *Router) becameTask(to *dispatch.Target) {
+func becameTask(to *dispatch.Target) {
 	if !to.ApprovedAndLate() { // otherwise the client can miss the task's ID, and its retry needs the result
 		to.Detach()
 	}
-	if r.tasks.CheckedOnRead() {
-		to.TaintOnRead()
-	}
+	to.TaintOnRead()
 }
 
 // startTask handles a session's tool call that has the task parameter. It creates the task before it
@@ -70,7 +67,7 @@ func (r *Router) startTask(ctx context.Context, q *exchange.Request, m *exchange
 	create := func(ctx context.Context) (err error) {
 		q, to := outliving(q, to.Without("task"))
 		to.Message().Ticket = configgate.Ticket{} // a task cannot be decided again from the beginning
-		r.becameTask(to)
+		becameTask(to)
 		b := r.newBackgroundCall(context.WithoutCancel(ctx), q, to, caller)
 		b.followTasks(!path.upstream.Modern())
 		if b.task, err = r.tasks.Start(ctx, draft, b.cancel); err != nil {
@@ -206,7 +203,7 @@ func (p *polledTask) adopt(ctx context.Context) bool {
 	q, to := outliving(p.q, p.to)
 	q.ID = cmp.Or(p.Request.ID, q.ID)
 	to = r.continuing(to, p.Task)
-	r.becameTask(to)
+	becameTask(to)
 	b := r.newBackgroundCall(context.WithoutCancel(ctx), q, to, upstream.Caller{})
 	var err error
 	if b.task, err = r.tasks.Adopt(ctx, p.Task, b.cancel); err != nil {
@@ -238,15 +235,8 @@ func (r *Router) continuing(to *dispatch.Target, t *task.Task) *dispatch.Target 
 // maxStoredCredentials limits the bytes of task.Checkpoint.Credentials.
 const maxStoredCredentials = 16 << 10
 
-// afterSend completes a checkpoint of a call that was sent, with only the fields that every node can read.
+// afterSend completes a checkpoint of a call that was sent.
 func (b *backgroundCall) afterSend(c task.Checkpoint) task.Checkpoint {
-	if !b.r.envelopes.Enabled() {
-		c.Instance = receipt.Instance{}
-	}
-	if b.r.tasks == nil || !b.r.tasks.StoresDestinations() {
-		c.Created = 0
-		return c
-	}
 	c.Destination, c.Credentials = b.to.Destination(), b.to.Credentials(maxStoredCredentials)
 	return c
 }
@@ -313,7 +303,7 @@ func (b *backgroundCall) restoreCaller(ctx context.Context, request task.Request
 		if err != nil {
 			return false, err
 		}
-		path = b.r.modernPath(p.version)
+		path = modernPath(p.version)
 		b.r.declare(&b.caller, b.caller.Capabilities, path, true)
 	}
 	b.can = mcp.ParseClientCapabilities(b.caller.Capabilities)

@@ -33,25 +33,19 @@ const (
 // as a jump: log time has caught up after a machine slept or had a wrong clock.
 const maxClockJump = ReportInterval
 
-// ActivityConfig configures an Activity.
-type ActivityConfig struct {
-	Replica raftnode.Replica
-	Actor   record.Principal // this node
-	Logger  *slog.Logger     // nil means discard
-}
-
 // Activity runs on every node and tracks when the node's clients last used their sessions. Touch
 // may be called from any goroutine; Run must be called once.
 //
 // It holds one entry for each session that was used on this node within its TTL or whose activity
 // is not yet in the log. The limit on live sessions bounds its size.
 type Activity struct {
-	c      ActivityConfig
-	log    *slog.Logger
-	start  time.Time // monotonic origin of the times in touched
-	seed   maphash.Seed
-	shards [shardCount]shard
-	clock  atomic.Pointer[logTimeSample] // latest sample; nil if none yet
+	replica raftnode.Replica
+	actor   record.Principal // this node
+	log     *slog.Logger
+	start   time.Time // monotonic origin of the times in touched
+	seed    maphash.Seed
+	shards  [shardCount]shard
+	clock   atomic.Pointer[logTimeSample] // latest sample; nil if none yet
 }
 
 // A logTimeSample pairs a local time with the log time at that instant or shortly after. Log times
@@ -74,12 +68,9 @@ type touched struct {
 	due      time.Duration // earliest time of the next report
 }
 
-// NewActivity returns a new Activity.
-func NewActivity(c ActivityConfig) *Activity {
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
-	a := &Activity{c: c, log: c.Logger, start: time.Now(), seed: maphash.MakeSeed()}
+// NewActivity returns a new Activity. log can be nil.
+func NewActivity(replica raftnode.Replica, actor record.Principal, log *slog.Logger) *Activity {
+	a := &Activity{replica: replica, actor: actor, log: cmp.Or(log, slog.New(slog.DiscardHandler)), start: time.Now(), seed: maphash.MakeSeed()}
 	for i := range a.shards {
 		a.shards[i].sessions = make(map[string]*touched)
 	}
@@ -180,7 +171,7 @@ func (a *Activity) report(ctx context.Context, all bool) {
 // follow checks whether log time has jumped. After a jump, this node's logged activity looks older
 // than it is and a session in use could expire, so follow marks every session as due.
 func (a *Activity) follow(ctx context.Context) {
-	view, _, err := a.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := a.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return // the next report checks again
 	}
@@ -228,7 +219,7 @@ func (a *Activity) send(ctx context.Context, batch []due) bool {
 		touches[i] = fsm.Touch{ID: d.id, LastActive: a.inLogTime(d.seen)}
 	}
 	asked := time.Now()
-	receipt, err := a.c.Replica.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Command: &fsm.TouchSessions{Touches: touches}})
+	receipt, err := a.replica.Propose(ctx, raftnode.Request{Actor: a.actor, Command: &fsm.TouchSessions{Touches: touches}})
 	if err != nil {
 		a.log.Warn("cannot report session activity", "sessions", len(batch), "err", err)
 		return false

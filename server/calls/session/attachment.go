@@ -150,22 +150,20 @@ func openCookies(k Sealer, id string, sealed []byte) []byte {
 	return plain
 }
 
-func (s *Sessions) storesCookies() bool { return s.node.Meta().ClusterVersion >= fsm.CookiesSince }
-
-// sealAttachment returns b encrypted for storage in r. It omits the cookies if the cluster version
-// or the space left in r does not allow them. They then stay on the node that received them.
+// sealAttachment returns b encrypted for storage in r. It omits the cookies if r has no space
+// left for them. They then stay on the node that received them.
 func (s *Sessions) sealAttachment(r *record.Session, b record.Attachment) (_ record.Attachment, err error) {
-	if b.Session, err = sealUpstream(s.c.Sealer, r.ID, b.Session); err != nil || len(b.Cookies) == 0 {
+	if b.Session, err = sealUpstream(s.keys, r.ID, b.Session); err != nil || len(b.Cookies) == 0 {
 		return b, err
 	}
-	b.Cookies, err = sealUpstream(s.c.Sealer, r.ID, b.Cookies)
+	b.Cookies, err = sealUpstream(s.keys, r.ID, b.Cookies)
 	size := len(b.Cookies)
 	for _, other := range r.Attachments {
 		if other.Alias != b.Alias {
 			size += len(other.Cookies)
 		}
 	}
-	if size > record.MaxCookiesBytes || !s.storesCookies() {
+	if size > record.MaxCookiesBytes {
 		b.Cookies = nil
 	}
 	return b, err
@@ -266,9 +264,9 @@ func (s *Sessions) attach(ctx context.Context, recordID string, b record.Attachm
 		return nil, errNoSession()
 	}
 	err = s.reattach(ctx, l, b.Alias, func(r *record.Session, now record.Attachment) (record.Attachment, error) {
-		other, err := openUpstream(s.c.Sealer, recordID, now.Session)
+		other, err := openUpstream(s.keys, recordID, now.Session)
 		if err == nil && len(other) > 0 && !bytes.Equal(other, b.Session) && !slices.Contains(lost, string(other)) {
-			now.Session, now.Cookies = other, openCookies(s.c.Sealer, recordID, now.Cookies)
+			now.Session, now.Cookies = other, openCookies(s.keys, recordID, now.Cookies)
 			held = &now
 			return now, errAlreadyAttached
 		}

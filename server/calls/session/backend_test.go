@@ -43,7 +43,7 @@ var logStories = []clusterStory{
 // homeStories are about what only a node that alone has sessions does.
 var homeStories = []clusterStory{
 	{"token, settings, wish and connection choose the backend", backendIsChosen},
-	{"until the cluster's version has risen all sessions are replicated", newIDsWaitForTheVersion},
+	{"until the cluster's version has risen all sessions are replicated", newIDsNeedAMemberRecord},
 	{"a damaged folder is put aside, with an alarm until it is removed", damagedFolderIsPutAside},
 	{"a full disk takes no new session, and keeps the others", fullDiskTakesNoSession},
 	{"a session that was open when its node lost power goes on with its call", callOutlivesItsHome},
@@ -193,7 +193,7 @@ func (w *world) state(id string) string {
 func expiryIsTheSame(t *testing.T, w *world) {
 	w.settle(func(s *record.SessionSettings) { s.TTL, s.TombstoneTTL = 60_000, 60_000 })
 	a, b := w.node("a"), w.node("b")
-	go func() { _ = NewExpiry(ExpiryConfig{Replica: a.Node, Actor: alice}).Run(a.ctx, 0) }()
+	go func() { _ = NewExpiry(a.Node, alice, testKeys{}, ignore, ExpiryConfig{}).Run(a.ctx, 0) }()
 	for _, n := range w.nodes {
 		go func() { _ = n.cluster.activity.Run(n.ctx) }()
 	}
@@ -324,19 +324,12 @@ func backendIsChosen(t *testing.T, w *world) {
 	}
 }
 
-func newIDsWaitForTheVersion(t *testing.T, w *world) {
-	ctx, cancel := context.WithCancel(w.ctx)
-	defer cancel()
-	old := newWorld(t, ctx, record.BackendReplicated, "a")
+func newIDsNeedAMemberRecord(t *testing.T, w *world) {
 	choice := Choice{Wish: record.BackendMemory, Connected: true}
-	if got := old.node("a").chosen(choice); got != record.BackendReplicated {
-		t.Errorf("at the first version: %v", got)
+	if got := w.node("a").chosen(choice); got != record.BackendMemory {
+		t.Errorf("on a member: %v", got)
 	}
-	old.Announce()
-	if got := old.node("a").chosen(choice); got != record.BackendMemory {
-		t.Errorf("after the upgrade: %v", got)
-	}
-	if got := old.start("new").chosen(choice); got != record.BackendReplicated {
+	if got := w.start("new").chosen(choice); got != record.BackendReplicated {
 		t.Errorf("on a node that the others have no record of: %v", got)
 	}
 }
@@ -455,7 +448,7 @@ func missedEndIsFound(t *testing.T, w *world) {
 
 func stoppingLetsGo(t *testing.T, w *world) {
 	told := make(chan string, 2)
-	a := w.start("a", func(c *Config) {
+	a := w.start("a", func(c *setup) {
 		c.LetGo = func(_ context.Context, l *Live) { told <- BackendOf(l.Record.ID).String() }
 	})
 	for _, w.backend = range []record.Backend{record.BackendNode, record.BackendMemory} {

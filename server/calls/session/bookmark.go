@@ -17,7 +17,7 @@ func (s *Sessions) Bookmark(p record.Principal, request mcp.ID) string {
 	if len(request) > maxRequestID {
 		return ""
 	}
-	t := token{kind: tokenEvent, node: s.c.Self, stream: s.newStreamID(), request: request}
+	t := token{kind: tokenEvent, node: s.self, stream: s.newStreamID(), request: request}
 	return t.format(s.keys, bookmarksOf(p))
 }
 

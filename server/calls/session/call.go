@@ -120,7 +120,7 @@ func (s *Sessions) newCall(ctx context.Context, l *Live, request mcp.ID, carrier
 func (s *Sessions) newStream(l *Live, request mcp.ID, carrier exchange.Stream) *stream {
 	v := l.Version()
 	return &stream{
-		id: s.newStreamID(), session: l.Record.ID, request: request, owner: s.c.Self, keys: s.keys,
+		id: s.newStreamID(), session: l.Record.ID, request: request, owner: s.self, keys: s.keys,
 		ids:    v.AtLeast(mcp.V20250326), // earlier versions cannot resume
 		prime:  v.AtLeast(mcp.V20251125), // older clients do not know priming events
 		events: &s.events, principal: l.Record.Principal,

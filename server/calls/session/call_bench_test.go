@@ -21,7 +21,7 @@ func (idleNode) Timeline() record.Timeline   { return timeline }
 // BenchmarkRequest is what a request of a known session costs here: finding it,
 // opening its call and finishing it with a plain answer.
 func BenchmarkRequest(b *testing.B) {
-	s := New(Config{Node: idleNode{}, Self: "a", Keys: testKeys{}, Sealer: testKeys{}, Activity: NewActivity(ActivityConfig{})})
+	s := newSessions(idleNode{}, "a", Config{})
 	ids := make([]string, 256)
 	for i := range ids {
 		recordID := newRecordID()

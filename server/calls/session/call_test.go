@@ -576,7 +576,7 @@ func foreignEventID(t *testing.T, w *world) {
 }
 
 func ringsAreBounded(t *testing.T, w *world) {
-	n := w.start("d", func(c *Config) { c.RingBytes = 2 << 20 })
+	n := w.start("d", func(c *setup) { c.RingBytes = 2 << 20 })
 	id, other := n.begin(alice, mcp.V20251125), n.begin(bob, mcp.V20251125)
 	text := mcp.Answer(call1, append(append([]byte(`{"x":"`), bytes.Repeat([]byte("x"), 300_000)...), `"}`...))
 	var ids []string
@@ -640,7 +640,7 @@ func ringsAreBounded(t *testing.T, w *world) {
 
 func shortCallsLeaveRoom(t *testing.T, w *world) {
 	const size = 2 << 20
-	n := w.start("d", func(c *Config) { c.RingBytes = size })
+	n := w.start("d", func(c *setup) { c.RingBytes = size })
 	id := n.begin(alice, mcp.V20251125)
 	text := mcp.Answer(call1, []byte(`{"x":"`+strings.Repeat("x", 100_000)+`"}`))
 	for range 20 {

@@ -80,7 +80,7 @@ func (s *Sessions) moveToActive(ctx context.Context, g *localStore, list []*Live
 		defer l.moving.Store(false)
 		ids[i] = l.Record.ID
 	}
-	_, err := g.Propose(ctx, raftnode.Request{Actor: s.c.Actor, Command: &fsm.ActivateSessions{IDs: ids}})
+	_, err := g.Propose(ctx, raftnode.Request{Actor: s.actor, Command: &fsm.ActivateSessions{IDs: ids}})
 	if err != nil {
 		s.log.Debug("cannot mark sessions as active yet", "sessions", len(list), "error", err)
 	}

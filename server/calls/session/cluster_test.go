@@ -51,15 +51,34 @@ func newWorld(t *testing.T, ctx context.Context, backend record.Backend, nodes .
 	for _, name := range nodes {
 		w.start(name)
 	}
-	if backend != record.BackendReplicated { // those are as they were at the first cluster version
+	if backend != record.BackendReplicated {
 		w.Announce()
 	}
 	synctest.Wait()
 	return w
 }
 
+// A setup holds the arguments of New that a test can change.
+type setup struct {
+	Config
+	Keys  KeyRing
+	LetGo func(context.Context, *Live)
+	Ended func(*record.Session)
+}
+
+func ignore(context.Context, *Live) {}
+
+func newSessions(node Node, name string, config Config, options ...func(*setup)) *Sessions {
+	c := setup{config, testKeys{}, ignore, func(*record.Session) {}}
+	for _, o := range options {
+		o(&c)
+	}
+	actor := record.Principal{Issuer: "node", Subject: name}
+	return New(node, actor, c.Keys, NewActivity(node, actor, nil), c.LetGo, c.Ended, c.Config)
+}
+
 // start starts a node, or a new process of one that was killed.
-func (w *world) start(name string, options ...func(*Config)) *testNode {
+func (w *world) start(name string, options ...func(*setup)) *testNode {
 	n := &testNode{w: w, ended: make(chan struct{})}
 	if old := w.nodes[name]; old != nil {
 		w.die(old)
@@ -69,16 +88,8 @@ func (w *world) start(name string, options ...func(*Config)) *testNode {
 		w.disks[name] = vfs.NewCrashableMem()
 	}
 	n.Node = w.Start(name, func(node *cluster.Node) {
-		actor := record.Principal{Issuer: "node", Subject: name}
-		c := Config{
-			Node: node, Self: name, Actor: actor, Keys: testKeys{}, Sealer: testKeys{},
-			Activity: NewActivity(ActivityConfig{Replica: node, Actor: actor}),
-			Dir:      "sessions", Store: fsm.Options{FS: w.disks[name], Fatal: func(err error) { w.t.Error(err) }},
-		}
-		for _, o := range options {
-			o(&c)
-		}
-		n.Sessions = New(c)
+		store := fsm.Options{FS: w.disks[name], Fatal: func(err error) { w.t.Error(err) }}
+		n.Sessions = newSessions(node, name, Config{Dir: "sessions", Store: store}, options...)
 	})
 	n.ctx = n.Context()
 	go func() {

@@ -10,7 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
-func TestCookiesAreStoredSealedFromClusterVersion3(t *testing.T) {
+func TestCookiesAreStoredSealed(t *testing.T) {
 	for _, backend := range []record.Backend{record.BackendReplicated, record.BackendNode, record.BackendMemory} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
@@ -45,13 +45,6 @@ func TestCookiesAreStoredSealedFromClusterVersion3(t *testing.T) {
 				if held, err := w.node("a").attach(ctx, w.node("a").get(id, alice).Record.ID, with(cookies), nil); held != nil || err != nil {
 					t.Fatalf("backend %v: attach = %+v, %v", backend, held, err)
 				}
-			}
-			if backend == record.BackendReplicated {
-				id := create()
-				attach(id, []byte("second"))
-				want(id, "")
-				w.Announce()
-				synctest.Wait()
 			}
 			id := create()
 			want(id, "first")

@@ -114,7 +114,7 @@ func (s *Sessions) creation(d *Draft) (*fsm.CreateSession, error) {
 		Endpoint:     d.Endpoint,
 		Transport:    d.Transport,
 		AuthMethod:   d.Caller.Method,
-		OwnerNode:    s.c.Self,
+		OwnerNode:    s.self,
 		Tasks:        d.Tasks,
 	}
 	for _, b := range d.Attachments {

@@ -72,7 +72,7 @@ func (s *Sessions) routeClientMessage(ctx context.Context, l *Live, text string,
 	if !ok || t.kind != tokenRequest || t.sequence == primingRequestNumber {
 		return nil
 	}
-	if t.node == s.c.Self {
+	if t.node == s.self {
 		s.deliverLocal(l.Record.ID, t.stream, t.sequence, m)
 		return nil
 	}
@@ -192,7 +192,7 @@ func (s *Sessions) cancelLocal(q *cancelRequest) (a cancelResponse) {
 	}
 	opened := len(running)
 	for r, e := range sh.arrivals {
-		if e.session == q.Session && e.request == mcp.ID(q.Request) && !e.opened && (e.user == q.User || q.User == record.Principal{}) {
+		if e.session == q.Session && e.request == mcp.ID(q.Request) && !e.opened && e.user == q.User {
 			running = append(running, r.cancelable().cancel)
 		}
 	}

@@ -43,7 +43,7 @@ func (e *endings) visit(s *record.Session) {
 func (e *Expiry) release(ctx context.Context, left *endings) {
 	list := left.list
 	left.since, left.list = left.until, nil
-	if e.c.LetGo == nil || len(list) == 0 {
+	if len(list) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, endingsTime)
@@ -58,7 +58,7 @@ func (e *Expiry) release(ctx context.Context, left *endings) {
 		places <- struct{}{}
 		crew.Go(func() {
 			defer func() { <-places }()
-			e.c.LetGo(ctx, &Live{Record: list[i], sealer: e.c.Sealer})
+			e.letGo(ctx, &Live{Record: list[i], sealer: e.sealer})
 		})
 	}
 }

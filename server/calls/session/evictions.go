@@ -378,7 +378,7 @@ func (s *Sessions) serveSeen(_ context.Context, from peer.From, q seenRequest) (
 	}
 	a := seenResponse{Ago: make(map[string]uint64)}
 	for _, id := range q.Sessions {
-		if seen, ok := s.c.Activity.Seen(id); ok {
+		if seen, ok := s.cluster.activity.Seen(id); ok {
 			a.Ago[id] = uint64(max(0, time.Since(seen).Milliseconds()))
 		}
 		working, listening, called := s.openOf(id)

@@ -26,35 +26,34 @@ const (
 	walkShare       = 50 // scans use at most 1/walkShare of one core
 )
 
-// ExpiryConfig configures an Expiry.
+// ExpiryConfig holds the options of an Expiry.
 type ExpiryConfig struct {
-	Replica raftnode.Replica
-	Actor   record.Principal // this node
-	Metrics *Metrics         // nil means unregistered
-
-	// LetGo, if not nil, is called to close the upstream sessions of a session that was not ended
-	// by its client (see Live.Attachments; Live.ID is empty). Calls run concurrently, for at most
-	// 10 s per round. Sealer decrypts the attachments.
-	LetGo  func(ctx context.Context, l *Live)
-	Sealer Sealer
+	Metrics *Metrics // nil means unregistered
 
 	// IdleAfter is how long a session may be idle before it is suspended; 0 means half its TTL. It
 	// should not be less than Grace or a third of the TTL, which is how often activity is reported.
 	IdleAfter time.Duration
 
-	local bool // Replica is a local store without a log, so batches are not throttled
+	local bool // the replica is a local store without a log, so batches are not throttled
 }
 
 // Expiry runs on the leader. It suspends idle sessions, ends expired sessions, closes the upstream
 // sessions of ended sessions and purges tombstones. It has no state between terms.
-type Expiry struct{ c ExpiryConfig }
+type Expiry struct {
+	replica raftnode.Replica
+	actor   record.Principal // this node
+	sealer  Sealer
+	letGo   func(context.Context, *Live)
+	c       ExpiryConfig
+}
 
-// NewExpiry returns a new Expiry.
-func NewExpiry(c ExpiryConfig) *Expiry {
+// NewExpiry returns a new Expiry. letGo closes the upstream sessions of a session that was not ended by its
+// client (see Live.Attachments; Live.ID is empty). Its calls run concurrently, for at most 10 s per round.
+func NewExpiry(replica raftnode.Replica, actor record.Principal, sealer Sealer, letGo func(context.Context, *Live), c ExpiryConfig) *Expiry {
 	if c.Metrics == nil {
 		c.Metrics = NewMetrics(nil)
 	}
-	return &Expiry{c: c}
+	return &Expiry{replica, actor, sealer, letGo, c}
 }
 
 // Run is the leader task for term (see raftnode.Node.LeaderTask). It runs the first round after
@@ -115,7 +114,7 @@ func (e *Expiry) startClock(ctx context.Context) (*clock, error) {
 }
 
 func (e *Expiry) view(ctx context.Context) (*fsm.View, error) {
-	view, _, err := e.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := e.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	return view, err
 }
 
@@ -210,7 +209,7 @@ func (e *Expiry) suspend(ctx context.Context, term raftnode.Term, batch []*fsm.M
 	moves.SetLimit(movesAtOnce)
 	for _, move := range batch {
 		moves.Go(func() error {
-			_, err := e.c.Replica.Propose(limited, raftnode.Request{Actor: e.c.Actor, Term: uint64(term), Command: move})
+			_, err := e.replica.Propose(limited, raftnode.Request{Actor: e.actor, Term: uint64(term), Command: move})
 			switch fault.Of(err) {
 			case 0:
 				e.c.Metrics.suspended.Inc()
@@ -266,7 +265,7 @@ func (e *Expiry) propose(ctx context.Context, term raftnode.Term, found findings
 func (e *Expiry) send(ctx context.Context, term raftnode.Term, batch fsm.Command) (changed uint64, err error) {
 	limited, cancel := context.WithTimeout(ctx, proposalTimeout)
 	defer cancel()
-	receipt, err := e.c.Replica.Propose(limited, raftnode.Request{Actor: e.c.Actor, Term: uint64(term), Command: batch})
+	receipt, err := e.replica.Propose(limited, raftnode.Request{Actor: e.actor, Term: uint64(term), Command: batch})
 	if err != nil {
 		return 0, err
 	}

@@ -124,8 +124,6 @@ type lateKeys struct {
 	loaded  bool
 }
 
-func (k *lateKeys) Revision() uint64 { return 1 }
-
 func (k *lateKeys) CatchUp(context.Context) error {
 	k.loaded = k.failure == nil
 	return k.failure
@@ -141,7 +139,7 @@ func TestGetWaitsForTheKeyOfASession(t *testing.T) {
 		defer cancel()
 		w := newWorld(t, ctx, record.BackendReplicated, "a")
 		keys := &lateKeys{failure: context.DeadlineExceeded}
-		b := w.start("b", func(c *Config) { c.Keys = keys })
+		b := w.start("b", func(c *setup) { c.Keys = keys })
 		id := w.node("a").begin(alice, mcp.V20250618)
 		_, err := b.Get(ctx, id, alice)
 		wantKind(t, err, fault.Unavailable, "a session whose key does not load")
@@ -310,7 +308,7 @@ func endingIsTold(t *testing.T, w *world) {
 	told := make(map[string][]string)
 	for _, name := range []string{"a", "b", "c"} {
 		w.die(w.node(name))
-		w.start(name, func(c *Config) {
+		w.start(name, func(c *setup) {
 			c.Ended = func(r *record.Session) {
 				mu.Lock()
 				defer mu.Unlock()
@@ -363,7 +361,7 @@ func longestIdleMakesRoom(t *testing.T, w *world) {
 }
 
 func creationIsLimited(t *testing.T, w *world) {
-	n := w.start("d", func(c *Config) { c.CreateRate, c.CreateBurst = 1, 2 })
+	n := w.start("d", func(c *setup) { c.CreateRate, c.CreateBurst = 1, 2 })
 	for range 2 {
 		wantKind(t, n.Admit(alice), 0, "a session within the burst")
 	}
@@ -459,7 +457,7 @@ func memoryIsBounded(t *testing.T, w *world) {
 func evictedSessionEnds(t *testing.T, w *world) {
 	ended := make(chan string, 2)
 	w.die(w.node("a"))
-	w.start("a", func(c *Config) { c.Ended = func(r *record.Session) { ended <- r.ID } })
+	w.start("a", func(c *setup) { c.Ended = func(r *record.Session) { ended <- r.ID } })
 	a := w.node("a")
 	id := a.get(a.begin(alice, mcp.V20250618), alice).Record.ID
 	synctest.Wait()

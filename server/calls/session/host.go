@@ -113,7 +113,7 @@ func (s *Sessions) servePoll(ctx context.Context, from peer.From, q pollRequest)
 		return a, err
 	}
 	for _, id := range q.GivenUp {
-		receipt, err := g.Propose(ctx, raftnode.Request{Actor: s.c.Actor, Command: &fsm.MoveSession{ID: id, To: record.Dead, Reason: abandonedReason}})
+		receipt, err := g.Propose(ctx, raftnode.Request{Actor: s.actor, Command: &fsm.MoveSession{ID: id, To: record.Dead, Reason: abandonedReason}})
 		if err != nil && receipt.Outcome.Kind == 0 { // a rejection means that it has already ended
 			return a, err
 		}

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"context"
 	"crypto/rand"
 	"encoding/base32"
 	"encoding/base64"
@@ -18,13 +17,6 @@ import (
 type Keys interface {
 	MAC(purpose string, parts ...[]byte) []byte
 	Verify(purpose string, mac []byte, parts ...[]byte) bool
-}
-
-// changingKeys are Keys that can be replaced, as the cluster's key ring can. Revision changes with them.
-type changingKeys interface {
-	Revision() uint64
-	// CatchUp waits until the keys are at least as new as the local replica.
-	CatchUp(ctx context.Context) error
 }
 
 // A Sealer encrypts upstream session IDs for storage in the replicated state. The cluster's key
@@ -63,8 +55,8 @@ var (
 
 // newRecordID returns a new record ID: a 48-bit timestamp, so that records written together are
 // stored together, followed by 80 random bits. It uses capital letters so that it cannot be
-// mistaken for a hash. Only the prefix uses the sortable alphabet, because older nodes validate an
-// ID by its last character (see isRecordID).
+// mistaken for a hash. Only the prefix uses the sortable alphabet, because isRecordID validates an
+// ID by its last character.
 func newRecordID() string {
 	var b [16]byte
 	binary.BigEndian.PutUint64(b[:], uint64(time.Now().UnixMilli())<<16)

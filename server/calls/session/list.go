@@ -74,11 +74,9 @@ type source struct {
 // that did not respond and whose sessions are therefore partly or entirely missing.
 func (s *Sessions) List(ctx context.Context, view *fsm.View, q Query) (all iter.Seq2[record.Session, error], silent func() []string) {
 	var sources []*source
-	if s.hasBackends() {
-		for _, node := range append([]string{s.c.Self}, s.OtherNodes()...) {
-			for _, o := range s.owns() {
-				sources = append(sources, &source{node: node, backend: o.backend, part: listResponse{More: true, Last: q.After}})
-			}
+	for _, node := range append([]string{s.self}, s.OtherNodes()...) {
+		for _, o := range s.owns() {
+			sources = append(sources, &source{node: node, backend: o.backend, part: listResponse{More: true, Last: q.After}})
 		}
 	}
 	all = func(yield func(record.Session, error) bool) {
@@ -149,7 +147,7 @@ func (s *Sessions) nextPart(ctx context.Context, from *source, q Query) (part li
 	q.After = from.part.Last
 	request := listRequest{Backend: from.backend, Query: q}
 	var err error
-	if from.node == s.c.Self {
+	if from.node == s.self {
 		part, err = s.serveList(ctx, peer.From{}, request)
 	} else {
 		part, err = opList.Call(ctx, s.node, from.node, request)

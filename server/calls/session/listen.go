@@ -99,7 +99,7 @@ func (l *Listener) sendNumbered(data []byte) (number uint64, err error) {
 	l.events++
 	e := sse.Event{Data: data}
 	if l.live.Version().AtLeast(mcp.V20250326) {
-		t := token{kind: tokenListen, node: l.s.c.Self, stream: l.id, sequence: l.events}
+		t := token{kind: tokenListen, node: l.s.self, stream: l.id, sequence: l.events}
 		e.ID, e.HasID = t.format(l.s.keys, l.live.Record.ID), true
 	}
 	return l.events, l.transport.Send(e)
@@ -188,7 +188,7 @@ func (l *Listener) open() error {
 	case !v.AtLeast(mcp.V20250326) || l.options.Shared:
 		return l.send(sse.Event{Comment: "open"})
 	case !v.AtLeast(mcp.V20251125):
-		t := token{kind: tokenRequest, node: l.s.c.Self, stream: l.id, sequence: primingRequestNumber}
+		t := token{kind: tokenRequest, node: l.s.self, stream: l.id, sequence: primingRequestNumber}
 		first = mcp.Request(mcp.TextID(t.format(l.s.keys, l.live.Record.ID)), mcp.Ping, nil).Bytes()
 	}
 	_, err := l.sendNumbered(first)

@@ -119,11 +119,7 @@ func (s *Sessions) cached(id string) *Live {
 // stillVerified verifies the ID of a cached session again if the keys have changed, because its key may
 // have been revoked.
 func (s *Sessions) stillVerified(l *Live) bool {
-	keys, ok := s.keys.(changingKeys)
-	if !ok {
-		return true
-	}
-	revision := keys.Revision()
+	revision := s.keys.Revision()
 	if l.verified.Load() == revision {
 		return true
 	}
@@ -147,8 +143,8 @@ func (s *Sessions) find(ctx context.Context, id string, principal record.Princip
 	if !ref.verified(s.keys) {
 		// This node may not have applied the signing key yet.
 		err := s.catchUp(ctx)
-		if keys, ok := s.keys.(changingKeys); ok && err == nil {
-			err = keys.CatchUp(ctx)
+		if err == nil {
+			err = s.keys.CatchUp(ctx)
 		}
 		if err != nil {
 			return nil, inconclusiveError(err)
@@ -231,7 +227,7 @@ func (s *Sessions) load(ctx context.Context, recordID, id string, o raftnode.Rea
 		if err != nil {
 			return nil, err
 		}
-		l := &Live{ID: strings.Clone(id), Record: r, local: here, sealer: s.c.Sealer} // id can be a part of a request
+		l := &Live{ID: strings.Clone(id), Record: r, local: here, sealer: s.keys} // id can be a part of a request
 		if id == "" || here == nil || r.State == record.Dead || sh.store(l, generation) || attempt == loadAttempts {
 			return l, nil
 		}
@@ -396,9 +392,7 @@ func (s *Sessions) applyChange(l *Live) {
 		if a := s.activityOf(l.Record.ID); a != nil {
 			a.Forget(l.Record.ID)
 		}
-		if s.c.Ended != nil {
-			s.c.Ended(&l.Record)
-		}
+		s.ended(&l.Record)
 	case l.Record.State == record.Suspended && l.Record.ByAdmin:
 		s.closeHub(l.Record.ID, errSuspended(), false)
 	}

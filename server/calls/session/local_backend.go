@@ -54,8 +54,6 @@ func (s *Sessions) localBackend(b record.Backend) *localBackend {
 
 func (s *Sessions) owns() []*localBackend { return []*localBackend{&s.inMemory, &s.onDisk} }
 
-func (s *Sessions) hasBackends() bool { return s.node.Meta().ClusterVersion >= fsm.BackendsSince }
-
 // open returns the localStore, opening the store if necessary. The error is of kind Unavailable.
 func (o *localBackend) open() (*localStore, error) {
 	if g := o.local.Load(); g != nil {
@@ -72,7 +70,7 @@ func (o *localBackend) open() (*localStore, error) {
 	case o.closed:
 		return nil, errDraining()
 	default:
-		return nil, fault.New(fault.Unavailable, "node %s cannot open its session directory: %w", o.s.c.Self, o.failure).
+		return nil, fault.New(fault.Unavailable, "node %s cannot open its session directory: %w", o.s.self, o.failure).
 			WithHint("try again later; an administrator can see the cause with mcpraft status").After(reopenAfter)
 	}
 }
@@ -100,7 +98,7 @@ func (o *localBackend) openStore() (err error) {
 	if err != nil {
 		return err
 	}
-	o.local.Store(newLocalStore(o.store, NewActivity(ActivityConfig{Replica: o.store, Actor: c.Actor, Logger: o.s.log})))
+	o.local.Store(newLocalStore(o.store, NewActivity(o.store, o.s.actor, o.s.log)))
 	close(o.ready)
 	return nil
 }
@@ -119,7 +117,7 @@ func (o *localBackend) follow(ctx context.Context, settings record.SessionSettin
 	if o.settings == settings {
 		return nil
 	}
-	if _, err := g.Propose(ctx, raftnode.Request{Actor: o.s.c.Actor, Command: &fsm.PutSessionSettings{Settings: settings}}); err != nil {
+	if _, err := g.Propose(ctx, raftnode.Request{Actor: o.s.actor, Command: &fsm.PutSessionSettings{Settings: settings}}); err != nil {
 		return err
 	}
 	o.settings = settings
@@ -154,8 +152,7 @@ func (o *localBackend) run(ctx context.Context) {
 }
 
 func (o *localBackend) expiry(g *localStore) *Expiry {
-	c := &o.s.c
-	return NewExpiry(ExpiryConfig{Replica: g, Actor: c.Actor, Metrics: c.Metrics, Sealer: c.Sealer, LetGo: c.LetGo, local: true})
+	return NewExpiry(g, o.s.actor, o.s.keys, o.s.letGo, ExpiryConfig{Metrics: o.s.metrics, local: true})
 }
 
 // maintain applies the cluster's settings, removes expired records other than sessions, and updates
@@ -181,7 +178,7 @@ func (o *localBackend) maintain(ctx context.Context) error {
 	leftovers, err := raftnode.Expired(view, o.store.now())
 	for _, c := range leftovers {
 		if err == nil {
-			_, err = g.Propose(ctx, raftnode.Request{Actor: o.s.c.Actor, Command: c})
+			_, err = g.Propose(ctx, raftnode.Request{Actor: o.s.actor, Command: c})
 		}
 	}
 	return err

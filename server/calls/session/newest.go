@@ -119,7 +119,7 @@ func (s *Sessions) rank(h *hub) {
 	for i, l := range h.listeners {
 		newer := i != newest
 		for node, other := range h.remote {
-			newer = newer || outranks(other.rank, node, l.rank, s.c.Self)
+			newer = newer || outranks(other.rank, node, l.rank, s.self)
 		}
 		l.setNewer(newer)
 	}
@@ -232,7 +232,7 @@ func (s *Sessions) openStreams(session string, elsewhere map[string]openStreams)
 	for node, o := range elsewhere {
 		add(node, o)
 	}
-	add(s.c.Self, s.localStreams(session))
+	add(s.self, s.localStreams(session))
 	slices.SortFunc(all, func(a, b openStream) int { return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.node, b.node)) })
 	return all
 }
@@ -242,7 +242,7 @@ func (s *Sessions) closeOldest(ctx context.Context, session string, elsewhere ma
 	all := s.openStreams(session, elsewhere)
 	for ; len(all) > maxListeners; all = all[1:] {
 		q := &closeRequest{Session: session, Stream: all[0].id}
-		if all[0].node == s.c.Self {
+		if all[0].node == s.self {
 			s.closeListener(q)
 			continue
 		}

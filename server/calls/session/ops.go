@@ -77,7 +77,7 @@ type (
 		Session string           `cbor:"1,keyasint"`
 		Request string           `cbor:"2,keyasint"` // JSON-RPC ID of the call, as JSON
 		Act     cancelKind       `cbor:"4,keyasint,omitempty"`
-		User    record.Principal `cbor:"5,keyasint,omitzero"` // owner of the session; older nodes omit it
+		User    record.Principal `cbor:"5,keyasint,omitzero"` // owner of the session
 	}
 
 	cancelResponse struct {
@@ -231,7 +231,7 @@ func (s *Sessions) OtherNodes() []string {
 	if n.at.IsZero() || time.Since(n.at) > nodesFor {
 		status := s.node.Status()
 		names := slices.Concat(status.Voters, status.Replicas)
-		n.names = slices.DeleteFunc(names, func(name string) bool { return name == s.c.Self })
+		n.names = slices.DeleteFunc(names, func(name string) bool { return name == s.self })
 		n.at = time.Now()
 	}
 	return n.names

@@ -125,13 +125,9 @@ type Choice struct {
 //
 // The ID encodes the backend. That is the token's backend or else the cluster's default, unless the
 // client requests a weaker backend. A session tied to a connection uses memory. The session is
-// always replicated if some member is too old to parse the ID or this node is not yet a known
-// member.
+// always replicated if this node is not yet a known member.
 func (s *Sessions) NewID(ctx context.Context, c Choice) (string, error) {
 	id := newRecordID()
-	if !s.hasBackends() {
-		return id, nil
-	}
 	settings, err := s.cluster.settings(ctx)
 	if err != nil {
 		return "", err

@@ -136,10 +136,10 @@ func (r *callRecords) takeDropped() []record.Call {
 // must be held.
 func (s *Sessions) recordOf(c *Call) (rec record.Call, ok bool) {
 	u := &c.writes.at
-	sealed, err := sealUpstream(s.c.Sealer, c.session, []byte(u.Session))
+	sealed, err := sealUpstream(s.keys, c.session, []byte(u.Session))
 	var request []byte
-	if err == nil && s.node.Meta().ClusterVersion >= fsm.CallRequestsSince {
-		request, err = sealUpstream(s.c.Sealer, c.session, []byte(u.Call))
+	if err == nil {
+		request, err = sealUpstream(s.keys, c.session, []byte(u.Call))
 	}
 	if err == nil {
 		rec = record.Call{
@@ -227,7 +227,7 @@ func (s *Sessions) dropCalls(ctx context.Context) {
 func (s *Sessions) housekeep(ctx context.Context, session string, command fsm.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
-	_, err := s.Change(ctx, session, raftnode.Request{Actor: s.c.Actor, Command: command})
+	_, err := s.Change(ctx, session, raftnode.Request{Actor: s.actor, Command: command})
 	return err
 }
 
@@ -245,7 +245,7 @@ func (s *Sessions) takeRecord(ctx context.Context, session string, id record.ID)
 	if err != nil {
 		return rec, false, err
 	}
-	receipt, err := k.Propose(ctx, raftnode.Request{Actor: s.c.Actor, Command: &fsm.DropCalls{IDs: []record.ID{id}}})
+	receipt, err := k.Propose(ctx, raftnode.Request{Actor: s.actor, Command: &fsm.DropCalls{IDs: []record.ID{id}}})
 	if err != nil {
 		return rec, false, err
 	}

@@ -37,7 +37,7 @@ func (r *remote) get(ctx context.Context, id string, principal record.Principal)
 	if err != nil {
 		return nil, err
 	}
-	return &Live{ID: id, Record: a.Session, sealer: r.s.c.Sealer}, nil
+	return &Live{ID: id, Record: a.Session, sealer: r.s.keys}, nil
 }
 
 func (r *remote) session(ctx context.Context, id string, _ raftnode.ReadOptions) (record.Session, error) {

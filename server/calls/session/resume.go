@@ -180,7 +180,7 @@ func settled(err error) bool {
 
 // tryNode attaches to the stream on another node.
 func (r *resumption) tryNode(ctx context.Context, node string) (replay, error) {
-	if node == r.s.c.Self {
+	if node == r.s.self {
 		return nil, errUnknownStream
 	}
 	limited, cancel := context.WithTimeout(ctx, attachWait)
@@ -236,8 +236,8 @@ func (r *resumption) takeOver(ctx context.Context) error {
 	case r.o.Resume == nil:
 		return r.sendLostError("the node that handled it was lost")
 	}
-	upstream, err := openUpstream(r.s.c.Sealer, rec.Session, rec.UpstreamSession)
-	request, requestErr := openUpstream(r.s.c.Sealer, rec.Session, rec.Request)
+	upstream, err := openUpstream(r.s.keys, rec.Session, rec.UpstreamSession)
+	request, requestErr := openUpstream(r.s.keys, rec.Session, rec.Request)
 	if err != nil || requestErr != nil {
 		return r.sendLostError("its record cannot be decrypted")
 	}
@@ -282,7 +282,7 @@ func (r *resumption) requestReconnect() error {
 func (r *resumption) sendLostError(why string) error {
 	r.s.metrics.resumes.WithLabelValues(resumedNodeLost).Inc()
 	r.s.metrics.nodeLost.Inc()
-	t := token{kind: tokenFinal, node: r.s.c.Self, stream: r.s.newStreamID(), sequence: 1, request: r.t.request}
+	t := token{kind: tokenFinal, node: r.s.self, stream: r.s.newStreamID(), sequence: 1, request: r.t.request}
 	_ = r.send(sse.Event{
 		ID: t.format(r.s.keys, r.live.Record.ID), HasID: true,
 		Data: r.nodeLost(r.t.request, why).Bytes(),

@@ -48,7 +48,7 @@ func TestLife(t *testing.T) {
 		for _, s := range stories {
 			replica := solo.New(t)
 			ctx, cancel := context.WithCancel(t.Context())
-			st := &story{replica: replica, ctx: ctx, activity: NewActivity(ActivityConfig{Replica: replica, Actor: actor})}
+			st := &story{replica: replica, ctx: ctx, activity: NewActivity(replica, actor, nil)}
 			t.Log(s.name)
 			s.tell(t, st)
 			cancel()
@@ -115,7 +115,7 @@ func (s *story) create(t *testing.T, id string, ttl time.Duration) {
 
 func (s *story) lead(term raftnode.Term) chan error {
 	ended := make(chan error, 1)
-	go func() { ended <- NewExpiry(ExpiryConfig{Replica: s.replica, Actor: actor}).Run(s.ctx, term) }()
+	go func() { ended <- NewExpiry(s.replica, actor, testKeys{}, ignore, ExpiryConfig{}).Run(s.ctx, term) }()
 	return ended
 }
 
@@ -357,7 +357,7 @@ func upstreamSessionsAreLetGo(t *testing.T, s *story) {
 	var told []string
 	lead := func(term raftnode.Term) (stop func()) {
 		ctx, cancel := context.WithCancel(s.ctx)
-		e := NewExpiry(ExpiryConfig{Replica: s.replica, Actor: actor, Sealer: testKeys{}, LetGo: func(_ context.Context, l *Live) {
+		e := NewExpiry(s.replica, actor, testKeys{}, func(_ context.Context, l *Live) {
 			held, err := l.Attachments()
 			if err != nil || len(held) != 1 {
 				t.Errorf("attachments %+v, %v", held, err)
@@ -366,7 +366,7 @@ func upstreamSessionsAreLetGo(t *testing.T, s *story) {
 			mu.Lock()
 			defer mu.Unlock()
 			told = append(told, l.Record.ID+">"+string(held[0].Session))
-		}})
+		}, ExpiryConfig{})
 		ended := make(chan error, 1)
 		go func() { ended <- e.Run(ctx, term) }()
 		return func() { cancel(); <-ended }
@@ -445,7 +445,7 @@ func failedRoundEndsTheTask(t *testing.T, s *story) {
 }
 
 func BenchmarkTouch(b *testing.B) {
-	a := NewActivity(ActivityConfig{})
+	a := NewActivity(nil, record.Principal{}, nil)
 	ids := make([]string, 100_000)
 	for i := range ids {
 		ids[i] = fmt.Sprintf("SESSION%019d", i)

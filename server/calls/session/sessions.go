@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -59,28 +58,23 @@ const (
 	DefaultRingBytes   = 128 << 20
 )
 
-// Config configures Sessions. Zero values select the defaults.
-type Config struct {
-	Node     Node
-	Self     string           // name of this node
-	Actor    record.Principal // this node
-	Keys     Keys
-	Sealer   Sealer
-	Activity *Activity // for replicated sessions
+// A KeyRing signs the IDs of sessions and encrypts their secrets.
+type KeyRing interface {
+	Keys
+	Sealer
 
+	Revision() uint64 // changes with the keys
+
+	// CatchUp waits until the keys are at least as new as the local replica.
+	CatchUp(ctx context.Context) error
+}
+
+// Config holds the options of Sessions. Zero values select the defaults.
+type Config struct {
 	// Dir is the directory of the node backend, and Store holds the options for opening it. Only
-	// FS, Fatal and Notice are used. If FS is nil, the directory is in memory, which is
-	// meant for tests.
+	// FS, Fatal and Notice are used.
 	Dir   string
 	Store fsm.Options
-
-	// LetGo is as in ExpiryConfig, for this node's single-node sessions.
-	LetGo func(ctx context.Context, l *Live)
-
-	// Ended, if not nil, is called when a session that this node has served ends, on any node and
-	// for any reason. It receives the session's last record, or only the ID if the record is
-	// already gone. It is called from Run and must not block. It can be called twice for a session.
-	Ended func(s *record.Session)
 
 	CreateRate  float64 // sessions per second that a principal may create on this node
 	CreateBurst int     // burst size for CreateRate
@@ -96,7 +90,11 @@ type Config struct {
 type Sessions struct {
 	c       Config
 	node    Node
-	keys    Keys
+	self    string // name of this node
+	actor   record.Principal
+	keys    KeyRing
+	ended   func(*record.Session)
+	letGo   func(context.Context, *Live)
 	log     *slog.Logger
 	metrics *Metrics
 
@@ -133,7 +131,7 @@ type sessionShard struct {
 	mu         sync.Mutex
 	generation uint64 // counts changes, so that stale reads are not cached
 	live       bytecache.Cache[string, *Live]
-	used       map[string]bool           // sessions that have been in live; Config.Ended reports them even after an eviction
+	used       map[string]bool           // sessions that have been in live; ended reports them even after an eviction
 	hubs       map[string]*hub           // sessions with something open on this node
 	arrivals   map[*arrival]arrivalEntry // limited like the requests in flight
 	followers  map[string]map[chan struct{}]struct{}
@@ -150,24 +148,28 @@ const (
 
 // New returns a new Sessions, registers its peer operations with the node, and watches the node's
 // state. It must be called before the node starts serving.
-func New(c Config) *Sessions {
+//
+// actor is this node, and its Subject is the node's name. activity tracks the replicated sessions. letGo is as in
+// NewExpiry, for this node's single-node sessions.
+//
+// ended is called when a session that this node has served ends, on any node and for any reason. It receives
+// the session's last record, or only the ID if the record is already gone. It is called from Run and must not
+// block. It can be called twice for a session.
+func New(node Node, actor record.Principal, keys KeyRing, activity *Activity, letGo func(context.Context, *Live), ended func(*record.Session), c Config) *Sessions {
 	if c.Metrics == nil {
 		c.Metrics = NewMetrics(nil)
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	if c.Store.FS == nil {
-		c.Store.FS, c.Dir = vfs.NewMem(), "sessions"
-	}
 	c.CreateRate = orDefault(c.CreateRate, DefaultCreateRate)
 	c.CreateBurst = orDefault(c.CreateBurst, DefaultCreateBurst)
 	c.RingBytes = orDefault(c.RingBytes, DefaultRingBytes)
 	s := &Sessions{
-		c: c, node: c.Node, keys: c.Keys, log: c.Logger, metrics: c.Metrics,
+		c: c, node: node, self: actor.Subject, actor: actor, keys: keys, ended: ended, letGo: letGo, log: c.Logger, metrics: c.Metrics,
 		starts:      newLimiter(c.CreateRate, c.CreateBurst),
-		cluster:     newLocalStore(c.Node, c.Activity),
-		disk:        nameOfDisk(c.Node.Status().Disk),
+		cluster:     newLocalStore(node, activity),
+		disk:        nameOfDisk(node.Status().Disk),
 		absent:      absences{homes: make(map[home]*absence)},
 		toNotify:    newChangedSet(),
 		events:      newBudget(c.RingBytes, c.Metrics.ringBytes),

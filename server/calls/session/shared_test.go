@@ -99,7 +99,7 @@ func firstBindingStays(t *testing.T, w *world) {
 }
 
 func commonIsMadeInTurn(t *testing.T, w *world) {
-	n := w.start("d", func(c *Config) { c.CreateRate, c.CreateBurst = 1, 1 })
+	n := w.start("d", func(c *setup) { c.CreateRate, c.CreateBurst = 1, 1 })
 	everybody := record.Principal{}
 	for _, step := range []struct {
 		caller       record.Principal

@@ -50,12 +50,12 @@ func (l *Listener) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error
 		return nil, err
 	}
 	defer asks.end(number)
-	t := token{kind: tokenRequest, node: s.c.Self, stream: stream, sequence: number}
+	t := token{kind: tokenRequest, node: s.self, stream: stream, sequence: number}
 	out := q.outgoing(m, t.format(s.keys, session))
 	q.out = sendRequestArgs{Session: session, Message: out.Bytes()}
 	if l.newest() {
 		q.out.Stream = l.id
-		_ = q.send(ctx, s.c.Self) // on failure, it is resent on the next stream
+		_ = q.send(ctx, s.self) // on failure, it is resent on the next stream
 	}
 	for next := standalonePollInterval; ; {
 		select {
@@ -143,7 +143,7 @@ func (q *standaloneRequest) withdraw(ctx context.Context, id mcp.ID) {
 func (q *standaloneRequest) send(ctx context.Context, node string) error {
 	var a sendRequestReply
 	var err error
-	if node == q.s.c.Self {
+	if node == q.s.self {
 		a, err = q.s.sendRequestLocal(&q.out)
 	} else {
 		limited, cancel := context.WithTimeout(ctx, deliverWait)

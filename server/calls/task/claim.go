@@ -58,7 +58,7 @@ func (c *Claim) Finish(response *mcp.Message) {
 			return
 		}
 		credentials, _ := response.ID().Text() // see docs/format/tasks.md
-		c.suspend(Checkpoint{Round: string(round), Destination: c.destination, Instance: c.Instance, Credentials: credentials, Mixed: c.mixed}, c.claims.InputTimeout)
+		c.suspend(Checkpoint{Round: string(round), Destination: c.destination, Instance: c.Instance, Credentials: credentials, Mixed: c.mixed}, c.claims.inputTimeout)
 	case c.mixed: // the result can belong to either sender
 		c.Fail(SenderChanged)
 	case len(response.Bytes()) > MaxClaimResult:
@@ -71,7 +71,7 @@ func (c *Claim) Finish(response *mcp.Message) {
 // Fail records that the call may have run, and why it has no response.
 func (c *Claim) Fail(reason string) {
 	t := c.claims.Tasks
-	end := &fsm.EndTask{ID: c.run.id, Owner: t.c.Self.Process, Status: record.TaskFailed, Reason: reason}
+	end := &fsm.EndTask{ID: c.run.id, Owner: t.self.Process, Status: record.TaskFailed, Reason: reason}
 	c.settle(func(ctx context.Context) {
 		err := persist(ctx, func() error { return t.commitWithRoom(ctx, c.user, end, 0) })
 		c.run.close(err != nil)
@@ -86,7 +86,7 @@ func (c *Claim) Release() {
 		return
 	}
 	t := c.claims.Tasks
-	ctx, cancel := context.WithTimeout(c.claims.Lifetime(), leaderWait)
+	ctx, cancel := context.WithTimeout(c.claims.lifetime(), leaderWait)
 	defer cancel()
 	if _, err := t.commit(ctx, &fsm.PurgeTasks{Unsent: []record.TaskID{c.run.id}}); err != nil {
 		t.queueUnsent(c.run.id)
@@ -110,8 +110,8 @@ func (c *Claim) suspend(round Checkpoint, within time.Duration) {
 
 // settle runs end, which must close the Run, in the background.
 func (c *Claim) settle(end func(context.Context)) {
-	if c.Stop(nil); !c.claims.Go(end) {
-		end(c.claims.Lifetime())
+	if c.Stop(nil); !c.claims.spawn(end) {
+		end(c.claims.lifetime())
 	}
 }
 
@@ -134,7 +134,7 @@ func (t *Tasks) removeUnsent(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
-	view, _, err := t.c.Node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
+	view, _, err := t.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
 	if err != nil {
 		return
 	}

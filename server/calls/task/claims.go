@@ -30,12 +30,16 @@ const (
 // identical call finds it by a keyed hash. Claims is safe for concurrent use.
 type Claims struct {
 	Tasks        *Tasks
-	InputTimeout time.Duration // how long a claim waits for the client's input
+	inputTimeout time.Duration
+	lifetime     func() context.Context
+	spawn        func(func(context.Context)) bool
+}
 
-	// Lifetime returns a context that ends when the node stops. Go calls a function with that context
-	// in a new goroutine, and returns false if the node has stopped.
-	Lifetime func() context.Context
-	Go       func(func(context.Context)) bool
+// NewClaims returns the Claims of a node. A claim waits for the client's input for inputTimeout. lifetime
+// returns a context that ends when the node stops. spawn calls a function with that context in a new
+// goroutine, and returns false if the node has stopped.
+func NewClaims(tasks *Tasks, inputTimeout time.Duration, lifetime func() context.Context, spawn func(func(context.Context)) bool) *Claims {
+	return &Claims{tasks, inputTimeout, lifetime, spawn}
 }
 
 // A Call is a tool call that must run only once.
@@ -74,7 +78,7 @@ func CanonicalArguments(params []byte) []byte {
 // binding in common, also during a rotation and after a restore.
 func (s *Claims) bindings(c *Call) (list []record.ID) {
 	identity := handoff.Key(&c.From.Caller, []byte(c.Server), []byte(c.Tool), CanonicalArguments(c.Params))
-	for _, mac := range s.Tasks.c.MACs(bindingPurpose, identity[:]) {
+	for _, mac := range s.Tasks.keys.MACs(bindingPurpose, identity[:]) {
 		list = append(list, record.ID(mac))
 	}
 	slices.SortFunc(list, func(a, b record.ID) int { return bytes.Compare(a[:], b[:]) })
@@ -82,11 +86,8 @@ func (s *Claims) bindings(c *Call) (list []record.ID) {
 }
 
 // Claim returns either the right to send c, or the claim of an identical call that came first. After an
-// error, c must not be sent. s can be nil.
+// error, c must not be sent.
 func (s *Claims) Claim(ctx context.Context, c *Call) (own *Claim, first *Task, err error) {
-	if s == nil {
-		return nil, nil, fault.New(fault.Unavailable, "this node stores no tasks")
-	}
 	bindings := s.bindings(c)
 	if len(bindings) == 0 {
 		return nil, nil, fault.New(fault.Unavailable, "this node has no keys")
@@ -114,11 +115,8 @@ func (s *Claims) Claim(ctx context.Context, c *Call) (own *Claim, first *Task, e
 
 func lostRace(err error) bool { return fault.Of(err) == fault.Conflict || errors.Is(err, errOwned) }
 
-// Find returns the claim of a call that is identical to c, or nil if none is known. s can be nil.
+// Find returns the claim of a call that is identical to c, or nil if none is known.
 func (s *Claims) Find(ctx context.Context, c *Call) *Task {
-	if s == nil {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
 	first, _ := s.find(ctx, s.bindings(c), raftnode.Linearizable, record.LogTimeAt(time.Now())) // nil after an error
@@ -127,7 +125,7 @@ func (s *Claims) Find(ctx context.Context, c *Call) *Task {
 
 // find returns the claim that holds one of the bindings at the later of now and log time, or nil.
 func (s *Claims) find(ctx context.Context, bindings []record.ID, mode raftnode.ReadMode, now record.LogTime) (first *Task, err error) {
-	view, _, err := s.Tasks.c.Node.Read(ctx, raftnode.ReadOptions{Mode: mode})
+	view, _, err := s.Tasks.node.Read(ctx, raftnode.ReadOptions{Mode: mode})
 	if err != nil {
 		return nil, err
 	}
@@ -153,14 +151,14 @@ func (s *Claims) find(ctx context.Context, bindings []record.ID, mode raftnode.R
 func (s *Claims) acquire(ctx context.Context, c *Call, bindings []record.ID, suspended *Task) (_ *Claim, err error) {
 	caller := &c.From.Caller
 	claim := &Claim{claims: s, user: caller.Principal, destination: c.Destination}
-	claim.ctx, claim.Stop = context.WithCancelCause(s.Lifetime())
+	claim.ctx, claim.Stop = context.WithCancelCause(s.lifetime())
 	if suspended != nil {
 		claim.from, claim.inputBy = suspended.State.Checkpoint, suspended.Expires.Time()
 		claim.mixed = claim.from.Mixed || c.Sender != suspended.Request.Sender
 		claim.run, err = s.Tasks.Adopt(ctx, suspended, claim.Stop)
 	} else {
 		draft := &Task{
-			Task:    record.Task{ID: newID(), Owner: s.Tasks.c.Self, Principal: caller.Principal, Server: c.Server, Tool: c.Tool, Retention: uint64(c.Window.Milliseconds()), Bindings: bindings},
+			Task:    record.Task{ID: newID(), Owner: s.Tasks.self, Principal: caller.Principal, Server: c.Server, Tool: c.Tool, Retention: uint64(c.Window.Milliseconds()), Bindings: bindings},
 			Request: Request{Params: []byte("{}"), Holder: HolderOf(caller), Creators: caller.Creators, ID: c.From.ID, Sender: c.Sender},
 		}
 		claim.run, err = s.Tasks.own(draft, claim.Stop, func() error { return s.create(ctx, draft) })

@@ -21,6 +21,7 @@ import (
 // A claimRig is a node whose key ring and commits a test controls.
 type claimRig struct {
 	follower
+	cluster.Keys
 	t       *testing.T
 	claims  *Claims
 	call    *Call
@@ -37,14 +38,14 @@ func withClaims(t *testing.T, test func(*testing.T, *claimRig)) {
 		c.Announce()
 		c.Start("n1", func(n *cluster.Node) {
 			g.follower = follower{n}
-			tasks := New(Config{Node: g, Keys: cluster.Keys{}, MACs: g.macs, Self: record.TaskOwner{Node: "n1", Process: record.ID{1}}, Actor: ann})
-			g.claims = &Claims{Tasks: tasks, Lifetime: t.Context, Go: func(func(context.Context)) bool { return false }}
+			tasks := New(g, g, record.TaskOwner{Node: "n1", Process: record.ID{1}}, ann, Config{})
+			g.claims = NewClaims(tasks, 0, t.Context, func(func(context.Context)) bool { return false })
 		})
 		test(t, g)
 	})
 }
 
-func (g *claimRig) macs(_ string, parts ...[]byte) (list [][]byte) {
+func (g *claimRig) MACs(_ string, parts ...[]byte) (list [][]byte) {
 	for _, key := range g.ring {
 		sum := sha256.Sum256(fmt.Append(nil, key, parts))
 		list = append(list, sum[:])
@@ -136,7 +137,7 @@ func TestErasureCoversEarlierClaims(t *testing.T) {
 
 func TestUnsentReplyDoesNotExtendTheWaitForInput(t *testing.T) {
 	withClaims(t, func(t *testing.T, g *claimRig) {
-		g.claims.InputTimeout = time.Minute
+		g.claims.inputTimeout = time.Minute
 		own, _ := g.expect(true)
 		own.Finish(mcp.Answer("0", []byte(`{"resultType":"input_required","requestState":"s"}`)))
 		_, before := g.expect(false)

@@ -33,7 +33,7 @@ type Upstream struct {
 	ID     string
 	Modern bool // it belongs to the tasks extension, not to protocol version 2025-11-25
 
-	Instance receipt.Instance // has the task; zero if an older node has stored or forwarded it
+	Instance receipt.Instance // has the task; zero if it was stored before cluster version 5
 	Replica  string           // see upstream.MetaReplica
 	Created  int64            // in Unix milliseconds on the upstream's clock; 0 if unknown
 }

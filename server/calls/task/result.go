@@ -29,7 +29,7 @@ func (r *Run) End(ctx context.Context, user record.Principal, response *mcp.Mess
 	}
 	r.watcher.Stop()
 	t := r.tasks
-	end := &fsm.EndTask{ID: r.id, Owner: t.c.Self.Process, Status: record.TaskFailed, Reason: record.TaskTooLarge}
+	end := &fsm.EndTask{ID: r.id, Owner: t.self.Process, Status: record.TaskFailed, Reason: record.TaskTooLarge}
 	var err error
 	if size := len(response.Bytes()); size <= t.c.MaxResult || response.Err() != nil && size <= smallError {
 		if err = r.store(ctx, user, response, end); fault.Of(err) == fault.TooLarge {
@@ -64,7 +64,7 @@ func (r *Run) store(ctx context.Context, user record.Principal, response *mcp.Me
 	for i, plain := range pages[:len(pages)-1] {
 		staging.Go(func() (err error) {
 			page := record.TaskPage{Task: r.id, Number: uint32(i + 1)}
-			if page.Sealed, err = t.c.Keys.Seal(record.PurposeTask, r.id.PageBinding(page.Number), plain); err != nil {
+			if page.Sealed, err = t.keys.Seal(record.PurposeTask, r.id.PageBinding(page.Number), plain); err != nil {
 				return err
 			}
 			return commit(&fsm.StageTaskPage{Page: page, Owner: end.Owner})
@@ -73,7 +73,7 @@ func (r *Run) store(ctx context.Context, user record.Principal, response *mcp.Me
 	if err := staging.Wait(); err != nil {
 		return err
 	}
-	if end.Last, err = t.c.Keys.Seal(record.PurposeTask, r.id.PageBinding(end.Pages), pages[len(pages)-1]); err != nil {
+	if end.Last, err = t.keys.Seal(record.PurposeTask, r.id.PageBinding(end.Pages), pages[len(pages)-1]); err != nil {
 		return err
 	}
 	return commit(end)
@@ -118,7 +118,7 @@ func (t *Tasks) commitWithRoom(ctx context.Context, user record.Principal, comma
 }
 
 func (t *Tasks) view(ctx context.Context, f func(*fsm.View) error) error {
-	view, _, err := t.c.Node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := t.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (t *Tasks) page(view *fsm.View, id record.TaskID, number uint32) ([]byte, e
 	if err != nil {
 		return nil, err
 	}
-	return t.c.Keys.Open(record.PurposeTask, id.PageBinding(number), page.Sealed)
+	return t.keys.Open(record.PurposeTask, id.PageBinding(number), page.Sealed)
 }
 
 // Response returns the response of a task that has ended, and marks it as read. requestID identifies

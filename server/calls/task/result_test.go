@@ -23,7 +23,7 @@ func TestReadResultsMakeRoomForNewResults(t *testing.T) {
 	ann, ctx := record.Principal{Issuer: "corp", Subject: "ann"}, t.Context()
 	var tasks *Tasks
 	c.Start("n1", func(n *cluster.Node) {
-		tasks = New(Config{Node: follower{n}, Keys: cluster.Keys{}, Self: record.TaskOwner{Node: "n1", Process: record.ID{1}}, Actor: ann})
+		tasks = newTasks(n, record.TaskOwner{Node: "n1", Process: record.ID{1}}, ann)
 	})
 	response := mcp.Answer("0", mcp.WithField(nil, mcp.Quote(strings.Repeat("x", fsm.MaxUserTaskBytes/5)), "a"))
 	run := func() *Task {

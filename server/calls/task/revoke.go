@@ -49,7 +49,7 @@ const rescanInterval = 10 * time.Second
 // returns true, and then passes its last active version to ended. An owner checks its own tasks. Both
 // functions can be called concurrently, and ended must not block.
 func (t *Tasks) RevokeUnowned(revoked func(context.Context, *Task) (bool, error), ended func(*Task)) {
-	t.c.Node.LeaderTask("revoked tasks", func(ctx context.Context, _ raftnode.Term) error {
+	t.node.LeaderTask("revoked tasks", func(ctx context.Context, _ raftnode.Term) error {
 		for {
 			began := time.Now()
 			ids, err := t.unowned(ctx)

@@ -57,7 +57,7 @@ func (r *Run) ID() record.TaskID { return r.id }
 // Start creates a task that this process owns. draft holds its principal, endpoint, tool, request and
 // state, and can hold a retention. stop is called if the task ends elsewhere or gets another owner.
 func (t *Tasks) Start(ctx context.Context, draft *Task, stop context.CancelCauseFunc) (*Run, error) {
-	draft.ID, draft.Owner = newID(), t.c.Self
+	draft.ID, draft.Owner = newID(), t.self
 	return t.own(draft, stop, func() error { return t.create(ctx, draft, maxRunTime) })
 }
 
@@ -66,9 +66,6 @@ func (t *Tasks) Hold(ctx context.Context, draft *Task, within time.Duration) err
 	draft.ID = newID()
 	return t.create(ctx, draft, within)
 }
-
-// CheckedOnRead reports whether every node applies the guardrails when a client reads a task.
-func (t *Tasks) CheckedOnRead() bool { return t.c.Node.Meta().ClusterVersion >= fsm.CallRequestsSince }
 
 // create commits draft, and fills in the fields that a client sees.
 func (t *Tasks) create(ctx context.Context, draft *Task, within time.Duration) error {
@@ -91,12 +88,9 @@ func (t *Tasks) create(ctx context.Context, draft *Task, within time.Duration) e
 func (t *Tasks) commitDraft(ctx context.Context, draft *Task, within time.Duration) error {
 	draft.Retention, draft.Resumable = cmp.Or(draft.Retention, uint64(t.c.Retention.Milliseconds())), draft.resumable()
 	command := &fsm.CreateTask{Task: draft.Task, Within: uint64(min(within, record.MaxTaskPeriod).Milliseconds())}
-	if t.c.Node.Meta().ClusterVersion < fsm.CallRequestsSince {
-		draft.Request.Abridged, draft.Request.Creators, draft.Request.ID = nil, nil, ""
-	}
 	request, err := record.Marshal(&draft.Request)
 	if err == nil {
-		command.Request, err = t.c.Keys.Seal(record.PurposeTask, draft.ID.PageBinding(0), request)
+		command.Request, err = t.keys.Seal(record.PurposeTask, draft.ID.PageBinding(0), request)
 	}
 	if err == nil {
 		command.Task.State, err = t.sealState(draft.ID, &draft.State)
@@ -119,7 +113,7 @@ func (t *Tasks) Adopt(ctx context.Context, task *Task, stop context.CancelCauseF
 			if stored.Revision != task.Revision || !stored.Owner.IsZero() {
 				return errOwned
 			}
-			stored.Owner, stored.State = t.c.Self, next.State
+			stored.Owner, stored.State = t.self, next.State
 			return nil
 		})
 	})
@@ -206,7 +200,7 @@ func (r *Run) current(ctx context.Context) (task *Task, cause error) {
 	switch {
 	case fault.Of(err) == fault.NotFound, err == nil && !task.Status.Active():
 		return nil, errEnded
-	case err == nil && task.Owner != r.tasks.c.Self:
+	case err == nil && task.Owner != r.tasks.self:
 		return nil, Released{}
 	}
 	return task, nil
@@ -217,7 +211,7 @@ func (r *Run) update(ctx context.Context, within time.Duration, change func(*Tas
 	r.saving <- struct{}{}
 	defer func() { <-r.saving }()
 	return r.tasks.update(ctx, r.id, within, func(task *Task) error {
-		if task.Owner != r.tasks.c.Self {
+		if task.Owner != r.tasks.self {
 			return errOwned
 		}
 		r.mu.Lock()
@@ -347,7 +341,6 @@ func (r *Run) withdraw(ctx context.Context, key string) error {
 func (r *Run) AwaitApproval(ctx context.Context, at Checkpoint, message string, within time.Duration) {
 	r.watcher.Stop()
 	r.Report(message)
-	at.AskAgain = at.AskAgain && r.tasks.StoresDestinations() // both fields need the same cluster version
 	r.disown(ctx, at, within)
 }
 
@@ -385,9 +378,4 @@ func persist(ctx context.Context, commit func() error) error {
 			return err
 		}
 	}
-}
-
-// StoresDestinations reports whether every node can read Checkpoint.Destination.
-func (t *Tasks) StoresDestinations() bool {
-	return t.c.Node.Meta().ClusterVersion >= fsm.CallRequestsSince
 }

@@ -53,14 +53,14 @@ type Checkpoint struct {
 	Session     string `cbor:"7,keyasint,omitempty"`
 	RequestID   string `cbor:"8,keyasint,omitempty"`
 
-	Destination record.ID `cbor:"9,keyasint,omitzero"`   // see dispatch.Target.Destination and Tasks.StoresDestinations
+	Destination record.ID `cbor:"9,keyasint,omitzero"`   // see dispatch.Target.Destination
 	Replica     string    `cbor:"10,keyasint,omitempty"` // see Upstream.Replica
 	Credentials string    `cbor:"11,keyasint,omitempty"` // see dispatch.Target.Credentials; for a claim, those in Round
 	Mixed       bool      `cbor:"12,keyasint,omitempty"` // the requests of a claim had different senders; see Call.Sender
 	AskAgain    bool      `cbor:"13,keyasint,omitempty"` // the owner stopped before the requester confirmed Approval
 	Created     int64     `cbor:"14,keyasint,omitempty"` // see Upstream.Created
 
-	Instance receipt.Instance `cbor:"15,keyasint,omitzero"` // has the call; requires fsm.ReceiptsSince
+	Instance receipt.Instance `cbor:"15,keyasint,omitzero"` // has the call
 }
 
 // IsZero reports whether c is no checkpoint.
@@ -89,11 +89,11 @@ func (t *Tasks) sealState(id record.TaskID, s *State) ([]byte, error) {
 	case len(plain) > record.MaxTaskState:
 		return nil, fault.New(fault.TooLarge, "the task's input requests and responses exceed the limit of %d KiB", record.MaxTaskState>>10)
 	}
-	return t.c.Keys.Seal(record.PurposeTask, []byte(id.String()), plain)
+	return t.keys.Seal(record.PurposeTask, []byte(id.String()), plain)
 }
 
 func (t *Tasks) openState(id record.TaskID, sealed []byte) (s State, err error) {
-	plain, err := t.c.Keys.Open(record.PurposeTask, []byte(id.String()), sealed)
+	plain, err := t.keys.Open(record.PurposeTask, []byte(id.String()), sealed)
 	if err == nil {
 		err = record.Unmarshal(plain, &s)
 	}
@@ -161,7 +161,7 @@ func (t *Tasks) commit(ctx context.Context, command fsm.Command) (index uint64, 
 	if err != nil {
 		return receipt.Index, err
 	}
-	view, _, err := t.c.Node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any, MinIndex: receipt.Index})
+	view, _, err := t.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any, MinIndex: receipt.Index})
 	if err != nil {
 		return receipt.Index, fault.New(fault.OutcomeUnknown, "the task was changed, but this node lags behind: %v", err)
 	}

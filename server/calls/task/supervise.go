@@ -48,7 +48,7 @@ func (t *Tasks) markRead(ctx context.Context) {
 
 func (t *Tasks) releaseOrphans(ctx context.Context) {
 	t.flush(ctx, t.orphans, func(ids []record.TaskID) *fsm.PurgeTasks {
-		return &fsm.PurgeTasks{Release: ids, Lost: t.c.Self.Process}
+		return &fsm.PurgeTasks{Release: ids, Lost: t.self.Process}
 	})
 }
 
@@ -151,9 +151,9 @@ func (t *Tasks) probe(ctx context.Context, owners []record.TaskOwner, before map
 	ctx, cancel := context.WithTimeout(ctx, checkEvery)
 	defer cancel()
 	times := supervise.Map(owners, func(owner record.TaskOwner) time.Time {
-		process, err := t.c.Self.Process, error(nil)
-		if owner.Node != t.c.Self.Node {
-			process, err = opProcess.Call(ctx, t.c.Node, owner.Node, struct{}{})
+		process, err := t.self.Process, error(nil)
+		if owner.Node != t.self.Node {
+			process, err = opProcess.Call(ctx, t.node, owner.Node, struct{}{})
 		}
 		at, known := before[owner]
 		if err == nil && process != owner.Process {
@@ -181,7 +181,7 @@ func (t *Tasks) purge(ctx context.Context, term raftnode.Term, plan func(*fsm.Vi
 		if err != nil || len(command.Release)+len(command.Expire) == 0 {
 			return err
 		}
-		receipt, err := t.c.Node.Propose(ctx, raftnode.Request{Actor: t.c.Actor, Term: uint64(term), Command: command})
+		receipt, err := t.node.Propose(ctx, raftnode.Request{Actor: t.actor, Term: uint64(term), Command: command})
 		counts, _ := receipt.Outcome.Counts()
 		if err != nil || counts.Changed == 0 {
 			return err

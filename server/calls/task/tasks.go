@@ -52,7 +52,6 @@ type Node interface {
 	raftnode.Replica
 	Handle(op uint16, h peer.Handler)
 	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
-	Meta() fsm.Meta
 	Watch(func(changes []fsm.Change))
 	LeaderTask(name string, run func(context.Context, raftnode.Term) error)
 }
@@ -61,17 +60,11 @@ type Node interface {
 type Keys interface {
 	Seal(purpose string, aad, plaintext []byte) ([]byte, error)
 	Open(purpose string, aad, sealed []byte) ([]byte, error)
+	MACs(purpose string, parts ...[]byte) [][]byte // under every key of the ring
 }
 
-// Config holds the dependencies of Tasks.
+// Config holds the options of Tasks.
 type Config struct {
-	Node  Node
-	Keys  Keys
-	Self  record.TaskOwner // this process
-	Actor record.Principal // this node
-
-	MACs func(purpose string, parts ...[]byte) [][]byte // under every key of the ring; required for Claims
-
 	Retention time.Duration // 0 means DefaultRetention
 	MaxResult int           // in bytes; 0 means record.MaxTaskResult
 
@@ -81,7 +74,11 @@ type Config struct {
 
 // Tasks is a node's access to the tasks of the cluster. It is safe for concurrent use.
 type Tasks struct {
-	c Config
+	node  Node
+	keys  Keys
+	self  record.TaskOwner // this process
+	actor record.Principal // this node
+	c     Config
 
 	active, stored prometheus.Gauge
 	events         *prometheus.CounterVec
@@ -100,10 +97,11 @@ type Tasks struct {
 
 // New returns the Tasks of a node. It registers its peer operation and its leader task, and starts
 // watching the state. The caller must call Run.
-func New(c Config) *Tasks {
+func New(node Node, keys Keys, self record.TaskOwner, actor record.Principal, c Config) *Tasks {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	c.Retention, c.MaxResult = cmp.Or(c.Retention, DefaultRetention), cmp.Or(c.MaxResult, record.MaxTaskResult)
 	t := &Tasks{
+		node: node, keys: keys, self: self, actor: actor,
 		c: c, runs: make(map[record.TaskID]*Run), watchers: make(map[string]map[chan struct{}]struct{}),
 		read: make(map[record.TaskID]bool), orphans: make(map[record.TaskID]bool), unsent: make(map[record.TaskID]time.Time), recheck: make(chan struct{}, 1),
 		active: prometheus.NewGauge(prometheus.GaugeOpts{
@@ -122,14 +120,11 @@ func New(c Config) *Tasks {
 	if c.Registerer != nil {
 		c.Registerer.MustRegister(t.active, t.stored, t.events)
 	}
-	c.Node.Handle(opProcess.ServedBy(func(context.Context, peer.From, struct{}) (record.ID, error) { return c.Self.Process, nil }))
-	c.Node.Watch(t.changed)
-	c.Node.LeaderTask("tasks", t.lead)
+	node.Handle(opProcess.ServedBy(func(context.Context, peer.From, struct{}) (record.ID, error) { return self.Process, nil }))
+	node.Watch(t.changed)
+	node.LeaderTask("tasks", t.lead)
 	return t
 }
-
-// Enabled reports whether every node supports tasks. t can be nil.
-func (t *Tasks) Enabled() bool { return t != nil && t.c.Node.Meta().ClusterVersion >= fsm.TasksSince }
 
 // A Task is a stored task with its request and state in plaintext.
 type Task struct {
@@ -186,7 +181,7 @@ func (t *Tasks) checkSameUser(ctx context.Context, task *Task) error {
 }
 
 func (t *Tasks) load(ctx context.Context, id record.TaskID, o raftnode.ReadOptions) (*Task, error) {
-	view, _, err := t.c.Node.Read(ctx, o)
+	view, _, err := t.node.Read(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -259,7 +254,7 @@ func (t *Tasks) Watch(id record.TaskID) (_ <-chan struct{}, stop func()) {
 }
 
 func (t *Tasks) propose(ctx context.Context, command fsm.Command) (raftnode.Receipt, error) {
-	return t.c.Node.Propose(ctx, raftnode.Request{Actor: t.c.Actor, Command: command})
+	return t.node.Propose(ctx, raftnode.Request{Actor: t.actor, Command: command})
 }
 
 // mayHaveApplied reports whether a command can have taken effect although Propose returned err.

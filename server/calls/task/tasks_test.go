@@ -16,9 +16,9 @@ func TestLaggingNodeFindsANewTask(t *testing.T) {
 		c.Announce()
 		var owner, lagging *Tasks
 		c.Start("n1", func(n *cluster.Node) {
-			owner = New(Config{Node: follower{n}, Keys: cluster.Keys{}, Self: self, Actor: ann})
+			owner = newTasks(n, self, ann)
 		})
-		n := c.Start("n2", func(n *cluster.Node) { lagging = New(Config{Node: follower{n}, Keys: cluster.Keys{}}) })
+		n := c.Start("n2", func(n *cluster.Node) { lagging = newTasks(n, record.TaskOwner{}, ann) })
 		c.Change(func() { n.Held = true })
 		draft := &Task{Task: record.Task{ID: newID(), Owner: self, Principal: ann, Server: "crm", Tool: "refund"}}
 		if err := owner.commitDraft(t.Context(), draft, time.Minute); err != nil {
@@ -35,4 +35,13 @@ func TestLaggingNodeFindsANewTask(t *testing.T) {
 			t.Errorf("the lagging node cannot find the task: %v", err)
 		}
 	})
+}
+
+// noClaims is a key ring for tests without claims.
+type noClaims struct{ cluster.Keys }
+
+func (noClaims) MACs(string, ...[]byte) [][]byte { return nil }
+
+func newTasks(n *cluster.Node, self record.TaskOwner, actor record.Principal) *Tasks {
+	return New(follower{n}, noClaims{}, self, actor, Config{})
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"errors"
@@ -36,3 +37,9 @@ func (Keys) Open(purpose string, aad, sealed []byte) ([]byte, error) {
 	}
 	return []byte(plain), nil
 }
+
+// Revision returns a constant, because the keys never change.
+func (Keys) Revision() uint64 { return 1 }
+
+// CatchUp returns immediately.
+func (Keys) CatchUp(context.Context) error { return nil }
