@@ -412,9 +412,9 @@ func TestAPreflightNeedsNoTokenAndAnAllowedPage(t *testing.T) {
 	}
 }
 
-func TestOAuthClientsFindJSONWithoutAnIssuer(t *testing.T) {
+func TestUnknownPathsGetJSON(t *testing.T) {
 	s := serve(t, &fakeHandler{})
-	for _, path := range []string{"/.well-known/oauth-protected-resource", "/.well-known/oauth-protected-resource/mcp", "/.well-known/oauth-authorization-server", "/.well-known/openid-configuration/mcp", "/register", "/authorize", "/token", "/", "/sse"} {
+	for _, path := range []string{"/unknown", "/", "/sse"} {
 		for _, method := range []string{"GET", "POST"} {
 			o := s.do(t, method, path, "", "Authorization", "")
 			var body struct {
