@@ -32,6 +32,13 @@ awk '
 	# MaxOp is defined as the highest operation number, so it can grow but not shrink.
 	/^- MaxOp: value changed from [0-9]+ to [0-9]+$/ && $8 > $6 { next }
 
+	# No program can name an internal package, so its types can move to another internal package.
+	NF == 7 && $3 == "changed" {
+		before = $5
+		after = $7
+		if (sub(/\/internal\/[^.]*/, "", before) && sub(/\/internal\/[^.]*/, "", after) && before == after) next
+	}
+
 	{ name = "`" substr($2, 1, length($2) - 1) "`" }
 	!index(steps, name) { print $0 "; restore it, or name " name " in the upgrade steps of CHANGELOG.md"; failed = 1 }
 	END { exit failed }
