@@ -133,7 +133,7 @@ type mcpGuard struct{ s *dataPlane }
 
 func (g mcpGuard) Starting() error                           { return g.s.startingErr() }
 func (g mcpGuard) Refuses() error                            { return g.s.mcpRejection() }
-func (g mcpGuard) Blocked(c *exchange.Caller) bool           { return g.s.blocked(c) }
+func (g mcpGuard) Blocked(c *exchange.Caller) bool           { return g.s.access.IsBlocked(c) }
 func (g mcpGuard) Firewall(r *http.Request, ip string) error { return g.s.firewall.Request(r, ip) }
 
 // callAuditor implements frontend.Auditor and dispatch.Auditor.

@@ -23,34 +23,14 @@ import (
 
 // buildAuth creates authentication, and the review of provisioned users.
 func (s *dataPlane) buildAuth(self record.Principal) (err error) {
-	s.auth, err = auth.New(required(auth.Config{
-		Options:    s.c.Auth,
-		Replica:    s.node,
-		Actor:      self,
-		Registerer: s.registry,
-		Logger:     s.log,
-		Blocked:    s.blocked,
-		Lockout:    func(c *exchange.Caller) exchange.Lockout { return s.access.Now().Lockout(c) },
-		Fresh:      s.access.Fresh,
-		Scopes:     func() []string { return s.access.Now().Scopes() },
-		Alarms:     s.node,
-		Peers:      s.node,
-		Dir:        s.c.Node.Dir,
-		Observe:    s.users.Observe,
-		Admitted:   s.users.Admitted,
-		CheckUser:  s.checkUser,
-		FlushUsers: s.users.Flush,
-		Members:    s.owner.rootKeys,
-		Trial:      s.owner.tryKeyRing,
-		Challenged: func(who auth.Challenged) { s.challenges.Share(who) },
-
-		AwaitsRestore: s.node.AwaitsRestore,
-	}, "Options", "Openers"))
+	s.auth, err = auth.New(s.node, s.access, authUsers{s.users, s}, s.owner.rootKeys, s.owner.tryKeyRing, auth.Config{
+		Options: s.c.Auth, Actor: self, Dir: s.c.Node.Dir, Registerer: s.registry, Logger: s.log,
+	})
 	if err != nil {
 		return err
 	}
 	s.challenges = challenges.New(s.node, s.auth.NoteChallenge, s.log)
-	s.provisioning = provisioning.New(required(provisioning.Config{Replica: s.node, Binder: s.binder(), Access: s.access, Alarms: s.node}))
+	s.provisioning = provisioning.New(s.node, s.node, s.binder(), s.access)
 	s.node.Watch(s.provisioning.Changed)
 	return nil
 }
@@ -61,13 +41,11 @@ func (s *Server) authenticator() frontend.Authenticator { return s.auth }
 
 // buildSignIns creates the authorization server.
 func (s *dataPlane) buildSignIns(self record.Principal) {
-	s.signIns = authserver.New(required(authserver.Config{
-		SignIn: s.c.Auth.SignIn, PublicURL: s.c.Auth.PublicURL, Replica: s.node, Auth: s.auth, Connections: s.accounts, Actor: self,
-		AdminTLS:      s.c.AdminTLS != nil,
-		MCPTLS:        s.c.MCPTLS != nil,
-		Exchanged:     s.auditExchange,
-		LeaderChanged: s.node.LeaderChanged, Documents: outbound.NewPublicTransport().WithDial(s.c.Gateway.Dial), Registerer: s.registry, Logger: s.log,
-	}))
+	documents := outbound.NewPublicTransport().WithDial(s.c.Gateway.Dial)
+	s.signIns = authserver.New(s.node, s.auth, s.accounts, documents, s.auditExchange, authserver.Config{
+		SignIn: s.c.Auth.SignIn, PublicURL: s.c.Auth.PublicURL, Actor: self, AdminTLS: s.c.AdminTLS != nil, MCPTLS: s.c.MCPTLS != nil,
+		Registerer: s.registry, Logger: s.log,
+	})
 	s.node.LeaderTask("sign-ins", s.signIns.Purge)
 }
 
@@ -94,13 +72,13 @@ func (s *dataPlane) scimEndpoints() frontend.SCIMHandler {
 	for _, i := range s.c.Auth.Issuers {
 		if i.SCIM != nil {
 			entra := oauth.IsEntraTenant(i.Issuer)
-			issuers = append(issuers, required(scim.Issuer{
+			issuers = append(issuers, scim.Issuer{
 				Name: i.Name, ID: i.PrincipalIssuer(), Tokens: i.SCIM.Tokens, InvalidGroupReason: i.InvalidGroupReason, Entra: entra,
 				SharedGroupNames: i.SCIM.Groups == auth.SCIMGroupsByExternalID || entra && i.SCIM.Groups == "", // the first synchronization precedes the setting
-			}))
+			})
 		}
 	}
-	s.scim = scim.New(required(scim.Config{Replica: s.node, Issuers: issuers, PublicURL: s.publicURL(), Logger: s.log}))
+	s.scim = scim.New(s.node, scim.Config{Issuers: issuers, PublicURL: s.publicURL(), Logger: s.log})
 	if issuers == nil {
 		return nil
 	}
@@ -149,10 +127,17 @@ func (s *dataPlane) openIssuers() (ids []string) {
 	return ids
 }
 
-// checkUser starts a check of a user at the identity provider, and does not wait for it.
-func (s *dataPlane) checkUser(user record.Principal, maxAge time.Duration) {
-	s.accounts.StartCheck(user, maxAge)
+// authUsers implements auth.Users. The accounts and challenges are built after authentication.
+type authUsers struct {
+	*users.Directory
+	plane *dataPlane
 }
+
+func (u authUsers) StartCheck(user record.Principal, maxAge time.Duration) {
+	u.plane.accounts.StartCheck(user, maxAge)
+}
+
+func (u authUsers) Challenged(who auth.Challenged) { u.plane.challenges.Share(who) }
 
 // tokenWorks reports whether neither a block nor a revocation of its user stops an API token.
 func (s *dataPlane) tokenWorks(view *fsm.View, t *record.Token) (bool, error) {
@@ -168,7 +153,7 @@ func (s *dataPlane) buildUsers(self record.Principal) {
 	for _, i := range s.c.Auth.Issuers {
 		claims[i.Name] = cmp.Or(i.Subject, "sub")
 	}
-	s.users = users.New(required(users.Config{Replica: s.node, Actor: self, Claims: claims, Issuers: s.issuerIDs(), TokenWorks: s.tokenWorks, Alarms: s.node, Logger: s.log}))
+	s.users = users.New(s.node, s.node, s.tokenWorks, users.Config{Actor: self, Claims: claims, Issuers: s.issuerIDs(), Logger: s.log})
 	s.node.Watch(s.users.Changed)
 	s.node.LeaderTask("users", s.users.Purge)
 }

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/raftnode/peerop"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
 	"github.com/mcpraft/mcpraft/server/policy/access"
 	"github.com/mcpraft/mcpraft/server/policy/approval"
 	"github.com/mcpraft/mcpraft/server/policy/firewall"
@@ -19,10 +21,7 @@ import (
 
 // buildAccess creates the access rules.
 func (s *dataPlane) buildAccess() {
-	s.access = access.New(required(access.Config{
-		Replica: s.node, Staleness: s.node.Staleness, Removed: s.node.Removed, Issuers: s.issuerIDs(),
-		Bind: s.binder().BindStored, ListedName: s.listedName, Logger: s.log, Registerer: s.registry,
-	}))
+	s.access = access.New(s.node, s.binder().BindStored, s.listedName, access.Config{Issuers: s.issuerIDs(), Logger: s.log, Registerer: s.registry})
 	s.access.Watch(s.revalidateCallback(s.access.Now()))
 }
 
@@ -39,22 +38,15 @@ func (s *dataPlane) revalidateCallback(known *access.Policy) func() {
 	}
 }
 
-// blocked reports whether a block or a deactivation applies to c. It does not read the store.
-func (s *dataPlane) blocked(c *exchange.Caller) bool { return s.access.Now().Blocked(c) != nil }
-
 // buildFirewall creates the firewall for this node's ports.
 func (s *dataPlane) buildFirewall(ctx context.Context) {
-	s.firewall = firewall.New(required(firewall.Config{
+	s.firewall = firewall.New(s.node, firewall.Config{
 		Node:       s.c.Node.Node,
-		Replica:    s.node,
-		Peers:      s.node,
 		Ports:      firewall.Ports{MCP: portOf(s.c.MCP), TCP: portOf(s.c.TCP), Admin: portOf(s.c.Admin), Peer: portOf(s.c.Node.Listener)},
 		File:       s.c.NftFile,
-		Raise:      s.node.Raise,
-		Clear:      s.node.Clear,
 		Registerer: s.registry,
 		Logger:     s.log,
-	}))
+	})
 	if err := s.firewall.Load(ctx); err != nil { // load before accepting connections; fails on a node without state
 		s.log.Debug("firewall rules are not loaded yet", "err", err)
 	}
@@ -67,8 +59,7 @@ func (s *dataPlane) readmit(q *exchange.Request) error {
 
 // buildLimits creates the cluster-wide rate limiter.
 func (s *dataPlane) buildLimits(self record.Principal) {
-	s.limits = ratelimit.New(required(ratelimit.Config{Node: s.node, Self: s.c.Node.Node, Actor: self, Registerer: s.registry, Logger: s.log}))
-	s.limits.SetNameLookup(s.listedName)
+	s.limits = ratelimit.New(s.node, s.listedName, ratelimit.Config{Self: s.c.Node.Node, Actor: self, Registerer: s.registry, Logger: s.log})
 }
 
 // opGuardrailCounts requests a node's guardrail counters (docs/format/peer.md).
@@ -81,29 +72,47 @@ const idleWebhookConnections = 256
 // and proxy rules as upstreams.
 func (s *dataPlane) buildGuardrails(self record.Principal) {
 	transport := s.transport().WithIdleConnections(idleWebhookConnections)
-	credential := required(upstreamCredentials{s.credentials}).Get
-	s.guardrails = guardrail.New(required(guardrail.Config{
-		Capacity: s.capacity,
-		Replica:  s.node, Actor: self, ListedName: s.listedName, IssuerNames: s.issuerNames(),
-		IsAdmin: func(c *exchange.Caller) bool { return s.access.Now().Of(c).Lasting().Unrestricted() },
-		Secrets: func(ctx context.Context, alias string) []string {
-			return s.upstreams.SentSecrets(ctx, alias, upstream.Caller{})
-		},
-		InSkill:   func(alias, uri string) bool { return s.catalog.Now().InSkill(alias, uri) },
-		Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,
-	}))
+	credential := upstreamCredentials{s.credentials}.Get
+	isAdmin := func(c *exchange.Caller) bool { return s.access.Now().Of(c).Lasting().Unrestricted() }
+	s.guardrails = guardrail.New(s.node, s.node, guardedUpstreams{s}, isAdmin, transport, credential, guardrail.Config{
+		Actor: self, IssuerNames: s.issuerNames(), Capacity: s.capacity, Registerer: s.registry, Logger: s.log,
+	})
 	s.node.LeaderTask("taints", s.guardrails.PurgeTaints)
 	s.node.Handle(opGuardrailCounts.ServedBy(func(ctx context.Context, _ peer.From, _ struct{}) ([]adminapi.GuardrailCounts, error) {
 		return s.guardrails.Counts(ctx)
 	}))
-	s.approvals = approval.New(required(approval.Config{
-		Handoffs: s.handoffs, Names: s.namesOf, Blocked: s.auth.IsBlocked,
-		Replica: s.node, Keys: s.auth.Keys(), Actor: self, Link: s.approvalLink, Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,
-	}))
+	s.approvals = approval.New(s.node, s.auth.Keys(), approvalUsers{s.auth, s}, s.handoffs, transport, credential, approval.Config{
+		Actor: self, Registerer: s.registry, Logger: s.log,
+	})
 	s.node.Watch(s.approvals.Changed)
 	s.node.LeaderTask("approvals", s.approvals.Purge)
 	s.node.LeaderTask("approval notifications", s.approvals.Announce)
 }
+
+// guardedUpstreams implements guardrail.Upstreams with components that are built after the guardrails.
+type guardedUpstreams struct{ plane *dataPlane }
+
+func (u guardedUpstreams) ListedName(alias, own string) string { return u.plane.listedName(alias, own) }
+
+func (u guardedUpstreams) Secrets(ctx context.Context, alias string) []string {
+	return u.plane.upstreams.SentSecrets(ctx, alias, upstream.Caller{})
+}
+
+func (u guardedUpstreams) InSkill(alias, uri string) bool {
+	return u.plane.catalog.Now().InSkill(alias, uri)
+}
+
+// approvalUsers implements approval.Users.
+type approvalUsers struct {
+	*auth.Auth
+	plane *dataPlane
+}
+
+func (u approvalUsers) Names(view *fsm.View, user record.Principal, client string) map[string]string {
+	return u.plane.namesOf(view, user, client)
+}
+
+func (u approvalUsers) Link(id record.ApprovalID) string { return u.plane.approvalLink(id) }
 
 // guardrailCounts returns the guardrail counters of a node.
 func (s *dataPlane) guardrailCounts(ctx context.Context, node string) ([]adminapi.GuardrailCounts, error) {

@@ -36,14 +36,7 @@ func (s *dataPlane) buildUpstreams(self record.Principal, upstreamRecords *upstr
 		return err
 	}
 	s.secrets = secrets
-	s.placement = placement.New(required(placement.Config{
-		Node:    s.node,
-		Self:    s.c.Node.Node,
-		Process: s.node.Status().Process,
-		Actor:   self,
-		Members: clusterSize{s},
-		Logger:  s.log,
-	}))
+	s.placement = placement.New(s.node, s.isOnlyMember, placement.Config{Self: s.c.Node.Node, Process: s.node.Status().Process, Actor: self, Logger: s.log})
 	s.upstreams = upstream.New(required(upstream.Config{
 		Children: upstream.Children{
 			Self:    s.c.Node.Node,
@@ -103,17 +96,9 @@ func (s *dataPlane) transport() *outbound.Transport {
 // buildCredentials creates the store of upstream credentials. Token endpoints are subject to the
 // same address and proxy rules as upstreams.
 func (s *dataPlane) buildCredentials(self record.Principal) {
-	s.credentials = credential.New(required(credential.Config{
-		Replica:    s.node,
-		Sealer:     s.auth.Keys(),
-		Actor:      self,
-		Node:       s.c.Node.Node,
-		Process:    s.node.Status().Process,
-		Transport:  s.transport(),
-		Assertions: s.c.Gateway.Assertions,
-		Registerer: s.registry,
-		Logger:     s.log,
-	}))
+	s.credentials = credential.New(s.node, s.auth.Keys(), s.transport(), credential.Config{
+		Actor: self, Node: s.c.Node.Node, Process: s.node.Status().Process, Assertions: s.c.Gateway.Assertions, Registerer: s.registry, Logger: s.log,
+	})
 	s.node.Watch(s.credentials.Changed)
 	s.node.LeaderTask("credentials", s.credentials.Reseal)
 }
@@ -145,24 +130,14 @@ func (s upstreamCredentials) Refused(name, header, value string) bool {
 // buildAccounts creates the manager of users' accounts at upstreams. Providers are subject to the
 // same address and proxy rules as upstreams.
 func (s *dataPlane) buildAccounts(self record.Principal) {
-	s.accounts = useraccount.New(required(useraccount.Config{
-		Capacity:  s.capacity,
-		Replica:   s.node,
-		Keys:      s.auth.Keys(),
-		Alarms:    s.node,
-		Issuers:   s.auth,
-		Actor:     self,
-		Node:      s.c.Node.Node,
-		Process:   s.node.Status().Process,
-		PublicURL: s.c.Auth.PublicURL,
-		Transport: credential.OriginTransport{Base: s.transport()},
-		TransportWith: func(roots *x509.CertPool) http.RoundTripper {
-			return credential.OriginTransport{Base: s.transport().WithRoots(roots)}
-		},
-		Registerer: s.registry,
-		Logger:     s.log,
-		Outcome:    s.outcomes.Account,
-	}))
+	transport := credential.OriginTransport{Base: s.transport()}
+	transportWith := func(roots *x509.CertPool) http.RoundTripper {
+		return credential.OriginTransport{Base: s.transport().WithRoots(roots)}
+	}
+	s.accounts = useraccount.New(s.node, s.auth.Keys(), s.auth, transport, transportWith, s.outcomes.Account, useraccount.Config{
+		Actor: self, Node: s.c.Node.Node, Process: s.node.Status().Process, PublicURL: s.c.Auth.PublicURL,
+		Capacity: s.capacity, Registerer: s.registry, Logger: s.log,
+	})
 	s.node.Watch(s.accounts.Changed)
 	s.node.LeaderTask("connections", s.accounts.Maintain)
 }
@@ -177,21 +152,15 @@ func (a upstreamAccounts) Account(u *record.Upstream, user record.Principal, del
 // buildSources creates the client for registries, which are subject to the same address and proxy rules
 // as upstreams.
 func (s *dataPlane) buildSources(self record.Principal) {
-	s.sources = sources.New(required(sources.Config{
-		Replica: s.node, Actor: self, Transport: s.transport(), Credential: required(upstreamCredentials{s.credentials}).Get,
-		Alarms: s.node, Registerer: s.registry,
-	}))
+	s.sources = sources.New(s.node, s.node, s.transport(), upstreamCredentials{s.credentials}.Get, sources.Config{Actor: self, Registerer: s.registry})
 	s.node.Watch(s.sources.Changed)
 	s.node.LeaderTask("update checks", s.sources.Monitor)
 }
 
 // buildListings creates the index behind the Registry API and the portal.
 func (s *dataPlane) buildListings() {
-	s.listings = listings.New(required(listings.Config{
-		Replica: s.node,
-		Gateway: listings.Gateway{PublicURL: s.publicURL(), Namespace: s.registryNamespace(), SignIn: s.c.Auth.SignIn.Enabled()},
-		Ready:   func() error { return cmp.Or(s.policyErr(), s.access.Fresh()) },
-	}))
+	ready := func() error { return cmp.Or(s.policyErr(), s.access.Fresh()) }
+	s.listings = listings.New(s.node, ready, listings.Gateway{PublicURL: s.publicURL(), Namespace: s.registryNamespace(), SignIn: s.c.Auth.SignIn.Enabled()})
 	s.node.Watch(s.listings.Changed)
 }
 
@@ -199,13 +168,10 @@ func (s *dataPlane) registryNamespace() string {
 	return cmp.Or(s.c.Gateway.RegistryNamespace, listings.DefaultNamespace(s.publicURL()))
 }
 
-// clusterSize implements placement.Config.Members.
-type clusterSize struct{ plane *dataPlane }
-
-// IsOnlyMember reports whether the cluster's latest configuration has no other node.
-func (c clusterSize) IsOnlyMember() bool {
-	status := c.plane.node.Status()
-	return len(status.Replicas) == 0 && len(status.Voters) == 1 && status.Voters[0] == c.plane.c.Node.Node
+// isOnlyMember reports whether the cluster's latest configuration has no other node.
+func (s *dataPlane) isOnlyMember() bool {
+	status := s.node.Status()
+	return len(status.Replicas) == 0 && len(status.Voters) == 1 && status.Voters[0] == s.c.Node.Node
 }
 
 // lastSeenFile returns the file with the last tool lists of the upstreams that run in their clients.
@@ -229,16 +195,9 @@ const keysWait = 10 * time.Second
 func (s *dataPlane) buildCatalog(self record.Principal) {
 	s.catalog = catalog.New(s.node, s.log)
 	s.registry.MustRegister(s.catalog.Collector())
-	watchers := catalog.NewWatchers(required(catalog.WatchersConfig{
-		Replica:   s.node,
-		Upstreams: s.dispatcher.Catalog(),
-		Actor:     self,
-		Mark:      s.mark,
-		Now:       func() *catalog.View { return s.catalog.Now().All },
-		Tracer:    s.tracer,
-		Metrics:   catalog.NewMetrics(s.registry),
-		Logger:    s.log,
-	}, "Tracer"))
+	watchers := catalog.NewWatchers(s.node, s.dispatcher.Catalog(), s.catalog, s.mark, catalog.WatchersConfig{
+		Actor: self, Tracer: s.tracer, Metrics: catalog.NewMetrics(s.registry), Logger: s.log,
+	})
 	s.changeForwarder = catalogrelay.NewForwarder(s.node, watchers, s.log) // first, because the leader task can start immediately
 	s.refreshUpstream = catalogrelay.NewRefresher(s.node, watchers)
 	s.node.Watch(watchers.Changed)

@@ -139,7 +139,7 @@ type dataPlaneOwner interface {
 type clusterNode interface {
 	session.Node
 	ratelimit.Node
-	firewall.Peers
+	firewall.Node
 	configgate.Source
 
 	Meta() fsm.Meta

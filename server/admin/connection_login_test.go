@@ -19,11 +19,6 @@ func (k plainKeys) Verify(purpose string, mac []byte, parts ...[]byte) bool {
 	return bytes.Equal(mac, k.MAC(purpose, parts...))
 }
 
-type ignoredAlarms struct{}
-
-func (ignoredAlarms) Raise(string, string) {}
-func (ignoredAlarms) Clear(string)         {}
-
 func TestALoginEndsOnlyAtATrustedConsole(t *testing.T) {
 	w := newCluster(t)
 	w.membership.others = []adminapi.Member{{Node: "n2", AdminAddr: "n2.example:7441"}, {Node: "n3", AdminAddr: "n3.example:443"}, {Node: "n4"}}

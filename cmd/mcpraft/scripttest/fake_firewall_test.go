@@ -49,7 +49,7 @@ func (f *fakeCluster) fakeFirewall(handle func(string, bool, fakeHandler)) {
 		}
 		if !spec.Force {
 			way := firewall.Way{From: netip.MustParseAddr("10.1.2.3"), Client: netip.MustParseAddr("10.1.2.3"), To: netip.MustParseAddrPort("10.1.0.1:7441")}
-			if err := firewall.New(firewall.Config{Ports: ports}).ShutsOut(&list, way); err != nil {
+			if err := ports.ShutsOut(&list, way); err != nil {
 				return nil, err
 			}
 		}

@@ -23,7 +23,7 @@ func rulesOf(t *testing.T) (rules *access.Access, change func(*fsm.ChangeAccess)
 	c := cluster.New(t, t.Context())
 	crew, ctx := supervise.NewCrew(t.Context())
 	node := c.Start("n1", func(n *cluster.Node) {
-		rules = access.New(access.Config{Replica: n})
+		rules = access.New(n, func(*fsm.View, *exchange.Caller) error { return nil }, nil, access.Config{})
 		n.Watch(rules.Changed)
 	})
 	crew.Go(func() { _ = rules.Run(ctx) })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/base/configgate"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
@@ -22,16 +23,16 @@ import (
 func newDispatcher(t *testing.T, upstreams Upstreams, lookup records, rules *access.Access) (d *Dispatcher) {
 	cluster.New(t, t.Context()).Start("n1", func(n *cluster.Node) {
 		if rules == nil {
-			rules = access.New(access.Config{Replica: n})
+			rules = access.New(n, func(*fsm.View, *exchange.Caller) error { return nil }, nil, access.Config{})
 		}
 		handoffs := handoff.New(n, func() []string { return nil })
 		gate := configgate.New(noSwitches{}, func(context.Context) error { return nil })
 		loadOnce, cancel := context.WithCancel(context.Background())
 		cancel()
 		_ = gate.Run(loadOnce)
-		limits := ratelimit.New(ratelimit.Config{Node: n, Self: n.Name})
-		guardrails := guardrail.New(guardrail.Config{Replica: n, Alarms: n})
-		approvals := approval.New(approval.Config{Replica: n, Keys: noClaims{}, Handoffs: handoffs})
+		limits := ratelimit.New(n, nil, ratelimit.Config{Self: n.Name})
+		guardrails := guardrail.New(n, n, struct{ guardrail.Upstreams }{}, nil, nil, nil, guardrail.Config{})
+		approvals := approval.New(n, noClaims{}, nil, handoffs, nil, nil, approval.Config{})
 		responses := cache.New(n, n.Name, cluster.Keys{}, lookup, func(string) uint64 { return 0 }, nil, cache.Config{})
 		d = New(NewPolicy(gate, rules, nil, limits, guardrails, approvals), noAudit{}, upstreams, lookup, catalog.New(n, nil).Now, responses, cluster.Keys{})
 	})

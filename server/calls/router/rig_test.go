@@ -84,9 +84,7 @@ func (g *rig) start(ctx context.Context, host *memnet.Host) {
 		})
 		g.Router = newRouter(n, sessions, upstreams, func(string) (record.Upstream, error) { return g.record() })
 		rules, lists, way := g.access, g.catalog, g.dispatcher
-		watchers := catalog.NewWatchers(catalog.WatchersConfig{
-			Replica: n, Actor: actor, Mark: mark, Now: func() *catalog.View { return lists.Now().All }, Upstreams: way.Catalog(),
-		})
+		watchers := catalog.NewWatchers(n, way.Catalog(), lists, mark, catalog.WatchersConfig{Actor: actor})
 		n.Watch(rules.Changed)
 		n.Watch(lists.Changed)
 		n.Watch(watchers.Changed)

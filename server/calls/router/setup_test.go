@@ -31,15 +31,15 @@ func newSessions(n *cluster.Node) *session.Sessions {
 
 // newRouter returns a Router whose policy comes from n, which is starting.
 func newRouter(n *cluster.Node, sessions *session.Sessions, upstreams dispatch.Upstreams, lookup records) *Router {
-	rules, lists := access.New(access.Config{Replica: n}), catalog.New(n, nil)
+	rules, lists := access.New(n, func(*fsm.View, *exchange.Caller) error { return nil }, nil, access.Config{}), catalog.New(n, nil)
 	handoffs := handoff.New(n, sessions.OtherNodes)
 	gate := configgate.New(noSwitches{}, func(context.Context) error { return nil })
 	loadOnce, cancel := context.WithCancel(context.Background())
 	cancel()
 	_ = gate.Run(loadOnce)
-	limits := ratelimit.New(ratelimit.Config{Node: n, Self: n.Name})
-	guardrails := guardrail.New(guardrail.Config{Replica: n, Alarms: n})
-	approvals := approval.New(approval.Config{Replica: n, Keys: noClaims{}, Handoffs: handoffs})
+	limits := ratelimit.New(n, nil, ratelimit.Config{Self: n.Name})
+	guardrails := guardrail.New(n, n, struct{ guardrail.Upstreams }{}, nil, nil, nil, guardrail.Config{})
+	approvals := approval.New(n, noClaims{}, nil, handoffs, nil, nil, approval.Config{})
 	responses := cache.New(n, n.Name, cluster.Keys{}, lookup, func(string) uint64 { return 0 }, nil, cache.Config{})
 	policy := dispatch.NewPolicy(gate, rules, nil, limits, guardrails, approvals)
 	dispatcher := dispatch.New(policy, quietHost{}, upstreams, lookup, lists.Now, responses, cluster.Keys{})

@@ -105,56 +105,60 @@ func (o *Options) Validate() error {
 	return errors.Join(append(errs, o.validateSignIn()...)...)
 }
 
-// Config holds the options and dependencies of an Auth.
+// A Node is the part of a raftnode.Node that authentication uses.
+type Node interface {
+	raftnode.Replica
+	Alarms
+	Peers
+	// AwaitsRestore returns an error while this node has no data and waits for a restore.
+	AwaitsRestore() error
+}
+
+// Rules provides the current access rules. *access.Access implements it.
+type Rules interface {
+	// IsBlocked reports whether a caller is denied despite valid credentials. It is not called for static
+	// tokens, so that an administrator can always regain access.
+	IsBlocked(*exchange.Caller) bool
+	// Lockout returns the reason if IsBlocked denies a caller because of the SCIM directory.
+	Lockout(*exchange.Caller) exchange.Lockout
+	// Fresh returns an error while this node cannot determine who is allowed to use MCP.
+	Fresh() error
+	// Scopes returns the scopes that grant additional permissions, sorted.
+	Scopes() []string
+}
+
+// Users receives what authentication learns about users. Only Flush can block.
+type Users interface {
+	// Observe is called for a user whose record is missing or out of date.
+	Observe(fsm.Observation)
+	// Flush commits the observations so far.
+	Flush(context.Context) error
+	// Admitted is called when the credentials of a user have been verified.
+	Admitted(*exchange.Caller)
+	// StartCheck starts a check of a user at the identity provider.
+	StartCheck(user record.Principal, maxAge time.Duration)
+	// Challenged is called for each caller that receives a step-up challenge, so that the other nodes can
+	// be notified (see NoteChallenge).
+	Challenged(Challenged)
+}
+
+// Config holds the options of an Auth.
 type Config struct {
 	Options
-	Replica    raftnode.Replica
-	Actor      record.Principal      // this node, as the actor of its proposals
+	Actor record.Principal // this node, as the actor of its proposals
+	Dir   string           // the node's data directory; if it is "", fetched issuer keys do not survive a restart
+
 	Registerer prometheus.Registerer // nil disables metrics
 	Logger     *slog.Logger          // nil discards logs
-
-	// Blocked, if not nil, reports whether a caller is denied despite valid credentials. It is not
-	// called for static tokens, so that an administrator can always regain access.
-	Blocked func(*exchange.Caller) bool
-	// Lockout, if not nil, returns the reason if Blocked denies a caller because of the SCIM directory.
-	Lockout func(*exchange.Caller) exchange.Lockout
-	// Fresh, if not nil, returns an error while this node cannot determine who is allowed to use
-	// MCP.
-	Fresh func() error
-	// AwaitsRestore, if not nil, returns an error while this node has no data and waits for a restore.
-	AwaitsRestore func() error
-	// Challenged, if not nil, is called for each caller that receives a step-up challenge, so that
-	// the other nodes can be notified (see NoteChallenge). It must not block.
-	Challenged func(Challenged)
-	// Scopes, if not nil, returns the scopes that grant additional permissions, sorted.
-	Scopes func() []string
-	// Observe, if not nil, is called for a user whose record is missing or out of date. It must not block.
-	Observe func(fsm.Observation)
-	// Admitted, if not nil, is called when the credentials of a user have been verified. It must not block.
-	Admitted func(*exchange.Caller)
-	// CheckUser, if not nil, starts a check of a user at the identity provider. It must not block.
-	CheckUser func(user record.Principal, maxAge time.Duration)
-	// FlushUsers, if not nil, commits the observations so far.
-	FlushUsers func(context.Context) error
-
-	// Members is called before a revocation, and before a root key loses access to the key ring. It is nil
-	// if there are no other nodes.
-	Members keyring.Members
-	// Trial is called before a change to a key ring that is sealed for a hardware token or a KMS. It is nil
-	// if there are no other nodes.
-	Trial keyring.Trial
-	// Alarms, if not nil, receives the alarms about identity providers.
-	Alarms Alarms
-
-	// Peers and Dir, the node's data directory, let fetched issuer keys survive a restart. Unless both
-	// are set, the keys stay in memory.
-	Peers Peers
-	Dir   string
 }
 
 // An Auth authenticates callers. It is safe for concurrent use. To keep it up to date, call Run and
 // pass state changes to Changed.
 type Auth struct {
+	node  Node
+	rules Rules
+	users Users
+
 	c         Config
 	log       *slog.Logger
 	binder    Binder
@@ -182,54 +186,27 @@ type staticSum struct {
 }
 
 // New returns an Auth. It starts no goroutines.
-func New(c Config) (*Auth, error) {
+//
+// members and trial are passed to keyring.NewRotation.
+func New(node Node, rules Rules, users Users, members keyring.Members, trial keyring.Trial, c Config) (*Auth, error) {
 	if err := c.Validate(); err != nil {
 		return nil, fault.New(fault.Invalid, "%v", err)
 	}
-	if c.Replica == nil {
-		return nil, errors.New("auth: no replica")
-	}
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	c.HTTP = cmp.Or(c.HTTP, newClient())
-	if c.Lockout == nil {
-		c.Lockout = func(c *exchange.Caller) exchange.Lockout { return c.Lockout(nil) }
-	}
-	if c.Blocked == nil {
-		c.Blocked = func(c *exchange.Caller) bool { return c.Lockout(nil).Denies() }
-	}
-	if c.Fresh == nil {
-		c.Fresh = func() error { return nil }
-	}
-	if c.AwaitsRestore == nil {
-		c.AwaitsRestore = func() error { return nil }
-	}
-	if c.Challenged == nil {
-		c.Challenged = func(Challenged) {}
-	}
-	if c.Observe == nil {
-		c.Observe = func(fsm.Observation) {}
-	}
-	if c.Admitted == nil {
-		c.Admitted = func(*exchange.Caller) {}
-	}
-	if c.CheckUser == nil {
-		c.CheckUser = func(record.Principal, time.Duration) {}
-	}
-	if c.Scopes == nil {
-		c.Scopes = func() []string { return nil }
-	}
 	a := &Auth{
+		node:    node,
+		rules:   rules,
+		users:   users,
 		c:       c,
 		log:     c.Logger,
 		binder:  c.Issuers,
-		newest:  raftnode.NewPacedReader(c.Replica),
+		newest:  raftnode.NewPacedReader(node),
 		metrics: newMetrics(c.Registerer),
 	}
 	a.stepUps.last.Limit = maxStepUpBytes
-	a.keys = keyring.New(c.Root, c.Replica, keyring.Options{Reread: c.Reread, AwaitsRestore: c.AwaitsRestore, OnLoad: a.invalidateCache, Logger: c.Logger})
-	a.rotation = keyring.NewRotation(keyring.RotationConfig{
-		Replica: c.Replica, Keys: a.keys, Actor: c.Actor, Period: c.Rotation, Members: c.Members, Trial: c.Trial, Logger: c.Logger,
-	})
+	a.keys = keyring.New(c.Root, node, keyring.Options{Reread: c.Reread, AwaitsRestore: node.AwaitsRestore, OnLoad: a.invalidateCache, Logger: c.Logger})
+	a.rotation = keyring.NewRotation(node, a.keys, members, trial, keyring.RotationConfig{Actor: c.Actor, Period: c.Rotation, Logger: c.Logger})
 	for _, s := range c.Static {
 		a.static = append(a.static, staticSum{sha256.Sum256([]byte(s.Secret)), exchange.Caller{
 			Principal: record.Principal{Issuer: TokenIssuer, Subject: s.Name},
@@ -237,9 +214,9 @@ func New(c Config) (*Auth, error) {
 			Admin:     true,
 		}.Identified()})
 	}
-	clientAlarm := &issuerAlarm{name: raftnode.AlarmSignInClient, alarms: c.Alarms}
-	keysAlarm := &issuerAlarm{name: alarmIssuerKeys, alarms: c.Alarms}
-	openAlarm := &issuerAlarm{name: alarmOpenIssuer, alarms: c.Alarms}
+	clientAlarm := &issuerAlarm{name: raftnode.AlarmSignInClient, alarms: node}
+	keysAlarm := &issuerAlarm{name: alarmIssuerKeys, alarms: node}
+	openAlarm := &issuerAlarm{name: alarmOpenIssuer, alarms: node}
 	for _, i := range c.Issuers {
 		openAlarm.set(i.Name, i.openProblem())
 		v, err := newVerifier(i, c.PublicURL, c.HTTP, c.Logger)
@@ -248,8 +225,8 @@ func New(c Config) (*Auth, error) {
 		}
 		if v.remote != nil {
 			v.remote.changed, v.remote.seen, v.remote.alarm = a.invalidateCache, a.metrics.refreshed(i.Name), keysAlarm
-			if c.Peers != nil && c.Dir != "" {
-				a.stores = append(a.stores, newKeyStore(v.remote, c.Peers, keyFileOf(c.Dir, i.Issuer)))
+			if c.Dir != "" {
+				a.stores = append(a.stores, newKeyStore(v.remote, node, keyFileOf(c.Dir, i.Issuer)))
 			}
 		}
 		v.idp.report = func(issuer string, rejection error) {
@@ -262,9 +239,7 @@ func New(c Config) (*Auth, error) {
 	if a.servers = newServers(c.Issuers, c.HTTP); c.SignIn.Enabled() { // clients use only the first server
 		a.servers = &servers{list: []string{c.PublicURL}}
 	}
-	if c.Peers != nil {
-		c.Peers.Handle(opIssuerKeys.ServedBy(a.exchangeKeys))
-	}
+	node.Handle(opIssuerKeys.ServedBy(a.exchangeKeys))
 	return a, nil
 }
 
@@ -395,11 +370,11 @@ func (a *Auth) Authenticate(ctx context.Context, clientID, credentials, endpoint
 	case !g.reaches(listedAt(strings.TrimSuffix(endpoint, "/"))):
 		err = a.rejectAt(ctx, errAudience(a.c.PublicURL+endpoint), &g, endpoint)
 	case g.static:
-	case a.c.Blocked(&caller):
+	case a.rules.IsBlocked(&caller):
 		a.metrics.rejected(caller.Method).Inc()
 		return caller, a.denial(&caller)
 	default:
-		err = a.c.Fresh()
+		err = a.rules.Fresh()
 	}
 	if err != nil {
 		a.metrics.rejected(caller.Method).Inc()
@@ -454,7 +429,7 @@ func (a *Auth) lookUp(ctx context.Context, credentials string) (method string, g
 // CheckBlocked returns an error if an authenticated caller is blocked now. The tokens in the node's
 // configuration cannot be blocked, because the admin API rejects such a block.
 func (a *Auth) CheckBlocked(c *exchange.Caller) error {
-	if a.c.Blocked(c) {
+	if a.rules.IsBlocked(c) {
 		return a.denial(c)
 	}
 	return nil
@@ -468,7 +443,7 @@ var errBlocked = exchange.Deny(exchange.DeniedBlock, fault.New(fault.Forbidden, 
 // Again reports whether a caller that Authenticate accepted earlier is still accepted, and counts
 // the request. The result is valid only if the watchers have not been notified since then.
 func (a *Auth) Again(c *exchange.Caller) bool {
-	if a.c.Fresh() != nil || !c.Rebind.IsZero() && !time.Now().Before(c.Rebind) {
+	if a.rules.Fresh() != nil || !c.Rebind.IsZero() && !time.Now().Before(c.Rebind) {
 		return false
 	}
 	a.metrics.accepted(c.Method).Inc()
@@ -480,7 +455,7 @@ func (a *Auth) check(ctx context.Context, credentials string, sum tokenSum) (met
 	if caller, ok := a.checkStatic(sum); ok {
 		return caller.Method, grant{caller: caller, static: true}, nil
 	}
-	if err := a.c.AwaitsRestore(); err != nil { // only static tokens work then
+	if err := a.node.AwaitsRestore(); err != nil { // only static tokens work then
 		return "none", grant{}, err
 	}
 	switch {
@@ -530,7 +505,7 @@ func (a *Auth) checkToken(ctx context.Context, text string) (grant, error) {
 	if !ok {
 		return grant{}, fault.New(fault.Unauthenticated, "incomplete API token: must have the form mcpraft_NAME_SECRET with a secret of %d characters", keyring.SecretBytes)
 	}
-	view, _, err := a.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := a.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return grant{}, err
 	}
@@ -611,7 +586,7 @@ func (a *Auth) AuthenticateAdmin(ctx context.Context, token string) (exchange.Ca
 		return exchange.Caller{}, a.errNotAdmin(caller.Principal.Issuer)
 	case err != nil:
 		return exchange.Caller{}, err
-	case !g.static && a.c.Blocked(&caller):
+	case !g.static && a.rules.IsBlocked(&caller):
 		a.metrics.rejected(caller.Method).Inc()
 		return exchange.Caller{}, a.denial(&caller)
 	}

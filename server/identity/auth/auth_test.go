@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/identity/keyring"
 	"github.com/mcpraft/mcpraft/test/model/solo"
@@ -58,17 +59,57 @@ func newFixture(t testing.TB, issuers ...Issuer) *fixture {
 	return f
 }
 
+// fakes implements the dependencies of an Auth on a node without peers.
+type fakes struct {
+	raftnode.Replica
+	Peers
+	blocked    func(*exchange.Caller) bool
+	fresh      func() error
+	scopes     func() []string
+	observe    func(fsm.Observation)
+	challenged func(Challenged)
+}
+
+func (*fakes) Raise(_, _ string)                           {}
+func (*fakes) Clear(string)                                {}
+func (*fakes) Handle(uint16, peer.Handler)                 {}
+func (*fakes) AwaitsRestore() error                        { return nil }
+func (f *fakes) IsBlocked(c *exchange.Caller) bool         { return f.blocked(c) }
+func (*fakes) Lockout(c *exchange.Caller) exchange.Lockout { return c.Lockout(nil) }
+func (f *fakes) Fresh() error                              { return f.fresh() }
+func (f *fakes) Scopes() []string                          { return f.scopes() }
+func (f *fakes) Observe(o fsm.Observation)                 { f.observe(o) }
+func (*fakes) Flush(context.Context) error                 { return nil }
+func (*fakes) Admitted(*exchange.Caller)                   {}
+func (*fakes) StartCheck(record.Principal, time.Duration)  {}
+func (f *fakes) Challenged(c Challenged)                   { f.challenged(c) }
+
+// newAuth returns an Auth whose rules have no blocks. Tests can change them through fixture.fakes.
+func newAuth(replica raftnode.Replica, c Config) (*Auth, error) {
+	f := &fakes{
+		Replica:    replica,
+		blocked:    func(c *exchange.Caller) bool { return c.Lockout(nil).Denies() },
+		fresh:      func() error { return nil },
+		scopes:     func() []string { return nil },
+		observe:    func(fsm.Observation) {},
+		challenged: func(Challenged) {},
+	}
+	return New(f, f, f, func(context.Context) []keyring.Member { return nil }, func(context.Context, []byte, bool) []keyring.TrialResult { return nil }, c)
+}
+
+func (f *fixture) fakes() *fakes { return f.node.(*fakes) }
+
 // open makes one more Auth over the same state, as on another node.
 func (f *fixture) open(t testing.TB, issuers ...Issuer) *Auth {
 	t.Helper()
-	a, err := New(Config{
+	a, err := newAuth(f.replica, Config{
 		Options: Options{
 			Static:    []Static{{Name: "bootstrap", Secret: bootstrap}, {Name: "dev", Secret: "mcpraft_dev_ABCDEFGHIJKLMNOPQRSTUVWXYZ", Method: MethodDev}},
 			Issuers:   issuers,
 			PublicURL: "https://mcp.example.org",
 			Root:      f.root,
 		},
-		Replica: f.replica, Actor: self, Registerer: prometheus.NewPedanticRegistry(),
+		Actor: self, Registerer: prometheus.NewPedanticRegistry(),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -209,8 +250,8 @@ func TestExpiredAPITokenIsRefusedAndSaysSo(t *testing.T) {
 func (f *fixture) on(t *testing.T, replica raftnode.Replica) *Auth {
 	t.Helper()
 	c := f.c
-	c.Replica, c.Registerer = replica, nil
-	a, err := New(c)
+	c.Registerer = nil
+	a, err := newAuth(replica, c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -275,14 +316,14 @@ func TestAnswersFromBeforeAChangeAreNotRemembered(t *testing.T) {
 	f := newFixture(t)
 	text := f.token(t, record.Token{Name: "ci"})
 	// The token is revoked while it is looked up: the view is from before.
-	f.c.Replica = &overtaken{Replica: f.replica, onView: func() {
+	f.fakes().Replica = &overtaken{Replica: f.replica, onView: func() {
 		f.replica.Must(t, admin, &fsm.RevokeToken{Name: "ci"})
 		f.Changed([]fsm.Change{{Kind: fsm.ChangedToken, Key: "ci"}})
 	}}
 	if _, err := f.Authenticate(t.Context(), "", text, "/mcp"); err != nil {
 		t.Fatalf("the view was from before: %v", err)
 	}
-	f.c.Replica = f.replica
+	f.fakes().Replica = f.replica
 	_, err := f.Authenticate(t.Context(), "", text, "/mcp")
 	wantKind(t, err, fault.Unauthenticated)
 }
@@ -326,7 +367,7 @@ func TestConfigurationReportsEveryMistake(t *testing.T) {
 			t.Errorf("%v\ndoes not speak of %q", err, want)
 		}
 	}
-	if _, err := New(Config{Options: o}); err == nil {
+	if _, err := newAuth(nil, Config{Options: o}); err == nil {
 		t.Error("New accepts it")
 	}
 }
@@ -346,7 +387,7 @@ func TestRunEndsWithItsContext(t *testing.T) {
 func TestWhoIsBlockedIsKeptOutOfBothPorts(t *testing.T) {
 	f := newFixture(t, withAdmins())
 	blocked := ""
-	f.c.Blocked = func(c *exchange.Caller) bool { return c.Principal.Subject == blocked }
+	f.fakes().blocked = func(c *exchange.Caller) bool { return c.Principal.Subject == blocked }
 	ops := f.token(t, record.Token{Name: "ops", Admin: true})
 	for who, token := range map[string]string{"alice": small2JWT(t, nil), "ops": ops, "bootstrap": bootstrap} {
 		blocked = ""
@@ -372,7 +413,7 @@ func TestWhoIsBlockedIsKeptOutOfBothPorts(t *testing.T) {
 func TestTheCreatorsOfATokenAreCheckedForBlocks(t *testing.T) {
 	f := newFixture(t, withAdmins())
 	dan := record.Principal{Issuer: "https://idp.example", Subject: "dan"}
-	f.c.Blocked = func(c *exchange.Caller) bool { return len(c.Creators) == 1 && c.Creators[0] == dan }
+	f.fakes().blocked = func(c *exchange.Caller) bool { return len(c.Creators) == 1 && c.Creators[0] == dan }
 	token := f.token(t, record.Token{Name: "ops", Admin: true, Creators: []record.Principal{dan}})
 	_, err := f.Authenticate(t.Context(), "", token, "/mcp")
 	wantKind(t, err, fault.Forbidden)
@@ -387,7 +428,7 @@ func TestANodeThatIsNotFreshLetsNobodyIntoMCP(t *testing.T) {
 	if err != nil || !f.Again(&caller) {
 		t.Fatalf("fresh: %v", err)
 	}
-	f.c.Fresh = func() error { return fault.New(fault.Stale, "alone") }
+	f.fakes().fresh = func() error { return fault.New(fault.Stale, "alone") }
 	_, err = f.Authenticate(t.Context(), "", token, "/mcp")
 	wantKind(t, err, fault.Stale)
 	if f.Again(&caller) {

@@ -62,7 +62,7 @@ func hasStoredGroups(u *record.User, seen *record.Presence) bool {
 func (a *Auth) IsBlocked(stored *exchange.Caller) bool {
 	c := *stored
 	err := a.readUser(context.Background(), c.Principal, func(view *fsm.View, u *record.User) error { return a.binder.BindUser(view, u, &c) })
-	return err != nil || a.c.Blocked(&c)
+	return err != nil || a.rules.IsBlocked(&c)
 }
 
 func bindGroups(c *exchange.Caller) {
@@ -171,7 +171,7 @@ func (a *Auth) followUsers(view *fsm.View, g *grant) {
 			continue
 		}
 		if at, err := view.Connection(0, record.IssuerKey(user)); err == nil && time.Since(at.Checked.Time()) > interval && a.checks.begin(user, interval) {
-			a.c.CheckUser(user, interval)
+			a.users.StartCheck(user, interval)
 		}
 	}
 }

@@ -90,7 +90,7 @@ func TestRetainedGroupsRestrictAndNeverGrant(t *testing.T) {
 	i.Groups = "groups"
 	f := newFixture(t, i)
 	var observed fsm.Observation
-	f.c.Observe = func(o fsm.Observation) { observed = o }
+	f.fakes().observe = func(o fsm.Observation) { observed = o }
 	admins := record.Subject{Kind: record.SubjectGroup, Issuer: i.PrincipalIssuer(), Name: "admins"}
 	for n, step := range []struct {
 		claim any

@@ -198,7 +198,7 @@ func (i *Issuer) errLoginRequire(c *exchange.Caller) *fault.Error {
 
 // denial returns the error for a blocked caller. Its hint names auth unblock only if that can help.
 func (a *Auth) denial(c *exchange.Caller) error {
-	if err := a.c.Lockout(c).Err(c); err != nil {
+	if err := a.rules.Lockout(c).Err(c); err != nil {
 		return err
 	}
 	return errBlocked
@@ -241,7 +241,7 @@ func (a *Auth) linkSubjects(view *fsm.View, u *record.User, c *exchange.Caller) 
 		}
 	}
 	if o.FormerIDs != nil {
-		a.c.Observe(o)
+		a.users.Observe(o)
 	}
 	return nil
 }

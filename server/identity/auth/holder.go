@@ -65,7 +65,7 @@ func (v *verifier) proofOf(signed claims, err error) (p proof) {
 
 // userOfSignIn returns the user of a sign-in, or the zero value if this replica does not have the sign-in.
 func (a *Auth) userOfSignIn(ctx context.Context, id record.ID) record.Principal {
-	view, _, err := a.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := a.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return record.Principal{}
 	}

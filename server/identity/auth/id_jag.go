@@ -181,7 +181,7 @@ func (a *Auth) idJAGEndpoints(c claims, requested []string) ([]string, error) {
 
 // admitIDJAG puts t on the current timeline, and applies login.require and every check of its later uses.
 func (a *Auth) admitIDJAG(ctx context.Context, v *verifier, c claims, t *idJAGToken) (none exchange.Caller, err error) {
-	if err := a.c.Fresh(); err != nil {
+	if err := a.rules.Fresh(); err != nil {
 		return none, err
 	}
 	// login.require comes first, because admitUser would record a stranger as a user.

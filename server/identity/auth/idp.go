@@ -256,8 +256,8 @@ func (a *Auth) Reconfirm(ctx context.Context, user record.Principal, old oauth.T
 	if err == nil {
 		profile, _, err = a.admitLogin(ctx, &caller)
 	}
-	if err == nil && a.c.Blocked(&caller) { // a sign-in stores no former IDs, so it must end for their blocks to apply
-		if caller.FormerIDs = nil; !a.c.Blocked(&caller) {
+	if err == nil && a.rules.IsBlocked(&caller) { // a sign-in stores no former IDs, so it must end for their blocks to apply
+		if caller.FormerIDs = nil; !a.rules.IsBlocked(&caller) {
 			err = errBlocked
 		}
 	}
@@ -272,7 +272,7 @@ func (a *Auth) Reconfirm(ctx context.Context, user record.Principal, old oauth.T
 
 // storedUser returns this replica's record of a user, or a record without a profile.
 func (a *Auth) storedUser(ctx context.Context, user record.Principal) record.User {
-	if view, _, err := a.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any}); err == nil {
+	if view, _, err := a.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any}); err == nil {
 		defer view.Close()
 		if u, err := view.User(0, user); err == nil {
 			return u

@@ -179,7 +179,7 @@ func isResource(path string) bool { return path == "" || endpoint(path) != "" }
 // "".
 func (a *Auth) resource(path string) ([]byte, error) {
 	scopes := strings.Fields(a.servers.scopes)
-	for _, scope := range a.c.Scopes() {
+	for _, scope := range a.rules.Scopes() {
 		if !slices.Contains(scopes, scope) {
 			scopes = append(scopes, scope)
 		}

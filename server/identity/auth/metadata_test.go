@@ -72,7 +72,7 @@ func TestChallengeNamesTheMetadataOfTheEndpoint(t *testing.T) {
 
 func TestMetadataListsTheScopesThatGrantsAskFor(t *testing.T) {
 	f := newFixture(t, corp(t))
-	f.c.Scopes = func() []string { return []string{"crm:write", "mcp:use"} }
+	f.fakes().scopes = func() []string { return []string{"crm:write", "mcp:use"} }
 	if w := ask(f.Auth, http.MethodGet, resourcePath+"/mcp"); !strings.Contains(w.Body.String(), `"scopes_supported":["mcp:use","crm:write"]`) {
 		t.Errorf("metadata = %s", w.Body)
 	}

@@ -15,7 +15,7 @@ func TestMetadataAndAudiencesHaveThePrefix(t *testing.T) {
 		public := "https://tools.example" + prefix
 		c := f.c
 		c.PublicURL, c.Registerer = public, nil
-		a, err := New(c)
+		a, err := newAuth(f.replica, c)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -127,7 +127,7 @@ func (a *Auth) checkAccessToken(ctx context.Context, text string) (grant, error)
 		expired := grant{proof: proof{a.userOfSignIn(ctx, t.SignIn), callcause.TokenExpired}}
 		return expired, fault.New(fault.Unauthenticated, "invalid token: it has expired").WithHint("refresh the token")
 	}
-	view, _, err := a.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := a.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return grant{}, err
 	}

@@ -41,7 +41,7 @@ func (a *Auth) StepUp(c *exchange.Caller, lacking []string) error {
 	scope := strings.Join(wanted, " ")
 	who := Challenged{c.Principal, c.ClientID, c.Scopes}
 	if (c.SignedIn || slices.Contains(a.servers.list, c.Principal.Issuer)) && len(scope) <= maxChallenge && a.stepUps.first(who, time.Now()) {
-		a.c.Challenged(who)
+		a.users.Challenged(who)
 		return refused.WithHint("sign in again and approve the access that the client requests").WithDetail(detailScope, scope)
 	}
 	return refused.WithHint("disconnect the client and sign in again with the scopes %.1000s; if the new token also lacks them, ask the administrator of %s to allow them for this client", scope, c.Principal.Issuer)

@@ -48,7 +48,7 @@ func TestOnlyWhoComesBackWithMoreScopesIsChallengedAgainWithinAMinute(t *testing
 func TestAChallengeByAnotherNodeCounts(t *testing.T) {
 	f := newFixture(t, corp(t))
 	other := f.open(t, corp(t))
-	f.c.Challenged = other.NoteChallenge
+	f.fakes().challenged = other.NoteChallenge
 	for i, a := range []*Auth{f.Auth, other} {
 		if e := fault.As(a.StepUp(person("a"), []string{"crm:write"})); e.Details[detailScope] != "" != (i == 0) {
 			t.Errorf("node %d: %+v", i, e)

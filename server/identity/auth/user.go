@@ -67,7 +67,7 @@ func (i issuance) followsProfile(view *fsm.View, user record.Principal) bool {
 
 // readUser calls use with this replica's record of a user.
 func (a *Auth) readUser(ctx context.Context, p record.Principal, use func(*fsm.View, *record.User) error) error {
-	view, _, err := a.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := a.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (a *Auth) readUser(ctx context.Context, p record.Principal, use func(*fsm.V
 // IssueTime returns the time to store in a new credential for CheckSignedIn. It is later than every
 // sign-out that this replica has applied, whatever the clock says.
 func (a *Auth) IssueTime(ctx context.Context) (at record.LogTime, err error) {
-	view, _, err := a.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := a.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return 0, err
 	}
@@ -96,7 +96,7 @@ func (a *Auth) CheckSignedIn(ctx context.Context, user record.Principal, since r
 }
 
 // admitUser checks g against the record of its user, binds its caller, and reports the
-// user to Config.Observe. It reads only this replica.
+// user to Users.Observe. It reads only this replica.
 func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 	c := &g.caller
 	if !Reserved(c.Principal.Issuer) || g.issued.token != "" && !c.Expires.IsZero() {
@@ -129,7 +129,7 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 			return err
 		}
 		if c.Method == MethodJWT {
-			a.c.Admitted(c)
+			a.users.Admitted(c)
 		} else {
 			a.followUsers(view, g)
 		}
@@ -137,7 +137,7 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 			return nil
 		}
 		switch err := cmp.Or(g.issued.check(view, u), a.checkRequire(g)); {
-		case err != nil && a.c.Blocked(c): // signing in again does not help
+		case err != nil && a.rules.IsBlocked(c): // signing in again does not help
 			return errBlocked
 		case err != nil:
 			return err
@@ -174,12 +174,12 @@ func (a *Auth) observe(ctx context.Context, view *fsm.View, o fsm.Observation, c
 	if c.Standing == exchange.Deactivated { // a denied attempt must not count as a return if a reactivation commits first
 		o.Identity.Issued = min(o.Identity.Issued, c.Deactivated)
 	}
-	a.c.Observe(o)
-	if returns(c, o.Identity) && a.c.FlushUsers != nil { // so that the user's API tokens work again at once
+	a.users.Observe(o)
+	if returns(c, o.Identity) { // so that the user's API tokens work again at once
 		a.flush(ctx)
 	}
 	email := o.Identity.VerifiedEmail()
-	if email == "" || a.c.FlushUsers == nil || !a.c.Blocked(c) {
+	if email == "" || !a.rules.IsBlocked(c) {
 		return
 	}
 	if holders, _ := view.AddressHolders(0, record.AddressOf(o.User.Issuer, email)); !slices.Contains(holders, o.User) {
@@ -190,7 +190,7 @@ func (a *Auth) observe(ctx context.Context, view *fsm.View, o fsm.Observation, c
 func (a *Auth) flush(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, denialWait)
 	defer cancel()
-	_ = a.c.FlushUsers(ctx) // the observation remains queued
+	_ = a.users.Flush(ctx) // the observation remains queued
 }
 
 // returns reports whether a token is the first that a reactivated user has received since the deactivation.
@@ -274,7 +274,7 @@ func (a *Auth) admitLogin(ctx context.Context, c *exchange.Caller) (profile reco
 		if err := a.binder.BindUser(view, u, c); err != nil {
 			return err
 		}
-		if a.c.Blocked(c) { // the login commits nothing, but the block must follow the user through a rename
+		if a.rules.IsBlocked(c) { // the login commits nothing, but the block must follow the user through a rename
 			a.observe(ctx, view, fsm.Observation{User: c.Principal, Identity: *c.Identity, Groups: c.Claims()}, c)
 		}
 		return a.linkSubjects(view, u, c)

@@ -15,7 +15,7 @@ import (
 // CheckAdminURLs reports the first of urls that is not an address of this cluster's admin API. Any
 // server can direct the CLI to sign in here, and would then receive the user's token.
 func (s *Server) CheckAdminURLs(ctx context.Context, urls ...string) (check oauth.AdminCheck, ok bool, err error) {
-	view, _, err := s.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return check, false, err
 	}
@@ -73,7 +73,7 @@ func (s *Server) isAdminURL(address string, nodes []string) bool {
 // CheckMCPURLs reports the first of urls that is not an MCP address of this cluster. The CLI's token is
 // valid for the admin API wherever the CLI sends it.
 func (s *Server) CheckMCPURLs(ctx context.Context, urls ...string) (check oauth.AdminCheck, err error) {
-	view, _, err := s.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return check, err
 	}

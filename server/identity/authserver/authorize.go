@@ -64,7 +64,7 @@ func (s *Server) ParseRequest(ctx context.Context, rawQuery string) (*Request, e
 	if !c.declared && !s.allows(r.RedirectURI) {
 		return nil, redirectError(r.RedirectURI)
 	}
-	r.Scopes = s.c.Auth.Approvable(strings.Fields(q.Get("scope"))) // clients also request scopes that were not offered
+	r.Scopes = s.auth.Approvable(strings.Fields(q.Get("scope"))) // clients also request scopes that were not offered
 	if r.Endpoint, err = s.endpointOf(q["resource"]); err != nil {
 		return r, err
 	}
@@ -97,7 +97,7 @@ func repeatedParameter(q url.Values) string {
 // endpointOf returns the endpoint that the resource indicators of a request name.
 func (s *Server) endpointOf(resources []string) (endpoint string, err error) {
 	for i, resource := range resources {
-		named, ok := s.c.Auth.EndpointOf(resource)
+		named, ok := s.auth.EndpointOf(resource)
 		if !ok || i > 0 && named != endpoint {
 			return "", oauthError(invalidTarget, "resource must be %s or one of its MCP endpoints, such as %[1]s/mcp", s.c.PublicURL)
 		}
@@ -139,7 +139,7 @@ type code struct {
 
 // timeline returns the cluster's timeline.
 func (s *Server) timeline(ctx context.Context) (record.Timeline, error) {
-	view, _, err := s.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return record.Timeline{}, err
 	}
@@ -154,7 +154,7 @@ func (s *Server) Approve(ctx context.Context, r *Request, user record.Principal)
 	if err != nil {
 		return "", err
 	}
-	issued, err := s.c.Auth.IssueTime(ctx)
+	issued, err := s.auth.IssueTime(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -162,13 +162,13 @@ func (s *Server) Approve(ctx context.Context, r *Request, user record.Principal)
 	if err != nil {
 		return "", err
 	}
-	sealed, err := s.c.Auth.Keys().Seal(codePurpose, nil, plain)
+	sealed, err := s.auth.Keys().Seal(codePurpose, nil, plain)
 	return s.responseURL(r, url.Values{"code": {base64.RawURLEncoding.EncodeToString(sealed)}}), err
 }
 
 func (s *Server) openCode(text string) (c code, err error) {
 	sealed, _ := base64.RawURLEncoding.DecodeString(text) // damaged text does not open
-	plain, err := s.c.Auth.Keys().Open(codePurpose, nil, sealed)
+	plain, err := s.auth.Keys().Open(codePurpose, nil, sealed)
 	switch {
 	case fault.Of(err) == fault.Unavailable:
 		return c, err

@@ -177,7 +177,7 @@ func TestClientIDMetadataDocuments(t *testing.T) {
 		}
 		w.clientID = "https://client.example/chatgpt"
 		tokens := w.wantOK(w.redeem(w.code("ann"), "client_id", "", "client_assertion", w.provider.Sign(map[string]any{"sub": w.clientID})))
-		if c, err := w.c.Auth.Authenticate(t.Context(), "", tokens.Access, "/mcp"); err != nil || c.ClientID != w.clientID {
+		if c, err := w.auth.Authenticate(t.Context(), "", tokens.Access, "/mcp"); err != nil || c.ClientID != w.clientID {
 			t.Errorf("%+v, %v", c, err)
 		}
 

@@ -21,7 +21,7 @@ func (s *Server) grace(client string) time.Duration {
 // adds a short period: an outage can hide a rotation from the client that asked for it.
 func (s *Server) withinGrace(in *record.SignIn) bool {
 	grace := s.grace(in.Client)
-	return time.Since(in.Refreshed.Time()) <= grace || time.Since(s.c.LeaderChanged()) <= min(grace, refreshGrace)
+	return time.Since(in.Refreshed.Time()) <= grace || time.Since(s.node.LeaderChanged()) <= min(grace, refreshGrace)
 }
 
 // rotationDue reports whether a refresh replaces the current token of in. A record holds only one

@@ -47,15 +47,15 @@ func (c *call) exchangeIDJAG(form url.Values, client string, formErr error) (any
 		}
 		err = oauthError(code, "cannot redeem the ID-JAG: %s; an administrator can find request %s in the audit log", fault.As(err).Message, c.q.ID)
 	}
-	if c.c.Exchanged(&e); err != nil {
+	if c.exchanged(&e); err != nil {
 		return nil, err
 	}
 	return map[string]any{"access_token": token, "token_type": "Bearer", "expires_in": int64(c.c.TokenLifetime.Seconds()), "scope": strings.Join(e.Caller.Scopes, " ")}, nil
 }
 
 func (c *call) redeemIDJAG(form url.Values, client string) (token string, caller exchange.Caller, err error) {
-	switch allowed := c.c.Auth.AllowsIDJAGClient(client); {
-	case !c.c.Auth.OffersIDJAGs():
+	switch allowed := c.auth.AllowsIDJAGClient(client); {
+	case !c.auth.OffersIDJAGs():
 		return "", caller, oauthError(unsupportedGrant, "this gateway does not accept ID-JAGs; that needs auth.issuers.NAME.id_jag")
 	case !allowed && (strings.HasPrefix(client, publicPrefix) || client == oauth.CLIClientID):
 		return "", caller, oauthError(unauthorizedClient, "this client cannot redeem ID-JAGs; an administrator can declare a client in auth.sign_in.clients")
@@ -64,7 +64,7 @@ func (c *call) redeemIDJAG(form url.Values, client string) (token string, caller
 	case form.Get("assertion") == "":
 		return "", caller, oauthError(invalidRequest, "assertion is missing")
 	}
-	token, caller, err = c.c.Auth.RedeemIDJAG(c.ctx, &auth.IDJAGRequest{
+	token, caller, err = c.auth.RedeemIDJAG(c.ctx, &auth.IDJAGRequest{
 		Assertion: form.Get("assertion"), Client: client, Resources: form["resource"], Scopes: strings.Fields(form.Get("scope")), Expires: time.Now().Add(c.c.TokenLifetime),
 	})
 	if err != nil {

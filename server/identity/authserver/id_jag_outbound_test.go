@@ -42,7 +42,7 @@ func inManaged(t *testing.T, test func(*testing.T, managed)) {
 				t.Errorf("a request went to %s", r.URL)
 			}
 		})
-		secret, err := w.c.Auth.Keys().Seal(record.PurposeCredential, []byte("crm"), []byte("vendor-secret"))
+		secret, err := w.auth.Keys().Seal(record.PurposeCredential, []byte("crm"), []byte("vendor-secret"))
 		w.check(err)
 		w.Must(t, node, &fsm.PutCredential{Credential: record.Credential{
 			Name: "crm", Kind: record.CredentialExchange, Scopes: []string{"read"}, Resource: u.URL, TokenURL: issuer + "/token", ClientID: "gateway", Secret: secret,
@@ -57,7 +57,7 @@ func inManaged(t *testing.T, test func(*testing.T, managed)) {
 func (m managed) wantCall(user, want string) {
 	m.t.Helper()
 	var value string
-	account, err := m.c.Connections.Account(m.upstream, m.principal(user), false)
+	account, err := m.accounts.Account(m.upstream, m.principal(user), false)
 	if err == nil {
 		_, value, err = account.Header(m.t.Context(), "crm")
 	}
@@ -91,7 +91,7 @@ func TestEachUserHasTheirOwnTokenFromAnIDJAG(t *testing.T) {
 		}
 		calls.Wait()
 		m.wantCounts(0, 2)
-		if _, err := m.c.Connections.Account(m.upstream, m.principal("ann"), true); err == nil {
+		if _, err := m.accounts.Account(m.upstream, m.principal("ann"), true); err == nil {
 			t.Error("a token that someone else created for Ann reaches her account")
 		}
 	})
@@ -111,7 +111,7 @@ func TestARefreshWithoutAnIDToken(t *testing.T) {
 	inManaged(t, func(t *testing.T, m managed) {
 		m.provider.SetIDTokens(time.Hour, false)
 		time.Sleep(20 * time.Minute)
-		_, err := m.c.Connections.Check(t.Context(), m.principal("ann"), time.Minute)
+		_, err := m.accounts.Check(t.Context(), m.principal("ann"), time.Minute)
 		m.check(err)
 		m.wantCall("ann", "ann read") // with the ID token of the sign-in
 		time.Sleep(time.Hour)
@@ -223,9 +223,9 @@ func TestCachedTokensFromIDJAGsEnd(t *testing.T) {
 		time.Sleep(time.Second)
 		m.Must(t, node, &fsm.ChangeAccess{PutBlocks: []record.Block{{Subject: record.Subject{Kind: record.SubjectUser, Issuer: ann.Issuer, Name: ann.Subject}.String()}}})
 		both(3) // the dispatcher denies the calls of a blocked user
-		m.c.Connections.Changed([]fsm.Change{{Kind: fsm.ChangedAll}})
+		m.accounts.Changed([]fsm.Change{{Kind: fsm.ChangedAll}})
 		both(5)
-		m.check(m.c.Connections.SignOut(t.Context(), ann, m.propose))
+		m.check(m.accounts.SignOut(t.Context(), ann, m.propose))
 		m.wantCall("ann", signInLink)
 	})
 }

@@ -64,7 +64,7 @@ func TestAnIDJAGYieldsATokenOnlyForMCP(t *testing.T) {
 		if len(w.exchanges) != 2 || w.exchanges[1].Err != nil || w.exchanges[1].Caller.Principal != w.principal("ann") {
 			t.Errorf("audited: %+v", w.exchanges)
 		}
-		if _, err := w.c.Auth.AuthenticateAdmin(t.Context(), r.Access); fault.Of(err) != fault.Forbidden {
+		if _, err := w.auth.AuthenticateAdmin(t.Context(), r.Access); fault.Of(err) != fault.Forbidden {
 			t.Errorf("at the admin API: %v", err)
 		}
 		w.wantCaller(assertion, "unauthenticated")
@@ -167,7 +167,7 @@ func TestARequestOnlyNarrowsAnIDJAG(t *testing.T) {
 			var got strings.Builder
 			got.WriteString(r.Error)
 			for _, endpoint := range []string{all, crm} {
-				if _, err := w.c.Auth.Authenticate(t.Context(), "", r.Access, endpoint); err == nil {
+				if _, err := w.auth.Authenticate(t.Context(), "", r.Access, endpoint); err == nil {
 					got.WriteString(endpoint)
 				}
 			}
@@ -248,8 +248,7 @@ func TestAChangedConfigurationEndsTheTokenForAnIDJAG(t *testing.T) {
 			options := w.options
 			options.Issuers = slices.Clone(options.Issuers)
 			change(&options)
-			restarted, err := auth.New(auth.Config{Replica: w, Actor: node, Options: options})
-			w.check(err)
+			restarted := w.newAuth(options)
 			ctx, stop := context.WithCancel(t.Context())
 			var running sync.WaitGroup
 			running.Go(func() { _ = restarted.Keys().Run(ctx) })
@@ -267,7 +266,7 @@ func TestIDJAGsNeedTheSetting(t *testing.T) {
 	for _, issuer := range []auth.Issuer{corp, enterprise} {
 		inWorld(t, issuer, func(t *testing.T, w *world) {
 			metadata, want := httptest.NewRecorder(), issuer.IDJAG
-			w.c.Auth.Metadata().ServeHTTP(metadata, httptest.NewRequest(http.MethodGet, gateway+"/.well-known/oauth-authorization-server", nil))
+			w.auth.Metadata().ServeHTTP(metadata, httptest.NewRequest(http.MethodGet, gateway+"/.well-known/oauth-authorization-server", nil))
 			if text := metadata.Body.String(); strings.Contains(text, auth.IDJAGGrantType) != want || strings.Contains(text, "grant-profile:id-jag") != want {
 				t.Errorf("the metadata is %s", text)
 			}

@@ -58,10 +58,8 @@ func TestAnAlarmNamesTheWorkingTokensOfARejectedUser(t *testing.T) {
 			token.Declared, token.Hash = true, append(make([]byte, 31), byte(i))
 			w.Must(t, node, &fsm.PutToken{Token: token})
 		}
-		d := users.New(users.Config{
-			Replica: w, Actor: node, Issuers: map[string]string{corp.Name: corp.Issuer}, Alarms: w, Logger: slog.New(slog.DiscardHandler),
-			TokenWorks: func(_ *fsm.View, t *record.Token) (bool, error) { return t.Name != "stopped", nil },
-		})
+		tokenWorks := func(_ *fsm.View, t *record.Token) (bool, error) { return t.Name != "stopped", nil }
+		d := users.New(w, w, tokenWorks, users.Config{Actor: node, Issuers: map[string]string{corp.Name: corp.Issuer}, Logger: slog.New(slog.DiscardHandler)})
 		w.Watch(d.Changed)
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
@@ -80,7 +78,7 @@ func TestAnAlarmNamesTheWorkingTokensOfARejectedUser(t *testing.T) {
 		wantAlarm("")
 		w.provider.EditClaims(func(_ string, c jwt.MapClaims) { c["sub"] = "somebody-else" })
 		time.Sleep(auth.DefaultCheckInterval + time.Minute)
-		w.c.Connections.StartCheck(ann, auth.DefaultCheckInterval)
+		w.accounts.StartCheck(ann, auth.DefaultCheckInterval)
 		wantAlarm("(by-ann, for-ann)")
 		w.provider.EditClaims(func(string, jwt.MapClaims) {})
 		w.signIn("ann")

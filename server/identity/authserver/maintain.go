@@ -20,7 +20,7 @@ func (s *Server) Purge(ctx context.Context, term raftnode.Term) error {
 	for wait.Sleep(ctx, pause) == nil {
 		ids, err := s.obsolete(ctx, behind)
 		if err == nil && len(ids) > 0 {
-			_, err = s.c.Replica.Propose(ctx, raftnode.Request{Actor: s.c.Actor, Command: &fsm.PurgeSignIns{IDs: ids}, Term: uint64(term)})
+			_, err = s.node.Propose(ctx, raftnode.Request{Actor: s.c.Actor, Command: &fsm.PurgeSignIns{IDs: ids}, Term: uint64(term)})
 		}
 		if err != nil {
 			return err
@@ -34,7 +34,7 @@ func (s *Server) Purge(ctx context.Context, term raftnode.Term) error {
 
 // obsolete returns the next batch of sign-ins to delete.
 func (s *Server) obsolete(ctx context.Context, behind record.ID) (ids []record.ID, err error) {
-	view, _, err := s.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, err
 	}

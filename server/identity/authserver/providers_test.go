@@ -123,7 +123,7 @@ func TestHostileMetadataOfTheIdentityProvider(t *testing.T) {
 				oauthtest.Respond(out, http.StatusOK, metadata)
 			})
 			time.Sleep(2 * time.Minute)
-			if address, _, err := w.c.Auth.BeginSignIn(t.Context(), corp.Name, gateway); err == nil {
+			if address, _, err := w.auth.BeginSignIn(t.Context(), corp.Name, gateway); err == nil {
 				t.Errorf("with the %s %s, the browser goes to %s", field, value, address)
 			}
 		}
@@ -213,9 +213,9 @@ func TestGitHub(t *testing.T) {
 		})
 		tokens := w.signIn("octo")
 		w.wantCaller(tokens.Access, "583231 acme,acme/sre,other")
-		_, begun, err := w.c.Auth.BeginLogin(t.Context(), "github", gateway)
+		_, begun, err := w.auth.BeginLogin(t.Context(), "github", gateway)
 		w.check(err)
-		if _, err := w.c.Auth.FinishLogin(t.Context(), begun, "code"); err != nil || revocations.Load() != 1 {
+		if _, err := w.auth.FinishLogin(t.Context(), begun, "code"); err != nil || revocations.Load() != 1 {
 			t.Errorf("a browser session revoked %d tokens, want its own: %v", revocations.Load(), err)
 		}
 		status = http.StatusForbidden // a rate limit
@@ -245,7 +245,7 @@ func (w *world) addExchange() *record.Upstream {
 
 // exchanged returns the user and the scopes of the token that an upstream would get, or the error.
 func (w *world) exchanged(u *record.Upstream, user string) string {
-	account, err := w.c.Connections.Account(u, w.principal(user), false)
+	account, err := w.accounts.Account(u, w.principal(user), false)
 	if err != nil {
 		return err.Error()
 	}
@@ -277,7 +277,7 @@ func TestATokenExchangeUsesTheUsersStoredToken(t *testing.T) {
 		if n := w.provider.Counts().Exchanges; n != 2 || len(w.Log()) != commits {
 			t.Errorf("%d exchanges and %d commits", n, len(w.Log())-commits)
 		}
-		if _, err := w.c.Connections.Account(u, w.principal("ann"), true); err == nil {
+		if _, err := w.accounts.Account(u, w.principal("ann"), true); err == nil {
 			t.Error("a token that someone else created for Ann reaches her identity")
 		}
 		moved := *u
@@ -289,7 +289,7 @@ func TestATokenExchangeUsesTheUsersStoredToken(t *testing.T) {
 		want("ann", "ann crm")
 		w.provider.RevokeUser("bob")
 		want("bob", "is not connected")
-		w.check(w.c.Connections.SignOut(t.Context(), w.principal("ann"), w.propose))
+		w.check(w.accounts.SignOut(t.Context(), w.principal("ann"), w.propose))
 		want("ann", "is not connected")
 	})
 }

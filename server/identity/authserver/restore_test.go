@@ -32,7 +32,7 @@ func (w *world) restore() {
 		w.check(machine.Close())
 	})
 	w.restored.Store(&solo.Replica{Machine: machine})
-	w.c.Auth.Changed([]fsm.Change{{Kind: fsm.ChangedAll}})
+	w.auth.Changed([]fsm.Change{{Kind: fsm.ChangedAll}})
 }
 
 func TestARestoreEndsBrowserSessions(t *testing.T) {

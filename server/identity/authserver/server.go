@@ -27,26 +27,20 @@ const (
 	maxBody        = 16 << 10 // bytes
 )
 
-// Config holds the dependencies of a Server. Every field without a stated default must be set.
+// A Node is the part of a raftnode.Node that the server uses.
+type Node interface {
+	raftnode.Replica
+	// LeaderChanged returns when this node last lost or found a leader.
+	LeaderChanged() time.Time
+}
+
+// Config holds the options of a Server.
 type Config struct {
 	auth.SignIn
-	PublicURL   string
-	Replica     raftnode.Replica
-	Auth        *auth.Auth
-	Connections *useraccount.Manager
-	Actor       record.Principal // this node
-	AdminTLS    bool             // the admin port uses TLS
-	MCPTLS      bool             // the MCP port uses TLS
-
-	// LeaderChanged returns when this node last lost or found a leader.
-	LeaderChanged func() time.Time
-
-	// Exchanged receives every request to redeem an ID-JAG, for the audit log. It must not block.
-	Exchanged func(*Exchange)
-
-	// Documents fetches client ID metadata documents. Anyone can choose their URLs, so it must connect
-	// only to public addresses.
-	Documents http.RoundTripper
+	PublicURL string
+	Actor     record.Principal // this node
+	AdminTLS  bool             // the admin port uses TLS
+	MCPTLS    bool             // the MCP port uses TLS
 
 	Registerer prometheus.Registerer // nil disables metrics
 	Logger     *slog.Logger          // nil discards logs
@@ -54,6 +48,11 @@ type Config struct {
 
 // A Server is one node's part of the authorization server. It is safe for concurrent use.
 type Server struct {
+	node      Node
+	auth      *auth.Auth
+	accounts  *useraccount.Manager
+	exchanged func(*Exchange)
+
 	c         Config
 	newest    *raftnode.PacedReader
 	documents *documents
@@ -61,10 +60,16 @@ type Server struct {
 }
 
 // New returns a Server. It starts no goroutines.
-func New(c Config) *Server {
+//
+// documents fetches client ID metadata documents. Anyone can choose their URLs, so it must connect only to
+// public addresses. exchanged receives every request to redeem an ID-JAG, for the audit log. It must not block.
+func New(node Node, a *auth.Auth, accounts *useraccount.Manager, documents http.RoundTripper, exchanged func(*Exchange), c Config) *Server {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	c.TokenLifetime, c.CheckInterval = cmp.Or(c.TokenLifetime, auth.DefaultTokenLifetime), cmp.Or(c.CheckInterval, auth.DefaultCheckInterval)
-	s := &Server{c: c, newest: raftnode.NewPacedReader(c.Replica), documents: newDocuments(c.Documents, c.Logger)}
+	s := &Server{
+		node: node, auth: a, accounts: accounts, exchanged: exchanged,
+		c: c, newest: raftnode.NewPacedReader(node), documents: newDocuments(documents, c.Logger),
+	}
 	s.requests = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "mcpraft_sign_in_requests_total",
 		Help: "Requests to the gateway's OAuth endpoints, by endpoint (register, token or revoke) and outcome (ok or an OAuth error code).",
@@ -175,7 +180,7 @@ func (s *Server) Serve(w http.ResponseWriter, r *http.Request, path string, q *e
 func (c *call) proposer(user record.Principal, action string) useraccount.Proposer {
 	return func(ctx context.Context, command fsm.Command) error {
 		origin := record.Origin{Address: c.q.Remote, Agent: c.q.Agent, Action: action}
-		_, err := c.c.Replica.Propose(ctx, raftnode.Request{Actor: user, RequestID: c.q.ID, Origin: origin, Command: command})
+		_, err := c.node.Propose(ctx, raftnode.Request{Actor: user, RequestID: c.q.ID, Origin: origin, Command: command})
 		return err
 	}
 }

@@ -96,7 +96,7 @@ func (c *call) redeem(form url.Values, client string) (any, error) {
 	if _, err := c.signIn(c.ctx, code.Family.signInID()); err != nil { // the cluster has no leader
 		return nil, err
 	}
-	if err := c.c.Auth.CheckSignedIn(c.ctx, code.User, code.Issued); fault.Of(err) == fault.Unauthenticated {
+	if err := c.auth.CheckSignedIn(c.ctx, code.User, code.Issued); fault.Of(err) == fault.Unauthenticated {
 		return nil, errEnded
 	} else if err != nil {
 		return nil, err
@@ -176,17 +176,17 @@ func (c *call) accessFor(in *record.SignIn, resources []string) (none auth.Acces
 	default:
 		endpoint = in.Endpoint
 	}
-	if !c.c.Auth.SignsIn(in.User.Issuer) || c.wasUndeclared(in.Client) {
+	if !c.auth.SignsIn(in.User.Issuer) || c.wasUndeclared(in.Client) {
 		return none, errEnded
 	}
-	if err := c.c.Auth.CheckProvisioned(c.ctx, in.User, in.Created); fault.Of(err) == fault.Forbidden {
+	if err := c.auth.CheckProvisioned(c.ctx, in.User, in.Created); fault.Of(err) == fault.Forbidden {
 		return none, oauthError(invalidGrant, "%s", fault.As(err).Message)
 	} else if err != nil {
 		return none, err
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, checkWait)
 	defer cancel()
-	standing, err := c.c.Connections.Check(ctx, in.User, c.c.CheckInterval)
+	standing, err := c.accounts.Check(ctx, in.User, c.c.CheckInterval)
 	if errors.Is(err, useraccount.ErrSignedOut) {
 		return none, errEnded
 	}
@@ -209,7 +209,7 @@ func (c *call) accessFor(in *record.SignIn, resources []string) (none auth.Acces
 }
 
 func (c *call) tokens(in *record.SignIn, access auth.AccessToken, refresh refreshToken) (any, error) {
-	text, err := c.c.Auth.SealAccessToken(access)
+	text, err := c.auth.SealAccessToken(access)
 	return struct {
 		Access  string `json:"access_token"`
 		Type    string `json:"token_type"`
@@ -240,7 +240,7 @@ func (c *call) revoke() error {
 	if auth.IsIDJAGToken(form.Get("token")) {
 		return oauthError("unsupported_token_type", "the token for an ID-JAG cannot be revoked alone; an administrator can run mcpraft auth sign-out")
 	}
-	access, err := c.c.Auth.OpenAccessToken(form.Get("token"))
+	access, err := c.auth.OpenAccessToken(form.Get("token"))
 	id := access.SignIn
 	if refresh, ok := parseRefreshToken(form.Get("token")); ok {
 		id = refresh.family.signInID()

@@ -52,7 +52,7 @@ func TestACodeWorksOnceAndOnlyForItsClient(t *testing.T) {
 		time.Sleep(codeAge)
 		w.want("an expired code", w.redeem(code), invalidGrant)
 		code = w.code("ann")
-		w.check(w.c.Connections.SignOut(t.Context(), w.principal("ann"), w.propose))
+		w.check(w.accounts.SignOut(t.Context(), w.principal("ann"), w.propose))
 		w.want("a code from before a sign-out", w.redeem(code), invalidGrant)
 	})
 }
@@ -68,7 +68,7 @@ func (w *world) propose(ctx context.Context, c fsm.Command) error {
 
 func TestATokenReachesOnlyItsResource(t *testing.T) {
 	inWorld(t, corp, func(t *testing.T, w *world) {
-		a, ctx := w.c.Auth, t.Context()
+		a, ctx := w.auth, t.Context()
 		reaches := func(token, endpoint string) bool {
 			_, err := a.Authenticate(ctx, "", token, endpoint)
 			return err == nil
@@ -100,7 +100,7 @@ func TestEachSealedValueHasOnePurpose(t *testing.T) {
 		tokens, code := w.signIn("ann"), w.code("ann")
 		id, _, err := w.identify("ann")
 		w.check(err)
-		attempt, err := w.c.Connections.SealAttempt(&useraccount.Attempt{User: w.principal("ann")})
+		attempt, err := w.accounts.SealAttempt(&useraccount.Attempt{User: w.principal("ann")})
 		w.check(err)
 		view, _, err := w.Read(t.Context(), raftnode.ReadOptions{Mode: raftnode.Any})
 		w.check(err)
@@ -117,7 +117,7 @@ func TestEachSealedValueHasOnePurpose(t *testing.T) {
 			"access":  func(v string) bool { return w.caller("mcpraft-access."+v) == oauthtest.Subject("ann") },
 			"refresh": func(v string) bool { return w.refresh(refreshPrefix+v).Error == "" },
 			"login":   func(v string) bool { return w.caller("mcpraft-login."+v) == oauthtest.Subject("ann") },
-			"attempt": func(v string) bool { _, err := w.c.Connections.OpenAttempt(v); return err == nil },
+			"attempt": func(v string) bool { _, err := w.accounts.OpenAttempt(v); return err == nil },
 		}
 		for place, accept := range accepts {
 			for kind, value := range values {

@@ -28,7 +28,7 @@ func (w *world) jwtOf(subject string, claims jwt.MapClaims) string {
 
 func (w *world) authenticated(token string) exchange.Caller {
 	w.t.Helper()
-	c, err := w.c.Auth.Authenticate(w.t.Context(), "", token, "/mcp")
+	c, err := w.auth.Authenticate(w.t.Context(), "", token, "/mcp")
 	w.check(err)
 	return c
 }
@@ -50,7 +50,7 @@ func TestCutoffsEndTheCredentialsThatPrecedeThem(t *testing.T) {
 				id, _, err := w.identify("ann")
 				w.check(err)
 				ann := id.Caller.Principal
-				secret, err := w.c.Auth.NewToken("laptop")
+				secret, err := w.auth.NewToken("laptop")
 				w.check(err)
 				w.Must(t, node, &fsm.PutToken{Token: record.Token{Name: "laptop", Hash: secret.Hash, KeyID: secret.KeyID, Principal: ann}})
 				signIn, code := w.signIn("ann"), w.code("ann")
@@ -83,13 +83,13 @@ func TestCutoffsEndTheCredentialsThatPrecedeThem(t *testing.T) {
 // The router uses Cutoffs for a running call whose token has expired.
 func TestCutoffsIncludeTheRevocationOfOneCredential(t *testing.T) {
 	withUsers(t, corp, func(t *testing.T, w *world) {
-		secret, err := w.c.Auth.NewToken("ci")
+		secret, err := w.auth.NewToken("ci")
 		w.check(err)
 		w.Must(t, node, &fsm.PutToken{Token: record.Token{
 			Name: "ci", Hash: secret.Hash, KeyID: secret.KeyID, Principal: record.Principal{Issuer: record.TokenIssuer, Subject: "ci"}, Expires: record.LogTimeAt(time.Now().Add(time.Hour)),
 		}})
 		access := w.signIn("ann").Access
-		opened, err := w.c.Auth.OpenAccessToken(access)
+		opened, err := w.auth.OpenAccessToken(access)
 		w.check(err)
 		for token, revoke := range map[string]fsm.Command{secret.Text: &fsm.RevokeToken{Name: "ci"}, access: &fsm.EndSignIns{IDs: []record.ID{opened.SignIn}}} {
 			c := w.authenticated(token)

@@ -22,6 +22,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
 	"github.com/mcpraft/mcpraft/server/identity/keyring"
@@ -103,12 +104,12 @@ func (w *world) serveWeb(f http.HandlerFunc) {
 	}
 }
 
-func (w *world) isBlocked(c *exchange.Caller) bool {
+func (w *world) IsBlocked(c *exchange.Caller) bool {
 	former := w.blockedFormerID.Load()
 	return w.blocked.Load() || c.Lockout(nil).Denies() || former != nil && slices.Contains(c.FormerIDs, *former)
 }
 
-func (w *world) observe(o fsm.Observation) {
+func (w *world) Observe(o fsm.Observation) {
 	w.observing.Lock()
 	defer w.observing.Unlock()
 	w.observed = append(w.observed, o)
@@ -127,6 +128,31 @@ func (w *world) commitObserved() {
 func (w *world) Raise(name, message string) { w.alarms.Store(name, message) }
 func (w *world) Clear(name string)          { w.alarms.Delete(name) }
 
+func (w *world) LeaderChanged() time.Time { return w.elected }
+
+// authFakes completes a world as the dependencies of an auth.Auth on a node without peers.
+type authFakes struct {
+	*world
+	auth.Peers
+}
+
+func (authFakes) Handle(uint16, peer.Handler)                 {}
+func (authFakes) AwaitsRestore() error                        { return nil }
+func (authFakes) Lockout(c *exchange.Caller) exchange.Lockout { return c.Lockout(nil) }
+func (authFakes) Fresh() error                                { return nil }
+func (authFakes) Scopes() []string                            { return nil }
+func (authFakes) Flush(context.Context) error                 { return nil }
+func (authFakes) Admitted(*exchange.Caller)                   {}
+func (authFakes) StartCheck(record.Principal, time.Duration)  {}
+func (authFakes) Challenged(auth.Challenged)                  {}
+
+func (w *world) newAuth(o auth.Options) *auth.Auth {
+	f := authFakes{world: w}
+	a, err := auth.New(f, f, f, nil, nil, auth.Config{Options: o, Actor: node})
+	w.check(err)
+	return a
+}
+
 func inWorld(t *testing.T, issuer auth.Issuer, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		issuer.Login = auth.Login{ClientID: "gateway", Secret: "secret"}
@@ -144,14 +170,9 @@ func inWorld(t *testing.T, issuer auth.Issuer, test func(*testing.T, *world)) {
 			settings.Clients = []auth.SignInClient{{ID: "agent", Secret: "agent-secret"}, {ID: "public"}}
 		}
 		w.options = auth.Options{Issuers: []auth.Issuer{issuer}, PublicURL: gateway, Root: root, HTTP: &http.Client{Transport: w}, SignIn: settings}
-		a, err := auth.New(auth.Config{Replica: w, Actor: node, Alarms: w, Blocked: w.isBlocked, Observe: w.observe, Options: w.options})
-		w.check(err)
-		accounts := useraccount.New(useraccount.Config{Replica: w, Keys: a.Keys(), Alarms: w, Issuers: a, Actor: node, Node: "n1", Process: record.ID{1}, PublicURL: gateway, Transport: w})
-		w.Server = New(Config{
-			SignIn: settings, PublicURL: gateway, Replica: w, Auth: a, Connections: accounts, Actor: node, Documents: w,
-			LeaderChanged: func() time.Time { return w.elected },
-			Exchanged:     func(e *Exchange) { w.exchanges = append(w.exchanges, *e) },
-		})
+		a := w.newAuth(w.options)
+		accounts := useraccount.New(w, a.Keys(), a, w, nil, func(string, record.Principal, bool, string, bool) {}, useraccount.Config{Actor: node, Node: "n1", Process: record.ID{1}, PublicURL: gateway})
+		w.Server = New(w, a, accounts, w, func(e *Exchange) { w.exchanges = append(w.exchanges, *e) }, Config{SignIn: settings, PublicURL: gateway, Actor: node})
 		w.Watch(a.Changed)
 		w.Watch(accounts.Changed)
 		ctx, stop := context.WithCancel(t.Context())
@@ -233,12 +254,12 @@ func (w *world) query(pairs ...string) string {
 // identify signs a user in at the provider, as the pages do. It returns the provider's URL too.
 func (w *world) identify(user string) (id auth.Identity, request url.Values, err error) {
 	ctx := w.t.Context()
-	address, begun, err := w.c.Auth.BeginSignIn(ctx, w.issuer.Name, gateway+"/connections/-/callback")
+	address, begun, err := w.auth.BeginSignIn(ctx, w.issuer.Name, gateway+"/connections/-/callback")
 	w.check(err)
 	back, err := w.provider.Authorize(address, user)
 	w.check(err)
-	if id, err = w.c.Auth.FinishSignIn(ctx, begun, back.Query().Get("code")); err == nil {
-		err = w.c.Connections.SaveIdentity(ctx, id.Caller.Principal, id.Profile, id.Tokens, (&call{Server: w.Server, q: new(exchange.Request)}).proposer(node, ""))
+	if id, err = w.auth.FinishSignIn(ctx, begun, back.Query().Get("code")); err == nil {
+		err = w.accounts.SaveIdentity(ctx, id.Caller.Principal, id.Profile, id.Tokens, (&call{Server: w.Server, q: new(exchange.Request)}).proposer(node, ""))
 	}
 	sent, _ := url.Parse(address)
 	return id, sent.Query(), err
@@ -286,7 +307,7 @@ func (w *world) want(what string, r reply, code string) {
 
 // caller returns who an access token is at /mcp, as "SUBJECT GROUPS", or the kind of the error.
 func (w *world) caller(token string) string {
-	c, err := w.c.Auth.Authenticate(w.t.Context(), "", token, "/mcp")
+	c, err := w.auth.Authenticate(w.t.Context(), "", token, "/mcp")
 	if err != nil {
 		return fault.Of(err).String()
 	}

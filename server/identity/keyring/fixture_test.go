@@ -1,6 +1,7 @@
 package keyring
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
+	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/test/model/solo"
 )
 
@@ -46,7 +48,7 @@ func newFixture(t testing.TB) *fixture {
 // open returns another node with the same state and root keys. It has not loaded the ring.
 func (f fixture) open() *fixture {
 	f.keys = New(f.root, f.replica, Options{})
-	f.rotation = NewRotation(RotationConfig{Replica: f.replica, Keys: f.keys, Actor: self})
+	f.rotation = newRotation(rotationParts{Replica: f.replica, Keys: f.keys})
 	return &f
 }
 
@@ -80,4 +82,22 @@ func wantKind(t *testing.T, err error, want fault.Kind) {
 	if fault.Of(err) != want {
 		t.Errorf("error = %v, want %v", err, want)
 	}
+}
+
+type rotationParts struct {
+	Replica raftnode.Replica
+	Keys    *KeyRing
+	Members Members
+	Trial   Trial
+}
+
+// newRotation returns a Rotation that has no other members, unless p has them.
+func newRotation(p rotationParts) *Rotation {
+	if p.Members == nil {
+		p.Members = func(context.Context) []Member { return nil }
+	}
+	if p.Trial == nil {
+		p.Trial = func(context.Context, []byte, bool) []TrialResult { return nil }
+	}
+	return NewRotation(p.Replica, p.Keys, p.Members, p.Trial, RotationConfig{Actor: self})
 }

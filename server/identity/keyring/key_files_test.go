@@ -50,7 +50,7 @@ func TestRevocationRemovesARootKeyWhileAMemberIsDown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := NewRotation(RotationConfig{Keys: New(file, nil, Options{}), Members: func(context.Context) []Member {
+	r := newRotation(rotationParts{Keys: New(file, nil, Options{}), Members: func(context.Context) []Member {
 		return []Member{{Node: "n1", Opens: file.Openers()}, {Node: "n2", Err: errors.New("n2 did not respond")}}
 	}})
 	if _, err := r.rootsForRevocation(t.Context(), stored.Sealed); err != nil {
@@ -85,7 +85,7 @@ func TestNodeWithAnotherRootKeyReportsTheKeysOfTheStoredRing(t *testing.T) {
 	if got := locked.StoredSealedFor(t.Context()); got != nil {
 		t.Errorf("got %v before the ring exists", got)
 	}
-	r := NewRotation(RotationConfig{Replica: replica, Keys: New(root, replica, Options{}), Actor: self})
+	r := newRotation(rotationParts{Replica: replica, Keys: New(root, replica, Options{})})
 	if _, err := r.reconcile(t.Context(), 1, clock{record.LogTimeAt(time.Now()), time.Now()}); err != nil {
 		t.Fatal(err)
 	}

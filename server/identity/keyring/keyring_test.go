@@ -281,7 +281,7 @@ func TestNewRootKeySealsTheRingAnew(t *testing.T) {
 	mac := f.keys.MAC("p")
 	newer := newerKey(t)
 	both := seal.NewRing(append(f.root.Keys(), newer)...)
-	rotation := NewRotation(RotationConfig{Replica: f.replica, Keys: New(both, f.replica, Options{}), Actor: self})
+	rotation := newRotation(rotationParts{Replica: f.replica, Keys: New(both, f.replica, Options{})})
 	now := clock{record.LogTimeAt(time.Now()), time.Now()}
 	for range 2 {
 		if _, err := rotation.reconcile(t.Context(), 1, now); err != nil {
@@ -314,7 +314,7 @@ func TestNodeThatIsNotRestartedYetTakesTheNewKeyFileWhenAnotherUsesIt(t *testing
 	if look(f.rotation) != before {
 		t.Error("it uses the new key although other nodes may not have it")
 	}
-	restarted := NewRotation(RotationConfig{Replica: f.replica, Keys: New(both, f.replica, Options{}), Actor: self})
+	restarted := newRotation(rotationParts{Replica: f.replica, Keys: New(both, f.replica, Options{})})
 	if look(restarted) != before+1 {
 		t.Fatal("the restarted node has not sealed the ring anew")
 	}
@@ -327,8 +327,8 @@ func TestNodeThatIsNotRestartedYetTakesTheNewKeyFileWhenAnotherUsesIt(t *testing
 func TestNewKeyFileIsUsedOnlyWhenEveryMemberHasIt(t *testing.T) {
 	f := newFixture(t)
 	both, member := seal.NewRing(append(f.root.Keys(), newerKey(t))...), f.root
-	leader := NewRotation(RotationConfig{
-		Replica: f.replica, Keys: New(both, f.replica, Options{}), Actor: self,
+	leader := newRotation(rotationParts{
+		Replica: f.replica, Keys: New(both, f.replica, Options{}),
 		Members: func(context.Context) []Member {
 			return []Member{{Node: "n1", Opens: both.Openers()}, {Node: "n2", Opens: member.Openers()}}
 		},
@@ -365,7 +365,7 @@ func TestNodeWhoseKeyFileIsGoneSaysThatItHasNotTheKey(t *testing.T) {
 func TestRotationCreatesTheFirstRingAndEndsWithItsTerm(t *testing.T) {
 	f := &fixture{root: rootRing(t), replica: solo.New(t)}
 	keys := New(f.root, f.replica, Options{})
-	rotation := NewRotation(RotationConfig{Replica: f.replica, Keys: keys, Actor: self})
+	rotation := newRotation(rotationParts{Replica: f.replica, Keys: keys})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- rotation.Run(ctx, 1) }()

@@ -72,7 +72,7 @@ func (k *KeyRing) StoredHead(ctx context.Context, mode raftnode.ReadMode) []byte
 // refreshRoots makes this node's tokens and KMSs wrap a new secret, and returns the keys that failed. A root
 // otherwise reuses one secret for a day, which an earlier key or version of the same name could have wrapped.
 func (r *Rotation) refreshRoots(ctx context.Context) (failed []seal.KeyID) {
-	roots := r.c.Keys.root.Load().Roots()
+	roots := r.keys.root.Load().Roots()
 	errs := make([]error, len(roots))
 	var crew supervise.Crew
 	for i, root := range roots {
@@ -123,7 +123,7 @@ func (p proposal) recreated(ctx context.Context) (ids []seal.KeyID, _ error) {
 // It ignores the members whose result is unknown, unless a key was recreated and they could depend on the earlier
 // key. A revocation always ignores the members that do not respond.
 func (r *Rotation) try(ctx context.Context, p proposal) error {
-	if r.c.Trial == nil || len(p.root.Roots()) == 0 {
+	if len(p.root.Roots()) == 0 {
 		return nil
 	}
 	recreated, err := p.recreated(ctx)
@@ -132,7 +132,7 @@ func (r *Rotation) try(ctx context.Context, p proposal) error {
 	}
 	var problems []string
 	var unknown *TrialResult
-	for _, m := range r.c.Trial(ctx, seal.ValueHead(p.next), recreated != nil) {
+	for _, m := range r.trial(ctx, seal.ValueHead(p.next), recreated != nil) {
 		switch {
 		case m.Err == nil, p.revocation && !m.Responded:
 		case !m.Responded:
@@ -169,16 +169,16 @@ func (r *Rotation) repair(ctx context.Context, term raftnode.Term, stored record
 	if woken := r.woken.Swap(false); stored.Sealed == nil || !woken && r.Waiting() != nil {
 		return false, nil
 	}
-	ids := r.c.Keys.root.Load().Outdated(ctx, seal.ValueHead(stored.Sealed))
+	ids := r.keys.root.Load().Outdated(ctx, seal.ValueHead(stored.Sealed))
 	if len(ids) == 0 {
 		return false, nil
 	}
-	content, err := r.c.Keys.open(stored)
+	content, err := r.keys.open(stored)
 	if err != nil {
 		return false, err
 	}
 	r.c.Logger.Warn("a root key cannot open the key ring; resealing the key ring for it. If the key was recreated, it cannot open older backups: take a new backup", "keys", ids)
-	sealed, err := r.c.Keys.root.Load().Rewrap(ringPurpose, nil, stored.Sealed, ids)
+	sealed, err := r.keys.root.Load().Rewrap(ringPurpose, nil, stored.Sealed, ids)
 	if err != nil {
 		return false, err
 	}

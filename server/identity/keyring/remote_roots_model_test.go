@@ -39,7 +39,7 @@ func (c *kmsCluster) restart(n *kmsNode) {
 	n.kms.down, n.root = false, seal.NewRoot("kms", &n.kms)
 	keys := New(c.others.WithRoot(n.root), c.replica, Options{})
 	keys.root.Load().Answering()
-	n.Rotation = NewRotation(RotationConfig{Replica: c.replica, Keys: keys, Actor: self, Trial: c.trial})
+	n.Rotation = newRotation(rotationParts{Replica: c.replica, Keys: keys, Trial: c.trial})
 }
 
 func (c *kmsCluster) trial(ctx context.Context, head []byte, uncached bool) (results []TrialResult) {
@@ -49,7 +49,7 @@ func (c *kmsCluster) trial(ctx context.Context, head []byte, uncached bool) (res
 		case n.hung:
 			result.Err = errors.New("timeout")
 		default:
-			result.Err = n.c.Keys.TryHead(ctx, head, uncached)
+			result.Err = n.keys.TryHead(ctx, head, uncached)
 		}
 		results = append(results, result)
 	}
@@ -74,7 +74,7 @@ func (c *kmsCluster) state(t *rapid.T) (s kmsState) {
 		}
 	}
 	for _, n := range c.nodes {
-		if n.c.Keys.load(t.Context()) == nil {
+		if n.keys.load(t.Context()) == nil {
 			s.serving = append(s.serving, n)
 		}
 	}
@@ -93,7 +93,7 @@ func (c *kmsCluster) change(action string, do func(*rapid.T, *kmsNode)) func(*ra
 	revokes := action == "revoke"
 	return func(t *rapid.T) {
 		before, n := c.state(t), rapid.SampledFrom(c.nodes).Draw(t, "node")
-		if n.hung || !slices.Contains(before.serving, n) || len(n.c.Keys.Report().Keys) >= maxRingKeys-1 {
+		if n.hung || !slices.Contains(before.serving, n) || len(n.keys.Report().Keys) >= maxRingKeys-1 {
 			t.Skip()
 		}
 		do(t, n)

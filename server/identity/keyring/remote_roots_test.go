@@ -62,8 +62,8 @@ func TestLeaderResealsForARecreatedKeyWhileItWaitsForSomethingElse(t *testing.T)
 		kms, replica := &testKMS{}, solo.New(t)
 		root := seal.NewRoot("kms", kms)
 		keys := New(c.before.WithRoot(root), replica, Options{})
-		r := NewRotation(RotationConfig{
-			Replica: replica, Keys: keys, Actor: self,
+		r := newRotation(rotationParts{
+			Replica: replica, Keys: keys,
 			Members: func(context.Context) []Member { return []Member{{Node: "n3", Err: errors.New("timeout")}} },
 			Trial: func(context.Context, []byte, bool) []TrialResult {
 				return []TrialResult{{Node: "n2", Responded: true, Err: errors.New("the KMS is down")}}
@@ -99,7 +99,7 @@ func TestTwoEntriesOfOneKeyDoNotHideAnotherRootKey(t *testing.T) {
 	kms, spare, replica := &testKMS{}, &testKMS{down: true}, solo.New(t)
 	root := seal.Ring{}.WithRoot(seal.NewRoot("kms", kms))
 	keys := New(root, replica, Options{})
-	r := NewRotation(RotationConfig{Replica: replica, Keys: keys, Actor: self})
+	r := newRotation(rotationParts{Replica: replica, Keys: keys})
 	lead := func() {
 		r.refreshRoots(t.Context())
 		if _, err := r.reconcile(t.Context(), 1, clock{record.LogTimeAt(time.Now()), time.Now()}); err != nil {
@@ -122,7 +122,7 @@ func TestKeyThatOnlySeemedRecreatedDoesNotWaitForAMember(t *testing.T) {
 	kms, replica := &testKMS{}, solo.New(t)
 	roots := func() seal.Ring { return seal.Ring{}.WithRoot(seal.NewRoot("kms", kms)) }
 	keys := New(roots(), replica, Options{})
-	r := NewRotation(RotationConfig{Replica: replica, Keys: keys, Actor: self, Trial: func(context.Context, []byte, bool) []TrialResult {
+	r := newRotation(rotationParts{Replica: replica, Keys: keys, Trial: func(context.Context, []byte, bool) []TrialResult {
 		return []TrialResult{{Node: "n3", Err: errors.New("timeout")}}
 	}})
 	lead := func() (recreated []seal.KeyID) {

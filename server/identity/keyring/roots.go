@@ -28,7 +28,7 @@ func oneFile(root seal.Ring) bool { return len(root.Wanted()) == 1 && len(root.R
 // rootsFor returns this node's root keys, to seal the next ring for. It returns an error if that could
 // lock out a member. former is the sealed ring being replaced, or nil for the first ring.
 func (r *Rotation) rootsFor(ctx context.Context, former []byte) (seal.Ring, error) {
-	return checkRoots(*r.c.Keys.root.Load(), former, func() []Member { return r.c.Members(ctx) })
+	return checkRoots(*r.keys.root.Load(), former, func() []Member { return r.members(ctx) })
 }
 
 // rootsForUpdate is like rootsFor, but does not let a new key file delay a change to the ring's content.
@@ -50,7 +50,7 @@ func (r *Rotation) rootsForUpdate(ctx context.Context, former []byte) (seal.Ring
 // A failed member must not prevent a revocation, so members that do not respond are ignored. The exception
 // is an exchange of a key that this node lacks for one that it has, because that could be a step back.
 func (r *Rotation) rootsForRevocation(ctx context.Context, former []byte) (seal.Ring, error) {
-	root, err := r.c.Keys.latestRoots()
+	root, err := r.keys.latestRoots()
 	if err != nil {
 		return root, err
 	}
@@ -60,7 +60,7 @@ func (r *Rotation) rootsForRevocation(ctx context.Context, former []byte) (seal.
 				WithHint("find that file with mcpraft keys test, run mcpraft keys generate FILE --add for it, and copy it to every node")
 		}
 	}
-	members := r.c.Members(ctx)
+	members := r.members(ctx)
 	for _, m := range members {
 		if m.Unsafe != nil {
 			return root, fault.New(fault.Unavailable, "%s: %v", m.Node, m.Unsafe).WithHint("fix the cause on that node, and run the command again")

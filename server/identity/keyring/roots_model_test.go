@@ -68,7 +68,7 @@ func (c *keyFileCluster) restart(n *keyFileNode) {
 		}
 		return c.roots(n), nil
 	}
-	n.Rotation = NewRotation(RotationConfig{Replica: c.replica, Keys: keys, Actor: self, Members: c.members, Trial: c.trial})
+	n.Rotation = newRotation(rotationParts{Replica: c.replica, Keys: keys, Members: c.members, Trial: c.trial})
 }
 
 func (c *keyFileCluster) trial(ctx context.Context, head []byte, uncached bool) (results []TrialResult) {
@@ -76,7 +76,7 @@ func (c *keyFileCluster) trial(ctx context.Context, head []byte, uncached bool) 
 		if n.hung {
 			results = append(results, TrialResult{Node: n.name, Err: errors.New("timeout")})
 		} else {
-			results = append(results, TrialResult{Node: n.name, Responded: true, Err: n.c.Keys.TryHead(ctx, head, uncached)})
+			results = append(results, TrialResult{Node: n.name, Responded: true, Err: n.keys.TryHead(ctx, head, uncached)})
 		}
 	}
 	return results
@@ -84,7 +84,7 @@ func (c *keyFileCluster) trial(ctx context.Context, head []byte, uncached bool) 
 
 func (c *keyFileCluster) members(context.Context) (members []Member) {
 	for _, n := range c.nodes {
-		m := n.c.Keys.Member()
+		m := n.keys.Member()
 		if m.Node = n.name; n.hung {
 			m = Member{Node: n.name, Err: errors.New(n.name + " did not respond")}
 		}
@@ -100,7 +100,7 @@ func (c *keyFileCluster) sealed(t *rapid.T) (generation int, serving []*keyFileN
 		t.Fatal(err)
 	}
 	for _, n := range c.nodes {
-		if n.c.Keys.load(t.Context()) == nil {
+		if n.keys.load(t.Context()) == nil {
 			serving = append(serving, n)
 		}
 	}
@@ -121,7 +121,7 @@ func (c *keyFileCluster) change(revokes bool, do func(*rapid.T, *keyFileNode)) f
 	return func(t *rapid.T) {
 		before, served := c.sealed(t)
 		n := c.draw(t)
-		if n.hung || !slices.Contains(served, n) || len(n.c.Keys.Report().Keys) >= maxRingKeys-1 {
+		if n.hung || !slices.Contains(served, n) || len(n.keys.Report().Keys) >= maxRingKeys-1 {
 			t.Skip()
 		}
 		do(t, n)
@@ -213,7 +213,7 @@ func TestKeyFileRotationLocksOutNoNodeAndReusesNoReplacedKey(t *testing.T) {
 				if generation, serving := c.sealed(t); generation != len(keys)-1 || len(serving) != len(c.nodes) {
 					t.Fatalf("the ring is sealed for generation %d, and %d nodes serve", generation, len(serving))
 				}
-				if _, err := c.nodes[1].Revoke(t.Context(), admin); err != nil && len(c.nodes[1].c.Keys.Report().Keys) < maxRingKeys {
+				if _, err := c.nodes[1].Revoke(t.Context(), admin); err != nil && len(c.nodes[1].keys.Report().Keys) < maxRingKeys {
 					t.Fatalf("Revoke: %v", err)
 				}
 				if c.lead(t, c.nodes[2]); c.nodes[2].Waiting() != nil {

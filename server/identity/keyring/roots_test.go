@@ -37,7 +37,7 @@ func TestTheRingLeavesNoMemberWithoutARootKey(t *testing.T) {
 		"not while a member has no other":    {onlyNext, onlyOld, sealedFor(both), seal.Ring{}, "n2 would have none"},
 		"not while a member is away":         {onlyNext, seal.Ring{}, sealedFor(both), seal.Ring{}, "until every member has reported"},
 	} {
-		r := NewRotation(RotationConfig{Keys: New(c.leader, nil, Options{}), Members: func(context.Context) []Member {
+		r := newRotation(rotationParts{Keys: New(c.leader, nil, Options{}), Members: func(context.Context) []Member {
 			if c.member.Empty() {
 				return []Member{{Node: "n2", Err: errors.New("n2 is away")}}
 			}

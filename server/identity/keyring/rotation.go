@@ -24,19 +24,20 @@ const (
 	proposalTimeout      = 10 * time.Second
 )
 
-// RotationConfig holds the options and dependencies of a Rotation.
+// RotationConfig holds the options of a Rotation.
 type RotationConfig struct {
-	Replica raftnode.Replica
-	Keys    *KeyRing         // this node's key ring, which supplies the root keys
-	Actor   record.Principal // this node
-	Period  time.Duration    // how long a key is used; 0 means DefaultRotation
-	Members Members          // if nil, other members' root keys are not checked
-	Trial   Trial            // if nil, other members do not try to open a new ring
-	Logger  *slog.Logger     // nil discards logs
+	Actor  record.Principal // this node
+	Period time.Duration    // how long a key is used; 0 means DefaultRotation
+	Logger *slog.Logger     // nil discards logs
 }
 
 // A Rotation creates the cluster's keys and rotates them on schedule.
 type Rotation struct {
+	replica raftnode.Replica
+	keys    *KeyRing
+	members Members
+	trial   Trial
+
 	c      RotationConfig
 	policy policy
 	wake   chan struct{}
@@ -45,18 +46,17 @@ type Rotation struct {
 	woken   atomic.Bool // Wake or refreshRoots was called after the last check for an outdated ring
 }
 
-// NewRotation returns a Rotation for c.
-func NewRotation(c RotationConfig) *Rotation {
+// NewRotation returns a Rotation that seals the ring for the root keys of keys. It calls members before a
+// revocation, and before a root key loses access to the ring. It calls trial before it changes a ring that is
+// sealed for a hardware token or a KMS.
+func NewRotation(replica raftnode.Replica, keys *KeyRing, members Members, trial Trial, c RotationConfig) *Rotation {
 	if c.Period == 0 {
 		c.Period = DefaultRotation
-	}
-	if c.Members == nil {
-		c.Members = func(context.Context) []Member { return nil }
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Rotation{c: c, policy: policy{c.Period, Grace, Settle}, wake: make(chan struct{}, 1)}
+	return &Rotation{replica: replica, keys: keys, members: members, trial: trial, c: c, policy: policy{c.Period, Grace, Settle}, wake: make(chan struct{}, 1)}
 }
 
 // Wake makes Run check the key ring again. It does not block.
@@ -95,7 +95,7 @@ func (c clock) now() record.LogTime { return c.logTime.Add(time.Since(c.at)) }
 // startClock returns a clock that starts at the log time of the last applied entry, which is no
 // older than the entry that began the leader's epoch.
 func (r *Rotation) startClock(ctx context.Context) (clock, error) {
-	view, _, err := r.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := r.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return clock{}, err
 	}
@@ -105,7 +105,7 @@ func (r *Rotation) startClock(ctx context.Context) (clock, error) {
 
 // reconcile applies any change that is due and returns the time until the next check.
 func (r *Rotation) reconcile(ctx context.Context, term raftnode.Term, c clock) (wait time.Duration, err error) {
-	view, _, err := r.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := r.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return 0, err
 	}
@@ -121,7 +121,7 @@ func (r *Rotation) reconcile(ctx context.Context, term raftnode.Term, c clock) (
 	if err != nil {
 		return 0, err
 	}
-	loaded := r.c.Keys.root.Load()
+	loaded := r.keys.root.Load()
 	wanted := loaded.Wanted()
 	if what == "" && loaded.Recreated(seal.ValueHead(stored.Sealed)) != nil {
 		what = "sealed anew"
@@ -178,7 +178,7 @@ func (r *Rotation) due(view *fsm.View, stored record.KeyRing, now record.LogTime
 		content, err = firstRing(now)
 		return content, "made", r.policy.rotation, err
 	}
-	if content, err = r.c.Keys.open(stored); err != nil {
+	if content, err = r.keys.open(stored); err != nil {
 		return content, "", 0, err
 	}
 	hashed, err := hashKeys(view)
@@ -218,7 +218,7 @@ func hashKeys(view *fsm.View) (map[uint32]bool, error) {
 func (r *Rotation) put(ctx context.Context, term uint64, actor record.Principal, sealed []byte, content ring, revision uint64, what string) (raftnode.Receipt, error) {
 	limited, cancel := context.WithTimeout(ctx, proposalTimeout)
 	defer cancel()
-	receipt, err := r.c.Replica.Propose(limited, raftnode.Request{
+	receipt, err := r.replica.Propose(limited, raftnode.Request{
 		Actor: actor, Term: term,
 		Command: &fsm.PutKeyRing{Ring: record.KeyRing{Sealed: sealed}, IfRevision: revision},
 	})
@@ -255,7 +255,7 @@ const changeRevoked = "revoked"
 // change reads the latest key ring, applies edit, and proposes the result. what describes the change.
 func (r *Rotation) change(ctx context.Context, actor record.Principal, what string, edit func(*ring, record.KeyRing, record.LogTime) error) (raftnode.Receipt, error) {
 	none := raftnode.Receipt{}
-	view, _, err := r.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
+	view, _, err := r.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
 	if err != nil {
 		return none, err
 	}
@@ -264,7 +264,7 @@ func (r *Rotation) change(ctx context.Context, actor record.Principal, what stri
 	if err != nil {
 		return none, err
 	}
-	opened, err := r.c.Keys.open(stored)
+	opened, err := r.keys.open(stored)
 	if err != nil {
 		return none, err
 	}

@@ -22,27 +22,26 @@ const (
 	reviewInterval = 10 * time.Minute
 )
 
-// Config holds the dependencies of a Reviewer.
-type Config struct {
-	Replica raftnode.Replica
-	Binder  auth.Binder
-	Access  *access.Access
-	Alarms  interface {
-		Raise(name, message string)
-		Clear(name string)
-	}
+// Alarms raises and clears the alarms of a node.
+type Alarms interface {
+	Raise(name, message string)
+	Clear(name string)
 }
 
 // A Reviewer maintains the alarms about directories. It is safe for concurrent use.
 type Reviewer struct {
-	c       Config
+	replica raftnode.Replica
+	alarms  Alarms
+	binder  auth.Binder
+	access  *access.Access
+
 	changed chan struct{} // capacity 1
 	latest  atomic.Pointer[findings]
 }
 
 // New returns a Reviewer. It starts no goroutines.
-func New(c Config) *Reviewer {
-	r := &Reviewer{c: c, changed: make(chan struct{}, 1)}
+func New(replica raftnode.Replica, alarms Alarms, binder auth.Binder, rules *access.Access) *Reviewer {
+	r := &Reviewer{replica: replica, alarms: alarms, binder: binder, access: rules, changed: make(chan struct{}, 1)}
 	r.latest.Store(new(findings))
 	return r
 }
@@ -61,7 +60,7 @@ func (r *Reviewer) Changed(changes []fsm.Change) {
 
 // Run reviews the directories after each change, until ctx is done. It uses at most 1% of a processor.
 func (r *Reviewer) Run(ctx context.Context) error {
-	if !slices.ContainsFunc(r.c.Binder, func(i auth.Issuer) bool { return i.SCIM != nil }) {
+	if !slices.ContainsFunc(r.binder, func(i auth.Issuer) bool { return i.SCIM != nil }) {
 		<-ctx.Done()
 		return nil
 	}
@@ -80,25 +79,25 @@ func (r *Reviewer) Run(ctx context.Context) error {
 }
 
 func (r *Reviewer) review(ctx context.Context) error {
-	view, _, err := r.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := r.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return err
 	}
 	defer view.Close()
-	policy, err := r.c.Access.Current(ctx)
+	policy, err := r.access.Current(ctx)
 	if err != nil {
 		return err
 	}
-	found, err := find(ctx, view, r.c.Binder, policy)
+	found, err := find(ctx, view, r.binder, policy)
 	if err != nil {
 		return err
 	}
 	r.latest.Store(found)
 	for _, name := range []string{alarmUnmatched, alarmGroups, alarmStopped} {
 		if text := found.alarm(name); text == "" {
-			r.c.Alarms.Clear(name)
+			r.alarms.Clear(name)
 		} else {
-			r.c.Alarms.Raise(name, text)
+			r.alarms.Raise(name, text)
 		}
 	}
 	return nil
@@ -107,7 +106,7 @@ func (r *Reviewer) review(ctx context.Context) error {
 // Status describes each configured directory. It reads one record for each.
 func (r *Reviewer) Status(view *fsm.View, withUsers bool) (list []adminapi.DirectoryStatus, err error) {
 	found := r.latest.Load()
-	for _, i := range r.c.Binder {
+	for _, i := range r.binder {
 		if i.SCIM == nil {
 			continue
 		}

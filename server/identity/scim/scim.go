@@ -7,6 +7,7 @@ package scim
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -68,7 +69,6 @@ type Issuer struct {
 
 // Config holds the dependencies of a Server.
 type Config struct {
-	Replica   raftnode.Replica
 	Issuers   []Issuer
 	PublicURL string
 	Logger    *slog.Logger
@@ -109,11 +109,12 @@ type limits struct {
 type slots chan struct{}
 
 // New returns a Server.
-func New(c Config) *Server {
+func New(replica raftnode.Replica, c Config) *Server {
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	s := &Server{directories: make(map[string]*directory), log: c.Logger, failureLog: rate.NewLimiter(1, logBurst), rejectionLog: rate.NewLimiter(1, logBurst)}
 	for _, i := range c.Issuers {
 		d := &directory{
-			Issuer: i, replica: c.Replica, log: c.Logger.With("issuer", i.Name), base: c.PublicURL + "/scim/" + url.PathEscape(i.Name) + "/v2",
+			Issuer: i, replica: replica, log: c.Logger.With("issuer", i.Name), base: c.PublicURL + "/scim/" + url.PathEscape(i.Name) + "/v2",
 			scans: make(slots, heavySlots), deactivations: make(slots, lightSlots), unreadable: rate.Sometimes{Interval: time.Minute},
 		}
 		d.users.light, d.users.heavy = make(slots, lightSlots), make(slots, heavySlots)

@@ -62,7 +62,7 @@ func newWorld(t testing.TB) *world {
 	}
 	entra := corp
 	entra.Name, entra.ID, entra.Entra, entra.SharedGroupNames = "entra", "entra", true, true
-	w.server = New(Config{Replica: w, Issuers: []Issuer{corp, entra}, PublicURL: "https://gw.example", Logger: slog.New(slog.NewTextHandler(&w.log, nil))})
+	w.server = New(w, Config{Issuers: []Issuer{corp, entra}, PublicURL: "https://gw.example", Logger: slog.New(slog.NewTextHandler(&w.log, nil))})
 	return w
 }
 

@@ -120,7 +120,7 @@ func (d *Directory) reportRejected(view *fsm.View) error {
 		if !rejected {
 			continue
 		}
-		if works, err := d.c.TokenWorks(view, &t); err != nil {
+		if works, err := d.tokenWorks(view, &t); err != nil {
 			return err
 		} else if works {
 			names = append(names, t.Name)
@@ -137,9 +137,9 @@ func (d *Directory) reportRejected(view *fsm.View) error {
 
 func (d *Directory) setAlarm(name string, problems []string) {
 	if len(problems) == 0 {
-		d.c.Alarms.Clear(name)
+		d.alarms.Clear(name)
 	} else {
-		d.c.Alarms.Raise(name, strings.Join(problems, "; "))
+		d.alarms.Raise(name, strings.Join(problems, "; "))
 	}
 }
 

@@ -49,7 +49,7 @@ func (d *Directory) Purge(ctx context.Context, term raftnode.Term) error {
 			return err
 		}
 		for batch := range slices.Chunk(idle, fsm.MaxUserBatch) {
-			if _, err := d.c.Replica.Propose(ctx, raftnode.Request{Actor: d.c.Actor, Term: uint64(term), Command: &fsm.PurgeUsers{Users: batch, Before: before}}); err != nil {
+			if _, err := d.replica.Propose(ctx, raftnode.Request{Actor: d.c.Actor, Term: uint64(term), Command: &fsm.PurgeUsers{Users: batch, Before: before}}); err != nil {
 				return err
 			}
 		}

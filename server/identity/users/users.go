@@ -29,25 +29,26 @@ const (
 // AlarmFull is raised while new users are not recorded.
 const AlarmFull = "users_full"
 
-// Config holds the dependencies of a Directory.
+// Alarms raises and clears the alarms of a node.
+type Alarms interface {
+	Raise(name, message string)
+	Clear(name string)
+}
+
+// Config holds the options of a Directory.
 type Config struct {
-	Replica raftnode.Replica
 	Actor   record.Principal  // this node
 	Issuers map[string]string // the IDs of the configured issuers, by name
 	Claims  map[string]string // their subject claims, by name
-
-	// TokenWorks reports whether authentication would accept an unexpired API token.
-	TokenWorks func(*fsm.View, *record.Token) (bool, error)
-
-	Alarms interface {
-		Raise(name, message string)
-		Clear(name string)
-	}
-	Logger *slog.Logger
+	Logger  *slog.Logger      // nil discards logs
 }
 
 // A Directory records the users that a node sees. It is safe for concurrent use.
 type Directory struct {
+	replica    raftnode.Replica
+	alarms     Alarms
+	tokenWorks func(*fsm.View, *record.Token) (bool, error)
+
 	c          Config
 	observed   chan struct{} // capacity 1
 	changed    chan struct{} // capacity 1; the rules or the issuers' IDs have changed
@@ -68,8 +69,12 @@ type queueKey struct {
 }
 
 // New returns a Directory. It starts no goroutines.
-func New(c Config) *Directory {
+//
+// tokenWorks reports whether authentication would accept an unexpired API token.
+func New(replica raftnode.Replica, alarms Alarms, tokenWorks func(*fsm.View, *record.Token) (bool, error), c Config) *Directory {
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return &Directory{
+		replica: replica, alarms: alarms, tokenWorks: tokenWorks,
 		c: c, index: make(map[queueKey]int), doubts: make(map[record.Principal]doubt), stale: make(chan struct{}, 1),
 		observed: make(chan struct{}, 1), changed: make(chan struct{}, 1), committing: make(chan struct{}, 1),
 	}
@@ -159,7 +164,7 @@ func (d *Directory) Run(ctx context.Context) error {
 }
 
 func (d *Directory) read(ctx context.Context, use func(*fsm.View) error) error {
-	view, _, err := d.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := d.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return err
 	}
@@ -170,7 +175,7 @@ func (d *Directory) read(ctx context.Context, use func(*fsm.View) error) error {
 func (d *Directory) propose(ctx context.Context, c fsm.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
-	_, err := d.c.Replica.Propose(ctx, raftnode.Request{Actor: d.c.Actor, Command: c})
+	_, err := d.replica.Propose(ctx, raftnode.Request{Actor: d.c.Actor, Command: c})
 	return err
 }
 
@@ -218,10 +223,10 @@ func batchLength(queue []fsm.Observation) (n int) {
 func (d *Directory) isFull(view *fsm.View) (bool, error) {
 	n, err := view.UserCount(0)
 	if err != nil || n < fsm.MaxUsers {
-		d.c.Alarms.Clear(AlarmFull)
+		d.alarms.Clear(AlarmFull)
 		return false, err
 	}
-	d.c.Alarms.Raise(AlarmFull, fmt.Sprintf("the limit of %d users is reached: new users can call tools, but have no names; check that claims.subject does not change with each token", fsm.MaxUsers))
+	d.alarms.Raise(AlarmFull, fmt.Sprintf("the limit of %d users is reached: new users can call tools, but have no names; check that claims.subject does not change with each token", fsm.MaxUsers))
 	return true, nil
 }
 

@@ -3,7 +3,6 @@ package users
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -25,7 +24,8 @@ func (a alarms) Clear(name string)          { delete(a, name) }
 
 func newDirectory(t *testing.T) (*Directory, *solo.Replica, alarms) {
 	replica, raised := solo.New(t), make(alarms)
-	return New(Config{Replica: replica, Actor: node, Issuers: map[string]string{"corp": issuer}, Alarms: raised, Logger: slog.New(slog.DiscardHandler)}), replica, raised
+	tokenWorks := func(*fsm.View, *record.Token) (bool, error) { return true, nil }
+	return New(replica, raised, tokenWorks, Config{Actor: node, Issuers: map[string]string{"corp": issuer}}), replica, raised
 }
 
 func user(subject string) record.Principal { return record.Principal{Issuer: issuer, Subject: subject} }

@@ -15,10 +15,7 @@ import (
 // Conditions and scopes count as met. The result is false while the node loads a change to the rules,
 // after which it notifies its watchers.
 func (a *Access) RulesOut(ctx context.Context, c *exchange.Caller, act *Act) (bool, error) {
-	if a.c.Replica == nil {
-		return false, nil
-	}
-	view, _, err := a.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := a.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return false, err
 	}
@@ -27,13 +24,12 @@ func (a *Access) RulesOut(ctx context.Context, c *exchange.Caller, act *Act) (bo
 	if stored, err := view.Access(0); err != nil || stored.Revision != p.Revision {
 		return false, err
 	}
-	if bound := *c; a.c.Bind != nil {
-		if err := a.c.Bind(view, &bound); err != nil || p.Blocked(&bound) != nil {
-			return err == nil, err
-		}
+	bound := *c
+	if err := a.bind(view, &bound); err != nil || p.Blocked(&bound) != nil {
+		return err == nil, err
 	}
 	if c.Creators == nil && c.Principal.Issuer != record.TokenIssuer { // it can be a JWT
-		if allowed, err := p.mightAllowUser(view, c, act, a.c.Bind); allowed || err != nil {
+		if allowed, err := p.mightAllowUser(view, c, act, a.bind); allowed || err != nil {
 			return false, err
 		}
 	}
@@ -56,10 +52,8 @@ func (a *Access) RulesOut(ctx context.Context, c *exchange.Caller, act *Act) (bo
 // have any group and address.
 func (p *Policy) mightAllowUser(view *fsm.View, c *exchange.Caller, act *Act, bind func(*fsm.View, *exchange.Caller) error) (bool, error) {
 	stored := exchange.Caller{Principal: c.Principal, Method: methodJWT}
-	if bind != nil {
-		if err := bind(view, &stored); err != nil {
-			return false, err
-		}
+	if err := bind(view, &stored); err != nil {
+		return false, err
 	}
 	user, err := view.UserOrNew(0, c.Principal)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 
 func TestRulesOutOnlyCallersThatNoRoleCanAllow(t *testing.T) {
 	replica, actor := solo.New(t), record.Principal{Issuer: record.NodeIssuer, Subject: solo.Node}
-	a := New(Config{Replica: replica})
+	a := newAccess(replica, Config{})
 	replica.Watch(a.Changed)
 	seen := func(name string, groups ...string) fsm.Observation {
 		identity := record.Identity{Email: name + "@example.org", Status: record.EmailVerified, Issued: 2}

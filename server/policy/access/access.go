@@ -21,21 +21,29 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 )
 
-// Config holds the dependencies of an Access.
-type Config struct {
-	Replica   raftnode.Replica
-	Staleness func() time.Duration // upper bound on the age of Replica; nil means never stale
-	Removed   func() bool          // reports that Replica receives no more changes; can be nil
-	Logger    *slog.Logger         // nil discards logs
+// A Node provides the replicated rules. *raftnode.Node implements it.
+type Node interface {
+	raftnode.Replica
+	// Staleness returns an upper bound on the age of the replica.
+	Staleness() time.Duration
+	// Removed reports whether the replica receives no more changes.
+	Removed() bool
+}
 
-	Issuers    map[string]string                       // IDs of the configured issuers, by name; a block applies under all of an issuer's IDs
-	Bind       func(*fsm.View, *exchange.Caller) error // completes a stored caller for RulesOut; can be nil
-	ListedName record.NameLookup                       // resolves listed tool names for pattern matching
-	Registerer prometheus.Registerer                   // nil disables metrics
+// Config holds the options of an Access.
+type Config struct {
+	Issuers map[string]string // IDs of the configured issuers, by name; a block applies under all of an issuer's IDs
+
+	Registerer prometheus.Registerer // nil disables metrics
+	Logger     *slog.Logger          // nil discards logs
 }
 
 // An Access maintains a node's current Policy. It is safe for concurrent use.
 type Access struct {
+	node       Node
+	bind       func(*fsm.View, *exchange.Caller) error
+	listedName record.NameLookup
+
 	c   Config
 	now atomic.Pointer[Policy]
 
@@ -55,9 +63,14 @@ type Access struct {
 
 // New returns an Access with an empty Policy, which behaves like a cluster without rules. Call Run
 // to load the rules.
-func New(c Config) *Access {
+//
+// bind completes a stored caller for RulesOut. listedName resolves listed tool names for patterns.
+func New(node Node, bind func(*fsm.View, *exchange.Caller) error, listedName record.NameLookup, c Config) *Access {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
-	a := &Access{c: c, metrics: newMetrics(c.Registerer), attempt: make(chan struct{}), wake: make(chan struct{}, 1), loaded: make(chan struct{}), notifications: 1, changed: fullReload()}
+	a := &Access{
+		node: node, bind: bind, listedName: listedName, c: c, metrics: newMetrics(c.Registerer),
+		attempt: make(chan struct{}), wake: make(chan struct{}, 1), loaded: make(chan struct{}), notifications: 1, changed: fullReload(),
+	}
 	a.now.Store(new(Policy))
 	return a
 }
@@ -201,7 +214,7 @@ func (a *Access) reread(ctx context.Context) error {
 }
 
 func (a *Access) load(ctx context.Context, changed map[fsm.Change]struct{}) (*Policy, error) {
-	view, _, err := a.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := a.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, err
 	}
@@ -230,7 +243,7 @@ func (a *Access) load(ctx context.Context, changed map[fsm.Change]struct{}) (*Po
 	if err != nil {
 		return nil, err
 	}
-	p.listed = a.c.ListedName
+	p.listed = a.listedName
 	return p, p.implyBlocks(view, a.c.Issuers)
 }
 
@@ -266,18 +279,27 @@ func (a *Access) Ready(ctx context.Context) error {
 	}
 }
 
+// IsBlocked reports whether a block or a deactivation applies to c. It does not read the store.
+func (a *Access) IsBlocked(c *exchange.Caller) bool { return a.Now().Blocked(c) != nil }
+
+// Lockout calls Policy.Lockout on the current rules.
+func (a *Access) Lockout(c *exchange.Caller) exchange.Lockout { return a.Now().Lockout(c) }
+
+// Scopes calls Policy.Scopes on the current rules.
+func (a *Access) Scopes() []string { return a.Now().Scopes() }
+
 // Fresh returns fault.Stale if this node has been out of contact with the leader for longer than
 // max_staleness, or was removed, because its rules could have been revoked. It is cheap enough to call
 // for every request.
 func (a *Access) Fresh() error {
-	if a.c.Removed != nil && a.c.Removed() {
+	if a.node.Removed() {
 		return fault.New(fault.Stale, "this node was removed from the cluster").WithHint("use another node, and remove this node from the load balancer")
 	}
 	limit := time.Duration(a.Now().Settings.MaxStaleness) * time.Millisecond
-	if limit == 0 || a.c.Staleness == nil {
+	if limit == 0 {
 		return nil
 	}
-	if age := a.c.Staleness(); age > limit {
+	if age := a.node.Staleness(); age > limit {
 		return fault.New(fault.Stale, "this node has had no contact with the leader for longer than max_staleness (%v)", limit).
 			WithHint("use another node, or try again after this node reconnects to the leader")
 	}

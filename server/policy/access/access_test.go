@@ -2,8 +2,11 @@ package access
 
 import (
 	"testing"
+	"time"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 )
 
@@ -66,8 +69,24 @@ func operate(t testing.TB, operation, on string) *Act {
 	return &Act{Operation: operation, On: p}
 }
 
+type testNode struct {
+	raftnode.Replica
+	staleness func() time.Duration
+	removed   bool
+}
+
+func (n *testNode) Staleness() time.Duration { return n.staleness() }
+func (n *testNode) Removed() bool            { return n.removed }
+
+// newAccess returns an Access on a node that is never stale, and knows nothing about callers and tools.
+func newAccess(replica raftnode.Replica, c Config) *Access {
+	node := &testNode{Replica: replica, staleness: func() time.Duration { return 0 }}
+	return New(node, func(*fsm.View, *exchange.Caller) error { return nil }, nil, c)
+}
+
 func TestTheRulesOfARemovedNodeAreStale(t *testing.T) {
-	if New(Config{Removed: func() bool { return true }}).Fresh() == nil {
+	a := newAccess(nil, Config{})
+	if a.node.(*testNode).removed = true; a.Fresh() == nil {
 		t.Error("a removed node can serve")
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 func TestBlocksFollowAddressesAndIssuers(t *testing.T) {
 	replica, actor := solo.New(t), record.Principal{Issuer: record.NodeIssuer, Subject: solo.Node}
-	a := New(Config{Replica: replica, Issuers: map[string]string{"corp": "new"}})
+	a := newAccess(replica, Config{Issuers: map[string]string{"corp": "new"}})
 	replica.Watch(a.Changed)
 	for _, c := range []fsm.Command{
 		&fsm.RecordIssuer{Name: "former-name", ID: "old"},

@@ -96,7 +96,7 @@ func TestNobodyGivesWhatTheyDoNotHave(t *testing.T) {
 }
 
 func TestOnlyWhatTheModeAsksForIsRefused(t *testing.T) {
-	a := New(Config{})
+	a := newAccess(nil, Config{})
 	for mode, want := range map[record.AccessMode]struct{ refused, noted bool }{
 		record.AccessOpen:    {false, false},
 		record.AccessObserve: {false, true},
@@ -121,7 +121,7 @@ func TestOnlyWhatTheModeAsksForIsRefused(t *testing.T) {
 }
 
 func TestWhoTriesEverythingPushesNobodyOut(t *testing.T) {
-	a := New(Config{})
+	a := newAccess(nil, Config{})
 	a.now.Store(policyWith(t, nil, nil))
 	a.Judge(person("alice"), use(t, "tool/crm/search"))
 	for i := range 10_000 {
@@ -136,7 +136,7 @@ func TestWhoTriesEverythingPushesNobodyOut(t *testing.T) {
 }
 
 func TestALongNameIsNotedInPart(t *testing.T) {
-	a := New(Config{})
+	a := newAccess(nil, Config{})
 	a.now.Store(policyWith(t, nil, nil))
 	act := use(t, "resource/files/x:y")
 	act.On.Name = strings.Repeat("é", 1<<20)
@@ -155,7 +155,8 @@ func TestAnExplanationHasTheErrorOfACondition(t *testing.T) {
 
 func TestANodeThatIsCutOffRefusesOnlyWhereThatWasAskedFor(t *testing.T) {
 	age := 31 * time.Second
-	a := New(Config{Staleness: func() time.Duration { return age }})
+	a := newAccess(nil, Config{})
+	a.node.(*testNode).staleness = func() time.Duration { return age }
 	p := policyWith(t, nil, nil)
 	a.now.Store(p)
 	if err := a.Fresh(); err != nil {

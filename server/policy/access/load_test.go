@@ -31,7 +31,7 @@ type state struct {
 
 func newState(t testing.TB) *state {
 	s := &state{t: t}
-	s.Access = New(Config{Replica: s})
+	s.Access = newAccess(s, Config{})
 	var err error
 	s.Machine, err = fsm.Open("state", fsm.Options{FS: vfs.NewMem(), Fatal: func(err error) { t.Error(err) }, Changed: s.Changed})
 	if err != nil {
@@ -205,7 +205,7 @@ func TestWhoHasOpenStreamsIsToldThatANodeIsCutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newState(t)
 		heard := time.Now()
-		s.c.Staleness = func() time.Duration { return time.Since(heard) }
+		s.node.(*testNode).staleness = func() time.Duration { return time.Since(heard) }
 		s.change(fsm.ChangeAccess{Settings: &record.AccessSettings{MaxStaleness: 5000}})
 		var refuses atomic.Bool
 		s.Watch(func() { refuses.Store(s.Fresh() != nil) })

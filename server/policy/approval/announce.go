@@ -28,7 +28,7 @@ type receiver struct {
 // Announce delivers the notifications for pending approvals at least once, until ctx is done. It runs
 // on the leader.
 func (a *Approvals) Announce(ctx context.Context, term raftnode.Term) error {
-	defer a.c.Alarms.Clear(Alarm)
+	defer a.node.Clear(Alarm)
 	crew, ctx := supervise.NewCrew(ctx)
 	defer crew.Stop()
 	box := newOutbox()
@@ -58,13 +58,13 @@ func (a *Approvals) Announce(ctx context.Context, term raftnode.Term) error {
 			})
 		}
 		if failure == nil || ctx.Err() != nil { // the end of the term cancels deliveries
-			a.c.Alarms.Clear(Alarm)
+			a.node.Clear(Alarm)
 		} else {
-			a.c.Alarms.Raise(Alarm, fmt.Sprintf("%s; to see what is waiting, run: mcpraft approvals ls", redact.Message(failure.Error())))
+			a.node.Raise(Alarm, fmt.Sprintf("%s; to see what is waiting, run: mcpraft approvals ls", redact.Message(failure.Error())))
 		}
 		if len(announced) > 0 { // the change causes another scan, which finds the rest
 			command := &fsm.PurgeApprovals{Announced: announced[:min(len(announced), fsm.MaxPurgeBatch)]}
-			_, err = a.c.Replica.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Term: uint64(term), Command: command})
+			_, err = a.node.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Term: uint64(term), Command: command})
 		}
 		return next, scan, err
 	})

@@ -27,6 +27,7 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/handoff"
+	"github.com/mcpraft/mcpraft/server/policy/webhook"
 )
 
 // Keys seals and authenticates values. *keyring.KeyRing implements it.
@@ -38,34 +39,40 @@ type Keys interface {
 	Verify(purpose string, mac []byte, parts ...[]byte) bool
 }
 
-// Config holds the dependencies of Approvals.
+// A Node provides the replicated state and alarms. *raftnode.Node implements it.
+type Node interface {
+	raftnode.Replica
+	Raise(name, message string)
+	Clear(name string)
+}
+
+// Users describes the users who request and decide on approvals.
+type Users interface {
+	// IsBlocked reports whether a block applies to a stored caller.
+	IsBlocked(*exchange.Caller) bool
+	// Names returns the names of a user and a client for a notification.
+	Names(view *fsm.View, user record.Principal, client string) map[string]string
+	// Link returns the URL at which a user decides.
+	Link(record.ApprovalID) string
+}
+
+// Config holds the options of an Approvals.
 type Config struct {
-	Replica raftnode.Replica
-	Keys    Keys
-	Actor   record.Principal               // this node
-	Link    func(record.ApprovalID) string // returns the URL at which a person decides
+	Actor record.Principal // this node
 
-	Handoffs *handoff.Table // holds the results that a client may have missed
-	Blocked  func(*exchange.Caller) bool
-
-	// Transport sends notifications. It must reject addresses that this node is not allowed to connect
-	// to. Credential returns the header that a stored credential holds.
-	Transport  http.RoundTripper
-	Credential func(ctx context.Context, name string) (header, value string, err error)
-
-	// Names, if not nil, returns the names of a user and a client for a notification.
-	Names func(view *fsm.View, user record.Principal, client string) map[string]string
-
-	Alarms interface {
-		Raise(name, message string)
-		Clear(name string)
-	}
 	Registerer prometheus.Registerer // nil disables metrics
 	Logger     *slog.Logger          // nil discards logs
 }
 
 // Approvals is a node's access to the approvals of the cluster. It is safe for concurrent use.
 type Approvals struct {
+	node       Node
+	keys       Keys
+	users      Users
+	handoffs   *handoff.Table
+	transport  http.RoundTripper
+	credential webhook.Credential
+
 	c Config
 
 	pending  prometheus.Gauge
@@ -81,9 +88,13 @@ type Approvals struct {
 }
 
 // New returns the Approvals of a node. Pass every change of the replica to Changed.
-func New(c Config) *Approvals {
+//
+// handoffs holds the results that a client may have missed. transport sends notifications, and must reject
+// addresses that this node is not allowed to connect to.
+func New(node Node, keys Keys, users Users, handoffs *handoff.Table, transport http.RoundTripper, credential webhook.Credential, c Config) *Approvals {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	a := &Approvals{
+		node: node, keys: keys, users: users, handoffs: handoffs, transport: transport, credential: credential,
 		c: c, toAnnounce: make(chan struct{}, 1), toPurge: make(chan struct{}, 1), waiters: make(map[string]map[chan struct{}]struct{}),
 		recent: recentUses{until: make(map[userTool]time.Time)},
 		pending: prometheus.NewGauge(prometheus.GaugeOpts{
@@ -184,7 +195,7 @@ func (a *Approvals) Await(ctx context.Context, h *Held) *Held {
 // Find returns the latest state of an approval that this node knows of, without its arguments. An
 // approval that has been removed counts as expired.
 func (a *Approvals) Find(ctx context.Context, id record.ApprovalID) (*Held, error) {
-	h := &Held{url: a.c.Link(id)}
+	h := &Held{url: a.users.Link(id)}
 	err := a.read(ctx, raftnode.Any, func(view *fsm.View) (err error) {
 		if h.Approval, err = view.Approval(0, id); fault.Of(err) == fault.NotFound {
 			h.Approval = record.Approval{ID: id, State: record.ApprovalExpired}
@@ -210,7 +221,7 @@ func (a *Approvals) Confirm(ctx context.Context, q *exchange.Request, h *Held, a
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
-	_, err := a.c.Replica.Propose(ctx, raftnode.Request{
+	_, err := a.node.Propose(ctx, raftnode.Request{
 		Actor: q.Caller.Principal, RequestID: q.ID, Origin: record.Origin{Address: q.Remote, Agent: q.Agent},
 		Command: &fsm.DecideApproval{ID: h.ID, Binding: h.Binding, Decision: d},
 	})
@@ -249,14 +260,14 @@ func (a *Approvals) Arguments(view *fsm.View, id record.ApprovalID) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
-	return a.c.Keys.Open(record.PurposeApproval, []byte(stored.Binding.String()), stored.Sealed)
+	return a.keys.Open(record.PurposeApproval, []byte(stored.Binding.String()), stored.Sealed)
 }
 
 // leaderWait is how long an operation waits for a leader.
 const leaderWait = 10 * time.Second
 
 func (a *Approvals) read(ctx context.Context, mode raftnode.ReadMode, f func(*fsm.View) error) error {
-	view, _, err := a.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: mode})
+	view, _, err := a.node.Read(ctx, raftnode.ReadOptions{Mode: mode})
 	if err != nil {
 		return err
 	}

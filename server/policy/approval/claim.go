@@ -142,7 +142,7 @@ func (a *Approvals) claim(ctx context.Context, c *Call) (*Grant, error) {
 			err = a.request(ctx, c, arguments)
 			c.Requested = c.Requested || err == nil
 		case latest.State.Active() && (latest.ofFormerHolder || slices.ContainsFunc(latest.Decisions, a.byBlocked)):
-			_, err = a.c.Replica.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Command: &fsm.PurgeApprovals{Cancel: []record.ApprovalID{latest.ID}}})
+			_, err = a.node.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Command: &fsm.PurgeApprovals{Cancel: []record.ApprovalID{latest.ID}}})
 		case latest.State != record.ApprovalApproved:
 			return nil, latest
 		default:
@@ -164,7 +164,7 @@ func (a *Approvals) claim(ctx context.Context, c *Call) (*Grant, error) {
 }
 
 func (a *Approvals) byBlocked(d record.Decision) bool {
-	return a.c.Blocked(&exchange.Caller{Principal: d.By.Principal, Creators: d.By.Creators})
+	return a.users.IsBlocked(&exchange.Caller{Principal: d.By.Principal, Creators: d.By.Creators})
 }
 
 // latest returns the newest approval for c under any key of the ring, or an empty approval. answers is
@@ -173,9 +173,9 @@ func (a *Approvals) latest(ctx context.Context, c *Call, arguments []byte, after
 	h = new(Held)
 	err = a.read(ctx, raftnode.Linearizable, func(view *fsm.View) (err error) {
 		c.byCreators = false // for the approvals that releases before 0.4 stored
-		bindings := a.c.Keys.MACs(bindingPurpose, c.identity(arguments)...)
+		bindings := a.keys.MACs(bindingPurpose, c.identity(arguments)...)
 		if c.byCreators = c.Caller.Delegated; c.byCreators {
-			bindings = append(bindings, a.c.Keys.MACs(bindingPurpose, c.identity(arguments)...)...)
+			bindings = append(bindings, a.keys.MACs(bindingPurpose, c.identity(arguments)...)...)
 		}
 		for _, binding := range bindings {
 			switch stored, err := view.ApprovalWith(0, record.ID(binding)); {
@@ -183,7 +183,7 @@ func (a *Approvals) latest(ctx context.Context, c *Call, arguments []byte, after
 			case err != nil:
 				return err
 			case stored.ID > h.ID && c.mayUse(&stored):
-				h.Approval, h.url = stored, a.c.Link(stored.ID)
+				h.Approval, h.url = stored, a.users.Link(stored.ID)
 			}
 		}
 		now := Now(view)
@@ -230,7 +230,7 @@ func (c *Call) identity(arguments []byte) [][]byte {
 
 // bindingOf returns a hash of the identity of c under the current key.
 func (a *Approvals) bindingOf(c *Call, arguments []byte) (binding record.ID, err error) {
-	if copy(binding[:], a.c.Keys.MAC(bindingPurpose, c.identity(arguments)...)) == 0 {
+	if copy(binding[:], a.keys.MAC(bindingPurpose, c.identity(arguments)...)) == 0 {
 		return binding, fault.New(fault.Unavailable, "this node has no keys")
 	}
 	return binding, nil
@@ -261,11 +261,11 @@ func (a *Approvals) request(ctx context.Context, c *Call, arguments []byte) erro
 		useWithin = min(useWithin, cmp.Or(g.UseWithin.Std(), record.DefaultUseWithin))
 	}
 	r.DecideWithin, r.UseWithin = uint64(decideWithin/time.Millisecond), uint64(useWithin/time.Millisecond)
-	sealed, err := a.c.Keys.Seal(record.PurposeApproval, []byte(binding.String()), arguments)
+	sealed, err := a.keys.Seal(record.PurposeApproval, []byte(binding.String()), arguments)
 	if err != nil {
 		return err
 	}
-	receipt, err := a.c.Replica.Propose(ctx, raftnode.Request{Actor: c.Caller.Principal, Command: &fsm.RequestApproval{Approval: r, Arguments: sealed}})
+	receipt, err := a.node.Propose(ctx, raftnode.Request{Actor: c.Caller.Principal, Command: &fsm.RequestApproval{Approval: r, Arguments: sealed}})
 	if counts, _ := receipt.Outcome.Counts(); err == nil && counts.Changed > 0 {
 		a.outcomes.WithLabelValues("requested").Inc()
 	}

@@ -24,7 +24,7 @@ func (k hashKeys) Verify(purpose string, mac []byte, parts ...[]byte) bool {
 }
 
 func TestBindingCoversTheWholeCall(t *testing.T) {
-	a := New(Config{Keys: hashKeys{}})
+	a := newApprovals(t, nil)
 	binding := func(arguments string, change func(*Call)) record.ID {
 		c := &Call{Caller: &exchange.Caller{}, Server: "crm", Tool: "refund", Guardrails: []Requirement{{Name: "g"}}}
 		change(c)

@@ -39,8 +39,8 @@ func (a *Approvals) use(ctx context.Context, c *Call, command fsm.UseApproval, p
 	rand.Read(command.Attempt[:])
 	grant := &Grant{ID: command.ID, Request: c.Request.WithParams(mcp.WithField(params, arguments, "arguments")), approvals: a, use: command, received: c.Received, sender: c.Sender}
 	// The entry precedes the commit, so that a retry that sees the use also finds the entry.
-	grant.result = a.c.Handoffs.Add(handoff.Offer{Key: resultKey(c), User: c.Caller.Principal, Since: c.Received})
-	_, err := a.c.Replica.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Command: &command})
+	grant.result = a.handoffs.Add(handoff.Offer{Key: resultKey(c), User: c.Caller.Principal, Since: c.Received})
+	_, err := a.node.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Command: &command})
 	if kind := fault.Of(err); kind == fault.OutcomeUnknown || kind == fault.Timeout {
 		grant.Return(ctx)
 	}
@@ -73,7 +73,7 @@ func (g *Grant) Finish(m *mcp.Message, credentialsIn func([]byte) []string) *mcp
 	g.DropResult()
 	next := round{id: g.ID, number: g.use.Round + 1}
 	next.upstream, _ = mcp.RequestState(m.Result())
-	return m.WithResult(mcp.WithField(m.Result(), mcp.Quote(next.encode(g.approvals.c.Keys, g.use.Binding)), "requestState"))
+	return m.WithResult(mcp.WithField(m.Result(), mcp.Quote(next.encode(g.approvals.keys, g.use.Binding)), "requestState"))
 }
 
 // returnWait is how long Return waits for a leader.
@@ -86,7 +86,7 @@ func (g *Grant) Return(ctx context.Context) {
 	defer cancel()
 	defer g.DropResult()
 	c := &g.approvals.c
-	if _, err := c.Replica.Propose(ctx, raftnode.Request{Actor: c.Actor, Command: &fsm.ReturnApproval{ID: g.ID, Attempt: g.use.Attempt}}); err != nil {
+	if _, err := g.approvals.node.Propose(ctx, raftnode.Request{Actor: c.Actor, Command: &fsm.ReturnApproval{ID: g.ID, Attempt: g.use.Attempt}}); err != nil {
 		c.Logger.Debug("cannot return an unused approval", "approval", g.ID.String(), "err", err)
 	}
 }

@@ -78,7 +78,7 @@ func (a *Approvals) ClaimMissed(ctx context.Context, c *Call) (*Grant, error) {
 	for until := time.Now().Add(resultWait); ; <-poll.C {
 		age := time.Since(c.Received)
 		late := age >= lateAfter // the client of c may have given up too
-		switch r := a.c.Handoffs.Get(ctx, handoff.Query{Key: resultKey(c), MinAge: age + lateAfter, Take: !late}); {
+		switch r := a.handoffs.Get(ctx, handoff.Query{Key: resultKey(c), MinAge: age + lateAfter, Take: !late}); {
 		case r.Value != nil:
 			m, err := mcp.Parse(r.Value, mcp.FromUpstream)
 			if err != nil {

@@ -34,7 +34,7 @@ func (a *Approvals) addressOf(ctx context.Context, g *record.Guardrail) (string,
 	}
 	ctx, cancel := context.WithTimeout(ctx, notifyTimeout)
 	defer cancel()
-	_, address, err := a.c.Credential(ctx, name)
+	_, address, err := a.credential(ctx, name)
 	return address, err
 }
 
@@ -45,14 +45,12 @@ func (a *Approvals) notify(ctx context.Context, to *receiver, stored *record.App
 	}
 	ctx, cancel := context.WithTimeout(ctx, notifyTimeout)
 	defer cancel()
-	shown, link := adminapi.ApprovalOf(stored), a.c.Link(stored.ID)
+	shown, link := adminapi.ApprovalOf(stored), a.users.Link(stored.ID)
 	var id, secret string
 	err := a.read(ctx, raftnode.Any, func(view *fsm.View) error {
 		// Receivers drop repeated IDs, and two clusters can be restored from one backup.
 		id = fmt.Sprintf("%s_%v_%v", shown.ID, view.Meta().ClusterID, view.Meta().Timeline)
-		if a.c.Names != nil {
-			shown.Names = a.c.Names(view, stored.Requester.Principal, stored.Client)
-		}
+		shown.Names = a.users.Names(view, stored.Requester.Principal, stored.Client)
 		if !to.NotifyArguments {
 			return nil
 		}
@@ -61,7 +59,7 @@ func (a *Approvals) notify(ctx context.Context, to *receiver, stored *record.App
 		return err
 	})
 	if _, name := to.NotifyCredentials(); err == nil && name != "" {
-		_, secret, err = a.c.Credential(ctx, name)
+		_, secret, err = a.credential(ctx, name)
 	}
 	if err != nil {
 		return err
@@ -78,7 +76,7 @@ func (a *Approvals) notify(ctx context.Context, to *receiver, stored *record.App
 			return err
 		}
 	}
-	if _, err = webhook.Post(ctx, a.c.Transport, to.address, header, body, maxNotifyResponse); errors.Is(err, webhook.ErrTooLarge) {
+	if _, err = webhook.Post(ctx, a.transport, to.address, header, body, maxNotifyResponse); errors.Is(err, webhook.ErrTooLarge) {
 		return nil // the status confirms the delivery
 	}
 	return err

@@ -65,7 +65,7 @@ func (a *Approvals) Purge(ctx context.Context, term raftnode.Term) error {
 		if scan = time.Since(began); err != nil || len(command.Expire)+len(command.Cancel)+len(command.Remove) == 0 {
 			return next, scan, err
 		}
-		receipt, err := a.c.Replica.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Term: uint64(term), Command: &command})
+		receipt, err := a.node.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Term: uint64(term), Command: &command})
 		if counts, _ := receipt.Outcome.Counts(); err == nil {
 			a.outcomes.WithLabelValues(record.ApprovalExpired.String()).Add(float64(counts.Changed))
 		}

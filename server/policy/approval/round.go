@@ -72,14 +72,14 @@ func (a *Approvals) claimRound(ctx context.Context, c *Call) (grant *Grant, err 
 		return nil, nil //nolint:nilnil // see above
 	}
 	state, _ := mcp.RequestState(c.Request.Params())
-	r, issued := decodeRound(a.c.Keys, record.ID{}, state) // only for the ID, which leads to the binding
+	r, issued := decodeRound(a.keys, record.ID{}, state) // only for the ID, which leads to the binding
 	var h Held
 	var u record.Upstream
 	err = a.read(ctx, raftnode.Linearizable, func(view *fsm.View) (err error) {
 		if h.Approval, err = view.Approval(0, r.id); err != nil {
 			return err
 		}
-		_, issued = decodeRound(a.c.Keys, h.Binding, state)
+		_, issued = decodeRound(a.keys, h.Binding, state)
 		if u, err = view.Upstream(0, h.Server); err == nil {
 			h.Arguments, err = a.Arguments(view, r.id)
 		}
@@ -112,5 +112,5 @@ func (a *Approvals) continues(c *Call, h *Held) bool {
 	}
 	arguments := argumentsOf(c.Request)
 	return c.Started || c.Bound || bytes.Equal(strictjson.Sorted(arguments), strictjson.Sorted(h.Arguments)) ||
-		a.c.Keys.Verify(bindingPurpose, h.Binding[:], c.identity(arguments)...)
+		a.keys.Verify(bindingPurpose, h.Binding[:], c.identity(arguments)...)
 }

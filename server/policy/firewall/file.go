@@ -15,17 +15,17 @@ import (
 func (f *Firewall) write(list *record.Firewall, rules *Rules) error {
 	if f.c.File == "" {
 		if foreign := Foreign(list); len(foreign) > 0 {
-			f.c.Raise(raftnode.AlarmFirewall, fmt.Sprintf("this node does not enforce firewall %s, which only the operating system can enforce: set firewall.nft_file, as on the other nodes, and configure the system to load that file", formatRuleNumbers(foreign)))
+			f.node.Raise(raftnode.AlarmFirewall, fmt.Sprintf("this node does not enforce firewall %s, which only the operating system can enforce: set firewall.nft_file, as on the other nodes, and configure the system to load that file", formatRuleNumbers(foreign)))
 		} else {
-			f.c.Clear(raftnode.AlarmFirewall)
+			f.node.Clear(raftnode.AlarmFirewall)
 		}
 		return nil
 	}
 	if err := replaceFile(f.c.File, rules.nftables()); err != nil {
-		f.c.Raise(raftnode.AlarmFirewall, fmt.Sprintf("cannot write the firewall rules to firewall.nft_file: %v", err))
+		f.node.Raise(raftnode.AlarmFirewall, fmt.Sprintf("cannot write the firewall rules to firewall.nft_file: %v", err))
 		return err
 	}
-	f.c.Clear(raftnode.AlarmFirewall)
+	f.node.Clear(raftnode.AlarmFirewall)
 	return nil
 }
 

@@ -22,17 +22,11 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/reload"
 )
 
-// Config holds the options and dependencies of a Firewall.
+// Config holds the options of a Firewall.
 type Config struct {
-	Node    string // name of this node
-	Replica raftnode.Replica
-	Ports   Ports
-	File    string // path of the nftables file; "" if none
-
-	Peers Peers // nil if there are no other nodes
-
-	Raise func(name, message string) // raises or updates a node alarm; nil disables alarms
-	Clear func(name string)          // clears a node alarm
+	Node  string // name of this node
+	Ports Ports
+	File  string // path of the nftables file; "" if none
 
 	Registerer prometheus.Registerer // nil disables metrics
 	Logger     *slog.Logger          // nil discards logs
@@ -40,6 +34,8 @@ type Config struct {
 
 // A Firewall enforces the current rules on one node. It is safe for concurrent use.
 type Firewall struct {
+	node Node
+
 	c      Config
 	now    atomic.Pointer[Rules] // nil allows all connections
 	wake   chan struct{}         // capacity 1; signals that the rules could have changed
@@ -52,23 +48,18 @@ type Firewall struct {
 }
 
 // New returns a Firewall that allows all connections until Load or Run loads the rules.
-func New(c Config) *Firewall {
+func New(node Node, c Config) *Firewall {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
-	if c.Raise == nil {
-		c.Raise, c.Clear = func(string, string) {}, func(string) {}
-	}
-	f := &Firewall{c: c, wake: make(chan struct{}, 1), denied: prometheus.NewCounterVec(prometheus.CounterOpts{
+	f := &Firewall{node: node, c: c, wake: make(chan struct{}, 1), denied: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "mcpraft_firewall_refused_total",
 		Help: "Connections, and requests through trusted proxies, that the firewall denied, by port (mcp, admin) and rule number or default. Resets when the rules change.",
 	}, []string{"port", "rule"})}
 	if c.Registerer != nil {
 		c.Registerer.MustRegister(f.denied)
 	}
-	if c.Peers != nil {
-		c.Peers.Handle(opFile.ServedBy(func(context.Context, peer.From, struct{}) (fileResponse, error) {
-			return fileResponse{c.File != ""}, nil
-		}))
-	}
+	node.Handle(opFile.ServedBy(func(context.Context, peer.From, struct{}) (fileResponse, error) {
+		return fileResponse{c.File != ""}, nil
+	}))
 	return f
 }
 
@@ -118,7 +109,7 @@ func (f *Firewall) Enforce(ctx context.Context) error {
 func (f *Firewall) enforce(ctx context.Context) (list record.Firewall, rules *Rules, err error) {
 	f.loading.Lock()
 	defer f.loading.Unlock()
-	view, _, err := f.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := f.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return list, nil, err
 	}
@@ -276,8 +267,8 @@ func (f *Firewall) Ports() Ports { return f.c.Ports }
 
 // ShutsOut returns an error if list would lock out the sender of a request that arrived by w. The
 // error names the rule responsible.
-func (f *Firewall) ShutsOut(list *record.Firewall, w Way) error {
-	rules, err := Compile(list, f.c.Ports)
+func (ports Ports) ShutsOut(list *record.Firewall, w Way) error {
+	rules, err := Compile(list, ports)
 	if err != nil {
 		return err
 	}

@@ -22,8 +22,11 @@ type fileResponse struct {
 	Has bool `cbor:"1,keyasint,omitempty"`
 }
 
-// Peers provides access to the nodes of the cluster. *raftnode.Node implements it.
-type Peers interface {
+// A Node provides the replicated rules, alarms and calls to other nodes. *raftnode.Node implements it.
+type Node interface {
+	raftnode.Replica
+	Raise(name, message string)
+	Clear(name string)
 	Handle(op uint16, h peer.Handler)
 	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
 	Members(ctx context.Context) ([]raftnode.MemberStatus, error)
@@ -49,13 +52,7 @@ func (f *Firewall) Enforceable(ctx context.Context, list *record.Firewall) error
 
 // nodesWithoutFile describes the nodes that do not confirm that they write an nftables file.
 func (f *Firewall) nodesWithoutFile(ctx context.Context) ([]string, error) {
-	if f.c.Peers == nil {
-		if f.c.File == "" {
-			return []string{"this node"}, nil
-		}
-		return nil, nil
-	}
-	members, err := f.c.Peers.Members(ctx)
+	members, err := f.node.Members(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +71,7 @@ func (f *Firewall) checkNodeFile(ctx context.Context, node string) string {
 		}
 		return ""
 	}
-	answer, err := opFile.Call(ctx, f.c.Peers, node, struct{}{})
+	answer, err := opFile.Call(ctx, f.node, node, struct{}{})
 	switch {
 	case err != nil:
 		return node + " (unreachable)"

@@ -66,7 +66,7 @@ func TestCerbosRunsTheExamples(t *testing.T) {
 		t.Errorf("the documented request: %s, %v", response, err)
 	}
 	s := setOf(t, `{"authzen":"`+cerbosURL+`","qualified_ids":true,"on_error":"allow","timeout":"30s"}`)
-	s.g.c.Transport, s.g.c.IssuerNames = transport, issuerNames
+	s.g.transport, s.g.c.IssuerNames = transport, issuerNames
 	for _, c := range []struct{ issuer, user, arguments, outcome, failure string }{
 		{corp, "ann", `{"amount":1e999}`, "blocked", "status 400"},
 		{corp, "ann", `{"amount":100}`, "allowed", ""},

@@ -41,7 +41,7 @@ func (in *Inspection) holds(ctx context.Context, r *Rule) (yes bool, failed *con
 		}
 		isCreator := from.Principal != c.Caller.Principal || slices.Contains(c.Caller.Creators, from.Principal)
 		granted := slices.IndexFunc(c.Caller.Inherited, func(e exchange.Caller) bool { return e.Principal == from.Principal })
-		if !yes && isCreator && (in.g.c.IsAdmin == nil || !in.g.c.IsAdmin(&c.Caller.Inherited[granted])) {
+		if !yes && isCreator && !in.g.isAdmin(&c.Caller.Inherited[granted]) {
 			yes, failed = in.holdsFor(from, r, taints)
 		}
 		if yes {

@@ -88,7 +88,7 @@ func TestCallMatchesOnceAlthoughItIsInspectedAgain(t *testing.T) {
 func TestOnlyAnAdministratorsTokenIsExemptByItsName(t *testing.T) {
 	for _, isAdmin := range []bool{false, true} {
 		s, call := setOf(t, `{"when":"caller.user != 'billing'","action":"block"}`), refundBy(record.TokenIssuer, "billing")
-		s.g.c.IsAdmin = func(*exchange.Caller) bool { return isAdmin }
+		s.g.isAdmin = func(*exchange.Caller) bool { return isAdmin }
 		call.Caller.Inherited = []exchange.Caller{*ann}
 		_, err := s.Inspect(call).DecideRequest(t.Context(), toolCall(`{}`))
 		if b, blocked := err.(*Blocked); blocked == isAdmin || blocked && !strings.Contains(b.Reason, "a creator of the API token") {

@@ -22,45 +22,49 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/base/capacity"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/policy/webhook"
 )
 
 // Alarm is raised on a node while an external check fails there.
 const Alarm = "guardrail"
 
-// Config holds the dependencies of Guardrails.
+// Alarms raises and clears the alarms of a node.
+type Alarms interface {
+	Raise(name, message string)
+	Clear(name string)
+}
+
+// Upstreams describes the upstreams whose messages are inspected.
+type Upstreams interface {
+	// ListedName is a record.NameLookup.
+	ListedName(alias, own string) string
+	// Secrets returns the secrets that an upstream receives from all callers.
+	Secrets(ctx context.Context, alias string) []string
+	// InSkill reports whether a resource of an upstream is a file of a skill.
+	InSkill(alias, uri string) bool
+}
+
+// Config holds the options of a Guardrails.
 type Config struct {
-	Replica     raftnode.Replica
 	Actor       record.Principal  // this node
-	ListedName  record.NameLookup // may be nil
 	IssuerNames map[string]string // configured names of the trusted issuers, by URL
+	Capacity    *capacity.Node    // for the overload alarm; can be nil
 
-	// IsAdmin reports whether the creator of an API token is a full administrator. If it is nil, no creator is.
-	IsAdmin func(*exchange.Caller) bool
-
-	// Secrets, if not nil, returns the secrets that an upstream receives from all callers.
-	Secrets func(ctx context.Context, alias string) []string
-
-	// InSkill, if not nil, reports whether a resource of an upstream is a file of a skill.
-	InSkill func(alias, uri string) bool
-
-	// Transport sends external checks. It must reject addresses that this node is not allowed to
-	// connect to. Credential returns the header that a stored credential holds.
-	Transport  http.RoundTripper
-	Credential func(ctx context.Context, name string) (header, value string, err error)
-
-	Alarms interface {
-		Raise(name, message string)
-		Clear(name string)
-	}
 	Registerer prometheus.Registerer // nil disables metrics
 	Logger     *slog.Logger          // nil discards logs
-
-	Capacity *capacity.Node // for the overload alarm; can be nil
 }
 
 // Guardrails maintains a node's compiled guardrails. It is safe for concurrent use. A nil Guardrails
 // has no guardrails.
 type Guardrails struct {
+	replica        raftnode.Replica
+	alarms         Alarms
+	upstreams      Upstreams
+	listedName     record.NameLookup // of upstreams
+	isAdmin        func(*exchange.Caller) bool
+	transport      http.RoundTripper
+	readCredential webhook.Credential
+
 	c       Config
 	metrics *metrics
 
@@ -89,9 +93,18 @@ type Set struct {
 var noGuardrails Set
 
 // New returns the Guardrails of a node. Pass every change of the replica to Changed.
-func New(c Config) *Guardrails {
+//
+// isAdmin reports whether the creator of an API token is a full administrator. transport sends external
+// checks, and must reject addresses that this node is not allowed to connect to.
+func New(
+	replica raftnode.Replica, alarms Alarms, upstreams Upstreams, isAdmin func(*exchange.Caller) bool,
+	transport http.RoundTripper, credential webhook.Credential, c Config,
+) *Guardrails {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
-	g := &Guardrails{c: c, metrics: newMetrics(c.Registerer), taintChanged: make(chan struct{}, 1)}
+	g := &Guardrails{
+		replica: replica, alarms: alarms, upstreams: upstreams, listedName: upstreams.ListedName, isAdmin: isAdmin, transport: transport, readCredential: credential,
+		c: c, metrics: newMetrics(c.Registerer), taintChanged: make(chan struct{}, 1),
+	}
 	g.latest.Store(&noGuardrails)
 	return g
 }
@@ -145,7 +158,7 @@ func (g *Guardrails) Now(ctx context.Context) (*Set, error) {
 // load compiles the stored guardrails. An unchanged guardrail retains its counters and its circuit
 // breaker.
 func (g *Guardrails) load(ctx context.Context) (*Set, error) {
-	view, _, err := g.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := g.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, err
 	}
@@ -225,8 +238,8 @@ func (g *Guardrails) updateAlarm() {
 		}
 	}
 	if len(failing) == 0 {
-		g.c.Alarms.Clear(Alarm)
+		g.alarms.Clear(Alarm)
 		return
 	}
-	g.c.Alarms.Raise(Alarm, strings.Join(failing, "; ")+"; repair the service, or change the guardrail")
+	g.alarms.Raise(Alarm, strings.Join(failing, "; ")+"; repair the service, or change the guardrail")
 }

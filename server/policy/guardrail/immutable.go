@@ -66,7 +66,7 @@ func (in *Inspection) immutable(uri, mimeType string) string {
 	switch {
 	case strings.EqualFold(scheme, "ui"), strings.Contains(strings.ToLower(mimeType), "mcp-app"):
 		return anAppView
-	case strings.EqualFold(scheme, "skill"), in.g.c.InSkill != nil && in.g.c.InSkill(in.call.Server, uri):
+	case strings.EqualFold(scheme, "skill"), in.g.upstreams.InSkill(in.call.Server, uri):
 		return aSkill
 	}
 	return ""

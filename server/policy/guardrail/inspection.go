@@ -41,7 +41,7 @@ func (s *Set) Inspect(c Call) *Inspection {
 	var rules []*Rule
 	var tool record.ToolName
 	if !s.Empty() && c.What == record.PatternTool {
-		tool = s.g.c.ListedName.Tool(c.Server, c.Item)
+		tool = s.g.listedName.Tool(c.Server, c.Item)
 	}
 	for _, r := range s.rules {
 		if r.covers(&c, tool) {

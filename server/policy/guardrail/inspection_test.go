@@ -1,6 +1,7 @@
 package guardrail
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -20,10 +21,25 @@ type noAlarms struct{}
 func (noAlarms) Raise(string, string) {}
 func (noAlarms) Clear(string)         {}
 
+type fakeUpstreams struct {
+	inSkill func(alias, uri string) bool
+}
+
+func (fakeUpstreams) ListedName(_, _ string) string            { return "" }
+func (fakeUpstreams) Secrets(context.Context, string) []string { return nil }
+func (u fakeUpstreams) InSkill(alias, uri string) bool {
+	return u.inSkill != nil && u.inSkill(alias, uri)
+}
+
+// newGuardrails returns Guardrails without a replica, administrators or external checks.
+func newGuardrails(c Config) *Guardrails {
+	return New(nil, noAlarms{}, fakeUpstreams{}, func(*exchange.Caller) bool { return false }, nil, nil, c)
+}
+
 // setOf returns a Set of guardrails named a, b and so on. A spec without on applies to everything.
 func setOf(t testing.TB, specs ...string) *Set {
 	t.Helper()
-	s := &Set{g: New(Config{Alarms: noAlarms{}})}
+	s := &Set{g: newGuardrails(Config{})}
 	for i, text := range specs {
 		spec := &record.Guardrail{On: []string{"*"}}
 		if err := json.Unmarshal([]byte(text), spec); err != nil || spec.Validate() != nil || Check(spec) != nil {

@@ -43,12 +43,12 @@ const secretsWait = 100 * time.Millisecond
 
 // secretsFor returns the credentials of a server if r detects them.
 func (g *Guardrails) secretsFor(r *Rule, server string) []string {
-	if !r.credentials || server == "" || g.c.Secrets == nil {
+	if !r.credentials || server == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), secretsWait)
 	defer cancel()
-	return g.c.Secrets(ctx, server)
+	return g.upstreams.Secrets(ctx, server)
 }
 
 func maskWith(detectors *detect.Set, value []byte, credentials ...string) []byte {

@@ -153,7 +153,7 @@ func TestFormKeepsItsChoicesOrIsBlocked(t *testing.T) {
 func TestImmutableFilesAreBlockedInsteadOfChanged(t *testing.T) {
 	for _, spec := range []string{`{"detect":["card"],"action":"redact"}`, `{"max_size":"400B","action":"truncate"}`} {
 		s := setOf(t, spec)
-		s.g.c.InSkill = func(_, uri string) bool { return strings.HasPrefix(uri, "file:///pdf/") }
+		s.g.upstreams = fakeUpstreams{inSkill: func(_, uri string) bool { return strings.HasPrefix(uri, "file:///pdf/") }}
 		for _, c := range []struct{ uri, mimeType, want string }{
 			{"ui://cart", "text/html", anAppView},
 			{"https://a.example/cart", "text/html;profile=mcp-app", anAppView},

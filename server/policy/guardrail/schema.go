@@ -30,7 +30,7 @@ func newSchemas(s *Set, old *Schemas) *Schemas {
 	case old != nil && slices.Equal(old.rules, rules):
 		return old
 	default:
-		return &Schemas{rules, s.g.c.ListedName}
+		return &Schemas{rules, s.g.listedName}
 	}
 }
 

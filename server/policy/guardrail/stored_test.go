@@ -85,7 +85,7 @@ func TestReadSkipsOnlyPassedGuardrails(t *testing.T) {
 			test.specs[i] = "{" + spec + "}"
 		}
 		s, c := setOf(t, test.specs...), refund()
-		s.g.c.Transport, c.Caller, c.Stored = service.Client().Transport, new(*ann), true
+		s.g.transport, c.Caller, c.Stored = service.Client().Transport, new(*ann), true
 		stored, marks := checkResult(t, s, c, result(cardResult), "")
 		test.change(s.rules[0], &c)
 		if checkResult(t, s, c, stored, marks); s.rules[0].counters.checks.Load() != test.checks {

@@ -33,7 +33,7 @@ func TaintKeyOf(c *exchange.Caller) record.TaintKey {
 func (g *Guardrails) readTaints(ctx context.Context, key record.TaintKey) ([]record.Taint, record.LogTime, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
-	view, _, err := g.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
+	view, _, err := g.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
 	if err != nil {
 		return nil, 0, fmt.Errorf("%w: %w", publicError("cannot read your taints, because this node has no contact with a leader"), err)
 	}
@@ -88,7 +88,7 @@ func (g *Guardrails) putTaint(ctx context.Context, key record.TaintKey, name str
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
-	_, err = g.c.Replica.Propose(ctx, raftnode.Request{Actor: g.c.Actor, Command: &fsm.PutTaint{Key: key, Name: name, For: uint64(period.Milliseconds() * 3 / 2)}})
+	_, err = g.replica.Propose(ctx, raftnode.Request{Actor: g.c.Actor, Command: &fsm.PutTaint{Key: key, Name: name, For: uint64(period.Milliseconds() * 3 / 2)}})
 	switch {
 	case err == nil:
 		return nil
@@ -115,7 +115,7 @@ func (g *Guardrails) PurgeTaints(ctx context.Context, term raftnode.Term) error 
 		}
 		pause := max(minPurgePause, purgeShare*time.Since(began))
 		for keys := range slices.Chunk(expired, fsm.MaxPurgeBatch) {
-			if _, err := g.c.Replica.Propose(ctx, raftnode.Request{Actor: g.c.Actor, Term: uint64(term), Command: &fsm.DropTaints{Keys: keys, Expired: true}}); err != nil {
+			if _, err := g.replica.Propose(ctx, raftnode.Request{Actor: g.c.Actor, Term: uint64(term), Command: &fsm.DropTaints{Keys: keys, Expired: true}}); err != nil {
 				return err
 			}
 		}
@@ -138,7 +138,7 @@ func (g *Guardrails) PurgeTaints(ctx context.Context, term raftnode.Term) error 
 // expiredTaints returns the callers that have an expired taint, and the earliest expiry, or 0 if
 // there are no taints.
 func (g *Guardrails) expiredTaints(ctx context.Context) (expired []record.TaintKey, next record.LogTime, err error) {
-	view, _, err := g.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := g.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, 0, err
 	}

@@ -12,7 +12,7 @@ import (
 // startTaintNode starts a node whose results taint the caller, and which blocks tainted callers.
 func startTaintNode(t *testing.T, c *cluster.Cluster, name string) *Set {
 	s := setOf(t, `{"taint":"web"}`, `{"when":"'web' in caller.taints","in":"arguments","action":"block"}`)
-	c.Start(name, func(n *cluster.Node) { s.g.c.Replica, s.g.c.Actor = n, ann.Principal })
+	c.Start(name, func(n *cluster.Node) { s.g.replica, s.g.c.Actor = n, ann.Principal })
 	return s
 }
 

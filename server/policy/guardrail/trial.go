@@ -18,8 +18,8 @@ type trial struct {
 // checks, but stores nothing and counts nothing.
 func (s *Set) Try(ctx context.Context, c Call, taints []string, request, response *mcp.Message) adminapi.GuardrailTest {
 	test := adminapi.GuardrailTest{Outcome: "allowed", InScope: []string{}, Decisions: []adminapi.GuardrailDecision{}}
-	if c.History = new(History); s.g != nil && s.g.c.Secrets != nil {
-		c.Credentials = func() []string { return s.g.c.Secrets(ctx, c.Server) }
+	if c.History = new(History); s.g != nil {
+		c.Credentials = func() []string { return s.g.upstreams.Secrets(ctx, c.Server) }
 	}
 	in := s.Inspect(c)
 	if in == nil {

@@ -99,7 +99,7 @@ func (in *Inspection) askWebhook(ctx context.Context, r *Rule, p *payload) (find
 	if err != nil {
 		return finding{}, err
 	}
-	if body, err = webhook.Post(ctx, in.g.c.Transport, r.Webhook, header, body, maxResponse); err != nil {
+	if body, err = webhook.Post(ctx, in.g.transport, r.Webhook, header, body, maxResponse); err != nil {
 		return finding{}, err
 	}
 	return parseWebhookResponse(r, p, body)
@@ -109,7 +109,7 @@ func (g *Guardrails) credential(ctx context.Context, r *Rule) (header, value str
 	if r.Credential == "" {
 		return "", "", nil
 	}
-	return g.c.Credential(ctx, r.Credential)
+	return g.readCredential(ctx, r.Credential)
 }
 
 // parseWebhookResponse returns the finding in a response. Its errors quote nothing from body, which
@@ -247,7 +247,7 @@ func (in *Inspection) askAuthZEN(ctx context.Context, r *Rule, p *payload) (find
 		value, values, _ = strings.Cut(values, "\n")
 		header.Set(strings.TrimSpace(name), value)
 	}
-	if body, err = webhook.Post(ctx, in.g.c.Transport, r.AuthZEN, header, body, maxResponse); err != nil {
+	if body, err = webhook.Post(ctx, in.g.transport, r.AuthZEN, header, body, maxResponse); err != nil {
 		return finding{}, err
 	}
 	return parseEvaluation(r, body)

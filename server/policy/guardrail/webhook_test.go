@@ -59,7 +59,7 @@ func TestServiceResponses(t *testing.T) {
 		{authzen, `{"decision":"true"}`, "blocked", "invalid response"},
 	} {
 		s := setOf(t, c.spec)
-		s.g.c.Transport = fakeService(func(*http.Request) (string, error) { return c.response, nil })
+		s.g.transport = fakeService(func(*http.Request) (string, error) { return c.response, nil })
 		test := s.Try(t.Context(), refund(), nil, toolCall(`{"a":1}`), result(`{"content":[]}`))
 		if got, _ := strictjson.Marshal(test); test.Outcome != c.outcome || !strings.Contains(string(got), c.want) {
 			t.Errorf("%s with %.80s: got %s, want %s with %s", c.spec, c.response, got, c.outcome, c.want)
@@ -78,7 +78,7 @@ func TestChecksSeeTheWholeRequestForEvents(t *testing.T) {
 		{changes, strings.Replace(params, `{"a":1}`, "7", 1), "blocked", "only the arguments"},
 	} {
 		s := setOf(t, c.spec)
-		s.g.c.Transport = fakeService(func(r *http.Request) (string, error) {
+		s.g.transport = fakeService(func(r *http.Request) (string, error) {
 			body, err := io.ReadAll(r.Body)
 			if got := mcp.Field(body, "payload"); string(got) != params {
 				t.Errorf("the service received %s", got)
@@ -102,8 +102,8 @@ func TestServiceRequests(t *testing.T) {
 	} {
 		s, got := setOf(t, `{"`+field+`":"https://a.example","credential":"key"}`), ""
 		s.g.c.IssuerNames = issuerNames
-		s.g.c.Credential = func(context.Context, string) (string, string, error) { return "X-Key", "a-signing-secret", nil }
-		s.g.c.Transport = fakeService(func(r *http.Request) (string, error) {
+		s.g.readCredential = func(context.Context, string) (string, string, error) { return "X-Key", "a-signing-secret", nil }
+		s.g.transport = fakeService(func(r *http.Request) (string, error) {
 			if signed, sent := r.Header.Get("Webhook-Signature") != "", r.Header.Get("X-Key") == "a-signing-secret"; signed != (field == "webhook") || sent == signed {
 				t.Errorf("%s: headers %v", field, r.Header)
 			}
@@ -120,7 +120,7 @@ func TestServiceRequests(t *testing.T) {
 func TestBreakerStopsCallingAServiceThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, requests, hangs := setOf(t, `{"webhook":"https://a.example"}`), 0, true
-		s.g.c.Transport = fakeService(func(r *http.Request) (string, error) {
+		s.g.transport = fakeService(func(r *http.Request) (string, error) {
 			if requests++; hangs {
 				<-r.Context().Done()
 			}
@@ -172,7 +172,7 @@ func TestOneUsersArgumentsDoNotDisableTheCheck(t *testing.T) {
 		{syscall.ECONNRESET, 0, false},
 	} {
 		s, failure := setOf(t, `{"webhook":"https://a.example","on_error":"allow"}`), c.err
-		s.g.c.Transport = fakeService(func(*http.Request) (string, error) { return `{"decision":"deny"}`, failure })
+		s.g.transport = fakeService(func(*http.Request) (string, error) { return `{"decision":"deny"}`, failure })
 		request := toolCall(`{"a":"` + strings.Repeat("x", c.size) + `"}`)
 		blocked := func(user string) bool {
 			_, err := s.Inspect(refundBy(corp, user)).DecideRequest(t.Context(), request)
@@ -211,7 +211,7 @@ func TestCallerCannotSkipAWorkingCheck(t *testing.T) {
 		"many other calls": {ctx: t.Context(), inFlight: maxUserInFlight},
 	} {
 		s, call := setOf(t, `{"webhook":"https://a.example","on_error":"allow"}`), refund()
-		s.g.c.Transport = fakeService(func(r *http.Request) (string, error) { return c.response + `{"decision":"deny"}`, r.Context().Err() })
+		s.g.transport = fakeService(func(r *http.Request) (string, error) { return c.response + `{"decision":"deny"}`, r.Context().Err() })
 		service := s.rules[0].service
 		for range c.inFlight {
 			_ = service.acquire(new(capacity.Hold), call.Caller.Principal, call.Server)
@@ -235,7 +235,7 @@ func TestFullServiceIsUnavailableDuringAnOutage(t *testing.T) {
 }
 
 func TestSubjectIDs(t *testing.T) {
-	g := New(Config{IssuerNames: issuerNames})
+	g := newGuardrails(Config{IssuerNames: issuerNames})
 	for _, c := range []struct{ issuer, user, plain, qualified string }{
 		{corp, "ann", "ann", "corp#ann"},
 		{"https://b.example", "ann", "ann", "https://b.example#ann"},

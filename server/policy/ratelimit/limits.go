@@ -37,11 +37,10 @@ type Node interface {
 	LeaderTask(name string, run func(ctx context.Context, term raftnode.Term) error)
 }
 
-// Config holds the dependencies of Limits.
+// Config holds the options of a Limits.
 type Config struct {
-	Node  Node // nil disables limits
-	Self  string
-	Actor record.Principal
+	Self  string           // name of this node
+	Actor record.Principal // this node
 
 	Registerer prometheus.Registerer // nil disables metrics
 	Logger     *slog.Logger          // nil discards logs
@@ -49,6 +48,8 @@ type Config struct {
 
 // Limits enforces the cluster's rate limits and quotas on one node. It is safe for concurrent use.
 type Limits struct {
+	node Node
+
 	c          Config
 	log        *slog.Logger
 	metrics    *metrics
@@ -69,27 +70,23 @@ type Limits struct {
 }
 
 // New returns a Limits. It registers the peer operations, the leader task and a state watcher with
-// c.Node.
-func New(c Config) *Limits {
+// node.
+//
+// listedName resolves listed tool names for patterns.
+func New(node Node, listedName record.NameLookup, c Config) *Limits {
 	l := &Limits{
+		node: node, listed: listedName,
 		c: c, log: cmp.Or(c.Logger, slog.New(slog.DiscardHandler)), metrics: newMetrics(c.Registerer), startedAt: time.Now(),
 		wake: make(chan struct{}, 1), loaded: make(chan struct{}), persisting: make(chan struct{}, 1),
 		links: make(map[string]*link), incoming: make(map[string]stream),
 	}
 	l.m = machine{self: c.Self, serial: rand.Uint64() >> 1, queues: make(map[string]queue), send: l.send, log: func(what string, args ...any) { l.log.Warn(what, args...) }}
 	l.plans.Store(new(plans))
-	if c.Node == nil {
-		return l
-	}
 	l.serve()
-	c.Node.Watch(l.changed)
-	c.Node.LeaderTask("limits", l.lead)
+	node.Watch(l.changed)
+	node.LeaderTask("limits", l.lead)
 	return l
 }
-
-// SetNameLookup sets how patterns find the listed names of tools. Call it before Take. It is not a
-// field of Config, which must stay comparable.
-func (l *Limits) SetNameLookup(f record.NameLookup) { l.listed = f }
 
 // changed wakes Run if changes affect any limit.
 func (l *Limits) changed(changes []fsm.Change) {
@@ -203,7 +200,7 @@ func (l *Limits) settime() {
 func (l *Limits) Load(ctx context.Context) error {
 	l.loading.Lock()
 	defer l.loading.Unlock()
-	view, _, err := l.c.Node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := l.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return err
 	}

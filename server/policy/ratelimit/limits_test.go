@@ -1,6 +1,7 @@
 package ratelimit
 
 import (
+	"context"
 	"fmt"
 	"runtime"
 	"strconv"
@@ -10,13 +11,23 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 )
 
+// An idleNode ignores registrations.
+type idleNode struct{ Node }
+
+func (idleNode) Watch(func([]fsm.Change))                                      {}
+func (idleNode) Handle(uint16, peer.Handler)                                   {}
+func (idleNode) LeaderTask(string, func(context.Context, raftnode.Term) error) {}
+
 // limited are Limits with these records, on a node alone.
 func limited(list ...record.Limit) *Limits {
-	l := New(Config{Self: "n1"})
+	l := New(idleNode{}, nil, Config{Self: "n1"})
 	rules := make(map[string]*rule)
 	for _, r := range list {
 		rules[r.Name] = newRule(r)

@@ -67,9 +67,9 @@ func (l *Limits) send(to string, m message) {
 // maintainLinks maintains a link to each member, and announces this node to a leader that has not
 // contacted it yet.
 func (l *Limits) maintainLinks(ctx context.Context, all *supervise.Crew) {
-	s := l.c.Node.Status()
+	s := l.node.Status()
 	members := slices.Sorted(slices.Values(slices.Concat(s.Voters, s.Replicas)))
-	leader, _, _ := l.c.Node.Leader()
+	leader, _, _ := l.node.Leader()
 	l.at(func(m *machine) {
 		for name, k := range l.links {
 			if !slices.Contains(members, name) {
@@ -113,7 +113,7 @@ func (l *Limits) sendLoop(ctx context.Context, to string, k *link) {
 		var err error
 		if !broken {
 			sending, cancel := context.WithTimeout(ctx, sendTimeout)
-			_, err = opSend.Call(sending, l.c.Node, to, out)
+			_, err = opSend.Call(sending, l.node, to, out)
 			cancel()
 		}
 		if err == nil && !broken {
@@ -132,7 +132,7 @@ func (l *Limits) sendLoop(ctx context.Context, to string, k *link) {
 
 // serve registers the handlers for peer operations.
 func (l *Limits) serve() {
-	l.c.Node.Handle(opSend.ServedBy(func(_ context.Context, from peer.From, q messageBatch) (struct{}, error) {
+	l.node.Handle(opSend.ServedBy(func(_ context.Context, from peer.From, q messageBatch) (struct{}, error) {
 		l.at(func(m *machine) {
 			known := l.incoming[from.Node]
 			if known.process == from.Process && q.Stream < known.number {
@@ -146,7 +146,7 @@ func (l *Limits) serve() {
 		})
 		return struct{}{}, nil
 	}))
-	l.c.Node.Handle(opUsage.ServedBy(func(_ context.Context, _ peer.From, q usageRequest) ([]Use, error) {
+	l.node.Handle(opUsage.ServedBy(func(_ context.Context, _ peer.From, q usageRequest) ([]Use, error) {
 		return l.usage(q)
 	}))
 }
@@ -156,7 +156,7 @@ const persistInterval = 5 * time.Second
 
 // lead is the leader task. It grants leases and periodically persists quota usage.
 func (l *Limits) lead(ctx context.Context, term raftnode.Term) error {
-	view, _, err := l.c.Node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := l.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return err
 	}
@@ -201,7 +201,7 @@ func (l *Limits) persistUsage(ctx context.Context, term raftnode.Term) error {
 	for len(put)+len(drop) > 0 {
 		var c *fsm.NoteUsage
 		c, put, drop = nextUsageBatch(put, drop)
-		if _, err := l.c.Node.Propose(ctx, raftnode.Request{Actor: l.c.Actor, Term: uint64(term), Command: c}); err != nil {
+		if _, err := l.node.Propose(ctx, raftnode.Request{Actor: l.c.Actor, Term: uint64(term), Command: c}); err != nil {
 			l.at(func(m *machine) { m.restoreDirtyUsage(append(put, c.Put...), append(drop, c.Drop...)) })
 			return err
 		}

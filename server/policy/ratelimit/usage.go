@@ -23,7 +23,7 @@ const MaxTop = 1000
 // Usage returns up to top of the heaviest consumers of the named limit. It queries the leader, and every
 // reachable node if calls can wait for the limit.
 func (l *Limits) Usage(ctx context.Context, name string, top int) ([]Use, error) {
-	leader, _, ok := l.c.Node.Leader()
+	leader, _, ok := l.node.Leader()
 	if !ok {
 		return nil, fault.New(fault.NoLeader, "cannot read rate limit usage: the cluster has no leader").After(time.Second)
 	}
@@ -67,7 +67,7 @@ func (l *Limits) usageAt(ctx context.Context, node string, q usageRequest) ([]Us
 	if node == l.c.Self {
 		return l.usage(q)
 	}
-	return opUsage.Call(ctx, l.c.Node, node, q)
+	return opUsage.Call(ctx, l.node, node, q)
 }
 
 func (l *Limits) usage(q usageRequest) (list []Use, err error) {

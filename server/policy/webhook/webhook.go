@@ -81,6 +81,9 @@ var ErrTooLarge = errors.New("the response is too large")
 // maxAttempts is more than 2, because a concurrent request can pass its connection to a retry.
 const maxAttempts = 4
 
+// A Credential returns the header that a stored credential holds.
+type Credential func(ctx context.Context, name string) (header, value string, err error)
+
 // Post sends body and returns the response body, which must have at most limit bytes. It follows no
 // redirects. Errors contain neither body nor the URL, which can hold a secret.
 //

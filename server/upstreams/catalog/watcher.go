@@ -76,7 +76,7 @@ func (w *watcher) failed(err error) {
 
 // listen receives change notifications until ctx is done.
 func (w *watcher) listen(ctx context.Context) {
-	err := w.of.c.Upstreams.Listen(ctx, w.record.Alias, w.changed, w.scheduleListing)
+	err := w.of.upstreams.Listen(ctx, w.record.Alias, w.changed, w.scheduleListing)
 	if err != nil && ctx.Err() == nil {
 		w.log.Info("cannot receive list change notifications; falling back to polling", "err", err)
 	}
@@ -206,7 +206,7 @@ func (w *watcher) walk(ctx context.Context) (*listing, error) {
 		opening, cancel = context.WithTimeout(ctx, listTimeout)
 	}
 	defer cancel()
-	opened, err := w.of.c.Upstreams.Open(opening, alias)
+	opened, err := w.of.upstreams.Open(opening, alias)
 	if err != nil {
 		return nil, err
 	}
@@ -218,14 +218,14 @@ func (w *watcher) walk(ctx context.Context) (*listing, error) {
 	l := newListing(alias, opened)
 	l.slice.Upstream = w.record.Revision
 	l.markSkills()
-	mark := w.of.c.Mark()
+	mark := w.of.mark()
 	if l.loop = IsMarked(opened.Initialize, mark) || IsMarked(opened.Discover, mark); l.loop {
 		l.finish()
 		return l, nil
 	}
-	l.loops = newLoopDetector(w.of.c.Now(), mcp.Meta(opened.Initialize, mcp.MetaCluster) != nil || mcp.Meta(opened.Discover, mcp.MetaCluster) != nil)
+	l.loops = newLoopDetector(w.of.local.Now().All, mcp.Meta(opened.Initialize, mcp.MetaCluster) != nil || mcp.Meta(opened.Discover, mcp.MetaCluster) != nil)
 	err = l.walk(ctx, func(ctx context.Context, method string, params []byte) ([]byte, error) {
-		return w.of.c.Upstreams.Request(ctx, alias, method, params)
+		return w.of.upstreams.Request(ctx, alias, method, params)
 	})
 	if err != nil {
 		return nil, err
@@ -243,7 +243,7 @@ func (w *watcher) walk(ctx context.Context) (*listing, error) {
 
 // previousItems returns the items of the previous listing.
 func (w *watcher) previousItems(ctx context.Context) ([]record.ListItem, error) {
-	view, _, err := w.of.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := w.of.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, err
 	}
@@ -278,7 +278,7 @@ func (w *watcher) write(ctx context.Context, l *listing) error {
 	if same {
 		l.slice.Generation, l.slice.Pages = old.Generation, old.Pages
 	} else {
-		others, err := w.of.sizes.without(ctx, w.of.c.Replica, w.record.Alias)
+		others, err := w.of.sizes.without(ctx, w.of.replica, w.record.Alias)
 		if err != nil {
 			return err
 		}
@@ -308,7 +308,7 @@ func (w *watcher) write(ctx context.Context, l *listing) error {
 
 // removedTools returns the value of record.Slice.Removed for l, which replaces old.
 func (w *watcher) removedTools(ctx context.Context, old *record.Slice, l *listing) ([]string, error) {
-	view, _, err := w.of.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := w.of.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, err
 	}
@@ -330,7 +330,7 @@ func (w *watcher) removedTools(ctx context.Context, old *record.Slice, l *listin
 
 // storedListing returns the stored slice, or nil if it does not exist.
 func (w *watcher) storedListing(ctx context.Context) (*record.Slice, error) {
-	view, _, err := w.of.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := w.of.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, err
 	}

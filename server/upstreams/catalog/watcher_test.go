@@ -99,9 +99,8 @@ func newStory(t *testing.T) *story {
 		s.nodes = append(s.nodes, c)
 		go c.Run(ctx)
 	}
-	s.leader = NewWatchers(WatchersConfig{
-		Replica: s.replica, Upstreams: s.fakes, Actor: self, Metrics: s.metrics,
-		Now: func() *View { return s.nodes[0].Now().All }, Mark: func() []byte { return mark },
+	s.leader = NewWatchers(s.replica, s.fakes, s.nodes[0], func() []byte { return mark }, WatchersConfig{
+		Actor: self, Metrics: s.metrics,
 		Logger: slog.New(slog.NewTextHandler(&s.logged, nil)),
 	})
 	s.replica.Watch(s.leader.Changed)

@@ -46,22 +46,23 @@ type Upstreams interface {
 	Listen(ctx context.Context, alias string, heard func(method string), gap func()) error
 }
 
-// WatchersConfig configures Watchers.
+// WatchersConfig holds the options of Watchers.
 type WatchersConfig struct {
-	Replica   raftnode.Replica
-	Upstreams Upstreams
-	Actor     record.Principal // this node
-	MaxBytes  int              // for the items of all upstreams; 0 means DefaultMaxBytes
-	Mark      func() []byte    // returns this cluster's Mark; nil if it has none
-	Now       func() *View     // returns this cluster's items, for loop detection; may be nil
-	Tracer    *trace.Tracer    // traces listings; nil disables tracing
-	Metrics   *Metrics         // nil means unregistered
-	Logger    *slog.Logger     // nil means discard
+	Actor    record.Principal // this node
+	MaxBytes int              // for the items of all upstreams; 0 means DefaultMaxBytes
+	Tracer   *trace.Tracer    // traces listings; nil disables tracing
+	Metrics  *Metrics         // nil means unregistered
+	Logger   *slog.Logger     // nil means discard
 }
 
 // Watchers runs on the leader and lists upstreams for the whole cluster, with one watcher per
 // upstream. The package comment explains why watchers are not spread across nodes.
 type Watchers struct {
+	replica   raftnode.Replica
+	upstreams Upstreams
+	local     *Catalog
+	mark      func() []byte
+
 	c      WatchersConfig
 	wake   chan struct{}
 	walks  *semaphore.Weighted
@@ -81,15 +82,11 @@ type pace struct {
 }
 
 // NewWatchers returns new Watchers. Call Run to start them.
-func NewWatchers(c WatchersConfig) *Watchers {
+//
+// This node's catalog, local, and the cluster's Mark detect upstreams that loop back to this cluster.
+func NewWatchers(replica raftnode.Replica, upstreams Upstreams, local *Catalog, mark func() []byte, c WatchersConfig) *Watchers {
 	if c.MaxBytes == 0 {
 		c.MaxBytes = DefaultMaxBytes
-	}
-	if c.Mark == nil {
-		c.Mark = func() []byte { return nil }
-	}
-	if c.Now == nil {
-		c.Now = func() *View { return nil }
 	}
 	if c.Metrics == nil {
 		c.Metrics = NewMetrics(nil)
@@ -98,6 +95,7 @@ func NewWatchers(c WatchersConfig) *Watchers {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	return &Watchers{
+		replica: replica, upstreams: upstreams, local: local, mark: mark,
 		c: c, wake: make(chan struct{}, 1), walks: semaphore.NewWeighted(maxWalks),
 		staged: rate.NewLimiter(stageRate, stageBurst), paces: make(map[string]*pace),
 	}
@@ -207,7 +205,7 @@ type watcherConfig struct {
 
 // records returns the upstreams to list, by alias.
 func (w *Watchers) records(ctx context.Context) (map[string]watcherConfig, error) {
-	view, _, err := w.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := w.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, err
 	}
@@ -261,7 +259,7 @@ func (w *Watchers) start(ctx context.Context, term raftnode.Term, u watcherConfi
 func (w *Watchers) propose(ctx context.Context, term raftnode.Term, c fsm.Command) (fsm.Outcome, error) {
 	ctx, cancel := context.WithTimeout(ctx, proposeLimit)
 	defer cancel()
-	receipt, err := w.c.Replica.Propose(ctx, raftnode.Request{Actor: w.c.Actor, Term: uint64(term), Command: c})
+	receipt, err := w.replica.Propose(ctx, raftnode.Request{Actor: w.c.Actor, Term: uint64(term), Command: c})
 	return receipt.Outcome, err
 }
 
@@ -284,7 +282,7 @@ func (w *Watchers) drop(ctx context.Context, term raftnode.Term, pages []record.
 }
 
 func (w *Watchers) loose(ctx context.Context) ([]record.PageID, error) {
-	view, _, err := w.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := w.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, err
 	}

@@ -39,7 +39,7 @@ func (c *Credentials) clientOf(rec *record.Credential) (as oauth.Client, methods
 		as.Asserter = oauth.TokenFile(file)
 		return as, as.AssertionMethods(), err
 	}
-	secret, err := c.c.Sealer.Open(secretPurpose, []byte(rec.Name), rec.Secret)
+	secret, err := c.sealer.Open(secretPurpose, []byte(rec.Name), rec.Secret)
 	if err != nil || rec.AuthMethod != record.AuthPrivateKey {
 		as.Secret = string(secret)
 		return as, []string{oauth.AuthBasic, oauth.AuthPost}, err

@@ -63,7 +63,7 @@ func TestATokenFileGoesOnlyToItsURLs(t *testing.T) {
 	}))
 	defer server.Close()
 	file := filepath.Join(t.TempDir(), "token")
-	c := New(Config{Transport: http.DefaultTransport, Assertions: Assertions{"workload": {file, []string{server.URL + "/token", server.URL + "/moved"}}}})
+	c := New(nil, nil, http.DefaultTransport, Config{Assertions: Assertions{"workload": {file, []string{server.URL + "/token", server.URL + "/moved"}}}})
 	for _, step := range []struct{ token, name, path, want string }{
 		{"a.b.c\n", "workload", "/token", "for-a.b.c"},
 		{"d.e.f", "workload", "/token", "for-d.e.f"},

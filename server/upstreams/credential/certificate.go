@@ -23,7 +23,7 @@ func (c *Credentials) Certificate(ctx context.Context, name string) (*tls.Certif
 }
 
 func (c *Credentials) loadCertificate(ctx context.Context, name string, mode raftnode.ReadMode) (none tls.Certificate, err error) {
-	view, _, err := c.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: mode})
+	view, _, err := c.replica.Read(ctx, raftnode.ReadOptions{Mode: mode})
 	if err != nil {
 		return none, err
 	}
@@ -35,7 +35,7 @@ func (c *Credentials) loadCertificate(ctx context.Context, name string, mode raf
 	if rec.Kind != record.CredentialCertificate {
 		return none, fault.New(fault.Invalid, "it is not a client certificate")
 	}
-	text, err := c.c.Sealer.Open(secretPurpose, []byte(name), rec.Secret)
+	text, err := c.sealer.Open(secretPurpose, []byte(name), rec.Secret)
 	if err != nil {
 		return none, err
 	}

@@ -43,22 +43,13 @@ type Sealer interface {
 	Ready(ctx context.Context) error
 }
 
-// Config holds the dependencies of Credentials. Every field without a stated default must be set.
+// Config holds the options of a Credentials.
 type Config struct {
-	Replica raftnode.Replica
-	Sealer  Sealer
 	Actor   record.Principal // this node
 	Node    string
 	Process record.ID
 
-	// Transport sends requests to token endpoints. It must reject addresses that this node is not
-	// allowed to connect to.
-	Transport http.RoundTripper
-
-	// Assertions finds the token files of credentials. The default has no files.
-	Assertions interface {
-		File(name, tokenURL string) (string, error)
-	}
+	Assertions Assertions // the token files of credentials
 
 	Registerer prometheus.Registerer // nil disables metrics
 	Logger     *slog.Logger          // nil discards logs
@@ -71,6 +62,10 @@ type Header struct{ Name, Value string }
 // Credentials gives one node access to the cluster's upstream credentials. It is safe for
 // concurrent use.
 type Credentials struct {
+	replica   raftnode.Replica
+	sealer    Sealer
+	transport http.RoundTripper
+
 	c       Config
 	claims  raftnode.Claims // one lock per credential, held while fetching a token
 	metrics *metrics
@@ -104,16 +99,17 @@ type failure struct {
 }
 
 // New returns the Credentials for c.
-func New(c Config) *Credentials {
+//
+// transport sends requests to token endpoints. It must reject addresses that this node is not allowed to
+// connect to.
+func New(replica raftnode.Replica, sealer Sealer, transport http.RoundTripper, c Config) *Credentials {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	if c.Assertions == nil {
-		c.Assertions = Assertions{}
-	}
 	return &Credentials{
+		replica: replica, sealer: sealer, transport: transport,
 		c: c, metrics: newMetrics(c.Registerer), styles: newStyles(),
-		claims: raftnode.Claims{Replica: c.Replica, Actor: c.Actor, Node: c.Node, Process: c.Process},
+		claims: raftnode.Claims{Replica: replica, Actor: c.Actor, Node: c.Node, Process: c.Process},
 		known:  make(map[string]decryptedCredential), rejected: make(map[string]rejectedToken), failed: make(map[string]failure),
 	}
 }
@@ -216,7 +212,7 @@ func (c *Credentials) load(ctx context.Context, name string, mode raftnode.ReadM
 	c.mu.Lock()
 	generation := c.generation
 	c.mu.Unlock()
-	view, _, err := c.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: mode})
+	view, _, err := c.replica.Read(ctx, raftnode.ReadOptions{Mode: mode})
 	if err != nil {
 		return decryptedCredential{}, false, err
 	}
@@ -254,7 +250,7 @@ func (c *Credentials) open(rec *record.Credential) (decryptedCredential, error) 
 	}
 	name := rec.SentIn()
 	if rec.Kind != record.CredentialOAuth {
-		value, err := c.c.Sealer.Open(secretPurpose, []byte(rec.Name), rec.Secret)
+		value, err := c.sealer.Open(secretPurpose, []byte(rec.Name), rec.Secret)
 		if rec.Kind == record.CredentialBasic {
 			value = []byte(rec.BasicValue(string(value)))
 		}
@@ -264,7 +260,7 @@ func (c *Credentials) open(rec *record.Credential) (decryptedCredential, error) 
 	if len(rec.Token) == 0 {
 		return k, nil
 	}
-	token, err := c.c.Sealer.Open(tokenPurpose, []byte(rec.Name), rec.Token)
+	token, err := c.sealer.Open(tokenPurpose, []byte(rec.Name), rec.Token)
 	if err != nil {
 		c.c.Logger.Warn("cannot decrypt a credential's access token; fetching a new token", "credential", rec.Name, "err", err)
 		return decryptedCredential{header: k.header, ends: time.Unix(0, 0)}, nil
@@ -275,7 +271,7 @@ func (c *Credentials) open(rec *record.Credential) (decryptedCredential, error) 
 
 // Seal encrypts the secret of the named credential for PutCredential.
 func (c *Credentials) Seal(name string, secret []byte) ([]byte, error) {
-	return c.c.Sealer.Seal(secretPurpose, []byte(name), secret)
+	return c.sealer.Seal(secretPurpose, []byte(name), secret)
 }
 
 // backoffError returns the error from the last fetch if its backoff has not elapsed.

@@ -94,10 +94,7 @@ func newEndpoint(t *testing.T) *endpoint {
 
 // node is one more node over the same replica.
 func node(replica *solo.Replica, s Sealer, name string) *Credentials {
-	return New(Config{
-		Replica: replica, Sealer: s, Actor: self, Node: name, Process: record.ID{byte(len(name))},
-		Transport: http.DefaultTransport,
-	})
+	return New(replica, s, http.DefaultTransport, Config{Actor: self, Node: name, Process: record.ID{byte(len(name))}})
 }
 
 func putOAuth(t *testing.T, replica *solo.Replica, c *Credentials, url string) (rec record.Credential, revision uint64) {

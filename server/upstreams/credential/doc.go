@@ -2,7 +2,7 @@
 // clients' tokens: static headers, access tokens from the OAuth client credentials grant (RFC 6749,
 // section 4.4), and TLS client certificates.
 //
-//	creds := credential.New(credential.Config{Replica: node, Sealer: keys, …})
+//	creds := credential.New(node, keys, transport, config)
 //	node.Watch(creds.Changed)
 //	header, err := creds.Get(ctx, "tracker")
 //

@@ -79,7 +79,7 @@ func loginOf(err error) login {
 // the most informative error, because an attempt with the wrong style always fails.
 func (c *Credentials) requestToken(ctx context.Context, rec *record.Credential, as oauth.Client, all []string, form url.Values) (token oauth.Token, err error) {
 	client := &http.Client{
-		Transport: c.c.Transport,
+		Transport: c.transport,
 		Timeout:   endpointTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error {
 			return errors.New("the token endpoint responded with a redirect, which would send the client secret to another address")

@@ -67,7 +67,7 @@ func (c *Credentials) fetchWithLock(ctx context.Context, name string, fence uint
 	if err != nil || good {
 		return k, err // another node fetched a token first
 	}
-	view, _, err := c.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := c.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return decryptedCredential{}, err
 	}
@@ -81,13 +81,13 @@ func (c *Credentials) fetchWithLock(ctx context.Context, name string, fence uint
 	if err != nil {
 		return decryptedCredential{}, err
 	}
-	sealed, err := c.c.Sealer.Seal(tokenPurpose, []byte(name), []byte(token))
+	sealed, err := c.sealer.Seal(tokenPurpose, []byte(name), []byte(token))
 	if err != nil {
 		return decryptedCredential{}, err
 	}
 	ends := record.LogTimeAt(until)
 	change := &fsm.SealCredential{Name: name, IfRevision: rec.Revision, Fence: fence, Token: sealed, TokenExpires: ends}
-	if _, err := c.c.Replica.Propose(ctx, raftnode.Request{Actor: c.c.Actor, Command: change}); err != nil {
+	if _, err := c.replica.Propose(ctx, raftnode.Request{Actor: c.c.Actor, Command: change}); err != nil {
 		return decryptedCredential{}, err
 	}
 	c.Changed([]fsm.Change{{Kind: fsm.ChangedCredential, Key: name}})

@@ -23,7 +23,7 @@ const (
 // Reseal is the leader task for term (see raftnode.Node.LeaderTask). It reseals secrets that are sealed
 // with a retired cluster key, so that the key ring can drop that key.
 func (c *Credentials) Reseal(ctx context.Context, term raftnode.Term) error {
-	if c.c.Sealer.Ready(ctx) != nil {
+	if c.sealer.Ready(ctx) != nil {
 		return nil // ctx is done; a node can become leader before its keys are loaded
 	}
 	next := time.NewTimer(resealAfter)
@@ -38,7 +38,7 @@ func (c *Credentials) Reseal(ctx context.Context, term raftnode.Term) error {
 }
 
 func (c *Credentials) resealAll(ctx context.Context, term raftnode.Term) error {
-	view, _, err := c.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := c.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (c *Credentials) reseal(ctx context.Context, term raftnode.Term, rec *recor
 	if change.Secret == nil && change.Token == nil {
 		return nil
 	}
-	_, err = c.c.Replica.Propose(ctx, raftnode.Request{Actor: c.c.Actor, Command: change, Term: uint64(term)})
+	_, err = c.replica.Propose(ctx, raftnode.Request{Actor: c.c.Actor, Command: change, Term: uint64(term)})
 	if k := fault.Of(err); k == fault.Precondition || k == fault.NotFound {
 		return nil // changed concurrently; retry in the next pass
 	}
@@ -79,12 +79,12 @@ func (c *Credentials) reseal(ctx context.Context, term raftnode.Term, rec *recor
 // renewed reseals a value with the current key. It returns nil if the value is empty or already
 // current.
 func (c *Credentials) renewed(purpose, name string, sealed []byte) ([]byte, error) {
-	if len(sealed) == 0 || c.c.Sealer.Current(sealed) {
+	if len(sealed) == 0 || c.sealer.Current(sealed) {
 		return nil, nil
 	}
-	plain, err := c.c.Sealer.Open(purpose, []byte(name), sealed)
+	plain, err := c.sealer.Open(purpose, []byte(name), sealed)
 	if err != nil {
 		return nil, err
 	}
-	return c.c.Sealer.Seal(purpose, []byte(name), plain)
+	return c.sealer.Seal(purpose, []byte(name), plain)
 }

@@ -32,7 +32,7 @@ var node = record.Principal{Issuer: record.NodeIssuer, Subject: solo.Node}
 
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{Replica: solo.New(t), t: t}
-	f.index = New(Config{Replica: f, Gateway: Gateway{PublicURL: "https://example.org/gw", Namespace: "org"}, Ready: func() error { return nil }})
+	f.index = New(f, func() error { return nil }, Gateway{PublicURL: "https://example.org/gw", Namespace: "org"})
 	f.Watch(f.index.Changed)
 	return f
 }
@@ -153,7 +153,7 @@ func TestANameIsUnknownOnlyAfterTheLeaderConfirmsIt(t *testing.T) {
 	f.confirm = func() error { return fault.New(fault.Unavailable, "no leader") }
 	f.get("/org%2Flate/versions/latest", http.StatusOK)
 	f.get("/org%2Fother/versions/latest", http.StatusServiceUnavailable)
-	f.index.c.Ready = f.confirm
+	f.index.ready = f.confirm
 	f.get("", http.StatusServiceUnavailable)
 }
 

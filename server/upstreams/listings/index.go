@@ -21,17 +21,13 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 )
 
-// Config holds the dependencies of an Index.
-type Config struct {
-	Replica raftnode.Replica
-	Gateway Gateway
-	Ready   func() error // returns an error while the replica is too old to decide what is visible
-}
-
 // An Index holds a node's entries in memory. It loads them on first use and after each change, and is
 // safe for concurrent use.
 type Index struct {
-	c      Config
+	replica raftnode.Replica
+	ready   func() error
+	gateway Gateway
+
 	newest *raftnode.PacedReader
 	fresh  atomic.Bool // entries reflects every reported change
 
@@ -41,7 +37,11 @@ type Index struct {
 }
 
 // New returns the Index for c.
-func New(c Config) *Index { return &Index{c: c, newest: raftnode.NewPacedReader(c.Replica)} }
+//
+// ready returns an error while the replica is too old to decide what is visible.
+func New(replica raftnode.Replica, ready func() error, gateway Gateway) *Index {
+	return &Index{replica: replica, ready: ready, gateway: gateway, newest: raftnode.NewPacedReader(replica)}
+}
 
 var kindPrefix = string(binary.BigEndian.AppendUint16(nil, record.ListingKind.ID))
 
@@ -57,7 +57,7 @@ func (x *Index) Changed(changes []fsm.Change) {
 // Visible returns the entries that c is allowed to see, including deleted entries, sorted by registry
 // name. The zero Caller is anonymous.
 func (x *Index) Visible(ctx context.Context, c *exchange.Caller) ([]*Entry, error) {
-	if err := x.c.Ready(); err != nil {
+	if err := x.ready(); err != nil {
 		return nil, err
 	}
 	all, err := x.current(ctx)
@@ -80,7 +80,7 @@ func (x *Index) current(ctx context.Context) ([]*Entry, error) {
 
 // refresh loads the entries, unless they are fresh and no node has started since the last load.
 func (x *Index) refresh(ctx context.Context, fresh bool) error {
-	view, _, err := x.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := x.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (x *Index) load(view *fsm.View) (entries []*Entry, err error) {
 		o.Updated = max(o.Updated, x.started)
 		e := known[o.Name]
 		if e == nil || e.revision != o.Revision || e.updated != o.Updated { // a restore can reuse a revision
-			if e, err = x.c.Gateway.entryOf(&o); err != nil {
+			if e, err = x.gateway.entryOf(&o); err != nil {
 				return nil, err
 			}
 		}

@@ -2,7 +2,7 @@
 // processes of stdio upstreams, and the connections to an upstream whose sessions are tied to
 // connections. An upstream's connections are placed together, as one child without a command.
 //
-//	p := placement.New(placement.Config{Node: node, …}) // before the node serves
+//	p := placement.New(node, alone, config) // before the node serves
 //	go p.Run(ctx)                                       // the owner must wait for it
 //	claim, err := p.Find(ctx, name, "mcp-files", 1)     // find or assign the holder
 //	token, ok := p.Held(name)                           // does this process hold it now?

@@ -83,8 +83,6 @@ func (p *Placement) leased(now time.Time) bool {
 	return now.Before(until) && now.Round(0).Before(until.Round(0)) || !until.IsZero() && p.alone()
 }
 
-func (p *Placement) alone() bool { return p.c.Members != nil && p.c.Members.IsOnlyMember() }
-
 // notifyChange signals Changes if the lease was gained or lost since the last call.
 func (p *Placement) notifyChange() {
 	leased := p.leased(time.Now())

@@ -49,23 +49,19 @@ type Node interface {
 	LeaderTasks
 }
 
-// Config configures a Placement.
+// Config holds the options of a Placement.
 type Config struct {
-	Node    Node
-	Self    string    // this node's name
-	Process record.ID // ID of this run of the process
-	Actor   record.Principal
-
-	// Members, if not nil, reports whether the cluster has no other member. No node could then take over this
-	// node's claims, so its lease does not expire, for example while the machine sleeps.
-	Members interface{ IsOnlyMember() bool }
-
-	Logger *slog.Logger // nil means discard
+	Self    string           // this node's name
+	Process record.ID        // ID of this run of the process
+	Actor   record.Principal // this node
+	Logger  *slog.Logger     // nil discards logs
 }
 
 // A Placement is one node's part of child placement. It is safe for concurrent use, but only one
 // Run may be active at a time.
 type Placement struct {
+	alone func() bool // see New
+
 	c       Config
 	node    Node
 	log     *slog.Logger
@@ -84,14 +80,17 @@ type Placement struct {
 
 // New returns a Placement. It registers its peer RPC handlers and leader task with the node, and
 // starts watching the state.
-func New(c Config) *Placement {
+//
+// alone reports whether the cluster has no other member. No node could then take over this node's claims, so
+// its lease does not expire, for example while the machine sleeps.
+func New(node Node, alone func() bool, c Config) *Placement {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	p := &Placement{c: c, node: c.Node, log: c.Logger, changes: make(chan struct{}, 1), known: make(map[string]record.Claim), moved: make(chan struct{})}
+	p := &Placement{c: c, node: node, alone: alone, log: c.Logger, changes: make(chan struct{}, 1), known: make(map[string]record.Claim), moved: make(chan struct{})}
 	p.serve()
-	c.Node.Watch(p.watch)
-	c.Node.LeaderTask("placement", p.lead)
+	node.Watch(p.watch)
+	node.LeaderTask("placement", p.lead)
 	return p
 }
 

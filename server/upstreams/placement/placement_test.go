@@ -85,7 +85,7 @@ func (c *cluster) start(name string, disk byte, commands ...string) *node {
 			watch(changes)
 		}
 	})
-	n.Placement = placement.New(placement.Config{Node: n, Self: name, Process: n.process, Actor: actor, Members: c})
+	n.Placement = placement.New(n, c.IsOnlyMember, placement.Config{Self: name, Process: n.process, Actor: actor})
 	c.mu.Lock()
 	c.nodes = append(slices.DeleteFunc(c.nodes, func(old *node) bool { return old.name == name }), n)
 	c.mu.Unlock()

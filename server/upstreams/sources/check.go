@@ -66,7 +66,7 @@ func trackedOf(view *fsm.View, u *record.Upstream) (Tracked, error) {
 
 // load returns the selected upstreams that have a source, in the order of their last checks.
 func (s *Sources) load(ctx context.Context, selected func(*Tracked) bool) (all []Tracked, err error) {
-	view, _, err := s.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := s.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func (s *Sources) load(ctx context.Context, selected func(*Tracked) bool) (all [
 
 // current reads a source for each check, so that disabling the source also stops a long round.
 func (s *Sources) current(ctx context.Context, name string) (Source, error) {
-	view, _, err := s.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := s.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return Source{}, err
 	}
@@ -131,7 +131,7 @@ func (s *Sources) checkOne(ctx context.Context, t *Tracked) error {
 		check = record.OriginCheck{Error: serverentry.Line(err.Error())}
 	}
 	check.Alias, check.Pinned, check.Attempted = t.Alias, t.Pinned, now
-	_, err = s.c.Replica.Propose(ctx, raftnode.Request{Actor: s.c.Actor, Command: &fsm.PutOriginCheck{Check: check}})
+	_, err = s.replica.Propose(ctx, raftnode.Request{Actor: s.c.Actor, Command: &fsm.PutOriginCheck{Check: check}})
 	if fault.Of(err) == fault.Precondition { // the upstream has changed meanwhile
 		return nil
 	}

@@ -37,7 +37,7 @@ func (s *Sources) Changed(changes []fsm.Change) {
 // Monitor checks each origin once a day, and maintains the alarm and the metric, until ctx is done. The
 // schedule is replicated, so an election causes no requests.
 func (s *Sources) Monitor(ctx context.Context, _ raftnode.Term) error {
-	defer s.c.Alarms.Clear(Alarm)
+	defer s.alarms.Clear(Alarm)
 	defer s.origins.Reset()
 	for scans := rate.NewLimiter(rate.Every(time.Second), 1); scans.Wait(ctx) == nil; {
 		if err := s.round(ctx); err != nil && ctx.Err() == nil {
@@ -79,9 +79,9 @@ func (s *Sources) report(active []Tracked) {
 		s.origins.WithLabelValues(status).Set(counts[status])
 	}
 	if withdrawn == 0 {
-		s.c.Alarms.Clear(Alarm)
+		s.alarms.Clear(Alarm)
 		return
 	}
 	// The message has no names, because its readers may not be allowed to see the upstreams.
-	s.c.Alarms.Raise(Alarm, fmt.Sprintf("upstreams with a deprecated, deleted or altered version: %d; to list them, run: mcpraft upstreams outdated", withdrawn))
+	s.alarms.Raise(Alarm, fmt.Sprintf("upstreams with a deprecated, deleted or altered version: %d; to list them, run: mcpraft upstreams outdated", withdrawn))
 }

@@ -19,7 +19,7 @@ func TestSearchRanksOwnNamesFirst(t *testing.T) {
 		names = append(names, fmt.Sprintf("io.github.dev%d/notes", i))
 	}
 	names = append(names, "io.github.z/mcp-github", "io.github.z/github-server", "io.github.z/GitHub", "io.github.z/wiki")
-	s := New(Config{Transport: inMemory(func(w http.ResponseWriter, r *http.Request) {
+	s := New(nil, nil, inMemory(func(w http.ResponseWriter, r *http.Request) {
 		var found []string
 		for _, name := range names {
 			if strings.Contains(strings.ToLower(name), r.FormValue("search")) {
@@ -32,7 +32,7 @@ func TestSearchRanksOwnNamesFirst(t *testing.T) {
 			end, next = start+pageSize, strconv.Itoa(start+pageSize)
 		}
 		fmt.Fprintf(w, `{"servers":[%s],"metadata":{"nextCursor":%q}}`, strings.Join(found[start:end], ","), next)
-	})})
+	}), nil, Config{})
 	for query, want := range map[string][]string{
 		"github":      {"io.github.z/GitHub", "io.github.z/github-server", "io.github.z/mcp-github", "io.github.dev0/notes"},
 		"github wiki": {"io.github.z/wiki"},
@@ -59,14 +59,14 @@ func TestOnlyARegistryReportsADeletion(t *testing.T) {
 		{"application/json", `{"servers":[` + entry("1", "a") + `]}`, ""},
 		{"application/json", `{"servers":[]}`, record.OriginDeleted},
 	} {
-		s := New(Config{Replica: replica, Transport: inMemory(func(w http.ResponseWriter, r *http.Request) {
+		s := New(replica, nil, inMemory(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/v0.1/servers" && test.list != "" {
 				fmt.Fprint(w, test.list)
 				return
 			}
 			w.Header().Set("Content-Type", test.contentType)
 			w.WriteHeader(http.StatusNotFound)
-		})})
+		}), nil, Config{})
 		check, err := s.compare(t.Context(), &record.UpstreamOrigin{Source: "corp", Name: "com.example/wiki", Version: "1"})
 		if check.Status != test.want || (err == nil) != (test.want != "") {
 			t.Errorf("%+v: status %q, %v", test, check.Status, err)

@@ -32,25 +32,24 @@ const (
 	maxRedirects   = 3
 )
 
-// Config holds the dependencies of Sources.
+// Alarms raises and clears the alarms of a node.
+type Alarms interface {
+	Raise(name, message string)
+	Clear(name string)
+}
+
+// Config holds the options of a Sources.
 type Config struct {
-	Replica raftnode.Replica
-	Actor   record.Principal // this node
-
-	// Transport must reject addresses that this node is not allowed to connect to. Credential returns
-	// the headers that a stored credential holds.
-	Transport  http.RoundTripper
-	Credential func(ctx context.Context, name string) (header, value string, err error)
-
-	Alarms interface {
-		Raise(name, message string)
-		Clear(name string)
-	}
+	Actor      record.Principal      // this node
 	Registerer prometheus.Registerer // nil disables metrics
 }
 
 // Sources is a node's client for registries. It is safe for concurrent use.
 type Sources struct {
+	replica    raftnode.Replica
+	alarms     Alarms
+	credential func(ctx context.Context, name string) (header, value string, err error)
+
 	c       Config
 	client  *http.Client
 	slots   chan struct{}
@@ -59,10 +58,17 @@ type Sources struct {
 }
 
 // New returns a client. Register its Changed method with the node.
-func New(c Config) *Sources {
+//
+// transport must reject addresses that this node is not allowed to connect to. credential returns the
+// header that a stored credential holds.
+func New(
+	replica raftnode.Replica, alarms Alarms, transport http.RoundTripper,
+	credential func(ctx context.Context, name string) (header, value string, err error), c Config,
+) *Sources {
 	return &Sources{
+		replica: replica, alarms: alarms, credential: credential,
 		c:       c,
-		client:  &http.Client{Transport: c.Transport, CheckRedirect: checkRedirect},
+		client:  &http.Client{Transport: transport, CheckRedirect: checkRedirect},
 		slots:   make(chan struct{}, maxRequests),
 		changed: make(chan struct{}, 1),
 		origins: promauto.With(c.Registerer).NewGaugeVec(prometheus.GaugeOpts{
@@ -213,7 +219,7 @@ func (s *Sources) newRequest(ctx context.Context, from Source, path string) (*ht
 	if from.Credential == "" {
 		return request, nil
 	}
-	names, values, err := s.c.Credential(ctx, from.Credential)
+	names, values, err := s.credential(ctx, from.Credential)
 	for _, name := range record.HeaderNames(names) {
 		var value string
 		value, values, _ = strings.Cut(values, "\n")

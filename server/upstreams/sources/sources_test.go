@@ -42,35 +42,33 @@ func sourceAt(host string) Source {
 
 // misbehaving returns a client for sources that behave as their host names say.
 func misbehaving(t *testing.T) *Sources {
-	return New(Config{
-		Credential: func(context.Context, string) (string, string, error) { return "X-Team,X-Key", "a\nplanted", nil },
-		Transport: inMemory(func(w http.ResponseWriter, r *http.Request) {
-			if r.Header.Get("X-Key") != "planted" || !strings.HasPrefix(r.URL.Path, "/v0.1/servers") {
-				t.Errorf("%s has the headers %v", r.URL, r.Header)
-			}
-			const page = `{"servers":[%s],"metadata":{"nextCursor":%q}}`
-			switch next := r.FormValue("cursor") + "+"; r.URL.Host {
-			case "good":
-				fmt.Fprintf(w, page, entry(r.FormValue("search"), "a")+`,{"name":"com.example/wiki2","version":"1"}`, "")
-			case "malformed":
-				fmt.Fprintf(w, page, "null,5,"+entry("1", "a"), "")
-			case "looping":
-				fmt.Fprintf(w, page, entry("1", "a"), "same")
-			case "endless":
-				fmt.Fprintf(w, page, entry(next, "a"), next)
-			case "huge":
-				fmt.Fprint(w, strings.Repeat(" ", maxPageBytes+1))
-			case "slow":
-				<-r.Context().Done()
-			case "moved":
-				http.Redirect(w, r, "https://good/v0.1/servers", http.StatusFound)
-			case "constant":
-				fmt.Fprint(w, entry("1", "a"))
-			default:
-				http.Error(w, "planted", http.StatusUnauthorized)
-			}
-		}),
-	})
+	credential := func(context.Context, string) (string, string, error) { return "X-Team,X-Key", "a\nplanted", nil }
+	return New(nil, nil, inMemory(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("X-Key") != "planted" || !strings.HasPrefix(r.URL.Path, "/v0.1/servers") {
+			t.Errorf("%s has the headers %v", r.URL, r.Header)
+		}
+		const page = `{"servers":[%s],"metadata":{"nextCursor":%q}}`
+		switch next := r.FormValue("cursor") + "+"; r.URL.Host {
+		case "good":
+			fmt.Fprintf(w, page, entry(r.FormValue("search"), "a")+`,{"name":"com.example/wiki2","version":"1"}`, "")
+		case "malformed":
+			fmt.Fprintf(w, page, "null,5,"+entry("1", "a"), "")
+		case "looping":
+			fmt.Fprintf(w, page, entry("1", "a"), "same")
+		case "endless":
+			fmt.Fprintf(w, page, entry(next, "a"), next)
+		case "huge":
+			fmt.Fprint(w, strings.Repeat(" ", maxPageBytes+1))
+		case "slow":
+			<-r.Context().Done()
+		case "moved":
+			http.Redirect(w, r, "https://good/v0.1/servers", http.StatusFound)
+		case "constant":
+			fmt.Fprint(w, entry("1", "a"))
+		default:
+			http.Error(w, "planted", http.StatusUnauthorized)
+		}
+	}), credential, Config{})
 }
 
 func TestAFailingSourceLeavesPartialResults(t *testing.T) {
@@ -107,7 +105,7 @@ func TestAnotherEntryThanRequestedIsRejected(t *testing.T) {
 
 func TestAnErrorPageIsAFailureOfTheSource(t *testing.T) {
 	for _, page := range []string{"", "<p>Down for maintenance</p>", `{"error":"try later"}`} {
-		s := New(Config{Transport: inMemory(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, page) })})
+		s := New(nil, nil, inMemory(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, page) }), nil, Config{})
 		_, _, err := s.Entry(t.Context(), Source{"down", record.Source{URL: "https://down"}}, "com.example/wiki", "1")
 		if err == nil || !strings.Contains(err.Error(), "cannot query source") {
 			t.Errorf("%q: %v", page, err)
@@ -126,12 +124,12 @@ func TestTheLeaderChecksOncePerDay(t *testing.T) {
 		actor := record.Principal{Issuer: record.NodeIssuer, Subject: solo.Node}
 		var requests atomic.Int64
 		var down atomic.Bool
-		s := New(Config{Replica: replica, Actor: actor, Alarms: raised, Transport: inMemory(func(w http.ResponseWriter, r *http.Request) {
+		s := New(replica, raised, inMemory(func(w http.ResponseWriter, r *http.Request) {
 			if requests.Add(1); down.Load() {
 				w.WriteHeader(http.StatusBadGateway)
 			}
 			registry.ServeHTTP(w, r)
-		})})
+		}), nil, Config{Actor: actor})
 		replica.Watch(s.Changed)
 		const day = checkInterval + 2*scanInterval
 		// Each step is a new term, so the findings and the schedule must come from the state.

@@ -63,7 +63,7 @@ func (m *Manager) Account(u *record.Upstream, user record.Principal, delegated b
 	if delegated && c.Login.Personal {
 		return nil, ErrDelegated(u.Alias)
 	}
-	if c.Kind == record.CredentialExchange && user != record.Catalog && !m.c.Issuers.SignsIn(user.Issuer) {
+	if c.Kind == record.CredentialExchange && user != record.Catalog && !m.issuers.SignsIn(user.Issuer) {
 		return nil, ErrNotSignedIn(u.Alias)
 	}
 	key, named := c.ConnectionOf(user)

@@ -139,10 +139,10 @@ func (m *Manager) setAlarm(name string, problems []string) {
 	const most = 3
 	switch {
 	case len(problems) == 0:
-		m.c.Alarms.Clear(name)
+		m.node.Clear(name)
 	case len(problems) > most:
-		m.c.Alarms.Raise(name, fmt.Sprintf("%s; and %d more", strings.Join(problems[:most], "; "), len(problems)-most))
+		m.node.Raise(name, fmt.Sprintf("%s; and %d more", strings.Join(problems[:most], "; "), len(problems)-most))
 	default:
-		m.c.Alarms.Raise(name, strings.Join(problems, "; "))
+		m.node.Raise(name, strings.Join(problems, "; "))
 	}
 }

@@ -180,7 +180,7 @@ func (m *Manager) obtainClient(ctx context.Context, s Setup, server *oauth.Serve
 func (m *Manager) setClient(c *record.Credential, client oauth.Client) (err error) {
 	c.ClientID, c.Login.AuthMethod, c.Secret = client.ID, client.AuthMethod, nil
 	if client.Secret != "" {
-		c.Secret, err = m.c.Keys.Seal(record.PurposeCredential, []byte(c.Name), []byte(client.Secret))
+		c.Secret, err = m.keys.Seal(record.PurposeCredential, []byte(c.Name), []byte(client.Secret))
 	}
 	return err
 }

@@ -114,7 +114,7 @@ func (e *Exchanged) exchange(ctx context.Context, alias string) *exchangeResult 
 			return &exchangeResult{err: err}
 		}
 		asked, changes := time.Now(), e.entry.userChanges.Load()
-		if token, err = e.m.c.Issuers.Exchange(ctx, e.entry.key.User, strings.TrimPrefix(subject, "Bearer "), e.credential); err == nil {
+		if token, err = e.m.issuers.Exchange(ctx, e.entry.key.User, strings.TrimPrefix(subject, "Bearer "), e.credential); err == nil {
 			err = token.Check()
 		}
 		if err == nil {

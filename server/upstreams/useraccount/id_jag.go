@@ -35,7 +35,7 @@ func (e *Exchanged) redeemIDJAG(ctx context.Context, alias string) *exchangeResu
 			return &exchangeResult{err: err}
 		}
 		changes = e.entry.userChanges.Load()
-		if assertion, err = e.m.c.Issuers.Exchange(ctx, e.entry.key.User, id, c); err == nil {
+		if assertion, err = e.m.issuers.Exchange(ctx, e.entry.key.User, id, c); err == nil {
 			err = assertion.CheckIDJAG()
 		}
 		if err == nil {

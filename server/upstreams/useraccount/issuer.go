@@ -52,7 +52,7 @@ func (m *Manager) SaveIdentity(ctx context.Context, user record.Principal, profi
 
 // reconfirm is the refresh of a connection to an identity provider.
 func (m *Manager) reconfirm(ctx context.Context, s *snapshot, old secrets, asked time.Time) (oauth.Token, *fsm.FinishRefresh, error) {
-	token, profile, failure := m.c.Issuers.Reconfirm(ctx, s.rec.Key.User, oauth.Token{Access: old.Access, Refresh: old.Refresh})
+	token, profile, failure := m.issuers.Reconfirm(ctx, s.rec.Key.User, oauth.Token{Access: old.Access, Refresh: old.Refresh})
 	result, err := m.resultOf(s, old, token, asked, failure)
 	result.Profile = profile
 	return token, result, err
@@ -64,7 +64,7 @@ func (m *Manager) removeRejected(user record.Principal) {
 	ctx, cancel := context.WithTimeout(context.Background(), proposeTimeout+revokeTimeout)
 	defer cancel()
 	err := m.signOut(ctx, user, true, func(ctx context.Context, c fsm.Command) error {
-		_, err := m.c.Replica.Propose(ctx, raftnode.Request{Actor: m.c.Actor, Origin: record.Origin{Action: "signins.rejected"}, Command: c})
+		_, err := m.node.Propose(ctx, raftnode.Request{Actor: m.c.Actor, Origin: record.Origin{Action: "signins.rejected"}, Command: c})
 		return err
 	})
 	if err != nil {

@@ -114,7 +114,7 @@ func (noSignIn) SignInClient(string) string { return "" }
 func TestGoogleRevokesOnlyTheLastConnectionOfAProject(t *testing.T) {
 	for driveClient, want := range map[string]int{"100-drive": 0, "200-drive": 1} {
 		inWorld(t, func(t *testing.T, w *world) {
-			w.nodes[0].c.Issuers = noSignIn{}
+			w.nodes[0].issuers = noSignIn{}
 			w.change(func(c *record.Credential) {
 				c.Login.Issuer = oauth.GoogleIssuer
 				w.check(w.nodes[0].setClient(c, oauth.Client{ID: "100-mail", Secret: "s", AuthMethod: oauth.AuthBasic}))
@@ -145,7 +145,7 @@ func (a *activeAlarms) Clear(name string)          { a.Delete(name) }
 func TestALoginWithAnExpiredSecretRaisesAnAlarm(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		m, alarms := w.nodes[0], new(activeAlarms)
-		m.c.Alarms = alarms
+		m.node = nodeWithAlarms{m.node, alarms}
 		address, attempt, err := m.Begin(t.Context(), w.target("ann"), Destination{})
 		w.check(err)
 		back, err := w.provider.Authorize(address, "ann")

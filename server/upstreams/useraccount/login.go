@@ -260,8 +260,8 @@ func (m *Manager) recordLogin(alias string, user record.Principal, err error, ow
 	if err != nil {
 		failure = reasonOf(err)
 	}
-	if m.c.Outcome != nil && !errors.Is(err, context.Canceled) {
-		m.c.Outcome(alias, user, false, failure, own)
+	if !errors.Is(err, context.Canceled) {
+		m.observer(alias, user, false, failure, own)
 	}
 }
 

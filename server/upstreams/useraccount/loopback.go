@@ -64,7 +64,7 @@ func (m *Manager) newState(alias string, to Destination) string {
 	default:
 		return state
 	}
-	return state + "." + base64.RawURLEncoding.EncodeToString(m.c.Keys.MAC(statePurpose, []byte(alias), []byte(state)))
+	return state + "." + base64.RawURLEncoding.EncodeToString(m.keys.MAC(statePurpose, []byte(alias), []byte(state)))
 }
 
 // LoopbackURL returns the URL to forward a provider's response to. ok is false unless the login
@@ -76,7 +76,7 @@ func (m *Manager) LoopbackURL(alias string, response url.Values) (address string
 		return "", false
 	}
 	mac, err := base64.RawURLEncoding.DecodeString(parts[last])
-	if err != nil || !m.c.Keys.Verify(statePurpose, mac, []byte(alias), []byte(strings.Join(parts[:last], "."))) {
+	if err != nil || !m.keys.Verify(statePurpose, mac, []byte(alias), []byte(strings.Join(parts[:last], "."))) {
 		return "", false
 	}
 	if last == 2 {
@@ -92,14 +92,14 @@ func (m *Manager) SealAttempt(a *Attempt) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	sealed, err := m.c.Keys.Seal(attemptPurpose, nil, plain)
+	sealed, err := m.keys.Seal(attemptPurpose, nil, plain)
 	return base64.RawURLEncoding.EncodeToString(sealed), err
 }
 
 // OpenAttempt is the inverse of SealAttempt.
 func (m *Manager) OpenAttempt(text string) (*Attempt, error) {
 	sealed, _ := base64.RawURLEncoding.DecodeString(text) // damaged text does not open
-	plain, err := m.c.Keys.Open(attemptPurpose, nil, sealed)
+	plain, err := m.keys.Open(attemptPurpose, nil, sealed)
 	if fault.Of(err) == fault.Unavailable {
 		return nil, err
 	}

@@ -28,8 +28,8 @@ const (
 // removes invalid and idle connections, and reseals tokens so that the key ring can drop old keys.
 func (m *Manager) Maintain(ctx context.Context, term raftnode.Term) error {
 	defer m.setRejectedRefreshes(nil)
-	defer m.c.Alarms.Clear(raftnode.AlarmLoginCatalog)
-	if m.c.Keys.Ready(ctx) != nil {
+	defer m.node.Clear(raftnode.AlarmLoginCatalog)
+	if m.keys.Ready(ctx) != nil {
 		return nil //nolint:nilerr // ctx is done
 	}
 	nextScan := time.Now().Add(firstScan)
@@ -133,7 +133,7 @@ func (m *Manager) scan(ctx context.Context, term raftnode.Term) error {
 			return err
 		}
 		for _, c := range commands {
-			if _, err := m.c.Replica.Propose(ctx, raftnode.Request{Actor: m.c.Actor, Command: c, Term: uint64(term)}); err != nil {
+			if _, err := m.node.Propose(ctx, raftnode.Request{Actor: m.c.Actor, Command: c, Term: uint64(term)}); err != nil {
 				return err
 			}
 			if err := wait.Sleep(ctx, batchPause); err != nil {
@@ -162,7 +162,7 @@ func (m *Manager) nextBatch(view *fsm.View, behind *record.ConnectionKey) (comma
 			return nil, nil, err
 		case !c.ValidFor(&of) || time.Since(c.Used.Time()) > MaxIdle:
 			removed = append(removed, c)
-		case !m.c.Keys.Current(c.Tokens.Sealed):
+		case !m.keys.Current(c.Tokens.Sealed):
 			if sealed := m.reseal(&c); sealed != nil {
 				resealed, size = append(resealed, fsm.ConnectionUpdate{Key: c.Key, Version: c.Version, Resealed: sealed}), size+len(sealed)
 			}

@@ -37,41 +37,38 @@ type Keys interface {
 	Ready(ctx context.Context) error
 }
 
-// Alarms raises and clears this node's alarms. *raftnode.Node implements it.
-type Alarms interface {
+// A Node provides the replicated state and alarms. *raftnode.Node implements it.
+type Node interface {
+	raftnode.Replica
 	Raise(name, message string)
 	Clear(name string)
 }
 
-// Config holds the dependencies of a Manager. Every field without a stated default must be set.
+// An Observer receives the result of each login, token exchange and refresh at an upstream. failure is ""
+// for a success. own is set if the failure can be specific to the user.
+type Observer func(alias string, user record.Principal, refresh bool, failure string, own bool)
+
+// Config holds the options of a Manager.
 type Config struct {
-	Replica   raftnode.Replica
-	Keys      Keys
-	Alarms    Alarms
-	Issuers   Issuers
 	Actor     record.Principal // this node
 	Node      string
 	Process   record.ID
-	PublicURL string // of the MCP port
-
-	// Transport sends requests to providers. It must reject addresses that this node is not allowed
-	// to connect to.
-	Transport http.RoundTripper
-	// TransportWith returns a transport like Transport that trusts only roots.
-	TransportWith func(roots *x509.CertPool) http.RoundTripper
+	PublicURL string         // of the MCP port
+	Capacity  *capacity.Node // for the overload alarm; can be nil
 
 	Registerer prometheus.Registerer // nil disables metrics
 	Logger     *slog.Logger          // nil discards logs
-
-	Capacity *capacity.Node // for the overload alarm; can be nil
-
-	// Outcome, if not nil, receives the result of each login, token exchange and refresh at an upstream. failure
-	// is "" for a success. own is set if the failure can be specific to the user.
-	Outcome func(alias string, user record.Principal, refresh bool, failure string, own bool)
 }
 
 // A Manager gives one node access to the cluster's connections. It is safe for concurrent use.
 type Manager struct {
+	node          Node
+	keys          Keys
+	issuers       Issuers
+	transport     http.RoundTripper
+	transportWith func(roots *x509.CertPool) http.RoundTripper
+	observer      Observer
+
 	c       Config
 	http    *http.Client
 	newest  *raftnode.PacedReader
@@ -120,11 +117,18 @@ type entry struct {
 }
 
 // New returns a Manager. It starts no goroutines.
-func New(c Config) *Manager {
+//
+// transport sends requests to providers. It must reject addresses that this node is not allowed to connect to.
+// transportWith returns a similar transport that trusts only roots.
+func New(
+	node Node, keys Keys, issuers Issuers,
+	transport http.RoundTripper, transportWith func(roots *x509.CertPool) http.RoundTripper, observer Observer, c Config,
+) *Manager {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	stopping, stop := context.WithCancel(context.Background())
 	return &Manager{
-		c: c, http: oauth.NewHTTPClient(c.Transport), newest: raftnode.NewPacedReader(c.Replica), metrics: newMetrics(c.Registerer),
+		node: node, keys: keys, issuers: issuers, transport: transport, transportWith: transportWith, observer: observer,
+		c: c, http: oauth.NewHTTPClient(transport), newest: raftnode.NewPacedReader(node), metrics: newMetrics(c.Registerer),
 		alarm:    loginAlarms{problems: make(map[string]problem), shown: make(map[string]bool)},
 		slots:    c.Capacity.NewLimiter(capacity.Bounds{Limit: capacity.Refreshes, Common: maxRefreshes, Reserve: maxRefreshes / 4, Wait: capacity.NoTimeout}),
 		stopping: stopping, stop: stop, wake: make(chan struct{}, 1), sweep: make(chan struct{}, 1),
@@ -269,13 +273,13 @@ func (m *Manager) recordUse(ctx context.Context) {
 func (m *Manager) propose(ctx context.Context, c fsm.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	_, err := m.c.Replica.Propose(ctx, raftnode.Request{Actor: m.c.Actor, Command: c})
+	_, err := m.node.Propose(ctx, raftnode.Request{Actor: m.c.Actor, Command: c})
 	return err
 }
 
 // read calls f with a view of this replica.
 func (m *Manager) read(ctx context.Context, mode raftnode.ReadMode, f func(*fsm.View) error) error {
-	view, _, err := m.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: mode})
+	view, _, err := m.node.Read(ctx, raftnode.ReadOptions{Mode: mode})
 	if err != nil {
 		return err
 	}

@@ -88,6 +88,16 @@ func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
 
 var admin = record.Principal{Issuer: "corp", Subject: "admin"}
 
+type alarmSink interface {
+	Raise(name, message string)
+	Clear(name string)
+}
+
+type nodeWithAlarms struct {
+	raftnode.Replica
+	alarmSink
+}
+
 func inWorld(t *testing.T, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t, replica: solo.New(t), keys: new(testKeys), provider: oauthtest.NewProvider("https://id.example", time.Hour)}
@@ -100,7 +110,7 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 		for i := range byte(3) {
 			n, member := &node{Replica: w.replica}, record.Member{Node: fmt.Sprint("n", i), Disk: record.ID{i + 1}, Process: record.ID{i + 1}, PeerAddr: "n:1", Supports: fsm.MaxVersion}
 			w.replica.Must(t, admin, &fsm.PutMember{Member: member})
-			n.Manager = New(Config{Replica: n, Keys: w.keys, Alarms: w.keys, Actor: admin, Node: member.Node, Process: member.Process, PublicURL: "https://gw.example", Transport: w})
+			n.Manager = New(nodeWithAlarms{n, w.keys}, w.keys, nil, w, nil, func(string, record.Principal, bool, string, bool) {}, Config{Actor: admin, Node: member.Node, Process: member.Process, PublicURL: "https://gw.example"})
 			w.nodes = append(w.nodes, n)
 			running.Go(func() { n.Run(ctx) })
 		}

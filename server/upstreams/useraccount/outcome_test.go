@@ -17,7 +17,7 @@ import (
 func (w *world) watchOutcomes(upstream string) func(want ...string) {
 	reported := make(chan string, 100)
 	for _, n := range w.nodes {
-		n.c.Outcome = func(alias string, user record.Principal, refresh bool, failure string, own bool) {
+		n.observer = func(alias string, user record.Principal, refresh bool, failure string, own bool) {
 			if alias == upstream {
 				reported <- fmt.Sprintf("%s refresh=%t failed=%t own=%t", user.Subject, refresh, failure != "", own)
 			}
@@ -83,7 +83,7 @@ func TestExchangesReportTheirOutcomes(t *testing.T) {
 			&oauth.Error{Status: http.StatusBadGateway}:                        {"ann refresh=false failed=true own=false"},
 			&oauth.Error{Status: http.StatusBadRequest, Code: "access_denied"}: {"ann refresh=false failed=true own=true"},
 		} {
-			w.nodes[0].c.Issuers = exchanger{err: err}
+			w.nodes[0].issuers = exchanger{err: err}
 			e.exchange(t.Context(), "wiki")
 			want(outcomes...)
 		}

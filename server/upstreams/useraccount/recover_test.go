@@ -49,7 +49,7 @@ func (w *world) rejectClient(all bool, status int, body string) {
 // watchAlarm returns a function that returns the message of an alarm of the first node.
 func (w *world) watchAlarm(name string) func() string {
 	alarms := new(activeAlarms)
-	w.nodes[0].c.Alarms = alarms
+	w.nodes[0].node = nodeWithAlarms{w.nodes[0].node, alarms}
 	return func() string {
 		message, _ := alarms.Load(name)
 		text, _ := message.(string)

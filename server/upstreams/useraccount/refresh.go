@@ -190,9 +190,7 @@ func (m *Manager) tryRefresh(s *snapshot, r *refresh) (sent bool, err error) {
 		return true, err
 	}
 	m.metrics.refreshed(result, time.Since(asked))
-	if m.c.Outcome != nil {
-		m.c.Outcome(s.rec.Upstream, s.rec.Key.User, true, result.Failure, result.NeedsLogin)
-	}
+	m.observer(s.rec.Upstream, s.rec.Key.User, true, result.Failure, result.NeedsLogin)
 	if result.Failure != "" {
 		m.c.Logger.Warn("cannot refresh a connection", "credential", s.credential.Name, "user", userText(s.rec.Key.User), "reason", result.Failure, "needs_login", result.NeedsLogin)
 	}
@@ -278,7 +276,7 @@ func (m *Manager) client(c *record.Credential) (oauth.Client, error) {
 	if len(c.Secret) == 0 {
 		return client, nil
 	}
-	secret, err := m.c.Keys.Open(record.PurposeCredential, []byte(c.Name), c.Secret)
+	secret, err := m.keys.Open(record.PurposeCredential, []byte(c.Name), c.Secret)
 	client.Secret = string(secret)
 	return client, err
 }

@@ -65,7 +65,7 @@ func (m *Manager) revoke(ctx context.Context, c *record.Credential, removed *rec
 	at, err := m.endpointOf(c, removed.Upstream)
 	send := func(token, hint string) error {
 		if c == issuerCredential {
-			return m.c.Issuers.RevokeAtIssuer(ctx, user, token, hint)
+			return m.issuers.RevokeAtIssuer(ctx, user, token, hint)
 		}
 		return oauth.Revoke(ctx, at.HTTP, c.Login.RevokeURL, at.Client, token, hint)
 	}
@@ -111,7 +111,7 @@ func (m *Manager) withReplaced(old *record.Connection) []string {
 func (m *Manager) sharesGoogleGrant(ctx context.Context, c *record.Credential, user record.Principal) (shares bool) {
 	issuer, client := c.Login.Issuer, c.ClientID
 	if c == issuerCredential {
-		issuer, client = user.Issuer, m.c.Issuers.SignInClient(user.Issuer)
+		issuer, client = user.Issuer, m.issuers.SignInClient(user.Issuer)
 	}
 	if !oauth.IsGoogle(issuer) {
 		return false
@@ -122,7 +122,7 @@ func (m *Manager) sharesGoogleGrant(ctx context.Context, c *record.Credential, u
 			other, err := view.Connection(0, record.ConnectionKey{Credential: of.Name, User: user})
 			return fault.Of(err) != fault.NotFound && other.ValidFor(of) && !Unusable(&other)
 		}
-		if signIn := m.c.Issuers.SignInClient(oauth.GoogleIssuer); signIn != "" && oauth.SameGoogleProject(client, signIn) {
+		if signIn := m.issuers.SignInClient(oauth.GoogleIssuer); signIn != "" && oauth.SameGoogleProject(client, signIn) {
 			shares = shared || oauth.IsGoogle(user.Issuer) && connected(issuerCredential, user)
 		}
 		for of, err := range view.Credentials(0, "") {

@@ -174,11 +174,11 @@ func (m *Manager) seal(key record.ConnectionKey, s secrets) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return m.c.Keys.Seal(record.PurposeConnection, []byte(key.Encode()), plain)
+	return m.keys.Seal(record.PurposeConnection, []byte(key.Encode()), plain)
 }
 
 func (m *Manager) open(c *record.Connection) (secrets, error) {
-	plain, err := m.c.Keys.Open(record.PurposeConnection, []byte(c.Key.Encode()), c.Tokens.Sealed)
+	plain, err := m.keys.Open(record.PurposeConnection, []byte(c.Key.Encode()), c.Tokens.Sealed)
 	if err != nil {
 		return secrets{}, err
 	}

@@ -22,14 +22,14 @@ type trustingTransport struct {
 
 func (t trustingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if !strings.EqualFold(r.URL.Hostname(), t.host) {
-		return t.m.c.Transport.RoundTrip(r)
+		return t.m.transport.RoundTrip(r)
 	}
 	roots, err := x509.SystemCertPool()
 	if err != nil {
 		roots = x509.NewCertPool()
 	}
 	roots.AppendCertsFromPEM([]byte(t.ca))
-	return t.m.c.TransportWith(roots).RoundTrip(r)
+	return t.m.transportWith(roots).RoundTrip(r)
 }
 
 // httpTrusting returns a client that also trusts the PEM certificates in ca for the host of server.

@@ -36,7 +36,7 @@ func (h *Handlers) putFirewall(ctx context.Context, c *operation.Call, r *admina
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
 	if !r.Force {
-		if err := h.Firewall.ShutsOut(&list, c.Way); err != nil {
+		if err := h.Firewall.Ports().ShutsOut(&list, c.Way); err != nil {
 			return adminapi.Receipt{}, adminapi.Info{}, err
 		}
 	}
