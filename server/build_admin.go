@@ -9,131 +9,66 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/admin"
 	"github.com/mcpraft/mcpraft/server/admin/console"
-	"github.com/mcpraft/mcpraft/server/admin/denials"
 	"github.com/mcpraft/mcpraft/server/admin/portal"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/observability/audit"
-	"github.com/mcpraft/mcpraft/server/observability/nodemetrics"
 )
 
 // buildAdmin creates the admin API and its port, and registers the leader tasks that use the API.
-func (s *Server) buildAdmin() (err error) {
-	directory := s.buildStateDirectory()
-	var agreed admin.Directory
-	if directory != nil {
-		agreed = directory
+func (s *Server) buildAdmin() {
+	c := admin.Config{
+		Node:              s.c.Node.Node,
+		PublicURL:         s.publicURL(),
+		SignInURL:         s.auth.SignInURL(),
+		HasConsoleURL:     s.c.Gateway.ConsoleURL != "" || s.publicURL() != s.listenerURL(),
+		Laptop:            s.c.Gateway.ClientProcesses,
+		RegistryNamespace: s.registryNamespace(),
+		Proxies:           s.c.Gateway.Proxies,
+		Assertions:        s.c.Gateway.Assertions,
+		Issuers:           s.issuerIDs(),
+		OpenIssuers:       s.openIssuers(),
+		SCIMGroups:        s.scimGroups(),
+		Binder:            s.binder(),
+		Standing:          s.staticTokens(),
+		Log:               s.c.Log,
+		Tracer:            s.tracer,
+		Registry:          s.registry,
+		Logger:            s.log,
 	}
-	if s.api, err = s.newAPI(agreed); err != nil {
-		return err
-	}
-	if directory != nil {
+	if directory := s.buildStateDirectory(); directory != nil {
+		c.Directory = directory
 		s.node.LeaderTask("state directory", directory.Lead)
 	}
+	s.api = admin.New(
+		admin.NewGate(s.auth, s.access, s.firewall, s.audit.Operation, s.usage.CountToken, console.New(s.auth.Keys(), s.secure)),
+		admin.NewCluster(s.node, s.membership, s, s.serveNodes()),
+		admin.NewIdentity(s.auth.Keys(), s.auth.Rotation(), s.keyManager, s.users.Flush),
+		admin.NewUpstreams(s.upstreams, s.catalog, s.credentials, s.accounts, s.sources, s.lastSeen),
+		admin.NewCalls(http.HandlerFunc(s.front.ServeKnown), s.sessions, s.cache, s.limits, s.guardrails, s.approvals),
+		admin.NewHistory(s.archiver.Backups, s.archiver, s.auditReader, s.sinks.List),
+		c,
+	)
 	s.node.LeaderTask("settings", s.watchSettings)
 	s.node.Handle(opOperation.ServedBy(s.executeOperation))
 	s.buildAdminPort()
-	return nil
-}
-
-func (s *Server) newAPI(directory admin.Directory) (*admin.API, error) {
-	return admin.New(required(admin.Config{
-		Keys:                 s.auth.Keys(),
-		Directory:            directory,
-		Node:                 s.c.Node.Node,
-		Replica:              s.node,
-		Membership:           s.membership,
-		Observer:             s,
-		Workers:              s.workers,
-		Authenticator:        s.auth,
-		Browsers:             s.auth,
-		AwaitsRestore:        s.node.AwaitsRestore,
-		Credentials:          s.auth,
-		RevokeKeys:           s.auth.Rotation().Revoke,
-		HashToken:            s.auth.Keys().HashToken,
-		Refresh:              s.refreshUpstream,
-		TryUpstream:          s.upstreams.Try,
-		CheckSecret:          s.upstreams.CheckSecret,
-		Sources:              s.sources,
-		KeyManager:           s.keyManager,
-		Sealer:               s.credentials,
-		Assertions:           s.c.Gateway.Assertions,
-		Connections:          s.accounts,
-		Backups:              s.archiver.Backups,
-		Archive:              s.archiver,
-		Upstreams:            s.upstreams,
-		Catalog:              s.catalog,
-		Access:               s.access,
-		Firewall:             s.firewall,
-		Proxies:              s.c.Gateway.Proxies,
-		Refusals:             denials.NewLog(s.node, s.access),
-		Limits:               s.limits,
-		Ended:                s.audit.Operation,
-		Sinks:                s.sinks.List,
-		Audit:                s.auditReader,
-		Numbers:              nodemetrics.NewReader(s.node, s.nodeStats),
-		Cache:                s.cache,
-		Nodes:                nodes{s.node},
-		Sessions:             s.sessions,
-		Streams:              s.sessions.Streams,
-		Log:                  s.c.Log,
-		Console:              console.New(s.auth.Keys(), s.secure),
-		Logins:               s.auth,
-		PublicURL:            s.publicURL(),
-		SignInURL:            s.auth.SignInURL(),
-		MCP:                  http.HandlerFunc(s.front.ServeKnown),
-		Issuers:              s.issuerIDs(),
-		FlushUsers:           s.users.Flush,
-		FlushUsage:           serveQuery(s, opFlushUsage, s.flushUsage),
-		CountToken:           s.usage.CountToken,
-		Standing:             s.staticTokens(),
-		Binder:               s.binder(),
-		Directories:          s.provisioning.Status,
-		OpenIssuers:          s.openIssuers(),
-		Tracer:               s.tracer,
-		Registerer:           s.registry,
-		Gatherer:             s.registry,
-		Logger:               s.log,
-		Guardrails:           s.guardrails,
-		GuardrailCounts:      s.guardrailCounts,
-		Approvals:            s.approvals,
-		HasConsoleURL:        s.c.Gateway.ConsoleURL != "" || s.publicURL() != s.listenerURL(),
-		SCIMGroups:           s.scimGroups(),
-		Laptop:               s.c.Gateway.ClientProcesses,
-		LastSeen:             s.lastSeen,
-		RegistryNamespace:    s.registryNamespace(),
-		NodeConfigs:          s.nodeConfigs(),
-		CurrentSettings:      s.settingsText,
-		FailingUpstreams:     serveQuery(s, opFailing, s.upstreams.Failing),
-		IgnoredAddresses:     s.upstreams.IgnoredAddresses,
-		NodeCertificates:     serveQuery(s, opCertificates, s.certificates.CheckFiles),
-		UpstreamCertificates: s.certificates.OfUpstreams,
-		LastResponses:        s.serveLastResponses(),
-		Outcomes:             s.serveOutcomes(),
-	}, "Directory", "Log", "Tracer"))
 }
 
 // portalPages returns the handler of the pages on the MCP port.
 func (s *dataPlane) portalPages() func(http.ResponseWriter, *http.Request, string, *exchange.Request) {
-	c := required(portal.Config{
-		Replica:     s.node,
-		Auth:        s.auth,
-		Access:      s.access,
-		Connections: s.accounts,
-		Catalog:     s.catalog,
-		CountToken:  s.usage.CountToken,
-		Listings:    s.listings,
-		Node:        s.owner.portalNode(),
-		Ready:       s.policyErr,
-		PublicURL:   s.publicURL(),
-		IssuerNames: s.issuerNames(),
-		Logger:      s.log,
-	}, "SignIns", "Denied", "Node")
+	c := portal.Config{Node: s.owner.portalNode(), PublicURL: s.publicURL(), IssuerNames: s.issuerNames(), Logger: s.log}
 	if s.c.Auth.SignIn.Enabled() {
-		c.SignIns, c.Denied = s.signIns, s.audit.Operation
+		c.SignIns = s.signIns
 	}
-	return portal.New(c).Serve
+	return portal.New(s.node, portalGateway{s}, s.auth, s.access, s.accounts, s.catalog, s.listings, c).Serve
 }
+
+// portalGateway implements portal.Gateway.
+type portalGateway struct{ s *dataPlane }
+
+func (g portalGateway) Ready() error              { return g.s.policyErr() }
+func (g portalGateway) CountToken(name string)    { g.s.usage.CountToken(name) }
+func (g portalGateway) Denied(o *audit.Operation) { g.s.audit.Operation(o) }
 
 // approvalLink returns the page on which a person decides an approval.
 func (s *dataPlane) approvalLink(id record.ApprovalID) string {

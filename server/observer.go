@@ -2,15 +2,19 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/operations/membership"
 )
 
-// Status returns the node's local status; see admin.Observer.
+// Status returns the node's local status.
 func (s *Server) Status() adminapi.Status {
 	node := s.node.Status()
 	status := adminapi.Status{
@@ -47,7 +51,7 @@ func (s *Server) Status() adminapi.Status {
 	return status
 }
 
-// Checks returns the individual checks of a health probe; see admin.Observer.
+// Checks returns the individual checks of a health probe.
 func (s *Server) Checks(probe string) []adminapi.Check {
 	health := s.node.Health()
 	switch probe {
@@ -100,13 +104,23 @@ func (s *Server) ready() error {
 	return errors.Join(append(errs, s.mcpRejection())...)
 }
 
-// DigestChecks returns the most recent digest checks in the log; see admin.Observer.
+// DigestChecks returns the most recent digest checks in the log.
 func (s *Server) DigestChecks() []adminapi.DigestCheck {
 	var list []adminapi.DigestCheck
 	for _, c := range s.node.DigestChecks() {
 		list = append(list, adminapi.DigestCheck{Index: c.Index, Digest: c.Digest.String()})
 	}
 	return list
+}
+
+// Directories describes the SCIM directories.
+func (s *Server) Directories(view *fsm.View, withUsers bool) ([]adminapi.DirectoryStatus, error) {
+	return s.provisioning.Status(view, withUsers)
+}
+
+// UpstreamCertificates returns the stored certificates of the enabled upstreams, by alias.
+func (s *Server) UpstreamCertificates(ctx context.Context) (map[string][]certexpiry.Certificate, error) {
+	return s.certificates.OfUpstreams(ctx)
 }
 
 func check(name string, err error) adminapi.Check {

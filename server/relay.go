@@ -5,8 +5,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mcpraft/mcpraft/server/admin/denials"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/observability/nodemetrics"
+	"github.com/mcpraft/mcpraft/server/observability/problems"
+
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/raftnode/peerop"
 	"github.com/mcpraft/mcpraft/server/calls/frontend"
@@ -39,11 +43,58 @@ func (s *Server) executeOperation(ctx context.Context, _ peer.From, q operationR
 	return operationResponse{answer}, err
 }
 
-// nodes lets the admin API call other nodes.
-type nodes struct{ node *raftnode.Node }
+// nodes implements admin.Nodes.
+type nodes struct {
+	s *Server
+	*denials.Log
+	*nodemetrics.Reader
+	nodeConfigs
+	certificates  nodeQuery[certexpiry.Report]
+	failing       nodeQuery[map[string]string]
+	lastResponses nodeQuery[upstream.Responses]
+	flushUsage    nodeQuery[bool]
+	outcomes      func(ctx context.Context, node string, aliases []string) (problems.Report, error)
+}
+
+// serveNodes serves the queries of the admin API to the other nodes.
+func (s *Server) serveNodes() nodes {
+	return nodes{
+		s, denials.NewLog(s.node, s.access), nodemetrics.NewReader(s.node, s.nodeStats), s.nodeConfigs(),
+		serveQuery(s, opCertificates, s.certificates.CheckFiles), serveQuery(s, opFailing, s.upstreams.Failing),
+		s.serveLastResponses(), serveQuery(s, opFlushUsage, s.flushUsage), s.serveOutcomes(),
+	}
+}
+
+func (n nodes) Certificates(ctx context.Context, node string) (certexpiry.Report, error) {
+	return n.certificates(ctx, node)
+}
+
+func (n nodes) Failing(ctx context.Context, node string) (map[string]string, error) {
+	return n.failing(ctx, node)
+}
+
+func (n nodes) LastResponses(ctx context.Context, node string) (upstream.Responses, error) {
+	return n.lastResponses(ctx, node)
+}
+
+func (n nodes) FlushUsage(ctx context.Context, node string) (bool, error) {
+	return n.flushUsage(ctx, node)
+}
+
+func (n nodes) Outcomes(ctx context.Context, node string, aliases []string) (problems.Report, error) {
+	return n.outcomes(ctx, node, aliases)
+}
+
+func (n nodes) GuardrailCounts(ctx context.Context, node string) ([]adminapi.GuardrailCounts, error) {
+	return n.s.guardrailCounts(ctx, node)
+}
+
+func (n nodes) Refresh(ctx context.Context, alias string) (failure string, err error) {
+	return n.s.refreshUpstream(ctx, alias)
+}
 
 func (n nodes) Ask(ctx context.Context, node, operation string, request []byte) ([]byte, error) {
-	told, err := opOperation.Call(ctx, n.node, node, operationRequest{operation, request})
+	told, err := opOperation.Call(ctx, n.s.node, node, operationRequest{operation, request})
 	if fault.Of(err) == fault.Unsupported {
 		err = fault.New(fault.Unsupported, "%s runs an older release that does not serve %s to other nodes", node, operation).
 			WithHint("connect to that node's admin port directly, or upgrade the node")

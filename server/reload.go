@@ -98,7 +98,7 @@ func (s *Server) reload() (Reloaded, error) {
 	return r, nil
 }
 
-// nodeConfigs implements admin.NodeConfigs.
+// nodeConfigs reaches the configuration of any member.
 type nodeConfigs struct {
 	reload   nodeQuery[adminapi.NodeReload]
 	settings nodeQuery[configdiff.Report]
@@ -131,7 +131,7 @@ func (s *Server) nodeConfigs() nodeConfigs {
 	}
 }
 
-func (s *Server) settingsText() string {
+func (s *Server) SettingsText() string {
 	if s.c.Source == nil {
 		return s.c.Settings
 	}

@@ -57,7 +57,7 @@ func TestEverySetOfRulesHasItsWorker(t *testing.T) {
 			count(child)
 		}
 	}
-	count(s.workers())
+	count(s.Workers())
 	for _, r := range s.rules.Rows() {
 		if n := workers[r.Supervisor+"/"+r.Name]; n != 1 {
 			t.Errorf("%d workers are named %s/%s, want 1: use a supervisor from withRules", n, r.Supervisor, r.Name)

@@ -131,9 +131,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 	s.buildSinks(self)
 	s.auditReader = s.newReader()
 	s.node.Watch(s.deleteToolMetrics)
-	if err := s.buildAdmin(); err != nil {
-		return err
-	}
+	s.buildAdmin()
 	s.tree = s.supervision()
 	required(s, "failure")
 	return nil

@@ -152,7 +152,8 @@ func (s *Server) statusLine(unready error) string {
 	return line
 }
 
-func (s *Server) workers() adminapi.Worker { return workerOf(s.tree.Tree()) }
+// Workers returns the supervision tree.
+func (s *Server) Workers() adminapi.Worker { return workerOf(s.tree.Tree()) }
 
 func workerOf(n supervise.Node) adminapi.Worker {
 	w := adminapi.Worker{

@@ -77,7 +77,7 @@ func TestRulesThatFillSeveralPagesAreReadWhole(t *testing.T) {
 }
 
 func TestTheLastAdministratorGoesOnlyByForce(t *testing.T) {
-	f := newFixture(t, solo.New(t), func(c *Config) { c.Standing = nil })
+	f := newFixture(t, solo.New(t), func(c *Config, _ *History) { c.Standing = nil })
 	client := rulesClient(t, f)
 	change := func(c adminapi.AccessChange) error {
 		_, _, err := client.ChangeAccess(t.Context(), &adminapi.ChangeAccessRequest{AccessChange: c})

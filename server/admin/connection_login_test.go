@@ -36,7 +36,7 @@ func TestALoginEndsOnlyAtATrustedConsole(t *testing.T) {
 		}
 		return url.Values{"code": {"a b&c"}, "state": {provider.Query().Get("state")}}
 	}
-	logins := w.api.c.Connections
+	logins := w.api.upstreams.Connections
 
 	response := responseTo(`{"port":21000}`)
 	if got, _ := logins.LoopbackURL("crm", response); got != "http://127.0.0.1:21000/callback?"+response.Encode() {

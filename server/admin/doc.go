@@ -36,5 +36,6 @@
 // No part of a rejected request is applied. Unknown parameters and fields, and headers that a route
 // would have to ignore, are rejected. Session IDs appear only as hashes in responses and logs.
 //
-// The package does not depend on how changes are replicated. It uses the node through [Config].
+// The package does not depend on how changes are replicated. It uses the node through the
+// arguments of [New].
 package admin

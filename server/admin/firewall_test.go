@@ -19,7 +19,7 @@ import (
 func TestRowsAndTheFirewallSeeTheSameClient(t *testing.T) {
 	f := newFixture(t, solo.New(t))
 	var seen string
-	f.api.c.Ended = func(o *audit.Operation) { seen = o.Address }
+	f.api.gate.audit = func(o *audit.Operation) { seen = o.Address }
 	admin := net.TCPAddrFromAddrPort(netip.MustParseAddrPort("10.0.0.1:7441"))
 	list := `{"rules":[{"protocol":"tcp","source":"198.51.100.7","port":"admin","action":"deny"}]}`
 	if w := f.do(t, http.MethodPut, "/v1/firewall", list); w.Code != http.StatusOK {
@@ -43,7 +43,7 @@ func TestRowsAndTheFirewallSeeTheSameClient(t *testing.T) {
 		if c.trusted {
 			f.api.SetProxies(auth.Proxies{netip.MustParsePrefix("192.0.2.1/32")}) // where requests of tests come from
 		}
-		if err := f.api.c.Firewall.Load(t.Context()); err != nil {
+		if err := f.api.gate.firewall.Load(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		r := httptest.NewRequestWithContext(context.WithValue(t.Context(), http.LocalAddrContextKey, admin), http.MethodGet, "/v1/status", nil)

@@ -46,46 +46,23 @@ type topics struct {
 
 // addTopics gives each topic the dependencies that it uses, and collects the routes and the kinds. A topic
 // can use the topics that precede it.
-func (a *API) addTopics() {
-	c := &a.c
+func (a *API) addTopics(members *Cluster, id *Identity, servers *Upstreams, calls *Calls, history *History) {
 	a.routes = make(operation.Routes)
-	names := &lookup.Names{
-		Catalog: c.Catalog, Issuers: c.Issuers, OpenIssuers: c.OpenIssuers, Standing: c.Standing, Binder: c.Binder, Audit: c.Audit, Flush: c.FlushUsers,
-	}
-	eventAPI := &events.Handlers{Names: names, Reader: c.Audit, Sinks: c.Sinks}
-	sessionAPI := &sessions.Handlers{
-		Node: c.Node, Names: names, Store: c.Sessions, Streams: c.Streams, Cache: c.Cache, Approvals: c.Approvals, Guardrails: c.Guardrails,
-		Keys: c.Keys, Laptop: c.Laptop,
-	}
-	toolAPI := &tools.Handlers{Names: names, LastSeen: c.LastSeen}
-	a.upstreams = &upstreams.Handlers{
-		Node: c.Node, Names: names, Tools: toolAPI, Upstreams: c.Upstreams, Sealer: c.Sealer, Assertions: c.Assertions, Keys: c.Keys, Connections: c.Connections,
-		Sources: c.Sources, SignInURL: c.SignInURL, Membership: c.Membership, Refresh: c.Refresh, TryUpstream: c.TryUpstream,
-		CheckSecret: c.CheckSecret, Outcomes: c.Outcomes, FailingUpstreams: c.FailingUpstreams, LastResponses: c.LastResponses,
-	}
-	a.roles = &roles.Handlers{
-		Node: c.Node, Names: names, Operations: a.routes, Credentials: c.Credentials, HashToken: c.HashToken, Connections: c.Connections,
-		Refusals: a.refusals, Observer: c.Observer, Tracer: c.Tracer, PublicURL: c.PublicURL, SignInURL: c.SignInURL,
-	}
-	a.people = &people.Handlers{
-		Names: names, Roles: a.roles, Sessions: sessionAPI, Events: eventAPI, Connections: c.Connections, SCIMGroups: c.SCIMGroups,
-		FlushNode: c.FlushUsage,
-	}
-	a.cluster = &cluster.Handlers{
-		Node: c.Node, Upstreams: a.upstreams, Tools: toolAPI, Operations: a.routes, Relay: a.relay, Membership: c.Membership, Observer: c.Observer,
-		Numbers: c.Numbers, NodeConfigs: c.NodeConfigs, Log: c.Log, Workers: c.Workers, CurrentSettings: c.CurrentSettings, Gathered: a.gathered,
-		Directories: c.Directories, IgnoredAddresses: c.IgnoredAddresses, NodeCertificates: c.NodeCertificates, UpstreamCertificates: c.UpstreamCertificates,
-	}
-	a.apply = &apply.Handlers{
-		Node: c.Node, Names: names, Roles: a.roles, People: a.people, Operations: a.routes, Denied: a.auditOperation, Keys: c.Keys,
-		Directory: c.Directory, RegistryNamespace: c.RegistryNamespace,
-	}
+	names := lookup.NewNames(servers.catalog, history.audit, id.flushUsers, a.c)
+	eventAPI := events.New(names, history.audit, history.sinks)
+	sessionAPI := sessions.New(names, calls.sessions, calls.cache, calls.approvals, calls.guardrails, id.keys)
+	toolAPI := tools.New(names, servers.lastSeen)
+	a.upstreams = upstreams.New(toolAPI, servers.connections, a.nodes, servers.sealer, id.keys, servers.accounts, servers.sources, members.membership)
+	a.roles = roles.New(names, id.keys, servers.accounts, members.observer, a.nodes, a.routes)
+	a.people = people.New(names, a.roles, sessionAPI, eventAPI, servers.accounts, a.nodes)
+	a.cluster = cluster.New(a.upstreams, members.membership, members.observer, a.nodes, a.routes, a.relay, a.gathered)
+	a.apply = apply.New(names, a.roles, a.people, id.keys, a.routes, a.auditOperation)
 	a.apply.AllKinds = a.collect(
 		eventAPI, sessionAPI, toolAPI, a.upstreams, a.roles, a.people, a.cluster, a.apply,
-		&backups.Handlers{KeyManager: c.KeyManager, Credentials: c.Credentials, RevokeKeys: c.RevokeKeys, Backups: c.Backups, Archive: c.Archive},
-		&limits.Handlers{Names: names, Limits: c.Limits, Firewall: c.Firewall},
-		&guardrails.Handlers{Names: names, Roles: a.roles, Guardrails: c.Guardrails, GuardrailCounts: c.GuardrailCounts},
-		&kinds.Handlers{Names: names, Keys: c.Keys, HasConsoleURL: c.HasConsoleURL, RegistryNamespace: c.RegistryNamespace},
+		backups.New(history.backups, history.archive, id.manager, id.rotation),
+		limits.New(names, calls.limits, a.gate.firewall),
+		guardrails.New(names, a.roles, calls.guardrails, a.nodes),
+		kinds.New(names, id.keys),
 	)
 }
 
@@ -144,7 +121,7 @@ func (a *API) unfilteredStatus(ctx context.Context) (status adminapi.ClusterStat
 	}()
 	c := &operation.Call{State: a.state, Route: a.routes[adminapi.OpClusterStatus.String()], All: true}
 	c.Caller = exchange.Caller{Principal: record.Principal{Issuer: record.NodeIssuer, Subject: a.c.Node}, Method: auth.MethodToken, Admin: true}
-	c.Rights = a.c.Access.Now().Of(&c.Caller)
+	c.Rights = a.gate.access.Now().Of(&c.Caller)
 	status, _, err = a.cluster.ClusterStatus(ctx, c, new(adminapi.ClusterStatusRequest))
 	return status, err
 }

@@ -36,10 +36,10 @@ func TestAConnectionTestIsDeniedLikeAPut(t *testing.T) {
 
 func TestAnInvalidConnectionTestConnectsNowhere(t *testing.T) {
 	w := newTeams(t)
-	w.api.upstreams.TryUpstream = func(_ context.Context, trial upstream.Trial) (upstream.TrialResult, error) {
+	w.api.upstreams.Upstreams = trying(func(_ context.Context, trial upstream.Trial) (upstream.TrialResult, error) {
 		t.Errorf("connected to %s", trial.Upstream.URL)
 		return upstream.TrialResult{}, nil
-	}
+	})
 	const valid = `{"transport":"http","url":"https://new.example/mcp"`
 	for request, want := range map[string]string{
 		`x/test {"transport":"http","url":"ftp://new.example"}`:                                  "url",
@@ -64,7 +64,7 @@ func TestAnInvalidConnectionTestConnectsNowhere(t *testing.T) {
 func TestAConnectionTestIsAuditedWithoutItsSecret(t *testing.T) {
 	w := newCluster(t)
 	var events []string
-	w.api.c.Ended = func(o *audit.Operation) { events = append(events, fmt.Sprintf("%+v", *o)) }
+	w.api.gate.audit = func(o *audit.Operation) { events = append(events, fmt.Sprintf("%+v", *o)) }
 	w.must(secret, `POST /v1/upstreams/x/test {"transport":"http","url":"https://new.example/mcp","secret":"planted"}`)
 	if len(events) != 1 || !strings.Contains(events[0], "upstreams.test On:upstream/x") || strings.Contains(events[0], "planted") {
 		t.Errorf("audit events: %q", events)
@@ -75,14 +75,14 @@ func TestConcurrentConnectionTestsAreLimited(t *testing.T) {
 	const maxTrials = 8
 	w := newCluster(t)
 	started, release := make(chan struct{}, maxTrials+1), make(chan struct{})
-	w.api.upstreams.TryUpstream = func(ctx context.Context, _ upstream.Trial) (upstream.TrialResult, error) {
+	w.api.upstreams.Upstreams = trying(func(ctx context.Context, _ upstream.Trial) (upstream.TrialResult, error) {
 		started <- struct{}{}
 		select {
 		case <-release:
 		case <-ctx.Done():
 		}
 		return upstream.TrialResult{}, nil
-	}
+	})
 	const request = `POST /v1/upstreams/x/test {"transport":"http","url":"https://new.example/mcp"}`
 	var running sync.WaitGroup
 	for range maxTrials {
@@ -95,4 +95,17 @@ func TestConcurrentConnectionTestsAreLimited(t *testing.T) {
 	close(release)
 	running.Wait()
 	w.must(secret, request)
+}
+
+type trials struct {
+	twoNodes
+	try func(context.Context, upstream.Trial) (upstream.TrialResult, error)
+}
+
+func trying(try func(context.Context, upstream.Trial) (upstream.TrialResult, error)) trials {
+	return trials{try: try}
+}
+
+func (t trials) Try(ctx context.Context, trial upstream.Trial) (upstream.TrialResult, error) {
+	return t.try(ctx, trial)
 }

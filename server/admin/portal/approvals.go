@@ -43,7 +43,7 @@ func (v *visit) consoleLink(credentials, page string) string {
 	if id == "" || v.c.Node == nil {
 		return ""
 	}
-	if _, err := v.c.Auth.AuthenticateAdmin(v.r.Context(), credentials); err != nil {
+	if _, err := v.auth.AuthenticateAdmin(v.r.Context(), credentials); err != nil {
 		return ""
 	}
 	return v.c.Node.ConsoleLink(id)

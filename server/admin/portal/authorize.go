@@ -125,7 +125,7 @@ type identityAttempt struct {
 }
 
 func (v *visit) beginIdentity(issuer string, a identityAttempt) error {
-	address, begun, err := v.c.Auth.BeginSignIn(v.r.Context(), issuer, v.c.PublicURL+root+"/-/callback")
+	address, begun, err := v.auth.BeginSignIn(v.r.Context(), issuer, v.c.PublicURL+root+"/-/callback")
 	if err == nil {
 		err = v.cookies.SaveAttempt(v.w, v.r, identityPurpose, begun.State, signin.Attempt[identityAttempt]{Begun: begun, Next: a})
 	}
@@ -145,19 +145,19 @@ func (v *visit) finishIdentity(a signin.Attempt[identityAttempt]) error {
 	if err != nil {
 		return err
 	}
-	id, err := v.c.Auth.FinishSignIn(ctx, a.Begun, code)
+	id, err := v.auth.FinishSignIn(ctx, a.Begun, code)
 	if err == nil {
 		err = v.checkBlocks(id.Caller, r)
 	}
 	if err != nil {
-		v.c.Auth.DiscardTokens(ctx, a.Issuer, id)
+		v.auth.DiscardTokens(ctx, a.Issuer, id)
 		return err
 	}
 	v.caller = id.Caller
-	if err := v.c.Connections.SaveIdentity(ctx, id.Caller.Principal, id.Profile, id.Tokens, v.propose("signins.authenticate")); err != nil {
+	if err := v.accounts.SaveIdentity(ctx, id.Caller.Principal, id.Profile, id.Tokens, v.propose("signins.authenticate")); err != nil {
 		return err
 	}
-	start, err := v.c.Auth.SessionStart(ctx)
+	start, err := v.auth.SessionStart(ctx)
 	if err != nil {
 		return err
 	}
@@ -182,18 +182,18 @@ func (v *visit) finishIdentity(a signin.Attempt[identityAttempt]) error {
 func (v *visit) checkBlocks(user exchange.Caller, r *authserver.Request) error {
 	if r != nil {
 		user.ClientID = r.Former
-		if former := user.Identified(); r.Former == "" || v.c.Access.Now().Blocked(&former) == nil {
+		if former := user.Identified(); r.Former == "" || v.access.Now().Blocked(&former) == nil {
 			user.ClientID = r.Client
 		}
 	}
-	if user = user.Identified(); v.c.Access.Now().Blocked(&user) == nil {
+	if user = user.Identified(); v.access.Now().Blocked(&user) == nil {
 		return nil
 	}
-	err := v.c.Access.Now().Lockout(&user).Err(&user)
+	err := v.access.Now().Lockout(&user).Err(&user)
 	if err == nil {
 		err = fault.New(fault.Forbidden, "you or this client are blocked at this gateway").WithHint("ask an administrator")
 	}
-	v.c.Denied(&audit.Operation{
+	v.gateway.Denied(&audit.Operation{
 		Caller: &user, Name: "signins.authenticate", On: record.Pattern{What: record.PatternCluster},
 		Address: v.request.Remote, Agent: v.request.Agent, RequestID: v.request.ID, Began: time.Now(), Err: err,
 	})

@@ -93,7 +93,7 @@ func (v *visit) offers() (all *offer, list []*offer, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	entries, err := v.c.Listings.Visible(v.r.Context(), &v.caller)
+	entries, err := v.listings.Visible(v.r.Context(), &v.caller)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -66,7 +66,7 @@ func (v *visit) installationOf(o *offer) (*installation, error) {
 	if o.Server == record.ListingOfAll {
 		in.Name = "mcpraft"
 	}
-	in.NeedsToken = !v.c.Auth.SignsIn(v.caller.Principal.Issuer)
+	in.NeedsToken = !v.auth.SignsIn(v.caller.Principal.Issuer)
 	for _, client := range clientfile.All() {
 		if !client.HTTP {
 			continue

@@ -13,7 +13,7 @@ import (
 // nameAt returns the name of an upstream's tool or prompt at a virtual server, or "" if the user's list
 // there lacks it.
 func (v *visit) nameAt(virtual, kind, upstream, name string) string {
-	snapshot, _ := v.c.Catalog.Current(v.r.Context()) // without it, no name is shown
+	snapshot, _ := v.catalog.Current(v.r.Context()) // without it, no name is shown
 	if snapshot == nil {
 		return ""
 	}
@@ -21,7 +21,7 @@ func (v *visit) nameAt(virtual, kind, upstream, name string) string {
 	if !ok {
 		return ""
 	}
-	items, visibility := whole.Items(catalog.Tool), dispatch.VisibilityOf(v.c.Access.Now(), &v.caller, virtual)
+	items, visibility := whole.Items(catalog.Tool), dispatch.VisibilityOf(v.access.Now(), &v.caller, virtual)
 	if kind == string(record.PatternPrompt) {
 		items = whole.Items(catalog.Prompt)
 	}
@@ -35,7 +35,7 @@ func (v *visit) nameAt(virtual, kind, upstream, name string) string {
 
 // toolName returns the name of an upstream's tool, for a record that does not have the endpoint of its call.
 func (v *visit) toolName(view *fsm.View, upstream, name string) string {
-	if dispatch.VisibilityOf(v.c.Access.Now(), &v.caller, "").Reaches(upstream) {
+	if dispatch.VisibilityOf(v.access.Now(), &v.caller, "").Reaches(upstream) {
 		return upstream + record.NameSeparator + name
 	}
 	for virtual, err := range view.Virtuals(0, "") {

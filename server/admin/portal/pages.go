@@ -41,37 +41,48 @@ const (
 	attemptPurpose = "connection attempt"
 )
 
-// Config holds the dependencies of Pages. Every field must be set.
+// Config holds the options of Pages.
 type Config struct {
-	Replica     raftnode.Replica
-	Auth        *auth.Auth
-	Access      *access.Access
-	Connections *useraccount.Manager
-	Catalog     *catalog.Catalog
-	CountToken  func(name string) // if not nil, records the use of an API token
-	Listings    *listings.Index
-	Node        Node                   // nil in a simulation, which has only the pages for accounts and sign-ins
-	Ready       func() error           // returns an error until Access has the cluster's rules
-	SignIns     *authserver.Server     // nil if the gateway is not an authorization server
-	Denied      func(*audit.Operation) // records a denied sign-in
+	Node        Node               // nil in a simulation, which has only the pages for accounts and sign-ins
+	SignIns     *authserver.Server // nil if the gateway is not an authorization server
 	PublicURL   string
 	IssuerNames map[string]string // by issuer URL
 	Logger      *slog.Logger
 }
 
-// Pages serves the pages of one node.
-type Pages struct {
-	c       Config
-	base    string // root, behind the prefix of the public URL
-	origins *http.CrossOriginProtection
-	cookies signin.Cookies
+// A Gateway is the data plane that the pages belong to.
+type Gateway interface {
+	// Ready returns an error until the node has the cluster's access rules.
+	Ready() error
+	// CountToken records the use of an API token.
+	CountToken(name string)
+	// Denied audits a denied sign-in.
+	Denied(*audit.Operation)
 }
 
-// New returns the Pages for c.
-func New(c Config) *Pages {
-	p := &Pages{c: c, base: weburl.Prefix(c.PublicURL) + root, origins: http.NewCrossOriginProtection()}
+// Pages serves the pages of one node.
+type Pages struct {
+	c        Config
+	replica  raftnode.Replica
+	gateway  Gateway
+	auth     *auth.Auth
+	access   *access.Access
+	accounts *useraccount.Manager
+	catalog  *catalog.Catalog
+	listings *listings.Index
+	base     string // root, behind the prefix of the public URL
+	origins  *http.CrossOriginProtection
+	cookies  signin.Cookies
+}
+
+// New returns the Pages of a node.
+func New(replica raftnode.Replica, gateway Gateway, a *auth.Auth, rules *access.Access, accounts *useraccount.Manager, lists *catalog.Catalog, index *listings.Index, c Config) *Pages {
+	p := &Pages{
+		c: c, replica: replica, gateway: gateway, auth: a, access: rules, accounts: accounts, catalog: lists, listings: index,
+		base: weburl.Prefix(c.PublicURL) + root, origins: http.NewCrossOriginProtection(),
+	}
 	secure := strings.HasPrefix(c.PublicURL, "https:")
-	p.cookies = signin.Cookies{Keys: c.Auth.Keys(), Secure: func(r *http.Request) bool { return secure || r.TLS != nil }}
+	p.cookies = signin.Cookies{Keys: a.Keys(), Secure: func(r *http.Request) bool { return secure || r.TLS != nil }}
 	return p
 }
 
@@ -134,7 +145,7 @@ func (v *visit) route(path string) error {
 	case get && action == "callback":
 		return v.callback(alias)
 	case get && action == "client.json":
-		document, err := v.c.Connections.ClientDocument(alias)
+		document, err := v.accounts.ClientDocument(alias)
 		v.w.Header().Set("Content-Type", "application/json")
 		_, _ = v.w.Write(document) // fails only if the client is gone
 		return err
@@ -162,7 +173,7 @@ func (v *visit) read(f func(*fsm.View) error) error {
 		}
 		v.synced = true
 	}
-	view, _, err := v.c.Replica.Read(v.r.Context(), raftnode.ReadOptions{Mode: raftnode.Any})
+	view, _, err := v.replica.Read(v.r.Context(), raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return err
 	}
@@ -172,15 +183,15 @@ func (v *visit) read(f func(*fsm.View) error) error {
 
 // sync brings the replica and the access rules up to date, if a leader responds in time.
 func (v *visit) sync() error {
-	if err := v.c.Ready(); err != nil {
+	if err := v.gateway.Ready(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(v.r.Context(), 3*time.Second)
 	defer cancel()
-	if view, _, err := v.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable}); err == nil {
+	if view, _, err := v.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable}); err == nil {
 		view.Close()
 	}
-	_, err := v.c.Access.Current(v.r.Context())
+	_, err := v.access.Current(v.r.Context())
 	return err
 }
 
@@ -193,10 +204,10 @@ func (v *visit) targetIn(view *fsm.View, alias string) (*useraccount.Target, err
 	if err != nil {
 		return nil, err
 	}
-	if t.Credential.Kind == record.CredentialExchange && !v.c.Auth.SignsIn(t.User.Issuer) {
+	if t.Credential.Kind == record.CredentialExchange && !v.auth.SignsIn(t.User.Issuer) {
 		return nil, nil //nolint:nilnil // the user has no token to exchange
 	}
-	if allowed, err := dispatch.CanUse(v.c.Access.Now(), view, &v.caller, alias); !allowed {
+	if allowed, err := dispatch.CanUse(v.access.Now(), view, &v.caller, alias); !allowed {
 		return nil, err
 	}
 	return t, nil
@@ -223,7 +234,7 @@ func errNoServer(alias string) error {
 func (v *visit) propose(action string) useraccount.Proposer {
 	return func(ctx context.Context, c fsm.Command) error {
 		origin := record.Origin{Address: v.request.Remote, Agent: v.request.Agent, Action: action}
-		_, err := v.c.Replica.Propose(ctx, raftnode.Request{Actor: v.caller.Principal, RequestID: v.request.ID, Origin: origin, Command: c})
+		_, err := v.replica.Propose(ctx, raftnode.Request{Actor: v.caller.Principal, RequestID: v.request.ID, Origin: origin, Command: c})
 		return err
 	}
 }
@@ -248,9 +259,9 @@ func (v *visit) change(alias string) error {
 	ctx := v.r.Context()
 	switch v.r.PostFormValue("action") {
 	case "disconnect":
-		_, err = v.c.Connections.Logout(ctx, t, v.propose("connections.logout"))
+		_, err = v.accounts.Logout(ctx, t, v.propose("connections.logout"))
 	case "key":
-		err = v.c.Connections.SaveKey(ctx, t, v.r.PostFormValue("key"), v.propose("connections.connect"))
+		err = v.accounts.SaveKey(ctx, t, v.r.PostFormValue("key"), v.propose("connections.connect"))
 	default:
 		return v.begin(t)
 	}
@@ -269,7 +280,7 @@ func (v *visit) showChanged(alias string) error {
 }
 
 func (v *visit) begin(t *useraccount.Target) error {
-	address, attempt, err := v.c.Connections.Begin(v.r.Context(), t, useraccount.Destination{})
+	address, attempt, err := v.accounts.Begin(v.r.Context(), t, useraccount.Destination{})
 	if err == nil {
 		err = v.cookies.SaveAttempt(v.w, v.r, attemptPurpose, attempt.State, attempt)
 	}
@@ -282,7 +293,7 @@ func (v *visit) begin(t *useraccount.Target) error {
 // callback handles the provider's redirect.
 func (v *visit) callback(alias string) error {
 	response := v.r.URL.Query()
-	if address, ok := v.c.Connections.LoopbackURL(alias, response); ok {
+	if address, ok := v.accounts.LoopbackURL(alias, response); ok {
 		return v.redirect(address)
 	}
 	var attempt useraccount.Attempt
@@ -302,7 +313,7 @@ func (v *visit) callback(alias string) error {
 	if useraccount.CallbackAlias(&t.Credential) != alias {
 		return fault.New(fault.Forbidden, "cannot connect to %s: the login was started by another user, or for another server", alias).WithHint("start the login again")
 	}
-	if err := v.c.Connections.Finish(v.r.Context(), t, &attempt, response, v.propose("connections.connect")); err != nil {
+	if err := v.accounts.Finish(v.r.Context(), t, &attempt, response, v.propose("connections.connect")); err != nil {
 		return err
 	}
 	return v.showChanged(attempt.Alias)

@@ -38,8 +38,8 @@ func (v *visit) reach() (*reach, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &reach{servers: make(map[string]*usable), caller: &v.caller, rules: v.c.Access.Now(), accounts: make(map[string]server)}
-	if r.catalog, err = v.c.Catalog.Current(v.r.Context()); err != nil {
+	r := &reach{servers: make(map[string]*usable), caller: &v.caller, rules: v.access.Now(), accounts: make(map[string]server)}
+	if r.catalog, err = v.catalog.Current(v.r.Context()); err != nil {
 		return nil, err
 	}
 	r.expiries = r.rules.Expiries(r.caller)

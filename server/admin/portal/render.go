@@ -142,7 +142,7 @@ func (v *visit) servers(alias string, r *authserver.Request) (rows []server, err
 			}
 			row := serverOf(t, &c)
 			if t.Credential.UsesIDJAG() {
-				row.manage(v.c.Connections.SignedIn(t, &c))
+				row.manage(v.accounts.SignedIn(t, &c))
 			}
 			rows = append(rows, row)
 		}
@@ -221,7 +221,7 @@ func (v *visit) userName() string {
 	p := v.caller.Principal
 	issuer, u := cmp.Or(v.c.IssuerNames[p.Issuer], p.Issuer), record.User{Principal: p}
 	if claimed := v.caller.Identity; claimed != nil {
-		if view, _, err := v.c.Replica.Read(v.r.Context(), raftnode.ReadOptions{Mode: raftnode.Any}); err == nil {
+		if view, _, err := v.replica.Read(v.r.Context(), raftnode.ReadOptions{Mode: raftnode.Any}); err == nil {
 			u, _ = view.UserOrNew(0, p) // the claims are sufficient
 			view.Close()
 		}

@@ -41,9 +41,9 @@ func (v *visit) signedIn() (bool, error) {
 }
 
 func (v *visit) authenticate(credentials, start string) error {
-	caller, err := v.c.Auth.Authenticate(v.r.Context(), "", credentials, "/mcp")
+	caller, err := v.auth.Authenticate(v.r.Context(), "", credentials, "/mcp")
 	if err == nil {
-		err = v.c.Auth.CheckSession(v.r.Context(), &caller, start)
+		err = v.auth.CheckSession(v.r.Context(), &caller, start)
 	}
 	if err == nil && caller.Delegated {
 		err = fault.New(fault.Unauthenticated, "someone else created this API token for its user, so it cannot reach the user's accounts").
@@ -55,9 +55,7 @@ func (v *visit) authenticate(credentials, start string) error {
 	}
 	if err == nil {
 		v.caller = caller
-		if v.c.CountToken != nil {
-			v.c.CountToken(caller.Token)
-		}
+		v.gateway.CountToken(caller.Token)
 	}
 	return err
 }
@@ -70,7 +68,7 @@ func (v *visit) checkForm() error {
 	return nil
 }
 
-func (v *visit) flow() signin.Flow { return signin.Flow{Cookies: v.cookies, Issuers: v.c.Auth} }
+func (v *visit) flow() signin.Flow { return signin.Flow{Cookies: v.cookies, Issuers: v.auth} }
 
 // routeSignIn serves the paths below /connections/-/.
 func (v *visit) routeSignIn(action string) error {
@@ -113,7 +111,7 @@ func (v *visit) routeSignIn(action string) error {
 // requireSignIn sends the browser to the only identity provider, or else to the sign-in page. An
 // approver always gets the page, because the approver might have only a token.
 func (v *visit) requireSignIn(next string) error {
-	if issuers := v.c.Auth.Logins(); len(issuers) == 1 && approvalAt(next) == "" {
+	if issuers := v.auth.Logins(); len(issuers) == 1 && approvalAt(next) == "" {
 		return v.signInAt(issuers[0], next)
 	}
 	return v.showSignIn(next, nil)
@@ -128,7 +126,7 @@ func (v *visit) signInAt(issuer, next string) error {
 }
 
 func (v *visit) startSession(credentials, next string) error {
-	start, err := v.c.Auth.SessionStart(v.r.Context())
+	start, err := v.auth.SessionStart(v.r.Context())
 	if err == nil {
 		err = v.authenticate(credentials, start)
 	}
@@ -154,7 +152,7 @@ func (v *visit) showSignIn(next string, failure error) error {
 	if record.ValidAlias(next) == nil {
 		p.Server = next
 	}
-	for _, name := range v.c.Auth.Logins() {
+	for _, name := range v.auth.Logins() {
 		p.Issuers = append(p.Issuers, link{name, v.base + "/-/signin?" + url.Values{"issuer": {name}, "server": {next}}.Encode()})
 	}
 	if failure == nil {

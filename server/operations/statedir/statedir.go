@@ -130,7 +130,7 @@ func (d *Directory) read() (content, error) {
 	return d.latest, nil
 }
 
-// Agreed implements admin.Directory.
+// Agreed implements admin.Config.Directory.
 func (d *Directory) Agreed(ctx context.Context) (documents []adminapi.Document, hash []byte, err error) {
 	own, err := d.read()
 	for ; err == nil && time.Since(own.since) < settleTime; own, err = d.read() {

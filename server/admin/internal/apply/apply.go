@@ -23,13 +23,6 @@ const (
 	maxApplyRetries = 4 // after a race with another change
 )
 
-// A Directory provides this node's copy of the state directory.
-type Directory interface {
-	// Agreed returns the documents and their keyed hash if a majority of voters have the same
-	// content now, and an error otherwise.
-	Agreed(ctx context.Context) (documents []adminapi.Document, hash []byte, err error)
-}
-
 // actionDiff is the action of the audit event for a dry run.
 const actionDiff = "config.diff"
 
@@ -41,8 +34,6 @@ func (h *Handlers) apply(ctx context.Context, c *operation.Call, r *adminapi.App
 	err := operation.RejectOptions(r.WriteOptions, true, true, "an apply is idempotent, and plan takes the place of a revision")
 	switch {
 	case err != nil:
-	case h.Keys == nil:
-		err = fault.New(fault.Unsupported, "this node does not support applies")
 	case spec.Resume && (len(spec.Documents) > 0 || spec.Owner != ""):
 		err = fault.New(fault.Invalid, "resume cannot be used with documents or owner: it applies the state directory")
 	case spec.Resume && !c.IsAdmin():

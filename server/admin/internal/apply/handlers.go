@@ -1,9 +1,6 @@
 package apply
 
 import (
-	"time"
-
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
@@ -14,20 +11,21 @@ import (
 
 // Handlers holds the parts of a node that the operations use.
 type Handlers struct {
-	Node              string
-	Names             *lookup.Names
-	Roles             *roles.Handlers
-	People            *people.Handlers
-	Operations        operation.Routes
-	AllKinds          []*objects.Kind // in the order of adminapi.DocumentKinds
-	Keys              objects.Keys    // if nil, applies are unsupported
-	Directory         Directory       // nil if this node has no state directory
-	RegistryNamespace string
-
-	// Denied audits a step of a plan that was denied.
-	Denied func(c *operation.Call, op string, on record.Pattern, began time.Time, err error)
+	*operation.Config
+	Names      *lookup.Names
+	Roles      *roles.Handlers
+	People     *people.Handlers
+	Keys       objects.Keys
+	Operations operation.Routes
+	Denied     objects.Denied
+	AllKinds   []*objects.Kind // in the order of adminapi.DocumentKinds; set after all topics exist
 
 	applies operation.Slots
+}
+
+// New returns the Handlers of a node.
+func New(names *lookup.Names, rules *roles.Handlers, users *people.Handlers, keys objects.Keys, routes operation.Routes, denied objects.Denied) *Handlers {
+	return &Handlers{Config: names.Config, Names: names, Roles: rules, People: users, Keys: keys, Operations: routes, Denied: denied}
 }
 
 // Routes returns the operations on documents.

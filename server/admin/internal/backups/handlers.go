@@ -1,23 +1,21 @@
 package backups
 
 import (
-	"context"
-
-	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 // Handlers holds the parts of a node that the operations use.
 type Handlers struct {
-	Backups     Backups
-	Archive     Archive
-	KeyManager  KeyManager
-	Credentials interface {
-		RotateKeys(ctx context.Context, actor record.Principal) (raftnode.Receipt, error)
-	}
-	RevokeKeys func(ctx context.Context, actor record.Principal) (raftnode.Receipt, error) // can be nil
+	Backups    Backups
+	Archive    Archive
+	KeyManager KeyManager
+	Rotation   Rotation
+}
+
+// New returns the Handlers of a node.
+func New(backups Backups, archive Archive, keys KeyManager, rotation Rotation) *Handlers {
+	return &Handlers{Backups: backups, Archive: archive, KeyManager: keys, Rotation: rotation}
 }
 
 // Routes returns the operations on backups, the log archive and keys.

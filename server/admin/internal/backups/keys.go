@@ -3,6 +3,8 @@ package backups
 import (
 	"context"
 
+	"github.com/mcpraft/mcpraft/raftnode"
+
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
@@ -18,19 +20,10 @@ type KeyManager interface {
 	NoteKit(ctx context.Context, actor record.Principal, kit seal.KeyID) error
 }
 
-// NoKeyManager is the default for Config.KeyManager.
-type NoKeyManager struct{}
-
-var errNoKeyManager = fault.New(fault.Unsupported, "this node does not manage keys")
-
-func (NoKeyManager) Keys(context.Context, bool) (adminapi.Keys, error) {
-	return adminapi.Keys{}, errNoKeyManager
-}
-
-func (NoKeyManager) Sealed(context.Context) ([]adminapi.Sealed, error) { return nil, errNoKeyManager }
-
-func (NoKeyManager) NoteKit(context.Context, record.Principal, seal.KeyID) error {
-	return errNoKeyManager
+// A Rotation replaces the cluster's keys on behalf of actor. *keyring.Rotation implements it.
+type Rotation interface {
+	Now(ctx context.Context, actor record.Principal) (raftnode.Receipt, error)
+	Revoke(ctx context.Context, actor record.Principal) (raftnode.Receipt, error)
 }
 
 func (h *Handlers) keys(ctx context.Context, _ *operation.Call, _ *operation.Empty) (adminapi.Keys, adminapi.Info, error) {
@@ -60,12 +53,9 @@ func (h *Handlers) rotateKeys(ctx context.Context, c *operation.Call, r *adminap
 	if err := operation.RejectOptions(r.WriteOptions, true, true, "only one rotation can run at a time"); err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
-	rotate := h.Credentials.RotateKeys
+	rotate := h.Rotation.Now
 	if r.Revoke {
-		rotate = h.RevokeKeys
-	}
-	if rotate == nil {
-		return adminapi.Receipt{}, adminapi.Info{}, errNoKeyManager
+		rotate = h.Rotation.Revoke
 	}
 	receipt, err := rotate(ctx, c.Caller.Principal)
 	if err != nil {

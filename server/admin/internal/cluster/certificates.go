@@ -15,13 +15,10 @@ import (
 
 // certificateReports queries all nodes for the state of their certificate files.
 func (h *Handlers) certificateReports(ctx context.Context) []operation.NodeResponse[certexpiry.Report] {
-	if h.NodeCertificates == nil {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, operation.StatusTimeout)
 	defer cancel()
 	nodes, _ := h.knownNodes()
-	return operation.QueryNodes(ctx, nodes, h.NodeCertificates)
+	return operation.QueryNodes(ctx, nodes, h.Nodes.Certificates)
 }
 
 // addNodeCertificates replaces the certificate alarms of each node, which can be a minute old, with its
@@ -44,10 +41,10 @@ func addNodeCertificates(view *adminapi.ClusterStatus, reports []operation.NodeR
 // addUpstreamCertificates adds the stored certificates of the upstreams in view, which the caller is
 // allowed to see.
 func (h *Handlers) addUpstreamCertificates(ctx context.Context, view *adminapi.ClusterStatus) {
-	if h.UpstreamCertificates == nil || len(view.Upstreams) == 0 {
+	if len(view.Upstreams) == 0 {
 		return
 	}
-	stored, err := h.UpstreamCertificates(ctx)
+	stored, err := h.Observer.UpstreamCertificates(ctx)
 	if err != nil {
 		view.Notices = append(view.Notices, "the expiry of the upstreams' certificates is unknown: "+fault.As(err).Message)
 	}

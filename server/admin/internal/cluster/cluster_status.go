@@ -79,7 +79,7 @@ func (h *Handlers) ClusterStatus(ctx context.Context, c *operation.Call, r *admi
 	h.addIgnoredAddresses(&view)
 	view.Notices = append(view.Notices, upstreams.UpdateNotices(ctx, c)...)
 	view.Notices = append(view.Notices, restoreNotices(ctx, c)...)
-	view.ClientWarnings = h.Tools.ClusterClientWarnings(ctx, c)
+	view.ClientWarnings = h.Upstreams.Tools.ClusterClientWarnings(ctx, c)
 	// The leader's alarm has the same text, but can be a minute old.
 	view.Problems = slices.DeleteFunc(view.Problems, func(p string) bool { return strings.HasPrefix(p, view.Leader+": "+raftnode.AlarmSettings+": ") })
 	view.Problems = append(view.Problems, settings...)
@@ -118,11 +118,8 @@ func addNodeProblems(view *adminapi.ClusterStatus, members []*adminapi.Status) {
 
 // addIgnoredAddresses adds a notice for each upstream in view that has more addresses than replicas.
 func (h *Handlers) addIgnoredAddresses(view *adminapi.ClusterStatus) {
-	if h.IgnoredAddresses == nil {
-		return
-	}
 	for _, alias := range view.Upstreams {
-		if n := h.IgnoredAddresses(alias); n > 0 {
+		if n := h.Upstreams.Upstreams.IgnoredAddresses(alias); n > 0 {
 			view.Notices = append(view.Notices, fmt.Sprintf("upstream %s has more addresses in DNS than the limit of replicas, so %d get no traffic; "+
 				"run fewer replicas, or divide them among several upstreams", alias, n))
 		}
@@ -198,14 +195,11 @@ func (h *Handlers) addUpstreams(ctx context.Context, c *operation.Call, view *ad
 
 // addDirectories adds the state of the SCIM directories.
 func (h *Handlers) addDirectories(ctx context.Context, c *operation.Call, status *adminapi.ClusterStatus) error {
-	if h.Directories == nil {
-		return nil
-	}
 	view, _, err := c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return err
 	}
 	defer view.Close()
-	status.Directories, err = h.Directories(view, c.CheckReadsUsers() == nil)
+	status.Directories, err = h.Observer.Directories(view, c.CheckReadsUsers() == nil)
 	return err
 }

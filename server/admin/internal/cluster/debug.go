@@ -50,11 +50,11 @@ var debugParts = map[string]struct {
 	"cpu":     {octets, (*Handlers).writeCPU},
 	"metrics": {textPlain, (*Handlers).writeMetrics},
 	"config": {textPlain, func(h *Handlers, _ context.Context, _ *adminapi.DebugRequest, w io.Writer) error {
-		_, err := io.WriteString(w, h.CurrentSettings())
+		_, err := io.WriteString(w, h.Observer.SettingsText())
 		return err
 	}},
 	"workers": {"application/json", func(h *Handlers, _ context.Context, _ *adminapi.DebugRequest, w io.Writer) error {
-		return indented(w, h.Workers())
+		return indented(w, h.Observer.Workers())
 	}},
 	"pools": {"application/json", func(h *Handlers, _ context.Context, _ *adminapi.DebugRequest, w io.Writer) error {
 		return indented(w, h.Upstreams.PoolStates())

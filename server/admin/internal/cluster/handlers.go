@@ -3,42 +3,46 @@ package cluster
 import (
 	"context"
 	"net/http"
+	"time"
 
-	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/server/operations/configdiff"
+
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
-	"github.com/mcpraft/mcpraft/server/admin/internal/tools"
 	"github.com/mcpraft/mcpraft/server/admin/internal/upstreams"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/observability/logbuffer"
 	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
 )
 
 // Handlers holds the parts of a node that the operations use.
 type Handlers struct {
-	Node        string
-	Upstreams   *upstreams.Handlers
-	Tools       *tools.Handlers
-	Operations  operation.Routes
-	Membership  Membership
-	Observer    Observer
-	Numbers     Numbers
-	NodeConfigs NodeConfigs      // can be nil
-	Log         *logbuffer.Lines // can be nil
-	Gathered    http.Handler     // serves /metrics
-
-	Workers         func() adminapi.Worker
-	CurrentSettings func() string
-	// Relay runs a read operation on another node.
-	Relay func(ctx context.Context, rt *operation.Route, node string, r operation.Request) (any, adminapi.Info, error)
-
-	// These functions can be nil.
-	Directories          func(view *fsm.View, withUsers bool) ([]adminapi.DirectoryStatus, error)
-	IgnoredAddresses     func(alias string) int
-	NodeCertificates     func(ctx context.Context, node string) (certexpiry.Report, error)
-	UpstreamCertificates func(ctx context.Context) (map[string][]certexpiry.Certificate, error)
+	*operation.Config
+	Upstreams  *upstreams.Handlers
+	Membership Membership
+	Observer   Observer
+	Nodes      Nodes
+	Operations operation.Routes
+	Relay      Relay
+	Gathered   http.Handler // serves /metrics
 
 	peers peersCheck
 	saves operation.Slots
+}
+
+// A Relay runs a read operation on another node.
+type Relay = func(ctx context.Context, rt *operation.Route, node string, r operation.Request) (any, adminapi.Info, error)
+
+// Nodes queries any member, including this node.
+type Nodes interface {
+	Numbers(ctx context.Context, node, server string, since adminapi.Time, step, window time.Duration) (adminapi.NodeNumbers, error)
+	Reload(ctx context.Context, node string) (adminapi.NodeReload, error)
+	Settings(ctx context.Context, node string) (configdiff.Report, error)
+	// Certificates returns the state of a node's certificate files.
+	Certificates(ctx context.Context, node string) (certexpiry.Report, error)
+}
+
+// New returns the Handlers of a node.
+func New(servers *upstreams.Handlers, membership Membership, observer Observer, nodes Nodes, routes operation.Routes, relay Relay, gathered http.Handler) *Handlers {
+	return &Handlers{Config: servers.Config, Upstreams: servers, Membership: membership, Observer: observer, Nodes: nodes, Operations: routes, Relay: relay, Gathered: gathered}
 }
 
 // Routes returns the operations on members, their status and their configuration.

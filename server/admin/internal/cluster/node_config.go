@@ -13,12 +13,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/operations/configdiff"
 )
 
-// NodeConfigs reaches the configuration of any member.
-type NodeConfigs interface {
-	Reload(ctx context.Context, node string) (adminapi.NodeReload, error)
-	Settings(ctx context.Context, node string) (configdiff.Report, error)
-}
-
 // maxNamedKeys limits the keys in one line of the status.
 const maxNamedKeys = 5
 
@@ -33,8 +27,6 @@ func (h *Handlers) knownNodes() ([]string, error) {
 	return slices.Compact(nodes), err
 }
 
-var errNoNodeConfigs = fault.New(fault.Unsupported, "this node has no configuration files").WithHint("start the node with: mcpraft server --config FILE")
-
 func (h *Handlers) reloadConfig(ctx context.Context, _ *operation.Call, r *adminapi.ReloadConfigRequest) (result adminapi.ConfigReload, info adminapi.Info, err error) {
 	if err := operation.RejectOptions(r.WriteOptions, true, true, operation.Idempotent); err != nil {
 		return result, info, err
@@ -43,14 +35,12 @@ func (h *Handlers) reloadConfig(ctx context.Context, _ *operation.Call, r *admin
 	switch {
 	case err != nil:
 		return result, info, err
-	case h.NodeConfigs == nil:
-		return result, info, errNoNodeConfigs
 	case slices.Contains(nodes, r.Node):
 		nodes = []string{r.Node}
 	case r.Node != "":
 		return result, info, fault.New(fault.NotFound, "node %.70q is not a member", r.Node).WithHint("use one of: %s", strings.Join(nodes, ", "))
 	}
-	for _, response := range operation.QueryNodes(ctx, nodes, h.NodeConfigs.Reload) {
+	for _, response := range operation.QueryNodes(ctx, nodes, h.Nodes.Reload) {
 		if response.Err != nil {
 			response.Value = adminapi.NodeReload{Node: response.Node, Error: nodeFailure(response.Err)}
 		}
@@ -68,12 +58,9 @@ func nodeFailure(err error) string {
 
 // nodeSettings returns the report of each node that responds, and the reason for each other node.
 func (h *Handlers) nodeSettings(ctx context.Context) (reports map[string]configdiff.Report, failures map[string]string, err error) {
-	if h.NodeConfigs == nil {
-		return nil, nil, errNoNodeConfigs
-	}
 	nodes, err := h.knownNodes()
 	reports, failures = make(map[string]configdiff.Report), make(map[string]string)
-	for _, response := range operation.QueryNodes(ctx, nodes, h.NodeConfigs.Settings) {
+	for _, response := range operation.QueryNodes(ctx, nodes, h.Nodes.Settings) {
 		if response.Err != nil {
 			failures[response.Node] = nodeFailure(response.Err)
 		} else {

@@ -13,11 +13,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/observability/nodestats"
 )
 
-// Numbers fetches the recent metrics of a node.
-type Numbers interface {
-	Numbers(ctx context.Context, node, server string, since adminapi.Time, step, window time.Duration) (adminapi.NodeNumbers, error)
-}
-
 // maxAhead is the tolerated clock skew of the since parameter, which can come from another node's
 // sample.
 const maxAhead = time.Minute
@@ -65,7 +60,7 @@ func (h *Handlers) nodeMetrics(ctx context.Context, c *operation.Call, r *admina
 	ctx, cancel := context.WithTimeout(ctx, operation.StatusTimeout)
 	defer cancel()
 	for _, told := range operation.QueryNodes(ctx, nodes, func(ctx context.Context, node string) (adminapi.NodeNumbers, error) {
-		return h.Numbers.Numbers(ctx, node, r.Server, r.Since, step, r.Window.Duration())
+		return h.Nodes.Numbers(ctx, node, r.Server, r.Since, step, r.Window.Duration())
 	}) {
 		n := told.Value
 		n.Node = told.Node

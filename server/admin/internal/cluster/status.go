@@ -3,6 +3,9 @@ package cluster
 import (
 	"context"
 
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
+
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -61,7 +64,7 @@ func (h *Handlers) workers(ctx context.Context, c *operation.Call, r *adminapi.W
 		return adminapi.Worker{}, info, err
 	}
 	view.Close()
-	return h.Workers(), info, nil
+	return h.Observer.Workers(), info, nil
 }
 
 func passed(checks []adminapi.Check) bool {
@@ -73,7 +76,7 @@ func passed(checks []adminapi.Check) bool {
 	return true
 }
 
-// An Observer reports this node's local status. Its methods never block.
+// An Observer reports what this node knows without querying other nodes.
 type Observer interface {
 	// Status returns the status, except for the members and the fields that come from a state view
 	// or from Checks.
@@ -83,4 +86,12 @@ type Observer interface {
 	Checks(probe string) []adminapi.Check
 	// DigestChecks returns the latest digest checks in the log, oldest first.
 	DigestChecks() []adminapi.DigestCheck
+	// Workers returns the supervision tree.
+	Workers() adminapi.Worker
+	// SettingsText returns the configuration with the source of each value, without secrets.
+	SettingsText() string
+	// Directories describes the SCIM directories.
+	Directories(view *fsm.View, withUsers bool) ([]adminapi.DirectoryStatus, error)
+	// UpstreamCertificates returns the stored certificates of the enabled upstreams, by alias.
+	UpstreamCertificates(ctx context.Context) (map[string][]certexpiry.Certificate, error)
 }

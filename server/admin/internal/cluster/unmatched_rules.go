@@ -15,7 +15,7 @@ import (
 // addUnmatchedRules adds the rules that have lost a tool of an upstream in status. It omits the rules that the
 // caller is not allowed to see.
 func (h *Handlers) addUnmatchedRules(ctx context.Context, c *operation.Call, status *adminapi.ClusterStatus) error {
-	snapshot, _ := h.Tools.Names.Catalog.Current(ctx) // a stale catalog is sufficient
+	snapshot, _ := h.Upstreams.Tools.Names.Catalog.Current(ctx) // a stale catalog is sufficient
 	changed := slices.DeleteFunc(slices.Clone(status.Upstreams), func(alias string) bool {
 		listing, ok := snapshot.All.Slice(alias)
 		return !ok || len(listing.Removed) == 0

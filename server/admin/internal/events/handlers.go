@@ -15,7 +15,15 @@ import (
 type Handlers struct {
 	Names  *lookup.Names
 	Reader *audit.Reader
-	Sinks  func(context.Context) ([]adminapi.AuditSink, error)
+	Sinks  Sinks
+}
+
+// Sinks lists the audit sinks.
+type Sinks = func(context.Context) ([]adminapi.AuditSink, error)
+
+// New returns the Handlers of a node.
+func New(names *lookup.Names, reader *audit.Reader, sinks Sinks) *Handlers {
+	return &Handlers{Names: names, Reader: reader, Sinks: sinks}
 }
 
 // Routes returns the operations on the audit log.

@@ -24,7 +24,7 @@ func (h *Handlers) guardrailStatus(ctx context.Context, c *operation.Call, r *ad
 		return status, info, err
 	}
 	sums := make(map[string]adminapi.GuardrailCounts)
-	for _, response := range operation.QueryNodes(ctx, nodes, h.GuardrailCounts) {
+	for _, response := range operation.QueryNodes(ctx, nodes, h.Nodes.GuardrailCounts) {
 		if response.Err != nil {
 			status.Missing = append(status.Missing, response.Node)
 		}

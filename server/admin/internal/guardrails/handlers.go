@@ -13,10 +13,20 @@ import (
 
 // Handlers holds the parts of a node that the operations use.
 type Handlers struct {
-	Roles           *roles.Handlers
-	Names           *lookup.Names
-	Guardrails      *guardrail.Guardrails // can be nil
-	GuardrailCounts func(ctx context.Context, node string) ([]adminapi.GuardrailCounts, error)
+	Names      *lookup.Names
+	Roles      *roles.Handlers
+	Guardrails *guardrail.Guardrails
+	Nodes      Nodes
+}
+
+// Nodes queries any member, including this node.
+type Nodes interface {
+	GuardrailCounts(ctx context.Context, node string) ([]adminapi.GuardrailCounts, error)
+}
+
+// New returns the Handlers of a node.
+func New(names *lookup.Names, rules *roles.Handlers, guardrails *guardrail.Guardrails, nodes Nodes) *Handlers {
+	return &Handlers{Names: names, Roles: rules, Guardrails: guardrails, Nodes: nodes}
 }
 
 // testTimeout limits a test of the guardrails, which can call external checks.

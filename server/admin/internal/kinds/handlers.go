@@ -10,10 +10,14 @@ import (
 
 // Handlers holds the parts of a node that the operations use.
 type Handlers struct {
-	Names             *lookup.Names
-	Keys              objects.Keys // can be nil
-	HasConsoleURL     bool
-	RegistryNamespace string
+	*operation.Config
+	Names *lookup.Names
+	Keys  objects.Keys
+}
+
+// New returns the Handlers of a node.
+func New(names *lookup.Names, keys objects.Keys) *Handlers {
+	return &Handlers{Config: names.Config, Names: names, Keys: keys}
 }
 
 // Routes returns the operations that do not follow from Kinds.

@@ -161,7 +161,7 @@ func (h *Handlers) specWarnings(view *fsm.View, spec record.Spec) []string {
 	}
 	return guardrail.Environment{Issuers: len(h.Names.Issuers), HasConsoleURL: h.HasConsoleURL, Secret: func(name string) string {
 		c, err := view.Credential(0, name)
-		if err != nil || h.Keys == nil {
+		if err != nil {
 			return ""
 		}
 		secret, _ := h.Keys.Open(record.PurposeCredential, []byte(name), c.Secret) // its use reports the error

@@ -16,6 +16,11 @@ type Handlers struct {
 	Firewall *firewall.Firewall
 }
 
+// New returns the Handlers of a node.
+func New(names *lookup.Names, limits Limits, rules *firewall.Firewall) *Handlers {
+	return &Handlers{Names: names, Limits: limits, Firewall: rules}
+}
+
 // Routes returns the operations that do not follow from Kinds.
 func (h *Handlers) Routes() []*operation.Route {
 	return []*operation.Route{

@@ -15,18 +15,27 @@ import (
 
 // Handlers holds the parts of a node that the operations use.
 type Handlers struct {
+	*operation.Config
 	Names       *lookup.Names
 	Roles       *roles.Handlers
 	Sessions    *sessions.Handlers
 	Events      *events.Handlers
 	Connections *useraccount.Manager
-	SCIMGroups  map[string]string // the setting scim.groups of each issuer that uses SCIM, by ID
-
-	// FlushNode, if not nil, makes a node commit its usage counts, and reports whether it did.
-	FlushNode func(ctx context.Context, node string) (bool, error)
+	Nodes       Nodes
 
 	subjects     users.Search
 	usageReports operation.Slots
+}
+
+// Nodes queries any member, including this node.
+type Nodes interface {
+	// FlushUsage makes a node commit its usage counts, and reports whether it did.
+	FlushUsage(ctx context.Context, node string) (bool, error)
+}
+
+// New returns the Handlers of a node.
+func New(names *lookup.Names, rules *roles.Handlers, sessionAPI *sessions.Handlers, eventAPI *events.Handlers, accounts *useraccount.Manager, nodes Nodes) *Handlers {
+	return &Handlers{Config: names.Config, Names: names, Roles: rules, Sessions: sessionAPI, Events: eventAPI, Connections: accounts, Nodes: nodes}
 }
 
 // Routes returns the operations on sign-ins, users and usage.

@@ -99,10 +99,10 @@ func (h *Handlers) FlushUsage(ctx context.Context, c *operation.Call) (missing [
 	}
 	defer view.Close()
 	nodes, err := operation.NodeNames(view)
-	if err != nil || h.FlushNode == nil {
+	if err != nil {
 		return nil, err
 	}
-	for _, flushed := range operation.QueryNodes(ctx, nodes, h.FlushNode) {
+	for _, flushed := range operation.QueryNodes(ctx, nodes, h.Nodes.FlushUsage) {
 		if !flushed.Value {
 			missing = append(missing, flushed.Node)
 		}

@@ -620,7 +620,7 @@ func (h *Handlers) addDenials(ctx context.Context, n *lookup.Resolver, of func(s
 	if err := n.Read(func(view *fsm.View) (err error) { nodes, err = operation.NodeNames(view); return err }); err != nil {
 		return nil, err
 	}
-	for _, told := range operation.QueryNodes(ctx, nodes, h.Refusals) {
+	for _, told := range operation.QueryNodes(ctx, nodes, h.Nodes.Refusals) {
 		if told.Err != nil {
 			silent = append(silent, told.Node)
 		}

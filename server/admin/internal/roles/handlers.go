@@ -4,29 +4,36 @@ import (
 	"context"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/identity/keyring"
 	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
 )
 
 // Handlers holds the parts of a node that the operations use.
 type Handlers struct {
-	Node        string
+	*operation.Config
 	Names       *lookup.Names
+	Tokens      Tokens
+	Connections *useraccount.Manager
+	Observer    Observer
+	Nodes       Nodes
 	Operations  operation.Routes
-	Credentials Credentials
-	Connections *useraccount.Manager // can be nil
-	Observer    interface{ Status() adminapi.Status }
-	Tracer      *trace.Tracer // can be nil
-	PublicURL   string
-	SignInURL   string
+}
 
-	Refusals  func(ctx context.Context, node string) ([]Refusal, error)
-	HashToken func(name, secret string) (keyring.Secret, error)
+// An Observer reports this node's local status.
+type Observer interface{ Status() adminapi.Status }
+
+// Nodes queries any member, including this node.
+type Nodes interface {
+	// Refusals lists the requests that no role allowed on a node since it started.
+	Refusals(ctx context.Context, node string) ([]Refusal, error)
+}
+
+// New returns the Handlers of a node.
+func New(names *lookup.Names, tokens Tokens, accounts *useraccount.Manager, observer Observer, nodes Nodes, routes operation.Routes) *Handlers {
+	return &Handlers{Config: names.Config, Names: names, Tokens: tokens, Connections: accounts, Observer: observer, Nodes: nodes, Operations: routes}
 }
 
 var givesRoles = &operation.Guard{Reason: "its handler calls mayGive with the revision of the rules that it writes against"}

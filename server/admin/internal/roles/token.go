@@ -10,7 +10,6 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
@@ -82,7 +81,7 @@ func (h *Handlers) createToken(ctx context.Context, c *operation.Call, r *admina
 	if err != nil {
 		return none, info, err
 	}
-	secret, err := h.Credentials.NewToken(r.Name)
+	secret, err := h.Tokens.NewToken(r.Name)
 	if err != nil {
 		return none, info, err
 	}
@@ -304,19 +303,18 @@ func rolesSize(roles []record.HeldRole) (n int) {
 	return n
 }
 
-// Credentials manages the secrets that authenticate callers. Its methods work on any node.
-type Credentials interface {
-	// NewToken generates the secret for the named API token. It stores nothing.
+// Tokens creates the secrets of API tokens, and stores nothing. *keyring.KeyRing implements it.
+type Tokens interface {
 	NewToken(name string) (keyring.Secret, error)
-	// RotateKeys starts a rotation of the cluster's key ring on behalf of actor.
-	RotateKeys(ctx context.Context, actor record.Principal) (raftnode.Receipt, error)
+	// HashToken returns the stored form of a secret.
+	HashToken(name, secret string) (keyring.Secret, error)
 }
 
 // disconnectHolder removes the connections of the user that the API token t is, unless that user
 // made the request. Otherwise an administrator could reach them by replacing the token's secret.
 // It does nothing if writing t at revision would fail.
 func (h *Handlers) disconnectHolder(ctx context.Context, c *operation.Call, o adminapi.WriteOptions, t *record.Token) error {
-	if h.Connections == nil || t.Principal != (record.Principal{Issuer: record.TokenIssuer, Subject: t.Name}) || t.Principal == c.Caller.Principal && !c.Caller.Delegated {
+	if t.Principal != (record.Principal{Issuer: record.TokenIssuer, Subject: t.Name}) || t.Principal == c.Caller.Principal && !c.Caller.Delegated {
 		return nil
 	}
 	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)

@@ -41,7 +41,7 @@ func (h *Handlers) rotateToken(ctx context.Context, c *operation.Call, r *admina
 
 // rotatedToken authorizes r and returns the record to store, at the token's current revision.
 func (h *Handlers) rotatedToken(ctx context.Context, c *operation.Call, r *adminapi.RotateTokenRequest) (t record.Token, err error) {
-	secret, err := h.HashToken(r.Name, r.Secret)
+	secret, err := h.Tokens.HashToken(r.Name, r.Secret)
 	if err != nil {
 		return t, err
 	}

@@ -1,8 +1,6 @@
 package sessions
 
 import (
-	"context"
-
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
@@ -14,19 +12,20 @@ import (
 
 // Handlers holds the parts of a node that the operations use.
 type Handlers struct {
-	Node       string
+	*operation.Config
 	Names      *lookup.Names
 	Store      Sessions
 	Cache      Cache
 	Approvals  *approval.Approvals
-	Guardrails *guardrail.Guardrails // can be nil
-	Keys       objects.Keys          // can be nil
-	Laptop     bool
-
-	// Streams, if not nil, counts the open GET streams of sessions on all nodes.
-	Streams func(ctx context.Context, sessions []string) map[string]uint64
+	Guardrails *guardrail.Guardrails
+	Keys       objects.Keys
 
 	cursors cursors
+}
+
+// New returns the Handlers of a node.
+func New(names *lookup.Names, store Sessions, cache Cache, approvals *approval.Approvals, guardrails *guardrail.Guardrails, keys objects.Keys) *Handlers {
+	return &Handlers{Config: names.Config, Names: names, Store: store, Cache: cache, Approvals: approvals, Guardrails: guardrails, Keys: keys}
 }
 
 // Routes returns the operations on the registry, sessions, the cache, approvals and tasks.

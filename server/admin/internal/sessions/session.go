@@ -36,6 +36,8 @@ type Sessions interface {
 	List(ctx context.Context, view *fsm.View, q session.Query) (all iter.Seq2[record.Session, error], silent func() []string)
 	Record(ctx context.Context, recordID string) (record.Session, error)
 	Change(ctx context.Context, recordID string, r raftnode.Request) (raftnode.Receipt, error)
+	// Streams counts the open GET streams of sessions on all nodes.
+	Streams(ctx context.Context, sessions []string) map[string]uint64
 }
 
 func replicated(recordID string) bool { return session.BackendOf(recordID) == record.BackendReplicated }
@@ -166,10 +168,7 @@ func (h *Handlers) sessions(ctx context.Context, c *operation.Call, r *adminapi.
 
 // countStreams sets the number of open streams in each of sessions. ids holds their unhashed IDs.
 func (h *Handlers) countStreams(ctx context.Context, sessions []adminapi.Session, ids []string) {
-	if h.Streams == nil {
-		return
-	}
-	open := h.Streams(ctx, ids)
+	open := h.Store.Streams(ctx, ids)
 	for i, id := range ids {
 		sessions[i].Streams = new(open[id])
 	}

@@ -60,10 +60,8 @@ func (h *Handlers) tasks(ctx context.Context, c *operation.Call, r *adminapi.Tas
 
 func (h *Handlers) describeTask(t *record.Task) adminapi.Task {
 	shown := adminapi.TaskOf(t)
-	if h.Keys != nil {
-		if id := task.AwaitedApproval(t, h.Keys.Open); id != 0 {
-			shown.Approval = id.String()
-		}
+	if id := task.AwaitedApproval(t, h.Keys.Open); id != 0 {
+		shown.Approval = id.String()
 	}
 	return shown
 }

@@ -12,7 +12,12 @@ import (
 // Handlers holds the parts of a node that the operations use.
 type Handlers struct {
 	Names    *lookup.Names
-	LastSeen *lastseen.Store // can be nil
+	LastSeen *lastseen.Store
+}
+
+// New returns the Handlers of a node.
+func New(names *lookup.Names, lastSeen *lastseen.Store) *Handlers {
+	return &Handlers{Names: names, LastSeen: lastSeen}
 }
 
 // Routes returns the operations that do not follow from Kinds.

@@ -35,7 +35,7 @@ func (h *Handlers) refreshUpstream(ctx context.Context, c *operation.Call, r *ad
 	if _, err := enabledUpstream(ctx, c, "refresh", r.Alias); err != nil {
 		return none, adminapi.Info{}, err
 	}
-	failure, err := h.Refresh(ctx, r.Alias)
+	failure, err := h.Nodes.Refresh(ctx, r.Alias)
 	if err != nil {
 		return none, adminapi.Info{}, err
 	}

@@ -124,9 +124,6 @@ func (h *Handlers) connect(ctx context.Context, c *operation.Call, r *adminapi.C
 	if (r.Attempt == "") == (r.Key == "") {
 		return result, info, fault.New(fault.Invalid, "invalid request: must have either attempt and response, or key")
 	}
-	if h.Connections == nil {
-		return result, info, fault.New(fault.Unsupported, "this node does not support logins")
-	}
 	attempt := &useraccount.Attempt{Catalog: r.Catalog}
 	if r.Attempt != "" {
 		if attempt, err = h.Connections.OpenAttempt(r.Attempt); err != nil {

@@ -22,8 +22,6 @@ import (
 func (h *Handlers) loginCredential(ctx context.Context, c *operation.Call, r *adminapi.PutCredentialRequest) (login record.Credential, err error) {
 	l, discovered := r.Login, IsDiscovered(&r.CredentialSpec)
 	switch {
-	case h.Connections == nil:
-		return login, fault.New(fault.Unsupported, "this node does not support kind %s", r.Kind)
 	case l == nil:
 		return login, fault.New(fault.Invalid, "invalid credential: kind %s requires login", r.Kind).WithHint("use mcpraft upstreams add with --login or --personal-key")
 	case r.TokenURL != "" && !discovered:

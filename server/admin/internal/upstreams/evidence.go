@@ -35,16 +35,8 @@ func (h *Handlers) collectEvidence(ctx context.Context, view *fsm.View) (e upstr
 	crew.Go(func() { e.outcomes, e.unknown = h.collectOutcomes(untimed, nodes) })
 	ctx, cancel := context.WithTimeout(ctx, operation.StatusTimeout)
 	defer cancel()
-	crew.Go(func() {
-		if h.FailingUpstreams != nil {
-			e.failing = operation.QueryNodes(ctx, nodes, h.FailingUpstreams)
-		}
-	})
-	crew.Go(func() {
-		if h.LastResponses != nil {
-			e.responded = operation.QueryNodes(ctx, nodes, h.LastResponses)
-		}
-	})
+	crew.Go(func() { e.failing = operation.QueryNodes(ctx, nodes, h.Nodes.Failing) })
+	crew.Go(func() { e.responded = operation.QueryNodes(ctx, nodes, h.Nodes.LastResponses) })
 	crew.Wait()
 	return e
 }

@@ -57,8 +57,6 @@ func (h *Handlers) openHeaders(ctx context.Context, c *operation.Call, field, na
 		return none, err
 	case stored.Kind != record.CredentialHeader:
 		return none, fault.New(fault.Invalid, "invalid %s: there is no credential %.80q of kind header", field, name).WithHint("to list the credentials, run: mcpraft credentials ls")
-	case h.Keys == nil:
-		return none, fault.New(fault.Unsupported, "this node does not support %s", field)
 	}
 	values, err := h.Keys.Open(record.PurposeCredential, []byte(stored.Name), stored.Secret)
 	return credential.Header{Name: stored.Header, Value: string(values)}, err

@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/mcpraft/mcpraft/server/upstreams/serverentry"
+
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
@@ -11,7 +13,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/tools"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/observability/problems"
-	"github.com/mcpraft/mcpraft/server/upstreams/credential"
 	"github.com/mcpraft/mcpraft/server/upstreams/openapi"
 	"github.com/mcpraft/mcpraft/server/upstreams/sources"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
@@ -20,33 +21,50 @@ import (
 
 // Handlers holds the parts of a node that the operations use.
 type Handlers struct {
-	Node        string
-	Names       *lookup.Names
+	*operation.Config
 	Tools       *tools.Handlers
 	Upstreams   Upstreams
+	Nodes       Nodes
 	Sealer      Sealer
-	Assertions  credential.Assertions
-	Keys        objects.Keys         // can be nil
-	Connections *useraccount.Manager // can be nil
-	Sources     *sources.Sources     // can be nil
-	SignInURL   string
-
-	Membership interface {
-		Known() ([]adminapi.Member, error)
-	}
-
-	Refresh func(ctx context.Context, alias string) (failure string, err error)
-
-	// These functions can be nil.
-	TryUpstream      func(context.Context, upstream.Trial) (upstream.TrialResult, error)
-	CheckSecret      func(*record.Upstream) error
-	Outcomes         func(ctx context.Context, node string, aliases []string) (problems.Report, error)
-	FailingUpstreams func(ctx context.Context, node string) (map[string]string, error)
-	LastResponses    func(ctx context.Context, node string) (upstream.Responses, error)
+	Keys        objects.Keys
+	Connections *useraccount.Manager
+	Sources     Sources
+	Membership  Membership
+	Names       *lookup.Names
 
 	trials      operation.Slots
 	conversions operation.Slots
 	undecided   undecidedSlashes
+}
+
+// Membership lists the members from local state.
+type Membership interface {
+	Known() ([]adminapi.Member, error)
+}
+
+// Nodes queries any member, including this node.
+type Nodes interface {
+	// Refresh lists an upstream again on the leader. failure is the reason if the listing failed.
+	Refresh(ctx context.Context, alias string) (failure string, err error)
+	// Outcomes returns the latest outcomes on a node; see problems.Tracker.Report.
+	Outcomes(ctx context.Context, node string, aliases []string) (problems.Report, error)
+	// Failing returns the reason for each upstream that is failing on a node.
+	Failing(ctx context.Context, node string) (map[string]string, error)
+	// LastResponses returns the time of each upstream's latest response to a node. If the node does
+	// not respond, the result still has Since.
+	LastResponses(ctx context.Context, node string) (upstream.Responses, error)
+}
+
+// Sources queries registries. *sources.Sources implements it.
+type Sources interface {
+	Search(ctx context.Context, in []sources.Source, query string) (adminapi.SearchResults, error)
+	Entry(ctx context.Context, from sources.Source, name, version string) (*serverentry.Entry, []byte, error)
+	Check(ctx context.Context, selected func(*sources.Tracked) bool) (remaining int, err error)
+}
+
+// New returns the Handlers of a node.
+func New(toolAPI *tools.Handlers, upstreams Upstreams, nodes Nodes, sealer Sealer, keys objects.Keys, accounts *useraccount.Manager, registries Sources, membership Membership) *Handlers {
+	return &Handlers{Config: toolAPI.Names.Config, Names: toolAPI.Names, Tools: toolAPI, Upstreams: upstreams, Nodes: nodes, Sealer: sealer, Keys: keys, Connections: accounts, Sources: registries, Membership: membership}
 }
 
 var ownAccount = &operation.Guard{Reason: "its handler calls loginTarget"}

@@ -22,16 +22,13 @@ const (
 // unknown has an entry for each node that has not reported.
 func (h *Handlers) collectOutcomes(ctx context.Context, nodes []string) (all problems.Report, unknown []adminapi.Problem) {
 	all = make(problems.Report)
-	if h.Outcomes == nil {
-		return all, nil
-	}
 	round := func(batches [][]string) {
 		ctx, cancel := context.WithTimeout(ctx, outcomesTimeout)
 		defer cancel()
 		responses := operation.QueryNodes(ctx, nodes, func(ctx context.Context, node string) (problems.Report, error) {
 			report := make(problems.Report)
 			for _, aliases := range batches {
-				part, err := h.Outcomes(ctx, node, aliases)
+				part, err := h.Nodes.Outcomes(ctx, node, aliases)
 				if err != nil {
 					return nil, err
 				}

@@ -16,12 +16,18 @@ import (
 const defaultLogLines = 100
 
 // Upstreams reports the state of the nodes' upstream connections and processes. *upstream.Upstreams
-// implements it. Processes, Log and Health can query any node, and Stats covers only this node.
+// implements it. Processes, Log and Health can query any node, and the rest use only this node.
 type Upstreams interface {
 	Processes(ctx context.Context, node, alias string) ([]upstream.Process, error)
 	Log(ctx context.Context, node, alias string, lines int) (upstream.Log, error)
 	Health(ctx context.Context, node, alias string) ([]upstream.Health, error)
 	Stats() []upstream.Stats
+	// Try runs a connection test.
+	Try(context.Context, upstream.Trial) (upstream.TrialResult, error)
+	// CheckSecret rejects an upstream that cannot use the node secret that it names.
+	CheckSecret(*record.Upstream) error
+	// IgnoredAddresses returns how many addresses in DNS exceed an upstream's limit of replicas.
+	IgnoredAddresses(alias string) int
 }
 
 // An owned is an upstream slot for which a node is the owner or the standby.

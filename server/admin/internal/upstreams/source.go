@@ -27,9 +27,6 @@ func sourceNamed(name string) record.Pattern {
 
 // enabledSources reads linearizably by default, so that no request goes to a source that was just disabled.
 func (h *Handlers) enabledSources(ctx context.Context, c *operation.Call, o adminapi.ReadOptions) ([]sources.Source, adminapi.Info, error) {
-	if h.Sources == nil {
-		return nil, adminapi.Info{}, fault.New(fault.Unsupported, "this node does not support sources")
-	}
 	ctx, cancel := context.WithTimeout(ctx, operation.Timeout)
 	defer cancel()
 	view, info, err := c.View(ctx, o, adminapi.Linearizable)

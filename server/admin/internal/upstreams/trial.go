@@ -45,7 +45,7 @@ func (h *Handlers) testUpstream(ctx context.Context, c *operation.Call, r *admin
 	}
 	defer h.trials.Release()
 	began := time.Now()
-	found, failure := h.TryUpstream(ctx, trial)
+	found, failure := h.Upstreams.Try(ctx, trial)
 	result = adminapi.UpstreamTestResult{
 		OK: failure == nil, NeedsLogin: found.NeedsLogin, ProtocolVersion: string(found.Protocol),
 		ServerName: found.Name, ServerVersion: found.Version, Tools: found.Tools, Took: adminapi.DurationOf(time.Since(began)),
@@ -53,7 +53,7 @@ func (h *Handlers) testUpstream(ctx context.Context, c *operation.Call, r *admin
 	if e := fault.As(failure); e != nil {
 		result.Error, result.Hint = e.Message, e.Hint
 	}
-	if found.Status == http.StatusUnauthorized && !found.NeedsLogin && h.Connections != nil { // the metadata can be at a well-known URL
+	if found.Status == http.StatusUnauthorized && !found.NeedsLogin { // the metadata can be at a well-known URL
 		ctx, err := h.withFixedHeaders(ctx, c, trial.Upstream.URL, trial.Upstream.HeaderCredential)
 		result.NeedsLogin = err == nil && h.Connections.HasProvider(ctx, trial.Upstream.URL)
 	}
@@ -73,8 +73,6 @@ func (h *Handlers) trialOf(ctx context.Context, c *operation.Call, r *adminapi.T
 		return t, err
 	}
 	switch {
-	case h.TryUpstream == nil:
-		return t, unsupported("this node does not support connection tests")
 	case r.Transport == record.TransportStdio, r.Transport == record.TransportClient:
 		return t, unsupported("it is a stdio server")
 	}

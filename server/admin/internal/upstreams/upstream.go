@@ -66,8 +66,8 @@ func (h *Handlers) checkedUpstream(ctx context.Context, c *operation.Call, r *ad
 		return none, err
 	}
 	u.URL, u.FallbackURLs, u.Origin = r.URL, r.FallbackURLs, restoreOrigin(c, r, &old)
-	if h.CheckSecret != nil && !u.Disabled {
-		if err := h.CheckSecret(&u); err != nil {
+	if !u.Disabled {
+		if err := h.Upstreams.CheckSecret(&u); err != nil {
 			return none, err
 		}
 	}
