@@ -79,7 +79,6 @@
 //	a caller may have 2 sessions
 //	self leads to n2/mcp                      a server that is the cluster
 //	n1 dies, stops, starts, is cut off, is back, falls behind, catches up
-//	the cluster is upgraded                   to the latest cluster version
 //	10s pass
 //	lines are 50ms apart                      instead of a second
 //	show handshakes, lists, listening         what is hidden, because every server sees it

@@ -13,9 +13,6 @@ import (
 // aboutReviews are the sentences about definitions that change.
 var aboutReviews = []sentence{
 	form(`(changes|everything) of (\S+) (?:are|is) held`, func(s *stage, part []string) error {
-		if err := s.order(&fsm.SetClusterVersion{Version: fsm.MaxVersion}); err != nil {
-			return err
-		}
 		return s.register(record.Upstream{Alias: part[2], URL: "http://" + part[2] + "/mcp", Pin: part[1]})
 	}),
 	form(`(\S+) of (\S+) is (approved|rejected)`, func(s *stage, part []string) error {

@@ -207,9 +207,9 @@ func (q *request) modern() {
 }
 
 // listing reports whether the catalogue asks, of which transcripts do not tell: the
-// gateway in its own name, which can ask people.
+// gateway in its own name, which can ask people and lists apps.
 func listing(info, capabilities []byte) bool {
-	return string(mcp.Field(info, "name")) == `"mcpraft"` && mcp.Field(capabilities, "sampling") != nil
+	return string(mcp.Field(info, "name")) == `"mcpraft"` && mcp.Field(capabilities, "sampling") != nil && mcp.Field(capabilities, "extensions", mcp.ExtensionUI) != nil
 }
 
 // greeting is the result of initialize or of server/discover.

@@ -254,10 +254,6 @@ var sentences = []sentence{
 		s.server(part[1]).upgrade(mcp.Version(part[2]))
 		return nil
 	}),
-	form(`the cluster is upgraded`, func(s *stage, _ []string) error {
-		s.cluster.Announce()
-		return nil
-	}),
 	form(`new sessions are (\S+)`, func(s *stage, part []string) (err error) {
 		settings := record.DefaultSessionSettings()
 		if settings.Backend, err = record.ParseBackend(part[1]); err != nil {
