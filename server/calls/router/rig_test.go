@@ -173,7 +173,7 @@ func (v *notifier) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer = mcp.Failed(m.ID(), mcp.NoMethod(method))
 	case method == mcp.Initialize:
 		can := mcp.ParseClientCapabilities(mcp.Field(m.Params(), "capabilities"))
-		w.Header().Set(mcp.HeaderSession, v.greet(can.ElicitationForm && can.Extensions[mcp.ExtensionUI] == nil)) // a shared session has both
+		w.Header().Set(mcp.HeaderSession, v.greet(can.ElicitationForm && !can.SamplingTools)) // a shared session has both
 		answer = mcp.Answer(m.ID(), []byte(`{"protocolVersion":"2025-11-25","serverInfo":{"name":"files","version":"1"},`+capabilities+`}`))
 	case method == mcp.SubscriptionsListen:
 		uris := []string{}
