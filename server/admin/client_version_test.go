@@ -57,19 +57,18 @@ func TestOlderClientCannotDropAField(t *testing.T) {
 
 func TestClientVersionCoversNestedFieldsAndStreams(t *testing.T) {
 	f := newFixture(t, solo.New(t))
-	put := func() error {
+	put := func() (status uint8, response []byte) {
 		body, _ := adminapi.EncodeRequest(&adminapi.PutAuditSettingsRequest{})
-		_, _, err := (&stream{api: f.api, token: secret}).handle(t.Context(), uint16(adminapi.OpPutAuditSettings), &operation.Call{Version: 3, Body: body})
-		return err
+		return (&stream{api: f.api, token: secret, version: 3}).ServeFrame(t.Context(), uint16(adminapi.OpPutAuditSettings), body)
 	}
-	if err := put(); err != nil {
-		t.Fatalf("with the default settings: %v", err)
+	if status, response := put(); status != 0 {
+		t.Fatalf("with the default settings: %q", response)
 	}
 	if got := f.do(t, http.MethodPut, "/v1/settings/audit", `{"rules":[{"errors":"text"}]}`); got.Code != http.StatusOK {
 		t.Fatal(got.Body)
 	}
-	if err := put(); err == nil || !strings.Contains(err.Error(), "rules.errors;") {
-		t.Errorf("got %v", err)
+	if _, response := put(); !strings.Contains(string(response), "rules.errors;") {
+		t.Errorf("got %q", response)
 	}
 }
 
