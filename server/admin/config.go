@@ -120,6 +120,7 @@ func NewHistory(b backups.Backups, archive backups.Archive, reader *audit.Reader
 type Node interface {
 	raftnode.Replica
 	AwaitsRestore() error
+	AwaitVersion(ctx context.Context) error
 }
 
 // An Authenticator identifies the caller who presents a bearer token. It is called concurrently,

@@ -33,6 +33,8 @@
 //
 // # Guarantees
 //
+// Below fsm.MinVersion, execute rejects every write except those of checkMinVersion.
+//
 // No part of a rejected request is applied. Unknown parameters and fields, and headers that a route
 // would have to ignore, are rejected. Session IDs appear only as hashes in responses and logs.
 //

@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/serverentry"
 	"github.com/mcpraft/mcpraft/server/upstreams/sources"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
+	"github.com/mcpraft/mcpraft/test/model/solo"
 )
 
 // This file has the parts of newFixture that allow everything and report nothing.
@@ -26,6 +27,13 @@ var errNotFaked = fault.New(fault.Unsupported, "the fixture lacks this component
 type localNode struct{ raftnode.Replica }
 
 func (localNode) AwaitsRestore() error { return nil }
+
+func (n localNode) AwaitVersion(ctx context.Context) error {
+	if r, ok := n.Replica.(*solo.Replica); ok {
+		return r.AwaitVersion(ctx)
+	}
+	return nil
+}
 
 type noBrowsers struct{}
 
