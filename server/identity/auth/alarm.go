@@ -16,7 +16,7 @@ type Alarms interface {
 // An issuerAlarm is active while any issuer has a problem of one kind.
 type issuerAlarm struct {
 	name   string
-	alarms Alarms
+	alarms Alarms // nil disables the alarm
 
 	mu       sync.Mutex
 	problems map[string]string
@@ -26,7 +26,7 @@ type issuerAlarm struct {
 func (a *issuerAlarm) set(key, problem string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if problem == a.problems[key] {
+	if a.alarms == nil || problem == a.problems[key] {
 		return
 	}
 	if a.problems == nil {
