@@ -47,7 +47,7 @@ func (w *waitingStart) setReason(why error) {
 // serve serves the status on tcp until stop is called, and leaves the port open. The firewall does
 // not apply, because its rules are in the state, which is not open yet.
 func (w *waitingStart) serve(tcp *net.TCPListener) (stop func()) {
-	var l net.Listener = &port.BoundedListener{Listener: borrowedListener{tcp}, Limiter: capacity.NewLimiter(adminConnections(descriptors(os.ReadFile))), Log: w.c.Logger}
+	var l net.Listener = port.NewBoundedListener(borrowedListener{tcp}, capacity.NewLimiter(adminConnections(descriptors(os.ReadFile))), func(net.Conn) bool { return true }, w.c.Logger)
 	if w.c.AdminTLS != nil {
 		l = tls.NewListener(l, w.c.AdminTLS)
 	}

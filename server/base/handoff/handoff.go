@@ -36,7 +36,7 @@ type Peers interface {
 	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
 }
 
-// A Table holds the entries of one node. It is safe for concurrent use. A nil Table stores nothing.
+// A Table holds the entries of one node. It is safe for concurrent use.
 type Table struct {
 	peers  Peers
 	others func() []string
@@ -81,9 +81,6 @@ type Entry struct {
 // Add adds an entry that has no value yet. It returns nil if there is no room. The caller must call
 // Fill or Remove.
 func (t *Table) Add(o Offer) *Entry {
-	if t == nil {
-		return nil
-	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := &Entry{table: t, offer: o}
@@ -168,9 +165,6 @@ func (e *Entry) unlink() (notify bool) {
 
 // Close discards all entries, and accepts no more.
 func (t *Table) Close() {
-	if t == nil {
-		return
-	}
 	var all []*Entry
 	t.mu.Lock()
 	t.closed = true
@@ -199,9 +193,6 @@ type Result struct {
 // Get runs q on this node, and then on the other nodes. It ignores a node that does not respond within
 // a second.
 func (t *Table) Get(ctx context.Context, q Query) Result {
-	if t == nil {
-		return Result{}
-	}
 	if r := t.local(q); r.Found {
 		return r
 	}

@@ -19,13 +19,18 @@ const limitLogInterval = time.Minute
 // make no room.
 type BoundedListener struct {
 	net.Listener
-	Limiter    *capacity.Limiter   // several ports can have it in common
-	Admits     func(net.Conn) bool // the firewall check; nil allows all
-	Log        *slog.Logger
+	Limiter    *capacity.Limiter // several ports can have it in common
+	admits     func(net.Conn) bool
+	log        *slog.Logger
 	lastWarned time.Time // time of the last warning; owned by the accepting goroutine
 
 	mu    sync.Mutex
 	conns map[*countedConn]struct{} // open connections
+}
+
+// NewBoundedListener returns l with a limit on connections. admits is the firewall check.
+func NewBoundedListener(l net.Listener, limiter *capacity.Limiter, admits func(net.Conn) bool, log *slog.Logger) *BoundedListener {
+	return &BoundedListener{Listener: l, Limiter: limiter, admits: admits, log: log}
 }
 
 // Accept returns the next connection that the firewall and the limit allow.
@@ -51,7 +56,7 @@ func (l *BoundedListener) Accept() (net.Conn, error) {
 		if now := time.Now(); now.Sub(l.lastWarned) >= limitLogInterval {
 			l.lastWarned = now
 			open, _ := l.Limiter.Counts()
-			l.Log.Warn("rejecting connections: connection limit reached", "addr", l.Addr().String(), "limit", open)
+			l.log.Warn("rejecting connections: connection limit reached", "addr", l.Addr().String(), "limit", open)
 		}
 	}
 }
@@ -59,7 +64,7 @@ func (l *BoundedListener) Accept() (net.Conn, error) {
 // allows applies the firewall, which has no rules for in-memory connections.
 func (l *BoundedListener) allows(c *countedConn) bool {
 	_, isTCP := c.Conn.(*net.TCPConn)
-	return !isTCP || l.Admits == nil || l.Admits(c.Conn)
+	return !isTCP || l.admits(c.Conn)
 }
 
 // enter registers c as open. It returns false if the limit is reached.

@@ -11,7 +11,7 @@ import (
 )
 
 func TestAFullPortRefusesConnectionsUntilOneEnds(t *testing.T) {
-	l := &BoundedListener{Listener: listen(t), Limiter: capacity.NewLimiter(capacity.Bounds{Common: 1}), Log: slog.New(slog.DiscardHandler)}
+	l := NewBoundedListener(listen(t), capacity.NewLimiter(capacity.Bounds{Common: 1}), func(net.Conn) bool { return true }, slog.New(slog.DiscardHandler))
 	defer l.Close()
 	accepted := make(chan net.Conn)
 	go func() {
@@ -51,7 +51,7 @@ func TestAFullPortRefusesConnectionsUntilOneEnds(t *testing.T) {
 
 func TestAChangeOfTheFirewallClosesOpenConnections(t *testing.T) {
 	var closed atomic.Bool
-	l := &BoundedListener{Listener: listen(t), Limiter: capacity.NewLimiter(capacity.Bounds{Common: 10}), Admits: func(net.Conn) bool { return !closed.Load() }, Log: slog.New(slog.DiscardHandler)}
+	l := NewBoundedListener(listen(t), capacity.NewLimiter(capacity.Bounds{Common: 10}), func(net.Conn) bool { return !closed.Load() }, slog.New(slog.DiscardHandler))
 	defer l.Close()
 	accepted := make(chan net.Conn, 1)
 	go func() { // ends with l
