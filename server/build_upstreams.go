@@ -15,6 +15,8 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/calls/session"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/server/identity/keyring"
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 	"github.com/mcpraft/mcpraft/server/upstreams/catalogrelay"
 	"github.com/mcpraft/mcpraft/server/upstreams/credential"
@@ -37,40 +39,16 @@ func (s *dataPlane) buildUpstreams(self record.Principal, upstreamRecords *upstr
 	}
 	s.secrets = secrets
 	s.placement = placement.New(s.node, s.isOnlyMember, placement.Config{Self: s.c.Node.Node, Process: s.node.Status().Process, Actor: self, Logger: s.log})
-	s.upstreams = upstream.New(required(upstream.Config{
-		Children: upstream.Children{
-			Self:    s.c.Node.Node,
-			Claims:  s.placement,
-			Changes: s.placement.Changes(),
-			Peers:   s.node,
-			Others:  s.sessions.OtherNodes,
-			Runner:  s.processes,
-			Command: s.commands.Get,
-			Denied: func(alias string, user record.Principal, h upstream.HostUse) {
-				s.audit.DeniedConnections(alias, user, h.Host, h.Denied, h.Connections)
-			},
-
-			Present: s.userIsPresent,
-		},
-		Lookup:      upstreamRecords.Get,
-		Operations:  upstreamRecords.Operations,
-		Sessions:    s.sessions,
-		ListChanged: func(alias, method string) { s.changeForwarder.Enqueue(alias, method) },
-		Listed:      func(alias string) []byte { return s.catalog.InitializeResult(alias) },
-		Mark:        s.mark,
-		Secrets:     secrets,
-		Credentials: upstreamCredentials{s.credentials},
-		Certificate: s.credentials.Certificate,
-		Accounts:    upstreamAccounts{s.accounts},
-		Assert:      s.auth.Assert,
-		KeyRevision: s.auth.Keys().Revision,
-		Private:     &s.private,
-		Dial:        g.Dial,
-		Resolve:     upstream.Resolver(g.DNSServer),
-		Keys:        s.auth.Keys(),
-		Compare: func(alias, method string, item []byte) ([32]byte, bool) {
-			return s.catalog.Compare(alias, method, item)
-		},
+	denied := func(alias string, user record.Principal, h upstream.HostUse) {
+		s.audit.DeniedConnections(alias, user, h.Host, h.Denied, h.Connections)
+	}
+	hosting := upstream.NewHosting(s.c.Node.Node, s.placement, s.node, s.processes, s.commands.Get, s.userIsPresent, denied)
+	credentials, accounts, keys := upstreamCredentials{s.credentials}, upstreamAccounts{s.accounts}, upstreamKeys{s.auth.Keys(), s.auth}
+	s.upstreams = upstream.New(upstreamRecords, s.sessions, upstreamCatalog{s}, credentials, accounts, keys, hosting, upstream.Config{
+		Secrets: secrets,
+		Private: &s.private,
+		Dial:    g.Dial,
+		Resolve: upstream.Resolver(g.DNSServer),
 		Budget:  budget,
 		Timeout: g.RequestTimeout,
 		Version: s.c.Node.Binary,
@@ -81,11 +59,33 @@ func (s *dataPlane) buildUpstreams(self record.Principal, upstreamRecords *upstr
 		Capacity:         s.capacity,
 		InputTimeout:     g.InputTimeout,
 		ExtraConnections: extraConnections(s.resources.Descriptors, s.resources.Memory),
-	}, "TLS", "Dial", "Proxy", "Tracer"))
+	})
 	upstreamRecords.Follow(s.node.Watch, s.upstreams.Changed)
 	s.registry.MustRegister(s.upstreams.Collector())
 	s.watchClientProcesses()
 	return nil
+}
+
+// upstreamCatalog implements upstream.Catalog with components that are built after the upstream client.
+type upstreamCatalog struct{ plane *dataPlane }
+
+func (c upstreamCatalog) InitializeResult(alias string) []byte {
+	return c.plane.catalog.InitializeResult(alias)
+}
+
+func (c upstreamCatalog) ListChanged(alias, method string) {
+	c.plane.changeForwarder.Enqueue(alias, method)
+}
+func (c upstreamCatalog) Mark() []byte { return c.plane.mark() }
+
+func (c upstreamCatalog) Compare(alias, method string, item []byte) ([32]byte, bool) {
+	return c.plane.catalog.Compare(alias, method, item)
+}
+
+// upstreamKeys implements upstream.Keys.
+type upstreamKeys struct {
+	*keyring.KeyRing
+	*auth.Auth
 }
 
 // transport returns a new HTTP transport with the same address and proxy rules as upstreams.
@@ -116,15 +116,15 @@ func (s *dataPlane) renewCertificates(changes []fsm.Change) {
 }
 
 // upstreamCredentials adapts the credential store to the interface of package upstream.
-type upstreamCredentials struct{ c *credential.Credentials }
+type upstreamCredentials struct{ *credential.Credentials }
 
 func (s upstreamCredentials) Get(ctx context.Context, name string) (header, value string, err error) {
-	h, err := s.c.Get(ctx, name)
+	h, err := s.Credentials.Get(ctx, name)
 	return h.Name, h.Value, err
 }
 
 func (s upstreamCredentials) Refused(name, header, value string) bool {
-	return s.c.Refused(name, credential.Header{Name: header, Value: value})
+	return s.Credentials.Refused(name, credential.Header{Name: header, Value: value})
 }
 
 // buildAccounts creates the manager of users' accounts at upstreams. Providers are subject to the
@@ -218,8 +218,8 @@ func (s *dataPlane) listedName(alias, own string) string {
 	return s.catalog.Now().ListedName(alias, own)
 }
 
-// userIsPresent implements upstream.Children.Present. A node that does not list its sessions can have a session
-// of any user, unless the node is known to have stopped.
+// userIsPresent reports whether a user may have a session or a running task. A node that does not list its
+// sessions can have a session of any user, unless the node is known to have stopped.
 func (s *dataPlane) userIsPresent(ctx context.Context, user record.Principal) bool {
 	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Bounded})
 	if err != nil {

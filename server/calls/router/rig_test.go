@@ -22,6 +22,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
+	"github.com/mcpraft/mcpraft/test/kit/upstreamtest"
 	"github.com/mcpraft/mcpraft/test/model/bubble"
 	"github.com/mcpraft/mcpraft/test/model/cluster"
 	"github.com/mcpraft/mcpraft/test/model/memnet"
@@ -78,8 +79,7 @@ func (g *rig) start(ctx context.Context, host *memnet.Host) {
 	var parts []func(context.Context) error
 	g.cluster.Start("n1", func(n *cluster.Node) {
 		sessions := newSessions(n)
-		upstreams := upstream.New(upstream.Config{
-			Lookup: func(string) (record.Upstream, error) { return g.record() }, Sessions: sessions, Mark: mark,
+		upstreams := upstreamtest.New(g.record, sessions, mark(), upstream.Config{
 			Dial: func(ctx context.Context, _, _ string) (net.Conn, error) { return host.Dial(ctx, "files:80") },
 		})
 		g.Router = newRouter(n, sessions, upstreams, func(string) (record.Upstream, error) { return g.record() })

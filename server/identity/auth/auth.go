@@ -265,7 +265,7 @@ func (a *Auth) invalidateCache() {
 	a.Recheck()
 }
 
-// Recheck notifies the watchers. Call it when the set of blocked callers changes or Config.Fresh
+// Recheck notifies the watchers. Call it when the set of blocked callers changes or Rules.Fresh
 // starts to fail.
 func (a *Auth) Recheck() {
 	a.mu.Lock()

@@ -56,10 +56,10 @@ type Account interface {
 	LacksScopes(alias string, scopes []string) *fault.Error
 }
 
-// noAccounts implements Accounts for a node without logins.
-type noAccounts struct{ Accounts }
+// NoAccounts implements Accounts for a client without logins.
+type NoAccounts struct{ Accounts }
 
-func (noAccounts) Mode(string) (connected, personal bool, err error) { return false, false, nil }
+func (NoAccounts) Mode(string) (connected, personal bool, err error) { return false, false, nil }
 
 // An identity describes who a server thinks is calling. The zero value is the gateway.
 type identity struct {
@@ -134,7 +134,7 @@ func (up *upstream) mode() (connected, personal bool, err error) {
 	if up.rec.Credential == "" {
 		return false, false, nil
 	}
-	return up.ups.config.Accounts.Mode(up.rec.Credential)
+	return up.ups.accounts.Mode(up.rec.Credential)
 }
 
 // identify returns the identity with which c calls the server. The catalog is listed anonymously
@@ -147,7 +147,7 @@ func (up *upstream) identify(c *Caller) (id identity, err error) {
 	if err != nil || !connected {
 		return id, err
 	}
-	id.account, err = up.ups.config.Accounts.Account(&up.settings().Upstream, c.Principal, c.delegated())
+	id.account, err = up.ups.accounts.Account(&up.settings().Upstream, c.Principal, c.delegated())
 	if _, needsLogin := exchange.LoginOf(err); needsLogin && c.Principal == record.Catalog {
 		return identity{user: id.user}, nil
 	}
@@ -298,7 +298,7 @@ func (u *Upstreams) AwaitLogin(ctx context.Context, alias string, user record.Pr
 	if connected, _, err := up.mode(); err != nil || !connected {
 		return err
 	}
-	return u.config.Accounts.Await(ctx, up.rec.Credential, user, rejected)
+	return u.accounts.Await(ctx, up.rec.Credential, user, rejected)
 }
 
 // Disconnected reports whether an upstream requires an account, and the user has none. An account whose

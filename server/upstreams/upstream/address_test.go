@@ -26,7 +26,7 @@ func TestPrivateAddressIsNotDialledUnlessAllowed(t *testing.T) {
 	for _, target := range []string{own.URL, strings.Replace(own.URL, "127.0.0.1", "localhost", 1), strings.Replace(own.URL, "http", "ws", 1)} {
 		for _, allowed := range []bool{false, true} {
 			reached.Store(0)
-			ups := upstream.New(upstream.Config{AllowPrivate: allowed, Lookup: func(string) (record.Upstream, error) {
+			ups := upstream.NewTest(upstream.TestConfig{AllowPrivate: allowed, Lookup: func(string) (record.Upstream, error) {
 				return record.Upstream{Alias: "up", Transport: record.TransportOf(target), URL: target, Revision: 1}, nil
 			}})
 			_, err := ups.Call(t.Context(), "up", user("a"), mcp.Request("1", "tools/list", nil), nil)

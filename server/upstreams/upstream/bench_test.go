@@ -48,7 +48,7 @@ func nativeUpstream(b *testing.B) *httptest.Server {
 // net/http alone costs for the same bytes against the same server.
 func BenchmarkCall(b *testing.B) {
 	server := nativeUpstream(b)
-	ups := upstream.New(upstream.Config{AllowPrivate: true, Lookup: func(string) (record.Upstream, error) {
+	ups := upstream.NewTest(upstream.TestConfig{AllowPrivate: true, Lookup: func(string) (record.Upstream, error) {
 		return record.Upstream{Alias: "up", Transport: "http", URL: server.URL, Revision: 1}, nil
 	}})
 	m, err := mcp.Parse(benchCall, mcp.Inbound)
@@ -105,7 +105,7 @@ func BenchmarkCallOverTCP(b *testing.B) {
 		}
 	})
 	rec := record.Upstream{Alias: "up", Transport: record.TransportTCP, URL: "tcp://" + ln.Addr().String(), Revision: 1}
-	ups := upstream.New(upstream.Config{AllowPrivate: true, Lookup: func(string) (record.Upstream, error) { return rec, nil }})
+	ups := upstream.NewTest(upstream.TestConfig{AllowPrivate: true, Lookup: func(string) (record.Upstream, error) { return rec, nil }})
 	running.Go(func() { _ = ups.Run(b.Context()) })
 	m, err := mcp.Parse(benchCall, mcp.Inbound)
 	if err != nil {

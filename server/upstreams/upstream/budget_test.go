@@ -29,7 +29,7 @@ func TestBlankLinesOfAProcessHoldNothingOfTheBudget(t *testing.T) {
 
 func TestWhatUpstreamsAskTakesAQuarterOfTheBudget(t *testing.T) {
 	budget := semaphore.NewWeighted(DefaultBudget)
-	u := New(Config{Budget: budget})
+	u := NewTest(TestConfig{Budget: budget})
 	const quarter = DefaultBudget / 4
 	who := capacity.Holder{Upstream: "up"}
 	var release func()
@@ -56,7 +56,7 @@ func TestWhatUpstreamsAskTakesAQuarterOfTheBudget(t *testing.T) {
 }
 
 func TestAQuestionThatNobodyIsToAnswerTakesNothingOfTheBudget(t *testing.T) {
-	u := New(Config{Budget: semaphore.NewWeighted(0)})
+	u := NewTest(TestConfig{Budget: semaphore.NewWeighted(0)})
 	a := newServerRequests(&upstream{common: &common{ups: u}}, nil, nil, nil)
 	large := mcp.Request("1", mcp.ElicitationCreate, []byte(`{"message":"`+strings.Repeat("m", 2*membudget.MaxRead)+`"}`))
 	if held, answer, _ := a.reserveMemory(t.Context(), large); answer != nil || len(held.Bytes()) > membudget.MaxRead {

@@ -490,7 +490,7 @@ func (c *call) handleNotification(m *mcp.Message) {
 	case mcp.ToolsListChanged, mcp.PromptsListChanged, mcp.ResourcesListChanged:
 		// Many servers have no other stream, and send the change only to this call.
 		c.up.tools.invalidate()
-		c.up.ups.config.ListChanged(c.up.rec.Alias, m.Method())
+		c.up.ups.catalog.ListChanged(c.up.rec.Alias, m.Method())
 	case mcp.ResourceUpdated:
 		c.relayUpdate(m)
 	case mcp.EventsActive: // the client watches the heartbeats, whose interval can exceed the timeout

@@ -26,7 +26,7 @@ func slotOf(user string) *poolSlot {
 }
 
 func httpLimiter(pool record.Pool, extra *httpclient.ConnLimit) *callLimiter {
-	u := New(Config{})
+	u := NewTest(TestConfig{})
 	u.extra = extra
 	return u.newLimiter(&record.Upstream{Alias: "up", Transport: record.TransportHTTP, Pool: pool})
 }

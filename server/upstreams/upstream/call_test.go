@@ -34,7 +34,7 @@ func withCancel(b *fixture) (context.Context, context.CancelFunc) {
 }
 
 // onCall runs one tools/call against a legacy upstream with this script.
-func onCall(t *testing.T, script func(*fakeRequest), test func(b *fixture), change ...func(*upstream.Config)) {
+func onCall(t *testing.T, script func(*fakeRequest), test func(b *fixture), change ...func(*upstream.TestConfig)) {
 	t.Helper()
 	f := legacy()
 	f.script("tools/call", script)
@@ -351,7 +351,7 @@ func TestWordOfAChangedListIsHeardInTheAnswerToACall(t *testing.T) {
 		if len(s.messages) != 3 {
 			b.Errorf("the caller was told %d messages, want all 3", len(s.messages))
 		}
-	}, func(c *upstream.Config) {
+	}, func(c *upstream.TestConfig) {
 		c.ListChanged = func(alias, method string) { heard = append(heard, alias+" "+method) }
 	})
 }
@@ -1031,7 +1031,7 @@ func TestAnswerWithoutRoomInTheBudgetIsAnUnknownOutcome(t *testing.T) {
 		_, err = b.call(user("c"), nil)
 		b.wantFault(err, fault.Overloaded, "memory")
 		b.wantSeen("tools/call", 3)
-	}, func(c *upstream.Config) { c.Budget = budget })
+	}, func(c *upstream.TestConfig) { c.Budget = budget })
 }
 
 func TestStreamGivesTheBudgetBackAfterEachMessage(t *testing.T) {
@@ -1047,7 +1047,7 @@ func TestStreamGivesTheBudgetBackAfterEachMessage(t *testing.T) {
 		if !budget.TryAcquire(256 << 10) {
 			b.Error("not everything was given back")
 		}
-	}, func(c *upstream.Config) { c.Budget = budget })
+	}, func(c *upstream.TestConfig) { c.Budget = budget })
 }
 
 // TestOpenQuestionsTakeTheirShareOfTheBudget has room for one large question at a time.
@@ -1077,7 +1077,7 @@ func TestOpenQuestionsTakeTheirShareOfTheBudget(t *testing.T) {
 		if !budget.TryAcquire(1 << 20) {
 			b.Error("not everything was given back")
 		}
-	}, func(c *upstream.Config) { c.Budget = budget })
+	}, func(c *upstream.TestConfig) { c.Budget = budget })
 }
 
 func TestPoolRefusesWhatWaitsTooLong(t *testing.T) {
@@ -1204,5 +1204,5 @@ func TestSecretIsSentAndReadAgainWhenItsFileChanges(t *testing.T) {
 		b.change(func(r *record.Upstream) { r.SecretRef = "nobody" })
 		_, err := b.call(user("a"), nil)
 		b.wantFault(err, fault.Unavailable, `"nobody"`)
-	}, func(c *upstream.Config) { c.Secrets = secrets })
+	}, func(c *upstream.TestConfig) { c.Secrets = secrets })
 }

@@ -18,7 +18,7 @@ import (
 const unknownResponse = `{"jsonrpc":"2.0","id":1,"result":{}}`
 
 func TestNonMessageLinesOfAProcessAreSkippedAndFillNoLog(t *testing.T) {
-	up, err := newUpstream(New(Config{}), recordFor("http://up.example/"))
+	up, err := newUpstream(NewTest(TestConfig{}), recordFor("http://up.example/"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func TestAResponseToAnUnknownRequestIsAnError(t *testing.T) {
 
 func TestAnUpstreamCannotFillTheLog(t *testing.T) {
 	var log strings.Builder
-	up, err := newUpstream(New(Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}), recordFor("http://up.example/"))
+	up, err := newUpstream(NewTest(TestConfig{Logger: slog.New(slog.NewTextHandler(&log, nil))}), recordFor("http://up.example/"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func TestAFullProcessIsNoReasonToRaiseItsPool(t *testing.T) {
 	for transport, want := range map[string]bool{record.TransportStdio: false, record.TransportHTTP: true} {
 		rec := recordFor("http://up.example/")
 		rec.Transport = transport
-		up, err := newUpstream(New(Config{}), rec)
+		up, err := newUpstream(NewTest(TestConfig{}), rec)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -27,24 +27,41 @@ type Claims interface {
 	Move(ctx context.Context, name string, token uint64, command string) error
 }
 
-// Children configures the upstreams that one node holds for the whole cluster: stdio servers, and
-// servers whose sessions are connections.
-type Children struct {
-	Self    string // name of this node
-	Claims  Claims
-	Changes <-chan struct{} // receives a value after a claim or this node's lease changes
-	Peers   Peers
-	Others  func() []string // names of the other nodes; nil if there are none
-	Runner  *process.Runner
-	Command func(name string) (process.Command, bool) // from the node's configuration
+// A Hosting lets one node hold an upstream for the whole cluster: a stdio server, or a server whose sessions
+// are connections. Use NewHosting or NoHosting.
+type Hosting struct {
+	self    string
+	claims  Claims // nil in NoHosting
+	changes <-chan struct{}
+	peers   Peers
+	runner  *process.Runner
+	command func(name string) (process.Command, bool)
+	present func(context.Context, record.Principal) bool
+	denied  func(alias string, user record.Principal, h HostUse)
+}
 
-	// Denied, if not nil, is called when the sandbox of a process has denied connections. user is
-	// zero for a shared process. It must not block.
-	Denied func(alias string, user record.Principal, h HostUse)
+// A Placement is a Claims that reports its changes.
+type Placement interface {
+	Claims
+	// Changes receives a value after a claim or this node's lease changes.
+	Changes() <-chan struct{}
+}
 
-	// Present reports whether a user may have a session or a running task. A full pool stops only the
-	// processes of other users, and none if Present is nil.
-	Present func(ctx context.Context, user record.Principal) bool
+// NewHosting returns the Hosting of the node named self. command looks in the node's configuration.
+//
+// present reports whether a user may have a session or a running task. A full pool stops only the processes of
+// other users. denied is called when the sandbox of a process has denied connections, with the zero user for a
+// shared process. It must not block.
+func NewHosting(
+	self string, placement Placement, peers Peers, runner *process.Runner, command func(name string) (process.Command, bool),
+	present func(context.Context, record.Principal) bool, denied func(alias string, user record.Principal, h HostUse),
+) Hosting {
+	return Hosting{self, placement, placement.Changes(), peers, runner, command, present, denied}
+}
+
+// NoHosting returns a Hosting that rejects stdio upstreams, and opens all connections on this node.
+func NoHosting() Hosting {
+	return Hosting{command: func(string) (process.Command, bool) { return process.Command{}, false }}
 }
 
 // errNotHeld returns the error for a claim that this node does not hold. The error means that
@@ -77,7 +94,7 @@ func newChildManager(u *Upstreams) *childManager {
 // holdsClaim reports whether this node currently holds the claim that c runs under.
 func (cs *childManager) holdsClaim(c *stdio.Child) bool {
 	name, token := c.Claim()
-	current, ok := cs.ups.config.Children.Claims.Held(name)
+	current, ok := cs.ups.hosting.claims.Held(name)
 	return ok && current == token
 }
 
@@ -121,7 +138,7 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	if sl.Prepare(ctx) != nil {
 		return nil, nil, errNotHeld(sl.Name)
 	}
-	command, ok := up.ups.config.Children.Command(up.rec.Command)
+	command, ok := up.ups.hosting.command(up.rec.Command)
 	if !ok {
 		if claim == sl.Name && cs.moveToCommand(ctx, up, claim) {
 			return nil, nil, errNotHeld(claim)
@@ -235,7 +252,7 @@ func (up *upstream) handshakeFailed(ctx context.Context, k sessionKey, ch *chann
 
 // childFault returns an error that describes a problem with a process.
 func (up *upstream) childFault(what string) *fault.Error {
-	return fault.New(fault.Unavailable, "the process of upstream %q on node %s %s", up.rec.Alias, up.ups.config.Children.Self, what).
+	return fault.New(fault.Unavailable, "the process of upstream %q on node %s %s", up.rec.Alias, up.ups.hosting.self, what).
 		WithDetail(callcause.Detail, callcause.ProcessExited).
 		WithHint("mcpraft upstreams logs %s", up.rec.Alias).WithDetail("upstream", up.rec.Alias).After(time.Second)
 }
@@ -251,12 +268,12 @@ func (up *upstream) startFailed(sl *stdio.Slot, err error) error {
 // startChild starts the process for k under the named claim. first is set if the command has not
 // yet run on this node, and trial if runTrial follows.
 func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, command process.Command, first, trial bool) (*channel, *stdio.Child, error) {
-	o := &up.ups.config.Children
-	token, held := o.Claims.Held(name)
+	o := &up.ups.hosting
+	token, held := o.claims.Held(name)
 	if !held || up.ups.children.leaving() {
 		return nil, nil, errNotHeld(name)
 	}
-	proc, err := o.Runner.Start(command, &sl.Log, func(t process.Trouble) {
+	proc, err := o.runner.Start(command, &sl.Log, func(t process.Trouble) {
 		up.metrics.processProblem(string(t))
 		up.log.Warn("process has a problem", "claim", name, "reason", string(t))
 	})

@@ -45,10 +45,8 @@ func (up *upstream) discoverSupport(k sessionKey, mark string) int32 {
 	if k.mode != modeShared || up.pinned() != "" {
 		return skipped
 	}
-	if listed := up.ups.config.Listed; listed != nil {
-		if text, _ := mcp.Text(mcp.Field(listed(up.rec.Alias), "capabilities", "experimental", mcp.MetaNoDiscover)); text == mark {
-			return harmed
-		}
+	if text, _ := mcp.Text(mcp.Field(up.ups.catalog.InitializeResult(up.rec.Alias), "capabilities", "experimental", mcp.MetaNoDiscover)); text == mark {
+		return harmed
 	}
 	if support := up.support.Load(); support != untried || up.era.Load() == nil {
 		return support

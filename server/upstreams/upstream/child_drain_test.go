@@ -62,14 +62,14 @@ func newChangingCluster(t *testing.T, rec record.Upstream) *changingCluster {
 		peers[name] = &fakePeers{self: name, nodes: peers, ops: make(map[uint16]peer.Handler)}
 		c.claims.changes[name] = make(chan struct{}, 1)
 		runner := process.NewRunner(process.Config{})
-		u := upstream.New(upstream.Config{
+		u := upstream.NewTest(upstream.TestConfig{
 			Lookup: func(string) (record.Upstream, error) {
 				if stale := c.stale.Load(); stale != nil && name == "n1" {
 					return *stale, nil
 				}
 				return *c.rec.Load(), nil
 			},
-			Children: upstream.Children{
+			Children: upstream.TestChildren{
 				Self: name, Claims: placingClaims{nodeClaims{c.claims, name}}, Changes: c.claims.changes[name], Peers: peers[name], Runner: runner,
 				Command: func(wanted string) (process.Command, bool) { return command, wanted != "other" || name == "n2" },
 			},

@@ -41,7 +41,7 @@ func (cs *childManager) requestReconcile() {
 
 // reconcileLoop reconciles this node's processes and connections with its claims, until ctx ends.
 func (cs *childManager) reconcileLoop(ctx context.Context) {
-	if cs.ups.config.Children.Claims == nil {
+	if cs.ups.hosting.claims == nil {
 		return
 	}
 	tick := aligned.NewTicker(reconcileInterval)
@@ -49,12 +49,12 @@ func (cs *childManager) reconcileLoop(ctx context.Context) {
 	for {
 		select {
 		case <-cs.reconcileNow:
-		case <-cs.ups.config.Children.Changes:
+		case <-cs.ups.hosting.changes:
 		case <-tick.C:
 		case <-ctx.Done():
 			return
 		}
-		own, err := cs.ups.config.Children.Claims.Own()
+		own, err := cs.ups.hosting.claims.Own()
 		if err != nil {
 			cs.ups.config.Logger.Debug("cannot read process locks", "error", err)
 			continue
@@ -70,7 +70,7 @@ func (cs *childManager) reconcileLoop(ctx context.Context) {
 // fenceLoop kills processes that run without a claim, until ctx ends. It is separate from
 // reconcileLoop, which can block for a long time while releasing a claim without a leader.
 func (cs *childManager) fenceLoop(ctx context.Context) {
-	if cs.ups.config.Children.Claims == nil {
+	if cs.ups.hosting.claims == nil {
 		return
 	}
 	for wait.Sleep(ctx, aligned.Next(fenceInterval)) == nil {
@@ -80,7 +80,7 @@ func (cs *childManager) fenceLoop(ctx context.Context) {
 
 // reconcileClaim reconciles one of this node's claims.
 func (cs *childManager) reconcileClaim(ctx context.Context, claim record.Claim) {
-	if _, held := cs.ups.config.Children.Claims.Held(claim.Name); !held {
+	if _, held := cs.ups.hosting.claims.Held(claim.Name); !held {
 		return
 	}
 	if alias, slot, ok := record.ParseStandbyClaim(claim.Name); ok {
@@ -145,7 +145,7 @@ func (up *upstream) claimUnused(claim record.Claim) bool {
 
 // stopAndRelease stops the process of a claim, if any, and then releases the claim.
 func (cs *childManager) stopAndRelease(ctx context.Context, name string) {
-	token, held := cs.ups.config.Children.Claims.Held(name)
+	token, held := cs.ups.hosting.claims.Held(name)
 	if !held {
 		return
 	}
@@ -153,7 +153,7 @@ func (cs *childManager) stopAndRelease(ctx context.Context, name string) {
 	sl.BlockAndStop()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 	defer cancel()
-	if err := cs.ups.config.Children.Claims.Release(ctx, name, token); err != nil {
+	if err := cs.ups.hosting.claims.Release(ctx, name, token); err != nil {
 		sl.Unblock()
 		cs.ups.config.Logger.Warn("cannot release a process lock", "claim", name, "error", err)
 		return
@@ -166,8 +166,8 @@ func (cs *childManager) stopAndRelease(ctx context.Context, name string) {
 func (cs *childManager) claimLost(name string) bool {
 	alias, slot, _ := record.ParseChildClaim(name)
 	for _, name := range []string{name, record.StandbyClaim(alias, slot)} {
-		claim, err := cs.ups.config.Children.Claims.Known(name)
-		if err == nil && claim.Node == cs.ups.config.Children.Self || err != nil && fault.Of(err) != fault.NotFound {
+		claim, err := cs.ups.hosting.claims.Known(name)
+		if err == nil && claim.Node == cs.ups.hosting.self || err != nil && fault.Of(err) != fault.NotFound {
 			return false
 		}
 	}
@@ -208,7 +208,7 @@ func (cs *childManager) startLoop(ctx context.Context, claim record.Claim, once 
 // superviseOnce starts the process and waits until it exits, the upstream is retired or ctx ends.
 // It reports whether the supervisor should continue.
 func (cs *childManager) superviseOnce(ctx context.Context, alias, slot string, claim record.Claim) bool {
-	claims := cs.ups.config.Children.Claims
+	claims := cs.ups.hosting.claims
 	if token, held := claims.Held(claim.Name); !held || token != claim.Token {
 		return false
 	}
@@ -250,7 +250,7 @@ func (cs *childManager) applyRecovery(ctx context.Context, up *upstream, claim r
 	if recovery := up.settings().Recovery; recovery != record.RecoverRelocate && recovery != record.RecoverTakeover {
 		return true
 	}
-	if token, held := cs.ups.config.Children.Claims.Held(claim.Name); !held || token != claim.Token {
+	if token, held := cs.ups.hosting.claims.Held(claim.Name); !held || token != claim.Token {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
@@ -266,7 +266,7 @@ func (cs *childManager) applyRecovery(ctx context.Context, up *upstream, claim r
 func (cs *childManager) move(ctx context.Context, up *upstream, claim record.Claim) error {
 	sl := cs.table.Slot(claim.Name)
 	sl.BlockAndStop()
-	if err := cs.ups.config.Children.Claims.Move(ctx, claim.Name, claim.Token, up.rec.Command); err != nil {
+	if err := cs.ups.hosting.claims.Move(ctx, claim.Name, claim.Token, up.rec.Command); err != nil {
 		sl.Unblock()
 		return err
 	}
@@ -279,7 +279,7 @@ func (cs *childManager) move(ctx context.Context, up *upstream, claim record.Cla
 func (cs *childManager) moveToCommand(ctx context.Context, up *upstream, name string) bool {
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
-	token, held := cs.ups.config.Children.Claims.Held(name)
+	token, held := cs.ups.hosting.claims.Held(name)
 	return !held || cs.move(ctx, up, record.Claim{Name: name, Token: token}) == nil
 }
 
@@ -314,7 +314,7 @@ func (cs *childManager) leaving() bool {
 // HandOver is like LeaveWhile, for a node that may stay. Call PauseProcesses first. If the pause ends, the node
 // retains the processes that are still busy.
 func (u *Upstreams) HandOver(ctx context.Context, hasOwnCalls func() bool) {
-	claims := u.config.Children.Claims
+	claims := u.hosting.claims
 	if claims == nil {
 		return
 	}

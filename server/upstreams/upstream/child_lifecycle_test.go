@@ -38,14 +38,14 @@ func TestAChildEndsWithItsClaimWhileAnotherIsGivenUp(t *testing.T) {
 	l := &clusterClaims{claims: make(map[string]record.Claim), changes: map[string]chan struct{}{"n1": make(chan struct{}, 1)}}
 	claims := leaderlessClaims{nodeClaims{l, "n1"}, make(chan struct{}), make(chan struct{})}
 	runner := process.NewRunner(process.Config{})
-	u := upstream.New(upstream.Config{
+	u := upstream.NewTest(upstream.TestConfig{
 		Lookup: func(alias string) (record.Upstream, error) {
 			if alias != "kid" {
 				return record.Upstream{}, fault.New(fault.NotFound, "no upstream %q", alias)
 			}
 			return record.Upstream{Alias: alias, Transport: record.TransportStdio, Command: "child"}, nil
 		},
-		Children: upstream.Children{
+		Children: upstream.TestChildren{
 			Self: "n1", Claims: claims, Changes: l.changes["n1"], Runner: runner,
 			Command: func(string) (process.Command, bool) {
 				return process.Command{Path: self, Env: []string{childVariable + "=1"}}, true
@@ -84,9 +84,9 @@ func withoutCommands(t *testing.T, rec record.Upstream, test func(t *testing.T, 
 	synctest.Test(t, func(t *testing.T) {
 		l := &clusterClaims{claims: make(map[string]record.Claim), changes: map[string]chan struct{}{"n1": make(chan struct{}, 1)}}
 		rec.Alias, rec.Transport, rec.Command = "kid", record.TransportStdio, "child"
-		u := upstream.New(upstream.Config{
+		u := upstream.NewTest(upstream.TestConfig{
 			Lookup: func(string) (record.Upstream, error) { return rec, nil },
-			Children: upstream.Children{
+			Children: upstream.TestChildren{
 				Self: "n1", Claims: grantingClaims{nodeClaims{l, "n1"}}, Changes: l.changes["n1"],
 				Command: func(string) (process.Command, bool) { return process.Command{}, false },
 			},

@@ -16,15 +16,12 @@ import (
 // reclaimProcess stops the process of alias that has been idle longest in the cluster, and reports whether there
 // was one. It considers only the processes of users without a session or a call.
 func (r *forwarder) reclaimProcess(ctx context.Context, alias string) bool {
-	children := &r.ups.config.Children
-	nodes := []string{children.Self}
-	if children.Others != nil {
-		nodes = append(nodes, children.Others()...)
-	}
+	self := r.ups.hosting.self
+	nodes := append([]string{self}, r.ups.sessions.OtherNodes()...)
 	ask := func(node string, stop bool, timeout time.Duration) (a peerproto.IdleResponse) {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		if q := (&peerproto.IdleRequest{Alias: alias, Stop: stop}); node == children.Self {
+		if q := (&peerproto.IdleRequest{Alias: alias, Stop: stop}); node == self {
 			a, _ = r.serveIdle(ctx, peer.From{}, q)
 		} else {
 			a, _ = peerproto.OpIdle.Call(ctx, r.endpoint, node, q) // a node that does not respond offers nothing
@@ -43,12 +40,11 @@ func (r *forwarder) reclaimProcess(ctx context.Context, alias string) bool {
 
 func (r *forwarder) serveIdle(ctx context.Context, _ peer.From, q *peerproto.IdleRequest) (none peerproto.IdleResponse, _ error) {
 	up, err := r.ups.find(q.Alias)
-	present := r.ups.config.Children.Present
-	if err != nil || present == nil {
+	if err != nil {
 		return none, err
 	}
 	for _, p := range up.idleProcesses() {
-		if present(ctx, p.key.principal) || q.Stop && !p.child.DrainIfIdle(p.idle) {
+		if r.ups.hosting.present(ctx, p.key.principal) || q.Stop && !p.child.DrainIfIdle(p.idle) {
 			continue
 		}
 		if q.Stop {

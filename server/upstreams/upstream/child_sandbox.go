@@ -39,7 +39,7 @@ func networkOf(events []egress.Event) *ProcessNetwork {
 // canEnforce reports whether this node can enforce both the policy of command and the level that the
 // upstream requires. Placement checks the same, but with an older view of this node.
 func (up *upstream) canEnforce(command *process.Command) bool {
-	plan, err := up.ups.config.Children.Runner.Plan(command)
+	plan, err := up.ups.hosting.runner.Plan(command)
 	return err == nil && record.Sandbox{Enforced: string(plan.Enforced)}.Enforces(up.rec.RequireSandbox)
 }
 
@@ -49,7 +49,7 @@ func (up *upstream) cannotStart(sl *stdio.Slot) bool {
 	if sl.Status().PID != 0 {
 		return false
 	}
-	command, ok := up.ups.config.Children.Command(up.rec.Command)
+	command, ok := up.ups.hosting.command(up.rec.Command)
 	return ok && !up.canEnforce(&command)
 }
 
@@ -61,9 +61,7 @@ func (up *upstream) adaptSandbox(command *process.Command, k sessionKey) (emptyH
 			return
 		}
 		up.metrics.connectionsDenied(e.Count)
-		if report := up.ups.config.Children.Denied; report != nil {
-			report(up.rec.Alias, k.principal, hostUseOf(e))
-		}
+		up.ups.hosting.denied(up.rec.Alias, k.principal, hostUseOf(e))
 	}
 	if k.mode == modeShared || command.Sandbox.Level != confine.Strict {
 		return false

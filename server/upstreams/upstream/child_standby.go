@@ -17,14 +17,14 @@ func (up *upstream) wantsStandby(slot string) bool {
 
 // hasCommand reports whether this node's configuration defines the upstream's command.
 func (up *upstream) hasCommand() bool {
-	_, ok := up.ups.config.Children.Command(up.rec.Command)
+	_, ok := up.ups.hosting.command(up.rec.Command)
 	return ok
 }
 
 // reconcileStandby reconciles a standby claim.
 func (cs *childManager) reconcileStandby(ctx context.Context, alias, slot string, claim record.Claim) {
 	up, err := cs.ups.find(alias)
-	_, owns := cs.ups.config.Children.Claims.Held(record.ChildClaim(alias, slot))
+	_, owns := cs.ups.hosting.claims.Held(record.ChildClaim(alias, slot))
 	switch {
 	case err != nil && fault.Of(err) != fault.NotFound && fault.Of(err) != fault.Unavailable:
 	case err != nil || !up.wantsStandby(slot) || !up.hasCommand() || up.cannotStart(cs.table.Slot(record.ChildClaim(alias, slot))):
@@ -41,7 +41,7 @@ func (cs *childManager) reconcileStandby(ctx context.Context, alias, slot string
 // runStandbyOnce starts a standby and waits until it exits or is promoted, the upstream is retired,
 // or ctx ends. It reports whether to continue.
 func (cs *childManager) runStandbyOnce(ctx context.Context, alias, slot string, claim record.Claim) bool {
-	claims := cs.ups.config.Children.Claims
+	claims := cs.ups.hosting.claims
 	token, held := claims.Held(claim.Name)
 	_, owns := claims.Held(record.ChildClaim(alias, slot))
 	up, err := cs.ups.find(alias)
@@ -85,7 +85,7 @@ func (cs *childManager) runStandbyOnce(ctx context.Context, alias, slot string, 
 // nil if there is no usable standby.
 func (up *upstream) promote(k sessionKey) *sessionState {
 	cs, name := up.ups.children, up.claimName(k)
-	token, held := up.ups.config.Children.Claims.Held(name)
+	token, held := up.ups.hosting.claims.Held(name)
 	sl := cs.table.Slot(name)
 	if !held {
 		return nil
@@ -108,7 +108,7 @@ func (cs *childManager) releaseStandby(ctx context.Context, alias, slot string, 
 	sl := cs.table.Slot(record.ChildClaim(alias, slot))
 	sl.StopStandby()
 	cs.release(ctx, claim)
-	if _, owns := cs.ups.config.Children.Claims.Held(sl.Name); !owns {
+	if _, owns := cs.ups.hosting.claims.Held(sl.Name); !owns {
 		cs.table.Remove(sl)
 	}
 }
@@ -116,7 +116,7 @@ func (cs *childManager) releaseStandby(ctx context.Context, alias, slot string, 
 func (cs *childManager) release(ctx context.Context, claim record.Claim) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 	defer cancel()
-	if err := cs.ups.config.Children.Claims.Release(ctx, claim.Name, claim.Token); err != nil {
+	if err := cs.ups.hosting.claims.Release(ctx, claim.Name, claim.Token); err != nil {
 		cs.ups.config.Logger.Warn("cannot release a process lock", "claim", claim.Name, "error", err)
 	}
 }

@@ -145,9 +145,9 @@ func takeoverNodes(t *testing.T, env ...string) (map[string]*upstream.Upstreams,
 		posts[name] = &fakePeers{self: name, nodes: posts, ops: make(map[uint16]peer.Handler)}
 		l.changes[name] = make(chan struct{}, 1)
 		runner := process.NewRunner(process.Config{})
-		u := upstream.New(upstream.Config{
+		u := upstream.NewTest(upstream.TestConfig{
 			Lookup: func(string) (record.Upstream, error) { return rec, nil },
-			Children: upstream.Children{
+			Children: upstream.TestChildren{
 				Self: name, Claims: nodeClaims{l, name}, Changes: l.changes[name], Peers: posts[name], Runner: runner,
 				Command: func(string) (process.Command, bool) {
 					return process.Command{Path: self, Env: append([]string{childVariable + "=1"}, env...)}, true

@@ -115,9 +115,9 @@ func TestAStartEndsWithWhatItIsFor(t *testing.T) {
 	var now atomic.Pointer[record.Upstream]
 	now.Store(&record.Upstream{Alias: "kid", Transport: record.TransportStdio, Command: "slow", Revision: 1})
 	runner := process.NewRunner(process.Config{})
-	u := upstream.New(upstream.Config{
+	u := upstream.NewTest(upstream.TestConfig{
 		Lookup: func(string) (record.Upstream, error) { return *now.Load(), nil },
-		Children: upstream.Children{
+		Children: upstream.TestChildren{
 			Self: "n1", Claims: &singleNodeClaims{self: "n1", owner: "n1", token: 1}, Runner: runner,
 			Command: func(name string) (process.Command, bool) {
 				c := process.Command{Path: self, Env: []string{childVariable + "=1"}}

@@ -58,7 +58,7 @@ type (
 // Processes returns an upstream's processes on a node, ordered by slot. The error is Unreachable if
 // the node cannot be contacted.
 func (u *Upstreams) Processes(ctx context.Context, node, alias string) ([]Process, error) {
-	if node == u.config.Children.Self {
+	if node == u.hosting.self {
 		return u.children.processes(alias), nil
 	}
 	return opProcesses.Call(ctx, u.forwarder.endpoint, node, &peerproto.StatusRequest{Alias: alias})
@@ -69,7 +69,7 @@ func (u *Upstreams) Processes(ctx context.Context, node, alias string) ([]Proces
 // fails or the claim moves, except that the log of the last process that was unusable or exited
 // unexpectedly outlives its claim.
 func (u *Upstreams) Log(ctx context.Context, node, alias string, lines int) (Log, error) {
-	if node == u.config.Children.Self {
+	if node == u.hosting.self {
 		return u.children.log(alias, lines), nil
 	}
 	return opLog.Call(ctx, u.forwarder.endpoint, node, &peerproto.StatusRequest{Alias: alias, Lines: lines})

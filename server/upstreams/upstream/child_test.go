@@ -248,11 +248,11 @@ func stdioNodesWith(t *testing.T, budget upstream.Budget, rec record.Upstream, e
 		posts[name] = &fakePeers{self: name, nodes: posts, ops: make(map[uint16]peer.Handler)}
 		runner := process.NewRunner(process.Config{})
 		offices[i] = &singleNodeClaims{self: name, owner: "n1", token: 1}
-		nodes[i] = upstream.New(upstream.Config{
+		nodes[i] = upstream.NewTest(upstream.TestConfig{
 			Budget:   budget,
 			Lookup:   func(string) (record.Upstream, error) { return rec, nil },
 			Sessions: &sessions{subscribed: func(session, _ string) ([]string, bool) { return []string{session}, strings.Contains(session, "://") }},
-			Children: upstream.Children{
+			Children: upstream.TestChildren{
 				Self: name, Claims: offices[i], Peers: posts[name], Runner: runner,
 				Command: func(string) (process.Command, bool) { return command, true },
 			},

@@ -38,17 +38,17 @@ func (c *commonSessions) rebound(session string, now record.Attachment, lost []s
 }
 
 // inCluster runs a test with two nodes that reach f and know the same.
-func inCluster(t *testing.T, f *fake, test func(b *fixture, nodes [2]*upstream.Upstreams), change ...func(*upstream.Config)) {
-	var config upstream.Config
+func inCluster(t *testing.T, f *fake, test func(b *fixture, nodes [2]*upstream.Upstreams), change ...func(*upstream.TestConfig)) {
+	var config upstream.TestConfig
 	inBubble(t, f, func(b *fixture) {
 		ctx, cancel := context.WithCancel(b.Context())
-		second := upstream.New(config)
+		second := upstream.NewTest(config)
 		var running sync.WaitGroup
 		running.Go(func() { second.Run(ctx) })
 		test(b, [2]*upstream.Upstreams{b.ups, second})
 		cancel()
 		running.Wait()
-	}, func(c *upstream.Config) {
+	}, func(c *upstream.TestConfig) {
 		known := &commonSessions{held: make(map[string]*record.Attachment)}
 		c.Sessions = &sessions{common: known.find, attach: known.rebound}
 		for _, edit := range change {
@@ -120,7 +120,7 @@ func TestNoCallUsesASessionThatLosesToAnotherNode(t *testing.T) {
 				if got := f.called(); len(got) != 3 || len(slices.Compact(slices.Clone(got))) != 1 {
 					b.Errorf("the calls used the sessions %v, want one session", got)
 				}
-			}, func(c *upstream.Config) {
+			}, func(c *upstream.TestConfig) {
 				store := c.Sessions.(*sessions)
 				attach := store.attach
 				store.attach = func(session string, now record.Attachment, lost []string) *record.Attachment {
@@ -202,7 +202,7 @@ func TestARefusedCallerCostsNobodyTheCommonSession(t *testing.T) {
 		if got := f.called(); len(got) != 2 || got[0] != got[1] {
 			b.Errorf("alice was in the sessions %v", got)
 		}
-	}, func(c *upstream.Config) {
+	}, func(c *upstream.TestConfig) {
 		known := c.Sessions.(*sessions)
 		find := known.common
 		known.common = func(ctx context.Context, caller, principal record.Principal, alias string, capabilities []byte) (string, *record.Attachment, error) {
@@ -231,7 +231,7 @@ func TestAFailedCommitMovesNoCallerToAnotherSession(t *testing.T) {
 		failing = "alice"
 		_, err := b.request(alice, "tasks/get", `{"taskId":"1"}`, nil)
 		b.wantFault(err, fault.Unavailable, "the session that has the task")
-	}, func(c *upstream.Config) {
+	}, func(c *upstream.TestConfig) {
 		known := c.Sessions.(*sessions)
 		find := known.common
 		known.common = func(ctx context.Context, caller, principal record.Principal, alias string, capabilities []byte) (string, *record.Attachment, error) {
@@ -290,7 +290,7 @@ func TestACallInACommonSessionIsTakenUpWhereThatIs(t *testing.T) {
 		if in := f.seen("GET")[0].in; in.Host != "second.example:80" && in.Host != "second.example" || in.Header.Get("Mcp-Protocol-Version") != "2025-06-18" {
 			b.Errorf("resumed at %s with %v", in.Host, in.Header)
 		}
-	}, func(c *upstream.Config) {
+	}, func(c *upstream.TestConfig) {
 		c.Sessions = &sessions{common: func(context.Context, record.Principal, record.Principal, string, []byte) (string, *record.Attachment, error) {
 			return "common", &record.Attachment{Alias: "up", Protocol: "2025-06-18", Session: []byte("s-old"), Site: 1}, nil
 		}}

@@ -16,7 +16,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/base/capacity"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
-	"github.com/mcpraft/mcpraft/server/upstreams/process"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/httpclient"
 )
 
@@ -28,58 +27,54 @@ const (
 	DefaultName    = "mcpraft"
 )
 
-// A Config configures how a node reaches its upstreams.
-type Config struct {
-	// Lookup returns the record of an upstream from this node's replica, or a fault.NotFound error.
+// Records provides the stored configuration of upstreams.
+type Records interface {
+	// Get returns the record of an upstream from this node's replica, or a fault.NotFound error.
 	// It is called for every operation, from any goroutine, and should be as cheap as a map lookup.
-	Lookup func(alias string) (record.Upstream, error)
-
+	Get(alias string) (record.Upstream, error)
 	// Operations returns the operations of a REST upstream, or an error if they are no longer those of u.
-	// Nil rejects REST upstreams.
-	Operations func(ctx context.Context, u *record.Upstream) ([]record.Operation, error)
+	Operations(ctx context.Context, u *record.Upstream) ([]record.Operation, error)
+}
 
-	Sessions Sessions // nil if there are no gateway sessions
+// A Catalog has the cluster's listings of upstreams.
+type Catalog interface {
+	// InitializeResult returns the initialize result that the catalog has for an upstream, or nil.
+	InitializeResult(alias string) []byte
+	// Compare returns the hash of the definition of an item in a replica's response to method, and whether
+	// the catalog has another definition of that item.
+	Compare(alias, method string, item []byte) (hash [32]byte, conflicts bool)
+	// ListChanged is called when an upstream reports a list change in the response to a call. method is the
+	// notification's method. It must not block. Listen delivers the changes reported outside calls.
+	ListChanged(alias, method string)
+	// Mark returns the name of this cluster (mcp.MetaCluster) as JSON, or nil. It is sent in the first
+	// request to an upstream, which might be this cluster itself.
+	Mark() []byte
+}
 
-	// ListChanged, if not nil, is called when an upstream reports a list change in the response to
-	// a call. method is the notification's method. It must not block. Listen delivers the changes
-	// reported outside calls.
-	ListChanged func(alias, method string)
+// Keys provides the operations of the cluster's key ring.
+type Keys interface {
+	// Assert returns a signed statement of a caller's identity, for upstreams with an identity header.
+	Assert(audience string, c *exchange.Caller) (string, error)
+	// Revision changes with the keys of Assert. An assertion is not reused after a change.
+	Revision() uint64
+	// Open decrypts a value that a node has sealed.
+	Open(purpose string, aad, sealed []byte) ([]byte, error)
+}
 
-	// Listed, if not nil, returns the initialize result that the catalog has for an upstream, or nil.
-	Listed func(alias string) []byte
-
+// A Config holds the options of an Upstreams.
+type Config struct {
 	Secrets      *Secrets    // this node's credentials for upstreams; may be nil
-	Credentials  Credentials // the cluster's credentials; may be nil
 	AllowPrivate bool        // allows dialing private and loopback addresses
 	TLS          *tls.Config // for https, tls and wss; nil means the system roots and TLS 1.2 or newer
 
 	Private *outbound.PrivateAccess // like AllowPrivate, but it can change; may be nil
 
-	Accounts Accounts // users' own accounts; nil if there are none
-
-	// Assert returns a signed statement of a caller's identity. It is required for upstreams with an
-	// identity header.
-	Assert func(audience string, c *exchange.Caller) (string, error)
-	// KeyRevision, if not nil, changes with the keys of Assert. An assertion is not reused after a change.
-	KeyRevision func() uint64
-
-	// Certificate returns the client certificate in a cluster credential. It is called during each
-	// TLS handshake in which the server requests a certificate. Nil means that there are no
-	// certificates.
-	Certificate func(ctx context.Context, name string) (*tls.Certificate, error)
-
 	// Dial replaces the dialer, for in-memory networks. It must not connect to addresses that an
 	// outbound.Guard would deny. Nil means TCP through an outbound.Guard.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
-	Resolve ResolveFunc // finds the replicas for record.BalanceDNS; nil means the system's resolver
-	Keys    Sealer      // required for input_required results of balanced upstreams
-
+	Resolve      ResolveFunc   // finds the replicas for record.BalanceDNS; nil means the system's resolver
 	InputTimeout time.Duration // how long a process or connection stays in use for a call that awaits input
-
-	// Compare returns the hash of the definition of an item in a replica's response to method, and whether
-	// the catalog has another definition of that item. If it is nil, replicas are not compared.
-	Compare func(alias, method string, item []byte) (hash [32]byte, conflicts bool)
 
 	// Proxy returns the proxy for a URL, or nil for none. If Proxy and Dial are both nil, the
 	// proxies come from the environment.
@@ -101,14 +96,8 @@ type Config struct {
 	Timeout time.Duration // request timeout unless the record sets one; 0 means DefaultTimeout
 	Longest time.Duration // total timeout of a request extended by progress; 0 means DefaultLongest
 
-	// Mark returns the name of this cluster (mcp.MetaCluster) as JSON. It is sent in the first
-	// request to an upstream, which might be this cluster itself. Nil means no name.
-	Mark func() []byte
-
 	Name    string // gateway name in User-Agent and clientInfo; "" means DefaultName
 	Version string // gateway version in User-Agent and clientInfo; "" means "0"
-
-	Children Children // the zero value rejects stdio upstreams and makes connections local to this node
 
 	Tracer  *trace.Tracer // traces operations forwarded by other nodes; nil disables it
 	Metrics *Metrics      // nil means unregistered metrics
@@ -116,18 +105,6 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	if c.Children.Command == nil {
-		c.Children.Command = func(string) (process.Command, bool) { return process.Command{}, false }
-	}
-	if c.Sessions == nil {
-		c.Sessions = noSessions{}
-	}
-	if c.Accounts == nil {
-		c.Accounts = noAccounts{}
-	}
-	if c.ListChanged == nil {
-		c.ListChanged = func(string, string) {}
-	}
 	if c.Proxy == nil && c.Dial == nil {
 		c.Proxy = outbound.Proxy
 	}

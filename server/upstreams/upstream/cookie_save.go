@@ -79,7 +79,7 @@ func (c *cookieSaver) run() {
 	st := s.state
 	s.mu.Unlock()
 	if open && st != nil && st.site == c.site {
-		s.up.ups.config.Sessions.Attach(s.key.session, s.attachment(st), nil)
+		s.up.ups.sessions.Attach(s.key.session, s.attachment(st), nil)
 	}
 }
 

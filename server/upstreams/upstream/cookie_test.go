@@ -57,11 +57,11 @@ func (b *fixture) resumed(session string) upstream.Caller {
 }
 
 // overSockets returns a bed that uses real connections, which the fast path and TLS need.
-func overSockets(t *testing.T, f *fake, rec record.Upstream, config upstream.Config) *fixture {
+func overSockets(t *testing.T, f *fake, rec record.Upstream, config upstream.TestConfig) *fixture {
 	b := &fixture{T: t, fake: f, rec: rec}
 	b.rec.Alias, b.rec.Transport, b.rec.Revision = "up", record.TransportOf(rec.URL), 1
 	config.Lookup, config.AllowPrivate = b.lookup, true
-	b.ups = upstream.New(config)
+	b.ups = upstream.NewTest(config)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { b.ups.Run(ctx) })
@@ -216,7 +216,7 @@ func TestFastPathUsesCookiesAndTheHostOverride(t *testing.T) {
 	f := sticky(legacy())
 	server := httptest.NewServer(f)
 	t.Cleanup(server.Close)
-	b := overSockets(t, f, record.Upstream{URL: server.URL + "/mcp", HostHeader: "localhost:8000"}, upstream.Config{})
+	b := overSockets(t, f, record.Upstream{URL: server.URL + "/mcp", HostHeader: "localhost:8000"}, upstream.TestConfig{})
 	want := "route=replica-s1"
 	for i := range 5 {
 		setsCookies(f, fmt.Sprint("route=", i))

@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"maps"
 	"net/http"
@@ -23,6 +24,9 @@ type Credentials interface {
 	// Refused records that an upstream rejected the value, and reports whether another value may be
 	// available.
 	Refused(name, header, value string) bool
+	// Certificate returns a client certificate. It is called during each TLS handshake in which the server
+	// requests a certificate.
+	Certificate(ctx context.Context, name string) (*tls.Certificate, error)
 }
 
 // A credential is one or more headers; see Credentials.
@@ -154,16 +158,13 @@ func (up *upstream) fixedHeaders(ctx context.Context) (*credential, error) {
 
 // clusterCredential returns the value of a credential that is not an account, and stores it in latest.
 func (up *upstream) clusterCredential(ctx context.Context, name string, latest *atomic.Pointer[credential]) (*credential, error) {
-	if up.ups.config.Credentials == nil {
-		return nil, fault.New(fault.Unavailable, "upstream %q requires credential %q, but this node has no cluster credentials", up.rec.Alias, name)
-	}
-	cred, err := credentialOf(up.ups.config.Credentials.Get(ctx, name))
+	cred, err := credentialOf(up.ups.credentials.Get(ctx, name))
 	last := latest.Load()
 	if err != nil || cred.equal(last) {
 		return cred, err
 	}
 	// After a move, the new value can be meant for the new server.
-	if now, err := up.ups.config.Lookup(up.rec.Alias); last != nil && err == nil && len(up.settings().Compare(&now).Removed) > 0 {
+	if now, err := up.ups.records.Get(up.rec.Alias); last != nil && err == nil && len(up.settings().Compare(&now).Removed) > 0 {
 		return last, nil
 	}
 	latest.Store(cred)
@@ -189,7 +190,7 @@ func (up *upstream) invalidateCredential(cred *credential) bool {
 	case up.account != nil:
 		return up.account.Refused(cred.value)
 	}
-	return up.ups.config.Credentials != nil && up.ups.config.Credentials.Refused(up.rec.Credential, cred.header, cred.value)
+	return up.ups.credentials.Refused(up.rec.Credential, cred.header, cred.value)
 }
 
 // withCurrentCredential calls send with header and the current credential for c, which may be nil.

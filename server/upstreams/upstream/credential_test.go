@@ -40,7 +40,7 @@ func TestReconnectReportsANewCredential(t *testing.T) {
 		if changes != 1 || !slices.Equal(s.progress, []string{"e7@s-old"}) {
 			b.Errorf("got %d changes and the positions %v, want one of each", changes, s.progress)
 		}
-	}, func(c *upstream.Config) { c.Credentials = new(twoKeys) })
+	}, func(c *upstream.TestConfig) { c.Credentials = new(twoKeys) })
 }
 
 // rotatingKey is a credential whose value ends in its number.
@@ -74,12 +74,12 @@ func TestSentSecretsIncludeRecentCredentials(t *testing.T) {
 				b.Errorf("got %q, want %q", got, step.want)
 			}
 		}
-	}, func(c *upstream.Config) { c.Credentials = key })
+	}, func(c *upstream.TestConfig) { c.Credentials = key })
 }
 
 func TestOpenStreamRetainsItsCredential(t *testing.T) {
 	key := new(rotatingKey)
-	withKey := func(c *upstream.Config) { c.Credentials = key }
+	withKey := func(c *upstream.TestConfig) { c.Credentials = key }
 	check := func(b *fixture, name string, listens bool) {
 		key.Store(0)
 		b.change(func(r *record.Upstream) { r.Credential = "c" })

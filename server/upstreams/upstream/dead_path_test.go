@@ -29,7 +29,7 @@ func (c mortalConn) Read(p []byte) (int, error) {
 
 func TestDeadPathErrorNamesTheNetwork(t *testing.T) {
 	var dead atomic.Bool
-	mortal := func(c *upstream.Config) {
+	mortal := func(c *upstream.TestConfig) {
 		dial := c.Dial
 		c.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			conn, err := dial(ctx, network, addr)

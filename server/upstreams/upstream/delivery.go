@@ -144,7 +144,7 @@ func (u *Upstreams) findForDelivery(ctx context.Context, alias string, d *delive
 		up, err = u.findRemoved(alias, c, err)
 	}
 	if err != nil && d.bound() {
-		if rec, _ := u.config.Lookup(alias); rec.Disabled {
+		if rec, _ := u.records.Get(alias); rec.Disabled {
 			err = d.instanceError(alias, errors.New("the upstream was disabled"))
 		}
 	}

@@ -23,7 +23,7 @@ func (b *fixture) deliver(c upstream.Caller, method string) (receipt.Receipt, er
 	return r, err
 }
 
-func withTokens(c *upstream.Config) { c.Credentials = new(endlessTokens) }
+func withTokens(c *upstream.TestConfig) { c.Credentials = new(endlessTokens) }
 
 func TestNoStatusOfAToolCausesAResend(t *testing.T) {
 	for _, status := range []int{307, 308, 400, 401, 403, 404, 405, 410, 429, 502, 503} {

@@ -22,7 +22,7 @@ func TestDialQueueTimeoutNamesTheQueue(t *testing.T) {
 	const burst, reason = 2*256 + 1, "timed out waiting behind other connection attempts"
 	forEachClient(t, func(t *testing.T, size int) {
 		var slow atomic.Bool
-		slowDials := func(c *upstream.Config) {
+		slowDials := func(c *upstream.TestConfig) {
 			dial := c.Dial
 			c.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				if slow.Load() {

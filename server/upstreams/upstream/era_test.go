@@ -127,7 +127,7 @@ func TestAProbeThatFailsAtTheNodeOpensNoSession(t *testing.T) {
 			b.wantFault(err, fault.Unavailable, "the keys are not loaded")
 			b.wantSeen("initialize", 0)
 			b.ok(user("a"), nil)
-		}, func(c *upstream.Config) { c.Credentials = new(lateKey) })
+		}, func(c *upstream.TestConfig) { c.Credentials = new(lateKey) })
 	}
 }
 

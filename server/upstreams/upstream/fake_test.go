@@ -238,19 +238,19 @@ const (
 
 // inBubble runs a test against f in virtual time. What is left running at its
 // end fails it.
-func inBubble(t *testing.T, f *fake, test func(b *fixture), change ...func(*upstream.Config)) {
+func inBubble(t *testing.T, f *fake, test func(b *fixture), change ...func(*upstream.TestConfig)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &fixture{T: t, net: memnet.New(), fake: f}
 		b.rec = record.Upstream{Alias: "up", Transport: "http", URL: "http://" + address + "/mcp", Revision: 1}
 		defer b.serve(address, f)()
-		config := upstream.Config{
+		config := upstream.TestConfig{
 			Lookup: b.lookup, Sessions: &sessions{attach: b.note}, Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug})),
 			Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return b.net.Host("node").Dial(ctx, addr) },
 		}
 		for _, c := range change {
 			c(&config)
 		}
-		ups := upstream.New(config)
+		ups := upstream.NewTest(config)
 		b.ups = ups // a test may put others there
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
@@ -421,6 +421,8 @@ func (s *sessions) Common(ctx context.Context, caller, principal record.Principa
 	}
 	return s.common(ctx, caller, principal, alias, capabilities)
 }
+
+func (*sessions) OtherNodes() []string { return nil }
 
 func (s *sessions) FindCommon(ctx context.Context, principal record.Principal, alias string, capabilities []byte) *record.Attachment {
 	_, held, _ := s.Common(ctx, principal, principal, alias, capabilities)

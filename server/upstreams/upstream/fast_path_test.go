@@ -20,7 +20,7 @@ import (
 )
 
 // rawServerInBubble runs a test with a rawServer in virtual time, to which connections are kept.
-func rawServerInBubble(t *testing.T, answer func(call int, id string) (string, func(net.Conn)), test func(t *testing.T, s *rawServer), change ...func(*upstream.Config)) {
+func rawServerInBubble(t *testing.T, answer func(call int, id string) (string, func(net.Conn)), test func(t *testing.T, s *rawServer), change ...func(*upstream.TestConfig)) {
 	quiet, other, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -33,7 +33,7 @@ func rawServerInBubble(t *testing.T, answer func(call int, id string) (string, f
 		if err != nil {
 			t.Fatal(err)
 		}
-		config := upstream.Config{Dial: func(ctx context.Context, _, addr string) (net.Conn, error) {
+		config := upstream.TestConfig{Dial: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			nc, err := memory.Host("node").Dial(ctx, addr)
 			return alwaysIdleConn{nc, quiet}, err
 		}}
@@ -160,7 +160,7 @@ func TestAnAnswerMayPauseAtAnyByte(t *testing.T) {
 							t.Fatalf("a pause after %d bytes: sent %d times", at, calls-before)
 						}
 					}
-				}, func(c *upstream.Config) { c.Credentials = new(unlimitedCredentials) })
+				}, func(c *upstream.TestConfig) { c.Credentials = new(unlimitedCredentials) })
 			})
 		}
 	})
@@ -215,7 +215,7 @@ func TestAHeaderThatCannotBeWrittenIsNotWaitedFor(t *testing.T) {
 			if err := s.call(); err != nil {
 				t.Error(err)
 			}
-		}, func(c *upstream.Config) { c.Credentials = shown })
+		}, func(c *upstream.TestConfig) { c.Credentials = shown })
 	})
 }
 
@@ -339,7 +339,7 @@ func TestASilentCallEndsOnTime(t *testing.T) {
 				}
 				time.Sleep(3 * pauseTime)
 			}
-		}, func(c *upstream.Config) { c.Timeout = timeout })
+		}, func(c *upstream.TestConfig) { c.Timeout = timeout })
 	})
 }
 

@@ -84,11 +84,11 @@ func newForwarder(u *Upstreams) *forwarder {
 		calls:          limits.NewLimiter(capacity.Bounds{Limit: capacity.ForwardedCalls, Common: maxForwardedCalls, Reserve: maxForwardedCalls / 4, Wait: DefaultPoolWait}),
 		listens:        limits.NewLimiter(capacity.Bounds{Limit: capacity.ForwardedStreams, Common: maxForwardedListens, Reserve: maxForwardedListens / 10}),
 		serverRequests: limits.NewLimiter(capacity.Bounds{Limit: capacity.ForwardedInputs, Common: maxForwardedServerRequests, Reserve: maxForwardedServerRequests / 4}),
-		endpoint:       peerproto.NewEndpoint(u.config.Children.Self, u.config.Children.Peers, chunks, maxPeerBody),
+		endpoint:       peerproto.NewEndpoint(u.hosting.self, u.hosting.peers, chunks, maxPeerBody),
 		lastID:         rand.Uint64(), inFlight: make(map[uint64]*forwardedOp),
 	}
 	r.serving, r.stopServing = context.WithCancel(context.Background())
-	if u.config.Children.Peers == nil {
+	if u.hosting.peers == nil {
 		return r
 	}
 	peerproto.OpOpen.Handle(r.endpoint, r.serveOpen)
@@ -216,7 +216,7 @@ func (r *forwarder) notify(ctx context.Context, up *upstream, claim record.Claim
 
 // end asks the holder to stop the process or close the connection for k, if there is one.
 func (r *forwarder) end(ctx context.Context, up *upstream, k sessionKey, c *Caller) error {
-	claim, err := up.ups.config.Children.Claims.Known(up.claimName(k))
+	claim, err := up.ups.hosting.claims.Known(up.claimName(k))
 	if fault.Of(err) == fault.NotFound {
 		return nil
 	}

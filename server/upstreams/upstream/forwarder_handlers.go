@@ -58,7 +58,7 @@ func (r *forwarder) serveCall(ctx context.Context, from peer.From, q *peerproto.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(r.serving, func() { // otherwise its connection would delay the shutdown without a limit
-		cancel(fault.New(fault.OutcomeUnknown, "node %s, which held the upstream, stopped during the call", r.ups.config.Children.Self).
+		cancel(fault.New(fault.OutcomeUnknown, "node %s, which held the upstream, stopped during the call", r.ups.hosting.self).
 			WithDetail(callcause.Detail, callcause.NodeLost).WithHint("the call may have been executed"))
 	})()
 	d := newDelivery(*callerFromWire(&q.Caller), nil)

@@ -19,11 +19,8 @@ func (r *forwarder) reclaim(ctx context.Context, who capacity.Holder) bool {
 	if r.calls.ReclaimAt(who, capacity.PoolSlots) {
 		return true
 	}
-	if r.ups.config.Children.Others == nil {
-		return false
-	}
 	q := &peerproto.ReclaimRequest{Alias: who.Upstream, User: record.Principal(who.User)}
-	for _, node := range r.ups.config.Children.Others() { // one at a time, so that only one call ends
+	for _, node := range r.ups.sessions.OtherNodes() { // one at a time, so that only one call ends
 		asking, cancel := context.WithTimeout(ctx, reclaimTimeout)
 		a, err := peerproto.OpReclaim.Call(asking, r.endpoint, node, q)
 		if cancel(); err == nil && a.Reclaimed {

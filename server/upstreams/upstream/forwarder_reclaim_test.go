@@ -35,8 +35,8 @@ func (p linkedPeers) Call(ctx context.Context, node string, op uint16, body []by
 func TestFullPoolReclaimsACallThatAnotherNodeHasForwarded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		handlers := make(handlerMap)
-		n3 := New(Config{Children: Children{Self: "n3", Peers: handlers}})
-		n1 := New(Config{Children: Children{Self: "n1", Peers: linkedPeers{n3: handlers}, Others: func() []string { return []string{"n2", "n3"} }}})
+		n3 := NewTest(TestConfig{Children: TestChildren{Self: "n3", Peers: handlers}})
+		n1 := NewTest(TestConfig{Children: TestChildren{Self: "n1", Peers: linkedPeers{n3: handlers}, Others: func() []string { return []string{"n2", "n3"} }}})
 		call := new(abandonedCall)
 		n3.forwarder.calls.TryAcquire(&capacity.Hold{Owner: call}, capacity.Holder{User: capacity.User{Subject: "ann"}, Upstream: "files"}, 1)
 		for _, alias := range []string{"wiki", "files"} {

@@ -90,11 +90,11 @@ func TestBodiesBetweenNodesAreWhatTheyWere(t *testing.T) {
 // heard yet that the processes there are another node's.
 func TestAnOperationAtANodeThatHasStoppedIsTriedElsewhere(t *testing.T) {
 	handlers := make(handlerMap)
-	u := New(Config{
+	u := NewTest(TestConfig{
 		Lookup: func(alias string) (record.Upstream, error) {
 			return record.Upstream{Alias: alias, Transport: record.TransportStdio}, nil
 		},
-		Children: Children{Self: "n1", Peers: handlers, Claims: struct{ Claims }{}},
+		Children: TestChildren{Self: "n1", Peers: handlers, Claims: struct{ Claims }{}},
 	})
 	u.close()
 	body, err := record.Encode(&peerproto.Operation{Alias: "files"})
@@ -128,7 +128,7 @@ func (blockingPeers) Call(ctx context.Context, _ string, op uint16, _ []byte) ([
 
 func TestStreamsFromProcessesElsewhereLeaveRoomForCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := New(Config{Children: Children{Self: "n1", Peers: blockingPeers{make(handlerMap)}}})
+		u := NewTest(TestConfig{Children: TestChildren{Self: "n1", Peers: blockingPeers{make(handlerMap)}}})
 		up, there := &upstream{common: &common{rec: record.Upstream{Alias: "files"}}}, record.Claim{Node: "n2"}
 		up.latest.Store(new(settings))
 		ctx, cancel := context.WithCancel(t.Context())
@@ -158,7 +158,7 @@ func TestSessionsAndNotificationsElsewhereLeaveRoom(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			u := New(Config{Children: Children{Self: "n1", Peers: blockingPeers{make(handlerMap)}}})
+			u := NewTest(TestConfig{Children: TestChildren{Self: "n1", Peers: blockingPeers{make(handlerMap)}}})
 			ctx, cancel := context.WithCancel(t.Context())
 			var waiting sync.WaitGroup
 			for range maxForwardedCalls {
@@ -178,7 +178,7 @@ func TestSessionsAndNotificationsElsewhereLeaveRoom(t *testing.T) {
 
 func TestQuestionsToClientsElsewhereLeaveRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := New(Config{Children: Children{Self: "n1", Peers: blockingPeers{make(handlerMap)}}})
+		u := NewTest(TestConfig{Children: TestChildren{Self: "n1", Peers: blockingPeers{make(handlerMap)}}})
 		ctx, cancel := context.WithCancel(t.Context())
 		far := &remoteSink{forwarder: u.forwarder, node: "n2", operation: 1, who: capacity.Holder{Upstream: "files"}, ctx: ctx}
 		var asking sync.WaitGroup
@@ -211,12 +211,12 @@ func FuzzOperations(f *testing.F) {
 	check := func(t *testing.T, op uint16, body []byte) {
 		budget := &countingBudget{}
 		handlers := make(handlerMap)
-		New(Config{
+		NewTest(TestConfig{
 			Budget: budget,
 			Lookup: func(alias string) (record.Upstream, error) {
 				return record.Upstream{}, fault.New(fault.NotFound, "no upstream %q", alias)
 			},
-			Children: Children{Self: "n1", Peers: handlers},
+			Children: TestChildren{Self: "n1", Peers: handlers},
 		})
 		h := handlers[op]
 		if h == nil {

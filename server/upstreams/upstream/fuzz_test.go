@@ -53,7 +53,7 @@ func FuzzAnswer(f *testing.F) {
 			return
 		}
 		budget := &countingBudget{}
-		u := New(Config{Budget: budget})
+		u := NewTest(TestConfig{Budget: budget})
 		up, err := newUpstream(u, recordFor("http://up.example/"))
 		if err != nil {
 			t.Fatal(err)

@@ -32,18 +32,22 @@ type Sessions interface {
 	// Follow signals on changed once initially and after each change to the session's
 	// subscriptions, until stop is called.
 	Follow(session string) (changed <-chan struct{}, stop func())
+
+	// OtherNodes returns the names of the other nodes, which can have the same upstream sessions.
+	OtherNodes() []string
 }
 
-// noSessions implements Sessions for a node without gateway sessions.
-type noSessions struct{}
+// NoSessions implements Sessions for a client without gateway sessions or other nodes.
+type NoSessions struct{}
 
-func (noSessions) Attach(string, record.Attachment, []string) *record.Attachment { return nil }
-func (noSessions) Common(context.Context, record.Principal, record.Principal, string, []byte) (string, *record.Attachment, error) {
+func (NoSessions) Attach(string, record.Attachment, []string) *record.Attachment { return nil }
+func (NoSessions) Common(context.Context, record.Principal, record.Principal, string, []byte) (string, *record.Attachment, error) {
 	return "", nil, nil
 }
 
-func (noSessions) FindCommon(context.Context, record.Principal, string, []byte) *record.Attachment {
+func (NoSessions) FindCommon(context.Context, record.Principal, string, []byte) *record.Attachment {
 	return nil
 }
-func (noSessions) Subscribed(string, string) ([]string, bool)           { return nil, false }
-func (noSessions) Follow(string) (changed <-chan struct{}, stop func()) { return nil, func() {} }
+func (NoSessions) Subscribed(string, string) ([]string, bool)           { return nil, false }
+func (NoSessions) Follow(string) (changed <-chan struct{}, stop func()) { return nil, func() {} }
+func (NoSessions) OtherNodes() []string                                 { return nil }

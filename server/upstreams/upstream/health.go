@@ -64,7 +64,7 @@ func healthOf(target string, s health.Status) Health {
 // Health returns a node's view of an upstream's URLs, or of its processes on that node. The result
 // is empty if the node has not used the upstream.
 func (u *Upstreams) Health(ctx context.Context, node, alias string) ([]Health, error) {
-	if node == u.config.Children.Self {
+	if node == u.hosting.self {
 		return u.health(alias), nil
 	}
 	return opHealth.Call(ctx, u.forwarder.endpoint, node, &peerproto.StatusRequest{Alias: alias})

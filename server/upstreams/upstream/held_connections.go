@@ -32,7 +32,7 @@ func (up *upstream) connectionBased() bool {
 // needsHolder reports whether operations must go to the node that holds a claim. That applies to
 // stdio upstreams, and to dialed upstreams outside a trial.
 func (up *upstream) needsHolder() bool {
-	return up.processes || up.connectionBased() && up.ups.config.Children.Claims != nil
+	return up.processes || up.connectionBased() && up.ups.hosting.claims != nil
 }
 
 // heldElsewhere reports whether the upstream's connections need a holder and this node is not the
@@ -44,8 +44,8 @@ func (up *upstream) heldElsewhere() bool {
 // holdsConnections reports whether the local replica assigns the claim on the connections to this
 // node.
 func (up *upstream) holdsConnections() bool {
-	claim, err := up.ups.config.Children.Claims.Known(up.connectionsClaim)
-	return err == nil && claim.Node == up.ups.config.Children.Self
+	claim, err := up.ups.hosting.claims.Known(up.connectionsClaim)
+	return err == nil && claim.Node == up.ups.hosting.self
 }
 
 // disconnect drops the upstream's sessions and makes its listeners reconnect. Running calls are
@@ -89,7 +89,7 @@ func (cs *childManager) reconcileConnections(ctx context.Context, alias string, 
 // handOffConnections moves the claim to another node immediately. It then waits until this node has
 // no running calls, or the context named calls ends.
 func (cs *childManager) handOffConnections(ctx, calls context.Context, alias string, claim record.Claim) {
-	if cs.ups.config.Children.Claims.Move(ctx, claim.Name, claim.Token, "") != nil {
+	if cs.ups.hosting.claims.Move(ctx, claim.Name, claim.Token, "") != nil {
 		defer cs.release(ctx, claim)
 	}
 	up := cs.ups.cached(alias)

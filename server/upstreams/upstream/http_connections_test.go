@@ -60,10 +60,10 @@ func newRawServer(t *testing.T, answer func(call int, id string) (string, func(n
 	if err != nil {
 		t.Fatal(err)
 	}
-	return serveRaw(t, l, upstream.Config{AllowPrivate: true}, answer)
+	return serveRaw(t, l, upstream.TestConfig{AllowPrivate: true}, answer)
 }
 
-func serveRaw(t *testing.T, l net.Listener, config upstream.Config, answer func(call int, id string) (string, func(net.Conn))) *rawServer {
+func serveRaw(t *testing.T, l net.Listener, config upstream.TestConfig, answer func(call int, id string) (string, func(net.Conn))) *rawServer {
 	s := &rawServer{t: t, answer: answer, gone: make(chan struct{}, 64), ended: make(chan struct{}, 1<<16)}
 	rec := record.Upstream{Alias: "up", Transport: "http", URL: "http://" + l.Addr().String() + "/mcp", Revision: 1}
 	if strings.Contains(t.Name(), "/TLS") {
@@ -78,7 +78,7 @@ func serveRaw(t *testing.T, l net.Listener, config upstream.Config, answer func(
 	}
 	s.rec = rec
 	config.Lookup = func(string) (record.Upstream, error) { return s.rec, nil }
-	s.ups = upstream.New(config)
+	s.ups = upstream.NewTest(config)
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		for {

@@ -48,7 +48,7 @@ func TestACallSurvivesTheFastPathDeadlineInsideATLSRecord(t *testing.T) {
 			if conns, calls := s.counts(); conns != 1 || calls != 3 {
 				t.Errorf("%d calls on %d connections", calls, conns)
 			}
-		}, func(c *upstream.Config) {
+		}, func(c *upstream.TestConfig) {
 			dial := c.Dial
 			c.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				nc, err := dial(ctx, network, addr)

@@ -34,7 +34,7 @@ func (c *call) instance() receipt.Instance {
 	switch ch := p.channel(); {
 	case p.singleCall, c.rest.Request != nil: // only the site outlives the request
 	case ch != nil:
-		in.Node, in.Claim = c.up.ups.config.Children.Self, c.up.connectionsClaim
+		in.Node, in.Claim = c.up.ups.hosting.self, c.up.connectionsClaim
 		if in.Channel, in.Call = ch.id, string(c.id); c.caller.onChannel() {
 			in.Call = c.caller.Instance.Call
 		}
@@ -54,7 +54,7 @@ func (c *call) instance() receipt.Instance {
 
 // callInstance delivers a bound request from a node that can reach its instance.
 func (up *upstream) callInstance(ctx context.Context, d *delivery) (*mcp.Message, error) {
-	to, nodes := d.caller.Instance, &up.ups.config.Children
+	to, nodes := d.caller.Instance, &up.ups.hosting
 	switch {
 	case !to.In(&up.settings().Upstream):
 		return nil, d.instanceError(up.rec.Alias, errors.New("its address was changed"))
@@ -62,12 +62,12 @@ func (up *upstream) callInstance(ctx context.Context, d *delivery) (*mcp.Message
 		return nil, d.instanceError(up.rec.Alias, errors.New("its credential was changed"))
 	case to.Channel == 0 && to.Version == "" && up.needsHolder(): // each request has a new connection
 		return up.callRouted(ctx, d)
-	case to.Channel == 0 || to.Node == nodes.Self:
+	case to.Channel == 0 || to.Node == nodes.self:
 		return up.callLocal(ctx, d)
 	}
 	reply, err := up.ups.forwarder.call(ctx, up, to.Node, d)
 	if misrouted(err) {
-		claim, unknown := nodes.Claims.Known(to.Claim)
+		claim, unknown := nodes.claims.Known(to.Claim)
 		if fault.Of(err) == fault.Fenced || fault.Of(unknown) == fault.NotFound || unknown == nil && claim.Node != to.Node {
 			return nil, d.instanceError(up.rec.Alias, errChannelEnded)
 		}

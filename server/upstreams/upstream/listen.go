@@ -359,7 +359,7 @@ func (l *listener) handleRejection(ctx context.Context, p *path, err error) erro
 	case r.provesSessionLost(p.state.id != ""):
 		p.session.markLost(ctx, p.state)
 		return err
-	case r.status == http.StatusConflict && p.common && len(p.up.ups.otherNodes()) > 0 && (l.takenSince.IsZero() || time.Since(l.takenSince) < followWait):
+	case r.status == http.StatusConflict && p.common && len(p.up.ups.sessions.OtherNodes()) > 0 && (l.takenSince.IsZero() || time.Since(l.takenSince) < followWait):
 		return errStreamTaken // a node may be about to open or close the stream
 	case r.status == http.StatusConflict && !p.session.key.belongsTo(l.caller) && l.caller.isolationID == 0:
 		// No node relays the session's only stream, so use a separate session.

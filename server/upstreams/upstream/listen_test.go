@@ -319,7 +319,7 @@ func TestBlankLinesOnAStreamHoldNothingOfTheBudget(t *testing.T) {
 					b.Error("a stream that stands holds some of it")
 				}
 				stop()
-			}, func(c *upstream.Config) { c.Budget = budget })
+			}, func(c *upstream.TestConfig) { c.Budget = budget })
 		})
 	}
 }
@@ -576,7 +576,7 @@ func (o *onStream) WriteHeader(status int) {
 }
 
 // overSSE runs a test against a server of HTTP+SSE.
-func overSSE(t *testing.T, transport string, prepare func(*sseServer), test func(b *fixture, s *sseServer), change ...func(*upstream.Config)) {
+func overSSE(t *testing.T, transport string, prepare func(*sseServer), test func(b *fixture, s *sseServer), change ...func(*upstream.TestConfig)) {
 	t.Helper()
 	inBubble(t, legacy(), func(b *fixture) {
 		s := oldServer()
@@ -633,7 +633,7 @@ func TestWhoDidNotAskForTheOldTransportIsWarnedOnce(t *testing.T) {
 		overSSE(t, transport, nil, func(b *fixture, s *sseServer) {
 			b.ok(user("a"), nil)
 			b.ok(user("b"), nil)
-		}, func(c *upstream.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+		}, func(c *upstream.TestConfig) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 		if n := strings.Count(log.String(), "supports only HTTP+SSE"); n != want {
 			t.Errorf("transport %s: %d warnings", transport, n)
 		}
@@ -711,7 +711,7 @@ func TestOldSessionOutlivesAFullBudget(t *testing.T) {
 		b.ok(user("a"), nil)
 		b.wantSeen("initialize", 1)
 		b.ups.Close(b.Context(), "up", user("a"))
-	}, func(c *upstream.Config) { c.Budget = budget })
+	}, func(c *upstream.TestConfig) { c.Budget = budget })
 }
 
 func TestOldSessionCarriesProgressAndRequests(t *testing.T) {

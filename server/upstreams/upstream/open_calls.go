@@ -95,7 +95,7 @@ func (o *openCalls) add(p *path, call string, timeout time.Duration) {
 
 // Abandon ends the open call at an instance, on any node. If that fails, the call expires.
 func (u *Upstreams) Abandon(ctx context.Context, in *receipt.Instance) {
-	if in.Channel == 0 || in.Node == u.config.Children.Self {
+	if in.Channel == 0 || in.Node == u.hosting.self {
 		u.openCalls.remove(in.Channel, in.Call)
 		return
 	}

@@ -155,7 +155,7 @@ func (b *fixture) lines(url string) (s *lineServer, stop func()) {
 	return s, func() { b.net.Host(host).Kill(); running.Wait() }
 }
 
-func overPipe(t *testing.T, scheme string, test func(b *fixture, s *lineServer), change ...func(*upstream.Config)) {
+func overPipe(t *testing.T, scheme string, test func(b *fixture, s *lineServer), change ...func(*upstream.TestConfig)) {
 	t.Helper()
 	inBubble(t, legacy(), func(b *fixture) {
 		url := scheme + "://lines.example:7"
@@ -278,7 +278,7 @@ func TestWhatEndsAConnectionLosesItsCallsAndTheNextConnectsAgain(t *testing.T) {
 				if n := s.count(mcp.ToolsCall); n != 6 || !budget.TryAcquire(all) {
 					b.Errorf("%d calls arrived for 6, or memory was not given back", n)
 				}
-			}, func(c *upstream.Config) { c.Budget = budget })
+			}, func(c *upstream.TestConfig) { c.Budget = budget })
 		})
 	}
 }
@@ -303,7 +303,7 @@ func TestALongMessageWithoutRoomInTheBudgetLosesItsCall(t *testing.T) {
 		s.script(mcp.ToolsCall, func(l *lineConn, m *mcp.Message) { l.answer(m, `{"x":"`+strings.Repeat("y", 2<<20)+`"}`) })
 		_, err := b.call(user("a"), nil)
 		b.wantFault(err, fault.OutcomeUnknown, "not enough memory")
-	}, func(c *upstream.Config) { c.Budget = semaphore.NewWeighted(1 << 20) })
+	}, func(c *upstream.TestConfig) { c.Budget = semaphore.NewWeighted(1 << 20) })
 }
 
 func TestAServerThatNeverReadsLosesItsConnection(t *testing.T) {
@@ -404,7 +404,7 @@ func TestOverTCPATokenGoesInTheFirstLine(t *testing.T) {
 		shown.header = "X-Key"
 		_, err = b.call(user("c"), nil)
 		b.wantFault(err, fault.Unreachable, "not a bearer token")
-	}, func(c *upstream.Config) { c.Credentials = shown })
+	}, func(c *upstream.TestConfig) { c.Credentials = shown })
 }
 
 func TestWhyAWebSocketIsNotOpenedIsTold(t *testing.T) {
@@ -427,7 +427,7 @@ func TestWhyAWebSocketIsNotOpenedIsTold(t *testing.T) {
 			_, err := b.call(user("a"), nil)
 			b.wantFault(err, fault.Unreachable, says)
 			b.wantSeen("GET", 0)
-		}, func(c *upstream.Config) { c.Credentials = &renewableCredential{header: "X-Key"} })
+		}, func(c *upstream.TestConfig) { c.Credentials = &renewableCredential{header: "X-Key"} })
 	}
 }
 
@@ -449,7 +449,7 @@ func TestEveryPipeIsDialledThroughTheGuard(t *testing.T) {
 			if _, err := b.call(user("a"), nil); fault.Of(err) != fault.Unreachable || !strings.Contains(fault.As(err).Hint, "upstreams.allow_private") {
 				b.Errorf("%s: %v", url, err)
 			}
-		}, func(c *upstream.Config) {
+		}, func(c *upstream.TestConfig) {
 			c.Dial = func(context.Context, string, string) (net.Conn, error) {
 				return nil, &outbound.RefusedAddressError{Private: true}
 			}
@@ -481,16 +481,16 @@ func TestAPipeThatHangsIsLeftForTheNextURL(t *testing.T) {
 type nodePair struct {
 	nodes   [2]*upstream.Upstreams
 	offices [2]*singleNodeClaims
-	configs [2]upstream.Config
+	configs [2]upstream.TestConfig
 }
 
 // first makes the node of a bed n1.
-func (p *nodePair) first(c *upstream.Config) {
+func (p *nodePair) first(c *upstream.TestConfig) {
 	posts := make(map[string]*fakePeers)
 	for i, name := range []string{"n1", "n2"} {
 		posts[name] = &fakePeers{self: name, nodes: posts, ops: make(map[uint16]peer.Handler)}
 		p.offices[i], p.configs[i] = &singleNodeClaims{self: name, owner: "n1", token: 1}, *c
-		p.configs[i].Children = upstream.Children{Self: name, Claims: p.offices[i], Peers: posts[name]}
+		p.configs[i].Children = upstream.TestChildren{Self: name, Claims: p.offices[i], Peers: posts[name]}
 	}
 	*c = p.configs[0]
 }
@@ -498,7 +498,7 @@ func (p *nodePair) first(c *upstream.Config) {
 // start runs n2 until the function it gives is called.
 func (p *nodePair) start(b *fixture) (stop func()) {
 	ctx, cancel := context.WithCancel(b.Context())
-	p.nodes = [2]*upstream.Upstreams{b.ups, upstream.New(p.configs[1])}
+	p.nodes = [2]*upstream.Upstreams{b.ups, upstream.NewTest(p.configs[1])}
 	var running sync.WaitGroup
 	running.Go(func() { _ = p.nodes[1].Run(ctx) })
 	return func() { cancel(); running.Wait() }

@@ -25,7 +25,7 @@ func TestCallFromTheReserveOfAFullPoolCanDial(t *testing.T) {
 	})
 	server := httptest.NewServer(f)
 	t.Cleanup(server.Close)
-	b := overSockets(t, f, record.Upstream{URL: server.URL + "/mcp"}, upstream.Config{ExtraConnections: 1})
+	b := overSockets(t, f, record.Upstream{URL: server.URL + "/mcp"}, upstream.TestConfig{ExtraConnections: 1})
 	ctx, cancel := context.WithCancel(t.Context())
 	var hung sync.WaitGroup
 	defer hung.Wait()

@@ -124,7 +124,7 @@ func (p *path) routeProgress(ctx context.Context, m *mcp.Message) {
 	defer cancel()
 	q := &peerproto.ProgressRequest{Alias: p.up.rec.Alias, Session: p.state.id, Message: m.Bytes()}
 	var crew supervise.Crew
-	for _, node := range u.otherNodes() {
+	for _, node := range u.sessions.OtherNodes() {
 		crew.Go(func() {
 			if a, err := peerproto.OpProgress.Call(ctx, u.forwarder.endpoint, node, q); err == nil && a.Delivered {
 				cancel() // an unreachable node must not delay the next notification

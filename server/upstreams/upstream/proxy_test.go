@@ -81,7 +81,7 @@ func TestUpstreamsAreReachedByTheProxy(t *testing.T) {
 		}
 		p := &fakeProxy{to: server.Listener.Addr().String()}
 		before := httptest.NewServer(p)
-		ups := upstream.New(upstream.Config{
+		ups := upstream.NewTest(upstream.TestConfig{
 			TLS: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
 			Lookup: func(string) (record.Upstream, error) {
 				return record.Upstream{Alias: "up", Transport: "http", URL: scheme + "://example.com/mcp", Revision: 1}, nil
@@ -140,7 +140,7 @@ func TestProxyFailureNamesTheProxy(t *testing.T) {
 		if name == "silent" {
 			rec.RequestTimeout = 200
 		}
-		ups := upstream.New(upstream.Config{
+		ups := upstream.NewTest(upstream.TestConfig{
 			Lookup: func(string) (record.Upstream, error) { return rec, nil },
 			Proxy:  func(*url.URL) (*url.URL, error) { return url.Parse("http://ann:hunter2@" + addr) },
 		})

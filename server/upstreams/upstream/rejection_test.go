@@ -47,7 +47,7 @@ func (b *fixture) callError() *mcp.Error {
 }
 
 // eachStep runs test with a function that scripts one step of a call, for every step and era.
-func eachStep(t *testing.T, test func(b *fixture, script func(func(*fakeRequest))), change ...func(*upstream.Config)) {
+func eachStep(t *testing.T, test func(b *fixture, script func(func(*fakeRequest))), change ...func(*upstream.TestConfig)) {
 	for step, newFake := range map[string]func() *fake{"tools/call": legacy, "initialize": legacy, "modern": modern} {
 		inBubble(t, newFake(), func(b *fixture) {
 			test(b, func(do func(*fakeRequest)) { b.fake.script(strings.Replace(step, "modern", "tools/call", 1), do) })
@@ -145,7 +145,7 @@ func TestRejectionReasonHasNoSecrets(t *testing.T) {
 					}
 				}
 			}
-		}, func(c *upstream.Config) { c.Credentials = &rotatingCredential{first: value} })
+		}, func(c *upstream.TestConfig) { c.Credentials = &rotatingCredential{first: value} })
 	}
 }
 
@@ -192,7 +192,7 @@ func TestSSEStreamRenewsRejectedToken(t *testing.T) {
 		}))()
 		b.change(func(r *record.Upstream) { r.URL, r.Credential = "http://guard.example:80/mcp", "key" })
 		b.ok(user("a"), nil)
-	}, func(c *upstream.Config) {
+	}, func(c *upstream.TestConfig) {
 		c.Credentials = &rotatingCredential{first: "Bearer first", second: "Bearer second"}
 	})
 }

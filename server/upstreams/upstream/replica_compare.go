@@ -35,8 +35,7 @@ type replicaListing struct {
 }
 
 func (b *balancer) compares(s *settings) bool {
-	config := &b.up.ups.config
-	return s.Pin != record.PinOff && !b.up.localLists && config.Compare != nil && !config.trial
+	return s.Pin != record.PinOff && !b.up.localLists && !b.up.ups.config.trial
 }
 
 func (b *balancer) requestComparison() {
@@ -97,7 +96,7 @@ func (up *upstream) listReplica(ctx context.Context, c *Caller) (replicaListing,
 		method := list + "/list"
 		page := func(cursor []byte) ([]byte, error) { return up.listPage(ctx, c, method, cursor) }
 		err := mcp.Paginate(list, maxToolPages, page, func(item []byte, _ bool) bool {
-			hash, conflicts := up.ups.config.Compare(up.rec.Alias, method, item)
+			hash, conflicts := up.ups.catalog.Compare(up.rec.Alias, method, item)
 			hashes, listing.conflicts = append(hashes, hash[:]), listing.conflicts || conflicts
 			return len(hashes) < maxTools
 		})
@@ -172,7 +171,7 @@ func (b *balancer) markDifferences(set *replicaSet, s *settings) {
 		return
 	}
 	if b.reference != "" && b.reference != reference {
-		b.up.ups.config.ListChanged(b.up.rec.Alias, mcp.ToolsListChanged)
+		b.up.ups.catalog.ListChanged(b.up.rec.Alias, mcp.ToolsListChanged)
 	}
 	b.reference = reference
 }

@@ -212,8 +212,8 @@ func (b *balancer) search(ctx context.Context, id replicaID) error {
 			}
 		})
 	}
-	if others := b.up.ups.config.Children.Others; others != nil && !failed { // they may not have seen the failure
-		for _, node := range others() {
+	if !failed { // they may not have seen the failure
+		for _, node := range b.up.ups.sessions.OtherNodes() {
 			crew.Go(func() { b.addressesAt(searching, node, consider) })
 		}
 	}

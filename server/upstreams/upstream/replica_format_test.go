@@ -23,7 +23,7 @@ func TestReplicaIDsArePermanent(t *testing.T) {
 // NamingState returns the request state with which releases before 0.5 named the replica of a tool call.
 func (u *Upstreams) NamingState(alias string, c *Caller, tool string, replica uint64, state string) string {
 	binding := appendTexts(nil, alias, c.Principal.Issuer, c.Principal.Subject, mcp.ToolsCall, tool, "", state)
-	sealed, _ := u.config.Keys.Seal(replicaStatePurpose, binding, []byte(replicaID(replica).String()))
+	sealed, _ := u.keys.(fakeKeys).Keys.Seal(replicaStatePurpose, binding, []byte(replicaID(replica).String()))
 	return replicaStatePrefix + base64.RawURLEncoding.EncodeToString(sealed) + "." + state
 }
 
@@ -32,7 +32,7 @@ func FuzzReplicaState(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	up := &upstream{common: &common{ups: New(Config{Keys: seal.NewRing(key)})}}
+	up := &upstream{common: &common{ups: NewTest(TestConfig{Keys: seal.NewRing(key)})}}
 	retry := func(state string) *mcp.Message {
 		return mcp.Request(mcp.NumberID(1), mcp.ToolsCall, mcp.WithField(nil, mcp.Quote(state), "requestState"))
 	}

@@ -82,7 +82,7 @@ func (up *upstream) sessionsByReplica() map[*replica]int {
 
 // watched is like cached, but a node follows the replicas of a balanced upstream before it sends a call.
 func (u *Upstreams) watched(alias string) *upstream {
-	if rec, err := u.config.Lookup(alias); err == nil && rec.Balance != "" {
+	if rec, err := u.records.Get(alias); err == nil && rec.Balance != "" {
 		u.Refresh(alias)
 	}
 	return u.cached(alias)

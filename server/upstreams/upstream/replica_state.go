@@ -20,12 +20,6 @@ const (
 	replicaStatePurpose = "replica state"
 )
 
-// A Sealer encrypts and authenticates values for all nodes.
-type Sealer interface {
-	Seal(purpose string, aad, plain []byte) ([]byte, error)
-	Open(purpose string, aad, sealed []byte) ([]byte, error)
-}
-
 var errReplicaState = mcp.InvalidParams("invalid params.requestState: it was not issued for this call; the tool may have run; to start again, send the call without requestState")
 
 // mayNameReplica reports whether m must pass through bindNamedReplica.
@@ -53,10 +47,10 @@ func (up *upstream) namedReplica(c *Caller, m *mcp.Message) (replicaID, *mcp.Mes
 	}
 	encoded, state, hasState := strings.Cut(wrapped, ".")
 	sealed, err := base64.RawURLEncoding.DecodeString(encoded)
-	if err != nil || up.ups.config.Keys == nil {
+	if err != nil {
 		return 0, nil
 	}
-	id, err := up.ups.config.Keys.Open(replicaStatePurpose, up.stateBinding(c, m, state), sealed)
+	id, err := up.ups.keys.Open(replicaStatePurpose, up.stateBinding(c, m, state), sealed)
 	if err != nil {
 		return 0, nil
 	}

@@ -61,7 +61,7 @@ func withFleet(t *testing.T, balance string, kind func() *fake, test func(f *fle
 			node.Refresh("up")
 		}
 		synctest.Wait()
-	}, func(c *upstream.Config) {
+	}, func(c *upstream.TestConfig) {
 		c.Keys, c.Resolve = seal.NewRing(key), f.resolve
 		c.Compare = func(_, _ string, item []byte) ([32]byte, bool) {
 			return sha256.Sum256(item), bytes.Contains(item, []byte("changed"))
@@ -463,7 +463,7 @@ func TestResolvedAddressesBypassNeitherGuardNorProxy(t *testing.T) {
 		proxy        *url.URL
 	}{{"http", "allow_private", nil}, {"ws", "allow_private", nil}, {"http", "cannot be used with a proxy", proxy}} {
 		target := c.scheme + "://localhost:" + proxy.Port()
-		ups := upstream.New(upstream.Config{
+		ups := upstream.NewTest(upstream.TestConfig{
 			Lookup: func(string) (record.Upstream, error) {
 				return record.Upstream{Alias: "up", Transport: record.TransportOf(target), URL: target, Balance: record.BalanceDNS}, nil
 			},

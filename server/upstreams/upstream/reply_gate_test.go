@@ -44,5 +44,5 @@ func TestAReplyToAFormerAddressHasNoNewCredential(t *testing.T) {
 		if key := f.seen("answer")[0].in.Header.Get("X-Key"); key != "key-1" {
 			b.Errorf("the former address received %s", key)
 		}
-	}, func(c *upstream.Config) { c.Credentials = keys })
+	}, func(c *upstream.TestConfig) { c.Credentials = keys })
 }

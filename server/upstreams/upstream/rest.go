@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/rest"
 	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
@@ -112,11 +111,8 @@ func (up *upstream) restTools(ctx context.Context) (*restTools, error) {
 	if tools := up.rest.tools.Load(); tools != nil {
 		return tools, nil
 	}
-	if up.ups.config.Operations == nil {
-		return nil, fault.New(fault.Unsupported, "upstream %q is a REST API, which this node does not support", up.rec.Alias)
-	}
 	return up.rest.loading.do(ctx, func() (*restTools, error) {
-		stored, err := up.ups.config.Operations(ctx, &up.rec)
+		stored, err := up.ups.records.Operations(ctx, &up.rec)
 		if err != nil {
 			return nil, err
 		}

@@ -36,7 +36,7 @@ type restAPI struct {
 
 // startREST returns an API below /v1. If proxied is set, it is also its own proxy, which makes the
 // gateway use net/http.
-func startREST(t *testing.T, proxied bool, credentials upstream.Credentials, handle http.HandlerFunc) *restAPI {
+func startREST(t *testing.T, proxied bool, credentials upstream.TestCredentials, handle http.HandlerFunc) *restAPI {
 	api := new(restAPI)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/v1" {
@@ -51,7 +51,7 @@ func startREST(t *testing.T, proxied bool, credentials upstream.Credentials, han
 		handle(w, r)
 	}))
 	t.Cleanup(server.Close)
-	config := upstream.Config{Credentials: credentials, Operations: func(context.Context, *record.Upstream) (list []record.Operation, _ error) {
+	config := upstream.TestConfig{Credentials: credentials, Operations: func(context.Context, *record.Upstream) (list []record.Operation, _ error) {
 		const spec = `{"name":%q,"request":"%[1]s /{id}","arguments":{"id":{"in":"path"},"q":{"in":"query"},"Idempotency-Key":{"in":"header","value":"1"}}}`
 		for _, method := range restMethods {
 			list = append(list, record.Operation{Name: method, Spec: fmt.Appendf(nil, spec, method)})
@@ -191,7 +191,7 @@ func TestRESTRedirectsStayBelowTheBaseURL(t *testing.T) {
 		{"GET", other.URL + "/v1/new?key=the-key", ""},
 		{"POST", "/v1/new", ""},
 	} {
-		api := startREST(t, false, &upstream.Trial{Header: "query:key", Secret: "the-key"}, func(w http.ResponseWriter, r *http.Request) {
+		api := startREST(t, false, &fixedSecret{Header: "query:key", Secret: "the-key"}, func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/v1/old" {
 				w.Header().Set("Location", c.location)
 				w.WriteHeader(http.StatusTemporaryRedirect)
@@ -281,7 +281,7 @@ func TestArgumentsCannotShortenARedirect(t *testing.T) {
 
 func TestRESTQueryKeysAreSentLastAndMasked(t *testing.T) {
 	for _, key := range []string{"zq7plainkey", `zq7/a+b "c"&d==`, "zq7"} {
-		api := startREST(t, false, &upstream.Trial{Header: "query:api_key", Secret: key}, func(w http.ResponseWriter, r *http.Request) {
+		api := startREST(t, false, &fixedSecret{Header: "query:api_key", Secret: key}, func(w http.ResponseWriter, r *http.Request) {
 			if r.FormValue("api_key") != key || !strings.HasPrefix(r.URL.RawQuery, "q=1&api_key=") {
 				t.Errorf("the query is %s", r.URL.RawQuery)
 			}
@@ -318,7 +318,7 @@ func TestRESTCallsNeedTheDefinitionThatWasAuthorized(t *testing.T) {
 
 func TestRESTKeysInTheUserNameAreMasked(t *testing.T) {
 	for _, secret := range []string{"zq7plainkey", "zq7plainkey:X", "zq7plainkey:api_token"} {
-		key := &upstream.Trial{Header: "Authorization", Secret: new(record.Credential).BasicValue(secret)}
+		key := &fixedSecret{Header: "Authorization", Secret: new(record.Credential).BasicValue(secret)}
 		api := startREST(t, false, key, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "for zq7plainkey") })
 		if got := api.result("GET", `{"id":"a"}`); !strings.Contains(got, "for HIDDEN") {
 			t.Errorf("%s: got %s", secret, got)
@@ -362,7 +362,7 @@ func TestRESTMasksHeadersByWhatTheyAre(t *testing.T) {
 		"X-Tenant-Key": true, "X-Acme": true, "X-Acme,X-Other": true, "X-Tenant,X-Api-Key": false,
 	} {
 		secret := "northwind" + strings.Repeat("\nsecond-value", strings.Count(header, ","))
-		api := startREST(t, false, &upstream.Trial{Header: header, Secret: secret}, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "northwind") })
+		api := startREST(t, false, &fixedSecret{Header: header, Secret: secret}, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "northwind") })
 		if got := api.result("GET", `{"id":"a"}`); strings.Contains(got, "HIDDEN") != masked {
 			t.Errorf("%s: got %s", header, got)
 		}
@@ -371,3 +371,12 @@ func TestRESTMasksHeadersByWhatTheyAre(t *testing.T) {
 		}
 	}
 }
+
+// A fixedSecret is the value of every credential.
+type fixedSecret struct{ Header, Secret string }
+
+func (s *fixedSecret) Get(context.Context, string) (header, value string, err error) {
+	return strings.Join(record.HeaderNames(s.Header), ","), s.Secret, nil
+}
+
+func (*fixedSecret) Refused(_, _, _ string) bool { return false }

@@ -36,7 +36,7 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, d *delivery, loc
 	for until := time.Now().Add(up.failoverTimeout()); ; {
 		k, _ := up.keyFor(c)
 		waiting, cancel := context.WithDeadline(ctx, until)
-		claim, err := up.ups.config.Children.Claims.Find(waiting, up.claimName(k), up.rec.Command, up.maxChildren())
+		claim, err := up.ups.hosting.claims.Find(waiting, up.claimName(k), up.rec.Command, up.maxChildren())
 		freed := fault.Of(err) == fault.Overloaded && fault.As(err).Details["upstream"] != "" && up.ups.forwarder.reclaimProcess(waiting, up.rec.Alias)
 		if cancel(); freed {
 			continue
@@ -49,7 +49,7 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, d *delivery, loc
 		}
 		var done T
 		tried := time.Now()
-		if claim.Node == up.ups.config.Children.Self {
+		if claim.Node == up.ups.hosting.self {
 			done, err = local(up, k)
 		} else {
 			if claim.Node != lastNode { // a span holds only a few events
@@ -162,7 +162,7 @@ func (up *upstream) routingError(ctx context.Context, err, last error) error {
 func (up *upstream) checkHeld(k sessionKey) error {
 	name, ok := up.claimName(k), false
 	if up.processes {
-		_, ok = up.ups.config.Children.Claims.Held(name)
+		_, ok = up.ups.hosting.claims.Held(name)
 	} else {
 		ok = up.holdsConnections()
 	}

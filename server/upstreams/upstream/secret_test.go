@@ -57,7 +57,7 @@ func TestSecretThatCannotBeUsedIsNamedAndNeverShown(t *testing.T) {
 				b.Errorf("the error shows the secret: %v", err)
 			}
 			b.wantSeen("tools/call", 0)
-		}, func(c *upstream.Config) { c.Secrets = secrets })
+		}, func(c *upstream.TestConfig) { c.Secrets = secrets })
 	}
 }
 
@@ -101,7 +101,7 @@ func TestRefusedCredentialIsReplacedAndTheRequestSentAgain(t *testing.T) {
 				if !slices.Equal(shown.refused, []string{"X-Key key-1"}) {
 					b.Errorf("%s: refused were %q", what, shown.refused)
 				}
-			}, func(c *upstream.Config) { c.Credentials = shown })
+			}, func(c *upstream.TestConfig) { c.Credentials = shown })
 			f.script(what, nil)
 		}
 	}
@@ -126,7 +126,7 @@ func TestAResponseToTheUpstreamIsSentWithTheCurrentCredential(t *testing.T) {
 			return mcp.Answer(m.ID(), []byte(`{"action":"accept"}`)), nil
 		}})
 		b.wantSeen("answer", 2)
-	}, func(c *upstream.Config) { c.Credentials = new(twoKeys) })
+	}, func(c *upstream.TestConfig) { c.Credentials = new(twoKeys) })
 }
 
 func TestWhatAServerRepeatsOfItsCredentialIsNotShown(t *testing.T) {
@@ -159,7 +159,7 @@ func TestWhatAServerRepeatsOfItsCredentialIsNotShown(t *testing.T) {
 			if strings.Contains(said, "topsecret") || !strings.Contains(said, "HIDDEN") && name != "no MCP" {
 				b.Errorf("%s: %s", name, said)
 			}
-		}, func(c *upstream.Config) { c.Secrets = secrets })
+		}, func(c *upstream.TestConfig) { c.Secrets = secrets })
 	}
 }
 
@@ -174,7 +174,7 @@ func TestStreamsAreOpenedWithTheCurrentCredential(t *testing.T) {
 		})
 		return f
 	}
-	withKeys := func(c *upstream.Config) { c.Credentials = new(twoKeys) }
+	withKeys := func(c *upstream.TestConfig) { c.Credentials = new(twoKeys) }
 	notify := func(h *fakeRequest) {
 		h.stream(event(toolsChanged))
 		h.gone()
@@ -223,5 +223,5 @@ func TestARejectedSecretIsReportedUntilItIsAccepted(t *testing.T) {
 		if accepted := b.ups.Failing(b.Context()); len(rejected) != 1 || len(accepted) != 0 {
 			b.Errorf("failing were %v, and then %v", rejected, accepted)
 		}
-	}, func(c *upstream.Config) { c.Secrets = secrets })
+	}, func(c *upstream.TestConfig) { c.Secrets = secrets })
 }

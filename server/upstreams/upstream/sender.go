@@ -82,7 +82,7 @@ func senderKey(q *exchange.Request) string {
 // An assertion is a signed statement of a user's identity.
 type assertion struct {
 	caller string // see callerKey
-	keys   uint64 // see Config.KeyRevision
+	keys   uint64 // see Keys.Revision
 	token  string
 	until  time.Time
 }
@@ -116,15 +116,12 @@ func (up *upstream) withSender(cred *credential, c *Caller) (*credential, error)
 }
 
 func (up *upstream) assertionFor(c *exchange.Caller) (string, error) {
-	key, keys := callerKey(c), uint64(0)
-	if revision := up.ups.config.KeyRevision; revision != nil {
-		keys = revision()
-	}
+	key, keys := callerKey(c), up.ups.keys.Revision()
 	if a := up.assertion.Load(); a != nil && a.caller == key && a.keys == keys && time.Now().Before(a.until) {
 		return a.token, nil
 	}
 	audience, _, _ := strings.Cut(up.settings().URL, "?") // the query can hold a key
-	token, err := up.ups.config.Assert(audience, c)
+	token, err := up.ups.keys.Assert(audience, c)
 	if err == nil {
 		up.assertion.Store(&assertion{caller: key, keys: keys, token: token, until: time.Now().Add(assertionReuse)})
 	}

@@ -21,7 +21,7 @@ func (u *Upstreams) SentSecrets(ctx context.Context, alias string, c Caller) (se
 		return nil
 	}
 	if up.processes {
-		command, _ := u.config.Children.Command(up.rec.Command)
+		command, _ := u.hosting.command(up.rec.Command)
 		_ = up.addPersonalKey(ctx, &command, &c)
 		return command.Secrets()
 	}

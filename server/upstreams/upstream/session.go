@@ -312,7 +312,7 @@ func (s *session) publish(ctx context.Context, st *sessionState) *sessionState {
 	lost := slices.Clone(s.lostIDs)
 	s.mu.Unlock()
 	for range 2 {
-		held := s.up.ups.config.Sessions.Attach(s.key.session, s.attachment(st), lost)
+		held := s.up.ups.sessions.Attach(s.key.session, s.attachment(st), lost)
 		if held == nil {
 			break
 		}
@@ -336,8 +336,8 @@ func (s *session) withInitializeResult(ctx context.Context, c *Caller, st *sessi
 	known := &sessionState{site: st.site, version: st.version, id: st.id}
 	switch asked, err := up.handshake(ctx, &same, st.site.forSession()); {
 	case err != nil:
-		if _, rejected := errors.AsType[*rejection](err); (rejected || errors.Is(err, errSecondSession)) && up.oneSession() && up.ups.config.Listed != nil {
-			known.initializeResult = up.ups.config.Listed(up.rec.Alias)
+		if _, rejected := errors.AsType[*rejection](err); (rejected || errors.Is(err, errSecondSession)) && up.oneSession() {
+			known.initializeResult = up.ups.catalog.InitializeResult(up.rec.Alias)
 		}
 		if known.initializeResult == nil {
 			return nil, err

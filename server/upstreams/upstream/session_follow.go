@@ -22,16 +22,9 @@ const followWait = 3 * time.Second
 
 var errNoSuchStream = fault.New(fault.NotFound, "this node does not have the stream of that session")
 
-func (u *Upstreams) otherNodes() []string {
-	if u.config.Children.Others == nil {
-		return nil
-	}
-	return u.config.Children.Others()
-}
-
 // follow is like read, for the stream of another node. It returns conflict if no node has the stream.
 func (s *sessionStream) follow(ctx context.Context, opened func(), conflict error) error {
-	for _, node := range s.path.up.ups.otherNodes() {
+	for _, node := range s.path.up.ups.sessions.OtherNodes() {
 		if s.followNode(ctx, node, opened) {
 			return io.ErrUnexpectedEOF
 		}

@@ -119,7 +119,7 @@ func (up *upstream) commonSession(ctx context.Context, c *Caller, k sessionKey) 
 		return c, k, nil
 	}
 	declared := up.commonCapabilities(ctx, c, k)
-	session, held, err := up.ups.config.Sessions.Common(ctx, c.Principal, k.principal, up.rec.Alias, k.groupCapabilities(declared))
+	session, held, err := up.ups.sessions.Common(ctx, c.Principal, k.principal, up.rec.Alias, k.groupCapabilities(declared))
 	switch {
 	case err == nil && session == "":
 		return c, k, nil

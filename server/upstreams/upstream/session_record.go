@@ -33,6 +33,6 @@ func (p *path) recordInSession(c *Caller) {
 	}
 	s.mu.Unlock()
 	if due {
-		p.up.ups.config.Sessions.Attach(c.Session, record.Attachment{Alias: p.up.rec.Alias, Protocol: string(p.state.version)}, nil)
+		p.up.ups.sessions.Attach(c.Session, record.Attachment{Alias: p.up.rec.Alias, Protocol: string(p.state.version)}, nil)
 	}
 }

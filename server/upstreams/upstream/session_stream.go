@@ -322,7 +322,7 @@ func (s *sessionStream) dispatch(ctx context.Context, m *mcp.Message, unowned *s
 	case request:
 		unowned.start(ctx, m)
 	case demux.IsChangeNotification(m) && m.Method() != mcp.ResourceUpdated:
-		s.path.up.ups.config.ListChanged(s.path.up.rec.Alias, m.Method())
+		s.path.up.ups.catalog.ListChanged(s.path.up.rec.Alias, m.Method())
 	}
 }
 

@@ -65,7 +65,7 @@ func changeEachField(v reflect.Value, prefix string, changed func(name string)) 
 
 func TestUpdatedValuesTakeEffect(t *testing.T) {
 	rec := record.Upstream{Alias: "kid", Transport: record.TransportStdio, SessionMode: modePerSession, Revision: 1}
-	u := New(Config{Lookup: func(string) (record.Upstream, error) { return rec, nil }, Children: Children{Claims: struct{ Claims }{}}})
+	u := NewTest(TestConfig{Lookup: func(string) (record.Upstream, error) { return rec, nil }, Children: TestChildren{Claims: struct{ Claims }{}}})
 	before, _ := u.find("kid")
 	rec.Revision, rec.RequestTimeout, rec.FailoverTimeout, rec.Recovery = 2, 1000, 2000, record.RecoverTakeover
 	rec.Pool = record.Pool{Size: 100, MaxOverflow: 1, Timeout: 3000, KeepAlive: 4000}
@@ -86,7 +86,7 @@ func TestUpdatedValuesTakeEffect(t *testing.T) {
 func TestPoolChangeAppliesToWaitingCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rec := record.Upstream{Alias: "up", Transport: record.TransportHTTP, URL: "http://up.example", Pool: record.Pool{Size: 1}}
-		u := New(Config{Lookup: func(string) (record.Upstream, error) { return rec, nil }})
+		u := NewTest(TestConfig{Lookup: func(string) (record.Upstream, error) { return rec, nil }})
 		up, _ := u.find("up")
 		set := func(p record.Pool) {
 			rec.Revision, rec.Pool = rec.Revision+1, p

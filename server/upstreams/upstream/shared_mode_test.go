@@ -31,7 +31,7 @@ func oneSessionServer(status int) (f *fake, restart func()) {
 
 func sharedMode(r *record.Upstream) { r.SessionMode = record.ModeShared }
 
-func withListing(c *upstream.Config) {
+func withListing(c *upstream.TestConfig) {
 	c.Listed = func(string) []byte { return []byte(`{"serverInfo":{"name":"fake"}}`) }
 }
 
@@ -89,7 +89,7 @@ func TestSharedModeUsesOneSessionWithoutAnID(t *testing.T) {
 		}
 	})
 	for _, transport := range []string{"sse", "http"} {
-		overSSE(t, transport, nil, func(b *fixture, _ *sseServer) { check(b) }, func(c *upstream.Config) {
+		overSSE(t, transport, nil, func(b *fixture, _ *sseServer) { check(b) }, func(c *upstream.TestConfig) {
 			c.Sessions = &sessions{common: new(commonSessions).find}
 		})
 	}
@@ -134,7 +134,7 @@ func TestClientsStayInTheSharedSessionOfAnOlderNode(t *testing.T) {
 		if got := f.called(); !slices.Equal(got, []string{"old", "s1"}) {
 			b.Errorf("the calls used the sessions %v", got)
 		}
-	}, func(c *upstream.Config) {
+	}, func(c *upstream.TestConfig) {
 		known := &commonSessions{held: map[string]*record.Attachment{`of {"roots":{}}`: bound("", "old").Attachment}}
 		c.Sessions = &sessions{common: known.find, attach: known.rebound}
 	})

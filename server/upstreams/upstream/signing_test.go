@@ -28,10 +28,10 @@ func writeSigningKeys(t *testing.T, dir string) {
 }
 
 // withSigning adds the secret "aws", whose key files are in dir.
-func withSigning(dir string) func(*upstream.Config) {
+func withSigning(dir string) func(*upstream.TestConfig) {
 	source := awsauth.Source{AccessKeyFile: filepath.Join(dir, "id"), SecretKeyFile: filepath.Join(dir, "secret"), SessionTokenFile: filepath.Join(dir, "token")}
 	signing := &awsauth.Config{Source: source, Region: "us-west-2", Service: "lambda", Hosts: []string{"up.example", "second.example"}}
-	return func(c *upstream.Config) {
+	return func(c *upstream.TestConfig) {
 		c.Secrets, _ = upstream.NewSecrets(map[string]upstream.Secret{"aws": {AWS: signing}})
 		c.Operations = func(context.Context, *record.Upstream) ([]record.Operation, error) {
 			return []record.Operation{{Name: "t", Spec: []byte(`{"name":"t","request":"GET /echo"}`)}}, nil

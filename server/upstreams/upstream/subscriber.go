@@ -50,7 +50,7 @@ func (l *listener) subscribe(ctx context.Context, p *path) (undo func()) {
 		var changed <-chan struct{} // nil if there is no session to follow
 		unfollow := func() {}
 		if l.caller.Session != "" {
-			changed, unfollow = p.up.ups.config.Sessions.Follow(l.caller.Session) // first, so that no change is missed
+			changed, unfollow = p.up.ups.sessions.Follow(l.caller.Session) // first, so that no change is missed
 			s.syncSubscriptions(ctx)
 		}
 		follower.Go(func() {
@@ -89,7 +89,7 @@ func (s *subscriber) amend() (rejected []string, ok bool) {
 	}
 	uris, more := s.l.watchedURIs(), []string(nil)
 	if s.caller.Session != "" && !s.p.session.key.belongsTo(s.caller) {
-		more, _ = s.p.up.ups.config.Sessions.Subscribed(s.caller.Session, s.p.up.rec.Alias)
+		more, _ = s.p.up.ups.sessions.Subscribed(s.caller.Session, s.p.up.rec.Alias)
 	}
 	s.setSubscriptions(s.ctx, slices.Concat(uris, more))
 	return s.p.session.rejectedURIs(uris, s.p.state), s.ctx.Err() == nil
@@ -136,7 +136,7 @@ func (c *call) relayUpdate(m *mcp.Message) {
 // syncSubscriptions applies the client's current subscriptions, made through any node.
 func (s *subscriber) syncSubscriptions(ctx context.Context) {
 	defer s.lock()()
-	if uris, ok := s.p.up.ups.config.Sessions.Subscribed(s.caller.Session, s.p.up.rec.Alias); ok {
+	if uris, ok := s.p.up.ups.sessions.Subscribed(s.caller.Session, s.p.up.rec.Alias); ok {
 		s.setSubscriptions(ctx, slices.Concat(s.l.watchedURIs(), uris))
 	}
 }

@@ -79,7 +79,7 @@ func streaming() *fake {
 
 func shared(rec *record.Upstream) { rec.SessionMode = record.ModeShared }
 
-func sessionsOf(c *upstream.Config) *sessions { return c.Sessions.(*sessions) }
+func sessionsOf(c *upstream.TestConfig) *sessions { return c.Sessions.(*sessions) }
 
 func TestASharedSessionStaysSubscribedForWhoStillListens(t *testing.T) {
 	var subs subscriptions
@@ -97,7 +97,7 @@ func TestASharedSessionStaysSubscribedForWhoStillListens(t *testing.T) {
 		b.wantSeen(mcp.ResourcesUnsub, 1)
 		stopA()
 		b.wantSeen(mcp.ResourcesUnsub, 1)
-	}, func(c *upstream.Config) { sessionsOf(c).subscribed, sessionsOf(c).follow = subs.get, subs.follow })
+	}, func(c *upstream.TestConfig) { sessionsOf(c).subscribed, sessionsOf(c).follow = subs.get, subs.follow })
 }
 
 // A client subscribes on one node while its stream begins on another.
@@ -115,7 +115,7 @@ func TestASubscriptionIsNotMissedWhileItsListenerBegins(t *testing.T) {
 		synctest.Wait()
 		b.wantSeen(mcp.ResourcesSub, 1)
 		stop()
-	}, func(c *upstream.Config) { sessionsOf(c).subscribed, sessionsOf(c).follow = subs.get, follow })
+	}, func(c *upstream.TestConfig) { sessionsOf(c).subscribed, sessionsOf(c).follow = subs.get, follow })
 }
 
 func TestASessionThatNodesShareStaysSubscribed(t *testing.T) {
@@ -149,7 +149,7 @@ func TestASessionThatNodesShareStaysSubscribed(t *testing.T) {
 		}
 		stopA()
 		stopB()
-	}, func(c *upstream.Config) { sessionsOf(c).subscribed, sessionsOf(c).follow = subs.get, subs.follow })
+	}, func(c *upstream.TestConfig) { sessionsOf(c).subscribed, sessionsOf(c).follow = subs.get, subs.follow })
 }
 
 func TestAResourceThatOneListenerFailedToSubscribeToIsAskedForByTheNext(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 
 // tlsConfig returns the TLS configuration of the node with the settings of the upstream applied.
 func (s *site) tlsConfig() *tls.Config {
-	rec, o := &s.up.rec, &s.up.ups.config
-	config := httpclient.CloneTLS(o.TLS)
+	rec := &s.up.rec
+	config := httpclient.CloneTLS(s.up.ups.config.TLS)
 	if rec.ServerName != "" {
 		config.ServerName = rec.ServerName
 	}
@@ -29,11 +29,8 @@ func (s *site) tlsConfig() *tls.Config {
 	}
 	config.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		s.certificateRequested.Store(true)
-		switch {
-		case rec.ClientCredential == "":
+		if rec.ClientCredential == "" {
 			return new(tls.Certificate), nil
-		case o.Certificate == nil:
-			return nil, fault.New(fault.Unavailable, "cannot load credential %q: this node has no cluster credentials", rec.ClientCredential)
 		}
 		return s.up.loadCertificate(request.Context())
 	}

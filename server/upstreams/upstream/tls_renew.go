@@ -59,7 +59,7 @@ func (up *upstream) headersReplaced() bool {
 
 // loadCertificate returns the client certificate for a handshake.
 func (up *upstream) loadCertificate(ctx context.Context) (*tls.Certificate, error) {
-	pair, err := up.ups.config.Certificate(ctx, up.rec.ClientCredential)
+	pair, err := up.ups.credentials.Certificate(ctx, up.rec.ClientCredential)
 	if err == nil && up.certificate.first.CompareAndSwap(nil, pair) {
 		up.certificate.changes.Add(1) // it may have been replaced while it was loaded
 	}
@@ -73,7 +73,7 @@ func (up *upstream) certificateReplaced() bool {
 	if first, changes := c.first.Load(), c.changes.Load(); first != nil && changes != c.compared.Load() {
 		ctx, cancel := context.WithTimeout(up.ctx, probeTimeout)
 		defer cancel()
-		pair, err := up.ups.config.Certificate(ctx, up.rec.ClientCredential)
+		pair, err := up.ups.credentials.Certificate(ctx, up.rec.ClientCredential)
 		if err == nil && !bytes.Equal(pair.Certificate[0], first.Certificate[0]) {
 			c.replaced.Store(true)
 		}

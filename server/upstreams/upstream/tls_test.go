@@ -107,7 +107,7 @@ func TestEachTLSErrorNamesTheFlagThatFixesIt(t *testing.T) {
 				address := serveTLS(t, scheme, &tls.Config{
 					Certificates: []tls.Certificate{*server}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: trusted, MaxVersion: version,
 				})
-				b := overSockets(t, nil, record.Upstream{URL: address}, upstream.Config{
+				b := overSockets(t, nil, record.Upstream{URL: address}, upstream.TestConfig{
 					Certificate: func(_ context.Context, name string) (*tls.Certificate, error) { return clients[name], nil },
 				})
 				step := func(reason, flag string, fix func(*record.Upstream)) {
@@ -152,7 +152,7 @@ func TestReplacedCertificateClosesConnections(t *testing.T) {
 				URL: address, ServerName: "mcp.internal", HostHeader: "mcp.internal", ClientCredential: "cert",
 				ServerCA: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Leaf.Raw})),
 			}
-			b := overSockets(t, nil, rec, upstream.Config{
+			b := overSockets(t, nil, rec, upstream.TestConfig{
 				Certificate: func(context.Context, string) (*tls.Certificate, error) { return stored.Load(), nil },
 			})
 			b.ok(plainUser("a"), nil)
@@ -172,7 +172,7 @@ func TestWebSocketRejectionHasReason(t *testing.T) {
 		http.Error(w, "no quota", http.StatusTooManyRequests)
 	}))
 	defer server.Close()
-	b := overSockets(t, nil, record.Upstream{URL: "ws://" + server.Listener.Addr().String()}, upstream.Config{})
+	b := overSockets(t, nil, record.Upstream{URL: "ws://" + server.Listener.Addr().String()}, upstream.TestConfig{})
 	_, err := b.call(user("a"), nil)
 	b.wantFault(err, fault.Overloaded, "no quota")
 }
@@ -185,7 +185,7 @@ func TestHostOverrideDoesNotChangeWhereAProxyConnects(t *testing.T) {
 		if got := f.seen("tools/call")[0].in.RequestURI; got != "http://far.example/mcp?a=1" {
 			b.Errorf("the proxy was asked for %q", got)
 		}
-	}, func(c *upstream.Config) {
+	}, func(c *upstream.TestConfig) {
 		c.Proxy = func(*url.URL) (*url.URL, error) { return url.Parse("http://" + address) }
 	})
 }

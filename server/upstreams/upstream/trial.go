@@ -38,18 +38,14 @@ type TrialResult struct {
 func (u *Upstreams) Try(ctx context.Context, t Trial) (TrialResult, error) {
 	rec, config := t.Upstream, u.config
 	rec.Disabled, rec.HealthCheck = false, record.HealthCheck{}
-	config.Lookup = func(string) (record.Upstream, error) { return rec, nil }
-	config.trial = true
-	config.Operations = func(context.Context, *record.Upstream) ([]record.Operation, error) {
-		return record.DecodeOperations(t.Operations)
-	}
-	config.Sessions, config.Accounts, config.ListChanged, config.Metrics, config.Logger, config.Children = nil, nil, nil, nil, nil, Children{}
+	config.trial, config.Metrics, config.Logger = true, nil, nil
+	credentials := u.credentials
 	if t.Secret != "" {
-		rec.Credential, config.Credentials = unsavedCredential, trialCredentials{&t, config.Credentials}
+		rec.Credential, credentials = unsavedCredential, trialCredentials{credentials, &t}
 	}
 	var opened sync.Map // *upstream by *sessionState, including those of handshakes that failed later
 	config.initialized = func(up *upstream, st *sessionState) { opened.Store(st, up) }
-	client := New(config)
+	client := New(trialRecords{rec, t.Operations}, NoSessions{}, trialCatalog{u.catalog}, credentials, NoAccounts{}, u.keys, NoHosting(), config)
 	client.config.dialProxy, client.extra = u.config.dialProxy, u.extra
 	defer client.close()
 
@@ -70,24 +66,35 @@ const unsavedCredential = "(unsaved)"
 
 // trialCredentials provides the secret of a Trial, and the stored fixed headers that accompany it.
 type trialCredentials struct {
-	*Trial
-	stored Credentials // may be nil
+	Credentials
+	trial *Trial
 }
 
 func (c trialCredentials) Get(ctx context.Context, name string) (header, value string, err error) {
-	if name == unsavedCredential || c.stored == nil {
-		return c.Trial.Get(ctx, name)
+	if name == unsavedCredential {
+		return strings.Join(record.HeaderNames(c.trial.Header), ","), c.trial.Secret, nil
 	}
-	return c.stored.Get(ctx, name)
+	return c.Credentials.Get(ctx, name)
 }
 
-// Get implements Credentials.
-func (t *Trial) Get(context.Context, string) (header, value string, err error) {
-	return strings.Join(record.HeaderNames(t.Header), ","), t.Secret, nil
+func (trialCredentials) Refused(_, _, _ string) bool { return false }
+
+// trialRecords provides the upstream of a Trial.
+type trialRecords struct {
+	upstream   record.Upstream
+	operations []byte
 }
 
-// Refused implements Credentials.
-func (*Trial) Refused(_, _, _ string) bool { return false }
+func (r trialRecords) Get(string) (record.Upstream, error) { return r.upstream, nil }
+
+func (r trialRecords) Operations(context.Context, *record.Upstream) ([]record.Operation, error) {
+	return record.DecodeOperations(r.operations)
+}
+
+// A trialCatalog ignores list changes, because a stored upstream can have the same alias.
+type trialCatalog struct{ Catalog }
+
+func (trialCatalog) ListChanged(_, _ string) {}
 
 func (u *Upstreams) countTools(ctx context.Context, alias string) (r TrialResult, err error) {
 	caller := Caller{Principal: record.Catalog, Modern: true}

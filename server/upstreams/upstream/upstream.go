@@ -125,7 +125,7 @@ func newUpstream(u *Upstreams, rec record.Upstream) (*upstream, error) {
 	up.ctx, up.cancel = context.WithCancel(context.Background())
 	up.latest.Store(u.newSettings(&rec))
 	if up.stdio() {
-		up.command, _ = u.config.Children.Command(rec.Command)
+		up.command, _ = u.hosting.command(rec.Command)
 		up.sites = &sites{all: []*site{{siteState: &siteState{address: receipt.AddressID(rec.Addresses()[0])}, up: up}}}
 		return up, nil
 	}

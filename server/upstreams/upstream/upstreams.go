@@ -31,6 +31,14 @@ const sweepInterval = time.Minute
 // OutcomeUnknown if the request may have reached it, and Timeout if it timed out. A JSON-RPC error
 // from an upstream is returned as a response, not as an error.
 type Upstreams struct {
+	records     Records
+	sessions    Sessions
+	catalog     Catalog
+	credentials Credentials
+	accounts    Accounts
+	keys        Keys
+	hosting     Hosting
+
 	config  Config
 	lastID  atomic.Uint32
 	running atomic.Bool // Run has started, and will end the background tasks
@@ -55,8 +63,11 @@ type Upstreams struct {
 }
 
 // New returns the Upstreams for a node. It dials nothing until needed.
-func New(o Config) *Upstreams {
-	u := &Upstreams{config: o.withDefaults(), started: time.Now(), byAlias: make(map[string]*upstream), removed: make(map[string]*upstream), changed: make(chan string, maxChanged)}
+func New(records Records, sessions Sessions, catalog Catalog, credentials Credentials, accounts Accounts, keys Keys, hosting Hosting, o Config) *Upstreams {
+	u := &Upstreams{
+		records: records, sessions: sessions, catalog: catalog, credentials: credentials, accounts: accounts, keys: keys, hosting: hosting,
+		config: o.withDefaults(), started: time.Now(), byAlias: make(map[string]*upstream), removed: make(map[string]*upstream), changed: make(chan string, maxChanged),
+	}
 	u.lastID.Store(rand.Uint32()) // nodes that share an upstream session must not use the same IDs
 	u.extra = httpclient.NewConnLimit(cmp.Or(o.ExtraConnections, defaultExtraConnections))
 	u.openCalls.channels = make(map[uint64]*channelCalls)
@@ -130,10 +141,7 @@ func (u *Upstreams) reportPanic(err error) {
 
 // withClusterName adds this cluster's name to the params of a first request to an upstream.
 func (u *Upstreams) withClusterName(params []byte) []byte {
-	if u.config.Mark == nil {
-		return params
-	}
-	if mark := u.config.Mark(); mark != nil {
+	if mark := u.catalog.Mark(); mark != nil {
 		return mcp.WithField(params, mark, "_meta", mcp.MetaCluster)
 	}
 	return params
@@ -208,7 +216,7 @@ func (u *Upstreams) find(alias string) (*upstream, error) {
 	if up != nil {
 		known = up.settings() // before the lookup, so that rec is not older
 	}
-	rec, err := u.config.Lookup(alias)
+	rec, err := u.records.Get(alias)
 	if err != nil {
 		if fault.Of(err) == fault.NotFound {
 			u.replace(alias, up, nil)
@@ -220,7 +228,7 @@ func (u *Upstreams) find(alias string) (*upstream, error) {
 		return nil, fault.New(fault.Unavailable, "upstream %q is disabled", alias).
 			WithHint("mcpraft upstreams enable %s", alias).WithDetail(callcause.Detail, callcause.Disabled).WithDetail("upstream", alias).WithDetail("state", "disabled")
 	}
-	if u.config.Children.Claims == nil && traitsOf(&rec).processes {
+	if u.hosting.claims == nil && traitsOf(&rec).processes {
 		return nil, fault.New(fault.Unsupported, "upstream %q is a stdio server, which this node does not support", alias).
 			WithDetail("upstream", alias)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
+	"github.com/mcpraft/mcpraft/test/kit/upstreamtest"
 )
 
 const alias = "suite"
@@ -56,8 +57,8 @@ func run(ctx context.Context, scenario string, args []string) error {
 		return errors.New("usage: client URL")
 	}
 	rec := record.Upstream{Alias: alias, Transport: record.TransportHTTP, URL: args[len(args)-1], Revision: 1}
-	ups := upstream.New(upstream.Config{
-		Lookup:       func(string) (record.Upstream, error) { return rec, nil },
+	lookup := func() (record.Upstream, error) { return rec, nil }
+	ups := upstreamtest.New(lookup, upstream.NoSessions{}, nil, upstream.Config{
 		AllowPrivate: true, // the suite listens on loopback
 		Name:         "mcpraft-conformance",
 		Logger:       slog.New(slog.NewTextHandler(os.Stderr, nil)),
