@@ -117,7 +117,7 @@ func (c Caller) Identified() Caller {
 			text(held.Role, "built-in")
 		}
 	}
-	if len(c.Addresses) > 0 { // other callers have the same key in earlier releases
+	if len(c.Addresses) > 0 { // the key is part of the peer protocol, so that of other callers must not change
 		text(c.Email)
 		for _, address := range c.Addresses {
 			h.Write(address[:])

@@ -267,8 +267,8 @@ func listIsWhole(t *testing.T, w *world) {
 	}
 	w.die(w.node("a"))
 	want, wantSilent := ofBob, []string{"a"}
-	if w.backend == record.BackendReplicated { // in a cluster of the first version nobody is asked
-		want, wantSilent = all, nil
+	if w.backend == record.BackendReplicated {
+		want = all
 	}
 	if got, silent := w.list(Query{}); !slices.Equal(got, want) || !slices.Equal(silent, wantSilent) {
 		t.Errorf("without a: %d sessions, want %d; silent: %v", len(got), len(want), silent)
