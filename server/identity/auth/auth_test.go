@@ -48,7 +48,12 @@ func rootRing(t testing.TB) seal.Ring {
 
 func newFixture(t testing.TB, issuers ...Issuer) *fixture {
 	t.Helper()
-	f := &fixture{replica: solo.New(t), root: rootRing(t)}
+	return newFixtureOn(t, solo.New(t), issuers...)
+}
+
+func newFixtureOn(t testing.TB, replica *solo.Replica, issuers ...Issuer) *fixture {
+	t.Helper()
+	f := &fixture{replica: replica, root: rootRing(t)}
 	f.Auth = f.open(t, issuers...)
 	ring, err := keyring.NewRing(f.root, record.LogTimeAt(time.Now()))
 	if err != nil {
@@ -144,6 +149,24 @@ func wantKind(t *testing.T, err error, want fault.Kind) {
 	t.Helper()
 	if fault.Of(err) != want {
 		t.Errorf("error = %v, want %v", err, want)
+	}
+}
+
+func TestAdministratorsAuthenticateBelowTheMinimumVersion(t *testing.T) {
+	for version := uint32(1); version < fsm.MinVersion; version++ {
+		i := small()
+		i.AdminAudience = "admin-api"
+		f := newFixtureOn(t, solo.NewAt(t, version), i)
+		jwt := small2JWT(t, func(f *forgery) { f.claims["aud"] = i.AdminAudience })
+		for _, token := range []string{bootstrap, f.token(t, record.Token{Name: "ci"}), jwt} {
+			c, err := f.AuthenticateAdmin(t.Context(), token)
+			if err == nil && token == jwt {
+				err = f.CheckSession(t.Context(), &c, "") // releases before 0.5 stored no start in the cookie
+			}
+			if err != nil {
+				t.Errorf("version %d, token %.12s: %v", version, token, err)
+			}
+		}
 	}
 }
 
