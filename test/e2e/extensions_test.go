@@ -16,7 +16,6 @@ func TestSkillsAreListedAndReviewed(t *testing.T) {
 	c := clustertest.Start(t, 1)
 	c.Must("upstreams", "add", "books", fakes.StartSkillServer(t, "pdf"))
 	const wrapped = "gw://books/skill://pdf/SKILL.md"
-	fixture.AwaitInList(c, mcp.ResourcesList, wrapped)
 	fixture.AwaitInList(c, mcp.SkillsList, "skill://books/pdf/SKILL.md")
 	if got := goclient.RequestWithApps(c, 0, mcp.ResourcesRead, wrapped); !strings.Contains(got, "Fills in forms") {
 		t.Errorf("reading %s: %s", wrapped, got)

@@ -64,7 +64,7 @@ func TestNodesRestartOneAtATime(t *testing.T) {
 		i := nextInTurn(c, waiting)
 		waiting = slices.DeleteFunc(waiting, func(other int) bool { return other == i })
 		for other, n := range c.Nodes {
-			if !c.Status(other).Ready {
+			if other != i && !c.Status(other).Ready { // the holder is draining
 				t.Errorf("%s has the turn, and %s is not ready", c.Nodes[i].ID, n.ID)
 			}
 		}
