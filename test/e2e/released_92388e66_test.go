@@ -70,7 +70,8 @@ func TestStoredDataOf92388e66Opens(t *testing.T) {
 			s := open(t, "backup.tar.gz")
 			s.editConfig("kms-new.key", key)
 			s.offline("pitr", "restore", "--to-index", twoEntries, "--yes")
-			s.StartAll()
+			s.startHeld(6, fsm.MinVersion)
+			s.endHold()
 			s.checkHeaders()
 		})
 	}
