@@ -52,7 +52,7 @@ var availabilityFaults = slices.Concat(
 		{
 			name: "redis", title: "Redis outage", target: noFailure, inject: redisOutage,
 			replaces: "\naccess:", config: "\ncache: {redis: {addr: \"SERVICE\"}}\naccess:",
-			commands: []string{"upstreams cache " + healthyServer + " --tool echo --ttl 1h --even-if-it-writes"},
+			commands: []string{"upstreams cache " + healthyServer + " --tool echo --ttl 1h --allow-mutating"},
 		},
 		{
 			name: "backup", title: "Backup store outage", target: noFailure, inject: serviceOutage,

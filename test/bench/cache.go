@@ -37,7 +37,7 @@ func cached(name string, settings map[string]string) path {
 			return nil, err
 		}
 		out, err := exec.CommandContext(ctx, o.binary, "--addr", w.admins[0], "--token", benchAdmin,
-			"upstreams", "cache", "native", "--tool", w.tool, "--ttl", "1h", "--even-if-it-writes").CombinedOutput()
+			"upstreams", "cache", "native", "--tool", w.tool, "--ttl", "1h", "--allow-mutating").CombinedOutput()
 		if err != nil {
 			w.close()
 			return nil, fmt.Errorf("setting the rule: %w\n%s", err, out)

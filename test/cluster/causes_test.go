@@ -401,7 +401,7 @@ func TestOnlyAdministratorsLearnWhyAnInvisibleNameFails(t *testing.T) {
 			"upstreams add off "+c.address, "upstreams add merger "+c.address, "upstreams add moved "+c.address,
 			"upstreams add down http://127.0.0.1:1/mcp", "virtual put desk --tools merger__good,crm__hidden,down__rpc",
 			"upstreams disable off", "upstreams disable merger", "upstreams set moved --url http://127.0.0.1:1/mcp", "tools hide crm__hidden",
-			"auth roles put some --may tools.call --on server/crm,server/off,server/desk,moved__good", "token roles ann --add some",
+			"auth roles put some --permissions tools.call --on server/crm,server/off,server/desk,moved__good", "token roles ann --add some",
 		)
 		time.Sleep(5 * time.Second)
 		observe := func(target, arguments string) (client, portal, admin string) {

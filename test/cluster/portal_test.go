@@ -65,7 +65,7 @@ func TestThePortalShowsOnlyWhatAUserMaySee(t *testing.T) {
 
 		c.MustAll(
 			"auth grant user "+logintest.CorpID("ann")+" --on wiki__whoami --for 210m",
-			"auth roles put support --may tools.call --on server/helpdesk", "auth grant support "+logintest.CorpID("ann"),
+			"auth roles put support --permissions tools.call --on server/helpdesk", "auth grant support "+logintest.CorpID("ann"),
 		)
 		wantPortalPage(ann.User, t, "servers?q=handbooks", "3 hours left", "1 tool whoami Install", "!helpdesk", "!cannot use any")
 		wantPortalPage(ann.User, t, "servers?q=helpdesk", "Ready 1 tool", "!hours left", "!server/merger")
@@ -93,7 +93,7 @@ func TestThePortalDecidesApprovalsLikeTheAdminAPI(t *testing.T) {
 		c.MustAll(
 			"guardrails put refunds --on server/billing --action approve",
 			"guardrails put deletes --on server/files --action approve --by self",
-			"auth roles put approver --may approvals.* --on billing__*",
+			"auth roles put approver --permissions approvals.* --on billing__*",
 			"auth grant approver "+logintest.CorpID("ann"), "auth grant approver "+logintest.CorpID("bob"),
 		)
 		link := c.URL + "/connections/-/approvals/"

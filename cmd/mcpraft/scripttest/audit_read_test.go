@@ -46,7 +46,7 @@ func TestAuditSaysWhoChangedWhat(t *testing.T) {
 	clitest.Eventually(t, "the lookups have rows", func() bool {
 		return strings.Contains(run("mcpraft audit ls --on limit/crm --action limits.show"), "limits.show")
 	})
-	if settings := run("mcpraft audit settings --keep-for 30d --calls=false"); !strings.Contains(settings, "30d") || !strings.Contains(settings, "no (only configuration changes") {
+	if settings := run("mcpraft audit settings --max-age 30d --calls=false"); !strings.Contains(settings, "30d") || !strings.Contains(settings, "no (only configuration changes") {
 		t.Errorf("the settings are:\n%s", settings)
 	}
 	if rows := run("mcpraft audit export --since 1h"); strings.Count(rows, "\n") < 5 || !strings.Contains(rows, `"action":"audit.put_settings"`) {

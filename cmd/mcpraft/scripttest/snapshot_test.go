@@ -82,7 +82,7 @@ func TestASnapshotBeginsTheClusterAnew(t *testing.T) {
 	}
 	restore := []string{"snapshot", "restore", sealed, "-c", file, "--key-file", keys}
 	fails(t, 5, "the key file that the node generated is missing", append(restore, "--yes")...)
-	restore = append(restore, "--former-keys", filepath.Join(former, nodeconf.OwnKeyFile))
+	restore = append(restore, "--previous-keys", filepath.Join(former, nodeconf.OwnKeyFile))
 	fails(t, 2, "add --yes to confirm", restore...)
 	var plan, done backup.RestoredCluster
 	runJSON(t, &plan, append(restore, "--dry-run")...)

@@ -38,7 +38,7 @@ func TestThePortalWithChromiumAndTheOfficialProvider(t *testing.T) {
 	}
 	c.MustAll(
 		"guardrails put large-refunds --on server/crm --action approve",
-		"auth roles put approver --may approvals.* --on crm__*",
+		"auth roles put approver --permissions approvals.* --on crm__*",
 		"auth grant approver group:corp#staff",
 	)
 	fixture.AwaitListed(c.Cluster, 5)

@@ -123,16 +123,9 @@ func choose(columns []int, header []string, rows [][]string) ([]string, [][]stri
 	return pick(header), picked
 }
 
-// releasedHeaders maps a list's header to its name in earlier releases, which scripts can still pass
-// to --columns and --sort.
-var releasedHeaders = map[string]string{"AS OF": "STATE OF", "REJECTED": "REFUSED", "RESOURCE": "ON", "ROLES": "MAY"}
-
 // column returns the index of the named column.
 func column(header []string, name string) (int, error) {
-	i := slices.IndexFunc(header, func(h string) bool {
-		released, renamed := releasedHeaders[h]
-		return strings.EqualFold(h, name) || renamed && strings.EqualFold(released, name)
-	})
+	i := slices.IndexFunc(header, func(h string) bool { return strings.EqualFold(h, name) })
 	if i < 0 {
 		return 0, fault.New(fault.Invalid, "unknown column %q", name).
 			WithHint("use one of these columns: %s", strings.ToLower(strings.Join(header, ", ")))

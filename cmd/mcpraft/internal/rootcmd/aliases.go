@@ -73,7 +73,6 @@ func aliasCommands(cmd *cobra.Command) {
 		aliases = verbAliases[cmd.Name()]
 	}
 	cmd.Aliases = aliases
-	addFlagAliases(cmd)
 	for _, sub := range cmd.Commands() {
 		aliasCommands(sub)
 	}

@@ -59,7 +59,7 @@ var (
 // checkCommandLine rejects flags and arguments that a command would misread. It runs before the
 // flags are parsed, because parsing loses how a value was spelled and how often it was given.
 // It leaves unknown commands and flags for Cobra to report. Input that cannot widen access gets only
-// a warning, because earlier releases accepted it.
+// a warning.
 func checkCommandLine(a *cli.App, root *cobra.Command, args []string) error {
 	cmd, rest, err := root.Find(args)
 	if err != nil || !cmd.HasParent() {
@@ -69,9 +69,6 @@ func checkCommandLine(a *cli.App, root *cobra.Command, args []string) error {
 	flags, given := cmd.Flags(), make(map[string][]string)
 	var order []*pflag.Flag
 	err = flags.ParseAll(rest, func(f *pflag.Flag, value string) error {
-		if alias, ok := f.Value.(flagAlias); ok {
-			f = alias.target
-		}
 		if given[f.Name] = append(given[f.Name], value); len(given[f.Name]) == 1 {
 			order = append(order, f)
 		}

@@ -28,9 +28,6 @@ func TestEveryFlagIsChecked(t *testing.T) {
 		for _, f := range flags {
 			exists[f.Name] = true
 			flag := "--" + f.Name + "="
-			if alias, ok := f.Value.(flagAlias); ok {
-				f = alias.target
-			}
 			kind := f.Value.Type()
 			_, repeatable := f.Value.(pflag.SliceValue)
 			for misuse, applies := range map[string]bool{

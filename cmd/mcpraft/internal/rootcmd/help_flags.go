@@ -70,6 +70,9 @@ var flagGroups = map[string][]flagGroup{
 	"mcpraft upstreams upgrade": withCommon("to from header print wait yes", upstreamGroups),
 }
 
+// aliasUsage starts the description of a flag that is another name for a flag.
+const aliasUsage = "alias for --"
+
 func withCommon(flags string, groups []flagGroup) []flagGroup {
 	return slices.Concat([]flagGroup{{commonTitle, flags}}, groups)
 }

@@ -122,11 +122,6 @@ func TestRemovalsAndConfirmationsAcceptYes(t *testing.T) {
 
 func TestHelpAndGuidesTeachOneSpelling(t *testing.T) {
 	older := []string{`mcpraft auth (apply|export)`, `mcpraft (roles|whoami|nodes)\b`}
-	for _, aliases := range flagAliases {
-		for alias := range aliases {
-			older = append(older, "--"+alias+`($|[^a-z-])`)
-		}
-	}
 	pattern := regexp.MustCompile(strings.Join(older, "|"))
 	check := func(place, text string) {
 		if found := pattern.FindString(text); found != "" {
