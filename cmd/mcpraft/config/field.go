@@ -17,6 +17,7 @@ import (
 type field struct {
 	key      string
 	help     string
+	former   bool     // the key is a former name, which is read but not documented
 	read     string   // for a path, when the node reads it; see readAtStart
 	enum     []string // allowed values; empty means any
 	words    []string // for a list, the items that can also be written without brackets
@@ -31,13 +32,14 @@ func fieldsOf(section reflect.Type) []field {
 	for i := range fields {
 		f := section.Field(i)
 		fields[i] = field{
-			key:   strings.TrimSuffix(f.Tag.Get("yaml"), ",omitempty"),
-			help:  f.Tag.Get("help"),
-			read:  f.Tag.Get("read"),
-			min:   f.Tag.Get("min"),
-			max:   f.Tag.Get("max"),
-			index: i,
-			typ:   f.Type,
+			key:    strings.TrimSuffix(f.Tag.Get("yaml"), ",omitempty"),
+			help:   f.Tag.Get("help"),
+			former: f.Tag.Get("former") != "",
+			read:   f.Tag.Get("read"),
+			min:    f.Tag.Get("min"),
+			max:    f.Tag.Get("max"),
+			index:  i,
+			typ:    f.Type,
 		}
 		if words := f.Tag.Get("enum"); words != "" {
 			fields[i].enum = strings.Split(words, ",")
@@ -47,6 +49,11 @@ func fieldsOf(section reflect.Type) []field {
 		}
 	}
 	return fields
+}
+
+// documentedFields is like fieldsOf, without former names.
+func documentedFields(section reflect.Type) []field {
+	return slices.DeleteFunc(fieldsOf(section), func(f field) bool { return f.former })
 }
 
 func fieldNamed(section reflect.Type, key string) (field, bool) {
@@ -60,7 +67,7 @@ func fieldNamed(section reflect.Type, key string) (field, bool) {
 // keysOf returns the keys of a section.
 func keysOf(section reflect.Type) []string {
 	var keys []string
-	for _, f := range fieldsOf(section) {
+	for _, f := range documentedFields(section) {
 		keys = append(keys, f.key)
 	}
 	return keys

@@ -73,7 +73,7 @@ func referenceRowsBelow(b *bytes.Buffer, key string, v reflect.Value) {
 	case named:
 		referenceRowsBelow(b, key+".NAME", new(loader).entry(reflect.New(v.Type()).Elem(), "name"))
 	case section:
-		for _, f := range fieldsOf(v.Type()) {
+		for _, f := range documentedFields(v.Type()) {
 			referenceRow(b, under(key, f.key), f, v.Field(f.index))
 			referenceRowsBelow(b, under(key, f.key), v.Field(f.index))
 		}

@@ -27,6 +27,9 @@ func schemaOf(f field) schema {
 	if f.help != "" {
 		s["description"] = f.help
 	}
+	if f.former {
+		s["deprecated"] = true // existing files stay valid
+	}
 	switch shapeOf(f.typ) {
 	case section:
 		properties := schema{}

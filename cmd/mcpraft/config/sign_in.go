@@ -66,7 +66,7 @@ func (l *loader) checkLogin(at string, i Issuer, signIn bool) {
 	case login.ClientID == "":
 	case i.SecretFile != "":
 		l.addProblem(section+".client_id", "set jwks_url to the URL of the issuer's public keys", "console sign-in requires an issuer with public keys, but this issuer uses a shared secret")
-	case key == "console" && !signIn: // released without the following rules
+	case key == "console" && !signIn: // files with this key were written without the following rules
 	case auth.CheckURL(i.Issuer) != nil:
 		l.addProblem(at+".issuer", "use the issuer's HTTPS URL", "users cannot sign in there: %v", auth.CheckURL(i.Issuer))
 	case known.IsOpenToAll() && len(login.Require) == 0:

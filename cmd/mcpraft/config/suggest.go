@@ -34,7 +34,7 @@ func walkSections(path string, t reflect.Type, yield func(sectionType) bool) boo
 	if !yield(sectionType{path, t}) {
 		return false
 	}
-	for _, f := range fieldsOf(t) {
+	for _, f := range documentedFields(t) {
 		at, inner := under(path, f.key), f.typ
 		switch shapeOf(f.typ) {
 		case named:

@@ -63,7 +63,7 @@ func (c *Config) BrowserOrigins() []string {
 	})
 }
 
-// hasOriginSyntax reports whether s is scheme://host[:port], which is all that earlier releases required.
+// hasOriginSyntax reports whether s is scheme://host[:port]. Such an origin causes at most a warning.
 func hasOriginSyntax(s string) bool {
 	u, err := url.Parse(s)
 	return err == nil && u.Host != "" && u.Scheme+"://"+u.Host == s
