@@ -40,7 +40,7 @@ func (e example) fail(t *testing.T, err error) {
 }
 
 const howToFix = `Correct the example or the product. If the example needs a file, a name or an ID, add a row to
-fixtures in cmd/mcpraft/examples_fixtures_test.go. If no test can run it, add a row to parseOnly.`
+fixtures in cmd/mcpraft/scripttest/examples_fixtures_test.go. If no test can run it, add a row to parseOnly.`
 
 // parallelGroups is how many groups of examples run at once. They mostly wait for their nodes.
 const parallelGroups = 12
@@ -63,7 +63,7 @@ func examplePages(t *testing.T) []string {
 // TestExamples runs each mcpraft command line of README.md, the manual and the help pages against a
 // real node. Each Markdown file and each top-level command is a group with a new node:
 //
-//	go test ./cmd/mcpraft -run 'TestExamples/(docs-guides-audit.md|token)$' -v
+//	go test ./cmd/mcpraft/scripttest -run 'TestExamples/(docs-guides-audit.md|token)$' -v
 //
 // With -short, it checks only the README and the root help page. make examples runs all groups.
 func TestExamples(t *testing.T) {

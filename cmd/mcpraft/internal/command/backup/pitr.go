@@ -48,7 +48,8 @@ func newPITRStatusCommand(a *cli.App) *cobra.Command {
 		Short: "Show restorable points and potential data loss",
 		Long: `Show what would be lost if every node failed now, and which points can be restored.
 With --exit-code, the exit code is 8 if the log archive has gaps, cannot be read, or
-is disabled.`,
+is disabled, or if the node's keys do not open the latest backup, as during an outage
+of the KMS.`,
 		Example: `  mcpraft pitr status
   mcpraft pitr status --exit-code -o json | jq .lag_seconds`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
