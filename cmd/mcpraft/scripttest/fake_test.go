@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/observability/problems"
 )
 
 // fakeToken is the token that the fake cluster takes.
@@ -50,7 +51,6 @@ type fakeCluster struct {
 	behind    map[string]uint64 // entries that a node has not applied
 	stopped   map[string]bool
 	cut       string // a node that reaches no other
-	older     bool   // its nodes are of release ae578aa
 	alarms    map[string][]string
 }
 
@@ -134,8 +134,6 @@ func (f *fakeCluster) control(line string) error {
 			token.Expires = adminapi.TimeOf(time.Now().Add(10 * 24 * time.Hour))
 			f.tokens[name] = token
 		}
-	case "older":
-		f.older = true
 	case "many": // tools
 		f.more = 50
 	case "failing": // an upstream
@@ -485,9 +483,6 @@ func (f *fakeCluster) membersNow() []adminapi.Member {
 }
 
 func (f *fakeCluster) clusterStatus(node string) (any, error) {
-	if f.older {
-		return nil, fault.New(fault.NotFound, "there is no route /v1/cluster/status")
-	}
 	here := f.status(node)
 	own := make([]*adminapi.Status, len(here.Members))
 	for i, m := range here.Members {
@@ -498,6 +493,7 @@ func (f *fakeCluster) clusterStatus(node string) (any, error) {
 	view := adminapi.ClusterStatusOf(here, "1-00000001", own, here.Committed)
 	view.Access = f.access.Mode
 	view.AddUpstreams(slices.SortedFunc(maps.Values(f.upstreams), func(a, b adminapi.Upstream) int { return strings.Compare(a.Alias, b.Alias) }))
+	problems.Complete(&view)
 	return view, nil
 }
 

@@ -19,7 +19,7 @@ type AdminCheck struct {
 }
 
 // CheckAdminURLs asks the gateway at server whether urls belong to its admin API. known is false if
-// server is not a gateway, or is an older release.
+// server is not a gateway, or a proxy hides the route.
 func CheckAdminURLs(ctx context.Context, client *http.Client, server string, urls []string) (c AdminCheck, known bool, err error) {
 	return checkURLs(ctx, client, server, url.Values{"url": urls})
 }

@@ -74,7 +74,7 @@ func (c *conversion) uploadType(best string, content node) string {
 	for _, name := range slices.Sorted(maps.Keys(form.properties)) {
 		field := c.document.unwrap(form.properties[name]...)
 		switch {
-		case best == multipart || c.Unextended || !field.isFile() && !c.document.unwrap(field.all("items")...).isFile():
+		case best == multipart || !field.isFile() && !c.document.unwrap(field.all("items")...).isFile():
 		case slices.Contains(form.required, name) || rest.MediaOf(best) != rest.JSON:
 			return multipart
 		default:
@@ -133,7 +133,7 @@ func (c *conversion) checkBody(body *input) error {
 // readForm marks the files of a form. It omits the fields that the credential supplies, and optional files
 // that cannot be sent.
 func (c *conversion) readForm(body *input, form *object) error {
-	canUpload, files := rest.MediaOf(body.ContentType) == rest.Multipart && !c.Unextended, 0
+	canUpload, files := rest.MediaOf(body.ContentType) == rest.Multipart, 0
 	for _, name := range slices.Sorted(maps.Keys(form.properties)) {
 		field := c.document.unwrap(form.properties[name]...)
 		isList := c.document.unwrap(field.all("items")...).isFile()

@@ -152,8 +152,6 @@ func (w *schemaWriter) fixField(sources []node, required bool) (s schema, matche
 	switch {
 	case w.in.isText():
 		w.uncover(name, "its body is text ("+label(w.in.ContentType)+")")
-	case w.Unextended:
-		w.uncover(name, fmt.Sprintf("a constant in the field %q needs cluster version %d", label(key), rest.ExtendedSince))
 	case !fits && required:
 		w.uncover(name, fmt.Sprintf("the required field %q cannot have its value", label(key)))
 	case !fits:

@@ -2,7 +2,6 @@ package openapi
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -29,7 +28,6 @@ type Options struct {
 	Slashes    map[string]rest.SlashMode // see [rest.Operation.DecideSlashes]
 	Previous   []rest.Operation          // whose names and slashes are retained
 	Authorized bool                      // the upstream has a credential
-	Unextended bool                      // the cluster is below [rest.ExtendedSince]
 }
 
 // A Result is the outcome of a conversion. Equal input yields an equal Result.
@@ -99,10 +97,6 @@ func (d *Document) Convert(options Options) (*Result, error) {
 	}
 	if unused := slices.Sorted(maps.Keys(run.unused)); len(unused) > 0 {
 		return nil, fault.New(fault.Invalid, "--set %s matches no argument of the selected operations", unused[0]).WithHint("use the name of a parameter, or of a field of the body")
-	}
-	if options.Unextended {
-		r.Warnings = append(r.Warnings, fmt.Sprintf("until the cluster has version %d, the tools have no uploads, declared slashes or response headers, "+
-			"or checks of unselected routes and undeclared fields; after the upgrade, convert the description again", rest.ExtendedSince))
 	}
 	r.UsedSlashes, r.Schemes = sortedSet(r.UsedSlashes), d.schemes(converted, r.BaseURL)
 	return r, nil

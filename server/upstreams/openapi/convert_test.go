@@ -59,7 +59,7 @@ func TestConvert(t *testing.T) {
 		if slashes, ok := d.Arg("slashes"); ok {
 			o.Slashes = map[string]rest.SlashMode{slashes.Vals[0]: rest.SlashMode(slashes.Vals[1])}
 		}
-		o.Authorized, o.Unextended = d.HasArg("authorized"), d.HasArg("unextended")
+		o.Authorized = d.HasArg("authorized")
 		if o.Stored = d.HasArg("update"); o.Stored {
 			o.Previous, o.Excluded = last.Operations(), last.Excluded
 		}

@@ -57,9 +57,7 @@ func (c *conversion) convert() (Tool, error) {
 	if err := c.addRoutes(&o, parameters); err != nil {
 		return Tool{}, err
 	}
-	if !c.Unextended {
-		o.Fixed, o.ResponseHeaders = c.fixedNames(), c.responseHeaders()
-	}
+	o.Fixed, o.ResponseHeaders = c.fixedNames(), c.responseHeaders()
 	compiled, err := rest.Compile(o)
 	if err != nil {
 		return Tool{}, err

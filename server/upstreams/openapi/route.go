@@ -82,7 +82,7 @@ func (c *conversion) addRoutes(o *rest.Operation, parameters []node) error {
 	slices.Sort(variables)
 	for _, name := range variables {
 		a, old := o.Arguments[name], c.endpoint.previous.Arguments[name]
-		if old.SlashMode() == c.declaredFor(a, name, parameters) && !c.Unextended { // no decision, so it needs its checks again
+		if old.SlashMode() == c.declaredFor(a, name, parameters) { // no decision, so it needs its checks again
 			continue
 		}
 		if a.SetSlashMode(old.SlashMode()); c.endpoint.previous.Method() == o.Method() {
@@ -92,7 +92,7 @@ func (c *conversion) addRoutes(o *rest.Operation, parameters []node) error {
 	for _, name := range o.DecideSlashes(c.Slashes) {
 		c.usedSlashes[name] = true
 	}
-	if c.Unextended || variables == nil {
+	if variables == nil {
 		return nil
 	}
 	if o.OtherRoutes, _ = c.otherRoutes(*o); len(o.OtherRoutes) > len(plain)+maxSlashRoutes { // o has compiled

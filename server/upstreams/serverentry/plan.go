@@ -233,7 +233,7 @@ func (b *builder) header(h model.KeyValueInput) {
 }
 
 // headersOmitted is the reason for Options.OmitHeaders.
-const headersOmitted = "the upstream has another credential, and fixed headers need cluster version 6 and no --header-credential"
+const headersOmitted = "the upstream has another credential, and --header-credential supplies its fixed headers"
 
 func hasHeader(names []string, header string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, header) })

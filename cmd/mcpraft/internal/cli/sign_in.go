@@ -183,8 +183,7 @@ func (t Target) SignInURL() string {
 	return t.renewal.context.SignIn.URL
 }
 
-// errUnconfirmed is the error for addresses that a cluster cannot check, because it runs an older
-// release or a proxy hides the route.
+// errUnconfirmed is the error for addresses that a cluster cannot check, because a proxy hides the route.
 func errUnconfirmed(urls []string, server string) *fault.Error {
 	return fault.New(fault.Invalid, "cannot use a sign-in at %.200s: the cluster does not confirm the address at %s%s", strings.Join(urls, ", "), server, oauth.AdminCheckPath)
 }
@@ -223,7 +222,7 @@ func (t Target) CheckMCPURLs(ctx context.Context, urls ...string) error {
 }
 
 // CheckAdminURLs returns an error unless the cluster that signs users in at server confirms that urls
-// are its admin addresses. known is false if server cannot be asked, because it is an older release.
+// are its admin addresses. known is false if server is not a gateway, or a proxy hides the route.
 func (c *SavedContext) CheckAdminURLs(ctx context.Context, server string, urls []string) (known bool, err error) {
 	var check oauth.AdminCheck
 	err = c.withOAuthClient(ctx, func(ctx context.Context, client *http.Client) (err error) {

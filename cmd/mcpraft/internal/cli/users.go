@@ -20,7 +20,7 @@ func (a *App) LearnIssuerNames(ctx context.Context, c *adminapi.Client) {
 func RemoveConnections(ctx context.Context, c *adminapi.Client, aliases []string, user string) (total adminapi.RemovedConnections, err error) {
 	if len(aliases) == 0 && user != "" {
 		total, _, err = c.DisconnectUser(ctx, &adminapi.DisconnectUserRequest{User: user})
-		if kind := fault.Of(err); kind != fault.Forbidden && kind != fault.MethodNotAllowed { // a delegated administrator, or an older node
+		if fault.Of(err) != fault.Forbidden { // a delegated administrator removes them at each upstream
 			return total, err
 		}
 	}

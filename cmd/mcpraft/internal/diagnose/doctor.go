@@ -72,13 +72,10 @@ func (e *Section) clientWarnings(warnings []string) {
 
 // problems adds the node's list of problems. Those that degrade the cluster get the level worst.
 func (e *Section) problems(s *adminapi.ClusterStatus, worst Level) {
-	for _, p := range attention(s) {
+	for _, p := range s.Attention {
 		f := Finding{Level: LevelWarn, Text: p.Text, Advice: p.NextStep, quotesUpstream: p.Upstream != ""}
 		if p.Level == adminapi.ProblemFail {
 			f.Level = worst
-		}
-		if s.Attention == nil && f.Advice == "" { // an older node gives no next steps
-			f.Advice = "for details on an upstream, run mcpraft upstreams show NAME; on a node's machine, run mcpraft doctor --config FILE"
 		}
 		e.Findings = append(e.Findings, f)
 	}

@@ -11,9 +11,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/operations/restartlock"
 )
 
 // A ClusterView is the result of status.
@@ -21,9 +19,6 @@ type ClusterView struct {
 	adminapi.ClusterStatus
 	dev bool // the cluster was started by mcpraft dev
 }
-
-// reportsHoldSince is the cluster version from which every node includes a hold in its status.
-const reportsHoldSince = 5
 
 // ClusterStatus fetches the status of the selected cluster.
 func ClusterStatus(a *cli.App, cmd *cobra.Command) (ClusterView, error) {
@@ -35,14 +30,6 @@ func ClusterStatus(a *cli.App, cmd *cobra.Command) (ClusterView, error) {
 	view.dev = t.Data != "" || strings.HasPrefix(t.Token, cli.DevTokenPrefix)
 	err = a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 		view.ClusterStatus, _, err = c.ClusterStatus(ctx, &adminapi.ClusterStatusRequest{})
-		if fault.Of(err) == fault.NotFound { // the node runs the previous release
-			view.ClusterStatus, err = OlderStatus(ctx, c)
-		}
-		if err == nil && view.VersionHold == nil && view.Version > 0 && view.Version < reportsHoldSince {
-			if hold, _ := c.VersionHold(ctx, adminapi.ReadOptions{Consistency: adminapi.Any}); hold != nil { // the caller can lack the permission
-				view.AddVersionHold(hold.Created)
-			}
-		}
 		return err
 	})
 	if t.Data != "" && t.Context == cli.LaptopContext {
@@ -53,30 +40,6 @@ func ClusterStatus(a *cli.App, cmd *cobra.Command) (ClusterView, error) {
 		}
 	}
 	return view, err
-}
-
-// OlderStatus builds the cluster status from a node of release 0.1, which knows the health of
-// the other members but not their message rates.
-func OlderStatus(ctx context.Context, c *adminapi.Client) (adminapi.ClusterStatus, error) {
-	status, info, err := c.Status(ctx, &adminapi.StatusRequest{})
-	if err != nil {
-		return adminapi.ClusterStatus{}, err
-	}
-	own := make([]*adminapi.Status, len(status.Members))
-	for i, m := range status.Members {
-		if m.Node == status.Node {
-			own[i] = &status
-		}
-	}
-	view := adminapi.ClusterStatusOf(status, info.Timeline, own, status.Committed)
-	if trouble := restartlock.Trouble(ctx, c, status.Members); len(trouble) > 0 {
-		view.Problems, view.Degraded = append(view.Problems, trouble...), true
-	}
-	r := &adminapi.UpstreamsRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}, Limit: adminapi.MaxListLimit}
-	if list, _, err := c.Upstreams(ctx, r); err == nil { // on error, still show the rest of the status
-		view.AddUpstreams(list.Items)
-	}
-	return view, nil
 }
 
 // Draw prints the status in human-readable form.
@@ -121,9 +84,8 @@ func (view ClusterView) Draw(p *cli.Page) {
 	for _, start := range view.Starting {
 		p.Line("%s", start)
 	}
-	list := attention(&view.ClusterStatus)
 	draw := func(level, prefix string) (found bool) {
-		for _, problem := range list {
+		for _, problem := range view.Attention {
 			if problem.Level == level {
 				found = true
 				if p.Advise("%s%s", prefix, problem.Text); problem.NextStep != "" {
@@ -134,7 +96,7 @@ func (view ClusterView) Draw(p *cli.Page) {
 		return found
 	}
 	draw(adminapi.ProblemNotice, "notice: ")
-	if !view.Degraded && slices.ContainsFunc(list, func(p adminapi.Problem) bool { return p.Kind == adminapi.ProblemDiskSpace }) {
+	if !view.Degraded && slices.ContainsFunc(view.Attention, func(p adminapi.Problem) bool { return p.Kind == adminapi.ProblemDiskSpace }) {
 		draw(adminapi.ProblemUnknown, "unknown: ")
 		p.Line("%s", p.Paint(cli.Yellow, "working, but needs attention soon:")) // it ends in an outage, unlike other warnings
 		draw(adminapi.ProblemWarn, "  - ")
@@ -150,19 +112,6 @@ func (view ClusterView) Draw(p *cli.Page) {
 	default:
 		p.Line("%s", p.Paint(cli.Green, "healthy: nothing "+cli.TextIf(warned || len(view.ClientWarnings) > 0, "else ")+"needs attention"))
 	}
-}
-
-// attention returns the node's list. A node of an older release reports only lines of text, and does not
-// evaluate the outcomes of calls.
-func attention(s *adminapi.ClusterStatus) []adminapi.Problem {
-	if s.Attention != nil {
-		return s.Attention
-	}
-	list := cli.Map(s.Problems, func(line string) adminapi.Problem { return adminapi.Problem{Level: adminapi.ProblemFail, Text: line} })
-	if len(s.Upstreams) > 0 {
-		list = append(list, adminapi.UnknownOutcomes(s.Answered, "runs an older release"))
-	}
-	return list
 }
 
 // maxNamed limits how many upstreams status lists by name.

@@ -11,9 +11,8 @@ import (
 func TestStatusIsNotHealthyIfOutcomesAreUnknown(t *testing.T) {
 	crm := []string{"crm"}
 	for want, status := range map[string]adminapi.ClusterStatus{
-		"unknown: n1 runs an older release": {Answered: "n1", Upstreams: crm},
-		"  - n2 is unreachable":             {Answered: "n1", Upstreams: crm, Degraded: true, Problems: []string{"n2 is unreachable"}},
-		"unknown: n2 is slow":               {Upstreams: crm, Attention: []adminapi.Problem{adminapi.UnknownOutcomes("n2", "is slow")}},
+		"  - n2 is unreachable": {Upstreams: crm, Degraded: true, Attention: []adminapi.Problem{{Level: adminapi.ProblemFail, Text: "n2 is unreachable"}}},
+		"unknown: n2 is slow":   {Upstreams: crm, Attention: []adminapi.Problem{adminapi.UnknownOutcomes("n2", "is slow")}},
 	} {
 		var out strings.Builder
 		if (ClusterView{ClusterStatus: status}).Draw(&cli.Page{W: &out}); !strings.Contains(out.String(), want) || strings.Contains(out.String(), "healthy") {

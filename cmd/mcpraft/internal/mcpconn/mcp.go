@@ -190,7 +190,7 @@ func ShowNamed[T any](ctx context.Context, g *Gateway, args []string, method, me
 	}); err != nil {
 		return err
 	}
-	if len(list) == 0 && (strings.HasPrefix(said, router.NoAccess) || strings.HasPrefix(said, "There is nothing here that ")) { // the second is from an earlier release
+	if len(list) == 0 && strings.HasPrefix(said, router.NoAccess) {
 		g.App.Note("%s", cli.EscapeLines(said))
 	}
 	failed := false

@@ -76,7 +76,7 @@ func followAudit(a *cli.App, cmd *cobra.Command, filter adminapi.AuditFilter) er
 		// A client with several addresses would keep trying a node that times out.
 		f.query = func(ctx context.Context, r *adminapi.AuditRequest) (page adminapi.AuditPage, info adminapi.Info, err error) {
 			for range clients {
-				if page, info, err = searchEvents(ctx, clients[0], r); err == nil || !isTransient(err) {
+				if page, info, err = clients[0].Audit(ctx, r); err == nil || !isTransient(err) {
 					break
 				}
 				clients = append(clients[1:], clients[0])

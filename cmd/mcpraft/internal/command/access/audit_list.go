@@ -3,7 +3,6 @@ package access
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -82,7 +81,7 @@ func asEventList(a *cli.App, cmd *cobra.Command, calls bool) *cobra.Command {
 func listEvents(ctx context.Context, c *adminapi.Client, r adminapi.AuditRequest) (*eventList, error) {
 	list := &eventList{Items: []adminapi.AuditRow{}}
 	for {
-		page, _, err := searchEvents(ctx, c, &r)
+		page, _, err := c.Audit(ctx, &r)
 		if err != nil {
 			return nil, err
 		}
@@ -93,18 +92,6 @@ func listEvents(ctx context.Context, c *adminapi.Client, r adminapi.AuditRequest
 		}
 		r.Cursor, r.Limit = page.Next, r.Limit-uint64(len(page.Items))
 	}
-}
-
-// searchEvents returns one page. A node of an earlier release can list only calls.
-func searchEvents(ctx context.Context, c *adminapi.Client, r *adminapi.AuditRequest) (adminapi.AuditPage, adminapi.Info, error) {
-	page, info, err := c.Audit(ctx, r)
-	if fault.Of(err) == fault.Invalid && strings.Contains(fault.As(err).Message, `unknown parameter "failures"`) {
-		calls := *r
-		calls.Failures = false
-		page, info, err = c.Audit(ctx, &calls)
-		page.Omitted = append(page.Omitted, "this node is too old to list failed requests other than calls; to see them, run: mcpraft audit ls --outcome "+failedOutcomes)
-	}
-	return page, info, err
 }
 
 // appendNew appends the strings of more that list does not contain.

@@ -48,7 +48,7 @@ For the next step, run mcpraft calls show ID. For a spreadsheet, use -o csv.`,
 	return asEventList(a, cmd, true)
 }
 
-// summaryOf returns the summary of a call, or a substitute if an older node sent none.
+// summaryOf returns the summary of a call, or a substitute if the event has none.
 func summaryOf(r *adminapi.AuditRow) *adminapi.CallSummary {
 	return cmp.Or(r.Call, &adminapi.CallSummary{Name: r.ResourceID, Status: endOf(r), Summary: r.Details.Reason})
 }
@@ -146,7 +146,7 @@ func findCalls(ctx context.Context, c *adminapi.Client, id string) (*eventList, 
 	case err != nil:
 		return nil, err
 	case row.Call == nil:
-		return nil, fault.New(fault.NotFound, "event %s is neither a call nor a failed request, or the node is too old to explain it", row.ID).WithHint("run: mcpraft audit show %s", row.ID)
+		return nil, fault.New(fault.NotFound, "event %s is neither a call nor a failed request", row.ID).WithHint("run: mcpraft audit show %s", row.ID)
 	case row.Details.Outcome == "began": // it may have ended since it was listed
 		r.RequestID, r.User, r.Failures = row.Details.RequestID, row.User, false
 		r.Since, r.Until = adminapi.TimeOf(row.Timestamp), adminapi.TimeOf(row.Timestamp.Add(25*time.Hour))

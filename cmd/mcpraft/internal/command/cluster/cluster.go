@@ -178,7 +178,7 @@ for a compromised node in docs/operations/security.md.`,
 				if err := a.Confirm(what, args[0], false); err != nil {
 					return err
 				}
-			case revoke: // released scripts do not pass --yes
+			case revoke: // scripts can omit --yes
 				a.Note("warning: standard input is not a terminal, so this will %s without confirmation; to confirm in a script, add --yes", what)
 			}
 			a.Flags.Timeout = drainTimeout(a, cmd)

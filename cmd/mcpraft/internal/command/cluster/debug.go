@@ -172,9 +172,6 @@ func (b *bundle) firstResponsive(ctx context.Context) (*adminapi.Client, adminap
 				return
 			}
 			view, _, err := c.ClusterStatus(ctx, &adminapi.ClusterStatusRequest{})
-			if fault.Of(err) == fault.NotFound { // the node runs the previous release
-				view, err = diagnose.OlderStatus(ctx, c)
-			}
 			answers <- answer{c, view, err}
 		}()
 	}
@@ -199,29 +196,16 @@ func (b *bundle) cluster(ctx context.Context, c *adminapi.Client, view adminapi.
 	numbers, _, err := c.Numbers(ctx, &adminapi.NumbersRequest{ReadOptions: lax})
 	b.json("numbers.json", numbers, err)
 	upstreams, _, err := c.Upstreams(ctx, &adminapi.UpstreamsRequest{ReadOptions: lax, Limit: adminapi.MaxListLimit})
-	for i := range upstreams.Items {
-		b.hide(&upstreams.Items[i])
+	for _, u := range upstreams.Items {
+		for i := range u.Health {
+			u.Health[i].Said = "" // the output of a stdio server can contain secrets
+		}
 	}
 	b.json("upstreams.json", upstreams, err)
 	backups, err := c.Backups(ctx)
 	b.json("backups.json", backups, err)
 	state, err := c.BackupStatus(ctx)
 	b.json("backup-status.json", state, err)
-}
-
-// hide registers possible secrets in the upstream's URLs for redaction and removes the output of
-// its stdio server.
-func (b *bundle) hide(u *adminapi.Upstream) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, address := range append([]string{u.URL}, u.FallbackURLs...) {
-		for _, secret := range redact.URLSecrets(address) { // older releases return them unredacted
-			b.secrets.Add(secret)
-		}
-	}
-	for i := range u.Health {
-		u.Health[i].Said = ""
-	}
 }
 
 // node adds the diagnostics of one node. It tries c first, then the node's own admin address.
@@ -239,7 +223,6 @@ func (b *bundle) node(ctx context.Context, c *adminapi.Client, m adminapi.Member
 			defer cancel()
 			if s, _, failed := own.Status(half, &adminapi.StatusRequest{ReadOptions: lax}); failed == nil && s.Node == m.Node {
 				c, status, err = own, s, nil
-				of.Node = "" // older releases do not support the parameter
 			}
 		}
 	}
@@ -273,9 +256,6 @@ func (b *bundle) node(ctx context.Context, c *adminapi.Client, m adminapi.Member
 		text, err := c.Debug(ctx, r)
 		if err != nil {
 			b.recordMissing(in(part.file), err)
-			if fault.Of(err) == fault.NotFound || fault.Of(err) == fault.Unsupported { // an older release without this route
-				break
-			}
 			continue
 		}
 		b.add(in(part.file), text)
@@ -353,7 +333,7 @@ func (b *bundle) write(file string) (err error) {
 
 // repeated matches third-party text quoted in errors: response bodies, which may echo the request
 // and its headers, and the last output of a process. A match extends to the end of the line or JSON
-// string. Nodes of older releases write "answers" instead of "responded".
+// string. A stored error can have "answers" instead of "responded".
 var repeated = []*regexp.Regexp{
 	regexp.MustCompile(`(HTTP \d{3}\)?[:,] |(?:answers|responded)(?:(?: to)? \S+ with| with)? \d{3}[A-Za-z ]*: |exit status \d+: |signal: [a-z ]+: |there is no route )(?:[^"\\\n]|\\.)+`),
 	regexp.MustCompile(`(: )(?:[^"\\\n]|\\.)*( \(\d{3} [A-Za-z ]+, status \d{3}\))`),

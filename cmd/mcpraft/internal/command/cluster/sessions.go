@@ -124,8 +124,7 @@ func listSessions(ctx context.Context, c *adminapi.Client, r adminapi.SessionsRe
 	}
 }
 
-// sessionBackend returns a session's backend, plus the node if the session is local to one. Older
-// releases have only the replicated backend.
+// sessionBackend returns a session's backend, plus the node if the session is local to one.
 func sessionBackend(s adminapi.Session) string {
 	if replicated := record.BackendReplicated.String(); s.Backend == "" || s.Backend == replicated {
 		return replicated
@@ -191,7 +190,7 @@ func sessionFields(p *cli.Page, s adminapi.Session) [][2]string {
 	if s.Reason != "" {
 		state += ": " + s.Reason
 	}
-	streams := "-" // older releases do not report streams
+	streams := "-" // not counted
 	if s.Streams != nil {
 		streams = strconv.FormatUint(*s.Streams, 10)
 	}

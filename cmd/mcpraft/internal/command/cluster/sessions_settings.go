@@ -98,8 +98,8 @@ The limits apply separately to replicated sessions, and to each node's memory an
 				cli.SetIf(&now.MaxPerPrincipal, given.MaxPerPrincipal, changed("max-per-principal"))
 				cli.SetIf(&now.CleanupInterval, given.CleanupInterval, changed("cleanup-interval"))
 				cli.SetIf(&now.TombstoneTTL, given.TombstoneTTL, changed("tombstone-ttl"))
+				cli.SetIf(&now.Backend, given.Backend, given.Backend != "")
 				r := &adminapi.PutSessionSettingsRequest{WriteOptions: cli.IdempotentWrite(), SessionSettings: now}
-				r.Backend = given.Backend // send only if given; older releases lack the field
 				if _, _, err := c.PutSessionSettings(ctx, r); err != nil {
 					return err
 				}

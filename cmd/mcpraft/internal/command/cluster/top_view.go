@@ -192,8 +192,7 @@ func (c *TopView) servers(f framing) topTable {
 			failing = append(failing, append(row, "failing"))
 		case slices.Contains(s.Disabled, u.Name):
 			others = append(others, append(row, "disabled"))
-		case s.Attention == nil && u.HasErrors, // an older node has no list
-			slices.ContainsFunc(s.Attention, func(p adminapi.Problem) bool { return p.Upstream == u.Name && p.Kind == adminapi.ProblemUpstreamErrors }):
+		case slices.ContainsFunc(s.Attention, func(p adminapi.Problem) bool { return p.Upstream == u.Name && p.Kind == adminapi.ProblemUpstreamErrors }):
 			others = append(others, append(row, "has errors"))
 		default:
 			others = append(others, append(row, ""))

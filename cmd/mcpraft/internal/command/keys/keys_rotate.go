@@ -61,10 +61,6 @@ func revokeKeys(ctx context.Context, a *cli.App, c *adminapi.Client, yes bool) e
 		return err
 	}
 	receipt, info, err := c.RotateKeys(ctx, &adminapi.RotateKeysRequest{Revoke: true})
-	if fault.Of(err) == fault.Invalid { // the request has no other argument
-		return fault.New(fault.Unsupported, "cannot revoke the keys: the node does not support --revoke: %v", err).
-			WithHint("upgrade the node, or select an upgraded node with --addr")
-	}
 	if err != nil {
 		return err
 	}

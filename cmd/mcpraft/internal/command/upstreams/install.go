@@ -12,7 +12,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -154,8 +153,7 @@ func (in *installation) describeCredential(ctx context.Context, c *adminapi.Clie
 		o.KeyHeader = s.accounts.key
 	}
 	o.HasCredential, o.CredentialHeaders = true, s.credentialHeaderNames(ctx, c, &in.spec)
-	status, _, err := c.Status(ctx, new(adminapi.StatusRequest)) // on error, the cluster checks its version itself
-	o.OmitHeaders = s.hasForeignHeaders(&in.spec) || err == nil && status.ClusterVersion < fsm.FixedHeadersSince
+	o.OmitHeaders = s.hasForeignHeaders(&in.spec)
 }
 
 func (in *installation) readEntry() error {

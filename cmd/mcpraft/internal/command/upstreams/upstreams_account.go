@@ -139,7 +139,7 @@ func (s *upstreamSave) saveAccounts(ctx context.Context, c *adminapi.Client, spe
 		}
 	}
 	_, _, err = c.PutCredential(ctx, r)
-	if err != nil && spec.ServerCA != "" && fault.As(err).Details[oauth.DetailUntrusted] != "" { // an older node would reject the field
+	if err != nil && spec.ServerCA != "" && fault.As(err).Details[oauth.DetailUntrusted] != "" { // the login trusts the upstream's CA only if it has to
 		r.Login.ServerCA = spec.ServerCA
 		_, _, err = c.PutCredential(ctx, r)
 	}

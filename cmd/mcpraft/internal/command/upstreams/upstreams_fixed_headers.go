@@ -73,10 +73,6 @@ func (l *headerList) seal(ctx context.Context, c *adminapi.Client, managed []str
 		name = spareName(managed, name)
 	}
 	created, err = createCredential(ctx, c, name, credential)
-	if err != nil && strings.Contains(err.Error(), `unknown field "keep_from"`) {
-		err = fault.New(fault.Unsupported, "cannot retain the sealed headers %s: the node runs an earlier release", strings.Join(l.kept, ", ")).
-			WithHint("upgrade all nodes first, or add --unset header to send only the headers that this command gives")
-	}
 	return name, created, err
 }
 
@@ -231,7 +227,7 @@ func confirmHeaders(ctx context.Context, c *adminapi.Client, old *adminapi.Upstr
 }
 
 // replaceHint returns the flag with which the given headers would replace the credential that they begin to
-// accompany, or "" if that does not apply. Earlier releases always replaced it.
+// accompany, or "" if that does not apply.
 func (s *upstreamSave) replaceHint(old, spec *adminapi.UpstreamSpec) string {
 	if s.withCredential || len(s.headers) == 0 || old.HeaderCredential != "" || spec.HeaderCredential == "" || !s.hasOtherCredential(spec) {
 		return ""

@@ -68,9 +68,6 @@ func (r *importRun) check(ctx context.Context, from workspace.Workspace, s clien
 		}
 	}
 	plan, _, err := r.c.Apply(ctx, &adminapi.ApplyRequest{ApplySpec: adminapi.ApplySpec{Documents: documents, Owner: "upstreams-import", DryRun: true}})
-	if kind := fault.Of(err); kind == fault.NotFound || kind == fault.Unsupported { // an older release cannot plan
-		return nil
-	}
 	for _, warning := range plan.Warnings {
 		i.note(warning)
 	}

@@ -193,13 +193,7 @@ func (i *apiImport) convert(spec *adminapi.UpstreamSpec, before []rest.Operation
 	}
 	o := i.options(spec)
 	o.Previous = before
-	if i.result, err = document.Convert(o); err != nil { // first, because it needs no cluster
-		return err
-	}
-	if o.Unextended, err = i.isUnextended(); o.Unextended {
-		i.result, err = document.Convert(o)
-	}
-	if err != nil {
+	if i.result, err = document.Convert(o); err != nil {
 		return err
 	}
 	if err := i.checkSlashesUsed(i.result.UsedSlashes); err != nil {
@@ -207,10 +201,8 @@ func (i *apiImport) convert(spec *adminapi.UpstreamSpec, before []rest.Operation
 	}
 	stored, named := cmp.Or(spec.OpenAPI, new(adminapi.OpenAPISource)), byName(before)
 	spec.OpenAPI = &adminapi.OpenAPISource{Version: i.result.Version, Tags: o.Tags, Methods: o.Methods, Only: o.Only, Except: o.Except, All: o.All, Set: o.Set}
-	if !o.Unextended {
-		spec.OpenAPI.Slashes, spec.OpenAPI.Excluded = i.slashesWith(stored.Slashes), i.result.Excluded
-		spec.OpenAPI.Retired, spec.OpenAPI.FixedFields = retire(before, i.result.Operations()), len(o.Set) > 0
-	}
+	spec.OpenAPI.Slashes, spec.OpenAPI.Excluded = i.slashesWith(stored.Slashes), i.result.Excluded
+	spec.OpenAPI.Retired, spec.OpenAPI.FixedFields = retire(before, i.result.Operations()), len(o.Set) > 0
 	isNew := func(tool openapi.Tool) bool { return named[tool.Operation.Name].Name == "" }
 	if stored.Excluded == nil && len(stored.Except) > 0 && len(i.result.Excluded) > 0 && slices.ContainsFunc(i.result.Tools, isNew) {
 		i.result.Warnings = append(i.result.Warnings, "the requests that --except matched before are not recorded; check that no added tool is one of them under a new name")

@@ -1,7 +1,6 @@
 package upstreams
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/rest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -58,11 +56,7 @@ func (i *apiImport) decideSlashes(spec *adminapi.UpstreamSpec) ([]rest.Operation
 		spec.Operations = append(spec.Operations, encodeOperation(operations[at]))
 	}
 	i.app.Note("warning: without the description, nothing is known about routes that are not tools of %s; to check those too, add --openapi FILE", i.alias)
-	unextended, err := i.isUnextended()
-	if err != nil {
-		return nil, err
-	}
-	if spec.OpenAPI != nil && !unextended {
+	if spec.OpenAPI != nil {
 		source := *spec.OpenAPI
 		source.Slashes = i.slashesWith(source.Slashes)
 		spec.OpenAPI = &source
@@ -78,25 +72,4 @@ func (i *apiImport) slashesWith(stored map[string]string) map[string]string {
 	maps.Copy(all, i.slashes)
 	delete(all, "*")
 	return all
-}
-
-// isUnextended reports whether the cluster is known to be below rest.ExtendedSince. If the caller cannot
-// read the version, the node rejects the operations that it cannot store.
-func (i *apiImport) isUnextended() (unextended bool, err error) {
-	if i.flags.print {
-		return false, nil
-	}
-	err = i.app.WithClient(i.cmd, func(ctx context.Context, c *adminapi.Client) error {
-		status, _, err := c.Status(ctx, &adminapi.StatusRequest{})
-		if unextended = err == nil && status.ClusterVersion < rest.ExtendedSince; unextended {
-			if hold, _ := c.VersionHold(ctx, adminapi.ReadOptions{Consistency: adminapi.Any}); hold != nil { // it only explains the warnings
-				i.app.Note("%s", record.VersionHoldHint(status.ClusterVersion))
-			}
-		}
-		if fault.Of(err) == fault.Forbidden {
-			return nil
-		}
-		return err
-	})
-	return unextended, err
 }
