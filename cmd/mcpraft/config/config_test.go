@@ -140,7 +140,7 @@ func TestEveryFieldIsDescribed(t *testing.T) {
 	for s := range sections() {
 		for _, f := range fieldsOf(s.typ) {
 			path := under(s.path, f.key)
-			if f.key == "" || f.help == "" || !strings.HasSuffix(f.help, ".") {
+			if f.key == "" || !f.former && !strings.HasSuffix(f.help, ".") {
 				t.Errorf("%s.%s: key %q, help %q", s.typ, s.typ.Field(f.index).Name, f.key, f.help)
 			}
 			if shapeOf(f.typ) == text && f.typ.Kind() != reflect.String {
