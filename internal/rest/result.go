@@ -16,6 +16,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/htmlindex"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"github.com/mcpraft/mcpraft/internal/text/redact"
 	"github.com/mcpraft/mcpraft/internal/text/strictjson"
@@ -145,7 +147,7 @@ func appendTextBlock(out []byte, text string) []byte {
 // unknown, because many APIs label text with a vendor's type or with none.
 func bodyText(contentType string, body []byte) (text string, isText bool) {
 	media := MediaOf(contentType)
-	decoded := bytes.TrimPrefix(toUTF8(contentType, body), []byte("\ufeff"))
+	decoded := toUTF8(contentType, body)
 	switch {
 	case media == JSON && (strictjson.Rules{}.Valid(decoded) == nil || json.Valid(decoded)):
 		return compactText(decodeEscapes(decoded)), true
@@ -184,33 +186,18 @@ func compactText(valid []byte) string {
 	return out.String()
 }
 
-// toUTF8 decodes the declared character set. Valid UTF-8 stays, because the label is often a default.
+// toUTF8 decodes body by its byte order mark or its declared character set, and otherwise as UTF-8.
 func toUTF8(contentType string, body []byte) []byte {
-	if utf8.Valid(body) && bytes.IndexByte(body, 0) < 0 {
-		return body
-	}
 	_, parameters, _ := mime.ParseMediaType(contentType)
-	label := parameters["charset"]
-	if label == "" && MediaOf(contentType) != Binary {
-		label = guessCharset(body)
+	charset, err := htmlindex.Get(parameters["charset"])
+	if err != nil {
+		charset = unicode.UTF8
 	}
-	if charset, err := htmlindex.Get(label); err == nil {
-		if decoded, err := charset.NewDecoder().Bytes(body); err == nil {
-			return decoded
-		}
+	if charset == unicode.UTF8 && (utf8.Valid(body) || MediaOf(contentType) == Binary) {
+		return bytes.TrimPrefix(body, []byte("\ufeff")) // without a copy
 	}
-	return body
-}
-
-// guessCharset returns the character set of text that is not plain UTF-8 and has no label.
-func guessCharset(body []byte) string {
-	if _, detected, _ := strings.Cut(http.DetectContentType(body), "charset="); strings.HasPrefix(detected, "utf-16") {
-		return detected
-	}
-	if bytes.ContainsFunc(body, func(r rune) bool { return r >= utf8.RuneSelf && r != utf8.RuneError }) {
-		return "utf-8" // with some invalid bytes
-	}
-	return "windows-1252"
+	decoded, _, _ := transform.Bytes(unicode.BOMOverride(charset.NewDecoder()), body) // decoders replace invalid input
+	return decoded
 }
 
 // decodeEscapes rewrites the strings of valid JSON with minimal escaping, so that detectors and masks
