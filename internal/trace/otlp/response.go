@@ -5,7 +5,7 @@
 package otlp
 
 import (
-	"encoding/json"
+	"cmp"
 	"fmt"
 	"io"
 	"mime"
@@ -14,7 +14,11 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/encoding/protowire"
+	logs "go.opentelemetry.io/proto/slim/otlp/collector/logs/v1"
+	traces "go.opentelemetry.io/proto/slim/otlp/collector/trace/v1"
+	rpc "google.golang.org/genproto/googleapis/rpc/status"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
 )
 
 const (
@@ -84,72 +88,38 @@ func Read(r *http.Response, items int, sanitize func(string) string) Response {
 	return Response{Rejected: int(rejected), Reason: explain("the collector rejected part of the request", message)}
 }
 
-// partialSuccess decodes an Export*ServiceResponse. An empty body is a full success, unless it claims
-// to be a web page.
+// partialSuccess decodes the response to a successful export. An empty body is a full success, unless it
+// claims to be a web page.
 func partialSuccess(media string, body []byte) (rejected int64, message string, ok bool) {
-	switch {
-	case strings.Contains(media, "html"):
-		return 0, "", false
-	case len(body) > 0 && media == "application/json":
-		var res map[string]struct {
-			RejectedSpans, RejectedLogRecords json.Number
-			ErrorMessage                      string
-		}
-		err := json.Unmarshal(body, &res)
-		partial := res["partialSuccess"]
-		delete(res, "partialSuccess")
-		rejected, _ = (partial.RejectedSpans + partial.RejectedLogRecords).Int64() // at most one is present
-		return rejected, partial.ErrorMessage, err == nil && len(res) == 0
-	}
-	const partialField, rejectedField, messageField = 1, 1, 2
-	res, ok := decode(body)
-	partial, partialOK := decode(res[partialField].bytes)
-	delete(res, partialField)
+	var l logs.ExportLogsServiceResponse
+	var t traces.ExportTraceServiceResponse // differs only in a name, which matters to JSON
+	ok = !strings.Contains(media, "html") && (unmarshal(media, body, &l) || unmarshal(media, body, &t))
 	// Short text can decode by accident, so only a declared protobuf may have unknown fields.
-	ok = ok && partialOK && (len(res) == 0 || strings.HasSuffix(media, "protobuf"))
-	return int64(partial[rejectedField].number), string(partial[messageField].bytes), ok
+	ok = ok && (len(l.ProtoReflect().GetUnknown()) == 0 || strings.HasSuffix(media, "protobuf"))
+	return cmp.Or(l.GetPartialSuccess().GetRejectedLogRecords(), t.GetPartialSuccess().GetRejectedSpans()),
+		cmp.Or(l.GetPartialSuccess().GetErrorMessage(), t.GetPartialSuccess().GetErrorMessage()), ok
 }
 
 // statusMessage returns the message of a google.rpc.Status, or a plain text body.
 func statusMessage(media string, body []byte) string {
-	const messageField = 2
+	var s rpc.Status
 	switch media {
 	case "text/plain":
 		return string(body)
 	case "application/json":
-		var status struct{ Message string }
-		_ = json.Unmarshal(body, &status) // any other body has no message
-		return status.Message
+		_ = protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(body, &s) // any other body has no message
+	default:
+		_ = proto.Unmarshal(body, &s)
 	}
-	status, _ := decode(body)
-	return string(status[messageField].bytes)
+	return s.GetMessage()
 }
 
-// A field is the value of a varint or length-delimited protobuf field.
-type field struct {
-	number uint64
-	bytes  []byte
-}
-
-// decode returns the top-level fields of a protobuf message.
-func decode(b []byte) (map[protowire.Number]field, bool) {
-	fields := make(map[protowire.Number]field)
-	for len(b) > 0 {
-		number, kind, size := protowire.ConsumeField(b)
-		if size < 0 {
-			return nil, false
-		}
-		_, _, tag := protowire.ConsumeTag(b)
-		var f field
-		switch kind {
-		case protowire.VarintType:
-			f.number, _ = protowire.ConsumeVarint(b[tag:])
-		case protowire.BytesType:
-			f.bytes, _ = protowire.ConsumeBytes(b[tag:])
-		}
-		fields[number], b = f, b[size:]
+// unmarshal reports whether body is the message m. Some collectors respond with JSON to any request.
+func unmarshal(media string, body []byte, m proto.Message) bool {
+	if len(body) > 0 && media == "application/json" {
+		return protojson.Unmarshal(body, m) == nil
 	}
-	return fields, true
+	return proto.Unmarshal(body, m) == nil
 }
 
 // retryAfter returns the delay in a Retry-After header, up to an hour.
