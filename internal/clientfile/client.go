@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/savedfile"
@@ -294,8 +295,8 @@ func (c Client) Remove(doc []byte, name string) ([]byte, error) {
 	return editPreservingEncoding(doc, func(text []byte) ([]byte, error) { return c.format.remove(text, name) })
 }
 
-// editPreservingEncoding applies change to the text of doc, preserving its byte order mark and line
-// endings.
+// editPreservingEncoding applies change to the text of doc, preserving its line endings and the
+// byte order mark of UTF-8. An edit converts UTF-16 to UTF-8, which every client reads.
 func editPreservingEncoding(doc []byte, change func([]byte) ([]byte, error)) ([]byte, error) {
 	text, err := savedfile.Text(doc)
 	if err != nil {
@@ -308,7 +309,13 @@ func editPreservingEncoding(doc []byte, change func([]byte) ([]byte, error)) ([]
 	if end := bytes.IndexByte(text, '\n'); end > 0 && text[end-1] == '\r' {
 		after = changedLinesToCRLF(text, after)
 	}
-	return slices.Concat(doc[:len(doc)-len(text)], after), nil
+	if mark, isUTF8 := bytes.CutSuffix(doc, text); isUTF8 && utf8.Valid(mark) {
+		return slices.Concat(mark, after), nil
+	}
+	if bytes.Equal(after, text) {
+		return doc, nil
+	}
+	return after, nil
 }
 
 // changedLinesToCRLF converts the line endings in the changed part of after to CRLF.

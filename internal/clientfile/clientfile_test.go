@@ -1,12 +1,15 @@
 package clientfile
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"golang.org/x/text/encoding/unicode"
 
 	"github.com/cockroachdb/datadriven"
 )
@@ -100,6 +103,22 @@ func edit(t *testing.T, d *datadriven.TestData, doc []byte) (string, error) {
 		t.Errorf("%s: removed again it is\n%s", d.Pos, back)
 	}
 	return string(after), nil
+}
+
+func TestEditsConvertUTF16(t *testing.T) {
+	c, err := Lookup("cursor")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const text = "{\"mcpServers\": {\"é\": {\"url\": \"u\"}}}"
+	doc, _ := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().Bytes([]byte(text))
+	want, _ := c.Put([]byte(text), "mcpraft", Entry{URL: "v"})
+	if got, err := c.Put(doc, "mcpraft", Entry{URL: "v"}); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("got %q (%v), want %q", got, err, want)
+	}
+	if got, err := c.Remove(doc, "mcpraft"); err != nil || !bytes.Equal(got, doc) {
+		t.Errorf("removing a missing entry changed the file to %q (%v)", got, err)
+	}
 }
 
 // A file keeps its byte-order mark and its line ends, and is what it was when the entry is

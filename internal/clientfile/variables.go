@@ -1,6 +1,10 @@
 package clientfile
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
+)
 
 const quotes = "\"'`"
 
@@ -8,7 +12,7 @@ const quotes = "\"'`"
 // prefix and optional quotes around the value. An unquoted "#" starts a comment.
 func Variables(text []byte) map[string]string {
 	all := make(map[string]string)
-	for line := range strings.FieldsFuncSeq(string(text), func(r rune) bool { return r == '\n' || r == '\r' }) {
+	for line := range strings.Lines(savedfile.UnixLines(string(text))) {
 		line = strings.TrimSpace(line[:unquoted(line, "#")])
 		line = strings.TrimPrefix(line, "export ")
 		if at := unquoted(line, "=:"); at < len(line) {

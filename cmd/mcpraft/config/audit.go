@@ -299,11 +299,11 @@ func headersIn(file string) (http.Header, error) {
 	if file == "" {
 		return h, nil
 	}
-	text, err := savedfile.Read(file, maxHeaderBytes)
+	text, err := savedfile.Value(file, maxHeaderBytes)
 	if err != nil {
 		return nil, fileFault(err)
 	}
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(text) {
 		name, value, ok := strings.Cut(strings.TrimSpace(line), ":")
 		if name == "" && !ok {
 			continue

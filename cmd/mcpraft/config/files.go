@@ -166,16 +166,21 @@ func checkPrivate(name string) error {
 // Fingerprint returns a displayable identifier for a secret file: "sha256:" and eight digits of the
 // hash of its normalized content. If the file cannot be read, it returns the reason.
 func Fingerprint(name string) string {
-	lines, err := savedfile.PEM(name, savedfile.MaxPEMBytes) // also works for non-PEM text
+	text, err := savedfile.ReadWith(name, savedfile.MaxPEMBytes, savedfile.Decode)
+	if invalid, ok := errors.AsType[*savedfile.Error](err); ok {
+		return "not readable: " + invalid.Reason
+	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return "no such file"
-	case errors.Is(err, savedfile.ErrUTF16):
-		return "not readable: " + savedfile.ErrUTF16.Error()
 	case err != nil:
 		return "not readable"
 	}
-	sum := sha256.Sum256([]byte(savedfile.Trim(string(lines))))
+	lines := strings.FieldsFunc(savedfile.Trim(string(text)), func(r rune) bool { return r == '\n' })
+	for i := range lines {
+		lines[i] = strings.TrimSpace(lines[i])
+	}
+	sum := sha256.Sum256([]byte(strings.Join(lines, "\n")))
 	return "sha256:" + hex.EncodeToString(sum[:4])
 }
 

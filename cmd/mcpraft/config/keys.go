@@ -375,12 +375,9 @@ func (v RootVault) wrapper() (seal.Wrapper, error) {
 	if v.CAFile == "" {
 		return w, nil
 	}
-	text, err := savedfile.PEM(v.CAFile, savedfile.MaxPEMBytes)
-	if err != nil {
+	w.CAs = x509.NewCertPool()
+	if err := savedfile.Trust(w.CAs, v.CAFile); err != nil {
 		return nil, fileFault(err)
-	}
-	if w.CAs = x509.NewCertPool(); !w.CAs.AppendCertsFromPEM(text) {
-		return nil, fault.New(fault.Invalid, "%s contains no PEM certificate", v.CAFile)
 	}
 	return w, nil
 }

@@ -2,13 +2,11 @@ package config
 
 import (
 	"fmt"
-	"io"
 	"os"
 	"reflect"
 	"slices"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 )
 
@@ -72,31 +70,13 @@ func load(files func(*loader) error, layers Layers) (*Loaded, error) {
 
 func (l *loader) decodeFiles(names []string) error {
 	for _, name := range names {
-		data, err := readFile(name)
+		data, err := savedfile.Read(name, maxFileBytes)
 		if err != nil {
-			return err
+			return fileFault(err)
 		}
 		l.decodeFile(name, data)
 	}
 	return nil
-}
-
-// readFile reads at most maxFileBytes+1 bytes of text, so that the caller can detect an oversized
-// file.
-func readFile(name string) ([]byte, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, fileFault(err)
-	}
-	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
-	if err != nil {
-		return nil, fileFault(err)
-	}
-	if data, err = savedfile.Text(data); err != nil {
-		return nil, fault.New(fault.Invalid, "%s: %v", name, err)
-	}
-	return data, nil
 }
 
 func (l *loader) add(o Origin, hint, format string, args ...any) {

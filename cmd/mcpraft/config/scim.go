@@ -64,7 +64,7 @@ func (s IssuerSCIM) readTokens() ([]string, error) {
 	var tokens []string
 	valid := true
 	for line := range strings.Lines(text) {
-		if line = savedfile.Trim(line); line != "" {
+		if line = strings.TrimSpace(line); line != "" {
 			tokens = append(tokens, line)
 			valid = valid && len(line) >= minSecretBytes && checkPlainText(line) == nil && !strings.ContainsAny(line, " \t")
 		}

@@ -41,7 +41,8 @@ type Key struct {
 // the fix, and never quote text.
 func ParseKey(text string) (*Key, error) {
 	parse := parsePEM
-	if text = savedfile.Trim(text); strings.HasPrefix(text, "{") {
+	text = strings.Trim(savedfile.Trim(text), "\ufeff\u200b \t\n") // a stored key is exactly what an API client has sent
+	if strings.HasPrefix(text, "{") {
 		parse = parseJWK
 	}
 	parts, err := parse(text)

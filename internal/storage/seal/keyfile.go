@@ -39,7 +39,7 @@ func ParseKeys(text []byte) ([]Key, error) {
 	if len(text) > maxKeyFileBytes {
 		return nil, fault.New(fault.TooLarge, "key file has more than %d bytes", maxKeyFileBytes)
 	}
-	text, err := savedfile.Text(text)
+	text, err := savedfile.Decode(text)
 	if err != nil {
 		return nil, fault.New(fault.Invalid, "cannot read the key file: %v", err)
 	}

@@ -154,7 +154,7 @@ func parseKit(head string, text []byte) (id KeyID, created time.Time, body []byt
 	if len(text) > MaxKitBytes {
 		return id, created, nil, fault.New(fault.TooLarge, "the file exceeds the limit of %d bytes for a recovery kit", MaxKitBytes)
 	}
-	if text, err = savedfile.Text(text); err != nil {
+	if text, err = savedfile.Decode(text); err != nil {
 		return id, created, nil, fault.New(fault.Invalid, "cannot read the recovery kit: %v", err)
 	}
 	var lines []string

@@ -1,16 +1,36 @@
 package savedfile
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 )
 
 // MaxPEMBytes is the maximum size of a certificate file. System bundles are a few hundred
 // kilobytes.
 const MaxPEMBytes = 4 << 20
+
+// hiddenBoundary matches a boundary that does not start its line. Decoders silently skip such a block.
+var hiddenBoundary = regexp.MustCompile(`(?m)(^[\t\p{Zs}\p{Cf}]+|\r)-----(BEGIN|END) `)
+
+// PEM returns the text of a PEM file.
+func PEM(path string, limit int64) ([]byte, error) {
+	return ReadWith(path, limit, func(data []byte) ([]byte, error) {
+		if len(data) > 1 && data[0] == 0x30 && data[1] >= 0x80 {
+			return nil, errors.New("the file is DER instead of PEM; to convert a certificate, run: openssl x509 -inform DER -in FILE -out NEW")
+		}
+		text, err := Decode(data)
+		if at := hiddenBoundary.FindIndex(text); at != nil {
+			return nil, errorAfter(string(text[:at[1]]), "the PEM boundary is indented, or follows an invisible character or a CR line ending; remove what precedes the dashes")
+		}
+		return text, err
+	})
+}
 
 // PairText returns the contents of a PEM certificate file and a PEM private key file, which may be
 // the same file. The error names the file that is invalid.
@@ -106,12 +126,10 @@ func checkHasKey(text []byte) error {
 func describeContents(text []byte) string {
 	block, _ := pem.Decode(text)
 	switch {
-	case len(text) == 0:
+	case len(bytes.TrimSpace(text)) == 0:
 		return ": it is empty"
 	case block != nil:
 		return ", but a " + block.Type
-	case text[0] == 0x30 && len(text) > 1 && text[1] >= 0x80:
-		return "; to convert a DER certificate to PEM, run: openssl x509 -inform DER -in FILE -out NEW"
 	}
 	return ""
 }

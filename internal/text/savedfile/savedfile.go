@@ -1,8 +1,8 @@
 // Package savedfile reads small hand-edited files such as tokens, keys, certificates and
 // configuration. Use [Read] for text, [Value] for a single value and [KeyPair] for TLS files.
 //
-// The package tolerates byte order marks, surrounding white space and any style of line ending, and
-// reports an unsupported encoding by name. Its errors never include file content.
+// A file is UTF-8, or UTF-16 with a byte order mark. The package guesses no other encoding, and
+// rejects text that it would misread. Its errors name the cause, and never include file content.
 package savedfile
 
 import (
@@ -13,22 +13,37 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	encodings "golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
-// ErrUTF16 is returned for text in one of the wide encodings that Windows calls "Unicode".
-var ErrUTF16 = errors.New(`it is saved as UTF-16; save it again as UTF-8 ("Encoding" in the editor's dialog, or iconv -f UTF-16 -t UTF-8)`)
+// An Error describes text that cannot be read.
+type Error struct {
+	Line   int
+	Reason string // includes the fix
+}
 
-const mark = "\ufeff"
+func (e *Error) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Reason) }
 
-// Read returns the contents of the file at path, without leading byte order marks. It rejects a
-// file larger than limit bytes.
-func Read(path string, limit int64) ([]byte, error) {
+// errorAfter returns the error for the character that follows before.
+func errorAfter(before, reason string) error {
+	return &Error{Line: strings.Count(UnixLines(before), "\n") + 1, Reason: reason}
+}
+
+// Read returns the [Text] of the file at path. It rejects a file larger than limit bytes.
+func Read(path string, limit int64) ([]byte, error) { return ReadWith(path, limit, Text) }
+
+// ReadWith is like Read, but passes the file's bytes to decode instead of [Text].
+func ReadWith(path string, limit int64, decode func([]byte) ([]byte, error)) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	text, err := ReadFrom(f, limit)
+	text, err := readFrom(f, limit, decode)
 	if _, named := errors.AsType[*fs.PathError](err); err != nil && !named {
 		err = fmt.Errorf("%s: %w", path, err)
 	}
@@ -36,7 +51,9 @@ func Read(path string, limit int64) ([]byte, error) {
 }
 
 // ReadFrom is like Read, for an open reader such as standard input.
-func ReadFrom(r io.Reader, limit int64) ([]byte, error) {
+func ReadFrom(r io.Reader, limit int64) ([]byte, error) { return readFrom(r, limit, Text) }
+
+func readFrom(r io.Reader, limit int64, decode func([]byte) ([]byte, error)) ([]byte, error) {
 	data, err := io.ReadAll(io.LimitReader(r, limit+1))
 	if err != nil {
 		return nil, err
@@ -44,59 +61,64 @@ func ReadFrom(r io.Reader, limit int64) ([]byte, error) {
 	if int64(len(data)) > limit {
 		return nil, fmt.Errorf("the file exceeds %d bytes", limit)
 	}
-	return Text(data)
+	return decode(data)
 }
 
-// Text returns data without leading byte order marks. It rejects UTF-16 with or without a mark,
-// relying on valid input never containing a zero byte.
+// Decode is like [Text], but accepts invalid UTF-8. It is for ASCII formats, whose comments can have
+// any encoding.
+func Decode(data []byte) ([]byte, error) {
+	text, _, err := transform.Bytes(encodings.BOMOverride(transform.Nop), data)
+	if before, _, found := bytes.Cut(text, []byte{0}); found {
+		return nil, errorAfter(string(before), "the file has a zero byte, so it is binary, UTF-32, or UTF-16 without a byte order mark; save it as UTF-8")
+	}
+	return text, err
+}
+
+// Text returns data as valid UTF-8, without its byte order mark.
 func Text(data []byte) ([]byte, error) {
-	if bytes.HasPrefix(data, []byte{0xff, 0xfe}) || bytes.HasPrefix(data, []byte{0xfe, 0xff}) {
-		return nil, ErrUTF16
+	text, err := Decode(data)
+	valid := utf8.Valid(data) // otherwise, U+FFFD stands for damage
+	for i, r := range string(text) {
+		switch {
+		case r == utf8.RuneError && !valid:
+			return nil, errorAfter(string(text[:i]), "the file is not valid UTF-8 or UTF-16; save it as UTF-8")
+		case r == '\ufeff' && i == 0:
+			return nil, errorAfter("", "the file has a second byte order mark; save it as UTF-8 without one")
+		}
 	}
-	if i := bytes.IndexByte(data, 0); i == 0 || i == 1 {
-		return nil, ErrUTF16
-	}
-	for bytes.HasPrefix(data, []byte(mark)) {
-		data = data[len(mark):]
-	}
-	return data, nil
+	return text, err
 }
 
-// Value returns the single value, such as a token, key or password, in the file at path. It removes
-// surrounding white space and line endings.
+// Value returns the [ValueOf] the file at path.
 func Value(path string, limit int64) (string, error) {
 	text, err := Read(path, limit)
-	return Trim(string(text)), err
-}
-
-// lineEnds converts Windows and classic Mac OS line endings to Unix line endings.
-var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
-
-// Trim removes the characters that editors and copy-and-paste leave around a value: white space,
-// line endings, byte order marks and zero-width spaces. It converts interior line endings to "\n".
-func Trim(value string) string {
-	value = lineEnds.Replace(value)
-	for {
-		trimmed := strings.Trim(strings.TrimSpace(value), mark+"\u200b")
-		if trimmed == value {
-			return value
-		}
-		value = trimmed
-	}
-}
-
-// PEM returns the contents of a PEM file in the form that decoders require, with indentation
-// removed and Unix line endings.
-func PEM(path string, limit int64) ([]byte, error) {
-	text, err := Read(path, limit)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
-	var out bytes.Buffer
-	out.Grow(len(text) + 1)
-	for line := range bytes.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
-		out.Write(bytes.TrimSpace(line))
-		out.WriteByte('\n')
+	value, err := ValueOf(string(text))
+	if err != nil {
+		err = fmt.Errorf("%s: %w", path, err)
 	}
-	return out.Bytes(), nil
+	return value, err
 }
+
+// ValueOf returns the token, key or password in text, after [Trim]. It rejects invisible characters,
+// which copy and paste adds to a value. Joiners are part of some scripts and emoji, so they can be inside it.
+func ValueOf(text string) (string, error) {
+	value := Trim(text)
+	for i, r := range value {
+		inside := i > 0 && i+utf8.RuneLen(r) < len(value)
+		if unicode.Is(unicode.Cf, r) && !(inside && unicode.Is(unicode.Join_Control, r)) {
+			return "", fmt.Errorf("the value has the invisible character %U; remove it, or type the value again", r)
+		}
+	}
+	return value, nil
+}
+
+// Trim removes the white space around text, and converts the line endings in it.
+func Trim(text string) string { return UnixLines(strings.TrimSpace(text)) }
+
+var lineEndings = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+
+// UnixLines converts every line ending to "\n".
+func UnixLines(text string) string { return lineEndings.Replace(text) }

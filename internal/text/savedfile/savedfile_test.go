@@ -10,6 +10,8 @@ import (
 	"unicode/utf16"
 )
 
+const mark = "\ufeff"
+
 func saved(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "file")
@@ -33,19 +35,34 @@ func wide(text string, big bool) string {
 }
 
 func TestValueIsTheSameHoweverItWasSaved(t *testing.T) {
-	for _, text := range []string{
-		"s3cret", "s3cret\n", "s3cret\r\n", "\n  s3cret\t\n\n", "\ufeffs3cret\r\n", "\ufeff\ufeffs3cret", "s3cret\u00a0\n", "\u200bs3cret \u200b\n",
-	} {
-		if got, err := Value(saved(t, text), 100); err != nil || got != "s3cret" {
-			t.Errorf("%q holds %q (%v), want s3cret", text, got, err)
+	const want = "s3crét\n\U0001f468\u200d\U0001f4bb"
+	windows := mark + strings.ReplaceAll(want, "\n", "\r\n") + "\r\n"
+	for _, text := range []string{want, want + "\n", "\n  " + want + "\t\u00a0\n\n", windows, wide(windows, false), wide(windows, true)} {
+		if got, err := Value(saved(t, text), 100); err != nil || got != want {
+			t.Errorf("%q holds %q (%v), want %q", text, got, err, want)
 		}
 	}
 }
 
-func TestUTF16IsNamed(t *testing.T) {
-	for _, text := range []string{wide("\ufefftoken", false), wide("\ufefftoken", true), wide("token", false), wide("token", true)} {
-		if _, err := Value(saved(t, text), 100); !errors.Is(err, ErrUTF16) {
-			t.Errorf("%q: %v, want %v", text, err, ErrUTF16)
+func TestUnreadableValuesNameTheCause(t *testing.T) {
+	for text, want := range map[string]string{
+		wide("token", false):                   "UTF-16 without a byte order mark",
+		wide("token", true):                    "UTF-16 without a byte order mark",
+		wide("密token", false):                  "UTF-16 without a byte order mark",
+		"\xff\xfe\x00\x00t\x00\x00\x00":        "UTF-32",
+		wide(mark+"token", false) + "\n":       "line 1: the file is not valid",
+		wide(mark+"token", false) + "\x00\xd8": "line 1: the file is not valid",
+		"token\r\ncaf\xe9":                     "line 2: the file is not valid",
+		mark + "token\xe9":                     "line 1: the file is not valid",
+		mark + mark + "token":                  "second byte order mark",
+		"token\u200b\n":                        "U+200B",
+		"token\u200d":                          "U+200D",
+		"token\n" + mark + "token":             "U+FEFF",
+	} {
+		path := saved(t, text)
+		got, err := Value(path, 100)
+		if got != "" || err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), path) || strings.Contains(err.Error(), "token") {
+			t.Errorf("%q: got %q, %v; want an error with %q and the path", text, got, err, want)
 		}
 	}
 }
@@ -69,12 +86,12 @@ func TestReadKeepsTheTextAndItsLimit(t *testing.T) {
 func TestPEMIsDecodedHoweverItWasSaved(t *testing.T) {
 	block := string(pem.EncodeToMemory(&pem.Block{Type: "THING", Bytes: []byte(strings.Repeat("some bytes ", 20))}))
 	for name, text := range map[string]string{
-		"as it is": block,
-		"marked":   "\ufeff" + block,
-		"CRLF":     strings.ReplaceAll(block, "\n", "\r\n"),
-		"CR":       strings.ReplaceAll(block, "\n", "\r"),
-		"indented": "    " + strings.ReplaceAll(block, "\n", " \n    "),
-		"cut off":  strings.TrimSpace(block),
+		"as it is":        block,
+		"marked":          "\ufeff" + block,
+		"CRLF":            strings.ReplaceAll(block, "\n", "\r\n"),
+		"UTF-16":          wide(mark+block, false),
+		"Latin-1 comment": "friendlyName: caf\xe9\n" + block,
+		"cut off":         strings.TrimSpace(block),
 	} {
 		got, err := PEM(saved(t, text), 10_000)
 		if err != nil {

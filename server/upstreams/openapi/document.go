@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 )
 
 // Limits of a description, including the files that it refers to.
@@ -43,7 +44,7 @@ func Parse(ctx context.Context, data []byte) (*Document, error) {
 }
 
 func (l *loader) document(location *url.URL, data []byte) (*Document, error) {
-	if bytes.HasPrefix(bytes.TrimLeft(data, "\ufeff \t\r\n"), []byte("<")) {
+	if head, _ := savedfile.Decode(data[:min(len(data), 4096)]); bytes.HasPrefix(bytes.TrimSpace(head), []byte("<")) {
 		return nil, notOpenAPI("an HTML or XML page", "use the JSON or YAML file that the page displays, often /openapi.json or /swagger.json")
 	}
 	root, err := l.add(location, data)

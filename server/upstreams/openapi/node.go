@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 	"github.com/pb33f/go-yaml"
 	"github.com/pb33f/libopenapi/datamodel"
 )
@@ -27,6 +28,10 @@ type node struct {
 
 // parseTree returns the syntax tree of JSON or YAML, without aliases and merge keys.
 func parseTree(data []byte) (*yaml.Node, error) {
+	data, err := savedfile.Text(data)
+	if err != nil {
+		return nil, err
+	}
 	if len(bytes.TrimSpace(data)) == 0 {
 		return nil, errors.New("it is empty")
 	}

@@ -1,7 +1,6 @@
 package openapi
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -65,7 +64,7 @@ func (l *loader) add(location *url.URL, data []byte) (node, error) {
 		return node{}, l.exceeded
 	}
 	f := &file{loader: l, location: location, targets: map[string]node{}}
-	tree, err := parseTree(bytes.TrimPrefix(data, []byte("\ufeff")))
+	tree, err := parseTree(data)
 	f.root, f.err = node{tree, f}, err
 	l.files[location.String()] = f
 	return f.root, f.err

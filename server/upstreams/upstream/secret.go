@@ -230,8 +230,10 @@ func readSecret(name string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", name, err)
 	}
-	value := savedfile.Trim(string(text))
+	value, err := savedfile.ValueOf(string(text))
 	switch {
+	case err != nil:
+		return "", fmt.Errorf("%s: %w", name, err)
 	case value == "":
 		return "", fmt.Errorf("%s is empty", name)
 	case !printable(value):

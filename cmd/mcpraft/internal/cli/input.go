@@ -62,7 +62,19 @@ func (a *App) ReadText(path string, limit int64) ([]byte, error) {
 // ReadValue is like ReadText for a single value, such as a token or secret, and trims it.
 func (a *App) ReadValue(path string, limit int64) (string, error) {
 	text, err := a.ReadText(path, limit)
-	return savedfile.Trim(string(text)), err
+	if err != nil {
+		return "", err
+	}
+	return valueOf(InputName(path), string(text))
+}
+
+// valueOf is like [savedfile.ValueOf], but its error names the source of text.
+func valueOf(source, text string) (string, error) {
+	value, err := savedfile.ValueOf(text)
+	if err != nil {
+		return "", fault.New(fault.Invalid, "%s: %v", source, err)
+	}
+	return value, nil
 }
 
 // ReadPrivateKey returns the text of the OAuth client's key that --private-key-file names.

@@ -8,8 +8,6 @@ import (
 	"strings"
 
 	"golang.org/x/term"
-
-	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 )
 
 // maxLineBytes limits a line that a user types or pastes.
@@ -57,8 +55,9 @@ func (a *App) PromptSecret(ctx context.Context, prompt string) (string, error) {
 	secret, _ := awaitInput(ctx, func() ([]byte, error) { return term.ReadPassword(int(in.Fd())) }) // an error leaves it empty
 	if ctx.Err() != nil {
 		_ = term.Restore(int(in.Fd()), state) // turns echo back on
+		return "", ctx.Err()
 	}
-	return secret, ctx.Err()
+	return valueOf(InputName("-"), secret)
 }
 
 func awaitInput(ctx context.Context, read func() ([]byte, error)) (string, error) {
@@ -71,7 +70,7 @@ func awaitInput(ctx context.Context, read func() ([]byte, error)) (string, error
 	}()
 	select {
 	case err := <-done:
-		return savedfile.Trim(string(text)), err
+		return strings.TrimSpace(string(text)), err
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -137,9 +136,11 @@ func (a *App) Target() (Target, error) {
 func (a *App) GivenToken() (token, from string, err error) {
 	switch file := a.Getenv("MCPRAFT_TOKEN_FILE"); {
 	case a.Flags.Token != "":
-		return savedfile.Trim(a.Flags.Token), "--token", nil
+		token, err = valueOf("--token", a.Flags.Token)
+		return token, "--token", err
 	case a.Getenv("MCPRAFT_TOKEN") != "" || file == "":
-		return savedfile.Trim(a.Getenv("MCPRAFT_TOKEN")), "MCPRAFT_TOKEN", nil
+		token, err = valueOf("MCPRAFT_TOKEN", a.Getenv("MCPRAFT_TOKEN"))
+		return token, "MCPRAFT_TOKEN", err
 	default:
 		if token, err = a.ReadToken(file); err != nil {
 			err = fault.As(err).WithHint("correct the path in MCPRAFT_TOKEN_FILE, or set MCPRAFT_TOKEN")

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/savedfile"
@@ -55,7 +54,9 @@ func (from Secrets) read(ref secretRef) (string, error) {
 		if from.Within != nil {
 			return fail("env", "use "+ref.field+"_file, or set state.allow_any_secret", "the state directory is not allowed to read variables")
 		}
-		if secret := savedfile.Trim(from.Getenv(ref.env)); secret != "" {
+		if secret, err := savedfile.ValueOf(from.Getenv(ref.env)); err != nil {
+			return fail("env", "", "%.80s: %v", ref.env, err)
+		} else if secret != "" {
 			return secret, nil
 		}
 		return fail("env", "set the variable where the documents are read", "the variable %.80s is empty or not set", ref.env)
@@ -81,7 +82,7 @@ func (from Secrets) read(ref secretRef) (string, error) {
 	case secret == "":
 		return fail("file", "write the secret to the file", "%s is empty", path)
 	}
-	return strings.ReplaceAll(secret, "\r\n", "\n"), nil
+	return secret, nil
 }
 
 // contains reports whether the resolved path is below dir.

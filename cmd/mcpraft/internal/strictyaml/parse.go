@@ -24,8 +24,6 @@ const (
 var (
 	start = Position{1, 1}
 
-	lineEndings = strings.NewReplacer("\r\n", "\n", "\r", "\n")
-
 	// The library parses YAML 1.2 but accepts only the 1.1 directive.
 	directive = regexp.MustCompile(`\A((?:[ \t]*(?:#.*)?\n)*%YAML 1\.)2\b`)
 )
@@ -45,14 +43,12 @@ func Parse(data []byte) (*Node, error) {
 func ParseAll(data []byte) ([]*Node, error) { return parse(data, true) }
 
 func parse(data []byte, stream bool) (documents []*Node, err error) {
-	if data, err = savedfile.Text(data); err != nil {
-		return nil, start.errorf("", "%v", err)
-	}
-	if err := CheckEncoding(data); err != nil {
-		return nil, err
+	data, err = savedfile.Text(data)
+	if invalid, ok := errors.AsType[*savedfile.Error](err); ok {
+		return nil, Position{invalid.Line, 1}.errorf("", "%s", invalid.Reason)
 	}
 	var roots []*yaml.Node
-	text := lineEndings.Replace(string(data))
+	text := savedfile.UnixLines(string(data))
 	if ends := splitJSON(text); ends != nil { // YAML parsers reject some JSON, such as surrogate pairs
 		roots, err = readJSON(text, ends, stream)
 	} else {
@@ -78,20 +74,6 @@ func parse(data []byte, stream bool) (documents []*Node, err error) {
 		}
 	}
 	return documents, nil
-}
-
-// CheckEncoding returns an [*Error] for the first byte of data that is not valid UTF-8.
-func CheckEncoding(data []byte) error {
-	for i := 0; i < len(data); {
-		r, size := utf8.DecodeRune(data[i:])
-		if r == utf8.RuneError && size == 1 {
-			before := lineEndings.Replace(string(data[:i]))
-			c := cursor{text: before, at: start}
-			return c.advanceTo(len(before)).errorf("save the file as UTF-8", "the file is not valid UTF-8")
-		}
-		i += size
-	}
-	return nil
 }
 
 // readYAML returns the syntax trees of the documents in text. Unless stream is set, it allows one.

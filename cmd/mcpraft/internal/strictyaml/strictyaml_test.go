@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 	"unicode/utf8"
+
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 )
 
 type sample struct {
@@ -51,7 +53,7 @@ var rejected = map[string]string{
 	"{\"name\": \"a\",\n\"name\": \"b\"}":  "line 2: ",
 	"name: a\n---\n---\nname: b":           "line 4: the file has more than one document",
 	"name: a\rtitle: M\xfcller":            "line 2: the file is not valid UTF-8",
-	"\xff\xfen\x00":                        "line 1: it is saved as UTF-16",
+	"n\x00":                                "line 1: the file has a zero byte",
 	`{"name": "\ud83d"}`:                   "line 1: ",
 	"name: a\n# b\u2028title: c":           "line 2: the file has the invisible character U+2028",
 	"count: 010":                           "line 1: invalid count",
@@ -150,7 +152,7 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var first, second sample
 		if err := sampleRules.Unmarshal(data, &first); err != nil {
-			lines := strings.Count(lineEndings.Replace(string(data)), "\n") + 2
+			lines := strings.Count(savedfile.UnixLines(string(data)), "\n") + 2
 			if e, ok := errors.AsType[*Error](err); !ok || e.Line < 1 || e.Line > lines {
 				t.Fatalf("error without a line: %v", err)
 			}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/strictyaml"
@@ -105,7 +104,7 @@ func ReadObject(a *cli.App, flag, given, hint string) (map[string]json.RawMessag
 	return all, nil
 }
 
-// strictJSON strips any byte order mark from data and checks that it is unambiguous JSON.
+// strictJSON decodes data and checks that it is unambiguous JSON.
 func strictJSON(data []byte) ([]byte, error) {
 	text, err := savedfile.Text(data)
 	if err != nil {
@@ -123,12 +122,11 @@ func (one Argument) As(s Schema) (json.RawMessage, error) {
 		if encoding := cli.JSONString(s.Raw, "contentEncoding"); encoding == "base64" {
 			return mcp.Quote(base64.StdEncoding.EncodeToString([]byte(one.Text))), nil
 		}
-		if _, err := savedfile.Text([]byte(one.Text)); err != nil {
-			return nil, fmt.Errorf("%s: %w", one.file, err)
+		text, err := savedfile.Text([]byte(one.Text))
+		if err != nil {
+			return nil, fmt.Errorf(`%s is not a text file (%v); if the tool accepts base64, use %s="$(base64 -w0 %s)"`, one.file, err, one.Key, shell.Quote(one.file))
 		}
-		if !utf8.ValidString(one.Text) {
-			return nil, fmt.Errorf(`%s is not a text file; if the tool accepts base64, use %s="$(base64 -w0 %s)"`, one.file, one.Key, shell.Quote(one.file))
-		}
+		return s.value(string(text))
 	}
 	return s.value(one.Text)
 }

@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
@@ -191,7 +190,7 @@ var booleanWords = map[string]string{"true": "true", "yes": "true", "y": "true",
 // value converts user input to a JSON value for s. It prefers a string if s accepts one, and
 // otherwise tries other types. If s does not constrain the type, valid JSON is used as is.
 func (s Schema) value(typed string) (json.RawMessage, error) {
-	quoted, plain := mcp.Quote(typed), []byte(savedfile.Trim(typed))
+	quoted, plain := mcp.Quote(typed), []byte(strings.TrimSpace(typed))
 	valid := json.Valid(plain)
 	switch {
 	case valid && s.untyped():

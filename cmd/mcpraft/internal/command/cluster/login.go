@@ -45,7 +45,11 @@ To choose the name, add --context. If the token is rejected, nothing is saved.`,
 				return err
 			}
 			former := c
-			c.SetToken(savedfile.Trim(a.Flags.Token))
+			token, err := savedfile.ValueOf(a.Flags.Token)
+			if err != nil {
+				return fault.New(fault.Invalid, "invalid --token: %v", err)
+			}
+			c.SetToken(token)
 			if err := flags.apply(a, &c); err != nil {
 				return err
 			}

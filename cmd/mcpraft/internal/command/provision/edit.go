@@ -12,11 +12,12 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/strictyaml"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 )
 
 // splitLines returns the lines of text as the YAML parser counts them.
 func splitLines(text []byte) []string {
-	return strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), "\n")
+	return strings.Split(savedfile.UnixLines(string(text)), "\n")
 }
 
 // cutLine splits line before a column, which counts characters from 1.

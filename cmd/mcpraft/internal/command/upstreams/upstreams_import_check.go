@@ -55,7 +55,13 @@ func (r *importRun) check(ctx context.Context, from workspace.Workspace, s clien
 			return err
 		}
 	}
-	if _, headers := upstreamOf(i.Alias, s); len(headers) == 1 && headers[0].value == "" {
+	_, headers := upstreamOf(i.Alias, s)
+	for _, h := range headers {
+		if _, err := savedfile.ValueOf(h.value); err != nil {
+			return fault.New(fault.Invalid, "its header %s is invalid: %v", h.name, err)
+		}
+	}
+	if len(headers) == 1 && headers[0].value == "" {
 		return fault.New(fault.Invalid, "its header %s has no value", headers[0].name)
 	}
 	documents, steps := documentsOf(i.Alias, s), hidingSteps(i.Alias, s.Tools)
