@@ -84,21 +84,6 @@ type Field struct {
 	Filename    string `json:"filename,omitempty"` // the field that holds the file's name
 }
 
-// ExtendedSince is the cluster version from which an operation can be extended. Older nodes would drop it.
-const ExtendedSince = 5
-
-// IsExtended reports whether o has a field that needs [ExtendedSince].
-func (o *Operation) IsExtended() bool {
-	extended := o.OtherRoutes != nil || len(o.Fixed)+len(o.ResponseHeaders) > 0
-	for _, a := range o.Arguments {
-		extended = extended || a.EncodedSlashes != nil || len(a.Insert) > 0
-		for _, field := range a.Encoding {
-			extended = extended || field.File || field.Filename != ""
-		}
-	}
-	return extended
-}
-
 // Method returns the HTTP method.
 func (o *Operation) Method() string {
 	method, _, _ := strings.Cut(o.Request, " ")
