@@ -296,7 +296,7 @@ func TestMissingFileIsNamed(t *testing.T) {
 
 func TestFilesAreBounded(t *testing.T) {
 	for want, text := range map[string]string{
-		"bytes, the limit is": "# " + strings.Repeat("x", maxFileBytes),
+		"exceeds 65536 bytes": "# " + strings.Repeat("x", maxFileBytes),
 		"levels deep":         strings.Repeat("[", 100) + strings.Repeat("]", 100) + " # YAML",
 	} {
 		file := filepath.Join(t.TempDir(), "mcpraft.yaml")

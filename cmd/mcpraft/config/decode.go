@@ -22,12 +22,7 @@ const (
 func (l *loader) decodeFile(name string, data []byte) {
 	d := decoder{loader: l, file: name}
 	l.files = append(l.files, name)
-	l.lines[name] = strings.Split(string(data[:min(len(data), maxFileBytes)]), "\n")
-	if len(data) > maxFileBytes {
-		l.unread = true
-		l.add(d.at(strictyaml.Position{Line: 1, Column: 1}), "", "the file has %d bytes, the limit is %d", len(data), maxFileBytes)
-		return
-	}
+	l.lines[name] = strings.Split(string(data), "\n")
 	root, err := strictyaml.Parse(data)
 	if e, ok := errors.AsType[*strictyaml.Error](err); ok {
 		l.unread = true

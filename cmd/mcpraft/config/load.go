@@ -70,7 +70,7 @@ func load(files func(*loader) error, layers Layers) (*Loaded, error) {
 
 func (l *loader) decodeFiles(names []string) error {
 	for _, name := range names {
-		data, err := savedfile.Read(name, maxFileBytes)
+		data, err := savedfile.ReadWith(name, maxFileBytes, savedfile.Decode) // the parser locates invalid UTF-8
 		if err != nil {
 			return fileFault(err)
 		}

@@ -22,15 +22,16 @@ import (
 
 // An Error describes text that cannot be read.
 type Error struct {
-	Line   int
-	Reason string // includes the fix
+	Line, Column int    // from 1; columns count characters
+	Reason       string // includes the fix
 }
 
 func (e *Error) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Reason) }
 
 // errorAfter returns the error for the character that follows before.
 func errorAfter(before, reason string) error {
-	return &Error{Line: strings.Count(UnixLines(before), "\n") + 1, Reason: reason}
+	lines := strings.Split(UnixLines(before), "\n")
+	return &Error{Line: len(lines), Column: utf8.RuneCountInString(lines[len(lines)-1]) + 1, Reason: reason}
 }
 
 // Read returns the [Text] of the file at path. It rejects a file larger than limit bytes.

@@ -45,7 +45,7 @@ func ParseAll(data []byte) ([]*Node, error) { return parse(data, true) }
 func parse(data []byte, stream bool) (documents []*Node, err error) {
 	data, err = savedfile.Text(data)
 	if invalid, ok := errors.AsType[*savedfile.Error](err); ok {
-		return nil, Position{invalid.Line, 1}.errorf("", "%s", invalid.Reason)
+		return nil, Position{invalid.Line, invalid.Column}.errorf("", "%s", invalid.Reason)
 	}
 	var roots []*yaml.Node
 	text := savedfile.UnixLines(string(data))

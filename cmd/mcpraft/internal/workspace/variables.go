@@ -2,46 +2,47 @@ package workspace
 
 import (
 	"cmp"
+	"errors"
 	"path/filepath"
-	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/clientfile"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 )
 
 // maxValueFile limits the size in bytes of a file with a value or with variables.
 const maxValueFile = 64 << 10
 
 // value returns the value of a variable, or "" if it is unknown.
-func (w *Workspace) value(name string) string {
+func (x *expander) value(name string) string {
 	switch name {
 	case "userHome":
-		return w.home
+		return x.home
 	case "pathSeparator", "/":
 		return string(filepath.Separator)
 	}
-	if w.Folder != "" {
+	if x.Folder != "" {
 		switch name {
 		case "workspaceFolder", "workspaceRoot":
-			return w.Folder
+			return x.Folder
 		case "workspaceFolderBasename":
-			return filepath.Base(w.Folder)
+			return filepath.Base(x.Folder)
 		}
 	}
-	value := w.getenv(name)
-	if value == "" && w.client == gemini && !w.Literal {
-		return w.geminiVariables()[name]
+	value := x.getenv(name)
+	if value == "" && x.client == gemini && !x.Literal {
+		return x.geminiVariables()[name]
 	}
 	return value
 }
 
 // geminiVariables returns the variables of the nearest .env file, the only one that Gemini CLI reads.
-func (w *Workspace) geminiVariables() map[string]string {
+func (x *expander) geminiVariables() map[string]string {
 	var dirs []string
-	for dir, _ := w.Path("."); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+	for dir, _ := x.Path("."); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		dirs = append(dirs, filepath.Join(dir, ".gemini"), dir)
 	}
-	for _, dir := range append(dirs, filepath.Join(w.home, ".gemini"), w.home) {
-		if variables := dotEnv(dir); variables != nil {
+	for _, dir := range append(dirs, filepath.Join(x.home, ".gemini"), x.home) {
+		if variables := x.dotEnv(dir); variables != nil {
 			return variables
 		}
 	}
@@ -49,13 +50,18 @@ func (w *Workspace) geminiVariables() map[string]string {
 }
 
 // continueSecret returns the value of ${{ secrets.NAME }}, or "".
-func (w *Workspace) continueSecret(name string) string {
-	return cmp.Or(dotEnv(filepath.Join(w.home, ".continue"))[name], dotEnv(filepath.Join(w.Folder, ".continue"))[name], dotEnv(w.Folder)[name], w.getenv(name))
+func (x *expander) continueSecret(name string) string {
+	return cmp.Or(x.dotEnv(filepath.Join(x.home, ".continue"))[name], x.dotEnv(filepath.Join(x.Folder, ".continue"))[name], x.dotEnv(x.Folder)[name], x.getenv(name))
 }
 
-// dotEnv returns the variables of a directory's .env file, or nil if it cannot be read.
-func dotEnv(dir string) map[string]string {
-	text, err := readFile(filepath.Join(dir, ".env"), maxValueFile)
+// dotEnv returns the variables of a directory's .env file, or nil if it cannot be read. It reports
+// invalid text, because another file could supply a different secret.
+func (x *expander) dotEnv(dir string) map[string]string {
+	path := filepath.Join(dir, ".env")
+	text, err := readFile(path, maxValueFile)
+	if invalid, ok := errors.AsType[*savedfile.Error](err); ok && !x.Literal {
+		x.report(Placeholder{Text: path, Problem: "cannot be read: " + invalid.Error()})
+	}
 	if err != nil {
 		return nil
 	}
@@ -68,5 +74,8 @@ func (w *Workspace) fileValue(path string) (string, error) {
 		path = filepath.Join(w.dir, path)
 	}
 	text, err := readFile(path, maxValueFile)
-	return strings.TrimSpace(string(text)), err
+	if err != nil {
+		return "", err
+	}
+	return savedfile.ValueOf(string(text))
 }

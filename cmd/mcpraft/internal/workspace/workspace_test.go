@@ -159,3 +159,11 @@ func TestAnEntryThatTheClientWouldNotLoadNamesTheSetting(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnreadableEnvFileIsReported(t *testing.T) {
+	w := open(t, "p/.gemini/settings.json", map[string]string{"p/.env": "DOT=caf\xe9", ".env": "DOT=another"})
+	x := w.Expand(clientfile.Named{Entry: clientfile.Entry{Headers: map[string]string{"H": "$DOT"}}})
+	if len(x.Unresolved) != 1 || !strings.Contains(x.Unresolved[0].Problem, "not valid UTF-8") {
+		t.Errorf("got %q with %v, want a problem with the file", x.Headers["H"], x.Unresolved)
+	}
+}

@@ -55,7 +55,7 @@ func (w *workstation) fails(flags, want string) {
 
 func (w *workstation) text(name string) string {
 	w.t.Helper()
-	content, err := w.read(name)
+	content, err := os.ReadFile(w.path(name))
 	w.must(err)
 	return string(content)
 }
