@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -408,6 +409,9 @@ func (f *fakeCluster) putUpstream(r *http.Request) (any, error) {
 	}
 	if u.Transport == record.TransportStdio && u.SessionMode == "per_call" {
 		return nil, fault.New(fault.Invalid, "a process for each call is not offered")
+	}
+	if r.Header.Get("If-Match") != "" && r.Header.Get(adminapi.HeaderNewRevision) == "" && reflect.DeepEqual(old.UpstreamSpec, u.UpstreamSpec) {
+		return adminapi.Receipt{Revision: old.Revision, Time: fakeTime}, nil
 	}
 	f.index++
 	u.Revision = f.index
