@@ -3,12 +3,11 @@ package peer
 import (
 	"maps"
 	"slices"
-	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 )
 
 // Size limits for an error sent between nodes. The sender truncates anything longer.
@@ -32,8 +31,8 @@ func toWire(err error) *wireFault {
 	e := fault.As(err)
 	w := &wireFault{
 		Kind:         e.Kind,
-		Message:      truncate(e.Message, maxFaultText),
-		Hint:         truncate(e.Hint, maxFaultText),
+		Message:      safetext.Truncate(e.Message, maxFaultText, ""),
+		Hint:         safetext.Truncate(e.Hint, maxFaultText, ""),
 		RetryAfterMS: uint32(min(max(e.RetryAfter, 0), time.Hour).Milliseconds()),
 	}
 	for _, key := range slices.Sorted(maps.Keys(e.Details)) {
@@ -43,21 +42,9 @@ func toWire(err error) *wireFault {
 		if w.Details == nil {
 			w.Details = make(map[string]string)
 		}
-		w.Details[truncate(key, maxDetailText)] = truncate(e.Details[key], maxDetailText)
+		w.Details[safetext.Truncate(key, maxDetailText, "")] = safetext.Truncate(e.Details[key], maxDetailText, "")
 	}
 	return w
-}
-
-// truncate truncates s to at most limit bytes of valid UTF-8.
-func truncate(s string, limit int) string {
-	s = strings.ToValidUTF8(s, "\uFFFD")
-	if len(s) <= limit {
-		return s
-	}
-	for limit > 0 && !utf8.RuneStart(s[limit]) {
-		limit--
-	}
-	return s[:limit]
 }
 
 // fault converts w to an error. An unknown kind becomes Internal, because the caller cannot draw

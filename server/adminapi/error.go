@@ -1,14 +1,14 @@
 package adminapi
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/net/outbound"
 )
 
 // An ErrorBody is the body of every HTTP error response.
@@ -69,9 +69,7 @@ func httpError(addr string, resp *http.Response, body []byte) *fault.Error {
 		}
 		return fault.New(fault.Unreachable, "%s responded with %s, which is not an admin API response", addr, resp.Status).WithHint("%s", hint)
 	}
-	if s, err := strconv.Atoi(resp.Header.Get("Retry-After")); err == nil && s >= 0 {
-		b.Error.RetryAfter = DurationOf(time.Duration(s) * time.Second)
-	}
+	b.Error.RetryAfter = cmp.Or(DurationOf(outbound.RetryAfter(resp.Header, outbound.LongestDelay)), b.Error.RetryAfter)
 	return b.Error.fault(fault.Parse(b.Error.Code))
 }
 

@@ -2,6 +2,7 @@ package mcpclient
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -18,6 +19,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/net/idleconn"
 	"github.com/mcpraft/mcpraft/internal/net/netdial"
+	"github.com/mcpraft/mcpraft/internal/net/outbound"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
@@ -192,9 +194,7 @@ func Checked(resp *http.Response) (*http.Response, error) {
 		r.Fault = fault.New(kindOf(resp.StatusCode), "%s responded with %s", resp.Request.URL.Redacted(), resp.Status).
 			WithHint("check that the address is the MCP port of a node")
 	}
-	if seconds, err := strconv.Atoi(resp.Header.Get("Retry-After")); err == nil && seconds > 0 {
-		r.Fault.RetryAfter = time.Duration(seconds) * time.Second
-	}
+	r.Fault.RetryAfter = cmp.Or(outbound.RetryAfter(resp.Header, outbound.LongestDelay), r.Fault.RetryAfter)
 	return nil, r
 }
 

@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// LongestDelay is the limit for a caller of RetryAfter that only reports the delay, as of a monthly quota.
+const LongestDelay = 366 * 24 * time.Hour
+
 // RetryAfter returns the delay in a Retry-After header, up to limit, or 0 if there is none. A date is
 // compared with the Date header, so that the clocks of the server and the node need not agree.
 func RetryAfter(header http.Header, limit time.Duration) time.Duration {

@@ -7,12 +7,12 @@ import (
 	"io"
 	"reflect"
 	"strconv"
-	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 )
 
 // Reasons for rejecting input. Every *Error matches exactly one of them with errors.Is.
@@ -69,7 +69,7 @@ func at(data []byte, offset int64, path jsontext.Pointer, kind error, problem st
 		Offset:  offset,
 		Line:    1 + bytes.Count(before, []byte{'\n'}),
 		Column:  1 + utf8.RuneCount(before[lineStart:]),
-		Path:    truncate(string(path), maxPath),
+		Path:    safetext.Truncate(string(path), maxPath, "…"),
 		Problem: problem,
 		kind:    kind,
 	}
@@ -188,12 +188,4 @@ func hasUnmarshaler(t reflect.Type) bool {
 }
 
 // quote returns a short excerpt of s with unprintable characters escaped.
-func quote(s string) string { return strconv.QuoteToGraphic(truncate(s, maxQuote)) }
-
-// truncate truncates s to at most n bytes and makes it valid UTF-8.
-func truncate(s string, n int) string {
-	if len(s) <= n {
-		return strings.ToValidUTF8(s, "\uFFFD")
-	}
-	return strings.ToValidUTF8(s[:n-len("…")], "") + "…"
-}
+func quote(s string) string { return strconv.QuoteToGraphic(safetext.Truncate(s, maxQuote, "…")) }

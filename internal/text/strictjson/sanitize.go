@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/go-json-experiment/json/jsontext"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 )
 
 // MaxRepairs is the maximum number of repairs that [Rules.Mend] makes before it rejects the input.
@@ -275,6 +276,6 @@ func (m *sanitizer) repaired(reason error) error {
 	if len(m.repairs) == MaxRepairs {
 		return at(m.text, m.dec.InputOffset(), jsontext.Pointer(m.path), reason, fmt.Sprintf("%v, after %d earlier repairs", reason, MaxRepairs))
 	}
-	m.repairs = append(m.repairs, Repair{Path: truncate(string(m.path), maxPath), Reason: reason})
+	m.repairs = append(m.repairs, Repair{Path: safetext.Truncate(string(m.path), maxPath, "…"), Reason: reason})
 	return nil
 }

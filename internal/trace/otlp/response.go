@@ -10,10 +10,10 @@ import (
 	"io"
 	"mime"
 	"net/http"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/net/outbound"
 	logs "go.opentelemetry.io/proto/slim/otlp/collector/logs/v1"
 	traces "go.opentelemetry.io/proto/slim/otlp/collector/trace/v1"
 	rpc "google.golang.org/genproto/googleapis/rpc/status"
@@ -67,7 +67,7 @@ func Read(r *http.Response, items int, sanitize func(string) string) Response {
 		return fmt.Sprintf("%s: %.*s", summary, maxMessage, sanitize(message))
 	}
 	if r.StatusCode/100 != 2 {
-		res := Response{Outcome: Misconfigured, Reason: explain(status, statusMessage(media, body)), RetryAfter: retryAfter(r.Header)}
+		res := Response{Outcome: Misconfigured, Reason: explain(status, statusMessage(media, body)), RetryAfter: outbound.RetryAfter(r.Header, time.Hour)}
 		switch r.StatusCode {
 		case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
 			res.Outcome = BadData
@@ -120,13 +120,4 @@ func unmarshal(media string, body []byte, m proto.Message) bool {
 		return protojson.Unmarshal(body, m) == nil
 	}
 	return proto.Unmarshal(body, m) == nil
-}
-
-// retryAfter returns the delay in a Retry-After header, up to an hour.
-func retryAfter(h http.Header) time.Duration {
-	if at, err := http.ParseTime(h.Get("Retry-After")); err == nil {
-		return min(max(time.Until(at), 0), time.Hour)
-	}
-	seconds, _ := strconv.Atoi(h.Get("Retry-After"))
-	return time.Duration(min(max(seconds, 0), 3600)) * time.Second
 }

@@ -11,7 +11,6 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/net/netdial"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 )
 
 // Subprotocol is the WebSocket subprotocol for MCP.
@@ -238,7 +238,7 @@ func (s *socket) Close(ctx context.Context, cause error) {
 	defer context.AfterFunc(ctx, func() { Sever(s.under.Conn) })()
 	reason := ""
 	if cause != nil {
-		reason = strings.ToValidUTF8(cause.Error()[:min(len(cause.Error()), maxReason)], "")
+		reason = safetext.Truncate(cause.Error(), maxReason, "")
 	}
 	_ = s.ws.Close(closeCode(cause), reason)
 	Sever(s.under.Conn)

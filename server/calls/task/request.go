@@ -2,9 +2,9 @@ package task
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
@@ -95,7 +95,7 @@ func abridge(value []byte, limit, depth int) []byte {
 		return nil
 	case value[0] == '"':
 		text, _ := mcp.Text(value)
-		return mcp.Quote(strings.ToValidUTF8(text[:min(len(text), (limit-len(`""`))/maxEscapeRatio)], ""))
+		return mcp.Quote(safetext.Truncate(text, (limit-len(`""`))/maxEscapeRatio, ""))
 	case value[0] == '[':
 		var kept [][]byte
 		for element := range strictjson.Elements(value) {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
@@ -232,7 +232,7 @@ func (r *Run) update(ctx context.Context, within time.Duration, change func(*Tas
 func (r *Run) Report(message string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.message = strings.ToValidUTF8(message[:min(len(message), maxMessage)], "")
+	r.message = safetext.Truncate(message, maxMessage, "")
 	wait.Wake(r.unsaved)
 }
 

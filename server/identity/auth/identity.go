@@ -78,7 +78,7 @@ func cleanName(name string) string {
 		}
 		return r
 	}, name)), " ")
-	return strings.TrimSpace(strings.ToValidUTF8(name[:min(len(name), record.MaxUserName)], ""))
+	return strings.TrimSpace(safetext.Truncate(name, record.MaxUserName, ""))
 }
 
 // subjectIsEmail reports whether users are identified by an address, which providers reassign.

@@ -55,10 +55,7 @@ func rejected(err error, reason, found, expected string) error {
 
 // bounded escapes s and truncates it to maxRejectionValue bytes.
 func bounded(s string) string {
-	if s = safetext.Escape(s); len(s) > maxRejectionValue {
-		return strings.ToValidUTF8(s[:maxRejectionValue-len("…")], "") + "…"
-	}
-	return s
+	return safetext.Truncate(safetext.Escape(s), maxRejectionValue, "…")
 }
 
 // quoted formats values so that an empty value or a trailing space is visible.

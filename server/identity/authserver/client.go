@@ -108,7 +108,7 @@ func cleanName(name string) string {
 		}
 		return r
 	}, strings.Join(strings.Fields(name), " "))
-	return strings.TrimSpace(strings.ToValidUTF8(name[:min(len(name), record.MaxSignInName)], ""))
+	return strings.TrimSpace(safetext.Truncate(name, record.MaxSignInName, ""))
 }
 
 // clientMetadata holds the fields of RFC 7591 that the gateway reads.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/text/redact"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
@@ -136,7 +137,7 @@ func plainArguments(object []byte, fields []string) (list []argument, changed bo
 		}
 		name = redact.Text(name)
 		value, _ := json.Marshal(values[name]) // cannot fail: it was decoded from JSON
-		list = append(list, argument{mcp.Quote(truncate(name, maxWord)), value})
+		list = append(list, argument{mcp.Quote(safetext.Truncate(name, maxWord, "…")), value})
 	}
 	return list, changed
 }
@@ -171,7 +172,7 @@ func truncateValue(value []byte, limit int) []byte {
 	}
 	mark := fmt.Sprintf(" (cut from %d bytes)", len(text))
 	for keep := min(limit, len(text)); ; {
-		out := mcp.Quote(truncate(text, keep) + mark)
+		out := mcp.Quote(safetext.Truncate(text, keep, "…") + mark)
 		if len(out) <= limit {
 			return out
 		}

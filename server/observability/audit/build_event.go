@@ -4,10 +4,10 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/text/redact"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/observability/auditstore"
@@ -50,10 +50,10 @@ func (l *Log) rowOf(n *rawEvent, r *rules) *auditstore.Row {
 		return nil
 	}
 	l.rowBuf = append(l.rowBuf, auditstore.Row{
-		Time: n.ended.UnixMicro(), User: UserOf(q.Caller.Principal), Action: n.action.name, Address: truncate(q.Remote, record.MaxAddress), Agent: truncate(q.Agent, record.MaxAgent),
+		Time: n.ended.UnixMicro(), User: UserOf(q.Caller.Principal), Action: n.action.name, Address: safetext.Truncate(q.Remote, record.MaxAddress, "…"), Agent: safetext.Truncate(q.Agent, record.MaxAgent, "…"),
 		Details: auditstore.Details{
-			Outcome: n.outcome.Result.String(), Error: n.outcome.Error, Role: n.role, Endpoint: truncate(n.endpoint, maxEndpoint),
-			RequestID: truncate(q.ID, maxWord), Client: truncate(q.Caller.ClientID, maxWord), Took: uint64(max(n.duration, 0).Microseconds()), Bytes: uint64(n.bytes), Times: n.times,
+			Outcome: n.outcome.Result.String(), Error: n.outcome.Error, Role: n.role, Endpoint: safetext.Truncate(n.endpoint, maxEndpoint, "…"),
+			RequestID: safetext.Truncate(q.ID, maxWord, "…"), Client: safetext.Truncate(q.Caller.ClientID, maxWord, "…"), Took: uint64(max(n.duration, 0).Microseconds()), Bytes: uint64(n.bytes), Times: n.times,
 		},
 	})
 	row := &l.rowBuf[len(l.rowBuf)-1] // stable: save reserved enough capacity
@@ -120,15 +120,15 @@ var serverPrefix = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,15}(/|__)`)
 // resourceID returns the name of a resource as an audit event stores it.
 func resourceID(kind, name string) string {
 	if kind == string(record.PatternResource) {
-		name = redact.URI(truncate(name, 4*maxResource))
+		name = redact.URI(safetext.Truncate(name, 4*maxResource, "…"))
 	} else if strings.Contains(name, "mcpraft_") || strings.Contains(name, "eyJ") {
 		// Other names are not scanned, because real tools have names that resemble API keys.
 		prefix := serverPrefix.FindString(name)
 		if own := name[len(prefix):]; strings.Contains(own, "mcpraft_") || strings.HasPrefix(own, "eyJ") {
-			name = prefix + redact.Text(truncate(own, 4*maxResource))
+			name = prefix + redact.Text(safetext.Truncate(own, 4*maxResource, "…"))
 		}
 	}
-	return truncate(name, maxResource)
+	return safetext.Truncate(name, maxResource, "…")
 }
 
 // on returns the message's target as a pattern, for matching against rules.
@@ -137,21 +137,4 @@ func (n *rawEvent) on() record.Pattern {
 		return record.Pattern{What: record.PatternServer, Name: n.server}
 	}
 	return record.Pattern{What: n.action.kind, Server: n.server, Name: n.item}
-}
-
-// truncate returns s as valid UTF-8, truncated at a character boundary to at most limit bytes. A
-// truncated string ends with an ellipsis.
-func truncate(s string, limit int) string {
-	if len(s) <= limit && utf8.ValidString(s) {
-		return s
-	}
-	s = strings.ToValidUTF8(s, "�")
-	if len(s) <= limit {
-		return s
-	}
-	at := limit - len("…")
-	for !utf8.RuneStart(s[at]) {
-		at--
-	}
-	return s[:at] + "…"
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/text/redact"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
@@ -22,8 +23,8 @@ func (l *Log) errorText(r *rules, m *exchange.Message, n *rawEvent) string {
 	if strings.Contains(n.guardrails, credentialMatch) { // possibly in an encoding that only the guardrail finds
 		return ""
 	}
-	masked, _ := mcp.Text(l.mask(n, mcp.Quote(truncate(m.Failure.Text(), maxScannedError))))
+	masked, _ := mcp.Text(l.mask(n, mcp.Quote(safetext.Truncate(m.Failure.Text(), maxScannedError, "…"))))
 	redacted, _ := redact.Value(masked)
 	text, _ := redacted.(string)
-	return truncate(text, maxErrorText)
+	return safetext.Truncate(text, maxErrorText, "…")
 }

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 )
 
@@ -122,7 +123,7 @@ func (f *floodLimit) summaries(now time.Time, all bool) (list []rawEvent) {
 // holder is zero unless the token proves its user. Such requests have their own limit, which an anonymous
 // client cannot use up.
 func (l *Log) putUnauthenticated(n *rawEvent, holder record.Principal) {
-	short := func(s string, limit int) string { return strings.Clone(truncate(s, limit)) } // retains no headers
+	short := func(s string, limit int) string { return strings.Clone(safetext.Truncate(s, limit, "…")) } // retains no headers
 	q, limit := n.request, l.anonymous
 	n.request = &exchange.Request{
 		ID: short(q.ID, maxWord), Remote: short(q.Remote, record.MaxAddress), Agent: short(q.Agent, record.MaxAgent),

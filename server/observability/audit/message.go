@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
@@ -209,7 +210,7 @@ func subjectOf(m *mcp.Message, act action) []byte {
 	subject := mcp.WithField(nil, mcp.Quote(resourceID("", name)), "event")
 	target, _ := mcp.Text(mcp.Field(m.Params(), "delivery", "url"))
 	if u, err := url.Parse(target); err == nil && u.Host != "" {
-		subject = mcp.WithField(subject, mcp.Quote(truncate(u.Host, maxResource)), "webhook_host")
+		subject = mcp.WithField(subject, mcp.Quote(safetext.Truncate(u.Host, maxResource, "…")), "webhook_host")
 	}
 	return subject
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/observability/auditstore"
 )
@@ -43,10 +44,10 @@ func (l *Log) Operation(o *Operation) {
 	}
 	now := time.Now()
 	n := rawEvent{ended: now, row: &auditstore.Row{
-		Time: now.UnixMicro(), User: UserOf(o.Caller.Principal), Action: o.Name, Address: truncate(o.Address, record.MaxAddress), Agent: truncate(o.Agent, record.MaxAgent),
+		Time: now.UnixMicro(), User: UserOf(o.Caller.Principal), Action: o.Name, Address: safetext.Truncate(o.Address, record.MaxAddress, "…"), Agent: safetext.Truncate(o.Agent, record.MaxAgent, "…"),
 		Details: auditstore.Details{
-			Outcome: outcome.Result.String(), Error: outcome.Error, Role: o.Role, Endpoint: cmp.Or(o.Endpoint, adminEndpoint), RequestID: truncate(o.RequestID, maxWord),
-			Client: truncate(o.Caller.ClientID, maxWord), Took: uint64(now.Sub(o.Began).Microseconds()),
+			Outcome: outcome.Result.String(), Error: outcome.Error, Role: o.Role, Endpoint: cmp.Or(o.Endpoint, adminEndpoint), RequestID: safetext.Truncate(o.RequestID, maxWord, "…"),
+			Client: safetext.Truncate(o.Caller.ClientID, maxWord, "…"), Took: uint64(now.Sub(o.Began).Microseconds()),
 			Arguments: rejectionArguments(exchange.RejectionOf(o.Err)),
 		},
 	}}

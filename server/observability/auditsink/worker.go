@@ -121,12 +121,8 @@ func shortError(err error) string {
 			return ' '
 		}
 		return r
-	}, strings.ToValidUTF8(text, "\uFFFD"))
-	for len(text) > record.MaxSinkError {
-		r := []rune(text)
-		text = string(r[:len(r)-1-(len(text)-record.MaxSinkError)/4])
-	}
-	return text
+	}, text)
+	return safetext.Truncate(text, record.MaxSinkError, "")
 }
 
 func (w *worker) failing() (why string, since, oldest time.Time) {

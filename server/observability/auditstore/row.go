@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 )
 
 // A Row is one audit event.
@@ -106,9 +107,7 @@ func (r *Row) encode() []byte {
 	d := &short.Details
 	d.Arguments = nil
 	for _, s := range short.texts() {
-		if len(*s) > maxText {
-			*s = strings.ToValidUTF8((*s)[:maxText], "")
-		}
+		*s = safetext.Truncate(*s, maxText, "")
 	}
 	if b = short.append(b[:0]); len(b) > MaxRow {
 		d.Change, d.Guardrails = nil, ""

@@ -16,6 +16,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
@@ -140,7 +141,7 @@ func isEvidence(o *exchange.Outcome) bool {
 // Account records the outcome of a login or a refresh. failure is "" for a success. own is set if the
 // failure can be specific to the user.
 func (t *Tracker) Account(alias string, user record.Principal, refresh bool, failure string, own bool) {
-	o := Outcome{Activity: Logins, User: hash(user.Subject), Reason: strings.ToValidUTF8(failure[:min(len(failure), maxReason)], "")}
+	o := Outcome{Activity: Logins, User: hash(user.Subject), Reason: safetext.Truncate(failure, maxReason, "")}
 	if refresh {
 		o.Activity = Refreshes
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -318,7 +319,7 @@ func (t *acquirer) change(ctx context.Context, f func(revision uint64) error) er
 
 // put writes entry if its current revision matches. A revision of 0 means that it must not exist.
 func (t *acquirer) put(ctx context.Context, entry lockEntry, revision uint64) error {
-	entry.problem = strings.ToValidUTF8(entry.problem[:min(len(entry.problem), maxProblem)], "")
+	entry.problem = safetext.Truncate(entry.problem, maxProblem, "")
 	entry.problem = strings.Join(strings.Fields(entry.problem), " ")
 	_, _, err := t.Cluster.Register(ctx, &adminapi.RegisterRequest{WriteOptions: idempotentOptions(revision), Type: entryType.String(), Key: entry.key, EntrySpec: entry.spec()})
 	return err

@@ -185,7 +185,7 @@ func (p *payload) replaceEventArguments(params []byte) ([]byte, error) {
 
 // displayReason returns a service's reason as one short line.
 func displayReason(reason string) string {
-	return safetext.Escape(strings.ToValidUTF8(reason[:min(len(reason), record.MaxReason)], ""))
+	return safetext.Escape(safetext.Truncate(reason, record.MaxReason, ""))
 }
 
 // An evaluation is an OpenID AuthZEN 1.0 access evaluation request.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
@@ -119,7 +120,7 @@ func (l *listing) instructions(raw []byte) {
 		return
 	}
 	text, _ := mcp.Text(raw)
-	l.slice.Instructions = truncate(text, record.MaxSliceMeta)
+	l.slice.Instructions = safetext.Truncate(text, record.MaxSliceMeta, "")
 }
 
 // bounded returns the named member of an initialize result, or nil if it is not an object. If the
@@ -134,15 +135,6 @@ func (l *listing) bounded(initialize []byte, name string, spared ...string) []by
 		l.quarantine(Tool, name, fmt.Sprintf("what the server says about itself has %d bytes, the limit is %d: %s left out", len(whole), record.MaxSliceMeta, lost))
 	}
 	return kept
-}
-
-// truncate truncates text to at most limit bytes of valid UTF-8.
-func truncate(text string, limit int) string {
-	text = strings.ToValidUTF8(text, "\ufffd")
-	if len(text) <= limit {
-		return text
-	}
-	return strings.ToValidUTF8(text[:limit], "")
 }
 
 // A requester sends a request to an upstream and returns the result.

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog/wordsearch"
@@ -80,7 +81,7 @@ func textsOf(i *Item, name string) []wordsearch.Text {
 		{Text: i.Alias, Weight: 2, Length: 1},
 		{Text: name, Weight: 3, Length: 3},
 		{Text: title, Weight: 1, Length: 3},
-		{Text: truncate(description, maxDescription), Weight: 1, Length: 20},
+		{Text: safetext.Truncate(description, maxDescription, ""), Weight: 1, Length: 20},
 		{Text: p.names.String(), Weight: 1, Length: 10},
 		{Text: p.descriptions.String(), Weight: 0.2, Length: 60},
 	}
@@ -105,7 +106,7 @@ func (p *parameters) read(schema []byte, depth int) {
 
 func write(b *strings.Builder, raw []byte) {
 	if text, ok := mcp.Text(raw); ok {
-		b.WriteString(truncate(text, maxDescription))
+		b.WriteString(safetext.Truncate(text, maxDescription, ""))
 		b.WriteByte(' ')
 	}
 }

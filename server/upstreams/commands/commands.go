@@ -14,6 +14,7 @@ import (
 	"unicode"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/internal/wait/aligned"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
@@ -97,10 +98,7 @@ func (c *Commands) sandboxOf(name string, command process.Command) record.Sandbo
 // sandboxDetail makes text, which can contain paths, valid for a member record.
 func sandboxDetail(text string) string {
 	text = strings.Join(strings.FieldsFunc(strings.ToValidUTF8(text, "?"), unicode.IsControl), " ")
-	if len(text) > record.MaxSandboxDetail {
-		text = strings.ToValidUTF8(text[:record.MaxSandboxDetail-len("…")], "") + "…"
-	}
-	return text
+	return safetext.Truncate(text, record.MaxSandboxDetail, "…")
 }
 
 // Names returns the commands that this node can run, as of the last poll.

@@ -22,6 +22,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mcpraft/mcpraft/internal/storage/atrest"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 )
 
 const (
@@ -141,7 +142,7 @@ func (s *Store) Watch(alias, command string) (received func(message []byte), end
 
 // cut copies the start of text, so that a long text is not retained.
 func cut(text string, limit int) string {
-	return strings.Clone(strings.ToValidUTF8(text[:min(len(text), limit)], ""))
+	return strings.Clone(safetext.Truncate(text, limit, ""))
 }
 
 func (s *Store) put(alias string, l List) {

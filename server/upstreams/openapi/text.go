@@ -22,10 +22,7 @@ func prose(text string, limit int) string {
 		}
 		return r
 	}, text))
-	if len(text) <= limit {
-		return text
-	}
-	return strings.ToValidUTF8(text[:limit-len("…")], "") + "…"
+	return safetext.Truncate(text, limit, "…")
 }
 
 func isInvisible(r rune) bool {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/text/redact"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 )
 
 const (
@@ -162,9 +163,5 @@ func summarizeLines(lines []string) string {
 			break
 		}
 	}
-	text := out.String()
-	if len(text) > maxWords {
-		text = strings.ToValidUTF8(text[:maxWords], "") + "…"
-	}
-	return text
+	return safetext.Truncate(out.String(), maxWords, "…")
 }

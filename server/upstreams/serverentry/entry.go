@@ -142,12 +142,7 @@ func camelCase(name string) string {
 
 // Line returns untrusted text as one printable line of at most record.MaxReason bytes.
 func Line(text string) string {
-	const ellipsis = "…"
-	text = safetext.Escape(strings.Join(strings.Fields(text), " "))
-	if len(text) <= record.MaxReason {
-		return text
-	}
-	return strings.ToValidUTF8(text[:record.MaxReason-len(ellipsis)], "") + ellipsis
+	return safetext.Truncate(safetext.Escape(strings.Join(strings.Fields(text), " ")), record.MaxReason, "…")
 }
 
 // IsNewer reports whether a registry's latest version replaces pinned. The latest version can be older,

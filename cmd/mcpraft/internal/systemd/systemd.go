@@ -6,6 +6,8 @@ import (
 	"net"
 	"strings"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 )
 
 const (
@@ -37,7 +39,7 @@ func (s Socket) send(state, status string) {
 	}
 	defer conn.Close()
 	status = strings.Join(strings.Fields(status), " ") // a newline would start another assignment
-	status = strings.ToValidUTF8(status[:min(len(status), maxStatus)], "")
+	status = safetext.Truncate(status, maxStatus, "")
 	_ = conn.SetWriteDeadline(time.Now().Add(writeTimeout))
 	_, _ = conn.Write([]byte(state + "STATUS=" + status))
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
@@ -146,7 +147,7 @@ func (h *Handlers) decideApproval(ctx context.Context, c *operation.Call, r *adm
 		if asOwner { // the audit event names the owner as the actor
 			command.Decision.By, masked = found.Requester, strings.TrimSuffix("confirmed by the laptop's owner: "+masked, ": ")
 		}
-		command.Decision.Reason = strings.ToValidUTF8(masked[:min(len(masked), record.MaxReason)], "")
+		command.Decision.Reason = safetext.Truncate(masked, record.MaxReason, "")
 	}
 	if r.Binding != "" {
 		if command.Binding, err = record.ParseID(r.Binding); err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -57,7 +58,7 @@ func describeKeyPair(r *adminapi.PutCredentialRequest) (subject string, expires 
 		}
 		return c
 	}, cmp.Or(names...))
-	return strings.ToValidUTF8(printable[:min(len(printable), record.MaxCertificateSubject)], ""), record.LogTimeAt(pair.Leaf.NotAfter)
+	return safetext.Truncate(printable, record.MaxCertificateSubject, ""), record.LogTimeAt(pair.Leaf.NotAfter)
 }
 
 // checkCredentialKinds rejects a client certificate in place of a header, the reverse, and fixed headers of
