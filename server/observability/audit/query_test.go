@@ -53,7 +53,7 @@ var cluster = record.ID{2}
 
 func newBench(t *testing.T) *bench {
 	b := &bench{
-		net: &net{handlers: make(map[string]peer.Handler), away: make(map[string]bool)}, replica: solo.New(t), heads: make(map[string]record.AuditHead),
+		net: &net{handlers: make(map[string]peer.Handler), away: make(map[string]bool)}, replica: solo.NewAt(t, 1), heads: make(map[string]record.AuditHead),
 		readers: make(map[string]*Reader), dirs: make(map[string]string), chains: make(map[string]*auditstore.Writer),
 	}
 	for i, node := range []string{"n1", "n2", "n3"} {
@@ -63,6 +63,7 @@ func newBench(t *testing.T) *bench {
 		b.dirs[node] = t.TempDir()
 		b.readers[node] = NewReader(asked{b.net, node}, idleWriter{}, ReaderConfig{Self: node, Dir: b.dirs[node]})
 	}
+	b.replica.Must(t, record.Principal{Issuer: "node", Subject: "n1"}, &fsm.SetClusterVersion{Version: fsm.MaxVersion}) // last, so that the members have no events
 	return b
 }
 
