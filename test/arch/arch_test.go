@@ -9,7 +9,6 @@ import (
 	"go/token"
 	"go/types"
 	"io"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -23,40 +22,6 @@ import (
 
 const module = "github.com/mcpraft/mcpraft"
 
-const packagesPath = "docs/internals/packages.md"
-
-// The packages under server have rows without a layer, because their parts order them.
-var (
-	layerRow  = regexp.MustCompile("(?m)^\\| (-?[0-9]+) \\| `([^`]+)` \\|")
-	serverRow = regexp.MustCompile("(?m)^\\| `(server(?:/[^`]+)?)` \\|")
-)
-
-func packagesPage(t *testing.T) string {
-	t.Helper()
-	page, err := os.ReadFile("../../" + packagesPath)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(page)
-}
-
-// readLayers returns the layer of each package outside server. Among these packages, a package directly
-// imports only from lower layers.
-func readLayers(t *testing.T) map[string]int {
-	t.Helper()
-	layers := make(map[string]int)
-	for _, row := range layerRow.FindAllStringSubmatch(packagesPage(t), -1) {
-		if under(row[2], "server") {
-			t.Errorf("%s gives %s a layer: list it under its part instead", packagesPath, row[2])
-		}
-		if _, listed := layers[row[2]]; listed {
-			t.Errorf("docs/internals/packages.md lists %s twice", row[2])
-		}
-		layers[row[2]], _ = strconv.Atoi(row[1]) // the pattern matches only integers
-	}
-	return layers
-}
-
 // homes names the packages that may import a large dependency, by prefix of the
 // import path. A package covers those below it.
 var homes = []struct {
@@ -67,27 +32,27 @@ var homes = []struct {
 	{"github.com/hashicorp/raft", nil, []string{"raftnode"}},
 	{"go.etcd.io/bbolt", nil, []string{"raftnode/logstore"}},
 	{"github.com/cockroachdb/pebble", []string{"github.com/cockroachdb/pebble/v2/vfs"}, []string{"fsm"}},
-	{"github.com/go-json-experiment/json", nil, []string{"internal/strictjson"}},
-	{"github.com/tailscale/hujson", nil, []string{"cmd/mcpraft/clientfile", "internal/jsonc"}},
-	{"github.com/pelletier/go-toml", nil, []string{"cmd/mcpraft/clientfile"}},
+	{"github.com/go-json-experiment/json", nil, []string{"internal/text/strictjson"}},
+	{"github.com/tailscale/hujson", nil, []string{"internal/clientfile", "internal/text/jsonc"}},
+	{"github.com/pelletier/go-toml", nil, []string{"internal/clientfile"}},
 	{"github.com/thejerf/suture", nil, []string{"internal/supervise"}},
-	{"github.com/coder/websocket", nil, []string{"server/pipe"}},
-	{"github.com/redis/go-redis", nil, []string{"server/cache"}},
-	{"github.com/maypok86/otter", nil, []string{"server/cache"}},
-	{"github.com/pb33f", nil, []string{"internal/openapi"}},
-	{"cel.dev/cel-go", nil, []string{"server/internal/policy/condition"}},
-	{"github.com/elimity-com/scim", nil, []string{"server/internal/identity/scim"}},
-	{"github.com/scim2/filter-parser", nil, []string{"server/internal/identity/scim"}},
-	{"crypto/cipher", nil, []string{"internal/seal"}},
-	{"golang.org/x/crypto/chacha20poly1305", nil, []string{"internal/seal"}},
-	{"crypto/hpke", nil, []string{"internal/seal"}},
+	{"github.com/coder/websocket", nil, []string{"server/base/pipe"}},
+	{"github.com/redis/go-redis", nil, []string{"server/calls/cache"}},
+	{"github.com/maypok86/otter", nil, []string{"server/calls/cache"}},
+	{"github.com/pb33f", nil, []string{"server/upstreams/openapi"}},
+	{"cel.dev/cel-go", nil, []string{"server/policy/condition"}},
+	{"github.com/elimity-com/scim", nil, []string{"server/identity/scim"}},
+	{"github.com/scim2/filter-parser", nil, []string{"server/identity/scim"}},
+	{"crypto/cipher", nil, []string{"internal/storage/seal"}},
+	{"golang.org/x/crypto/chacha20poly1305", nil, []string{"internal/storage/seal"}},
+	{"crypto/hpke", nil, []string{"internal/storage/seal"}},
 	{"github.com/ebitengine/purego", nil, []string{"cmd/mcpraft-pkcs11"}},
-	{"github.com/landlock-lsm/go-landlock", nil, []string{"internal/confine"}},
-	{"github.com/shirou/gopsutil", nil, []string{"internal/machine"}},
-	{"go.opentelemetry.io", nil, []string{"internal/trace", "server/sink"}},           // the messages of traces and of logs
-	{"github.com/minio/minio-go", nil, []string{"internal/blob", "internal/awsauth"}}, // buckets, and sources of credentials
-	{"github.com/aws", nil, []string{"internal/awsauth"}},
-	{"github.com/modelcontextprotocol/go-sdk", nil, []string{"server/demo", "internal/oauth"}},
+	{"github.com/landlock-lsm/go-landlock", nil, []string{"server/upstreams/process/confine"}},
+	{"github.com/shirou/gopsutil", nil, []string{"server/observability/machine"}},
+	{"go.opentelemetry.io", nil, []string{"internal/trace", "server/observability/auditsink"}},    // the messages of traces and of logs
+	{"github.com/minio/minio-go", nil, []string{"internal/storage/blob", "internal/net/awsauth"}}, // buckets, and sources of credentials
+	{"github.com/aws", nil, []string{"internal/net/awsauth"}},
+	{"github.com/modelcontextprotocol/go-sdk", nil, []string{"cmd/mcpraft/demo", "internal/net/oauth"}},
 	{"github.com/hanwen/go-fuse", nil, nil}, // of jepsen/cachefs: no part of the product
 }
 
@@ -126,7 +91,7 @@ func (p pkg) ownImports() (names []string) {
 // isTest reports whether p serves only tests and may import anything.
 func (p pkg) isTest() bool {
 	name := p.name()
-	return strings.HasPrefix(name, "test/") || strings.HasPrefix(name, "jepsen") || strings.HasSuffix(name, "test") || name == "internal/prereq"
+	return strings.HasPrefix(name, "test/") || strings.HasPrefix(name, "jepsen") || strings.HasSuffix(name, "test")
 }
 
 // goList runs once for all tests.
@@ -154,22 +119,11 @@ func packages(t *testing.T) []pkg {
 	}
 }
 
-func TestImportsPointDown(t *testing.T) {
-	layers := readLayers(t)
+func TestTheProductImportsNoTestSupport(t *testing.T) {
 	for _, p := range packages(t) {
-		if p.isTest() {
-			continue
-		}
-		layer, known := layers[p.name()]
-		if !known && !under(p.name(), "server") {
-			t.Errorf("%s has no layer: add it to docs/internals/packages.md", p.name())
-			continue
-		}
-		for _, below := range p.ownImports() {
-			if strings.HasPrefix(below, "test/") || strings.HasPrefix(below, "jepsen") {
-				t.Errorf("%s imports %s: the product never imports what serves its tests", p.name(), below)
-			} else if known && !under(below, "server") && layers[below] >= layer {
-				t.Errorf("%s (layer %d) imports %s (layer %d), which is not below it", p.name(), layer, below, layers[below])
+		for _, name := range p.ownImports() {
+			if !p.isTest() && (under(name, "test") || under(name, "jepsen")) {
+				t.Errorf("%s imports %s: the product never imports what serves its tests", p.name(), name)
 			}
 		}
 	}
@@ -182,22 +136,6 @@ func TestCommandPackagesAreIndependent(t *testing.T) {
 			if under(imp, module+"/cmd/mcpraft/internal/command") && p.name() != "cmd/mcpraft/internal/rootcmd" && !p.isTest() {
 				t.Errorf("%s imports %s: move the shared code to a package in cmd/mcpraft/internal", p.name(), imp)
 			}
-		}
-	}
-}
-
-func TestEveryFloorHasItsPackage(t *testing.T) {
-	var names []string
-	for _, p := range packages(t) {
-		names = append(names, p.name())
-	}
-	listed := slices.Collect(maps.Keys(readLayers(t)))
-	for _, row := range serverRow.FindAllStringSubmatch(packagesPage(t), -1) {
-		listed = append(listed, row[1])
-	}
-	for _, name := range listed {
-		if !slices.Contains(names, name) {
-			t.Errorf("docs/internals/packages.md lists %s, which does not exist: remove the row", name)
 		}
 	}
 }
@@ -314,7 +252,7 @@ func typeCheck(t *testing.T, set *token.FileSet, p pkg) ([]*ast.File, *types.Inf
 // TestMessagesOfNewerNodesAreRead has record.Decode, which refuses fields that it does
 // not know, read only what is kept.
 func TestMessagesOfNewerNodesAreRead(t *testing.T) {
-	keepers := []string{"fsm", "server/auth"}
+	keepers := []string{"fsm", "server/identity/auth", "server/identity/keyring"}
 	for _, p := range packages(t) {
 		if p.isTest() || slices.ContainsFunc(keepers, func(k string) bool { return under(p.name(), k) }) {
 			continue

@@ -28,7 +28,7 @@ var originalReaders = map[string]string{
 func TestListsAndRulesReadTheEffectiveDefinition(t *testing.T) {
 	found := make(map[string]bool)
 	for _, p := range packages(t) {
-		if !strings.HasPrefix(p.name(), "server") || p.name() == "server/catalog" || !slices.Contains(p.Imports, module+"/server/catalog") {
+		if !strings.HasPrefix(p.name(), "server") || p.name() == "server/upstreams/catalog" || !slices.Contains(p.Imports, module+"/server/upstreams/catalog") {
 			continue
 		}
 		files, info := typeCheck(t, token.NewFileSet(), p)
@@ -37,7 +37,7 @@ func TestListsAndRulesReadTheEffectiveDefinition(t *testing.T) {
 				f, ok := declaration.(*ast.FuncDecl)
 				for node := range ast.Preorder(declaration) {
 					name, _ := node.(*ast.Ident)
-					if v, isVar := info.Uses[name].(*types.Var); ok && isVar && v.Name() == "Raw" && v.Pkg().Path() == module+"/server/catalog" {
+					if v, isVar := info.Uses[name].(*types.Var); ok && isVar && v.Name() == "Raw" && v.Pkg().Path() == module+"/server/upstreams/catalog" {
 						found[f.Name.Name] = true
 					}
 				}

@@ -27,7 +27,7 @@ var dialFields = map[string]string{
 
 func TestConnectionsHaveOneDialer(t *testing.T) {
 	for _, p := range packages(t) {
-		if p.isTest() || p.name() == "internal/netdial" || p.name() == "internal/systemd" { // the latter uses a Unix socket
+		if p.isTest() || p.name() == "internal/net/netdial" || p.name() == "cmd/mcpraft/internal/systemd" { // the latter uses a Unix socket
 			continue
 		}
 		for _, name := range p.GoFiles {

@@ -41,7 +41,7 @@ var senders = map[string][]string{
 func TestCallsHaveOneSendSite(t *testing.T) {
 	uses := make(map[string][]string)
 	for _, p := range packages(t) {
-		if p.name() != "server/router" && p.name() != "server/door" && p.name() != "server/upstream" {
+		if p.name() != "server/calls/router" && p.name() != "server/calls/dispatch" && p.name() != "server/upstreams/upstream" {
 			continue
 		}
 		files, info := typeCheck(t, token.NewFileSet(), p)
@@ -54,7 +54,7 @@ func TestCallsHaveOneSendSite(t *testing.T) {
 				for node := range ast.Preorder(declaration) {
 					name, _ := node.(*ast.Ident)
 					if f, ok := info.Uses[name].(*types.Func); ok {
-						method := strings.Replace(f.FullName(), module+"/server/", "", 1)
+						method := strings.NewReplacer(module+"/server/calls/", "", module+"/server/upstreams/", "").Replace(f.FullName())
 						uses[method] = append(uses[method], user)
 					}
 				}
@@ -74,7 +74,7 @@ func TestOneFunctionDecidesOnAResend(t *testing.T) {
 	owners := map[string]string{"receipt": "delivery.go", "phase": "round.go"}
 	loops := 0
 	for _, p := range packages(t) {
-		if p.name() != "server/upstream" && p.name() != "server/door" {
+		if p.name() != "server/upstreams/upstream" && p.name() != "server/calls/dispatch" {
 			continue
 		}
 		positions := token.NewFileSet()
@@ -88,7 +88,7 @@ func TestOneFunctionDecidesOnAResend(t *testing.T) {
 			return false
 		}
 		isDelivery := func(name *ast.Ident) bool {
-			return info.Uses[name] != nil && info.Uses[name].Type().String() == "*"+module+"/server/upstream.delivery"
+			return info.Uses[name] != nil && info.Uses[name].Type().String() == "*"+module+"/server/upstreams/upstream.delivery"
 		}
 		for _, file := range files {
 			for node := range ast.Preorder(file) {

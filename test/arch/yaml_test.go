@@ -7,9 +7,9 @@ import (
 
 // TestOnlyTheStrictReaderImportsYAML keeps every file that users write behind one set of rules.
 func TestOnlyTheStrictReaderImportsYAML(t *testing.T) {
-	const reader = "internal/strictyaml"
+	const reader = "cmd/mcpraft/internal/strictyaml"
 	for _, p := range packages(t) {
-		if p.isTest() || p.name() == reader || p.name() == "internal/openapi" { // third parties write API descriptions
+		if p.isTest() || p.name() == reader || p.name() == "server/upstreams/openapi" { // third parties write API descriptions
 			continue
 		}
 		for _, imp := range p.Imports {
