@@ -8,6 +8,9 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
+// approverSince is the cluster version from which the built-in role approver can be assigned.
+const approverSince = 5
+
 // Per-scope limits on access rules.
 const (
 	MaxRoles  = 2_000
@@ -237,7 +240,7 @@ func (c *ChangeAccess) missing(t *tx) (string, bool) {
 	}
 	for i := range c.PutGrants {
 		role := c.PutGrants[i].Role
-		if made[role] || record.IsBuiltIn(role) || role == record.RoleApprover && t.meta.ClusterVersion >= ApproverSince {
+		if made[role] || record.IsBuiltIn(role) || role == record.RoleApprover && t.meta.ClusterVersion >= approverSince {
 			continue
 		}
 		if slices.Contains(c.RemoveRoles, role) || t.get(tableRole.textKey(t.scope, role)) == nil {

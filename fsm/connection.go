@@ -8,10 +8,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
-// LoginsSince is the cluster version from which users can connect their own accounts to upstreams,
-// and upstreams can learn who is calling.
-const LoginsSince = 3
-
 // Limits on connections.
 const (
 	MaxConnections     = 200_000 // in a scope

@@ -51,6 +51,10 @@ func (v *View) IsOffboarded(scope record.Scope, subject string) (bool, error) {
 // secret. It outlasts the token, because files can remove a token and declare its hash again.
 var secretHolders table[[]record.Principal]
 
+// OffboardingSince is the cluster version from which blocks have a kind, and end the browser sessions of
+// API tokens and clients. From the same version, shared connections record their administrator.
+const OffboardingSince = 5
+
 // retainsPeopleSince is the cluster version from which a holder displaces a token before it displaces a person.
 const retainsPeopleSince = 6
 

@@ -11,9 +11,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 )
 
-// RESTSince is the first cluster version that supports REST upstreams and their credentials.
-const RESTSince = 4
-
 // MaxStoredOperations limits the encoded operations of all upstreams in a scope, in bytes.
 const MaxStoredOperations = 32 << 20
 

@@ -1,26 +1,12 @@
 package fsm
 
 import (
-	"slices"
-	"strings"
-
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
 // PatternsSince is the first cluster version in which a tool pattern can use listed names and can
 // have wildcards in any position.
 const PatternsSince = 3
-
-// hasExtendedPattern reports whether p stores a pattern that needs PatternsSince.
-func hasExtendedPattern(p *Proposal) bool {
-	if c, ok := p.Command.(*PutUpstream); ok {
-		return slices.ContainsFunc(c.Upstream.Cache, func(r record.CacheRule) bool { return r.Extended() })
-	}
-	return slices.ContainsFunc(patternsIn(p.Command), func(text string) bool {
-		pattern, _ := record.ParsePattern(strings.TrimPrefix(text, "!"))
-		return pattern.Extended()
-	})
-}
 
 // patternsIn returns the patterns of resources that c stores.
 func patternsIn(c Command) (texts []string) {

@@ -7,9 +7,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
-// ApplySince is the first cluster version that supports plans, ownership and objects.
-const ApplySince = 3
-
 // ActionApply is the action of the audit events for a plan as a whole and for changes of owner.
 const ActionApply = "config.apply"
 

@@ -7,9 +7,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
-// RevokedNodesSince is the cluster version from which a node's certificates can be revoked.
-const RevokedNodesSince = 4
-
 // maxRevokedNodes limits the revoked node names, which are never deleted.
 const maxRevokedNodes = 4096
 

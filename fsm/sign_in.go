@@ -8,9 +8,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
-// SignInsSince is the cluster version from which the gateway can issue tokens to MCP clients.
-const SignInsSince = 3
-
 // Limits on sign-ins.
 const (
 	MaxSignIns     = 200_000 // in a scope, including those that were ended recently

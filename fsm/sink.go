@@ -11,15 +11,6 @@ var sinkCursors = table[record.SinkCursors]{
 	key: func(scope record.Scope, _ *record.SinkCursors) []byte { return tableSinkCursors.key(scope) },
 }
 
-// SinkRejectionsSince is the first cluster version in which a cursor counts the events that its
-// sink rejected.
-const SinkRejectionsSince = 3
-
-func hasSinkRejections(p *Proposal) bool {
-	c, ok := p.Command.(*NoteSinks)
-	return ok && slices.ContainsFunc(c.Put, func(at record.SinkCursor) bool { return at.Rejected > 0 || at.Rejection != "" })
-}
-
 // A SinkID identifies a record.SinkCursor.
 type SinkID struct {
 	Sink  string `cbor:"1,keyasint"`

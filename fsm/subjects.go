@@ -2,8 +2,6 @@ package fsm
 
 import (
 	"iter"
-	"slices"
-	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
@@ -34,10 +32,6 @@ func SubjectsIn(c Command) (texts []string) {
 		}
 	}
 	return texts
-}
-
-func hasEmailSubject(p *Proposal) bool {
-	return slices.ContainsFunc(SubjectsIn(p.Command), func(text string) bool { return strings.HasPrefix(text, string(record.SubjectEmail)+":") })
 }
 
 // A RuleSubject is a subject and the rule that names it.

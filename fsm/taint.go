@@ -9,9 +9,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
-// GuardrailsSince is the cluster version that supports guardrails, taints and approvals.
-const GuardrailsSince = 3
-
 // MaxTaintedCallers is the maximum number of callers with taints in a scope.
 const MaxTaintedCallers = 100_000
 

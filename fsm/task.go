@@ -10,9 +10,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
-// TasksSince is the cluster version that supports tasks, and input requests across protocol eras.
-const TasksSince = 3
-
 // Limits on tasks. The byte limits apply to requests, states and results, plus taskOverhead for each
 // task.
 const (

@@ -8,9 +8,6 @@ import (
 // A task with bindings is the claim of a call under the guardrail action once. Each binding belongs to one
 // claim, from its creation until its retention has passed.
 
-// OnceSince is the cluster version that supports the guardrail action once.
-const OnceSince = 4
-
 var taskBindings = table[record.TaskBinding]{
 	key: func(scope record.Scope, b *record.TaskBinding) []byte { return taskBindingKey(scope, b.Binding) },
 }
@@ -86,17 +83,4 @@ func mergeClaim(m *merging, own, later *record.Task) {
 		m.t.bindTask(&claim)
 		return nil
 	})
-}
-
-func usesOnce(p *Proposal) bool {
-	switch c := p.Command.(type) {
-	case *CreateTask:
-		return c.Task.IsClaim()
-	case *PurgeTasks:
-		return len(c.Unsent) > 0
-	case *PutObject:
-		g := guardrailOf(&c.Object)
-		return g != nil && g.Action == record.ActionOnce
-	}
-	return false
 }

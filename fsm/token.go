@@ -18,9 +18,6 @@ var tokens = newCollection(record.KindToken, collection[record.Token]{
 // MaxTokens is the maximum number of API tokens in a scope.
 const MaxTokens = 10_000
 
-// TokenCreatorsSince is the cluster version from which an API token records its creators.
-const TokenCreatorsSince = 3
-
 // PassesRestrictions reports whether an API token inherits the restrictions of creator. The tokens in the
 // configuration of a node, and its state directory, pass on none.
 func PassesRestrictions(creator record.Principal) bool {

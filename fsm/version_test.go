@@ -18,12 +18,8 @@ import (
 	"github.com/mcpraft/mcpraft/test/kit/samplekind"
 )
 
-// released is the cluster version of the newest release. What its members cannot read
-// needs a higher one, for they are still there while a cluster is upgraded.
-const released = 6
-
 // The file has every field that a proposal can carry, by the numbers of its encoding,
-// with the cluster version that it needs. A field that is forgotten in VersionGates would stop
+// with the cluster version that introduced it. A field that is forgotten in VersionGates would stop
 // each node of the release before. `go test ./fsm -rewrite` adds what is new.
 func TestNewFieldsWaitForTheCluster(t *testing.T) {
 	const file = "testdata/fields.txt"
@@ -37,8 +33,13 @@ func TestNewFieldsWaitForTheCluster(t *testing.T) {
 		return func(key, name string) {
 			version, _ := Needs(p)
 			line := fmt.Sprintf("%s %d\n", key, version)
-			if now = append(now, line); version <= released && !slices.Contains(before, line) {
-				t.Errorf("%s is new, and members of cluster version %d cannot read it: add it to VersionGates in fsm/version.go, since %d", name, released, released+1)
+			for since := range uint32(MinVersion + 1) { // a released field has lost its gate
+				if old := fmt.Sprintf("%s %d\n", key, since); version <= MinVersion && slices.Contains(before, old) {
+					line = old
+				}
+			}
+			if now = append(now, line); version <= MinVersion && !slices.Contains(before, line) {
+				t.Errorf("%s is new, and members of cluster version %d cannot read it: add it to VersionGates in fsm/version.go, since %d", name, MinVersion, MinVersion+1)
 			}
 		}
 	}
@@ -77,45 +78,11 @@ func TestNewFieldsWaitForTheCluster(t *testing.T) {
 	}
 }
 
-func TestLargePoolsWaitForTheCluster(t *testing.T) {
-	for pool, want := range map[record.Pool]bool{{Size: 1024, MaxOverflow: 1024}: false, {Size: 1025}: true, {MaxOverflow: 1025}: true} {
-		version, _ := Needs(&Proposal{Command: &PutUpstream{Upstream: record.Upstream{Pool: pool}}})
-		if version == 3 != want {
-			t.Errorf("%+v needs cluster version %d", pool, version)
-		}
-	}
-}
-
-func TestClientProcessesWaitForTheCluster(t *testing.T) {
-	if version, _ := Needs(&Proposal{Command: &PutUpstream{Upstream: record.Upstream{Transport: record.TransportClient}}}); version != 5 {
-		t.Errorf("the transport client needs cluster version %d", version)
-	}
-}
-
-func TestSkillsWaitForTheCluster(t *testing.T) {
-	for kind, want := range map[record.ListKind]bool{record.ListPrompts: false, record.ListSkills: true} {
-		for _, c := range []Command{
-			&StagePage{Page: record.SlicePage{Items: []record.ListItem{{Kind: record.ListTools}, {Kind: kind}}}},
-			&SwapSlice{Slice: record.Slice{Quarantined: []record.Quarantined{{Kind: kind}}}},
-		} {
-			if version, _ := Needs(&Proposal{Command: c}); version == 3 != want {
-				t.Errorf("%T with %s needs cluster version %d", c, kind, version)
-			}
-		}
-	}
-	// Members of both releases must store the same bytes for the same announcement.
+// Every release must store the same bytes for the same announcement.
+func TestAnnouncementsHaveNoSkills(t *testing.T) {
 	var s record.Slice
 	if s.Announce([]record.ListKind{record.ListTools}, 1); len(s.Announced) != 4 || record.ValidListKinds([]record.ListKind{record.ListSkills}) == nil {
 		t.Errorf("announcements have %d positions, or accept skills", len(s.Announced))
-	}
-}
-
-func TestNewGuardrailSettingsWaitForTheCluster(t *testing.T) {
-	for g, want := range map[*record.Guardrail]uint32{{NotifyFormat: record.NotifySlack}: 3, {NotifyFormat: record.NotifyTeams}: 4, {NotifyURLCredential: "url"}: 4, {QualifiedIDs: true}: 4} {
-		spec, err := record.Encode(g)
-		if version, _ := Needs(&Proposal{Command: &PutObject{Object: record.Object{Kind: record.GuardrailKind.ID, Spec: spec}}}); err != nil || version != want {
-			t.Errorf("%+v needs cluster version %d, %v", g, version, err)
-		}
 	}
 }
 

@@ -19,7 +19,7 @@ func TestRevokedNodeNeedsANewCertificate(t *testing.T) {
 			_, err := opReport.Call(t.Context(), from.node.port, to.name, reportRequest{})
 			return err
 		}
-		c.eventually("the version allows it", func() bool { return leader.node.ClusterVersion() >= fsm.RevokedNodesSince })
+		c.eventually("the version allows it", func() bool { return leader.node.ClusterVersion() >= fsm.MinVersion })
 		c.eventually("connections are open", func() bool { return call(gone, leader) == nil && call(leader, gone) == nil })
 		if err := leader.node.proposeInternal(t.Context(), 0, &fsm.RevokeNode{Node: gone.name, Cutoff: record.LogTimeAt(time.Now())}); err != nil {
 			t.Fatal(err)
@@ -44,7 +44,7 @@ func TestOnlyTheRevokedNodeConsidersItselfRemoved(t *testing.T) {
 		c := form(t, nil)
 		defer c.closeAll()
 		leader, gone := c.leader(), c.follower()
-		c.eventually("the version allows it", func() bool { return leader.node.ClusterVersion() >= fsm.RevokedNodesSince })
+		c.eventually("the version allows it", func() bool { return leader.node.ClusterVersion() >= fsm.MinVersion })
 		gone.sever()
 		err := leader.node.Remove(t.Context(), gone.name)
 		if err == nil {

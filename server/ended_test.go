@@ -46,8 +46,6 @@ func startHolding(t *testing.T) (p *instance, ended chan string) {
 	c := testConfig(t, t.TempDir())
 	c.Gateway.AllowPrivate = true
 	p = start(t, c)
-	// Otherwise the catalog opens a second upstream session when it starts to declare MCP Apps.
-	await(t, "the cluster version", func() bool { return p.server.node.ClusterVersion() >= fsm.SkillsSince })
 	put := &adminapi.PutUpstreamRequest{Alias: "holds", UpstreamSpec: adminapi.UpstreamSpec{Transport: "http", URL: s.URL + "/mcp"}}
 	listed := make(chan struct{})
 	p.server.catalog.Watch(func(before, now *catalog.Snapshot) {

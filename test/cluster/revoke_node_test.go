@@ -4,16 +4,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 func TestRevokedLeaderCannotRejoin(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T) {
 		c := clustertest.Start(t, 3)
-		for i := range c.Nodes {
-			clustertest.Eventually(t, "the version allows a revocation", func() bool { return c.Status(i).ClusterVersion >= fsm.RevokedNodesSince })
-		}
 		i := c.Leader()
 		gone, other := c.Nodes[i], c.Nodes[(i+1)%3]
 		revoke := "cluster remove " + gone.ID + " --revoke --addr "
