@@ -20,15 +20,6 @@ func (v *View) VersionHold() (*record.Entry, error) {
 	return &e, nil
 }
 
-// ExplainHold replaces the hint of e, an error about a feature of a higher cluster version, if the version
-// is held. An upgrade of the nodes would not help then.
-func (v *View) ExplainHold(e *fault.Error) *fault.Error {
-	if hold, _ := v.VersionHold(); hold == nil { // e still applies if the hold cannot be read
-		return e
-	}
-	return e.WithHint("%s", record.VersionHoldHint(v.meta.ClusterVersion))
-}
-
 // mergeVersionHold ensures that a restore neither ends nor brings back a hold without saying so. version is
 // the cluster version before the merge. A later hold is carried forward, because the leader would otherwise
 // raise the version right after the restore.

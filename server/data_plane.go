@@ -64,7 +64,7 @@ type dataPlane struct {
 	owner           dataPlaneOwner
 	resources       capacity.Resources
 	capacity        *capacity.Node
-	node            clusterNode
+	node            Node
 	activity        *session.Activity
 	auth            *auth.Auth
 	access          *access.Access // access rules
@@ -135,15 +135,14 @@ type dataPlaneOwner interface {
 	portalNode() portal.Node
 }
 
-// A clusterNode is the part of a raftnode.Node that the data plane uses.
-type clusterNode interface {
+// A Node is the part of a raftnode.Node that the data plane uses.
+type Node interface {
 	session.Node
 	ratelimit.Node
 	firewall.Node
 	configgate.Source
 
 	Meta() fsm.Meta
-	ClusterVersion() uint32
 	Staleness() time.Duration
 	Removed() bool
 	DiskStalled(time.Duration)
@@ -168,9 +167,8 @@ func newDataPlane(c Config, owner dataPlaneOwner) *dataPlane {
 	return s
 }
 
-// buildDataPlane creates the remaining components. It fails if any of them lacks a dependency.
-func (s *dataPlane) buildDataPlane(ctx context.Context, node clusterNode) (err error) {
-	defer recoverMissing(&err)
+// buildDataPlane creates the remaining components.
+func (s *dataPlane) buildDataPlane(ctx context.Context, node Node) error {
 	s.node = node
 	s.node.Watch(s.rules.Changed) // first, because other watchers cause calls to be decided again
 	self := s.principal()
@@ -200,7 +198,6 @@ func (s *dataPlane) buildDataPlane(ctx context.Context, node clusterNode) (err e
 		return err
 	}
 	s.buildClientPorts()
-	required(s, "c", "tracer") // closures read these fields later
 	s.rules.Fill(s.ruleSets())
 	return nil
 }

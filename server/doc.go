@@ -4,9 +4,8 @@
 //
 // # Files
 //
-// This package holds only assembly; mechanisms belong to the parts. admin.go, operations.go, calls.go,
-// observability.go, identity.go, policy.go and upstreams.go each build one part, and ports.go and
-// resources.go build the base. rules.go lists the rules that decide calls.
+// This package holds only assembly; mechanisms belong to the parts. Each file build_PART.go builds one
+// part, and ports.go and resources.go build the base. rules.go lists the rules that decide calls.
 //
 // # Startup
 //
@@ -17,9 +16,9 @@
 //
 // # Dependencies
 //
-// Most components skip a check whose dependency is nil. New therefore fails if a component's
-// configuration has a nil dependency that is not listed as optional; see required.go. The MCP data
-// plane is built in data_plane.go, for both New and [Simulate].
+// Components take their dependencies as arguments, and are built in dependency order. If two components
+// need each other, the earlier one gets an adapter that reads the later one when it is called. The MCP
+// data plane is built in data_plane.go, for both New and [Simulate].
 //
 // # Shutdown
 //

@@ -56,7 +56,7 @@ type world struct {
 	slowDials atomic.Bool
 	workers   sync.WaitGroup
 
-	adapt func(*server.Config, *cluster.Node) raftnode.Replica // if not nil, changes the nodes that start later
+	adapt func(*server.Config, *cluster.Node) server.Node // if not nil, changes the nodes that start later
 }
 
 const (
@@ -101,7 +101,6 @@ func newWorld(t *testing.T, p plan) *world {
 	if root.Empty() {
 		root = seal.NewRing(must(seal.NewKey()))
 	}
-	w.commit(&fsm.SetClusterVersion{Version: fsm.MaxVersion})
 	w.startNode("n1", root, "tools").Lead(ctx, 1, &w.workers)
 	for _, alias := range aliases[:1+p.upstreams] {
 		u := record.Upstream{Alias: alias, Transport: p.wire, SessionMode: p.sessionMode, Pool: record.Pool{Size: p.poolSize}}
@@ -142,7 +141,7 @@ func (w *world) startNode(name string, root seal.Ring, commands ...string) *clus
 			},
 		}
 		c.SetDescriptors(cmp.Or(w.descriptors, 1<<16))
-		var replica raftnode.Replica = n
+		var replica server.Node = n
 		if w.adapt != nil {
 			replica = w.adapt(&c, n)
 		}

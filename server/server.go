@@ -117,8 +117,7 @@ func (c *Config) close() error {
 
 // build creates all components above the node. It starts nothing except leader tasks, which the
 // node runs.
-func (s *Server) build(ctx context.Context) (err error) {
-	defer recoverMissing(&err)
+func (s *Server) build(ctx context.Context) error {
 	s.reloading.Lock()
 	defer s.reloading.Unlock()
 	self := s.principal()
@@ -133,7 +132,6 @@ func (s *Server) build(ctx context.Context) (err error) {
 	s.node.Watch(s.deleteToolMetrics)
 	s.buildAdmin()
 	s.tree = s.supervision()
-	required(s, "failure")
 	return nil
 }
 

@@ -3,12 +3,10 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"sync"
 
 	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/admin/portal"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/calls/frontend"
@@ -27,11 +25,7 @@ type Simulation struct {
 // Simulate builds a Simulation on a node of test/model/cluster. identify returns the caller of a
 // bearer token. c needs no admin listener if it has a console URL. On success, the caller must call
 // Run.
-func Simulate(ctx context.Context, c Config, replica raftnode.Replica, identify func(token string) exchange.Caller) (*Simulation, error) {
-	node, ok := replica.(clusterNode) // not in the signature, so that it can gain methods
-	if !ok {
-		return nil, fmt.Errorf("cannot simulate a server: %T does not implement clusterNode", replica)
-	}
+func Simulate(ctx context.Context, c Config, node Node, identify func(token string) exchange.Caller) (*Simulation, error) {
 	s := &Simulation{identify: identify}
 	s.plane = newDataPlane(c.withDefaults(), s)
 	if err := s.plane.buildDataPlane(ctx, node); err != nil {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
-	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server"
 	"github.com/mcpraft/mcpraft/test/model/cluster"
 )
@@ -110,7 +109,7 @@ func TestNodeThatWaitsForAnOperatorHoldsNoClient(t *testing.T) {
 		} {
 			t.Run(want, func(t *testing.T) {
 				w := newWorld(t, plan{wire: "http"})
-				w.adapt = func(c *server.Config, n *cluster.Node) raftnode.Replica {
+				w.adapt = func(c *server.Config, n *cluster.Node) server.Node {
 					c.Seed, node.Node = new(server.Seed), n // no leader stores the seeds
 					return node
 				}

@@ -84,9 +84,7 @@ func (d *Dispatcher) send(ctx context.Context, by upstream.Caller, t *Target, aw
 			WithDetail(callcause.Detail, callcause.Of(err)).
 			WithHint("the call may have been executed")
 	}
-	if u.Instance = delivered.Instance; d.destination(t.server).balanced {
-		u.Replica, _ = mcp.Text(mcp.Meta(answer.Result(), upstream.MetaReplica))
-	}
+	u.Instance = delivered.Instance
 	if t.following.started != nil && u.ID != "" {
 		t.following.started(u)
 	}

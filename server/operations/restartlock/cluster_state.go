@@ -108,13 +108,6 @@ func notReadyReason(m adminapi.Member, index uint64) string {
 	return ""
 }
 
-// Trouble returns the messages that the restart alarm would contain, for a cluster whose nodes are
-// too old to raise it. It returns nothing if the locks cannot be read.
-func Trouble(ctx context.Context, c Cluster, members []adminapi.Member) []string {
-	turns, _, _ := readEntries(ctx, c, adminapi.Any)
-	return alarmMessages(turns, members, time.Now())
-}
-
 // alarmMessages returns the alarm messages for all entries, sorted.
 func alarmMessages(turns map[string]lockEntry, members []adminapi.Member, now time.Time) (all []string) {
 	for _, t := range turns {

@@ -51,9 +51,9 @@ func (r *recentUses) addAll() {
 }
 
 // RecentlyUsed reports whether ClaimMissed could find a result for a user's call of a tool. It costs one
-// atomic load in a cluster without recent approvals. a can be nil.
+// atomic load in a cluster without recent approvals.
 func (a *Approvals) RecentlyUsed(ctx context.Context, user record.Principal, server, tool string) bool {
-	if a == nil || !a.recent.active.Load() {
+	if !a.recent.active.Load() {
 		return false
 	}
 	r, now := &a.recent, time.Now()

@@ -129,9 +129,6 @@ func (g *Guardrails) Changed(changes []fsm.Change) {
 // Now returns a Set that includes every change that this replica has reported. Between changes, it
 // costs one atomic load.
 func (g *Guardrails) Now(ctx context.Context) (*Set, error) {
-	if g == nil {
-		return &noGuardrails, nil
-	}
 	if s := g.current.Load(); s != nil {
 		return s, nil
 	}

@@ -36,9 +36,6 @@ func newSchemas(s *Set, old *Schemas) *Schemas {
 
 // Schemas returns the Schemas of the guardrails that were loaded last. It does not block.
 func (g *Guardrails) Schemas() *Schemas {
-	if g == nil {
-		return nil
-	}
 	return g.latest.Load().schemas
 }
 

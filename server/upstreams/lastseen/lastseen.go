@@ -97,11 +97,8 @@ func decode(r io.Reader) (map[string]List, error) {
 }
 
 // Get returns the latest list of an upstream that was created at the given time. It ignores the list of an
-// earlier upstream with the same alias. A nil Store has no lists.
+// earlier upstream with the same alias.
 func (s *Store) Get(alias string, created time.Time) (List, bool) {
-	if s == nil {
-		return List{}, false
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if l, found := s.lists[alias]; found && !l.At.Before(created) {

@@ -11,7 +11,8 @@ import (
 // Releases before 0.5 named the replica of a call inside its results. Clients and stored tasks can still hold
 // such a name, and return it with the next request. The upstream never sees it.
 
-// MetaReplica is the _meta key that names the replica in a request about a task.
+// MetaReplica is the _meta key that names the replica in a request about a task that was stored without an
+// instance.
 const MetaReplica = "io.github.mcpraft/replica"
 
 // The format of a request state that names a replica (docs/format/ids.md).
