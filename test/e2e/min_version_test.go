@@ -34,14 +34,14 @@ func (s servedNode) upgradeAllAtOnce(held uint32) {
 			return r.HTTP == http.StatusServiceUnavailable && strings.Contains(r.String(), "mcpraft cluster version raise")
 		})
 	}
-	s.Says(fault.Unavailable.Exit(), "token create robot", "mcpraft cluster version raise")
+	s.Says(fault.Unavailable.Exit(), "registry register tool new --location here", "mcpraft cluster version raise")
 	s.Says(0, "upstreams ls", "crm")
 	s.Says(fault.Conflict.Exit(), "cluster version raise --yes", "released-3", "remove")
 
 	s.Says(0, "cluster remove released-3 --yes")
 	s.endHold()
 	s.Ready(1)
-	s.Says(0, "token create robot")
+	s.Says(0, "registry register tool new --location here")
 	s.SameDigest(0, 1)
 	if version := s.Status(1).ClusterVersion; version != fsm.MaxVersion {
 		s.T.Errorf("the cluster is at version %d, want %d", version, fsm.MaxVersion)

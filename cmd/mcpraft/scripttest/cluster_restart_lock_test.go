@@ -49,7 +49,7 @@ func TestARestartDrainsForAsLongAsARemoval(t *testing.T) {
 				timeouts <- r.Header.Get(adminapi.HeaderTimeout)
 			}
 			w.Header().Set("Content-Type", "application/json")
-			fmt.Fprint(w, `{"node": "n1", "members": [{"node": "n1", "reachable": true, "serving": true, "voter": true, "process": "p"}]}`)
+			fmt.Fprintf(w, `{"node": "n1", "cluster_version": %d, "members": [{"node": "n1", "reachable": true, "serving": true, "voter": true, "process": "p"}]}`, fsm.MaxVersion)
 		}))
 		defer node.Close()
 		a, _, stderr := clitest.NewApp()
