@@ -1,7 +1,7 @@
 #!/bin/sh
 # Creates the user and an initial configuration if they are missing, and schedules a rolling restart
-# of a running node, unless its cluster is too old for this release. It never starts a node, because a
-# node that is meant to join a cluster must not bootstrap a new one.
+# of a running node. It never starts a node, because a node that is meant to join a cluster must not
+# bootstrap a new one.
 set -e
 
 config=/etc/mcpraft/mcpraft.yaml
@@ -39,21 +39,7 @@ add_config() {
 	say "to run a cluster, first edit the file as its comments describe."
 }
 
-# The restart runs in the background, where the operator would not see that in-turn declines it.
-cluster_is_too_old() {
-	reason=$(grep '^MCPRAFT_' /etc/default/mcpraft 2>/dev/null |
-		xargs sh -c 'exec env "$@" mcpraft cluster in-turn --dry-run --timeout 5s' - 2>&1) && return 1
-	case $reason in
-	*"cannot restart a node with this release"*) ;;
-	*) return 1 ;;
-	esac
-	say "the node was not restarted, and still runs the previous binary:"
-	echo "$reason" | sed 's/^/    /'
-	say "follow these steps soon, or reinstall the previous package: after a crash, the node would start this release and not serve."
-}
-
 may_restart() {
-	! cluster_is_too_old || return 1
 	if grep -qsiE "^RESTART=[\"']?(no|false|0)" /etc/default/mcpraft; then
 		say "the node is still running the previous binary (RESTART=no in /etc/default/mcpraft). To restart it: $1"
 		return 1

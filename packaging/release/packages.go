@@ -64,6 +64,7 @@ func (r *release) packageContents(p platform) (files, error) {
 	}
 	var binary struct {
 		Supports int `json:"supports"`
+		Requires int `json:"requires"`
 	}
 	var manual strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(f)) {
@@ -78,7 +79,8 @@ func (r *release) packageContents(p platform) (files, error) {
 		f.add("linux", filepath.Join(r.source, "packaging", "linux"), 0),
 		f.replace("linux/nfpm.yaml", "# @MANUAL@", manual.String()+"#"),
 		f.replace("linux/mcpraft.service", "/usr/local/bin/", "/usr/bin/"),
-		f.replace("linux/preinstall.sh", "@SUPPORTS@", fmt.Sprint(binary.Supports)))
+		f.replace("linux/preinstall.sh", "@SUPPORTS@", fmt.Sprint(binary.Supports)),
+		f.replace("linux/preinstall.sh", "@REQUIRES@", fmt.Sprint(binary.Requires)))
 	version, prerelease := packageVersion(r.number())
 	f["changelog.yaml"] = file{content: fmt.Appendf(nil, changelog, strings.TrimSuffix(version+"~"+prerelease, "~"), r.time.Format(time.RFC3339), r.maintainer, r.version)}
 	return f, err

@@ -2,7 +2,10 @@ package e2e
 
 import (
 	"encoding/base64"
+	"fmt"
 	"net/http"
+	"os"
+	"os/exec"
 	"reflect"
 	"runtime"
 	"slices"
@@ -10,7 +13,6 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
@@ -34,12 +36,13 @@ func TestStoredDataOf56bdf714Opens(t *testing.T) {
 	t.Run("held", func(t *testing.T) {
 		s := open(t, "held.tar.gz")
 		s.startHeld(4)
-		s.checkPackageScripts()
+		s.checkPackageScript(4)
 		s.wantUserState("bob", "offboarded")
 		s.wantUserState("carol", "offboarded")
 		s.endHold()
 		s.checkOffboarded("bob", "carol")
 	})
+	t.Run("three nodes", func(t *testing.T) { open(t, "data.tar.gz", "backup.tar.gz").upgradeAllAtOnce(5) })
 	t.Run("data", func(t *testing.T) {
 		s := open(t, "data.tar.gz", "backup.tar.gz")
 		s.startHeld(5)
@@ -90,14 +93,19 @@ func (s fifthReleaseNode) checkRecords(ignoredListings ...string) {
 	s.checkOperationNames()
 }
 
-// checkPackageScripts checks that in-turn declines a restart at version 4, with the phrases that the scripts
-// of the packages search for.
-func (s fifthReleaseNode) checkPackageScripts() {
+// checkPackageScript runs the package's check with the binary under test as the installed release.
+func (s fifthReleaseNode) checkPackageScript(version uint32) {
 	s.T.Helper()
-	for script, phrase := range map[string]string{"preinstall.sh": "the cluster is at version ", "postinstall.sh": "cannot restart a node with this release"} {
-		s.Says(fault.Unsupported.Exit(), "cluster in-turn --dry-run --node released-1", phrase)
-		if !strings.Contains(clustertest.ReadRepoFile(s.T, "packaging/linux/"+script), phrase) {
-			s.T.Errorf("%s does not search for %q", script, phrase)
+	script := clustertest.ReadRepoFile(s.T, "packaging/linux/preinstall.sh")
+	for requires, wantInstall := range map[uint32]bool{version: true, version + 1: false} {
+		cmd := exec.CommandContext(s.T.Context(), "sh", "-c", strings.NewReplacer(
+			"@SUPPORTS@", fmt.Sprint(fsm.MaxVersion), "@REQUIRES@", fmt.Sprint(requires), "/etc/default/mcpraft", os.DevNull,
+			"/etc/mcpraft/mcpraft.yaml", s.Nodes[0].ConfigFile(), "mcpraft cluster in-turn", procs.Binary+" cluster in-turn --config "+s.Nodes[0].ConfigFile(),
+		).Replace(script))
+		cmd.Env = clustertest.Environment(s.T.TempDir())
+		out, err := cmd.CombinedOutput()
+		if (err == nil) != wantInstall || !wantInstall && !strings.Contains(string(out), "stop all nodes") {
+			s.T.Errorf("a package that requires version %d: %v\n%s", requires, err, out)
 		}
 	}
 }

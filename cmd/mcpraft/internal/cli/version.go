@@ -15,12 +15,13 @@ type buildInfo struct {
 	Go       string `json:"go"`
 	Platform string `json:"platform"`
 	Supports uint32 `json:"supports"` // highest supported cluster version
+	Requires uint32 `json:"requires"` // lowest cluster version at which a node serves
 }
 
 // CurrentBuild returns the build information embedded by the Go toolchain, which is the only source
 // of the version in every kind of build.
 func CurrentBuild() buildInfo {
-	b := buildInfo{Version: "devel", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH, Supports: fsm.MaxVersion}
+	b := buildInfo{Version: "devel", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH, Supports: fsm.MaxVersion, Requires: fsm.MinVersion}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return b
