@@ -134,7 +134,7 @@ type (
 		Alarms    []Alarm   `cbor:"7,keyasint,omitempty"`
 		Full      bool      `cbor:"8,keyasint,omitempty"` // the disk is full; an almost full disk only raises the alarm
 		Condition condition `cbor:"9,keyasint,omitempty"`
-		Writes    uint64    `cbor:"10,keyasint,omitempty"` // completed writes to the log, plus 1; an older release sends 0
+		Writes    uint64    `cbor:"10,keyasint,omitempty"` // completed writes to the log, plus 1
 	}
 
 	changeRequest struct {

@@ -99,7 +99,7 @@ func (e *takeoverEvidence) working(began time.Time, stalled, deadline time.Durat
 	for _, r := range reports {
 		run := cmp.Or(e.voters[r.Process], &writeRun{count: r.Writes})
 		e.voters[r.Process] = run
-		if older := r.Writes == 0; r.Writes > run.count || older && r.Condition != conditionSlow {
+		if r.Writes > run.count {
 			if time.Since(run.last) > maxWriteGap {
 				run.first = time.Now()
 			}

@@ -30,7 +30,7 @@ const (
 )
 
 // A condition is a node's ability to serve, regardless of the other nodes. The values are sent between
-// nodes and must never change. An older release sends 0, which means unknown.
+// nodes and must never change. 0 means unknown.
 type condition uint8
 
 const (

@@ -103,14 +103,6 @@ func changesLayout(c rune) bool {
 	return unicode.IsControl(c) || c >= '\u2028' && c <= '\u202e' || c >= '\u2066' && c <= '\u2069'
 }
 
-// HasFreeTextComment reports whether a comment has a character that cluster version 2 rejects:
-// anything other than ASCII letters, digits, spaces, dots, hyphens and underscores.
-func (f *Firewall) HasFreeTextComment() bool {
-	return slices.ContainsFunc(f.Rules, func(r FirewallRule) bool {
-		return strings.ContainsFunc(r.Comment, func(c rune) bool { return !isCommentRune(c) })
-	})
-}
-
 func isCommentRune(c rune) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.ContainsRune(" ._-", c)
 }

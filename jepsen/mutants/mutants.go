@@ -82,8 +82,8 @@ func All() []Mutant {
 		{
 			Name: "sent-before-commit", About: "a node sends an approved call before the use of its approval is committed",
 			file:      "server/policy/approval/grant.go",
-			old:       "\t_, err := a.c.Replica.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Command: &command})\n",
-			new:       "\tvar err error\n\tgo a.c.Replica.Propose(context.WithoutCancel(ctx), raftnode.Request{Actor: a.c.Actor, Command: &command})\n",
+			old:       "\t_, err := a.node.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Command: &command})\n",
+			new:       "\tvar err error\n\tgo a.node.Propose(context.WithoutCancel(ctx), raftnode.Request{Actor: a.c.Actor, Command: &command})\n",
 			Workloads: []string{"approvals"}, Faults: []string{"kill-leader"}, Claim: "approval",
 		},
 		{

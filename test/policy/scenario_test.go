@@ -311,6 +311,14 @@ func (s *scenario) recordAudit(row adminapi.AuditRow) {
 	}
 	s.log = slices.Insert(s.log, len(earlier), entry{at, len(earlier.of(called)), audited, text})
 	if d := row.Details; d.Cause != "" || d.Outcome != "ok" && d.Outcome != "began" {
-		s.log = slices.Insert(s.log, len(earlier)+1, entry{at, len(earlier.of(called)), explained, causeText(callcause.BeforeSubcauses(d.Cause), d.UpstreamStatus)})
+		s.log = slices.Insert(s.log, len(earlier)+1, entry{at, len(earlier.of(called)), explained, causeText(modelCause(d.Cause), d.UpstreamStatus)})
 	}
+}
+
+// modelCause returns a cause at the level of detail that the model predicts.
+func modelCause(code string) string {
+	if general := callcause.General(code); general != callcause.AwaitingApproval {
+		return general
+	}
+	return callcause.Denied
 }

@@ -94,14 +94,6 @@ func General(code string) string {
 	return general
 }
 
-// BeforeSubcauses returns the code that a release without subcauses records instead of code.
-func BeforeSubcauses(code string) string {
-	if General(code) == AwaitingApproval {
-		return Denied
-	}
-	return General(code)
-}
-
 // An Error knows the cause of the call that it ends. It is for errors that are not faults.
 type Error interface {
 	error

@@ -619,11 +619,3 @@ func (a *Auth) IssuerURL(name string) (url string, ok bool) {
 	}
 	return "", false
 }
-
-// NewToken generates the secret for the named API token; see KeyRing.NewToken.
-func (a *Auth) NewToken(name string) (keyring.Secret, error) { return a.keys.NewToken(name) }
-
-// RotateKeys starts a key ring rotation; see Rotation.Now.
-func (a *Auth) RotateKeys(ctx context.Context, actor record.Principal) (raftnode.Receipt, error) {
-	return a.rotation.Now(ctx, actor)
-}

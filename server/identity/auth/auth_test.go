@@ -133,7 +133,7 @@ func (f *fixture) read(t testing.TB) {
 // token makes an API token and stores it.
 func (f *fixture) token(t testing.TB, token record.Token) string {
 	t.Helper()
-	secret, err := f.NewToken(token.Name)
+	secret, err := f.keys.NewToken(token.Name)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -28,8 +28,8 @@ func TestAdviceNamesWhoRunsTheProcess(t *testing.T) {
 
 func TestEventsOfOtherReleasesAreExplained(t *testing.T) {
 	for want, d := range map[string]auditstore.Details{
-		"denied: The call had no approval":                   {Outcome: "refused", Denial: "approval", Cause: callcause.BeforeSubcauses(callcause.AwaitingConfirmation)},
-		"may have run: crm sent a response that the gateway": {Outcome: "lost", Cause: callcause.BeforeSubcauses(callcause.TooLarge)},
+		"denied: The call had no approval":                   {Outcome: "refused", Denial: "approval", Cause: callcause.Denied},
+		"may have run: crm sent a response that the gateway": {Outcome: "lost", Cause: callcause.General(callcause.TooLarge)},
 		"not sent: The gateway could not connect to crm":     {Outcome: "refused", Cause: callcause.Connect + "/from_a_later_release"},
 		"not sent: The call ended with unreachable":          {Outcome: "refused", Error: "unreachable"},
 	} {

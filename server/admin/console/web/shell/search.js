@@ -22,7 +22,7 @@ export function useShortcuts(pages) {
 		let pressedG = 0;
 		const onKeyDown = (/** @type {KeyboardEvent} */ e) => {
 			if (e.ctrlKey || e.metaKey || e.altKey || /** @type {HTMLElement} */ (e.target).closest('input, textarea, select') || document.querySelector('dialog[open]')) return;
-			const key = e.key === 'n' ? 'o' : e.key; // earlier releases opened the overview with n
+			const { key } = e;
 			const page = Date.now() - pressedG < 1500 && pages.find((p) => p.key === key);
 			pressedG = key === 'g' ? Date.now() : 0;
 			if (page) location.hash = href(page.name);
