@@ -91,7 +91,7 @@ func TestFastParseAcceptsOnlyPlainMessages(t *testing.T) {
 
 // recorded are the messages that real clients have sent.
 func recorded(t testing.TB) (list [][]byte) {
-	files, _ := filepath.Glob("../../test/clients/*.txtar")
+	files, _ := filepath.Glob("../../../test/clients/*.txtar")
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {

@@ -33,7 +33,7 @@ func TestNobodyGetsWhatIsAnothersOrTooOld(t *testing.T) {
 					m.next()
 				}
 				if t.Failed() {
-					t.Logf("CACHE_STEPS=%d go test ./server/cache -run '%s$'", steps, t.Name())
+					t.Logf("CACHE_STEPS=%d go test ./server/calls/cache -run '%s$'", steps, t.Name())
 				} else if m.hits["memory"] == 0 || m.hits["disk"] == 0 || m.hits["redis"] == 0 {
 					t.Errorf("a level had no hits, and was not tried: %v", m.hits)
 				}

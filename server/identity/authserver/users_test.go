@@ -50,7 +50,7 @@ func TestCutoffsEndTheCredentialsThatPrecedeThem(t *testing.T) {
 				id, _, err := w.identify("ann")
 				w.check(err)
 				ann := id.Caller.Principal
-				secret, err := w.auth.NewToken("laptop")
+				secret, err := w.auth.Keys().NewToken("laptop")
 				w.check(err)
 				w.Must(t, node, &fsm.PutToken{Token: record.Token{Name: "laptop", Hash: secret.Hash, KeyID: secret.KeyID, Principal: ann}})
 				signIn, code := w.signIn("ann"), w.code("ann")
@@ -83,7 +83,7 @@ func TestCutoffsEndTheCredentialsThatPrecedeThem(t *testing.T) {
 // The router uses Cutoffs for a running call whose token has expired.
 func TestCutoffsIncludeTheRevocationOfOneCredential(t *testing.T) {
 	withUsers(t, corp, func(t *testing.T, w *world) {
-		secret, err := w.auth.NewToken("ci")
+		secret, err := w.auth.Keys().NewToken("ci")
 		w.check(err)
 		w.Must(t, node, &fsm.PutToken{Token: record.Token{
 			Name: "ci", Hash: secret.Hash, KeyID: secret.KeyID, Principal: record.Principal{Issuer: record.TokenIssuer, Subject: "ci"}, Expires: record.LogTimeAt(time.Now().Add(time.Hour)),

@@ -414,7 +414,7 @@ func TestEveryTamperingIsFoundInItsPlace(t *testing.T) {
 			}
 		}
 		if t.Failed() {
-			t.Fatalf("again: go test ./trail -run %s -seed %d", t.Name(), n+1)
+			t.Fatalf("again: go test ./server/observability/auditstore -run %s -seed %d", t.Name(), n+1)
 		}
 		if *seed != 0 {
 			break
