@@ -77,6 +77,16 @@ func (*ObserveUsers) rejections() []rejection { return nil }
 type SignOutUser struct {
 	User record.Principal `cbor:"1,keyasint"`
 	All  bool             `cbor:"2,keyasint,omitempty"` // also end the provider's JWTs, and API tokens that act as the user
+
+	BrowserOnly bool `cbor:"3,keyasint,omitempty"` // end nothing but browser sessions; All is ignored
+}
+
+// BrowserSignOutSince is the cluster version from which SignOutUser has BrowserOnly.
+const BrowserSignOutSince = 8
+
+func signsOutBrowsers(p *Proposal) bool {
+	c, ok := p.Command.(*SignOutUser)
+	return ok && c.BrowserOnly
 }
 
 func (*SignOutUser) kind() kind { return kindSignOutUser }
@@ -84,6 +94,12 @@ func (*SignOutUser) kind() kind { return kindSignOutUser }
 func (c *SignOutUser) validate() error { return c.User.Validate() }
 
 func (c *SignOutUser) apply(t *tx) Outcome {
+	if c.BrowserOnly {
+		u := t.userOrNew(c.User)
+		u.BrowserSignedOut = t.now
+		t.saveUser(u)
+		return accept()
+	}
 	how := cutoffSignedOut
 	if c.All {
 		how = cutoffRevoked
@@ -162,7 +178,7 @@ func (c *PurgeUsers) validate() error {
 
 // UserIsIdle reports whether PurgeUsers would delete u, who has no connection.
 func UserIsIdle(u *record.User, seen *record.Presence, before record.LogTime) bool {
-	return u.Revoked == 0 && len(u.SignIns)+len(u.OtherSubjects) == 0 && max(seen.LastSeen, u.SignedOut) < before
+	return u.Revoked == 0 && len(u.SignIns)+len(u.OtherSubjects) == 0 && max(seen.LastSeen, u.SignedOut, u.BrowserSignedOut) < before
 }
 
 func (c *PurgeUsers) apply(t *tx) Outcome {

@@ -19,7 +19,10 @@ type VersionGate struct {
 
 // VersionGates lists the gates above MinVersion for additions to existing commands. A new command has its
 // version in kinds instead. Only tests that simulate a newer release modify VersionGates.
-var VersionGates = []VersionGate{}
+var VersionGates = []VersionGate{
+	{PersonalTokensSince, "a token that follows its user", putsPersonalToken},
+	{BrowserSignOutSince, "signing out of a browser", signsOutBrowsers},
+}
 
 // MaxVersion is the highest cluster version that this binary supports, derived from its newest
 // command or version gate. Only tests that simulate a newer release modify it.

@@ -59,6 +59,7 @@ func samples() map[string]any {
 			Name: "ci", Hash: bytes.Repeat([]byte{0xab}, TokenHashBytes), KeyID: 3, Principal: alice, ClientID: "build",
 			Admin: true, Scopes: []string{"mcp:call"}, Created: 1 << 40, Expires: 3 << 40, Revision: 5,
 		},
+		"token-personal": &Token{Name: "laptop", Hash: bytes.Repeat([]byte{0xab}, TokenHashBytes), KeyID: 3, Principal: alice, Limited: true, Owned: true},
 		"token-roles": &Token{
 			Name: "ci", Hash: bytes.Repeat([]byte{0xab}, TokenHashBytes), KeyID: 3, Principal: alice, Created: 1 << 40, Revision: 5,
 			Roles: []HeldRole{{Role: "viewer"}, {Role: "user", On: []string{"server/crm"}}},
@@ -149,6 +150,7 @@ func samples() map[string]any {
 			Identity: Identity{Name: "Alice", Email: "alice@example.org", Status: EmailVerified, Issued: 1}, FirstSeen: 2, SignedOut: 3, Revoked: 4, Rejected: 5, Erased: 6,
 			Accounts: []Account{{Client: Hash{7}, Sub: Hash{8}}}, Released: true, ErasedAddress: Hash{9},
 		},
+		"user-browser":  &User{Principal: alice, BrowserSignedOut: 3},
 		"user-subjects": &User{Principal: alice, OtherSubjects: []string{"2"}},
 		"address":       &Address{Hash: AddressOf(alice.Issuer, "alice@example.org"), Owner: alice, Others: []Principal{{Issuer: "corp", Subject: "2"}}, Renamed: []Principal{{Issuer: "corp", Subject: "2"}}},
 		"guardrail": &Guardrail{
@@ -327,6 +329,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			if strings.HasPrefix(name, "token") && (name == "token-declared" || field.Name == "Declared") {
 				skip = (name == "token-declared") != (field.Name == "Declared")
 			}
+			if personal := field.Name == "Limited" || field.Name == "Owned"; strings.HasPrefix(name, "token") && (name == "token-personal" || personal) {
+				skip = (name == "token-personal") != personal
+			}
 			if strings.HasPrefix(name, "credential") {
 				skip = (name == "credential-certificate") != strings.HasPrefix(field.Name, "Certificate")
 			}
@@ -388,6 +393,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if name == "user-identity" || name == "user-subjects" {
 				skip = (name == "user-subjects") != (field.Name == "OtherSubjects")
+			}
+			if name == "user-browser" || field.Name == "BrowserSignedOut" {
+				skip = (name == "user-browser") != (field.Name == "BrowserSignedOut")
 			}
 			skip = skip || name == "user" && i > 2 // see user-identity
 			skip = skip || name == "settings" && field.Name == "Backend"

@@ -38,6 +38,14 @@ type Token struct {
 	// Declared is set if a file supplied Hash. Hash is then the SHA-256 of the token's whole text,
 	// and KeyID is 0.
 	Declared bool `cbor:"14,keyasint,omitempty"`
+
+	// Limited is set if Principal is a user of an identity provider. The token then allows only what that
+	// user's grants also allow.
+	Limited bool `cbor:"15,keyasint,omitempty"`
+
+	// Owned is set if Principal is a user without an identity provider, and the token is how that user
+	// authenticates. The token then reaches the user's accounts, whoever created it.
+	Owned bool `cbor:"16,keyasint,omitempty"`
 }
 
 // Validate reports every error in t.

@@ -108,7 +108,7 @@ type User struct {
 	// Each of these times affects the credentials that were issued at or before it.
 	SignedOut LogTime `cbor:"7,keyasint,omitempty"`  // ends sign-ins and browser sessions
 	Revoked   LogTime `cbor:"8,keyasint,omitempty"`  // also ends the provider's JWTs, and API tokens
-	Rejected  LogTime `cbor:"9,keyasint,omitempty"`  // by the provider; withholds personal accounts
+	Rejected  LogTime `cbor:"9,keyasint,omitempty"`  // by the provider; stops API tokens, and withholds personal accounts
 	Erased    LogTime `cbor:"10,keyasint,omitempty"` // their claims are ignored
 
 	Accounts []Account `cbor:"11,keyasint,omitempty"` // the first account that each client presented
@@ -119,6 +119,9 @@ type User struct {
 	// OtherSubjects identify the same person under earlier or later values of claims.subject. Only the SCIM
 	// directory follows them.
 	OtherSubjects []string `cbor:"14,keyasint,omitempty"`
+
+	// BrowserSignedOut ends the sessions of the console and the portal that began at or before it.
+	BrowserSignedOut LogTime `cbor:"15,keyasint,omitempty"`
 }
 
 // HeldSince returns the time up to which the ID of u may have belonged to another person, or 0. The
