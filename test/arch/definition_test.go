@@ -13,9 +13,8 @@ import (
 // originalReaders lists the functions outside the catalog that read Item.Raw, with their reasons. Any other
 // reader would ignore the overrides.
 var originalReaders = map[string]string{
-	"definition":         "conditions need the types of all arguments, and a REST upstream checks its operation",
+	"definition":         "conditions need the types of all arguments, a REST upstream checks its operation, and an approval is bound to it",
 	"describeTool":       "see definition",
-	"toolDefinition":     "an approval is bound to the upstream's definition",
 	"definitions":        "reviews compare the upstream's definition",
 	"definitionOf":       "see definitions",
 	"VisibleItems":       "a pin holds the upstream's definition",

@@ -20,8 +20,8 @@ var senders = map[string][]string{
 	"(*dispatch.round).transmit":        {"run"},
 	"(*dispatch.Dispatcher).fetch":      {"transmit"},
 	"(*dispatch.Dispatcher).send":       {"fetch", "fetch", "fetchWatched"},
-	"(dispatch.deliverer).Deliver":      {"send", "send"},
-	"(dispatch.Upstreams).Call":         {"Deliver", "follow"},
+	"(dispatch.Upstreams).Deliver":      {"send", "send"},
+	"(dispatch.Upstreams).Call":         {"follow"},
 	"(*dispatch.Target).SetDriver":      {"run"},
 
 	"(*upstream.upstream).callLocal":      {"callHeld", "callInstance", "deliver", "deliverForwarded"},
