@@ -50,14 +50,13 @@ func listFailure(s *catalog.Slice) record.ListFailure {
 // withLikelyCause returns e, the error for an unknown item, with the outage of the upstream alias. It adds
 // nothing at a virtual server or if the client is not allowed to use the upstream.
 func (d *Dispatcher) withLikelyCause(v *catalog.View, m *exchange.Message, what record.PatternKind, alias string, e *mcp.Error) error {
-	visibility := VisibilityOf(d.access.Now(), &m.Request.Caller, "")
-	if v.Virtual != nil || record.ValidAlias(alias) != nil || !visibility.Reaches(alias) {
+	if v.Virtual != nil || record.ValidAlias(alias) != nil || !VisibilityOf(d.access.Now(), &m.Request.Caller, "").Reaches(alias) {
 		return e
 	}
 	s, listed := v.Slice(alias)
 	if o := outageOf(s, what, alias, d.lookup); o.text != "" {
 		e.Message += "; upstream " + alias + " " + o.text
-	} else if listed && what == record.PatternTool && visibility.Whole() { // otherwise roles are the likelier cause
+	} else if listed && what == record.PatternTool {
 		e.Message += d.withheldBySharing(s, m.Request.Prefix)
 	}
 	return e
