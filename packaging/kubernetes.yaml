@@ -18,8 +18,6 @@ metadata:
     argocd.argoproj.io/sync-options: PruneLast=true # Argo CD cannot look up pods
 data:
   mcpraft.yaml: |
-    access:
-      mode: enforce
     audit:
       keep_bytes: 2GiB
     auth:

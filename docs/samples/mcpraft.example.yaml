@@ -149,7 +149,7 @@ auth:
 access:
   # How to handle MCP requests that no role allows. open: do not check roles. observe:
   # allow and record them. enforce: deny them.
-  mode: open
+  mode: enforce
   # Report to denied callers that they lack permission, and which role would grant it.
   # false: respond as if the item did not exist.
   disclose: false

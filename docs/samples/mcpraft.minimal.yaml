@@ -6,4 +6,3 @@ listen:
   peer: {addr: 0.0.0.0:7442, tls: node, advertise: node-1:7442}
 tls: {profiles: {node: {cert_file: /etc/mcpraft/node.crt, key_file: /etc/mcpraft/node.key, ca_file: /etc/mcpraft/ca.crt}}}
 auth: {bootstrap_token_file: /etc/mcpraft/token, key_file: /etc/mcpraft/keys}
-access: {mode: enforce} # deny requests that no role allows

@@ -8,4 +8,3 @@ listen:
 auth:
   bootstrap_token_file: /var/lib/mcpraft/token # created on first start
   public_url: http://127.0.0.1:7440
-access: {mode: enforce} # deny requests that no role allows

@@ -5,7 +5,6 @@
 # /usr/share/mcpraft/samples/mcpraft.minimal.yaml. See docs/operations/cluster.md.
 cluster: {bootstrap_expect: 1}
 auth: {bootstrap_token_file: /etc/mcpraft/token}
-access: {mode: enforce} # deny requests that no role allows
 
 # Upstreams on private networks and stdio servers must be allowed here.
 #upstreams:

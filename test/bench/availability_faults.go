@@ -51,7 +51,7 @@ var availabilityFaults = slices.Concat(
 		{name: "provider", title: "Provider outage", target: noFailure, inject: serviceOutage},
 		{
 			name: "redis", title: "Redis outage", target: noFailure, inject: redisOutage,
-			replaces: "\naccess:", config: "\ncache: {redis: {addr: \"SERVICE\"}}\naccess:",
+			replaces: "\nupstreams:", config: "\ncache: {redis: {addr: \"SERVICE\"}}\nupstreams:",
 			commands: []string{"upstreams cache " + healthyServer + " --tool echo --ttl 1h --allow-mutating"},
 		},
 		{
@@ -61,7 +61,7 @@ var availabilityFaults = slices.Concat(
 		},
 		{
 			name: "sink", title: "Audit sink outage", target: noFailure, inject: serviceOutage,
-			replaces: "\naccess:", config: "\naudit: {sinks: {siem: {type: otlp, url: \"https://SERVICE/v1/logs\", required: true}}}\naccess:",
+			replaces: "\nupstreams:", config: "\naudit: {sinks: {siem: {type: otlp, url: \"https://SERVICE/v1/logs\", required: true}}}\nupstreams:",
 		},
 	},
 	// Slow calls ensure that the killed node has requests in flight.

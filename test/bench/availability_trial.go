@@ -175,7 +175,7 @@ func (t *faultTrial) layOut(ctx context.Context) error {
 		hosts = append(hosts, fmt.Sprint(subnet, i+1))
 		generated.Names = append(generated.Names, "node-"+strings.ReplaceAll(hosts[i], ".", "-"))
 	}
-	err = t.cli(ctx, t.Init, "init", t.file("prod"), "--nodes", strings.Join(hosts, ","), "--public-url", publicURL, "--trusted-proxies", t.host, "--allow-private")
+	err = t.cli(ctx, t.Init, "init", t.file("prod"), "--nodes", strings.Join(hosts, ","), "--public-url", publicURL, "--backup", "none", "--trusted-proxies", t.host, "--allow-private")
 	if err != nil {
 		return err
 	}

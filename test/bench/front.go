@@ -547,6 +547,9 @@ func (c *cluster) startNodes(ctx context.Context, o options, upstream string, n 
 	}
 	for i, config := range configs {
 		config = strings.ReplaceAll(config, "JOIN", strings.Join(peersOf[:min(n, maxVoters)], ", ")) + o.config
+		if !strings.Contains(o.config, "access:") { // the benchmarks of roles enforce them later
+			config += "\naccess: {mode: open}\n"
+		}
 		if o.scim {
 			config = strings.Replace(config, "{bench: {", fmt.Sprintf("{bench: {scim: {token_file: %s, groups: displayName}, ", file("jwt.key")), 1)
 		}

@@ -34,7 +34,7 @@ func formCluster(t *testing.T, deb string) *cluster {
 	c.all(aptInstall+`; cd /etc/mcpraft; node=$(cat /etc/hostname)
 		cp "$2/ca.crt" "$2/keys" "$2/token" .; cp "$2/$node.crt" node.crt; cp "$2/$node.key" node.key
 		sed -e "s/advertise: node-1/advertise: $node/" -e '/mcp:/s/tls: node/tls: "off"/' /usr/share/mcpraft/samples/mcpraft.minimal.yaml >mcpraft.yaml
-		sed -i /^access/d mcpraft.yaml; echo 'upstreams: {allow_private: true}' >>mcpraft.yaml
+		echo 'upstreams: {allow_private: true}' >>mcpraft.yaml
 		chown -R root:mcpraft .; chmod -R u=rwX,g=rX,o= .; systemctl enable --now mcpraft
 		mcpraft context add prod --addr https://node-1:7441,https://node-2:7441,https://node-3:7441 --ca-file ca.crt --token-file token`, deb, pki)
 	var url string

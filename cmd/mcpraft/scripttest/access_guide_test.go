@@ -56,8 +56,8 @@ func newCRM(t *testing.T) string {
 func TestTheGuideToAccessWorksAsItIsWritten(t *testing.T) {
 	t.Parallel()
 	lines := regexp.MustCompile(`(?m)^(mcpraft .+)$`).FindAllStringSubmatch(guide(t, "guides/access.md", "## Give a group access to a server"), -1)
-	if len(lines) != 5 {
-		t.Fatalf("the guide has %d commands, want five", len(lines))
+	if len(lines) != 4 {
+		t.Fatalf("the guide has %d commands, want four", len(lines))
 	}
 	file, addr := clitest.WriteNode(t, false)
 	secret := filepath.Join(filepath.Dir(file), "secret")

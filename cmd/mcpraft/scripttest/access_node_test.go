@@ -16,7 +16,7 @@ import (
 // against it with a token. The words of the line contain no spaces.
 func startAccessNode(t *testing.T) func(token string, result any, line string) {
 	file, addr := clitest.WriteNode(t, false)
-	stop := startServer(t, file, sets("upstreams.allow_private=true", "access.mode=enforce")...)
+	stop := startServer(t, file, sets("upstreams.allow_private=true")...)
 	t.Cleanup(func() { stop() })
 	return func(token string, result any, line string) {
 		t.Helper()

@@ -93,8 +93,8 @@ var fixtures = []fixture{
 	// Files. An apply gets a new node afterward, because other examples would need --force.
 	{match: `mcpraft (?:apply|diff) -f`, last: true, script: `mcpraft export > cluster.yaml; mcpraft apply -f cluster.yaml --owner platform --adopt`},
 	{match: `mcpraft init prod`, last: true, script: `mcpraft context rm prod`},
-	{match: `mcpraft init prod(?:$| --add| --renew| --command| --replace)|prod/secrets/keys`, script: `mcpraft init prod --nodes node-1,node-2,node-3`},
-	{match: `mcpraft init prod --scim`, script: `mcpraft init prod --nodes node-1,node-2,node-3; addissuer prod/shared.yaml`},
+	{match: `mcpraft init prod(?:$| --add| --renew| --command| --replace)|prod/secrets/keys`, script: `mcpraft init prod --nodes node-1,node-2,node-3 --backup none`},
+	{match: `mcpraft init prod --scim`, script: `mcpraft init prod --nodes node-1,node-2,node-3 --backup none; addissuer prod/shared.yaml`},
 	{match: `--replace-scim-token`, script: `mcpraft init prod --scim corp`},
 	{match: `--replace-ca (?:switch|finish)`, script: `mcpraft init prod --replace-ca start; mcpraft init prod --replace-ca switch`},
 	{match: `cert init.*--dir (\S+)`, script: `rm $1`},

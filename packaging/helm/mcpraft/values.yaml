@@ -21,8 +21,6 @@ imagePullSecrets: []
 # names, addresses and files that the chart sets. A change causes a rolling restart.
 # Write "off" and "on" in quotes.
 config:
-  access:
-    mode: enforce # deny requests that no role allows
   upstreams:
     allow_private: true # Kubernetes Services have private addresses
   audit:

@@ -79,7 +79,8 @@ func (c *Cluster) WriteFile(name, text string) {
 }
 
 // Configure writes the configuration and the certificate of a node. expect is bootstrap_expect. A
-// validity of 0 selects the default for the certificate.
+// validity of 0 selects the default for the certificate. The access mode is open, so that only the tests
+// of roles need grants.
 func (c *Cluster) Configure(n *Node, expect int, validity time.Duration) {
 	c.T.Helper()
 	pair, err := c.CA.Issue(n.ID, slices.Compact([]string{"127.0.0.1", n.host()}), validity)
@@ -106,6 +107,7 @@ cluster:
   bootstrap_expect: %d
   join:%s
 auth: {bootstrap_token_file: %s, key_file: %s}
+access: {mode: open}
 upstreams: {allow_private: true}
 storage: {cache: 16MiB, memtable: 4MiB}
 log: {level: info, format: text}

@@ -376,7 +376,7 @@ func Cluster(a *cli.App, cmd *cobra.Command) *Section {
 			e.sandbox(m.Node, m.Sandbox)
 		}
 	}
-	if view.Access != "" && !view.dev {
+	if view.Access != "" {
 		e.access(view.Access, record.AccessOpen)
 	}
 	e.clusterSCIM(a, cmd, view.Directories)

@@ -170,6 +170,7 @@ func TestDoctorNamesTheModeOfAccess(t *testing.T) {
 	if err := os.WriteFile(c.Auth.BootstrapTokenFile, []byte(clitest.Token), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	c.Access.Mode = "observe"
 	a, _, _ := clitest.NewApp()
 	if got := findings(checkNode(t.Context(), a, &c, false)); shown || strings.Contains(got, "mode") {
 		t.Errorf("another process on the port was shown the token: %t, and said\n%s", shown, got)

@@ -17,7 +17,6 @@ import (
 // A ClusterView is the result of status.
 type ClusterView struct {
 	adminapi.ClusterStatus
-	dev bool // the cluster was started by mcpraft dev
 }
 
 // ClusterStatus fetches the status of the selected cluster.
@@ -27,7 +26,6 @@ func ClusterStatus(a *cli.App, cmd *cobra.Command) (ClusterView, error) {
 	if err != nil {
 		return view, err
 	}
-	view.dev = t.Data != "" || strings.HasPrefix(t.Token, cli.DevTokenPrefix)
 	err = a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 		view.ClusterStatus, _, err = c.ClusterStatus(ctx, &adminapi.ClusterStatusRequest{})
 		return err
@@ -140,14 +138,13 @@ func (view ClusterView) upstreams() string {
 	return text
 }
 
-// access describes the access mode. It omits the hint about open mode for dev clusters, where that
-// mode is expected.
+// access describes the access mode.
 func (view ClusterView) access() string {
 	if view.Access == "" || view.Cluster == "" { // a node without a cluster reports the default mode
 		return "unknown"
 	}
 	text := view.Access + ": " + cli.DescribeMode(view.Access)
-	if view.Access == record.AccessOpen.String() && !view.dev {
+	if view.Access == record.AccessOpen.String() {
 		text += "; see mcpraft auth mode --help"
 	}
 	return text

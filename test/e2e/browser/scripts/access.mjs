@@ -9,7 +9,6 @@ const [carol, dan] = process.env.PEOPLE.split(' ');
 const pages = Array.from({ length: 12 }, (_, i) => tool(i ? `read_${i}` : 'erase'));
 const origin = await listen((r) => mcp(r, { tools: r.path === '/wiki' ? pages : r.path === '/odd' ? [tool('find,payroll')] : [tool('pay'), tool('report')] }));
 for (const name of ['wiki', 'payroll', 'odd']) await mcpraft('upstreams', 'add', name, `${origin}/${name}`);
-await mcpraft('auth', 'mode', 'enforce');
 const works = async (/** @type {string} */ user, /** @type {string} */ name) => /"text":"ok"/.test(await callTool(`${node.mcp}/mcp`, `Bearer ${user}`, name));
 for (const user of [carol, dan]) assert.ok(!(await works(user, 'wiki__read_1')));
 await mcpraft('tools', 'call', 'demo__add', 'a=1', 'b=2');

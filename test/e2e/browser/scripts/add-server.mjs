@@ -84,7 +84,7 @@ await go(page, '#/servers/crm?tab=access');
 const rows = page.getByRole('table', { name: 'Access' }).locator('tbody tr');
 for (const hasText of [/interns.*Tools that match tool.crm.find/s, /support.*virtual server support/s, /staff.*Tools, except tool.crm.erase/s, /nightly.*Tools, prompts, resources/s]) await rows.filter({ hasText }).waitFor();
 assert.equal(await rows.count(), 4);
-await page.getByText('Access mode: Open.').waitFor();
+await page.getByText('Access mode: Enforce.').waitFor();
 await inspect(page, 'server-access');
 
 step('grant and revoke one server, and retain the rest of the grant');

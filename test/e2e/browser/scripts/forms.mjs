@@ -165,7 +165,7 @@ await check('edit the audit settings', {
 	values: { keep_for: '30d', add: inDialog('Add rule'), 'rules.0.on': 'tool/crm/*', 'rules.0.arguments': 'Hashed' },
 });
 await check('edit the session settings', { hash: '#/settings', open: button('Edit session settings'), values: { ttl: '2h', backend: 'Memory' }, undo: 'mcpraft sessions settings set --ttl 30m --backend replicated', want: /"backend":"memory"/ });
-await check('change the access mode', { hash: '#/access', open: button('Change mode'), values: { mode: 'Enforce', max_staleness: '1m' }, undo: 'mcpraft auth mode open --max-staleness 0s', want: /enforce/ });
+await check('change the access mode', { hash: '#/access', open: button('Change mode'), values: { mode: 'Observe', max_staleness: '1m' }, undo: 'mcpraft auth mode enforce --max-staleness 0s', want: /observe/ });
 
 step('retain the input after a failed save');
 await go(page, '#/limits');

@@ -95,6 +95,7 @@ step('confirm a call without a role, after single sign-on');
 await api('PUT', '/v1/guardrails/confirm', { on: ['demo__add'], action: 'approve', by: 'self' });
 const ann = await open(node);
 await ann.evaluate(() => (location.hash = '#/approvals/a-4'));
+await mcpraft('auth', 'grant', 'user', 'issuer:corp');
 const confirmed = callTool(`${node.mcp}/mcp`, `Bearer ${process.env.USER_TOKEN}`, 'demo__add', { a: 1, b: 2 });
 await queued('a-4');
 await ann.getByRole('link', { name: 'Sign in with corp' }).click();

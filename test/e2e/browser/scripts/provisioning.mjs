@@ -23,7 +23,6 @@ const ids = [await provision('00u1', 'carol@example.org', 'Carol Diaz'), await p
 for (const [displayName, externalId] of [['Finance', finance], [`${markup} and a name that is too long for one line`, 'g2']]) {
 	await scim('POST', 'Groups', 'schemas:core:2.0:Group', { displayName, externalId, members: ids.map((value) => ({ value })) });
 }
-await mcpraft('auth', 'mode', 'enforce');
 const works = async (/** @type {string} */ user) => !/"error"/.test(await callTool(`${node.mcp}/mcp`, `Bearer ${user}`, 'demo__add', { a: 1, b: 2 }));
 assert.deepEqual([await works(carol), await works(dan)], [false, false]);
 

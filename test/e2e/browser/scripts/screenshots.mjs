@@ -15,7 +15,6 @@ const origin = await listen(async (request) => {
 await api('DELETE', '/v1/upstreams/demo');
 for (const name of ['crm', 'search', 'tickets', 'billing']) await mcpraft('upstreams', 'add', name, `${origin}/${name}/mcp`, '--health-interval', '5s');
 await mcpraft('auth', 'roles', 'put', 'staff', '--on', '*', '--except', 'crm__export_all');
-await mcpraft('auth', 'mode', 'enforce');
 await mcpraft('limits', 'put', 'issues', '--limit', '2', '--window', '10s', '--on', 'tickets__create_issue');
 const tokens = [];
 for (const name of ['support-agent', 'sales-agent', 'ci']) tokens.push((await mcpraft('token', 'create', name, '--role', 'staff')).trim());

@@ -36,8 +36,7 @@ and can be anywhere in the name of a tool.
 Every cluster has the built-in roles user (tools, prompts and resources), approver, viewer,
 auditor, metrics and admin. See docs/guides/access.md for details.`,
 		Example: `  mcpraft auth grant user group:corp#sales --on server/crm
-  mcpraft auth can-i crm__search --as alice@example.org --group sales
-  mcpraft auth mode enforce`,
+  mcpraft auth can-i crm__search --as alice@example.org --group sales`,
 	}
 	cmd.AddCommand(newSignInsCommand(a), newSignOutCommand(a), newWhoAmICommand(a), newCanICommand(a), newWhoCanCommand(a),
 		newGrantCommand(a), newRevokeCommand(a), newBlockCommand(a), newUnblockCommand(a), newRolesCommand(a),

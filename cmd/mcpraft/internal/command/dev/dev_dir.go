@@ -358,7 +358,7 @@ func (h *devDir) Path(elem ...string) string { return h.path(elem...) }
 func (h *devDir) CommandFile() string { return h.path("commands.yaml") }
 
 // devNodeFile is the template for a node's configuration. It uses small caches because several
-// nodes share one machine.
+// nodes share one machine, and keeps serving if that machine's disk is too full for audit events.
 var devNodeFile = template.Must(template.New("node.yaml").Funcs(template.FuncMap{
 	"addr":  loopback,
 	"quote": strconv.Quote,
@@ -391,6 +391,7 @@ upstreams:
   allow_private: true
   command_file: {{quote .Home.CommandFile}}
   sandbox: {default: "off", protect: [{{quote .Home.Path}}]}
+audit: {when_full: drop}
 storage: {cache: 64MiB, memtable: 16MiB}
 log: {level: info, format: text}
 shutdown: {drain: 5s}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"reflect"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/bundle"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
@@ -92,6 +93,10 @@ func (d directory) create(ctx context.Context, a *cli.App, s *settings, scimIssu
 	if _, _, err := d.findContext(a, name); err != nil {
 		return err
 	}
+	if s.Backup == "" {
+		return fault.New(fault.Invalid, "cannot create a cluster without --backup").
+			WithHint("give s3://BUCKET, or a directory that all nodes mount, as in --backup /mnt/backups; to run without backups, add --backup none")
+	}
 	if s.askPrivate && a.Ask(ctx, "Do any of your MCP servers have private addresses, such as 10.0.0.5?") {
 		s.AllowPrivate = true
 		text, err = s.render(name)
@@ -170,14 +175,11 @@ func (d directory) checkRepeated(a *cli.App, c *cluster, s *settings) error {
 		return fault.New(fault.Conflict, "cannot apply the flags: %s already exists with other contents", d.path(name)).
 			WithHint("edit that file, and run: mcpraft init %s", shell.Quote(string(d)))
 	}
-	if c.scimFile(firstIssuer) != "" { // --scim edits the rendered text, in the first run or in a later run
-		if first, err := parseCluster(text); err == nil {
-			if first, err = first.withSCIM(firstIssuer); err == nil {
-				text = first.text
-			}
-		}
+	first, err := parseCluster(text)
+	if err == nil && c.scimFile(firstIssuer) != "" { // --scim edits the rendered text, in the first run or in a later run
+		first, err = first.withSCIM(firstIssuer)
 	}
-	if !bytes.Equal(text, c.text) {
+	if err != nil || !reflect.DeepEqual(first.config, c.config) { // another release can have written other text
 		return differs(sharedFile)
 	}
 	for name, secret := range want {

@@ -65,7 +65,7 @@ on every node after each stage, and give ca.crt to the load balancer and to othe
   finish  stop trusting the old CA
 Going back from finish to switch trusts the old CA again, and asks for confirmation.
 With --replace-token, each node accepts the old token until its new bundle is installed.`,
-		Example: `  mcpraft init prod --nodes node-1,node-2,node-3
+		Example: `  mcpraft init prod --nodes node-1,node-2,node-3 --backup /mnt/backups
   mcpraft init prod --add node-4
   mcpraft init prod --renew --validity 90d
   mcpraft init prod --command github --env GITHUB_TOKEN -- github-mcp-server stdio

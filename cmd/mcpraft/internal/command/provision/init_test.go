@@ -100,7 +100,7 @@ func TestBundlesAreCompleteAndOmitTheOfflineSecrets(t *testing.T) {
 }
 
 func TestSignInNeedsNoClientSecret(t *testing.T) {
-	const flags = "--nodes a --public-url https://mcp.example.org --issuer https://id.example.org --client-id gateway "
+	const flags = "--nodes a --backup none --public-url https://mcp.example.org --issuer https://id.example.org --client-id gateway "
 	w, key, token := newWorkstation(t), filepath.Join(t.TempDir(), "key"), filepath.Join(t.TempDir(), "token")
 	w.must(os.WriteFile(key, []byte(oauthtest.NewClientKey().PEM()), private))
 	w.must(os.WriteFile(token, []byte("a.b.c"), public))
@@ -125,26 +125,29 @@ func TestSignInNeedsNoClientSecret(t *testing.T) {
 
 func TestSecretsAreNeverGeneratedAgain(t *testing.T) {
 	w := newWorkstation(t)
-	w.must(w.run("--nodes a,b,c"))
+	w.must(w.run("--nodes a,b,c --backup none"))
 	before := w.text("a.tar")
 	w.must(os.Remove(w.path(caKeyFile)))
 	w.must(os.Remove(w.path(sharedFile)))
-	for _, flags := range []string{"--nodes a,b,c", "--nodes a,b,c", "", "--add a"} {
+	for _, flags := range []string{"--nodes a,b,c --backup none", "--nodes a,b,c --backup none", "", "--add a"} {
 		if w.must(w.run(flags)); w.text("a.tar") != before {
 			t.Errorf("init %s changed the bundle", flags)
 		}
 	}
-	w.fails("--nodes a,b,d", "other contents")
+	w.edit("\nmcp:", "\naccess: {mode: enforce}\nmcp:") // as earlier releases wrote it
+	w.must(w.run("--nodes a,b,c"))
+	w.fails("--nodes a,b,c --backup /mnt/backups", "other contents")
+	w.fails("--nodes a,b,d --backup none", "other contents")
 	w.fails("--add d", "cannot read secrets/ca.key")
 	w.must(os.Remove(w.path("secrets/keys")))
 	w.fails("", "cannot read secrets/keys")
 	w.must(os.RemoveAll(string(w.directory)))
-	w.fails("--nodes a,b,c", "may belong to another cluster")
+	w.fails("--nodes a,b,c --backup none", "may belong to another cluster")
 }
 
 func TestAddAndRenewRetainEditsAndTheValidity(t *testing.T) {
 	w := newWorkstation(t)
-	w.must(w.run("--nodes a,b,c --validity 90d"))
+	w.must(w.run("--nodes a,b,c --backup none --validity 90d"))
 	w.edit("allow_private: false", "allow_private: true # edited")
 	w.must(w.run("--add d"))
 	w.edit(`join:.*\n( +- .*\n)+`, "join: [a:7442, b:7442, d:7442]\n")
@@ -165,7 +168,7 @@ func TestAddAndRenewRetainEditsAndTheValidity(t *testing.T) {
 
 func TestOnlyOneNodeCanBootstrapAlone(t *testing.T) {
 	w := newWorkstation(t)
-	w.must(w.run("--nodes a"))
+	w.must(w.run("--nodes a --backup none"))
 	w.must(w.run("--add b"))
 	if a, b := w.unpack("a").Cluster, w.unpack("b").Cluster; a.BootstrapExpect != 1 || b.BootstrapExpect != 0 {
 		t.Errorf("a has %+v, and b has %+v", a, b)
@@ -179,6 +182,7 @@ func TestInvalidFlagsWriteNothing(t *testing.T) {
 		"--nodes a,b":                       "1, 3 or 5",
 		"--nodes a.x,a.y,b":                 "another node has the name a",
 		"--nodes root@a":                    "must be a host name",
+		"--nodes a":                         "without --backup",
 		"--nodes a --backup=":               "must not be empty",
 		"--nodes a --backup backups":        "absolute path",
 		"--nodes a --s3-endpoint https://s": "without a bucket",

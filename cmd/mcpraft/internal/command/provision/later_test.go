@@ -26,7 +26,7 @@ func accepts(a, b bundle.Files) bool {
 
 func TestAdjacentStagesOfACAReplacementTrustEachOther(t *testing.T) {
 	w := newWorkstation(t)
-	w.must(w.run("--nodes a,b,c"))
+	w.must(w.run("--nodes a,b,c --backup none"))
 	w.fails("--replace-ca switch", "before stage start")
 	w.fails("--replace-ca finish", "before stage start")
 	w.fails("--replace-ca=", "must be start, switch or finish")
@@ -53,7 +53,7 @@ func TestAdjacentStagesOfACAReplacementTrustEachOther(t *testing.T) {
 
 func TestReplaceTokenUpdatesTheBundlesAndTheContext(t *testing.T) {
 	w := newWorkstation(t)
-	w.must(w.run("--nodes a"))
+	w.must(w.run("--nodes a --backup none"))
 	old := w.text("secrets/token")
 	w.must(os.Rename(w.path("secrets/keys"), w.path("keys")))
 	if w.fails("--replace-token", "cannot read secrets/keys"); w.text("secrets/token") != old {
@@ -81,7 +81,7 @@ func TestCommandIsAddedToEveryFormOfTheFile(t *testing.T) {
 		"upstreams:\n  commands:\n    other:\n      command: x # retained\n",
 	} {
 		w := newWorkstation(t)
-		w.must(w.run("--nodes a"))
+		w.must(w.run("--nodes a --backup none"))
 		w.edit(`upstreams:\n.*\n`, upstreams)
 		w.must(w.run(flags))
 		text := w.text(sharedFile)
@@ -97,7 +97,7 @@ func TestCommandIsAddedToEveryFormOfTheFile(t *testing.T) {
 
 func TestInvalidCommandsChangeNothing(t *testing.T) {
 	w := newWorkstation(t)
-	w.must(w.run("--nodes a"))
+	w.must(w.run("--nodes a --backup none"))
 	w.must(w.run("--command files --env KEY=first -- npx"))
 	before := w.text(sharedFile)
 	for flags, want := range map[string]string{
@@ -119,7 +119,7 @@ func TestInvalidCommandsChangeNothing(t *testing.T) {
 
 func TestDamagedFilesCauseNoPanic(t *testing.T) {
 	w := newWorkstation(t)
-	w.must(w.run("--nodes a"))
+	w.must(w.run("--nodes a --backup none"))
 	w.must(w.run("--replace-ca start"))
 	files := []string{sharedFile, bundle.CACert, bundle.Kit, caKeyFile, "secrets/token", "secrets/keys", "secrets/nodes/a.crt", "secrets/nodes/a.key", oldCAFile + ".crt", newCAFile + ".key"}
 	for _, name := range files {
@@ -141,7 +141,7 @@ func TestDamagedFilesCauseNoPanic(t *testing.T) {
 
 func TestTrustingARetiredCAAgainNeedsConfirmation(t *testing.T) {
 	w := newWorkstation(t)
-	for _, flags := range []string{"--nodes a", "--replace-ca start", "--replace-ca switch", "--replace-ca finish"} {
+	for _, flags := range []string{"--nodes a --backup none", "--replace-ca start", "--replace-ca switch", "--replace-ca finish"} {
 		w.must(w.run(flags))
 	}
 	trusted := w.text(bundle.CACert)
@@ -155,7 +155,7 @@ func TestTrustingARetiredCAAgainNeedsConfirmation(t *testing.T) {
 
 func TestCommandWarnsOfSecretsAndNeverPrintsThem(t *testing.T) {
 	w := newWorkstation(t)
-	w.must(w.run("--nodes a"))
+	w.must(w.run("--nodes a --backup none"))
 	for flags, warns := range map[string]bool{
 		"a -- x --password=hunter2":        true,
 		"b -- x --token hunter2":           true,

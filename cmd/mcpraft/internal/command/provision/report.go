@@ -60,9 +60,6 @@ func (r *report) draw(p *cli.Page) {
 	p.Line("")
 	r.drawNextSteps(p)
 	p.Line("For the load balancer, use %s. %s also works, but cannot check the nodes' health.", d.path(haproxyFile), d.path(nginxFile))
-	if !r.Backups {
-		p.Line("Backups are off. To enable them, set backup.destination in %s.", d.path(sharedFile))
-	}
 	if r.Created {
 		p.Line("Store %s in your vault. Backups cannot be restored without it.", d.path(secretsDir))
 		p.Line("Disk encryption protects a data volume only if /etc/mcpraft is on another volume.")

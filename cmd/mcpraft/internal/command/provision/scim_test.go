@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	signInFlags = "--nodes a,b,c --public-url https://mcp.example.org/gateway --client-id x --client-secret-file ~/secret --issuer "
+	signInFlags = "--nodes a,b,c --backup none --public-url https://mcp.example.org/gateway --client-id x --client-secret-file ~/secret --issuer "
 	withIssuer  = signInFlags + "https://id.example.org"
 	scimSecret  = "corp.scim.secret"
 )
@@ -92,7 +92,7 @@ func TestSCIMTokenIsReplacedInTwoStages(t *testing.T) {
 
 func TestInvalidSCIMFlagsChangeNothing(t *testing.T) {
 	w := newWorkstation(t)
-	for _, flags := range []string{"--nodes a --scim corp", withIssuer + " --scim okta"} {
+	for _, flags := range []string{"--nodes a --backup none --scim corp", withIssuer + " --scim okta"} {
 		if w.fails(flags, "needs --issuer"); w.has(".") {
 			t.Fatalf("init %s created the directory", flags)
 		}
@@ -118,7 +118,7 @@ func TestInvalidSCIMFlagsChangeNothing(t *testing.T) {
 
 func TestProxiesPassTheLargestSCIMRequest(t *testing.T) {
 	w := newWorkstation(t)
-	w.must(w.run("--nodes a"))
+	w.must(w.run("--nodes a --backup none"))
 	for name, settings := range map[string][]string{
 		nginxFile:   {"client_max_body_size 0;", "proxy_read_timeout 1h;", "location / {"},
 		haproxyFile: {"timeout server 1h"},

@@ -34,7 +34,7 @@ func (s *settings) flags() *pflag.FlagSet {
 	f.StringSliceVar(&s.Nodes, "nodes", nil, "`HOSTS` of one, three or five nodes, as names or IP addresses separated by commas")
 	f.StringVar(&s.PublicURL, "public-url", "", "https `URL` of the load balancer")
 	f.StringSliceVar(&s.Proxies, "trusted-proxies", nil, "`ADDRESSES` or ranges of the load balancer, so that nodes see each client's address")
-	f.StringVar(&s.Backup, "backup", "", "`DESTINATION` of backups: s3://BUCKET[/PREFIX], or a directory that all nodes mount")
+	f.StringVar(&s.Backup, "backup", "", "`DESTINATION` of backups: s3://BUCKET[/PREFIX], a directory that all nodes mount, or none (required for a new cluster)")
 	f.StringVar(&s.Endpoint, "s3-endpoint", "", "`URL` of the S3 server (default: Amazon S3)")
 	f.StringVar(&s.AccessKeyFile, "s3-access-key-file", "", "`FILE` with the S3 access key (default: each node's environment or, for Amazon S3, its EC2 role)")
 	f.StringVar(&s.secretKeyFile, "s3-secret-key-file", "", "`FILE` with the S3 secret key")
@@ -68,10 +68,12 @@ func (s *settings) render(name string) ([]byte, error) {
 	switch u, err := url.Parse(s.Backup); {
 	case err == nil && u.Scheme == "s3" && u.Host != "" && u.User == nil && u.RawQuery+u.Fragment == "":
 		data["Bucket"], data["Prefix"], data["Endpoint"] = u.Host, strings.Trim(u.Path, "/"), cmp.Or(s.Endpoint, "https://s3.amazonaws.com")
-	case s.Backup != "" && !path.IsAbs(s.Backup):
-		return nil, fault.New(fault.Invalid, "invalid --backup: must be s3://BUCKET[/PREFIX] or an absolute path").WithHint("for a server other than Amazon S3, add --s3-endpoint URL")
+	case s.Backup != "" && s.Backup != "none" && !path.IsAbs(s.Backup):
+		return nil, fault.New(fault.Invalid, "invalid --backup: must be s3://BUCKET[/PREFIX], an absolute path or none").WithHint("for a server other than Amazon S3, add --s3-endpoint URL")
 	case s.Endpoint+s.AccessKeyFile != "":
 		return nil, fault.New(fault.Invalid, "cannot use the --s3 flags without a bucket").WithHint("add --backup s3://BUCKET")
+	case path.IsAbs(s.Backup):
+		data["Directory"] = s.Backup
 	}
 	return render(sharedFile, data)
 }

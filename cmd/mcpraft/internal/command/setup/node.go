@@ -155,7 +155,6 @@ listen:
   admin: {addr: %q}
   peer: {addr: %q}
 auth: {bootstrap_token_file: %q}
-access: {mode: enforce}
 upstreams:
   allow_private: true
   command_file: %q
