@@ -113,6 +113,7 @@ type AuditFilter struct {
 	Calls     bool   `query:"calls"`      // only tool calls, prompt requests and resource reads, with one event for each
 	HideReads bool   `query:"hide_reads"` // omit successful reads of the admin API
 	Failures  bool   `query:"failures"`   // with Calls, also the other MCP requests that failed, such as initialize
+	Changes   bool   `query:"changes"`    // only configuration changes
 }
 
 // AuditRequest lists the audit events of all nodes, newest first by default.

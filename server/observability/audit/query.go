@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"runtime"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
@@ -38,6 +40,7 @@ type Query struct {
 	Oldest bool      `cbor:"2,keyasint,omitempty"` // oldest first instead of newest first
 	After  *Position `cbor:"3,keyasint,omitempty"` // resume after this position; nil for the first page
 	Limit  int       `cbor:"4,keyasint"`           // 1 to MaxFound
+	Stored bool      `cbor:"5,keyasint,omitempty"` // set Found.Change
 
 	// Used only between nodes.
 	Chains []string `cbor:"10,keyasint,omitempty"` // copies to search; empty means the node's own chains
@@ -60,6 +63,15 @@ type Answer struct {
 type Found struct {
 	Time int64             `cbor:"1,keyasint"` // Unix µs
 	Row  adminapi.AuditRow `cbor:"2,keyasint"`
+
+	Change *record.ChangeRow `cbor:"3,keyasint,omitempty"` // a change event as stored; see Query.Stored
+}
+
+func (f *Found) changeNumber() uint64 {
+	if f.Change == nil {
+		return 0
+	}
+	return f.Change.Number
 }
 
 // A Kept describes the blocks of a chain that a node stores.
@@ -137,7 +149,7 @@ func (r *Reader) search(q *Query) (*search, error) {
 		return nil, err
 	}
 	s := &search{order: order{q.Oldest}, matcher: m, after: q.After, limit: min(max(q.Limit, 1), MaxFound), dir: r.dir, disk: r.disk, opened: make(map[*auditstore.Segment]int)}
-	s.slots, s.index = r.slots, r.index
+	s.slots, s.index, s.stored = r.slots, r.index, q.Stored
 	s.within()
 	return s, nil
 }
@@ -165,11 +177,7 @@ func (r *Reader) runSearch(ctx context.Context, s *search, q *Query) (*Answer, e
 			a.Kept = append(a.Kept, kept)
 		})
 	}
-	rows, reached := s.run(ctx)
-	for i := range rows {
-		a.Rows = append(a.Rows, Found{rows[i].Timestamp.UnixMicro(), rows[i]})
-	}
-	a.Reached = reached
+	a.Rows, a.Reached = s.run(ctx)
 	for _, text := range s.damage {
 		a.Missing = append(a.Missing, fmt.Sprintf("%s: %s", r.self, text))
 	}
@@ -261,7 +269,9 @@ func mergePages(all []nodeResponse, q *Query) *Answer {
 			a.Reached = t.Reached
 		}
 	}
-	slices.SortFunc(a.Rows, func(x, y Found) int { return o.compare(positionOf(&x.Row), positionOf(&y.Row)) })
+	slices.SortFunc(a.Rows, func(x, y Found) int { // a node of the previous release omits Change, so its duplicate comes last
+		return cmp.Or(o.compare(positionOf(&x.Row), positionOf(&y.Row)), cmp.Compare(y.changeNumber(), x.changeNumber()))
+	})
 	a.Rows = slices.CompactFunc(a.Rows, func(x, y Found) bool { return x.Row.ID == y.Row.ID })
 	if a.Reached != nil {
 		beyond := slices.IndexFunc(a.Rows, func(f Found) bool { return o.compare(positionOf(&f.Row), *a.Reached) > 0 })

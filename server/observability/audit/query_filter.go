@@ -37,6 +37,7 @@ type Filter struct {
 	Calls       bool     `cbor:"15,keyasint,omitempty"` // only the events of calls
 	HiddenReads []string `cbor:"16,keyasint,omitempty"` // admin operations to omit unless they were denied
 	Failures    bool     `cbor:"17,keyasint,omitempty"` // only the events of calls and of other failed MCP requests
+	Changes     bool     `cbor:"18,keyasint,omitempty"` // only configuration changes
 }
 
 // Outcomes lists the possible outcomes of an event.
@@ -199,6 +200,7 @@ func (m *matcher) matchDetails(row *adminapi.AuditRow) bool {
 	}
 	byGuardrail := func(g adminapi.GuardrailDecision) bool { return g.Guardrail == m.Guardrail }
 	return (!m.Calls || isCall(row.Action)) &&
+		(!m.Changes || d.Endpoint == "" && d.Outcome == changed) && // see also search.add
 		(!m.Failures || isCall(row.Action) || m.matchFailure(row)) &&
 		(len(m.Outcomes) == 0 || slices.Contains(m.Outcomes, d.Outcome)) &&
 		(len(m.Denials) == 0 || slices.Contains(m.Denials, d.Denial)) &&

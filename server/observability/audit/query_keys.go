@@ -76,7 +76,7 @@ func (m *matcher) keyMatcher() *keyMatcher {
 	k.caller = matcher{Filter: Filter{Users: m.Users}, issuer: m.issuer, client: m.client}
 	k.operation = matcher{on: m.on, Filter: Filter{
 		Action: m.Action, Outcome: m.Outcome, Outcomes: m.Outcomes, Causes: m.Causes, Denials: m.Denials,
-		Guardrail: m.Guardrail, Calls: m.Calls, HiddenReads: m.HiddenReads,
+		Guardrail: m.Guardrail, Calls: m.Calls, HiddenReads: m.HiddenReads, Changes: m.Changes,
 	}}
 	k.operation.Failures = m.Failures && len(m.IDs) == 0 // with IDs, routine failures match too
 	if m.Chain == auditstore.Changes {

@@ -56,9 +56,10 @@ func (o order) compare(a, b Position) int {
 // events that open expands into more parts. Nothing in a part comes before its Position.
 type part struct {
 	Position
-	row  *adminapi.AuditRow
-	open func() ([]part, error)
-	of   *auditstore.Segment // set for a batch of blocks; these can be opened concurrently
+	row    *adminapi.AuditRow
+	change *record.ChangeRow // see Found.Change
+	open   func() ([]part, error)
+	of     *auditstore.Segment // set for a batch of blocks; these can be opened concurrently
 }
 
 // A search merges chains in time order, regardless of the order of events in the files. It
@@ -68,12 +69,13 @@ type part struct {
 type search struct {
 	order
 	*matcher
-	after *Position // nil for the first page
-	limit int
-	dir   string // contains the chains
-	disk  auditstore.Disk
-	slots cpuSlots
-	index *index
+	after  *Position // nil for the first page
+	limit  int
+	dir    string // contains the chains
+	disk   auditstore.Disk
+	slots  cpuSlots
+	index  *index
+	stored bool // see Query.Stored
 
 	from, to int64                       // time range, inclusive
 	parts    []part                      // a heap
@@ -93,7 +95,7 @@ func (s *search) Pop() any {
 
 // run collects events until the page is full or ctx is done. reached is the position where it
 // stopped, or nil if the search is complete.
-func (s *search) run(ctx context.Context) (rows []adminapi.AuditRow, reached *Position) {
+func (s *search) run(ctx context.Context) (rows []Found, reached *Position) {
 	defer s.close()
 	heap.Init(s)
 	bytes := 0
@@ -109,13 +111,16 @@ func (s *search) run(ctx context.Context) (rows []adminapi.AuditRow, reached *Po
 			s.expand(ctx)
 			continue
 		}
+		if next.change != nil {
+			bytes += rowSize(next.row) + len(next.change.Before) + len(next.change.After)
+		}
 		if bytes += rowSize(next.row); len(rows) == s.limit || bytes > maxResultBytes && len(rows) > 0 {
-			last := positionOf(&rows[len(rows)-1])
+			last := positionOf(&rows[len(rows)-1].Row)
 			return rows, &last
 		}
 		heap.Pop(s)
-		if len(rows) == 0 || rows[len(rows)-1].ID != next.row.ID { // a change event can be in both the state and a chain
-			rows = append(rows, *next.row)
+		if len(rows) == 0 || rows[len(rows)-1].Row.ID != next.row.ID { // a change event can be in both the state and a chain
+			rows = append(rows, Found{next.Time, *next.row, next.change})
 		}
 	}
 	return rows, nil
@@ -232,13 +237,16 @@ func (s *search) first(from, to int64) Position {
 	return Position{Time: to}
 }
 
-// add appends row to parts if it matches the query.
-func (s *search) add(parts []part, row adminapi.AuditRow) []part {
+// add appends row to parts if it matches the query. change is the stored form of a change event, or nil.
+func (s *search) add(parts []part, row adminapi.AuditRow, change *record.ChangeRow) []part {
 	at := positionOf(&row)
-	if !s.match(&row) || !showsText(&row, s.Text) || s.after != nil && s.compare(at, *s.after) <= 0 {
+	if !s.match(&row) || !showsText(&row, s.Text) || s.after != nil && s.compare(at, *s.after) <= 0 || s.Changes && !isConfiguration(change) {
 		return parts
 	}
-	return append(parts, part{Position: at, row: &row})
+	if !s.stored {
+		change = nil
+	}
+	return append(parts, part{Position: at, row: &row, change: change})
 }
 
 // truncateToPage truncates parts to one page of events, plus one event to show that there are more.
@@ -319,7 +327,7 @@ func (s *search) block(chain string, read blockReader, spot auditstore.Spot) ([]
 		if err != nil {
 			return s.truncateToPage(parts), err
 		}
-		parts = s.add(parts, RowOf(chain, &row))
+		parts = s.add(parts, RowOf(chain, &row), changeIn(&row))
 	}
 	return s.truncateToPage(parts), nil
 }
@@ -363,7 +371,7 @@ func (s *search) changes(view *fsm.View, first, last uint64) ([]part, error) {
 			break
 		}
 		if change.Erased == nil && s.match(new(rowWithoutValues(&change))) && s.changeContainsText(&change) {
-			parts = s.add(parts, RowOfChange(&change))
+			parts = s.add(parts, RowOfChange(&change), &change)
 		}
 	}
 	return parts, nil

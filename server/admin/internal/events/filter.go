@@ -33,7 +33,7 @@ func setDetailFilters(to *audit.Filter, from *adminapi.AuditFilter) (err error) 
 	if from.Failures && !from.Calls {
 		return fault.New(fault.Invalid, "invalid failures: requires calls=true").WithHint("add calls=true, or filter all events by outcome")
 	}
-	to.Guardrail, to.Failures = from.Guardrail, from.Failures
+	to.Guardrail, to.Failures, to.Changes = from.Guardrail, from.Failures, from.Changes
 	if from.RequestID != "" {
 		to.IDs = []string{from.RequestID}
 	}

@@ -42,6 +42,8 @@ func (f *auditFlags) add(cmd *cobra.Command) {
 	fl.StringVar(&f.Text, "text", "", only+"that contain this `TEXT`")
 	if f.Calls {
 		fl.BoolVar(&f.failed, "failed", false, only+"that did not succeed, and failed connections and other rejected requests")
+	} else {
+		fl.BoolVar(&f.Changes, "changes", false, "only configuration changes")
 	}
 }
 
