@@ -90,6 +90,8 @@ for "cluster".`,
 		root.AddCommand(commands(a)...)
 	}
 	root.AddCommand(newSetupCommand(a), newCompletionCommand(a), newManCommand(a), newVersionCommand(a))
+	audit, _, _ := root.Find([]string{"audit"})
+	audit.AddCommand(apply.RevertCommand(a))
 	addForce(root)
 	a.AddLayout(root)
 	addAliases(root)

@@ -54,33 +54,41 @@ func (h *Handlers) apply(ctx context.Context, c *operation.Call, r *adminapi.App
 	if err != nil {
 		return adminapi.Plan{}, adminapi.Info{}, err
 	}
-	return h.applyWithRetries(ctx, c, &spec, 0)
+	return h.applyWithRetries(ctx, c, &spec, 0, "")
 }
 
 // ApplyDirectory applies the state directory for the caller of c. The change is rejected if term has ended.
 func (h *Handlers) ApplyDirectory(ctx context.Context, c *operation.Call, term uint64, adopt bool) (adminapi.Plan, error) {
-	plan, _, err := h.applyWithRetries(ctx, c, &adminapi.ApplySpec{Resume: true, Adopt: adopt}, term)
+	plan, _, err := h.applyWithRetries(ctx, c, &adminapi.ApplySpec{Resume: true, Adopt: adopt}, term, "")
 	return plan, err
 }
 
 // applyWithRetries plans again if a concurrent change has invalidated the plan. It does not if that
-// change was an apply of the same owner, because the retry would silently undo it.
-func (h *Handlers) applyWithRetries(ctx context.Context, c *operation.Call, spec *adminapi.ApplySpec, term uint64) (adminapi.Plan, adminapi.Info, error) {
+// change was an apply of the same owner, because the retry would silently undo it. reverts is as in
+// objects.Planner.
+func (h *Handlers) applyWithRetries(ctx context.Context, c *operation.Call, spec *adminapi.ApplySpec, term uint64, reverts string) (adminapi.Plan, adminapi.Info, error) {
 	if !h.applies.Take(ctx, maxApplies) {
 		return adminapi.Plan{}, adminapi.Info{}, fault.New(fault.Overloaded, "this node is busy with other applies").After(time.Second)
 	}
 	defer h.applies.Release()
 	for attempt := 0; ; attempt++ {
-		plan, info, err := h.applyOnce(ctx, c, *spec, term)
+		plan, info, err := h.applyOnce(ctx, c, *spec, term, reverts)
 		lost, ok := errors.AsType[*lostRace](err)
 		if !ok {
 			return plan, info, err
 		}
 		if attempt == maxApplyRetries || lost.sameOwner {
 			return adminapi.Plan{}, info, fault.New(fault.Conflict, "cannot apply because of a concurrent change: %v", lost.error).
-				WithHint("nothing was changed; review the plan with mcpraft diff, and apply again").WithDetail(adminapi.DetailConcurrent, "true")
+				WithHint("nothing was changed; %s", reviewHint(reverts)).WithDetail(adminapi.DetailConcurrent, "true")
 		}
 	}
+}
+
+func reviewHint(reverts string) string {
+	if reverts != "" {
+		return "to review the new plan, run: mcpraft audit revert " + reverts + " --dry-run"
+	}
+	return "run mcpraft diff with the same files and flags, and review the new plan"
 }
 
 // A lostRace is the error for a plan that was computed from an outdated state.
@@ -89,7 +97,7 @@ type lostRace struct {
 	sameOwner bool
 }
 
-func (h *Handlers) applyOnce(ctx context.Context, c *operation.Call, spec adminapi.ApplySpec, term uint64) (none adminapi.Plan, info adminapi.Info, err error) {
+func (h *Handlers) applyOnce(ctx context.Context, c *operation.Call, spec adminapi.ApplySpec, term uint64, reverts string) (none adminapi.Plan, info adminapi.Info, err error) {
 	missing, err := h.prepareImpact(ctx, c, &spec)
 	if err != nil {
 		return none, info, err
@@ -108,21 +116,21 @@ func (h *Handlers) applyOnce(ctx context.Context, c *operation.Call, spec admina
 		return none, info, cmp.Or[error](err, &lostRace{error: errors.New("the access rules keep changing")})
 	}
 	c.Rights = policy.Of(&c.Caller)
-	template := objects.Planner{Ctx: ctx, Call: c, Spec: &spec, Kinds: h.AllKinds, Routes: h.Operations, Names: h.Names, Denied: h.Denied, Base: base, Policy: policy}
+	template := objects.Planner{Ctx: ctx, Call: c, Spec: &spec, Reverts: reverts, Kinds: h.AllKinds, Routes: h.Operations, Names: h.Names, Denied: h.Denied, Base: base, Policy: policy}
 	if spec.Resume {
 		spec.Owner, spec.Prune = record.DirectoryOwner, true
 		if spec.Documents, template.Directory, err = h.Directory.Agreed(ctx); err != nil {
 			return none, info, err
 		}
 	}
-	p := &applier{new(template), h}
+	p := &applier{Planner: new(template), h: h}
 	if err := p.build(); err != nil {
 		return none, info, err
 	}
 	result := p.Result
 	if spec.Plan != "" && spec.Plan != result.Digest {
 		return none, info, fault.New(fault.Precondition, "the plan has changed since it was reviewed: its digest is not %.64s", spec.Plan).
-			WithHint("nothing was changed; run mcpraft diff with the same files and flags, and review the new plan")
+			WithHint("nothing was changed; %s", reviewHint(reverts))
 	}
 	if spec.Impact != 0 {
 		result.Impact, err = p.impact(missing)
@@ -137,7 +145,7 @@ func (h *Handlers) applyOnce(ctx context.Context, c *operation.Call, spec admina
 		return result, info, nil
 	}
 	if template.Discover = p.changedLogins(); len(template.Discover) > 0 {
-		p = &applier{new(template), h} // plan again, now with the settings of the real providers
+		p = &applier{Planner: new(template), h: h} // plan again, now with the settings of the real providers
 		if err := p.build(); err != nil {
 			return none, info, err
 		}
@@ -167,6 +175,10 @@ func (p *applier) changedLogins() map[string]bool {
 func (p *applier) commit(last *record.Applied, digest string, term uint64) (info adminapi.Info, err error) {
 	c, ctx := p.Call, p.Ctx
 	command := &fsm.ApplyChanges{Owner: p.Spec.Owner, IfRevision: last.Revision, Directory: p.Directory}
+	origin := record.Origin{Address: c.Remote, Agent: c.Agent, Plan: digest}
+	if p.Reverts != "" { // the plan owns nothing, so its owner can tell the audit log what it reverts
+		command.Owner, origin.Action = "revert-"+p.Reverts, adminapi.OpRevert.String()
+	}
 	p.Stored.Steps, command.Version = p.Draft.Steps()
 	if command.Tail, err = record.Encode(&p.Stored); err != nil {
 		return info, err
@@ -176,8 +188,7 @@ func (p *applier) commit(last *record.Applied, digest string, term uint64) (info
 	}
 	propose := func(ctx context.Context, command fsm.Command) (raftnode.Receipt, error) {
 		return p.Call.Replica.Propose(ctx, raftnode.Request{
-			Actor: c.Caller.Principal, RequestID: c.RequestID, Term: term, Command: command,
-			Origin: record.Origin{Address: c.Remote, Agent: c.Agent, Plan: digest},
+			Actor: c.Caller.Principal, RequestID: c.RequestID, Term: term, Command: command, Origin: origin,
 		})
 	}
 	staged := operation.Staging{Propose: func(command fsm.Command) error {
@@ -203,7 +214,7 @@ func (p *applier) commit(last *record.Applied, digest string, term uint64) (info
 	receipt, err := propose(ctx, command)
 	switch receipt.Outcome.Kind {
 	case fault.Precondition, fault.Conflict, fault.NotFound:
-		return info, &lostRace{err, appliedSince(ctx, p.Call, p.Spec.Owner, last.Revision)}
+		return info, &lostRace{err, appliedSince(ctx, p.Call, command.Owner, last.Revision)}
 	}
 	if err != nil {
 		return info, err

@@ -30,8 +30,10 @@ func New(names *lookup.Names, rules *roles.Handlers, users *people.Handlers, key
 
 // Routes returns the operations on documents.
 func (h *Handlers) Routes() []*operation.Route {
+	planned := &operation.Guard{Reason: "its planner authorizes and guards each change"}
 	return []*operation.Route{
-		operation.On(adminapi.OpApply, h.apply).WithMaxBody(adminapi.MaxApplyBytes).Guarded(&operation.Guard{Reason: "its planner authorizes and guards each change"}),
+		operation.On(adminapi.OpApply, h.apply).WithMaxBody(adminapi.MaxApplyBytes).Guarded(planned),
+		operation.On(adminapi.OpRevert, h.revert).Guarded(planned),
 		operation.On(adminapi.OpExport, h.export),
 		operation.On(adminapi.OpOwners, h.owners),
 	}

@@ -25,7 +25,8 @@ import (
 // An applier drives a planner through all kinds, and commits its plan.
 type applier struct {
 	*objects.Planner
-	h *Handlers
+	h        *Handlers
+	removals []record.ObjectID // of a revert
 }
 
 // draftReplica is the raftnode.Replica of a plan.
@@ -43,21 +44,13 @@ func (r draftReplica) Propose(_ context.Context, request raftnode.Request) (raft
 // build plans the documents of p.spec against p.base.
 func (p *applier) build() (err error) {
 	h := p.h
-	if p.Documents, err = objects.DecodeDocuments(h.AllKinds, p.Spec.Documents); err != nil {
-		return err
-	}
 	p.Draft = fsm.NewDraft(p.Base, p.Call.Caller.Principal, record.LogTimeAt(time.Now()))
 	p.View = p.Draft.View()
 	defer p.View.Close()
 	p.State = p.Call.WithReplica(draftReplica{p.Draft})
 	p.Declared, p.Resolvers, p.Used = make(objects.DocumentSet), make(map[bool]*lookup.Resolver), make(map[string]*access.Act)
 	p.Result = adminapi.Plan{Owner: p.Spec.Owner, Changes: []adminapi.PlannedChange{}}
-	for _, d := range p.Documents {
-		if d.Of.Naming != adminapi.NamedBySpec {
-			p.Declared[d.ID()] = d
-		}
-	}
-	for _, step := range []func() error{p.loadOwners, p.planKinds, p.checkReferences, p.checkListings, p.planOwners, p.checkLockout} {
+	for _, step := range []func() error{p.loadOwners, p.declareRevert, p.decodeDocuments, p.planKinds, p.checkReferences, p.checkReferrers, p.checkListings, p.planOwners, p.checkLockout} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -76,6 +69,16 @@ func (p *applier) build() (err error) {
 	sum := sha256.Sum256(mac)
 	p.Result.Digest = hex.EncodeToString(sum[:16])
 	return nil
+}
+
+func (p *applier) decodeDocuments() (err error) {
+	p.Documents, err = objects.DecodeDocuments(p.h.AllKinds, p.Spec.Documents)
+	for _, d := range p.Documents {
+		if d.Of.Naming != adminapi.NamedBySpec {
+			p.Declared[d.ID()] = d
+		}
+	}
+	return err
 }
 
 // rankOf orders removals before other changes.
@@ -164,7 +167,7 @@ func (p *applier) prepare(d *objects.Document) (old *objects.Stored, differs boo
 	if old, err = k.Get(p.View, d.Name); err != nil || d.IsStoredAs(old) {
 		return old, false, err
 	}
-	if !p.Spec.Resume { // the documents of the state directory do not pass through the client
+	if !p.Spec.Resume && p.Reverts == "" { // the documents of the state directory and of a revert do not pass through the client
 		if err := checkKnownFields(p.Call, d.Value, old); err != nil {
 			return nil, false, err
 		}

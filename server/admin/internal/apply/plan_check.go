@@ -65,6 +65,8 @@ func (p *applier) dangling(d *objects.Document, id record.ObjectID) error {
 	case p.Spec.Force, existed.Kind == "" && !d.Changed:
 		p.Warn("%s refers to %s, which does not exist", d.ID(), id)
 		return nil
+	case p.Reverts != "":
+		return fault.New(fault.Conflict, "it refers to %s, which does not exist", id).WithHint("revert its removal first, or create it again; to revert anyway, add --force")
 	case existed.Kind != "":
 		return fault.New(fault.Invalid, "it refers to %s, which would be pruned", id).WithHint("remove the reference, or declare %s again", id)
 	}

@@ -26,6 +26,9 @@ func (p *applier) loadOwners() error {
 // prune handles the owner's objects of kind k that no document declares. With Prune, it calls
 // remove for those that exist, except for a singleton, and releases all of them.
 func (p *applier) prune(k *objects.Kind, remove func(old *objects.Stored) error) error {
+	if p.Reverts != "" {
+		return p.removeCreated(k, remove)
+	}
 	var ids []record.ObjectID
 	for id, o := range p.Owners {
 		if id.Kind == k.Name && o.Owner == p.Spec.Owner && p.Declared[id] == nil {
@@ -74,6 +77,9 @@ func (p *applier) checkWritable(k *objects.Kind, name string) error {
 // planOwners records the owner of the declared objects. An object that has no owner and already
 // matches its document is left alone without Adopt, so that applying an export writes nothing.
 func (p *applier) planOwners() error {
+	if p.Reverts != "" {
+		return nil
+	}
 	var unowned []string
 	changes, kept := len(p.Result.Changes), 0
 	for _, k := range p.h.AllKinds {

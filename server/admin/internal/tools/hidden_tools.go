@@ -65,7 +65,7 @@ func resolveHidingRules(d *objects.Document) error {
 }
 
 // putHiddenToolsDocument replaces the rules. Tools that a command has hidden stay hidden, unless the
-// document has a rule with the same pattern.
+// document has a rule with the same pattern, or the plan is a revert.
 func putHiddenToolsDocument(p *objects.Planner, d *objects.Document, old *objects.Stored) error {
 	declared := d.Value.(*adminapi.HiddenToolsDocument).Rules
 	return p.RunWith(adminapi.OpHideTools, new(adminapi.HideToolsRequest), func(ctx context.Context, c *operation.Call) error {
@@ -78,7 +78,7 @@ func putHiddenToolsDocument(p *objects.Planner, d *objects.Document, old *object
 		}
 		for _, r := range objects.RecordOf[record.HiddenTools](old).Rules {
 			named := slices.ContainsFunc(declared, func(other adminapi.HidingRule) bool { return other.Of == r.Of })
-			if !r.Shown && !named && !slices.Contains(p.Owners[d.ID()].Restricts, r.Of) {
+			if !r.Shown && !named && p.Reverts == "" && !slices.Contains(p.Owners[d.ID()].Restricts, r.Of) {
 				rules = append(rules, record.HidingRule{Of: r.Of})
 				p.Warn("%s stays hidden, because a command hid it; to show it, run: mcpraft tools unhide %s", r.Of, shell.Quote(r.Of))
 			}

@@ -119,7 +119,7 @@ func resolveUpstreamDocument(_ *objects.Planner, d *objects.Document) error {
 func putUpstreamDocument(p *objects.Planner, d *objects.Document, old *objects.Stored) error {
 	r, u := upstreamRequest(d), objects.RecordOf[record.Upstream](old)
 	r.WriteOptions = old.IfMatch()
-	if d.Value.(*adminapi.UpstreamDocument).Disabled == nil && u.Disabled && len(p.Owners[d.ID()].Restricts) == 0 {
+	if d.Value.(*adminapi.UpstreamDocument).Disabled == nil && u.Disabled && len(p.Owners[d.ID()].Restricts) == 0 && p.Reverts == "" {
 		r.Disabled = true
 		p.Warn("upstream %s stays disabled, because a command disabled it; to start it, run: mcpraft upstreams enable %[1]s", d.Name)
 	}
