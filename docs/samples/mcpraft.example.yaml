@@ -440,9 +440,9 @@ backup:
   compression: zstd
   # Encryption of backups and the log archive.
   encryption:
-    # Cipher. All values except none require a key. One of none, aes_gcm,
-    # chacha20_poly1305.
-    cipher: none
+    # Cipher, which requires a key. auto: encryption.algorithm if encryption.mode is
+    # encrypt, otherwise none.
+    cipher: auto
     # Key files (mcpraft keys generate FILE), read at startup. New backups are encrypted
     # for the latest key in each file, and any one file can decrypt them, so store one
     # in a separate location. Empty: use the node's root keys.

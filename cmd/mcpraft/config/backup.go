@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/storage/atrest"
 	"github.com/mcpraft/mcpraft/internal/storage/blob"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/server/operations/archive"
@@ -55,7 +56,7 @@ type S3 struct {
 
 // Encryption configures how backups are encrypted.
 type Encryption struct {
-	Cipher     string   `yaml:"cipher" enum:"none,aes_gcm,chacha20_poly1305" help:"Cipher. All values except none require a key."`
+	Cipher     string   `yaml:"cipher" enum:"auto,none,aes_gcm,chacha20_poly1305" help:"Cipher, which requires a key. auto: encryption.algorithm if encryption.mode is encrypt, otherwise none."`
 	KeyFiles   []string `yaml:"key_files" path:"secret" read:"start" help:"Key files (mcpraft keys generate FILE), read at startup. New backups are encrypted for the latest key in each file, and any one file can decrypt them, so store one in a separate location. Empty: use the node's root keys."`
 	RotateDays int      `yaml:"rotate_days" min:"0" max:"36500" help:"Raise an alarm when a key has been in use for this many days. The alarm explains how to create the next key. 0: never."`
 }
@@ -75,13 +76,26 @@ func defaultBackup() Backup {
 	return Backup{
 		Destination:  Destination{Type: "none", S3: S3{PathStyle: "auto"}},
 		Compression:  "zstd",
-		Encryption:   Encryption{Cipher: "none", RotateDays: 365},
+		Encryption:   Encryption{Cipher: autoCipher, RotateDays: 365},
 		Retention:    Retention{Days: 30, Hourly: 24, Daily: 7, Weekly: 4, Monthly: 6, MinKeep: 3},
 		Prune:        true,
 		Schedule:     "0 */6 * * *",
 		AlertIfOlder: Duration(36 * time.Hour),
 		TimeZone:     "UTC",
 		Verify:       Verify{AfterBackup: "files", Schedule: "0 4 * * 0", Level: "drill"},
+	}
+}
+
+const autoCipher = "auto"
+
+// chooseBackupCipher replaces autoCipher, so that backups are encrypted if the disk is.
+func (c *Config) chooseBackupCipher() {
+	switch e := &c.Backup.Encryption; {
+	case e.Cipher != autoCipher:
+	case c.Encryption.Mode == string(atrest.Encrypt):
+		e.Cipher = c.Encryption.Algorithm
+	default:
+		e.Cipher = seal.None.String()
 	}
 }
 
@@ -93,7 +107,7 @@ func (l *loader) checkBackup() {
 	case "s3":
 		l.checkBucket("backup.destination.s3", b.Destination.S3)
 	}
-	if b.Encryption.Cipher != "none" && len(b.Encryption.KeyFiles) == 0 && !l.config.NamesRootKeys() {
+	if b.Encryption.Cipher != "none" && len(b.Encryption.KeyFiles) == 0 && !l.config.NamesRootKeys() && l.config.Encryption.Mode != string(atrest.Encrypt) { // see checkEncryption
 		l.missing("backup.encryption.key_files", "backup.encryption.cipher", "set at least one key file; two files held by different people are safer",
 			"backup.encryption.cipher is %s", b.Encryption.Cipher)
 	}

@@ -74,6 +74,7 @@ func TestExampleEqualsDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := Default()
+	want.chooseBackupCipher()
 	want.Node.Name = "node-1"
 	want.Cluster.Join, want.MCP.AllowedOrigins, want.MCP.TrustedProxies, want.Firewall.Rules = []string{}, []string{}, []string{}, []string{} // [] in the file
 	want.Backup.Encryption.KeyFiles, want.Upstreams.Sandbox.Protect = []string{}, []string{}
@@ -354,5 +355,23 @@ func TestValuesThatHelmRewritesKeepTheirMeaning(t *testing.T) {
 	}
 	if _, err := loadBytes([]byte("listen: {mcp: {tls: false}}"), nil); err == nil {
 		t.Error("tls: false was accepted")
+	}
+}
+
+func TestBackupsAreEncryptedIfTheDiskIs(t *testing.T) {
+	for settings, want := range map[string]string{
+		"encryption.mode=":        "none",
+		"encryption.mode=decrypt": "none",
+		"encryption.mode=encrypt": "aes_gcm",
+		"encryption.mode=encrypt encryption.algorithm=chacha20_poly1305": "chacha20_poly1305",
+		"encryption.mode=encrypt backup.encryption.cipher=none":          "none",
+	} {
+		loaded, err := Load(Layers{Set: strings.Fields("node.name=n1 node.data_dir=/data keys.root.main.file=/etc/keys auth.bootstrap_token_file=/etc/token " + settings)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := loaded.Config.Backup.Encryption.Cipher; got != want {
+			t.Errorf("%s: the cipher is %s, want %s", settings, got, want)
+		}
 	}
 }

@@ -23,7 +23,7 @@ func (l *loader) checkFIPS() {
 		return
 	}
 	for _, s := range [][2]string{{"encryption.algorithm", l.config.Encryption.Algorithm}, {"backup.encryption.cipher", l.config.Backup.Encryption.Cipher}} {
-		if s[1] == seal.ChaCha20Poly1305.String() {
+		if _, given := l.origins[s[0]]; given && s[1] == seal.ChaCha20Poly1305.String() {
 			l.addProblem(s[0], "use aes_gcm", "%s is not FIPS 140 approved, but fips is true", s[1])
 		}
 	}

@@ -61,6 +61,7 @@ func load(files func(*loader) error, layers Layers) (*Loaded, error) {
 	}
 	l.setTelemetry(layers.Environ)
 	l.nameNode(layers.Hostname)
+	l.config.chooseBackupCipher()
 	l.check()
 	if len(l.problems) > 0 {
 		return nil, newError(l.problems, l.lines)

@@ -31,7 +31,9 @@ func TestBackupsAreRestoredWithEveryCombinationOfKeys(t *testing.T) {
 		return slices.Concat(settings...), slices.Concat(settings...)
 	}
 	ways := []keysOfBackups{
-		{name: "none", plain: true, make: func(n *keyedNode) (_, _ []string) { return same(n.rootFile("root")) }},
+		{name: "none", plain: true, make: func(n *keyedNode) (_, _ []string) {
+			return slices.Concat(n.rootFile("root"), sets("backup.encryption.cipher=none")), n.rootFile("root")
+		}},
 		{name: "key files", make: func(n *keyedNode) (_, _ []string) {
 			return same(encrypted, n.rootFile("root"), sets("backup.encryption.key_files="+n.keyFile("backups")))
 		}},

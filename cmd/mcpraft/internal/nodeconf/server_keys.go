@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
-	"github.com/mcpraft/mcpraft/internal/storage/atrest"
 	"github.com/mcpraft/mcpraft/internal/storage/rootkey"
 	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/server/operations/keymanager"
@@ -38,16 +37,13 @@ func RingKeys(c *config.Config, roots rootkey.Set) (root seal.Ring, reread func(
 }
 
 // KeyManagerOptions returns the key manager's options for the configuration c.
-func KeyManagerOptions(c *config.Config, roots rootkey.Set, log *slog.Logger) keymanager.Options {
+func KeyManagerOptions(c *config.Config, roots rootkey.Set) keymanager.Options {
 	o := keymanager.Options{
 		Roots: roots, KitRequired: c.Keys.Backup, Recovered: filepath.Join(c.Node.DataDir, RecoveredFile), RecoveredContext: RecoveredContext,
 		PlainBackups: c.Backup.Destination.Type != "none" && c.Backup.Encryption.Cipher == seal.None.String(),
 	}
 	if ring, err := seal.LoadRing(c.Backup.Encryption.KeyFiles...); err == nil { // on error, there is no destination or the start fails
 		o.BackupKeys = ring.Openers()
-	}
-	if o.PlainBackups && c.Encryption.Mode == string(atrest.Encrypt) {
-		log.Warn("the disk is encrypted but backups are not: set backup.encryption.cipher to aes_gcm")
 	}
 	return o
 }

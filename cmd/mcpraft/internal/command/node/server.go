@@ -245,7 +245,7 @@ func serverConfig(a *cli.App, loaded *config.Loaded, log *slog.Logger) (_ server
 		MCPTLS:   mcpTLS,
 		TCPTLS:   tcpTLS,
 		Auth:     options,
-		Keys:     nodeconf.KeyManagerOptions(c, roots, log),
+		Keys:     nodeconf.KeyManagerOptions(c, roots),
 		Gateway:  gatewayConfig(loaded, log),
 		Cache:    levels,
 		Backup:   backup,
