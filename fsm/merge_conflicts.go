@@ -35,14 +35,15 @@ func (m *merging) suspend(change, steps string, adopt []string) {
 }
 
 // upstreamConflicts is Conflicts, except that added replicas and new weights restrict nothing. A removed or
-// drained replica does. Overrides conflict only if the later ones can be stricter.
+// drained replica does, and so does any change among sealed URLs, which cannot be told apart. Overrides
+// conflict only if the later ones can be stricter.
 func upstreamConflicts(own *record.Upstream, later record.Upstream) []string {
-	if containsAll(later.URLs(), own.URLs()) && (later.URL == own.URL || len(later.URLs()) == len(own.URLs())) {
+	if !own.HasRedactedURL() && containsAll(later.URLs(), own.URLs()) && (later.URL == own.URL || len(later.URLs()) == len(own.URLs())) {
 		drained := func(u *record.Upstream, url string) bool {
 			return len(u.Weights) > 0 && u.Weights[slices.Index(u.URLs(), url)] == 0
 		}
 		if !slices.ContainsFunc(own.URLs(), func(url string) bool { return drained(&later, url) && !drained(own, url) }) {
-			later.URL, later.FallbackURLs, later.Weights = own.URL, own.FallbackURLs, own.Weights
+			later.URL, later.FallbackURLs, later.SealedURLs, later.Weights = own.URL, own.FallbackURLs, nil, own.Weights
 		}
 	}
 	if !overridesConflict(own.Overrides, later.Overrides) {
@@ -54,7 +55,7 @@ func upstreamConflicts(own *record.Upstream, later record.Upstream) []string {
 // adoptArguments returns the command that gives the fields of an upstream their later values. It returns nil
 // if a value can be a secret, or needs other flags.
 func adoptArguments(later *record.Upstream, fields []string) []string {
-	if len(fields) == 0 || slices.ContainsFunc(later.URLs(), func(url string) bool { return redact.URL(url) != url }) {
+	if len(fields) == 0 || later.HasRedactedURL() || slices.ContainsFunc(later.URLs(), func(url string) bool { return redact.URL(url) != url }) {
 		return nil
 	}
 	flags := map[string][]string{

@@ -24,7 +24,7 @@ var mergeRules = map[string]fieldRules{
 	"Upstream": {
 		rewound: "Alias RequestTimeout FailoverTimeout Pool HealthCheck Recovery Metadata Plain RestartRequests Origin OpenAPI Balance" + stamps,
 		merged:  "Disabled SessionMode Pin Cache RequireSandbox ForwardHeaders Operations MaxResult WithholdIncompatible EventWebhooks",
-		exclusive: "Transport URL FallbackURLs Weights Command HostHeader ServerName ServerCA " +
+		exclusive: "Transport URL FallbackURLs SealedURLs Weights Command HostHeader ServerName ServerCA " +
 			"Credential ClientCredential HeaderCredential SecretRef IdentityHeader ProtocolVersion Overrides",
 	},
 	"ToolOverride":   {exclusive: "Tools Except Set Hint"},

@@ -31,6 +31,9 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 		later, disable = new(*own), "was removed"+m.by("disabling it")
 		later.Disabled = true
 	}
+	if restored, _ := m.restored.Upstream(0, own.Alias); len(later.SealedURLs) > 0 && later.Updated == restored.Updated {
+		later.SetURLSecrets(own.URLSecrets(), own.SealedURLs) // the leader has only sealed or resealed them
+	}
 	if later.Disabled && !own.Disabled {
 		own.Disabled = true
 		m.restrict(disable, put(), "upstreams", "disable", own.Alias)

@@ -65,6 +65,7 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 		u.Alias, u.Transport, u.URL = "crm", "http", "https://crm.example/mcp"
 		return &PutUpstream{Upstream: u}
 	}
+	redacted := []string{"https://crm.example/mcp?key=HIDDEN#redacted"}
 	const get, export = `{"name":"get","request":"GET /users/{id}","arguments":{"id":{"in":"path"}}`, `{"name":"export","request":"GET /users/export"}`
 	shop := func(specs ...string) Command {
 		c, list := putREST("shop", 1), []record.Operation{}
@@ -213,6 +214,10 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 		"crm was changed in weights": {
 			how: Restriction, before: commands{upstream(record.Upstream{FallbackURLs: second, Balance: record.BalanceURLs})},
 			later: commands{upstream(record.Upstream{FallbackURLs: second, Balance: record.BalanceURLs, Weights: []uint32{1, 0}})}, holds: disabled("crm"),
+		},
+		"crm was changed in sealed_urls": {
+			how: Restriction, before: commands{upstream(record.Upstream{FallbackURLs: redacted, SealedURLs: []byte("one")})},
+			later: commands{upstream(record.Upstream{FallbackURLs: redacted, SealedURLs: []byte("two")})}, holds: disabled("crm"),
 		},
 		"crm was changed (fallback_urls":     {how: Undone, later: commands{upstream(record.Upstream{FallbackURLs: second})}},
 		"fixed, which was changed in secret": {how: Restriction, before: withFixed, later: commands{fixed("north", "X-Tenant")}, holds: disabled("crm")},

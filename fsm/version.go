@@ -22,6 +22,7 @@ type VersionGate struct {
 var VersionGates = []VersionGate{
 	{PersonalTokensSince, "a token that follows its user", putsPersonalToken},
 	{BrowserSignOutSince, "signing out of a browser", signsOutBrowsers},
+	{SealedURLsSince, "a sealed URL", putsSealedURL},
 }
 
 // MaxVersion is the highest cluster version that this binary supports, derived from its newest

@@ -37,7 +37,7 @@ const (
 // buildGateway creates the path of a call, from the upstreams to the frontend.
 func (s *dataPlane) buildGateway(self record.Principal) error {
 	budget := capacity.NewMessageBytes(s.registry, s.capacity)
-	upstreamRecords := upstreamcache.New(s.node, dispatch.NoServer)
+	upstreamRecords := upstreamcache.New(s.node, s.auth.Keys(), dispatch.NoServer)
 	s.buildSessions(self)
 	if err := s.buildUpstreams(self, upstreamRecords, budget); err != nil {
 		return err

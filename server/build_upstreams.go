@@ -101,6 +101,7 @@ func (s *dataPlane) buildCredentials(self record.Principal) {
 	})
 	s.node.Watch(s.credentials.Changed)
 	s.node.LeaderTask("credentials", s.credentials.Reseal)
+	s.node.LeaderTask("sealed URLs", s.credentials.SealURLs)
 }
 
 // renewCertificates makes upstreams reconnect after their client certificate is replaced.

@@ -7,6 +7,7 @@ package record
 const (
 	PurposeCredential      = "upstream credential"   // Credential.Secret, bound to its name
 	PurposeAccessToken     = "upstream access token" // Credential.Token, bound to its name
+	PurposeUpstreamURLs    = "upstream URLs"         // Upstream.SealedURLs, bound to the alias
 	PurposeUpstreamSession = "upstream session"      // the sealed fields of Attachment and Call, bound to the session ID
 	PurposeConnection      = "connection"            // Connection.Tokens.Sealed, bound to its key
 	PurposeApproval        = "approval arguments"    // ApprovalArguments.Sealed, bound to the text form of its binding

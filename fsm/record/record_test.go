@@ -192,6 +192,7 @@ func samples() map[string]any {
 		}},
 		"upstream-withhold": &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", WithholdIncompatible: true},
 		"upstream-headers":  &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", HeaderCredential: "fixed-wiki", EventWebhooks: true},
+		"upstream-sealed":   &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp?key=HIDDEN#redacted", SealedURLs: []byte("sealed")},
 		"upstream-overrides": &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", Overrides: []ToolOverride{
 			{Tools: []string{"*"}, Except: []string{"search"}, Set: map[string]JSONText{"owner": `"acme"`, "limit": "5"}, Hint: HintDestructive},
 		}},
@@ -349,6 +350,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if headers := field.Name == "HeaderCredential" || field.Name == "EventWebhooks"; headers || name == "upstream-headers" {
 				skip = (name == "upstream-headers") != headers
+			}
+			if sealed := field.Name == "SealedURLs"; sealed || name == "upstream-sealed" {
+				skip = (name == "upstream-sealed") != sealed
 			}
 			if overrides := field.Name == "Overrides"; overrides || name == "upstream-overrides" {
 				skip = (name == "upstream-overrides") != overrides

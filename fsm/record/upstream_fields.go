@@ -44,7 +44,7 @@ var upstreamFields = []struct {
 	names   []string
 }{
 	{ClassAddress, never, []string{"Transport", "HostHeader", "ServerName", "Command"}},
-	{ClassAddress, ifBalanced, []string{"URL", "FallbackURLs"}},
+	{ClassAddress, ifBalanced, []string{"URL", "FallbackURLs", "SealedURLs"}},
 	{ClassRoute, never, []string{"Balance", "Operations", "ServerCA"}}, // another CA can let a host impersonate the server
 	{ClassIdentity, never, []string{"Credential", "ClientCredential", "HeaderCredential", "SecretRef"}},
 	{ClassRestriction, never, []string{"Disabled", "SessionMode", "RequireSandbox", "ForwardHeaders"}},

@@ -35,6 +35,7 @@ var fieldChanges = []fieldChange{
 	{"FallbackURLs", ``, `"fallback_urls":["$THIRD","$SECOND"]`},
 	{"FallbackURLs", ``, `"fallback_urls":null`},
 	{"FallbackURLs", ``, `"url":"$SECOND","fallback_urls":["$FIRST"]`},
+	{"SealedURLs", `"url":"$FIRST/?key=one"`, `"url":"$FIRST/?token=two"`},
 	{"HostHeader", ``, `"host_header":"localhost"`},
 	{"ServerName", ``, `"server_name":"example.com"`},
 	{"Command", asStdio, `"command":"two"`},

@@ -37,6 +37,7 @@ func loseNode(t *testing.T, settings ...string) lostNode {
 	var made struct{ Token string }
 	runJSON(t, &made, node("token", "create", "alice", "--admin")...)
 	n.token = made.Token
+	runJSON(t, new(any), node("upstreams", "add", "search", "--url", "http://"+addr+"/mcp?key=planted", "--disabled")...)
 	var s adminapi.PITR
 	for s.Backup == "" && t.Context().Err() == nil {
 		runJSON(t, &s, node("pitr", "flush")...)
@@ -75,8 +76,8 @@ func TestWithoutTheKeyFileAClusterGoesOnUnderNewKeysIfAsked(t *testing.T) {
 	n := loseNode(t)
 	fails(t, 5, "--new-keys", n.restore()...)
 	var done backup.RestoredPoint
-	if runJSON(t, &done, n.restore("--new-keys")...); !slices.Equal(done.Tokens, []string{"alice"}) {
-		t.Errorf("restored %+v, want the token of alice to be lost", done)
+	if runJSON(t, &done, n.restore("--new-keys")...); !slices.Equal(done.Tokens, []string{"alice"}) || !slices.Equal(done.URLs, []string{"search"}) {
+		t.Errorf("restored %+v, want the token of alice and the URL of search to be lost", done)
 	}
 	// A backup may be older than the cluster's keys: then only the restored state has them.
 	state := filepath.Join(filepath.Dir(n.file), "data", "fsm")

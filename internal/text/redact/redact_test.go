@@ -161,6 +161,21 @@ func TestURLSecretsOmitsOrdinaryValues(t *testing.T) {
 	}
 }
 
+func TestAStoredURLHasNoSecretAndIsListedLikeTheOriginal(t *testing.T) {
+	for address, want := range map[string]string{
+		"https://a.example/mcp?version=2025-06-18":                   "https://a.example/mcp?version=2025-06-18",
+		"https://a.example/mcp?key=abc&user=bob&read_only=true":      "https://a.example/mcp?key=HIDDEN&user=HIDDEN&read_only=true#redacted",
+		"https://a.example?token=1":                                  "https://a.example?token=HIDDEN#redacted",
+		"wss://a.example:8443/s/MWVjNWJhZWUtNWE4YS00/mcp":            "wss://a.example:8443/s/HIDDEN/mcp#redacted",
+		"https://a.example/mcp?MWVjNWJhZWUtNWE4YS00&qualifier=Green": "https://a.example/mcp?HIDDEN&qualifier=Green#redacted",
+	} {
+		got := Stored(address)
+		if got != want || Stored(got) != got || Listed(got) != Listed(address) || !slices.Equal(Switches(got), Switches(address)) {
+			t.Errorf("%s is stored as %s and listed as %s, with the switches %q", address, got, Listed(got), Switches(got))
+		}
+	}
+}
+
 func TestKnownValuesAreFoundEncodedAndInPieces(t *testing.T) {
 	const key = `Zq9+w/Xk"3mT7vB1nR5cY8`
 	long := hex.EncodeToString([]byte(strings.Repeat("0123456789abcdefghijklmnopqrstuvwxyz", 9)))
@@ -210,7 +225,9 @@ func FuzzAnyTextIsAccepted(f *testing.F) {
 		v.Line(text + value)
 		Value(Message(text))
 		URI(text)
-		URLSecrets(text)
+		if got, ok := Restore(Listed(Stored(text)), text); !ok || got != text {
+			t.Errorf("%q is stored and restored as %q", text, got)
+		}
 		if got, ok := Restore(Listed(text), text); !ok || got != text {
 			t.Errorf("%q is restored as %q", text, got)
 		}

@@ -27,10 +27,16 @@ func awsSelector(address string, s span) string {
 	return ""
 }
 
+func isSwitch(parameter string) bool {
+	m := switchParameter.FindStringSubmatch(parameter)
+	return m != nil && sensitivityOf(m[1]) == public && !isOpaque(m[1])
+}
+
 // Switches returns the parts of addresses that cannot be secrets, such as read_only=false or an ARN.
 // [Listed] masks them too, because clients of every release compare its result and write it back.
 func Switches(addresses ...string) (switches []string) {
 	for _, address := range addresses {
+		address, _ = CutListed(address)
 		u, err := url.Parse(address)
 		if err != nil {
 			continue
@@ -41,7 +47,7 @@ func Switches(addresses ...string) (switches []string) {
 			}
 		}
 		for parameter := range strings.SplitSeq(u.RawQuery, "&") {
-			if m := switchParameter.FindStringSubmatch(parameter); m != nil && sensitivityOf(m[1]) == public && !isOpaque(m[1]) {
+			if isSwitch(parameter) {
 				switches = append(switches, parameter)
 			}
 		}

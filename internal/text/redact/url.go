@@ -32,7 +32,10 @@ func isOpaque(segment string) bool {
 
 // URL masks the user information, query values and fragment of a server address, and any path
 // segments that could be keys. An address with none of these is unchanged.
-func URL(address string) string { return replace(address, urlSpans(address, true)) }
+func URL(address string) string {
+	rest, _ := CutListed(address)
+	return replace(rest, urlSpans(rest, true)) + address[len(rest):]
+}
 
 // URLsIn returns text with [URL] applied to every URL in it.
 func URLsIn(text string) string { return urlInText.ReplaceAllStringFunc(text, URL) }
@@ -44,10 +47,37 @@ func URI(uri string) string { return replace(uri, urlSpans(uri, false)) }
 
 // Listed is like [URL], for a stored address that clients read and write back. See [Restore].
 func Listed(address string) string {
-	if shown := URL(address); shown != address {
+	shown := URL(address)
+	if shown != address && !IsListed(address) {
 		return shown + listedSuffix
 	}
-	return address
+	return shown
+}
+
+// CutListed returns address without the mark that [Listed] and [Stored] append, and whether it has the mark.
+func CutListed(address string) (string, bool) { return strings.CutSuffix(address, listedSuffix) }
+
+// IsListed reports whether address is a result of [Listed] or [Stored] that lacks a part of the real address.
+func IsListed(address string) bool { return strings.HasSuffix(address, listedSuffix) }
+
+// Stored returns the form of address that can be stored unsealed, which is address itself if [URLSecrets]
+// finds nothing. Otherwise it is like [Listed], but retains the origin and the [Switches].
+func Stored(address string) string {
+	if IsListed(address) || len(URLSecrets(address)) == 0 {
+		return address
+	}
+	path := indexAny(address, min(strings.Index(address, "://")+len("://"), len(address)), "/?")
+	var masked []span
+	for _, s := range urlSpans(address, true) {
+		parameter := address[strings.LastIndexAny(address[:s.start], "?&")+1 : s.end]
+		if s.end > path && awsSelector(address, s) == "" && !isSwitch(parameter) {
+			masked = append(masked, span{start: max(s.start, path+1), end: s.end})
+		}
+	}
+	if masked == nil {
+		return address
+	}
+	return replace(address, masked) + listedSuffix
 }
 
 // Restore resolves an address that a client sent back. It returns the first stored address whose
@@ -55,7 +85,7 @@ func Listed(address string) string {
 // other masked address, so a secret never moves to another host or path.
 func Restore(given string, stored ...string) (address string, ok bool) {
 	for _, address := range stored {
-		if given == address || given == Listed(address) {
+		if given == address || given == Listed(address) || given == Listed(Stored(address)) {
 			return address, true
 		}
 	}

@@ -31,7 +31,7 @@ func (v sealedValue) String() string {
 // isStored reports whether sealedValues visits the values that are sealed for purpose.
 func isStored(purpose string) bool {
 	switch purpose {
-	case record.PurposeCredential, record.PurposeAccessToken, record.PurposeUpstreamSession, record.PurposeConnection, record.PurposeApproval, record.PurposeTask:
+	case record.PurposeCredential, record.PurposeAccessToken, record.PurposeUpstreamURLs, record.PurposeUpstreamSession, record.PurposeConnection, record.PurposeApproval, record.PurposeTask:
 		return true
 	}
 	return false
@@ -51,6 +51,12 @@ func sealedValues(view *fsm.View, visit func(sealedValue)) error {
 		}
 		add(record.PurposeCredential, c.Name, c.Secret)
 		add(record.PurposeAccessToken, c.Name, c.Token)
+	}
+	for u, err := range view.Upstreams(0, "") {
+		if err != nil {
+			return err
+		}
+		add(record.PurposeUpstreamURLs, u.Alias, u.SealedURLs)
 	}
 	for c, err := range view.Connections(0, "", nil) {
 		if err != nil {
@@ -142,7 +148,7 @@ func OpenSealed(root seal.Ring, view *fsm.View) (opened int, err error) {
 		return opened, err
 	}
 	return opened, fault.New(fault.Integrity, "cannot open %d of %d sealed values: %s", failed, failed+opened, strings.Join(names, ", ")).
-		WithHint("replace each listed credential with mcpraft credentials add, then take a backup")
+		WithHint("replace each listed credential with mcpraft credentials add and each URL with mcpraft upstreams set, then take a backup")
 }
 
 // OpenSealed calls the function OpenSealed with the root keys of this node.

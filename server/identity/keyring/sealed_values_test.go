@@ -30,6 +30,11 @@ func TestKeyStaysWhileAValueIsSealedUnderIt(t *testing.T) {
 	}{
 		"credential":   {func(old, current sealer) []fsm.Command { return oauth(old, current) }, removeCredential},
 		"access token": {func(old, current sealer) []fsm.Command { return oauth(current, old) }, removeCredential},
+		"URL": {func(old, _ sealer) []fsm.Command {
+			return []fsm.Command{&fsm.PutUpstream{Upstream: record.Upstream{
+				Alias: "crm", Transport: record.TransportHTTP, URL: "https://crm.example/?key=HIDDEN#redacted", SealedURLs: old(record.PurposeUpstreamURLs, "crm"),
+			}}}
+		}, &fsm.RemoveUpstream{Alias: "crm"}},
 		"session": {func(old, _ sealer) []fsm.Command {
 			s := session
 			s.Attachments = []record.Attachment{{Alias: "crm", Protocol: "2025-11-25", Session: old(record.PurposeUpstreamSession, "S")}}

@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/trace"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 )
@@ -72,6 +73,8 @@ type Credentials struct {
 	renewal singleflight.Group
 	styles  styles
 
+	upstreamChanged chan struct{} // capacity 1; wakes SealURLs
+
 	mu         sync.Mutex
 	known      map[string]decryptedCredential
 	generation uint64                   // counts changes, so that stale reads are not cached
@@ -108,7 +111,7 @@ func New(replica raftnode.Replica, sealer Sealer, transport http.RoundTripper, c
 	}
 	return &Credentials{
 		replica: replica, sealer: sealer, transport: transport,
-		c: c, metrics: newMetrics(c.Registerer), styles: newStyles(),
+		c: c, metrics: newMetrics(c.Registerer), styles: newStyles(), upstreamChanged: make(chan struct{}, 1),
 		claims: raftnode.Claims{Replica: replica, Actor: c.Actor, Node: c.Node, Process: c.Process},
 		known:  make(map[string]decryptedCredential), rejected: make(map[string]rejectedToken), failed: make(map[string]failure),
 	}
@@ -124,6 +127,8 @@ func (c *Credentials) Changed(list []fsm.Change) {
 			delete(c.known, change.Key)
 			delete(c.failed, change.Key)
 			c.generation++
+		case fsm.ChangedUpstream:
+			wait.Wake(c.upstreamChanged)
 		case fsm.ChangedAll:
 			clear(c.known)
 			clear(c.failed)

@@ -51,7 +51,7 @@ func (c *Credentials) resealAll(ctx context.Context, term raftnode.Term) error {
 			return err
 		}
 	}
-	return nil
+	return c.sealUpstreams(ctx, term, view, func(u *record.Upstream) bool { return len(u.SealedURLs) > 0 && !c.sealer.Current(u.SealedURLs) })
 }
 
 // reseal proposes rec sealed with the current key, if it is not already. A secret that cannot be

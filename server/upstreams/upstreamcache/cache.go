@@ -11,13 +11,15 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/upstreams/sealedurl"
 )
 
 const maxCachedUpstreams = 4096 // maximum number of cached upstreams
 
-// A Cache holds upstream records. An entry is invalidated when a change to it is applied.
+// A Cache holds upstream records with their complete URLs. An entry is invalidated when a change to it is applied.
 type Cache struct {
 	node     raftnode.Replica
+	keys     sealedurl.Keys
 	notFound func(alias string) *fault.Error
 	newest   *raftnode.PacedReader // for aliases that this replica does not have
 
@@ -28,8 +30,8 @@ type Cache struct {
 }
 
 // New returns an empty Cache. notFound returns the error for an alias that does not exist.
-func New(node raftnode.Replica, notFound func(alias string) *fault.Error) *Cache {
-	return &Cache{node: node, notFound: notFound, newest: raftnode.NewPacedReader(node), known: make(map[string]*record.Upstream)}
+func New(node raftnode.Replica, keys sealedurl.Keys, notFound func(alias string) *fault.Error) *Cache {
+	return &Cache{node: node, keys: keys, notFound: notFound, newest: raftnode.NewPacedReader(node), known: make(map[string]*record.Upstream)}
 }
 
 // Follow calls renewed, which must not block, for each upstream that changes from now on. It clears
@@ -73,7 +75,7 @@ func (r *Cache) Get(alias string) (record.Upstream, error) {
 	return r.load(alias, generation)
 }
 
-// Local is like Get, but trusts this replica if it has no such upstream.
+// Local is like Get, but trusts this replica if it has no such upstream, and does not open sealed URLs.
 func (r *Cache) Local(alias string) (record.Upstream, error) {
 	view, _, err := r.node.Read(context.Background(), raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
@@ -105,6 +107,9 @@ func (r *Cache) read(view *fsm.View, alias string, generation uint64) (record.Up
 	u, err := view.Upstream(0, alias)
 	if fault.Of(err) == fault.NotFound {
 		return u, r.notFound(alias)
+	}
+	if err == nil {
+		err = sealedurl.OpenComplete(r.keys, &u)
 	}
 	if err != nil {
 		return u, err

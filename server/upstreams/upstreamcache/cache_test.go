@@ -15,7 +15,7 @@ import (
 // built, and nobody tells of that.
 func TestUpstreamCacheDropsRecordsReadBeforeItFollows(t *testing.T) {
 	t.Parallel()
-	r := New(nil, nil)
+	r := New(nil, nil, nil)
 	r.known["crm"] = &record.Upstream{Alias: "crm"}
 	var tell func([]fsm.Change)
 	var renewed []string
@@ -36,7 +36,7 @@ func TestANewServerIsNeverDenied(t *testing.T) {
 	leader.Must(t, record.Principal{Issuer: record.TokenIssuer, Subject: "admin"},
 		&fsm.PutUpstream{Upstream: record.Upstream{Alias: "crm", Transport: record.TransportHTTP, URL: "https://example.com/mcp"}})
 	changing := &struct{ raftnode.Replica }{leader}
-	r, behind := New(changing, func(string) *fault.Error { return fault.New(fault.NotFound, "no such server") }), leader.Follower(t)
+	r, behind := New(changing, nil, func(string) *fault.Error { return fault.New(fault.NotFound, "no such server") }), leader.Follower(t)
 	for range 30 {
 		if _, err := r.Get("nothing"); fault.Of(err) != fault.NotFound {
 			t.Fatalf("a server that nobody added: %v", err)

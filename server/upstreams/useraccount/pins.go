@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/net/oauth"
 	"github.com/mcpraft/mcpraft/internal/text/redact"
+	"github.com/mcpraft/mcpraft/server/upstreams/sealedurl"
 )
 
 // CheckPinned returns an error if u would send the tokens of c to an origin that c does not list.
@@ -41,7 +42,7 @@ func errMoved(u *record.Upstream, c *record.Credential, to string) *fault.Error 
 //
 // unverified is set if c has connections but no upstream, and its resource does not cover u. Nothing
 // then shows for which path the accounts were connected.
-func CheckPaths(view *fsm.View, u *record.Upstream, c *record.Credential, connected bool) (unverified bool, err error) {
+func CheckPaths(view *fsm.View, keys sealedurl.Keys, u *record.Upstream, c *record.Credential, connected bool) (unverified bool, err error) {
 	if u.Transport == record.TransportStdio {
 		return false, nil
 	}
@@ -53,7 +54,10 @@ func CheckPaths(view *fsm.View, u *record.Upstream, c *record.Credential, connec
 		}
 		moves = moves || other.Alias == u.Alias
 		if other.Credential == c.Name && c.Login.Unpinned(&other) == "" {
-			inUse = append(append(inUse, other.URL), other.FallbackURLs...)
+			if err := sealedurl.Open(keys, &other); err != nil {
+				return false, err
+			}
+			inUse = append(inUse, other.URLs()...)
 		}
 	}
 	urls := append([]string{u.URL}, u.FallbackURLs...)

@@ -3,7 +3,6 @@ package upstreams
 import (
 	"cmp"
 	"context"
-	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -62,7 +61,7 @@ func (h *Handlers) credentialSecrets(p *objects.Planner, o *objects.Stored) stri
 func checkCredentialDocument(d *objects.Document) error {
 	spec := d.Value.(*adminapi.CredentialDocument)
 	c := credentialRecord(d.Name, &spec.CredentialSpec)
-	c.TokenURL = strings.TrimSuffix(c.TokenURL, redactedSuffix)
+	c.TokenURL, _ = redact.CutListed(c.TokenURL)
 	given := spec.ValueFile+spec.ValueEnv+d.Secret != ""
 	if given || spec.KeepSecret || c.ClientAssertion == "" {
 		c.Secret = []byte("unread")

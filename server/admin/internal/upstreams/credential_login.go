@@ -115,7 +115,7 @@ func (h *Handlers) discoverLogin(ctx context.Context, c *operation.Call, r *admi
 	var named record.Upstream
 	var unread error
 	if l.Upstream != "" {
-		named, unread = operation.Optional(view.Upstream(0, l.Upstream))
+		named, unread = h.openUpstream(view, l.Upstream)
 	}
 	view.Close()
 	if err := cmp.Or(err, unread); err != nil {
@@ -176,7 +176,7 @@ func checkSecureOrigins(origins []string) error {
 
 // checkAccounts rejects an upstream that could not use the accounts of its credential, or could not
 // tell its server who is calling.
-func checkAccounts(ctx context.Context, caller *operation.Call, u *record.Upstream) error {
+func (h *Handlers) checkAccounts(ctx context.Context, caller *operation.Call, u *record.Upstream) error {
 	for _, name := range u.ForwardHeaders {
 		if err := upstream.ValidForwardHeader(name); err != nil {
 			return fault.New(fault.Invalid, "invalid forward_headers: %v", err)
@@ -224,7 +224,7 @@ func checkAccounts(ctx context.Context, caller *operation.Call, u *record.Upstre
 	if err != nil {
 		return err
 	}
-	unverified, err := useraccount.CheckPaths(view, u, &c, len(connected) > 0)
+	unverified, err := useraccount.CheckPaths(view, h.Keys, u, &c, len(connected) > 0)
 	if unverified && !caller.IsAdmin() {
 		return fault.New(fault.Forbidden, "permission denied: the accounts of credential %s may belong to another server on the same host", c.Name).
 			WithHint("ask a full administrator to add the upstream, or use a new credential")

@@ -3,7 +3,6 @@ package upstreams
 import (
 	"cmp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -12,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/text/redact"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/sealedurl"
 )
 
 // upstreamDocument returns the spec with which an export declares u.
@@ -25,8 +25,9 @@ func upstreamDocument(u *record.Upstream) any {
 }
 
 // upstreamSecrets returns the parts of an upstream that its document redacts.
-func upstreamSecrets(_ *objects.Planner, o *objects.Stored) string {
-	u := objects.RecordOf[record.Upstream](o)
+func (h *Handlers) upstreamSecrets(_ *objects.Planner, o *objects.Stored) string {
+	u := *objects.RecordOf[record.Upstream](o)
+	_ = sealedurl.Open(h.Keys, &u) // on error, the redacted URLs differ from any complete URL
 	var hidden []string
 	for _, address := range append([]string{u.URL}, u.FallbackURLs...) {
 		if redact.Listed(address) != address {
@@ -87,13 +88,6 @@ func checkUpstreamDocument(d *objects.Document) error {
 	if u.Operations = record.OperationSetOf(operations); operations == nil {
 		u.Operations.Digest = r.OperationsDigest
 	}
-	u.URL = strings.TrimSuffix(u.URL, redactedSuffix)
-	u.FallbackURLs = slices.Clone(u.FallbackURLs)
-	for i, address := range u.FallbackURLs {
-		if address, redacted := strings.CutSuffix(address, redactedSuffix); redacted {
-			u.FallbackURLs[i] = address + strconv.Itoa(i) // URLs can differ only in their keys
-		}
-	}
 	for _, rule := range r.Cache {
 		u.Cache = append(u.Cache, rule.Record())
 	}
@@ -105,9 +99,6 @@ func checkUpstreamDocument(d *objects.Document) error {
 	}
 	return u.Validate()
 }
-
-// redactedSuffix ends a URL in which redact.Listed has hidden a key.
-const redactedSuffix = "#redacted"
 
 func resolveUpstreamDocument(_ *objects.Planner, d *objects.Document) error {
 	if disabled := d.Value.(*adminapi.UpstreamDocument).Disabled; disabled != nil && *disabled {

@@ -152,14 +152,14 @@ func checkLiftHeaders(d *objects.Delegate, u *record.Upstream) error {
 }
 
 // checkHeaderUse checks the stored headers that r copies or sends, and the fixed headers that it would override.
-func checkHeaderUse(d *objects.Delegate, r *adminapi.PutCredentialRequest) error {
+func (h *Handlers) checkHeaderUse(d *objects.Delegate, r *adminapi.PutCredentialRequest) error {
 	old, err := operation.Optional(d.View.Credential(0, r.Name))
 	if err != nil {
 		return err
 	}
 	used := slices.Clone(r.KeepFrom)
 	if l := r.Login; l != nil {
-		named, err := operation.Optional(d.View.Upstream(0, l.Upstream))
+		named, err := h.openUpstream(d.View, l.Upstream)
 		if err != nil {
 			return err
 		}

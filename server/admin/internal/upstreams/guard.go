@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/sealedurl"
 )
 
 // pinStrength orders pins by strictness. It includes "report", which is how a request can spell the
@@ -21,12 +22,9 @@ var pinStrength = map[string]int{record.PinOff: 0, record.PinReport: 1, "report"
 
 // guardPutUpstream checks what the request changes. Settings that stay as they are need no permission,
 // so a team can maintain an upstream that an administrator has set up.
-func guardPutUpstream(d *objects.Delegate, r *adminapi.PutUpstreamRequest) error {
-	old, err := operation.Optional(d.View.Upstream(0, r.Alias))
+func (h *Handlers) guardPutUpstream(d *objects.Delegate, r *adminapi.PutUpstreamRequest) error {
+	old, err := h.restoreUpstreamURLs(d.Resolver.Ctx, d.Resolver.Call, r) // a redacted URL is unchanged
 	if err != nil {
-		return err
-	}
-	if _, err := restoreUpstreamURLs(d.Resolver.Ctx, d.Resolver.Call, r); err != nil { // a redacted URL is unchanged
 		return err
 	}
 	if err := checkOrigin(d, r, &old); err != nil {
@@ -94,7 +92,7 @@ func guardPutUpstream(d *objects.Delegate, r *adminapi.PutUpstreamRequest) error
 		return fault.New(fault.Forbidden, "permission denied: you are allowed to use only part of %s, so you cannot change its address, command or credential", r.Alias).
 			WithHint("to see how to get access, run: mcpraft auth can-i %s %s", permission, shell.Quote(whole.String()))
 	}
-	if err := checkConnect(d, &next, &old, change.Added); err != nil {
+	if err := h.checkConnect(d, &next, &old, change.Added); err != nil {
 		return err
 	}
 	operations, err := requestedOperations(d.Resolver.Ctx, d.Resolver.Call, r, &record.Upstream{Disabled: true}) // the handler checks the credential
@@ -106,7 +104,7 @@ func guardPutUpstream(d *objects.Delegate, r *adminapi.PutUpstreamRequest) error
 
 // checkConnect checks the command and the URLs that are new to an upstream. Each belongs to the
 // upstreams that already use it. An unused command belongs to the upstream of the same name.
-func checkConnect(d *objects.Delegate, r, old *record.Upstream, addresses []record.UpstreamAddress) error {
+func (h *Handlers) checkConnect(d *objects.Delegate, r, old *record.Upstream, addresses []record.UpstreamAddress) error {
 	if r.Operations != old.Operations { // they decide where below each URL a request goes
 		addresses = r.Addresses()
 	}
@@ -116,6 +114,9 @@ func checkConnect(d *objects.Delegate, r, old *record.Upstream, addresses []reco
 	for other, err := range d.View.Upstreams(0, "") {
 		if err != nil {
 			return err
+		}
+		if sealedurl.Open(h.Keys, &other) != nil || other.HasRedactedURL() { // its paths are unknown, so any path overlaps
+			other.SetURLSecrets(record.URLSecrets{URLs: other.Origins()}, nil)
 		}
 		sameCommand := newCommand && other.Command == r.Command
 		if other.Alias == r.Alias || !sameCommand && !overlap(added, addressesOf(other.URLs())) {
@@ -288,7 +289,7 @@ func checkSkipApproval(d *objects.Delegate, alias string) error {
 
 // guardPutCredential denies writing a credential that an upstream of another team sends. A role that
 // only rotates secrets qualifies by its permission on the credential that is named like the upstream.
-func guardPutCredential(d *objects.Delegate, r *adminapi.PutCredentialRequest) error {
+func (h *Handlers) guardPutCredential(d *objects.Delegate, r *adminapi.PutCredentialRequest) error {
 	if r.Kind == record.CredentialExchange {
 		return errExchangeDenied()
 	}
@@ -300,7 +301,7 @@ func guardPutCredential(d *objects.Delegate, r *adminapi.PutCredentialRequest) e
 		return fault.New(fault.Forbidden, "permission denied: only a full administrator can store a credential that overrides the method of requests").
 			WithHint("ask an administrator")
 	}
-	return cmp.Or(checkLoginEndpoints(d, r), checkCredentialUsers(d, r.Name), checkHeaderUse(d, r))
+	return cmp.Or(checkLoginEndpoints(d, r), checkCredentialUsers(d, r.Name), h.checkHeaderUse(d, r))
 }
 
 // checkLoginEndpoints denies new explicit endpoints. No metadata shows that they belong together, so the

@@ -72,14 +72,14 @@ var ownAccount = &operation.Guard{Reason: "its handler calls loginTarget"}
 // Routes returns the operations that do not follow from Kinds.
 func (h *Handlers) Routes() []*operation.Route {
 	return []*operation.Route{
-		operation.On(adminapi.OpPutUpstream, h.putUpstream).WithMaxBody(adminapi.MaxApplyBytes).Guarded(objects.Guard(h.Names, guardPutUpstream)),
-		operation.On(adminapi.OpPutCredential, h.putCredential).Guarded(objects.Guard(h.Names, guardPutCredential)),
+		operation.On(adminapi.OpPutUpstream, h.putUpstream).WithMaxBody(adminapi.MaxApplyBytes).Guarded(objects.Guard(h.Names, h.guardPutUpstream)),
+		operation.On(adminapi.OpPutCredential, h.putCredential).Guarded(objects.Guard(h.Names, h.guardPutCredential)),
 		operation.On(adminapi.OpOverrideTools, h.overrideTools).Guarded(operation.AdminOnly),
 		operation.On(adminapi.OpUpstreamLog, h.upstreamLog),
 		operation.On(adminapi.OpPools, h.pools),
 		operation.On(adminapi.OpRestartUpstream, restartUpstream).Guarded(operation.Confined),
 		operation.On(adminapi.OpRefreshUpstream, h.refreshUpstream).Guarded(operation.Confined),
-		operation.On(adminapi.OpTestUpstream, h.testUpstream).WithMaxBody(adminapi.MaxApplyBytes).WithTimeout(trialTimeout).Guarded(objects.Guard(h.Names, guardTestUpstream)),
+		operation.On(adminapi.OpTestUpstream, h.testUpstream).WithMaxBody(adminapi.MaxApplyBytes).WithTimeout(trialTimeout).Guarded(objects.Guard(h.Names, h.guardTestUpstream)),
 
 		operation.On(adminapi.OpBeginLogin, h.beginUpstreamLogin).Guarded(ownAccount),
 		operation.On(adminapi.OpConnect, h.connect).Guarded(ownAccount),

@@ -6,18 +6,20 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/redact"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/sealedurl"
 )
 
 // restoreUpstreamURLs replaces each redacted URL of r with the stored URL that it stands for, so
 // that a client can read an upstream and write it back without losing a key. It returns the stored
-// upstream.
-func restoreUpstreamURLs(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamRequest) (old record.Upstream, err error) {
+// upstream, with its URLs opened.
+func (h *Handlers) restoreUpstreamURLs(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamRequest) (old record.Upstream, err error) {
 	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
 	if err != nil {
 		return old, err
@@ -27,19 +29,52 @@ func restoreUpstreamURLs(ctx context.Context, c *operation.Call, r *adminapi.Put
 	if err != nil && fault.Of(err) != fault.NotFound {
 		return old, err
 	}
+	unopened := sealedurl.Open(h.Keys, &old) // complete URLs can still replace them
 	// URLs that differ only in their keys are matched in order.
 	unused := append([]string{old.URL}, old.FallbackURLs...)
 	given := append([]string{r.URL}, r.FallbackURLs...)
 	for i := range given {
 		address, ok := redact.Restore(given[i], unused...)
-		if !ok {
+		switch {
+		case !ok:
 			return old, redactedURLError("URL", r.IfMatch, old.Revision)
+		case unopened != nil && redact.IsListed(address):
+			return old, unopened
 		}
-		given[i], unused = address, slices.DeleteFunc(unused, func(stored string) bool { return stored == address })
+		if at := slices.Index(unused, address); at >= 0 {
+			unused = slices.Delete(unused, at, at+1)
+		}
+		given[i] = address
 	}
 	r.URL = given[0]
 	copy(r.FallbackURLs, given[1:])
 	return old, nil
+}
+
+// openUpstream returns an upstream with its URLs opened, or the zero value if it does not exist.
+func (h *Handlers) openUpstream(view *fsm.View, alias string) (record.Upstream, error) {
+	u, err := operation.Optional(view.Upstream(0, alias))
+	if err == nil {
+		err = sealedurl.Open(h.Keys, &u)
+	}
+	return u, err
+}
+
+// sealURLs seals the secrets in the URLs of u, unless a member of the cluster could not open them yet.
+func (h *Handlers) sealURLs(ctx context.Context, c *operation.Call, u *record.Upstream) error {
+	if !sealedurl.Exposed(u) {
+		return nil
+	}
+	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	old, err := operation.Optional(view.Upstream(0, u.Alias))
+	if err != nil || view.Meta().ClusterVersion < fsm.SealedURLsSince {
+		return err
+	}
+	return sealedurl.Seal(h.Keys, u, old.SealedURLs)
 }
 
 // restoreMetadata returns a copy of given with the stored values in place of their redacted forms.

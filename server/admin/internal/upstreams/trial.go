@@ -25,9 +25,9 @@ func asPut(r *adminapi.TestUpstreamRequest) *adminapi.PutUpstreamRequest {
 	return &adminapi.PutUpstreamRequest{WriteOptions: r.WriteOptions, Alias: r.Alias, UpstreamSpec: r.UpstreamSpec}
 }
 
-func guardTestUpstream(d *objects.Delegate, r *adminapi.TestUpstreamRequest) error {
+func (h *Handlers) guardTestUpstream(d *objects.Delegate, r *adminapi.TestUpstreamRequest) error {
 	put := asPut(r)
-	err := guardPutUpstream(d, put)
+	err := h.guardPutUpstream(d, put)
 	r.UpstreamSpec = put.UpstreamSpec // the test must use the URLs that were checked
 	if err == nil && r.Secret != "" { // it could override a fixed header
 		err = checkLiftHeaders(d, new(r.Record(r.Alias)))

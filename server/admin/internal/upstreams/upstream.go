@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
+	"github.com/mcpraft/mcpraft/server/upstreams/sealedurl"
 )
 
 func (h *Handlers) upstreamCollection() objects.Collection[record.Upstream, adminapi.Upstream] {
@@ -35,7 +36,7 @@ func (h *Handlers) upstreamCollection() objects.Collection[record.Upstream, admi
 
 func (h *Handlers) upstreamKind() *objects.Kind {
 	return h.upstreamCollection().Declare(&objects.Kind{
-		Check: checkUpstreamDocument, Resolve: resolveUpstreamDocument, Put: putUpstreamDocument, Secret: upstreamSecrets, Complete: withOperations,
+		Check: checkUpstreamDocument, Resolve: resolveUpstreamDocument, Put: putUpstreamDocument, Secret: h.upstreamSecrets, Complete: withOperations,
 		References: func(o *objects.Stored) []record.ObjectID { return objects.RecordOf[record.Upstream](o).References() },
 		Switches: func(o *objects.Stored) []string {
 			return redact.Switches(objects.RecordOf[record.Upstream](o).URLs()...)
@@ -45,6 +46,9 @@ func (h *Handlers) upstreamKind() *objects.Kind {
 
 func (h *Handlers) putUpstream(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamRequest) (none adminapi.Receipt, info adminapi.Info, err error) {
 	put, err := h.checkedUpstream(ctx, c, r)
+	if err == nil {
+		err = h.sealURLs(ctx, c, &put.Upstream)
+	}
 	if err != nil {
 		return none, info, err
 	}
@@ -61,7 +65,7 @@ func (h *Handlers) checkedUpstream(ctx context.Context, c *operation.Call, r *ad
 	if err := checkCredentialKinds(ctx, c, r); err != nil {
 		return none, err
 	}
-	old, err := restoreUpstreamURLs(ctx, c, r)
+	old, err := h.restoreUpstreamURLs(ctx, c, r)
 	if err != nil {
 		return none, err
 	}
@@ -93,7 +97,7 @@ func (h *Handlers) checkedUpstream(ctx context.Context, c *operation.Call, r *ad
 		return none, err
 	}
 	u.Operations = record.OperationSetOf(operations)
-	err = cmp.Or(h.addOverrides(ctx, c, &u), checkAccounts(ctx, c, &u))
+	err = cmp.Or(h.addOverrides(ctx, c, &u), h.checkAccounts(ctx, c, &u))
 	return &fsm.PutUpstream{Upstream: u, IfRevision: r.IfMatch, Operations: operations}, err
 }
 
@@ -186,7 +190,9 @@ func knownCommandsHint(commands []string, complete bool) string {
 
 func (h *Handlers) describeUpstream(ctx context.Context, c *operation.Call, view *fsm.View, u *record.Upstream, shown *adminapi.Upstream) (err error) {
 	if c.IsAdmin() { // an upgrade reuses the inputs
-		shown.Origin = u.Origin
+		opened := *u
+		_ = sealedurl.Open(h.Keys, &opened) // on error, sealed inputs stay hidden
+		shown.Origin = opened.Origin
 	}
 	snapshot, _ := h.Names.Catalog.Current(ctx) // a stale catalog is sufficient, and upstream problems must stay visible
 	if shown.Catalogue, err = catalogOf(view, snapshot, u.Alias); err != nil {

@@ -43,12 +43,13 @@ type RestoredKeys struct {
 type lostKeys struct {
 	Tokens      []string `json:"lost_tokens,omitempty"`
 	Credentials []string `json:"lost_credentials,omitempty"`
+	URLs        []string `json:"lost_urls,omitempty"` // the aliases of their upstreams
 }
 
 func (k *RestoredKeys) add(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&k.former, "previous-keys", "", "copy this key `FILE`, which the node generated (auth.keys in its previous data directory)")
-	f.BoolVar(&k.fresh, "new-keys", false, "create new keys if the cluster's key file is lost; this discards API tokens and upstream credentials")
+	f.BoolVar(&k.fresh, "new-keys", false, "create new keys if the cluster's key file is lost; this discards API tokens, upstream credentials and keys in URLs")
 	_ = cmd.MarkFlagFilename("previous-keys")
 	k.kitFlags.Add(cmd, "`FILE` with the secret half of a recovery kit, to use in place of lost keys")
 }
@@ -187,8 +188,8 @@ func (k *RestoredKeys) Settle(disk vfs.FS, dir string) error {
 	})
 }
 
-// renew returns the commands that create a new key ring and remove the tokens and credentials that
-// depended on the old one.
+// renew returns the commands that create a new key ring and remove the tokens, credentials and
+// sealed URLs that depended on the old one.
 func (k *RestoredKeys) renew(v *fsm.View, stored record.KeyRing) ([]fsm.Command, error) {
 	ring, err := keyring.NewRing(k.ring, v.Meta().LogTime)
 	if err != nil {
@@ -208,6 +209,15 @@ func (k *RestoredKeys) renew(v *fsm.View, stored record.KeyRing) ([]fsm.Command,
 		}
 		k.lost.Credentials = append(k.lost.Credentials, c.Name)
 		commands = append(commands, &fsm.RemoveCredential{Name: c.Name})
+	}
+	for u, err := range v.Upstreams(0, "") {
+		if err != nil {
+			return nil, err
+		}
+		if len(u.SealedURLs) > 0 {
+			k.lost.URLs = append(k.lost.URLs, u.Alias)
+			commands = append(commands, &fsm.SealUpstream{Alias: u.Alias, IfRevision: u.Revision, Redacted: u.URLSecrets()})
+		}
 	}
 	var identities []fsm.ConnectionAt // the leader removes the connections of the credentials
 	for c, err := range v.Connections(0, record.IssuerCredential, nil) {
@@ -237,6 +247,9 @@ func (l lostKeys) pairs() (list [][2]string) {
 	}
 	if len(l.Credentials) > 0 {
 		list = append(list, [2]string{"lost credentials", strings.Join(l.Credentials, ", ") + ": add them again (mcpraft credentials add)"})
+	}
+	if len(l.URLs) > 0 {
+		list = append(list, [2]string{"lost URLs", strings.Join(l.URLs, ", ") + ": set them again, with their keys (mcpraft upstreams set NAME --url URL)"})
 	}
 	return list
 }

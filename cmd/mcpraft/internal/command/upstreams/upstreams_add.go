@@ -40,8 +40,7 @@ the version, prompts for required inputs, shows the URL or program, and asks for
 A package defaults to --pin changes and a strict sandbox that allows any host.
 
 --header values are sealed in the cluster, as with credentials add, and removed with the
-server. They accompany a login or any other credential. Prefer a header to a key in the
-URL, which is hidden in listings but stored unsealed.
+server. They accompany a login or any other credential. A key in the URL is sealed too.
 
 --login is for a server that requires OAuth. The cluster discovers its provider, obtains a
 client, and pins both. With --personal-key, each user enters an API key instead. Users then
@@ -181,7 +180,6 @@ func (s *upstreamSave) show(ctx context.Context, c *adminapi.Client, done cli.Ch
 	if err != nil {
 		return err
 	}
-	warnKeyInURL(a, alias, spec)
 	s.notePinned()
 	if s.startsSharing {
 		a.NoteSharing(isolateCommand(alias)+cli.TextIf(spec.Recovery == record.RecoverTakeover, " --recovery restart"), alias)
@@ -194,17 +192,6 @@ func (s *upstreamSave) show(ctx context.Context, c *adminapi.Client, done cli.Ch
 
 func isolateCommand(alias string) string {
 	return "run: mcpraft upstreams set " + alias + " --isolation per_principal"
-}
-
-// warnKeyInURL explains what happens to a key in a URL that the user gave.
-func warnKeyInURL(a *cli.App, alias string, spec adminapi.UpstreamSpec) {
-	for _, address := range append([]string{spec.URL}, spec.FallbackURLs...) {
-		if _, given := redact.Restore(address); given && len(redact.URLSecrets(address)) > 0 {
-			a.Note("the URL may contain a key: listings and audit events show it as %s, but it is stored unsealed, also in snapshots and backups", redact.Listed(address))
-			a.Note("if the server accepts the key in a header, seal it instead: mcpraft upstreams set %s --url URL --header 'NAME: VALUE'", alias)
-			return
-		}
-	}
 }
 
 // upstreamFlags are the flags of add and set that are not plain fields of the upstream.
