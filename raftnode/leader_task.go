@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/supervise"
@@ -25,12 +26,26 @@ func (n *Node) LeaderTask(name string, run func(ctx context.Context, term Term) 
 	n.servingTasks.add(leaderTask{name: name, run: run})
 }
 
-// runServingTasks runs the tasks of LeaderTask once the cluster version allows it.
+// handOverInterval is the pause before each attempt of a leader below fsm.MinVersion to step down. It lets
+// members that have just been upgraded announce themselves first.
+const handOverInterval = 500 * time.Millisecond
+
+// runServingTasks runs the tasks of LeaderTask once the cluster version allows it. Until then, it hands
+// leadership to any voter of an earlier release, because such nodes still serve and need those tasks.
 func (n *Node) runServingTasks(ctx context.Context, term Term) error {
-	for n.ClusterVersion() < fsm.MinVersion {
+	for tried := time.Now(); n.ClusterVersion() < fsm.MinVersion; {
 		if wait.Sleep(ctx, routeRetry) != nil {
 			return nil //nolint:nilerr // the term is over
 		}
+		if time.Since(tried) < handOverInterval {
+			continue
+		}
+		for _, older := range n.versionBlock(n.cfg.supports).Older {
+			if n.transferLeadership(ctx, older) == nil {
+				return nil
+			}
+		}
+		tried = time.Now()
 	}
 	n.servingTasks.run(ctx, term)
 	return nil

@@ -205,6 +205,14 @@ func TestBelowTheMinimumVersionANodeOnlyReplicates(t *testing.T) {
 		upgrade("n1")
 		blocked("n2 and n3 last ran a release before 0.7", "cluster version raise")
 
+		if err := c.leader().node.TransferLeadership(t.Context(), "n1"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * handOverInterval)
+		if c.leader().name == "n1" {
+			t.Error("the upgraded node still leads nodes that need its leader tasks")
+		}
+
 		upgrade("n2")
 		c.host("n3").crash()
 		for _, name := range []string{"n1", "n2"} {
