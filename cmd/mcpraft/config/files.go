@@ -31,7 +31,8 @@ const (
 func (l *Loaded) CheckFiles() error { return l.checkFiles(false) }
 
 // CheckFilesAtStart is like CheckFiles, but accepts a Vault token file that is missing or empty.
-// A starting node waits for Vault Agent to write that file. It also accepts any client assertion file.
+// A starting node waits for Vault Agent to write that file. It also accepts any client assertion file,
+// and any text in the secrets of upstreams.
 func (l *Loaded) CheckFilesAtStart() error { return l.checkFiles(true) }
 
 func (l *Loaded) checkFiles(starting bool) error {
@@ -45,7 +46,7 @@ func (l *Loaded) checkFiles(starting bool) error {
 	c.clientAssertions(starting)
 	c.keys(starting)
 	c.fips()
-	c.gateway()
+	c.gateway(starting)
 	c.backup()
 	c.audit()
 	c.telemetry()
@@ -70,6 +71,14 @@ func (c *Config) TokenIsToBeMade() bool {
 type fileChecker struct {
 	*Loaded
 	problems []Problem
+}
+
+// text reports a file with one value whose text a node would reject. The file can be missing.
+func (c *fileChecker) text(path, file string) {
+	_, err := savedfile.Value(file, maxFileBytes)
+	if _, unreadable := errors.AsType[*fs.PathError](err); err != nil && !unreadable {
+		c.addProblem(path, fileFault(err))
+	}
 }
 
 func (c *fileChecker) addProblem(path string, err error) {

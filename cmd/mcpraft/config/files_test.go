@@ -143,3 +143,26 @@ func TestAnAddressOfAnotherNodeIsFoundByTheCertificate(t *testing.T) {
 		}
 	}
 }
+
+func TestInvalidTextInAnUpstreamsSecretIsReportedButStopsNoStart(t *testing.T) {
+	secret := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(secret, []byte("\u200bkey"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for at, c := range map[string]Upstreams{
+		"upstreams.secrets.crm.file":       {Secrets: map[string]UpstreamSecret{"crm": {File: secret}}},
+		"upstreams.commands.crm.env_files": {Commands: map[string]Command{"crm": {EnvFiles: []string{"A=" + secret + ".absent", "KEY=" + secret}}}},
+	} {
+		loaded, err := Load(Layers{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		loaded.Config.Upstreams = c
+		if err := loaded.CheckFiles(); err == nil || strings.Count(err.Error(), at) != 1 || !strings.Contains(err.Error(), "U+200B") {
+			t.Errorf("%s: got %v", at, err)
+		}
+		if err := loaded.CheckFilesAtStart(); err != nil {
+			t.Errorf("%s prevents a start: %v", at, err)
+		}
+	}
+}

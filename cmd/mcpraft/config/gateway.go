@@ -197,14 +197,29 @@ func (l *loader) checkGateway() {
 	l.checkSandboxes()
 }
 
-// gateway checks the files of upstream secrets.
-func (c *fileChecker) gateway() {
+// gateway checks the files of upstream secrets and of commands' variables. A file whose text is invalid
+// stops only its upstream, so it does not prevent a start.
+func (c *fileChecker) gateway(starting bool) {
 	for _, name := range slices.Sorted(maps.Keys(c.Config.Upstreams.Secrets)) {
 		s := c.Config.Upstreams.Secrets[name]
 		if s.signs() {
 			c.signing("upstreams.secrets."+name+".aws", s.AWS)
 		} else if err := checkPrivate(s.File); err != nil {
 			c.addProblem("upstreams.secrets."+name+".file", err)
+		} else if !starting {
+			c.text("upstreams.secrets."+name+".file", s.File)
+		}
+	}
+	if starting {
+		return
+	}
+	commands, _ := ReadCommands(c.Config.Upstreams.CommandFile) // the file is optional, and the node reports its errors
+	for _, set := range []map[string]Command{c.Config.Upstreams.Commands, commands} {
+		for _, name := range slices.Sorted(maps.Keys(set)) {
+			for _, pair := range set[name].EnvFiles {
+				_, file, _ := strings.Cut(pair, "=")
+				c.text("upstreams.commands."+name+".env_files", file)
+			}
 		}
 	}
 }
