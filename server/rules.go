@@ -16,7 +16,7 @@ import (
 func (s *dataPlane) ruleSets() []*reload.Rules {
 	return []*reload.Rules{{
 		Name: "keys", Supervisor: "auth", Kinds: []string{"key ring"},
-		Load: s.auth.Keys().Ready, Changed: s.auth.Changed, Run: s.auth.Run, Health: s.auth.Keys().Err, Unusable: s.keysErr,
+		Load: s.auth.Keys().Ready, Changed: s.auth.Changed, Run: s.auth.Run, Health: s.keysHealth, Unusable: s.keysErr,
 	}, {
 		Name: "access", Supervisor: "auth",
 		Kinds: []string{record.KindAccess, record.KindRole, record.KindGrant, record.KindBlock, "directory user", "email address ownership"},
@@ -45,6 +45,15 @@ func discardResult[T any](load func(context.Context) (T, error)) func(context.Co
 		_, err := load(ctx)
 		return err
 	}
+}
+
+// keysHealth returns why this node lacks the cluster's latest keys. A new cluster creates no keys while it
+// waits for an operator.
+func (s *dataPlane) keysHealth() error {
+	if err := s.auth.Keys().Err(); fault.Of(err) != fault.Unavailable || s.operatorErr() == nil {
+		return err
+	}
+	return s.operatorErr()
 }
 
 // keysErr returns an error while this node lacks the cluster's latest keys. Valid session IDs, task IDs

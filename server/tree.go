@@ -115,7 +115,7 @@ const readinessInterval = time.Second
 func (s *Server) watchReadiness(ctx context.Context) error {
 	tick := aligned.NewTicker(readinessInterval)
 	defer tick.Stop()
-	ready, told := false, ""
+	ready, told, awaited := false, "", ""
 	for wait.For(ctx, tick.C) == nil {
 		s.nodeStats.Take(time.Now()) // reuse this tick, so that idle nodes wake as rarely as possible
 		err := s.ready()
@@ -124,6 +124,10 @@ func (s *Server) watchReadiness(ctx context.Context) error {
 				told = now
 				s.c.Condition(now)
 			}
+		}
+		if why := s.operatorErr(); why != nil && why.Error() != awaited {
+			awaited = why.Error()
+			s.log.Warn("waiting for an operator", "reason", awaited)
 		}
 		if now := err == nil; now != ready {
 			ready = now

@@ -104,7 +104,11 @@ func (view ClusterView) Draw(p *cli.Page) {
 	switch {
 	case view.Degraded:
 		p.Line("%s", p.Paint(cli.Yellow, "needs attention:"))
-		draw(adminapi.ProblemFail, "  - ")
+		if !draw(adminapi.ProblemFail, "  - ") {
+			for _, line := range view.Problems {
+				p.Line("  - %s", line)
+			}
+		}
 	case unknown:
 		p.Line("no problems found, but some checks are incomplete")
 	default:
