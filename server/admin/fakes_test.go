@@ -39,6 +39,7 @@ type noBrowsers struct{}
 
 func (noBrowsers) Logins() []string                                             { return nil }
 func (noBrowsers) SessionStart(context.Context) (string, error)                 { return "", nil }
+func (noBrowsers) EndSession(context.Context, string, string) error             { return nil }
 func (noBrowsers) CheckSession(context.Context, *exchange.Caller, string) error { return nil }
 
 func (noBrowsers) BeginLogin(context.Context, string, string) (string, auth.Begun, error) {

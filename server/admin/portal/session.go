@@ -101,11 +101,23 @@ func (v *visit) routeSignIn(action string) error {
 		}
 		return v.startSession(credentials, next)
 	case "POST signout":
-		v.cookies.Delete(v.w, v.r, sessionCookie)
-		v.cookies.Delete(v.w, v.r, pendingCookie)
-		return v.redirect(v.base + "/-/signin")
+		return v.signOut()
 	}
 	return errNoPage
+}
+
+// signOut deletes the cookies of the session, and ends the session on every node.
+func (v *visit) signOut() error {
+	v.cookies.Delete(v.w, v.r, sessionCookie)
+	v.cookies.Delete(v.w, v.r, pendingCookie)
+	err := v.cookies.Get(v.r, sessionPurpose, sessionCookie, &v.session)
+	if err == nil {
+		err = v.auth.EndSession(v.r.Context(), v.session.Credentials, v.session.Start)
+	}
+	if err != nil && !errors.Is(err, signin.ErrNoCookie) {
+		return v.showSignIn("", err)
+	}
+	return v.redirect(v.base + "/-/signin")
 }
 
 // requireSignIn sends the browser to the only identity provider, or else to the sign-in page. An

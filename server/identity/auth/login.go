@@ -212,7 +212,7 @@ func (a *Auth) checkLogin(credentials string) (grant, error) {
 	if _, trusted := a.issuerNamed(l.Issuer); !trusted {
 		return grant{}, bad
 	}
-	issued := issuance{at: cmp.Or(l.Issued, record.LogTimeAt(time.UnixMilli(l.Expires).Add(-loginAge))), session: true, timeline: l.Timeline}
+	issued := issuance{at: cmp.Or(l.Issued, record.LogTimeAt(time.UnixMilli(l.Expires).Add(-loginAge))), session: true, browser: true, timeline: l.Timeline}
 	return grant{login: true, issued: issued, caller: exchange.Caller{
 		Principal: record.Principal{Issuer: l.Issuer, Subject: l.Subject}, Method: MethodJWT, ClaimedGroups: l.Groups, Expires: time.UnixMilli(l.Expires), Identity: l.Identity,
 		FormerIDs: l.FormerIDs,

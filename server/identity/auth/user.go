@@ -23,6 +23,7 @@ const observationRetry = 10 * time.Second
 type issuance struct {
 	at       record.LogTime  // 0 if unknown
 	session  bool            // a sign-out ends it; otherwise only a revocation does
+	browser  bool            // the user's sign-out in a browser ends it
 	ended    bool            // its sign-in has ended
 	timeline record.Timeline // if not zero, the only timeline on which it is valid
 
@@ -43,7 +44,8 @@ func (i issuance) check(view *fsm.View, u *record.User) error {
 	switch {
 	case i.ended:
 		return errSignedOut
-	case !i.timeline.IsZero() && i.timeline != view.Meta().Timeline, i.session && u.SignedOut != 0 && i.at <= u.SignedOut:
+	case !i.timeline.IsZero() && i.timeline != view.Meta().Timeline, i.session && u.SignedOut != 0 && i.at <= u.SignedOut,
+		i.browser && u.BrowserSignedOut != 0 && i.at <= u.BrowserSignedOut:
 		return fault.New(fault.Unauthenticated, "you are no longer signed in").WithHint("sign in again")
 	case u.Revoked != 0 && i.at <= u.Revoked && !i.session:
 		return fault.New(fault.Unauthenticated, "invalid token: an administrator revoked the tokens of its user at %s", u.Revoked.Time().Format(time.RFC3339)).

@@ -38,7 +38,8 @@ func TestCutoffsEndTheCredentialsThatPrecedeThem(t *testing.T) {
 		command func(record.Principal) fsm.Command
 		ends    string
 	}{
-		"sign-out": {func(p record.Principal) fsm.Command { return &fsm.SignOutUser{User: p} }, "sign-in browser"},
+		"sign-out":             {func(p record.Principal) fsm.Command { return &fsm.SignOutUser{User: p} }, "sign-in browser"},
+		"sign-out of browsers": {func(p record.Principal) fsm.Command { return &fsm.SignOutUser{User: p, BrowserOnly: true} }, "browser"},
 		"block": {func(p record.Principal) fsm.Command {
 			return &fsm.ChangeAccess{PutBlocks: []record.Block{{Subject: record.UserOf(p).String()}}}
 		}, "sign-in browser"},
@@ -70,8 +71,10 @@ func TestCutoffsEndTheCredentialsThatPrecedeThem(t *testing.T) {
 						t.Errorf("%s: ended = %t", kind, ended)
 					}
 				}
-				w.want("an earlier code", w.redeem(code), invalidGrant)
-				w.want("an earlier refresh token", w.refresh(signIn.Refresh), invalidGrant)
+				if strings.Contains(c.ends, "sign-in") {
+					w.want("an earlier code", w.redeem(code), invalidGrant)
+					w.want("an earlier refresh token", w.refresh(signIn.Refresh), invalidGrant)
+				}
 				w.signIn("ann")
 				time.Sleep(time.Minute)
 				w.authenticated(w.jwtOf(ann.Subject, jwt.MapClaims{"iat": time.Now().Unix()}))

@@ -173,10 +173,11 @@ export async function signIn(proof) {
 	await loadMe();
 }
 
-/** signOut ends the browser session. The cookie is useless without the key, so it works while the node is down. */
+/** signOut ends the browser session on every node. The cookie is useless without the key, so it works while the node is down. */
 export async function signOut() {
-	await call('POST', '/console/signout').catch(() => {});
+	const failure = await call('POST', '/console/signout').then(() => null, (error) => error);
 	localStorage.removeItem(keyName);
+	sessionError.set(failure);
 	me.set(null);
 }
 

@@ -34,7 +34,7 @@ export function SignIn({ error: first }) {
 	const failure = error ?? first ?? logins.error;
 	return html`<${Solo} title="Sign in">
 		${failure ? html`<${ErrorBanner} title="Cannot sign in." error=${failure} />`
-			: ended && html`<${ErrorBanner} title="You were signed out." error=${{ message: ended.message, hint: 'Sign in again to return to your page.' }} />`}
+			: ended && html`<${ErrorBanner} title="You were signed out." error=${{ message: ended.message, hint: ended.code === 'unavailable' ? ended.hint : 'Sign in again to return to your page.' }} />`}
 		${logins.data?.issuers.map((name) => html`<a class="btn" href=${nodeURL(path`/console/login/${name}`)} onClick=${() => sessionStorage.setItem(returnKey, location.hash)}>Sign in with ${plain(name)}</a>`)}
 		<form class="stack" onSubmit=${(e) => (e.preventDefault(), submit(() => signIn({ token })))}>
 			<${Field} label="API token">${(attributes) => html`<${Input} ...${attributes} type="password" autocomplete="current-password" required autofocus value=${token} onChange=${setToken} />`}<//>
