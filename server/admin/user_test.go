@@ -177,7 +177,7 @@ func TestATokenForAnAddressActsAsItsOwner(t *testing.T) {
 	for name, issuer := range map[string]string{"bare": record.TokenIssuer, "full": "email:corp"} {
 		create(name, issuer, "bob@example.org", "201", "!warning")
 		expect("GET /v1/tokens/"+name, `"subject":"u3"`)
-		create(name+"2", issuer, "nobody@example.org", "201", "warning")
+		create(name+"2", issuer, "nobody@example.org", "400", "no known user has that verified address")
 		create(name+"3", issuer, "alice@example.org", "400", "several users")
 	}
 	create("literal", "corp", "bob@example.org", "201", "no known user")

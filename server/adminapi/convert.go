@@ -131,6 +131,7 @@ func TokenOf(t *record.Token) Token {
 		Roles:    heldRolesOf(t.Roles),
 		Sessions: t.Sessions.String(),
 		Creators: creatorsOf(t),
+		Limited:  t.Limited,
 	}
 }
 

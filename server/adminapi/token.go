@@ -23,8 +23,8 @@ type TokenSpec struct {
 	Roles    []HeldRole `cbor:"16,keyasint,omitempty" json:"roles,omitempty" since:"2"`    // the token's only permissions, as an alternative to Admin; at most 16
 	Sessions string     `cbor:"17,keyasint,omitempty" json:"sessions,omitempty" since:"2"` // backend of its sessions; empty means the backend in SessionSettings
 
-	// LiteralUser makes User an ID even if its subject is an email address. Otherwise, an address under the
-	// issuer mcpraft means the user who owns it.
+	// LiteralUser makes User an ID even if its subject names a user of an identity provider. Otherwise, an
+	// address or a known subject under the issuer mcpraft means that user.
 	LiteralUser bool `cbor:"18,keyasint,omitempty" json:"literal_user,omitempty" since:"5"`
 }
 
@@ -49,8 +49,12 @@ type Token struct {
 	Creators []Principal `cbor:"11,keyasint,omitempty" json:"creators,omitempty"`
 
 	// Disabled is "revoked" if all tokens of its user were revoked, or "blocked" while a block stops it. It is
-	// "deactivated" or "unprovisioned" while the SCIM state of its user or of a creator stops it.
+	// "deactivated" or "unprovisioned" while the SCIM state of its user or of a creator stops it, and "rejected"
+	// while the identity provider does not admit its user.
 	Disabled string `cbor:"12,keyasint,omitempty" json:"disabled,omitempty"`
+
+	// Limited is set if the token allows only what its user, who is a user of an identity provider, is also allowed.
+	Limited bool `cbor:"13,keyasint,omitempty" json:"limited,omitempty"`
 }
 
 func creatorsOf(t *record.Token) (list []Principal) {

@@ -17,6 +17,7 @@
 //     every token for the delegate.
 //   - Provisioning a user, with or without scim.groups, lifts no restriction. A restriction on a group also
 //     applies to a member whom only the directory lists, and to a member's JWT without a groups claim.
+//   - A token for a person makes no call and no admin request that the person's newest JWT cannot make.
 //   - An adoption never admits the token of a user who has left.
 //
 // By default, the test runs a fixed range of seeds. Two variables select other seeds:

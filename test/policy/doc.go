@@ -30,6 +30,8 @@
 //   - The token for an ID-JAG gets the same decisions as a JWT. Unknown groups match every guardrail of a
 //     group, and no grant.
 //   - Two users never share an exchanged token. exchange_test.go checks that with separate sequences.
+//   - A token for a person allows what both its roles and the person allow. personal_token_test.go checks that
+//     with a separate sequence.
 //   - Equivalent calls get the same decision. Seeds 2n and 2n+1 differ only in their route.
 //
 // By default, the test runs a fixed range of seeds. Two variables select other seeds:

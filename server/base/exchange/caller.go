@@ -36,9 +36,11 @@ type Caller struct {
 	Creators []record.Principal // an API token's creators; blocking any of them blocks the caller
 
 	// Delegated is set for an API token that someone else created for Principal. Such a token never
-	// reaches the user's own accounts at upstreams. It is also set for the tokens of a user whom the
+	// reaches the user's own accounts at upstreams. It is also set for the earlier JWTs of a user whom the
 	// identity provider has rejected.
 	Delegated bool
+
+	Limited bool `json:",omitempty" cbor:",omitempty"` // an API token that allows only what TokenUser is also allowed
 
 	SignedIn bool // the gateway issued the token; Method is then "jwt", because the same rules apply
 
@@ -57,7 +59,7 @@ type Caller struct {
 	FormerIDs  []string      // the user's subjects under earlier values of claims.subject; only blocks match them
 	OpenIssuer bool          // everyone in the world can get such credentials
 
-	// These fields come from the SCIM directory.
+	// These fields come from the SCIM directory, except for the standing Rejected.
 	Standing        Standing       `json:"-" cbor:"-"`
 	Provisioned     record.LogTime `json:"-" cbor:"-"` // the last change to the user's record; 0 if there is none
 	Deactivated     record.LogTime `json:"-" cbor:"-"` // the last deactivation
@@ -84,6 +86,20 @@ func (c *Caller) Claims() []string {
 	}
 	return c.Groups
 }
+
+// TokenUser returns the user of a Limited token, as last seen. The user has no client and no scopes. Before
+// auth.BindUser, the user has no groups and no address either.
+func (c *Caller) TokenUser() *Caller {
+	for i := range c.Inherited { // a later entry of the user has groups that only restrict
+		if user := &c.Inherited[i]; user.Principal == c.Principal && user.Method == methodJWT {
+			return user
+		}
+	}
+	return &Caller{Principal: c.Principal, Method: methodJWT, OpenIssuer: true}
+}
+
+// IsToken reports whether c has presented an API token. It also works for a stored caller, which has no Method.
+func (c *Caller) IsToken() bool { return c.Method == methodToken || len(c.Creators) > 0 }
 
 // MaxGroups limits the groups of one caller. Only the first MaxGroups groups that a grant names are
 // used.
@@ -125,6 +141,9 @@ func (c Caller) Identified() Caller {
 	}
 	if c.Admin {
 		text("admin")
+	}
+	if c.Limited {
+		text("limited")
 	}
 	if c.GroupsUnknown {
 		text(record.UnknownGroups)

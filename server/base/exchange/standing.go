@@ -7,13 +7,14 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
-// A Standing is what the SCIM directory means for the credentials of a user.
+// A Standing is what the identity provider and its SCIM directory mean for the credentials of a user.
 type Standing uint8
 
 // The standings, from the mildest to the strictest.
 const (
 	InGoodStanding Standing = iota
 	Dormant                 // reactivated; API tokens are denied until the user authenticates again
+	Rejected                // no longer admitted; only the API tokens that act as the user have this standing
 	Unprovisioned           // the issuer requires a record, and the user has none
 	Deactivated             // or deleted
 )
@@ -29,7 +30,7 @@ func StandingOf(u *record.DirectoryUser) Standing {
 	return InGoodStanding
 }
 
-// A Lockout is the reason why the directory denies a caller. The zero value denies nothing.
+// A Lockout is the reason why the identity provider denies a caller. The zero value denies nothing.
 type Lockout struct {
 	Standing Standing
 	User     record.Principal // the caller, or a creator of its API token
@@ -38,9 +39,8 @@ type Lockout struct {
 // Lockout returns the strictest reason to deny c. It considers the standings that c was bound with and, if
 // current is not nil, its results for the user and the creators.
 func (c *Caller) Lockout(current func(record.Principal) Standing) (l Lockout) {
-	isToken := c.Method == methodToken || len(c.Creators) > 0 // a stored caller has no Method
 	consider := func(user record.Principal, s Standing) {
-		if s > l.Standing && (s != Dormant || isToken) {
+		if s > l.Standing && (s != Dormant || c.IsToken()) {
 			l = Lockout{s, user}
 		}
 	}
@@ -69,6 +69,8 @@ func (l Lockout) Explain(who string) (reason, next string) {
 	case Dormant:
 		return "the identity provider deactivated " + who + ", who has not signed in since the reactivation",
 			"the user's API tokens work again after the user signs in, or presents a new token from the identity provider"
+	case Rejected:
+		return "the identity provider no longer admits " + who, "the user's API tokens work again after the user signs in (mcpraft login), or presents a new token from the identity provider"
 	case Unprovisioned:
 		return "the identity provider has not provisioned " + who,
 			"an administrator of the identity provider must assign the user to this application, with the user's subject as externalId"

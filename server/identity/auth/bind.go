@@ -35,6 +35,9 @@ func (b Binder) bind(view *fsm.View, u *record.User, c *exchange.Caller, stored 
 	if err := cmp.Or(err, b.bindInherited(view, u, c)); err != nil {
 		return err
 	}
+	if c.IsToken() && u.Rejected != 0 || c.Limited && b.Excludes(c.TokenUser()) {
+		c.Standing = max(c.Standing, exchange.Rejected)
+	}
 	*c = c.Identified()
 	return nil
 }
@@ -121,11 +124,16 @@ func withGroups(c exchange.Caller, more []string) []exchange.Caller {
 	return []exchange.Caller{c.Identified()}
 }
 
+// IsProviderUser reports whether u is a user of an identity provider, and not just a name in an API token.
+func (b Binder) IsProviderUser(u *record.User) bool {
+	return !Reserved(u.Principal.Issuer) && (u.Known() || b.Issuer(u.Principal.Issuer) != nil)
+}
+
 // bindInherited adds the creators and the user of an API token to c.Inherited. The user is last, because a
 // rate limit counts the first match, and a creator can invent any number of users.
 func (b Binder) bindInherited(view *fsm.View, u *record.User, c *exchange.Caller) error {
 	people := c.Creators
-	if p := c.Principal; c.Method == MethodToken && !Reserved(p.Issuer) && !slices.Contains(people, p) && (u.Known() || b.Issuer(p.Issuer) != nil) {
+	if p := c.Principal; c.Method == MethodToken && !slices.Contains(people, p) && (c.Limited || b.IsProviderUser(u)) {
 		people = append(slices.Clip(people), p)
 	}
 	for _, p := range people {
@@ -133,6 +141,9 @@ func (b Binder) bindInherited(view *fsm.View, u *record.User, c *exchange.Caller
 			continue
 		}
 		creator := exchange.Caller{Principal: p, Method: MethodJWT}
+		if i := b.Issuer(p.Issuer); c.Limited && p == c.Principal { // the grants of this entry count
+			creator.OpenIssuer = i == nil || i.OutsideAnyone()
+		}
 		if Reserved(p.Issuer) {
 			switch t, err := view.Token(0, p.Subject); {
 			case err == nil && t.Principal == p:

@@ -145,9 +145,9 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 			return err
 		case u.IsOtherAccount(claimed.Account):
 			return errAccountChanged
-		}
-		if c.Method != MethodJWT { // an API token proves nothing about its user
-			c.Delegated = c.Delegated || u.Rejected != 0
+		case c.Standing == exchange.Rejected:
+			return errBlocked
+		case c.Method != MethodJWT: // an API token proves nothing about its user
 			return nil
 		}
 		c.Delegated = !g.issued.session && u.Rejected != 0 && g.issued.at <= u.Rejected

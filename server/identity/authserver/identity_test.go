@@ -50,10 +50,10 @@ func TestAnAlarmNamesTheWorkingTokensOfARejectedUser(t *testing.T) {
 		ann, ci := w.principal("ann"), record.Principal{Issuer: record.TokenIssuer, Subject: "ci"}
 		for i, token := range []record.Token{
 			{Name: "by-ann", Principal: ci, Creators: []record.Principal{ann}},
-			{Name: "expired", Principal: ann, Expires: record.LogTimeAt(time.Now().Add(time.Minute))},
+			{Name: "expired", Principal: ci, Creators: []record.Principal{ann}, Expires: record.LogTimeAt(time.Now().Add(time.Minute))},
 			{Name: "for-ann", Principal: ann},
 			{Name: "for-bob", Principal: w.principal("bob")},
-			{Name: "stopped", Principal: ann},
+			{Name: "stopped", Principal: ci, Creators: []record.Principal{ann}},
 		} {
 			token.Declared, token.Hash = true, append(make([]byte, 31), byte(i))
 			w.Must(t, node, &fsm.PutToken{Token: token})
@@ -79,9 +79,38 @@ func TestAnAlarmNamesTheWorkingTokensOfARejectedUser(t *testing.T) {
 		w.provider.EditClaims(func(_ string, c jwt.MapClaims) { c["sub"] = "somebody-else" })
 		time.Sleep(auth.DefaultCheckInterval + time.Minute)
 		w.accounts.StartCheck(ann, auth.DefaultCheckInterval)
-		wantAlarm("(by-ann, for-ann)")
+		wantAlarm("(by-ann)")
 		w.provider.EditClaims(func(string, jwt.MapClaims) {})
 		w.signIn("ann")
 		wantAlarm("")
+	})
+}
+
+func TestARejectionStopsTheUsersTokensUntilTheNextSignIn(t *testing.T) {
+	withUsers(t, corp, func(t *testing.T, w *world) {
+		w.signIn("ann")
+		ann := w.principal("ann")
+		create := func(name string, user record.Principal) string {
+			secret, err := w.auth.Keys().NewToken(name)
+			w.check(err)
+			w.Must(t, node, &fsm.PutToken{Token: record.Token{Name: name, Hash: secret.Hash, KeyID: secret.KeyID, Principal: user, Creators: []record.Principal{ann}}})
+			return secret.Text
+		}
+		personal, service := create("laptop", ann), create("ci", record.Principal{Issuer: record.TokenIssuer, Subject: "ci"})
+		running := w.authenticated(personal)
+		w.provider.EditClaims(func(_ string, c jwt.MapClaims) { c["sub"] = "somebody-else" })
+		time.Sleep(auth.DefaultCheckInterval + time.Minute)
+		w.accounts.StartCheck(ann, auth.DefaultCheckInterval)
+		time.Sleep(5 * time.Second)
+		if _, err := w.auth.Authenticate(t.Context(), "", personal, "/mcp"); err == nil {
+			t.Error("the token of a rejected user works")
+		}
+		if _, err := running.Cutoffs.Check(t.Context(), running); err == nil {
+			t.Error("the call of a rejected user's token continues")
+		}
+		w.authenticated(service)
+		w.provider.EditClaims(func(string, jwt.MapClaims) {})
+		w.signIn("ann")
+		w.authenticated(personal)
 	})
 }

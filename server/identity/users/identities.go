@@ -16,7 +16,7 @@ import (
 const (
 	// AlarmUnknown is raised while users have unknown groups, or unverified addresses that rules name.
 	AlarmUnknown = "identity_unknown"
-	// AlarmRejected is raised while API tokens work although the identity provider has rejected their user.
+	// AlarmRejected is raised while API tokens work although the identity provider has rejected a creator.
 	AlarmRejected = "rejected_user_tokens"
 )
 
@@ -110,7 +110,7 @@ func (d *Directory) reportRejected(view *fsm.View) error {
 		if t.Expires != 0 && t.Expires <= now {
 			continue
 		}
-		rejected := slices.ContainsFunc(append(t.Creators, t.Principal), func(p record.Principal) bool {
+		rejected := slices.ContainsFunc(t.Creators, func(p record.Principal) bool {
 			if p.Issuer == record.TokenIssuer {
 				return false
 			}
@@ -128,7 +128,7 @@ func (d *Directory) reportRejected(view *fsm.View) error {
 	}
 	var problems []string
 	if len(names) > 0 {
-		problems = append(problems, "the identity provider has rejected the user or a creator of API tokens that still work ("+abbreviate(names)+
+		problems = append(problems, "the identity provider has rejected a creator of API tokens that still work ("+abbreviate(names)+
 			"): if the user has left, run mcpraft users offboard USER; otherwise ask the user to sign in again")
 	}
 	d.setAlarm(AlarmRejected, problems)

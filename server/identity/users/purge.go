@@ -77,11 +77,11 @@ func idleUsers(view *fsm.View, before record.LogTime) (idle []record.Principal, 
 		}
 		needed.ids[c.Key.User] = true
 	}
-	for t, err := range view.Tokens(0, "") { // a creator without a record has unknown groups, and no address
+	for t, err := range view.Tokens(0, "") { // a person without a record has unknown groups, no address and no rejection
 		if err != nil {
 			return nil, err
 		}
-		for _, p := range t.Creators {
+		for _, p := range append(t.Creators, t.Principal) {
 			needed.ids[p] = true
 		}
 	}

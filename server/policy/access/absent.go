@@ -41,8 +41,14 @@ func (a *Access) RulesOut(ctx context.Context, c *exchange.Caller, act *Act) (bo
 		if t.Principal != c.Principal || c.Creators != nil && !slices.Equal(t.Creators, c.Creators) {
 			continue
 		}
-		if static = false; p.mightAllow(&exchange.Caller{Principal: t.Principal, Admin: t.Admin, Roles: t.Roles}, act) {
+		if static = false; !p.mightAllow(&exchange.Caller{Principal: t.Principal, Admin: t.Admin, Roles: t.Roles}, act) {
+			continue
+		}
+		if !t.Limited {
 			return false, nil
+		}
+		if allowed, err := p.mightAllowUser(view, &exchange.Caller{Principal: t.Principal}, act, a.bind); allowed || err != nil {
+			return false, err
 		}
 	}
 	return !static, nil

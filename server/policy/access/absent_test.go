@@ -29,6 +29,9 @@ func TestRulesOutOnlyCallersThatNoRoleCanAllow(t *testing.T) {
 	for _, c := range []fsm.Command{
 		&fsm.ObserveUsers{Observations: []fsm.Observation{seen("ann", "sales"), seen("bob", "support"), seen("cat"), seen("dan"), seen("eve")}},
 		token("crm-bot", "server/crm"),
+		&fsm.PutToken{Token: record.Token{
+			Name: "laptop", Hash: append(make([]byte, record.TokenHashBytes-1), 1), Declared: true, Principal: person("ann").Principal, Limited: true,
+		}},
 		&fsm.ChangeAccess{
 			Settings: &record.AccessSettings{Mode: record.AccessEnforce},
 			PutRoles: []record.Role{{Name: "scoped", Permissions: []string{record.MayCallTools}, Resources: []string{"server/crm"}, When: "'x' in caller.scopes"}},

@@ -81,7 +81,11 @@ func (c *Changes) Count(caller *exchange.Caller) int {
 		for _, h := range record.TokenRoles(caller.Roles, caller.Admin) {
 			steps = steps.union(c.roles[h.Role])
 		}
-	} else {
+	}
+	if caller.Limited {
+		caller = caller.TokenUser()
+	}
+	if caller.Method == methodJWT {
 		for s := range caller.Subjects() {
 			subject := s.String()
 			steps = steps.union(c.subjects[subject])

@@ -41,5 +41,8 @@ func TestChangesCountTheStepsThatAffectACaller(t *testing.T) {
 				t.Errorf("%s: caller %d has the count %d, want %d", name, i, got, test.want[i])
 			}
 		}
+		if got := changes.Count(limitedToken(callers[1])); got != test.want[1] {
+			t.Errorf("%s: the token of a user has the count %d, want %d", name, got, test.want[1])
+		}
 	}
 }

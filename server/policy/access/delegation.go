@@ -17,6 +17,9 @@ func (r *Rights) only(keep func(*heldRole) bool) *Rights {
 			part.roles = append(part.roles, r.roles[i])
 		}
 	}
+	if r.limit != nil {
+		part.limit = r.limit.only(keep)
+	}
 	return part
 }
 
@@ -44,7 +47,7 @@ func (r *Rights) Unrestricted() bool {
 func (r *Rights) MayAll(a *Act) bool {
 	return slices.ContainsFunc(r.roles, func(h heldRole) bool {
 		return h.explain(a).OK && (a.On.What != record.PatternResource || h.allowsSpelling(a.On))
-	})
+	}) && (r.limit == nil || r.limit.MayAll(a))
 }
 
 func (r *role) allowsSpelling(uri record.Pattern) bool {
@@ -67,7 +70,7 @@ func (r *Rights) Might(a *Act) bool {
 	return slices.ContainsFunc(r.roles, func(h heldRole) bool {
 		return h.permits(a.Operation) && slices.ContainsFunc(h.allow, a.On.Meets) &&
 			(h.on == nil || slices.ContainsFunc(h.on, a.On.Meets)) && !slices.ContainsFunc(h.deny, a.On.Within)
-	})
+	}) && (r.limit == nil || r.limit.Might(a))
 }
 
 // Holds reports whether the caller has a role of that name.

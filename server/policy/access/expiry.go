@@ -15,6 +15,9 @@ type expiringRights struct {
 
 // Expiries returns the Expiries of c, which are empty if roles are not enforced.
 func (p *Policy) Expiries(c *exchange.Caller) (list Expiries) {
+	if c.Limited {
+		c = c.TokenUser()
+	}
 	if p.Of(c).Mode != record.AccessEnforce {
 		return nil
 	}

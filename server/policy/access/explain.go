@@ -2,6 +2,7 @@ package access
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"strings"
 
@@ -18,6 +19,7 @@ type Explanation struct {
 	Why     Reason        // why Role does not allow the request
 	Nearest string        // narrowest role that would allow it if granted; "" if OK or none
 	Block   *record.Block // set if Why is Blocked
+	OfUser  bool          // the denial is that of the user to whose access an API token is limited
 }
 
 // A Reason explains why a role does not allow a request. Lower values are closer to being allowed.
@@ -41,8 +43,19 @@ func (p *Policy) Explain(c *exchange.Caller, act *Act) Explanation {
 		return Explanation{Why: Blocked, Block: b}
 	}
 	act.listed = p.listed
+	e := p.explainRoles(p.rolesOf(c), act)
+	if c.Limited {
+		if user := p.explainRoles(p.limitOf(c), act); !user.OK && (e.OK || user.Why != NotSo) { // a condition is the milder reason
+			user.OfUser = true
+			return user
+		}
+	}
+	return e
+}
+
+func (p *Policy) explainRoles(roles iter.Seq2[heldRole, *record.Grant], act *Act) Explanation {
 	nearest := Explanation{Why: NoRole}
-	for h, grant := range p.rolesOf(c) {
+	for h, grant := range roles {
 		e := h.explain(act)
 		e.By = grant
 		if grant != nil && p.expired(grant.Expires) {
@@ -204,6 +217,9 @@ const MayGrant = "roles.grant"
 // permission to grant it. Holding a role is not enough if its condition depends on the caller,
 // because the role could allow the recipient more.
 func (p *Policy) MayGive(r *Rights, h record.HeldRole) bool {
+	if r.limit != nil && !p.MayGive(r.limit, h) {
+		return false
+	}
 	on := patterns(h.On)
 	for i := range r.roles {
 		own := &r.roles[i]

@@ -33,6 +33,9 @@ func (p *Policy) Held(c *exchange.Caller) []Held {
 
 // Servers returns the servers that the held roles name exactly or are restricted to.
 func (r *Rights) Servers() (list []string) {
+	if r.limit != nil {
+		list = r.limit.Servers()
+	}
 	for _, h := range r.roles {
 		for _, p := range slices.Concat(h.allow, h.on) {
 			if p.What == record.PatternServer && !p.Prefix && !slices.Contains(list, p.Name) {
@@ -46,6 +49,9 @@ func (r *Rights) Servers() (list []string) {
 // MaySome returns the name of a role that could allow the admin API operation a on at least part of
 // a.On, or "" if there is no such role.
 func (r *Rights) MaySome(a *Act) string {
+	if r.limit != nil && r.limit.MaySome(a) == "" {
+		return ""
+	}
 	for _, h := range r.roles {
 		if h.permits(a.Operation) && len(h.missingScopes) == 0 && slices.ContainsFunc(h.allow, a.On.Meets) && (h.on == nil || slices.ContainsFunc(h.on, a.On.Meets)) {
 			return h.Name

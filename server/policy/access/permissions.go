@@ -18,6 +18,7 @@ type Rights struct {
 	Mode record.AccessMode // determines how MCP requests that May denies are handled
 
 	roles  []heldRole
+	limit  *Rights // if not nil, it must also allow each request: the permissions of an API token's user
 	listed record.NameLookup
 	shared *sharing // nil if r is not shared, and its cache is unlimited
 	bytes  int      // see size; 0 if r is not shared
@@ -63,6 +64,9 @@ func (r *Rights) rules() string {
 			text += h.condition.Key()
 		}
 		list = append(list, text)
+	}
+	if r.limit != nil {
+		list = append(list, "within "+r.limit.rules())
 	}
 	slices.Sort(list)
 	return fmt.Sprintf("%v %q", r.Mode, slices.Compact(list))
@@ -258,7 +262,17 @@ func (p *part) names(a *Act) bool {
 }
 
 // May returns a Verdict that reports whether a is allowed.
-func (r *Rights) May(a *Act) (v Verdict) {
+func (r *Rights) May(a *Act) Verdict {
+	v := r.mayByRoles(a)
+	if v.OK && r.limit != nil {
+		if limited := r.limit.May(a); !limited.OK {
+			return limited
+		}
+	}
+	return v
+}
+
+func (r *Rights) mayByRoles(a *Act) (v Verdict) {
 	if a.Operation != "" {
 		return r.authorizeOperation(a)
 	}
@@ -309,7 +323,7 @@ func (r *Rights) Sees(a *Act) bool {
 	parts := r.at(a.itemSet())
 	for i := range parts {
 		if p := &parts[i]; p.names(a) && p.condition.MayBeTrue(a.request()) {
-			return true
+			return r.limit == nil || r.limit.Sees(a)
 		}
 	}
 	return false
@@ -320,6 +334,6 @@ func (r *Rights) Sees(a *Act) bool {
 // Reaches considers only the patterns that cover everything the virtual server could contain.
 func (r *Rights) Reaches(server, via string) bool {
 	return slices.ContainsFunc([]record.PatternKind{record.PatternTool, record.PatternPrompt, record.PatternResource}, func(what record.PatternKind) bool {
-		return len(r.at(itemSet{what, server, via})) > 0
+		return len(r.at(itemSet{what, server, via})) > 0 && (r.limit == nil || len(r.limit.at(itemSet{what, server, via})) > 0)
 	})
 }

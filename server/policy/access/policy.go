@@ -141,8 +141,16 @@ func (p *Policy) modeOf(c *exchange.Caller) record.AccessMode {
 }
 
 func (p *Policy) rightsOf(c *exchange.Caller) *Rights {
-	r := &Rights{Mode: p.modeOf(c), listed: p.listed}
-	for h, grant := range p.rolesOf(c) {
+	r := p.rightsFrom(p.modeOf(c), p.rolesOf(c))
+	if c.Limited {
+		r.limit = p.shared.same(p.rightsFrom(r.Mode, p.limitOf(c)))
+	}
+	return r
+}
+
+func (p *Policy) rightsFrom(mode record.AccessMode, roles iter.Seq2[heldRole, *record.Grant]) *Rights {
+	r := &Rights{Mode: mode, listed: p.listed}
+	for h, grant := range roles {
 		if p.inEffect(&h, grant) {
 			r.roles = append(r.roles, h)
 		}
@@ -187,6 +195,21 @@ func (p *Policy) rolesOf(c *exchange.Caller) iter.Seq2[heldRole, *record.Grant] 
 					return
 				}
 			}
+		}
+	}
+}
+
+// limitOf is like rolesOf, for the user of a limited API token. It omits grants that require a scope, because
+// only the issuer can decide whether the user gets that scope.
+func (p *Policy) limitOf(token *exchange.Caller) iter.Seq2[heldRole, *record.Grant] {
+	return func(yield func(heldRole, *record.Grant) bool) {
+		for h, grant := range p.rolesOf(token.TokenUser()) {
+			if len(h.missingScopes) == 0 && !yield(h, grant) {
+				return
+			}
+		}
+		if p.modeOf(token) != p.Settings.Mode { // the token's roles are enforced, but the mode gives its user all of MCP
+			yield(heldRole{role: builtIn[record.RoleUser], bound: true}, nil)
 		}
 	}
 }
@@ -264,6 +287,9 @@ func (p *Policy) Doubt(c *exchange.Caller, act *Act) string {
 	if b := p.Blocked(c); b != nil {
 		s, _ := record.ParseSubject(b.Subject)
 		return c.Doubt(s)
+	}
+	if c.Limited {
+		c = c.TokenUser()
 	}
 	if c.Method != methodJWT || !c.GroupsUnknown && !c.OpenIssuer && len(c.Unverified) == 0 {
 		return ""

@@ -35,8 +35,30 @@ func (p Prediction) Within(other Prediction) bool {
 	return other.Allowed || !p.Allowed && !slices.ContainsFunc(p.Rules, lacks)
 }
 
+// and returns the prediction for requests that both p and other must allow.
+func (p Prediction) and(other Prediction) (both Prediction) {
+	if p.Allowed {
+		return other
+	} else if other.Allowed {
+		return p
+	}
+	for _, rule := range p.Rules {
+		for _, second := range other.Rules {
+			both.Rules = append(both.Rules, rule+" and "+second)
+		}
+	}
+	return both
+}
+
 // Predict decides an MCP request in r's mode. If a.On is a prefix, the item is any of its kind and server.
-func (r *Rights) Predict(a *Act) (out Prediction) {
+func (r *Rights) Predict(a *Act) Prediction {
+	if r.limit != nil {
+		return r.predictByRoles(a).and(r.limit.Predict(a))
+	}
+	return r.predictByRoles(a)
+}
+
+func (r *Rights) predictByRoles(a *Act) (out Prediction) {
 	if r.Mode != record.AccessEnforce {
 		return Prediction{Allowed: true}
 	}

@@ -79,6 +79,12 @@ func (r *Rights) split(via string) *split {
 			common.roles = append(common.roles, h)
 		}
 	}
+	if r.limit != nil {
+		limit, named := r.limit.Split(via)
+		if common.limit, s.named = limit, append(s.named, named...); limit == nil {
+			common.roles = nil
+		}
+	}
 	slices.Sort(s.named)
 	s.named = slices.Compact(s.named)
 	if len(common.roles) > 0 {

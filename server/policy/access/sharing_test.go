@@ -32,7 +32,11 @@ func TestSplitPreservesEveryDecision(t *testing.T) {
 			}
 			roles, grants = append(roles, r), append(grants, record.Grant{Subject: user("ann"), Role: r.Name, On: some(0)})
 		}
-		r := policyWith(t, roles, grants).Of(person("ann"))
+		c := person("ann")
+		if random.IntN(2) == 0 {
+			c = limitedToken(c, record.HeldRole{Role: roles[0].Name, On: some(0)})
+		}
+		r := policyWith(t, roles, grants).Of(c)
 		for _, via := range []string{"", "desk", "a"} {
 			common, named := r.Split(via)
 			if common == nil {

@@ -195,6 +195,9 @@ func (h *Handlers) explain(ctx context.Context, c *operation.Call, r *adminapi.E
 		return none, info, err
 	}
 	who, caller := callerNamed(&c.Caller), c.Caller
+	if caller.Limited { // the user can have other permissions
+		who = operation.TokenNamed(caller.Token).String()
+	}
 	q.act.Remote = c.Remote
 	if r.As != nil {
 		if who, caller, err = resolveCaller(q.Resolver, r.As); err != nil {
@@ -256,7 +259,9 @@ func (h *Handlers) explain(ctx context.Context, c *operation.Call, r *adminapi.E
 		if doubt := q.policy.Doubt(&caller, q.act); doubt != "" {
 			answer.Why += "; " + doubt
 		}
-		answer.Next = q.next(who, &caller, &e)
+		if answer.Next = q.next(who, &caller, &e); e.OfUser {
+			answer.Next = q.nextForUser(who, caller, &e)
+		}
 		if q.mcp && q.policy.Settings.Mode != record.AccessEnforce && len(caller.Roles) == 0 && e.Why != access.Blocked {
 			answer.Why += fmt.Sprintf("; the request is allowed anyway, because the mode is %s", q.policy.Settings.Mode)
 		}
@@ -374,6 +379,11 @@ func (q *permissionQuery) assumption(e *access.Explanation) (text string) {
 
 // describe returns a human-readable sentence for an explanation.
 func (q *permissionQuery) describe(who string, c *exchange.Caller, e *access.Explanation) string {
+	if e.OfUser {
+		ofUser := *e
+		ofUser.OfUser = false
+		return who + " is limited to the access of its user, and " + q.describe(record.UserOf(c.Principal).String(), c, &ofUser)
+	}
 	who = q.Short(who)
 	what := q.permission() + " on " + q.act.On.String()
 	if q.act.Via != "" {
@@ -491,6 +501,24 @@ func (q *permissionQuery) next(who string, c *exchange.Caller, e *access.Explana
 	return list
 }
 
+// nextForUser is like next, for a token whose user lacks the permission. The token can lack it too.
+func (q *permissionQuery) nextForUser(who string, token exchange.Caller, e *access.Explanation) []string {
+	list := q.next(record.UserOf(token.Principal).String(), token.TokenUser(), e)
+	token.Limited = false
+	own := q.policy.Explain(&token, q.act)
+	if own.OK {
+		return list
+	}
+	more := q.next(who, &token, &own)
+	if len(more) == 0 {
+		return nil
+	}
+	for i := range list {
+		list[i] += " && " + more[0]
+	}
+	return list
+}
+
 func (h *Handlers) who(ctx context.Context, c *operation.Call, r *adminapi.WhoRequest) (adminapi.Page[adminapi.Holder], adminapi.Info, error) {
 	var none adminapi.Page[adminapi.Holder]
 	q, info, err := h.parsePermissionQuery(ctx, c, r.ReadOptions, r.Permission, r.On, nil, true)
@@ -508,14 +536,17 @@ func (h *Handlers) who(ctx context.Context, c *operation.Call, r *adminapi.WhoRe
 		return none, info, err
 	}
 	_, err = q.Tokens(func(t *record.Token) bool {
-		if holder := auth.HolderOf(t); q.Bind(&holder) == nil && holder.Lockout(nil).Denies() {
+		holder := auth.HolderOf(t)
+		if q.Bind(&holder) == nil && holder.Lockout(nil).Denies() {
 			return false
 		}
 		for _, h := range tokenRoles(t) {
 			c := auth.HolderOf(t)
-			c.Roles = []record.HeldRole{h}
+			if c.Roles = []record.HeldRole{h}; t.Limited {
+				c.Inherited = []exchange.Caller{*holder.TokenUser()}
+			}
 			if e := q.policy.Explain(&c, q.act); e.OK || e.Why == access.NotSo {
-				list = append(list, adminapi.Holder{Subject: operation.TokenNamed(t.Name).String(), HeldRole: adminapi.HeldRoleOf(h), When: q.policy.When(h.Role), Expires: adminapi.TimeAt(t.Expires)})
+				list = append(list, adminapi.Holder{Subject: operation.TokenNamed(t.Name).String(), HeldRole: adminapi.HeldRoleOf(h), When: cmp.Or(q.policy.When(h.Role), q.policy.When(e.Role)), Expires: adminapi.TimeAt(t.Expires)})
 			}
 		}
 		return false
@@ -560,6 +591,9 @@ func (h *Handlers) whoAmI(ctx context.Context, c *operation.Call, r *adminapi.Wh
 	}
 	if name, ok := strings.CutPrefix(callerNamed(&c.Caller), "token/"); ok {
 		me.Token = name
+	}
+	if c.Caller.Limited {
+		me.Remarks = append(slices.Clip(me.Remarks), "the roles of this token allow only what its user is also allowed; to check a permission, run: mcpraft auth can-i")
 	}
 	for _, h := range policy.Held(&c.Caller) {
 		holder := adminapi.Holder{Subject: callerNamed(&c.Caller), HeldRole: adminapi.HeldRole{Role: h.Role, On: h.On}, Scopes: h.Lacking, When: policy.When(h.Role)}

@@ -470,7 +470,7 @@ func (h *Handlers) hasAdmin(terms *lookup.Resolver, grants []record.Grant, block
 	}
 	tokens, err := terms.Tokens(func(t *record.Token) bool {
 		subjects := append(lookup.SubjectsOf(t.Creators), record.UserOf(t.Principal).String())
-		return slices.ContainsFunc(tokenRoles(t), func(h record.HeldRole) bool { return counts(h, t.Expires, subjects...) })
+		return !t.Limited && slices.ContainsFunc(tokenRoles(t), func(h record.HeldRole) bool { return counts(h, t.Expires, subjects...) })
 	})
 	return len(tokens) > 0, err
 }

@@ -57,6 +57,8 @@ func (h *Handlers) markDisabled(c *operation.Call, view *fsm.View, shown *admina
 		shown.Disabled = "revoked"
 	} else if l := holder.Lockout(nil); l.Standing == exchange.Unprovisioned {
 		shown.Disabled = adminapi.UserUnprovisioned
+	} else if l.Standing == exchange.Rejected {
+		shown.Disabled = adminapi.UserRejected
 	} else if l.Denies() {
 		shown.Disabled = adminapi.UserDeactivated
 	} else if c.Access.Now().StoredBlock(&holder) != nil {
@@ -81,6 +83,10 @@ func (h *Handlers) createToken(ctx context.Context, c *operation.Call, r *admina
 	if err != nil {
 		return none, info, err
 	}
+	caveat, err := h.tieToUser(ctx, c, &token)
+	if err != nil {
+		return none, info, err
+	}
 	secret, err := h.Tokens.NewToken(r.Name)
 	if err != nil {
 		return none, info, err
@@ -96,7 +102,7 @@ func (h *Handlers) createToken(ctx context.Context, c *operation.Call, r *admina
 	c.AwaitIndex(ctx, info.Index)
 	return adminapi.CreatedToken{
 		Name: r.Name, Token: secret.Text, Expires: adminapi.TimeOf(token.Expires.Time()), Revision: outcome.Revision,
-		Warning: strings.TrimPrefix(warning, "warning: "),
+		Warning: strings.TrimPrefix(cmp.Or(warning, caveat), "warning: "),
 	}, info, nil
 }
 
@@ -314,7 +320,8 @@ type Tokens interface {
 // made the request. Otherwise an administrator could reach them by replacing the token's secret.
 // It does nothing if writing t at revision would fail.
 func (h *Handlers) disconnectHolder(ctx context.Context, c *operation.Call, o adminapi.WriteOptions, t *record.Token) error {
-	if t.Principal != (record.Principal{Issuer: record.TokenIssuer, Subject: t.Name}) || t.Principal == c.Caller.Principal && !c.Caller.Delegated {
+	isUser := t.Owned || t.Principal == record.Principal{Issuer: record.TokenIssuer, Subject: t.Name}
+	if !isUser || t.Principal == c.Caller.Principal && !c.Caller.Delegated {
 		return nil
 	}
 	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)

@@ -116,12 +116,24 @@ func (h *Handlers) declareToken(ctx context.Context, c *operation.Call, r *admin
 		return err
 	}
 	// A document must not change its meaning when a user signs in, so its address is not resolved.
-	if warning, _ := h.resolveTokenUser(ctx, c, &t, false); warning != "" {
-		objects.PlanOf(c).Warn("token %s: %s", t.Name, strings.TrimPrefix(warning, "warning: "))
+	warning, err := h.resolveTokenUser(ctx, c, &t, false)
+	if err != nil {
+		return err
 	}
 	t.Hash, t.Declared, t.Expires = hash, true, LogTime(expires)
 	if hash == nil || bytes.Equal(hash, old.Hash) {
 		t.Hash, t.KeyID, t.Declared, t.Creators = old.Hash, old.KeyID, old.Declared, old.Creators
+	}
+	var caveat string
+	if newSecret := !bytes.Equal(t.Hash, old.Hash); !newSecret && t.Principal == old.Principal {
+		t.Limited, t.Owned = old.Limited, old.Owned
+	} else if caveat, err = h.tieToUser(ctx, c, &t); err != nil {
+		return err
+	} else if !newSecret { // the holder of the secret is not the new user
+		t.Owned = false
+	}
+	if warning = cmp.Or(warning, caveat); warning != "" {
+		objects.PlanOf(c).Warn("token %s: %s", t.Name, strings.TrimPrefix(warning, "warning: "))
 	}
 	switch limit := c.TokenExpiry(); {
 	case bytes.Equal(t.Hash, old.Hash) && adminapi.TimeAt(old.Expires) == expires:

@@ -80,6 +80,9 @@ func (h *Handlers) rotatedToken(ctx context.Context, c *operation.Call, r *admin
 	if err := h.checkRenewable(ctx, c, &t); err != nil {
 		return t, err
 	}
+	if _, err := h.tieToUser(ctx, c, &t); err != nil {
+		return t, err
+	}
 	t.Creators, err = h.creators(ctx, c)
 	return t, err
 }

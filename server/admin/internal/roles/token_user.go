@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -11,34 +12,41 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
 )
 
-// resolveTokenUser replaces an email address in the user of a new token with the ID of its owner, if
-// byAddress is set. Any other user keeps the literal meaning. The result is a warning, or "".
-func (h *Handlers) resolveTokenUser(ctx context.Context, c *operation.Call, t *record.Token, byAddress bool) (warning string, err error) {
+// resolveTokenUser replaces an email address or a bare subject in the user of a new token with the ID of the
+// provider's user whom it names, if lookUp is set. Any other user keeps the literal meaning. The result is a
+// warning, or "".
+func (h *Handlers) resolveTokenUser(ctx context.Context, c *operation.Call, t *record.Token, lookUp bool) (warning string, err error) {
 	n, err := h.Names.NewResolver(ctx, c)
 	if err != nil {
 		return "", err
 	}
-	text, retained := t.Principal.String(), false
-	if t.Principal.Issuer == record.TokenIssuer {
-		if text = t.Principal.Subject; !lookup.IsBareAddress(text) || len(h.Names.Issuers) == 0 {
+	text, isBare := t.Principal.String(), t.Principal.Issuer == record.TokenIssuer
+	if isBare {
+		if text = t.Principal.Subject; !lookUp || text == t.Name || len(h.Names.Issuers) == 0 {
 			return "", nil
 		}
 	} else if !strings.HasPrefix(text, string(record.SubjectEmail)+":") {
 		return cmp.Or(n.LockoutWarning(t.Principal), n.UnknownUserWarning(record.UserOf(t.Principal).String(), "act as", "--for")), nil
 	}
+	var retained bool
 	_ = n.Read(func(view *fsm.View) error { // a new secret must not change the user of an existing token
 		old, err := view.Token(0, t.Name)
 		retained = err == nil && old.Principal == t.Principal
 		return nil
 	})
-	if byAddress && !retained && n.Call.CheckReadsUsers() == nil {
+	if retained {
+		return "", nil
+	}
+	reason := "a document or a caller without users.read cannot look up an address"
+	if lookUp && c.CheckReadsUsers() == nil {
 		owners, err := n.FindUsers(text, false)
-		if err == nil && t.Principal.Issuer == record.TokenIssuer {
+		if err == nil && isBare && (len(owners) > 0 || lookup.IsBareAddress(text)) {
 			err = n.CheckOneMeaning(t.Principal, owners)
-		} else if fault.Of(err) == fault.Invalid {
-			err = nil
 		}
 		if err != nil {
 			return "", err
@@ -47,6 +55,69 @@ func (h *Handlers) resolveTokenUser(ctx context.Context, c *operation.Call, t *r
 			t.Principal, err = n.FindUser(text)
 			return n.LockoutWarning(t.Principal), err
 		}
+		reason = "no known user has that verified address"
 	}
-	return fmt.Sprintf("warning: the token acts as %s, not as a user of an identity provider, so offboarding the address does not end it; to name a user, pass --for ISSUER#SUBJECT", t.Principal), nil
+	if isBare && !lookup.IsBareAddress(text) {
+		return "", nil
+	}
+	return "", fault.New(fault.Invalid, "invalid user %.100q: %s", text, reason).
+		WithHint("pass --for ISSUER#SUBJECT (see mcpraft users ls); for a person without an account at an identity provider, pass --for mcpraft#ADDRESS (in the API, also set literal_user)")
+}
+
+// tieToUser sets Limited and Owned in a token that gets a new secret. The result is a warning, or "".
+func (h *Handlers) tieToUser(ctx context.Context, c *operation.Call, t *record.Token) (warning string, err error) {
+	if t.Principal == (record.Principal{Issuer: record.TokenIssuer, Subject: t.Name}) {
+		return "", nil
+	}
+	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return "", err
+	}
+	defer view.Close()
+	if view.Meta().ClusterVersion < fsm.PersonalTokensSince {
+		return fmt.Sprintf("the token does not follow the access of its user; at cluster version %d, run: mcpraft token rotate %s", fsm.PersonalTokensSince, t.Name), nil
+	}
+	if t.Principal.Issuer != record.TokenIssuer {
+		u, err := view.UserOrNew(0, t.Principal)
+		t.Limited = t.Limited || h.Names.Binder.IsProviderUser(&u)
+		return "", err
+	}
+	if slices.Contains(h.Names.Standing, t.Principal) {
+		return "", nil
+	}
+	owner, err := accountOwner(view, &c.Caller, t)
+	if t.Owned = owner == ""; !t.Owned {
+		warning = fmt.Sprintf("the token cannot use the portal or personal keys, because the accounts of %s belong to the token %s; to replace that token, run: mcpraft token rotate %[2]s", t.Principal, owner)
+	}
+	return warning, err
+}
+
+// accountOwner returns the token whose accounts the caller would reach if t were its user, or "". That is the
+// token with the user's name, or a valid token of a user who has connected an account.
+func accountOwner(view *fsm.View, caller *exchange.Caller, t *record.Token) (name string, err error) {
+	for other, err := range view.Tokens(0, "") {
+		switch {
+		case err != nil:
+			return "", err
+		case other.Principal != t.Principal || auth.HolderOf(&other).Delegated:
+		case other.Name == t.Principal.Subject:
+			return other.Name, nil
+		case other.Name == t.Name: // disconnectHolder protects the accounts
+			return "", nil
+		case other.Expires > view.Meta().LogTime:
+			name = other.Name
+		}
+	}
+	if name == "" || caller.Principal == t.Principal && !caller.Delegated {
+		return "", nil
+	}
+	for of, err := range view.Credentials(0, "") {
+		if err == nil {
+			_, err = view.Connection(0, record.ConnectionKey{Credential: of.Name, User: t.Principal})
+		}
+		if fault.Of(err) != fault.NotFound {
+			return name, err
+		}
+	}
+	return "", nil
 }

@@ -53,8 +53,11 @@ func showAPIToken(a *cli.App, cmd *cobra.Command, name string) error {
 				}
 			}
 			p.Fields(fields...)
-			if !auth.Reserved(t.User.Issuer) {
+			if t.Limited {
+				p.Line("\nThe token is limited to the current access of its user %s, whose rate limits and guardrails apply.", p.User(t.User))
+			} else if !auth.Reserved(t.User.Issuer) {
 				p.Line("\nThe rate limits and guardrails of its user %s apply.", p.User(t.User))
+				p.Line("The token can exceed that user's access. To limit it, run:\n  mcpraft token rotate %s", t.Name)
 			}
 			creators := slices.DeleteFunc(slices.Clone(t.Creators), func(creator adminapi.Principal) bool {
 				return creator == t.User || !fsm.PassesRestrictions(record.Principal(creator))

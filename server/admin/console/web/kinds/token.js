@@ -40,7 +40,7 @@ export const token = {
 		const roles = { items: { type: 'object', required: ['role'], properties: { role, on } }, description: 'The user role allows MCP requests to its servers and tools. The other built-in roles are for the admin API.' };
 		return old ? { roles } : {
 			ttl: { title: 'Expires in', enum: ['24h', '720h', '2160h', '8784h'], labels: { '24h': '1 day', '720h': '30 days', '2160h': '90 days', '8784h': '1 year' }, widget: 'segments', mandatory: true },
-			holder: { ...picked(holders), type: 'string', title: 'User', description: "The token acts as this user. The default is the token's name." },
+			holder: { ...picked(holders), type: 'string', title: 'User', description: "The token acts as this user, and never exceeds the access of an identity provider's user. The default is the token's name." },
 			roles,
 		};
 	},
@@ -55,6 +55,6 @@ export const token = {
 		const { expires, user, client_id, admin, scopes, sessions } = old.object;
 		return [{ kind: 'token', name, spec: { keep_secret: true, expires, user, client_id, admin: admin || undefined, scopes, sessions, ...spec } }];
 	},
-	warning: ({ spec }) => !spec.roles && 'A token without a role can use all servers.',
+	warning: ({ spec }) => !spec.roles && "A token without a role can use all servers, or all of its user's servers.",
 	saved: ({ old }, created) => old || openDialog(NewToken, { name: created.name, token: created.token, warning: created.warning }),
 };

@@ -51,7 +51,7 @@ export const Tokens = () => html`<${List} of=${useAll('/v1/tokens')} label="API 
 	columns=${[
 		{ title: 'Name', style: 'text', cell: (t) => html`<b>${t.name}</b>` },
 		{ title: 'User', style: 'text wide', cell: (t) => principal(t.user) },
-		{ title: 'Permissions', style: 'text wide', cell: permissionsOf },
+		{ title: 'Permissions', style: 'text wide', cell: (t) => html`${permissionsOf(t)}${t.limited ? ", within the user's access" : ''}` },
 		{ title: 'Expires', sort: (t) => t.expires, cell: expiryOf },
 		{ title: 'Created', style: 'extra', cell: (t) => html`<${Time} at=${t.created} />` },
 		ownerColumn('token', (t) => t.name),

@@ -30,17 +30,17 @@ const describe = ({ kinds, only, except }) => plain(sentence(kinds.map((kind) =>
 function holdersOf({ access, tokens = [], virtuals = [] }, server) {
 	const roles = new Map(access.roles.map((r) => [r.name, r]));
 	const through = virtualsOf(virtuals, server);
-	/** @type {{subject: string, role: string, on?: string[], expires?: string, grant?: API.Grant, token?: string}[]} */
+	/** @type {{subject: string, role: string, on?: string[], expires?: string, grant?: API.Grant, token?: string, limited?: boolean}[]} */
 	const held = [
 		...access.grants.map((grant) => ({ ...grant, grant })),
-		...tokens.filter((t) => !t.disabled).flatMap((t) => (t.roles?.length ? t.roles : [{ role: t.admin ? 'admin' : 'user' }]).map((h) => ({ ...h, subject: `token/${t.name}`, token: t.name, expires: t.expires }))),
+		...tokens.filter((t) => !t.disabled).flatMap((t) => (t.roles?.length ? t.roles : [{ role: t.admin ? 'admin' : 'user' }]).map((h) => ({ ...h, subject: `token/${t.name}`, token: t.name, limited: t.limited, expires: t.expires }))),
 	];
 	return held.filter((h) => !(Date.parse(h.expires) < Date.now())).flatMap((h) => {
 		const role = roles.get(h.role);
 		if (!role) return [{ ...h, uses: ['Unknown, because you cannot see this role'], when: '' }];
 		const [direct, ...others] = ['', ...through.map((v) => v.name)].map((via) => reachOf(role, h.on, server, via)).map((reach) => reach && describe(reach));
 		const uses = [direct, ...others.map((text, i) => text && text !== direct && `The items in virtual server ${through[i].name}`)].filter(Boolean);
-		return uses.length ? [{ ...h, uses, when: role.when }] : [];
+		return uses.length ? [{ ...h, uses: h.limited ? uses.map((text) => `${text}, within its user's access`) : uses, when: role.when }] : [];
 	});
 }
 

@@ -38,6 +38,6 @@ export const NewToken = ({ name, token, warning }) => html`<${Dialog} title="API
 	<${Warnings} of=${[warning]} />
 	<${Banner} tone="warn" title="Copy the token now.">The cluster stores only its hash, so you cannot see it again.<//>
 	<div class="field"><span>Token</span><${Code} label="token" text=${token} /></div><${Connect} token=${token} />
-	${endpointOf() && html`<div class="field"><span>Portal</span><${Code} label="portal address" text=${endpointOf().replace(/mcp$/, 'portal')} />
+	${endpointOf() && !warning && html`<div class="field"><span>Portal</span><${Code} label="portal address" text=${endpointOf().replace(/mcp$/, 'portal')} />
 		<small>The token's user can sign in there to see their tools, and why a call failed.</small></div>`}<${CloseButton} label="Done" />
 <//>`;
