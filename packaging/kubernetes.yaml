@@ -10,7 +10,7 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: "mcpraft-config-865b8af6fd"
+  name: "mcpraft-config-633b04b292"
   labels:
     app.kubernetes.io/name: mcpraft
     app.kubernetes.io/instance: "mcpraft"
@@ -210,7 +210,7 @@ spec:
           projected:
             defaultMode: 288 # 0440: the group is fsGroup, and a node rejects world-readable keys
             sources:
-              - configMap: {name: mcpraft-config-865b8af6fd}
+              - configMap: {name: mcpraft-config-633b04b292}
               - secret: {name: "mcpraft"}
         - {name: home, emptyDir: {}}
         - {name: tmp, emptyDir: {}}

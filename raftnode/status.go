@@ -53,6 +53,12 @@ type Status struct {
 // cheap to call.
 func (n *Node) Staleness() time.Duration { return n.freshness.staleness(n.fsm.Meta().Index) }
 
+// IsOnlyVoter reports whether no change can commit without this node. It does not block.
+func (n *Node) IsOnlyVoter() bool {
+	voters := votersOf(n.raft())
+	return len(voters) == 1 && voters[0] == raft.ServerID(n.ident.serverID())
+}
+
 // Status returns the node's status. It is cheap and contacts no other node.
 func (n *Node) Status() Status {
 	id, meta, r := n.ident.get(), n.fsm.Meta(), n.raft()

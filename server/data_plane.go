@@ -145,6 +145,8 @@ type Node interface {
 	Meta() fsm.Meta
 	Staleness() time.Duration
 	Removed() bool
+	IsOnlyVoter() bool
+	ClusterVersion() uint32
 	DiskStalled(time.Duration)
 	AwaitsRestore() error
 	LeaderChanged() time.Time

@@ -154,9 +154,8 @@ access:
   # false: respond as if the item did not exist.
   disclose: false
   # Reject MCP clients after this long without contact with the leader, because their
-  # permissions may have changed. At least 2s. 0s: no limit; use the last known rules.
-  # From 0s to 1d.
-  max_staleness: 0s
+  # permissions may have changed. At least 2s; 0s selects the default. From 0s to 1d.
+  max_staleness: 5m
 
 # Settings of the MCP listener.
 mcp:

@@ -310,11 +310,23 @@ const (
 	MaxAccessStaleness = 24 * 3600 * 1000
 )
 
+// DefaultAccessStaleness replaces an AccessSettings.MaxStaleness of 0, in milliseconds.
+const DefaultAccessStaleness = 5 * 60 * 1000
+
 // AccessSettings controls how access rules are enforced.
 type AccessSettings struct {
 	Mode         AccessMode `cbor:"1,keyasint,omitempty"`
 	Disclose     bool       `cbor:"2,keyasint,omitempty"` // report denials as such instead of as not found
-	MaxStaleness uint64     `cbor:"3,keyasint,omitempty"` // in ms; deny after this long without leader contact; 0 disables
+	MaxStaleness uint64     `cbor:"3,keyasint,omitempty"` // in ms; deny after this long without leader contact; see InEffect for 0
+}
+
+// InEffect returns s with the default in place of a MaxStaleness of 0. Below cluster version 8, it
+// retains the 0, which means no limit there.
+func (s AccessSettings) InEffect(clusterVersion uint32) AccessSettings {
+	if s.MaxStaleness == 0 && clusterVersion >= 8 {
+		s.MaxStaleness = DefaultAccessStaleness
+	}
+	return s
 }
 
 // Validate reports every error in s.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/test/model/solo"
@@ -17,6 +18,8 @@ func (loneNode) Raise(_, _ string)           {}
 func (loneNode) Clear(string)                {}
 func (loneNode) Staleness() time.Duration    { return 0 }
 func (loneNode) Removed() bool               { return false }
+func (loneNode) IsOnlyVoter() bool           { return true }
+func (loneNode) ClusterVersion() uint32      { return fsm.MaxVersion }
 func (loneNode) Handle(uint16, peer.Handler) {}
 
 func (loneNode) Call(context.Context, string, uint16, []byte) ([]byte, error) {

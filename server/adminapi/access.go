@@ -12,7 +12,7 @@ import (
 type AccessSettings struct {
 	Mode         string   `cbor:"10,keyasint" json:"mode"`                             // open, observe or enforce: how to treat MCP requests that no role allows
 	Disclose     bool     `cbor:"11,keyasint,omitempty" json:"disclose"`               // report denials as such; otherwise the resource appears not to exist
-	MaxStaleness Duration `cbor:"12,keyasint,omitempty" json:"max_staleness,omitzero"` // a node that lost contact with the leader for longer denies requests; 0 means no limit
+	MaxStaleness Duration `cbor:"12,keyasint,omitempty" json:"max_staleness,omitzero"` // a node that lost contact with the leader for longer denies requests; in a document, 0 means 5m
 }
 
 // Access holds the access rules that the caller is allowed to see.

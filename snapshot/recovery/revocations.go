@@ -37,7 +37,7 @@ func (l *Later) Revocations(view *fsm.View, now record.LogTime) (Revocations, er
 	if err != nil {
 		return Revocations{}, err
 	}
-	after := &rules{before.access, maps.Clone(before.tokens), maps.Clone(before.roles), maps.Clone(before.grants), maps.Clone(before.blocks), maps.Clone(before.erasures)}
+	after := &rules{before.version, before.access, maps.Clone(before.tokens), maps.Clone(before.roles), maps.Clone(before.grants), maps.Clone(before.blocks), maps.Clone(before.erasures)}
 	for _, state := range l.states {
 		after.restrict(state)
 	}

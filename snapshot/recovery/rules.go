@@ -15,6 +15,7 @@ import (
 // rules holds the records of a state that grant or deny access, and its erasures. The limits of
 // package fsm bound its size.
 type rules struct {
+	version  uint32 // of the cluster
 	access   record.Access
 	tokens   map[string]record.Token
 	roles    map[string]record.Role
@@ -61,6 +62,7 @@ func erasedUsers(view *fsm.View, r *rules, erasures map[record.Hash]record.Erasu
 func readRules(v *fsm.View) (*rules, error) {
 	access, err := v.Access(0)
 	r := &rules{
+		version:  v.Meta().ClusterVersion,
 		access:   access,
 		tokens:   byKey(v.Tokens(0, ""), &err, func(t record.Token) string { return t.Name }),
 		roles:    byKey(v.Roles(0), &err, func(r record.Role) string { return r.Name }),
@@ -97,8 +99,8 @@ func byKey[K comparable, T any](records iter.Seq2[T, error], failure *error, key
 func (r *rules) restrict(later *rules) {
 	own, other := &r.access.Settings, later.access.Settings
 	own.Mode, own.Disclose = max(own.Mode, other.Mode), own.Disclose && other.Disclose
-	if endsBefore(other.MaxStaleness, own.MaxStaleness) {
-		own.MaxStaleness = other.MaxStaleness
+	if endsBefore(other.InEffect(later.version).MaxStaleness, own.InEffect(later.version).MaxStaleness) {
+		own.MaxStaleness = other.InEffect(later.version).MaxStaleness
 	}
 	_, stored := r.roles[record.RoleApprover]
 	_, storedLater := later.roles[record.RoleApprover]

@@ -28,6 +28,10 @@ type Node interface {
 	Staleness() time.Duration
 	// Removed reports whether the replica receives no more changes.
 	Removed() bool
+	// IsOnlyVoter reports whether no change can commit without this node.
+	IsOnlyVoter() bool
+	// ClusterVersion returns the cluster version that the replica has applied.
+	ClusterVersion() uint32
 }
 
 // Config holds the options of an Access.
@@ -132,7 +136,7 @@ func (a *Access) Changed(changes []fsm.Change) {
 const (
 	rereadAfter         = time.Second // delay after a failed load
 	expiryCheckInterval = time.Minute // between expiry checks, in case the clock was adjusted
-	ageEvery            = time.Second // between staleness checks
+	ageEvery            = time.Second // minimum time between staleness checks
 )
 
 // Run loads the rules and then applies each change, until ctx is done. Rules expire according to
@@ -161,8 +165,8 @@ func (a *Access) Run(ctx context.Context) error {
 		if rules.ends != 0 {
 			wait = min(wait, max(time.Until(rules.ends.Time()), time.Millisecond))
 		}
-		if rules.Settings.MaxStaleness != 0 {
-			wait = min(wait, ageEvery)
+		if limit := a.maxStaleness(); limit != 0 {
+			wait = min(wait, max(limit-a.node.Staleness(), ageEvery))
 		}
 		if failed {
 			wait = min(wait, rereadAfter)
@@ -288,20 +292,26 @@ func (a *Access) Lockout(c *exchange.Caller) exchange.Lockout { return a.Now().L
 // Scopes calls Policy.Scopes on the current rules.
 func (a *Access) Scopes() []string { return a.Now().Scopes() }
 
+// InEffect returns s as it applies at the cluster's current version.
+func (a *Access) InEffect(s record.AccessSettings) record.AccessSettings {
+	return s.InEffect(a.node.ClusterVersion())
+}
+
+func (a *Access) maxStaleness() time.Duration {
+	return time.Duration(a.InEffect(a.Now().Settings).MaxStaleness) * time.Millisecond
+}
+
 // Fresh returns fault.Stale if this node has been out of contact with the leader for longer than
-// max_staleness, or was removed, because its rules could have been revoked. It is cheap enough to call
-// for every request.
+// max_staleness, or was removed, because its rules could have been revoked. The only voter misses no
+// change, so it stays fresh while it starts and after its machine was suspended. Fresh is cheap enough
+// to call for every request.
 func (a *Access) Fresh() error {
 	if a.node.Removed() {
 		return fault.New(fault.Stale, "this node was removed from the cluster").WithHint("use another node, and remove this node from the load balancer")
 	}
-	limit := time.Duration(a.Now().Settings.MaxStaleness) * time.Millisecond
-	if limit == 0 {
-		return nil
-	}
-	if age := a.node.Staleness(); age > limit {
-		return fault.New(fault.Stale, "this node has had no contact with the leader for longer than max_staleness (%v)", limit).
-			WithHint("use another node, or try again after this node reconnects to the leader")
+	if limit := a.maxStaleness(); limit != 0 && a.node.Staleness() > limit && !a.node.IsOnlyVoter() {
+		return fault.New(fault.Stale, "this node has had no contact with the leader since it started, or for longer than max_staleness (%v)", limit).
+			WithHint("use another node, or try again later; an administrator can find the unreachable nodes with: mcpraft status")
 	}
 	return nil
 }

@@ -73,10 +73,14 @@ type testNode struct {
 	raftnode.Replica
 	staleness func() time.Duration
 	removed   bool
+	onlyVoter bool
+	version   uint32
 }
 
 func (n *testNode) Staleness() time.Duration { return n.staleness() }
 func (n *testNode) Removed() bool            { return n.removed }
+func (n *testNode) IsOnlyVoter() bool        { return n.onlyVoter }
+func (n *testNode) ClusterVersion() uint32   { return n.version }
 
 // newAccess returns an Access on a node that is never stale, and knows nothing about callers and tools.
 func newAccess(replica raftnode.Replica, c Config) *Access {

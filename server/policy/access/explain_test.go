@@ -1,6 +1,7 @@
 package access
 
 import (
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -153,20 +154,28 @@ func TestAnExplanationHasTheErrorOfACondition(t *testing.T) {
 	}
 }
 
-func TestANodeThatIsCutOffRefusesOnlyWhereThatWasAskedFor(t *testing.T) {
-	age := 31 * time.Second
-	a := newAccess(nil, Config{})
-	a.node.(*testNode).staleness = func() time.Duration { return age }
-	p := policyWith(t, nil, nil)
-	a.now.Store(p)
-	if err := a.Fresh(); err != nil {
-		t.Errorf("without max_staleness: %v", err)
-	}
-	p.Settings.MaxStaleness = 30_000
-	if err := a.Fresh(); fault.Of(err) != fault.Stale || !strings.Contains(err.Error(), "max_staleness (30s)") {
-		t.Errorf("after %v: %v", age, err)
-	}
-	if age = 29 * time.Second; a.Fresh() != nil {
-		t.Error("a node that is fresh enough refuses")
+func TestANodeThatIsCutOffStopsServing(t *testing.T) {
+	const never = time.Duration(math.MaxInt64)
+	for name, c := range map[string]struct {
+		node       testNode
+		limit, age time.Duration
+		stale      bool
+	}{
+		"within the default":       {node: testNode{version: 8}, age: 5 * time.Minute},
+		"beyond the default":       {node: testNode{version: 8}, age: 5*time.Minute + time.Second, stale: true},
+		"restarted without a peer": {node: testNode{version: 8}, age: never, stale: true},
+		"within a longer limit":    {node: testNode{version: 8}, limit: 24 * time.Hour, age: time.Hour},
+		"beyond a shorter limit":   {node: testNode{version: 7}, limit: 30 * time.Second, age: 31 * time.Second, stale: true},
+		"held at version 7":        {node: testNode{version: 7}, age: time.Hour},
+		"a laptop that has slept":  {node: testNode{version: 8, onlyVoter: true}, age: 8 * time.Hour},
+		"a single node at start":   {node: testNode{version: 8, onlyVoter: true}, limit: time.Minute, age: never},
+	} {
+		a, p := newAccess(nil, Config{}), policyWith(t, nil, nil)
+		c.node.staleness = func() time.Duration { return c.age }
+		a.node, p.Settings.MaxStaleness = &c.node, uint64(c.limit.Milliseconds())
+		a.now.Store(p)
+		if err := a.Fresh(); (err != nil) != c.stale || c.stale && fault.Of(err) != fault.Stale {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }

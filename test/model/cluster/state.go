@@ -19,6 +19,9 @@ func (n *Node) Staleness() time.Duration { return 0 }
 // Removed returns false, because the model has fixed members.
 func (n *Node) Removed() bool { return false }
 
+// IsOnlyVoter returns false. Only a stale node needs the result.
+func (n *Node) IsOnlyVoter() bool { return false }
+
 // AwaitsRestore returns nil, because the model has no backups.
 func (n *Node) AwaitsRestore() error { return nil }
 

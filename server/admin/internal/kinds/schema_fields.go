@@ -232,7 +232,7 @@ var fieldInfos = map[string]map[string]fieldInfo{
 	record.KindAccess: {
 		"mode":          {title: "Access mode", enum: "open observe enforce", help: "Whether to allow, record or deny MCP requests that no role allows."},
 		"disclose":      {title: "Disclose denials", help: "Report a denial as such; otherwise, the resource appears not to exist."},
-		"max_staleness": {title: "Maximum staleness", help: "A node denies MCP requests after this long without a leader; empty means no limit."},
+		"max_staleness": {title: "Maximum staleness", help: "A node denies MCP requests after this long without a leader; empty means 5 minutes."},
 	},
 	record.KindRole: {
 		"description": {title: "Description"},

@@ -140,7 +140,8 @@ func (d *proposedChange) settings() error {
 	if to.MaxStaleness != nil {
 		s.MaxStaleness = uint64(*to.MaxStaleness) // a negative value wraps and fails validation
 	}
-	if !d.change("settings", adminapi.AccessSettingsOf(&d.policy.Settings), adminapi.AccessSettingsOf(&s)) {
+	before, after := d.Access.InEffect(d.policy.Settings), d.Access.InEffect(s)
+	if !d.change("settings", adminapi.AccessSettingsOf(&before), adminapi.AccessSettingsOf(&after)) {
 		return nil
 	}
 	d.command.Settings = &s

@@ -69,7 +69,7 @@ access. You can then add narrower grants for each group, and finally revoke user
 	f := cmd.Flags()
 	f.BoolVar(&keep, "keep-existing", false, "with enforce, grant the user role to everyone so that no user loses access")
 	f.BoolVar(&disclose, "disclose", false, "show denied users which role they need; with --disclose=false, denied items appear not to exist")
-	cli.DurationVar(f, &staleness, "max-staleness", 0, "reject MCP clients on a node that has had no contact with the leader for this long; 0s keeps using the last known rules")
+	cli.DurationVar(f, &staleness, "max-staleness", 0, "reject MCP clients on a node that has had no contact with the leader for this long, from 2s to 24h; 0s selects the default, 5m")
 	cli.AddDryRun(cmd, &dryRun)
 	return cmd
 }
