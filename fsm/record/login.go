@@ -124,6 +124,17 @@ func (u *Upstream) Origins() []string {
 	return slices.Compact(origins)
 }
 
+// NewOrigin returns an origin that the URLs of u have and those of old lack, or "". It returns "" if
+// either has no URL.
+func (u *Upstream) NewOrigin(old *Upstream) string {
+	if u.URL == "" || old.URL == "" {
+		return ""
+	}
+	next := *u
+	next.HostHeader = "" // it does not change the receiver
+	return (&Login{Origins: old.Origins()}).Unpinned(&next)
+}
+
 // Unpinned returns an origin of u to which l does not allow sending tokens, or "" if there is none.
 func (l *Login) Unpinned(u *Upstream) string {
 	for _, origin := range u.Origins() {

@@ -193,6 +193,9 @@ func (o *WriteOptions) header(h http.Header) {
 	if o.NewRevision {
 		h.Set(HeaderNewRevision, "true")
 	}
+	if o.MoveCredentials {
+		h.Set(HeaderMoveCredentials, "true")
+	}
 	if o.IdempotencyKey != "" {
 		h.Set(HeaderIdempotency, o.IdempotencyKey)
 	}

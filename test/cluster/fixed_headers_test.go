@@ -105,7 +105,7 @@ func TestNoChangeOfTheCredentialDropsAHeaderSilently(t *testing.T) {
 		c.Says(5, "credentials rm fixed-crm", "uses credential")
 		c.Says(2, "upstreams set crm --url https://other.example/mcp --header X-Site:c", "cannot carry the sealed headers X-Mode")
 		c.Says(2, "upstreams set crm --identity-header X-Mode", "must differ")
-		c.Says(2, "upstreams set crm --url tcp://127.0.0.1:1", "has no headers")
+		c.Says(2, "upstreams set crm --url tcp://127.0.0.1:1 --credential token --header-credential fixed-crm", "has no headers")
 		c.Says(2, "upstreams set crm --header-credential tenant --header X-Mode:read", "takes them from credential tenant")
 		c.WriteFile("export.yaml", c.Says(0, "export", "header_credential: fixed-crm"))
 		c.Says(0, "apply --owner files --adopt --dry-run -f "+filepath.Join(c.Dir, "export.yaml"))

@@ -68,7 +68,11 @@ func TestLoginsStayWithTheirServer(t *testing.T) {
 
 		c.Says(0, "upstreams add desk"+first+" --login personal --server-ca host.crt")
 		ann.Connect("desk")
+		c.Says(0, "upstreams rm desk --dry-run", "would disconnect the accounts")
+		c.Says(2, "upstreams rm desk", "disconnect all of its accounts", "--yes")
+		ann.Settles(t, "desk", `"text":"ann"`)
 		c.Says(0, "upstreams set desk --login personal --yes --url"+second, host.URL+"/second", "disconnected")
 		ann.Settles(t, "desk", "/connections/desk")
+		c.Says(0, "upstreams rm desk") // it has no accounts anymore
 	})
 }

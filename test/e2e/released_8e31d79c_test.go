@@ -16,6 +16,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 )
@@ -171,7 +172,9 @@ func (s storedNode) checkAccessAndCredentials() {
 		http.NotFound(w, r)
 	}))
 	s.T.Cleanup(tracker.Close)
-	s.Run("upstreams", "set", "tracker", "--url", tracker.URL) // it reports the 404
+	var stored adminapi.Upstream
+	s.RunJSON(&stored, "upstreams", "show", "tracker")
+	s.Run("upstreams", "set", "tracker", "--url", tracker.URL, "--credential", stored.Credential) // it reports the 404
 	clustertest.Eventually(s.T, "the upstream receives its stored credential", unsealed.Load)
 }
 

@@ -149,6 +149,9 @@ func (h *Handlers) discoverLogin(ctx context.Context, c *operation.Call, r *admi
 		tokenURL = ""
 	}
 	if discovers(c, r.Name) {
+		if err := checkMovedCredentials(ctx, c, r.WriteOptions, &record.Upstream{Alias: l.Upstream, URL: address, HeaderCredential: fixed}); err != nil {
+			return none, err
+		}
 		if ctx, err = h.withFixedHeaders(ctx, c, address, fixed); err != nil {
 			return none, err
 		}

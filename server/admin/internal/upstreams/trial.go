@@ -82,7 +82,7 @@ func (h *Handlers) trialOf(ctx context.Context, c *operation.Call, r *adminapi.T
 		return t, err
 	}
 	t.Upstream, t.Operations = put.Upstream, put.Operations
-	if err := t.Upstream.Validate(); err != nil {
+	if err := cmp.Or(t.Upstream.Validate(), checkMovedCredentials(ctx, c, r.WriteOptions, &t.Upstream)); err != nil {
 		return t, err
 	}
 	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)

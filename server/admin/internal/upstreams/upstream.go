@@ -46,6 +46,9 @@ func (h *Handlers) upstreamKind() *objects.Kind {
 
 func (h *Handlers) putUpstream(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamRequest) (none adminapi.Receipt, info adminapi.Info, err error) {
 	put, err := h.checkedUpstream(ctx, c, r)
+	if err == nil && r.IfMatch != 0 { // otherwise an existing upstream is a conflict
+		err = checkMovedCredentials(ctx, c, r.WriteOptions, &put.Upstream)
+	}
 	if err == nil {
 		err = h.sealURLs(ctx, c, &put.Upstream)
 	}

@@ -38,7 +38,7 @@ func (p *planFlags) add(cmd *cobra.Command) {
 	f.BoolVar(&p.Prune, "prune", false, "remove the owner's objects that the files do not declare; requires --owner")
 	f.BoolVar(&p.Adopt, "adopt", false, "take over objects that have no owner or another owner")
 	f.BoolVar(&p.AllowEmpty, "allow-empty", false, "allow --prune to remove all of the owner's objects")
-	f.BoolVar(&p.Force, "force", false, "allow locking yourself out, disconnecting accounts, and references to missing objects")
+	f.BoolVar(&p.Force, "force", false, "allow locking yourself out, disconnecting accounts, sending stored keys to a new origin, and references to missing objects")
 	f.BoolVar(&p.Resume, "resume", false, "use the nodes' state directory in place of --file, to revert drift or to continue after a restore")
 }
 

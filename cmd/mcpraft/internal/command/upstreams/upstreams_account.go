@@ -128,7 +128,7 @@ func (s *upstreamSave) saveAccounts(ctx context.Context, c *adminapi.Client, spe
 		return false, err
 	}
 	if r.Kind == record.CredentialLogin || r.ClientID != "" {
-		r.Login.HeaderCredential = spec.HeaderCredential
+		r.Login.HeaderCredential, r.MoveCredentials = spec.HeaderCredential, true // confirmsMove has checked it
 	}
 	if r.Kind == record.CredentialLogin {
 		cli.SetIf(&r.Login.Upstream, path.Base(path.Dir(old.Login.RedirectURL)), !managed && !created) // several upstreams can share it
@@ -187,14 +187,29 @@ func (s *upstreamSave) finishAccounts(ctx context.Context, c *adminapi.Client, c
 // checkAccountsKept asks for confirmation if spec no longer uses the credential that old's accounts
 // are connected to.
 func (s *upstreamSave) checkAccountsKept(ctx context.Context, c *adminapi.Client, old adminapi.Upstream, spec *adminapi.UpstreamSpec) error {
-	if spec.Credential == old.Credential || !slices.Contains(managedAccountNames(s.alias), old.Credential) {
-		return nil
-	}
-	page, _, err := c.Connections(ctx, &adminapi.ConnectionsRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}, Upstream: s.alias, Limit: 1})
-	if err == nil && len(page.Items) == 0 {
+	if spec.Credential == old.Credential || !ownsAccounts(ctx, c, &old) {
 		return nil
 	}
 	return s.confirmDisconnect("replace the login settings")
+}
+
+// ownsAccounts reports whether accounts can be connected to a credential that add or set has created for u.
+func ownsAccounts(ctx context.Context, c *adminapi.Client, u *adminapi.Upstream) bool {
+	if !slices.Contains(managedAccountNames(u.Alias), u.Credential) {
+		return false
+	}
+	page, _, err := c.Connections(ctx, &adminapi.ConnectionsRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}, Upstream: u.Alias, Limit: 1})
+	return err != nil || len(page.Items) > 0
+}
+
+// removalDisconnects reports whether the removal of u can disconnect accounts. They stay if another
+// upstream uses their credential, as after a rename.
+func removalDisconnects(ctx context.Context, c *adminapi.Client, u *adminapi.Upstream) bool {
+	if !ownsAccounts(ctx, c, u) {
+		return false
+	}
+	shared, _ := anyUpstream(ctx, c, func(other adminapi.Upstream) bool { return other.Alias != u.Alias && other.Credential == u.Credential })
+	return !shared
 }
 
 // confirmDisconnect asks once whether a change may disconnect all accounts.

@@ -175,9 +175,31 @@ func (s *upstreamSave) arrangeHeaders(ctx context.Context, c *adminapi.Client, o
 
 // newOrigin returns an origin that spec adds to an existing upstream, or "".
 func (s *upstreamSave) newOrigin(old, spec *adminapi.UpstreamSpec) string {
-	before, after := old.Record(s.alias), spec.Record(s.alias)
-	after.HostHeader = "" // it does not change the receiver
-	return cli.TextIf(old.URL != "", (&record.Login{Origins: before.Origins()}).Unpinned(&after))
+	return new(spec.Record(s.alias)).NewOrigin(new(old.Record(s.alias)))
+}
+
+// confirmsMove reports whether spec has a new origin, and the command has given or named every key that
+// spec retains. It fails for any other such key, before the discovery of a login can send the key.
+func (s *upstreamSave) confirmsMove(old *adminapi.Upstream, spec *adminapi.UpstreamSpec) (bool, error) {
+	origin := s.newOrigin(&old.UpstreamSpec, spec)
+	if origin == "" {
+		return false, nil
+	}
+	var flags []string
+	retains := func(flag, name, was string) {
+		if name != "" && name == was && !slices.Contains(s.restated, name) {
+			flags = append(flags, "--"+flag+" "+name)
+		}
+	}
+	if s.accounts == nil && old.Login == nil { // accounts have their own rule
+		retains("credential", spec.Credential, old.Credential)
+		retains("secret", spec.SecretRef, old.SecretRef)
+	}
+	if retains("header-credential", spec.HeaderCredential, old.HeaderCredential); len(flags) > 0 {
+		return false, fault.New(fault.Invalid, "cannot send the stored key of %s to %s", s.alias, origin).
+			WithHint("give that server's key with --header; or, to send it the stored key, add: %s", strings.Join(flags, " "))
+	}
+	return true, nil
 }
 
 func (s *upstreamSave) errForeignHeaders(spec *adminapi.UpstreamSpec) error {
@@ -194,6 +216,9 @@ func (s *upstreamSave) saveHeaders(ctx context.Context, c *adminapi.Client, old,
 		var revision uint64
 		if *field, revision, err = l.seal(ctx, c, managed, old); revision != 0 {
 			created[*field], s.keptHeaders = revision, append(s.keptHeaders, l.kept...)
+		}
+		if l.current == "" && len(l.kept) == 0 {
+			s.restated = append(s.restated, *field)
 		}
 	}
 	if s.keptHeaders = nil; err == nil && !other {
@@ -215,7 +240,7 @@ func confirmHeaders(ctx context.Context, c *adminapi.Client, old *adminapi.Upstr
 			continue
 		}
 		r := &adminapi.PutUpstreamRequest{WriteOptions: cli.IdempotentWrite(), Alias: old.Alias, UpstreamSpec: old.UpstreamSpec}
-		r.IfMatch = saved
+		r.IfMatch, r.MoveCredentials = saved, true // back to their origin
 		if _, _, err := c.PutUpstream(ctx, r); err != nil && fault.Of(err) != fault.Precondition {
 			return fault.New(fault.Conflict, "another command has replaced the headers of %s, and its settings cannot be restored: %s", old.Alias, fault.As(err).Message).
 				WithHint("set all of its headers again with --header")
@@ -243,9 +268,6 @@ func (s *upstreamSave) noteHeaders(ctx context.Context, c *adminapi.Client, old,
 	}
 	if hint := s.replaceHint(old, spec); hint != "" {
 		s.app.Note("%s still sends its credential %s, together with the headers; %s", s.alias, spec.Credential+spec.SecretRef, hint)
-	}
-	if origin := s.newOrigin(old, spec); origin != "" && spec.HeaderCredential != "" && spec.HeaderCredential == old.HeaderCredential {
-		s.app.Note("%s now receives the headers in credential %s; to remove them, run: mcpraft upstreams set %s --unset header", origin, spec.HeaderCredential, s.alias)
 	}
 	replaced := []string{cli.TextIf(old.Credential != spec.Credential, old.Credential), cli.TextIf(old.HeaderCredential != spec.HeaderCredential, old.HeaderCredential)}
 	if s.unsetAllHeaders || replaced[0]+replaced[1] == "" {

@@ -36,6 +36,9 @@ variable, header or metadata key.
 or another credential, except for keys such as Authorization and X-Api-Key. A new key in
 --header replaces the credential, unless the command also gives that credential.
 
+A stored key goes to a new origin only if the command gives it again, or names it with
+--credential, --header-credential or --secret.
+
 --login and its related flags change only the settings that they name. A new provider,
 OAuth client, resource, origin or kind of account disconnects all accounts, so the command
 asks for confirmation first.

@@ -10,7 +10,7 @@ const flagNames = {
 };
 
 /** flagValues returns the value of each flag that a spec sets. @param {any} spec @returns {Record<string, any>} */
-function flagValues({ auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect, keep_headers, cache, health_check = {}, pool = {}, metadata, ...rest }) {
+function flagValues({ auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect, move_credentials, keep_headers, cache, health_check = {}, pool = {}, metadata, ...rest }) {
 	const nested = (/** @type {string} */ prefix, /** @type {object} */ object) => Object.entries(object).map(([key, value]) => [`${prefix}.${key}`, value]);
 	const entries = [...Object.entries(rest), ...nested('health_check', health_check), ...nested('pool', pool), ...(metadata ? [['metadata', Object.entries(metadata).map((e) => e.join('='))]] : [])];
 	return Object.fromEntries(entries.map(([key, value]) => [flagNames[key] ?? key.replaceAll('_', '-'), key === 'weights' ? String(value) : value]));
@@ -43,8 +43,10 @@ export function serverCommand({ name, spec, old }, credentialChanged) {
 	if (old?.spec.auth === 'header' && spec.keep_headers) {
 		unset.push(...(old.spec.header ?? 'Authorization').split(',').filter((h) => !spec.keep_headers.includes(h)).map((h) => `header=${h}`));
 	} else if (old?.object.credential && spec.auth === 'none' && !unset.includes('credential')) unset.push('credential');
+	const restated = spec.move_credentials ? ['credential', 'header-credential', 'secret'] : [];
+	if (spec.move_credentials && spec.auth === 'header' && !credentialChanged) values.credential = old?.object.credential;
 	const flags = [
-		...Object.entries(values).flatMap(([key, value]) => (same(value, before[key]) ? [] : flag(key, key === 'server-ca' ? 'ca.pem' : value))),
+		...Object.entries(values).flatMap(([key, value]) => (same(value, before[key]) && !restated.includes(key) ? [] : flag(key, key === 'server-ca' ? 'ca.pem' : value))),
 		...(credentialChanged ? authFlags(spec) : []), ...flag('unset', unset.filter((key) => key !== 'credential' || !credentialChanged)), ...flag('yes', spec.disconnect),
 	];
 	const urls = spec.transport === 'stdio' ? [] : [spec.url ?? 'URL', ...(spec.fallback_urls ?? [])];

@@ -25,7 +25,7 @@ const identity = (/** @type {string[]} */ names) => ({ enum: names, labels: Obje
 const clientFields = ['transport', 'auth', 'request_timeout', 'failover_timeout', 'pool', 'disabled', 'metadata'];
 
 /** split separates the fields of the server from those of its credential. @param {any} spec */
-const split = ({ auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect, keep_headers, fixed_headers, ...server }) => ({ server, account: { auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect } });
+const split = ({ auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect, move_credentials, keep_headers, fixed_headers, ...server }) => ({ server, account: { auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect } });
 
 /** originsOf returns the only destinations to which a login's tokens can be sent. @param {any} spec */
 function originsOf({ transport, command, url, fallback_urls = [], host_header }) {
@@ -108,11 +108,11 @@ async function save(draft) {
 		if (credential.changed) {
 			const discovery = isDiscovered(spec) && { upstream: name, server_url: spec.url, header_credential: fixed.name };
 			const login = hasAccounts(spec) ? { ...credential.spec.login, origins: originsOf(spec), disconnect: spec.disconnect, ...discovery } : undefined;
-			await call('PUT', path`/v1/credentials/${credential.name}`, { body: { ...credential.spec, login, secret: credential.secret }, revision: created ? undefined : old.object.stored?.revision });
+			await call('PUT', path`/v1/credentials/${credential.name}`, { body: { ...credential.spec, login, secret: credential.secret }, revision: created ? undefined : old.object.stored?.revision, moveCredentials: spec.move_credentials });
 		}
 		// A request retains the first three fields and the overrides if it omits them.
 		const body = { pin: 'report', cache: [], require_sandbox: 'off', ...serverSpec(draft), header_credential: fixed.name, overrides: undefined };
-		await call('PUT', path`/v1/upstreams/${name}`, { body, revision: old?.revision });
+		await call('PUT', path`/v1/upstreams/${name}`, { body, revision: old?.revision, moveCredentials: spec.move_credentials });
 	} catch (error) {
 		for (const n of fresh) await removeOwnCredential(name, n);
 		throw error;
@@ -161,6 +161,10 @@ export const server = {
 			token_url: { type: 'string', title: 'Token URL', mandatory: true, when: (v) => isOAuth(v) && isREST(v) && !!v.authorize_url },
 			scopes: { type: 'array', items: { type: 'string' }, title: 'Scopes', when: takesClient, description: 'By default, the scopes that the server requests.' },
 			disconnect: { type: 'boolean', title: 'Allow disconnecting accounts', when: () => !!old && hasAccounts(old), description: 'A new provider, client or host requires all users to connect again.' },
+			move_credentials: {
+				type: 'boolean', title: 'Send the stored key to the new address',
+				when: (v) => isRemote(v) && !!old && !!(old.secret_ref || old.header_credential || (old.credential && !old.login)) && !originsOf(v).every((origin) => originsOf(old).includes(origin)),
+			},
 			pin: { title: 'Tool definition changes', widget: 'select', description: '', labels: { report: 'Accept and report', changes: 'Require review of changes', everything: 'Require review of all definitions', off: 'Accept without a report' } },
 			request_timeout: {},
 			max_result: { when: isREST },
@@ -189,7 +193,7 @@ export const server = {
 	test: (draft) => isRemote(draft.spec) && can('upstreams.test') && (async () => {
 		const { header, secret } = draft.spec;
 		const body = { ...serverSpec(draft), ...((secret || hasAccounts(draft.spec) || credentialOf(draft).changed) && { credential: undefined }), ...(secret && { header, secret }) };
-		return reportOf(await call('POST', path`/v1/upstreams/${draft.name || 'new'}/test`, { body }), draft.spec);
+		return reportOf(await call('POST', path`/v1/upstreams/${draft.name || 'new'}/test`, { body, moveCredentials: draft.spec.move_credentials }), draft.spec);
 	}),
 	saved({ name, spec, old }, createdCredential) {
 		if (!old) location.hash = href('servers', name);

@@ -54,7 +54,7 @@ let lastResponse = 0;
  * waits until this node has applied the change.
  * @param {string} method
  * @param {string} route such as /v1/status
- * @param {{query?: Record<string, unknown>, body?: unknown, revision?: number, signal?: AbortSignal}} [options] revision sets If-Match
+ * @param {{query?: Record<string, unknown>, body?: unknown, revision?: number, moveCredentials?: boolean, signal?: AbortSignal}} [options] revision sets If-Match
  * @returns {Promise<any>}
  */
 export async function call(method, route, options = {}) {
@@ -67,6 +67,7 @@ export async function call(method, route, options = {}) {
 		...sessionHeaders(),
 		...(isRead && { 'Mcpraft-Timeout': `${readTimeoutSeconds}s` }),
 		...(options.revision && { 'If-Match': `"${options.revision}"` }),
+		...(options.moveCredentials && { 'Mcpraft-Move-Credentials': 'true' }),
 		...(options.body !== undefined && { 'Content-Type': 'application/json' }),
 	};
 	const signal = AbortSignal.any([options.signal, isRead && AbortSignal.timeout(unreachableAfterMs)].filter(Boolean));
