@@ -76,7 +76,7 @@ func (t *tx) takeSeen(r, old *record.Review) bool {
 // setReviewBaseline records the listing that later definitions are compared with, unless the
 // upstream already has one. It runs when listing s replaces old, which is nil for the first listing.
 // The baseline depends on the pin mode:
-//   - PinChanges: s, so only later changes need a review.
+//   - PinChanges: s, so only later changes need a review. It is old if tools of s are waiting.
 //   - PinEverything: an empty listing, so every definition needs a review.
 //   - PinReport: old, if s differs from it. An upstream that never changes stores no baseline.
 func (t *tx) setReviewBaseline(old, s *record.Slice) {
@@ -86,6 +86,8 @@ func (t *tx) setReviewBaseline(old, s *record.Slice) {
 		return
 	}
 	switch {
+	case u.Pin == record.PinChanges && old != nil && len(s.Waiting) > 0:
+		s = old
 	case u.Pin == record.PinChanges:
 	case u.Pin == record.PinEverything:
 		s = new(record.Slice)
@@ -99,10 +101,14 @@ func (t *tx) setReviewBaseline(old, s *record.Slice) {
 }
 
 // repin resets an upstream's review when its pin mode changes, but keeps the rejections. Switching
-// to PinReport resets nothing, so unreviewed changes stay unreviewed.
+// to PinReport resets nothing, so unreviewed changes stay unreviewed. Neither does switching to PinChanges
+// while tools are waiting, because a new baseline would approve them.
 func (t *tx) repin(old, u *record.Upstream) {
 	r := t.review(u.Alias)
 	if r.Revision == 0 || u.Pin == old.Pin || u.Pin == record.PinReport {
+		return
+	}
+	if s := t.slice(record.SliceID{Alias: u.Alias}); u.Pin == record.PinChanges && s != nil && len(s.Waiting) > 0 {
 		return
 	}
 	r.Seen, r.Approved, r.Revision = nil, nil, t.revision

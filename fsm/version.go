@@ -20,6 +20,10 @@ type VersionGate struct {
 // VersionGates lists the gates above MinVersion for additions to existing commands. A new command has its
 // version in kinds instead. Only tests that simulate a newer release modify VersionGates.
 var VersionGates = []VersionGate{
+	{WaitingToolsSince, "holding a new tool name", func(p *Proposal) bool {
+		c, ok := p.Command.(*SwapSlice)
+		return ok && len(c.Slice.Waiting) > 0
+	}},
 	{PersonalTokensSince, "a token that follows its user", putsPersonalToken},
 	{BrowserSignOutSince, "signing out of a browser", signsOutBrowsers},
 	{SealedURLsSince, "a sealed URL", putsSealedURL},
