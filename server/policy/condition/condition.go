@@ -8,8 +8,8 @@
 // A condition must not read an argument differently than the server will. CEL considers "true" and true
 // unequal, but many servers convert one to the other. The client's values therefore have their own type,
 // argument, and only the operators of this package can read them. These return an [Error] if a value
-// contradicts the tool's inputSchema or the type that the expression expects, or if a name is in
-// another case.
+// contradicts the tool's inputSchema or the type that the expression expects, if a name is in
+// another case, or if a path has a ".." segment.
 package condition
 
 import (

@@ -178,6 +178,11 @@ func equalStrings(b *budget, x, y ref.Val) ref.Val {
 	if s == t {
 		return types.True
 	}
+	if escapesPart(b, x, t) {
+		return escaped(x)
+	} else if escapesPart(b, y, s) {
+		return escaped(y)
+	}
 	for _, v := range [...]ref.Val{x, y} {
 		if a, ok := v.(*argument); ok && a.isName && fold(s) == fold(t) {
 			return types.WrapErr(wrongCase(a, "a name in the condition"))
@@ -277,6 +282,11 @@ func compare(signs ...types.Int) operator {
 		}
 		if s, ok := ordered.(types.String); ok {
 			_ = b.elapse(len(s) / bytesPerStep)
+			if escapesPrefix(b, x, stringOf(y)) {
+				return escaped(x)
+			} else if escapesPrefix(b, y, string(s)) {
+				return escaped(y)
+			}
 		}
 		v := ordered.Compare(plain(y))
 		if sign, ok := v.(types.Int); ok {
@@ -288,7 +298,7 @@ func compare(signs ...types.Int) operator {
 
 // search returns the operator for a function that looks for y in the string x. If x is a name that the
 // tool's schema does not list, the result must not depend on its case.
-func search(found func(b *budget, s, part string, ignoreCase bool) bool) operator {
+func search(escapes escapeCheck, found func(b *budget, s, part string, ignoreCase bool) bool) operator {
 	return func(b *budget, x, y ref.Val) ref.Val {
 		s, ok := plain(x).(types.String)
 		if !ok {
@@ -299,6 +309,9 @@ func search(found func(b *budget, s, part string, ignoreCase bool) bool) operato
 			return mustBe(y, kindString)
 		}
 		_ = b.elapse(len(s))
+		if escapes(b, x, string(part)) {
+			return escaped(x)
+		}
 		if found(b, string(s), string(part), false) {
 			return types.True
 		}
@@ -309,8 +322,8 @@ func search(found func(b *budget, s, part string, ignoreCase bool) bool) operato
 	}
 }
 
-func searchText(found func(s, part string) bool) operator {
-	return search(func(_ *budget, s, part string, ignoreCase bool) bool {
+func searchText(found func(s, part string) bool, escapes escapeCheck) operator {
+	return search(escapes, func(_ *budget, s, part string, ignoreCase bool) bool {
 		if ignoreCase {
 			s, part = fold(s), fold(part)
 		}
@@ -324,7 +337,7 @@ func searchPattern(pattern string) (operator, error) {
 		return nil, err
 	}
 	anyCase, err := regexp.Compile("(?i)" + pattern)
-	return search(func(b *budget, s, _ string, ignoreCase bool) bool {
+	return search(escapesPattern, func(b *budget, s, _ string, ignoreCase bool) bool {
 		if ignoreCase {
 			return b.match(anyCase, fold(s))
 		}

@@ -18,7 +18,8 @@ import (
 var replaced = map[string]operator{
 	operators.Equals: equal, operators.NotEquals: notEqual, operators.In: in,
 	operators.Less: compare(-1), operators.LessEquals: compare(-1, 0), operators.Greater: compare(1), operators.GreaterEquals: compare(0, 1),
-	overloads.Contains: searchText(strings.Contains), overloads.StartsWith: searchText(strings.HasPrefix), overloads.EndsWith: searchText(strings.HasSuffix),
+	overloads.Contains: searchText(strings.Contains, escapesPart), overloads.EndsWith: searchText(strings.HasSuffix, escapesPart),
+	overloads.StartsWith: searchText(strings.HasPrefix, escapesPrefix),
 }
 
 // parsed holds the conversions that can fail for a string, by function name.
