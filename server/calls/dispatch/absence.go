@@ -1,6 +1,8 @@
 package dispatch
 
 import (
+	"cmp"
+
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
@@ -57,9 +59,19 @@ func (d *Dispatcher) withLikelyCause(v *catalog.View, m *exchange.Message, what 
 	if o := outageOf(s, what, alias, d.lookup); o.text != "" {
 		e.Message += "; upstream " + alias + " " + o.text
 	} else if listed && what == record.PatternTool {
-		e.Message += d.withheldBySharing(s, m.Request.Prefix)
+		e.Message += cmp.Or(d.withheldForApproval(m.Request, alias), d.withheldBySharing(s, m.Request.Prefix))
 	}
 	return e
+}
+
+// withheldForApproval returns the text to append to the error for an unknown tool while tools of the upstream
+// alias wait for an approval. It is the same for every name, and only for a client that can use the upstream.
+func (d *Dispatcher) withheldForApproval(q *exchange.Request, alias string) string {
+	s, listed := d.snapshot().All.Slice(alias)
+	if !listed || len(s.Waiting()) == 0 || !VisibilityOf(d.access.Now(), &q.Caller, "").Reaches(alias) {
+		return ""
+	}
+	return "; tools of upstream " + alias + " wait for approval, so ask an administrator to run: mcpraft tools review " + alias
 }
 
 // withheldBySharing explains why the listing s of an upstream can lack a tool that a direct client has.

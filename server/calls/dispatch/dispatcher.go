@@ -107,13 +107,20 @@ type Dispatcher struct {
 	hides func(what record.PatternKind, alias, name string, raw []byte) bool
 }
 
-// New returns a Dispatcher. snapshot returns the current catalog, and keys seals the request states of
-// upstreams.
-func New(policy Policy, audit Auditor, upstreams Upstreams, records Records, snapshot func() *catalog.Snapshot, responses *cache.Cache, keys requeststate.Keys) *Dispatcher {
+// New returns a Dispatcher. snapshot returns the current catalog, and listChanged has an upstream listed again
+// without blocking. keys seals the request states of upstreams.
+func New(policy Policy, audit Auditor, upstreams Upstreams, records Records, snapshot func() *catalog.Snapshot, listChanged func(alias, method string), responses *cache.Cache, keys requeststate.Keys) *Dispatcher {
 	return &Dispatcher{
 		Policy: policy, audit: audit, upstreams: upstreams, lookup: records.Get, local: records.Local, snapshot: snapshot, cache: responses, envelopes: requeststate.New(keys),
 		hides: func(what record.PatternKind, alias, name string, raw []byte) bool {
-			return snapshot().Hides(what, alias, name, raw)
+			now := snapshot()
+			hidden := now.Hides(what, alias, name, raw)
+			if hidden && raw != nil {
+				if method, ok := now.Unannounced(what, alias, name, raw); ok {
+					listChanged(alias, method)
+				}
+			}
+			return hidden
 		},
 	}
 }
@@ -189,7 +196,7 @@ func (d *Dispatcher) filterList(ctx context.Context, t *Target, answer *mcp.Mess
 		if kind == catalog.Tool {
 			shown = catalog.EffectiveTool(overrides, name, item)
 		}
-		if shown.Withheld != "" || d.hides(what, t.server, name, item) || !visibility.Whole() && !visibility.visible(what, t.server, name, shown.Hints()) {
+		if d.hides(what, t.server, name, item) || shown.Withheld != "" || !visibility.Whole() && !visibility.visible(what, t.server, name, shown.Hints()) {
 			return nil
 		}
 		if kind == catalog.Tool {

@@ -104,7 +104,7 @@ func (d *Dispatcher) For(server string, listed *catalog.Slice, m *exchange.Messa
 		}
 		e := notFound(m.Method(), r)
 		if r.kind == record.PatternTool && m.Request != nil {
-			e.Message += d.withheldByRestore(m.Request, "", server, r.name)
+			e.Message += d.withheldByRestore(m.Request, "", server, r.name) + d.withheldForApproval(m.Request, server)
 		}
 		return e
 	}

@@ -20,6 +20,7 @@ type Evidence struct {
 	Outcomes []Outcome
 	Listing  record.ListFailure // why the last listing failed, if it did
 	NoTools  bool               // the listing declares tools, but has no items
+	Waiting  []string           // the tools that are held because they could escape a restriction
 	Members  int                // the size of the cluster
 }
 
@@ -102,7 +103,10 @@ func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
 		warn(adminapi.ProblemUpstreamOverride, "Change the override, or hide these tools. To list them, run: mcpraft tools ls "+u.Alias+" --all",
 			"has tools that an override withholds (%d), such as %s: %s", c.OverrideWithholds, t.Name, t.Reason)
 	}
-	if n := c.Unapproved; n > 0 { // a rejected definition stays held, but has had its review
+	if len(e.Waiting) > 0 {
+		next := fmt.Sprintf("Read the changes with mcpraft tools review %s, and update the rules that should apply. Then run: mcpraft tools approve %[1]s %s", u.Alias, shell.Operands(e.Waiting[0]))
+		warn(adminapi.ProblemUpstreamReview, next, "needs review: tools wait for approval (%d), such as %s, because a rule could miss a new name or a lost argument", len(e.Waiting), e.Waiting[0])
+	} else if n := c.Unapproved; n > 0 { // a rejected definition stays held, but has had its review
 		warn(adminapi.ProblemUpstreamReview, "To review them, run: mcpraft tools review "+u.Alias, "needs review: new or changed definitions (%d)", n)
 		if c.Held == 0 { // they are already in use
 			list[len(list)-1].Level = adminapi.ProblemNotice

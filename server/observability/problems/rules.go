@@ -38,7 +38,7 @@ func OfRules(rules []toolrules.Rule, listing *catalog.Slice) (list []adminapi.Pr
 		p := adminapi.Problem{
 			Level: adminapi.ProblemFail, Kind: adminapi.ProblemRuleUnmatched, Upstream: listing.Alias,
 			Text:     fmt.Sprintf("%s no longer applies at %s: the server has renamed or removed the tool %s, the last match of %s", rule, listing.Alias, tool, r.Pattern),
-			NextStep: fmt.Sprintf("Find the tool's NEW_NAME with mcpraft tools ls %s. If the tool is gone, %s. To correct the rule, run: mcpraft %s", listing.Alias, ifGone, fix),
+			NextStep: fmt.Sprintf("Find the tool's NEW_NAME with mcpraft tools ls %s --all. If the tool is gone, %s. To correct the rule, run: mcpraft %s", listing.Alias, ifGone, fix),
 		}
 		if r.Source >= toolrules.Role && !r.Restricts() { // users lose a tool, but no protection is lost
 			p.Level = adminapi.ProblemWarn
@@ -77,7 +77,7 @@ func describeRule(r *toolrules.Rule, alias string) (name, fix string) {
 		do, undo = undo, do
 	}
 	if fix = "tools " + do + " " + renamed; r.Pattern.OneServer() {
-		fix = "tools " + undo + " " + shell.Quote(old) + " && mcpraft " + fix
+		fix += " && mcpraft tools " + undo + " " + shell.Quote(old) // last, because the old rule holds the new name
 	}
 	return of + "a rule that hides tools", fix
 }

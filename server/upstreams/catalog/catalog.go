@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"reflect"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/base/reload"
+	"github.com/mcpraft/mcpraft/server/upstreams/toolrules"
 )
 
 // A Reader reads the replicated state. *raftnode.Node implements it.
@@ -98,7 +100,7 @@ func (c *Catalog) Changed(changes []fsm.Change) {
 			c.all = true
 		case fsm.ChangedUpstream, fsm.ChangedSlice, fsm.ChangedReview:
 			c.dirty[aliasOf(&changes[i])] = true
-		case fsm.ChangedVirtual, fsm.ChangedHidden: // every load rereads these
+		case fsm.ChangedVirtual, fsm.ChangedHidden, fsm.ChangedRole, fsm.ChangedObject: // every load rereads these
 		default:
 			continue
 		}
@@ -179,11 +181,9 @@ func (c *Catalog) read(ctx context.Context, all bool, dirty map[string]bool) (*S
 	}
 	defer state.Close()
 	old := c.Now()
-	view := old.All
-	if all || len(dirty) > 0 {
-		if view, err = readView(state, old.All, all, dirty); err != nil {
-			return nil, err
-		}
+	view, err := readView(state, old.All, all, dirty)
+	if err != nil {
+		return nil, err
 	}
 	return readSnapshot(state, view, old)
 }
@@ -226,8 +226,15 @@ func (c *Catalog) state(ctx context.Context) (*fsm.View, error) {
 }
 
 // readView returns a view of all upstream listings. It rereads the dirty upstreams, or every
-// upstream if all is set.
+// upstream if all is set or the restrictions have changed.
 func readView(state *fsm.View, old *View, all bool, dirty map[string]bool) (*View, error) {
+	rules, err := toolrules.ReadRestrictions(state)
+	if err != nil {
+		return nil, err
+	}
+	if all = all || !reflect.DeepEqual(rules, old.restrictions); !all && len(dirty) == 0 {
+		return old, nil
+	}
 	var list, disabled []*Slice
 	if all {
 		dirty = make(map[string]bool)
@@ -246,7 +253,7 @@ func readView(state *fsm.View, old *View, all bool, dirty map[string]bool) (*Vie
 		disabled = filtered(old.disabled, func(s *Slice) bool { return !dirty[s.Alias] })
 	}
 	for alias := range dirty { // order: NewView sorts
-		s, err := readSlice(state, alias, old.slices[alias])
+		s, err := readSlice(state, alias, &rules, old.slices[alias])
 		if err != nil {
 			return nil, err
 		}
@@ -259,13 +266,14 @@ func readView(state *fsm.View, old *View, all bool, dirty map[string]bool) (*Vie
 		}
 	}
 	v := NewView(list...)
+	v.restrictions = rules
 	v.disabled, v.disabledApps = disabled, filtered(disabled, func(s *Slice) bool { return s.appNames != nil })
 	return v, nil
 }
 
 // readSlice returns the slice of a registered upstream, or nil if it has none. It reuses the
 // unchanged parts of old, which may be nil.
-func readSlice(state *fsm.View, alias string, old *Slice) (*Slice, error) {
+func readSlice(state *fsm.View, alias string, rules *toolrules.Restrictions, old *Slice) (*Slice, error) {
 	u, err := state.Upstream(0, alias)
 	if fault.Of(err) == fault.NotFound || u.Transport == record.TransportClient { // a listing is from before it moved there
 		return nil, nil
@@ -288,22 +296,29 @@ func readSlice(state *fsm.View, alias string, old *Slice) (*Slice, error) {
 		return nil, err
 	}
 	sameItems := old != nil && old.Generation == r.Generation && record.SameOverrides(old.overrides, u.Overrides)
-	if sameItems && old.Revision == r.Revision && old.reviewed == review.Revision && old.pin == u.Pin && old.withholding == u.WithholdIncompatible && !u.Disabled {
-		return old, nil
-	}
-	var s *Slice
+	var items *[kinds][]*Item
 	if sameItems {
-		s = newSlice(&r, old.items)
+		items = old.items
 	} else {
-		items, err := readItems(state, r.ID, r.Generation, r.Pages)
+		stored, err := readItems(state, r.ID, r.Generation, r.Pages)
 		if err != nil {
 			return nil, err
 		}
-		s = newSlice(&r, newItems(&r, items, u.Overrides))
+		items = newItems(&r, stored, u.Overrides)
 	}
+	var tools []string
+	for _, i := range items[Tool] {
+		tools = append(tools, i.Name)
+	}
+	guard := guardOf(rules, u.Pin, &r, &review, tools)
+	sameRules := sameItems && old.pin == u.Pin && old.withholding == u.WithholdIncompatible && reflect.DeepEqual(old.guard, guard)
+	if sameRules && old.Revision == r.Revision && old.reviewed == review.Revision && !u.Disabled {
+		return old, nil
+	}
+	s := newSlice(&r, items)
 	s.Registered, s.reviewed, s.pin, s.disabled = timeOf(u.Created), review.Revision, u.Pin, u.Disabled
-	s.withholding, s.overrides = u.WithholdIncompatible, u.Overrides
-	return s, s.applyReview(state, &review, old)
+	s.withholding, s.overrides, s.guard = u.WithholdIncompatible, u.Overrides, guard
+	return s, s.applyReview(state, &review, r.Waiting, old)
 }
 
 // readItems returns the items in one generation of a slice.

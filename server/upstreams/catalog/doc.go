@@ -70,4 +70,8 @@
 // and, if so configured, held for approval (review.go). A held item appears in no client's View.
 // The state stores the approved texts as pages of a slice. The initial listing is retained for that
 // purpose rather than copied. Unchanged upstreams and byte-identical items are not compared.
+//
+// In every mode but PinOff, a tool is also held if it could escape a restriction by a new name or a lost
+// argument. The leader marks such tools in each listing (waiting.go). A node that sees an unannounced
+// change in a client's list has the leader list the upstream again (sighting.go).
 package catalog

@@ -17,8 +17,11 @@ type verdict struct {
 	strict   bool          // hold every definition that is not approved
 	approved map[Hash]bool // includes the initial listing
 	rejected map[Hash]bool
+	waiting  map[Hash]bool // held in any mode unless approved; see record.Slice.Waiting
 	listed   map[itemName]hashedItem
 	held     *Slice // the slice reduced to its held items; nil if none
+
+	sightings sightings // the only part that changes
 }
 
 // A hashedItem is a listed item with the hash of its definition.
@@ -27,23 +30,27 @@ type hashedItem struct {
 	hash Hash
 }
 
-func (v *verdict) holds(h Hash) bool { return v.rejected[h] || v.strict && !v.approved[h] }
+func (v *verdict) holds(h Hash) bool {
+	return v.rejected[h] || v.strict && !v.approved[h] || v.waits(h)
+}
+
+func (v *verdict) waits(h Hash) bool { return v.waiting[h] && !v.approved[h] }
 
 func (v *verdict) awaitsReview(h Hash) bool { return !v.approved[h] && !v.rejected[h] }
 
-// mayHold reports whether any definition, listed or not, could be held.
+// mayHold reports whether the pin or a rejection could hold any definition, listed or not.
 func (v *verdict) mayHold() bool { return v.strict || len(v.rejected) > 0 }
 
-// applyReview computes s.verdict from the review r. It reuses the unchanged parts of old, which may
-// be nil.
-func (s *Slice) applyReview(state *fsm.View, r *record.Review, old *Slice) error {
+// applyReview computes s.verdict from the review r and record.Slice.Waiting. It reuses the unchanged
+// parts of old, which may be nil.
+func (s *Slice) applyReview(state *fsm.View, r *record.Review, waiting []uint32, old *Slice) error {
 	same := s.isSeen(r)
-	if s.pin == record.PinOff || same && s.pin == record.PinReport && len(r.Rejected) == 0 {
+	if s.pin == record.PinOff || same && s.pin == record.PinReport && len(r.Rejected) == 0 && s.guard == nil {
 		return nil
 	}
 	v := &verdict{
 		strict:   s.pin == record.PinEverything || s.pin == record.PinChanges && r.Seen != nil,
-		approved: hashes(r.Approved), rejected: hashes(r.Rejected), listed: make(map[itemName]hashedItem),
+		approved: hashes(r.Approved), rejected: hashes(r.Rejected), waiting: make(map[Hash]bool), listed: make(map[itemName]hashedItem),
 	}
 	for _, k := range AllKinds() {
 		for _, i := range s.items[k] {
@@ -54,6 +61,9 @@ func (s *Slice) applyReview(state *fsm.View, r *record.Review, old *Slice) error
 				one.hash = HashOf(k, i.Raw)
 			}
 			v.listed[itemName{k, i.Name}] = one
+			if k == Tool && s.guard != nil && slices.Contains(waiting, waitingID(i.Name)) && s.guard.Applies(i.Name) {
+				v.waiting[one.hash] = true
+			}
 			if same {
 				v.approved[one.hash] = true
 			}

@@ -98,7 +98,7 @@ func (e *Snapshot) AwaitsReview(i *Item) bool {
 func (e *Snapshot) Hides(what record.PatternKind, alias, name string, raw []byte) bool {
 	s := e.All.slices[alias]
 	switch {
-	case what == record.PatternTool && (e.Hidden(alias, name) != nil || s.withholdsNamed(name, raw) || s.overrideWithholds(name)):
+	case what == record.PatternTool && (e.Hidden(alias, name) != nil || s.withholdsNamed(name, raw) || s.overrideWithholds(name) || s.guards(name, raw)):
 		return true
 	case s == nil || s.verdict == nil || !s.verdict.mayHold():
 		return false

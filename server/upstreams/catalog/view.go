@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog/wordsearch"
+	"github.com/mcpraft/mcpraft/server/upstreams/toolrules"
 )
 
 const kinds = 6 // length of arrays indexed by Kind; index 0 is unused
@@ -45,6 +46,7 @@ type Slice struct {
 	items     *[kinds][]*Item
 	pin       string                       // the upstream's pin mode
 	reviewed  uint64                       // revision of the upstream's review
+	guard     *toolrules.Guard             // nil if no tool could escape a restriction; otherwise verdict is set
 	verdict   *verdict                     // derived from pin and review; nil if nothing is held or awaits review
 	mirrored  map[string][]mcp.HeaderParam // arguments to mirror in headers, by the upstream's tool name
 	appNames  map[string]bool              // upstream names of the tools that a view can call, including filtered tools
@@ -186,6 +188,8 @@ type View struct {
 	appOnly      bool     // a tool is only for views
 	disabledApps []*Slice // like apps, for disabled upstreams, whose views can still be open
 	disabled     []*Slice // the last listings of all disabled upstreams; only in Snapshot.All
+
+	restrictions toolrules.Restrictions // from which the slices have their guards; only in Snapshot.All
 
 	words func() *wordsearch.List // search list of the tools, in list order; built on first use
 

@@ -289,7 +289,7 @@ func (w *watcher) write(ctx context.Context, l *listing) error {
 			return err
 		}
 	}
-	if l.slice.Removed, err = w.removedTools(ctx, old, l); err != nil {
+	if err := w.compareTools(ctx, old, l); err != nil {
 		return err
 	}
 	if _, err := w.of.propose(ctx, w.term, &fsm.SwapSlice{Slice: l.slice, Announce: announce}); err != nil {
@@ -306,26 +306,22 @@ func (w *watcher) write(ctx context.Context, l *listing) error {
 	return nil
 }
 
-// removedTools returns the value of record.Slice.Removed for l, which replaces old.
-func (w *watcher) removedTools(ctx context.Context, old *record.Slice, l *listing) ([]string, error) {
+// compareTools sets Removed and Waiting in the record of l, which replaces old.
+func (w *watcher) compareTools(ctx context.Context, old *record.Slice, l *listing) error {
+	if old == nil {
+		return nil
+	}
 	view, _, err := w.of.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer view.Close()
-	if old == nil {
-		return nil, nil
-	}
-	tools := func(items []record.ListItem) (names []string) {
-		for i := range items {
-			if items[i].Kind == Tool {
-				names = append(names, items[i].Name)
-			}
-		}
-		return names
-	}
 	former, _ := readItems(view, old.ID, old.Generation, old.Pages) // a damaged listing must not prevent its replacement
-	return toolrules.Removed(view, old, tools(former), tools(l.items))
+	if l.slice.Removed, err = toolrules.Removed(view, old, toolNames(former), toolNames(l.items)); err != nil {
+		return err
+	}
+	l.slice.Waiting, err = waitingTools(view, w.record.Pin, old, former, l.items)
+	return err
 }
 
 // storedListing returns the stored slice, or nil if it does not exist.

@@ -3,6 +3,8 @@
 // A pattern without a match can also be meant for future tools. To distinguish the two, the leader stores the
 // result of [Removed] with each listing. [Rule.Lost] compares those tools with the current rules, so a corrected
 // rule stops being reported immediately.
+//
+// [ReadRestrictions] finds the rules that such a change would lift, so that the catalog can hold the new tool.
 package toolrules
 
 import (

@@ -79,6 +79,7 @@ func (e *upstreamEvidence) addProblems(u *adminapi.Upstream, snapshot *catalog.S
 	if listing, ok := snapshot.All.Slice(u.Alias); ok {
 		evidence.Listing = listing.Failure
 		evidence.NoTools = listing.Empty() && mcp.Field(listing.Capabilities, "tools") != nil
+		evidence.Waiting = listing.Waiting()
 	}
 	u.Attention = problems.OfUpstream(u, evidence)
 }

@@ -272,7 +272,9 @@ func errOverrideDenied(alias string) error {
 
 func checkDropReview(d *objects.Delegate, u *record.Upstream) error {
 	review, err := d.View.Review(0, u.Alias)
-	if err != nil || len(review.Rejected) == 0 && pinStrength[u.Pin] <= pinStrength[record.PinReport] {
+	listing, listed := d.Resolver.Snapshot.All.Slice(u.Alias)
+	waits := listed && len(listing.Waiting()) > 0
+	if err != nil || !waits && len(review.Rejected) == 0 && pinStrength[u.Pin] <= pinStrength[record.PinReport] {
 		return err
 	}
 	return checkSkipApproval(d, u.Alias)
