@@ -69,7 +69,7 @@ func seedRange(t *testing.T) (first, count int) {
 
 // run performs the steps of a sequence. Half of the sequences restore an earlier point.
 func (s *sequence) run() {
-	steps := []func(){s.applyChange, s.applyChange, s.applyChange, s.command, s.command, s.command, s.offboard, s.applyRules, s.expire, s.delegate, s.identity, s.personalToken, s.provision, s.provision, s.provision}
+	steps := []func(){s.applyChange, s.applyChange, s.applyChange, s.command, s.command, s.command, s.offboard, s.applyRules, s.expire, s.delegate, s.renameTool, s.identity, s.personalToken, s.provision, s.provision, s.provision}
 	mark, restore := -1, -1
 	if s.random.IntN(2) == 0 {
 		mark = s.random.IntN(4)

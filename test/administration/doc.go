@@ -12,6 +12,7 @@
 //     printed commands have run.
 //   - Every recorded use that fails after an apply was predicted, or its change was not evaluated.
 //   - No sequence of a delegate's changes lets a blocked request reach the server.
+//   - A restricted tool with a new name or a renamed argument runs only after an administrator's approval.
 //   - Unknown groups and an unverified address never allow a call that is denied if they are known.
 //   - A restriction that denies a delegate's call also denies it to every token that the delegate creates, and to
 //     every token for the delegate.
