@@ -175,6 +175,6 @@ func (s *Server) Run(ctx context.Context) error {
 	<-tree
 	ports.Wait()
 	s.cache.Close()
-	closeErr := s.awaitClose(func() error { return errors.Join(s.sessions.Close(), s.node.Close()) })
+	closeErr := s.awaitClose(func() error { return errors.Join(s.audit.Close(), s.sessions.Close(), s.node.Close()) })
 	return errors.Join(s.fatalError(), treeErr, closeErr)
 }

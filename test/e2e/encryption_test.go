@@ -257,7 +257,7 @@ func onlyListedFilesArePlain(t *testing.T, dir string) {
 	}
 	_, list, _ := strings.Cut(string(page), "holds the list to that:\n\n")
 	list, _, _ = strings.Cut(list, "\n\n")
-	inPieces := regexp.MustCompile(`^(log/raft\.db|audit/[^/]+/(\d+\.audit|rows-\d+))$`)
+	inPieces := regexp.MustCompile(`^(log/raft\.db|audit/running|audit/[^/]+/(\d+\.audit|rows-\d+))$`)
 	if err := fs.WalkDir(os.DirFS(dir), ".", func(name string, _ fs.DirEntry, err error) error {
 		data, _ := os.ReadFile(filepath.Join(dir, name)) // nothing of a directory
 		sealed := bytes.HasPrefix(data, []byte("mcpraftF")) || bytes.HasPrefix(data, []byte("mcpraftE")) || inPieces.MatchString(name)

@@ -49,15 +49,10 @@ func (l *Log) rowOf(n *rawEvent, r *rules) *auditstore.Row {
 	if !refused && !n.required && n.guardrails == "" && (rule.Level == record.AuditNone || !byDefault && rule.Level != record.AuditEverything) {
 		return nil
 	}
-	l.rowBuf = append(l.rowBuf, auditstore.Row{
-		Time: n.ended.UnixMicro(), User: UserOf(q.Caller.Principal), Action: n.action.name, Address: safetext.Truncate(q.Remote, record.MaxAddress, "…"), Agent: safetext.Truncate(q.Agent, record.MaxAgent, "…"),
-		Details: auditstore.Details{
-			Outcome: n.outcome.Result.String(), Error: n.outcome.Error, Role: n.role, Endpoint: safetext.Truncate(n.endpoint, maxEndpoint, "…"),
-			RequestID: safetext.Truncate(q.ID, maxWord, "…"), Client: safetext.Truncate(q.Caller.ClientID, maxWord, "…"), Took: uint64(max(n.duration, 0).Microseconds()), Bytes: uint64(n.bytes), Times: n.times,
-		},
-	})
+	l.rowBuf = append(l.rowBuf, n.identity(q))
 	row := &l.rowBuf[len(l.rowBuf)-1] // stable: save reserved enough capacity
-	row.Details.Denial, row.Details.Guardrails, row.Details.Approval, row.Details.Task = n.outcome.Denial.String(), n.guardrails, n.approval, n.task
+	row.Details.Outcome, row.Details.Error, row.Details.Took = n.outcome.Result.String(), n.outcome.Error, uint64(max(n.duration, 0).Microseconds())
+	row.Details.Denial, row.Details.Guardrails = n.outcome.Denial.String(), n.guardrails
 	row.Details.Cause, row.Details.Rule, row.Details.ErrorText = n.outcome.Cause, n.outcome.Rule, n.errorText
 	if status := n.outcome.UpstreamStatus; status != 0 {
 		row.Details.UpstreamStatus = strconv.Itoa(status)
@@ -71,13 +66,30 @@ func (l *Log) rowOf(n *rawEvent, r *rules) *auditstore.Row {
 	if q.Session != "" {
 		row.Details.Session = l.sessionOf(q.Session)
 	}
-	if n.large != nil {
-		row.Type, row.Resource, row.Details.Arguments = n.large.kind, n.large.name, n.large.arguments
-	} else if row.Type, row.Resource = n.targetName(); n.message != nil && n.action.kind != "" {
+	if n.large == nil && n.message != nil && n.action.kind != "" {
 		row.Details.Arguments = l.arguments(rule, n)
 	}
 	if row.Type == string(record.PatternResource) {
 		row.Resource, _ = mcp.Text(l.mask(n, mcp.Quote(row.Resource)))
+	}
+	return row
+}
+
+// identity returns the fields of n's event that state who did what, and that are cheap to compute.
+func (n *rawEvent) identity(q *exchange.Request) auditstore.Row {
+	row := auditstore.Row{
+		Time: n.ended.UnixMicro(), User: UserOf(q.Caller.Principal), Action: n.action.name,
+		Address: safetext.Truncate(q.Remote, record.MaxAddress, "…"), Agent: safetext.Truncate(q.Agent, record.MaxAgent, "…"),
+		Details: auditstore.Details{
+			Role: n.role, Endpoint: safetext.Truncate(n.endpoint, maxEndpoint, "…"), Approval: n.approval, Task: n.task,
+			RequestID: safetext.Truncate(q.ID, maxWord, "…"), Client: safetext.Truncate(q.Caller.ClientID, maxWord, "…"),
+			Bytes: uint64(n.bytes), Times: n.times,
+		},
+	}
+	if n.large != nil {
+		row.Type, row.Resource, row.Details.Arguments = n.large.kind, n.large.name, n.large.arguments
+	} else {
+		row.Type, row.Resource = n.targetName()
 	}
 	return row
 }

@@ -77,7 +77,7 @@ func (l *Log) watch(ctx context.Context) {
 		select {
 		case now := <-tick.C:
 			for _, r := range l.running.takeOlderThan(now.Add(-longCallThreshold)) {
-				l.queue.put(&r.rawEvent)
+				l.put(&r.rawEvent)
 			}
 			l.putSummaries(now, false)
 			l.checkWritable(now)
@@ -93,7 +93,7 @@ func (l *Log) checkWritable(now time.Time) {
 	l.diskLow.Store(slices.ContainsFunc(l.node.Status().Alarms, func(a raftnode.Alarm) bool { return a.Name == raftnode.AlarmDisk }))
 	var err error
 	var longest time.Duration
-	for _, s := range []*step{&l.writing, &l.sealing, &l.syncing} {
+	for _, s := range []*step{&l.writing, &l.sealing, &l.syncing, &l.reserving} {
 		if last := s.err.Load(); last != nil && err == nil && !errors.Is(*last, errNoCluster) {
 			err = *last
 		}

@@ -86,14 +86,15 @@ type Log struct {
 
 	queue   queue
 	running calls
+	file    *auditstore.Running
 	syncs   syncs
 
 	anonymous, proven *floodLimit // see putUnauthenticated
 
 	// Disk health: the steps that can block indefinitely, and the overall state.
-	writing, sealing, syncing step
-	diskLow                   atomic.Bool
-	failure                   atomic.Pointer[writeFailure] // nil while events can be written
+	writing, sealing, syncing, reserving step
+	diskLow                              atomic.Bool
+	failure                              atomic.Pointer[writeFailure] // nil while events can be written
 
 	chain           atomic.Pointer[chain] // nil until write opens it
 	supersededChain atomic.Int64          // number of the latest chain whose copy is ahead of this node
@@ -105,7 +106,8 @@ type Log struct {
 	erasures erasures
 
 	// Used only by the write goroutine.
-	rowBuf   []auditstore.Row  // reusable buffer; rows are encoded immediately
+	rowBuf   []auditstore.Row // reusable buffer; rows are encoded immediately
+	entryBuf []auditstore.Entry
 	sessions map[string]string // cached pseudonyms of recent sessions
 
 	// Used only by the share goroutine.
@@ -119,7 +121,7 @@ type Log struct {
 }
 
 // New returns a Log. It fails if the directory has chains that c.Disk cannot decrypt. Nothing is
-// written until Run is called.
+// written until Run or Load is called.
 // listedName resolves the tool names in rules. exported returns the last event of a chain that all
 // required sinks have.
 func New(node Node, redactor Redactor, listedName record.NameLookup, exported func(chain string) uint64, c Config) (*Log, error) {
@@ -134,6 +136,7 @@ func New(node Node, redactor Redactor, listedName record.NameLookup, exported fu
 		flushes: make(chan chan error), sealed: make(chan struct{}, 1), changes: make(chan struct{}, 1),
 		erasures: erasures{wake: make(chan struct{}, 1)}, anonymous: newFloodLimit(), proven: newFloodLimit(),
 	}
+	l.recoverCalls()
 	l.erasures.due.Store(true)
 	l.metrics = newMetrics(c.Registerer)
 	node.Watch(l.handleChanges)
@@ -246,6 +249,7 @@ func (l *Log) save(ctx, opening context.Context, notes []rawEvent, lost uint64) 
 		rows = append(rows, l.missing(lost))
 	}
 	if len(rows) == 0 {
+		l.release(notes)
 		return
 	}
 	err := l.append(opening, rows)
@@ -257,8 +261,14 @@ func (l *Log) save(ctx, opening context.Context, notes []rawEvent, lost uint64) 
 		}
 		_ = wait.Sleep(ctx, retryEvery)
 	}
+	if err == nil || ctx.Err() == nil { // after a failure at shutdown, the next process reports the calls
+		l.release(notes)
+	}
 	if err == nil {
 		l.metrics.rows.Add(float64(count))
+		if c := l.chain.Load(); c != nil {
+			l.file.Checkpoint(c.name, rows[len(rows)-1].Number)
+		}
 	}
 	if len(waiting) > 0 {
 		l.syncs.schedule(waiting, err)
@@ -311,6 +321,7 @@ func (l *Log) seal(ctx context.Context) {
 		select {
 		case <-tick.C:
 			_ = l.sealNow() // sealNow logs the error
+			l.reserve(l.Notes())
 		case done := <-l.flushes:
 			_ = wait.Sleep(ctx, 2*writeEvery) // let write pick up the most recent events
 			done <- l.sealNow()

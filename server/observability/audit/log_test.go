@@ -42,6 +42,7 @@ type node struct {
 	*Log
 	name       string
 	dir        string
+	disk       auditstore.Disk
 	handlers   map[uint16]peer.Handler
 	leaderTask func(context.Context, raftnode.Term) error
 	stop       func()
@@ -70,7 +71,7 @@ func (n *node) start() {
 	n.handlers = make(map[uint16]peer.Handler)
 	var err error
 	n.Log, err = New(n, fakeRedactor{}, func(_, own string) string { return own }, func(string) uint64 { return math.MaxUint64 }, Config{
-		Self: n.name, Actor: record.Principal{Issuer: record.NodeIssuer, Subject: n.name}, Dir: n.dir,
+		Self: n.name, Actor: record.Principal{Issuer: record.NodeIssuer, Subject: n.name}, Dir: n.dir, Disk: n.disk,
 		Seeded: func(*fsm.View) (bool, error) { return n.seeded.Load(), nil },
 		Logger: slog.New(slog.NewTextHandler(n.t.Output(), nil)),
 	})
@@ -84,7 +85,12 @@ func (n *node) start() {
 			n.t.Errorf("Run = %v", err)
 		}
 	})
-	n.stop = func() { n.set(true); cancel(); running.Wait() }
+	n.stop = func() {
+		n.set(true)
+		cancel()
+		running.Wait()
+		noError(n.t, n.Log.Close())
+	}
 	n.set(false)
 	if err := n.Ready(n.t.Context()); err != nil {
 		n.t.Fatal(err)
@@ -187,7 +193,7 @@ func (n *node) calls(times int) {
 
 // rows are the actions of the rows that a node has of a chain.
 func (n *node) rows(chain string) (rows []auditstore.Row) {
-	for b, err := range auditstore.Plain.Blocks(filepath.Join(n.dir, "audit", chain), nil) {
+	for b, err := range n.disk.Blocks(filepath.Join(n.dir, "audit", chain), nil) {
 		if err != nil {
 			n.t.Fatal(err)
 		}
@@ -503,28 +509,11 @@ func TestRetriedCallFollowsTheNewSettingsAndBeginsOnce(t *testing.T) {
 	})
 }
 
-// BenchmarkMessage is what a call pays on its own goroutine.
-func BenchmarkMessage(b *testing.B) {
-	l := &Log{queue: queue{wake: make(chan struct{}, 1)}}
-	l.rules.Store(newRules(&record.AuditSettings{Calls: true}))
-	m := call(alice, `{"id":1}`)
-	var spare []rawEvent
-	for i := 0; b.Loop(); i++ {
-		m.Noted = nil
-		if err := l.Before(b.Context(), m); err != nil {
-			b.Fatal(err)
-		}
-		l.Message(m, "POST", "/mcp")
-		if i%100 == 0 {
-			spare, _ = l.queue.take(spare)
-		}
-	}
-}
-
 // BenchmarkRow is what a row costs away from the call's goroutine, until it is in a block.
 func BenchmarkRow(b *testing.B) {
 	l := &Log{queue: queue{wake: make(chan struct{}, 1)}, sealed: make(chan struct{}, 1), metrics: newMetrics(nil), log: slog.New(slog.DiscardHandler)}
-	l.redactor = fakeRedactor{}
+	l.redactor, l.dir = fakeRedactor{}, b.TempDir()
+	l.recoverCalls()
 	l.rules.Store(newRules(&record.AuditSettings{Calls: true}))
 	w, err := auditstore.Plain.Open(b.TempDir(), auditstore.Chain{Cluster: record.ID{1}, Name: "n1"})
 	if err != nil {

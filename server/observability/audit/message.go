@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/observability/auditstore"
 )
 
 // An action describes how one type of client message is audited.
@@ -109,10 +110,12 @@ func (l *Log) Message(m *exchange.Message, method, endpoint string) {
 	if r != nil && !r.calls {
 		return
 	}
+	var entry auditstore.Entry
 	if running, ok := m.Noted.(*runningCall); ok {
-		l.running.remove(running)
+		entry = l.running.remove(running, !m.Continued)
 	}
 	if m.Continued {
+		l.file.Release(entry) // the message that continues the call has another entry
 		return
 	}
 	act := actionOf(method, m.Message)
@@ -125,7 +128,7 @@ func (l *Log) Message(m *exchange.Message, method, endpoint string) {
 		return
 	}
 	n := rawEventOf(m, act)
-	n.endpoint, n.outcome, n.duration = endpoint, m.Outcome, m.Took
+	n.endpoint, n.outcome, n.duration, n.entry = endpoint, m.Outcome, m.Took, entry
 	if n.server == "" && act.kind == "" && m.Outcome.Result != exchange.OK && n.request != nil && record.ValidAlias(n.request.Alias) == nil {
 		n.server = n.request.Alias // it failed before it had a target
 	}
@@ -144,10 +147,12 @@ func (l *Log) Message(m *exchange.Message, method, endpoint string) {
 		if act == unreadAction && (holder.Subject == "" || m.Outcome.IsDenial()) {
 			n.action = anonymousAction
 		}
+		l.file.Release(entry) // the event can become part of a count
+		n.entry = 0
 		l.putUnauthenticated(&n, holder)
 		return
 	}
-	l.queue.put(&n)
+	l.put(&n)
 }
 
 // sentError reports whether the client of a request can have received an error with a request ID. Such a
@@ -241,7 +246,7 @@ func (n *rawEvent) shrink(l *Log, r *rules) {
 const saveLimit = 5 * time.Second
 
 // Before must be called before m is sent upstream. If the settings require it, Before returns only
-// after m's event is on disk. If it returns an error, the event is not known to be on disk and m
+// after m's event is on disk. If it returns an error, a crash could leave m without an event, and m
 // must not be sent.
 func (l *Log) Before(ctx context.Context, m *exchange.Message) error {
 	r := l.rules.Load()
@@ -252,15 +257,21 @@ func (l *Log) Before(ctx context.Context, m *exchange.Message) error {
 	if !act.recordedByDefault {
 		return nil
 	}
-	running := &runningCall{rawEvent: rawEventOf(m, act)}
+	running := &runningCall{rawEvent: rawEventOf(m, act), of: m}
 	running.ended, running.running = m.Began, true
 	running.ahead = r.before && r.of(&m.Request.Caller, running.on()).Before
 	m.AuditsFailure = r.errorText && r.of(&m.Request.Caller, running.on()).Errors == record.ErrorsText
-	if earlier, ok := m.Noted.(*runningCall); ok { // a retry, possibly under a new configuration
-		if earlier.server == m.Server && earlier.item == m.Item && (earlier.ahead || !running.ahead) {
-			return nil
+	earlier, retry := m.Noted.(*runningCall) // possibly under a new configuration
+	if retry && earlier.server == m.Server && earlier.item == m.Item && (earlier.ahead || !running.ahead && l.running.covers(earlier, m)) {
+		return nil
+	}
+	if !running.ahead {
+		if err := l.enter(&running.rawEvent, r); err != nil {
+			return err
 		}
-		l.running.remove(earlier)
+	}
+	if retry {
+		l.file.Release(l.running.remove(earlier, false))
 	}
 	m.Noted = running
 	if !running.ahead {

@@ -36,6 +36,7 @@ type rawEvent struct {
 	outcome  exchange.Outcome
 	running  bool // the call is still running
 	times    uint64
+	entry    auditstore.Entry // released once the event is written
 
 	guardrails, approval, task string // as in exchange.Message
 	errorText                  string // ready to store

@@ -19,6 +19,9 @@ func (l *Log) Measure(tally func(sealed []byte, bytes int64)) {
 // After each segment it calls did, with no locks held, with the number of bytes examined and
 // written. An error from did stops Reseal.
 func (l *Log) Reseal(did func(examined, written int64) error) error {
+	if err := l.resealRunning(did); err != nil {
+		return err
+	}
 	names, err := auditstore.Chains(l.dir)
 	if err != nil {
 		return err

@@ -12,7 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/observability/auditstore"
 )
 
-func encryptedDisk(t *testing.T) auditstore.Disk {
+func encryptedDisk(t testing.TB) auditstore.Disk {
 	root, err := seal.NewKey()
 	noError(t, err)
 	keys, err := atrest.Create(atrest.Place{FS: vfs.NewMem()}, atrest.Settings{Mode: atrest.Encrypt, Roots: seal.NewRing(root)}, true)
@@ -23,6 +23,7 @@ func encryptedDisk(t *testing.T) auditstore.Disk {
 func TestResealLosesNoEventsOfAnotherCluster(t *testing.T) {
 	own, other := encryptedDisk(t), encryptedDisk(t)
 	l := &Log{dir: t.TempDir(), node: &node{world: new(world)}, c: Config{Self: "n1", Disk: own}}
+	l.recoverCalls()
 	l.chain.Store(&chain{name: chainOf("n1", 2)})
 	open := func(disk auditstore.Disk, name string) *auditstore.Writer {
 		w, err := disk.Open(filepath.Join(l.dir, name), auditstore.Chain{Cluster: record.ID{9}, Name: name})

@@ -188,6 +188,9 @@ func (l *Log) Load(ctx context.Context) error {
 	l.proven.fit(&s)
 	compiled := newRules(&s)
 	compiled.listed = l.listedName
+	if known && !l.Notes() { // before the first call is recorded
+		l.reserve(s.Calls)
+	}
 	if known && l.rules.Swap(compiled) == nil {
 		close(l.settled)
 	}

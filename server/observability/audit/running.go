@@ -3,6 +3,9 @@ package audit
 import (
 	"sync"
 	"time"
+
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/observability/auditstore"
 )
 
 // longCallThreshold is how long a call can run before a Began event is written for it.
@@ -11,8 +14,10 @@ const longCallThreshold = time.Second
 // A runningCall is a call that was sent upstream and has no event yet.
 type runningCall struct {
 	rawEvent
-	ahead      bool // the event was written before the call was sent
+	ahead      bool              // the event was written before the call was sent
+	of         *exchange.Message // copies of the message can refer to the call too
 	listed     bool
+	begun      bool // the call's latest event is its Began event
 	prev, next *runningCall
 }
 
@@ -35,10 +40,25 @@ func (c *calls) add(r *runningCall) {
 	c.last = r
 }
 
-func (c *calls) remove(r *runningCall) {
+// remove removes r. If r was listed, the caller becomes responsible for the returned entry. ended reports
+// whether the call gets an event now.
+func (c *calls) remove(r *runningCall, ended bool) (entry auditstore.Entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if r.listed {
+		entry = r.entry
+	}
+	r.begun = r.begun && !ended
 	c.unlink(r)
+	return entry
+}
+
+// covers reports whether r still stands for m when m is sent again. A copy of the message needs another
+// runningCall, because the end of the original removes r.
+func (c *calls) covers(r *runningCall, m *exchange.Message) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return r.begun || r.listed && r.of == m
 }
 
 func (c *calls) unlink(r *runningCall) {
@@ -64,7 +84,7 @@ func (c *calls) takeOlderThan(then time.Time) []*runningCall {
 	defer c.mu.Unlock()
 	var list []*runningCall
 	for c.first != nil && c.first.ended.Before(then) {
-		list = append(list, c.first)
+		c.first.begun, list = true, append(list, c.first)
 		c.unlink(c.first)
 	}
 	return list

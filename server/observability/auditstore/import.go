@@ -72,6 +72,9 @@ func (d Disk) Import(from, to string) (copied, present []string, err error) {
 	if err := errors.Join(d.CheckKeys(from), d.CheckKeys(to)); err != nil {
 		return nil, nil, err
 	}
+	if err := d.importRunning(from, to); err != nil {
+		return nil, nil, err
+	}
 	names, err := Chains(from)
 	if err != nil {
 		return nil, nil, err
