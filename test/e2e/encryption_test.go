@@ -116,7 +116,10 @@ func TestEncryptionGoesOnGetsNewKeysAndGoesOffUnderLoad(t *testing.T) {
 
 	roll(fixture.Encrypt)
 	before := encryptedFor(c, 1)
-	c.Says(0, "status", "encrypt aes_gcm, 3 of 3 nodes")
+	clustertest.Eventually(t, "status reports three encrypted nodes", func() bool {
+		out, _, code := c.Run("status")
+		return code == 0 && strings.Contains(out, "encrypt aes_gcm, 3 of 3 nodes")
+	})
 	if found := fixture.Planted(t, c.DataDirs()...); len(found) > 0 {
 		clustertest.Violation(t, "after the switch there are words in %v", found)
 	}
