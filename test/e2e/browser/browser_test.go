@@ -61,6 +61,9 @@ func TestEachChangeInABrowser(t *testing.T) {
 	nodejs.InBrowser(t, "changes.mjs", "--restart-after", "1h", "--config", config)
 }
 
+// TestRevertingAChangeInABrowser lists the configuration changes, and reverts one after its plan is shown.
+func TestRevertingAChangeInABrowser(t *testing.T) { nodejs.InBrowser(t, "revert.mjs") }
+
 // TestGuardrailsInABrowser creates a guardrail, and allows and denies held calls.
 func TestGuardrailsInABrowser(t *testing.T) {
 	idp := fakes.StartIDP(t, "")

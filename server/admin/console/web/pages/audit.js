@@ -8,13 +8,14 @@ import { editAction } from '../kinds/actions.js';
 import { Button } from '../ui/actions.js';
 import { Banner, Card, Code } from '../ui/basics.js';
 import { FilterForm, filterText } from '../ui/filter-form.js';
-import { Empty, Loaded, Page } from '../ui/page.js';
+import { Empty, Loaded, Page, Tabs } from '../ui/page.js';
 import { Pager, Table } from '../ui/table.js';
+import { Changes } from './audit-changes.js';
 import { AuditEvent, Outcome, outcomes, resourceOf } from './audit-event.js';
 import { verifyAction } from './audit-verify.js';
 
 const fields = [
-	{ name: 'show', label: 'Events', options: [{ value: '', label: 'Calls and changes' }, { value: 'all', label: 'Also admin reads' }] },
+	{ name: 'show', label: 'Events', options: [{ value: '', label: 'Calls and changes' }, { value: 'changes', label: 'Only changes' }, { value: 'all', label: 'Also admin reads' }] },
 	{ name: 'text', label: 'Text', example: 'Search all fields' },
 	{ name: 'outcome', label: 'Outcome', options: [{ value: '', label: 'Any' }, ...Object.entries(outcomes).map(([value, { label }]) => ({ value, label: value === 'refused' ? 'Denied or not sent' : label }))] },
 	{ name: 'user', label: 'User', example: 'alice, token/ci' },
@@ -46,18 +47,24 @@ const columns = [
 /** @param {{filters: Record<string, string>}} props */
 function EventList({ filters }) {
 	const { show, ...query } = filters;
-	const list = usePages('/v1/audit', { ...query, hide_reads: !show && !query.action && !query.text }, { cursor: 'cursor' });
+	const changes = show === 'changes';
+	const list = usePages('/v1/audit', { ...query, changes, hide_reads: !show && !query.action && !query.text }, { cursor: 'cursor' });
 	const flags = Object.entries(query).flatMap(([name, value]) => [name === 'resource' ? '--on' : `--${name}`, value]);
 	const actions = [{ label: 'Refresh', readOnly: true, run: list.reload }, verifyAction, editAction('audit', '', 'Edit audit rules')];
 	return html`<${Page} title="Audit log" description="A tamper-evident record of requests and configuration changes." actions=${actions.map((action) => html`<${Button} action=${action} />`)}>
+		<${Tabs} current=${changes ? 'changes' : 'events'} tabs=${[
+			{ name: 'events', title: 'Events', href: filterHref('audit', query) },
+			{ name: 'changes', title: 'Configuration changes', href: filterHref('audit', { show: 'changes', ...query }) },
+		]} />
 		<${FilterForm} page="audit" values=${filters} fields=${fields} />
 		<${Loaded} of=${list} what="the audit log">${({ items, next, searched, missing }) => html`
 			${missing?.map((text) => html`<${Banner} tone="warn" title="Some events are unavailable.">${apiText(text)}<//>`)}
+			${changes && html`<${Changes} events=${items} />`}
 			<${Card} footer=${html`<small class="grow">${plural(items.length, 'event')}${next && searched && items.length < 100 && `, searched back to ${clock(searched)}`}</small><${Pager} of=${list} previous="Newer" next="Older" />`}>
-				${items.length ? html`<${Table} label="Audit log" items=${items} id=${(e) => e.id} columns=${columns} />`
+				${items.length ? !changes && html`<${Table} label="Audit log" items=${items} id=${(e) => e.id} columns=${columns} />`
 					: next ? html`<${Empty} icon="search" title="No events on this page">The search stopped at ${clock(searched)}. Select Older to continue.<//>`
 					: flags.length ? html`<${Empty} icon="search" title="No events match" actions=${html`<a class="btn" href=${href('audit')}>Clear filter</a>`}>Filtered by ${plain(filterText(filters))}.<//>`
 					: html`<${Empty} icon="audit" title="No events yet">Requests and configuration changes appear here.<//>`}<//>`}<//>
-		<div class="field"><span>Export all matching events</span><${Code} text="${command('mcpraft', 'audit', 'export', ...flags)} > audit.jsonl" /></div>
+		<div class="field"><span>Export all matching events</span><${Code} text="${command('mcpraft', 'audit', 'export', ...(changes ? ['--changes'] : []), ...flags)} > audit.jsonl" /></div>
 	<//>`;
 }
