@@ -20,6 +20,7 @@
 //     applies to a member whom only the directory lists, and to a member's JWT without a groups claim.
 //   - A token for a person makes no call and no admin request that the person's newest JWT cannot make.
 //   - An adoption never admits the token of a user who has left.
+//   - A change followed by its revert leaves an equal export. A rejected revert changes nothing.
 //
 // By default, the test runs a fixed range of seeds. Two variables select other seeds:
 //
