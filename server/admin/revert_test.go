@@ -130,13 +130,29 @@ func TestARevertRejectsWhatItCannotUndo(t *testing.T) {
 		{"never restored", []string{applyRequest(team, crm, doc("token", "ci", tokenSpec("a", ""))), applyRequest(pruning, crm)}, nil},
 		{"part of an offboarding", []string{offboard}, nil},
 		{"does not end an offboarding", []string{blockUser}, []string{offboard}},
-		{"users offboard", []string{offboard, `POST /v1/access {"remove":{"blocks":["user:corp#al"]}}`}, nil},
 	} {
 		c := newCluster(t)
 		id := c.change(test.change...)
 		c.change(test.then...)
 		c.fails(secret, revertOf(id), test.want)
 	}
+}
+
+func TestARemovedUpstreamDoesNotReturnWithoutItsRejections(t *testing.T) {
+	c := newCluster(t)
+	c.must(secret, addCRM)
+	c.replica.(*solo.Replica).Must(t, record.Principal{Issuer: "corp", Subject: "al"}, &fsm.ReviewItems{Review: record.Review{Alias: "crm", Rejected: [][]byte{make([]byte, 32)}}})
+	c.fails(secret, revertOf(c.latestChange("")), "tools approve")
+	id := c.change("DELETE /v1/upstreams/crm")
+	c.fails(secret, revertOf(id), "add --force")
+	c.must(secret, "POST /v1/audit/rows/"+id+`/revert {"force":true}`)
+}
+
+func TestTheHintForAnEndedOffboardingWorks(t *testing.T) {
+	const user = "user:https://id.example.com#al"
+	c := newCluster(t)
+	c.fails(secret, revertOf(c.change(offboard, `POST /v1/access {"remove":{"blocks":["user:corp#al"]}}`)), "users offboard '"+user+"'")
+	c.must(secret, `POST /v1/users/offboard {"user":"`+user+`","force":true}`)
 }
 
 func TestARevertRetainsLaterRulesForOtherTools(t *testing.T) {

@@ -27,6 +27,7 @@ type applier struct {
 	*objects.Planner
 	h        *Handlers
 	removals []record.ObjectID // of a revert
+	rejected map[string]bool   // see checkLostReview; by the resource of an upstream
 }
 
 // draftReplica is the raftnode.Replica of a plan.

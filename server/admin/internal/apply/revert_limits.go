@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/redact"
@@ -12,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/roles"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/observability/audit"
 )
 
 // checkEvent rejects the events that no plan can undo.
@@ -94,8 +96,7 @@ func (p *applier) restorableUpstream(v *inverse, now *objects.Stored) (err error
 		return fault.New(fault.Conflict, "the audit log lacks the operations of %s", v.ObjectID).
 			WithHint("import its OpenAPI description again, or apply an earlier export; to see the other settings, run: mcpraft audit show %s", eventID(v.event))
 	case v.after == nil:
-		p.Warn("%s returns without the decisions on its definitions; to review them, run: mcpraft tools review %s --all", v.ObjectID, v.Name)
-		return nil
+		return p.checkLostReview(v, before)
 	case after.Operations != objects.RecordOf[record.Upstream](now).Operations:
 		return changedAgain(v.ObjectID, v.event)
 	case len(hidden) > 0 && p.retainsHidden(v):
@@ -105,6 +106,32 @@ func (p *applier) restorableUpstream(v *inverse, now *objects.Stored) (err error
 		v.before, err = v.of.Complete(p.Base, v.before)
 	}
 	return err
+}
+
+// checkLostReview rejects the return of a removed upstream whose rejected definitions would be served, because a
+// plan cannot restore a review.
+func (p *applier) checkLostReview(v *inverse, u *record.Upstream) error {
+	if p.rejected == nil {
+		events, _, err := p.h.Names.Audit.StoredChanges(p.Ctx, p.Base, audit.Filter{Action: adminapi.OpJudge.String(), Until: v.event.At.Time().UnixMicro() + 1})
+		if err != nil {
+			return err
+		}
+		p.rejected = make(map[string]bool)
+		for i := range events {
+			_, after, _ := fsm.Changed(&events[i])
+			review, known := after.(*record.Review)
+			p.rejected[events[i].On] = !known || len(review.Rejected) > 0
+		}
+	}
+	review := "run: mcpraft tools review " + v.Name + " --all"
+	if p.rejected[v.event.On] && !p.Spec.Force {
+		return fault.New(fault.Conflict, "%s would return without its rejections of definitions", v.ObjectID).
+			WithHint("add --force, and then reject them again; to list the definitions, %s", review)
+	}
+	if u.Pin != "" || p.rejected[v.event.On] {
+		p.Warn("%s returns without its earlier review; to check its definitions, %s", v.ObjectID, review)
+	}
+	return nil
 }
 
 // hiddenParts returns the values of the upstream o, which can be nil, that its spec redacts. A sealed URL
