@@ -39,7 +39,7 @@ func TestASealedURLSurvivesBeingReadAndWrittenBack(t *testing.T) {
 		}
 
 		address := server.URL + "/?key=planted-1"
-		c.Must("upstreams", "add", "search", "--url", address, "--fallback-url", server.URL+"/?key=spare", "--header", "X-Tenant: north")
+		c.Must("upstreams", "add", "search", address, server.URL+"/?token=spare", "--header", "X-Tenant: north")
 		c.Must("upstreams", "set", "search", "--request-timeout", "1m")
 		expectKey("planted-1")
 
@@ -47,16 +47,16 @@ func TestASealedURLSurvivesBeingReadAndWrittenBack(t *testing.T) {
 		c.Must("upstreams", "set", "search", "--url", address)
 		export, file := c.Must("export"), filepath.Join(c.Dir, "export.yaml")
 		listed := server.URL + "/?key=HIDDEN#redacted"
-		for _, text := range []string{export, strings.Replace(export, "url: "+listed, "url: "+address, 1)} {
+		for _, text := range []string{export, strings.Replace(export, listed, address, 1)} {
 			c.WriteFile("export.yaml", text)
-			c.Must("apply", "-f", file, "--yes")
+			c.Must("apply", "-f", file, "--owner", "files", "--adopt")
 		}
 		if now := revision(); now != before {
 			t.Errorf("unchanged settings have moved the revision from %d to %d", before, now)
 		}
 
-		c.WriteFile("export.yaml", strings.Replace(export, "url: "+listed, "url: "+server.URL+"/?key=planted-2", 1))
-		c.Must("apply", "-f", file, "--yes")
+		c.WriteFile("export.yaml", strings.Replace(export, listed, server.URL+"/?key=planted-2", 1))
+		c.Must("apply", "-f", file, "--owner", "files", "--adopt")
 		expectKey("planted-2")
 	})
 }

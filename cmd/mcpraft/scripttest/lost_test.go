@@ -37,7 +37,7 @@ func loseNode(t *testing.T, settings ...string) lostNode {
 	var made struct{ Token string }
 	runJSON(t, &made, node("token", "create", "alice", "--admin")...)
 	n.token = made.Token
-	runJSON(t, new(any), node("upstreams", "add", "search", "--url", "http://"+addr+"/mcp?key=planted", "--disabled")...)
+	runJSON(t, new(any), node("upstreams", "add", "search", "http://"+addr+"/mcp?key=planted", "--disabled")...)
 	var s adminapi.PITR
 	for s.Backup == "" && t.Context().Err() == nil {
 		runJSON(t, &s, node("pitr", "flush")...)

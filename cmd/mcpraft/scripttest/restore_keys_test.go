@@ -32,7 +32,8 @@ func TestBackupsAreRestoredWithEveryCombinationOfKeys(t *testing.T) {
 	}
 	ways := []keysOfBackups{
 		{name: "none", plain: true, make: func(n *keyedNode) (_, _ []string) {
-			return slices.Concat(n.rootFile("root"), sets("backup.encryption.cipher=none")), n.rootFile("root")
+			root := n.rootFile("root")
+			return slices.Concat(root, sets("backup.encryption.cipher=none")), root
 		}},
 		{name: "key files", make: func(n *keyedNode) (_, _ []string) {
 			return same(encrypted, n.rootFile("root"), sets("backup.encryption.key_files="+n.keyFile("backups")))
