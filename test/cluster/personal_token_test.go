@@ -11,6 +11,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/logintest"
@@ -97,6 +98,13 @@ func TestANamedUserHasThePortalAndPersonalKeys(t *testing.T) {
 		laptop, form := signIn("token create laptop --for ann", "Your API key")
 		signIn("token create phone --for ann", "Your API key")
 		p, err := laptop.Submit(form, "action", "key", "key", "anns-key")
+		wantPage(t, p, err, "New API key")
+
+		renewal := adminapi.TokenRotation{Secret: laptop.Token[strings.LastIndexByte(laptop.Token, '_')+1:]}
+		if _, _, err := c.Client().RotateToken(t.Context(), &adminapi.RotateTokenRequest{Name: "laptop", TokenRotation: renewal}); err != nil {
+			t.Fatal(err)
+		}
+		p, err = laptop.Open(c.URL+"/connections/keys", nil)
 		wantPage(t, p, err, "New API key")
 
 		// No later secret that an administrator knows reaches the key.

@@ -314,6 +314,8 @@ type Tokens interface {
 	NewToken(name string) (keyring.Secret, error)
 	// HashToken returns the stored form of a secret.
 	HashToken(name, secret string) (keyring.Secret, error)
+	// VerifyToken reports whether secret is the secret of t.
+	VerifyToken(t *record.Token, secret string) (bool, error)
 }
 
 // disconnectHolder removes the connections of the user that the API token t is, unless that user

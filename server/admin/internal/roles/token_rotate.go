@@ -19,8 +19,8 @@ func (h *Handlers) rotateToken(ctx context.Context, c *operation.Call, r *admina
 		return adminapi.Token{}, adminapi.Info{}, err
 	}
 	for again := 0; ; again++ {
-		t, err := h.rotatedToken(ctx, c, r)
-		if err == nil {
+		t, renewal, err := h.rotatedToken(ctx, c, r)
+		if err == nil && !renewal {
 			err = h.disconnectHolder(ctx, c, adminapi.WriteOptions{IfMatch: cmp.Or(r.IfMatch, t.Revision), Override: r.Override}, &t)
 		}
 		if err != nil {
@@ -39,50 +39,54 @@ func (h *Handlers) rotateToken(ctx context.Context, c *operation.Call, r *admina
 	}
 }
 
-// rotatedToken authorizes r and returns the record to store, at the token's current revision.
-func (h *Handlers) rotatedToken(ctx context.Context, c *operation.Call, r *adminapi.RotateTokenRequest) (t record.Token, err error) {
+// rotatedToken authorizes r and returns the record to store, at the token's current revision. renewal is true
+// if the token is Owned and retains its secret, so that the caller can already reach the user's accounts.
+func (h *Handlers) rotatedToken(ctx context.Context, c *operation.Call, r *adminapi.RotateTokenRequest) (t record.Token, renewal bool, err error) {
 	secret, err := h.Tokens.HashToken(r.Name, r.Secret)
 	if err != nil {
-		return t, err
+		return t, false, err
 	}
 	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
 	if err != nil {
-		return t, err
+		return t, false, err
 	}
 	t, err = view.Token(0, r.Name)
 	view.Close()
 	now := record.LogTimeAt(time.Now())
 	switch {
 	case fault.Of(err) == fault.NotFound:
-		return t, fault.As(err).WithHint("to list the API tokens, run: mcpraft token ls; to replace the bootstrap token, change auth.bootstrap_token_file on each node")
+		return t, false, fault.As(err).WithHint("to list the API tokens, run: mcpraft token ls; to replace the bootstrap token, change auth.bootstrap_token_file on each node")
 	case err != nil:
-		return t, err
+		return t, false, err
 	case r.TTL != 0:
 		if err := checkTokenTTL(r.TTL); err != nil {
-			return t, err
+			return t, false, err
 		}
 		t.Expires = now.Add(r.TTL.Duration())
 	case t.Expires != 0 && t.Expires <= now:
-		return t, fault.New(fault.Invalid, "cannot rotate token %s: it has expired", r.Name).
+		return t, false, fault.New(fault.Invalid, "cannot rotate token %s: it has expired", r.Name).
 			WithHint("to renew it, add --expires with the lifetime that it needs (in the API: ttl)")
 	}
 	if expiry := c.TokenExpiry(); !expiry.IsZero() { // a delegated token cannot extend its own access
 		limit := record.LogTimeAt(expiry)
 		t.Expires = min(cmp.Or(t.Expires, limit), limit)
 	}
+	if t.Owned {
+		renewal, _ = h.Tokens.VerifyToken(&t, r.Secret) // a secret that cannot be verified counts as new
+	}
 	t.Hash, t.KeyID, t.Declared = secret.Hash, secret.KeyID, false
 	if err := h.authorizeToken(ctx, c, &t, nil); err != nil {
-		return t, err
+		return t, false, err
 	}
 	if err := h.checkCallerFacts(ctx, c, &t, true); err != nil {
-		return t, err
+		return t, false, err
 	}
 	if err := h.checkRenewable(ctx, c, &t); err != nil {
-		return t, err
+		return t, false, err
 	}
 	if _, err := h.tieToUser(ctx, c, &t); err != nil {
-		return t, err
+		return t, false, err
 	}
 	t.Creators, err = h.creators(ctx, c)
-	return t, err
+	return t, renewal, err
 }
