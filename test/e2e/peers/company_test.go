@@ -209,10 +209,12 @@ func (f *company) blockInAStream(when string) {
 	if code != 0 {
 		f.T.Fatalf("token create: %d\n%s", code, talk)
 	}
-	streams := []*stream{
-		f.listen(f.Nodes[0], f.idp.Sign(f.T, "mcp", "eve", []string{fakes.DefaultScope}, "sales")),
-		f.listen(f.Nodes[1], strings.TrimSpace(api)),
-	}
+	streams := []*stream{f.listen(f.Nodes[0], f.idp.Sign(f.T, "mcp", "eve", []string{fakes.DefaultScope}, "sales"))}
+	clustertest.Eventually(f.T, when+": the token has the groups of its user", func() bool {
+		_, _, code := f.Run("auth", "can-i", "tool/official/echo", "--as", "token/"+name)
+		return code == 0
+	})
+	streams = append(streams, f.listen(f.Nodes[1], strings.TrimSpace(api)))
 	blocked := time.Now() // before the command, which waits for all nodes
 	f.Must("auth", "block", "corp#eve")
 	for i, s := range streams {
