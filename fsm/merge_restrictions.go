@@ -22,6 +22,10 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 	if own == nil {
 		return
 	}
+	if restored, _ := m.restored.Upstream(0, own.Alias); later != nil && len(later.SealedURLs) > 0 && later.Updated == restored.Updated {
+		m.named = true // the leader has only sealed or resealed its URLs
+		return
+	}
 	put := func() *PutUpstream {
 		_, revision := m.t.upstream(own.Alias)
 		return &PutUpstream{Upstream: *own, IfRevision: revision}
@@ -30,9 +34,6 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 	if later == nil || later.Created != own.Created && own.Compare(later).Has(record.ClassAddress|record.ClassIdentity) { // the alias was reused
 		later, disable = new(*own), "was removed"+m.by("disabling it")
 		later.Disabled = true
-	}
-	if restored, _ := m.restored.Upstream(0, own.Alias); len(later.SealedURLs) > 0 && later.Updated == restored.Updated {
-		later.SetURLSecrets(own.URLSecrets(), own.SealedURLs) // the leader has only sealed or resealed them
 	}
 	if later.Disabled && !own.Disabled {
 		own.Disabled = true

@@ -468,6 +468,20 @@ func TestMergeShowsTheRestoredListingToTheUsersOfBothVersions(t *testing.T) {
 	}
 }
 
+func TestMergeIgnoresTheSealingOfAURL(t *testing.T) {
+	put := func() Command {
+		return &PutUpstream{Upstream: record.Upstream{Alias: "crm", Transport: "http", URL: "https://crm.example/?key=one"}}
+	}
+	seal := &SealUpstream{Alias: "crm", IfRevision: 1 << 40, Redacted: record.URLSecrets{URLs: []string{"https://crm.example/?key=HIDDEN#redacted"}}, Sealed: []byte("one")}
+	later, err := viewOf(t, stateAfter(t, put(), seal)).LaterState()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if plan, err := (Merge{Later: []*LaterState{later}}).Plan(viewOf(t, stateAfter(t, put())), 0); err != nil || len(plan) > 0 {
+		t.Errorf("the plan is %v, %v", plan, err)
+	}
+}
+
 func TestMergeNamesTheGuardrailsFromWhichALaterRedactionHidesContent(t *testing.T) {
 	put := func(name, action string) Command {
 		spec, _ := record.Encode(&record.Guardrail{On: []string{"*"}, Detect: []string{"card"}, Action: action})
