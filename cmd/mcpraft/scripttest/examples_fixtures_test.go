@@ -118,7 +118,7 @@ var fixtures = []fixture{
 	{match: `approvals \w+ (a-17)`, replace: true, script: `hold > /dev/null; mcpraft approvals ls -o json | jq .items[-1].id`},
 	{match: `tasks \w+ (t-[\da-f]{32})`, replace: true, script: `hold > /dev/null; start-task; mcpraft tasks ls -o json | jq .items[-1].id`},
 	{match: `audit show (s-17)`, replace: true, script: `upstream crm; mcpraft audit ls --action upstreams.put -o json | jq .items[0].id`},
-	{match: `audit revert (s-17)`, replace: true, script: `upstream crm; mcpraft audit ls --action upstreams.put -o json | jq .items[0].id`},
+	{match: `audit revert (s-17)`, replace: true, script: `mcpraft limits put mistake --limit 1000 --window 1s > /dev/null; mcpraft audit ls --changes -o json | jq .items[0].id`},
 	{match: `audit show (n1-\d+)`, replace: true, script: `mcpraft token ls > /dev/null; until mcpraft audit ls --action tokens.list -o json | jq .items[0].id; do :; done`},
 	{match: `calls show (n2-\d+)`, replace: true, script: `hold > /dev/null; until mcpraft calls ls -o json | jq .items[0].id; do :; done`},
 	{match: `sessions \w+ (5f3a90c1)`, replace: true, script: `open-session; mcpraft sessions ls -o json | jq '.items[0].id[:8]'`},

@@ -82,7 +82,7 @@ func (r *Reader) Change(ctx context.Context, view *fsm.View, id string) ([]recor
 	}
 	events = slices.DeleteFunc(events, func(e record.ChangeRow) bool { return e.Revision != row.Details.Revision })
 	if len(events) == 0 {
-		return nil, fault.New(fault.Invalid, "the event records %s, which is not a configuration change", row.Action).
+		return nil, fault.New(fault.Invalid, "the event (%s) is not a configuration change", row.Action).
 			WithHint("sign-ins, connected accounts and calls cannot be reverted; to list the configuration changes, run: mcpraft audit ls --changes")
 	}
 	// Both the state and the chains lose their oldest events first.
