@@ -3,6 +3,7 @@ package adminapi
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -14,15 +15,31 @@ type VersionHold struct {
 	Waiting []string `cbor:"2,keyasint,omitempty" json:"waiting,omitempty"` // fixes and features that need a higher version
 }
 
+// nextVersion is the highest cluster version, and waitingChanges lists the fixes and features that take
+// effect at it.
+const nextVersion = 8
+
+var waitingChanges = []string{
+	"personal tokens that never exceed their user's access",
+	"renamed tools that wait for an approval",
+	"sealed keys in the URLs of upstreams",
+	"sign-outs that end a browser session on every node",
+	"cut-off nodes that stop serving after five minutes",
+}
+
 // AddVersionHold adds a hold that was placed at the given time. A hold does not degrade the cluster.
 func (s *ClusterStatus) AddVersionHold(since Time) {
 	s.VersionHold = &VersionHold{Since: since}
-	if s.Version >= clientVersion { // there is no higher version
+	if s.Version >= nextVersion { // there is no higher version
 		s.Notices = append(s.Notices, fmt.Sprintf("the cluster version is held at %d, so the next upgrade can be undone; "+
 			"to cancel the hold, run: mcpraft registry unregister resource %s", s.Version, record.VersionHoldKey))
 		return
 	}
 	s.Notices = append(s.Notices, record.VersionHoldHint(s.Version))
+	s.VersionHold.Waiting = slices.Clone(waitingChanges)
+	for _, change := range waitingChanges {
+		s.Notices = append(s.Notices, fmt.Sprintf("waiting for cluster version %d: %s", nextVersion, change))
+	}
 }
 
 // VersionHold returns the registry entry that holds the cluster version, or nil if there is none.
