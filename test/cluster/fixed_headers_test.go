@@ -246,7 +246,7 @@ func TestDelegateCannotAvoidFixedHeadersOrAllowWebhooks(t *testing.T) {
 		for _, line := range []string{
 			"upstreams set team-a --unset header",
 			"upstreams set team-a --header-credential team-key",
-			"upstreams set team-a --url https://b.example/mcp",
+			"upstreams set team-a --url https://b.example/mcp --credential team-key --header-credential tenant",
 			"upstreams rm team-a",
 			"upstreams set team-r --unset header",
 			"upstreams set team-r --unset header --credential team-key",

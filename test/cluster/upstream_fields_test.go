@@ -159,7 +159,7 @@ func (c *fieldCluster) stored(alias string) adminapi.Upstream {
 
 func (c *fieldCluster) putAs(client *adminapi.Client, alias string, changes ...string) error {
 	r := &adminapi.PutUpstreamRequest{Alias: alias, UpstreamSpec: c.spec(changes...)}
-	r.IfMatch = c.stored(alias).Revision
+	r.IfMatch, r.MoveCredentials = c.stored(alias).Revision, true
 	_, _, err := client.PutUpstream(c.T.Context(), r)
 	return err
 }

@@ -181,7 +181,7 @@ func (s *scenario) addServers() {
 }
 
 func (s *scenario) putUpstream(spec upstreamSpec, revision uint64) {
-	s.must(s.admin.PutUpstream(s.ctx, &adminapi.PutUpstreamRequest{WriteOptions: adminapi.WriteOptions{IfMatch: revision}, Alias: s.alias, UpstreamSpec: spec}))
+	s.must(s.admin.PutUpstream(s.ctx, &adminapi.PutUpstreamRequest{WriteOptions: adminapi.WriteOptions{IfMatch: revision, MoveCredentials: true}, Alias: s.alias, UpstreamSpec: spec}))
 }
 
 // restrict creates the rate limit and the guardrails.
