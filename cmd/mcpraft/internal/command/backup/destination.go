@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -55,16 +56,22 @@ func (f *destinationFlags) history(ctx context.Context, a *cli.App, looks bool) 
 	if b.Store, err = nodeconf.OpenDestination(&c.Backup.Destination); err != nil {
 		return nil, fmt.Errorf("backup.destination: %w", err)
 	}
-	if f.cluster != "" {
+	var h *recovery.History
+	switch {
+	case f.cluster != "":
 		if b.Cluster, err = record.ParseID(f.cluster); err != nil {
 			return nil, fault.New(fault.Invalid, "--cluster-id: %v", err)
 		}
-		return recovery.ReadHistory(ctx, b)
+		h, err = recovery.ReadHistory(ctx, b)
+	case looks:
+		h, err = findHistory(ctx, b, c.Cluster.Name, a.Note)
+	default:
+		h, err = findHistory(ctx, b, c.Cluster.Name, nil)
 	}
-	if looks {
-		return findHistory(ctx, b, c.Cluster.Name, a.Note)
+	if fault.Of(err) == fault.NotFound || err == nil && len(h.List) == 0 {
+		err = cmp.Or(b.CheckHidden(ctx), err)
 	}
-	return findHistory(ctx, b, c.Cluster.Name, nil)
+	return h, err
 }
 
 // keys returns all keys that might decrypt backups. An unreadable key is an error only if backups
