@@ -3,13 +3,16 @@ package raftnode
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/storage/durable"
 	"github.com/mcpraft/mcpraft/internal/text/shell"
@@ -70,6 +73,27 @@ func MoveAside(c OfflineConfig) (aside string, err error) {
 	}
 	return aside, s.unmark()
 }
+
+// PreviousData returns the subdirectories of dir into which a member's data was moved aside, newest
+// first. A zero cluster ID matches every cluster.
+func PreviousData(dir string, cluster record.ID) (paths []string) {
+	names, _ := vfs.Default.List(dir) // the caller reports an unreadable directory
+	created := make(map[string]time.Time)
+	for _, name := range names {
+		if !strings.HasPrefix(name, previousPrefix) || name == movingDir {
+			continue
+		}
+		path := filepath.Join(dir, name)
+		if rec, err := readIdentity(vfs.Default, path); err == nil && !rec.ClusterID.IsZero() && (cluster.IsZero() || rec.ClusterID == cluster) {
+			paths, created[path] = append(paths, path), rec.Created
+		}
+	}
+	slices.SortFunc(paths, func(a, b string) int { return created[b].Compare(created[a]) }) // numbers are reused
+	return paths
+}
+
+// ScratchIn returns a path in a data directory for files that the node's next start removes.
+func ScratchIn(dir string) string { return filepath.Join(dir, stagingDir) }
 
 // isNodeData reports whether the contents of a directory without node.json are a node's files, such as
 // a state or an imported audit log.

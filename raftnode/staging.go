@@ -19,6 +19,7 @@ const (
 	previousPrefix = "previous."
 	movingDir      = previousPrefix + "moving" // the previous data, until all of it is there
 	lostAndFound   = "lost+found"
+	sandboxDir     = "sandbox" // the homes of stdio servers, which outlast a node's data
 )
 
 // A Staging is a locked data directory in which new contents are built. It never renames the
@@ -209,7 +210,7 @@ func contents(c OfflineConfig, dir string) ([]string, error) {
 	}
 	slices.Sort(names)
 	return slices.DeleteFunc(names, func(name string) bool {
-		return name == identityFile || name == lockFile || name == stagingDir || name == lostAndFound || strings.HasPrefix(name, previousPrefix)
+		return name == identityFile || name == lockFile || name == stagingDir || name == lostAndFound || name == sandboxDir || strings.HasPrefix(name, previousPrefix)
 	}), err
 }
 

@@ -40,6 +40,7 @@ func (s *dataPlane) buildAudit(self record.Principal) (err error) {
 	}
 	s.audit, err = audit.New(s.node, auditRedactor{s}, s.listedName, s.owner.exported, audit.Config{
 		Self: s.c.Node.Node, Actor: self, Dir: s.c.Node.Dir, Disk: s.auditDisk(), Seeded: awaited, Registerer: s.registry, Logger: s.log,
+		Roots: s.c.Node.Encryption.Roots, Keys: s.node.DataKeys(),
 	})
 	return err
 }

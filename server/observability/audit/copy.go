@@ -34,7 +34,7 @@ type storeResponse struct {
 type copies struct {
 	mu     sync.Mutex
 	by     map[string]*chainCopy
-	closed atomic.Bool // the node is stopping
+	closed atomic.Bool // the node is starting or stopping
 }
 
 // A chainCopy is a copy of one chain. mu serializes its users.
@@ -93,7 +93,7 @@ func (l *Log) withWaiting(name string, f func(*auditstore.Writer) error) error {
 
 func (l *Log) use(k *chainCopy, name string, f func(*auditstore.Writer) error) (err error) {
 	if l.copies.closed.Load() {
-		return fault.New(fault.Unavailable, "this node is stopping")
+		return fault.New(fault.Unavailable, "this node is starting or stopping")
 	}
 	if k.w == nil {
 		if k.w, err = l.c.Disk.Open(filepath.Join(l.dir, name), auditstore.Chain{Cluster: l.node.Status().ClusterID, Name: name}); err != nil {

@@ -9,6 +9,11 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/storage/atrest"
+	"github.com/mcpraft/mcpraft/internal/storage/durable"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
+	"github.com/mcpraft/mcpraft/internal/wait"
+	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/observability/auditstore"
 )
@@ -26,6 +31,62 @@ func Import(d auditstore.Disk, from, to string) (copied, present []string, err e
 		return nil, nil, err
 	}
 	return d.Import(DirIn(from), DirIn(to))
+}
+
+// FormerDir returns the newest data that was moved aside in dataDir and has an audit log of the cluster,
+// or "". A zero ID matches every cluster.
+func FormerDir(dataDir string, cluster record.ID) string {
+	for _, dir := range raftnode.PreviousData(dataDir, cluster) {
+		if names, err := auditstore.Chains(DirIn(dir)); len(names) > 0 || err != nil { // the import reports the error
+			return dir
+		}
+	}
+	return ""
+}
+
+// canInherit reports whether the node has no chains, but its data directory has an earlier audit log.
+func (l *Log) canInherit() bool {
+	names, err := auditstore.Chains(l.dir)
+	return err == nil && len(names) == 0 && FormerDir(l.c.Dir, record.ID{}) != ""
+}
+
+// inherit waits until the node is in a cluster, and imports that cluster's audit log from the data that
+// was moved aside. A failure must not keep the node out of service, so it is only logged.
+func (l *Log) inherit(ctx context.Context) error {
+	for l.node.Status().ClusterID.IsZero() {
+		if err := wait.Sleep(ctx, watchEvery); err != nil {
+			return err
+		}
+	}
+	from := FormerDir(l.c.Dir, l.node.Status().ClusterID)
+	if from == "" {
+		return nil
+	}
+	if err := l.importFormer(from); err != nil {
+		l.log.Warn("cannot import the earlier audit log", "err", err,
+			"hint", "fix the cause, stop the node, and run: mcpraft offline import-audit "+shell.Quote(from)+" --config FILE")
+		return nil
+	}
+	l.log.Info("imported the earlier audit log", "from", from)
+	return nil
+}
+
+// importFormer converts the chains in scratch space first, so that a crash leaves none that the node cannot open.
+func (l *Log) importFormer(from string) (err error) {
+	keys, err := raftnode.ReadDataKeys(from, l.c.Roots)
+	if err != nil {
+		return err
+	}
+	scratch := raftnode.ScratchIn(l.c.Dir)
+	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
+	names, _, err := Import(auditstore.Disk{Keys: atrest.Transfer{To: l.c.Keys, From: []*atrest.Store{keys}}}, from, scratch)
+	if err == nil {
+		err = errors.Join(durable.MkdirAll(durable.OS, l.dir, 0o700), os.RemoveAll(filepath.Join(l.dir, erasedFile)))
+	}
+	for i := 0; err == nil && i < len(names); i++ {
+		err = durable.Rename(durable.OS, filepath.Join(DirIn(scratch), names[i]), filepath.Join(l.dir, names[i]))
+	}
+	return err
 }
 
 // anchorFormer completes the chains that this node wrote before the last recovery. The restored state

@@ -16,6 +16,8 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/storage/atrest"
+	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/internal/wait/aligned"
@@ -55,6 +57,11 @@ type Config struct {
 	Actor record.Principal
 	Dir   string          // data directory; chains are stored below it
 	Disk  auditstore.Disk // storage and encryption of the chains
+
+	// Roots opens an audit log that was moved aside in Dir, and Keys encrypts its copy. Keys is nil if
+	// Dir is not encrypted.
+	Roots seal.Ring
+	Keys  *atrest.Store
 
 	// Seeded reports whether the cluster has received its initial settings. Until then, missing
 	// audit settings do not mean that auditing is off. Seeded is nil if the cluster has no initial
@@ -138,6 +145,7 @@ func New(node Node, redactor Redactor, listedName record.NameLookup, exported fu
 	}
 	l.recoverCalls()
 	l.erasures.due.Store(true)
+	l.copies.closed.Store(l.canInherit()) // a new copy would take the place of an inherited chain
 	l.metrics = newMetrics(c.Registerer)
 	node.Watch(l.handleChanges)
 	node.Handle(opStore.ServedBy(l.serveStore))
@@ -174,6 +182,9 @@ func (l *Log) notifyWatchers() {
 
 // Run writes events until ctx is done, and then writes the events that are still queued.
 func (l *Log) Run(ctx context.Context) error {
+	if l.canInherit() && l.inherit(ctx) != nil {
+		return nil // stopped before it joined a cluster
+	}
 	l.copies.closed.Store(false)
 	crew, ctx := supervise.NewCrew(ctx)
 	opening, stopOpening := context.WithCancel(context.WithoutCancel(ctx))
