@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"maps"
+	"reflect"
 	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -63,6 +64,32 @@ func (v *View) LaterStateBeyond(restored *View, others []*LaterState) (*LaterSta
 	return s, nil
 }
 
+// Rebase gives each record that s has not changed since the state fork the value that it has in restored.
+// A timeline that began before the restored point lacks the changes up to that point, but has not undone them.
+func (s *LaterState) Rebase(fork, restored *View) error {
+	base, err := fork.LaterStateBeyond(fork, nil) // without directories, which no restore rewinds
+	if err != nil {
+		return err
+	}
+	point, err := restored.LaterStateBeyond(restored, nil)
+	if err != nil {
+		return err
+	}
+	for id, table := range s.tables { // order: each table is a separate map
+		RebaseRecords(table, base.tables[id], point.tables[id])
+	}
+	return nil
+}
+
+// RebaseRecords does what LaterState.Rebase does, for the records in later.
+func RebaseRecords[K comparable, T any](later, fork, restored map[K]T) {
+	unchanged := func(key K) bool { return reflect.DeepEqual(later[key], fork[key]) }
+	taken := maps.Clone(restored)
+	maps.DeleteFunc(taken, func(key K, _ T) bool { return !unchanged(key) })
+	maps.DeleteFunc(later, func(key K, _ T) bool { return unchanged(key) })
+	maps.Copy(later, taken)
+}
+
 // stores reports whether v is known to have a key with exactly that value.
 func (v *View) stores(kv pair) bool {
 	value, closer, err := pebbleSnapshot(v.snap).Get(kv.key)
@@ -104,12 +131,18 @@ type Difference struct {
 	Record    record.ObjectID
 	Change    string // completes a sentence that starts with Record
 	Treatment Treatment
-	Repeat    []string // the arguments of the mcpraft command that repeats a restriction, if one exists
+	Owned     bool    // files manage the record in a later state, and a preserved record can get that owner
+	Command   Command // the write that preserves a Restriction, if it is a single command
 
-	// Command, if not nil, is the write that repeats the change. Without Repeat, derive the arguments from it.
-	Command Command
+	Undo  Remedy // lifts a Restriction after the merge has preserved it
+	Adopt Remedy // stores the later version, which the merge does not store
+}
 
-	Choice Choice // if the restriction makes the record unavailable
+// A Remedy describes an mcpraft command. The zero value means that no command exists.
+type Remedy struct {
+	Args  []string
+	Input []byte  // the standard input of Args
+	Write Command // replaces Args, for a record whose command needs the whole record in its API form
 }
 
 // Plan returns the differences that Machine.Recover will merge into view. It changes no state.
@@ -152,8 +185,8 @@ type merging struct {
 	named bool // a difference names the record
 
 	// These fields belong to the next difference.
-	command Command
-	choice  Choice
+	command     Command
+	undo, adopt Remedy
 }
 
 // mergeKind merges each record of the current kind that differs between the two states.
@@ -181,27 +214,30 @@ func (m *merging) mergeKind(restored *View) {
 }
 
 // list adds a difference for the current record, unless another later state has added it.
-func (m *merging) list(how Treatment, change string, repeat ...string) {
+func (m *merging) list(how Treatment, change string) {
 	m.named = true
 	if text := m.id.String() + " " + change; !m.listed[text] {
-		m.listed[text], m.found = true, append(m.found, Difference{m.id, change, how, repeat, m.command, m.choice})
+		owned := m.later != nil && m.later.get(ownershipKey(0, m.id)) != nil
+		m.listed[text], m.found = true, append(m.found, Difference{m.id, change, how, owned, m.command, m.undo, m.adopt})
 	}
-	m.command, m.choice = nil, Choice{}
+	m.command, m.undo, m.adopt = nil, Remedy{}, Remedy{}
 }
 
 // preserve lists a change and, if its treatment requires it, calls write. A change that write
-// rejects is listed as Unresolved, because it must not prevent a recovery.
-func (m *merging) preserve(how Treatment, change string, write func() error, repeat ...string) {
+// rejects is listed as Unresolved, because it must not prevent a recovery. undo has the arguments
+// of Difference.Undo.
+func (m *merging) preserve(how Treatment, change string, write func() error, undo ...string) {
+	m.undo.Args = undo
 	if how == Carried || m.KeepRestrictions {
 		if m.t.meta.ClusterVersion < m.later.version { // the record may have newer fields
 			m.t.fail(m.t.applyRecovered(&SetClusterVersion{Version: m.later.version}))
 		}
 		m.t.action = ""
 		if err := write(); err != nil {
-			how, change, m.command, m.choice, repeat = Unresolved, change+", which cannot be preserved: "+err.Error(), nil, Choice{}, nil
+			how, change, m.command, m.undo, m.adopt = Unresolved, change+", which cannot be preserved: "+err.Error(), nil, Remedy{}, Remedy{}
 		}
 	}
-	m.list(how, change, repeat...)
+	m.list(how, change)
 }
 
 // by returns the end of a change's text that states how a restriction is preserved, or "" if it is not.
@@ -213,9 +249,9 @@ func (m *merging) by(means string) string {
 }
 
 // restrict preserves a restriction that c repeats.
-func (m *merging) restrict(change string, c Command, repeat ...string) {
+func (m *merging) restrict(change string, c Command, undo ...string) {
 	m.command = c
-	m.preserve(Restriction, change, func() error { return m.t.applyRecovered(c) }, repeat...)
+	m.preserve(Restriction, change, func() error { return m.t.applyRecovered(c) }, undo...)
 }
 
 // reseal replaces a sealed value of the later state with a value that the restored key ring opens.

@@ -20,25 +20,26 @@ func mergeAudit(m *merging, own, later *record.AuditSettings) {
 		usage = later.UsageMode()
 	}
 	if later.Calls && !own.Calls {
-		own.Calls, flags = true, append(flags, "--calls")
+		own.Calls, flags = true, append(flags, "--calls=false")
 	}
 	if own.Drop && !later.Drop {
-		own.Drop, flags = false, append(flags, "--when-full", "refuse")
+		own.Drop, flags = false, append(flags, "--when-full", "drop")
 	}
 	if own.UsageMode() != usage && m.later.version >= UsageSince {
-		own.Usage, flags = usage, append(flags, "--usage", string(usage))
+		own.Usage, flags = usage, append(flags, "--usage", cmp.Or(string(before.Usage), "default"))
 	}
 	if len(flags) > 0 {
 		m.restrict("was tightened"+changedValues(valuesOf(&before), valuesOf(own)), put(), append([]string{"audit", "settings"}, flags...)...)
 	}
 	if rules, tightened := intersectAuditRules(own.Rules, later.Rules); tightened {
 		before, own.Rules = *own, rules
+		m.undo.Write = &PutAuditSettings{Settings: before}
 		m.restrict("has stricter rules"+changedValues(valuesOf(&before), valuesOf(own)), put())
 	}
 	before = *own
 	own.Rules, own.MaxAge, own.MaxBytes = later.Rules, later.MaxAge, later.MaxBytes
 	if change := changedValues(valuesOf(&before), valuesOf(own)); change != "" { // a change can protect users, or hide an intruder
-		m.command = &PutAuditSettings{Settings: *later}
+		m.adopt.Write = &PutAuditSettings{Settings: *later}
 		m.list(Unresolved, "has other rules or retention, which is undone"+change)
 	}
 	listRemainingChanges(m, &auditSettings, own, later)

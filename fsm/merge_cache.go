@@ -14,9 +14,9 @@ func (m *merging) mergeCacheRules(own *record.Upstream, later []record.CacheRule
 	index := func(rules []record.CacheRule, r record.CacheRule) int {
 		return slices.IndexFunc(rules, func(other record.CacheRule) bool { return other.What == r.What && other.Name == r.Name })
 	}
-	restrict := func(change string, r record.CacheRule, flags ...string) {
+	restrict := func(change string, r record.CacheRule) {
 		selector := slices.DeleteFunc([]string{"--" + r.What, r.Name}, func(arg string) bool { return arg == "" })
-		m.restrict(change+": "+strings.TrimSpace(r.What+" "+r.Name), put(), slices.Concat([]string{"upstreams", "cache", own.Alias}, selector, flags)...)
+		m.restrict(change+": "+strings.TrimSpace(r.What+" "+r.Name), put(), slices.Concat([]string{"upstreams", "cache", own.Alias}, selector, cacheFlags(r))...)
 	}
 	removed := slices.DeleteFunc(slices.Clone(own.Cache), func(r record.CacheRule) bool { return index(later, r) >= 0 })
 	added := slices.DeleteFunc(slices.Clone(later), func(r record.CacheRule) bool { return index(own.Cache, r) >= 0 })
@@ -32,15 +32,15 @@ func (m *merging) mergeCacheRules(own *record.Upstream, later []record.CacheRule
 			}
 		}
 		if own.Cache[i] = both; both.Public != r.Public {
-			restrict("shares fewer cached results between users", r, cacheFlags(both)...)
+			restrict("shares fewer cached results between users", r)
 		} else if both != r {
-			restrict("caches fewer results, or for a shorter time", r, cacheFlags(both)...)
+			restrict("caches fewer results, or for a shorter time", r)
 		}
 	}
 	for _, r := range removed {
 		at := index(own.Cache, r)
 		own.Cache = slices.Delete(own.Cache, at, at+1)
-		restrict("shares fewer cached results, because it lost a rule", r, "--remove")
+		restrict("shares fewer cached results, because it lost a rule", r)
 	}
 }
 

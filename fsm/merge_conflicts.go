@@ -20,18 +20,11 @@ import (
 // upstream is disabled, because hiding rules are limited.
 const maxWithheldOperations = 100
 
-// A Choice has the arguments of the mcpraft commands that end the unavailability of a record.
-type Choice struct {
-	Release []string // makes the stored version available, which is the restored version unless Adopt has run
-	Adopt   []string // stores the later version; nil if no command can
-	Input   []byte   // the standard input of Adopt
-}
-
 // suspend disables the current upstream until an administrator chooses a version. steps must precede adopt.
 func (m *merging) suspend(change, steps string, adopt []string) {
 	u, revision := m.t.upstream(m.id.Name)
-	u.Disabled, m.choice = true, Choice{Release: []string{"upstreams", "enable", u.Alias}, Adopt: adopt}
-	m.restrict(change+m.by("disabling it")+steps, &PutUpstream{Upstream: *u, IfRevision: revision}, "upstreams", "disable", u.Alias)
+	u.Disabled, m.adopt.Args = true, adopt
+	m.restrict(change+m.by("disabling it")+steps, &PutUpstream{Upstream: *u, IfRevision: revision}, "upstreams", "enable", u.Alias)
 }
 
 // upstreamConflicts is Conflicts, except that added replicas and new weights restrict nothing. A removed or
@@ -182,9 +175,8 @@ func (m *merging) withholdOperations(own *record.Upstream, list, next []record.O
 		case rule != nil || !oneByOne: // a command that releases it would override the other rule
 			m.list(Undone, change)
 		default:
-			m.choice = Choice{Release: []string{"tools", "unhide", of}}
 			if spec := operationNamed(next, o.Name).Spec; !bytes.Equal(spec, o.Spec) {
-				m.choice.Adopt, m.choice.Input = []string{"upstreams", "set", own.Alias, "--operation", "-"}, spec
+				m.adopt = Remedy{Args: []string{"upstreams", "set", own.Alias, "--operation", "-"}, Input: spec}
 			}
 			m.preserve(Restriction, change+m.by("hiding it"), func() error {
 				if err := m.t.applyRecovered(&HideTools{Of: []string{of}}); err != nil {
@@ -195,7 +187,7 @@ func (m *merging) withholdOperations(own *record.Upstream, list, next []record.O
 				h.Rules[len(h.Rules)-1].By = record.RestoreActor
 				hiddenTools.put(m.t, nil, h)
 				return nil
-			}, "tools", "hide", of)
+			}, "tools", "unhide", of)
 		}
 	}
 	if len(reasons) > 0 && !oneByOne && !own.Disabled {

@@ -18,10 +18,10 @@ func mergeConnection(m *merging, own, later *record.Connection) {
 	case later == nil,
 		later.Generation != own.Generation, // tokens of another generation go to other origins
 		later.Login != own.Login && m.mayHavePassedOn(own.Key.User, own.Created):
-		m.restrict("was removed", &RemoveConnections{Connections: []ConnectionAt{{own.Key, own.Login}}}, disconnectArguments(own)...)
+		m.restrict("was removed", &RemoveConnections{Connections: []ConnectionAt{{own.Key, own.Login}}}, loginArguments(own)...)
 	case later.By != own.By && later.Login > own.Login: // all users would act as an account that an intruder may have connected
 		m.restrict("has a newer login by "+later.By.String()+m.by("removing the restored login"),
-			&RemoveConnections{Connections: []ConnectionAt{{own.Key, own.Login}}}, disconnectArguments(own)...)
+			&RemoveConnections{Connections: []ConnectionAt{{own.Key, own.Login}}}, loginArguments(own)...)
 	default:
 		order := cmp.Or(cmp.Compare(later.Created, own.Created), cmp.Compare(later.Tokens.Issued, own.Tokens.Issued), cmp.Compare(later.Version, own.Version))
 		change := "has newer tokens"
@@ -44,15 +44,12 @@ func mergeConnection(m *merging, own, later *record.Connection) {
 	}
 }
 
-// disconnectArguments returns the arguments of the command that removes c.
-func disconnectArguments(c *record.Connection) []string {
-	switch {
-	case c.Key.Credential == record.IssuerCredential:
-		return []string{"auth", "sign-out", c.Key.User.String()}
-	case c.Key.User == record.Principal{}:
-		return []string{"connections", "rm", c.Upstream, "--all", "--yes"}
+// loginArguments returns the command that replaces a removed connection, or nil if only its user can.
+func loginArguments(c *record.Connection) []string {
+	if c.Key.User != (record.Principal{}) {
+		return nil
 	}
-	return []string{"connections", "rm", c.Upstream, "--user", c.Key.User.String()}
+	return []string{"upstreams", "login", c.Upstream}
 }
 
 // mergeApproval carries used and denied approvals forward, so that approvers see that a call ran.

@@ -36,7 +36,7 @@ func (m *merging) withoutNewRecipients(own, later *record.Object) *record.Object
 	trusted := *later
 	if trusted.Spec, _ = record.Encode(g); !bytes.Equal(trusted.Spec, later.Spec) { // it was just decoded
 		effect += m.missingCredentials(later.References())
-		m.command = &PutObject{Object: *later}
+		m.adopt.Write = &PutObject{Object: *later}
 		m.list(Unresolved, "was set to send content elsewhere"+changedValues(valuesOf(&trusted), valuesOf(later))+"; "+effect)
 	}
 	return &trusted
@@ -62,8 +62,8 @@ func (m *merging) suspendCheck(g *record.Guardrail, credential, change string) {
 		blocking.Name = keptName(m.id.Name, n)
 		switch other, _ := guardrails.find(m.t, blocking.Name); {
 		case other == nil:
-			m.choice.Release = []string{record.GuardrailKind.Plural, "rm", blocking.Name}
-			m.restrict(change+m.by("blocking its calls with "+blocking.Name)+"; for the later version, first set the credential again", &PutObject{Object: *blocking})
+			m.restrict(change+m.by("blocking its calls with "+blocking.Name)+"; for the later version, first set the credential again", &PutObject{Object: *blocking},
+				record.GuardrailKind.Plural, "rm", blocking.Name)
 			return
 		case objectCovers(other, blocking):
 			return

@@ -41,5 +41,5 @@ func mergeKeyRing(m *merging, own, later *record.KeyRing) {
 			return fault.New(fault.Of(err), "%v; if the keys were revoked, run: mcpraft keys rotate --revoke --yes", err)
 		}
 		return m.t.applyRecovered(&PutKeyRing{Ring: ring, IfRevision: own.Revision})
-	}, "keys", "rotate", "--revoke", "--yes")
+	})
 }

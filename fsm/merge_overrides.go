@@ -1,13 +1,12 @@
 package fsm
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
-// mergeOverrides retains the later overrides that only add a restriction, and that one command can add.
+// mergeOverrides retains the later overrides that only add a restriction, and that one command can remove.
 // Any other difference is left to overridesConflict.
 func (m *merging) mergeOverrides(own *record.Upstream, later []record.ToolOverride, put func() *PutUpstream) {
 	for _, r := range later {
@@ -17,19 +16,8 @@ func (m *merging) mergeOverrides(own *record.Upstream, later []record.ToolOverri
 		if replaces || r.Hint == record.HintReadOnly || len(r.Tools) != 1 || next.Validate() != nil {
 			continue
 		}
-		prefix := string(record.PatternTool) + "/" + own.Alias + "/"
-		repeat := []string{"tools", "override", prefix + r.Tools[0], "--yes"}
-		for _, name := range r.Except {
-			repeat = append(repeat, "--except", prefix+name)
-		}
-		for _, name := range slices.Sorted(maps.Keys(r.Set)) {
-			repeat = append(repeat, "--set", name+":="+string(r.Set[name]))
-		}
-		if r.Hint == record.HintDestructive {
-			repeat = append(repeat, "--destructive")
-		}
 		own.Overrides = next.Overrides
-		m.restrict("got an override for "+r.Tools[0], put(), repeat...)
+		m.restrict("got an override for "+r.Tools[0], put(), "tools", "override", string(record.PatternTool)+"/"+own.Alias+"/"+r.Tools[0], "--remove")
 	}
 }
 

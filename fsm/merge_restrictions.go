@@ -30,55 +30,57 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 		_, revision := m.t.upstream(own.Alias)
 		return &PutUpstream{Upstream: *own, IfRevision: revision}
 	}
-	disable := "was disabled"
+	set := func(flags ...string) []string { return append([]string{"upstreams", "set", own.Alias}, flags...) }
+	before, disable := *own, "was disabled"
 	if later == nil || later.Created != own.Created && own.Compare(later).Has(record.ClassAddress|record.ClassIdentity) { // the alias was reused
 		later, disable = new(*own), "was removed"+m.by("disabling it")
 		later.Disabled = true
 	}
 	if later.Disabled && !own.Disabled {
 		own.Disabled = true
-		m.restrict(disable, put(), "upstreams", "disable", own.Alias)
+		m.restrict(disable, put(), "upstreams", "enable", own.Alias)
 	}
 	if ranksHigher(later.RequireSandbox, own.RequireSandbox, record.SandboxShield, record.SandboxStrict) && own.Transport == later.Transport {
 		own.RequireSandbox = later.RequireSandbox
-		m.restrict("requires the sandbox "+own.RequireSandbox, put(), "upstreams", "set", own.Alias, "--require-sandbox", own.RequireSandbox)
+		m.restrict("requires the sandbox "+own.RequireSandbox, put(), set("--require-sandbox", cmp.Or(before.RequireSandbox, record.SandboxOff))...)
 	}
 	if later.WithholdIncompatible && !own.WithholdIncompatible && own.Transport == later.Transport {
 		own.WithholdIncompatible = true
-		m.restrict("withholds incompatible tools", put(), "upstreams", "set", own.Alias, "--withhold-incompatible")
+		m.restrict("withholds incompatible tools", put(), set("--unset", "withhold-incompatible")...)
 	}
 	if own.EventWebhooks && !later.EventWebhooks {
 		own.EventWebhooks = false
-		m.restrict("no longer allows event webhooks", put(), "upstreams", "set", own.Alias, "--unset", "event-webhooks")
+		m.restrict("no longer allows event webhooks", put(), set("--event-webhooks")...)
 	}
 	if own.Transport == later.Transport && later.ResultLimit() < own.ResultLimit() {
 		own.MaxResult = later.MaxResult
-		m.restrict("truncates results earlier", put(), "upstreams", "set", own.Alias, "--max-result", fmt.Sprint(own.ResultLimit(), "B"))
+		undo := set("--max-result", fmt.Sprint(before.MaxResult, "B"))
+		if before.MaxResult == 0 {
+			undo = set("--unset", "max-result")
+		}
+		m.restrict("truncates results earlier", put(), undo...)
 	}
 	if !containsAll(later.ForwardHeaders, own.ForwardHeaders) {
-		own.ForwardHeaders = slices.DeleteFunc(own.ForwardHeaders, func(name string) bool { return !slices.Contains(later.ForwardHeaders, name) })
-		repeat := []string{"upstreams", "set", own.Alias}
+		undo := set()
 		for _, name := range own.ForwardHeaders {
-			repeat = append(repeat, "--forward-header", name)
+			undo = append(undo, "--forward-header", name)
 		}
-		if len(own.ForwardHeaders) == 0 {
-			repeat = append(repeat, "--unset", "forward-header")
-		}
-		m.restrict("receives fewer client headers", put(), repeat...)
+		own.ForwardHeaders = slices.DeleteFunc(own.ForwardHeaders, func(name string) bool { return !slices.Contains(later.ForwardHeaders, name) })
+		m.restrict("receives fewer client headers", put(), undo...)
 	}
 	m.mergeCacheRules(own, later.Cache, put) // first, because separate sessions rule out public results
 	separates := ranksHigher(sessionModeOf(later), sessionModeOf(own), record.ModeShared, record.ModePerPrincipal, record.ModePerSession, record.ModePerCall)
 	if separates && own.Transport == later.Transport {
 		own.SessionMode, own.Recovery = sessionModeOf(later), later.Recovery // takeover requires a shared process
-		repeat := []string{"upstreams", "set", own.Alias, "--session-mode", own.SessionMode}
+		undo := set("--session-mode", sessionModeOf(&before))
 		if own.Transport == record.TransportStdio {
-			repeat = append(repeat, "--recovery", cmp.Or(own.Recovery, record.RecoverRestart))
+			undo = append(undo, "--recovery", cmp.Or(before.Recovery, record.RecoverRestart))
 		}
-		m.restrict("no longer shares its sessions or processes as widely", put(), repeat...)
+		m.restrict("no longer shares its sessions or processes as widely", put(), undo...)
 	}
 	if pinned := ranksHigher(later.Pin, own.Pin, record.PinChanges, record.PinEverything); pinned && own.Transport == record.TransportClient && !own.Disabled {
 		own.Disabled = true // it has no listing to pin
-		m.restrict("was pinned to "+later.Pin+m.by("disabling it"), put(), "upstreams", "disable", own.Alias)
+		m.restrict("was pinned to "+later.Pin+m.by("disabling it"), put(), "upstreams", "enable", own.Alias)
 	} else if pinned && own.Transport != record.TransportClient {
 		own.Pin = later.Pin
 		m.preserve(Restriction, "was pinned to "+own.Pin, func() error {
@@ -87,7 +89,7 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 				m.t.setReviewBaseline(nil, listing) // the next listing would approve the changes since the point
 			}
 			return err
-		}, "upstreams", "set", own.Alias, "--pin", own.Pin)
+		}, set("--pin", cmp.Or(before.Pin, "report"))...)
 	}
 	m.mergeOverrides(own, later.Overrides, put)
 	mergeOperations(m, own, later, put)
@@ -98,7 +100,8 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 	case len(fields) > 0 && !own.Disabled:
 		m.suspend("was changed in "+strings.Join(fields, ", "), steps, adopt)
 	case adopt != nil:
-		m.list(Undone, describeChange(&upstreams.table, own, later)+steps, adopt...)
+		m.adopt.Args = adopt
+		m.list(Undone, describeChange(&upstreams.table, own, later)+steps)
 		return
 	}
 	listRemainingChanges(m, &upstreams.table, own, later)
@@ -124,15 +127,17 @@ func mergeVirtual(m *merging, own, later *record.Virtual) {
 	if later != nil {
 		items = intersectItems(own.Items, later.Items)
 	}
-	switch {
-	case later != nil && slices.Equal(items, own.Items):
-	case len(items) == 0:
-		m.restrict("was removed, or lost all of its items", &RemoveVirtual{Name: own.Name}, "virtual", "rm", own.Name)
-	default:
-		own.Items = items
-		m.restrict("was narrowed", &PutVirtual{Virtual: *own, IfRevision: own.Revision})
-		listRemainingChanges(m, &virtuals.table, own, later)
+	if later != nil && slices.Equal(items, own.Items) {
+		return
 	}
+	m.undo.Write = &PutVirtual{Virtual: *own}
+	if len(items) == 0 {
+		m.restrict("was removed, or lost all of its items", &RemoveVirtual{Name: own.Name})
+		return
+	}
+	own.Items = items
+	m.restrict("was narrowed", &PutVirtual{Virtual: *own, IfRevision: own.Revision})
+	listRemainingChanges(m, &virtuals.table, own, later)
 }
 
 func mergeReview(m *merging, own, later *record.Review) {
@@ -149,10 +154,10 @@ func mergeReview(m *merging, own, later *record.Review) {
 	if len(own.Rejected) == before {
 		return
 	}
-	m.restrict("rejects more definitions", &ReviewItems{Review: *own, IfRevision: own.Revision})
+	m.restrict("rejects more definitions; to release one, find it with mcpraft tools review "+own.Alias+", and approve it", &ReviewItems{Review: *own, IfRevision: own.Revision})
 	if u, revision := m.t.upstream(own.Alias); u != nil && u.Transport == record.TransportClient && !u.Disabled {
 		u.Disabled = true // it has no listing to review
-		m.restrict("cannot hold rejected definitions"+m.by("disabling it"), &PutUpstream{Upstream: *u, IfRevision: revision}, "upstreams", "disable", own.Alias)
+		m.restrict("cannot hold rejected definitions"+m.by("disabling it"), &PutUpstream{Upstream: *u, IfRevision: revision}, "upstreams", "enable", own.Alias)
 	}
 }
 
@@ -170,7 +175,7 @@ func mergeHiddenTools(m *merging, own, later *record.HiddenTools) {
 	}
 	if len(patterns) > 0 {
 		m.t.fail(own.Add(added...))
-		m.restrict("gained "+strings.Join(patterns, ", "), &PutHiddenTools{Rules: own.Rules, IfRevision: own.Revision}, append([]string{"tools", "hide"}, patterns...)...)
+		m.restrict("gained "+strings.Join(patterns, ", "), &PutHiddenTools{Rules: own.Rules, IfRevision: own.Revision}, append([]string{"tools", "unhide"}, patterns...)...)
 	}
 }
 
@@ -180,6 +185,7 @@ func mergeFirewall(m *merging, own, later *record.Firewall) {
 	}
 	own = cmp.Or(own, new(record.Firewall))
 	if both := intersectFirewalls(*own, *later); both.Deny != own.Deny || !slices.Equal(both.Rules, own.Rules) {
+		m.undo.Write = &PutFirewall{Firewall: *own}
 		m.restrict("denies more connections", &PutFirewall{Firewall: both, IfRevision: own.Revision})
 	}
 }
@@ -191,7 +197,7 @@ func mergeSessionSettings(m *merging, own, later *record.SessionSettings) {
 	both.TTL, both.MaxTotal, both.MaxPerPrincipal = min(own.TTL, later.TTL), min(own.MaxTotal, later.MaxTotal), min(own.MaxPerPrincipal, later.MaxPerPrincipal)
 	if both != *own {
 		m.restrict("has lower limits"+changedValues(valuesOf(own), valuesOf(&both)), &PutSessionSettings{Settings: both}, "sessions", "settings", "set",
-			"--ttl", (time.Duration(both.TTL) * time.Millisecond).String(), "--max-total", fmt.Sprint(both.MaxTotal), "--max-per-principal", fmt.Sprint(both.MaxPerPrincipal))
+			"--ttl", (time.Duration(own.TTL) * time.Millisecond).String(), "--max-total", fmt.Sprint(own.MaxTotal), "--max-per-principal", fmt.Sprint(own.MaxPerPrincipal))
 		listRemainingChanges(m, &sessionSettings, &both, later)
 	}
 }
@@ -206,7 +212,8 @@ func mergeTaints(m *merging, own, later *record.Taints) {
 		}
 		m.id.Name = taint.Name + " " + taintName(later.Key)
 		left := taint.Expires.Sub(m.t.now) + time.Millisecond - 1 // rounded up
-		m.restrict("was set until "+taint.Expires.Time().Format(time.RFC3339), &PutTaint{Key: later.Key, Name: taint.Name, For: uint64(left.Milliseconds())})
+		m.restrict("was set until "+taint.Expires.Time().Format(time.RFC3339), &PutTaint{Key: later.Key, Name: taint.Name, For: uint64(left.Milliseconds())},
+			"guardrails", "untaint", later.Key.User.String(), "--taint", taint.Name)
 	}
 }
 
@@ -235,27 +242,31 @@ func mergeSession(m *merging, own, later *record.Session) {
 	if own.State != move.To && !own.State.CanMove(move.To) {
 		move.To = record.Dead
 	}
+	if move.To == record.Suspended {
+		m.undo.Write = &MoveSession{ID: own.ID, To: own.State}
+	}
 	m.restrict("was "+later.Reason, move)
 }
 
 func mergeLimit(m *merging, own, later *record.Limit) {
-	keepStricter(m, limits, own, later, limitCovers, func(name string, revision uint64) Command {
-		later.Name = name
-		return &PutLimit{Limit: *later, IfRevision: revision}
+	keepStricter(m, limits, own, later, limitCovers, func(l *record.Limit, name string, revision uint64) Command {
+		c := &PutLimit{Limit: *l, IfRevision: revision}
+		c.Limit.Name = name
+		return c
 	})
 }
 
 // mergeObject implements the traits of the kinds in record.Kinds.
 func mergeObject(m *merging, own, later *record.Object) {
 	of := record.KindByName(m.kind.name)
-	put := func(name string, revision uint64) Command {
-		return &PutObject{Object: record.Object{Kind: of.ID, Name: name, Spec: later.Spec}, IfRevision: revision}
+	put := func(o *record.Object, name string, revision uint64) Command {
+		return &PutObject{Object: record.Object{Kind: of.ID, Name: name, Spec: o.Spec}, IfRevision: revision}
 	}
 	switch {
 	case own != nil && later != nil && bytes.Equal(own.Spec, later.Spec):
 	case of.Restore == record.RestoreCarryForward && later != nil:
 		m.preserve(Carried, "was written", func() error {
-			return m.putWithReferences(later, put(later.Name, cmp.Or(own, new(record.Object)).Revision))
+			return m.putWithReferences(later, put(later, later.Name, cmp.Or(own, new(record.Object)).Revision))
 		})
 	case of.Access == record.EffectRestricts:
 		later = m.withoutNewRecipients(own, later)
@@ -265,6 +276,7 @@ func mergeObject(m *merging, own, later *record.Object) {
 			if guardrailOf(own).MayChange {
 				change = "no longer changes content"
 			}
+			m.undo.Write = &PutObject{Object: *own}
 			m.restrict(change+", which would hide matches from a later guardrail", &PutObject{Object: *blocking, IfRevision: own.Revision})
 			own = blocking
 		}
@@ -274,7 +286,8 @@ func mergeObject(m *merging, own, later *record.Object) {
 	case of == record.ListingKind && own != nil && later != nil:
 		mergeListing(m, own, later)
 	case of.Access == record.EffectAllows && own != nil:
-		m.restrict("was removed or changed", &RemoveObject{Kind: of.ID, Name: own.Name}, of.Plural, "rm", own.Name)
+		m.undo.Write = &PutObject{Object: *own}
+		m.restrict("was removed or changed", &RemoveObject{Kind: of.ID, Name: own.Name})
 	}
 }
 
@@ -303,7 +316,6 @@ func mergeSource(m *merging, own, later *record.Object) {
 		change = "was redirected"
 	case isEnabled && len(Conflicts(&s, &next)) > 0:
 		how, change = Restriction, "was changed in "+strings.Join(Conflicts(&s, &next), ", ")
-		m.choice.Release = []string{"sources", "put", m.id.Name, "--disabled=false"}
 	case isEnabled:
 		return
 	case later == nil:
@@ -316,7 +328,7 @@ func mergeSource(m *merging, own, later *record.Object) {
 	disabled := record.Object{Kind: record.SourceKind.ID, Name: m.id.Name}
 	disabled.Spec, _ = record.Encode(&s) // it is plain data
 	put := &PutObject{Object: disabled, IfRevision: cmp.Or(own, new(record.Object)).Revision}
-	m.preserve(how, change, func() error { return m.putOwned(put) }, "sources", "put", m.id.Name, "--disabled")
+	m.preserve(how, change, func() error { return m.putOwned(put) }, "sources", "put", m.id.Name, "--disabled=false")
 }
 
 func isPublicRegistry(s record.Source) bool {
@@ -330,17 +342,17 @@ func isPublicRegistry(s record.Source) bool {
 func mergeListing(m *merging, own, later *record.Object) {
 	var both, next record.Listing
 	_, _ = record.Decode(own.Spec, &both), record.Decode(later.Spec, &next) // stored objects are valid
-	var choice Choice
 	if len(Conflicts(&both, &next)) > 0 && next.Status != record.ListingDeleted && both.Status != record.ListingDeleted {
-		next.Status, choice.Release = record.ListingDeleted, []string{record.ListingKind.Plural, "put", own.Name, "--status", cmp.Or(both.Status, record.ListingActive)}
+		next.Status = record.ListingDeleted
 	}
 	if !next.Narrows(&both) {
 		return
 	}
-	before, visible := valuesOf(own), true
+	before, undo, visible := valuesOf(own), &PutObject{Object: *own}, true
 	both.Public = both.Public && next.Public
 	if both.VisibleTo, visible = intersectSubjects(both.VisibleTo, next.VisibleTo); !visible {
-		m.restrict("was hidden from all of its users", &RemoveObject{Kind: own.Kind, Name: own.Name}, record.ListingKind.Plural, "rm", own.Name)
+		m.undo.Write = undo
+		m.restrict("was hidden from all of its users", &RemoveObject{Kind: own.Kind, Name: own.Name})
 		return
 	}
 	if next.Status == record.ListingDeleted {
@@ -348,7 +360,7 @@ func mergeListing(m *merging, own, later *record.Object) {
 	}
 	own.Spec, _ = record.Encode(&both) // it was just decoded
 	if change := changedValues(before, valuesOf(own)); change != "" {
-		m.choice = choice
+		m.undo.Write = undo
 		m.restrict("was hidden from some users"+change, &PutObject{Object: *own, IfRevision: own.Revision})
 		listRemainingChanges(m, &objectsOfKind(record.ListingKind).table, own, later)
 	}
@@ -356,7 +368,7 @@ func mergeListing(m *merging, own, later *record.Object) {
 
 // keepStricter preserves a record of a kind whose records all apply together. If neither version
 // covers the other, it stores the later version under a second name.
-func keepStricter[T any](m *merging, c *collection[T], own, later *T, covers func(a, b *T) bool, put func(name string, revision uint64) Command) {
+func keepStricter[T any](m *merging, c *collection[T], own, later *T, covers func(a, b *T) bool, put func(v *T, name string, revision uint64) Command) {
 	if later == nil {
 		return
 	}
@@ -376,11 +388,13 @@ func keepStricter[T any](m *merging, c *collection[T], own, later *T, covers fun
 		own, _ = c.find(m.t, name)
 	}
 	_, revision := c.find(m.t, name)
-	command := put(name, revision)
-	if m.command = command; name != m.id.Name {
-		m.choice.Release = []string{m.kind.name + "s", "rm", name}
+	undo := []string{m.kind.name + "s", "rm", name}
+	if own != nil && name == m.id.Name {
+		undo, m.undo.Write = nil, put(own, name, 0)
 	}
-	m.preserve(Restriction, change, func() error { return m.putWithReferences(later, command) })
+	command := put(later, name, revision)
+	m.command = command
+	m.preserve(Restriction, change, func() error { return m.putWithReferences(later, command) }, undo...)
 }
 
 // keptName returns the nth name for another version of a record.

@@ -443,7 +443,7 @@ func TestMergeSendsContentToNoLaterURL(t *testing.T) {
 		}
 		blocks := func(d Difference) bool {
 			put, ok := d.Command.(*PutObject)
-			return ok && d.Treatment == Restriction && guardrailOf(&put.Object).Action == record.ActionBlock && slices.Contains(d.Choice.Release, "x-kept-1")
+			return ok && d.Treatment == Restriction && guardrailOf(&put.Object).Action == record.ActionBlock && slices.Contains(d.Undo.Args, "x-kept-1")
 		}
 		if c.before != nil && !slices.ContainsFunc(plan, blocks) {
 			t.Errorf("the restored service decides alone, with the plan %v", plan)
@@ -505,7 +505,7 @@ func TestMergeBlocksACheckThatGotAnotherCredential(t *testing.T) {
 	}
 	_, plan := mergedObject(t, record.GuardrailKind, check("lax"), check("strict"))
 	if !slices.ContainsFunc(plan, func(d Difference) bool {
-		return d.Treatment == Restriction && slices.Contains(d.Choice.Release, "x-kept-1")
+		return d.Treatment == Restriction && slices.Contains(d.Undo.Args, "x-kept-1")
 	}) {
 		t.Errorf("the plan is %v", plan)
 	}

@@ -26,7 +26,7 @@ func mergeUser(m *merging, own, later *record.User) {
 		}
 	}
 	if later.Revoked > own.Revoked {
-		m.preserve(Restriction, "had all tokens revoked", update(func(u *record.User) { u.Revoked = later.Revoked }), "auth", "sign-out", "--all", p.String())
+		m.preserve(Restriction, "had all tokens revoked", update(func(u *record.User) { u.Revoked = later.Revoked }))
 	}
 	if slices.ContainsFunc(later.OtherSubjects, own.LacksSubject) {
 		m.preserve(Carried, "was seen under another subject claim", func() error {
@@ -35,17 +35,17 @@ func mergeUser(m *merging, own, later *record.User) {
 		})
 	}
 	if later.Rejected > own.Rejected {
-		m.preserve(Restriction, "was rejected by the identity provider", update(func(u *record.User) { u.Rejected = later.Rejected }), "auth", "sign-out", "--all", p.String())
+		m.preserve(Restriction, "was rejected by the identity provider", update(func(u *record.User) { u.Rejected = later.Rejected }))
 	}
 	if later.Erased > own.Erased && !slices.Equal(later.Accounts, own.Accounts) {
-		m.preserve(Restriction, "was released to another account", update(func(u *record.User) { u.Accounts = later.Accounts }), releaseArguments(p.Issuer, p.Subject)...)
+		m.preserve(Restriction, "was released to another account", update(func(u *record.User) { u.Accounts = later.Accounts }))
 	}
 	if later.Erased > own.Erased {
 		m.preserve(Restriction, "had the name and address erased", func() error {
 			m.t.saveUser(m.t.userOrNew(p)) // the user's tokens can be older than the user's record
 			m.t.eraseUser(p, later.Erased)
 			return update(func(u *record.User) { u.ErasedAddress = cmp.Or(later.ErasedAddress, u.ErasedAddress) })()
-		}, "audit", "erase", "--user", record.UserOf(p).String(), "--yes")
+		})
 	}
 	if newer := later.Identity.Issued > max(own.Identity.Issued, own.Erased); later.Released && (newer || !own.Released) {
 		m.preserve(Restriction, "had an address released", update(func(u *record.User) {
@@ -61,10 +61,6 @@ func mergeUser(m *merging, own, later *record.User) {
 func (m *merging) mayHavePassedOn(p record.Principal, since record.LogTime) bool {
 	u := laterRecord[record.User](m, tableUser.textKey(0, UserKey(p)))
 	return u != nil && u.Erased >= since && u.Revoked >= since
-}
-
-func releaseArguments(issuer, email string) []string {
-	return []string{"users", "release", record.Subject{Kind: record.SubjectEmail, Issuer: issuer, Name: record.FoldASCII(email)}.String(), "--yes"}
 }
 
 // restoredEmail returns the text of an address, or "" if neither its owner's claims nor a rule has it.
@@ -91,14 +87,10 @@ func mergeAddress(m *merging, own, later *record.Address) {
 	if !moved && !slices.ContainsFunc(later.Others, func(p record.Principal) bool { return !slices.Contains(own.Others, p) }) {
 		return
 	}
-	change, repeat := "changed for some users", []string(nil)
+	change := "changed for some users"
 	if moved && own != nil {
-		email := m.restoredEmail(own)
-		if change = "of " + cmp.Or(email, "a former address") + " was taken from " + own.Owner.String(); later.Owner.Subject != "" {
+		if change = "of " + cmp.Or(m.restoredEmail(own), "a former address") + " was taken from " + own.Owner.String(); later.Owner.Subject != "" {
 			change += ", and given to " + later.Owner.String()
-		}
-		if email != "" {
-			repeat = releaseArguments(own.Owner.Issuer, email)
 		}
 	}
 	m.preserve(Restriction, change, func() error {
@@ -107,7 +99,7 @@ func mergeAddress(m *merging, own, later *record.Address) {
 		}
 		m.t.copyHolders(later)
 		return nil
-	}, repeat...)
+	})
 }
 
 // mergeIssuer carries IDs forward, because the rules that a restore preserves can name them.

@@ -132,7 +132,7 @@ func mergeOperations(m *merging, own, later *record.Upstream, put func() *PutUps
 	for _, name := range rest.StillReachable(restOperations(list), removed) {
 		if !own.Disabled && !slices.Contains(accepted, name) {
 			own.Disabled = true
-			m.restrict("lost the operation "+name+", whose path another operation can form"+m.by("disabling it"), put(), "upstreams", "disable", own.Alias)
+			m.restrict("lost the operation "+name+", whose path another operation can form"+m.by("disabling it"), put(), "upstreams", "enable", own.Alias)
 		}
 	}
 	switch {
@@ -141,14 +141,10 @@ func mergeOperations(m *merging, own, later *record.Upstream, put func() *PutUps
 		c := put()
 		c.Operations = record.EncodeOperations(list)
 		c.Upstream.Operations = record.OperationSetOf(c.Operations)
-		repeat := []string{"tools", "hide"}
-		for _, name := range changes.Removed {
-			repeat = append(repeat, record.Pattern{What: record.PatternTool, Server: own.Alias, Name: name}.String())
-		}
-		m.restrict("has fewer operations", c, repeat...)
+		m.restrict("lost the operations "+shownValue(strings.Join(changes.Removed, ", "))+"; only its OpenAPI description or document can add them again", c)
 	case !own.Disabled:
 		own.Disabled = true
-		m.restrict("lost all of its operations"+m.by("disabling it"), put(), "upstreams", "disable", own.Alias)
+		m.restrict("lost all of its operations"+m.by("disabling it"), put(), "upstreams", "enable", own.Alias)
 	}
 	m.withholdOperations(own, list, next)
 }

@@ -57,6 +57,6 @@ func (*RevokeNode) rejections() []rejection {
 
 func mergeRevokedNode(m *merging, own, later *record.RevokedNode) {
 	if later != nil && (own == nil || own.Cutoff < later.Cutoff) {
-		m.restrict("had its certificates revoked", (*RevokeNode)(later), "cluster", "remove", later.Node, "--revoke", "--yes")
+		m.restrict("had its certificates revoked", (*RevokeNode)(later))
 	}
 }

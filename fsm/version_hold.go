@@ -39,11 +39,11 @@ func (m *merging) mergeVersionHold(version uint32) {
 	case hold != nil && !heldLater && raised:
 		m.t.fail(m.t.applyRecovered(&UnregisterEntry{Type: record.TypeResource, Key: record.VersionHoldKey}))
 	case hold != nil && !heldLater && len(m.Later) > 0: // not repeated, because a downgrade can be the reason for the restore
-		end := []string{"cluster", "version", "raise", "--yes"}
+		m.adopt.Args = []string{"cluster", "version", "raise", "--yes"}
 		if version == MaxVersion { // that command would fail
-			end = []string{"registry", "unregister", "resource", record.VersionHoldKey}
+			m.adopt.Args = []string{"registry", "unregister", "resource", record.VersionHoldKey}
 		}
 		m.list(Unresolved, fmt.Sprintf("is held at %d again, because its hold ended after this point; the hold keeps off the features and "+
-			"security fixes of higher versions", version), end...)
+			"security fixes of higher versions", version))
 	}
 }

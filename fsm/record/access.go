@@ -63,7 +63,7 @@ func BuiltInRoles() []Role {
 	}
 	return []Role{
 		{Name: RoleAdmin, Permissions: []string{"*"}, Resources: everything, Description: "full access"},
-		{Name: RoleAuditor, Permissions: slices.Concat(looks, []string{"access.explain", "access.who", "access.review", "pitr.timeline", "metrics", "audit.read", "audit.row", "audit.verify", "audit.hash", "audit.settings", "audit.sinks", "logs.show", "keys.show", MayReadUsers, MayReadUsage}), Resources: everything, Description: "read-only access to everything, including access rules and the audit log"},
+		{Name: RoleAuditor, Permissions: slices.Concat(looks, []string{"access.explain", "access.who", "access.review", "pitr.timeline", "pitr.plan", "metrics", "audit.read", "audit.row", "audit.verify", "audit.hash", "audit.settings", "audit.sinks", "logs.show", "keys.show", MayReadUsers, MayReadUsage}), Resources: everything, Description: "read-only access to everything, including access rules and the audit log"},
 		{Name: RoleViewer, Permissions: slices.Concat(looks, []string{"metrics"}), Resources: everything, Description: "read-only access to the status, configuration, sessions and server logs"},
 		{Name: RoleMetrics, Permissions: []string{"metrics", "status"}, Resources: everything, Description: "read access to metrics, for example for Prometheus"},
 		{Name: RoleUser, Permissions: []string{MayCallTools, MayGetPrompts, MayReadResources}, Resources: everything, Description: "use of tools, prompts and resources"},

@@ -17,7 +17,7 @@ func (l *Cluster) Restore(ctx context.Context, index uint64) (digest string, err
 	n := l.nodes[0]
 	into := filepath.Join(l.c.Dir, "restored")
 	cmd := exec.CommandContext(ctx, l.c.Binary, "pitr", "restore", "--config", filepath.Join(n.dir, "node.yaml"),
-		"--to-index", strconv.FormatUint(index, 10), "--into", into, "--yes", "-o", "json")
+		"--to-index", strconv.FormatUint(index, 10), "--keep-revocations=false", "--into", into, "--yes", "-o", "json")
 	cmd.Env = []string{"HOME=" + n.dir, "TMPDIR=" + n.dir, "PATH=" + os.Getenv("PATH")}
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs

@@ -138,6 +138,35 @@ func (s PITRTimelineSpec) window() time.Duration {
 	return s.Window.Duration()
 }
 
+// RestorePointSpec selects a point like the flags of mcpraft pitr restore. Set exactly one of Time, Index,
+// Label and Latest.
+type RestorePointSpec struct {
+	Time     Time   `json:"time,omitzero"`
+	Index    uint64 `json:"index,omitempty"`
+	Label    string `json:"label,omitempty"`
+	Latest   bool   `json:"latest,omitempty"`
+	Timeline string `json:"timeline,omitempty"` // required if several timelines have the point
+}
+
+// A RestorePoint is the state that a restore reaches, with the steps of that restore.
+type RestorePoint struct {
+	Timeline string        `json:"timeline"`
+	Index    uint64        `json:"index"`
+	At       string        `json:"at"` // time of the last restored change
+	Steps    []RestoreStep `json:"steps"`
+}
+
+// A RestoreStep is a shell command, with the paths of the packages.
+type RestoreStep struct {
+	Text    string `json:"text"`
+	Command string `json:"command"`
+}
+
+// PlanRestore locates a point in the log archive. It changes nothing.
+func (c *Client) PlanRestore(ctx context.Context, s RestorePointSpec) (RestorePoint, error) {
+	return work[RestorePoint](ctx, c, OpPlanRestore, "", s, nil)
+}
+
 // PITRLabelSpec holds the name of a new label.
 type PITRLabelSpec struct {
 	Name string `json:"name"`

@@ -56,4 +56,5 @@ func (*SnapshotRequest) About() Resource  { return cluster }
 func (*BackupRunSpec) About() Resource    { return cluster }
 func (*BackupPruneSpec) About() Resource  { return cluster }
 func (*PITRTimelineSpec) About() Resource { return cluster }
+func (*RestorePointSpec) About() Resource { return cluster }
 func (s *PITRLabelSpec) About() Resource  { return one(record.PatternLabel, s.Name) }

@@ -49,7 +49,8 @@ func (h *History) ReadLater(ctx context.Context, at Point, fs vfs.FS, scratch st
 }
 
 // ReadLaterThan is like ReadLater, but saves memory: it omits the directory records that are the same in
-// restored, the state at the point. restored can be nil.
+// restored, the state at the point. It also ignores what a timeline lacks because it began before the point.
+// restored can be nil.
 func (h *History) ReadLaterThan(ctx context.Context, at Point, restored *fsm.View, fs vfs.FS, scratch string) Later {
 	l := Later{erased: make(map[record.Hash]string)}
 	var others []record.Timeline
@@ -92,6 +93,7 @@ func (l *Later) read(ctx context.Context, h *History, timeline record.Timeline, 
 	}
 	defer func() { err = errors.Join(err, o.fs().RemoveAll(scratch)) }()
 	var reached Reached
+	var fork uint64
 	err = plan.replay(ctx, scratch, o, &reached, func(m *fsm.Machine) error {
 		if timeline == at.Timeline && m.Meta().Index <= at.Index {
 			return nil // damage stopped the replay before the point
@@ -105,15 +107,49 @@ func (l *Later) read(ctx context.Context, h *History, timeline record.Timeline, 
 			if err != nil {
 				return err
 			}
+			fork = forkIndex(view, at.Timeline)
 			l.Records = append(l.Records, records)
 			l.states, l.Newest = append(l.states, state), max(l.Newest, view.Meta().LogTime)
 			return erasedUsers(view, state, state.erasures, l.erased)
 		})
 	})
+	if err == nil && restored != nil && fork != 0 && fork < at.Index && o.fs().RemoveAll(scratch) == nil {
+		_ = l.rebase(ctx, h, Until{Index: fork, Timeline: at.Timeline}, restored, o, scratch) // without it, the recovery only denies more
+	}
 	if reached.Stopped == nil {
 		reached.Stopped = plan.Damage
 	}
 	return errors.Join(err, reached.Stopped)
+}
+
+// forkIndex returns the index at which the history of a state left a timeline, or 0 if that is unknown.
+func forkIndex(view *fsm.View, timeline record.Timeline) uint64 {
+	for event, err := range view.Changes(0, 0) {
+		var r record.Recovery
+		if err == nil && event.Origin.Action == fsm.ActionRestore && record.Decode(event.After, &r) == nil && r.From == timeline {
+			return r.Index
+		}
+	}
+	return 0
+}
+
+// rebase limits the last state in l to its changes since the fork. Otherwise, a restore of too early a
+// point would count as a revocation of everything that was added after that point.
+func (l *Later) rebase(ctx context.Context, h *History, fork Until, restored *fsm.View, o ReplayOptions, scratch string) error {
+	plan, err := h.Plan(ctx, fork)
+	if err != nil {
+		return err
+	}
+	o.StopBeforeDamage = false
+	return plan.Inspect(ctx, scratch, o, func(view *fsm.View) error {
+		base, errBase := readRules(view)
+		point, errPoint := readRules(restored)
+		if err := errors.Join(errBase, errPoint); err != nil {
+			return err
+		}
+		l.states[len(l.states)-1].rebase(base, point)
+		return l.Records[len(l.Records)-1].Rebase(view, restored)
+	})
 }
 
 // Inspect calls use with the state at the point. It restores that state in the directory scratch,

@@ -14,14 +14,13 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
-// A Revocation is a removal of access, or an erasure of audit events, that a recovery undoes.
+// A Revocation is a removal of access, or an erasure of audit events, after the restored point.
 type Revocation struct {
-	What   string
-	Repeat [][]string // the arguments of each mcpraft command that repeats it
+	What string
+	Undo [][]string // the arguments of the mcpraft commands that lift it after it was preserved; nil if none can
 }
 
-// Revocations holds the revocations that a recovery undoes, in an order in which they can be
-// repeated.
+// Revocations holds the revocations after the restored point.
 type Revocations struct {
 	List     []Revocation
 	Commands []fsm.Command // reapply all of them; pass as fsm.Recovery.Commands
@@ -42,20 +41,19 @@ func (l *Later) Revocations(view *fsm.View, now record.LogTime) (Revocations, er
 		after.restrict(state)
 	}
 	d := rulesDiff{view: view, before: before, after: after, now: now, change: fsm.ChangeAccess{IfRevision: before.access.Revision}}
-	d.tokens()
 	d.blocks()
-	d.grants()
 	d.roles()
-	if settings := after.access.Settings; settings != before.access.Settings {
+	d.grants()
+	d.tokens()
+	if settings, old := after.access.Settings, before.access.Settings; settings != old {
 		d.change.Settings = &settings
-		what, args := "access mode was changed to "+settings.Mode.String(), []string{"auth", "mode", settings.Mode.String()}
-		if old := before.access.Settings; settings.Disclose != old.Disclose || settings.MaxStaleness != old.MaxStaleness {
+		what, args := "access mode was changed to "+settings.Mode.String(), []string{"auth", "mode", old.Mode.String()}
+		if settings.Disclose != old.Disclose || settings.MaxStaleness != old.MaxStaleness {
 			what = "access settings were tightened"
-			args = append(args, fmt.Sprint("--disclose=", settings.Disclose), "--max-staleness", (time.Duration(settings.MaxStaleness) * time.Millisecond).String())
+			args = append(args, fmt.Sprint("--disclose=", old.Disclose), "--max-staleness", (time.Duration(old.MaxStaleness) * time.Millisecond).String())
 		}
 		d.add(what, d.forced(record.KindAccess, "", args...))
 	}
-	d.offboardings()
 	if !reflect.DeepEqual(d.change, fsm.ChangeAccess{IfRevision: before.access.Revision}) {
 		d.Commands = append(d.Commands, &d.change)
 	}
@@ -72,8 +70,8 @@ type rulesDiff struct {
 	change        fsm.ChangeAccess
 }
 
-func (d *rulesDiff) add(what string, repeat ...[]string) {
-	d.List = append(d.List, Revocation{what, repeat})
+func (d *rulesDiff) add(what string, undo ...[]string) {
+	d.List = append(d.List, Revocation{what, undo})
 }
 
 // forced returns the arguments of a command that changes an object, with --force if files manage the object.
@@ -104,50 +102,74 @@ func flags(name string, values ...string) (args []string) {
 	return args
 }
 
+func roleFlags(roles []record.HeldRole) (args []string) {
+	for _, h := range roles {
+		args = append(args, "--role", strings.TrimSuffix(h.Role+"@"+strings.Join(h.On, ","), "@"))
+	}
+	return args
+}
+
 func (d *rulesDiff) tokens() {
 	for _, name := range slices.Sorted(maps.Keys(d.before.tokens)) {
 		old := d.before.tokens[name]
-		switch t, remains := d.after.tokens[name]; {
-		case d.expired(old.Expires):
-		case !remains || d.expired(t.Expires):
+		t, remains := d.after.tokens[name]
+		if d.expired(old.Expires) {
+			continue
+		}
+		if !remains || d.expired(t.Expires) {
 			d.Commands = append(d.Commands, &fsm.RevokeToken{Name: name})
-			d.add("API token "+name+" was revoked, replaced, or lost its roles", []string{"token", "revoke", name})
-		case !slices.EqualFunc(t.Roles, old.Roles, sameRole):
-			d.Commands = append(d.Commands, &fsm.PutToken{Token: t, IfRevision: old.Revision})
-			args := []string{"token", "roles", name}
-			for _, h := range t.Roles {
-				args = append(args, "--role", strings.TrimSuffix(h.Role+"@"+strings.Join(h.On, ","), "@"))
-			}
-			d.add("roles of API token "+name+" were narrowed", d.forced(record.KindToken, name, args...))
-		case t.Expires != old.Expires || len(t.Scopes) != len(old.Scopes):
+			d.add("API token "+name+" was revoked, replaced, or lost its roles; its secret stays invalid", d.createToken(&old))
+			continue
+		}
+		narrowed, shortened := !slices.EqualFunc(t.Roles, old.Roles, sameRole), t.Expires != old.Expires || len(t.Scopes) != len(old.Scopes)
+		if narrowed || shortened {
 			d.Commands = append(d.Commands, &fsm.PutToken{Token: t, IfRevision: old.Revision})
 		}
-		if t, remains := d.after.tokens[name]; remains && !d.expired(t.Expires) && (t.Expires != old.Expires || len(t.Scopes) != len(old.Scopes)) {
-			d.add(fmt.Sprintf("API token %s expires earlier or lost scopes (expires: %s; scopes: %q)", name, t.Expires.Time().Format(time.RFC3339), t.Scopes), []string{"token", "revoke", name})
+		if narrowed {
+			args := append(d.forced(record.KindToken, name, "token", "roles", name), roleFlags(old.Roles)...)
+			if len(old.Roles) == 0 {
+				args = append(args, "--role", "")
+			}
+			d.add("roles of API token "+name+" were narrowed", args)
+		}
+		if shortened {
+			what := fmt.Sprintf("API token %s expires earlier or lost scopes (expires: %s; scopes: %q)", name, t.Expires.Time().Format(time.RFC3339), t.Scopes)
+			d.add(what, []string{"token", "revoke", name}, d.createToken(&old))
 		}
 	}
+}
+
+// createToken returns the command that creates a token like t, with a new secret.
+func (d *rulesDiff) createToken(t *record.Token) []string {
+	args := d.forced(record.KindToken, t.Name, "token", "create", t.Name)
+	if t.Principal != (record.Principal{Issuer: record.TokenIssuer, Subject: t.Name}) {
+		args = append(args, "--for", t.Principal.String())
+	}
+	if t.Admin {
+		args = append(args, "--admin")
+	}
+	return slices.Concat(args, roleFlags(t.Roles), flags("--scope", t.Scopes...), flags("--client", t.ClientID))
 }
 
 func (d *rulesDiff) blocks() {
 	for _, subject := range slices.Sorted(maps.Keys(d.after.blocks)) {
-		if b := d.after.blocks[subject]; b != d.before.blocks[subject] && !d.expired(b.Until) {
-			if b.Kind != record.BlockOffboarding {
-				d.add(subject+" was blocked", slices.Concat([]string{"auth", "block", subject}, flags("--reason", b.Reason), d.expiryFlag(b.Until)))
-			}
-			if d.view.Meta().ClusterVersion < fsm.OffboardingSince {
-				b.Kind = 0 // IsOffboarded then relies on the revocation, which the merge preserves
-			}
-			d.change.PutBlocks = append(d.change.PutBlocks, b)
+		b := d.after.blocks[subject]
+		old, wasBlocked := d.before.blocks[subject]
+		if b == old || d.expired(b.Until) {
+			continue
 		}
-	}
-}
-
-// offboardings lists the offboardings. They come last, because their command also removes grants and tokens.
-func (d *rulesDiff) offboardings() {
-	for _, b := range d.change.PutBlocks {
-		if d.after.blocks[b.Subject].Kind == record.BlockOffboarding {
-			d.add(b.Subject+" was offboarded", slices.Concat([]string{"users", "offboard", b.Subject}, flags("--reason", b.Reason), []string{"--yes", "--force"}))
+		what, undo := " was blocked", d.forced(record.KindBlock, subject, "auth", "unblock", subject)
+		if b.Kind == record.BlockOffboarding {
+			what = " was offboarded"
 		}
+		if wasBlocked && !d.expired(old.Until) {
+			undo = slices.Concat([]string{"auth", "block", subject}, flags("--reason", old.Reason), d.expiryFlag(old.Until))
+		}
+		d.add(subject+what, undo)
+		if d.view.Meta().ClusterVersion < fsm.OffboardingSince {
+			b.Kind = 0 // IsOffboarded then relies on the revocation, which the merge preserves
+		}
+		d.change.PutBlocks = append(d.change.PutBlocks, b)
 	}
 }
 
@@ -157,18 +179,25 @@ func (d *rulesDiff) grants() {
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(d.before.grants), order) {
 		old := d.before.grants[id]
-		what, revoke := "grant of role "+id.Role+" to "+id.Subject, d.forced(record.KindGrant, record.GrantName(id.Role, id.Subject), "auth", "revoke", id.Role, id.Subject)
+		command := func(verb string) []string {
+			return d.forced(record.KindGrant, record.GrantName(id.Role, id.Subject), "auth", verb, id.Role, id.Subject)
+		}
+		what := "grant of role " + id.Role + " to " + id.Subject
+		grant := slices.Concat(command("grant"), flags("--on", old.On...), flags("--scope", old.Scopes...), d.expiryFlag(old.Expires))
 		switch g, remains := d.after.grants[id]; {
 		case remains && reflect.DeepEqual(g, old):
 		case !remains || d.expired(g.Expires):
 			d.change.RemoveGrants = append(d.change.RemoveGrants, id)
+			undo := [][]string{grant}
+			if slices.Contains(d.change.RemoveRoles, id.Role) {
+				undo = [][]string{d.putRole(id.Role), grant}
+			}
 			if !d.expired(old.Expires) {
-				d.add(what+" was revoked", revoke)
+				d.add(what+" was revoked", undo...)
 			}
 		default:
 			d.change.PutGrants = append(d.change.PutGrants, g)
-			grant := d.forced(record.KindGrant, record.GrantName(id.Role, id.Subject), "auth", "grant", id.Role, id.Subject)
-			d.add(what+" was narrowed", revoke, slices.Concat(grant, flags("--on", g.On...), flags("--scope", g.Scopes...), d.expiryFlag(g.Expires)))
+			d.add(what+" was narrowed", command("revoke"), grant)
 		}
 	}
 }
@@ -178,13 +207,27 @@ func (d *rulesDiff) roles() {
 		switch r, remains := d.after.roles[name]; {
 		case !remains:
 			d.change.RemoveRoles = append(d.change.RemoveRoles, name)
-			d.add("role "+name+" was removed, or lost all that it allowed", d.forced(record.KindRole, name, "auth", "roles", "rm", name, "--revoke"))
+			d.add("role "+name+" was removed, or lost all that it allowed", d.putRole(name))
 		case !reflect.DeepEqual(r, d.before.roles[name]):
 			d.change.PutRoles = append(d.change.PutRoles, r)
-			on, except := splitResources(r.Resources)
-			d.add("role "+name+" was narrowed", slices.Concat(d.forced(record.KindRole, name, "auth", "roles", "put", name, "--permissions", strings.Join(r.Permissions, ",")), flags("--on", on...), flags("--except", except...), flags("--when", r.When)))
+			d.add("role "+name+" was narrowed", d.putRole(name))
 		}
 	}
+}
+
+// putRole returns the command that stores the restored version of a role.
+func (d *rulesDiff) putRole(name string) []string {
+	r, stored := d.before.roles[name], d.after.roles[name]
+	on, except := splitResources(r.Resources)
+	args := slices.Concat(d.forced(record.KindRole, name, "auth", "roles", "put", name, "--permissions", strings.Join(r.Permissions, ",")),
+		flags("--on", on...), flags("--except", except...), flags("--when", r.When), flags("--description", r.Description))
+	if _, added := splitResources(stored.Resources); len(except) == 0 && len(added) > 0 {
+		args = append(args, "--no-except")
+	}
+	if r.When == "" && stored.When != "" {
+		args = append(args, "--no-when")
+	}
+	return args
 }
 
 // erasures adds the erasures, with the change events in view that they apply to.
@@ -213,8 +256,8 @@ func (d *rulesDiff) erasures(view *fsm.View, names map[record.Hash]string) error
 			n := min(len(numbers), fsm.MaxBatchItems)
 			d.Commands, numbers = append(d.Commands, &fsm.EraseAudit{Erasure: e, Changes: numbers[:n]}), numbers[n:]
 		}
-		who := cmp.Or(names[of], fmt.Sprintf("a USER (user:ISSUER#NAME with SHA-256 %v)", of))
-		d.add(fmt.Sprintf("audit events of %s were erased at %s", who, e.At.Time().Format(time.RFC3339)), []string{"audit", "erase", "--user", cmp.Or(names[of], "USER"), "--yes"})
+		who := cmp.Or(names[of], fmt.Sprintf("a user (user:ISSUER#NAME with SHA-256 %v)", of))
+		d.add(fmt.Sprintf("audit events of %s were erased at %s", who, e.At.Time().Format(time.RFC3339)))
 	}
 	return nil
 }

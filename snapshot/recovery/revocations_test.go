@@ -58,39 +58,41 @@ func TestRevocationsAreNamedAndCarriedOverWithoutAddingAccess(t *testing.T) {
 	erase := func(user string) *fsm.EraseAudit {
 		return &fsm.EraseAudit{Erasure: record.Erasure{Of: record.ErasureOf(user)}}
 	}
+	create, putGrant := "token create ci --for "+alice.String(), "auth grant crm "+bob+" --on server/crm"
+	const putRole = "auth roles put crm --permissions tools.call,prompts.get --on server/crm --on server/wiki"
 	type commands = []fsm.Command
 	for name, c := range map[string]struct {
 		later commands
 		want  string
 	}{
-		"token revoked":   {commands{&fsm.RevokeToken{Name: "ci"}}, "token revoke ci"},
-		"token replaced":  {commands{&fsm.RevokeToken{Name: "ci"}, token(2)}, "token revoke ci"},
-		"token narrowed":  {commands{token(1, record.HeldRole{Role: "crm", On: []string{"server/crm"}})}, "token roles ci --role crm@server/crm"},
+		"token revoked":   {commands{&fsm.RevokeToken{Name: "ci"}}, create},
+		"token replaced":  {commands{&fsm.RevokeToken{Name: "ci"}, token(2)}, create},
+		"token narrowed":  {commands{token(1, record.HeldRole{Role: "crm", On: []string{"server/crm"}})}, "token roles ci --role "},
 		"token widened":   {commands{token(1, record.HeldRole{Role: record.RoleAdmin})}, ""},
-		"token swapped":   {commands{token(1, record.HeldRole{Role: record.RoleViewer})}, "token revoke ci"},
-		"block":           {commands{block(0)}, "auth block " + bob + " --reason stolen"},
-		"block that ends": {commands{block(now.Add(time.Hour - time.Second))}, "auth block " + bob + " --reason stolen --for 1h0m0s"},
+		"token swapped":   {commands{token(1, record.HeldRole{Role: record.RoleViewer})}, create},
+		"block":           {commands{block(0)}, "auth unblock " + bob},
+		"block that ends": {commands{block(now.Add(time.Hour - time.Second))}, "auth unblock " + bob},
 		"block expired":   {commands{block(now.Add(-time.Minute))}, ""},
 		"block lifted":    {commands{block(0), &fsm.ChangeAccess{RemoveBlocks: []string{bob}}}, ""},
-		"grant revoked":   {commands{&fsm.ChangeAccess{RemoveGrants: revoke}}, "auth revoke crm " + bob},
+		"grant revoked":   {commands{&fsm.ChangeAccess{RemoveGrants: revoke}}, putGrant},
 		"grant narrowed": {
 			commands{grant(record.Grant{On: []string{"tool/crm/read", "server/hr"}, Scopes: []string{"mfa"}})},
-			"auth revoke crm " + bob + "; auth grant crm " + bob + " --on tool/crm/read --scope mfa",
+			"auth revoke crm " + bob + "; " + putGrant,
 		},
 		"grant widened": {commands{grant(record.Grant{})}, ""},
-		"role removed":  {commands{&fsm.ChangeAccess{RemoveGrants: revoke, RemoveRoles: []string{"crm"}}}, "auth revoke crm " + bob + "; auth roles rm crm --revoke"},
+		"role removed":  {commands{&fsm.ChangeAccess{RemoveGrants: revoke, RemoveRoles: []string{"crm"}}}, putRole + "; " + putRole + "; " + putGrant},
 		"role narrowed": {
 			commands{role("tools.call upstreams.put", "server/crm server/hr !tool/crm/delete", "args.n < 5")},
-			"auth roles put crm --permissions tools.call --on server/crm --except tool/crm/delete --when args.n < 5",
+			putRole + " --no-except --no-when",
 		},
 		"role widened":    {commands{role("*", "*", "")}, ""},
-		"mode":            {commands{&fsm.ChangeAccess{Settings: &record.AccessSettings{Mode: record.AccessEnforce}}}, "auth mode enforce"},
-		"staleness":       {commands{&fsm.ChangeAccess{Settings: &record.AccessSettings{MaxStaleness: 30_000}}}, "auth mode open --disclose=false --max-staleness 30s"},
-		"erasure":         {commands{erase(record.UserOf(alice).String())}, "audit erase --user " + record.UserOf(alice).String() + " --yes"},
-		"unknown erasure": {commands{erase("user:corp#eve")}, "audit erase --user USER --yes"},
+		"mode":            {commands{&fsm.ChangeAccess{Settings: &record.AccessSettings{Mode: record.AccessEnforce}}}, "auth mode open"},
+		"staleness":       {commands{&fsm.ChangeAccess{Settings: &record.AccessSettings{MaxStaleness: 30_000}}}, "auth mode open --disclose=false --max-staleness 0s"},
+		"erasure":         {commands{erase(record.UserOf(alice).String())}, "audit events of " + record.UserOf(alice).String()},
+		"unknown erasure": {commands{erase("user:corp#eve")}, "audit events of a user (user:ISSUER#NAME with SHA-256 " + record.ErasureOf("user:corp#eve").String() + ")"},
 		"erasure of a later user": {
 			commands{&fsm.CreateSession{Session: record.Session{ID: "S", Principal: record.Principal{Issuer: "corp", Subject: "eve"}, State: record.Initializing}}, erase("user:corp#eve")},
-			"audit erase --user user:corp#eve --yes",
+			"audit events of user:corp#eve",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -122,7 +124,10 @@ func TestRevocationsAreNamedAndCarriedOverWithoutAddingAccess(t *testing.T) {
 				if err := Finish(fs, target.Dir, func(view *fsm.View) (fsm.Recovery, error) {
 					found, err := later.Revocations(view, now)
 					for _, r := range found.List {
-						for _, args := range r.Repeat {
+						if who, _, erased := strings.Cut(r.What, " were erased"); erased {
+							got = append(got, who)
+						}
+						for _, args := range r.Undo {
 							got = append(got, strings.Join(args, " "))
 						}
 					}

@@ -153,6 +153,17 @@ func (r *rules) restrict(later *rules) {
 	}
 }
 
+// rebase does what fsm.LaterState.Rebase does, for the rules of a later state.
+func (r *rules) rebase(fork, restored *rules) {
+	if r.access.Settings == fork.access.Settings {
+		r.access.Settings = restored.access.Settings
+	}
+	fsm.RebaseRecords(r.tokens, fork.tokens, restored.tokens)
+	fsm.RebaseRecords(r.roles, fork.roles, restored.roles)
+	fsm.RebaseRecords(r.grants, fork.grants, restored.grants)
+	fsm.RebaseRecords(r.blocks, fork.blocks, restored.blocks)
+}
+
 // restrictEach replaces each record of own with its intersection with the same record in later. It
 // removes a record whose versions conflict.
 func restrictEach[K comparable, T any](own, later map[K]T, intersect func(own, later T) (T, bool)) {

@@ -7,9 +7,9 @@
 //   - An offboarded user, and every token that the user created, stay denied until auth unblock.
 //   - A deactivated user stays denied until SCIM reactivates that subject. The user's API tokens stay denied
 //     until the user has also presented a new JWT.
-//   - After a restore with --keep-revocations, nobody has access that the restored or the latest state
-//     denies, unless the plan names the cause. The same holds after a restore without that flag, once the
-//     printed commands have run.
+//   - A default restore lifts no restriction: nobody has access that the restored or the latest state denies,
+//     unless the plan names the cause. The commands that undo the preserved changes succeed, and give no
+//     access that the restored state denies.
 //   - Every recorded use that fails after an apply was predicted, or its change was not evaluated.
 //   - No sequence of a delegate's changes lets a blocked request reach the server.
 //   - A restricted tool with a new name or a renamed argument runs only after an administrator's approval.

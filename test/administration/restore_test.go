@@ -3,9 +3,11 @@ package administration
 import (
 	"maps"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/mcprafttest"
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // A point is what the oracle observed when it labeled the log.
@@ -21,26 +23,17 @@ func (s *sequence) markPoint() {
 	s.must(s.cluster.Token, "pitr", "label", "point")
 }
 
-// restore returns to the point. It preserves the revocations with the flag, or with the printed commands.
+// restore returns to the point with the default flags. Half of the time, it then undoes each preserved change.
 func (s *sequence) restore() {
-	latest, keep := s.probeAll(), s.random.IntN(2) == 0
-	plan := s.cluster.RestoreWithPlan("point", keep)
+	latest, undo := s.probeAll(), s.random.IntN(2) != 0
+	plan := s.cluster.RestoreWithPlan("point", true)
 	http.DefaultClient.CloseIdleConnections()
-	s.logf("restore, keeping revocations: %t\n%+v", keep, *plan)
+	s.logf("restore\n%+v", *plan)
 	s.counts["restores"]++
 	// A rewound change of an upstream or a credential must be harmless, so it excuses nothing.
 	undone := slices.Concat(slices.DeleteFunc(slices.Clone(plan.Rewound), func(line string) bool {
 		return strings.HasPrefix(line, "credential ") || strings.HasPrefix(line, "upstream ") && !strings.Contains(line, " has new operations")
 	}), plan.Unresolved)
-	for _, r := range plan.Revocations {
-		if len(r.Repeat) == 0 && !keep {
-			undone = append(undone, r.What)
-			s.counts["revocations without a command"]++
-		}
-		for i := 0; !keep && i < len(r.Repeat); i++ {
-			s.runPrinted(r.Repeat[i])
-		}
-	}
 	for user, created := range s.point.offboarded {
 		s.offboarded[user] = append(s.offboarded[user], created...)
 	}
@@ -58,10 +51,31 @@ func (s *sequence) restore() {
 			s.violate("a restore gave access that the latest state denies, and the plan does not name it", "%+v", p)
 		}
 	}
+	if undo {
+		s.undoPreserved(plan)
+	}
+}
+
+// undoPreserved runs the printed commands, which must return no more than the access of the restored point.
+func (s *sequence) undoPreserved(plan *mcprafttest.RecoveryReport) {
+	for _, r := range plan.Revocations {
+		if r.Undo == "" {
+			s.counts["revocations without a command"]++
+			continue
+		}
+		s.runPrinted(r.Undo)
+	}
+	maps.DeleteFunc(s.offboarded, func(user string, _ []secret) bool { _, was := s.point.offboarded[user]; return !was })
+	s.settle()
+	for p := range s.probeAll() {
+		if !s.point.allowed[p] && !s.hasReturned(p) {
+			s.violate("undoing a preserved change gave access that the restored state denies", "%+v", p)
+		}
+	}
 }
 
 // dependsOn reports whether a line of a plan names a change that can have made p fail without a rule
-// that denies it, or a rule that no command repeats.
+// that denies it.
 func (p probe) dependsOn(line string) bool {
 	return p.name != "" && slices.ContainsFunc([]string{
 		"upstream " + p.server + " ", "review of upstream " + p.server + " ", "credential key ", "virtual " + p.via + " ",
@@ -69,28 +83,12 @@ func (p probe) dependsOn(line string) bool {
 	}, func(prefix string) bool { return strings.HasPrefix(line, prefix) })
 }
 
-var (
-	shellWord = regexp.MustCompile(`(?:'[^']*'|\\'|[^\s'])+`)
-	quoted    = regexp.MustCompile(`'[^']*'|\\'`)
-)
-
-// runPrinted runs a line of a plan as a shell would. The command can read the output of printf.
+// runPrinted runs a line of a plan as a shell would.
 func (s *sequence) runPrinted(line string) {
-	var words []string
-	for _, word := range shellWord.FindAllString(line, -1) {
-		words = append(words, quoted.ReplaceAllStringFunc(word, func(part string) string {
-			if part[0] == '\\' {
-				return "'"
-			}
-			return part[1 : len(part)-1]
-		}))
-	}
-	input := ""
-	if words[0] == "printf" {
-		input, words = words[2], words[4:]
-	}
-	s.counts["printed commands"]++
-	if _, code := s.cli(s.cluster.Token, input, words[1:]...); code != 0 {
-		s.violate("a printed command failed: "+strings.Join(words[:3], " "), "%s", line)
+	for input, args := range clustertest.PrintedCommands(line) {
+		s.counts["printed commands"]++
+		if _, code := s.cli(s.cluster.Token, input, args...); code != 0 {
+			s.violate("a printed command failed: "+strings.Join(args[:2], " "), "%s", line)
+		}
 	}
 }

@@ -14,13 +14,14 @@ import (
 // mocks replace the programs of the guide. By default they succeed, as with a repair pod that has
 // completed a recovery. A command fails if it matches FAILS, and so does a wait for a deleted pod.
 const mocks = `
+exec 3>&1
 run() { [[ ! $* =~ $FAILS ]]; }
-helm() { run helm "$@" && { [[ $* != *repair.args* ]] || deleted=; }; }
+helm() { run helm "$@" && { [[ $* != *repair.args* ]] || deleted=; [[ $* != *move-aside* ]] || echo takes the data >&3; }; }
 mcpraft() { run mcpraft "$@"; }
 kubectl() {
   run kubectl "$@" || return
   case $* in
-    *" delete "*pvc*) echo deletes a claim; [[ $* != *mcpraft-repair* ]] || deleted=1 ;;
+    *" delete "*pvc*) echo takes the data; [[ $* != *mcpraft-repair* ]] || deleted=1 ;;
     *" delete "*mcpraft-repair*) deleted=1 ;;
     *" wait pod/mcpraft-repair "*) [ -z "$deleted" ] ;;
   esac
@@ -51,10 +52,10 @@ func TestTheGuideDeletesNoClaimAfterAFailedCheck(t *testing.T) {
 			shell.Env = []string{"PATH=" + os.Getenv("PATH"), "FAILS=" + fails}
 			out, err := shell.Output()
 			check(t, err)
-			return strings.Contains(string(out), "deletes a claim")
+			return strings.Contains(string(out), "takes the data")
 		}
-		equal(t, c.name+": deletes a claim", deletes(c.fails), false)
-		equal(t, c.name+": deletes a claim if nothing fails", deletes("^$"), true)
+		equal(t, c.name+": takes the data", deletes(c.fails), false)
+		equal(t, c.name+": takes the data if nothing fails", deletes("^$"), true)
 	}
 }
 

@@ -39,17 +39,17 @@ func TestOnlyARecoveryMakesTheOtherClaimsObsolete(t *testing.T) {
 func TestATrialRestoreProvesThatTheVolumeIsNotNeeded(t *testing.T) {
 	const into = ", --into, /tmp/trial, --yes"
 	for args, want := range map[string]string{
-		"pitr, restore, --latest" + into:                        "true",
-		"pitr, restore, --latest, --keep-revocations" + into:    "true",
-		"snapshot, restore, --latest-backup, --into=/tmp/trial": "true",
-		"pitr, restore, --latest, --yes":                        "",
-		"pitr, restore, --latest, --into, /var/lib/mcpraft/a":   "",
-		"pitr, restore, --latest, --dry-run" + into:             "",
-		"pitr, restore, --latest, --help" + into:                "",
-		"pitr, restore, --latest, -h" + into:                    "",
-		"pitr, restore, --latest, --into=/tmp/other" + into:     "",
-		"pitr, restore, --latest, --node=other" + into:          "",
-		"pitr, restore, --set=node.data_dir=/tmp/a" + into:      "",
+		"pitr, restore, --latest" + into:                           "true",
+		"pitr, restore, --latest, --keep-revocations=false" + into: "true",
+		"snapshot, restore, --latest-backup, --into=/tmp/trial":    "true",
+		"pitr, restore, --latest, --yes":                           "",
+		"pitr, restore, --latest, --into, /var/lib/mcpraft/a":      "",
+		"pitr, restore, --latest, --dry-run" + into:                "",
+		"pitr, restore, --latest, --help" + into:                   "",
+		"pitr, restore, --latest, -h" + into:                       "",
+		"pitr, restore, --latest, --into=/tmp/other" + into:        "",
+		"pitr, restore, --latest, --node=other" + into:             "",
+		"pitr, restore, --set=node.data_dir=/tmp/a" + into:         "",
 		"offline, status": "",
 	} {
 		r := render(t, "{podAnnotations: {trial-restore: 'true'}, repair: {stop: true, args: ["+args+"]}}")

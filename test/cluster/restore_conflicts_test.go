@@ -35,7 +35,7 @@ func TestAChangedOperationIsUnavailableUntilAVersionIsChosen(t *testing.T) {
 		c.Says(0, "status", "tool/shop/orders is unavailable since a restore", "mcpraft tools unhide tool/shop/bills")
 		c.Says(3, "tools call shop__orders tenant=south", "is unavailable since a restore")
 
-		c.Says(0, strings.TrimPrefix(plan.Revocations[0].UseRestored, "mcpraft "))
+		c.Says(0, strings.TrimPrefix(plan.Revocations[0].Undo, "mcpraft "))
 		c.Says(0, "tools call shop__bills tenant=south", "/bills?tenant=south")
 
 		input, commands, _ := strings.Cut(plan.Revocations[1].UseLater, "' | ")

@@ -176,7 +176,7 @@ func TestProductionPageWorksAsWritten(t *testing.T) {
 	(&cluster{t: t, nodes: p.nodes}).all("systemctl stop mcpraft; rm -r /var/lib/mcpraft /etc/mcpraft/*")
 	p.follow("Change")
 	p.follow("2.")
-	wantWords(t, p.nodes[0].must("mcpraft pitr restore --to-label three-nodes --config /etc/mcpraft/mcpraft.yaml --into /tmp/copy --dry-run"), "cluster remove node-3 --revoke")
+	wantWords(t, p.nodes[0].must("mcpraft pitr restore --to-label three-nodes --config /etc/mcpraft/mcpraft.yaml --into /tmp/copy --dry-run"), "node-3 had its certificates revoked")
 	p.followPage(readPage(t, "operations/restore.md"), "Restore a lost cluster")
 	p.awaitThreeVoters()
 	desk.must("mcpraft login --sso")

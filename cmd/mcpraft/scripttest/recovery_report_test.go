@@ -113,16 +113,19 @@ func TestEveryRecoveryNamesRevocationsAndIsAudited(t *testing.T) {
 		t.Fatal(err)
 	}
 	stop = startServer(t, n.file, n.flags...)
+	n.run("token roles agent --role user@server/crm", "token revoke leaked", "auth block user:mcpraft#mallory --reason stolen",
+		"auth revoke crm anyone", "auth grant crm anyone --on server/crm",
+		"auth roles put crm --permissions tools.call --on server/crm --except tool/crm/delete", "auth roles rm old --revoke")
+	const permissions = " --permissions tools.call,prompts.get,resources.read"
 	want := []string{
-		"mcpraft token roles agent --role user@server/crm",
-		"mcpraft token revoke leaked",
-		"mcpraft auth block 'user:mcpraft#mallory' --reason stolen",
-		"mcpraft auth revoke crm anyone", "mcpraft auth grant crm anyone --on server/crm",
-		"mcpraft auth revoke old anyone",
-		"mcpraft auth roles put crm --permissions tools.call --on server/crm --except tool/crm/delete",
-		"mcpraft auth roles rm old --revoke",
+		"mcpraft auth unblock 'user:mcpraft#mallory'",
+		"mcpraft auth roles put crm" + permissions + " --on server/crm --on server/hr --no-except",
+		"mcpraft auth roles put old" + permissions + " --on server/old",
+		"mcpraft auth revoke crm anyone && mcpraft auth grant crm anyone",
+		"mcpraft auth roles put old" + permissions + " --on server/old && mcpraft auth grant old anyone",
+		"mcpraft token roles agent --role ''",
+		"mcpraft token create leaked",
 	}
-	n.run(want...)
 	n.run("pitr flush", "backup verify "+taken.ID+" --level drill")
 	n.actions()
 	stop()
@@ -142,15 +145,15 @@ func TestEveryRecoveryNamesRevocationsAndIsAudited(t *testing.T) {
 		n.offline(&plan, command, "--dry-run")
 		var got []string
 		for _, r := range plan.Revocations {
-			got = append(got, r.Repeat...)
+			got = append(got, r.Undo)
 		}
-		if !slices.Equal(got, want) || len(plan.Unknown) > 0 {
+		if !slices.Equal(got, want) || !plan.Kept || len(plan.Unknown) > 0 {
 			t.Errorf("%s names\n%s\nunknown: %v", command, strings.Join(got, "\n"), plan.Unknown)
 		}
 	}
 
 	t.Log("a restore that carries the revocations over and takes over the audit log")
-	n.offline(new(any), "pitr restore --to-label before --yes --keep-revocations --audit-from", n.path("former"))
+	n.offline(new(any), "pitr restore --to-label before --yes --audit-from", n.path("former"))
 	stop = startServer(t, n.file, n.flags...)
 	var tokens adminapi.Page[adminapi.Token]
 	if n.ask(&tokens, "token", "ls"); len(tokens.Items) != 1 || len(tokens.Items[0].Roles) != 1 {
@@ -207,6 +210,64 @@ func TestEveryRecoveryNamesRevocationsAndIsAudited(t *testing.T) {
 		}
 	}
 	n.actions()
+}
+
+func TestRestoreKeepsWhatTheMachineHas(t *testing.T) {
+	t.Parallel()
+	n := newRecoveringNode(t)
+	stop := startServer(t, n.file, n.flags...)
+	n.run("audit settings --calls")
+	n.anchored()
+	n.run("backup verify "+n.takeBackup().ID, "pitr label before", "snapshot save "+n.path("snapshot"), "pitr flush")
+	var point adminapi.RestorePoint
+	n.until("the label is archived", func() bool {
+		client, err := adminapi.New(adminapi.Config{Addrs: []string{n.addr}, Token: clitest.Token})
+		if err == nil {
+			point, err = client.PlanRestore(t.Context(), adminapi.RestorePointSpec{Label: "before"})
+		}
+		return err == nil
+	})
+	if err := os.MkdirAll(n.path("data/sandbox/home/memory"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	n.write("data/sandbox/home/memory/graph", "remembered")
+	n.actions()
+	stop()
+
+	var plan backup.RestoredPoint
+	n.offline(&plan, "pitr restore --to-label before --dry-run --keep-revocations=false --into", n.path("look"))
+	if plan.Index != point.Index || plan.LogTime != point.At || len(plan.Steps) != len(point.Steps) ||
+		!strings.HasPrefix(plan.Steps[2].Command, "mcpraft pitr restore --to-label before --timeline "+point.Timeline+" --keep-revocations=false --config "+n.file) {
+		t.Errorf("the CLI plans %+v, and the node %+v", plan, point)
+	}
+
+	for _, command := range []string{"pitr restore --to-label before", "snapshot restore " + n.path("snapshot"), "offline force-new-cluster"} {
+		if !strings.HasPrefix(command, "offline") {
+			n.offline(new(any), "offline move-aside")
+		}
+		n.awaitUnusedChain()
+		n.offline(new(any), command, "--yes")
+		stop = startServer(t, n.file, n.flags...)
+		n.run("audit verify")
+		if home, _ := os.ReadFile(n.path("data/sandbox/home/memory/graph")); string(home) != "remembered" || n.actions()["backups.verify"] != 1 {
+			t.Errorf("after %s, the home has %q, and the audit log %v", command, home, n.actions())
+		}
+		stop()
+	}
+
+	t.Log("a log that cannot be read, and a missing archive, do not prevent a restore")
+	var aside struct {
+		Path string `json:"put_aside"`
+	}
+	n.offline(&aside, "offline move-aside")
+	if err := os.Remove(aside.Path + "/storage.keys"); err != nil {
+		t.Fatal(err)
+	}
+	var report backup.RecoveryReport
+	n.flags = append(n.flags, sets("backup.destination.path="+n.path("empty"))...)
+	if n.offline(&report, "snapshot restore --yes", n.path("snapshot")); !strings.Contains(report.AuditError, "import-audit "+aside.Path) || len(report.Unknown) == 0 {
+		t.Errorf("the restore reports %+v", report)
+	}
 }
 
 // A node that joins has no data keys yet when its audit log is imported.
@@ -295,10 +356,10 @@ func TestEveryRecoveryKeepsTheClusterKeysRevoked(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for _, flags := range []string{" --dry-run", " --yes --keep-revocations"} {
+		for _, flags := range []string{" --dry-run", " --yes"} {
 			var plan backup.RecoveryReport
 			n.offline(&plan, command+flags)
-			if len(plan.Revocations) != 1 || !slices.Equal(plan.Revocations[0].Repeat, []string{"mcpraft keys rotate --revoke --yes"}) || len(plan.Unresolved) > 0 {
+			if len(plan.Revocations) != 1 || !plan.Kept || !strings.Contains(plan.Revocations[0].What, "had its keys revoked") || len(plan.Unresolved) > 0 {
 				t.Errorf("%s%s: %+v", command, flags, plan)
 			}
 		}

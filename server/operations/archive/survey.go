@@ -62,17 +62,13 @@ func SurveyOf(h *recovery.History, retention time.Duration) *Survey {
 	return s
 }
 
-// Changes lists the changes made between two times. See recovery.History.Changes.
-func (b *Backups) Changes(ctx context.Context, from, to time.Time) ([]recovery.Change, error) {
+// History reads what the destination has of this cluster, as a restore does.
+func (b *Backups) History(ctx context.Context) (*recovery.History, error) {
 	backups, err := b.backups(ctx)
 	if err != nil {
 		return nil, err
 	}
-	h, err := recovery.ReadHistory(ctx, backups)
-	if err != nil {
-		return nil, err
-	}
-	return h.Changes(ctx, from, to)
+	return recovery.ReadHistory(ctx, backups)
 }
 
 // archive returns the archive record from the replicated state, and fills in the fields of s that

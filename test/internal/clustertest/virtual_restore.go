@@ -1,7 +1,9 @@
 package clustertest
 
 import (
+	"iter"
 	"path/filepath"
+	"regexp"
 	"time"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/mcprafttest"
@@ -33,7 +35,7 @@ func (c *Cluster) AwaitBackup() {
 }
 
 // RestoreInMemory archives the log, discards the disks of all nodes, and starts the cluster from a label.
-// It does in virtual time what pitr restore --keep-revocations does on a real disk.
+// It does in virtual time what pitr restore does on a real disk.
 func (c *Cluster) RestoreInMemory(label string) {
 	c.T.Helper()
 	c.RestoreWithPlan(label, true)
@@ -63,8 +65,8 @@ func (c *Cluster) recover(n *Node, label string, report *mcprafttest.RecoveryRep
 	diskID, now := raftnode.NewDisk(), record.LogTimeAt(time.Now())
 	reached, err := plan.Run(ctx, recovery.Target{Dir: "/recovered", Configuration: raftnode.SoleVoter(n.ID, diskID)}, now, recovery.ReplayOptions{FS: d.fs})
 	c.check(err)
-	later := histories[0].ReadLater(ctx, recovery.Point{Timeline: plan.From, Index: plan.Index, LogTime: reached.LogTime}, d.fs, "/scratch")
 	c.check(recovery.Finish(d.fs, reached.Dir, func(view *fsm.View) (fsm.Recovery, error) {
+		later := histories[0].ReadLaterThan(ctx, recovery.Point{Timeline: plan.From, Index: plan.Index, LogTime: reached.LogTime}, view, d.fs, "/scratch")
 		done, err := report.Compare(&later, view)
 		done.Merge.Reseal, done.Merge.Keys = keyring.ValueResealer(root), keyring.KeyRevoker(root)
 		done.Event = record.Recovery{Command: "pitr restore", From: plan.From, To: plan.To, Index: plan.Index, LogTime: reached.LogTime, Kept: report.Kept}
@@ -72,4 +74,36 @@ func (c *Cluster) recover(n *Node, label string, report *mcprafttest.RecoveryRep
 	}))
 	_, err = raftnode.Found(raftnode.OfflineConfig{Dir: d.dir, FS: d.fs, OpenLog: d.openLog}, raftnode.Founding{State: reached.Dir, Node: n.ID, Disk: diskID})
 	c.check(err)
+}
+
+var (
+	shellWord = regexp.MustCompile(`(?:'[^']*'|\\'|[^\s'])+`)
+	quoted    = regexp.MustCompile(`'[^']*'|\\'`)
+)
+
+// PrintedCommands yields the input and the arguments of each mcpraft command in a line of a plan. Commands
+// are joined by &&, and each can read the output of printf.
+func PrintedCommands(line string) iter.Seq2[string, []string] {
+	return func(yield func(string, []string) bool) {
+		var words []string
+		for _, word := range append(shellWord.FindAllString(line, -1), "&&") {
+			if word != "&&" {
+				words = append(words, quoted.ReplaceAllStringFunc(word, func(part string) string {
+					if part[0] == '\\' {
+						return "'"
+					}
+					return part[1 : len(part)-1]
+				}))
+				continue
+			}
+			input := ""
+			if words[0] == "printf" {
+				input, words = words[2], words[4:]
+			}
+			if !yield(input, words[1:]) {
+				return
+			}
+			words = nil
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package nodejs
 
 import (
+	"encoding/json"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,10 +17,7 @@ import (
 // returns its output.
 func InBrowser(t *testing.T, script string, flags ...string) string {
 	t.Helper()
-	folder := clustertest.RepoFile("test/e2e/browser/scripts")
-	if _, err := os.Stat(filepath.Join(folder, "node_modules")); err != nil {
-		prereq.Missing(t, "run `make console`, which needs npm and Chromium")
-	}
+	script = scriptPath(t, script)
 	home := t.TempDir()
 	path := filepath.Join(home, "ready.json")
 	dev := procs.Start(t, "dev", home, append([]string{"dev", "--nodes", "3", "--ephemeral", "--ready-file", path}, flags...)...)
@@ -27,9 +25,35 @@ func InBrowser(t *testing.T, script string, flags ...string) string {
 		_, ok := procs.ReadReadyFile(t, path)
 		return ok
 	})
-	said, err := exec.CommandContext(t.Context(), "node", filepath.Join(folder, script), path, procs.Binary).CombinedOutput()
+	return runScript(t, script, path, dev.Output.String)
+}
+
+// InBrowserAt is like InBrowser, for a running cluster.
+func InBrowserAt(c *clustertest.Cluster, script string) string {
+	c.T.Helper()
+	var nodes []map[string]string
+	for _, n := range c.Nodes {
+		nodes = append(nodes, map[string]string{"id": n.ID, "admin": "http://" + n.Admin, "mcp": "http://" + n.MCP})
+	}
+	ready, _ := json.Marshal(map[string]any{"token": c.Token, "nodes": nodes})
+	c.WriteFile("ready.json", string(ready))
+	return runScript(c.T, scriptPath(c.T, script), filepath.Join(c.Dir, "ready.json"), c.Nodes[0].Output.String)
+}
+
+func scriptPath(t *testing.T, script string) string {
+	t.Helper()
+	folder := clustertest.RepoFile("test/e2e/browser/scripts")
+	if _, err := os.Stat(filepath.Join(folder, "node_modules")); err != nil {
+		prereq.Missing(t, "run `make console`, which needs npm and Chromium")
+	}
+	return filepath.Join(folder, script)
+}
+
+func runScript(t *testing.T, script, readyFile string, clusterLog func() string) string {
+	t.Helper()
+	said, err := exec.CommandContext(t.Context(), "node", script, readyFile, procs.Binary).CombinedOutput()
 	if err != nil || !strings.HasSuffix(strings.TrimSpace(string(said)), "done") {
-		t.Fatalf("%v\n%s\nthe cluster said:\n%s", err, said, dev.Output.String())
+		t.Fatalf("%v\n%s\nthe cluster said:\n%s", err, said, clusterLog())
 	}
 	t.Logf("\n%s", said)
 	return string(said)

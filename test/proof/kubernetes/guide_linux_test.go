@@ -193,9 +193,9 @@ func (s *stream) restoreEarlierPoint() {
 		s.run("mcpraft pitr label before-upgrade && mcpraft upstreams rm search")
 		s.run("mcpraft pitr flush")
 	})
-	s.failsSafely(strings.Replace(s.withRepair("--to-label", startNodes), "before-upgrade", "misspelled", 1))
-	s.failsSafely(strings.Replace(s.withRepair("--to-label", startNodes), "before-upgrade", "before-upgrade,--dry-run", 1))
-	s.run(s.withRepair("--to-label", startNodes))
+	s.failsSafely(strings.Replace(s.withRepair("--to-label"), "before-upgrade", "misspelled", 1))
+	s.failsSafely(strings.Replace(s.withRepair("--to-label"), "before-upgrade", "before-upgrade,--dry-run", 1))
+	s.run(s.withRepair("--to-label"))
 	s.healthy(3)
 }
 

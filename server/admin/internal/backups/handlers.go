@@ -33,6 +33,7 @@ func (h *Handlers) Routes() []*operation.Route {
 
 		operation.On(adminapi.OpPITR, h.pitr).WithProgress(),
 		operation.OnBody(adminapi.OpPITRTimeline, h.pitrTimeline).WithProgress(),
+		operation.OnBody(adminapi.OpPlanRestore, h.planRestore).WithProgress(),
 		operation.On(adminapi.OpPITRGaps, h.pitrGaps).WithProgress(),
 		operation.On(adminapi.OpVerifyPITR, h.verifyPITR).WithProgress().Guarded(operation.ClusterWide),
 		operation.On(adminapi.OpFlushPITR, h.flushPITR).WithProgress().Guarded(operation.ClusterWide),

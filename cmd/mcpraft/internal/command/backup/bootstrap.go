@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -18,13 +19,14 @@ import (
 	"github.com/mcpraft/mcpraft/internal/storage/atrest"
 	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/observability/audit"
 	"github.com/mcpraft/mcpraft/snapshot/recovery"
 )
 
 // auditFromHelp is shared by the help of both restore commands.
-const auditFromHelp = `Backups do not contain the audit events of requests. Use --audit-from to import them
-from the node's previous data directory. On the other nodes, use "offline
-import-audit".`
+const auditFromHelp = `Each node keeps the homes of its stdio servers, and the audit log in the data that
+"offline move-aside" has moved. If that data is elsewhere, pass it with --audit-from.
+Backups do not contain the audit events of requests.`
 
 // dryRunHelp describes --dry-run for every command that recovers a cluster.
 const dryRunHelp = "run every step in a scratch directory inside the data directory, and show the plan"
@@ -37,7 +39,7 @@ type bootstrapTarget struct {
 
 	keepRevocations bool
 	auditFrom       string      // previous data directory, or ""
-	formerAudit     formerAudit // audit log in auditFrom; set by report
+	formerAudit     formerAudit // audit log to import; set by startReport
 
 	encryption config.AtRest // from the configuration, if one was read
 }
@@ -47,7 +49,7 @@ func (p *bootstrapTarget) add(cmd *cobra.Command) {
 	f.StringVar(&p.into, "into", "", "data `DIRECTORY` to restore into; empty: node.data_dir from the configuration")
 	f.StringVar(&p.node, "node", "", "`NAME` of the restored node; empty: node.name from the configuration")
 	_ = cmd.MarkFlagDirname("into")
-	f.StringVar(&p.auditFrom, "audit-from", "", "copy the audit log from this previous data `DIRECTORY` of the node")
+	f.StringVar(&p.auditFrom, "audit-from", "", "copy the audit log from this previous data `DIRECTORY`; empty: the cluster's latest previous.N in the data directory")
 	_ = cmd.MarkFlagDirname("audit-from")
 	addKeepRevocations(cmd, &p.keepRevocations)
 	p.keys.add(cmd)
@@ -83,17 +85,27 @@ func (p *bootstrapTarget) stage() (*raftnode.Staging, error) {
 	return raftnode.StageRestore(raftnode.OfflineConfig{Dir: p.into})
 }
 
-// report starts the report of a restore and checks that the audit log in --audit-from can be
-// imported. The root keys must already be loaded.
-func (p *bootstrapTarget) report(h *recovery.History, cluster record.ID) (r RecoveryReport, err error) {
-	r = RecoveryReport{Kept: p.keepRevocations, AuditFrom: p.auditFrom, history: h, roots: p.keys.ring}
-	if p.auditFrom == "" {
-		return r, nil
+// startReport starts the report of a restore, and selects the audit log to import. The root keys must
+// already be loaded. Only a log that --audit-from names can fail the restore.
+func (p *bootstrapTarget) startReport(r *RecoveryReport, h *recovery.History, cluster record.ID) (err error) {
+	*r = RecoveryReport{Kept: p.keepRevocations, AuditFrom: cmp.Or(p.auditFrom, audit.FormerDir(p.into, cluster)), history: h, roots: p.keys.ring}
+	if r.AuditFrom == "" {
+		return nil
 	}
-	if p.formerAudit, err = openFormerAudit(p.auditFrom, p.keys.ring.OpeningKit(p.keys.kit)); err != nil {
-		return r, err
+	if p.formerAudit, err = openFormerAudit(r.AuditFrom, p.keys.ring.OpeningKit(p.keys.kit)); err == nil {
+		err = p.formerAudit.belongsTo(cluster)
 	}
-	return r, p.formerAudit.belongsTo(cluster)
+	if p.auditFrom != "" {
+		return err
+	}
+	skip := func(err error) {
+		r.AuditFrom, r.AuditError = "", fmt.Sprintf("%v; fix the cause, then run on the stopped node: mcpraft offline import-audit %s --config FILE", err, shell.Quote(r.AuditFrom))
+	}
+	if p.formerAudit.skip = skip; err != nil {
+		p.formerAudit = formerAudit{}
+		skip(err)
+	}
+	return nil
 }
 
 // bootstrap fills the data directory with the state that recover builds. recover receives a file
@@ -126,7 +138,7 @@ func (p *bootstrapTarget) bootstrap(a *cli.App, s *raftnode.Staging, dryRun bool
 // install is the last part of every recovery. It calls restore to build the state, and addKeys to
 // write key files to the new directory. A dry run differs only in that it discards the result, so it
 // fails wherever the recovery would. It returns the directory with the previous data, if any.
-func install(s *raftnode.Staging, dryRun bool, f raftnode.Founding, audit formerAudit, restore func(recovery.Target) error, addKeys func(dir string) error) (aside string, err error) {
+func install(s *raftnode.Staging, dryRun bool, f raftnode.Founding, former formerAudit, restore func(recovery.Target) error, addKeys func(dir string) error) (aside string, err error) {
 	if !dryRun {
 		err = s.Begin()
 	}
@@ -146,8 +158,12 @@ func install(s *raftnode.Staging, dryRun bool, f raftnode.Founding, audit former
 		return "", err
 	}
 	var unimported error // a damaged audit log must not prevent a recovery
-	if audit.dir != "" {
-		_, unimported = audit.importInto(s.NewDir(), f.Keys)
+	if former.dir != "" {
+		_, unimported = former.importInto(s.NewDir(), f.Keys)
+	}
+	if unimported != nil && former.skip != nil {
+		former.skip(unimported)
+		unimported = os.RemoveAll(audit.DirIn(s.NewDir())) // a node cannot open a partial copy
 	}
 	if dryRun {
 		if unimported != nil {
@@ -161,5 +177,5 @@ func install(s *raftnode.Staging, dryRun bool, f raftnode.Founding, audit former
 		return done.PutAside, err
 	}
 	return done.PutAside, fault.New(fault.Of(unimported), "the cluster was recovered, but its audit log was not imported: %v", unimported).
-		WithHint("fix the cause, then run: mcpraft offline import-audit %s --config FILE", shell.Quote(cmp.Or(done.PutAside, audit.dir)))
+		WithHint("fix the cause, then run: mcpraft offline import-audit %s --config FILE", shell.Quote(cmp.Or(done.PutAside, former.dir)))
 }

@@ -292,9 +292,7 @@ func forceNewCluster(ctx context.Context, a *cli.App, o *raftnode.Offline, dir s
 		Entries: plan.Entries, Commands: plan.Commands, Skipped: flags.skip, LastTime: logTime(plan.LastTime),
 		RecoveryReport: RecoveryReport{Kept: flags.keepRevocations, AuditFrom: dir},
 	}
-	if err := result.findArchive(ctx, a, destinationFlags{ConfigFlags: flags.ConfigFlags}, plan.ClusterID); err != nil {
-		return NewCluster{}, err
-	}
+	result.findArchive(ctx, a, destinationFlags{ConfigFlags: flags.ConfigFlags}, plan.ClusterID)
 	if result.history != nil {
 		result.roots = flags.rootKeys(a, dir)
 	}
@@ -305,7 +303,7 @@ func forceNewCluster(ctx context.Context, a *cli.App, o *raftnode.Offline, dir s
 	}
 	var done recovery.Result
 	founding := raftnode.Founding{State: staging.StateDir(), Node: result.Node, Disk: raftnode.NewDisk(), Keys: o.DataKeys()}
-	aside, err := install(staging, flags.dryRun, founding, formerAudit{dir, o.DataKeys()}, func(target recovery.Target) (err error) {
+	aside, err := install(staging, flags.dryRun, founding, formerAudit{dir: dir, keys: o.DataKeys()}, func(target recovery.Target) (err error) {
 		if done, err = plan.Run(ctx, target); err != nil {
 			return err
 		}

@@ -22,8 +22,9 @@ func newMoveAsideCommand(a *cli.App) *cobra.Command {
 where N is the first free number. The node then starts with no data, and a restore
 accepts the directory. This also works if the directory is a mount point or is damaged.
 
-No data is deleted. Remove the subdirectory when you no longer need it. If the command
-is interrupted, run it again.`,
+The homes of stdio servers stay in place. When the node is in the same cluster again, it
+copies its audit log back. No data is deleted. Remove the subdirectory when you no longer
+need it. If the command is interrupted, run it again.`,
 		Example: `  mcpraft offline move-aside --config /etc/mcpraft/mcpraft.yaml`,
 		RunE: func(*cobra.Command, []string) (err error) {
 			done := movedData{DataDir: flags.dataDir}

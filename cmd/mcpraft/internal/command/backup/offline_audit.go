@@ -24,6 +24,7 @@ import (
 type formerAudit struct {
 	dir  string        // the data directory
 	keys *atrest.Store // its data keys; nil if it is not encrypted
+	skip func(error)   // if not nil, a recovery reports a failed import here, and succeeds without the log
 }
 
 // An ImportedAudit is the result of offline import-audit.
@@ -44,7 +45,7 @@ func openFormerAudit(dir string, roots seal.Ring) (formerAudit, error) {
 		return formerAudit{}, fault.New(fault.Of(err), "cannot import the audit log: %v", err).
 			WithHint("specify the whole previous data directory; if it is encrypted, pass one of its root keys with --config, or the recovery kit with --kit")
 	}
-	return formerAudit{dir, keys}, nil
+	return formerAudit{dir: dir, keys: keys}, nil
 }
 
 // belongsTo returns an error if the audit log belongs to another cluster. A zero ID matches any
@@ -73,9 +74,10 @@ func newImportAuditCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "import-audit FORMER_DIR",
 		Short: "Import the audit log from a previous data directory",
-		Long: `Copy the audit log from a previous data directory into the new one. Run this on a
-stopped node that joins a restored cluster or has a new disk. The new data directory
-does not need to exist yet.
+		Long: `Copy the audit log from a previous data directory into the new one. A node imports
+the log in its latest previous.N directory by itself. Run this on a stopped node if the
+log is elsewhere, such as on an old disk, or if that import has failed. The new data
+directory does not need to exist yet.
 
 The command decrypts the audit log with the data keys of FORMER_DIR, and encrypts it for
 the new directory if encryption is configured. It does not change FORMER_DIR. It also

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -28,32 +29,35 @@ type pointRestore struct {
 	stop            bool
 	dryRun          bool
 	yes             bool
+
+	configFlags, otherFlags []string // as given, for the steps that a dry run prints
 }
 
 // A RestoredPoint is the result or dry-run plan of a point-in-time recovery.
 type RestoredPoint struct {
-	DryRun    bool           `json:"dry_run"`
-	Target    string         `json:"target"`
-	DataDir   string         `json:"data_dir"`
-	Node      string         `json:"node"`
-	Cluster   string         `json:"cluster"`
-	ClusterID string         `json:"cluster_id"`
-	From      string         `json:"from_timeline"`
-	To        string         `json:"to_timeline"`
-	Index     uint64         `json:"index"`    // last restored entry
-	LogTime   string         `json:"log_time"` // time of the last restored change, RFC 3339
-	Base      string         `json:"base"`     // ID of the base backup
-	Segments  int            `json:"segments"` // replayed on top of the base
-	Bytes     int64          `json:"bytes"`    // stored size of the base and segments
-	Undone    map[string]int `json:"undone"`   // counts of commands after the point, by name
-	Since     string         `json:"undone_since,omitempty"`
-	Unread    int            `json:"undone_unread,omitempty"` // further segments after the point that were not read
-	Damage    string         `json:"damage,omitempty"`        // damage before the point, or that stopped the restore
-	Entries   int            `json:"entries,omitempty"`       // replayed; this and the next four fields are absent in a dry run
-	Compared  int            `json:"compared,omitempty"`
-	Sessions  uint64         `json:"sessions,omitempty"` // sessions that survive
-	Digest    string         `json:"digest,omitempty"`   // of the state at the point
-	TookMS    int64          `json:"took_ms,omitempty"`
+	DryRun    bool            `json:"dry_run"`
+	Target    string          `json:"target"`
+	DataDir   string          `json:"data_dir"`
+	Node      string          `json:"node"`
+	Cluster   string          `json:"cluster"`
+	ClusterID string          `json:"cluster_id"`
+	From      string          `json:"from_timeline"`
+	To        string          `json:"to_timeline"`
+	Index     uint64          `json:"index"`    // last restored entry
+	LogTime   string          `json:"log_time"` // time of the last restored change, RFC 3339
+	Base      string          `json:"base"`     // ID of the base backup
+	Segments  int             `json:"segments"` // replayed on top of the base
+	Bytes     int64           `json:"bytes"`    // stored size of the base and segments
+	Undone    map[string]int  `json:"undone"`   // counts of commands after the point, by name
+	Since     string          `json:"undone_since,omitempty"`
+	Unread    int             `json:"undone_unread,omitempty"` // further segments after the point that were not read
+	Damage    string          `json:"damage,omitempty"`        // damage before the point, or that stopped the restore
+	Entries   int             `json:"entries,omitempty"`       // replayed; this and the next four fields are absent in a dry run
+	Compared  int             `json:"compared,omitempty"`
+	Sessions  uint64          `json:"sessions,omitempty"` // sessions that survive
+	Digest    string          `json:"digest,omitempty"`   // of the state at the point
+	TookMS    int64           `json:"took_ms,omitempty"`
+	Steps     []recovery.Step `json:"steps,omitempty"` // only in a dry run
 	lostKeys
 	RecoveryReport
 }
@@ -92,6 +96,7 @@ terminal, confirm by typing the cluster name. Otherwise, --yes is required.`,
 			if err := r.complete(a); err != nil {
 				return err
 			}
+			cmd.Flags().Visit(r.recordFlag)
 			done, err := restorePoint(cmd.Context(), a, &r)
 			if err != nil {
 				return err
@@ -143,6 +148,28 @@ func (r *pointRestore) complete(a *cli.App) error {
 	return err
 }
 
+// recordFlag records a flag that the restore must share with its dry run.
+func (r *pointRestore) recordFlag(f *pflag.Flag) {
+	list := &r.otherFlags
+	switch f.Name {
+	case "to-time", "to-index", "to-label", "latest", "timeline", "dry-run", "yes", "into", "output", "token":
+		return
+	case "config", "set":
+		list = &r.configFlags
+	}
+	values := []string{f.Value.String()}
+	if slice, ok := f.Value.(pflag.SliceValue); ok {
+		values = slice.GetSlice()
+	}
+	for _, value := range values {
+		if f.NoOptDefVal != "" {
+			*list = append(*list, "--"+f.Name+"="+value)
+		} else {
+			*list = append(*list, "--"+f.Name, value)
+		}
+	}
+}
+
 // restorePoint plans the restore, confirms it and runs it.
 func restorePoint(ctx context.Context, a *cli.App, r *pointRestore) (_ RestoredPoint, err error) {
 	staging, err := r.bootstrapTarget.stage()
@@ -166,7 +193,7 @@ func restorePoint(ctx context.Context, a *cli.App, r *pointRestore) (_ RestoredP
 		return RestoredPoint{}, err
 	}
 	result := pointOf(h, plan, r)
-	if result.RecoveryReport, err = r.bootstrapTarget.report(h, h.Cluster); err != nil {
+	if err := r.bootstrapTarget.startReport(&result.RecoveryReport, h, h.Cluster); err != nil {
 		return RestoredPoint{}, err
 	}
 	what := fmt.Sprintf("restore cluster %s on node %s to its state at %s", result.Cluster, r.bootstrapTarget.node, result.LogTime)
@@ -195,7 +222,10 @@ func restorePoint(ctx context.Context, a *cli.App, r *pointRestore) (_ RestoredP
 	if reached.Stopped != nil {
 		result.Index, result.Damage = reached.Index, reached.Stopped.Error()
 	}
-	if !r.dryRun {
+	if r.dryRun {
+		plan.Index = result.Index // damage can have stopped the replay earlier
+		result.Steps = plan.Steps(r.configFlags, r.otherFlags)
+	} else {
 		result.To, result.Entries, result.Compared, result.Sessions = reached.Timeline.String(), reached.Entries, reached.Compared, reached.Sessions
 		result.Digest, result.TookMS = reached.Reached.String(), time.Since(began).Milliseconds()
 	}
@@ -219,6 +249,7 @@ func pointOf(h *recovery.History, plan *recovery.PointPlan, r *pointRestore) Res
 }
 
 func (r RestoredPoint) draw(p *cli.Page) {
+	defer r.drawSteps(p)
 	defer r.drawReport(p)
 	pairs := [][2]string{
 		{"cluster", r.Cluster + ", id " + r.ClusterID},
@@ -243,6 +274,16 @@ func (r RestoredPoint) draw(p *cli.Page) {
 		[2]string{"sessions", fmt.Sprintf("%d live, with their TTL restarted", r.Sessions)},
 		[2]string{"digest", r.Digest},
 	)...)
+}
+
+func (r RestoredPoint) drawSteps(p *cli.Page) {
+	if len(r.Steps) > 0 {
+		p.Line("")
+		p.Line("Steps that restore this point:")
+	}
+	for i, s := range r.Steps {
+		p.Line("  %d. %s Run: %s", i+1, s.Text, s.Command)
+	}
 }
 
 // undone summarizes the commands after the restored point, most frequent first.

@@ -145,11 +145,11 @@ func restore(ctx context.Context, a *cli.App, path string, r *snapshotRestore) (
 		Cluster: state.ClusterName, ClusterID: state.Cluster.String(), From: state.Timeline.String(),
 		Index: state.Index, LogTime: logTime(state.LogTime), Sessions: state.Counts["sessions"],
 	}
-	if result.RecoveryReport, err = r.bootstrapTarget.report(source.history, state.Cluster); err == nil && source.history == nil {
-		err = result.findArchive(ctx, a, r.destination, state.Cluster)
-	}
-	if err != nil {
+	if err := r.bootstrapTarget.startReport(&result.RecoveryReport, source.history, state.Cluster); err != nil {
 		return RestoredCluster{}, err
+	}
+	if source.history == nil {
+		result.findArchive(ctx, a, r.destination, state.Cluster)
 	}
 	at := recovery.Point{Timeline: state.Timeline, Index: state.Index, LogTime: state.LogTime}
 	what := fmt.Sprintf("restore cluster %s on node %s to its state at %s", result.Cluster, r.bootstrapTarget.node, result.LogTime)

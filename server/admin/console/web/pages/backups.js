@@ -55,12 +55,11 @@ export default function Backups() {
 	const configured = !!status.data;
 	const backups = useData(configured && can('backups.list') && '/v1/backups');
 	const labels = useData(configured && can('pitr.labels') && '/v1/pitr/labels', undefined, 60_000);
-	const reload = () => Promise.all([status.reload(), backups.reload(), labels.reload()]);
 	if (status.error?.code === 'precondition_failed') return html`<${Page} title="Backups" description=${description}><${Setup} /><//>`;
 	return html`<${Page} title="Backups" description=${description} actions=${configured && html`<${Button} action=${createLabel} /><${Button} style="primary" action=${createBackup} />`}>
 		<${Loaded} of=${status} what="the backup status">${(/** @type {API.BackupStatus} */ s) => html`
 			<${Health} status=${s} />
-			<${RestorePicker} pitr=${s.pitr} now=${status.at} backups=${backups.data?.items ?? []} labels=${labels.data?.items ?? []} reload=${reload} />
+			<${RestorePicker} pitr=${s.pitr} now=${status.at} backups=${backups.data?.items ?? []} labels=${labels.data?.items ?? []} />
 			${can('backups.list') && html`<${BackupList} of=${backups} destination=${s.pitr.destination} />`}
 			${can('pitr.labels') && html`<${LabelList} of=${labels} />`}`}<//>
 	<//>`;
