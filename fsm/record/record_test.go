@@ -216,6 +216,7 @@ func samples() map[string]any {
 		},
 		"slice-failure": &Slice{ID: SliceID{Alias: "github"}, Digest: make([]byte, SliceDigestBytes), Upstream: 4, Error: "rejected", Failure: ListFailure{Cause: "http_status", Status: 503}},
 		"slice-removed": &Slice{ID: SliceID{Alias: "github"}, Digest: make([]byte, SliceDigestBytes), Upstream: 4, Removed: []string{"refund"}},
+		"slice-waiting": &Slice{ID: SliceID{Alias: "github"}, Digest: make([]byte, SliceDigestBytes), Upstream: 4, Waiting: []uint32{7}},
 		"page": &SlicePage{Slice: SliceID{Alias: "github", Key: "team-a"}, Generation: 5, Number: 1, Items: []ListItem{
 			{Kind: ListTools, Name: "search", Raw: []byte(`{"name":"search"}`)},
 			{Kind: ListPrompts, Name: "greet", Raw: []byte(`{"name":"greet"}`)},
@@ -370,8 +371,8 @@ func TestSamplesSetEveryField(t *testing.T) {
 			if name == "task" || name == "task-claim" {
 				skip = (name == "task-claim") != (field.Name == "Bindings")
 			}
-			if name == "slice" || name == "slice-failure" || name == "slice-removed" {
-				skip = name != cmp.Or(map[string]string{"Failure": "slice-failure", "Removed": "slice-removed"}[field.Name], "slice")
+			if name == "slice" || name == "slice-failure" || name == "slice-removed" || name == "slice-waiting" {
+				skip = name != cmp.Or(map[string]string{"Failure": "slice-failure", "Removed": "slice-removed", "Waiting": "slice-waiting"}[field.Name], "slice")
 			}
 			if name == "call" || name == "call-request" {
 				skip = (name == "call-request") != (field.Name == "Request")
