@@ -122,8 +122,8 @@ func TestAChangeByARecycledAddressIsAmbiguous(t *testing.T) {
 }
 
 func TestOffboardingCoversFormerIssuerIDs(t *testing.T) {
-	expect := usersFixture(t, &fsm.RecordIssuer{Name: "corp", ID: "https://old.example"})
-	expect("POST /v1/tokens\n\n"+`{"name":"laptop","user":{"issuer":"https://old.example","subject":"u3"}}`, "201")
+	expect := usersFixture(t, &fsm.RecordIssuer{Name: "corp", ID: "https://old.example"},
+		&fsm.PutToken{Token: record.Token{Name: "laptop", Declared: true, Hash: make([]byte, 32), Principal: record.Principal{Issuer: "https://old.example", Subject: "u3"}}})
 	expect("POST /v1/users/offboard\n\n"+`{"user":"bob@example.org"}`, `"tokens":["laptop"]`)
 	expect("GET /v1/tokens/laptop", "404")
 }

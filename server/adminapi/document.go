@@ -112,7 +112,7 @@ type TokenDocument struct {
 	Hash       string     `json:"hash,omitempty"`        // TokenHashPrefix and the SHA-256 of the token's text, in hex
 	KeepSecret bool       `json:"keep_secret,omitempty"` // use the secret that the cluster has
 	Expires    Time       `json:"expires,omitzero"`      // at most MaxTokenTTL after the apply
-	User       *Principal `json:"user,omitempty"`
+	User       *Principal `json:"user,omitempty"`        // the issuer defaults to mcpraft in a cluster without an identity provider
 	ClientID   string     `json:"client_id,omitempty"`
 	Admin      bool       `json:"admin,omitempty"`
 	Scopes     []string   `json:"scopes,omitempty"`

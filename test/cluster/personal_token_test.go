@@ -95,8 +95,8 @@ func TestANamedUserHasThePortalAndPersonalKeys(t *testing.T) {
 			wantPage(t, p, err, phrases...)
 			return u, p
 		}
-		laptop, form := signIn("token create laptop --for ann", "Your API key")
-		signIn("token create phone --for ann", "Your API key")
+		laptop, form := signIn("token create laptop --for mcpraft#ann", "Your API key")
+		signIn("token create phone --for mcpraft#ann", "Your API key")
 		p, err := laptop.Submit(form, "action", "key", "key", "anns-key")
 		wantPage(t, p, err, "New API key")
 
@@ -108,10 +108,10 @@ func TestANamedUserHasThePortalAndPersonalKeys(t *testing.T) {
 		wantPage(t, p, err, "New API key")
 
 		// No later secret that an administrator knows reaches the key.
-		c.Says(0, "token create tablet --for ann", "cannot use the portal", "mcpraft token rotate phone")
+		c.Says(0, "token create tablet --for mcpraft#ann", "cannot use the portal", "mcpraft token rotate phone")
 		signIn("token rotate tablet", "omeone else created")
 		signIn("token rotate phone", "Your API key", "!New API key")
 		c.Must("token", "create", "ci")
-		signIn("token create impostor --for ci", "omeone else created")
+		signIn("token create impostor --for mcpraft#ci", "omeone else created")
 	})
 }

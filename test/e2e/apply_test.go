@@ -136,7 +136,7 @@ func (s *randomState) addPolicy(upstreams []string) {
 	}
 	for _, name := range s.names("token") {
 		s.secrets[name] = s.run("token create "+name, s.pick("--admin", "--role "+s.pick(roles...), "--role user@server/kid"),
-			"--for "+s.pick("ann", "corp#ann"), "--client app", "--scope read", "--sessions memory", "--expires 36h")
+			"--for "+s.pick("mcpraft#ann", "corp#ann"), "--client app", "--scope read", "--sessions memory", "--expires 36h")
 	}
 	for _, name := range s.names("limit") {
 		s.run(fmt.Sprintf("limits put %s --limit %d --window %s", name, 1000+s.rng.IntN(1e8), s.pick("1500ms", "1m --burst 50", "48h")),

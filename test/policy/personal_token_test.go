@@ -3,6 +3,8 @@ package policy
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -104,5 +106,29 @@ func TestSuggestedCommandsAdmitAPersonsToken(t *testing.T) {
 			c.follow(commands[0])
 			c.Says(0, "auth can-i crm__echo --as token/laptop-"+name)
 		}
+	})
+}
+
+func TestANewTokenNeedsAKnownOrExplicitUser(t *testing.T) {
+	withoutGrants(t, func(t *testing.T, c *company) {
+		applyOffline := func(name, user string) string {
+			file := filepath.Join(t.TempDir(), "token.yaml")
+			if err := os.WriteFile(file, []byte(c.Must("token", "create", name, "--offline", "--for", user)), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			return "apply -f " + file + " --owner " + name
+		}
+		for _, user := range []string{"laptop", "stranger", "A", "user:a", "crop#a", "group:corp#sales", "https://other.example#a"} {
+			c.Says(2, "token create laptop --for "+user, "corp#SUBJECT", "mcpraft#NAME")
+			c.Says(2, applyOffline("laptop", user), "corp#SUBJECT", "mcpraft#NAME")
+		}
+		c.Says(2, applyOffline("laptop", "a"), "cannot look up a name")
+		c.Says(2, "token create laptop --for 90", "--expires")
+
+		c.MustAll("token create a --for a", "token create early --for corp#stranger", applyOffline("declared", "corp#a"))
+		for _, name := range []string{"a", "early", "declared"} {
+			c.Says(0, "token show "+name, "limited to the current access")
+		}
+		c.MustAll("token create guest --for mcpraft#guest-1", "token rotate guest", applyOffline("visitor", "mcpraft#guest-2"))
 	})
 }

@@ -69,6 +69,9 @@ func specSchema(k adminapi.DocumentKind) (*jsonschema.Schema, error) {
 	if login := spec.Properties["login"]; login != nil {
 		login.Required = nil // all of its settings have defaults
 	}
+	if k.Name == record.KindToken {
+		spec.Properties["user"].Required = []string{"subject"}
+	}
 	declared := record.KindByName(k.Name)
 	if declared != nil {
 		spec.Examples = []any{json.RawMessage(declared.Example)}

@@ -79,7 +79,7 @@ func (h *Handlers) createToken(ctx context.Context, c *operation.Call, r *admina
 	if err != nil {
 		return none, info, err
 	}
-	warning, err := h.resolveTokenUser(ctx, c, &token, !r.LiteralUser)
+	warning, err := h.resolveTokenUser(ctx, c, &r.TokenSpec, &token, true)
 	if err != nil {
 		return none, info, err
 	}

@@ -40,6 +40,9 @@ func declaredToken(d *objects.Document) (r *adminapi.CreateTokenRequest, hash []
 	r = &adminapi.CreateTokenRequest{TokenSpec: adminapi.TokenSpec{
 		Name: d.Name, User: spec.User, ClientID: spec.ClientID, Admin: spec.Admin, Scopes: spec.Scopes, Roles: spec.Roles, Sessions: spec.Sessions,
 	}}
+	if r.LiteralUser = r.User == nil || r.User.Issuer != ""; !r.LiteralUser { // a bare name
+		r.User = &adminapi.Principal{Issuer: record.TokenIssuer, Subject: r.User.Subject}
+	}
 	digits, prefixed := strings.CutPrefix(spec.Hash, adminapi.TokenHashPrefix)
 	switch hash, err = hex.DecodeString(digits); {
 	case spec.KeepSecret && spec.Hash != "":
@@ -116,7 +119,7 @@ func (h *Handlers) declareToken(ctx context.Context, c *operation.Call, r *admin
 		return err
 	}
 	// A document must not change its meaning when a user signs in, so its address is not resolved.
-	warning, err := h.resolveTokenUser(ctx, c, &t, false)
+	warning, err := h.resolveTokenUser(ctx, c, &r.TokenSpec, &t, false)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -18,19 +19,20 @@ import (
 )
 
 // resolveTokenUser replaces an email address or a bare subject in the user of a new token with the ID of the
-// provider's user whom it names, if lookUp is set. Any other user keeps the literal meaning. The result is a
-// warning, or "".
-func (h *Handlers) resolveTokenUser(ctx context.Context, c *operation.Call, t *record.Token, lookUp bool) (warning string, err error) {
+// provider's user whom it names, if lookUp is set. In a cluster with a provider, it rejects a user who is neither
+// under a configured issuer nor literal, because no person's access would limit the token. The result is a warning, or "".
+func (h *Handlers) resolveTokenUser(ctx context.Context, c *operation.Call, spec *adminapi.TokenSpec, t *record.Token, lookUp bool) (warning string, err error) {
 	n, err := h.Names.NewResolver(ctx, c)
 	if err != nil {
 		return "", err
 	}
 	text, isBare := t.Principal.String(), t.Principal.Issuer == record.TokenIssuer
+	isAddress, hasProvider := strings.HasPrefix(text, string(record.SubjectEmail)+":"), len(h.Names.Issuers) > 0
 	if isBare {
-		if text = t.Principal.Subject; !lookUp || text == t.Name || len(h.Names.Issuers) == 0 {
+		if text = t.Principal.Subject; spec.User == nil || spec.LiteralUser || !hasProvider {
 			return "", nil
 		}
-	} else if !strings.HasPrefix(text, string(record.SubjectEmail)+":") {
+	} else if !isAddress && (!hasProvider || h.Names.IssuerName(t.Principal.Issuer) != "") {
 		return cmp.Or(n.LockoutWarning(t.Principal), n.UnknownUserWarning(record.UserOf(t.Principal).String(), "act as", "--for")), nil
 	}
 	var retained bool
@@ -42,8 +44,10 @@ func (h *Handlers) resolveTokenUser(ctx context.Context, c *operation.Call, t *r
 	if retained {
 		return "", nil
 	}
-	reason := "a document or a caller without users.read cannot look up an address"
-	if lookUp && c.CheckReadsUsers() == nil {
+	reason := "a document or a caller without users.read cannot look up a name or an address"
+	if !isBare && !isAddress {
+		reason = "its issuer is not configured"
+	} else if lookUp && c.CheckReadsUsers() == nil {
 		owners, err := n.FindUsers(text, false)
 		if err == nil && isBare && (len(owners) > 0 || lookup.IsBareAddress(text)) {
 			err = n.CheckOneMeaning(t.Principal, owners)
@@ -55,13 +59,11 @@ func (h *Handlers) resolveTokenUser(ctx context.Context, c *operation.Call, t *r
 			t.Principal, err = n.FindUser(text)
 			return n.LockoutWarning(t.Principal), err
 		}
-		reason = "no known user has that verified address"
-	}
-	if isBare && !lookup.IsBareAddress(text) {
-		return "", nil
+		reason = "no known user has that verified address or subject"
 	}
 	return "", fault.New(fault.Invalid, "invalid user %.100q: %s", text, reason).
-		WithHint("pass --for ISSUER#SUBJECT (see mcpraft users ls); for a person without an account at an identity provider, pass --for mcpraft#ADDRESS (in the API, also set literal_user)")
+		WithHint("pass --for %s#SUBJECT (see mcpraft users ls); for a user without an identity provider, pass --for mcpraft#NAME (in the API, also set literal_user)",
+			cmp.Or(strings.Join(slices.Sorted(maps.Keys(h.Names.Issuers)), "#SUBJECT or "), "ISSUER"))
 }
 
 // tieToUser sets Limited and Owned in a token that gets a new secret. The result is a warning, or "".

@@ -164,7 +164,7 @@ await api('PUT', '/v1/virtuals/support', { title: markup, instructions: markup, 
 await api('PUT', '/v1/limits/marked', { limit: 1, window: '1m', subjects: [`user:corp#${markup}`] });
 await api('PUT', '/v1/credentials/marked', { kind: 'oauth', token_url: `https://id.example/${encodeURI(markup)}`, client_id: markup, secret: markup });
 await api('PUT', '/v1/firewall', { default: 'allow', rules: [{ protocol: 'tcp', source: '192.0.2.1', action: 'deny', comment: markup }] });
-await api('POST', '/v1/tokens', { name: 'marked', user: { issuer: 'mcpraft', subject: markup } });
+await api('POST', '/v1/tokens', { name: 'marked', user: { issuer: 'mcpraft', subject: markup }, literal_user: true });
 await api('POST', '/v1/access', {
 	roles: [{ name: 'marked', permissions: ['tools.call'], resources: ['server/demo'], description: markup }],
 	grants: [{ subject: `user:corp#${markup}`, role: 'marked' }], blocks: [{ subject: 'user:corp#eve', reason: markup }],

@@ -29,7 +29,7 @@ func (r *run) saveToken(ctx context.Context, admin *adminapi.Client, client clie
 	if time.Until(expires.Time()) <= 0 {
 		created, _, err := admin.CreateToken(ctx, &adminapi.CreateTokenRequest{TokenSpec: adminapi.TokenSpec{
 			Name: name + "-" + strings.ToLower(rand.Text()[:6]), User: &adminapi.Principal{Issuer: "mcpraft", Subject: client.Name},
-			ClientID: client.Name, TTL: adminapi.DurationOf(cli.LaptopTokenLifetime),
+			LiteralUser: true, ClientID: client.Name, TTL: adminapi.DurationOf(cli.LaptopTokenLifetime),
 		}})
 		if err != nil {
 			return err

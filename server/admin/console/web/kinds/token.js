@@ -46,7 +46,7 @@ export const token = {
 	},
 	omit: (old) => ['hash', 'keep_secret', 'expires', 'user', ...(old ? ['admin', 'scopes', 'client_id', 'sessions'] : [])],
 	load: (name) => get(path`/v1/tokens/${name}`).then((stored) => ({ ...stored, roles: stored.roles?.map((held) => withChoice(held)) })),
-	save: ({ name, spec: { holder, ...spec }, old }) => (old ? call('PUT', path`/v1/tokens/${name}/roles`, { body: spec, revision: old.revision }) : call('POST', '/v1/tokens', { body: { name, user: userOf(holderOf(holder)), ...spec } })),
+	save: ({ name, spec: { holder, ...spec }, old }) => (old ? call('PUT', path`/v1/tokens/${name}/roles`, { body: spec, revision: old.revision }) : call('POST', '/v1/tokens', { body: { name, user: userOf(holderOf(holder)), literal_user: holderOf(holder)?.startsWith('mcpraft#') || undefined, ...spec } })),
 	command: ({ name, spec, old }) => (spec.roles?.some((held) => held.on?.join('').includes(',')) ? noCommand // --role splits every kind of resource
 		: old ? cli(['token', 'roles', name], spec.roles ? roleFlags(spec.roles) : flag('role', ''))
 		: cli(['token', 'create', name], flag('expires', spec.ttl), flag('for', holderOf(spec.holder)), roleFlags(spec.roles), flag('admin', spec.admin), flag('scope', spec.scopes), flag('client', spec.client_id), flag('sessions', spec.sessions))),
