@@ -178,9 +178,9 @@ func equalStrings(b *budget, x, y ref.Val) ref.Val {
 	if s == t {
 		return types.True
 	}
-	if escapesPart(b, x, t) {
+	if escapesWhole(b, x, t) {
 		return escaped(x)
-	} else if escapesPart(b, y, s) {
+	} else if escapesWhole(b, y, s) {
 		return escaped(y)
 	}
 	for _, v := range [...]ref.Val{x, y} {
@@ -337,7 +337,7 @@ func searchPattern(pattern string) (operator, error) {
 		return nil, err
 	}
 	anyCase, err := regexp.Compile("(?i)" + pattern)
-	return search(escapesPattern, func(b *budget, s, _ string, ignoreCase bool) bool {
+	return search(escapesPattern(pattern), func(b *budget, s, _ string, ignoreCase bool) bool {
 		if ignoreCase {
 			return b.match(anyCase, fold(s))
 		}
