@@ -3,6 +3,7 @@ package catalog
 import (
 	"bytes"
 	"hash/crc32"
+	"maps"
 	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -26,6 +27,8 @@ func guardOf(rules *toolrules.Restrictions, pin string, r *record.Slice, review 
 
 // waitingTools returns the value of record.Slice.Waiting for the listing that replaces old. former and listed hold
 // the items of the two listings. A tool that was in use before a restriction existed does not wait.
+// A tool that has gone keeps an entry if it was waiting or a condition depended on it, because any later name can
+// be its replacement.
 func waitingTools(view *fsm.View, pin string, old *record.Slice, former, listed []record.ListItem) (waiting []uint32, _ error) {
 	rules, err := toolrules.ReadRestrictions(view)
 	if err != nil {
@@ -33,24 +36,35 @@ func waitingTools(view *fsm.View, pin string, old *record.Slice, former, listed 
 	}
 	review, err := view.Review(0, old.ID.Alias)
 	guard := guardOf(&rules, pin, old, &review, toolNames(former))
-	if err != nil || guard == nil || view.Meta().ClusterVersion < fsm.WaitingToolsSince {
+	if err != nil || guard == nil {
 		return nil, err
 	}
 	approved, _ := seenItems(view, &review) // if they are damaged, more tools wait
-	known, stillWaits := make(map[string][]byte), make(map[string]bool)
+	known, waits, gone := make(map[string][]byte), make(map[uint32]bool), make(map[uint32]bool)
+	for _, id := range old.Waiting {
+		waits[id], gone[id] = true, true
+	}
 	for _, i := range toolsIn(approved) {
 		known[i.Name] = i.Raw
 	}
 	for _, i := range toolsIn(former) {
-		stillWaits[i.Name] = slices.Contains(old.Waiting, waitingID(i.Name)) && HashOf(Tool, i.Raw) != HashOf(Tool, known[i.Name])
+		id := waitingID(i.Name)
+		waits[id] = waits[id] && HashOf(Tool, i.Raw) != HashOf(Tool, known[i.Name])
+		gone[id] = waits[id] || guard.Mentions(i.Name) || losesArgument(guard, i.Name, i.Raw, nil)
 		known[i.Name] = i.Raw
 	}
+	for _, name := range toolNames(listed) {
+		gone[waitingID(name)] = false
+	}
+	maps.DeleteFunc(gone, func(_ uint32, isGone bool) bool { return !isGone })
 	for _, i := range toolsIn(listed) {
-		if before, ok := known[i.Name]; stillWaits[i.Name] || !ok && guard.Names || losesArgument(guard, i.Name, before, i.Raw) {
+		before, ok := known[i.Name]
+		if waits[waitingID(i.Name)] || !ok && (guard.Names || len(gone) > 0) || losesArgument(guard, i.Name, before, i.Raw) {
 			waiting = append(waiting, waitingID(i.Name))
 		}
 	}
-	return waiting, nil
+	waiting = append(waiting, slices.Sorted(maps.Keys(gone))...)
+	return waiting[:min(len(waiting), record.MaxSliceItems)], nil
 }
 
 func toolsIn(items []record.ListItem) []record.ListItem {
@@ -106,6 +120,11 @@ func (s *Slice) guards(name string, raw []byte) bool {
 		return s.guard.Names
 	}
 	return s.verdict.waits(one.hash) || raw != nil && losesArgument(s.guard, name, one.Raw, raw)
+}
+
+// DeniesUnlisted reports whether calls to tools that s lacks are denied.
+func (s *Slice) DeniesUnlisted() bool {
+	return s.guard != nil && s.guard.Names || s.verdict != nil && s.verdict.strict
 }
 
 // Waiting returns the upstream's names for the tools that await a review because they could escape a restriction.

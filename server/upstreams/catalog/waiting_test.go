@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -69,6 +70,55 @@ func TestOnlyToolsThatCouldEscapeARuleWait(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAReplacementWaitsInAnyLaterListing(t *testing.T) {
+	const byName, byArgument = "tool.name == 'search'", "has(args.by.size)"
+	without, lostSize := slices.Delete(pinned(), 1, 2), replaced(`"size"`, `"bytes"`)
+	renamed := replaced(`"size"`, `"bytes"`, `"search"`, `"find"`)
+	for name, c := range map[string]struct {
+		when     string
+		listings [][]string
+		held     string
+	}{
+		"a name, after a gap":       {byName, [][]string{without, without[1:], renamed}, "find"},
+		"a name that comes again":   {byName, [][]string{renamed, without, renamed}, "find"},
+		"both at once":              {byArgument, [][]string{renamed}, "find"},
+		"the argument first":        {byArgument, [][]string{lostSize, renamed}, "find"},
+		"both, after a gap":         {byArgument, [][]string{without, without[1:], renamed}, "find"},
+		"the tool has returned":     {byArgument, [][]string{without, pinned(), replaced(`"move"`, `"shift"`)}, ""},
+		"an argument nothing reads": {"has(args.amount)", [][]string{without, renamed}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inStory(t, record.PinReport, func(t *testing.T, s *story) {
+				s.guardrail(t, record.Guardrail{On: []string{"*"}, When: c.when})
+				var held string
+				for _, tools := range c.listings {
+					held = s.list(t, "files", tools...)
+				}
+				wantHeld(t, "after the last listing", held, c.held)
+			})
+		})
+	}
+}
+
+func TestUnlistedNamesAreDeniedOnceToolsCanWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStoryAt(t, fsm.WaitingToolsSince-1)
+		defer s.end()
+		s.pin(t, "files", record.PinReport, pinned()...)
+		s.guardrail(t, record.Guardrail{On: []string{"tool/files/move"}})
+		denied := func() bool {
+			synctest.Wait()
+			return s.nodes[1].Now().Hides(record.PatternTool, "files", "mine", nil)
+		}
+		if denied() {
+			t.Error("an unlisted name is denied before the upgrade")
+		}
+		if s.replica.Must(t, self, &fsm.SetClusterVersion{Version: fsm.WaitingToolsSince}); !denied() {
+			t.Error("an unlisted name is allowed after the upgrade")
+		}
+	})
 }
 
 func TestAToolWaitsUntilItIsApproved(t *testing.T) {

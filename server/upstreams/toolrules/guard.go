@@ -11,12 +11,17 @@ import (
 
 // Restrictions holds the rules that a tool can escape by a new name, or by a new name of an argument.
 type Restrictions struct {
+	Enforced bool // the cluster version lets tools wait; until then there are no restrictions
+
 	named      []record.Pattern // of guardrails, exceptions of roles and hidden tools
 	conditions []condition      // of guardrails and roles
 }
 
 // ReadRestrictions returns the restrictions in view. A guardrail that only observes restricts nothing.
 func ReadRestrictions(view *fsm.View) (r Restrictions, _ error) {
+	if r.Enforced = view.Meta().ClusterVersion >= fsm.WaitingToolsSince; !r.Enforced {
+		return r, nil
+	}
 	var virtuals []string
 	for v, err := range view.Virtuals(0, "") {
 		if err != nil {
@@ -115,7 +120,7 @@ type Guard struct {
 
 // Guard returns the restrictions at the upstream alias, or nil if there are none. A rule for several upstreams
 // names tools only where it has had a match. tools therefore includes record.Slice.Removed, and waiting reports
-// whether record.Slice.Waiting has a tool, which can have replaced the match of a condition.
+// whether record.Slice.Waiting has a tool, which can be the match of a condition or its replacement.
 func (r *Restrictions) Guard(alias string, tools []string, waiting bool) *Guard {
 	g := &Guard{alias: alias}
 	g.Names = slices.ContainsFunc(r.named, func(p record.Pattern) bool {
@@ -140,6 +145,11 @@ func (g *Guard) covers(p record.Pattern, tool string) bool {
 // Applies reports whether a restriction can still depend on the name or the arguments of a tool.
 func (g *Guard) Applies(tool string) bool {
 	return g.Names || slices.ContainsFunc(g.conditions, func(c condition) bool { return g.covers(c.on, tool) })
+}
+
+// Mentions reports whether a condition can select a tool by its name.
+func (g *Guard) Mentions(tool string) bool {
+	return slices.ContainsFunc(g.conditions, func(c condition) bool { return slices.Contains(c.words, "tool.name") && c.mentions([]string{tool}) })
 }
 
 // Reads reports whether a condition on a tool can read an argument, at any depth, with the given name.
