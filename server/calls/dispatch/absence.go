@@ -1,8 +1,6 @@
 package dispatch
 
 import (
-	"cmp"
-
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
@@ -59,19 +57,20 @@ func (d *Dispatcher) withLikelyCause(v *catalog.View, m *exchange.Message, what 
 	if o := outageOf(s, what, alias, d.lookup); o.text != "" {
 		e.Message += "; upstream " + alias + " " + o.text
 	} else if listed && what == record.PatternTool {
-		e.Message += cmp.Or(d.withheldForApproval(m.Request, alias), d.withheldBySharing(s, m.Request.Prefix))
+		e.Message += d.withheldForApproval(m.Request, alias) + d.withheldBySharing(s, m.Request.Prefix)
 	}
 	return e
 }
 
-// withheldForApproval returns the text to append to the error for an unknown tool while tools of the upstream
-// alias wait for an approval. It is the same for every name, and only for a client that can use the upstream.
+// withheldForApproval returns the text to append to the error for an unknown tool if tools of the upstream alias
+// can need an approval. It is the same for every name, and only for a client that can use the upstream.
 func (d *Dispatcher) withheldForApproval(q *exchange.Request, alias string) string {
 	s, listed := d.snapshot().All.Slice(alias)
-	if !listed || len(s.Waiting()) == 0 || !VisibilityOf(d.access.Now(), &q.Caller, "").Reaches(alias) {
+	if !listed || !s.DeniesUnlisted() && len(s.Waiting()) == 0 || !VisibilityOf(d.access.Now(), &q.Caller, "").Reaches(alias) {
 		return ""
 	}
-	return "; tools of upstream " + alias + " wait for approval, so ask an administrator to run: mcpraft tools review " + alias
+	return "; if it is new or has changed, ask an administrator to run: mcpraft upstreams refresh " + alias + " && mcpraft tools review " + alias +
+		"; if only some users or sessions have it, upstream " + alias + " needs --pin off"
 }
 
 // withheldBySharing explains why the listing s of an upstream can lack a tool that a direct client has.
@@ -85,7 +84,7 @@ func (d *Dispatcher) withheldBySharing(s *catalog.Slice, prefix string) string {
 	case err != nil, s.SpeaksModern() && (shared || !stdio):
 	case stdio && shared:
 		return "; if it needs elicitation, sampling or roots, upstream " + s.Alias + " needs --isolation per_session"
-	case !shared && u.SessionMode != record.ModePerCall && string(mcp.Field(s.Capabilities, "tools", "listChanged")) == "true":
+	case !shared && !s.DeniesUnlisted() && u.SessionMode != record.ModePerCall && string(mcp.Field(s.Capabilities, "tools", "listChanged")) == "true":
 		return "; if the server has added it to your session, use " + prefix + "/servers/" + s.Alias + "/mcp"
 	}
 	return ""
