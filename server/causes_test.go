@@ -103,7 +103,7 @@ func startFailingNode(t *testing.T, dial func(context.Context, string, string) (
 	}
 	n.instance, n.url = start(t, c), web.URL
 	n.admin = n.client(t, false)
-	n.add(record.Upstream{Alias: "crm"})
+	n.add(record.Upstream{Alias: "crm", Pin: record.PinOff}) // the tests call tools that it does not list
 	return n
 }
 

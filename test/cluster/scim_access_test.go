@@ -57,6 +57,7 @@ func (c *scimCluster) settles(what, token string, want ...string) {
 // accessCheck returns a check of Ann's credentials, all of which precede her provisioning.
 func (c *scimCluster) accessCheck() func(scimStep) {
 	old, bob := c.jwt(annSubject, "groups", []string{"from-token"}), c.jwt(bobSubject)
+	c.Must("auth", "grant", "admin", "user:corp#"+annSubject)
 	personal := strings.TrimSpace(c.Must("token", "create", "laptop", "--admin", "--for", "corp#"+annSubject))
 	ann := *c.Cluster
 	ann.Token = personal
@@ -386,6 +387,7 @@ func TestADeactivationFollowsAChangedSubjectClaim(t *testing.T) {
 		time.Sleep(6 * time.Second) // a new cluster records the claim after its version has risen
 		c.reconfigure("claims.subject=uid")
 		for name, id := range map[string]string{"ann": "corp#new-ann", "bob": "corp#old-bob"} {
+			c.Must("auth", "grant", "admin", "user:"+id)
 			holder := *c.Cluster
 			holder.Token = strings.TrimSpace(c.Must("token", "create", name, "--admin", "--for", id))
 			tokens := []string{holder.Token, strings.TrimSpace(holder.Must("token", "create", "by-"+name))}

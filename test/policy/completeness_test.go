@@ -21,6 +21,7 @@ var exemptions = map[string]string{
 	"Field Updated":          "the state machine sets it",
 	"Field Revision":         "the state machine sets it",
 	"Field Origin":           "it names a registry entry, and no call reads it",
+	"Field SealedURLs":       "the node derives it from the URLs; test/cluster calls such an upstream",
 	"Field OpenAPI":          "only API clients read it",
 	"Field Plain":            "it only permits a URL, and all sites have loopback addresses",
 	"Field SecretRef":        "it sends a fixed header, as the generated Credential does",
