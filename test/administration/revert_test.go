@@ -46,7 +46,7 @@ func (s *sequence) disown() {
 		return !slices.Contains([]string{"credential key", "upstream billing", "token ci"}, id)
 	})
 	s.must(s.cluster.Token, "apply", "--owner", "files", "--prune", "-f", s.write(s.files))
-	s.must(s.cluster.Token, "audit", "revert", s.latestChange().ID)
+	s.mustRevertLatest()
 	s.checkExport(before)
 	s.settle()
 }
@@ -79,7 +79,7 @@ func (s *sequence) changeAndRevert() {
 	if after == before || event.ID == previous.ID {
 		return
 	}
-	if _, code := s.cli(s.cluster.Token, "", "audit", "revert", event.ID); code != 0 {
+	if !s.revert(event.ID) {
 		reasons := []string{"belongs to the files", "never restored", "offboarding", "lacks the operations"}
 		if said := s.history[len(s.history)-1]; !slices.ContainsFunc(reasons, func(reason string) bool { return strings.Contains(said, reason) }) {
 			s.violate("a revert was rejected without a documented reason", "%s", event.ID)
@@ -91,10 +91,25 @@ func (s *sequence) changeAndRevert() {
 	s.counts["reverts of "+event.Action]++
 	s.checkExport(before)
 	if event.Action != "tokens.create" && s.random.IntN(2) == 0 {
-		s.must(s.cluster.Token, "audit", "revert", s.latestChange().ID)
+		s.mustRevertLatest()
 		s.checkExport(after)
 	}
 	s.settle()
+}
+
+// revert adds --force only if an upstream would return without its review.
+func (s *sequence) revert(id string) bool {
+	_, code := s.cli(s.cluster.Token, "", "audit", "revert", id)
+	if code != 0 && strings.Contains(s.history[len(s.history)-1], "would return without its earlier review") {
+		_, code = s.cli(s.cluster.Token, "", "audit", "revert", id, "--force")
+	}
+	return code == 0
+}
+
+func (s *sequence) mustRevertLatest() {
+	if !s.revert(s.latestChange().ID) {
+		s.t.Fatal(strings.Join(s.history, "\n"))
+	}
 }
 
 func (s *sequence) export() string { return s.must(s.cluster.Token, "export") }
