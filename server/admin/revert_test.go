@@ -112,6 +112,7 @@ func TestARevertRejectsWhatItCannotUndo(t *testing.T) {
 	}{
 		{"upstream crm has changed again", []string{addCRM}, []string{"SET " + crmURL + `,"disabled":true}`}},
 		{"upstream crm has changed again", []string{"PUT " + keyedURL + `one"}`}, []string{"SET " + keyedURL + `two"}`}},
+		{"upstream crm", []string{addKey}, []string{"PUT " + crmURL + `,"credential":"key"}`}},
 		{"credential key has changed again", []string{addKey}, []string{`SET /v1/credentials/key {"kind":"header","secret":"two"}`}},
 		{"has changed again", []string{addCRM, hide("tool/crm/a", false)}, []string{hide("tool/crm/*", false)}},
 		{"belongs to the files of owner team", []string{applyRequest(team, crm)}, nil},
@@ -145,7 +146,61 @@ func TestARemovedUpstreamDoesNotReturnWithoutItsRejections(t *testing.T) {
 	c.fails(secret, revertOf(c.latestChange("")), "tools approve")
 	id := c.change("DELETE /v1/upstreams/crm")
 	c.fails(secret, revertOf(id), "add --force")
-	c.must(secret, "POST /v1/audit/rows/"+id+`/revert {"force":true}`)
+	c.must(secret, forcedRevertOf(id))
+}
+
+func forcedRevertOf(id string) string { return "POST /v1/audit/rows/" + id + `/revert {"force":true}` }
+
+// warns requires a plan to succeed with a warning.
+func (c testCluster) warns(request, want string) {
+	c.t.Helper()
+	if got := decoded[adminapi.Plan](c.t, c.must(secret, request)).Warnings; !strings.Contains(strings.Join(got, "\n"), want) {
+		c.t.Errorf("%s warns %q, want %q", request, got, want)
+	}
+}
+
+func TestARevertNeedsForceForAnUpstreamThatCouldHaveHeldTools(t *testing.T) {
+	const remove = "DELETE /v1/upstreams/crm"
+	for name, requests := range map[string][]string{
+		"pinned":               {"PUT " + crmURL + `,"pin":"changes"}`, remove},
+		"named by a rule":      {addCRM, `PUT /v1/guardrails/g {"on":["tool/crm/refund"],"action":"block"}`, remove},
+		"rule for all servers": {addCRM, `PUT /v1/guardrails/g {"on":["tool/*/delete_*"],"action":"block"}`, remove},
+		"pruned with its rule": {
+			applyRequest(team, doc("limit", "l", `{"limit":1,"window":"1m"}`), crm, doc("guardrail", "g", `{"on":["tool/crm/refund"],"action":"block"}`)),
+			applyRequest(pruning, doc("limit", "l", `{"limit":1,"window":"1m"}`)),
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t)
+			id := c.change(requests...)
+			c.fails(secret, revertOf(id), "add --force")
+			c.warns(forcedRevertOf(id), "tools review crm")
+		})
+	}
+}
+
+func TestARevertWarnsThatAPinReturnsWithoutItsReview(t *testing.T) {
+	c := newCluster(t)
+	c.warns(revertOf(c.change("PUT "+crmURL+`,"pin":"changes"}`, "SET "+crmURL+`,"pin":"report"}`)), "tools review crm")
+}
+
+func TestARevertNamesAnUnusedCredentialAndAnotherRemovesIt(t *testing.T) {
+	c := newCluster(t)
+	id := c.change(addKey)
+	c.warns(revertOf(c.change("PUT "+crmURL+`,"credential":"key"}`)), "mcpraft credentials rm key")
+	c.must(secret, revertOf(id))
+	c.fails(secret, "GET /v1/credentials/key", "does not exist")
+}
+
+func TestARevertMovesAKeyOnlyWithForce(t *testing.T) {
+	c := newCluster(t)
+	c.change(addKey, "PUT "+crmURL+`,"credential":"key"}`)
+	const path = "/v1/upstreams/crm"
+	c.do(t, "PUT", path, `{"transport":"http","url":"https://typo.example/mcp","credential":"key"}`,
+		"Authorization", "Bearer "+secret, "If-Match", c.do(t, "GET", path, "").Header().Get("Etag"), adminapi.HeaderMoveCredentials, "true")
+	id := c.latestChange("")
+	c.fails(secret, revertOf(id), "meant for that origin, add --force")
+	c.must(secret, forcedRevertOf(id))
 }
 
 func TestTheHintForAnEndedOffboardingWorks(t *testing.T) {

@@ -110,6 +110,11 @@ func (c *condition) mentions(tools []string) bool {
 	})
 }
 
+// Reaches reports whether an upstream can have a Guard, for a caller who does not know its tools.
+func (r *Restrictions) Reaches(alias string) bool {
+	return r.Guard(alias, nil, false) != nil || slices.ContainsFunc(r.named, func(p record.Pattern) bool { return p.MatchServer(alias) })
+}
+
 // A Guard holds the restrictions at one upstream.
 type Guard struct {
 	Names bool // a restriction names some of its tools, so new names need an approval

@@ -25,9 +25,10 @@ import (
 // An applier drives a planner through all kinds, and commits its plan.
 type applier struct {
 	*objects.Planner
-	h        *Handlers
-	removals []record.ObjectID // of a revert
-	rejected map[string]bool   // see checkLostReview; by the resource of an upstream
+	h         *Handlers
+	removals  []record.ObjectID // of a revert
+	upstreams []*inverse        // of a revert
+	rejected  map[string]bool   // see hadRejections; by the resource of an upstream
 }
 
 // draftReplica is the raftnode.Replica of a plan.
@@ -51,7 +52,7 @@ func (p *applier) build() (err error) {
 	p.State = p.Call.WithReplica(draftReplica{p.Draft})
 	p.Declared, p.Resolvers, p.Used = make(objects.DocumentSet), make(map[bool]*lookup.Resolver), make(map[string]*access.Act)
 	p.Result = adminapi.Plan{Owner: p.Spec.Owner, Changes: []adminapi.PlannedChange{}}
-	for _, step := range []func() error{p.loadOwners, p.declareRevert, p.decodeDocuments, p.planKinds, p.checkReferences, p.checkReferrers, p.checkListings, p.planOwners, p.checkLockout} {
+	for _, step := range []func() error{p.loadOwners, p.declareRevert, p.decodeDocuments, p.planKinds, p.checkReferences, p.checkReferrers, p.checkRevertedUpstreams, p.checkListings, p.planOwners, p.checkLockout} {
 		if err := step(); err != nil {
 			return err
 		}

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/redact"
@@ -13,7 +12,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/roles"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/observability/audit"
 )
 
 // checkEvent rejects the events that no plan can undo.
@@ -48,10 +46,18 @@ func (p *applier) checkRestorable(v *inverse, now *objects.Stored) error {
 	case record.KindUpstream:
 		return p.restorableUpstream(v, now)
 	case record.KindCredential:
-		if v.before != nil && objects.RecordOf[record.Credential](v.before).Kind != record.CredentialKey {
-			return fault.New(fault.Conflict, "the audit log lacks the secret of %s", v.ObjectID).
-				WithHint("set it again with mcpraft credentials add, or apply a file that has it; to see its other settings, run: mcpraft audit show %s", eventID(v.event))
-		}
+		return restorableCredential(v, now)
+	}
+	return nil
+}
+
+func restorableCredential(v *inverse, now *objects.Stored) error {
+	if v.before != nil && objects.RecordOf[record.Credential](v.before).Kind != record.CredentialKey {
+		return fault.New(fault.Conflict, "the audit log lacks the secret of %s", v.ObjectID).
+			WithHint("set it again with mcpraft credentials add, or apply a file that has it; to see its other settings, run: mcpraft audit show %s", eventID(v.event))
+	}
+	if now != nil && now.Revision == v.event.Revision { // the event omits the secret
+		v.after = now
 	}
 	return nil
 }
@@ -88,6 +94,7 @@ func (p *applier) restorableBlock(v *inverse) error {
 func (p *applier) restorableUpstream(v *inverse, now *objects.Stored) (err error) {
 	before, after := objects.RecordOf[record.Upstream](v.before), objects.RecordOf[record.Upstream](v.after)
 	hidden := p.hiddenParts(v, v.after)
+	p.upstreams = append(p.upstreams, v)
 	switch {
 	case slices.ContainsFunc(p.hiddenParts(v, v.before), func(part string) bool { return !slices.Contains(hidden, part) }):
 		return fault.New(fault.Conflict, "the audit log lacks a secret in the URLs or the metadata of %s", v.ObjectID).
@@ -96,7 +103,7 @@ func (p *applier) restorableUpstream(v *inverse, now *objects.Stored) (err error
 		return fault.New(fault.Conflict, "the audit log lacks the operations of %s", v.ObjectID).
 			WithHint("import its OpenAPI description again, or apply an earlier export; to see the other settings, run: mcpraft audit show %s", eventID(v.event))
 	case v.after == nil:
-		return p.checkLostReview(v, before)
+		return nil
 	case after.Operations != objects.RecordOf[record.Upstream](now).Operations:
 		return changedAgain(v.ObjectID, v.event)
 	case len(hidden) > 0 && p.retainsHidden(v):
@@ -106,32 +113,6 @@ func (p *applier) restorableUpstream(v *inverse, now *objects.Stored) (err error
 		v.before, err = v.of.Complete(p.Base, v.before)
 	}
 	return err
-}
-
-// checkLostReview rejects the return of a removed upstream whose rejected definitions would be served, because a
-// plan cannot restore a review.
-func (p *applier) checkLostReview(v *inverse, u *record.Upstream) error {
-	if p.rejected == nil {
-		events, _, err := p.h.Names.Audit.StoredChanges(p.Ctx, p.Base, audit.Filter{Action: adminapi.OpJudge.String(), Until: v.event.At.Time().UnixMicro() + 1})
-		if err != nil {
-			return err
-		}
-		p.rejected = make(map[string]bool)
-		for i := range events {
-			_, after, _ := fsm.Changed(&events[i])
-			review, known := after.(*record.Review)
-			p.rejected[events[i].On] = !known || len(review.Rejected) > 0
-		}
-	}
-	review := "run: mcpraft tools review " + v.Name + " --all"
-	if p.rejected[v.event.On] && !p.Spec.Force {
-		return fault.New(fault.Conflict, "%s would return without its rejections of definitions", v.ObjectID).
-			WithHint("add --force, and then reject them again; to list the definitions, %s", review)
-	}
-	if u.Pin != "" || p.rejected[v.event.On] {
-		p.Warn("%s returns without its earlier review; to check its definitions, %s", v.ObjectID, review)
-	}
-	return nil
 }
 
 // hiddenParts returns the values of the upstream o, which can be nil, that its spec redacts. A sealed URL

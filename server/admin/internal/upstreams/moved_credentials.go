@@ -29,6 +29,9 @@ func checkMovedCredentials(ctx context.Context, c *operation.Call, o adminapi.Wr
 	}
 	moves := func(flag, name string) error {
 		e := fault.New(fault.Invalid, "cannot send the stored key %s of %s to %s", name, u.Alias, origin)
+		if plan != nil && plan.Reverts != "" {
+			return e.WithHint("if the key is meant for that origin, add --force")
+		}
 		if plan != nil {
 			return e.WithHint("if the key is meant for that origin, give its value in the files, add --force, or first run: mcpraft upstreams set %s --url URL --%s %s --force", u.Alias, flag, name)
 		}

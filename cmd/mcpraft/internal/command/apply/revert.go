@@ -69,7 +69,7 @@ In a terminal, the command shows the plan and asks for confirmation.`,
 	cli.AddDryRun(cmd, &r.DryRun)
 	cli.DurationVar(f, &window, "impact", 0, "like --dry-run, and show who would lose access that they used in this `DURATION`")
 	f.StringVar(&r.Plan, "plan", "", "revert only if the plan has this `DIGEST`, as printed by --dry-run")
-	f.BoolVar(&r.Force, "force", false, "allow locking yourself out, disconnecting accounts, losing rejections, and references to missing objects")
+	f.BoolVar(&r.Force, "force", false, "allow locking yourself out, disconnecting accounts, serving held or rejected definitions, sending a stored key to another origin, and references to missing objects")
 	f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return cmd
 }
