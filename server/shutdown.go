@@ -26,7 +26,21 @@ func (s *Server) drain() {
 	wg.Go(func() { s.admin.Drain(ctx) })
 	wg.Go(func() { s.drainGateway(ctx) })
 	wg.Go(func() { s.api.Shutdown(ctx) })
+	wg.Go(func() { s.flushArchive(ctx) })
 	wg.Wait()
+}
+
+// flushTimeout limits how long a stopping node waits for the log archive.
+const flushTimeout = 3 * time.Second
+
+// flushArchive archives the last changes, because a restore may follow the stop. Followers wait too,
+// so that the leader keeps its quorum when all nodes stop at once.
+func (s *Server) flushArchive(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	if _, _, ok := s.node.Leader(); ok {
+		_ = s.archiver.Flush(ctx) // there may be no archive; the changes also remain in the data directory
+	}
 }
 
 // handoverTimeout is the time that shutdown can take beyond the drain, to hand over session state
