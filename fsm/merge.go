@@ -17,6 +17,7 @@ type LaterState struct {
 	held    bool                          // the cluster version is held
 	tables  map[tableID]map[string][]byte // values by key
 	tokens  map[record.LogTime][]string   // API tokens by the time of their change events
+	events  map[record.ObjectID]uint64    // number of each record's last change event; no name stands for the whole kind
 }
 
 // LaterState copies the records that a Merge needs into memory.
@@ -35,10 +36,12 @@ func (v *View) LaterStateBeyond(restored *View, others []*LaterState) (*LaterSta
 	if err != nil {
 		return nil, err
 	}
-	s := &LaterState{v.meta.ClusterVersion, hold != nil, make(map[tableID]map[string][]byte), make(map[record.LogTime][]string)}
+	s := &LaterState{v.meta.ClusterVersion, hold != nil, make(map[tableID]map[string][]byte), make(map[record.LogTime][]string), make(map[record.ObjectID]uint64)}
 	filters := map[tableID]merger{tableApprovalArguments: nil, tableOwnership: nil, tableOperationPage: nil}
+	kinds := make(map[tableID][]recordKind)
 	for _, k := range recordKinds() {
 		if k.records != nil {
+			kinds[k.tables[0]] = append(kinds[k.tables[0]], k)
 			filters[k.tables[0]] = k.records
 		}
 	}
@@ -60,30 +63,43 @@ func (v *View) LaterStateBeyond(restored *View, others []*LaterState) (*LaterSta
 		if tableID(event.Table) == tableToken {
 			s.tokens[event.At] = append(s.tokens[event.At], event.On)
 		}
+		for _, k := range kinds[tableID(event.Table)] {
+			s.events[record.ObjectID{Kind: k.name, Name: k.records.nameOf(record.Decode, event.After, event.Before)}] = event.Number
+		}
 	}
 	return s, nil
 }
 
 // Rebase gives each record that s has not changed since the state fork the value that it has in restored.
 // A timeline that began before the restored point lacks the changes up to that point, but has not undone them.
-func (s *LaterState) Rebase(fork, restored *View) error {
+// touched reports whether a record has a change event after fork, even if the change was reverted.
+func (s *LaterState) Rebase(fork, restored *View) (touched func(kind, name string) bool, err error) {
 	base, err := fork.LaterStateBeyond(fork, nil) // without directories, which no restore rewinds
 	if err != nil {
-		return err
+		return nil, err
 	}
 	point, err := restored.LaterStateBeyond(restored, nil)
 	if err != nil {
-		return err
+		return nil, err
 	}
+	touched = func(kind, name string) bool {
+		one, all := record.ObjectID{Kind: kind, Name: name}, record.ObjectID{Kind: kind}
+		return s.events[one] > base.events[one] || s.events[all] > base.events[all]
+	}
+	kinds := recordKinds()
 	for id, table := range s.tables { // order: each table is a separate map
-		RebaseRecords(table, base.tables[id], point.tables[id])
+		RebaseRecords(table, base.tables[id], point.tables[id], func(key string) bool {
+			return slices.ContainsFunc(kinds, func(k recordKind) bool {
+				return k.records != nil && bytes.HasPrefix([]byte(key), k.prefix) && touched(k.name, k.records.nameOf(record.Unmarshal, point.tables[id][key], base.tables[id][key]))
+			})
+		})
 	}
-	return nil
+	return touched, nil
 }
 
 // RebaseRecords does what LaterState.Rebase does, for the records in later.
-func RebaseRecords[K comparable, T any](later, fork, restored map[K]T) {
-	unchanged := func(key K) bool { return reflect.DeepEqual(later[key], fork[key]) }
+func RebaseRecords[K comparable, T any](later, fork, restored map[K]T, touched func(K) bool) {
+	unchanged := func(key K) bool { return reflect.DeepEqual(later[key], fork[key]) && !touched(key) }
 	taken := maps.Clone(restored)
 	maps.DeleteFunc(taken, func(key K, _ T) bool { return !unchanged(key) })
 	maps.DeleteFunc(later, func(key K, _ T) bool { return unchanged(key) })
@@ -276,6 +292,7 @@ func laterRecord[T any](m *merging, key []byte) *T {
 // A merger provides the operations of a recordKind that depend on the record's type.
 type merger interface {
 	wants(value []byte) bool
+	nameOf(decode func([]byte, any) error, values ...[]byte) string
 	describe(pair) (name string, references []record.ObjectID, err error)
 	mergeRecord(m *merging, restored []byte)
 }
@@ -308,6 +325,17 @@ func (c comparison[T]) only(filter func(*T) bool) comparison[T] {
 func (c comparison[T]) wants(value []byte) bool {
 	var v T
 	return c.filter == nil || record.Unmarshal(value, &v) != nil || c.filter(&v) // mergeRecord reports the error
+}
+
+// nameOf returns the name in the first readable version of a record, or "" if there is none.
+func (c comparison[T]) nameOf(decode func([]byte, any) error, values ...[]byte) string {
+	for _, value := range values {
+		var v T
+		if c.name != nil && len(value) > 0 && decode(value, &v) == nil {
+			return c.name(&v)
+		}
+	}
+	return ""
 }
 
 func (c comparison[T]) describe(kv pair) (string, []record.ObjectID, error) {

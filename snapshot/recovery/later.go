@@ -51,16 +51,30 @@ func (h *History) ReadLater(ctx context.Context, at Point, fs vfs.FS, scratch st
 // ReadLaterThan is like ReadLater, but saves memory: it omits the directory records that are the same in
 // restored, the state at the point. It also ignores what a timeline lacks because it began before the point.
 // restored can be nil.
-func (h *History) ReadLaterThan(ctx context.Context, at Point, restored *fsm.View, fs vfs.FS, scratch string) Later {
+//
+// local has the data of stopped nodes, newest first. Such data replaces the end of its timeline if it
+// reaches further than the archive, which can lack the last changes. h can be empty.
+func (h *History) ReadLaterThan(ctx context.Context, at Point, restored *fsm.View, fs vfs.FS, scratch string, local ...*Plan) Later {
 	l := Later{erased: make(map[record.Hash]string)}
-	var others []record.Timeline
+	o := ReplayOptions{FS: fs, StopBeforeDamage: true}
+	var others, read []record.Timeline
+	for _, p := range local {
+		if slices.Contains(read, p.From) || !h.endsBefore(ctx, p, at) {
+			continue
+		}
+		if err := l.readLocal(ctx, h, p, at, restored, o, scratch); err != nil {
+			l.Unknown = append(l.Unknown, fmt.Sprintf("cannot read the state in %s: %v", p.survivor.State, err))
+			continue
+		}
+		read = append(read, p.From)
+	}
 	for _, s := range slices.Backward(h.Window()) {
 		if s.Timeline != at.Timeline && s.Until > at.LogTime && !slices.Contains(others, s.Timeline) {
 			others = append(others, s.Timeline)
 		}
 	}
 	for _, timeline := range h.Timelines() {
-		if len(h.bases(timeline)) == 0 && timeline != at.Timeline && h.continuesAfter(timeline, at.LogTime) {
+		if len(h.bases(timeline)) == 0 && timeline != at.Timeline && !slices.Contains(read, timeline) && h.continuesAfter(timeline, at.LogTime) {
 			l.Unknown = append(l.Unknown, fmt.Sprintf("timeline %s is newer but has no usable backup", timeline))
 		}
 	}
@@ -69,11 +83,51 @@ func (h *History) ReadLaterThan(ctx context.Context, at Point, restored *fsm.Vie
 		others = others[:maxLaterTimelines]
 	}
 	for _, timeline := range append(others, at.Timeline) {
-		if err := l.read(ctx, h, timeline, at, restored, ReplayOptions{FS: fs, StopBeforeDamage: true}, scratch); err != nil {
+		if slices.Contains(read, timeline) || h.Store == nil {
+			continue
+		}
+		if err := l.read(ctx, h, timeline, at, restored, o, scratch); err != nil {
 			l.Unknown = append(l.Unknown, fmt.Sprintf("cannot read timeline %s to its end: %v", timeline, err))
 		}
 	}
 	return l
+}
+
+// endsBefore reports whether a node's data has changes after both the point and the archive of its timeline.
+func (h *History) endsBefore(ctx context.Context, p *Plan, at Point) bool {
+	if p.From == at.Timeline && p.Last.Index <= at.Index || p.From != at.Timeline && p.LastTime <= at.LogTime {
+		return false
+	}
+	end, err := h.Plan(ctx, Until{Latest: true, Timeline: p.From})
+	return err != nil || end.Index < p.Last.Index && end.LogTime <= p.LastTime // a deposed leader's log can be longer, but is older
+}
+
+// readLocal adds the state at the end of a node's log to l.
+func (l *Later) readLocal(ctx context.Context, h *History, p *Plan, at Point, restored *fsm.View, o ReplayOptions, scratch string) error {
+	var fork uint64
+	err := p.Inspect(ctx, scratch, func(view *fsm.View) error {
+		fork = forkIndex(view, at.Timeline)
+		return l.add(view, restored)
+	})
+	if err == nil {
+		_ = l.rebase(ctx, h, at, fork, restored, o, scratch) // without it, the recovery only denies more
+	}
+	return err
+}
+
+// add adds the state in view to l.
+func (l *Later) add(view, restored *fsm.View) error {
+	state, err := readRules(view)
+	if err != nil {
+		return err
+	}
+	records, err := view.LaterStateBeyond(restored, l.Records)
+	if err != nil {
+		return err
+	}
+	l.Records = append(l.Records, records)
+	l.states, l.Newest = append(l.states, state), max(l.Newest, view.Meta().LogTime)
+	return erasedUsers(view, state, state.erasures, l.erased)
 }
 
 // continuesAfter reports whether a timeline has a segment or a backup, even a corrupt backup, from after a time.
@@ -99,22 +153,12 @@ func (l *Later) read(ctx context.Context, h *History, timeline record.Timeline, 
 			return nil // damage stopped the replay before the point
 		}
 		return inspect(m, func(view *fsm.View) error {
-			state, err := readRules(view)
-			if err != nil {
-				return err
-			}
-			records, err := view.LaterStateBeyond(restored, l.Records)
-			if err != nil {
-				return err
-			}
 			fork = forkIndex(view, at.Timeline)
-			l.Records = append(l.Records, records)
-			l.states, l.Newest = append(l.states, state), max(l.Newest, view.Meta().LogTime)
-			return erasedUsers(view, state, state.erasures, l.erased)
+			return l.add(view, restored)
 		})
 	})
-	if err == nil && restored != nil && fork != 0 && fork < at.Index && o.fs().RemoveAll(scratch) == nil {
-		_ = l.rebase(ctx, h, Until{Index: fork, Timeline: at.Timeline}, restored, o, scratch) // without it, the recovery only denies more
+	if err == nil {
+		_ = l.rebase(ctx, h, at, fork, restored, o, scratch) // without it, the recovery only denies more
 	}
 	if reached.Stopped == nil {
 		reached.Stopped = plan.Damage
@@ -135,8 +179,11 @@ func forkIndex(view *fsm.View, timeline record.Timeline) uint64 {
 
 // rebase limits the last state in l to its changes since the fork. Otherwise, a restore of too early a
 // point would count as a revocation of everything that was added after that point.
-func (l *Later) rebase(ctx context.Context, h *History, fork Until, restored *fsm.View, o ReplayOptions, scratch string) error {
-	plan, err := h.Plan(ctx, fork)
+func (l *Later) rebase(ctx context.Context, h *History, at Point, fork uint64, restored *fsm.View, o ReplayOptions, scratch string) error {
+	if restored == nil || fork == 0 || fork >= at.Index {
+		return nil
+	}
+	plan, err := h.Plan(ctx, Until{Index: fork, Timeline: at.Timeline})
 	if err != nil {
 		return err
 	}
@@ -147,8 +194,11 @@ func (l *Later) rebase(ctx context.Context, h *History, fork Until, restored *fs
 		if err := errors.Join(errBase, errPoint); err != nil {
 			return err
 		}
-		l.states[len(l.states)-1].rebase(base, point)
-		return l.Records[len(l.Records)-1].Rebase(view, restored)
+		touched, err := l.Records[len(l.Records)-1].Rebase(view, restored)
+		if err == nil {
+			l.states[len(l.states)-1].rebase(base, point, touched)
+		}
+		return err
 	})
 }
 

@@ -154,14 +154,16 @@ func (r *rules) restrict(later *rules) {
 }
 
 // rebase does what fsm.LaterState.Rebase does, for the rules of a later state.
-func (r *rules) rebase(fork, restored *rules) {
-	if r.access.Settings == fork.access.Settings {
+func (r *rules) rebase(fork, restored *rules, touched func(kind, name string) bool) {
+	if r.access.Settings == fork.access.Settings && !touched(record.KindAccess, "") {
 		r.access.Settings = restored.access.Settings
 	}
-	fsm.RebaseRecords(r.tokens, fork.tokens, restored.tokens)
-	fsm.RebaseRecords(r.roles, fork.roles, restored.roles)
-	fsm.RebaseRecords(r.grants, fork.grants, restored.grants)
-	fsm.RebaseRecords(r.blocks, fork.blocks, restored.blocks)
+	fsm.RebaseRecords(r.tokens, fork.tokens, restored.tokens, func(name string) bool { return touched(record.KindToken, name) })
+	fsm.RebaseRecords(r.roles, fork.roles, restored.roles, func(name string) bool { return touched(record.KindRole, name) })
+	fsm.RebaseRecords(r.grants, fork.grants, restored.grants, func(id fsm.GrantID) bool {
+		return touched(record.KindGrant, record.GrantName(id.Role, id.Subject))
+	})
+	fsm.RebaseRecords(r.blocks, fork.blocks, restored.blocks, func(subject string) bool { return touched(record.KindBlock, subject) })
 }
 
 // restrictEach replaces each record of own with its intersection with the same record in later. It

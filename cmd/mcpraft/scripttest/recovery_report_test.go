@@ -270,6 +270,53 @@ func TestRestoreKeepsWhatTheMachineHas(t *testing.T) {
 	}
 }
 
+// preserves fails unless the plan of a restore lists exactly the revocations that these commands undo.
+func (n *recoveringNode) preserves(command string, want ...string) {
+	n.t.Helper()
+	var plan backup.RecoveryReport
+	n.offline(&plan, command, "--dry-run")
+	var got []string
+	for _, r := range plan.Revocations {
+		got = append(got, r.Undo)
+	}
+	if !slices.Equal(got, want) {
+		n.t.Errorf("%s preserves %q, want %q; unknown: %q", command, got, want, plan.Unknown)
+	}
+}
+
+func TestRestorePreservesTheLastRevocationsBeforeAStop(t *testing.T) {
+	t.Parallel()
+	n := newRecoveringNode(t)
+	stop := startServer(t, n.file, n.flags...)
+	n.takeBackup()
+	n.run("token create leaked", "snapshot save "+n.path("snapshot"), "pitr flush", "pitr label last")
+	stop() // archives the label
+	stop = startServer(t, n.file, slices.Concat(n.flags, sets("backup.destination.type=none"))...)
+	n.run("token revoke leaked")
+	stop()
+	n.offline(new(any), "offline move-aside")
+	n.preserves("pitr restore --to-label last", "mcpraft token create leaked")
+	n.flags = append(n.flags, sets("backup.destination.type=none")...)
+	n.preserves("snapshot restore "+n.path("snapshot"), "mcpraft token create leaked")
+}
+
+func TestSecondRestorePreservesARevocationOnTheAbandonedTimeline(t *testing.T) {
+	t.Parallel()
+	n := newRecoveringNode(t)
+	stop := startServer(t, n.file, n.flags...)
+	n.takeBackup()
+	n.run("auth roles put crm --on server/crm", "auth roles put hr --on server/hr", "pitr label a", "auth grant crm anyone", "auth grant hr anyone", "pitr label b", "pitr flush")
+	stop()
+	n.offline(new(any), "offline move-aside")
+	n.offline(new(any), "pitr restore --to-label a --yes")
+	stop = startServer(t, n.file, n.flags...)
+	n.takeBackup()
+	n.run("auth grant crm anyone", "auth revoke crm anyone", "pitr flush")
+	stop()
+	n.offline(new(any), "offline move-aside")
+	n.preserves("pitr restore --to-label b", "mcpraft auth grant crm anyone")
+}
+
 // A node that joins has no data keys yet when its audit log is imported.
 func TestAuditLogIsImportedBeforeTheFirstStart(t *testing.T) {
 	t.Parallel()

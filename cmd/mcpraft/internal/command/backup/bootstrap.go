@@ -89,6 +89,9 @@ func (p *bootstrapTarget) stage() (*raftnode.Staging, error) {
 // already be loaded. Only a log that --audit-from names can fail the restore.
 func (p *bootstrapTarget) startReport(r *RecoveryReport, h *recovery.History, cluster record.ID) (err error) {
 	*r = RecoveryReport{Kept: p.keepRevocations, AuditFrom: cmp.Or(p.auditFrom, audit.FormerDir(p.into, cluster)), history: h, roots: p.keys.ring}
+	for _, dir := range raftnode.PreviousData(p.into, cluster) {
+		r.former = append(r.former, raftnode.OfflineConfig{Dir: dir, Roots: p.keys.ring.OpeningKit(p.keys.kit)})
+	}
 	if r.AuditFrom == "" {
 		return nil
 	}

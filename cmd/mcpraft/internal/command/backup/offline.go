@@ -334,7 +334,7 @@ func planNewCluster(ctx context.Context, o *raftnode.Offline, disk vfs.FS, skip 
 func logTime(t record.LogTime) string { return t.Time().Format(time.RFC3339) }
 
 func (n NewCluster) draw(p *cli.Page) {
-	defer n.drawReport(p)
+	defer n.drawReport(p, n.DryRun)
 	pairs := [][2]string{
 		{"cluster", n.Cluster + ", id " + n.ClusterID},
 		{"node", n.Node + ", the only voter"},

@@ -250,7 +250,7 @@ func pointOf(h *recovery.History, plan *recovery.PointPlan, r *pointRestore) Res
 
 func (r RestoredPoint) draw(p *cli.Page) {
 	defer r.drawSteps(p)
-	defer r.drawReport(p)
+	defer r.drawReport(p, r.DryRun)
 	pairs := [][2]string{
 		{"cluster", r.Cluster + ", id " + r.ClusterID},
 		{"node", r.Node + ", the only voter"},

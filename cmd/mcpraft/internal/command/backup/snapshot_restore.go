@@ -279,7 +279,7 @@ func copyOf(a *cli.App, path string, ring seal.Ring, doing string, use func(reco
 }
 
 func (r RestoredCluster) draw(p *cli.Page) {
-	defer r.drawReport(p)
+	defer r.drawReport(p, r.DryRun)
 	to := r.From + " ends, and a new timeline starts"
 	if r.To != "" {
 		to = r.From + " becomes " + r.To
