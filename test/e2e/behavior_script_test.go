@@ -57,7 +57,7 @@ func readBehaviorScript(t *testing.T) (steps []behaviorStep) {
 	everywhere := map[string]string{} // the options before the first step
 	options, used := everywhere, map[string]bool{}
 	unreleased := false
-	for _, line := range strings.Split(clustertest.ReadRepoFile(t, behaviorDir+"/script.txt"), "\n") {
+	for line := range strings.SplitSeq(clustertest.ReadRepoFile(t, behaviorDir+"/script.txt"), "\n") {
 		if m := behaviorOptionLine.FindStringSubmatch(line); m != nil {
 			options[m[1]] = strings.TrimSpace(options[m[1]] + " " + m[2])
 		} else if m := behaviorStepLine.FindStringSubmatch(line); m != nil && !used[m[1]] {
