@@ -103,10 +103,6 @@ func changesLayout(c rune) bool {
 	return unicode.IsControl(c) || c >= '\u2028' && c <= '\u202e' || c >= '\u2066' && c <= '\u2069'
 }
 
-func isCommentRune(c rune) bool {
-	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.ContainsRune(" ._-", c)
-}
-
 // ParsePrefix parses an address or a prefix. For "" it returns the zero Prefix, which stands for
 // every address.
 func ParsePrefix(text string) (netip.Prefix, error) {

@@ -242,23 +242,3 @@ func TestExportReproducesARandomState(t *testing.T) {
 		}
 	})
 }
-
-// checkApplyNeedsAnUpgrade checks apply, diff and export at n3, while n1 and n2 run the newest
-// release.
-func checkApplyNeedsAnUpgrade(c *clustertest.Cluster) {
-	c.T.Helper()
-	at := " --addr " + c.Nodes[2].Admin + " --timeout 3s"
-	export := c.Must("export", "--addr", c.Nodes[2].Admin)
-	if !strings.Contains(export, "kind: upstream") {
-		c.T.Errorf("the export has no upstream:\n%s", export)
-	}
-	c.WriteFile("export.yaml", export)
-	c.Says(0, "diff -f export.yaml"+at)
-	c.WriteFile("new.yaml", "{kind: limit, name: declared, spec: {limit: 5, window: 1m}}")
-	c.Says(1, "diff -f new.yaml"+at, "declared")
-	_, message, code := c.Run(strings.Fields("apply -f new.yaml" + at)...)
-	if code == 0 || !strings.Contains(message, "requires cluster version 3") || !strings.Contains(message, "upgrade n1, n2") {
-		c.T.Errorf("apply in a mixed cluster: exit %d\n%s", code, message)
-	}
-	checkExport(c, "after a rejected apply", export, "--addr", c.Nodes[2].Admin)
-}
