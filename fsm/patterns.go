@@ -16,7 +16,9 @@ func patternsIn(c Command) (texts []string) {
 			texts = append(texts, c.PutRoles[i].Resources...)
 		}
 		for i := range c.PutGrants {
-			texts = append(texts, c.PutGrants[i].On...)
+			for _, part := range c.PutGrants[i].Parts() {
+				texts = append(texts, part.On...)
+			}
 		}
 	case *PutToken:
 		for _, role := range c.Token.Roles {

@@ -27,6 +27,7 @@ var VersionGates = []VersionGate{
 	{PersonalTokensSince, "a token that follows its user", putsPersonalToken},
 	{BrowserSignOutSince, "signing out of a browser", signsOutBrowsers},
 	{SealedURLsSince, "a sealed URL", putsSealedURL},
+	{GrantPartsSince, "a grant whose parts have different ends or scopes", putsGrantParts},
 }
 
 // MaxVersion is the highest cluster version that this binary supports, derived from its newest

@@ -170,63 +170,19 @@ type HeldRole struct {
 // checkHeldRole validates h, using field as the prefix of its field names.
 func (p *problems) checkHeldRole(field string, h *HeldRole) {
 	p.name(field+"role", h.Role, MaxName)
-	if len(h.On) > MaxHeldOn {
-		p.add(field+"on", "%d entries exceed the limit of %d: create a separate role to cover more resources", len(h.On), MaxHeldOn)
+	p.checkOn(field+"on", h.On)
+}
+
+func (p *problems) checkOn(field string, on []string) {
+	if len(on) > MaxHeldOn {
+		p.add(field, "%d entries exceed the limit of %d: create a separate role to cover more resources", len(on), MaxHeldOn)
 		return
 	}
-	for _, text := range h.On {
+	for _, text := range on {
 		if _, err := ParseResource(text); err != nil {
-			p.add(field+"on", "%v", err)
+			p.add(field, "%v", err)
 		}
 	}
-}
-
-// MaxGrantScopes is the maximum number of OAuth scopes in a Grant.
-const MaxGrantScopes = 16
-
-// MaxGrantScope is the maximum length of a scope in a Grant, in bytes. A full Entra ID scope name
-// contains a URI. Below cluster version 3, the maximum is MaxName.
-const MaxGrantScope = 255
-
-// A Grant assigns a role to every caller that matches a subject. There is at most one grant for
-// each subject and role.
-type Grant struct {
-	Subject  string    `cbor:"1,keyasint"` // see Subject
-	Role     string    `cbor:"2,keyasint"`
-	On       []string  `cbor:"3,keyasint,omitempty"` // see HeldRole
-	Scopes   []string  `cbor:"4,keyasint,omitempty"` // applies only to tokens that have all of these scopes
-	Expires  LogTime   `cbor:"5,keyasint,omitempty"` // 0 means never
-	By       Principal `cbor:"6,keyasint"`           // set when applied
-	At       LogTime   `cbor:"7,keyasint,omitempty"` // set when applied
-	Revision uint64    `cbor:"8,keyasint,omitempty"` // set when applied
-}
-
-// Held returns the role assignment that g makes.
-func (g *Grant) Held() HeldRole { return HeldRole{Role: g.Role, On: g.On} }
-
-// Validate reports every error in g.
-func (g *Grant) Validate() error {
-	p := problems{noun: "grant"}
-	s, err := ParseSubject(g.Subject)
-	switch {
-	case err != nil:
-		p.add("subject", "%v", err)
-	case s.Issuer == TokenIssuer || s.Issuer == NodeIssuer:
-		p.add("subject", "%.80q is an API token, whose roles are set when it is created: mcpraft token create NAME --role ROLE", g.Subject)
-	}
-	held := g.Held()
-	p.checkHeldRole("", &held)
-	if len(g.Scopes) > MaxGrantScopes {
-		p.add("scopes", "%d entries exceed the limit of %d", len(g.Scopes), MaxGrantScopes)
-	}
-	for _, scope := range g.Scopes {
-		if len(scope) > MaxGrantScope {
-			p.add("scopes", "%.80q must have at most %d bytes", scope, MaxGrantScope)
-		} else if !IsScope(scope) {
-			p.add("scopes", "%.80q must be one word of visible ASCII characters without quotes", scope)
-		}
-	}
-	return p.err()
 }
 
 // IsScope reports whether s is an RFC 6749 scope-token, which can appear in a challenge without

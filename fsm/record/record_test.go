@@ -78,6 +78,10 @@ func samples() map[string]any {
 			Subject: "group:https://id.example#sales", Role: "crm-user", On: []string{"server/crm"}, Scopes: []string{"crm"},
 			Expires: 3 << 40, By: alice, At: 1 << 40, Revision: 5,
 		},
+		"grant-parts": &Grant{
+			Subject: "user:https://id.example#bob", Role: "user", On: []string{"tool/crm/search"}, By: alice, At: 1 << 40, Revision: 5,
+			Also: []GrantPart{{On: []string{"tool/crm/config"}, Scopes: []string{"crm"}, Expires: 3 << 40}},
+		},
 		"block":             &Block{Subject: "user:https://id.example#bob", Reason: "lost laptop", Until: 3 << 40, By: alice, At: 1 << 40, Revision: 5},
 		"block-offboarding": &Block{Subject: "user:https://id.example#bob", Reason: "left", By: alice, At: 1 << 40, Revision: 5, Kind: BlockOffboarding},
 		"access":            &Access{Settings: AccessSettings{Mode: AccessEnforce, Disclose: true, MaxStaleness: 30_000}, Roles: 1, Grants: 2, Blocks: 3, Revision: 5},
@@ -392,6 +396,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if name == "block" || name == "block-offboarding" {
 				skip = (name == "block-offboarding") != (field.Name == "Kind")
+			}
+			if name == "grant" || name == "grant-parts" {
+				skip = (name == "grant-parts") != (field.Name == "Also")
 			}
 			if name == "connection" || name == "connection-shared" {
 				skip = (name == "connection-shared") != (field.Name == "By")

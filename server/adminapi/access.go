@@ -56,6 +56,27 @@ type GrantSpec struct {
 	HeldRole
 	Scopes  []string `cbor:"11,keyasint,omitempty" json:"scopes,omitempty"` // the grant applies only to tokens with all of these scopes; at most 16
 	Expires Time     `cbor:"12,keyasint,omitempty" json:"expires,omitzero"`
+
+	Also []GrantPart `cbor:"13,keyasint,omitempty" json:"also,omitempty" since:"8"` // further parts, each with its own resources, scopes and end; at most 63
+}
+
+// A GrantPart is a further part of a grant. It inherits no field from the first part.
+type GrantPart struct {
+	On      []string `cbor:"2,keyasint,omitempty" json:"on,omitempty"`      // as in HeldRole
+	Scopes  []string `cbor:"11,keyasint,omitempty" json:"scopes,omitempty"` // as in GrantSpec
+	Expires Time     `cbor:"12,keyasint,omitempty" json:"expires,omitzero"`
+}
+
+// Parts returns each part of s as a spec without Also. s allows what any of them allows.
+func (s *GrantSpec) Parts() []GrantSpec {
+	part := *s
+	part.Also = nil
+	parts := []GrantSpec{part}
+	for _, more := range s.Also {
+		part.On, part.Scopes, part.Expires = more.On, more.Scopes, more.Expires
+		parts = append(parts, part)
+	}
+	return parts
 }
 
 // A Grant is a stored grant.
@@ -96,8 +117,8 @@ type AccessChange struct {
 	Blocks   []BlockSpec           `cbor:"13,keyasint,omitempty" json:"blocks,omitempty"`
 	Remove   AccessRemoval         `cbor:"14,keyasint,omitzero" json:"remove,omitzero"`
 
-	// Add merges the On list of each grant into the existing grant for the same subject and role,
-	// instead of replacing it.
+	// Add adds the parts of each grant to the existing grant for the same subject and role, instead
+	// of replacing it.
 	Add    bool `cbor:"15,keyasint,omitempty" json:"add,omitempty"`
 	DryRun bool `cbor:"16,keyasint,omitempty" json:"dry_run,omitempty"` // report the changes without applying them
 	Force  bool `cbor:"17,keyasint,omitempty" json:"force,omitempty"`   // apply even if no holder of the admin role would remain
@@ -122,7 +143,7 @@ type AccessRemoval struct {
 }
 
 // A RemovedGrant revokes a role from a subject. If On is set, the role is revoked only for those
-// resources.
+// resources, in every part of the grant.
 type RemovedGrant struct {
 	Subject string `cbor:"10,keyasint" json:"subject"`
 	HeldRole

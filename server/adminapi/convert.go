@@ -157,7 +157,11 @@ func RoleSpecOf(r *record.Role) RoleSpec {
 
 // GrantSpecOf returns the writable fields of a stored grant.
 func GrantSpecOf(g *record.Grant) GrantSpec {
-	return GrantSpec{Subject: g.Subject, HeldRole: HeldRoleOf(g.Held()), Scopes: g.Scopes, Expires: TimeAt(g.Expires)}
+	spec := GrantSpec{Subject: g.Subject, HeldRole: HeldRoleOf(g.Held()), Scopes: g.Scopes, Expires: TimeAt(g.Expires)}
+	for _, part := range g.Also {
+		spec.Also = append(spec.Also, GrantPart{On: part.On, Scopes: part.Scopes, Expires: TimeAt(part.Expires)})
+	}
+	return spec
 }
 
 // BlockOf converts a stored block to its API form.

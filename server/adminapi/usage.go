@@ -19,6 +19,7 @@ type UsageRequest struct {
 	By     string `query:"by"`     // comma-separated: server (the default), tool, user, group, client, day or month
 	Server string `query:"server"` // only this upstream
 	User   string `query:"user"`   // only this user
+	Group  string `query:"group"`  // only the users who had this group during the month
 	Limit  uint64 `query:"limit"`  // only the first rows; without it, more than MaxUsageRows rows are an error
 }
 

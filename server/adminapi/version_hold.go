@@ -25,6 +25,7 @@ var waitingChanges = []string{
 	"sealed keys in the URLs of upstreams",
 	"sign-outs that end a browser session on every node",
 	"cut-off nodes that stop serving after five minutes",
+	"grants whose parts end at different times",
 }
 
 // AddVersionHold adds a hold that was placed at the given time. A hold does not degrade the cluster.

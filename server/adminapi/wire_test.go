@@ -139,7 +139,7 @@ var records = map[string]any{
 	"pools": Pools{}, "pool state": PoolState{}, "pool": Pool{}, "credential": Credential{}, "token": Token{},
 	"virtual server": Virtual{}, "virtual item": VirtualItem{}, "shown item": ShownItem{}, "left item": LeftItem{}, "tool": Tool{}, "hidden": Hidden{}, "definition": Definition{},
 	"access": Access{}, "access change": AccessChange{}, "access settings": AccessSettings{}, "settings change": AccessSettingsChange{}, "removal": AccessRemoval{}, "removed grant": RemovedGrant{},
-	"role spec": RoleSpec{}, "role": Role{}, "held role": HeldRole{}, "grant spec": GrantSpec{}, "grant": Grant{}, "block spec": BlockSpec{}, "block": Block{},
+	"role spec": RoleSpec{}, "role": Role{}, "held role": HeldRole{}, "grant spec": GrantSpec{}, "grant part": GrantPart{}, "grant": Grant{}, "block spec": BlockSpec{}, "block": Block{},
 	"changed access": ChangedAccess{}, "changed rule": ChangedRule{}, "somebody": Somebody{}, "explanation": Explanation{}, "holder": Holder{}, "identity": Identity{},
 	"provisioning": Provisioning{}, "group source": GroupSource{},
 	"sandbox": Sandbox{}, "sandbox status": SandboxStatus{}, "process network": ProcessNetwork{}, "host use": HostUse{},
