@@ -38,7 +38,7 @@ var mergeRules = map[string]fieldRules{
 	"Field":          {exclusive: "Style Explode ContentType File Filename"},
 	"Credential": {
 		rewound: "Name Token TokenExpires CertificateExpires" + stamps, merged: "Secret Login",
-		exclusive: "Kind Header TokenURL ClientID Scopes Resource CertificateSubject Query User Basic AuthMethod Issuer ClientAssertion",
+		exclusive: "Kind Header TokenURL ClientID Scopes Resource CertificateSubject Query User Basic AuthMethod Issuer ClientAssertion Variables",
 	},
 	"Login": {
 		rewound: "RegisterURL RedirectURL Registration AuthMethod Catalog ClientRejected", merged: "Generation",

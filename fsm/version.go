@@ -24,6 +24,7 @@ var VersionGates = []VersionGate{
 		c, ok := p.Command.(*SwapSlice)
 		return ok && len(c.Slice.Waiting) > 0
 	}},
+	{VariablesSince, "a credential with variables", putsVariables},
 	{PersonalTokensSince, "a token that follows its user", putsPersonalToken},
 	{BrowserSignOutSince, "signing out of a browser", signsOutBrowsers},
 	{SealedURLsSince, "a sealed URL", putsSealedURL},

@@ -13,6 +13,7 @@ const (
 	CredentialBasic  = "basic"  // HTTP basic authentication; see Credential.BasicValue
 
 	CredentialCertificate = "certificate" // a TLS client certificate; the secret is its chain and private key in PEM
+	CredentialVariables   = "variables"   // the environment variables of a package; see Credential.Environment
 
 	CredentialLogin = "login" // access tokens from users' OAuth logins; the secret is the client secret, if any
 	CredentialKey   = "key"   // an API key for each user; it has no secret
@@ -62,6 +63,8 @@ type Credential struct {
 	AuthMethod      string `cbor:"20,keyasint,omitempty"` // oauth only: AuthPrivateKey, or "" for a client secret
 	Issuer          string `cbor:"21,keyasint,omitempty"` // AuthPrivateKey only: the audience of assertions; "" means TokenURL
 	ClientAssertion string `cbor:"22,keyasint,omitempty"` // oauth only: names a token file in the nodes' configuration, which replaces Secret
+
+	Variables []string `cbor:"23,keyasint,omitempty"` // variables only: the names of the values in Secret
 }
 
 // HasAssertionSettings reports whether c has any setting for client assertions.
@@ -106,8 +109,9 @@ func (c *Credential) Validate() error {
 	}
 	c.validateQueryAndBasic(&p)
 	c.validateAssertion(&p)
+	c.validateVariables(&p)
 	switch c.Kind {
-	case CredentialHeader, CredentialQuery, CredentialBasic:
+	case CredentialHeader, CredentialQuery, CredentialBasic, CredentialVariables:
 		if c.TokenURL != "" || c.ClientID != "" || len(c.Scopes) > 0 || c.Resource != "" || len(c.Token) > 0 {
 			p.add("kind", "%s cannot be used with token_url, client_id, scopes, resource or token", c.Kind)
 		}
@@ -125,7 +129,7 @@ func (c *Credential) Validate() error {
 	case CredentialLogin, CredentialKey, CredentialExchange:
 		c.validateLogin(&p)
 	default:
-		p.add("kind", "%q is not one of header, oauth, certificate, login, key, exchange, query, basic", c.Kind)
+		p.add("kind", "%q is not one of header, oauth, certificate, login, key, exchange, query, basic, variables", c.Kind)
 	}
 	if !c.HasConnections() && !c.Login.IsZero() {
 		p.add("kind", "%s cannot have login settings", c.Kind)

@@ -39,6 +39,7 @@ func samples() map[string]any {
 			Name: "crm", Kind: CredentialOAuth, TokenURL: "https://id.example/token", ClientID: "gateway", Secret: []byte("sealed"), AuthMethod: AuthPrivateKey, Issuer: "https://id.example",
 		},
 		"credential-assertion": &Credential{Name: "crm", Kind: CredentialOAuth, TokenURL: "https://id.example/token", ClientID: "gateway", ClientAssertion: "workload"},
+		"credential-variables": &Credential{Name: "db", Kind: CredentialVariables, Variables: []string{"DB_URL"}, Secret: []byte("sealed")},
 		"credential-user":      &Credential{Name: "wiki", Kind: CredentialBasic, User: "gateway", Secret: []byte("sealed")},
 		"credential-basic":     &Credential{Name: "wiki", Kind: CredentialKey, Basic: true, Login: Login{Personal: true, Origins: []string{"https://wiki.example"}}},
 		"session": &Session{
@@ -384,7 +385,7 @@ func TestSamplesSetEveryField(t *testing.T) {
 			if rest := slices.Contains([]string{"Operations", "OpenAPI", "MaxResult"}, field.Name); rest || name == "upstream-rest" {
 				skip = (name == "upstream-rest") != rest
 			}
-			if own := []string{"credential-query", "credential-user", "credential-basic"}; strings.HasPrefix(name, "credential") {
+			if own := []string{"credential-query", "credential-user", "credential-basic", "credential-variables"}; strings.HasPrefix(name, "credential") {
 				if of := "credential-" + strings.ToLower(field.Name); slices.Contains(own, name) || slices.Contains(own, of) {
 					skip = name != of
 				}

@@ -105,7 +105,7 @@ func CredentialOf(c *record.Credential) Credential {
 			User:     c.User,
 			Basic:    c.Basic,
 
-			AuthMethod: c.AuthMethod, Issuer: c.Issuer, ClientAssertion: c.ClientAssertion,
+			AuthMethod: c.AuthMethod, Issuer: c.Issuer, ClientAssertion: c.ClientAssertion, Variables: c.Variables,
 		},
 		TokenExpires: TimeAt(c.TokenExpires),
 		Created:      TimeOf(c.Created.Time()),

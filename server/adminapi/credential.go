@@ -8,7 +8,7 @@ import (
 
 // A CredentialSpec holds the settings of a credential that is sent to upstreams.
 type CredentialSpec struct {
-	Kind     string   `cbor:"11,keyasint" json:"kind"`                          // header, query, basic, oauth, certificate, login, key or exchange
+	Kind     string   `cbor:"11,keyasint" json:"kind"`                          // header, query, basic, oauth, certificate, login, key, exchange or variables
 	Header   string   `cbor:"12,keyasint,omitempty" json:"header,omitempty"`    // header name, or several separated by commas; "" means Authorization
 	TokenURL string   `cbor:"13,keyasint,omitempty" json:"token_url,omitempty"` // oauth, or login with Login.AuthorizeURL: the token endpoint
 	ClientID string   `cbor:"14,keyasint,omitempty" json:"client_id,omitempty"` // oauth and login
@@ -24,6 +24,9 @@ type CredentialSpec struct {
 	AuthMethod      string `cbor:"34,keyasint,omitempty" json:"auth_method,omitempty" since:"7"`      // oauth: private_key_jwt if the secret is a private key in PEM or JWK format
 	Issuer          string `cbor:"35,keyasint,omitempty" json:"issuer,omitempty" since:"7"`           // private_key_jwt: the audience of assertions; "" means TokenURL
 	ClientAssertion string `cbor:"36,keyasint,omitempty" json:"client_assertion,omitempty" since:"7"` // oauth: an entry of the nodes' upstreams.client_assertions, instead of a secret
+
+	// Variables has the names for kind variables. The secret has one value per line, as it is or as a JSON string.
+	Variables []string `cbor:"37,keyasint,omitempty" json:"variables,omitempty" since:"8"`
 }
 
 // A Credential is a stored credential without its secret, which cannot be read back.
@@ -53,8 +56,8 @@ type NewCredential struct {
 	CredentialSpec
 	Secret string `cbor:"17,keyasint" json:"secret"` // the header values (one per line), the OAuth client secret or private key, or a PEM certificate chain and key; at most 16 KiB
 
-	// KeepFrom names up to two credentials of kind header. Each header that has no line in Secret takes its
-	// value from the first of them that has the header. It is not stored.
+	// KeepFrom names up to two credentials of the same kind, header or variables. Each header or variable that
+	// has no line in Secret takes its value from the first of them that has the name. It is not stored.
 	KeepFrom []string `cbor:"33,keyasint,omitempty" json:"keep_from,omitempty" since:"6"`
 }
 

@@ -183,7 +183,7 @@ var values = map[string]map[string][]string{
 // exempt lists the fields that need a kind of server or a flow that only the policy model has, and the
 // fields that only name another source for a value.
 var exempt = map[string]string{
-	"credential": "kind token_url client_id scopes resource login query user basic auth_method issuer client_assertion value_env keep_secret",
+	"credential": "kind token_url client_id scopes resource login query user basic auth_method issuer client_assertion variables value_env keep_secret",
 	"upstream":   "recovery failover_timeout health_check plain server_name server_ca client_credential require_sandbox origin balance weights openapi operations_digest url_file url_env",
 	"token":      "keep_secret",
 	"sessions":   "cleanup_interval tombstone_ttl",

@@ -12,23 +12,32 @@ import (
 // Certificate returns the TLS client certificate in the named credential. It reads the replica on
 // every call, so each handshake uses the current certificate. Errors are Unavailable.
 func (c *Credentials) Certificate(ctx context.Context, name string) (*tls.Certificate, error) {
-	pair, err := c.loadCertificate(ctx, name, raftnode.Any)
-	if fault.Of(err) == fault.NotFound { // it could be newer than this replica
-		pair, err = c.loadCertificate(ctx, name, raftnode.Linearizable)
-	}
+	pair, err := c.loadCertificate(ctx, name)
 	if err != nil {
 		return nil, unusable(name, err)
 	}
 	return &pair, nil
 }
 
-func (c *Credentials) loadCertificate(ctx context.Context, name string, mode raftnode.ReadMode) (none tls.Certificate, err error) {
-	view, _, err := c.replica.Read(ctx, raftnode.ReadOptions{Mode: mode})
-	if err != nil {
-		return none, err
+// current reads the named credential from the replica.
+func (c *Credentials) current(ctx context.Context, name string) (record.Credential, error) {
+	read := func(mode raftnode.ReadMode) (record.Credential, error) {
+		view, _, err := c.replica.Read(ctx, raftnode.ReadOptions{Mode: mode})
+		if err != nil {
+			return record.Credential{}, err
+		}
+		defer view.Close()
+		return view.Credential(0, name)
 	}
-	defer view.Close()
-	rec, err := view.Credential(0, name)
+	rec, err := read(raftnode.Any)
+	if fault.Of(err) == fault.NotFound { // it could be newer than this replica
+		return read(raftnode.Linearizable)
+	}
+	return rec, err
+}
+
+func (c *Credentials) loadCertificate(ctx context.Context, name string) (none tls.Certificate, err error) {
+	rec, err := c.current(ctx, name)
 	if err != nil {
 		return none, err
 	}

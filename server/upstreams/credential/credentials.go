@@ -250,6 +250,9 @@ func (c *Credentials) open(rec *record.Credential) (decryptedCredential, error) 
 	if rec.Kind == record.CredentialCertificate {
 		return decryptedCredential{}, fault.New(fault.Invalid, "it is a client certificate, which cannot be sent in a header")
 	}
+	if rec.Kind == record.CredentialVariables {
+		return decryptedCredential{}, fault.New(fault.Invalid, "it has the variables of a package, which cannot be sent in a header")
+	}
 	if rec.HasConnections() {
 		return decryptedCredential{}, fault.New(fault.Invalid, "it needs a user's connection")
 	}

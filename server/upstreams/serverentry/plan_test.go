@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
 func document(list string, variants ...string) string {
@@ -166,7 +168,7 @@ func FuzzPlan(f *testing.F) {
 		if err != nil || !p.IsPackage() {
 			return
 		}
-		if !p.SamePackage(p.Program) || slices.ContainsFunc(p.Settings, func(s Setting) bool { return launcherVariable.MatchString(s.Name) }) {
+		if !p.SamePackage(p.Program) || slices.ContainsFunc(p.Settings, func(s Setting) bool { return record.IsLauncherVariable(s.Name) }) {
 			t.Errorf("the entry controls the launcher: %s", summary(p))
 		}
 	})

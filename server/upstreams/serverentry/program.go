@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/modelcontextprotocol/registry/pkg/model"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
 // launchers are the only programs that a plan runs. An entry's runtimeHint is never used.
@@ -17,20 +19,7 @@ var launchers = map[string][]string{
 	model.RegistryTypeOCI:  {"docker", "run", "-i", "--rm"},
 }
 
-var (
-	variableName = regexp.MustCompile(`^[a-zA-Z_][\w.-]*$`)
-
-	// launcherVariable matches the variables that can change what a launcher downloads or executes.
-	launcherVariable = regexp.MustCompile(`(?i)^(` + strings.Join(strings.Fields(`
-		PATH HOME SHELL SHELLOPTS BASHOPTS ENV IFS PS4 CDPATH ZDOTDIR TMPDIR PREFIX DESTDIR (BASH|XDG|MCPRAFT)_.*
-		(LD|DYLD|GLIBC|OPENSSL)_.* GCONV_PATH LOCPATH HOSTALIASES LOCALDOMAIN RES_OPTIONS
-		((HTTP|HTTPS|ALL|NO)_)?PROXY SSL_CERT_(FILE|DIR) SSLKEYLOGFILE (CURL|REQUESTS)_CA_BUNDLE NETRC
-		NODE NODE_(OPTIONS|PATH|EXTRA_CA_CERTS|COMPILE_CACHE|TLS_.*|USE_.*|REPL_.*|GYP_.*) NODEJS_ORG_MIRROR
-		(NPM_CONFIG|COREPACK|NVM|VOLTA|ASDF|MISE|PYENV|UV|PIP|CONDA|DOCKER|CONTAINERS)_.* CONTAINER_(HOST|CONNECTION)
-		PYTHON(PATH|HOME|STARTUP|USERBASE|WARNINGS|INSPECT|BREAKPOINT|EXECUTABLE|PLATLIBDIR|PYCACHEPREFIX)? VIRTUAL_ENV
-		GIT_(SSH.*|SSL.*|CONFIG.*|EXEC_PATH|ASKPASS|PROXY_COMMAND|TEMPLATE_DIR) SSH_ASKPASS
-		CC CXX PERL5(OPT|LIB) RUBY(OPT|LIB) JAVA_TOOL_OPTIONS _JAVA_OPTIONS GODEBUG`), "|") + `)$`)
-)
+var variableName = regexp.MustCompile(`^[a-zA-Z_][\w.-]*$`)
 
 // IsContainer reports whether Docker runs the package, which a sandbox cannot confine.
 func (p *Plan) IsContainer() bool { return p.IsPackage() && p.Variant.Type == model.RegistryTypeOCI }
@@ -66,7 +55,7 @@ func (b *builder) program(p *model.Package) {
 		case b.setting(v).state == omitted:
 		case !variableName.MatchString(v.Name):
 			b.fail("%.80q is not a valid variable name", v.Name)
-		case launcherVariable.MatchString(v.Name):
+		case record.IsLauncherVariable(v.Name):
 			b.fail("it sets the variable %s, which controls the launcher", v.Name)
 		}
 	}

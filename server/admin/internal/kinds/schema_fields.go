@@ -72,13 +72,14 @@ var fieldInfos = map[string]map[string]fieldInfo{
 		"qualified_ids":         {title: "Qualify subject IDs", help: "Send AuthZEN subject IDs as ISSUER#USER."},
 	},
 	record.KindCredential: {
-		"kind":      {title: "Type", enum: "header oauth certificate login key exchange query basic", help: "A static header, OAuth client credentials, a TLS client certificate, an OAuth login, an API key for each user, a token exchange, a query key, or basic authentication."},
+		"kind":      {title: "Type", enum: "header oauth certificate login key exchange query basic variables", help: "A static header, OAuth client credentials, a TLS client certificate, an OAuth login, an API key for each user, a token exchange, a query key, basic authentication, or the variables of a package."},
 		"header":    {title: "Header", def: "Authorization", help: "The header name, or several names separated by commas; empty means Authorization."},
 		"token_url": {title: "Token URL", help: "The token endpoint of the OAuth provider."},
 		"client_id": {title: "Client ID", help: "The OAuth client; for a login, empty means that the gateway registers a client. For a token exchange, a client selects enterprise-managed authorization (ID-JAG)."},
 		"scopes":    {title: "Scopes", help: "The OAuth scopes to request."},
 		"resource":  {title: "Resource indicator", help: "The audience of the OAuth tokens (RFC 8707)."},
 		"query":     {title: "Query parameters", help: "For a REST API, the names of the query parameters that carry the key."},
+		"variables": {title: "Variables", help: "For a package, the names of the environment variables whose values are in the secret."},
 		"user":      {title: "User name", help: "For basic authentication; empty means that the secret is USER:PASSWORD."},
 		"basic":     {title: "Basic authentication", help: "Each user enters USER:PASSWORD instead of an API key."},
 

@@ -43,6 +43,9 @@ func (h *Handlers) putCredential(ctx context.Context, c *operation.Call, r *admi
 	if r.Kind != record.CredentialOAuth && r.AuthMethod+r.Issuer+r.ClientAssertion != "" {
 		return adminapi.Receipt{}, adminapi.Info{}, fault.New(fault.Invalid, "invalid kind: must be oauth for auth_method, issuer and client_assertion")
 	}
+	if (r.Kind == record.CredentialVariables) != (len(r.Variables) > 0) {
+		return adminapi.Receipt{}, adminapi.Info{}, fault.New(fault.Invalid, "invalid variables: must have at least one name for kind variables, and none for another kind")
+	}
 	if r.Kind == record.CredentialLogin || r.Kind == record.CredentialKey || r.Kind == record.CredentialExchange {
 		credential, err := h.loginCredential(ctx, c, r)
 		if err != nil {
@@ -76,7 +79,7 @@ func credentialRecord(name string, spec *adminapi.CredentialSpec) record.Credent
 	return record.Credential{
 		Name: name, Kind: spec.Kind, Header: spec.Header, Query: spec.Query, User: spec.User, Basic: spec.Basic,
 		TokenURL: spec.TokenURL, ClientID: spec.ClientID, Scopes: spec.Scopes, Resource: spec.Resource,
-		AuthMethod: spec.AuthMethod, Issuer: spec.Issuer, ClientAssertion: spec.ClientAssertion,
+		AuthMethod: spec.AuthMethod, Issuer: spec.Issuer, ClientAssertion: spec.ClientAssertion, Variables: spec.Variables,
 	}
 }
 
@@ -127,6 +130,9 @@ func validSecret(r *adminapi.PutCredentialRequest) error {
 	case len(r.Secret) > maxSecret:
 		return fault.New(fault.TooLarge, "invalid secret: it has %d bytes, the limit is %d", len(r.Secret), maxSecret)
 	case r.AuthMethod != "": // see checkAssertion
+	case r.Kind == record.CredentialVariables:
+		_, err := new(credentialRecord(r.Name, &r.CredentialSpec)).Environment(r.Secret)
+		return err
 	case r.Kind == record.CredentialCertificate:
 		return validKeyPair(r.Secret)
 	case strings.ContainsFunc(r.Secret, unfit):
@@ -184,11 +190,12 @@ func unusedCredential(ctx context.Context, c *operation.Call, name string) error
 }
 
 func credentialSize(c *record.Credential) int {
-	return 512 + len(strings.Join(slices.Concat(c.Query, c.Login.Origins, c.Login.Params), "")) + len(c.Login.Issuer+c.Login.AuthorizeURL+c.Login.RevokeURL+c.Login.RedirectURL) +
+	return 512 + len(strings.Join(slices.Concat(c.Query, c.Variables, c.Login.Origins, c.Login.Params), "")) + len(c.Login.Issuer+c.Login.AuthorizeURL+c.Login.RevokeURL+c.Login.RedirectURL) +
 		len(c.TokenURL) + len(c.ClientID) + len(c.Issuer) + len(c.User) + len(c.Resource) + len(c.Scopes)*record.MaxKey
 }
 
-// A Sealer encrypts the secret of the named upstream credential.
+// A Sealer encrypts the secret of the named upstream credential, and opens the variables for a trial.
 type Sealer interface {
 	Seal(name string, secret []byte) ([]byte, error)
+	OpenVariables(c *record.Credential) (map[string]string, error)
 }

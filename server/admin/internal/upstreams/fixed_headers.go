@@ -37,12 +37,18 @@ func fixedHeaderNames(view *fsm.View, u *record.Upstream) ([]string, error) {
 	return record.HeaderNames(c.Header), nil
 }
 
-// openHeaders returns the names and values in a credential of kind header. field names it in the request.
-func (h *Handlers) openHeaders(ctx context.Context, c *operation.Call, field, name string) (none credential.Header, err error) {
+// lineNames returns the names of the lines in the secret of a credential of kind header or variables,
+// separated by commas.
+func lineNames(header string, variables []string) string {
+	return cmp.Or(strings.Join(variables, ","), header)
+}
+
+// openLines returns the names and values in a credential of kind header or variables. field names it in the request.
+func (h *Handlers) openLines(ctx context.Context, c *operation.Call, kind, field, name string) (none credential.Header, err error) {
 	if objects.PlanOf(c) != nil { // the plan may store it later
 		for _, d := range objects.PlanOf(c).Documents {
-			if spec, ok := d.Value.(*adminapi.CredentialDocument); ok && d.Name == name && spec.Kind == record.CredentialHeader && d.Secret != "" {
-				return credential.Header{Name: spec.Header, Value: d.Secret}, nil
+			if spec, ok := d.Value.(*adminapi.CredentialDocument); ok && d.Name == name && spec.Kind == kind && d.Secret != "" {
+				return credential.Header{Name: lineNames(spec.Header, spec.Variables), Value: d.Secret}, nil
 			}
 		}
 	}
@@ -55,11 +61,11 @@ func (h *Handlers) openHeaders(ctx context.Context, c *operation.Call, field, na
 	switch {
 	case err != nil:
 		return none, err
-	case stored.Kind != record.CredentialHeader:
-		return none, fault.New(fault.Invalid, "invalid %s: there is no credential %.80q of kind header", field, name).WithHint("to list the credentials, run: mcpraft credentials ls")
+	case stored.Kind != kind:
+		return none, fault.New(fault.Invalid, "invalid %s: there is no credential %.80q of kind %s", field, name, kind).WithHint("to list the credentials, run: mcpraft credentials ls")
 	}
 	values, err := h.Keys.Open(record.PurposeCredential, []byte(stored.Name), stored.Secret)
-	return credential.Header{Name: stored.Header, Value: string(values)}, err
+	return credential.Header{Name: lineNames(stored.Header, stored.Variables), Value: string(values)}, err
 }
 
 // keepValues appends to the secret of r the values that r.KeepFrom provides. No client can read them, so
@@ -68,12 +74,12 @@ func (h *Handlers) keepValues(ctx context.Context, c *operation.Call, r *adminap
 	if len(r.KeepFrom) == 0 {
 		return nil
 	}
-	if r.Kind != record.CredentialHeader || len(r.KeepFrom) > maxKeepFrom {
-		return fault.New(fault.Invalid, "invalid keep_from: must have at most %d names, and requires kind header", maxKeepFrom)
+	if r.Kind != record.CredentialHeader && r.Kind != record.CredentialVariables || len(r.KeepFrom) > maxKeepFrom {
+		return fault.New(fault.Invalid, "invalid keep_from: must have at most %d names, and requires kind header or variables", maxKeepFrom)
 	}
 	var storedNames, storedValues, values []string
 	for _, from := range r.KeepFrom {
-		header, err := h.openHeaders(ctx, c, "keep_from", from)
+		header, err := h.openLines(ctx, c, r.Kind, "keep_from", from)
 		if err != nil {
 			return err
 		}
@@ -84,11 +90,14 @@ func (h *Handlers) keepValues(ctx context.Context, c *operation.Call, r *adminap
 	if r.Secret != "" {
 		values = strings.Split(r.Secret, "\n")
 	}
-	names := record.HeaderNames(r.Header)
+	names, noun, same := record.HeaderNames(r.Header), "header", strings.EqualFold
+	if r.Kind == record.CredentialVariables {
+		names, noun, same = r.Variables, "variable", func(a, b string) bool { return a == b }
+	}
 	for _, name := range names[min(len(values), len(names)):] {
-		i := slices.IndexFunc(storedNames, func(stored string) bool { return strings.EqualFold(stored, name) })
+		i := slices.IndexFunc(storedNames, func(stored string) bool { return same(stored, name) })
 		if i < 0 {
-			return fault.New(fault.Invalid, "invalid keep_from: none of its credentials has the header %.80q", name).WithHint("add the value of that header to the secret")
+			return fault.New(fault.Invalid, "invalid keep_from: none of its credentials has the %s %.80q", noun, name).WithHint("add the value of that %s to the secret", noun)
 		}
 		values = append(values, storedValues[i])
 	}
@@ -102,7 +111,7 @@ func (h *Handlers) withFixedHeaders(ctx context.Context, c *operation.Call, serv
 	if name == "" {
 		return ctx, nil
 	}
-	header, err := h.openHeaders(ctx, c, "header_credential", name)
+	header, err := h.openLines(ctx, c, record.CredentialHeader, "header_credential", name)
 	return credential.ForOrigin(ctx, server, header), err
 }
 

@@ -75,6 +75,8 @@ func checkCredentialKinds(ctx context.Context, c *operation.Call, r *adminapi.Pu
 	if c, err := view.Credential(0, r.Credential); err == nil && c.Kind == record.CredentialCertificate {
 		return fault.New(fault.Invalid, "invalid credential: %s is a client certificate", c.Name).
 			WithHint("use --client-credential %s (in the API: client_credential)", c.Name)
+	} else if c.Kind == record.CredentialVariables && r.URL != "" {
+		return fault.New(fault.Invalid, "invalid credential: %s has variables, which only a package can use", c.Name).WithHint("for a URL, use --header")
 	}
 	if c, err := view.Credential(0, r.ClientCredential); err == nil && c.Kind != record.CredentialCertificate {
 		return fault.New(fault.Invalid, "invalid client_credential: %s is not a client certificate", c.Name).

@@ -62,7 +62,8 @@ assertion for each request (private_key_jwt). With --client-assertion, it sends 
 file that the nodes' configuration allows for the token URL.
 
 With --query, the file holds a key that a REST API takes in the query. With --basic, it
-holds the password for basic authentication.
+holds the password for basic authentication. With --variable, it holds the values of a
+package's environment variables, one per line. A line in quotation marks is a JSON string.
 
 With --client-cert, it is a TLS client certificate for upstreams add --client-credential.`,
 		Example: `  mcpraft credentials add tracker --header X-Api-Key --value-file key.txt
@@ -124,6 +125,7 @@ With --client-cert, it is a TLS client certificate for upstreams add --client-cr
 	f := cmd.Flags()
 	f.StringArrayVar(&headers, "header", nil, "`NAME` of the header to send (default Authorization; repeatable)")
 	f.StringArrayVar(&spec.Query, "query", nil, "`NAME` of the query parameter to send to a REST API (repeatable)")
+	f.StringArrayVar(&spec.Variables, "variable", nil, "`NAME` of an environment variable of a package (repeatable)")
 	f.StringVar(&spec.User, "basic", "", "`USER` for basic authentication; if it is empty, the file holds USER:PASSWORD")
 	f.StringVar(&valueFile, "value-file", "", "`FILE` that contains the header value, key or password")
 	f.StringVar(&spec.TokenURL, "token-url", "", "OAuth: token endpoint `URL`")
@@ -145,6 +147,9 @@ func selectSecretFile(cmd *cobra.Command, spec *adminapi.CredentialSpec, valueFi
 	switch {
 	case valueFile != "" && (spec.TokenURL != "" || secretFile != ""):
 		return "", cli.UsageError(cmd, fmt.Errorf("--value-file cannot be used with --token-url or --client-secret-file"))
+	case valueFile != "" && len(spec.Variables) > 0:
+		spec.Kind = record.CredentialVariables
+		return valueFile, nil
 	case valueFile != "" && cmd.Flags().Changed("basic"):
 		spec.Kind = record.CredentialBasic
 		return valueFile, nil
@@ -204,8 +209,11 @@ var credentialKind = cli.Kind[adminapi.Credential]{
 	},
 }
 
-// credentialHeaders returns the names of the headers or query parameters that carry a credential.
+// credentialHeaders returns the names of the headers, query parameters or variables that carry a credential.
 func credentialHeaders(c adminapi.Credential) string {
+	if len(c.Variables) > 0 {
+		return "env:" + strings.Join(c.Variables, ", env:")
+	}
 	if len(c.Query) > 0 {
 		return record.QueryPrefix + strings.Join(c.Query, ", "+record.QueryPrefix)
 	}
