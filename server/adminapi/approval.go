@@ -31,6 +31,9 @@ type Approval struct {
 	Expires       Time       `json:"expires,omitzero"`           // deadline for the decision, then for the call
 	IdenticalSent Time       `json:"identical_sent_at,omitzero"` // when an identical call was last sent, before this request
 
+	// Choices has the decisions that the caller can make now. Only the response to an ApprovalRequest has it.
+	Choices []string `json:"choices,omitempty"`
+
 	Names Names `json:"names,omitempty"` // absent in a list, which has them for all items
 }
 

@@ -104,7 +104,7 @@ type AuditFilter struct {
 	Action   string `query:"action"`   // a permission, optionally with * at one end: tools.*, *.remove
 	Resource string `query:"resource"` // in the notation of rules: tool/crm/delete_*, server/crm, upstream/crm
 	Outcome  string `query:"outcome"`  // as in AuditDetails; separate alternatives with commas
-	Text     string `query:"text"`     // a substring of the event as it was written
+	Text     string `query:"text"`     // words that the event must show, in any case, such as a part of a name
 
 	Cause     string `query:"cause"`      // like Outcome; "errors" selects the causes that count as errors
 	Denial    string `query:"denial"`     // as in AuditDetails
@@ -170,6 +170,7 @@ type AuditRoom struct {
 type PutAuditSettingsRequest struct {
 	WriteOptions
 	AuditSettings `body:"json"`
+	RecordErrors  string `cbor:"16,keyasint,omitempty" query:"record_errors"` // the alias of an upstream; applies [WithErrorText] to the rules
 }
 
 // VerifyAuditSpec requests that all nodes read their hash chains and copies and compare them with

@@ -55,6 +55,9 @@ type Token struct {
 
 	// Limited is set if the token allows only what its user, who is a user of an identity provider, is also allowed.
 	Limited bool `cbor:"13,keyasint,omitempty" json:"limited,omitempty"`
+
+	// Delegated is set if someone else created the token for its user. It cannot use the portal or the user's accounts.
+	Delegated bool `cbor:"14,keyasint,omitempty" json:"delegated,omitempty"`
 }
 
 func creatorsOf(t *record.Token) (list []Principal) {

@@ -64,8 +64,9 @@ type LeftItem struct {
 // exist, and Virtual.Left lists them until they appear.
 type PutVirtualRequest struct {
 	WriteOptions
-	Name        string `cbor:"10,keyasint" json:"-" path:"name"` // [a-z0-9][a-z0-9-]{0,15}; must not be the alias of an upstream
-	VirtualSpec `body:"json"`
+	Name         string `cbor:"10,keyasint" json:"-" path:"name"` // [a-z0-9][a-z0-9-]{0,15}; must not be the alias of an upstream
+	VirtualSpec  `body:"json"`
+	RequireMatch bool `cbor:"14,keyasint,omitempty" query:"require_match"` // reject a new item whose upstream does not exist, or lists no match
 }
 
 // VirtualsRequest lists virtual servers, sorted by name.

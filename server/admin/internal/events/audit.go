@@ -253,7 +253,14 @@ func (h *Handlers) putAuditSettings(ctx context.Context, c *operation.Call, r *a
 	if err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
-	settings, err := auditRecord(&r.AuditSettings, n.AuditSubject, n.Pattern)
+	wanted := r.AuditSettings
+	if r.RecordErrors != "" {
+		if err := record.ValidAlias(r.RecordErrors); err != nil {
+			return adminapi.Receipt{}, adminapi.Info{}, operation.WithField("record_errors", err)
+		}
+		wanted.Rules = adminapi.WithErrorText(r.Rules, r.RecordErrors)
+	}
+	settings, err := auditRecord(&wanted, n.AuditSubject, n.Pattern)
 	if err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}

@@ -45,13 +45,14 @@ func (h *Handlers) tokenKind() *objects.Kind {
 	}.Declare(&objects.Kind{Check: checkTokenDocument, Put: h.putTokenDocument})
 }
 
-// markDisabled sets shown.Disabled.
+// markDisabled sets shown.Disabled and shown.Delegated.
 func (h *Handlers) markDisabled(c *operation.Call, view *fsm.View, shown *adminapi.Token) error {
 	t, err := view.Token(0, shown.Name)
 	if err != nil {
 		return err
 	}
 	holder := auth.HolderOf(&t)
+	shown.Delegated = holder.Delegated
 	u, err := view.UserOrNew(0, t.Principal)
 	if err = cmp.Or(err, h.Names.Binder.BindUser(view, &u, &holder)); auth.IsRevoked(view, &u, &t) {
 		shown.Disabled = "revoked"

@@ -121,8 +121,19 @@ func (h *Handlers) approval(ctx context.Context, c *operation.Call, r *adminapi.
 	}
 	arguments, err := h.Approvals.Arguments(view, found.ID)
 	shown = adminapi.ApprovalOf(&found)
-	shown.Arguments = string(arguments)
+	shown.Arguments, shown.Choices = string(arguments), h.choices(c, view, &found)
 	return shown, info, err
+}
+
+// choices returns the decisions on found that decideApproval would accept from the caller.
+func (h *Handlers) choices(c *operation.Call, view *fsm.View, found *record.Approval) []string {
+	switch {
+	case !found.State.Active(), !Confirms(c, view, found) && !c.AllowedAny(found.Resource(), adminapi.OpDecideApproval):
+		return nil
+	case found.State == record.ApprovalPending && (fsm.AwaitsConsent(found, approval.PartyOf(&c.Caller)) || h.ownerConfirms(c, view, found)):
+		return []string{adminapi.DecisionAllow, adminapi.DecisionDeny}
+	}
+	return []string{adminapi.DecisionDeny}
 }
 
 func (h *Handlers) decideApproval(ctx context.Context, c *operation.Call, r *adminapi.DecideApprovalRequest) (shown adminapi.Approval, info adminapi.Info, err error) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -48,7 +49,39 @@ func (h *Handlers) putVirtual(ctx context.Context, c *operation.Call, r *adminap
 		}
 		v.Items = append(v.Items, record.VirtualItem(i))
 	}
+	if r.RequireMatch {
+		if err := requireMatches(ctx, c, snapshot, &v); err != nil {
+			return adminapi.Receipt{}, adminapi.Info{}, err
+		}
+	}
 	return c.Write(ctx, r.WriteOptions, r, &fsm.PutVirtual{Virtual: v, IfRevision: r.IfMatch})
+}
+
+// requireMatches rejects an item that v adds, if the item is probably misspelled. A server that lists
+// nothing can be unavailable, and a resource need not be listed, so their items pass.
+func requireMatches(ctx context.Context, c *operation.Call, snapshot *catalog.Snapshot, v *record.Virtual) error {
+	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	old, _ := view.Virtual(0, v.Name) // a new virtual server has no items
+	listed := slices.Concat(snapshot.All.Items(catalog.Tool), snapshot.All.Items(catalog.Prompt))
+	return operation.Each("items", v.Items, func(field string, item *record.VirtualItem) error {
+		of, _ := record.ParsePattern(item.Of)
+		if !of.OneServer() || slices.ContainsFunc(old.Items, func(i record.VirtualItem) bool { return i.Of == item.Of }) {
+			return nil
+		}
+		if _, err := view.Upstream(0, of.Server); fault.Of(err) == fault.NotFound {
+			return fault.New(fault.Invalid, "%s.of: no server is named %q", field, of.Server).WithHint("correct the name, or add the server first")
+		}
+		lists := func(i *catalog.Item) bool { return i.Alias == of.Server }
+		matches := func(i *catalog.Item) bool { return i.MatchedBy(of) }
+		if (of.What == record.PatternTool || of.What == record.PatternPrompt) && slices.ContainsFunc(listed, lists) && !slices.ContainsFunc(listed, matches) {
+			return fault.New(fault.Invalid, "%s.of: %s lists no %s that matches %q", field, of.Server, of.What, item.Of).WithHint("correct the name")
+		}
+		return nil
+	})
 }
 
 func (h *Handlers) describeVirtual(ctx context.Context, c *operation.Call, view *fsm.View, v *record.Virtual, shown *adminapi.Virtual) error {

@@ -385,7 +385,7 @@ matching rule applies. Define rules in a YAML or JSON file:
 					if _, _, err := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: recordErrors}); fault.Of(err) == fault.NotFound || fault.Of(err) == fault.Invalid {
 						return err
 					}
-					if r.Rules, any = withErrorText(r.Rules, recordErrors), true; !r.Calls {
+					if r.Rules, any = adminapi.WithErrorText(r.Rules, recordErrors), true; !r.Calls {
 						a.Note("warning: calls are not logged, so neither are their errors; to log them, add --calls")
 					}
 				}

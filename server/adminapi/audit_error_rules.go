@@ -1,22 +1,21 @@
-package access
+package adminapi
 
 import (
 	"reflect"
 	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// withErrorText returns rules that also record the error messages of a server, and change nothing else. The
+// WithErrorText returns rules that also record the error messages of a server, and change nothing else. The
 // first matching rule applies, so each rule that covers the server is preceded by a copy for that server.
-func withErrorText(rules []adminapi.AuditRule, alias string) (list []adminapi.AuditRule) {
+func WithErrorText(rules []AuditRule, alias string) (list []AuditRule) {
 	server := record.Pattern{What: record.PatternServer, Name: alias}
 	covered := false // an earlier rule matches every call to the server
-	for i, r := range append(slices.Clone(rules), adminapi.AuditRule{}) {
+	for i, r := range append(slices.Clone(rules), AuditRule{}) {
 		narrow := r
 		narrow.On, narrow.Errors = within(r.On, server), record.ErrorsText
-		exists := slices.ContainsFunc(list, func(other adminapi.AuditRule) bool { return reflect.DeepEqual(other, narrow) })
+		exists := slices.ContainsFunc(list, func(other AuditRule) bool { return reflect.DeepEqual(other, narrow) })
 		if !covered && !exists && r.Errors == "" && len(narrow.On) > 0 {
 			list = append(list, narrow)
 		}
