@@ -100,15 +100,19 @@ func (t *tx) setReviewBaseline(old, s *record.Slice) {
 	reviews.put(t, nil, r)
 }
 
+// keptBaselineSince is the cluster version from which a switch to PinChanges never approves a definition.
+const keptBaselineSince = 8
+
 // repin resets an upstream's review when its pin mode changes, but keeps the rejections. Switching
-// to PinReport resets nothing, so unreviewed changes stay unreviewed. Neither does switching to PinChanges
-// while tools are waiting, because a new baseline would approve them.
+// to PinReport or PinChanges resets nothing, so unreviewed changes stay unreviewed. Before
+// keptBaselineSince, a switch to PinChanges sets a new baseline, unless tools are waiting.
 func (t *tx) repin(old, u *record.Upstream) {
 	r := t.review(u.Alias)
 	if r.Revision == 0 || u.Pin == old.Pin || u.Pin == record.PinReport {
 		return
 	}
-	if s := t.slice(record.SliceID{Alias: u.Alias}); u.Pin == record.PinChanges && s != nil && len(s.Waiting) > 0 {
+	s := t.slice(record.SliceID{Alias: u.Alias})
+	if u.Pin == record.PinChanges && (t.meta.ClusterVersion >= keptBaselineSince || s != nil && len(s.Waiting) > 0) {
 		return
 	}
 	r.Seen, r.Approved, r.Revision = nil, nil, t.revision

@@ -22,6 +22,7 @@ const nextVersion = 8
 var waitingChanges = []string{
 	"personal tokens that never exceed their user's access",
 	"renamed tools that wait for an approval",
+	"unreviewed definitions that stay unapproved under --pin changes",
 	"sealed keys in the URLs of upstreams",
 	"sign-outs that end a browser session on every node",
 	"cut-off nodes that stop serving after five minutes",
