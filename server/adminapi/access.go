@@ -23,6 +23,8 @@ type Access struct {
 	Grants   []Grant `cbor:"15,keyasint,omitempty" json:"grants"`   // sorted by subject and role
 	Blocks   []Block `cbor:"16,keyasint,omitempty" json:"blocks"`   // sorted by subject
 	Next     string  `cbor:"17,keyasint,omitempty" json:"next,omitempty"`
+
+	Holders []Holder `cbor:"18,keyasint,omitempty" json:"holders,omitempty"` // only with AccessRequest.Server
 }
 
 // A RoleSpec defines a role: a set of permissions on resources. Roles are additive and never deny.
@@ -101,12 +103,16 @@ type Block struct {
 	By       Principal `cbor:"10,keyasint" json:"by"`
 	At       Time      `cbor:"11,keyasint,omitempty" json:"at,omitzero"`
 	Revision uint64    `cbor:"12,keyasint,omitempty" json:"revision,omitempty"`
+	Expired  bool      `cbor:"13,keyasint,omitempty" json:"expired,omitempty"`
 }
 
 // AccessRequest reads the access rules. [Client.Access] fetches and merges all pages.
 type AccessRequest struct {
 	ReadOptions
 	After string `cbor:"10,keyasint,omitempty" query:"after"` // Next of the previous page
+
+	// Server replaces the rules with the grants and API tokens that allow items of this upstream.
+	Server string `cbor:"11,keyasint,omitempty" query:"server"`
 }
 
 // An AccessChange is a set of rule changes that is applied atomically.
@@ -162,6 +168,9 @@ type ChangedAccess struct {
 	Time     Time          `cbor:"2,keyasint,omitempty" json:"time,omitzero"`    // log time of the change; 0 if nothing changed
 	Changes  []ChangedRule `cbor:"10,keyasint,omitempty" json:"changes"`         // empty if the rules were already as requested
 	Notes    []string      `cbor:"11,keyasint,omitempty" json:"notes,omitempty"` // warnings about possibly unintended effects
+
+	// Tools describes the listed tools that the grants of a dry run allow, by upstream, such as "3 tools".
+	Tools map[string]string `cbor:"12,keyasint,omitempty" json:"tools,omitempty"`
 }
 
 // A ChangedRule shows one rule before and after a change, in the format of [Access]. Before or
@@ -211,6 +220,8 @@ type Explanation struct {
 
 	Warning string `cbor:"11,keyasint,omitempty" json:"warning,omitempty"` // set if the user was never seen
 
+	Verdict *Verdict `cbor:"12,keyasint,omitempty" json:"verdict,omitempty"` // for one tool, prompt or resource; Allowed covers only the roles
+
 	Provisioning *Provisioning `cbor:"20,keyasint,omitempty" json:"provisioning,omitempty"` // as in User; needs the permission to read users, except for the caller
 }
 
@@ -230,6 +241,10 @@ type Holder struct {
 	Scopes  []string `cbor:"11,keyasint,omitempty" json:"scopes,omitempty"` // scopes that the token must have
 	When    string   `cbor:"12,keyasint,omitempty" json:"when,omitempty"`   // condition that must be true
 	Expires Time     `cbor:"13,keyasint,omitempty" json:"expires,omitzero"`
+
+	// These fields are set only in [Access].
+	Uses    []string `cbor:"20,keyasint,omitempty" json:"uses,omitempty"` // the allowed items, such as "2 of 5 tools: get, search"
+	Blocked bool     `cbor:"21,keyasint,omitempty" json:"blocked,omitempty"`
 }
 
 // WhoAmIRequest reads the caller's identity. It needs no permission and also accepts MCP-only
@@ -345,6 +360,7 @@ func (c *Client) accessPages(ctx context.Context, r AccessRequest) (all Access, 
 			return Access{}, info, err
 		}
 		page.Roles, page.Grants, page.Blocks = append(all.Roles, page.Roles...), append(all.Grants, page.Grants...), append(all.Blocks, page.Blocks...)
+		page.Holders = append(all.Holders, page.Holders...)
 		if all = page; all.Next == "" {
 			return all, info, nil
 		}

@@ -54,6 +54,9 @@ type GuardrailTest struct {
 	Errors    []string            `json:"errors,omitempty"`    // why checks or conditions failed
 	Arguments json.RawMessage     `json:"arguments,omitempty"` // as the upstream would receive them
 	Result    json.RawMessage     `json:"result,omitempty"`    // as the client would receive it
+
+	Verdict Verdict `json:"verdict,omitzero"`  // whether the call reaches the guardrails; Outcome assumes that it does
+	Warning string  `json:"warning,omitempty"` // as in Explanation
 }
 
 // GuardrailStatusRequest reads the counters of the guardrails.

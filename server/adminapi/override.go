@@ -31,6 +31,7 @@ type OverriddenTools struct {
 	Overrides []record.ToolOverride `cbor:"12,keyasint" json:"overrides"`                    // all rules of the upstream, after the change
 	Removed   []record.ToolOverride `cbor:"13,keyasint,omitempty" json:"removed,omitempty"`  // the rules that the change replaces or removes
 	Withheld  []WithheldTool        `cbor:"14,keyasint,omitempty" json:"withheld,omitempty"` // the tools that clients lose through the change
+	Lifted    []string              `cbor:"15,keyasint,omitempty" json:"lifted,omitempty"`   // the restrictions of replaced rules that the request omits
 }
 
 // A WithheldTool is a tool that clients cannot use, because an override cannot confine it.

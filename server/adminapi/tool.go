@@ -21,6 +21,8 @@ type Tool struct {
 	OverrideWithholds string `cbor:"10,keyasint,omitempty" json:"override_withholds,omitempty"` // why an override withholds it from clients
 
 	Unapproved bool `cbor:"15,keyasint,omitempty" json:"unapproved,omitempty"` // its definition awaits review, whether or not it is held
+
+	Verdict Verdict `cbor:"16,keyasint,omitzero" json:"verdict,omitzero"` // for ToolsRequest.As, or else for a client whom all rules allow
 }
 
 // Hidden explains why clients can neither see nor call a tool.
@@ -38,6 +40,12 @@ type ToolsRequest struct {
 	Server string `cbor:"12,keyasint,omitempty" query:"server"` // only tools of this upstream
 	Hidden *bool  `cbor:"13,keyasint,omitempty" query:"hidden"` // true: only hidden tools; false: only visible tools; nil: all
 	Query  string `cbor:"14,keyasint,omitempty" query:"q"`      // words that the name at /mcp must contain, in any case
+
+	// As names the caller of the verdicts, as in [Somebody], or as token/NAME. Group replaces the caller's groups.
+	// Either needs the permission access.explain, includes the tools of disabled upstreams and invalid tools, and
+	// lets Server be a virtual server.
+	As    string `cbor:"15,keyasint,omitempty" query:"as"`
+	Group string `cbor:"16,keyasint,omitempty" query:"group"`
 }
 
 // HideToolsRequest hides or unhides tools for all clients at every endpoint, overriding earlier

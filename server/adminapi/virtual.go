@@ -41,6 +41,8 @@ type Virtual struct {
 	Left  []LeftItem  `cbor:"28,keyasint,omitempty" json:"left,omitempty"`  // items that are partly or wholly unavailable; omitted in lists
 
 	ClientWarnings []string `cbor:"29,keyasint,omitempty" json:"client_warnings,omitempty"` // limits of clients that the server exceeds; omitted in lists
+
+	Dependents Dependents `cbor:"40,keyasint,omitzero" json:"dependents,omitzero"` // omitted in lists
 }
 
 // A ShownItem is an item that is visible to the clients of a virtual server.
