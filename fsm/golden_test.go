@@ -483,7 +483,7 @@ func isTable(id tableID) bool {
 		tableLimit, tableLimitCount, tableUsage, tableUsageCount, tableFirewall, tableSinkCursors, tableAuditNumbering, tableAuditLosses,
 		tableDirectory, tableDirectoryUser, tableDirectoryGroup, tableDirectoryIndex,
 		tableUserUsage, tableServerUsage, tableUsageHistory, tableTokenUsage, tableToolAges,
-		tableMeta, tableEpoch, tableMember, tableClaim, tableEntry, tableSessionEntryCount, tableUpstream, tableOriginCheck, tableOperationPage, tableOperationBytes,
+		tableMeta, tableEpoch, tableMember, tableClaim, tableEntry, tableSessionEntryCount, tableUpstream, tableOriginCheck, tableOperationPage, tableOperationBytes, tableLockPage,
 		tableSession, tableSessionByUser, tableSessionByClient, tableSessionByState, tableSessionByOwner,
 		tableSessionSettings, tableSessionCount, tableSessionCountByUser,
 		tableCall, tableCallCount, tableToken, tableTokenCount, tableKeyRing,

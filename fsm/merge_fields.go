@@ -22,9 +22,9 @@ const stamps = " Created Updated Revision"
 // of a list or a map also covers its elements.
 var mergeRules = map[string]fieldRules{
 	"Upstream": {
-		rewound: "Alias RequestTimeout FailoverTimeout Pool HealthCheck Recovery Metadata Plain RestartRequests Origin OpenAPI Balance" + stamps,
+		rewound: "Alias RequestTimeout FailoverTimeout Pool HealthCheck Recovery Metadata Plain RestartRequests Origin OpenAPI Locks Balance" + stamps,
 		merged:  "Disabled SessionMode Pin Cache RequireSandbox ForwardHeaders Operations MaxResult WithholdIncompatible EventWebhooks",
-		exclusive: "Transport URL FallbackURLs SealedURLs Weights Command HostHeader ServerName ServerCA " +
+		exclusive: "Transport URL FallbackURLs SealedURLs Weights Command Package HostHeader ServerName ServerCA " +
 			"Credential ClientCredential HeaderCredential SecretRef IdentityHeader ProtocolVersion Overrides",
 	},
 	"ToolOverride":   {exclusive: "Tools Except Set Hint"},
@@ -32,6 +32,9 @@ var mergeRules = map[string]fieldRules{
 	"HealthCheck":    {rewound: "Interval Timeout Threshold"},
 	"CacheRule":      {merged: "What Name Public TTL IgnoreEvents IgnoreWrites EvenIfItWrites", rewound: "MaxSize WriteThrough"},
 	"UpstreamOrigin": {rewound: "Source Name Version Digest Variant Inputs"},
+	"Package":        {exclusive: "Source Bin Args Env PersonalEnv"},
+	"PackageSource":  {exclusive: "Name Extras With Python Prerelease"},
+	"PackageLock":    {rewound: "Source Python Digest Bytes"},
 	"OperationSet":   {merged: "Digest Bytes"},
 	"Operation":      {rewound: "Description", exclusive: "Name Request ReadOnly Accept Arguments OtherRoutes Fixed ResponseHeaders"},
 	"Argument":       {exclusive: "In Name Required Style Explode Slashes ContentType Encoding Value Schema EncodedSlashes Insert"},

@@ -12,7 +12,7 @@ import (
 )
 
 // suspendable lists the types whose merge calls Conflicts, and makes the record unavailable.
-var suspendable = []string{"Upstream", "ToolOverride", "Operation", "Argument", "Field", "Credential", "Login", "Listing", "Source", "Token", "Role", "Grant"}
+var suspendable = []string{"Upstream", "Package", "PackageSource", "ToolOverride", "Operation", "Argument", "Field", "Credential", "Login", "Listing", "Source", "Token", "Role", "Grant"}
 
 const howToDeclare = `Add the name to one list of mergeRules[%q] in fsm/merge_fields.go:
 	rewound    if no value allows more than another value

@@ -50,7 +50,7 @@ func recordKinds() []recordKind {
 	return append(all,
 		// The commands that release an upstream or its operations must not lift a restriction of an earlier kind.
 		declare(record.KindHiddenTools, report, restricts, compared(&hiddenTools, nil, mergeHiddenTools), tableHiddenTools),
-		declare(record.KindUpstream, report, allows, named(upstreams, mergeUpstream), tableUpstream, tableOperationPage, tableOperationBytes).refersTo(record.KindCredential),
+		declare(record.KindUpstream, report, allows, named(upstreams, mergeUpstream), tableUpstream, tableOperationPage, tableOperationBytes, tableLockPage).refersTo(record.KindCredential),
 		declare(record.KindCredential, report, none, named(credentials, mergeCredential), tableCredential, tableCredentialCount),
 		declare(record.KindVirtual, report, allows, named(virtuals, mergeVirtual), tableVirtual, tableVirtualCount).refersTo(record.KindUpstream),
 		declare(record.KindLimit, report, restricts, named(limits, mergeLimit), tableLimit, tableLimitCount).refersTo(record.KindServer),

@@ -26,6 +26,7 @@ var VersionGates = []VersionGate{
 	}},
 	{VariablesSince, "a credential with variables", putsVariables},
 	{PersonalTokensSince, "a token that follows its user", putsPersonalToken},
+	{PackagesSince, "a package", usesPackages},
 	{BrowserSignOutSince, "signing out of a browser", signsOutBrowsers},
 	{SealedURLsSince, "a sealed URL", putsSealedURL},
 	{GrantPartsSince, "a grant whose parts have different ends or scopes", putsGrantParts},

@@ -117,11 +117,14 @@ func (n *Node) memberRecord() record.Member {
 	if n.cfg.Sandboxes != nil && n.ClusterVersion() >= fsm.MinVersion { // not every earlier release can decode them
 		m.Sandboxes = n.cfg.Sandboxes()
 	}
+	if n.cfg.Packages != nil && n.ClusterVersion() >= fsm.PackagesSince {
+		m.Runners, m.Installations = n.cfg.Packages()
+	}
 	return m
 }
 
 // Announce schedules a refresh of this node's member record. Call it when the result of
-// Config.Commands or Config.Sandboxes changes. It does not block.
+// Config.Commands, Config.Sandboxes or Config.Packages changes. It does not block.
 func (n *Node) Announce() { n.moved.fire() }
 
 // same reports whether a and b are equal, ignoring the fields that the state machine sets.
@@ -129,7 +132,10 @@ func same(a, b record.Member) bool {
 	return a.Node == b.Node && a.Disk == b.Disk && a.Process == b.Process &&
 		a.PeerAddr == b.PeerAddr && a.AdminAddr == b.AdminAddr && a.MCPAddr == b.MCPAddr &&
 		a.Binary == b.Binary && a.Supports == b.Supports && slices.Equal(a.Commands, b.Commands) &&
-		slices.Equal(a.Sandboxes, b.Sandboxes)
+		slices.Equal(a.Sandboxes, b.Sandboxes) && slices.Equal(a.Installations, b.Installations) &&
+		slices.EqualFunc(a.Runners, b.Runners, func(a, b record.Runner) bool {
+			return a.Command == b.Command && a.ScopesSignals == b.ScopesSignals && slices.Equal(a.Packages, b.Packages)
+		})
 }
 
 // member returns the node's member record from the local state.

@@ -70,6 +70,7 @@ type Config struct {
 	Binary      string                                                   // human-readable version of the binary
 	Commands    func() []string                                          // returns the sorted, advertised names of commands this node can run; nil means none
 	Sandboxes   func() []record.Sandbox                                  // returns record.Member.Sandboxes; nil means none
+	Packages    func() ([]record.Runner, []record.Installation)          // returns those fields of record.Member; nil means none
 
 	BootstrapExpect int      // number of empty nodes that form a new cluster; 0 means join only
 	Join            []string // peer addresses (host:port): the nodes of a new cluster, or any members of an existing one

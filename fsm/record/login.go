@@ -107,7 +107,7 @@ func (c *Credential) ChangedDestination(old *Credential) string {
 // omit the TLS name.
 func (u *Upstream) Origins() []string {
 	if u.Transport == TransportStdio {
-		return []string{"command:" + u.Command}
+		return []string{"command:" + u.Program()}
 	}
 	var origins []string
 	for _, address := range u.Addresses() {

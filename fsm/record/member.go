@@ -28,6 +28,9 @@ type Member struct {
 	// Sandboxes describes the node's commands, sorted by name. It includes the commands whose policy
 	// the node cannot enforce, and omits those that are configured to run without a sandbox.
 	Sandboxes []Sandbox `cbor:"12,keyasint,omitempty"`
+
+	Runners       []Runner       `cbor:"20,keyasint,omitempty"` // the commands that run packages, sorted by name
+	Installations []Installation `cbor:"21,keyasint,omitempty"` // sorted by ID
 }
 
 // MaxCommands is the maximum number of commands that a node can offer.
@@ -65,6 +68,7 @@ func (m *Member) Validate() error {
 		p.reference("commands", name)
 	}
 	m.validateSandboxes(&p)
+	m.validatePackages(&p)
 	return p.err()
 }
 

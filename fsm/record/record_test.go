@@ -115,6 +115,19 @@ func samples() map[string]any {
 			Node: "node-1", Disk: ID{1}, Process: ID{2}, PeerAddr: "10.0.0.1:7442", Supports: 3, Commands: []string{"files"},
 			Sandboxes: []Sandbox{{Command: "files", Level: SandboxStrict, Enforced: SandboxShield, Detail: "no namespaces"}},
 		},
+		"member-packages": &Member{
+			Node: "node-1", Disk: ID{1}, Process: ID{2}, PeerAddr: "10.0.0.1:7442", Supports: 8,
+			Runners:       []Runner{{Command: "packages", Packages: []string{"pypi:*"}, ScopesSignals: true}},
+			Installations: []Installation{{ID: InstallationID("packages", strings.Repeat("0", 64)), Problem: "not found in PATH: uv"}},
+		},
+		"upstream-package": &Upstream{
+			Alias: "time", Transport: TransportStdio, Command: "packages",
+			Package: &Package{
+				Source: PackageSource{Name: "pypi:time@1.0", Extras: []string{"all"}, With: []string{"mcp<2"}, Python: "3.12", Prerelease: "allow"},
+				Bin:    "time", Args: []string{"${ZONE}"}, Env: map[string]string{"LEVEL": "info"}, PersonalEnv: "KEY",
+			},
+			Locks: []PackageLock{{Source: PackageSource{Name: "pypi:time@0.9"}, Python: "3.12", Digest: strings.Repeat("0", 64), Bytes: 100}},
+		},
 		"upstream-pinned": &Upstream{Alias: "files", Transport: TransportStdio, Command: "mcp-files", Created: 1 << 40, Updated: 2 << 40, Revision: 6, Pin: PinChanges},
 		"review": &Review{
 			Alias: "files", Seen: &Seen{Key: SeenKey, Generation: 4, Pages: 2}, Approved: [][]byte{bytes.Repeat([]byte{0xab}, SliceDigestBytes)},
@@ -394,6 +407,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 				if of != "" || name == "credential-private-key" || name == "credential-assertion" {
 					skip = name != of
 				}
+			}
+			if packages := slices.Contains([]string{"Package", "Locks", "Runners", "Installations"}, field.Name); packages || strings.Contains(name, "-package") {
+				skip = strings.Contains(name, "-package") != packages
 			}
 			if name == "block" || name == "block-offboarding" {
 				skip = (name == "block-offboarding") != (field.Name == "Kind")

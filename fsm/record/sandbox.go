@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -50,12 +51,31 @@ func (m *Member) Sandbox(command string) (s Sandbox, ok bool) {
 type Requirement struct {
 	Command string // "" if none is needed
 	Sandbox string // the lowest level that the node must enforce; "" means any
+
+	Installation string // the ID of a package that the node must have installed; "" if none is needed
+}
+
+// Requirement returns what a node must offer to run u.
+func (u *Upstream) Requirement() Requirement {
+	r := Requirement{Command: u.Command, Sandbox: u.RequireSandbox}
+	if u.Package != nil {
+		r.Installation = InstallationID(u.Command, cmp.Or(u.Lock(), new(PackageLock)).Digest)
+	}
+	return r
+}
+
+// sandboxOn is like Member.Sandbox, but a node without the package cannot run the command.
+func (r Requirement) sandboxOn(m *Member) (s Sandbox, ok bool) {
+	if s, ok = m.Sandbox(r.Command); s.Level != "" && r.Installation != "" && m.InstallProblem(r.Installation) != "" {
+		s = Sandbox{Command: r.Command, Detail: m.InstallProblem(r.Installation)}
+	}
+	return s, ok
 }
 
 // MetBy reports whether m meets r.
 func (r Requirement) MetBy(m *Member) bool {
-	s, _ := m.Sandbox(r.Command)
-	return m.Offers(r.Command) && s.Enforces(r.Sandbox)
+	s, _ := r.sandboxOn(m)
+	return m.Offers(r.Command) && (r.Installation == "" || s.Level != "") && s.Enforces(r.Sandbox)
 }
 
 // DetailSandbox is the detail key of the errors from [Requirement.SandboxError].
@@ -67,11 +87,12 @@ func (r Requirement) SandboxError(members []Member, temporary bool) *fault.Error
 	var reasons []string
 	nodes := make(map[string][]string) // by reason
 	for _, m := range members {
-		s, ok := m.Sandbox(r.Command)
+		s, ok := r.sandboxOn(&m)
 		if !ok || r.MetBy(&m) {
 			continue
 		}
 		reason := s.Detail
+		temporary = temporary || reason == Installing
 		switch {
 		case s.Level == "":
 		case s.Level != SandboxOff && s.Enforced != s.Level:

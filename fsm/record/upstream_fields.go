@@ -14,7 +14,7 @@ type UpstreamAddress struct{ Transport, URL, Host, TLSName, Command string }
 func (u *Upstream) Addresses() []UpstreamAddress {
 	all := make([]UpstreamAddress, 1+len(u.FallbackURLs))
 	for i, url := range u.URLs() {
-		all[i] = UpstreamAddress{u.Transport, url, u.HostHeader, u.ServerName, u.Command}
+		all[i] = UpstreamAddress{u.Transport, url, u.HostHeader, u.ServerName, u.Program()}
 	}
 	return all
 }
@@ -44,6 +44,7 @@ var upstreamFields = []struct {
 	names   []string
 }{
 	{ClassAddress, never, []string{"Transport", "HostHeader", "ServerName", "Command"}},
+	{ClassAddress, never, []string{"Package"}}, // another version, argument or variable can supply other code
 	{ClassAddress, ifBalanced, []string{"URL", "FallbackURLs", "SealedURLs"}},
 	{ClassRoute, never, []string{"Balance", "Operations", "ServerCA"}}, // another CA can let a host impersonate the server
 	{ClassIdentity, never, []string{"Credential", "ClientCredential", "HeaderCredential", "SecretRef"}},
@@ -54,7 +55,7 @@ var upstreamFields = []struct {
 	{ClassTuning, ifStdio, []string{"HealthCheck", "Recovery"}},
 	{ClassTuning, always, []string{"RequestTimeout", "FailoverTimeout", "Pool", "MaxResult", "Metadata", "Origin", "OpenAPI"}},
 	{ClassBookkeeping, never, []string{"Alias", "Created", "RestartRequests"}},
-	{ClassBookkeeping, always, []string{"Updated", "Revision"}},
+	{ClassBookkeeping, always, []string{"Updated", "Revision", "Locks"}},
 }
 
 // An UpstreamChange is the difference between two records of an upstream.

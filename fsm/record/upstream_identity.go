@@ -13,7 +13,8 @@ func (u *Upstream) validateIdentity(p *problems) {
 	}
 	if u.HeaderCredential != "" {
 		p.name("header_credential", u.HeaderCredential, MaxName)
-		if u.Transport == TransportStdio || u.Transport == TransportTCP {
+		variables := u.Package != nil && !u.hasSharedVariables() // they accompany the personal keys
+		if u.Transport == TransportStdio && !variables || u.Transport == TransportTCP {
 			p.add("header_credential", "cannot be used with transport %s, which has no headers; remove the fixed headers first", u.Transport)
 		}
 	}

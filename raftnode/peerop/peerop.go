@@ -104,6 +104,7 @@ var (
 	IssuerKeys         = row(400, shared)
 	Drain              = row(406, shared)
 	Outcomes           = row(416, shared)
+	Trial              = row(450, shared)
 )
 
 // A Class groups operations by what their handlers wait for. Each class has separate connections, so

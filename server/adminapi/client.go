@@ -33,6 +33,10 @@ type Config struct {
 	// Named, if not nil, receives the names in each HTTP response that has any.
 	Named func(Names)
 
+	// Trial, if not nil, receives the progress of each trial for which a change waits. The client repeats such
+	// a request until the trial ends, and Timeout applies to each repetition.
+	Trial func(alias, progress string)
+
 	// Dial opens a connection. If nil, the client dials TCP. Tests use it to supply pipes.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 }
@@ -43,6 +47,7 @@ type Client struct {
 	targets   []target
 	timeout   time.Duration
 	override  bool
+	onTrial   func(alias, progress string)
 	transport transport
 	http      *httpTransport // also used for operations that the stream does not support
 	last      atomic.Int64   // index of the target that responded last
@@ -111,7 +116,7 @@ func newClient(c Config) (*Client, error) {
 		return nil, fault.New(fault.Invalid, "no node address specified").
 			WithHint("specify at least one admin address, such as 127.0.0.1:7441")
 	}
-	client := &Client{timeout: c.Timeout, override: c.Override}
+	client := &Client{timeout: c.Timeout, override: c.Override, onTrial: c.Trial}
 	if client.timeout <= 0 {
 		client.timeout = DefaultTimeout
 	}
@@ -176,10 +181,10 @@ func call[T any](ctx context.Context, c *Client, r request) (T, Info, error) {
 			return by.do(ctx, t, r, a)
 		})
 	}
-	err := send()
+	err := c.awaitTrials(ctx, send)
 	if _, write := r.options(); fault.Of(err) == fault.Quota && write != nil && write.Expendable && write.IdempotencyKey != "" {
 		write.IdempotencyKey = ""
-		err = send() // fails again if a different quota was exhausted
+		err = c.awaitTrials(ctx, send) // fails again if a different quota was exhausted
 	}
 	if page, ok := any(&a.Result).(paged); ok && err == nil {
 		err = c.paging.advance(r, page.nextCursor())
@@ -237,7 +242,7 @@ func (c *Client) eachTarget(ctx context.Context, again retrySafety, try func(con
 		}
 		if answered, ok := errors.AsType[*fault.Error](err); ok {
 			last = explainOlderRelease(answered, t.addr).WithDetail("addr", t.addr)
-			if !canTryOtherNode(answered.Kind) {
+			if !canTryOtherNode(answered.Kind) || runningTrial(answered) != nil {
 				c.last.Store(int64(t.index))
 				return last
 			}

@@ -70,7 +70,7 @@ func UpstreamOf(u *record.Upstream) Upstream {
 
 		RestartRequests: u.RestartRequests,
 		URLSwitches:     redact.Switches(u.URLs()...),
-	}
+	}.withPackage(u.Package)
 }
 
 func listedOrigin(u *record.Upstream) *record.UpstreamOrigin {

@@ -149,6 +149,7 @@ func (h *httpTransport) newRequest(ctx context.Context, t target, r request) (*h
 	}
 	if write != nil {
 		write.header(req.Header)
+		req.Header.Set(HeaderPrefer, "wait=1")
 	}
 	if until, limited := ctx.Deadline(); limited {
 		req.Header.Set(HeaderTimeout, time.Until(until).Round(time.Millisecond).String())

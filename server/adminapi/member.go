@@ -37,6 +37,8 @@ type Member struct {
 	Former bool `cbor:"19,keyasint,omitempty" json:"former,omitempty"`
 
 	Commands []string `cbor:"20,keyasint,omitempty" json:"commands,omitempty"` // configured names of the commands that it can run as stdio upstreams
+
+	Runners []record.Runner `cbor:"30,keyasint,omitempty" json:"runners,omitempty"` // the commands that run packages
 }
 
 // MembersRequest lists all members on a single page. The responding node queries the status of each

@@ -24,6 +24,7 @@ var waitingChanges = []string{
 	"renamed tools that wait for an approval",
 	"unreviewed definitions that stay unapproved under --pin changes",
 	"sealed keys in the URLs of upstreams",
+	"packages from npm and PyPI, and a trial before an upstream's command changes",
 	"sign-outs that end a browser session on every node",
 	"cut-off nodes that stop serving after five minutes",
 	"grants whose parts end at different times",

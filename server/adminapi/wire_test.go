@@ -145,7 +145,7 @@ var records = map[string]any{
 	"sandbox": Sandbox{}, "sandbox status": SandboxStatus{}, "process network": ProcessNetwork{}, "host use": HostUse{},
 	"review": Review{}, "reviewed": Reviewed{}, "reason": Reason{}, "refusal": Refusal{},
 	"origin": record.UpstreamOrigin{}, "upstream login": UpstreamLogin{}, "credential login": LoginSpec{}, "upstream openapi": OpenAPISource{},
-	"limit": Limit{}, "limit use": LimitUse{}, "last seen": LastSeen{}, "problem": Problem{},
+	"limit": Limit{}, "limit use": LimitUse{}, "last seen": LastSeen{}, "runner": record.Runner{}, "installation": Installation{}, "node installation": NodeInstallation{}, "problem": Problem{},
 	"tool override": record.ToolOverride{}, "withheld tool": WithheldTool{}, "cache rule": CacheRule{}, "node cache": NodeCache{}, "cache level": CacheLevel{}, "cache use": CacheUse{},
 	"verdict": Verdict{}, "upstream status": UpstreamStatus{}, "dependents": Dependents{},
 	"firewall": Firewall{}, "firewall rule": FirewallRule{},

@@ -39,6 +39,7 @@ var fieldChanges = []fieldChange{
 	{"HostHeader", ``, `"host_header":"localhost"`},
 	{"ServerName", ``, `"server_name":"example.com"`},
 	{"Command", asStdio, `"command":"two"`},
+	{"Package", asStdio, `"package":"npm:crm@1.0.0"`},
 	{"ServerCA", ``, `"server_ca":"$CA$CA"`},
 	{"Balance", ``, `"balance":"urls"`},
 	{"Balance", `"balance":"urls"`, `"balance":""`},

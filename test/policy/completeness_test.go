@@ -29,6 +29,8 @@ var exemptions = map[string]string{
 	"Field ServerName":       "the sites have no TLS, whose handshake ends before a request is written",
 	"Field ServerCA":         "see ServerName",
 	"Field ClientCredential": "see ServerName",
+	"Field Package":          "it selects the program of a stdio server, as the generated Command does",
+	"Field Locks":            "a trial sets it, and no call reads it",
 	"Field RequireSandbox":   "a simulated process has no sandbox",
 }
 

@@ -40,6 +40,7 @@ func memberOf(s *raftnode.MemberStatus) adminapi.Member {
 		AdminAddr: s.Record.AdminAddr,
 		MCPAddr:   s.Record.MCPAddr,
 		Commands:  s.Record.Commands,
+		Runners:   s.Record.Runners,
 		Binary:    s.Record.Binary,
 		Supports:  s.Record.Supports,
 		Reachable: s.Reachable,
