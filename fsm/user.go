@@ -16,6 +16,9 @@ import (
 // email addresses.
 const UsersSince = 4
 
+// LeftGroupsSince is the cluster version from which record.Presence.Left is stored.
+const LeftGroupsSince = 8
+
 // Limits on users.
 const (
 	MaxUsers     = 200_000 // observed in a scope; see Observation.Exempt
@@ -144,6 +147,9 @@ func (t *tx) observe(o *Observation) {
 
 	seen := t.presence(o.User)
 	if o.Identity.Issued >= seen.Issued && o.Identity.Issued > u.Erased && !slices.Equal(seen.Groups, o.Groups) {
+		if t.meta.ClusterVersion >= LeftGroupsSince {
+			seen.SetLeft(o.Groups)
+		}
 		seen.Groups, seen.Issued = o.Groups, o.Identity.Issued
 	}
 	if t.now.Sub(seen.LastSeen) >= PresenceInterval/2 { // tolerates the clock of the node that observed it

@@ -10,14 +10,15 @@ import (
 
 // Limits on users.
 const (
-	MaxUserName       = 128 // bytes
-	MaxEmail          = 254 // bytes
-	MaxUserAddresses  = 32  // that one user owns; further addresses match no grant
-	MaxUserClients    = 16  // whose names are stored; the oldest is dropped
-	MaxUserAccounts   = 32  // clients whose sub is compared; further clients are not compared
-	MaxAddressHolders = 32  // stored besides the owner of an address; the oldest is dropped
-	MaxOtherSubjects  = 16  // of one user; further subjects are ignored
-	MaxIssuerIDs      = 16  // stored for one issuer name; the oldest is dropped
+	MaxUserName       = 128     // bytes
+	MaxEmail          = 254     // bytes
+	MaxUserAddresses  = 32      // that one user owns; further addresses match no grant
+	MaxUserClients    = 16      // whose names are stored; the oldest is dropped
+	MaxUserAccounts   = 32      // clients whose sub is compared; further clients are not compared
+	MaxAddressHolders = 32      // stored besides the owner of an address; the oldest is dropped
+	MaxOtherSubjects  = 16      // of one user; further subjects are ignored
+	MaxLeftBytes      = 8 << 10 // of the groups that a user has left; the earliest are dropped
+	MaxIssuerIDs      = 16      // stored for one issuer name; the oldest is dropped
 )
 
 // An EmailStatus is what an issuer reports about an email address.
@@ -200,6 +201,19 @@ type Presence struct {
 	Groups   []string     `cbor:"2,keyasint,omitempty"` // of the newest token, sorted
 	Issued   LogTime      `cbor:"3,keyasint,omitempty"` // of the token that Groups came from
 	Clients  []ClientName `cbor:"4,keyasint,omitempty"` // that the user has signed in, oldest first
+	Left     []string     `cbor:"5,keyasint,omitempty"` // former Groups, latest first, up to MaxLeftBytes
+}
+
+// SetLeft updates p.Left for a token with the given groups, before they replace p.Groups.
+func (p *Presence) SetLeft(groups []string) {
+	size := 0
+	p.Left = slices.DeleteFunc(slices.Concat(p.Groups, p.Left), func(group string) bool {
+		if slices.Contains(groups, group) {
+			return true
+		}
+		size += len(group) + 1
+		return size > MaxLeftBytes
+	})
 }
 
 // A ClientName is the name that a client has chosen for itself.
