@@ -201,7 +201,7 @@ func (n *Node) formClusterOnce(ctx context.Context) (waiting string) {
 		refusals = append(refusals, fmt.Sprintf("node %s at %s belongs to the cluster and did not admit this node: %v", h.Node, h.PeerAddr, fault.As(err).Message))
 	}
 	if len(refusals) > 0 {
-		return strings.Join(refusals, "; ")
+		return strings.Join(refusals, "; ") + "; for the state of that cluster, run `mcpraft status` at one of its members"
 	}
 	return n.bootstrapOnce(ctx, heard, silent)
 }

@@ -44,6 +44,8 @@ type MemberStatus struct {
 	Serving   bool
 	Alarms    []Alarm
 	Err       string // why the member is unreachable
+	Hint      string // the next step, if one of the two nodes has rejected the other
+	DataLost  bool   // the node responds, but no longer has the member's data
 }
 
 // Members returns the status of every member, sorted by node name. It queries each member and waits
@@ -93,6 +95,12 @@ func (m *MemberStatus) fetch(ctx context.Context, n *Node) {
 	r, err := n.reportOf(ctx, serverID(m.Node, m.Disk))
 	if err != nil {
 		m.Err = fault.As(err).Message
+		switch reason := peer.ReasonOf(err); {
+		case reason == peer.ReasonNoClusterID && m.Record.Node != "": // without a record, it may not have joined yet
+			m.Err, m.DataLost = "it runs with an empty data directory", true
+		case reason != "":
+			m.Hint = fault.As(err).Hint
+		}
 		return
 	}
 	m.Reachable = true

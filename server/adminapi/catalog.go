@@ -33,6 +33,9 @@ type Catalogue struct {
 
 	OverrideWithholds uint32        `cbor:"21,keyasint,omitempty" json:"override_withholds,omitempty"` // tools that an override withholds, except HiddenTools
 	FirstWithheld     *WithheldTool `cbor:"22,keyasint,omitempty" json:"first_withheld,omitempty"`     // one of those tools
+
+	Cause    string `cbor:"30,keyasint,omitempty" json:"cause,omitempty"` // of Error, as in the audit events of calls
+	Subcause string `cbor:"31,keyasint,omitempty" json:"subcause,omitempty"`
 }
 
 // Quarantined describes an item that an upstream lists but no client can see.

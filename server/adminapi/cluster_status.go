@@ -49,7 +49,7 @@ type MemberStatus struct {
 	Node      string   `cbor:"10,keyasint" json:"node"`
 	Role      string   `cbor:"11,keyasint,omitempty" json:"role"` // leader, follower, candidate, replica or shutdown; unknown if it did not respond
 	Voter     bool     `cbor:"12,keyasint,omitempty" json:"voter"`
-	State     string   `cbor:"13,keyasint,omitempty" json:"state"` // ready, not ready, unreachable or replaced
+	State     string   `cbor:"13,keyasint,omitempty" json:"state"` // ready, not ready, unreachable, data lost or replaced
 	Applied   uint64   `cbor:"14,keyasint,omitempty" json:"applied_index,omitempty"`
 	Lag       *uint64  `cbor:"15,keyasint,omitempty" json:"lag"`                 // entries behind the highest commit index known before this member was queried; nil if unknown
 	Rate      float64  `cbor:"16,keyasint,omitempty" json:"messages_per_second"` // MCP client messages per second
@@ -68,7 +68,8 @@ const (
 	MemberReady       = "ready"
 	MemberNotReady    = "not ready"
 	MemberUnreachable = "unreachable"
-	MemberReplaced    = "replaced" // the node is listed a second time with its new disk
+	MemberDataLost    = "data lost" // the node runs with an empty data directory, and has not joined again
+	MemberReplaced    = "replaced"  // the node is listed a second time with its new disk
 )
 
 // ClusterStatusRequest reads the cluster summary from any node. It does not require a leader.
@@ -88,13 +89,7 @@ func (c *Client) ClusterStatus(ctx context.Context, r *ClusterStatusRequest) (Cl
 func ClusterStatusOf(s Status, timeline string, own []*Status, committed uint64) ClusterStatus {
 	view := ClusterStatus{
 		Cluster: s.ClusterName, ClusterID: s.ClusterID, Version: s.ClusterVersion, Timeline: timeline,
-		Answered: s.Node, Leader: s.Leader, Term: s.Term, Sessions: s.Sessions, Problems: []string{}, Members: []MemberStatus{},
-	}
-	switch {
-	case len(s.Members) == 0: // not in a cluster; the failed check explains what the node is waiting for
-		view.Problems = append(view.Problems, cmp.Or(failedCheck(&s), "this node does not know any cluster members"))
-	case s.Leader == "":
-		view.Problems = append(view.Problems, "no leader: changes are rejected until a majority of the voters is available")
+		Answered: s.Node, Leader: s.Leader, Term: s.Term, Sessions: s.Sessions, Attention: []Problem{}, Members: []MemberStatus{},
 	}
 	for i := range s.Members {
 		m := memberStatus(&s.Members[i], own[i], committed)
@@ -105,18 +100,11 @@ func ClusterStatusOf(s Status, timeline string, own []*Status, committed uint64)
 		if own[i] != nil {
 			view.Sessions += own[i].OwnSessions
 		}
-		switch m.State {
-		case MemberReplaced:
-			view.Problems = append(view.Problems, m.Detail)
-		case MemberUnreachable, MemberNotReady:
-			view.Problems = append(view.Problems, fmt.Sprintf("%s is %s: %s", m.Node, m.State, cmp.Or(m.Detail, "no reason given")))
-		}
-		for _, alarm := range m.Alarms {
-			view.Problems = append(view.Problems, m.Node+": "+alarm)
-		}
 		view.Members = append(view.Members, m)
 	}
-	view.Degraded, view.Protected = len(view.Problems) > 0, protectionOf(view.Members)
+	view.addMemberProblems(&s)
+	view.Protected = protectionOf(view.Members)
+	view.Summarize()
 	return view
 }
 
@@ -135,6 +123,9 @@ func memberStatus(m *Member, own *Status, committed uint64) MemberStatus {
 		if v.State = MemberReady; !own.Ready {
 			v.State, v.Detail = MemberNotReady, failedCheck(own)
 		}
+		return v
+	case m.DataLost:
+		v.State, v.Detail = MemberDataLost, m.Problem
 		return v
 	case !m.Reachable:
 		v.Detail = m.Problem

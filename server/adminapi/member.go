@@ -39,6 +39,9 @@ type Member struct {
 	Commands []string `cbor:"20,keyasint,omitempty" json:"commands,omitempty"` // configured names of the commands that it can run as stdio upstreams
 
 	Runners []record.Runner `cbor:"30,keyasint,omitempty" json:"runners,omitempty"` // the commands that run packages
+
+	DataLost bool   `cbor:"50,keyasint,omitempty" json:"data_lost,omitempty"` // the node runs, but with an empty data directory
+	Hint     string `cbor:"51,keyasint,omitempty" json:"hint,omitempty"`      // the next step for Problem, if it is known
 }
 
 // MembersRequest lists all members on a single page. The responding node queries the status of each

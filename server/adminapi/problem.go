@@ -1,5 +1,7 @@
 package adminapi
 
+import "slices"
+
 // A Problem is one entry of the list that status, doctor and the console show.
 type Problem struct {
 	Level    string `cbor:"1,keyasint" json:"level"`
@@ -9,6 +11,7 @@ type Problem struct {
 	Upstream string `cbor:"5,keyasint,omitempty" json:"upstream,omitempty"`
 	Node     string `cbor:"6,keyasint,omitempty" json:"node,omitempty"`
 	Cause    string `cbor:"7,keyasint,omitempty" json:"cause,omitempty"` // as in the audit events of calls
+	Name     string `cbor:"8,keyasint,omitempty" json:"name,omitempty"`  // for ProblemCluster: the alarm, or a state such as no_leader
 }
 
 // Values of Problem.Level.
@@ -31,6 +34,9 @@ const (
 	ProblemUpstreamOverride = "upstream_override"
 	ProblemRuleUnmatched    = "rule_unmatched" // a server has renamed or removed the last tool that a rule matched
 	ProblemSCIM             = "scim"           // a change by an identity provider has failed
+	ProblemSignIn           = "sign_in"        // users of an identity provider cannot sign in, or their tokens are rejected
+	ProblemGroupEmpty       = "group_empty"    // a granted group has lost its members
+	ProblemToken            = "token"          // an API token in use is about to expire, has expired or has stopped
 )
 
 // String returns the text and the next step of p as one line.
@@ -39,6 +45,22 @@ func (p Problem) String() string {
 		return p.Text
 	}
 	return p.Text + ". " + p.NextStep
+}
+
+// Summarize sorts s.Attention by severity, and derives s.Problems and s.Degraded from it.
+func (s *ClusterStatus) Summarize() {
+	order := []string{ProblemFail, ProblemUnknown, ProblemWarn, ProblemNotice}
+	slices.SortStableFunc(s.Attention, func(a, b Problem) int { return slices.Index(order, a.Level) - slices.Index(order, b.Level) })
+	s.Problems = []string{}
+	for _, p := range s.Attention {
+		if p.Kind == ProblemCluster || p.Kind == ProblemUpstreamDown {
+			p.NextStep = ""
+		}
+		if p.Level == ProblemFail {
+			s.Problems = append(s.Problems, p.String())
+		}
+	}
+	s.Degraded = len(s.Problems) > 0
 }
 
 // UnknownOutcomes returns the entry for a node whose failed calls are unknown. reason follows the node's name.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
 )
 
 // States of an upstream.
@@ -76,8 +77,8 @@ func (u *Upstream) NeedsLogin() bool {
 	case c == nil || c.Error == "" || c.Partly():
 		return false
 	}
-	// A process does not report why it exits. The catalog stores only the text of an error.
-	return u.Transport == record.TransportStdio || strings.Contains(c.Error, "cannot be listed without an account")
+	// A process does not report why it exits.
+	return u.Transport == record.TransportStdio || callcause.Join(c.Cause, c.Subcause) == callcause.CredentialMissing
 }
 
 // Start describes the startup progress of an upstream that is not yet usable because its process is
@@ -145,7 +146,7 @@ func (u *Upstream) FailingPart() (part UpstreamHealth, ok bool) {
 }
 
 // Partly reports whether only some of the upstream's lists failed, so that the others are usable.
-func (c *Catalogue) Partly() bool { return strings.Contains(c.Error, "its other lists work") }
+func (c *Catalogue) Partly() bool { return strings.HasSuffix(c.Error, "; its other lists work") }
 
 // AddUpstreams adds upstreams and their problems to s.
 func (s *ClusterStatus) AddUpstreams(list []Upstream) {
@@ -175,18 +176,16 @@ func (s *ClusterStatus) AddUpstreams(list []Upstream) {
 		}
 		down := u.DownText(len(s.Members))
 		if down != "" {
-			s.Failing, s.Problems = append(s.Failing, u.Alias), append(s.Problems, down)
+			s.Failing = append(s.Failing, u.Alias)
 		}
 		for _, p := range u.Attention {
 			if p.Kind == ProblemUpstreamDown {
 				p.Text = down
-			} else if p.Level == ProblemFail {
-				s.Problems = append(s.Problems, p.String())
 			}
 			s.Attention = append(s.Attention, p)
 		}
 	}
-	s.Degraded = len(s.Problems) > 0
+	s.Summarize()
 }
 
 // DownText describes why u is unusable in a cluster with the given number of members. It returns "" unless

@@ -28,7 +28,8 @@ type UpstreamTestResult struct {
 	OK              bool     `json:"ok"`
 	Error           string   `json:"error,omitempty"`
 	Hint            string   `json:"hint,omitempty"`
-	NeedsLogin      bool     `json:"needs_login"` // the server responded with 401 and advertises OAuth
+	Redirect        string   `json:"redirect,omitempty"` // the URL to which the server redirects, without its query
+	NeedsLogin      bool     `json:"needs_login"`        // the server responded with 401 and advertises OAuth
 	ProtocolVersion string   `json:"protocol_version,omitempty"`
 	ServerName      string   `json:"server_name,omitempty"`
 	ServerVersion   string   `json:"server_version,omitempty"`

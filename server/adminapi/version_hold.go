@@ -22,6 +22,7 @@ const nextVersion = 8
 var waitingChanges = []string{
 	"personal tokens that never exceed their user's access",
 	"renamed tools that wait for an approval",
+	"reports of granted groups that have lost their members",
 	"unreviewed definitions that stay unapproved under --pin changes",
 	"sealed keys in the URLs of upstreams",
 	"packages from npm and PyPI, and a trial before an upstream's command changes",

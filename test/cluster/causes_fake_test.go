@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"io"
 	"net"
@@ -73,13 +75,16 @@ func serveFaults(w http.ResponseWriter, r *http.Request) {
 		mode = "500"
 	case path == "forgetful" && method == mcp.Initialize:
 		w.Header().Set("Mcp-Session-Id", rand.Text())
-	case path == "ancient" && method == mcp.Initialize, path == "forgetful" && r.Header.Get("Mcp-Session-Id") != "", path == "hang", path == "401":
+	case path == "ancient" && method == mcp.Initialize, path == "forgetful" && r.Header.Get("Mcp-Session-Id") != "", path == "hang", path == "401", path == "oauth":
 		mode = path
 	}
 	switch mode {
 	case "401", "421", "429", "500", "502":
 		status, _ := strconv.Atoi(mode)
 		w.WriteHeader(status)
+	case "oauth":
+		w.Header().Set("WWW-Authenticate", `Bearer resource_metadata="http://`+r.Host+`/metadata"`)
+		w.WriteHeader(http.StatusUnauthorized)
 	case "scope":
 		w.Header().Set("WWW-Authenticate", `Bearer error="insufficient_scope", scope="write"`)
 		w.WriteHeader(http.StatusForbidden)
@@ -172,6 +177,12 @@ func (n *faultyNetwork) beforeDial(ctx context.Context, addr string) error {
 	switch host, _, _ := net.SplitHostPort(addr); {
 	case host == "typo.test":
 		return &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
+	case host == "misnamed.test":
+		return &tls.CertificateVerificationError{Err: x509.HostnameError{Certificate: &x509.Certificate{DNSNames: []string{"other.test"}}, Host: host}}
+	case host == "expired.test":
+		return &tls.CertificateVerificationError{Err: x509.CertificateInvalidError{Reason: x509.Expired}}
+	case host == "alerting.test":
+		return &net.OpError{Op: "remote error", Err: tls.AlertError(70)}
 	case host == "private.test":
 		return outbound.Guard{}.Permit(netip.MustParseAddr("10.0.0.1"))
 	case host == "silent.test":

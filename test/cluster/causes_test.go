@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/pem"
 	"fmt"
 	"html"
 	"io"
 	"net/http"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -163,8 +165,10 @@ func (c *faultyCluster) addFaults(t *testing.T) {
 	untrusted.Config.ErrorLog = fakes.DiscardLog
 	untrusted.StartTLS()
 	t.Cleanup(untrusted.Close)
+	c.WriteFile("untrusted.crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: untrusted.Certificate().Raw})))
 	for _, upstream := range []string{
 		"typo http://typo.test/mcp", "private http://private.test/mcp", "silent http://silent.test/mcp", "bug http://bug.test/mcp",
+		"misnamed http://misnamed.test/mcp", "expired http://expired.test/mcp", "alerting http://alerting.test/mcp", "protected @/oauth",
 		"stopped http://127.0.0.1:1/mcp", "untrusted " + untrusted.URL, "plain " + strings.Replace(c.address, "http", "https", 1),
 		"patient @", "modern @/modern", "locked @/401", "ancient @/ancient", "forgetful @/forgetful", "off @ --disabled", "keyed @ --header X-Api-Key:0123456789", "unkeyed @ --secret absent",
 		"desk @ --personal-key X-Api-Key", "hasty @ --request-timeout 1s", "small @ --pool-size 1 --pool-timeout 100ms --request-timeout 2s",
@@ -241,7 +245,11 @@ func (c *faultyCluster) failures(t *testing.T) []failure {
 			fails("moved__new", callcause.ListOutdated, notSent, "could not be listed", "last list of moved")),
 
 		fails("stopped__good", callcause.Connect, notSent, "connection refused", "could not connect to stopped, so its tools are unknown"),
-		fails("untrusted__good", callcause.TLS, notSent, "not trusted", "TLS handshake"),
+		fails("untrusted__good", callcause.UntrustedCA, notSent, "not trusted", "does not trust"),
+		fails("/servers/misnamed/mcp good", callcause.WrongName, notSent, "--server-name", "for another name"),
+		fails("/servers/expired/mcp good", callcause.CertificateExpired, notSent, "renew", "has expired"),
+		fails("/servers/alerting/mcp good", callcause.TLS, notSent, "cannot be reached", "TLS handshake"),
+		fails("/servers/protected/mcp good", callcause.LoginMissing, "failed", "--login personal", "requires an OAuth login"),
 		fails("locked__good", callcause.CredentialMissing, notSent, "requires credentials", "has none (HTTP 401)"),
 		fails("missing__good", callcause.NotStarted, notSent, "cannot be started", "could not be started"),
 		fails("moved__good", callcause.Connect, notSent, "connection refused", "could not connect to moved"),
@@ -254,7 +262,7 @@ func (c *faultyCluster) failures(t *testing.T) []failure {
 		fails("/servers/unkeyed/mcp good", callcause.CredentialUnusable, notSent, "no upstream secret", "could not load"),
 		fails("/servers/desk/mcp good", callcause.LoginRequired, notSent, "/connections/", "No working account"),
 
-		fails("crm__421", callcause.HTTPStatus, "failed", "--host-header", "HTTP 421"),
+		fails("crm__421", callcause.HostRejected, "failed", "--host-header", "the Host header"),
 		fails("crm__429", callcause.HTTPStatus, "failed", "HTTP 429", "HTTP 429"),
 		fails("crm__500", callcause.HTTPStatus, mayHaveRun, "HTTP 500", "HTTP 500"),
 		fails("crm__502", callcause.HTTPStatus, mayHaveRun, "HTTP 502", "HTTP 502"),
@@ -316,7 +324,9 @@ func TestTheClientTheRecordAndThePortalAgreeOnEveryCause(t *testing.T) {
 		c := startFaultyCluster(t, "mcp.approval_hold=20s")
 		c.addFaults(t)
 		unseen, messages, advice := callcause.All(), make(map[string]string), make(map[string]bool)
-		unseen = slices.DeleteFunc(unseen, func(code string) bool { return code == callcause.ProviderDenied }) // needs a sign-in; see TestIDJAGDenial
+		// See TestIDJAGDenial, and TestConnectCauseNamesTheFix in package upstream.
+		elsewhere := []string{callcause.ProviderDenied, callcause.ProxyFailed, callcause.ClientCertificate}
+		unseen = slices.DeleteFunc(unseen, func(code string) bool { return slices.Contains(elsewhere, code) })
 		for _, f := range c.failures(t) {
 			id, message := c.provoke(f)
 			r := c.recordOf(id)
@@ -376,9 +386,10 @@ func (c *faultyCluster) followAdvice(t *testing.T, commands map[string]bool) {
 		commands[command] = true
 	}
 	c.WriteFile("FILE", "- {on: [server/crm], errors: text}\n")
+	placeholders := strings.NewReplacer("'", "", ": Bearer ", ":", "--server-ca FILE", "--server-ca "+filepath.Join(c.Dir, "untrusted.crt"))
 	for command := range commands {
-		args := strings.Fields(strings.ReplaceAll(command, "'", ""))
-		if strings.HasPrefix(command, "upstreams login") { // it waits for a browser
+		args := strings.Fields(placeholders.Replace(command))
+		if strings.Contains(command, "login ") || strings.Contains(command, "--server-name") { // they need a browser, a provider or TLS
 			args = append(args, "--help")
 		}
 		stdout, stderr, code := c.Run(args...)

@@ -496,8 +496,11 @@ func (f *fakeCluster) clusterStatus(node string) (any, error) {
 	}
 	view := adminapi.ClusterStatusOf(here, "1-00000001", own, here.Committed)
 	view.Access = f.access.Mode
-	view.AddUpstreams(slices.SortedFunc(maps.Values(f.upstreams), func(a, b adminapi.Upstream) int { return strings.Compare(a.Alias, b.Alias) }))
-	problems.Complete(&view)
+	list := slices.SortedFunc(maps.Values(f.upstreams), func(a, b adminapi.Upstream) int { return strings.Compare(a.Alias, b.Alias) })
+	for i := range list {
+		list[i].Attention = problems.OfUpstream(&list[i], problems.Evidence{Members: len(own)})
+	}
+	view.AddUpstreams(list)
 	return view, nil
 }
 

@@ -63,9 +63,16 @@ const (
 	CredentialUnusable   = Unavailable + "/credential_unusable"
 	NoMemory             = Overloaded + "/no_memory"
 	ConnectTimeout       = Connect + "/connect_timeout"
+	ProxyFailed          = Connect + "/proxy_failed"
+	UntrustedCA          = TLS + "/untrusted_ca"
+	WrongName            = TLS + "/wrong_name"
+	CertificateExpired   = TLS + "/certificate_expired"
+	ClientCertificate    = TLS + "/client_certificate"
 	NoTLS                = TLS + "/no_tls"
 	WebPage              = HTTPStatus + "/web_page"
 	CredentialMissing    = HTTPStatus + "/credential_missing"
+	LoginMissing         = HTTPStatus + "/login_missing"
+	HostRejected         = HTTPStatus + "/host_rejected"
 	CredentialRejected   = HTTPStatus + "/credential_rejected"
 	ScopeMissing         = HTTPStatus + "/scope_missing"
 	TooLarge             = BadResponse + "/too_large"
@@ -103,7 +110,7 @@ type Error interface {
 // Details of a fault.Error. They survive the trip between nodes, and MCP clients do not receive them.
 const (
 	Detail     = "cause"
-	DetailRule = "cause_rule" // the name of the rate limit that denied the call
+	DetailRule = "cause_rule" // the rate limit that denied the call, or the creator who stops its token
 )
 
 // Errors is the filter value that selects every cause for which [IsError] is true.

@@ -2,6 +2,7 @@ package callcause
 
 import (
 	"cmp"
+	"net/http"
 	"strconv"
 	"strings"
 
@@ -16,6 +17,7 @@ type Call struct {
 	Action, Kind, Server, Node string
 	User, Resource             string // quoted for a shell
 	Limit, Guardrail, Approval string // what stopped the call
+	Token, Creator             string // an API token, and the creator who stops it
 
 	Repeat      bool // the call was not sent, and has the outcome of an identical call
 	InClients   bool // the server runs in its clients
@@ -83,7 +85,20 @@ func (c *Call) Explain() (sentence, next string) {
 	if c.HasMessage && t.next == readMessage {
 		t.next = "Read the server's message. To see its other errors, run: mcpraft calls ls --on server/{alias} --cause errors"
 	}
-	return c.fill(t.sentence, cmp.Or(statusSteps[c.httpFailure()], t.next))
+	return c.fill(t.sentence, cmp.Or(c.statusStep(), t.next))
+}
+
+// statusStep returns the next step for the HTTP status with which c failed, or "". Only a REST API reports a
+// status as the error of a tool.
+func (c *Call) statusStep() string {
+	switch status := c.httpFailure(); {
+	case status == http.StatusNotFound && c.Cause == ToolError:
+		return missingObject
+	case status == http.StatusNotFound:
+		return movedServer
+	default:
+		return statusSteps[status]
+	}
 }
 
 // ExplainToCaller is like Explain, but returns what the caller can do.
@@ -156,6 +171,8 @@ func (c *Call) fill(sentence, next string) (string, string) {
 		"{action}", c.Action,
 		"{resource}", c.Resource,
 		"{user}", c.User,
+		"{token}", cmp.Or(c.Token, "NAME"),
+		"{creator}", named("its creator ", c.Creator, "one of its creators"),
 		"{limit}", named("Rate limit ", c.Limit, "A rate limit"),
 		"{guardrail}", named("Guardrail ", c.Guardrail, "A guardrail"),
 		"{guardrail_name}", c.Guardrail,

@@ -38,6 +38,7 @@ var outageSteps = map[string]string{
 // Explain returns why the requests fail, and what an operator can do.
 func (o Outage) Explain() (sentence, next string) {
 	t, known := table[o.Cause]
+	statusStep := o.statusStep()
 	if o.Cause == Canceled {
 		t = abandoned
 	} else if o.isPageForJSON() {
@@ -49,15 +50,13 @@ func (o Outage) Explain() (sentence, next string) {
 	}
 	replaced := outageSteps[o.Cause]
 	logged := o.Cause == "" || o.Cause == RPCError || o.Cause == ToolError || General(o.Cause) == BadResponse
-	switch status := o.httpFailure(); {
+	switch {
 	case o.InClients:
 		next = checkClient
 	case o.Target != "":
 		next = "If you trust the new address, run: mcpraft upstreams set {alias} --url " + o.Target
-	case status == 404:
-		next = "The server may have moved, and most MCP servers use the path /mcp. To check the URL, " + showServer
-	case statusSteps[status] != "":
-		next = statusSteps[status]
+	case statusStep != "":
+		next = statusStep
 	case o.Process && logged:
 		next = table[ProcessExited].next
 	case o.Connecting && o.Cause == NotMCP:

@@ -9,6 +9,7 @@ import (
 const (
 	TokenExpired   = Denied + "/token_expired"
 	TokenRevoked   = Denied + "/token_revoked"
+	TokenStopped   = Denied + "/token_stopped"
 	ForeignOrigin  = Denied + "/foreign_origin"
 	ForeignHost    = Denied + "/foreign_host"
 	Firewall       = Denied + "/firewall"
@@ -47,6 +48,7 @@ const (
 var rejections = map[string]text{
 	TokenExpired:   {sentence: "The token has expired", next: renewToken},
 	TokenRevoked:   {sentence: "The token was revoked, or its sign-in has ended", next: renewToken},
+	TokenStopped:   {sentence: "The API token has stopped, because {creator} is blocked or deactivated", next: "If a service still needs the token, become its creator, and give the service the new secret. To do so, run: mcpraft token rotate {token}"},
 	ForeignOrigin:  {sentence: "The request came from a web page whose origin is not allowed", next: "The client received the origin. If you trust it, add it to mcp.allowed_origins on every node."},
 	ForeignHost:    {sentence: "The Host header does not name this machine", next: "Connect to 127.0.0.1 or localhost. Behind a proxy, set auth.public_url on node {node}."},
 	Firewall:       {sentence: "The firewall denies the client's address", next: "To see the rules, run: mcpraft firewall show"},

@@ -12,8 +12,10 @@ const (
 	tryAgain         = "If this continues, give the request ID to an administrator."
 	checkClient      = "The client runs this server. Read the server's log in the client, and restart the client."
 
-	movedAPI     = "The API has moved, or redirects to a sign-in page. The client received the new address. To compare it with the base URL, " + showServer
-	requestAgain = "Call again to request a new approval."
+	missingObject = "The requested object may not exist. If every request fails, the API's base URL or its description is out of date. To check them, " + showServer
+	movedServer   = "The server may have moved, and most MCP servers use the path /mcp. To check the URL, " + showServer
+	movedAPI      = "The API has moved, or redirects to a sign-in page. The client received the new address. To compare it with the base URL, " + showServer
+	requestAgain  = "Call again to request a new approval."
 
 	showServer   = "run: mcpraft upstreams show {alias}"
 	testServer   = "run: mcpraft upstreams test {alias}"
@@ -45,7 +47,7 @@ var table = map[string]text{
 	},
 	AddressBlocked: {
 		"The address of {server} is not allowed",
-		"For a private address, set upstreams.allow_private on every node. To check the URL, " + showServer,
+		"For a private address, set upstreams.allow_private: true on every node, and run mcpraft config reload. To check the URL, " + showServer,
 		askAdministrator,
 	},
 	DNS: {
@@ -55,7 +57,7 @@ var table = map[string]text{
 	},
 	Connect: {
 		"The gateway could not connect to {server}",
-		"Check that the server is running, and that node {node} can reach it. For its address and health, " + showServer,
+		"Check that the server is running, and that node {node} can reach it. To test it, " + testServer,
 		tryAgain,
 	},
 	TLS: {
@@ -140,9 +142,16 @@ var table = map[string]text{
 	CredentialUnusable:   {"The gateway could not load or refresh its credential for {server}", "For the reason, " + testServer, askAdministrator},
 	NoMemory:             {"The node had no free memory for messages", "Send fewer large messages at once, or add nodes. To see whose calls were affected, run: mcpraft calls ls --cause no_memory", tryAgain},
 	ConnectTimeout:       {"The connection attempt to {server} timed out", "Check that no firewall drops the packets of node {node}. For the server's address, " + showServer, tryAgain},
+	ProxyFailed:          {"The gateway could not reach {server} through its proxy", "Check the proxy. On node {node}, correct HTTPS_PROXY or HTTP_PROXY, or add the server's host to NO_PROXY. For the reason, " + testServer, tryAgain},
+	UntrustedCA:          {"The certificate of {server} is from a CA that the gateway does not trust", "If you trust that CA, run: mcpraft upstreams set {alias} --server-ca FILE", askAdministrator},
+	WrongName:            {"The certificate of {server} is for another name", "Correct the certificate. To expect its name instead, run: mcpraft upstreams set {alias} --server-name NAME", askAdministrator},
+	CertificateExpired:   {"The certificate of {server} has expired, or is not valid yet", "Renew the server's certificate, or check the clock of node {node}. For the dates, " + testServer, askAdministrator},
+	ClientCertificate:    {"{server} requires a client certificate that the gateway lacks", "To set a certificate that the server accepts, run: mcpraft upstreams set {alias} --client-cert FILE --client-key FILE", askAdministrator},
 	NoTLS:                {"{server} does not use TLS on its port", "Correct the scheme or the port of its URL. To see the URL, " + showServer, askAdministrator},
 	WebPage:              {"A web page responded in place of {server} (HTTP {status})", "A firewall or proxy may block node {node}. Allow the node there, and " + testServer, askAdministrator},
-	CredentialMissing:    {"{server} requires a credential, and the gateway has none (HTTP {status})", "Add a header or a login. For the kind that the server requests, " + testServer, askAdministrator},
+	CredentialMissing:    {"{server} requires a credential, and the gateway has none (HTTP {status})", "To send a token, run: mcpraft upstreams set {alias} --header 'Authorization: Bearer TOKEN'", askAdministrator},
+	LoginMissing:         {"{server} requires an OAuth login, and the gateway has none (HTTP {status})", "Use --login shared for one account, or for an account for each user, run: mcpraft upstreams set {alias} --login personal", askAdministrator},
+	HostRejected:         {"{server} rejects the Host header", "To send the name that it expects, such as localhost and its port, run: mcpraft upstreams set {alias} --host-header HOST", askAdministrator},
 	CredentialRejected:   {"{server} rejected the gateway's credential (HTTP {status})", "Replace the credential, or check what it allows. To see which credential is sent, " + showServer, askAdministrator},
 	ScopeMissing:         {"{server} requires a scope that the gateway's token lacks", "The client received the scope. To see which credential needs it, " + showServer, askAdministrator},
 	TooLarge:             {"The response of {server} exceeded the size limit", "The caller must request less data. To see how often this happens, run: mcpraft calls ls --on server/{alias} --cause too_large", "Request less data."},
@@ -173,8 +182,7 @@ var statusSteps = map[int]string{
 	301: movedAPI, 302: movedAPI, 307: movedAPI, 308: movedAPI,
 	401: "The server rejected the gateway's credential, or needs one. To check it, " + showServer,
 	403: "Check what the server allows for the account or credential that the gateway uses. To see which one that is, " + showServer,
-	404: "At a REST API, the requested object may not exist. To check the URL, " + showServer,
-	421: "The server rejects the Host header. To send the name that it expects, such as localhost and its port, run: mcpraft upstreams set {alias} --host-header HOST",
+	421: table[HostRejected].next,
 	429: "The server limits its request rate. Wait, or raise the quota at the server. To see who calls it, run: mcpraft calls ls --on server/{alias}",
 }
 

@@ -2,9 +2,7 @@ package problems
 
 import (
 	"context"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -21,7 +19,7 @@ const (
 )
 
 var gaugeDesc = prometheus.NewDesc("mcpraft_problems",
-	"Entries of the list that status shows, for the whole cluster. name is the alarm, or no_leader, unreachable or not_ready. "+
+	"Entries of the list that status shows, for the whole cluster. name is the alarm, or no_leader, unreachable, data_lost or not_ready. "+
 		"local is true for the problems of the reporting node. After 1,000 series, upstream is _other.",
 	[]string{"level", "kind", "name", "node", "upstream", "local"}, nil)
 
@@ -44,7 +42,7 @@ func (g Gauge) Collect(to chan<- prometheus.Metric) {
 	type series struct{ level, kind, name, node, upstream string }
 	counts := map[series]float64{{level: adminapi.ProblemFail, kind: adminapi.ProblemCluster}: 0}
 	for _, p := range s.Attention {
-		key := series{p.Level, p.Kind, nameOf(&s, p), p.Node, p.Upstream}
+		key := series{p.Level, p.Kind, p.Name, p.Node, p.Upstream}
 		if _, known := counts[key]; !known && key.upstream != "" && len(counts) > maxSeries {
 			key.upstream = "_other"
 		}
@@ -54,22 +52,4 @@ func (g Gauge) Collect(to chan<- prometheus.Metric) {
 		local := strconv.FormatBool(k.node != "" && k.node == s.Answered)
 		to <- prometheus.MustNewConstMetric(gaugeDesc, prometheus.GaugeValue, n, k.level, k.kind, k.name, k.node, k.upstream, local)
 	}
-}
-
-// nameOf returns the alarm or the state that an entry of the kind cluster reports, or "".
-func nameOf(s *adminapi.ClusterStatus, p adminapi.Problem) string {
-	i := slices.IndexFunc(s.Members, func(m adminapi.MemberStatus) bool { return m.Node == p.Node })
-	switch alarm := strings.TrimPrefix(p.Text, p.Node+": "); {
-	case p.Kind != adminapi.ProblemCluster:
-	case strings.HasPrefix(p.Text, "no leader:"):
-		return "no_leader"
-	case strings.HasPrefix(p.Text, p.Node+" is "+adminapi.MemberUnreachable):
-		return "unreachable"
-	case strings.HasPrefix(p.Text, p.Node+" is "+adminapi.MemberNotReady):
-		return "not_ready"
-	case i >= 0 && slices.Contains(s.Members[i].Alarms, alarm):
-		name, _, _ := strings.Cut(alarm, ":")
-		return name
-	}
-	return ""
 }

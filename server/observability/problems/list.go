@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -129,81 +128,12 @@ func lastMinute(failures, all []Outcome) (failed, of int) {
 	return count(failures), min(count(all), window)
 }
 
-func loginStep(u *adminapi.Upstream) string {
-	step := "To connect an account, run: mcpraft upstreams login " + u.Alias
-	if isPersonal(u) {
-		step += " --catalog"
-	}
-	return step
-}
-
-// explain returns the cause of a failure at u, and the next step.
-func explain(u *adminapi.Upstream, o Outcome) (sentence, next string) {
-	switch {
-	case o.Activity >= Logins:
-		return "The reason: " + o.Reason, callcause.ProviderStep(u.Alias)
-	case o.Cause == callcause.LoginRequired && u.NeedsLogin():
-		return "No working account is connected", loginStep(u)
-	}
-	if o.Target != "" {
-		o.Target = shell.Quote(o.Target)
-	}
-	return callcause.Outage{
-		Call:       callcause.Call{Cause: o.Cause, UpstreamStatus: o.Status, Reason: o.Reason, Server: u.Alias, Node: o.Node, InClients: u.Transport == record.TransportClient},
-		Connecting: o.Activity != Calls, Process: u.Transport == record.TransportStdio, Target: o.Target,
-	}.Explain()
-}
-
 // Unknown returns the entry for a node that has not reported its outcomes.
 func Unknown(node string) adminapi.Problem {
 	return adminapi.UnknownOutcomes(node, "did not report in time")
 }
 
-// Add adds entries to s.Attention, and the lines of those that degrade the cluster to s.Problems.
-func Add(s *adminapi.ClusterStatus, list ...adminapi.Problem) {
-	for _, p := range list {
-		if s.Attention = append(s.Attention, p); p.Level == adminapi.ProblemFail {
-			s.Problems = append(s.Problems, p.String())
-		}
-	}
-}
-
-// Complete adds the lines of s.Problems that s.Attention lacks, and sorts s.Attention by severity. Those
-// lines describe the cluster and its nodes, and include every alarm.
-func Complete(s *adminapi.ClusterStatus) {
-	listed := make(map[string]bool)
-	for _, p := range s.Attention {
-		listed[p.Text], listed[p.String()] = true, true
-	}
-	list := []adminapi.Problem{}
-	for _, line := range s.Problems {
-		if !listed[line] {
-			list = append(list, ofCluster(s, line))
-		}
-	}
-	s.Attention = append(list, s.Attention...)
-	slices.SortStableFunc(s.Attention, bySeverity)
-}
-
 func bySeverity(a, b adminapi.Problem) int {
 	order := []string{adminapi.ProblemFail, adminapi.ProblemUnknown, adminapi.ProblemWarn, adminapi.ProblemNotice}
 	return slices.Index(order, a.Level) - slices.Index(order, b.Level)
-}
-
-func ofCluster(s *adminapi.ClusterStatus, line string) adminapi.Problem {
-	p := adminapi.Problem{Level: adminapi.ProblemFail, Kind: adminapi.ProblemCluster, Text: line}
-	first, _, _ := strings.Cut(line, " ")
-	if i := slices.IndexFunc(s.Members, func(m adminapi.MemberStatus) bool { return m.Node == strings.TrimSuffix(first, ":") }); i >= 0 {
-		p.Node = s.Members[i].Node
-	}
-	switch {
-	case strings.Contains(line, "mcpraft "), strings.Contains(line, ": restart needed"): // it names its own next step
-	case strings.HasPrefix(line, p.Node+" is "+adminapi.MemberUnreachable):
-		p.NextStep = "Start the node, or restore its network. On its machine, run: mcpraft doctor --config FILE"
-	case p.Node != "":
-		p.NextStep = "To read the node's log, run: mcpraft logs " + p.Node
-	case s.Leader == "" && len(s.Members) > 0:
-		p.NextStep = "Start the voters that are unreachable. On their machines, run: mcpraft doctor --config FILE"
-	}
-	return p
 }

@@ -234,13 +234,21 @@ func TestEveryCauseHasANextStep(t *testing.T) {
 	}
 }
 
-func TestCompleteListsEachProblemOnce(t *testing.T) {
-	s := adminapi.ClusterStatus{Leader: "n1", Members: []adminapi.MemberStatus{{Node: "n1"}}, Problems: []string{"n1: new_alarm: it rings"}}
-	s.Attention = []adminapi.Problem{Unknown("n2")}
-	s.AddUpstreams([]adminapi.Upstream{{Alias: "crm", Attention: []adminapi.Problem{{Level: adminapi.ProblemFail, Text: "it fails", NextStep: "Wait."}}}})
-	Complete(&s)
-	if a := s.Attention; len(a) != 3 || a[0].Node != "n1" || a[0].NextStep == "" || a[1].Text != "it fails" || a[2].Level != adminapi.ProblemUnknown || len(s.Problems) != 2 {
-		t.Errorf("got %v and %q", a, s.Problems)
+func TestNextStepFollowsTheSettings(t *testing.T) {
+	for want, test := range map[string]struct {
+		adminapi.UpstreamSpec
+		Outcome
+	}{
+		"--protocol-version auto":      {adminapi.UpstreamSpec{ProtocolVersion: "2025-06-18"}, Outcome{Cause: callcause.UnsupportedVersion}},
+		"--url URL --fallback-url URL": {adminapi.UpstreamSpec{Balance: record.BalanceURLs}, Outcome{Cause: callcause.SessionsLost}},
+		"credentials show key":         {adminapi.UpstreamSpec{Credential: "key"}, Outcome{Cause: callcause.CredentialRejected, Status: 401}},
+		"upstreams.secrets.key":        {adminapi.UpstreamSpec{SecretRef: "key"}, Outcome{Cause: callcause.ToolError, Status: 401}},
+		"--url http://crm.example/mcp": {adminapi.UpstreamSpec{URL: "http://crm.example"}, Outcome{Activity: Connections, Cause: callcause.HTTPStatus, Status: 404}},
+		"the API's base URL":           {adminapi.UpstreamSpec{URL: "http://crm.example"}, Outcome{Cause: callcause.ToolError, Status: 404}},
+	} {
+		if _, next := explain(&adminapi.Upstream{Alias: "crm", UpstreamSpec: test.UpstreamSpec}, test.Outcome); !strings.Contains(next, want) {
+			t.Errorf("the next step is %q, want %q", next, want)
+		}
 	}
 }
 

@@ -2,7 +2,7 @@
 // list is the only definition of health.
 //
 // Each node has a [Tracker], which stores the latest outcomes at each upstream. [OfUpstream] combines the
-// outcomes of all nodes with the state of an upstream, and [Complete] adds the problems of the nodes.
+// outcomes of all nodes with the state of an upstream.
 // Nothing depends on a leader.
 package problems
 

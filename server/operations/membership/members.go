@@ -45,6 +45,8 @@ func memberOf(s *raftnode.MemberStatus) adminapi.Member {
 		Supports:  s.Record.Supports,
 		Reachable: s.Reachable,
 		Problem:   s.Err,
+		Hint:      s.Hint,
+		DataLost:  s.DataLost,
 		Serving:   s.Serving,
 		Applied:   s.Applied,
 		LastLog:   s.LastIndex,

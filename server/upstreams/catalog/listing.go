@@ -234,6 +234,14 @@ func (l *listing) problem() string {
 	return failureText(l.withFailedMethods(text), l.rejection, record.MaxSliceError-len(partialSuffix)) + partialSuffix
 }
 
+// firstFailure returns the first error that problem reports, or nil.
+func (l *listing) firstFailure() error {
+	if i := slices.IndexFunc(l.failed, func(f failure) bool { return !f.silent }); i >= 0 {
+		return l.failed[i].err
+	}
+	return nil
+}
+
 // withFailedMethods returns text with the method of every failed list so near its start that no method is
 // truncated. Slice.Outdated relies on that.
 func (l *listing) withFailedMethods(text string) string {

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -301,7 +302,7 @@ func (w *watcher) write(ctx context.Context, l *listing) error {
 		w.drop(ctx, old)
 	}
 	if problem != "" {
-		w.fail(ctx, problem, errors.New(problem))
+		w.fail(ctx, problem, cmp.Or(l.firstFailure(), errors.New(problem)))
 	}
 	return nil
 }

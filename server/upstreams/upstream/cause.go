@@ -3,6 +3,7 @@ package upstream
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"maps"
 	"net"
@@ -19,6 +20,12 @@ func connectCause(err error) string {
 	if _, ok := errors.AsType[*outbound.RefusedAddressError](err); ok {
 		return callcause.AddressBlocked
 	}
+	if _, ok := errors.AsType[*httpclient.ProxyError](err); ok {
+		return callcause.ProxyFailed
+	}
+	if rejected, ok := errors.AsType[*connRejectedError](err); ok && rejected.cause != "" {
+		return rejected.cause
+	}
 	if _, ok := errors.AsType[*net.DNSError](err); ok {
 		return callcause.DNS
 	}
@@ -27,12 +34,25 @@ func connectCause(err error) string {
 	switch {
 	case plaintext:
 		return callcause.NoTLS
-	case untrusted || isTLSAlert(err):
+	case untrusted:
+		return verificationCause(err)
+	case isTLSAlert(err):
 		return callcause.TLS
 	case dialReason(err) == reasonConnectTimeout, errors.Is(err, httpclient.ErrDialQueue):
 		return callcause.ConnectTimeout
 	}
 	return callcause.Connect
+}
+
+// verificationCause returns the reason why a server's certificate failed verification.
+func verificationCause(err error) string {
+	if _, ok := errors.AsType[x509.HostnameError](err); ok {
+		return callcause.WrongName
+	}
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
+		return callcause.CertificateExpired
+	}
+	return callcause.UntrustedCA
 }
 
 // isTLSAlert reports whether the server ended the connection with an alert. With TLS 1.3, the rejection

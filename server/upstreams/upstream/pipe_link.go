@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/base/pipe"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/demux"
@@ -142,7 +143,7 @@ func unauthorized(err error) bool {
 
 // A connRejectedError reports that an upstream rejected a connection. Its text is safe to show to
 // any client.
-type connRejectedError struct{ reason, hint string }
+type connRejectedError struct{ reason, hint, cause string } // cause "" means callcause.Connect
 
 func (e *connRejectedError) Error() string { return e.reason }
 
@@ -162,21 +163,21 @@ func (s *site) connectError(ctx context.Context, cred *credential, err error) er
 		}
 		return s.upgradeRejection(r, cred)
 	case r.Status == http.StatusMisdirectedRequest:
-		err = &connRejectedError{"it rejects the Host header (HTTP 421)", s.up.hostHint()}
+		err = &connRejectedError{"it rejects the Host header (HTTP 421)", s.up.hostHint(), callcause.HostRejected}
 	case r.Status != 0:
 		err = &connRejectedError{
-			fmt.Sprintf("it responded with HTTP %d instead of opening a WebSocket", r.Status),
-			fmt.Sprintf("check the path, or use https:// if the server uses Streamable HTTP: mcpraft upstreams set %s --url URL", alias),
+			reason: fmt.Sprintf("it responded with HTTP %d instead of opening a WebSocket", r.Status),
+			hint:   fmt.Sprintf("check the path, or use https:// if the server uses Streamable HTTP: mcpraft upstreams set %s --url URL", alias),
 		}
 	case r.Answer.Code == mcp.CodeMethodNotFound:
 		err = &connRejectedError{
-			"it does not support the opening line that carries a token and a path over TCP",
-			fmt.Sprintf("use a URL without a path, and no credential: mcpraft upstreams set %s --url URL --unset header,secret", alias),
+			reason: "it does not support the opening line that carries a token and a path over TCP",
+			hint:   fmt.Sprintf("use a URL without a path, and no credential: mcpraft upstreams set %s --url URL --unset header,secret", alias),
 		}
 	default:
 		err = &connRejectedError{
-			"it rejected the connection: " + sanitize(s.secrets(cred).Replace(r.Answer.Message)),
-			fmt.Sprintf("check its token and its path: mcpraft upstreams set %s --header 'Authorization: Bearer TOKEN' --url URL", alias),
+			reason: "it rejected the connection: " + sanitize(s.secrets(cred).Replace(r.Answer.Message)),
+			hint:   fmt.Sprintf("check its token and its path: mcpraft upstreams set %s --header 'Authorization: Bearer TOKEN' --url URL", alias),
 		}
 	}
 	switch {

@@ -143,7 +143,7 @@ func (up *upstream) credentialFault(r *rejection, f func(fault.Kind, string, ...
 		return because(callcause.CredentialRejected, "upstream %q does not accept the caller's identity (HTTP %d)", alias, r.status).
 			WithHint("check the server's rules; the gateway lists tools as %s#%s", record.Catalog.Issuer, record.Catalog.Subject)
 	case r.challenge.Metadata != "":
-		return because(callcause.CredentialMissing, "upstream %q requires an OAuth login, but none is configured (HTTP %d)", alias, r.status).
+		return because(callcause.LoginMissing, "upstream %q requires an OAuth login, but none is configured (HTTP %d)", alias, r.status).
 			WithHint("an administrator can run: mcpraft upstreams set %s --login personal (an account for each user) or --login shared (one account)", alias)
 	case r.status == http.StatusForbidden && up.era.Load() != nil: // it has accepted other requests
 		return f(fault.Unreachable, "upstream %q denied this request (HTTP %d)", alias, r.status).

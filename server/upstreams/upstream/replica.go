@@ -56,7 +56,7 @@ type replica struct {
 }
 
 // errReplicaRemoved stops all requests to a former replica, which must not receive a later credential.
-var errReplicaRemoved = &connRejectedError{"its replica was removed", "try again"}
+var errReplicaRemoved = &connRejectedError{reason: "its replica was removed", hint: "try again"}
 
 func (r *replica) isRemoved() bool { return r != nil && r.removed.Load() }
 

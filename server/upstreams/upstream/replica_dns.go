@@ -48,8 +48,8 @@ type lookup struct {
 func (l lookup) lists(addr netip.Addr) bool { return !l.unlisted && slices.Contains(l.addrs, addr) }
 
 var errDNSWithProxy = &connRejectedError{
-	"--balance dns cannot be used with a proxy, which resolves the host itself",
-	"add the server's host to NO_PROXY in the environment of every node, or use --balance urls",
+	reason: "--balance dns cannot be used with a proxy, which resolves the host itself",
+	hint:   "add the server's host to NO_PROXY in the environment of every node, or use --balance urls",
 }
 
 func (b *balancer) resolveLoop(ctx context.Context) {

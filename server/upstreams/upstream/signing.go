@@ -74,7 +74,7 @@ func (s *site) signing() (host string, _ httpclient.SignFunc) {
 	return host, func(r httpclient.Request) (_ *httpclient.Request, err error) {
 		switch r.URL, r.Header, err = up.signer.Sign(r.Method, r.URL, host, r.Header, r.Body); {
 		case errors.Is(err, awsauth.ErrHost): // counts against this URL, so that a fallback takes over
-			return nil, &connRejectedError{"its host is not in upstreams.secrets." + up.rec.SecretRef + ".aws.hosts", fmt.Sprintf(hostsHint, up.rec.SecretRef)}
+			return nil, &connRejectedError{reason: "its host is not in upstreams.secrets." + up.rec.SecretRef + ".aws.hosts", hint: fmt.Sprintf(hostsHint, up.rec.SecretRef)}
 		case err != nil:
 			return nil, &httpclient.StoppedError{Err: up.signingFault(err)}
 		}

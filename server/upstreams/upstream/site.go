@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/internal/wait"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/receipt"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/cookiejar"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/health"
@@ -112,7 +113,7 @@ func newSite(up *upstream, address string) (*site, error) {
 	if up.overHTTP {
 		if at.client, err = at.newClient(); err != nil {
 			return nil, fault.New(fault.Invalid, "upstream %q cannot be reached: the proxy in the environment is not a valid URL: %w", up.rec.Alias, err).
-				WithHint("correct HTTPS_PROXY and HTTP_PROXY in the environment of the node")
+				WithHint("correct HTTPS_PROXY and HTTP_PROXY in the environment of the node").WithDetail(callcause.Detail, callcause.ProxyFailed)
 		}
 	}
 	return at, nil

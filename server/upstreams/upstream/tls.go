@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/httpclient"
 )
 
@@ -68,7 +69,7 @@ func (s *site) certificateRejection(err error, repeatable bool) error {
 	if alert {
 		reason += " (" + op.Err.Error() + ")"
 	}
-	return &connRejectedError{reason, s.up.clientCertificateHint()}
+	return &connRejectedError{reason, s.up.clientCertificateHint(), callcause.ClientCertificate}
 }
 
 func (up *upstream) clientCertificateHint() string {
@@ -81,21 +82,24 @@ func (up *upstream) hostHint() string {
 
 // untrustedHint returns the next step for a server certificate that failed verification.
 func untrustedHint(err error, alias string) string {
-	if _, ok := errors.AsType[x509.HostnameError](err); ok {
+	switch verificationCause(err) {
+	case callcause.WrongName:
 		return fmt.Sprintf("set the name that the certificate is valid for: mcpraft upstreams set %s --server-name NAME", alias)
+	case callcause.CertificateExpired:
+		return "renew the server's certificate, or check the node's clock"
 	}
 	return fmt.Sprintf("set the CA that signed the certificate: mcpraft upstreams set %s --server-ca FILE; SSL_CERT_FILE on a node applies to all upstreams", alias)
 }
 
-// withConnectionHint replaces the hint of f if r rejects the Host header or the client certificate.
+// withConnectionHint replaces the hint and the cause of f if r rejects the Host header or the client certificate.
 func (up *upstream) withConnectionHint(f *fault.Error, r *rejection) *fault.Error {
 	says := r.lowerMessage()
 	switch {
 	case r.status == http.StatusMisdirectedRequest || strings.Contains(says, "invalid host"):
-		return f.WithHint("%s", up.hostHint())
+		return f.WithHint("%s", up.hostHint()).WithDetail(callcause.Detail, callcause.HostRejected)
 	case r.status == http.StatusBadRequest && strings.Contains(says, "ssl certificate"): // nginx
 		f.Message += ": it requires a valid client certificate"
-		return f.WithHint("%s", up.clientCertificateHint())
+		return f.WithHint("%s", up.clientCertificateHint()).WithDetail(callcause.Detail, callcause.ClientCertificate)
 	}
 	return f
 }

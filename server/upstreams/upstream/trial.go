@@ -28,8 +28,9 @@ type TrialResult struct {
 	Protocol      mcp.Version
 	Name, Version string // as reported by the server
 	Tools         int
-	Status        int  // the HTTP status with which the server rejected a request; otherwise 0
-	NeedsLogin    bool // the server responded with 401 and named its OAuth metadata
+	Status        int    // the HTTP status with which the server rejected a request; otherwise 0
+	Redirect      string // the URL to which the server redirects
+	NeedsLogin    bool   // the server responded with 401 and named its OAuth metadata
 }
 
 // Try connects to an upstream from this node, counts its tools and ends the sessions that it opened.
@@ -136,9 +137,8 @@ func (u *Upstreams) countTools(ctx context.Context, alias string) (r TrialResult
 // explain records a rejection in r. It returns a copy of e with a hint that does not assume that
 // the upstream is stored.
 func (r *TrialResult) explain(e *fault.Error, timedOut, signed bool) error {
-	var target string
 	if rejected, ok := errors.AsType[*rejection](e); ok {
-		target = rejected.target
+		r.Redirect = rejected.target
 		r.Status, r.NeedsLogin = rejected.status, rejected.status == http.StatusUnauthorized && rejected.challenge.Metadata != ""
 	}
 	hint, _, _ := strings.Cut(e.Hint, ": mcpraft upstreams set")
@@ -146,8 +146,8 @@ func (r *TrialResult) explain(e *fault.Error, timedOut, signed bool) error {
 	switch {
 	case timedOut:
 		return fault.New(fault.Timeout, "the server did not respond in time").WithHint("check the URL, and that this node can reach it")
-	case target != "":
-		hint = "if you trust the new address, use --url " + shell.Quote(target)
+	case r.Redirect != "":
+		hint = "if you trust the new address, use --url " + shell.Quote(r.Redirect)
 	case !signed && (r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden && e.RetryAfter == 0):
 		hint = "provide a credential that the server accepts"
 	case hint == "", e.Kind == fault.OutcomeUnknown:

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -25,13 +24,10 @@ func (h *Handlers) certificateReports(ctx context.Context) []operation.NodeRespo
 // report. A node without a report retains its alarms.
 func addNodeCertificates(view *adminapi.ClusterStatus, reports []operation.NodeResponse[certexpiry.Report]) {
 	for _, r := range reports {
-		prefix := r.Node + ": "
 		switch {
 		case r.Err == nil:
-			view.Problems = slices.DeleteFunc(view.Problems, func(p string) bool {
-				return strings.HasPrefix(p, prefix+raftnode.AlarmCertificate+": ") || strings.HasPrefix(p, prefix+raftnode.AlarmTLS+": ")
-			})
-			addCertificates(view, prefix, r.Value)
+			dropAlarms(view, r.Node, raftnode.AlarmCertificate, raftnode.AlarmTLS)
+			addCertificates(view, r.Node, r.Value)
 		case slices.ContainsFunc(view.Members, func(m adminapi.MemberStatus) bool { return m.Node == r.Node && m.State == adminapi.MemberReady }):
 			view.Notices = append(view.Notices, r.Node+" did not report its certificates, so their expiry is unknown; try again")
 		}
@@ -53,11 +49,11 @@ func (h *Handlers) addUpstreamCertificates(ctx context.Context, view *adminapi.C
 	}
 }
 
-func addCertificates(view *adminapi.ClusterStatus, prefix string, r certexpiry.Report) {
+func addCertificates(view *adminapi.ClusterStatus, node string, r certexpiry.Report) {
 	for _, line := range r.Problems {
-		view.Problems = append(view.Problems, prefix+line)
+		view.Attention = append(view.Attention, failure(node, line))
 	}
 	for _, line := range r.Notices {
-		view.Notices = append(view.Notices, prefix+line)
+		view.Notices = append(view.Notices, failure(node, line).Text)
 	}
 }

@@ -14,15 +14,17 @@ import (
 func TestMissingCertificateReportIsUnknown(t *testing.T) {
 	const alarm = ": certificate: it expires"
 	view := adminapi.ClusterStatus{
-		Members:  []adminapi.MemberStatus{{Node: "slow", State: adminapi.MemberReady}, {Node: "down", State: adminapi.MemberUnreachable}},
-		Problems: []string{"new" + alarm, "slow" + alarm},
+		Members: []adminapi.MemberStatus{{Node: "slow", State: adminapi.MemberReady}, {Node: "down", State: adminapi.MemberUnreachable}},
+	}
+	for _, node := range []string{"new", "slow"} {
+		view.Attention = append(view.Attention, adminapi.Problem{Level: adminapi.ProblemFail, Node: node, Name: "certificate", Text: node + alarm})
 	}
 	addNodeCertificates(&view, []operation.NodeResponse[certexpiry.Report]{
 		{Node: "new", Value: certexpiry.Report{Problems: []string{"it has expired"}}},
 		{Node: "slow", Err: context.DeadlineExceeded},
 		{Node: "down", Err: context.DeadlineExceeded},
 	})
-	if !slices.Equal(view.Problems, []string{"slow" + alarm, "new: it has expired"}) || len(view.Notices) != 1 ||
+	if view.Summarize(); !slices.Equal(view.Problems, []string{"slow" + alarm, "new: it has expired"}) || len(view.Notices) != 1 ||
 		!strings.HasPrefix(view.Notices[0], "slow did not report") {
 		t.Errorf("got %q and %q", view.Problems, view.Notices)
 	}

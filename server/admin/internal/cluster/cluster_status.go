@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -13,7 +12,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/admin/internal/upstreams"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/observability/problems"
 	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
 )
 
@@ -34,7 +32,7 @@ func (h *Handlers) ClusterStatus(ctx context.Context, c *operation.Call, r *admi
 			others = append(others, m.Node)
 		}
 	}
-	var settings []string
+	var settings []adminapi.Problem
 	var certificates []operation.NodeResponse[certexpiry.Report]
 	var queries sync.WaitGroup
 	queries.Go(func() { settings = h.settingsProblems(ctx) })
@@ -81,11 +79,23 @@ func (h *Handlers) ClusterStatus(ctx context.Context, c *operation.Call, r *admi
 	view.Notices = append(view.Notices, restoreNotices(ctx, c)...)
 	view.ClientWarnings = h.Upstreams.Tools.ClusterClientWarnings(ctx, c)
 	// The leader's alarm has the same text, but can be a minute old.
-	view.Problems = slices.DeleteFunc(view.Problems, func(p string) bool { return strings.HasPrefix(p, view.Leader+": "+raftnode.AlarmSettings+": ") })
-	view.Problems = append(view.Problems, settings...)
-	view.Degraded = len(view.Problems) > 0
-	problems.Complete(&view)
+	dropAlarms(&view, view.Leader, raftnode.AlarmSettings)
+	view.Attention = append(view.Attention, settings...)
+	view.Summarize()
 	return view, info, nil
+}
+
+// dropAlarms removes the entries for the named alarms of a node.
+func dropAlarms(view *adminapi.ClusterStatus, node string, names ...string) {
+	view.Attention = slices.DeleteFunc(view.Attention, func(p adminapi.Problem) bool { return p.Node == node && slices.Contains(names, p.Name) })
+}
+
+// failure returns an entry that degrades the cluster, and whose text includes its next step. node can be empty.
+func failure(node, text string) adminapi.Problem {
+	if node != "" {
+		text = node + ": " + text
+	}
+	return adminapi.Problem{Level: adminapi.ProblemFail, Kind: adminapi.ProblemCluster, Node: node, Text: text}
 }
 
 func addVersionHold(ctx context.Context, c *operation.Call, status *adminapi.ClusterStatus) error {
@@ -107,7 +117,7 @@ func addNodeProblems(view *adminapi.ClusterStatus, members []*adminapi.Status) {
 		if s == nil {
 			continue
 		}
-		if problems.Add(view, s.Attention...); s.DiskWarning != "" {
+		if view.Attention = append(view.Attention, s.Attention...); s.DiskWarning != "" {
 			view.Attention = append(view.Attention, adminapi.Problem{
 				Level: adminapi.ProblemWarn, Kind: adminapi.ProblemDiskSpace, Node: s.Node, Text: s.Node + ": " + s.DiskWarning,
 				NextStep: "Free up space, or enlarge the disk. The audit log is usually the largest part of the data directory.",
@@ -166,7 +176,9 @@ func (h *Handlers) addUpstreams(ctx context.Context, c *operation.Call, view *ad
 	r := &adminapi.UpstreamsRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}, Limit: adminapi.MaxListLimit, States: true}
 	unknown := func(nodes []adminapi.Problem) {
 		for _, p := range nodes {
-			reported := slices.ContainsFunc(view.Members, func(m adminapi.MemberStatus) bool { return m.Node == p.Node && m.State == adminapi.MemberUnreachable })
+			reported := slices.ContainsFunc(view.Members, func(m adminapi.MemberStatus) bool {
+				return m.Node == p.Node && (m.State == adminapi.MemberUnreachable || m.State == adminapi.MemberDataLost)
+			})
 			if !reported && !slices.Contains(view.Attention, p) {
 				view.Attention = append(view.Attention, p)
 			}

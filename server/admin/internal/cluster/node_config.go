@@ -103,20 +103,20 @@ func mismatchOf(reports map[string]configdiff.Report) string {
 	return "settings differ between nodes: " + firstKeys(keys) + "; to see the values, run: mcpraft config diff"
 }
 
-// settingsProblems returns the lines of the status for the nodes' configurations. They contain no values,
+// settingsProblems returns the entries of the status for the nodes' configurations. They contain no values,
 // because viewers can read them.
-func (h *Handlers) settingsProblems(ctx context.Context) (problems []string) {
+func (h *Handlers) settingsProblems(ctx context.Context) (problems []adminapi.Problem) {
 	ctx, cancel := context.WithTimeout(ctx, operation.StatusTimeout)
 	defer cancel()
 	reports, _, _ := h.nodeSettings(ctx)
 	if mismatch := mismatchOf(reports); mismatch != "" {
-		problems = append(problems, mismatch)
+		problems = append(problems, failure("", mismatch))
 	}
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
 		if r := reports[node]; r.Invalid {
-			problems = append(problems, fmt.Sprintf("%s: its configuration was invalid at the last reload; to see the errors, run: mcpraft config reload --node %s", node, node))
+			problems = append(problems, failure(node, "its configuration was invalid at the last reload; to see the errors, run: mcpraft config reload --node "+node))
 		} else if len(r.RestartNeeded) > 0 {
-			problems = append(problems, fmt.Sprintf("%s: restart needed for %s", node, firstKeys(r.RestartNeeded)))
+			problems = append(problems, failure(node, "restart needed for "+firstKeys(r.RestartNeeded)))
 		}
 	}
 	return problems

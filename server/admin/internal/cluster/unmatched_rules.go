@@ -32,7 +32,7 @@ func (h *Handlers) addUnmatchedRules(ctx context.Context, c *operation.Call, sta
 	rules = slices.DeleteFunc(rules, func(r toolrules.Rule) bool { return !canSeeRule(c, &r) })
 	for _, alias := range changed {
 		listing, _ := snapshot.All.Slice(alias)
-		problems.Add(status, problems.OfRules(rules, listing)...)
+		status.Attention = append(status.Attention, problems.OfRules(rules, listing)...)
 	}
 	return err
 }

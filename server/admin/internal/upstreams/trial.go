@@ -47,7 +47,7 @@ func (h *Handlers) testUpstream(ctx context.Context, c *operation.Call, r *admin
 	began := time.Now()
 	found, failure := h.Upstreams.Try(ctx, trial)
 	result = adminapi.UpstreamTestResult{
-		OK: failure == nil, NeedsLogin: found.NeedsLogin, ProtocolVersion: string(found.Protocol),
+		OK: failure == nil, NeedsLogin: found.NeedsLogin, Redirect: found.Redirect, ProtocolVersion: string(found.Protocol),
 		ServerName: found.Name, ServerVersion: found.Version, Tools: found.Tools, Took: adminapi.DurationOf(time.Since(began)),
 	}
 	if e := fault.As(failure); e != nil {

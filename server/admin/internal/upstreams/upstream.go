@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/admin/internal/tools"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 	"github.com/mcpraft/mcpraft/server/upstreams/sealedurl"
@@ -250,6 +251,7 @@ func catalogOf(view *fsm.View, snapshot *catalog.Snapshot, alias string) (*admin
 		Truncated: s.Truncated,
 		Upstream:  s.Upstream,
 	}
+	c.Cause, c.Subcause = callcause.Split(s.Failure.Cause)
 	if seen, ok := snapshot.Shown.Slice(alias); ok {
 		listed := seen.Items(catalog.Tool)
 		c.Tools, c.HiddenTools = uint32(len(listed)), uint32(len(snapshot.HiddenOf(alias)))

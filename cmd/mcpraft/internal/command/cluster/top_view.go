@@ -130,7 +130,7 @@ func (c *TopView) problems() (list []string) {
 		list = slices.Clone(c.Status.Problems)
 	}
 	for _, n := range c.Nodes {
-		if m := c.member(n.Node); len(n.Samples) == 0 && m.State != adminapi.MemberUnreachable {
+		if m := c.member(n.Node); len(n.Samples) == 0 && m.State != adminapi.MemberUnreachable && m.State != adminapi.MemberDataLost {
 			list = append(list, cli.FirstNonEmpty(n.Problem, n.Node+" has no metrics yet"))
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/net/oauth"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
 )
 
 // keyInEnv is the value of --personal-key for a command whose personal_env names the variable.
@@ -384,12 +385,14 @@ func (s *upstreamSave) finishSetup(ctx context.Context, c *adminapi.Client, revi
 	a := s.app
 	u, said, err := awaitListing(ctx, a, c, s.alias, revision, more.wait)
 	automatic := s.file != "" && (cli.IsTerminal(a.Stderr) || a.Getenv("BROWSER") != "")
-	if err == nil && automatic && !s.keep && u.Catalogue != nil && wantsCredentials(u.Catalogue.Error) {
+	listing := cmp.Or(u.Catalogue, new(adminapi.Catalogue))
+	cause := callcause.Join(listing.Cause, listing.Subcause)
+	if err == nil && automatic && !s.keep && u.Login == nil && (cause == callcause.CredentialMissing || cause == callcause.LoginMissing) {
 		shared := &upstreamSave{app: a, alias: s.alias, accounts: &accountFlags{mode: adminapi.LoginShared}}
 		if done, _, failed := shared.edit(ctx, c, revision, func(*adminapi.UpstreamSpec) error { return nil }); failed == nil {
 			shared.notePinned()
 			u, said, err = awaitListing(ctx, a, c, s.alias, done.Revision, more.wait)
-		} else if strings.Contains(u.Catalogue.Error, "OAuth") {
+		} else if cause == callcause.LoginMissing {
 			said += "\n" + fault.As(failed).Message + cli.Prefixed("; ", fault.As(failed).Hint)
 		}
 	}
@@ -414,11 +417,6 @@ func (s *upstreamSave) finishSetup(ctx context.Context, c *adminapi.Client, revi
 		a.Note("users connect their accounts at %s, or with: mcpraft upstreams login %s", u.Login.URL, s.alias)
 	}
 	return ctx.Err()
-}
-
-// wantsCredentials reports whether a listing failed because the upstream has no credential.
-func wantsCredentials(reason string) bool {
-	return strings.Contains(reason, "but none are configured") || strings.Contains(reason, "requires an OAuth login")
 }
 
 // notePinned reports the settings that saveAccounts has pinned.

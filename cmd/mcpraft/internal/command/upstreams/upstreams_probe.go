@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/mcpclient"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
@@ -193,18 +194,20 @@ func listedUpstream(ctx context.Context, g *mcpconn.Gateway, alias string) (admi
 // withRedirectTarget adds the new address to err if the upstream redirects. MCP clients do not receive that
 // address, so it takes a test through the admin API.
 func withRedirectTarget(ctx context.Context, c *adminapi.Client, alias string, err error) error {
-	if !strings.Contains(err.Error(), "redirects to another URL") {
+	e := fault.As(err)
+	if e.Kind == fault.Timeout || e.RetryAfter > 0 || e.Details[mcp.DetailUpstreamStatus] != "" { // a redirect is none of these
 		return err
 	}
-	hint := "to see the new address after a client's next call, run: mcpraft status"
-	if u, _, err := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: alias}); err == nil {
-		r := &adminapi.TestUpstreamRequest{Alias: alias}
-		r.UpstreamSpec, r.IfMatch = u.UpstreamSpec, u.Revision
-		if result, _, _ := c.TestUpstream(ctx, r); strings.Contains(result.Hint, "use --url ") {
-			hint = strings.Replace(result.Hint, "use --url ", "run: mcpraft upstreams set "+alias+" --url ", 1)
-		}
+	u, _, unread := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: alias})
+	if unread != nil {
+		return err
 	}
-	e := fault.As(err) // its details show that a node has responded
-	e.Message, _, _ = strings.Cut(e.Message, "; an administrator")
-	return e.WithHint("%s", hint)
+	r := &adminapi.TestUpstreamRequest{Alias: alias}
+	r.UpstreamSpec, r.IfMatch = u.UpstreamSpec, u.Revision
+	result, _, _ := c.TestUpstream(ctx, r)
+	if result.Redirect == "" {
+		return err
+	}
+	e.Message = result.Error // its details show that a node has responded
+	return e.WithHint("if you trust the new address, run: mcpraft upstreams set %s --url %s", alias, shell.Quote(result.Redirect))
 }

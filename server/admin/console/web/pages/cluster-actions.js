@@ -32,7 +32,7 @@ export function nodeActions({ node, voter, state }, status) {
 	const route = path`/v1/cluster/members/${node}`;
 	const line = (/** @type {string} */ verb) => command('mcpraft', 'cluster', verb, node);
 	return [
-		state !== 'unreachable' && state !== 'replaced' && { label: 'View logs', icon: 'file', needs: 'logs.show', href: `${href('cluster', node)}?tab=logs` },
+		(state === 'ready' || state === 'not ready') && { label: 'View logs', icon: 'file', needs: 'logs.show', href: `${href('cluster', node)}?tab=logs` },
 		voter && node !== status.leader && state === 'ready' && transferAction(status, node),
 		!voter && state !== 'replaced' && { label: 'Promote to voter', icon: 'plus', needs: 'members.promote', run: () => confirm({
 			title: `Promote ${node} to voter?`, text: `${node} counts toward the quorum immediately, even if it has not caught up.`,

@@ -11,7 +11,7 @@ import { Badge, Banner, Card, Facts, Tag, Time } from '../ui/basics.js';
 import { Segments } from '../ui/inputs.js';
 import { Empty, Loaded, Page, Tabs } from '../ui/page.js';
 import { Plot, RangePicker, useRange } from '../ui/plot.js';
-import { NodeBadge, nodeRole } from '../ui/status.js';
+import { isAbsent, NodeBadge, nodeRole } from '../ui/status.js';
 import { Table } from '../ui/table.js';
 import { nodeActions } from './cluster-actions.js';
 import { memoryPercent, useNodeHistory } from './cluster-history.js';
@@ -31,7 +31,7 @@ export function NodePage({ name, status }) {
 	if (!member) return html`<${Page} title=${name}><${Card}><${Empty} icon="cluster" title="Node not found" actions=${html`<a class="btn" href=${href('cluster')}>View nodes</a>`}>The cluster has no node with this name. It may have been removed.<//><//><//>`;
 	const tabs = sections.filter((s) => can(s.needs)).map((s) => ({ ...s, href: `${href('cluster', name)}?tab=${s.name}` }));
 	const current = tabs.find((t) => t.name === tab) ?? sections[0];
-	const reachable = member.state !== 'unreachable';
+	const reachable = !isAbsent(member);
 	return html`<${Page} title=${name} badge=${html`<${NodeBadge} node=${member} /><${Tag}>${nodeRole(member)}<//>`} description=${member.detail && apiText(member.detail)}
 		actions=${html`${reachable && current.name === 'overview' && can('metrics.show') && html`<${RangePicker} />`}<${Menu} name=${name} actions=${nodeActions(member, status)} />`}>
 		${member.alarms?.map((alarm) => html`<${Banner} tone="warn" title="Alarm:">${plain(alarm)}<//>`)}

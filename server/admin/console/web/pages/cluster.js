@@ -8,7 +8,7 @@ import { Button } from '../ui/actions.js';
 import { Badge, Banner, Card, Facts, Meter, Tile } from '../ui/basics.js';
 import { Loaded, Page } from '../ui/page.js';
 import { Plot, RangePicker, useRange } from '../ui/plot.js';
-import { NodeBadge, nodeRole } from '../ui/status.js';
+import { isAbsent, NodeBadge, nodeRole } from '../ui/status.js';
 import { Table } from '../ui/table.js';
 import { addNodeAction, nodeActions, transferAction } from './cluster-actions.js';
 import { RecentEvents } from './cluster-events.js';
@@ -70,7 +70,7 @@ function Tiles({ status, history }) {
 	const rate = commitRate(history?.samples.get(status.leader) ?? []);
 	const slowest = voters.filter((m) => Number.isFinite(m.lag)).sort((a, b) => b.lag - a.lag)[0];
 	const alarmed = status.members.filter((m) => m.alarms?.length);
-	const unreachable = status.members.some((m) => m.state === 'unreachable');
+	const unreachable = status.members.some(isAbsent);
 	return html`<div class="tiles">
 		<${Tile} title="Healthy voters" value=${voters.filter((m) => m.state === 'ready').length} unit="of ${voters.length}">A quorum requires ${quorum}<//>
 		<${Tile} title="Leader" value=${status.leader || 'None'}>Term ${number(status.term)}${elected && `, elected ${relative(elected.at * 1000)}`}<//>
@@ -82,7 +82,7 @@ function Tiles({ status, history }) {
 
 /** @param {Props} props */
 function Nodes({ status, history }) {
-	const live = (/** @type {API.MemberStatus} */ m) => m.state !== 'unreachable' && m.state !== 'replaced';
+	const live = (/** @type {API.MemberStatus} */ m) => !isAbsent(m) && m.state !== 'replaced';
 	const leads = (/** @type {API.MemberStatus} */ m) => live(m) && m.node === status.leader;
 	const usage = (/** @type {string} */ title, /** @type {(system: API.Sample['system'] | undefined) => number | undefined} */ of) => history && { title, style: 'wide', cell: (/** @type {API.MemberStatus} */ m) => {
 		const percent = live(m) ? of(history.samples.get(m.node)?.at(-1)?.system) : undefined;

@@ -10,9 +10,13 @@ import { Badge } from './basics.js';
 export function nodeStatus(node) {
 	if (node.state === 'ready') return node.alarms?.length ? { tone: 'warn', label: plural(node.alarms.length, 'alarm') } : { tone: 'ok', label: 'Healthy' };
 	if (node.state === 'unreachable') return { tone: 'bad', label: 'Unreachable' };
+	if (node.state === 'data lost') return { tone: 'bad', label: 'Data lost' };
 	if (node.state === 'replaced') return { tone: 'off', label: 'Replaced' };
 	return node.lag > 0 ? { tone: 'info', icon: 'clock', label: 'Catching up' } : { tone: 'warn', label: 'Not ready' };
 }
+
+/** isAbsent reports whether the cluster has no contact with a member. @param {API.MemberStatus} node */
+export const isAbsent = (node) => node.state === 'unreachable' || node.state === 'data lost';
 
 /** nodeRole returns the node's role in Raft. @param {API.MemberStatus} node */
 export const nodeRole = (node) => (node.voter ? { leader: 'Leader', follower: 'Follower', candidate: 'Candidate' }[node.role] ?? 'Voter' : 'Non-voter');

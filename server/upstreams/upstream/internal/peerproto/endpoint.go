@@ -106,10 +106,10 @@ func forwardingError(node string, err error) error {
 	if f, ok := errors.AsType[*fault.Error](err); ok && (f.Details["upstream"] != "" || f.Details[DetailNode] != "" || callcause.General(f.Details[callcause.Detail]) == callcause.BadResponse) {
 		return err // the node responded with an error about the upstream
 	}
-	switch fault.Of(err) {
-	case fault.Unreachable:
+	switch kind := fault.Of(err); {
+	case kind == fault.Unreachable, peer.ReasonOf(err) == peer.ReasonNoClusterID: // an empty node runs no operation
 		return Unreachable(node, err)
-	case fault.OutcomeUnknown:
+	case kind == fault.OutcomeUnknown:
 		f := fault.New(fault.OutcomeUnknown, "node %s, which held the upstream, was lost during the call", node).
 			WithDetail(callcause.Detail, callcause.NodeLost).
 			WithHint("the call may have been executed").WithDetail(DetailNode, node)

@@ -1,0 +1,61 @@
+package problems
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
+)
+
+func loginStep(u *adminapi.Upstream) string {
+	step := "To connect an account, run: mcpraft upstreams login " + u.Alias
+	if isPersonal(u) {
+		step += " --catalog"
+	}
+	return step
+}
+
+// explain returns the cause of a failure at u, and the next step.
+func explain(u *adminapi.Upstream, o Outcome) (sentence, next string) {
+	switch {
+	case o.Activity >= Logins:
+		return "The reason: " + o.Reason, callcause.ProviderStep(u.Alias)
+	case o.Cause == callcause.LoginRequired && u.NeedsLogin():
+		return "No working account is connected", loginStep(u)
+	}
+	if o.Target != "" {
+		o.Target = shell.Quote(o.Target)
+	}
+	sentence, next = callcause.Outage{
+		Call:       callcause.Call{Cause: o.Cause, UpstreamStatus: o.Status, Reason: o.Reason, Server: u.Alias, Node: o.Node, InClients: u.Transport == record.TransportClient},
+		Connecting: o.Activity != Calls, Process: u.Transport == record.TransportStdio, Target: o.Target,
+	}.Explain()
+	return sentence, cmp.Or(settingStep(u, o), next)
+}
+
+// settingStep returns the next step for a failure that a setting of u explains, or "".
+func settingStep(u *adminapi.Upstream, o Outcome) string {
+	set := "run: mcpraft upstreams set " + u.Alias
+	noEndpoint := o.Cause == callcause.NotMCP || o.Cause == callcause.HTTPStatus && (o.Status == http.StatusNotFound || o.Status == http.StatusMethodNotAllowed)
+	rejected := o.Cause == callcause.CredentialRejected || o.Cause == callcause.ToolError && o.Status == http.StatusUnauthorized
+	switch at, err := url.Parse(u.URL); {
+	case o.Cause == callcause.UnsupportedVersion && u.ProtocolVersion != "":
+		return "The protocol version is pinned. To detect it, " + set + " --protocol-version auto"
+	case o.Cause == callcause.SessionsLost && u.Balance == record.BalanceDNS:
+		return "To use a name that resolves to the replicas themselves, " + set + " --url URL"
+	case o.Cause == callcause.SessionsLost && u.Balance == record.BalanceURLs:
+		return "To give each replica its own URL, " + set + " --url URL --fallback-url URL"
+	case rejected && u.SecretRef != "":
+		return "Check what upstreams.secrets." + u.SecretRef + " allows, or replace it on every node. Then run: mcpraft upstreams test " + u.Alias
+	case rejected && u.Login == nil && u.Credential != "":
+		return "Replace the credential, or check what it allows. To see it, run: mcpraft credentials show " + u.Credential
+	case noEndpoint && o.Activity != Calls && err == nil && at.Host != "" && at.Fragment == "" && strings.Trim(at.Path, "/") == "" && u.Transport != record.TransportTCP: // a fragment marks a redacted URL
+		return "Most servers respond at /mcp. If this server does, and no proxy or sign-in page is in front of it, " + set + " --url " + shell.Quote(at.JoinPath("mcp").String())
+	}
+	return ""
+}
