@@ -41,6 +41,7 @@ const (
 	ChangedIssuer                            // Key is the name
 	ChangedRevokedNode                       // Key is the name
 	ChangedOriginCheck                       // Key is the alias
+	ChangedFiles                             // Key is the result of FilesKey
 
 	ChangedDirectoryUser  // Key is the UserKey of the FoldedID; the state, names or groups changed
 	ChangedDirectoryGroup // Key is the issuer, NUL, the ID; the group was created, renamed or deleted
@@ -70,6 +71,7 @@ var followed = [256]ChangeKind{
 	tableIssuer:      ChangedIssuer,
 	tableRevokedNode: ChangedRevokedNode,
 	tableOriginCheck: ChangedOriginCheck,
+	tableFiles:       ChangedFiles,
 	tableVirtual:     ChangedVirtual,
 	tableHiddenTools: ChangedHidden,
 	tableAccess:      ChangedAccess,

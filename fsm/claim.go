@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"cmp"
+
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
@@ -37,6 +39,7 @@ func (c *AcquireClaim) apply(t *tx) Outcome {
 	}
 	c.Claim.Acquired, c.Claim.Token = t.now, t.revision
 	claims.put(t, old, &c.Claim)
+	t.recordMove(c.Claim.Name, cmp.Or(old, new(record.Claim)).Node, c.Claim.Node)
 	return accept()
 }
 
@@ -71,6 +74,7 @@ func (c *ReleaseClaim) apply(t *tx) Outcome {
 		return rejectAt(old.Token, fault.Fenced, "lock %s is held by node %s with token %d; token %d is no longer valid", quote(c.Name), old.Node, old.Token, c.Token)
 	}
 	claims.remove(t, old)
+	t.recordMove(old.Name, old.Node, "")
 	return accept()
 }
 

@@ -212,6 +212,9 @@ func goldenCommands() []Command {
 			Users: []record.UserUsage{{User: p, Groups: []string{"sales"}, ScopeResources: []string{"api://app"}, Rows: usageRows(2)}},
 		},
 		&MaintainUsage{Before: 19_997, Keys: [][]byte{{0x91}}, More: true, Tools: &record.ToolAges{Server: "crm", Listed: map[uint32]record.Day{7: 20_000}}},
+		&BindFiles{Files: record.Files{ID: record.FilesID{Alias: "notes"}, Node: "n1", Home: true, Paths: []string{"/srv/notes.db"}, Written: true}},
+		&MoveFiles{ID: record.FilesID{Alias: "notes", User: p}, From: "n1", Others: []string{"n2"}},
+		&ClearFiles{ID: record.FilesID{Alias: "notes", User: p}, Former: record.FormerFiles{Node: "n1", At: 5, Moved: true}},
 		&PutOriginCheck{Check: record.OriginCheck{
 			Alias: "wiki", Pinned: "corp com.example/wiki@1 d", Status: record.OriginDeprecated, Message: "use 2", Latest: "2", Checked: 5, Attempted: 6, Error: "HTTP 503",
 		}},
@@ -411,6 +414,8 @@ func TestGoldenState(t *testing.T) {
 			continue // see scripts/directory.txt
 		case *SealUpstream:
 			continue // see scripts/sealed_urls.txt
+		case *BindFiles, *MoveFiles, *ClearFiles:
+			continue // see scripts/files.txt
 		case *PutOriginCheck:
 			continue // see scripts/origin_checks.txt
 		case *RevokeNode:
@@ -481,6 +486,7 @@ func isTable(id tableID) bool {
 	case tableObject, tableObjectCount, tableOwnership, tableApplied, tableStagedPlans, tablePlanPage, tableRevokedHash, tableRevokedHashCount, tableSecretHolders,
 		tableChangeLog, tableChangeRow, tableAuditSettings, tableAuditHead, tableErasure, tableErasureCount,
 		tableLimit, tableLimitCount, tableUsage, tableUsageCount, tableFirewall, tableSinkCursors, tableAuditNumbering, tableAuditLosses,
+		tableFiles, tableFilesCount, tableMoves,
 		tableDirectory, tableDirectoryUser, tableDirectoryGroup, tableDirectoryIndex,
 		tableUserUsage, tableServerUsage, tableUsageHistory, tableTokenUsage, tableToolAges,
 		tableMeta, tableEpoch, tableMember, tableClaim, tableEntry, tableSessionEntryCount, tableUpstream, tableOriginCheck, tableOperationPage, tableOperationBytes, tableLockPage,

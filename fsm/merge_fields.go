@@ -23,7 +23,7 @@ const stamps = " Created Updated Revision"
 var mergeRules = map[string]fieldRules{
 	"Upstream": {
 		rewound: "Alias RequestTimeout FailoverTimeout Pool HealthCheck Recovery Metadata Plain RestartRequests Origin OpenAPI Locks Balance" + stamps,
-		merged:  "Disabled SessionMode Pin Cache RequireSandbox ForwardHeaders Operations MaxResult WithholdIncompatible EventWebhooks",
+		merged:  "Disabled SessionMode Files Pin Cache RequireSandbox ForwardHeaders Operations MaxResult WithholdIncompatible EventWebhooks",
 		exclusive: "Transport URL FallbackURLs SealedURLs Weights Command Package HostHeader ServerName ServerCA " +
 			"Credential ClientCredential HeaderCredential SecretRef IdentityHeader ProtocolVersion Overrides",
 	},

@@ -69,9 +69,16 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 		m.restrict("receives fewer client headers", put(), undo...)
 	}
 	m.mergeCacheRules(own, later.Cache, put) // first, because separate sessions rule out public results
+	if later.Files == record.FilesKeep && own.Files != record.FilesKeep && own.Transport == later.Transport {
+		own.Files, own.Recovery = later.Files, later.Recovery // the nodes still have the homes
+		m.restrict("keeps its files", put(), set("--files", record.FilesDiscard, "--recovery", cmp.Or(before.Recovery, record.RecoverRestart))...)
+	}
 	separates := ranksHigher(sessionModeOf(later), sessionModeOf(own), record.ModeShared, record.ModePerPrincipal, record.ModePerSession, record.ModePerCall)
 	if separates && own.Transport == later.Transport {
 		own.SessionMode, own.Recovery = sessionModeOf(later), later.Recovery // takeover requires a shared process
+		if own.Files == record.FilesKeep && own.MovesOnFailure() {
+			own.Recovery = record.RecoverRestart
+		}
 		undo := set("--session-mode", sessionModeOf(&before))
 		if own.Transport == record.TransportStdio {
 			undo = append(undo, "--recovery", cmp.Or(before.Recovery, record.RecoverRestart))

@@ -69,12 +69,12 @@ func TestEveryConfigurationCommandHasAKind(t *testing.T) {
 	notConfiguration := map[string]string{
 		"InitCluster SetClusterVersion PutMember RemoveMember PutKeyRing": "belongs to one cluster",
 		"PutLabel RemoveLabels EraseAudit AcknowledgeLoss":                "refers to the history of one cluster",
-		"RevokeNode":                      "refers to the certificates of one cluster",
-		"ReviewItems":                     "approves what an upstream has listed",
-		"PutConnection RemoveConnections": "is a user's account",
-		"PutSignIn EndSignIns":            "is a user's sign-in",
-		"SignOutUser ReleaseAddress":      "is a user's record",
-		"DropTaints DecideApproval":       "is runtime state",
+		"RevokeNode":                          "refers to the certificates of one cluster",
+		"ReviewItems":                         "approves what an upstream has listed",
+		"PutConnection RemoveConnections":     "is a user's account",
+		"PutSignIn EndSignIns":                "is a user's sign-in",
+		"SignOutUser ReleaseAddress":          "is a user's record",
+		"DropTaints DecideApproval MoveFiles": "is runtime state",
 
 		"PutDirectoryUser DeactivateDirectoryUser ClearDeactivation":                        "belongs to an identity provider",
 		"PutDirectoryGroup RemoveDirectoryGroup AddDirectoryMembers RemoveDirectoryMembers": "belongs to an identity provider",

@@ -97,6 +97,7 @@ func recordKinds() []recordKind {
 		declare("audit log", rewind, none, nil, tableChangeLog, tableChangeRow, tableAuditHead, tableAuditNumbering, tableAuditLosses, tableSinkCursors),
 		declare("usage history", rewind, none, nil, tableUserUsage, tableServerUsage, tableUsageHistory, tableTokenUsage, tableToolAges),
 		declare("archive", rewind, none, nil, tableArchive, tableLabel, tableLabelCount),
+		declare("files", rewind, none, nil, tableFiles, tableFilesCount, tableMoves), // the nodes announce their files again
 		declare("origin check", rewind, none, nil, tableOriginCheck),
 		declare("member", rewind, none, nil, tableMember, tableEpoch, tableClaim),
 		declare("producer", rewind, none, nil, tableProducer, tableWindow, tableProducerOfNode),

@@ -42,7 +42,7 @@ import (
 //	connections [credential=N]   fill connections=N credential=N generation=G
 //	signins   user issuer=I subject=S   fill signins=N users=N   fill operations
 //	approvals   taints   tasks   fill tasks=N user=S [pages=N]
-//	directory issuer=I   fill directory=I
+//	directory issuer=I   fill directory=I   fill files=ALIAS
 //
 // fill makes records with names that no script uses.
 //
@@ -116,6 +116,9 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	}
 	if d.Cmd == "fill" && d.HasArg("operations") {
 		return s.fillOperations(d)
+	}
+	if d.Cmd == "fill" && d.HasArg("files") {
+		return s.fillFiles(d)
 	}
 	if d.Cmd == "fill" && d.HasArg("directory") {
 		return s.fillDirectory(d)

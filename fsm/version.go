@@ -25,6 +25,7 @@ var VersionGates = []VersionGate{
 		return ok && len(c.Slice.Waiting) > 0
 	}},
 	{VariablesSince, "a credential with variables", putsVariables},
+	{FilesSince, "the setting files", putsFiles},
 	{PersonalTokensSince, "a token that follows its user", putsPersonalToken},
 	{PackagesSince, "a package", usesPackages},
 	{BrowserSignOutSince, "signing out of a browser", signsOutBrowsers},

@@ -209,8 +209,14 @@ func samples() map[string]any {
 			Source: "corp", Name: "com.example/wiki", Version: "1.0.0", Digest: "sha256:00", Variant: "npm:wiki", Inputs: map[string]string{"region": "eu"},
 		}},
 		"upstream-withhold": &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", WithholdIncompatible: true},
-		"upstream-headers":  &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", HeaderCredential: "fixed-wiki", EventWebhooks: true},
-		"upstream-sealed":   &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp?key=HIDDEN#redacted", SealedURLs: []byte("sealed")},
+		"upstream-files":    &Upstream{Alias: "notes", Transport: TransportStdio, Command: "notes", Files: FilesKeep},
+		"files": &Files{
+			ID: FilesID{Alias: "notes", User: Principal{Issuer: "corp", Subject: "ann"}}, Node: "n1", Since: 5, Home: true,
+			Paths: []string{"/srv/notes.db"}, Written: true, Former: []FormerFiles{{Node: "n2", At: 4, Moved: true}},
+		},
+		"moves":            &Moves{Alias: "notes", From: "n1", To: "n2", At: 5, Vacated: []VacatedSlot{{Slot: "0", Node: "n2"}}},
+		"upstream-headers": &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", HeaderCredential: "fixed-wiki", EventWebhooks: true},
+		"upstream-sealed":  &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp?key=HIDDEN#redacted", SealedURLs: []byte("sealed")},
 		"upstream-overrides": &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", Overrides: []ToolOverride{
 			{Tools: []string{"*"}, Except: []string{"search"}, Set: map[string]JSONText{"owner": `"acme"`, "limit": "5"}, Hint: HintDestructive},
 		}},
@@ -369,6 +375,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if headers := field.Name == "HeaderCredential" || field.Name == "EventWebhooks"; headers || name == "upstream-headers" {
 				skip = (name == "upstream-headers") != headers
+			}
+			if files := field.Name == "Files"; files || name == "upstream-files" {
+				skip = (name == "upstream-files") != files
 			}
 			if sealed := field.Name == "SealedURLs"; sealed || name == "upstream-sealed" {
 				skip = (name == "upstream-sealed") != sealed

@@ -48,7 +48,7 @@ var upstreamFields = []struct {
 	{ClassAddress, ifBalanced, []string{"URL", "FallbackURLs", "SealedURLs"}},
 	{ClassRoute, never, []string{"Balance", "Operations", "ServerCA"}}, // another CA can let a host impersonate the server
 	{ClassIdentity, never, []string{"Credential", "ClientCredential", "HeaderCredential", "SecretRef"}},
-	{ClassRestriction, never, []string{"Disabled", "SessionMode", "RequireSandbox", "ForwardHeaders"}},
+	{ClassRestriction, never, []string{"Disabled", "SessionMode", "Files", "RequireSandbox", "ForwardHeaders"}},
 	{ClassRestriction, always, []string{"Pin", "Cache", "WithholdIncompatible", "EventWebhooks", "Overrides"}},
 	{ClassTuning, never, []string{"IdentityHeader", "Plain", "ProtocolVersion"}},
 	{ClassTuning, ifBalanced, []string{"Weights"}},

@@ -59,6 +59,7 @@ var (
 	UpstreamReclaim   = row(302, shared)
 	UpstreamIdle      = row(303, shared)
 	UpstreamFollow    = row(433, forwarded)
+	UpstreamFiles     = row(434, shared)
 
 	// The log archive.
 	ArchiveEntries = row(304, shared)

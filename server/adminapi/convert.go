@@ -21,6 +21,7 @@ func UpstreamOf(u *record.Upstream) Upstream {
 			URL:            redact.Listed(u.URL),
 			Command:        u.Command,
 			SessionMode:    u.SessionMode,
+			Files:          u.Files,
 			RequestTimeout: Duration(u.RequestTimeout),
 			SecretRef:      u.SecretRef,
 			Credential:     u.Credential,

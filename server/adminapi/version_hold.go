@@ -24,6 +24,7 @@ var waitingChanges = []string{
 	"renamed tools that wait for an approval",
 	"reports of granted groups that have lost their members",
 	"unreviewed definitions that stay unapproved under --pin changes",
+	"private processes and homes for the users of new stdio servers",
 	"sealed keys in the URLs of upstreams",
 	"packages from npm and PyPI, and a trial before an upstream's command changes",
 	"sign-outs that end a browser session on every node",

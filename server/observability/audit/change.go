@@ -46,6 +46,8 @@ func apiForm(of any) json.RawMessage {
 	switch r := of.(type) {
 	case *record.RevokedNode:
 		v = map[string]any{"node": r.Node, "certificates_revoked": adminapi.TimeAt(r.Cutoff)}
+	case *record.Files:
+		v = adminapi.FilesOf(r)
 	case *record.Member:
 		v = memberOf(r)
 	case *record.KeyRing:

@@ -1,0 +1,157 @@
+package record
+
+import (
+	"encoding/hex"
+	"slices"
+	"strings"
+)
+
+// Values of Upstream.Files. An upstream without a value uses the node's home directory, and fails over
+// regardless of its files.
+const (
+	FilesKeep    = "keep"    // homes persist, and files bind their processes to a node
+	FilesDiscard = "discard" // homes are temporary, and nothing is bound
+)
+
+// Limits of the records about files.
+const (
+	MaxFileUsers = 100_000 // users with files, for each upstream
+	MaxFilePaths = 8
+	MaxFilePath  = 1024 // bytes
+	MaxVacated   = 32
+)
+
+// MovesOnFailure reports whether a failed process of u starts on another node.
+func (u *Upstream) MovesOnFailure() bool {
+	return u.Recovery == RecoverRelocate || u.Recovery == RecoverTakeover
+}
+
+// SharesProcess reports whether all users share the processes of u.
+func (u *Upstream) SharesProcess() bool {
+	return u.Transport == TransportStdio && (u.SessionMode == "" || u.SessionMode == ModeShared)
+}
+
+// ListsOnDemand reports whether u has a process that only lists its items, and then exits. For a pinned upstream,
+// that process keeps running, to report changes.
+func (u *Upstream) ListsOnDemand() bool {
+	return u.Transport == TransportStdio && !u.SharesProcess() && u.Pin != PinChanges && u.Pin != PinEverything
+}
+
+func (u *Upstream) validateFiles(p *problems) {
+	switch {
+	case u.Files == "":
+	case u.Files != FilesKeep && u.Files != FilesDiscard:
+		p.add("files", "%q is not one of keep, discard", u.Files)
+	case u.Transport != TransportStdio:
+		p.add("files", "requires transport stdio, not %s", u.Transport)
+	case u.Files == FilesKeep && u.MovesOnFailure():
+		p.add("files", "keep cannot be used with recovery %s, which starts the server without its files; use recovery restart, or files discard", u.Recovery)
+	}
+}
+
+// A FilesID identifies the files of one user at a stdio upstream. Without a user, it identifies the files that all
+// users share: the home of a shared process, and the paths that the command names.
+type FilesID struct {
+	Alias string    `cbor:"1,keyasint"`
+	User  Principal `cbor:"2,keyasint,omitzero"`
+}
+
+// SharedFiles is the owner of the files that all users share.
+const SharedFiles = "shared"
+
+// Shared reports whether id has no user.
+func (id FilesID) Shared() bool { return id.User == Principal{} }
+
+// Owner returns the name of the files within their upstream, which does not reveal the user.
+func (id FilesID) Owner() string {
+	if id.Shared() {
+		return SharedFiles
+	}
+	hash := ErasureOf(UserOf(id.User).String())
+	return hex.EncodeToString(hash[:12])
+}
+
+// Validate reports every error in id.
+func (id FilesID) Validate() error {
+	p := problems{noun: "files"}
+	if p.name("alias", id.Alias, MaxAlias); !id.Shared() {
+		p.principal("user", id.User)
+	}
+	return p.err()
+}
+
+// homeSlotPrefix begins the slot of a process that runs in its user's home.
+const homeSlotPrefix = "u"
+
+// HomeSlot returns the slot of the process that runs in the home of user. variant, which can be empty, distinguishes
+// successive processes.
+func HomeSlot(user Principal, variant string) string {
+	return strings.TrimSuffix(homeSlotPrefix+FilesID{User: user}.Owner()+"."+variant, ".") + "-" + OwnerOf(user)
+}
+
+// FilesOwner returns the FilesID.Owner in a result of HomeSlot, and "" for any other slot.
+func FilesOwner(slot string) string {
+	if rest, ok := strings.CutPrefix(slot, homeSlotPrefix); ok {
+		return rest[:max(strings.IndexAny(rest, ".-"), 0)]
+	}
+	return ""
+}
+
+// Files binds processes to the node that has their files. Shared files bind all processes of the upstream.
+type Files struct {
+	ID    FilesID `cbor:"1,keyasint"`
+	Node  string  `cbor:"2,keyasint,omitempty"` // "" if the files were discarded
+	Since LogTime `cbor:"3,keyasint,omitempty"` // when Node was set
+
+	Home    bool     `cbor:"4,keyasint,omitempty"` // the home directory has had a file
+	Paths   []string `cbor:"5,keyasint,omitempty"` // outside the home; only for shared files
+	Written bool     `cbor:"6,keyasint,omitempty"` // the server has changed a path that is not a directory in its arguments
+
+	Former []FormerFiles `cbor:"7,keyasint,omitempty"`
+}
+
+// FormerFiles requires a node to give up its copy of the files, unless it has created that copy after At.
+type FormerFiles struct {
+	Node  string  `cbor:"1,keyasint"`
+	At    LogTime `cbor:"2,keyasint"`
+	Moved bool    `cbor:"3,keyasint,omitempty"` // the node renames the copy instead of deleting it
+}
+
+// FormerOn returns the entry of f.Former for node.
+func (f *Files) FormerOn(node string) (FormerFiles, bool) {
+	if i := slices.IndexFunc(f.Former, func(e FormerFiles) bool { return e.Node == node }); i >= 0 {
+		return f.Former[i], true
+	}
+	return FormerFiles{}, false
+}
+
+// Validate reports every error in a binding.
+func (f *Files) Validate() error {
+	if err := f.ID.Validate(); err != nil {
+		return err
+	}
+	p := problems{noun: "files"}
+	p.name("node", f.Node, MaxName)
+	p.count("paths", len(f.Paths), MaxFilePaths)
+	for _, path := range f.Paths {
+		p.text("paths", path, MaxFilePath, true)
+	}
+	return p.err()
+}
+
+// Moves records when a process of a stdio upstream last started on another node than before. Files that no node has
+// detected stay behind at such a move.
+type Moves struct {
+	Alias string  `cbor:"1,keyasint"`
+	From  string  `cbor:"2,keyasint,omitempty"` // "" until the first move
+	To    string  `cbor:"3,keyasint,omitempty"`
+	At    LogTime `cbor:"4,keyasint,omitempty"`
+
+	Vacated []VacatedSlot `cbor:"5,keyasint,omitempty"` // the latest MaxVacated slots without a holder, oldest first
+}
+
+// A VacatedSlot names the node that last held a slot.
+type VacatedSlot struct {
+	Slot string `cbor:"1,keyasint"`
+	Node string `cbor:"2,keyasint"`
+}

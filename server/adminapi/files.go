@@ -1,0 +1,104 @@
+package adminapi
+
+import (
+	"context"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+// Files describes the files of one user at a stdio upstream, or the files that its users share.
+type Files struct {
+	Upstream string `cbor:"1,keyasint" json:"upstream"`
+	User     string `cbor:"2,keyasint,omitempty" json:"user,omitempty"` // empty if all users share the files
+	Name     string `cbor:"3,keyasint,omitempty" json:"name,omitempty"` // the user's email address, if known
+	Node     string `cbor:"4,keyasint" json:"node"`
+	Since    Time   `cbor:"5,keyasint,omitempty" json:"since,omitzero"`
+
+	Home  string   `cbor:"6,keyasint,omitempty" json:"home,omitempty"`  // the directory on Node; empty if it has no files, or is unknown
+	Paths []string `cbor:"7,keyasint,omitempty" json:"paths,omitempty"` // outside the home
+	Bytes *int64   `cbor:"8,keyasint,omitempty" json:"bytes,omitempty"` // nil if unknown
+	State string   `cbor:"9,keyasint,omitempty" json:"state,omitempty"`
+}
+
+// Values of Files.State.
+const (
+	FilesAvailable   = "available"
+	FilesUnavailable = "unavailable" // the node is down or draining
+	FilesMissing     = "missing"     // the node does not find them
+	FilesStranded    = "stranded"    // the upstream's shared files are on another node
+	FilesUnused      = "unused"      // a copy that no process uses
+)
+
+// FilesOnNode summarizes the files of an upstream on one node that have the same state.
+type FilesOnNode struct {
+	Node   string `cbor:"1,keyasint" json:"node"`
+	State  string `cbor:"2,keyasint" json:"state"`
+	Users  uint32 `cbor:"3,keyasint,omitempty" json:"users"`
+	Shared bool   `cbor:"4,keyasint,omitempty" json:"shared,omitempty"` // includes the files that all users share
+}
+
+// A Move is a start of a process on another node than before.
+type Move struct {
+	From string `cbor:"1,keyasint" json:"from"`
+	To   string `cbor:"2,keyasint" json:"to"`
+	At   Time   `cbor:"3,keyasint" json:"at"`
+}
+
+// ProblemUpstreamFiles is the Problem.Kind for files that cannot be served.
+const ProblemUpstreamFiles = "upstream_files"
+
+// FilesOf converts a stored binding, without the fields that only its node knows.
+func FilesOf(f *record.Files) Files {
+	shown := Files{Upstream: f.ID.Alias, Node: f.Node, Since: TimeAt(f.Since), Paths: f.Paths}
+	if !f.ID.Shared() {
+		shown.User = record.UserOf(f.ID.User).String()
+	}
+	return shown
+}
+
+// FilesRequest lists the files of a stdio upstream. The last page ends with the unused copies.
+type FilesRequest struct {
+	ReadOptions
+	Alias string `cbor:"10,keyasint" path:"alias"`
+	Node  string `cbor:"11,keyasint,omitempty" query:"node"`
+	User  string `cbor:"12,keyasint,omitempty" query:"user"`
+	After string `cbor:"13,keyasint,omitempty" query:"after"`
+	Limit uint64 `cbor:"14,keyasint,omitempty" query:"limit"` // 1 to 1000; 0 means 100
+}
+
+// MoveFilesRequest moves or discards files of a stdio upstream. If it fails midway, it can be repeated.
+type MoveFilesRequest struct {
+	WriteOptions
+	Alias         string `cbor:"10,keyasint" json:"-" path:"alias"`
+	MoveFilesSpec `body:"json"`
+}
+
+// A MoveFilesSpec selects files, by default all, and has either To or Discard.
+type MoveFilesSpec struct {
+	Node string `cbor:"11,keyasint,omitempty" json:"node,omitempty"`
+	User string `cbor:"12,keyasint,omitempty" json:"user,omitempty"`
+
+	To      string `cbor:"13,keyasint,omitempty" json:"to,omitempty"`      // the node to which the files were copied
+	Discard bool   `cbor:"14,keyasint,omitempty" json:"discard,omitempty"` // deletes the homes, and unbinds all other paths
+}
+
+// MovedFiles is the result of a MoveFilesRequest.
+type MovedFiles struct {
+	Count uint64 `cbor:"1,keyasint,omitempty" json:"count"` // of users, plus one for shared files
+}
+
+func (*FilesRequest) op() Op     { return OpFiles }
+func (*MoveFilesRequest) op() Op { return OpMoveFiles }
+
+func (r *FilesRequest) About() Resource     { return one(record.PatternUpstream, r.Alias) }
+func (r *MoveFilesRequest) About() Resource { return one(record.PatternUpstream, r.Alias) }
+
+// Files lists the files of a stdio upstream.
+func (c *Client) Files(ctx context.Context, r *FilesRequest) (Page[Files], Info, error) {
+	return call[Page[Files]](ctx, c, r)
+}
+
+// MoveFiles moves or discards files of a stdio upstream.
+func (c *Client) MoveFiles(ctx context.Context, r *MoveFilesRequest) (MovedFiles, Info, error) {
+	return call[MovedFiles](ctx, c, r)
+}
