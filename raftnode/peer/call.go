@@ -84,6 +84,18 @@ func (p *Port) CallIn(ctx context.Context, class Class, node string, op uint16, 
 	return answer, p.called(err)
 }
 
+// CallSelf runs the handler of an operation on this node, without a connection.
+func (p *Port) CallSelf(ctx context.Context, op uint16, body []byte) ([]byte, error) {
+	p.mu.Lock()
+	h, ok := p.handlers[op]
+	p.mu.Unlock()
+	own := p.o.Identity()
+	if !ok {
+		return nil, fault.New(fault.Unreachable, "node %s is still starting", own.Node).After(p.o.Limits.RedialMin)
+	}
+	return h.serve(ctx, From{Node: own.Node, Disk: own.Disk, Process: own.Process, ClusterID: own.ClusterID}, body)
+}
+
 // CallAddr invokes an operation on whichever node of the cluster listens at addr, over a single-use
 // connection. It is for first contact between nodes that do not know each other. It returns the
 // same errors as Call.

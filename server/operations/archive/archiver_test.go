@@ -32,18 +32,19 @@ import (
 
 // A world is one replica, one destination, and archivers that share them.
 type world struct {
-	t       *testing.T
-	replica *solo.Replica
-	store   *blobtest.Memory
-	disk    blob.Store // in the place of store; nil: none
-	policy  seal.Policy
-	logs    map[string]Log // of other nodes, by name
-	idle    atomic.Bool    // node b answers, and says that it does not work on the backups
-	rules   string         // by which node b keeps backups; "" and it does not answer
-	raised  raised
-	history []wal.Entry // every entry there ever was; filled by remember
-	written int
-	newest  uint64 // index of what was written last
+	t        *testing.T
+	replica  *solo.Replica
+	store    *blobtest.Memory
+	disk     blob.Store // in the place of store; nil: none
+	policy   seal.Policy
+	logs     map[string]Log // of other nodes, by name
+	idle     atomic.Bool    // node b answers, and says that it does not work on the backups
+	rules    string         // by which node b keeps backups; "" and it does not answer
+	raised   raised
+	handlers sync.Map    // of the newest archiver, by operation
+	history  []wal.Entry // every entry there ever was; filled by remember
+	written  int
+	newest   uint64 // index of what was written last
 }
 
 func newWorld(t *testing.T) *world {
@@ -244,9 +245,13 @@ func (r *raised) now(name string) string {
 // does not answer.
 type fakePeers world
 
-func (*fakePeers) Handle(uint16, peer.Handler) {}
+func (p *fakePeers) Handle(op uint16, h peer.Handler) { p.handlers.Store(op, h) }
 
-func (*fakePeers) Leader() (node, addr string, ok bool) { return solo.Node, "h:1", true }
+// CallLeader calls the newest archiver.
+func (p *fakePeers) CallLeader(ctx context.Context, op uint16, body []byte) ([]byte, error) {
+	h, _ := p.handlers.Load(op)
+	return h.(peer.Handler)(ctx, peer.From{Node: solo.Node}, body)
+}
 
 func (p *fakePeers) Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error) {
 	if op == peerop.ArchiveWorking && node == "b" && p.idle.Load() {

@@ -63,17 +63,9 @@ func (a *Archiver) Flush(ctx context.Context) error {
 }
 
 func (a *Archiver) requestFlush(ctx context.Context, index uint64) error {
-	leader, _, ok := a.rpc.Leader()
-	if !ok {
-		return nil // Flush retries once there is a leader
-	}
-	if leader == a.c.Node {
-		a.wanted.want(index)
-		return nil
-	}
-	_, err := opFlush.Call(ctx, a.rpc, leader, flushRequest{Index: index})
+	_, err := opFlush.CallLeader(ctx, a.rpc, flushRequest{Index: index})
 	if fault.Of(err).Retryable() {
-		return nil
+		return nil // Flush repeats the request
 	}
 	return err
 }

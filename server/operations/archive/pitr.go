@@ -82,7 +82,7 @@ type Log interface {
 type Peers interface {
 	Handle(op uint16, h peer.Handler)
 	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
-	Leader() (node, addr string, ok bool)
+	peer.LeaderCaller
 }
 
 // Alarms raises and clears this node's alarms. *raftnode.Node implements it.

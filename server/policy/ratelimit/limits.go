@@ -32,6 +32,7 @@ type Node interface {
 	Watch(func(changes []fsm.Change))
 	Handle(op uint16, h peer.Handler)
 	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
+	peer.LeaderCaller
 	Leader() (node, addr string, ok bool)
 	Status() raftnode.Status
 	LeaderTask(name string, run func(ctx context.Context, term raftnode.Term) error)

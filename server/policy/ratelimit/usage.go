@@ -23,10 +23,6 @@ const MaxTop = 1000
 // Usage returns up to top of the heaviest consumers of the named limit. It queries the leader, and every
 // reachable node if calls can wait for the limit.
 func (l *Limits) Usage(ctx context.Context, name string, top int) ([]Use, error) {
-	leader, _, ok := l.node.Leader()
-	if !ok {
-		return nil, fault.New(fault.NoLeader, "cannot read rate limit usage: the cluster has no leader").After(time.Second)
-	}
 	var members []string
 	l.at(func(m *machine) {
 		if r := m.rules[name]; r != nil && r.Wait > 0 {
@@ -34,9 +30,9 @@ func (l *Limits) Usage(ctx context.Context, name string, top int) ([]Use, error)
 		}
 	})
 	if members == nil {
-		return l.usageAt(ctx, leader, usageRequest{Limit: name, Top: top})
+		return opUsage.CallLeader(ctx, l.node, usageRequest{Limit: name, Top: top})
 	}
-	list, err := l.usageAt(ctx, leader, usageRequest{Limit: name, Top: MaxTop})
+	list, err := opUsage.CallLeader(ctx, l.node, usageRequest{Limit: name, Top: MaxTop})
 	if err != nil {
 		return nil, err
 	}

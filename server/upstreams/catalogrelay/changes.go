@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/raftnode/peerop"
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
@@ -30,23 +29,20 @@ const (
 
 // A Node is the part of a raftnode.Node that this package uses.
 type Node interface {
-	Status() raftnode.Status
-	Leader() (name, addr string, ok bool)
+	peer.LeaderCaller
 	Handle(op uint16, h peer.Handler)
-	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
 }
 
 // A Forwarder forwards list changes to the leader.
 type Forwarder struct {
-	node     Node
-	watchers *catalog.Watchers
-	log      *slog.Logger
-	pending  chan change
+	node    Node
+	log     *slog.Logger
+	pending chan change
 }
 
 // NewForwarder returns a Forwarder, and passes the changes from other nodes to watchers.
 func NewForwarder(node Node, watchers *catalog.Watchers, log *slog.Logger) *Forwarder {
-	h := &Forwarder{node: node, watchers: watchers, log: log, pending: make(chan change, maxPendingChanges)}
+	h := &Forwarder{node: node, log: log, pending: make(chan change, maxPendingChanges)}
 	node.Handle(opChanged.ServedBy(func(_ context.Context, _ peer.From, c change) (struct{}, error) {
 		watchers.ListChanged(c.Alias, c.Method)
 		return struct{}{}, nil
@@ -78,15 +74,7 @@ func (h *Forwarder) Run(ctx context.Context) error {
 func (h *Forwarder) forward(ctx context.Context, c change) {
 	ctx, cancel := context.WithTimeout(ctx, forwardChangeTimeout)
 	defer cancel()
-	leader, _, ok := h.node.Leader()
-	switch {
-	case !ok:
-		return // a new leader lists everything
-	case leader == h.node.Status().Node:
-		h.watchers.ListChanged(c.Alias, c.Method)
-	default:
-		if _, err := opChanged.Call(ctx, h.node, leader, c); err != nil {
-			h.log.Debug("cannot notify the leader of a list change", "upstream", c.Alias, "err", err)
-		}
+	if _, err := opChanged.CallLeader(ctx, h.node, c); err != nil { // a new leader lists everything
+		h.log.Debug("cannot notify the leader of a list change", "upstream", c.Alias, "err", err)
 	}
 }

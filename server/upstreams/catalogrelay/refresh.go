@@ -29,16 +29,8 @@ func NewRefresher(node Node, watchers *catalog.Watchers) func(ctx context.Contex
 		r.Failure, err = refreshLocally(ctx, watchers, q.Alias)
 		return r, err
 	}))
-	return func(ctx context.Context, alias string) (_ string, err error) {
-		var r refreshResponse
-		switch leader, _, ok := node.Leader(); {
-		case !ok:
-			err = fault.New(fault.NoLeader, "cannot refresh upstream %s: the cluster has no leader", alias)
-		case leader == node.Status().Node:
-			r.Failure, err = refreshLocally(ctx, watchers, alias)
-		default:
-			r, err = opRefresh.Call(ctx, node, leader, refreshRequest{alias})
-		}
+	return func(ctx context.Context, alias string) (string, error) {
+		r, err := opRefresh.CallLeader(ctx, node, refreshRequest{alias})
 		if err != nil && (ctx.Err() != nil || fault.Of(err) == fault.Timeout) {
 			err = fault.New(fault.Timeout, "cannot refresh upstream %s: the listing did not finish in time, and continues in the background", alias).
 				WithHint("to see the result later, run: mcpraft upstreams show %s", alias)

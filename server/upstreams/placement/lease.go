@@ -5,10 +5,8 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/wait/aligned"
 	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
 // Run renews this node's lease until ctx is done. After that, the node keeps its claims until the
@@ -56,7 +54,7 @@ func (p *Placement) renew(ctx context.Context) {
 	leaving := p.leaving || time.Now().Before(p.paused)
 	p.mu.Unlock()
 	sent := time.Now()
-	answer, err := callLeader(ctx, p, opRenew, renewRequest{Node: p.c.Self, Process: p.c.Process, Leaving: leaving}, p.renewed)
+	answer, err := opRenew.CallLeader(ctx, p.node, renewRequest{Node: p.c.Self, Process: p.c.Process, Leaving: leaving})
 	if err != nil {
 		p.log.Debug("lease not renewed", "error", err)
 		return
@@ -118,21 +116,8 @@ func (p *Placement) Pause(d time.Duration) {
 	p.paused = time.Now().Add(d)
 }
 
-// callLeader sends a request to the leader. If this node is the leader, it calls here directly.
-func callLeader[Q, A any](ctx context.Context, p *Placement, op peer.Op[Q, A], q Q, here func(context.Context, Q) (A, error)) (A, error) {
-	leader, _, ok := p.node.Leader()
-	if !ok {
-		var none A
-		return none, fault.New(fault.NoLeader, "no leader is known").After(askEvery)
-	}
-	if leader == p.c.Self {
-		return here(ctx, q)
-	}
-	return op.Call(ctx, p.node, leader, q)
-}
-
 // ask sends a placement request to the leader.
 func (p *Placement) ask(ctx context.Context, q placeRequest) (record.Claim, error) {
-	answer, err := callLeader(ctx, p, opPlace, q, p.placed)
+	answer, err := opPlace.CallLeader(ctx, p.node, q)
 	return answer.Claim, err
 }

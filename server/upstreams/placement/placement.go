@@ -33,8 +33,7 @@ type Replica interface {
 // Peers provides RPCs to and from other nodes. *raftnode.Node implements it.
 type Peers interface {
 	Handle(op uint16, h peer.Handler)
-	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
-	Leader() (node, addr string, ok bool)
+	peer.LeaderCaller
 }
 
 // LeaderTasks registers leader tasks. *raftnode.Node implements it.

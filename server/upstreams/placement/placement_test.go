@@ -192,20 +192,13 @@ func (n *node) LeaderTask(_ string, run func(context.Context, raftnode.Term) err
 	n.leaderTask = run
 }
 
-func (n *node) Leader() (string, string, bool) {
+func (n *node) CallLeader(ctx context.Context, op uint16, body []byte) ([]byte, error) {
 	n.c.mu.Lock()
-	defer n.c.mu.Unlock()
-	return n.c.leader.name, "", true
-}
-
-func (n *node) Call(ctx context.Context, to string, op uint16, body []byte) ([]byte, error) {
-	n.c.mu.Lock()
-	i := slices.IndexFunc(n.c.nodes, func(other *node) bool { return other.name == to })
-	other := n.c.nodes[i]
-	cut := n.cut || other.cut
+	other := n.c.leader
+	cut := other != n && (n.cut || other.cut)
 	n.c.mu.Unlock()
 	if cut {
-		return nil, fault.New(fault.Unreachable, "no connection to %s", to)
+		return nil, fault.New(fault.Unreachable, "no connection to %s", other.name)
 	}
 	return other.handlers[op](ctx, peer.From{Node: n.name, Process: n.process}, body)
 }

@@ -5,7 +5,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
 // LeaderTask registers a leader task. Call it from the build function of Start.
@@ -26,6 +28,18 @@ func (n *Node) Leader() (name, addr string, ok bool) {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
 	return n.c.leader, "", n.c.leader != ""
+}
+
+// CallLeader calls the node that Leader returns.
+func (n *Node) CallLeader(ctx context.Context, op uint16, body []byte) ([]byte, error) {
+	switch leader, _, ok := n.Leader(); {
+	case !ok:
+		return nil, fault.New(fault.NoLeader, "no leader is known")
+	case leader == n.Name:
+		return n.handlers[op](ctx, peer.From{Node: n.Name}, body)
+	default:
+		return n.Call(ctx, leader, op, body)
+	}
 }
 
 // LeaderChanged returns the time of the last call of Lead.
