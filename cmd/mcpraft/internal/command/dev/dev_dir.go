@@ -390,7 +390,7 @@ auth:
 upstreams:
   allow_private: true
   command_file: {{quote .Home.CommandFile}}
-  sandbox: {default: "off", protect: [{{quote .Home.Path}}]}
+  sandbox: {protect: [{{quote .Home.Path}}]}
 audit: {when_full: drop}
 storage: {cache: 64MiB, memtable: 16MiB}
 log: {level: info, format: text}

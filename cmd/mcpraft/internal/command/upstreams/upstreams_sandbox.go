@@ -32,7 +32,7 @@ var sandboxFields = map[string]func(to, from *config.Sandbox){
 
 func addSandboxFlags(cmd *cobra.Command, s *config.Sandbox) {
 	f := cmd.Flags()
-	f.StringVar(&s.Level, "sandbox", "", "sandbox `LEVEL` of the program: shield (no access to the node's files), strict (only what you allow) or off (the default with mcpraft dev)")
+	f.StringVar(&s.Level, "sandbox", "", "sandbox `LEVEL` of the program: shield (no access to the node's files; the default, except on laptops), strict (only what you allow) or off")
 	f.StringArrayVar(&s.Read, "read", nil, "strict sandbox: file or directory `PATH` that the program can read; repeatable")
 	f.StringArrayVar(&s.Write, "write", nil, "strict sandbox: file or directory `PATH` that the program can read and write; repeatable")
 	f.StringArrayVar(&s.Network, "allow-host", nil, "strict sandbox: `HOST[:PORT]` or *.DOMAIN that the program can reach through a proxy, or any; repeatable")
