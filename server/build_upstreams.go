@@ -23,6 +23,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/lastseen"
 	"github.com/mcpraft/mcpraft/server/upstreams/listings"
 	"github.com/mcpraft/mcpraft/server/upstreams/placement"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
 	"github.com/mcpraft/mcpraft/server/upstreams/process/processrelay"
 	"github.com/mcpraft/mcpraft/server/upstreams/sources"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
@@ -244,4 +245,14 @@ func (s *dataPlane) userIsPresent(ctx context.Context, user record.Principal) bo
 		}
 	}
 	return slices.ContainsFunc(silent(), func(node string) bool { return !s.node.Vacant(ctx, node) })
+}
+
+// processEnv returns the variables that every stdio server gets.
+func (s *dataPlane) processEnv() []string {
+	cluster := s.node.Meta().ClusterID // the same on all nodes, and not shown to MCP clients
+	env := []string{process.HashSeed(cluster[:])}
+	if s.c.Gateway.LoginEnv != nil {
+		env = append(env, s.c.Gateway.LoginEnv()...)
+	}
+	return env
 }

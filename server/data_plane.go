@@ -164,7 +164,7 @@ func newDataPlane(c Config, owner dataPlaneOwner) *dataPlane {
 	s.capacity.UserID = s.describeUser
 	s.private.Set(c.Gateway.AllowPrivate)
 	s.proxied.Store(len(c.Gateway.Proxies) > 0)
-	s.processes = process.NewRunner(process.Config{Reaper: c.Gateway.Reaper, SandboxDir: c.Gateway.SandboxDir, Private: &s.private, LoginEnv: c.Gateway.LoginEnv, Logger: s.log})
+	s.processes = process.NewRunner(process.Config{Reaper: c.Gateway.Reaper, SandboxDir: c.Gateway.SandboxDir, Private: &s.private, Env: s.processEnv, Logger: s.log})
 	s.commands = commands.New(c.Gateway.Commands, s.processes, s.log)
 	return s
 }

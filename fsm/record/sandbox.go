@@ -111,16 +111,16 @@ func (r Requirement) SandboxError(members []Member, temporary bool) *fault.Error
 	for i, reason := range reasons {
 		reasons[i] = "on " + strings.Join(nodes[reason], ", ") + ", " + reason
 	}
-	kind, subject, level := fault.Unsupported, "no node", "its sandbox"
+	kind, subject, level := fault.Unsupported, "no node", ""
 	if temporary {
 		kind, subject = fault.Unavailable, "no available node"
 	}
-	hint := "to see what each node enforces, run: mcpraft doctor"
+	hint := "correct that on a node; to see what each node enforces, run: mcpraft doctor"
 	if r.Sandbox != "" {
-		level = "sandbox level " + r.Sandbox
+		level = " with sandbox level " + r.Sandbox
 		hint = "set that level for the command on a node that can enforce it, or lower the upstream's --require-sandbox"
 	}
-	return fault.New(kind, "%s can run the command %q with %s: %s", subject, r.Command, level, strings.Join(reasons, "; ")).
+	return fault.New(kind, "%s can run the command %q%s: %s", subject, r.Command, level, strings.Join(reasons, "; ")).
 		WithHint("%s", hint).WithDetail(DetailSandbox, r.Command)
 }
 

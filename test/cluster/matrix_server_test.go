@@ -20,11 +20,9 @@ import (
 
 // A statefulServer has separate state for each session or process, and notifies only that session.
 type statefulServer struct {
-	legacy, modern    bool
-	onDiscover        string      // of a legacy process: "exit", "ignore", "hang", "slow", or "" to respond
-	broken            atomic.Bool // processes exit after their first message
-	starts, discovers atomic.Int64
-	sessions          sync.Map // by ID, over HTTP
+	legacy, modern bool
+	discovers      atomic.Int64
+	sessions       sync.Map // by ID, over HTTP
 }
 
 type serverSession struct {
@@ -63,7 +61,6 @@ func (s *statefulServer) serveProcess(conn net.Conn) {
 	defer conn.Close()
 	session, ended := s.newSession(), make(chan struct{})
 	defer close(ended)
-	s.starts.Add(1)
 	go session.copyOutput(ended, func(m *mcp.Message) { fmt.Fprintf(conn, "%s\n", m.Bytes()) })
 	for lines := bufio.NewScanner(conn); lines.Scan(); {
 		m, err := mcp.Parse(bytes.Clone(lines.Bytes()), mcp.FromUpstream)
@@ -71,21 +68,7 @@ func (s *statefulServer) serveProcess(conn net.Conn) {
 			return
 		}
 		if m.Method() == mcp.Discover {
-			switch s.discovers.Add(1); s.onDiscover {
-			case "exit":
-				return
-			case "ignore":
-				continue
-			case "hang":
-				_, _ = io.Copy(io.Discard, conn)
-			case "slow":
-				time.Sleep(5 * time.Second)
-				session.handle(m, session.send)
-				continue
-			}
-		}
-		if s.broken.Load() {
-			return
+			s.discovers.Add(1)
 		}
 		go session.handle(m, session.send)
 	}

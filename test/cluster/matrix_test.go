@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"encoding/json"
 	"fmt"
 	"hash/crc32"
 	"os"
@@ -102,7 +101,7 @@ var matrixDifferences = []struct {
 	leaks       bool // other users receive the messages
 }{
 	{row: "Input at a shared legacy process", remedy: "--isolation per_session", applies: func(c matrixCell) bool {
-		return c.sharedProcess() && c.server == "legacy/stdio" && c.is("elicitation", "sampling", "roots", "changed roots")
+		return c.sharedProcess() && c.server != "modern/stdio" && c.is("elicitation", "sampling", "roots", "changed roots")
 	}},
 	{row: "Logs of a shared process", remedy: "--isolation per_session", leaks: true, applies: func(c matrixCell) bool {
 		return c.sharedProcess() && c.is("log")
@@ -116,9 +115,9 @@ var matrixDifferences = []struct {
 	{row: "Items that a server adds to one session", remedy: "/servers/NAME/mcp", applies: func(c matrixCell) bool {
 		return c.endpoint == "/mcp" && !c.sharedProcess() && c.mode != "shared" && c.is("new tool")
 	}},
-	// The server of the matrix has the same features in both eras.
-	{row: "Legacy code in a shared process", remedy: "--protocol-version 2025-11-25", applies: func(matrixCell) bool { return false }},
-	{row: "Modern code in an unshared process", remedy: "--protocol-version 2026-07-28", applies: func(matrixCell) bool { return false }},
+	// The command of the matrix passes roots, and its server has the same features in both eras.
+	{row: "Roots at a process", remedy: "pass_roots", applies: func(matrixCell) bool { return false }},
+	{row: "Modern code in a process", remedy: "--protocol-version 2026-07-28", applies: func(matrixCell) bool { return false }},
 }
 
 type matrixResult struct {
@@ -157,7 +156,7 @@ type matrixCluster struct {
 // startMatrixCluster starts a cluster whose command "program" is the server at address.
 func startMatrixCluster(t *testing.T, address string) *matrixCluster {
 	c := &matrixCluster{clustertest.New(t, "matrix", 3), make(map[string]string)}
-	c.WriteCommands(fmt.Sprintf("program: {command: %q}\n", address))
+	c.WriteCommands(fmt.Sprintf("program: {command: %q, pass_roots: true}\n", address))
 	c.StartAll()
 	c.AwaitClusterVersion(fsm.MaxVersion)
 	for _, user := range []string{aliceName, bobName} {
@@ -340,83 +339,16 @@ func TestAnUnsharedProcessIsInitialized(t *testing.T) {
 	})
 }
 
-func TestASharedModernProcessNamesTheLegacyVersion(t *testing.T) {
-	clustertest.Run(t, func(t *testing.T) {
-		c := startMatrixCluster(t, (&statefulServer{legacy: true, modern: true}).serveProcesses(t))
-		c.add("notes", "", "--command", "program")
-		client := c.client(aliceName, "notes", "/mcp", false, 0)
-		defer client.connect(t.Context())()
-		for _, text := range []string{client.call("late", "key"), c.Must("upstreams", "show", "notes")} {
-			if !strings.Contains(text, "--protocol-version 2025-11-25") {
-				t.Errorf("no remedy in %s", text)
-			}
-		}
-	})
-}
-
-// The detection of a process's era must not break a server, and only an explicit restart repeats it.
-func TestTheEraOfACommandIsDetectedOnce(t *testing.T) {
-	for _, onDiscover := range []string{"exit", "ignore", "hang", "slow", "slow legacy"} {
-		t.Run(onDiscover, func(t *testing.T) {
-			clustertest.Run(t, func(t *testing.T) {
-				behavior, _, _ := strings.Cut(onDiscover, " ")
-				server := &statefulServer{legacy: true, modern: onDiscover == "slow", onDiscover: behavior}
-				c := startMatrixCluster(t, server.serveProcesses(t))
-				c.Must("upstreams", "add", "notes", "--command", "program") // within the default wait
-				feature := matrixFeatures[0]
-				if server.modern {
-					feature = matrixFeatures[3]
-				}
-				use := func(node int) {
-					t.Helper()
-					client := c.client(aliceName, "notes", "/mcp", true, 0)
-					client.urls = client.urls[node : node+1]
-					defer client.connect(t.Context())()
-					if works, saw := feature.use(client, "key"); !works {
-						t.Errorf("%s fails: %s", feature.name, saw)
-					}
-				}
-				use(0)
-				if n := c.UpstreamProcess("notes").Restarts; n != 0 {
-					t.Errorf("the detection counts as %d restarts", n)
-				}
-				if n := server.starts.Load(); behavior == "slow" && n != 1 {
-					t.Errorf("a server that responds was started %d times", n)
-				}
-				c.Must("upstreams", "restart", "notes")
-				time.Sleep(15 * time.Second)
-				use(0)
-				holder := c.Index(c.UpstreamProcess("notes").Node)
-				c.Nodes[holder].Kill()
-				use((holder + 1) % 3)
-				if n := server.discovers.Load(); behavior != "slow" && n != 2 {
-					t.Errorf("the server received server/discover %d times, want 2", n)
-				}
-			})
-		})
-	}
-}
-
-func TestABrokenCommandIsTriedAgainWhenItWorks(t *testing.T) {
+// Servers of both eras keep the state of a connection only after initialize, and others exit at server/discover.
+func TestASharedProcessReceivesInitializeFirst(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T) {
 		server := &statefulServer{legacy: true, modern: true}
-		server.broken.Store(true)
 		c := startMatrixCluster(t, server.serveProcesses(t))
-		c.Must("upstreams", "add", "notes", "--command", "program", "--wait", "0s")
-		time.Sleep(20 * time.Second)
-		var shown struct{ Processes []struct{ Restarts int64 } }
-		if err := json.Unmarshal([]byte(c.Must("upstreams", "show", "notes", "-o", "json")), &shown); err != nil || len(shown.Processes) != 1 {
-			t.Fatalf("processes: %+v, %v", shown.Processes, err)
-		}
-		if starts, attempts := server.starts.Load(), shown.Processes[0].Restarts+1; starts > attempts+2 { // the first trial, and a start since
-			t.Errorf("%d attempts have started %d processes", attempts, starts)
-		}
-		server.broken.Store(false)
-		time.Sleep(40 * time.Second)
+		c.add("notes", "shared", "--command", "program")
 		client := c.client(aliceName, "notes", "/mcp", true, 0)
 		defer client.connect(t.Context())()
-		if saw := client.call("elicit", "key"); !strings.Contains(saw, aliceName) {
-			t.Errorf("the process does not use the modern era: %s", saw)
+		if works, saw := matrixFeatures[0].use(client, "key"); !works || server.discovers.Load() != 0 {
+			t.Errorf("%s, after server/discover was sent %d times", saw, server.discovers.Load())
 		}
 	})
 }

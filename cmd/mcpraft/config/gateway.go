@@ -71,6 +71,7 @@ type Command struct {
 	PassEnv     []string `yaml:"pass_env" help:"Names of environment variables to pass from the node to the program. Otherwise, it inherits only PATH, HOME, USER, LANG, LC_ALL, TZ and TMPDIR."`
 	EnvFiles    []string `yaml:"env_files" path:"variables" read:"use" help:"Environment variables to read from files, as KEY=/path. The files are read each time the program starts."`
 	PersonalEnv string   `yaml:"personal_env,omitempty" help:"Environment variable that receives each user's own API key, for an upstream with --personal-key."`
+	PassRoots   bool     `yaml:"pass_roots,omitempty" help:"Send clients' roots to the program. Some servers replace the directories in their arguments with the roots, so a user can then open any directory that the sandbox allows. Always on for laptops and mcpraft dev, while they listen only on loopback."`
 	MemoryLimit Size     `yaml:"memory_limit" min:"0B" max:"1TiB" help:"Resident memory limit for the program and its child processes. If they exceed it, they are killed and restarted. 0B: no limit. Linux only."`
 	Sandbox     Sandbox  `yaml:"sandbox,omitempty" help:"What the program can access. The API cannot loosen this policy."`
 }
@@ -81,7 +82,7 @@ func (c *Command) Process() process.Command {
 	policy, hosts := c.Sandbox.policy()
 	return process.Command{
 		Path: c.Command, Args: c.Args, Dir: c.Dir, Env: c.Env, Pass: c.PassEnv, EnvFiles: c.EnvFiles, PersonalEnv: c.PersonalEnv,
-		MemoryLimit: c.MemoryLimit.Bytes(), Sandbox: policy, Hosts: hosts,
+		PassRoots: c.PassRoots, MemoryLimit: c.MemoryLimit.Bytes(), Sandbox: policy, Hosts: hosts,
 	}
 }
 

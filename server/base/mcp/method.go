@@ -132,10 +132,6 @@ const (
 	// same cluster.
 	MetaCluster = "io.github.mcpraft/cluster"
 
-	// MetaNoDiscover is an experimental capability in the catalog, which clients never see. It identifies the
-	// definition of a stdio server that exits or stays silent after server/discover.
-	MetaNoDiscover = "io.github.mcpraft/no-discover"
-
 	// MetaSessions names a session backend. In initialize params it is the backend that is
 	// sufficient for the client, and in the result it is the backend that the session uses.
 	MetaSessions = "io.github.mcpraft/sessions"

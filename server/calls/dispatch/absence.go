@@ -1,6 +1,8 @@
 package dispatch
 
 import (
+	"cmp"
+
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
@@ -57,7 +59,7 @@ func (d *Dispatcher) withLikelyCause(v *catalog.View, m *exchange.Message, what 
 	if o := outageOf(s, what, alias, d.lookup); o.text != "" {
 		e.Message += "; upstream " + alias + " " + o.text
 	} else if listed && what == record.PatternTool {
-		e.Message += d.withheldForApproval(m.Request, alias) + d.withheldBySharing(s, m.Request.Prefix)
+		e.Message += cmp.Or(d.withheldForApproval(m.Request, alias), d.withheldBySharing(s, m.Request.Prefix))
 	}
 	return e
 }
@@ -79,11 +81,9 @@ func (d *Dispatcher) withheldBySharing(s *catalog.Slice, prefix string) string {
 	u, err := d.local(s.Alias)
 	stdio := u.Transport == record.TransportStdio
 	switch shared := u.SessionMode == record.ModeShared || stdio && u.SessionMode == ""; {
-	case stdio && shared && s.Modern && u.ProtocolVersion == "":
-		return "; if the server offers it only after initialize, upstream " + s.Alias + " needs --protocol-version 2025-11-25"
 	case err != nil, s.SpeaksModern() && (shared || !stdio):
 	case stdio && shared:
-		return "; if it needs elicitation, sampling or roots, upstream " + s.Alias + " needs --isolation per_session"
+		return "; if it needs elicitation or sampling, upstream " + s.Alias + " needs --isolation per_session or --protocol-version 2026-07-28"
 	case !shared && !s.DeniesUnlisted() && u.SessionMode != record.ModePerCall && string(mcp.Field(s.Capabilities, "tools", "listChanged")) == "true":
 		return "; if the server has added it to your session, use " + prefix + "/servers/" + s.Alias + "/mcp"
 	}

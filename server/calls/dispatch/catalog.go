@@ -26,7 +26,7 @@ type lister struct {
 
 func (l lister) Open(ctx context.Context, alias string) (catalog.Opened, error) {
 	o, err := l.dispatcher.Open(ctx, l.caller, ForUpstream(alias, false, nil))
-	return catalog.Opened{Modern: o.Modern, Version: string(o.Version), Initialize: o.Initialize, Discover: o.Discover, Dual: o.Dual, NoDiscover: o.NoDiscover, Personal: o.Personal}, err
+	return catalog.Opened{Modern: o.Modern, Version: string(o.Version), Initialize: o.Initialize, Discover: o.Discover, Dual: o.Dual, Personal: o.Personal}, err
 }
 
 func (l lister) Request(ctx context.Context, alias, method string, params []byte) ([]byte, error) {

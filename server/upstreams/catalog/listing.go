@@ -31,7 +31,6 @@ type Opened struct {
 	Discover   []byte // the result of server/discover; nil for a legacy upstream
 	Dual       bool   // connected in the legacy era, but also supports the modern era
 	Personal   bool   // listed with one user's account, whose resources are private
-	NoDiscover string // the value of mcp.MetaNoDiscover
 }
 
 // A list describes how to request one kind of item.
@@ -99,13 +98,6 @@ func newListing(alias string, o Opened) *listing {
 	l.slice.Capabilities = mcp.WithoutField(l.slice.Capabilities, "experimental", metaSkills) // only markSkills sets it
 	if o.Dual {
 		l.slice.Capabilities = mcp.WithField(l.slice.Capabilities, []byte("{}"), "experimental", metaDual)
-	}
-	marked := mcp.WithoutField(l.slice.Capabilities, "experimental", mcp.MetaNoDiscover)
-	if o.NoDiscover != "" {
-		marked = mcp.WithField(marked, mcp.Quote(o.NoDiscover), "experimental", mcp.MetaNoDiscover)
-	}
-	if len(marked) <= record.MaxSliceMeta-len(metaSkills)-len(`,"":{}`)-len(allUndeclared) {
-		l.slice.Capabilities = marked
 	}
 	l.slice.ServerInfo = l.bounded(o.Initialize, "serverInfo", "icons", "description")
 	l.instructions(mcp.Field(o.Initialize, "instructions"))

@@ -39,7 +39,7 @@ type Commands struct {
 
 // A commandOffer is the result of one poll. Both lists are sorted by name.
 type commandOffer struct {
-	names     []string         // excludes the commands whose sandbox this node cannot enforce
+	names     []string         // excludes the commands whose program is missing, or whose sandbox this node cannot enforce
 	sandboxes []record.Sandbox // excludes the commands that are configured to run without one
 }
 

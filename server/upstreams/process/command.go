@@ -37,6 +37,9 @@ type Command struct {
 	// PersonalEnv names the variable for a user's own API key. The caller of Start adds it to Env.
 	PersonalEnv string
 
+	// PassRoots lets the child receive the roots of clients, which name directories on the clients' machines.
+	PassRoots bool
+
 	// MemoryLimit is the maximum total resident memory of the process group, in bytes. The group is
 	// killed if it exceeds the limit. 0 means no limit. Linux only.
 	MemoryLimit int64

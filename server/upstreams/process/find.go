@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -47,6 +48,21 @@ func find(name string, env []string) (string, error) {
 		what = of
 	}
 	return "", fmt.Errorf("not found in PATH: %s; install %s, or specify the full path", name, what)
+}
+
+// checkProgram returns an error if the program of c does not exist. It reads no file of variables, which could block.
+func (c *Command) checkProgram() error {
+	if c.Simulator != nil {
+		return nil
+	}
+	program, err := find(c.Path, slices.Concat([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + os.Getenv("HOME")}, c.Env))
+	if err != nil || !filepath.IsAbs(program) { // a relative path depends on the working directory
+		return err
+	}
+	if _, err := os.Stat(program); errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("the program %s does not exist", program)
+	}
+	return nil
 }
 
 // findIn returns the path of the named program in one of dirs, or "" if it is not found.

@@ -30,9 +30,9 @@ const (
 	// they are killed if they exceed it. Browsers start dozens of processes.
 	MaxProcesses = 512
 
-	eofGrace   = 500 * time.Millisecond // between closing stdin and SIGTERM
-	termGrace  = 2 * time.Second        // between SIGTERM and SIGKILL
-	drainLimit = time.Second            // time allowed to read remaining output after exit
+	eofGrace   = 2 * time.Second // between closing stdin and SIGTERM, as in the SDKs' clients
+	termGrace  = 2 * time.Second // between SIGTERM and SIGKILL
+	drainLimit = time.Second     // time allowed to read remaining output after exit
 )
 
 // ErrEnded indicates that the child has exited.
@@ -75,8 +75,6 @@ type Process struct {
 	simulated *simulatedChild // replaces cmd if the command has a Simulator
 
 	turn     chan struct{} // write lock: a writer takes the single token
-	written  atomic.Int64  // bytes of input
-	ignored  atomic.Bool   // see ExitedUnread
 	resident atomic.Int64
 	why      atomic.Pointer[string] // reason this process stopped or killed the child
 
@@ -159,7 +157,6 @@ func (p *Process) SendIf(ctx context.Context, line []byte, check func() error) e
 			p.Kill(fmt.Sprintf("it has not read its input for %v", StallLimit))
 			return fmt.Errorf("cannot write to the process: %w", err)
 		}
-		p.written.Add(int64(n))
 		framed = framed[n:]
 	}
 	return nil
@@ -168,9 +165,6 @@ func (p *Process) SendIf(ctx context.Context, line []byte, check func() error) e
 // HasRead reports whether the child has read all input sent to it. It returns true if the system
 // cannot determine this.
 func (p *Process) HasRead() bool { return p.unreadInput() <= 0 }
-
-// ExitedUnread reports whether the child is known to have exited without reading any input.
-func (p *Process) ExitedUnread() bool { return p.ignored.Load() }
 
 // unreadInput returns the number of bytes that the child has yet to read, or -1 if that is unknown.
 func (p *Process) unreadInput() int {
@@ -316,7 +310,6 @@ func (p *Process) live(c *Command, theirs []*os.File) {
 	p.err = p.ending()
 	p.log.Say("mcpraft: " + p.err.Error())
 	p.runner.ended(p)
-	p.ignored.Store(int64(p.unreadInput()) == p.written.Load())
 	_ = p.in.Close()
 	close(p.done)
 }

@@ -317,3 +317,19 @@ func gone(t *testing.T, pid string) {
 		}
 	}
 }
+
+func TestAPlannedStopLeavesTimeToSave(t *testing.T) {
+	p, log := start(t, shell(`cat; sleep 0.8; echo saved >&2`))
+	if p.Stop(); log.Newest() != "saved" {
+		t.Errorf("the process ended with %v before it had saved", p.Err())
+	}
+}
+
+func TestACommandWithoutItsProgramHasNoPlan(t *testing.T) {
+	runner := process.NewRunner(process.Config{})
+	for path, runs := range map[string]bool{"sh": true, "/bin/sh": true, "no-such-program": false, "/no/such/program": false} {
+		if _, err := runner.Plan(&process.Command{Path: path}); (err == nil) != runs {
+			t.Errorf("%s: %v", path, err)
+		}
+	}
+}

@@ -31,9 +31,8 @@ type Config struct {
 
 	Private *outbound.PrivateAccess // like AllowPrivate, but it can change; may be nil
 
-	// LoginEnv, if not nil, returns variables (KEY=VALUE) at each start. The variables of the command take
-	// precedence.
-	LoginEnv func() []string
+	// Env, if not nil, returns variables (KEY=VALUE) at each start. The variables of the command take precedence.
+	Env func() []string
 
 	Logger *slog.Logger // nil means discard
 }
@@ -112,8 +111,8 @@ func (r *Runner) Start(c Command, log *Log, onTrouble func(Trouble)) (*Process, 
 	if c.Simulator != nil {
 		return simulate(&c, log)
 	}
-	if r.c.LoginEnv != nil {
-		c.Env = append(r.c.LoginEnv(), c.Env...)
+	if r.c.Env != nil {
+		c.Env = append(r.c.Env(), c.Env...)
 	}
 	p, theirs, err := r.prepare(c, log)
 	if err != nil {

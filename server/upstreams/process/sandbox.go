@@ -15,8 +15,14 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/process/egress"
 )
 
-// Plan returns the sandbox in which Start would run c, or the reason why c cannot run.
-func (r *Runner) Plan(c *Command) (confine.Plan, error) { return r.launcher.Plan(&c.Sandbox) }
+// Plan returns the sandbox in which Start would run c, or the reason why c cannot run: its program is missing,
+// or this machine cannot enforce its sandbox.
+func (r *Runner) Plan(c *Command) (confine.Plan, error) {
+	if err := c.checkProgram(); err != nil {
+		return confine.Plan{}, err
+	}
+	return r.launcher.Plan(&c.Sandbox)
+}
 
 // SandboxWarnings describes how the sandboxes of l change the behavior of c.
 func (c *Command) SandboxWarnings(l *confine.Launcher) []string {

@@ -29,6 +29,10 @@ var (
 	// open matches the names of variables that hold no secret, except possibly a password in a URL.
 	open = regexp.MustCompile(`(?i)(registry|proxy|mirror|index_url|cert|certs|cert_file)$`)
 
+	// groupSeparator and groupMargin match the frame that Python draws around the errors of an exception group.
+	groupSeparator = regexp.MustCompile(`^\s+\+(-\+)?-{8,}( \S+ -{8,})?$`)
+	groupMargin    = regexp.MustCompile(`^\s+[|+] ?`)
+
 	stamp    = regexp.MustCompile(`^\[?\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d\S*\s+`)
 	repeated = regexp.MustCompile(`^npm (error|ERR!) (code |\d+ )?`)
 )
@@ -138,7 +142,19 @@ func (l *Log) words() (list []string) {
 		}
 		list[i] = line
 	}
-	return list
+	return withoutGroupFrames(list)
+}
+
+// withoutGroupFrames turns Python's exception groups in lines into plain tracebacks, with the innermost last.
+func withoutGroupFrames(lines []string) []string {
+	if !slices.ContainsFunc(lines, groupSeparator.MatchString) {
+		return lines
+	}
+	lines = slices.DeleteFunc(lines, groupSeparator.MatchString)
+	for i, line := range lines {
+		lines[i] = groupMargin.ReplaceAllString(line, "")
+	}
+	return lines
 }
 
 // summarizeLines joins lines into a single-line summary that is safe to show to unauthenticated

@@ -45,6 +45,20 @@ Node.js v20.20.2
     import fastmcp
 ModuleNotFoundError: No module named 'fastmcp'
 `, "ModuleNotFoundError: No module named 'fastmcp'"},
+		"an exception group": {`  + Exception Group Traceback (most recent call last):
+  |   File "/srv/server.py", line 9, in <module>
+  |     main()
+  | ExceptionGroup: unhandled errors in a TaskGroup (1 sub-exception)
+  +-+---------------- 1 ----------------
+    | Exception Group Traceback (most recent call last):
+    | ExceptionGroup: unhandled errors in a TaskGroup (1 sub-exception)
+    +-+---------------- 1 ----------------
+      | Traceback (most recent call last):
+      |   File "/srv/server.py", line 4, in lifespan
+      |     open("/srv/db")
+      | PermissionError: [Errno 13] Permission denied: '/srv/db'
+      +------------------------------------
+`, "PermissionError: [Errno 13] Permission denied: '/srv/db'"},
 		"uvx": {`  × No solution found when resolving tool dependencies:
   ╰─▶ Because nope was not found in the package registry and you require nope, we can conclude that your requirements are unsatisfiable.
 `, "× No solution found when resolving tool dependencies: ╰─▶ Because nope was not found in the package registry and you require nope, we can conclude that your requirements are unsatisfiable."},
@@ -111,7 +125,7 @@ func TestAProgramThatIsAbsentIsNamedWithWhatHasIt(t *testing.T) {
 	if got, err := find("sh", env); err != nil || got != "/bin/sh" {
 		t.Errorf("sh is %q, %v", got, err)
 	}
-	if _, err := find("uvx", env); err == nil || !strings.HasPrefix(err.Error(), "not found in PATH: uvx; install uv, https://docs.astral.sh/uv") {
+	if _, err := find("bunx", env); err == nil || !strings.HasPrefix(err.Error(), "not found in PATH: bunx; install Bun, https://bun.sh") {
 		t.Errorf("%v", err)
 	}
 	home := t.TempDir()

@@ -83,7 +83,7 @@ func (p *path) send(ctx context.Context, out *call, sink Sink) (reply *mcp.Messa
 		if reply.Kind() == mcp.KindResult {
 			reply = p.applyResult(&d.caller, d.message, reply)
 		}
-		return reply.WithID(d.message.ID()), false, nil
+		return p.explainMissingCapability(reply).WithID(d.message.ID()), false, nil
 	}
 	if r, ok := errors.AsType[*rejection](err); ok {
 		declined, repaired := p.repair(ctx, out, r)

@@ -142,6 +142,9 @@ func (p *path) modernParams(c *Caller, params []byte) []byte {
 	if c.LogLevel != "" && mcp.Meta(params, mcp.MetaLogLevel) == nil {
 		set(mcp.MetaLogLevel, mcp.Quote(c.LogLevel))
 	}
+	if ch := p.channel(); ch != nil && ch.noRoots {
+		return withoutRoots(params)
+	}
 	return params
 }
 

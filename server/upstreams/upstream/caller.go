@@ -104,8 +104,6 @@ type Opened struct {
 	// Dual is set if the upstream also supports the modern era, although this caller does not use
 	// it.
 	Dual bool
-	// NoDiscover is set if a stdio server exits or stays silent after server/discover; see harmMark.
-	NoDiscover string
 	// Session is the plaintext upstream session ID, to be stored sealed in the caller's Attachment.
 	// It is "" if the upstream session is shared or has no ID.
 	Session string

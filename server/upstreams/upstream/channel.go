@@ -30,6 +30,7 @@ type channel struct {
 	site           *site
 	link           link
 	shared         bool            // shared by callers that must not see each other's messages; rejects unsolicited requests
+	noRoots        bool            // a process on this node, which gets no client's roots; see child_capabilities.go
 	startupTimeout time.Duration   // timeout for the handshake; 0 means the default
 	serverRequests *serverRequests // requests that belong to no call
 	listChanged    func()          // if not nil, called before a change to the server is dispatched
@@ -110,7 +111,7 @@ func (ch *channel) handleMessage(m *mcp.Message) bool {
 	if ch.listChanged != nil && m.Method() != mcp.ResourceUpdated && demux.IsChangeNotification(m) {
 		ch.listChanged()
 	}
-	taken := ch.mux.Dispatch(m)
+	taken := !ch.withholds(m) && ch.mux.Dispatch(m)
 	if !taken && m.Kind() == mcp.KindRequest {
 		ch.serverRequests.start(context.Background(), m)
 		return true

@@ -138,19 +138,13 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	if sl.Prepare(ctx) != nil {
 		return nil, nil, errNotHeld(sl.Name)
 	}
-	command, ok := up.ups.hosting.command(up.rec.Command)
+	command, ok := up.runnable()
 	if !ok {
-		if claim == sl.Name && cs.moveToCommand(ctx, up, claim) {
-			return nil, nil, errNotHeld(claim)
-		}
-		return nil, nil, up.startFailed(sl, fmt.Errorf("the node has no command %q in upstreams.commands", up.rec.Command))
+		cs.requestReconcile() // releases the claim; placement then finds another node or reports the reason
+		return nil, nil, errNotHeld(claim)
 	}
 	if !reflect.DeepEqual(command, up.command) {
 		up.startedOther.Store(true)
-	}
-	if !up.canEnforce(&command) {
-		cs.requestReconcile() // releases the claim; placement then finds another node or reports the reason
-		return nil, nil, errNotHeld(claim)
 	}
 	ran, finish, err := cs.table.AwaitInstall(ctx, up.rec.Command, command)
 	if err != nil {
@@ -158,51 +152,21 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	}
 	responded := false
 	defer func() { finish(responded) }()
-	mark := up.harmMark(&command)
 	if emptyHome := up.adaptSandbox(&command, k); emptyHome {
 		ran = false
 	}
 	if err := up.addPersonalKey(ctx, &command, c); err != nil {
 		return nil, nil, up.startFailed(sl, err)
 	}
-	var (
-		ch      *channel
-		started *stdio.Child
-		st      *sessionState
-	)
-	known := up.discoverSupport(k, mark)
-	support := known
-	for { // at most three times: as broken, as untried, and as harmed
-		if ch, started, err = up.startChild(k, claim, sl, command, !ran, support == untried); err != nil {
-			return nil, nil, err
-		}
-		up.stopWithAccount(ch, k, c, started.Proc.Done())
-		ch.startupTimeout = up.startupTimeout(ran)
-		if support == untried {
-			st, support, err = up.runTrial(ctx, c, ch, started)
-		} else if st, err = up.initializeProcess(ctx, c, ch, started); err == nil && support == broken {
-			started.Trial.Store(true)
-			support, err = untried, errTrialEnded
-		}
-		if !errors.Is(err, errTrialEnded) || ctx.Err() != nil || started.Stopping() {
-			break
-		}
-		sl.Log.Say("mcpraft: starting again to detect the protocol version")
-		if ch.close(); sl.Prepare(ctx) != nil {
-			return nil, nil, errNotHeld(claim)
-		}
+	ch, started, err := up.startChild(k, claim, sl, command, !ran)
+	if err != nil {
+		return nil, nil, err
 	}
-	if started.Trial.Store(false); support == harmed && known != harmed && err != nil {
-		support = broken
-	}
-	if support != skipped {
-		up.support.Store(support)
-	}
+	up.stopWithAccount(ch, k, c, started.Proc.Done())
+	ch.startupTimeout = up.startupTimeout(ran)
+	st, err := up.initializeProcess(ctx, c, ch, started)
 	if err != nil {
 		return nil, nil, up.handshakeFailed(ctx, k, ch, started, claim, err)
-	}
-	if support == harmed && !st.version.Modern() {
-		st.harmMark = mark
 	}
 	responded = true
 	if advice := passEnvAdvice(started.Proc); advice != "" { // its tools can still fail
@@ -266,8 +230,8 @@ func (up *upstream) startFailed(sl *stdio.Slot, err error) error {
 }
 
 // startChild starts the process for k under the named claim. first is set if the command has not
-// yet run on this node, and trial if runTrial follows.
-func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, command process.Command, first, trial bool) (*channel, *stdio.Child, error) {
+// yet run on this node.
+func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, command process.Command, first bool) (*channel, *stdio.Child, error) {
 	o := &up.ups.hosting
 	token, held := o.claims.Held(name)
 	if !held || up.ups.children.leaving() {
@@ -281,7 +245,6 @@ func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, comman
 		return nil, nil, up.startFailed(sl, err)
 	}
 	c := stdio.NewChild(sl, proc, name, token)
-	c.Trial.Store(trial)
 	restarted, ok := up.ups.children.table.Add(c, first, up.settings().checks.threshold)
 	if !ok { // the claim is moving; the process has received nothing
 		proc.Kill("its lock is being transferred")
@@ -293,6 +256,7 @@ func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, comman
 		up.metrics.restarted()
 	}
 	ch := newChannel(up.sites.all[0], &childLink{manager: up.ups.children, child: c}, k.mode == modeShared)
+	ch.noRoots = !command.PassRoots
 	lifetime, stop := context.WithCancel(context.Background())
 	ch.stop = func() { c.MarkStopping(); stop() }
 	context.AfterFunc(lifetime, proc.Stop)
@@ -310,7 +274,7 @@ func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, comman
 func (cs *childManager) childExited(ch *channel, c *stdio.Child) {
 	cs.table.Exited(c)
 	log := ch.up.log.Info
-	if !c.Stopping() && !c.EndedAsTrial() {
+	if !c.Stopping() {
 		log = ch.up.log.Warn
 		ch.up.metrics.crashed()
 		ch.up.lastFailedSlot.Store(c.Slot)

@@ -30,11 +30,15 @@ type changingCluster struct {
 	tasks  sync.WaitGroup
 }
 
-// placingClaims assigns new claims to n1, and moves claims to n2.
+// placingClaims assigns new claims to n1 if it has the command, and moves claims to n2.
 type placingClaims struct{ nodeClaims }
 
-func (p placingClaims) Find(_ context.Context, name, _ string, _ int) (record.Claim, error) {
-	p.pass(name, 0, "n1")
+func (p placingClaims) Find(_ context.Context, name, command string, _ int) (record.Claim, error) {
+	node := "n1"
+	if command == "other" {
+		node = "n2"
+	}
+	p.pass(name, 0, node)
 	return p.Known(name)
 }
 

@@ -14,7 +14,7 @@ import (
 // initializeProcess opens a session with a newly started process, using initialize (which all
 // servers before 2026-07-28 support) or server/discover. It tries initialize first, because servers
 // built with older Rust SDKs exit on any other first message (modelcontextprotocol/go-sdk#1177).
-// A shared process goes through runTrial instead, unless that has harmed the server.
+// A server of both eras also keeps the state of its connection only after initialize.
 //
 // If the process rejects one method, or reads it and stays silent, initializeProcess tries the
 // other. If the process exits, the next process gets the other method first, unless an earlier

@@ -74,6 +74,9 @@ func serveModern(role string) {
 				select {}
 			}
 			result := fmt.Appendf(nil, `{"resultType":"complete","pid":%d,"listens":%d}`, os.Getpid(), len(listens))
+			if responses := mcp.Field(m.Params(), "inputResponses"); responses != nil {
+				result = mcp.WithField(result, responses, "responses")
+			}
 			say(mcp.Answer(m.ID(), mcp.WithField(result, mcp.Meta(m.Params(), mcp.MetaClientCapabilities), "capabilities")))
 		default: // also ping
 			os.Exit(6)
@@ -217,21 +220,6 @@ func TestALegacyProcessHearsInitializeFirst(t *testing.T) {
 	if err != nil || len(list) != 1 || list[0].Restarts != 3 {
 		t.Errorf("%+v, %v", list, err)
 	}
-}
-
-func TestAnExitBeforeReadingIsNotBlamedOnDiscover(t *testing.T) {
-	flag := t.TempDir() + "/crash"
-	if err := os.WriteFile(flag, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	n1, _, _ := stdioNodes(t, record.Upstream{}, "CRASH_ONCE="+flag)
-	waitUntil(t, "the second process responds", func() bool {
-		opened, err := n1.Open(t.Context(), "kid", upstream.Caller{})
-		if opened.NoDiscover != "" {
-			t.Error("the server is marked as harmed by server/discover")
-		}
-		return err == nil
-	})
 }
 
 func TestAModernProcessIsAskedForASignOfLifeThatItKnows(t *testing.T) {

@@ -274,15 +274,6 @@ func (cs *childManager) move(ctx context.Context, up *upstream, claim record.Cla
 	return nil
 }
 
-// moveToCommand transfers a claim whose command this node lacks, and reports whether another node has
-// taken it.
-func (cs *childManager) moveToCommand(ctx context.Context, up *upstream, name string) bool {
-	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
-	defer cancel()
-	token, held := cs.ups.hosting.claims.Held(name)
-	return !held || cs.move(ctx, up, record.Claim{Name: name, Token: token}) == nil
-}
-
 // handOffTime is the time that Leave reserves for handing off claims.
 const handOffTime = 2 * time.Second
 

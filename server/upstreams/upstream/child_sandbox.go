@@ -36,21 +36,26 @@ func networkOf(events []egress.Event) *ProcessNetwork {
 	return n
 }
 
-// canEnforce reports whether this node can enforce both the policy of command and the level that the
-// upstream requires. Placement checks the same, but with an older view of this node.
-func (up *upstream) canEnforce(command *process.Command) bool {
-	plan, err := up.ups.hosting.runner.Plan(command)
-	return err == nil && record.Sandbox{Enforced: string(plan.Enforced)}.Enforces(up.rec.RequireSandbox)
+// runnable returns the upstream's command, and reports whether this node can run it: it defines the command, has
+// its program, and enforces the sandbox level that the upstream requires. Placement checks the same, but with an
+// older view of this node.
+func (up *upstream) runnable() (process.Command, bool) {
+	command, ok := up.ups.hosting.command(up.rec.Command)
+	if !ok {
+		return command, false
+	}
+	plan, err := up.ups.hosting.runner.Plan(&command)
+	return command, err == nil && record.Sandbox{Enforced: string(plan.Enforced)}.Enforces(up.rec.RequireSandbox)
 }
 
-// cannotStart reports whether the slot has no process, and its sandbox prevents starting one on this
-// node. The claim should then go to another node.
+// cannotStart reports whether the slot has no process, and this node cannot start one. The claim should then go
+// to another node.
 func (up *upstream) cannotStart(sl *stdio.Slot) bool {
 	if sl.Status().PID != 0 {
 		return false
 	}
-	command, ok := up.ups.hosting.command(up.rec.Command)
-	return ok && !up.canEnforce(&command)
+	_, ok := up.runnable()
+	return !ok
 }
 
 // adaptSandbox prepares command for the process of k. It reports whether the process gets an empty

@@ -15,19 +15,13 @@ func (up *upstream) wantsStandby(slot string) bool {
 	return up.processes && up.settings().Recovery == record.RecoverTakeover && up.wantsSlot(slot)
 }
 
-// hasCommand reports whether this node's configuration defines the upstream's command.
-func (up *upstream) hasCommand() bool {
-	_, ok := up.ups.hosting.command(up.rec.Command)
-	return ok
-}
-
 // reconcileStandby reconciles a standby claim.
 func (cs *childManager) reconcileStandby(ctx context.Context, alias, slot string, claim record.Claim) {
 	up, err := cs.ups.find(alias)
 	_, owns := cs.ups.hosting.claims.Held(record.ChildClaim(alias, slot))
 	switch {
 	case err != nil && fault.Of(err) != fault.NotFound && fault.Of(err) != fault.Unavailable:
-	case err != nil || !up.wantsStandby(slot) || !up.hasCommand() || up.cannotStart(cs.table.Slot(record.ChildClaim(alias, slot))):
+	case err != nil || !up.wantsStandby(slot) || up.cannotStart(cs.table.Slot(record.ChildClaim(alias, slot))):
 		cs.releaseStandby(ctx, alias, slot, claim)
 	case owns:
 		if sl := cs.table.Slot(record.ChildClaim(alias, slot)); !sl.HasStandby() && sl.Starting() == nil {

@@ -2,6 +2,7 @@ package upstream_test
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -52,9 +53,6 @@ func serveStdio() {
 	if pipe := os.Getenv("INSTALL"); pipe != "" { // until somebody has written to it
 		fmt.Fprintln(os.Stderr, "fetching 3 packages")
 		_, _ = os.ReadFile(pipe)
-	}
-	if os.Remove(os.Getenv("CRASH_ONCE")) == nil {
-		os.Exit(1)
 	}
 	if os.Getenv(childVariable) == "no folder" {
 		fmt.Fprintln(os.Stderr, "there is no folder /srv")
@@ -142,11 +140,13 @@ func serveStdio() {
 					say(mcp.Notification(mcp.LogMessage, []byte(`{"level":"`+level+`","data":"x"}`)))
 				}
 			case "ask":
-				say(mcp.Request(mcp.NumberID(1), "roots/list", nil))
+				say(mcp.Request(mcp.NumberID(1), cmp.Or(os.Getenv("ASKS"), mcp.SamplingCreate), nil))
 				if line, err = in.ReadBytes('\n'); err != nil {
 					return
 				}
 				result = string(mcp.WithField(nil, mcp.Quote(string(line)), "heard"))
+			case "needs sampling":
+				result = string(mcp.ToolError("Client does not support sampling."))
 			case "large":
 				result = string(mcp.WithField(nil, mcp.Quote(strings.Repeat("x", 5<<20)), "text"))
 			}

@@ -140,7 +140,7 @@ func (r *forwarder) open(ctx context.Context, up *upstream, claim record.Claim, 
 		return Opened{}, err
 	}
 	version := mcp.Version(a.Version)
-	return Opened{Initialize: a.Initialize, Discover: a.Discover, Dual: a.Dual, NoDiscover: a.NoDiscover, Version: version, Modern: version.Modern()}, nil
+	return Opened{Initialize: a.Initialize, Discover: a.Discover, Dual: a.Dual, Version: version, Modern: version.Modern()}, nil
 }
 
 // call makes one attempt to deliver d through another node.

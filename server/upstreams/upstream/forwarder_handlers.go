@@ -45,7 +45,7 @@ func (r *forwarder) serveOpen(ctx context.Context, _ peer.From, q *peerproto.Ope
 		return peerproto.OpenResponse{}, err
 	}
 	opened, err := up.openHeld(ctx, k, c)
-	return peerproto.OpenResponse{Initialize: opened.Initialize, Version: string(opened.Version), Discover: opened.Discover, Dual: opened.Dual, NoDiscover: opened.NoDiscover}, err
+	return peerproto.OpenResponse{Initialize: opened.Initialize, Version: string(opened.Version), Discover: opened.Discover, Dual: opened.Dual}, err
 }
 
 func (r *forwarder) serveCall(ctx context.Context, from peer.From, q *peerproto.Operation) (peerproto.CallResponse, error) {

@@ -137,7 +137,11 @@ func (up *upstream) initializeAs(ctx context.Context, c *Caller, at *site, ch *c
 // initialize performs the first half of the handshake.
 func (p *path) initialize(ctx context.Context, c *Caller, offer mcp.Version) (*sessionState, error) {
 	up, at, ch := p.up, p.state.site, p.state.channel
-	m := mcp.Request(mcp.NumberID(0), mcp.Initialize, up.initializeParams(c, offer))
+	params := up.initializeParams(c, offer)
+	if ch != nil && ch.noRoots {
+		params = mcp.WithoutField(params, "capabilities", "roots")
+	}
+	m := mcp.Request(mcp.NumberID(0), mcp.Initialize, params)
 	limit := min(up.settings().timeout, maxHandshakeTime)
 	if ch != nil && ch.startupTimeout > 0 {
 		limit = ch.startupTimeout

@@ -31,7 +31,7 @@ func (up *upstream) openFor(ctx context.Context, c *Caller) (Opened, error) {
 			return Opened{}, err
 		}
 	}
-	opened := Opened{Initialize: st.initializeResult, Discover: st.discover, Version: st.version, Modern: st.version.Modern(), NoDiscover: st.harmMark}
+	opened := Opened{Initialize: st.initializeResult, Discover: st.discover, Version: st.version, Modern: st.version.Modern()}
 	e := up.era.Load()
 	opened.Dual = !opened.Modern && !up.processes && e != nil && e.modern
 	if p.session.key.belongsTo(c) {

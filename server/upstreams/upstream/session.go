@@ -42,7 +42,6 @@ type sessionState struct {
 	discover         []byte    // raw server/discover result, if that opened the session
 	channel          *channel  // nil unless the session is a connection
 	opened           time.Time // zero if another node opened the session
-	harmMark         string    // see Opened.NoDiscover
 
 	cachedHeaders atomic.Pointer[headerSet]
 	streamTrials  atomic.Int32 // calls that opened the GET stream for requests; see mayGetRequestOnGET

@@ -20,7 +20,7 @@ const (
 func (ch *channel) handleUnsolicited(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
 	waiting, cancel := context.WithTimeout(ctx, unsolicitedWait)
 	defer cancel()
-	for !ch.shared {
+	for !ch.shared && !ch.withholds(m) {
 		if ask := ch.mux.ListenerHandler(); ask != nil {
 			return ask(ctx, m)
 		}
@@ -53,8 +53,8 @@ func (up *upstream) rejectUnattributed(_ context.Context, m *mcp.Message) (*mcp.
 // noClientError returns the error for a server-to-client request that no client can receive.
 func (up *upstream) noClientError(m *mcp.Message) *mcp.Error {
 	text := "no client is available to respond to " + m.Method()
-	if up.processes && up.childKey(new(Caller)).mode == modeShared {
-		text += ": clients share this process; to give each session a separate process, run: mcpraft upstreams set " + up.rec.Alias + " --isolation per_session"
+	if advice := up.capabilityAdvice(m.Method() == mcp.RootsList); advice != "" {
+		text += ": " + advice
 	}
 	return &mcp.Error{Code: mcp.CodeMethodNotFound, Message: text}
 }

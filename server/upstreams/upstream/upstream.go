@@ -80,7 +80,6 @@ type upstream struct {
 	// discoverFirst is set if the next process of a stdio upstream of unknown era should receive
 	// server/discover first; see initializeProcess.
 	discoverFirst atomic.Bool
-	support       atomic.Int32 // see discoverSupport
 
 	// lastFailedSlot is the slot of the last process that was unusable or exited unexpectedly.
 	// Errors refer to its log, so it is retained even after its claim is released.

@@ -25,7 +25,7 @@ func writeOfficialCommands(c *clustertest.Cluster, files string) {
 	}
 	c.WriteCommands(fmt.Sprintf(`memory: {command: %[1]s, args: [%[2]s], env: [MEMORY_FILE_PATH=%[3]s]}
 files: {command: %[1]s, args: [%[4]s, %[5]s]}
-everything: {command: %[1]s, args: [%[6]s, stdio]}
+everything: {command: %[1]s, args: [%[6]s, stdio], pass_roots: true}
 `, nodejs.Binary(c.T), script("server-memory"), filepath.Join(c.T.TempDir(), "memory.jsonl"), script("server-filesystem"), files, script("server-everything")))
 }
 

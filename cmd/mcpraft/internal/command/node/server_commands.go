@@ -87,8 +87,11 @@ func protectedPaths(a *cli.App) (p confine.Protected) {
 
 func (b *commandSet) load(fromFile map[string]config.Command) {
 	b.fromFile, b.all = fromFile, b.loaded.Processes(fromFile, b.protected)
+	node := &b.loaded.Config
+	// Roots name directories on the client's machine. Any other node can have a proxy on loopback.
+	sameMachine := (node.Node.Laptop || os.Getenv(devnode.NodeVariable) != "") && node.Listen.LocalClients()
 	for name, c := range b.all {
-		c.Pass = slices.Concat(b.pass, c.Pass)
+		c.Pass, c.PassRoots = slices.Concat(b.pass, c.Pass), c.PassRoots || sameMachine
 		b.all[name] = c
 	}
 }

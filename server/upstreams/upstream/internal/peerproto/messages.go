@@ -82,7 +82,7 @@ type (
 		Version    string `cbor:"2,keyasint,omitempty"`
 		Discover   []byte `cbor:"3,keyasint,omitempty"`
 		Dual       bool   `cbor:"4,keyasint,omitempty"`
-		NoDiscover string `cbor:"5,keyasint,omitempty"`
+		// Key 5 is reserved, because release 0.7 sends it.
 	}
 
 	// An Update is a message for an operation that is still running.

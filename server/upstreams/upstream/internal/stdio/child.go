@@ -12,9 +12,6 @@ type Child struct {
 	Slot *Slot
 	Proc *process.Process
 
-	// Trial is set while the process only shows its reaction to server/discover.
-	Trial atomic.Bool
-
 	claim    atomic.Pointer[claimRef]
 	stopping atomic.Bool
 }
@@ -56,6 +53,3 @@ type claimRef struct {
 
 // isStandby reports whether c is a standby.
 func (c *Child) isStandby() bool { return c.claim.Load().name != c.Slot.Name }
-
-// EndedAsTrial reports whether the exit of c is the outcome of a trial, and so neither a failure nor a restart.
-func (c *Child) EndedAsTrial() bool { return c.Trial.Load() && !c.Proc.ExitedUnread() }

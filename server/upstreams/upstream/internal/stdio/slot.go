@@ -89,10 +89,6 @@ func (sl *Slot) recordExit(c *Child) {
 		return
 	}
 	sl.child, sl.lastExit, sl.standby = nil, c.Proc.How(), nil
-	if c.EndedAsTrial() {
-		sl.starts--
-		return
-	}
 	if c.stopping.Load() {
 		return
 	}
