@@ -132,7 +132,7 @@ func (f *Files) Validate() error {
 	}
 	p := problems{noun: "files"}
 	p.name("node", f.Node, MaxName)
-	p.count("paths", len(f.Paths), MaxFilePaths)
+	p.atMost("paths", len(f.Paths), MaxFilePaths)
 	for _, path := range f.Paths {
 		p.text("paths", path, MaxFilePath, true)
 	}
