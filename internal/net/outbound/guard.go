@@ -2,7 +2,9 @@ package outbound
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
+	"slices"
 	"syscall"
 )
 
@@ -15,6 +17,7 @@ import (
 type Guard struct {
 	AllowPrivate bool
 	Private      *PrivateAccess // if not nil, it can also allow private addresses
+	DenyLocal    bool           // denies the addresses of this machine, even if private addresses are allowed
 }
 
 // alwaysDenied lists the ranges that are always denied: addresses of the machine or its cloud
@@ -69,6 +72,7 @@ func prefixes(list ...string) []netip.Prefix {
 type RefusedAddressError struct {
 	Addr    netip.Addr
 	Private bool // AllowPrivate would permit it
+	Local   bool // DenyLocal denies it
 }
 
 func (e *RefusedAddressError) Error() string {
@@ -78,6 +82,8 @@ func (e *RefusedAddressError) Error() string {
 // Reason returns the error message without the address, for users who should not see it.
 func (e *RefusedAddressError) Reason() string {
 	switch {
+	case e.Local:
+		return "it is an address of the node's machine"
 	case fake.Contains(effective(e.Addr)):
 		return "addresses in " + fake.String() + ", the fake IP range of Clash, mihomo and sing-box, require upstreams.allow_private"
 	case e.Private:
@@ -95,6 +101,9 @@ func (g Guard) Permit(addr netip.Addr) error {
 			return &RefusedAddressError{Addr: addr}
 		}
 	}
+	if g.DenyLocal && isLocal(plain) {
+		return &RefusedAddressError{Addr: addr, Local: true}
+	}
 	if g.AllowPrivate || g.Private != nil && g.Private.allowed.Load() {
 		return nil
 	}
@@ -104,6 +113,15 @@ func (g Guard) Permit(addr netip.Addr) error {
 		}
 	}
 	return nil
+}
+
+// isLocal reports whether addr belongs to this machine, or whether that is unknown.
+func isLocal(addr netip.Addr) bool {
+	own, err := net.InterfaceAddrs()
+	return err != nil || addr.IsLoopback() || slices.ContainsFunc(own, func(a net.Addr) bool {
+		network, ok := a.(*net.IPNet)
+		return ok && network.IP.Equal(addr.AsSlice())
+	})
 }
 
 // effective returns the address that packets sent to addr ultimately reach.

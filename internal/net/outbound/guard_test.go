@@ -44,3 +44,12 @@ func TestARefusalSaysWhatWouldPermitTheAddress(t *testing.T) {
 		}
 	}
 }
+
+func TestDenyLocalOverridesAllowPrivate(t *testing.T) {
+	g := outbound.Guard{AllowPrivate: true, DenyLocal: true}
+	for address, allowed := range map[string]bool{"127.0.0.2": false, "::1": false, "::ffff:127.0.0.1": false, "10.255.254.253": true} {
+		if err := g.Permit(netip.MustParseAddr(address)); (err == nil) != allowed {
+			t.Errorf("%s: got %v", address, err)
+		}
+	}
+}
