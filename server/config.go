@@ -62,7 +62,8 @@ type Config struct {
 	Waiting     func(why error)     // called during New with the reason for a delay, then with nil; may be nil
 	Source      ConfigSource        // enables reloads and comparisons between nodes; may be nil
 
-	descriptors int64 // replaces the process's limit on file descriptors in tests
+	onProcessMemory func(bytes int64) // see limitMemory
+	descriptors     int64             // replaces the process's limit on file descriptors in tests
 }
 
 // Validate reports all errors in c, except for errors in c.Node.
@@ -138,6 +139,8 @@ type Gateway struct {
 	// called every second and should be fast if nothing has changed. If nil, there are no commands.
 	Commands func() map[string]process.Command
 	Reaper   []string // argv of a program that runs process.Reap
+
+	ProcessMemory int64 // for all stdio servers, in bytes; 0 means half of the machine or container
 
 	// ClientProcesses accepts the stdio servers that clients on this machine run themselves.
 	ClientProcesses bool

@@ -35,6 +35,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/identity/scim"
 	"github.com/mcpraft/mcpraft/server/identity/users"
 	"github.com/mcpraft/mcpraft/server/observability/audit"
+	"github.com/mcpraft/mcpraft/server/observability/machine"
 	"github.com/mcpraft/mcpraft/server/observability/problems"
 	"github.com/mcpraft/mcpraft/server/observability/usage"
 	"github.com/mcpraft/mcpraft/server/policy/access"
@@ -164,7 +165,10 @@ func newDataPlane(c Config, owner dataPlaneOwner) *dataPlane {
 	s.capacity.UserID = s.describeUser
 	s.private.Set(c.Gateway.AllowPrivate)
 	s.proxied.Store(len(c.Gateway.Proxies) > 0)
-	s.processes = process.NewRunner(process.Config{Reaper: c.Gateway.Reaper, SandboxDir: c.Gateway.SandboxDir, Private: &s.private, Env: s.processEnv, Logger: s.log})
+	s.processes = process.NewRunner(process.Config{
+		Reaper: c.Gateway.Reaper, SandboxDir: c.Gateway.SandboxDir, Private: &s.private, Env: s.processEnv,
+		Memory: process.Memory{Total: machine.Memory(), Budget: c.Gateway.ProcessMemory, OnUse: c.onProcessMemory}, Logger: s.log,
+	})
 	s.commands = commands.New(c.Gateway.Commands, s.processes, s.log)
 	return s
 }

@@ -78,18 +78,29 @@ const memoryShare = 75
 // limitMemory sets the runtime's soft memory limit to limit bytes. If limit is 0 and GOMEMLIMIT is
 // not set, it uses memoryShare of the memory of the machine or container. Without a limit, a burst
 // can make the kernel kill the process.
-func limitMemory(limit int64, log *slog.Logger) {
+//
+// The stdio servers use the same memory, so in that case limitMemory returns a function that subtracts their use
+// from the limit, down to a third. Otherwise it returns nil.
+func limitMemory(limit int64, log *slog.Logger) (subtract func(bytes int64)) {
 	if limit < 0 || limit == 0 && os.Getenv("GOMEMLIMIT") != "" {
-		return
+		return nil
 	}
 	source := "configuration"
 	if limit == 0 {
 		total := machine.Memory()
 		if total == 0 {
-			return
+			return nil
 		}
 		limit, source = total/100*memoryShare, "machine"
+		subtracted := int64(0)
+		subtract = func(bytes int64) {
+			if bytes -= bytes % (limit / 64); bytes != subtracted { // setting the limit stops the world
+				debug.SetMemoryLimit(max(limit-bytes, limit/3))
+				subtracted = bytes
+			}
+		}
 	}
 	debug.SetMemoryLimit(limit)
 	log.Debug("memory limit", "bytes", limit, "from", source)
+	return subtract
 }

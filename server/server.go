@@ -66,7 +66,7 @@ func New(ctx context.Context, c Config) (*Server, error) {
 		return nil, errors.Join(fault.New(fault.Invalid, "invalid server configuration: %w", err), c.close())
 	}
 	c = c.withDefaults()
-	limitMemory(c.MemoryLimit, c.Logger)
+	c.onProcessMemory = limitMemory(c.MemoryLimit, c.Logger)
 	s := &Server{started: time.Now(), failed: make(chan struct{})}
 	s.dataPlane = newDataPlane(c, s)
 	bytecache.SetMemoryLimit(s.resources.Memory)

@@ -59,6 +59,8 @@ type Upstreams struct {
 	CommandFile  string                    `yaml:"command_file" path:"secret" read:"use" help:"File with additional commands, in the same format as commands. It is reloaded when it changes and does not have to exist. Must not be writable by other users."`
 	Sandbox      Sandboxes                 `yaml:"sandbox" help:"Sandbox settings for all commands. The sandbox requires Linux 5.19 or later."`
 
+	ProcessMemory Size `yaml:"process_memory" min:"0B" max:"16TiB" help:"Memory for all stdio servers on this node. At this limit, idle processes stop, and new processes start on other nodes. 0B: half of the machine or container."`
+
 	ClientAssertions map[string]ClientAssertion `yaml:"client_assertions" help:"Token files of the platform, which mcpraft credentials add --client-assertion refers to by name. Must be the same on every node."`
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -152,14 +153,17 @@ func requirementOf(view *fsm.View, name, command string) (record.Requirement, er
 }
 
 // choose returns the live member with the fewest children among those that meet need, excluding
-// avoid.
-func (t *term) choose(view *fsm.View, need record.Requirement, avoid string) (record.Member, error) {
+// avoid. The members in full come last.
+func (t *term) choose(view *fsm.View, need record.Requirement, avoid string, full ...string) (record.Member, error) {
 	load := make(map[string]int)
 	for claim, err := range view.Claims(record.ChildPrefix) {
 		if err != nil {
 			return record.Member{}, err
 		}
 		load[claim.Node]++
+	}
+	for _, node := range full {
+		load[node] = math.MaxInt
 	}
 	var candidates, unfit []record.Member
 	offered := 0
@@ -189,7 +193,7 @@ func (t *term) choose(view *fsm.View, need record.Requirement, avoid string) (re
 
 // successor returns the member that should take over a child: the standby's node if it is live, or
 // else the result of choose.
-func (t *term) successor(view *fsm.View, name, command, avoid string) (record.Member, error) {
+func (t *term) successor(view *fsm.View, name, command, avoid string, full ...string) (record.Member, error) {
 	need, err := requirementOf(view, name, command)
 	if err != nil {
 		return record.Member{}, err
@@ -202,7 +206,7 @@ func (t *term) successor(view *fsm.View, name, command, avoid string) (record.Me
 			return m, nil
 		}
 	}
-	return t.choose(view, need, avoid)
+	return t.choose(view, need, avoid, full...)
 }
 
 func noNodeError(command string, offered int) *fault.Error {
@@ -289,7 +293,7 @@ func within(view *fsm.View, alias, wanted string, limit int) error {
 
 // give assigns a claim to the best node. t.deciding must be held.
 func (t *term) give(ctx context.Context, view *fsm.View, q placeRequest, claim record.Claim) (placeResponse, error) {
-	to, err := t.successor(view, q.Name, q.Command, q.From)
+	to, err := t.successor(view, q.Name, q.Command, q.From, q.Full...)
 	if err != nil {
 		return placeResponse{}, err
 	}

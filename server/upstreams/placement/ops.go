@@ -29,11 +29,12 @@ type (
 	// placeRequest looks up or assigns the named claim. With Token set, it moves the claim to
 	// another node.
 	placeRequest struct {
-		Name    string `cbor:"1,keyasint"`
-		Command string `cbor:"2,keyasint"`
-		Limit   int    `cbor:"3,keyasint,omitempty"` // maximum number of claims for the upstream
-		From    string `cbor:"4,keyasint,omitempty"` // with Token, the node that gives up the claim
-		Token   uint64 `cbor:"5,keyasint,omitempty"`
+		Name    string   `cbor:"1,keyasint"`
+		Command string   `cbor:"2,keyasint"`
+		Limit   int      `cbor:"3,keyasint,omitempty"` // maximum number of claims for the upstream
+		From    string   `cbor:"4,keyasint,omitempty"` // with Token, the node that gives up the claim
+		Token   uint64   `cbor:"5,keyasint,omitempty"`
+		Full    []string `cbor:"6,keyasint,omitempty"` // nodes to choose last
 	}
 
 	placeResponse struct {

@@ -3,6 +3,7 @@ package placement
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -170,23 +171,24 @@ func (p *Placement) Known(name string) (record.Claim, error) {
 }
 
 // Find returns the named claim. If the claim has no holder, the leader assigns it to a node that
-// offers command. An upstream can have at most limit claims.
+// offers command. An upstream can have at most limit claims. The nodes in full have just
+// released the claim for lack of memory, and get it only if no other node can.
 //
 // Find waits for a leader, a live node or a lease expiry until ctx is done, and then returns an
 // error that describes the wait. It returns Unsupported if no node offers the command, Overloaded
 // at the limit, and Quota if the principal at the end of name already has half of the limit.
-func (p *Placement) Find(ctx context.Context, name, command string, limit int) (record.Claim, error) {
+func (p *Placement) Find(ctx context.Context, name, command string, limit int, full ...string) (record.Claim, error) {
 	for {
 		p.mu.Lock()
 		moved := p.moved
 		p.mu.Unlock()
 		claim, err := p.Known(name)
 		former := claim.Node == p.c.Self && claim.Process != p.c.Process // held by an earlier process of this node
-		if err == nil && !former {
+		if err == nil && !former && !slices.Contains(full, claim.Node) { // the replica can lag behind the release
 			return claim, nil
 		}
 		if err == nil || fault.Of(err) == fault.NotFound {
-			claim, err = p.ask(ctx, placeRequest{Name: name, Command: command, Limit: limit})
+			claim, err = p.ask(ctx, placeRequest{Name: name, Command: command, Limit: limit, Full: full})
 		}
 		if err == nil && (claim.Node != p.c.Self || claim.Process == p.c.Process) {
 			return p.applied(ctx, claim)

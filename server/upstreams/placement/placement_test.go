@@ -479,3 +479,13 @@ func TestDrainingChildrenLeaveRoomForTheirSuccessors(t *testing.T) {
 		}
 	})
 }
+
+func TestAFullNodeIsChosenLast(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "n1", "n2", "n3")
+		settle()
+		if claim, err := c.nodes[0].Find(t.Context(), child, "files", 1, "n1", "n2"); err != nil || claim.Node != "n3" {
+			t.Errorf("placed at %+v, %v", claim, err)
+		}
+	})
+}

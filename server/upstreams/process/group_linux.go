@@ -2,6 +2,7 @@ package process
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"os/exec"
 	"strconv"
@@ -98,4 +99,12 @@ func readProcessTable() *processTable {
 		c.add(pid, parent, group, pages*page)
 	}
 	return c
+}
+
+// privateMemory returns the anonymous resident memory of a process in bytes, or 0 if the process does not exist.
+func privateMemory(pid int) int64 {
+	data, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/statm")
+	var size, resident, shared int64
+	_, _ = fmt.Sscan(string(data), &size, &resident, &shared)
+	return (resident - shared) * int64(os.Getpagesize())
 }

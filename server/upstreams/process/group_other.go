@@ -24,6 +24,8 @@ func await(cmd *exec.Cmd, last func()) {
 
 func startTime(int) uint64 { return 0 }
 
+func privateMemory(int) int64 { return 0 }
+
 func readProcessTable() *processTable { return newCensus() }
 
 // unread returns the number of unread bytes in a pipe, given its write end. On macOS, FIONREAD

@@ -44,7 +44,7 @@ type Trouble string
 // Trouble values. They are suitable as metric labels.
 const (
 	StderrFlood    Trouble = "stderr_flood"    // stderr was throttled; reported once
-	OverMemory     Trouble = "memory_limit"    // killed for exceeding its memory limit
+	OverMemory     Trouble = "memory_limit"    // killed for exceeding its memory limit, or the node's
 	OverProcesses  Trouble = "process_limit"   // killed for exceeding MaxProcesses
 	SIGTERMIgnored Trouble = "sigterm_ignored" // killed because it did not exit after SIGTERM
 	InputUnread    Trouble = "input_unread"    // killed because it did not read its input
@@ -58,6 +58,7 @@ type Process struct {
 	log    *Log
 	began  uint64 // see startTime
 	limit  int64  // resident memory limit in bytes; 0 means no limit
+	user   string // see Reservation.Attach; guarded by runner.mu
 
 	env      []string // before the sandbox changes it; ends with the variables from envFiles
 	envFiles []string
@@ -76,6 +77,7 @@ type Process struct {
 
 	turn     chan struct{} // write lock: a writer takes the single token
 	resident atomic.Int64
+	private  atomic.Int64           // see budget.go
 	why      atomic.Pointer[string] // reason this process stopped or killed the child
 
 	onTrouble func(Trouble)
@@ -219,6 +221,7 @@ func (p *Process) follow(c *processTable) usage {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.over {
+		p.private.Store(0)
 		return usage{}
 	}
 	known := append([]int{p.PID()}, slices.Collect(maps.Keys(p.descendantGroups))...)
@@ -233,6 +236,7 @@ func (p *Process) follow(c *processTable) usage {
 	}
 	p.descendantGroups = descendantGroups
 	p.resident.Store(u.resident)
+	p.private.Store(u.private)
 	return u
 }
 
@@ -314,7 +318,7 @@ func (p *Process) live(c *Command, theirs []*os.File) {
 	close(p.done)
 }
 
-// ExceededMemory reports whether the child was killed for exceeding its memory limit.
+// ExceededMemory reports whether the child was killed for using too much memory.
 func (p *Process) ExceededMemory() bool { return p.overMemory.Load() }
 
 // How describes how the process exited, including its last relevant output. The text is safe to

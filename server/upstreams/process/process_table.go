@@ -10,6 +10,7 @@ type processTable struct {
 // A usage is the resource usage of a child and its descendants.
 type usage struct {
 	resident  int64 // memory, in bytes
+	private   int64 // the anonymous part of resident
 	processes int
 }
 
@@ -40,6 +41,7 @@ func (c *processTable) family(groups []int) (all []int, u usage) {
 		u.resident += c.resident[g]
 		u.processes += len(c.members[g])
 		for _, pid := range c.members[g] {
+			u.private += privateMemory(pid)
 			groups = append(groups, c.started[pid]...)
 		}
 	}

@@ -17,8 +17,11 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
 
-// sampleEvery is the interval between measurements of the children's resource usage.
-const sampleEvery = time.Second
+// Intervals between measurements of the children's resource usage.
+const (
+	sampleEvery      = time.Second
+	sampleEveryTight = sampleEvery / 4 // while more than half of the memory is in use
+)
 
 // Config configures a Runner.
 type Config struct {
@@ -34,6 +37,7 @@ type Config struct {
 	// Env, if not nil, returns variables (KEY=VALUE) at each start. The variables of the command take precedence.
 	Env func() []string
 
+	Memory Memory
 	Logger *slog.Logger // nil means discard
 }
 
@@ -45,10 +49,12 @@ type Runner struct {
 
 	launcher *confine.Launcher
 
-	mu     sync.Mutex
-	live   map[*Process]struct{}
-	reaper *reaper // nil if not needed yet or not configured
-	closed bool
+	mu        sync.Mutex
+	live      map[*Process]struct{}
+	reserved  map[*Reservation]struct{}
+	estimates map[string]int64 // memory of the last child, by server
+	reaper    *reaper          // nil if not needed yet or not configured
+	closed    bool
 
 	running sync.WaitGroup // goroutines running Process.live
 }
@@ -58,7 +64,10 @@ func NewRunner(c Config) *Runner {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Runner{c: c, log: c.Logger, launcher: confine.NewLauncher(c.SandboxDir), live: make(map[*Process]struct{})}
+	return &Runner{
+		c: c, log: c.Logger, launcher: confine.NewLauncher(c.SandboxDir),
+		live: make(map[*Process]struct{}), reserved: make(map[*Reservation]struct{}), estimates: make(map[string]int64),
+	}
 }
 
 // Run monitors the children's resource usage until ctx is done. It then kills the remaining
@@ -68,10 +77,10 @@ func (r *Runner) Run(ctx context.Context) error {
 	var reaping sync.WaitGroup
 	defer reaping.Wait()
 	reaping.Go(func() { ReapOrphans(ctx) })
-	tick := time.NewTicker(sampleEvery)
-	defer tick.Stop()
-	for wait.For(ctx, tick.C) == nil {
-		r.sample()
+	for pause := sampleEvery; wait.Sleep(ctx, pause) == nil; {
+		if pause = sampleEvery; r.sample() {
+			pause = sampleEveryTight
+		}
 	}
 	r.close()
 	return ctx.Err()
@@ -221,30 +230,29 @@ func (r *Runner) ended(p *Process) {
 	_ = r.updateReaper() // the next start reports a failure
 }
 
-// sample measures all children and their descendants, and kills any that exceed a limit.
-func (r *Runner) sample() {
+// sample measures all children and their descendants, and kills any that exceed a limit. It reports
+// whether memory is tight.
+func (r *Runner) sample() (tight bool) {
 	r.mu.Lock()
 	list := r.processes()
 	r.mu.Unlock()
-	if len(list) == 0 {
-		return
+	if len(list) > 0 {
+		now := readProcessTable()
+		for _, p := range list {
+			p.hold(p.follow(now))
+		}
+		r.mu.Lock()
+		_ = r.updateReaper() // as in ended
+		r.mu.Unlock()
 	}
-	now := readProcessTable()
-	for _, p := range list {
-		p.hold(p.follow(now))
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	_ = r.updateReaper() // as in ended
+	return r.protectNode(list)
 }
 
 // hold kills the child and its descendants if u exceeds a limit.
 func (p *Process) hold(u usage) {
 	switch {
 	case p.limit > 0 && u.resident > p.limit:
-		p.onTrouble(OverMemory)
-		p.overMemory.Store(true)
-		p.Kill(fmt.Sprintf("its process group used %d MiB of memory, exceeding the limit of %d MiB (memory_limit)", u.resident>>20, p.limit>>20))
+		p.killForMemory(fmt.Sprintf("its process group used %d MiB of memory, exceeding the limit of %d MiB (memory_limit)", u.resident>>20, p.limit>>20))
 	case u.processes > MaxProcesses:
 		p.onTrouble(OverProcesses)
 		p.Kill(fmt.Sprintf("it ran %d processes, including children, exceeding the limit of %d", u.processes, MaxProcesses))

@@ -19,7 +19,7 @@ import (
 // Claims provides the locks, with fencing tokens, that assign each child process to a node. It also
 // reports whether this node currently holds a claim.
 type Claims interface {
-	Find(ctx context.Context, name, command string, limit int) (record.Claim, error)
+	Find(ctx context.Context, name, command string, limit int, full ...string) (record.Claim, error)
 	Known(name string) (record.Claim, error) // reads the local replica; NotFound if unclaimed
 	Held(name string) (token uint64, ok bool)
 	Own() ([]record.Claim, error)
@@ -81,14 +81,15 @@ type childManager struct {
 	stopping    atomic.Bool // see leaving
 	pausedUntil atomic.Pointer[time.Time]
 
-	table *stdio.Table
+	table   *stdio.Table
+	minIdle time.Duration // minIdleForMemory outside tests
 
 	mu         sync.Mutex
 	supervised map[string]bool // claims that have a supervisor
 }
 
 func newChildManager(u *Upstreams) *childManager {
-	return &childManager{ups: u, reconcileNow: make(chan struct{}, 1), table: stdio.NewTable(DefaultCheckThreshold), supervised: make(map[string]bool)}
+	return &childManager{ups: u, reconcileNow: make(chan struct{}, 1), table: stdio.NewTable(DefaultCheckThreshold), minIdle: minIdleForMemory, supervised: make(map[string]bool)}
 }
 
 // holdsClaim reports whether this node currently holds the claim that c runs under.
@@ -146,6 +147,11 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	if !reflect.DeepEqual(command, up.command) {
 		up.startedOther.Store(true)
 	}
+	memory, err := up.reserveMemory(ctx, k)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer memory.End()
 	ran, finish, err := cs.table.AwaitInstall(ctx, up.rec.Command, command)
 	if err != nil {
 		return nil, nil, errNotHeld(claim)
@@ -162,6 +168,7 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	if err != nil {
 		return nil, nil, err
 	}
+	memory.Attach(started.Proc)
 	up.stopWithAccount(ch, k, c, started.Proc.Done())
 	ch.startupTimeout = up.startupTimeout(ran)
 	st, err := up.initializeProcess(ctx, c, ch, started)

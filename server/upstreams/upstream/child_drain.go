@@ -152,9 +152,9 @@ func (l *childLink) run(ctx context.Context, out *call) (*mcp.Message, error) {
 			WithHint("the call may have been executed; to give calls more time, run: mcpraft upstreams set %s --failover-timeout 5m", alias).WithDetail("upstream", alias)
 	}
 	if errors.Is(err, demux.ErrStreamEnded) && c.Proc.ExceededMemory() {
-		return nil, fault.New(fault.OutcomeUnknown, "the process of upstream %q ended before it responded: it exceeded its memory_limit", alias).
+		return nil, fault.New(fault.OutcomeUnknown, "the process of upstream %q ended before it responded: it exceeded its memory_limit, or the node ran out of memory", alias).
 			WithDetail(callcause.Detail, callcause.ProcessExited).
-			WithHint("the call may have been executed; raise memory_limit in upstreams.commands").WithDetail("upstream", alias)
+			WithHint("the call may have been executed; to see which, run: mcpraft upstreams logs %s", alias).WithDetail("upstream", alias)
 	}
 	if err != nil && c.Slot.Health.LastResponse() == before {
 		out.path.channel().recordSilence(ctx, err)

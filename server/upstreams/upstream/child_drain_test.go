@@ -33,7 +33,7 @@ type changingCluster struct {
 // placingClaims assigns new claims to n1 if it has the command, and moves claims to n2.
 type placingClaims struct{ nodeClaims }
 
-func (p placingClaims) Find(_ context.Context, name, command string, _ int) (record.Claim, error) {
+func (p placingClaims) Find(_ context.Context, name, command string, _ int, _ ...string) (record.Claim, error) {
 	node := "n1"
 	if command == "other" {
 		node = "n2"

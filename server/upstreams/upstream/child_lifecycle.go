@@ -64,6 +64,9 @@ func (cs *childManager) reconcileLoop(ctx context.Context) {
 		for _, claim := range own {
 			cs.reconcileClaim(ctx, claim)
 		}
+		if len(own) > 0 && cs.ups.hosting.runner.OverBudget() && cs.stopLongestIdle(ctx, "") {
+			cs.requestReconcile()
+		}
 	}
 }
 

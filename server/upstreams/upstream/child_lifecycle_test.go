@@ -72,15 +72,15 @@ func TestAChildEndsWithItsClaimWhileAnotherIsGivenUp(t *testing.T) {
 // A grantingClaims grants this node every claim that it requests.
 type grantingClaims struct{ nodeClaims }
 
-func (p grantingClaims) Find(_ context.Context, name, _ string, _ int) (record.Claim, error) {
+func (p grantingClaims) Find(_ context.Context, name, _ string, _ int, _ ...string) (record.Claim, error) {
 	if _, err := p.Known(name); err != nil {
 		p.give(name, p.self)
 	}
 	return p.Known(name)
 }
 
-// withoutCommands runs a test on a node on which no process can be started.
-func withoutCommands(t *testing.T, rec record.Upstream, test func(t *testing.T, u *upstream.Upstreams, l *clusterClaims)) {
+// withABrokenCommand runs a test on a node on which no process can be started.
+func withABrokenCommand(t *testing.T, rec record.Upstream, test func(t *testing.T, u *upstream.Upstreams, l *clusterClaims)) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &clusterClaims{claims: make(map[string]record.Claim), changes: map[string]chan struct{}{"n1": make(chan struct{}, 1)}}
 		rec.Alias, rec.Transport, rec.Command = "kid", record.TransportStdio, "child"
@@ -88,7 +88,9 @@ func withoutCommands(t *testing.T, rec record.Upstream, test func(t *testing.T, 
 			Lookup: func(string) (record.Upstream, error) { return rec, nil },
 			Children: upstream.TestChildren{
 				Self: "n1", Claims: grantingClaims{nodeClaims{l, "n1"}}, Changes: l.changes["n1"],
-				Command: func(string) (process.Command, bool) { return process.Command{}, false },
+				Command: func(string) (process.Command, bool) {
+					return process.Command{Path: "sh", EnvFiles: []string{"KEY=/no/such/file"}}, true
+				},
 			},
 		})
 		ctx, cancel := context.WithCancel(t.Context())
@@ -101,7 +103,7 @@ func withoutCommands(t *testing.T, rec record.Upstream, test func(t *testing.T, 
 }
 
 func TestASessionWhoseProcessDidNotStartSoonTakesNoPlace(t *testing.T) {
-	withoutCommands(t, record.Upstream{SessionMode: record.ModePerSession}, func(t *testing.T, u *upstream.Upstreams, l *clusterClaims) {
+	withABrokenCommand(t, record.Upstream{SessionMode: record.ModePerSession}, func(t *testing.T, u *upstream.Upstreams, l *clusterClaims) {
 		if _, err := u.Open(t.Context(), "kid", upstream.Caller{Session: "a"}); fault.Of(err) != fault.Unavailable {
 			t.Errorf("opened: %v", err)
 		}
@@ -116,7 +118,7 @@ func TestASessionWhoseProcessDidNotStartSoonTakesNoPlace(t *testing.T) {
 }
 
 func TestAProcessThatFailedIsNotOursOnceItsClaimIsTaken(t *testing.T) {
-	withoutCommands(t, record.Upstream{}, func(t *testing.T, u *upstream.Upstreams, l *clusterClaims) {
+	withABrokenCommand(t, record.Upstream{}, func(t *testing.T, u *upstream.Upstreams, l *clusterClaims) {
 		_, _ = u.Open(t.Context(), "kid", upstream.Caller{})
 		if list, err := u.Health(t.Context(), "n1", "kid"); err != nil || len(list) != 1 || !list[0].Failing {
 			t.Errorf("it stands as %+v, %v", list, err)

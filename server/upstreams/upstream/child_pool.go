@@ -15,8 +15,8 @@ import (
 
 // Defaults for stdio upstreams.
 const (
-	DefaultSharedChildren   = 1  // processes per upstream, if callers share them
-	DefaultIsolatedChildren = 64 // processes per upstream in the cluster, if callers are isolated
+	DefaultSharedChildren   = 1              // processes per upstream, if callers share them
+	DefaultIsolatedChildren = record.MaxPool // the same if callers are isolated; memory limits them first
 
 	// DefaultFailover is how long a call waits for a process that is moving or whose node has
 	// failed.

@@ -87,7 +87,7 @@ func (p nodeClaims) Known(name string) (record.Claim, error) {
 	return c, nil
 }
 
-func (p nodeClaims) Find(_ context.Context, name, _ string, _ int) (record.Claim, error) {
+func (p nodeClaims) Find(_ context.Context, name, _ string, _ int, _ ...string) (record.Claim, error) {
 	return p.Known(name)
 }
 

@@ -172,7 +172,7 @@ func (o *singleNodeClaims) claim(name string) record.Claim {
 	return record.Claim{Name: name, Node: o.owner, Token: o.token}
 }
 
-func (o *singleNodeClaims) Find(_ context.Context, name, _ string, _ int) (record.Claim, error) {
+func (o *singleNodeClaims) Find(_ context.Context, name, _ string, _ int, _ ...string) (record.Claim, error) {
 	o.mu.Lock()
 	full := o.full
 	o.mu.Unlock()

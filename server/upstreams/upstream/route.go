@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -33,10 +34,11 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, d *delivery, loc
 	var last error
 	var lastNode string
 	var reclaimed bool
+	var full []string // nodes without memory for the process
 	for until := time.Now().Add(up.failoverTimeout()); ; {
 		k, _ := up.keyFor(c)
 		waiting, cancel := context.WithDeadline(ctx, until)
-		claim, err := up.ups.hosting.claims.Find(waiting, up.claimName(k), up.rec.Command, up.maxChildren())
+		claim, err := up.ups.hosting.claims.Find(waiting, up.claimName(k), up.rec.Command, up.maxChildren(), full...)
 		freed := fault.Of(err) == fault.Overloaded && fault.As(err).Details["upstream"] != "" && up.ups.forwarder.reclaimProcess(waiting, up.rec.Alias)
 		if cancel(); freed {
 			continue
@@ -63,6 +65,13 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, d *delivery, loc
 		}
 		if d != nil && !d.maySend() {
 			return done, err
+		}
+		if node := fullNode(err); slices.Contains(full, node) {
+			up.countFullProcessPool(c, fault.Of(err))
+			return done, err
+		} else if node != "" {
+			full = append(full, node)
+			continue
 		}
 		if d != nil && !reclaimed && isFullPool(err) {
 			if reclaimed = up.ups.forwarder.reclaim(ctx, d.slot.at(up.rec.Alias)); reclaimed {

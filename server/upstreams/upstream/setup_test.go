@@ -79,6 +79,9 @@ type TestChildren struct {
 // NewTest calls New with the options and dependencies in c.
 func NewTest(c TestConfig) *Upstreams {
 	k := c.Children
+	if k.Runner == nil {
+		k.Runner = process.NewRunner(process.Config{})
+	}
 	h := Hosting{k.Self, k.Claims, k.Changes, k.Peers, k.Runner, k.Command, k.Present, func(string, record.Principal, HostUse) {}}
 	if h.command == nil {
 		h.command = NoHosting().command
@@ -167,3 +170,6 @@ func (f fakeKeys) Assert(audience string, c *exchange.Caller) (string, error) {
 func (f fakeKeys) Open(purpose string, aad, sealed []byte) ([]byte, error) {
 	return f.Keys.Open(purpose, aad, sealed)
 }
+
+// StopIdleAtOnce lets any idle process stop to free memory. Call it before Run.
+func (u *Upstreams) StopIdleAtOnce() { u.children.minIdle = 0 }

@@ -346,6 +346,7 @@ func gatewayConfig(loaded *config.Loaded, log *slog.Logger) server.Gateway {
 	}
 	return server.Gateway{
 		ClientProcesses:     c.Node.Laptop,
+		ProcessMemory:       c.Upstreams.ProcessMemory.Bytes(),
 		LoginEnv:            loginEnv,
 		SandboxDir:          c.SandboxDir(),
 		Reaper:              reaper(log),

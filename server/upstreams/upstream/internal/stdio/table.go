@@ -2,6 +2,7 @@ package stdio
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -49,6 +50,13 @@ func (t *Table) Slots(prefix string) []*Slot {
 	t.mu.Unlock()
 	slices.SortFunc(list, func(a, b *Slot) int { return cmp.Compare(a.Name, b.Name) })
 	return list
+}
+
+// Running returns the children whose processes have not exited.
+func (t *Table) Running() []*Child {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Collect(maps.Keys(t.running))
 }
 
 // Add installs a newly started process in its slot. first is set if the command has not run before,
