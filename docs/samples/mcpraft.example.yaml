@@ -277,6 +277,10 @@ upstreams:
     # Absolute path of the directory that holds the private home and temporary
     # directories of sandboxed programs. Empty: sandbox, in the data directory.
     dir: ""
+  # Memory for all stdio servers on this node. At this limit, idle processes stop, and
+  # new processes start on other nodes. 0B: half of the machine or container. From 0B to
+  # 16TiB.
+  process_memory: 0B
   # Token files of the platform, which mcpraft credentials add --client-assertion refers
   # to by name. Must be the same on every node.
   client_assertions: {}
