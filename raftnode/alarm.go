@@ -13,7 +13,7 @@ import (
 const (
 	AlarmDisk     = "disk"       // the file system of the data directory is almost full
 	AlarmSlowDisk = "slow_disk"  // commits to the Raft log are persistently slow
-	AlarmClock    = "clock"      // the wall clock is far ahead of the other voters, or behind the log
+	AlarmClock    = "clock"      // the wall clock disagrees with the voters, or is behind the log
 	AlarmDigest   = "digest"     // the nodes' state digests differ
 	AlarmDiverged = "diverged"   // this node's state is damaged or differs from the majority's
 	AlarmRemoved  = "removed"    // this node is no longer a member

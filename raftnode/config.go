@@ -100,7 +100,7 @@ type Config struct {
 
 	ArchiveFloor func() uint64                          // returns the last archived index, which limits compaction; nil means no archive
 	FreeDisk     func() (free, total uint64, err error) // returns the space on Dir's file system; nil means statfs
-	WallClock    func() time.Time                       // sets log time at the start of a term and when it lags; nil means time.Now
+	WallClock    func() time.Time                       // is compared with the voters' clocks, and sets log time; nil means time.Now
 	Fatal        func(error)                            // called once on an unrecoverable error; exits the process in production
 	Waiting      func(why error)                        // called during Start with the reason for each wait, then with nil; may be nil
 	Starting     func() bool                            // reports whether Handle calls are still to come; see peer.Config; may be nil

@@ -34,11 +34,11 @@ type logTimeSample struct {
 	at      time.Time // includes a monotonic clock reading
 }
 
+// now advances the sample by the monotonic clock.
+func (s *logTimeSample) now() record.LogTime { return s.logTime.Add(time.Since(s.at)) }
+
 // stamp returns the current log time.
-func (e *epoch) stamp() record.LogTime {
-	o := e.origin.Load()
-	return o.logTime.Add(time.Since(o.at))
-}
+func (e *epoch) stamp() record.LogTime { return e.origin.Load().now() }
 
 // A leadershipPeriod lasts from when this node gains leadership until it loses it.
 type leadershipPeriod struct {
@@ -104,7 +104,9 @@ func (n *Node) lead(ctx context.Context) {
 // lead tries to transfer leadership instead. Retries stop when the node loses leadership.
 func (n *Node) startEpoch(ctx context.Context, r *raft.Raft, term uint64) (*epoch, error) {
 	for ctx.Err() == nil {
-		if err := n.checkCanLead(ctx); err != nil {
+		if err := n.checkCanLead(ctx); ctx.Err() != nil {
+			break
+		} else if err != nil {
 			n.log.Warn("this node is not eligible to be the leader", "term", term, "reason", err)
 			if err := n.transferLeadership(ctx, ""); err != nil {
 				n.log.Warn("cannot transfer leadership", "term", term, "error", err)
@@ -129,12 +131,20 @@ func (n *Node) checkCanLead(ctx context.Context) error {
 	if n.voterHasMoreSpace(ctx, n.disk.level()) {
 		return fault.New(fault.Unavailable, "the disk is almost full")
 	}
-	return n.checkClock(ctx)
+	for n.clockPending() { // a single forward jump in log time would permanently expire everything
+		if err := wait.Sleep(ctx, routeRetry); err != nil {
+			return err
+		}
+	}
+	if n.voterHasBetterClock(ctx) {
+		return fault.New(fault.Unavailable, "the clock is wrong")
+	}
+	return nil
 }
 
 // logEpoch appends EpochStart and waits until it is applied.
 func (n *Node) logEpoch(ctx context.Context, r *raft.Raft, term uint64) (*epoch, error) {
-	stamp := max(record.LogTimeAt(n.cfg.WallClock()), n.fsm.Meta().LogTime)
+	stamp := max(record.LogTimeAt(n.Now()), n.fsm.Meta().LogTime)
 	since := time.Now()
 	a := n.logDirect(ctx, r, stamp, n.internalProposal(term, &fsm.EpochStart{
 		Node: n.cfg.Node, Process: n.ident.process, Binary: n.cfg.Binary, Supports: fsm.MaxVersion,

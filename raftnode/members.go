@@ -131,7 +131,7 @@ func (n *Node) report() report {
 		Applied: n.fsm.Meta().Index, LastIndex: n.raft().LastIndex(),
 		Replica: n.ident.get().Replica || n.cfg.Replica,
 		Serving: n.serving() == nil, Alarms: n.alarms.list(), Full: n.disk.level() == diskCritical,
-		Condition: condition, Writes: n.store.Writes() + 1,
+		Condition: condition, Writes: n.store.Writes() + 1, Commit: n.store.Latency().Last.Microseconds() + 1,
 	}
 }
 

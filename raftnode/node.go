@@ -61,6 +61,7 @@ type Node struct {
 	servingState  servingState
 	withdrawal    withdrawal
 	stalls        stalls
+	clock         clusterClock
 	election      *electionTiming
 	holdChecked   bool // by holdAfterUpgrade; only announce uses it
 

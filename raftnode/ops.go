@@ -116,7 +116,8 @@ type (
 	}
 
 	clockResponse struct {
-		UnixMilli int64 `cbor:"1,keyasint"`
+		UnixMilli int64          `cbor:"1,keyasint"`
+		Agreed    record.LogTime `cbor:"2,keyasint,omitempty"` // the time according to the latest majority that the node has seen
 	}
 
 	reportRequest struct {
@@ -135,6 +136,7 @@ type (
 		Full      bool      `cbor:"8,keyasint,omitempty"` // the disk is full; an almost full disk only raises the alarm
 		Condition condition `cbor:"9,keyasint,omitempty"`
 		Writes    uint64    `cbor:"10,keyasint,omitempty"` // completed writes to the log, plus 1
+		Commit    int64     `cbor:"11,keyasint,omitempty"` // microseconds that the latest write to the log took, plus 1
 	}
 
 	changeRequest struct {
@@ -185,7 +187,7 @@ func (n *Node) serve() {
 		return termResponse{Term: n.raft().CurrentTerm(), Disk: n.ident.get().Disk}, nil
 	}))
 	n.port.Handle(opClock.ServedBy(func(context.Context, peer.From, empty) (clockResponse, error) {
-		return clockResponse{UnixMilli: n.cfg.WallClock().UnixMilli()}, nil
+		return n.serveClock(), nil
 	}))
 	n.port.Handle(opReport.ServedBy(func(_ context.Context, _ peer.From, q reportRequest) (report, error) {
 		if q.Probe {

@@ -33,6 +33,9 @@ func (n *Node) Propose(ctx context.Context, r Request) (Receipt, error) {
 		Term: r.Term, Idempotency: r.Idempotency, Command: r.Command,
 	}
 	err := n.admit(ctx, p)
+	if err == nil && r.Term != 0 { // leader tasks choose by the wall clock what expires
+		err = n.clockErr()
+	}
 	if err == nil && !fsm.AllowedBelowMinVersion(r.Command) { // not in admit, which also sees the commands of other nodes
 		err = n.AwaitVersion(ctx)
 	}

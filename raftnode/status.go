@@ -164,6 +164,8 @@ func (n *Node) ready() error {
 		return fault.New(fault.NoLeader, "this node has just become leader and is not ready").After(retryNoLeader)
 	case n.fsm.Meta().ClusterID.IsZero():
 		return fault.New(fault.Unavailable, "the state has no cluster ID yet")
+	case n.clockPending():
+		return errClockPending()
 	}
 	if _, open := n.producer.current(); !open {
 		return fault.New(fault.Unavailable, "this node has not announced itself yet")

@@ -37,6 +37,14 @@ func (n *Node) transferLeadership(ctx context.Context, to string) error {
 	return nil
 }
 
+// handOver transfers leadership because of the given impairment, and logs a failure. Raft can report a timeout
+// although the transfer succeeds, if this node is slow to store the new term.
+func (n *Node) handOver(ctx context.Context, to raft.ServerID, impairment string) {
+	if err := n.transferLeadership(ctx, string(to)); err != nil && ctx.Err() == nil {
+		n.log.Warn("the leadership transfer has not completed", "reason", impairment, "error", err)
+	}
+}
+
 // successor returns the voter named by to, or the best candidate if to is empty.
 func (n *Node) successor(ctx context.Context, to string) (raft.ServerID, error) {
 	if to != "" {
@@ -50,12 +58,16 @@ func (n *Node) successor(ctx context.Context, to string) (raft.ServerID, error) 
 }
 
 // bestVoter returns the other voter that is best able to lead, or "" if none is eligible. It
-// prefers the best disk level, then a disk that is not slow, then the most recent log.
+// prefers the best disk level, then a disk that is not slow, then a fit node, then the most recent log.
 func (n *Node) bestVoter(ctx context.Context) (best raft.ServerID, its report) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
+	return n.bestOf(callVoters(ctx, n, opReport, reportRequest{}))
+}
+
+// bestOf is like bestVoter, for the voters that sent answers.
+func (n *Node) bestOf(answers []report) (best raft.ServerID, its report) {
 	last := n.raft().LastIndex()
-	answers := callVoters(ctx, n, opReport, reportRequest{})
 	for _, id := range votersOf(n.raft()) {
 		_, disk, _ := splitServerID(string(id))
 		i := slices.IndexFunc(answers, func(r report) bool { return r.Disk == disk })
@@ -75,6 +87,9 @@ func (r *report) leadsBetterThan(other *report) bool {
 	}
 	if slow := raised(r.Alarms, AlarmSlowDisk); slow != raised(other.Alarms, AlarmSlowDisk) {
 		return !slow
+	}
+	if fit := r.Condition == conditionFit; fit != (other.Condition == conditionFit) {
+		return fit
 	}
 	return r.LastIndex > other.LastIndex
 }

@@ -1,10 +1,13 @@
 package raftnode
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/wait"
@@ -27,6 +30,9 @@ const (
 	minHold       = 3 * time.Second
 	maxHold       = 24 * time.Second
 	relapseWindow = 30 * time.Second
+
+	muchFaster    = 4                               // the ratio of commit times that justifies an election
+	handOverRetry = transferTimeout + 2*time.Second // between attempts, during which Raft rejects commands
 )
 
 // A condition is a node's ability to serve, regardless of the other nodes. The values are sent between
@@ -53,12 +59,12 @@ type departure struct {
 }
 
 // Withdrawn returns the reason why load balancers should prefer the other nodes, or nil. The node still
-// serves the requests that arrive. Withdrawn is cheap enough to call for every request.
+// serves the requests that arrive, unless CheckClock fails. Withdrawn is cheap enough to call for every request.
 func (n *Node) Withdrawn() error {
 	if d := n.withdrawal.leaving.Load(); d != nil && time.Now().Before(d.until) {
 		return fault.New(fault.Unavailable, "%s", d.reason)
 	}
-	return load(&n.withdrawal.impaired)
+	return cmp.Or(n.clockErr(), load(&n.withdrawal.impaired))
 }
 
 // Leave withdraws this node for the time d, before its removal. It replaces the time of an earlier call.
@@ -94,12 +100,17 @@ func (n *Node) impairment() (condition, error) {
 // watchCondition carries out the results of decideSlowness.
 func (n *Node) watchCondition(ctx context.Context) {
 	var since, latest, returned time.Time // of the consecutive rounds with a reason; of the last return
+	var handedOver time.Time
 	var evidence takeoverEvidence
 	hold := minHold
 	for wait.Sleep(ctx, aligned.Next(conditionInterval)) == nil {
 		start := time.Now()
-		exit, reason := n.decideSlowness(ctx, &evidence)
+		exit, successor, reason := n.decideSlowness(ctx, &evidence)
 		n.stalls.replaceable.Store(exit)
+		if successor != "" && time.Since(handedOver) >= handOverRetry {
+			handedOver = time.Now()
+			n.tasks.Go(func() { n.handOver(ctx, successor, "a slow disk") })
+		}
 		withdrawn := load(&n.withdrawal.impaired) != nil
 		if reason == nil {
 			since = time.Time{}
@@ -131,27 +142,35 @@ func (n *Node) watchCondition(ctx context.Context) {
 //
 // withdraw is this node's impairment if other nodes can serve better. A fit node never withdraws, so some node
 // always remains. Slowness must also be the exception among the other voters, or load would move all traffic to
-// the leader, which is never behind.
+// the leader, which is never behind. A majority that is much faster counts as such an exception.
+//
+// successor, if not "", should lead instead of this node, because every commit waits for the leader's disk. The much
+// faster voters must be a majority without this node, or commits would still wait for a slow disk.
 //
 // exit, if not nil, is the start of a log operation that has missed its deadline and ends the process, which is the
 // only way for a hung leader to hand over. The other voters must be a majority that is writing to its disks.
-func (n *Node) decideSlowness(ctx context.Context, evidence *takeoverEvidence) (exit *time.Time, withdraw error) {
+func (n *Node) decideSlowness(ctx context.Context, evidence *takeoverEvidence) (exit *time.Time, successor raft.ServerID, withdraw error) {
 	own, reason := n.impairment()
 	began, stalled := n.stalls.log.current()
 	if reason == nil {
 		n.withdrawal.missed.reset()
 		if stalled < suspectAfter {
-			return nil, nil
+			return nil, "", nil
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, conditionTimeout)
 	defer cancel()
 	reports := callVoters(ctx, n, opReport, reportRequest{Probe: stalled >= suspectAfter || n.stalls.other.duration() > 0})
-	if evidence.working(began, stalled, n.logDeadline(), reports) > len(votersOf(n.raft()))/2 {
+	majority := len(votersOf(n.raft()))/2 + 1
+	if evidence.working(began, stalled, n.logDeadline(), reports) >= majority {
 		exit = &began
 	}
-	fit, slow := 0, 0
+	fit, slow, disk := 0, 0, n.store.Latency()
+	var faster []report
 	for _, r := range reports {
+		if disk.Slow && (r.Condition == conditionFit || r.Serving && r.Commit != 0 && muchFaster*r.Commit <= disk.Last.Microseconds()) {
+			faster = append(faster, r)
+		}
 		switch {
 		case r.Condition == conditionFit:
 			fit++
@@ -159,11 +178,13 @@ func (n *Node) decideSlowness(ctx context.Context, evidence *takeoverEvidence) (
 			slow++
 		}
 	}
-	_, reason = n.impairment() // the calls may have been long
-	if fit > slow || len(reports) == 0 && n.withdrawal.missed.proven() {
-		return exit, reason
+	if len(faster) >= majority && n.leaderEpoch() != nil && !n.logHangs() {
+		successor, _ = n.bestOf(faster)
 	}
-	return exit, nil
+	if fit > slow || fit > 0 && len(faster) >= majority || len(reports) == 0 && n.withdrawal.missed.proven() {
+		_, withdraw = n.impairment() // the calls may have been long
+	}
+	return exit, successor, withdraw
 }
 
 const (

@@ -189,6 +189,21 @@ func TestSlowLeaderStaysIfTheMajorityNeedsItsDisk(t *testing.T) {
 	})
 }
 
+func TestLeaderHandsOverToAMuchFasterMajority(t *testing.T) {
+	for follower, handsOver := range map[time.Duration]bool{160 * time.Millisecond: true, 400 * time.Millisecond: true, 1500 * time.Millisecond: false} {
+		runBusy(t, follower.String(), func(t *testing.T, c *busyCluster) {
+			leader, slower := c.leader(), c.follower()
+			c.delay(slower, follower)
+			c.delay(leader, 3*time.Second)
+			c.startClients(leader)
+			time.Sleep(30 * time.Second)
+			if now := c.leader(); (now != leader) != handsOver || leader.node.CanServe() == handsOver {
+				t.Errorf("%s leads after %s, which is withdrawn: %v", now.name, leader.name, leader.node.Withdrawn())
+			}
+		})
+	}
+}
+
 func TestOneStallIsNotASlowDisk(t *testing.T) {
 	runBusy(t, "leader", func(t *testing.T, c *busyCluster) {
 		leader := c.leader()

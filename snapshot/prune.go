@@ -31,9 +31,9 @@ func (p PrunePlan) Expired() []string {
 	return ids
 }
 
-// PlanPrune determines which backups in the destination r retains. See Retention.Plan for zone and
-// needed.
-func (b Backups) PlanPrune(ctx context.Context, r Retention, zone *time.Location, needed func(Backup) bool) (PrunePlan, error) {
+// PlanPrune determines which backups in the destination r retains. See Retention.Plan for now,
+// zone and needed.
+func (b Backups) PlanPrune(ctx context.Context, r Retention, now time.Time, zone *time.Location, needed func(Backup) bool) (PrunePlan, error) {
 	if err := r.Validate(); err != nil {
 		return PrunePlan{}, err
 	}
@@ -47,7 +47,6 @@ func (b Backups) PlanPrune(ctx context.Context, r Retention, zone *time.Location
 	if err != nil {
 		return PrunePlan{}, err
 	}
-	now := time.Now()
 	plan := PrunePlan{Verdicts: r.Plan(backups, now, zone, needed)}
 	for id, newest := range files {
 		known := slices.ContainsFunc(backups, func(x Backup) bool { return x.ID == id })

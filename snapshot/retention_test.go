@@ -269,7 +269,7 @@ func TestPruneDeletesWhatThePlanSays(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := m.Names()
-		plan, err := b.PlanPrune(t.Context(), Retention{Last: 1}, time.UTC, nil)
+		plan, err := b.PlanPrune(t.Context(), Retention{Last: 1}, time.Now(), time.UTC, nil)
 		if err != nil || !slices.Equal(plan.Expired(), ids[:3]) || len(plan.Leftovers) != 0 {
 			t.Fatalf("plan is %v, %v, %v", plan.Expired(), plan.Leftovers, err)
 		}
@@ -308,11 +308,11 @@ func TestLeftoversArePrunedADayLater(t *testing.T) {
 		whole := save(t, b, 2, 1500)
 		names := len(m.Names())
 		time.Sleep(23 * time.Hour)
-		if plan, err := b.PlanPrune(t.Context(), Retention{}, time.UTC, nil); err != nil || len(plan.Leftovers) != 0 {
+		if plan, err := b.PlanPrune(t.Context(), Retention{}, time.Now(), time.UTC, nil); err != nil || len(plan.Leftovers) != 0 {
 			t.Errorf("too early: %+v, %v", plan, err)
 		}
 		time.Sleep(2 * time.Hour)
-		plan, err := b.PlanPrune(t.Context(), Retention{}, time.UTC, nil)
+		plan, err := b.PlanPrune(t.Context(), Retention{}, time.Now(), time.UTC, nil)
 		if err != nil || len(plan.Leftovers) != 1 || len(plan.Expired()) != 0 {
 			t.Fatalf("plan is %+v, %v", plan, err)
 		}
@@ -335,7 +335,7 @@ func TestAnInterruptedPruneIsFinishedByTheNext(t *testing.T) {
 			save(t, b, 1, 2500)
 			time.Sleep(48 * time.Hour)
 			save(t, b, 2, 2500)
-			plan, err := b.PlanPrune(t.Context(), Retention{Last: 1}, time.UTC, nil)
+			plan, err := b.PlanPrune(t.Context(), Retention{Last: 1}, time.Now(), time.UTC, nil)
 			if err != nil || len(plan.Expired()) != 1 {
 				t.Fatalf("plan is %+v, %v", plan, err)
 			}
@@ -353,7 +353,7 @@ func TestAnInterruptedPruneIsFinishedByTheNext(t *testing.T) {
 					t.Errorf("after %d deletes: %v", steps, err)
 				}
 			}
-			if plan, err = b.PlanPrune(t.Context(), Retention{Last: 1}, time.UTC, nil); err != nil {
+			if plan, err = b.PlanPrune(t.Context(), Retention{Last: 1}, time.Now(), time.UTC, nil); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := b.Prune(t.Context(), plan); err != nil {
@@ -373,7 +373,7 @@ func TestAStaleListDeletesNothingNew(t *testing.T) {
 		b := newBackups(m, seal.Policy{})
 		save(t, b, 1, 1500)
 		m.StaleLists(time.Hour)
-		plan, err := b.PlanPrune(t.Context(), Retention{Last: 1}, time.UTC, nil)
+		plan, err := b.PlanPrune(t.Context(), Retention{Last: 1}, time.Now(), time.UTC, nil)
 		if err != nil || len(plan.Expired())+len(plan.Leftovers) != 0 {
 			t.Errorf("plan is %+v, %v", plan, err)
 		}

@@ -63,7 +63,7 @@ func (b *Backups) planPrune(ctx context.Context, backups snapshot.Backups) (p Pr
 	since := record.LogTimeAt(time.Now().Add(-b.current().History))
 	needed, gone := s.expired(since)
 	p.PrunedArchive = gone
-	p.PrunePlan, err = backups.PlanPrune(ctx, b.current().Retention, time.UTC, func(x snapshot.Backup) bool {
+	p.PrunePlan, err = backups.PlanPrune(ctx, b.current().Retention, time.Now(), time.UTC, func(x snapshot.Backup) bool {
 		return needed[baseName{x.State.Timeline, x.State.Index}]
 	})
 	return p, err

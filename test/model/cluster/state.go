@@ -16,6 +16,18 @@ func (n *Node) ClusterVersion() uint32 { return n.Meta().ClusterVersion }
 // Staleness returns 0, even if n is held back or isolated.
 func (n *Node) Staleness() time.Duration { return 0 }
 
+// Now returns the time, on which all nodes agree.
+func (n *Node) Now() time.Time { return time.Now() }
+
+// RetentionTime returns Now.
+func (n *Node) RetentionTime() time.Time { return n.Now() }
+
+// CheckClock returns nil.
+func (n *Node) CheckClock() error { return nil }
+
+// ClockChanged returns a channel that is never closed.
+func (n *Node) ClockChanged() <-chan struct{} { return nil }
+
 // Removed returns false, because the model has fixed members.
 func (n *Node) Removed() bool { return false }
 
