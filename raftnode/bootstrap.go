@@ -427,23 +427,25 @@ func (n *Node) addMember(ctx context.Context, servers []raft.Server, id raft.Ser
 // until its replacement is promoted, so that the number of voters does not drop during catch-up. An
 // old non-voter is removed immediately.
 func (n *Node) replaceDisk(ctx context.Context, former raft.Server, m record.Member) error {
-	_, disk, _ := splitServerID(string(former.ID))
 	if string(former.ID) == n.ident.serverID() {
 		return fault.New(fault.Conflict, "the node name %s is already used by the leader", m.Node).WithHint("give each node a unique name")
 	}
-	try, cancel := context.WithTimeout(ctx, reportTimeout)
-	_, err := n.reportOf(try, string(former.ID))
-	cancel()
-	if err == nil {
-		return fault.New(fault.Conflict, "node %s is already running with disk %s", m.Node, disk.Short()).
-			WithHint("give each node a unique name, or stop the other process")
+	if err := n.checkStopped(ctx, former.ID); err != nil || former.Suffrage == raft.Voter {
+		return err
 	}
-	if former.Suffrage != raft.Voter {
-		if err := n.removeServer(ctx, former); err != nil {
-			return err
-		}
+	return n.removeServer(ctx, former)
+}
+
+// checkStopped returns an error if the server, whose name another process wants, still responds.
+func (n *Node) checkStopped(ctx context.Context, id raft.ServerID) error {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	if _, err := n.reportOf(ctx, string(id)); err != nil {
+		return nil
 	}
-	return nil
+	node, disk, _ := splitServerID(string(id))
+	return fault.New(fault.Conflict, "node %s is already running with disk %s", node, disk.Short()).
+		WithHint("give each node a unique name, or stop the other process")
 }
 
 // sendClusterID sends the cluster ID and timeline to the node that sent h, which must be in the

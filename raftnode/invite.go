@@ -33,7 +33,7 @@ func (n *Node) Invite(ctx context.Context, node, addr string) error {
 	}
 	for !n.hasServer(id) {
 		if wait.Sleep(ctx, invitePollInterval) != nil {
-			return n.notJoined(h)
+			return n.notJoined(context.WithoutCancel(ctx), h)
 		}
 	}
 	return nil
@@ -52,13 +52,17 @@ func (n *Node) invitee(ctx context.Context, node, addr string) (hello, error) {
 }
 
 // notJoined returns an error that explains why the invited node, which sent h, is not a member yet.
-func (n *Node) notJoined(h hello) error {
+func (n *Node) notJoined(ctx context.Context, h hello) error {
 	if !h.ClusterID.IsZero() { // must be this cluster's ID, or the node would have rejected the invitation
 		return fault.New(fault.Conflict, "node %s cannot join: it has the data of a removed member of this cluster", h.Node).
 			WithHint("move its data directory aside (mcpraft offline move-aside) and restart it")
 	}
 	const hint = "check the node's log to see what it is waiting for; it keeps trying to join until it is stopped"
-	if why := n.discovery.rejectionError(serverID(h.Node, h.Disk)); why != nil {
+	why := n.discovery.rejectionError(serverID(h.Node, h.Disk))
+	if former, err := n.server(h.Node); why == nil && err == nil { // the members reject a second process before it can ask
+		why = n.checkStopped(ctx, former.ID)
+	}
+	if why != nil {
 		return fault.New(fault.Conflict, "node %s was invited but not admitted: %s", h.Node, fault.As(why).Message).WithHint(hint)
 	}
 	return fault.New(fault.OutcomeUnknown, "node %s was invited but has not joined yet: it may be unable to reach %s", h.Node, n.cfg.PeerAddr).WithHint(hint)
