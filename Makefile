@@ -125,7 +125,7 @@ race: $(CI_PROGRAMS) ## test the path of a tool call with the race detector; nee
 	$(RACE_TEST) -short $(CALL_PATH)
 
 .PHONY: e2e
-e2e: softhsm2 test-binary rerun ## test real processes, the upgrade from the previous release and every release's stored data; needs the Git history
+e2e: softhsm2 $(call on_linux,uv) test-binary rerun ## test real processes, the upgrade from the previous release and every release's stored data; needs npm and the Git history
 	$(RERUN_TEST) -short -timeout 25m ./test/e2e
 
 .PHONY: conformance
@@ -176,7 +176,7 @@ race-full: $(CI_PROGRAMS) ## like race, for all concurrent packages and with lon
 	$(RACE_TEST) $(CONCURRENT)
 
 .PHONY: e2e-full
-e2e-full: softhsm2 test-binary rerun ## like e2e, with every case of the long tests
+e2e-full: softhsm2 $(call on_linux,uv) test-binary rerun ## like e2e, with every case of the long tests
 	$(RERUN_TEST) -timeout 40m ./test/e2e
 
 .PHONY: frameworks

@@ -44,7 +44,7 @@ func (s *Server) buildAdmin() {
 		admin.NewGate(s.auth, s.access, s.firewall, s.audit.Operation, s.usage.CountToken, console.New(s.auth.Keys(), s.secure)),
 		admin.NewCluster(s.node, s.membership, s, s.serveNodes()),
 		admin.NewIdentity(s.auth.Keys(), s.auth.Rotation(), s.keyManager, s.users.Flush),
-		admin.NewUpstreams(s.upstreams, s.catalog, s.credentials, s.accounts, s.sources, s.lastSeen),
+		admin.NewUpstreams(s.upstreams, s.trials, s.catalog, s.credentials, s.accounts, s.sources, s.lastSeen),
 		admin.NewCalls(http.HandlerFunc(s.front.ServeKnown), s.sessions, s.cache, s.limits, s.guardrails, s.approvals),
 		admin.NewHistory(s.archiver.Backups, s.archiver, s.auditReader, s.sinks.List),
 		c,

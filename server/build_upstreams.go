@@ -43,7 +43,7 @@ func (s *dataPlane) buildUpstreams(self record.Principal, upstreamRecords *upstr
 	denied := func(alias string, user record.Principal, h upstream.HostUse) {
 		s.audit.DeniedConnections(alias, user, h.Host, h.Denied, h.Connections)
 	}
-	hosting := upstream.NewHosting(s.c.Node.Node, s.placement, s.node, s.processes, s.commands.Get, s.userIsPresent, denied)
+	hosting := upstream.NewHosting(s.c.Node.Node, s.placement, s.node, s.processes, upstreamPrograms{s.installer, s.credentials}, s.userIsPresent, denied)
 	credentials, accounts, keys := upstreamCredentials{s.credentials}, upstreamAccounts{s.accounts}, upstreamKeys{s.auth.Keys(), s.auth}
 	s.upstreams = upstream.New(upstreamRecords, s.sessions, upstreamCatalog{s}, credentials, accounts, keys, hosting, upstream.Config{
 		Secrets: secrets,
@@ -105,14 +105,16 @@ func (s *dataPlane) buildCredentials(self record.Principal) {
 	s.node.LeaderTask("sealed URLs", s.credentials.SealURLs)
 }
 
-// renewCertificates makes upstreams reconnect after their client certificate is replaced.
+// renewCertificates makes upstreams reconnect or restart after their client certificate or their variables are replaced.
 func (s *dataPlane) renewCertificates(changes []fsm.Change) {
 	for _, c := range changes {
 		switch c.Kind {
 		case fsm.ChangedCredential:
 			s.upstreams.CredentialChanged(c.Key)
+			s.upstreams.VariablesChanged(c.Key)
 		case fsm.ChangedAll:
 			s.upstreams.CredentialChanged("")
+			s.upstreams.VariablesChanged("")
 		}
 	}
 }

@@ -49,6 +49,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/credential"
 	"github.com/mcpraft/mcpraft/server/upstreams/lastseen"
 	"github.com/mcpraft/mcpraft/server/upstreams/listings"
+	"github.com/mcpraft/mcpraft/server/upstreams/packages"
 	"github.com/mcpraft/mcpraft/server/upstreams/placement"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
 	"github.com/mcpraft/mcpraft/server/upstreams/sources"
@@ -89,6 +90,7 @@ type dataPlane struct {
 	sessionMetrics  *session.Metrics
 	sessions        *session.Sessions
 	commands        *commands.Commands
+	installer       *packages.Installer
 	placement       *placement.Placement
 	processes       *process.Runner
 	upstreams       *upstream.Upstreams
@@ -170,6 +172,7 @@ func newDataPlane(c Config, owner dataPlaneOwner) *dataPlane {
 		Memory: process.Memory{Total: machine.Memory(), Budget: c.Gateway.ProcessMemory, OnUse: c.onProcessMemory}, Logger: s.log,
 	})
 	s.commands = commands.New(c.Gateway.Commands, s.processes, s.log)
+	s.installer = packages.NewInstaller(c.Gateway.SandboxDir, s.processes, s.commands, s.log)
 	return s
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/operations/keymanager"
 	"github.com/mcpraft/mcpraft/server/operations/membership"
 	"github.com/mcpraft/mcpraft/server/operations/restartlock"
+	"github.com/mcpraft/mcpraft/server/upstreams/packages"
 )
 
 // ErrFatal is wrapped by the error of Run if the process must not continue. The process should exit
@@ -45,6 +46,7 @@ type Server struct {
 	certificates *certificates.Monitor
 	nodeStats    *nodestats.Recorder
 	commits      nodestats.Latency // Raft commit latency since the last sample
+	trials       *packages.Trials
 	api          *admin.API
 	tree         *supervise.Supervisor
 	admin        *port.Port
@@ -73,7 +75,7 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	sizeStorage(&c.Node, s.resources.Memory)
 	s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	s.commands.RegisterSandboxMetrics(s.registry)
-	c.Node.Commands, c.Node.Sandboxes = s.commands.Names, s.commands.Sandboxes
+	c.Node.Commands, c.Node.Sandboxes, c.Node.Packages = s.commands.Names, s.commands.Sandboxes, s.offeredPackages
 	c.Node.Fatal = s.fatal
 	c.Node.Waiting = (&waitingStart{c: &s.c}).setReason
 	var built atomic.Bool
@@ -130,6 +132,7 @@ func (s *Server) build(ctx context.Context) error {
 	s.buildSinks(self)
 	s.auditReader = s.newReader()
 	s.node.Watch(s.deleteToolMetrics)
+	s.buildTrials()
 	s.buildAdmin()
 	s.tree = s.supervision()
 	return nil

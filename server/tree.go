@@ -20,6 +20,8 @@ import (
 func (s *Server) supervision() *supervise.Supervisor {
 	t := s.superviseDataPlane()
 	t.registry.Add("commands", func(ctx context.Context) error { return s.commands.Watch(ctx, s.node.Announce) }, supervise.Permanent)
+	t.registry.Add("packages", func(ctx context.Context) error { return s.installer.Run(ctx, s.node, s.node.Announce) }, supervise.Permanent)
+	t.registry.Add("trials", s.trials.Run, supervise.Permanent)
 	t.observability.Add("readiness", s.watchReadiness, supervise.Permanent)
 	t.observability.Add("audit sinks", s.sinks.Run, supervise.Permanent)
 	t.observability.Add("audit index", s.auditReader.Run, supervise.Permanent)

@@ -75,6 +75,7 @@ func NewIdentity(keys Keys, rotation backups.Rotation, manager backups.KeyManage
 // Upstreams holds the components that manage upstreams.
 type Upstreams struct {
 	connections upstreams.Upstreams
+	trials      upstreams.Trials
 	catalog     lookup.Catalog
 	sealer      upstreams.Sealer
 	accounts    *useraccount.Manager
@@ -83,8 +84,8 @@ type Upstreams struct {
 }
 
 // NewUpstreams returns an Upstreams.
-func NewUpstreams(u upstreams.Upstreams, catalog lookup.Catalog, sealer upstreams.Sealer, accounts *useraccount.Manager, sources upstreams.Sources, lastSeen *lastseen.Store) *Upstreams {
-	return &Upstreams{u, catalog, sealer, accounts, sources, lastSeen}
+func NewUpstreams(u upstreams.Upstreams, trials upstreams.Trials, catalog lookup.Catalog, sealer upstreams.Sealer, accounts *useraccount.Manager, sources upstreams.Sources, lastSeen *lastseen.Store) *Upstreams {
+	return &Upstreams{u, trials, catalog, sealer, accounts, sources, lastSeen}
 }
 
 // Calls holds the components that MCP requests pass through.

@@ -52,11 +52,11 @@ func (a *API) addTopics(members *Cluster, id *Identity, servers *Upstreams, call
 	eventAPI := events.New(names, history.audit, history.sinks)
 	sessionAPI := sessions.New(names, calls.sessions, calls.cache, calls.approvals, calls.guardrails, id.keys)
 	toolAPI := tools.New(names, servers.lastSeen)
-	a.upstreams = upstreams.New(toolAPI, servers.connections, a.nodes, servers.sealer, id.keys, servers.accounts, servers.sources, members.membership)
+	a.upstreams = upstreams.New(toolAPI, servers.connections, servers.trials, a.nodes, servers.sealer, id.keys, servers.accounts, servers.sources, members.membership)
 	a.roles = roles.New(names, id.keys, servers.accounts, members.observer, a.nodes, a.routes)
 	a.people = people.New(names, a.roles, sessionAPI, eventAPI, servers.accounts, a.nodes)
 	a.cluster = cluster.New(a.upstreams, members.membership, members.observer, a.nodes, a.routes, a.relay, a.gathered)
-	a.apply = apply.New(names, a.roles, a.people, id.keys, a.routes, a.auditOperation)
+	a.apply = apply.New(names, a.upstreams, a.roles, a.people, id.keys, a.routes, a.auditOperation)
 	a.apply.AllKinds = a.collect(
 		eventAPI, sessionAPI, toolAPI, a.upstreams, a.roles, a.people, a.cluster, a.apply,
 		backups.New(history.backups, history.archive, id.manager, id.rotation),

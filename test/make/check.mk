@@ -72,7 +72,7 @@ check-build:
 	$(MAKE) test-binary
 # Install before the lanes start, because programs are inputs of the stages.
 check-install:
-	$(MAKE) -k -j1 softhsm2 $(CI_PROGRAMS) browser peers
+	$(MAKE) -k -j1 softhsm2 $(call on_linux,uv) $(CI_PROGRAMS) browser peers
 check-all-install:
 	$(MAKE) -k -j1 check-install framework-clients redis-server prometheus $(call on_linux,iproute2) test/openapi/node_modules/.package-lock.json
 check-foreground:

@@ -13,11 +13,12 @@ CI_PROGRAMS   := $(if $(CI),$(UNIT_PROGRAMS))
 tools: strace prometheus redis-server chromium softhsm2 $(UNIT_PROGRAMS) ## install strace, Prometheus, Redis, Chromium, SoftHSM2, nftables, iproute2, Python and a JDK for the tests; needs apt and root
 
 # Each target is a Debian package. PROGRAM shows that the package is installed.
-APT_PACKAGES := strace haproxy prometheus redis-server chromium softhsm2 nftables iproute2 openssl python3 default-jdk-headless
+APT_PACKAGES := strace haproxy prometheus redis-server chromium softhsm2 nftables iproute2 openssl python3 python3-pip default-jdk-headless
 softhsm2: PROGRAM := softhsm2-util
 nftables: PROGRAM := nft
 iproute2: PROGRAM := ip
 python3: PROGRAM := /usr/bin/python3
+python3-pip: PROGRAM := pip3
 default-jdk-headless: PROGRAM := /usr/bin/javac
 
 # Debian starts HAProxy, Prometheus and Redis as services, which the tests do not need, so disable them.
@@ -26,6 +27,12 @@ $(APT_PACKAGES):
 	@command -v $(or $(PROGRAM),$@) >/dev/null && exit 0; test "$$(id -u)" = 0 && command -v apt-get >/dev/null || { echo "$@ is not installed: install it, or run make tools as root on a system with apt"; exit 1; }; \
 	  apt-get install -y --no-install-recommends $@ || { apt-get update && apt-get install -y --no-install-recommends $@; } || exit 1; \
 	  case $@ in haproxy|prometheus|redis-server) systemctl disable --now $@ 2>/dev/null || true;; esac
+
+# The tests of PyPI packages need uv, which Debian lacks. They prefer the uv in PATH.
+UV_VERSION := 0.14.0
+.PHONY: uv
+uv: python3
+	@command -v uv >/dev/null || test -x bin/uv/bin/uv || { $(MAKE) python3-pip && pip3 install --quiet --target bin/uv uv==$(UV_VERSION); }
 
 .PHONY: dist-tools
 dist-tools: DIST_TOOLS := curl iproute2 lintian mmdebstrap openssh-client openssl procps rpm rpmlint shellcheck skopeo systemd-container umoci

@@ -21,6 +21,7 @@ type field struct {
 	read     string   // for a path, when the node reads it; see readAtStart
 	enum     []string // allowed values; empty means any
 	words    []string // for a list, the items that can also be written without brackets
+	integers bool     // for a list, whether its items are integers
 	min, max string   // bounds in the type's notation; empty means unbounded
 	index    int      // index in the struct
 	typ      reflect.Type
@@ -32,14 +33,15 @@ func fieldsOf(section reflect.Type) []field {
 	for i := range fields {
 		f := section.Field(i)
 		fields[i] = field{
-			key:    strings.TrimSuffix(f.Tag.Get("yaml"), ",omitempty"),
-			help:   f.Tag.Get("help"),
-			former: f.Tag.Get("former") != "",
-			read:   f.Tag.Get("read"),
-			min:    f.Tag.Get("min"),
-			max:    f.Tag.Get("max"),
-			index:  i,
-			typ:    f.Type,
+			key:      strings.TrimSuffix(f.Tag.Get("yaml"), ",omitempty"),
+			help:     f.Tag.Get("help"),
+			former:   f.Tag.Get("former") != "",
+			read:     f.Tag.Get("read"),
+			min:      f.Tag.Get("min"),
+			max:      f.Tag.Get("max"),
+			integers: f.Tag.Get("items") == "integer",
+			index:    i,
+			typ:      f.Type,
 		}
 		if words := f.Tag.Get("enum"); words != "" {
 			fields[i].enum = strings.Split(words, ",")

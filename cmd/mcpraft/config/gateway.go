@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/calls/router"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 )
 
@@ -67,6 +68,7 @@ type Upstreams struct {
 // A Command is one program that may run as a stdio upstream.
 type Command struct {
 	Command     string   `yaml:"command" path:"program" read:"never" help:"Program: an absolute path, or a name that is looked up in PATH. No shell is involved."`
+	Packages    []string `yaml:"packages,omitempty" help:"Instead of a program, the packages that administrators can run: npm:NAME or pypi:NAME, which can end in *. Such a command is a runner. Its sandbox is strict, and its variables apply only to downloads."`
 	Args        []string `yaml:"args" help:"Arguments of the program, one per item."`
 	Dir         string   `yaml:"dir" path:"program" read:"never" help:"Working directory. Empty: the root of the file system, or the private home directory of a strict sandbox."`
 	Env         []string `yaml:"env" help:"Environment variables, as KEY=VALUE."`
@@ -82,8 +84,11 @@ type Command struct {
 // settings.
 func (c *Command) Process() process.Command {
 	policy, hosts := c.Sandbox.policy()
+	if policy.Untrusted = len(c.Packages) > 0; policy.Untrusted {
+		policy.Level = confine.Strict
+	}
 	return process.Command{
-		Path: c.Command, Args: c.Args, Dir: c.Dir, Env: c.Env, Pass: c.PassEnv, EnvFiles: c.EnvFiles, PersonalEnv: c.PersonalEnv,
+		Path: c.Command, Packages: c.Packages, Args: c.Args, Dir: c.Dir, Env: c.Env, Pass: c.PassEnv, EnvFiles: c.EnvFiles, PersonalEnv: c.PersonalEnv,
 		PassRoots: c.PassRoots, MemoryLimit: c.MemoryLimit.Bytes(), Sandbox: policy, Hosts: hosts,
 	}
 }
@@ -91,7 +96,7 @@ func (c *Command) Process() process.Command {
 // Validate reports all errors in c that can be detected without running it.
 func (c *Command) Validate() error {
 	p := c.Process()
-	return errors.Join(p.Validate(), c.Sandbox.validate())
+	return errors.Join(p.Validate(), c.Sandbox.validate(p.Sandbox.Level), c.validateRunner())
 }
 
 // An UpstreamSecret is one credential and the header that carries it, or an AWS signature.
@@ -186,6 +191,8 @@ func (l *loader) checkGateway() {
 			l.addProblem(at, "use a-z, 0-9 and -, at most 63, not starting with -", "%q is not a valid command name", name)
 		}
 		if err := c.Validate(); err != nil {
+			l.addProblem(at, "", "%v", err)
+		} else if err := l.config.Listen.checkPorts(c.Process().Sandbox.Ports); err != nil {
 			l.addProblem(at, "", "%v", err)
 		}
 	}

@@ -48,6 +48,9 @@ func schemaOf(f field) schema {
 	case list:
 		s["type"] = "array"
 		s["items"] = schema{"type": "string"}
+		if f.integers {
+			s["items"] = schema{"type": []string{"integer", "string"}}
+		}
 		s["maxItems"] = maxListItems
 		if len(f.words) > 0 {
 			s["type"], s["pattern"] = []string{"array", "string"}, "^("+strings.Join(f.words, "|")+")$"

@@ -114,7 +114,7 @@ func (l *leader) apply(ctx context.Context, own content) error {
 	defer cancel()
 	plan, err := l.applyFiles(ctx, l.term)
 	if err != nil {
-		if fault.As(err).Details[adminapi.DetailConcurrent] != "" {
+		if details := fault.As(err).Details; details[adminapi.DetailConcurrent]+details[adminapi.DetailTrial] != "" {
 			return nil // the next poll shows whether there is still something to apply
 		}
 		if !fault.Of(err).Retryable() {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -37,10 +38,11 @@ type Commands struct {
 	last   atomic.Pointer[commandOffer]
 }
 
-// A commandOffer is the result of one poll. Both lists are sorted by name.
+// A commandOffer is the result of one poll. The lists are sorted by name.
 type commandOffer struct {
 	names     []string         // excludes the commands whose program is missing, or whose sandbox this node cannot enforce
 	sandboxes []record.Sandbox // excludes the commands that are configured to run without one
+	runners   []record.Runner
 }
 
 // New polls source, which can be nil, for the first time.
@@ -66,6 +68,9 @@ func (c *Commands) Poll() (changed bool) {
 	defer c.polling.Unlock()
 	all, before, now := c.all(), c.last.Load(), new(commandOffer)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if command := all[name]; len(command.Packages) > 0 {
+			now.runners = append(now.runners, record.Runner{Command: name, Packages: command.Packages, ScopesSignals: command.Sandbox.RequireSignalScoping})
+		}
 		s := c.sandboxOf(name, all[name])
 		if s.Level != "" {
 			now.names = append(now.names, name)
@@ -83,7 +88,7 @@ func (c *Commands) Poll() (changed bool) {
 		}
 	}
 	c.last.Store(now)
-	return !slices.Equal(before.names, now.names) || !slices.Equal(before.sandboxes, now.sandboxes)
+	return !reflect.DeepEqual(before, now)
 }
 
 // sandboxOf returns how this node would run command now.
@@ -106,6 +111,9 @@ func (c *Commands) Names() []string { return c.last.Load().names }
 
 // Sandboxes returns how this node runs its commands, as of the last poll.
 func (c *Commands) Sandboxes() []record.Sandbox { return c.last.Load().sandboxes }
+
+// Runners returns the commands that run packages, as of the last poll. It includes those that this node cannot run.
+func (c *Commands) Runners() []record.Runner { return c.last.Load().runners }
 
 // Get returns the current definition of a command without waiting for a poll. If an operator
 // changes a command and then its upstream, the new process thus runs the new command.

@@ -149,7 +149,8 @@ func requirementOf(view *fsm.View, name, command string) (record.Requirement, er
 	if command == "" || fault.Of(err) == fault.NotFound {
 		return record.Requirement{Command: command}, nil
 	}
-	return record.Requirement{Command: command, Sandbox: u.RequireSandbox}, err
+	u.Command = command
+	return u.Requirement(), err
 }
 
 // choose returns the live member with the fewest children among those that meet need, excluding
@@ -376,7 +377,7 @@ func (t *term) second(ctx context.Context, view *fsm.View, claim record.Claim) e
 	if _, err := view.Claim(name); fault.Of(err) != fault.NotFound {
 		return err
 	}
-	to, err := t.choose(view, record.Requirement{Command: u.Command, Sandbox: u.RequireSandbox}, claim.Node)
+	to, err := t.choose(view, u.Requirement(), claim.Node)
 	if err != nil {
 		return nil //nolint:nilerr // no other node can run a standby
 	}

@@ -21,14 +21,25 @@ var passed = []string{"PATH", "HOME", "USER", "LANG", "LC_ALL", "TZ", "TMPDIR"}
 // maxEnvFile is the maximum size in bytes of a value read from a file.
 const maxEnvFile = 64 << 10
 
-// A Command describes a child process. It comes from the local configuration, never from the
-// network.
+// A Command describes a child process. It comes from the local configuration. Only the Template of a
+// package comes from the network.
 type Command struct {
 	Path string   // absolute path, or a name to look up in PATH
 	Args []string // excluding the program name
 	Dir  string   // absolute working directory; "" means the root, or the home of a strict sandbox
 	Env  []string // KEY=VALUE
 	Pass []string // names of variables to inherit, in addition to a few safe defaults
+
+	// Packages makes the command a runner, which has no program. It lists the patterns of the packages that
+	// the API can run with the command's sandbox.
+	Packages []string
+
+	// Template, if not nil, becomes Args and a part of Env; see Fill.
+	Template *Template
+
+	// Loader, if not nil, replaces Args on the command line, which other processes can read. The loader gets
+	// Args from the variables named by ArgumentVariable.
+	Loader []string
 
 	// EnvFiles lists variables as KEY=/path. Each value is read from its file at every start, with
 	// surrounding white space removed.
@@ -47,6 +58,9 @@ type Command struct {
 	Sandbox confine.Policy
 	Hosts   []string // the hosts that a sandbox with a proxy allows; see egress.ParseHosts
 
+	// Registries lists the Hosts, as HOST:PORT, that can have any private address.
+	Registries []string
+
 	// OnConnections, if not nil, receives the reports of the sandbox's proxy. It must not block.
 	OnConnections func(egress.Event)
 
@@ -56,7 +70,7 @@ type Command struct {
 // Validate returns all errors in c that can be detected without starting it.
 func (c *Command) Validate() error {
 	var errs []error
-	if c.Path == "" {
+	if c.Path == "" && len(c.Packages) == 0 {
 		errs = append(errs, errors.New("no program specified"))
 	}
 	if c.Dir != "" && !filepath.IsAbs(c.Dir) {
@@ -97,8 +111,8 @@ func validKey(key string) bool {
 	return key != "" && !strings.ContainsAny(key, "= \t\n\x00")
 }
 
-// environment returns the child's environment. Later entries take precedence.
-func (c *Command) environment() ([]string, error) {
+// Environment returns the child's environment. Later entries take precedence.
+func (c *Command) Environment() ([]string, error) {
 	env := []string{} // nil would mean this process's environment
 	if c.runsNPM() {
 		env = append(env, "npm_config_loglevel=info") // otherwise npm reports neither install progress nor failed scripts
@@ -123,11 +137,13 @@ func (c *Command) environment() ([]string, error) {
 // Secrets returns the values of the variables that hold secrets: those in EnvFiles and PersonalEnv,
 // and those that look like one.
 func (c *Command) Secrets() (secrets []string) {
-	env, _ := c.environment() // on error, the command does not start
+	env, _ := c.Environment() // on error, the command does not start
 	for i, variable := range env {
 		name, value, _ := strings.Cut(variable, "=")
 		if i >= len(env)-len(c.EnvFiles) || name == c.PersonalEnv || redact.IsSecret(name, value) {
 			secrets = append(secrets, value)
+		} else if c.Template != nil {
+			secrets = append(secrets, redact.URLSecrets(value)...)
 		}
 	}
 	return secrets

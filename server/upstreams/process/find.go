@@ -1,6 +1,7 @@
 package process
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -50,12 +51,20 @@ func find(name string, env []string) (string, error) {
 	return "", fmt.Errorf("not found in PATH: %s; install %s, or specify the full path", name, what)
 }
 
+// SearchPath returns the PATH of c.
+func (c *Command) SearchPath() string { return cmp.Or(variable(c.Env, "PATH"), os.Getenv("PATH")) }
+
+// Find returns the path of a program in the PATH of c.
+func (c *Command) Find(name string) (string, error) {
+	return find(name, slices.Concat([]string{"PATH=" + c.SearchPath(), "HOME=" + os.Getenv("HOME")}, c.Env))
+}
+
 // checkProgram returns an error if the program of c does not exist. It reads no file of variables, which could block.
 func (c *Command) checkProgram() error {
-	if c.Simulator != nil {
+	if c.Simulator != nil || len(c.Packages) > 0 { // each package needs its own runtime
 		return nil
 	}
-	program, err := find(c.Path, slices.Concat([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + os.Getenv("HOME")}, c.Env))
+	program, err := c.Find(c.Path)
 	if err != nil || !filepath.IsAbs(program) { // a relative path depends on the working directory
 		return err
 	}

@@ -116,6 +116,12 @@ func (p *Process) Done() <-chan struct{} { return p.done }
 // Err returns an error that describes how the process exited. It is valid after Done is closed.
 func (p *Process) Err() error { return p.err }
 
+// Succeeded reports whether the process exited with status 0. It is valid after Done is closed.
+func (p *Process) Succeeded() bool { return p.simulated == nil && p.cmd.ProcessState.Success() }
+
+// CloseInput makes the child read the end of its stdin.
+func (p *Process) CloseInput() { _ = p.in.Close() }
+
 // Read reads the child's stdout. It returns io.EOF after the child has exited.
 func (p *Process) Read(b []byte) (int, error) {
 	n, err := p.out.Read(b)

@@ -152,7 +152,10 @@ func (r *Runner) prepare(c Command, log *Log) (_ *Process, theirs []*os.File, er
 	if err := c.Validate(); err != nil {
 		return nil, nil, err
 	}
-	env, err := c.environment()
+	if len(c.Packages) > 0 {
+		return nil, nil, errors.New("the command runs packages, but the upstream has none")
+	}
+	env, err := c.Environment()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -165,9 +168,10 @@ func (r *Runner) prepare(c Command, log *Log) (_ *Process, theirs []*os.File, er
 		turn: make(chan struct{}, 1), begun: make(chan error, 1), done: make(chan struct{}),
 	}
 	p.turn <- struct{}{}
-	p.cmd = exec.Command(program, c.Args...)
+	args, hidden := c.commandLine()
+	p.cmd = exec.Command(program, args...)
 	p.cmd.Args[0] = c.Path
-	p.cmd.Dir, p.cmd.Env, p.cmd.SysProcAttr = c.Dir, env, ownSession()
+	p.cmd.Dir, p.cmd.Env, p.cmd.SysProcAttr = c.Dir, slices.Concat(env, hidden), ownSession()
 	var ours []*os.File
 	for range 3 {
 		read, write, err := os.Pipe()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"regexp"
 	"slices"
@@ -26,7 +27,7 @@ func (r *Runner) Plan(c *Command) (confine.Plan, error) {
 
 // SandboxWarnings describes how the sandboxes of l change the behavior of c.
 func (c *Command) SandboxWarnings(l *confine.Launcher) []string {
-	env, _ := c.environment() // on error, the command does not start
+	env, _ := c.Environment() // on error, the command does not start
 	return l.Warnings(c.Path, env, &c.Sandbox)
 }
 
@@ -85,7 +86,12 @@ func (p *Process) start(c *Command) (stop func(), err error) {
 	p.proxy = egress.New(egress.Config{
 		Hosts:   hosts,
 		Observe: c.Sandbox.Network == confine.Observed,
-		Dial:    outbound.Guard{AllowPrivate: p.runner.c.AllowPrivate, Private: p.runner.c.Private}.Dial,
+		Dial: func(ctx context.Context, destination string) (net.Conn, error) {
+			return outbound.Guard{
+				AllowPrivate: p.runner.c.AllowPrivate || slices.Contains(c.Registries, destination), Private: p.runner.c.Private,
+				DenyLocal: c.Sandbox.Network == confine.Proxied && !hosts.Names(destination),
+			}.Dial(ctx, destination)
+		},
 		Report: func(e egress.Event) {
 			p.log.Say("mcpraft: " + describeConnections(e))
 			if c.OnConnections != nil {

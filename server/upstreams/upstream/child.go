@@ -30,14 +30,14 @@ type Claims interface {
 // A Hosting lets one node hold an upstream for the whole cluster: a stdio server, or a server whose sessions
 // are connections. Use NewHosting or NoHosting.
 type Hosting struct {
-	self    string
-	claims  Claims // nil in NoHosting
-	changes <-chan struct{}
-	peers   Peers
-	runner  *process.Runner
-	command func(name string) (process.Command, bool)
-	present func(context.Context, record.Principal) bool
-	denied  func(alias string, user record.Principal, h HostUse)
+	self     string
+	claims   Claims // nil in NoHosting
+	changes  <-chan struct{}
+	peers    Peers
+	runner   *process.Runner
+	programs Programs
+	present  func(context.Context, record.Principal) bool
+	denied   func(alias string, user record.Principal, h HostUse)
 }
 
 // A Placement is a Claims that reports its changes.
@@ -47,21 +47,21 @@ type Placement interface {
 	Changes() <-chan struct{}
 }
 
-// NewHosting returns the Hosting of the node named self. command looks in the node's configuration.
+// NewHosting returns the Hosting of the node named self.
 //
 // present reports whether a user may have a session or a running task. A full pool stops only the processes of
 // other users. denied is called when the sandbox of a process has denied connections, with the zero user for a
 // shared process. It must not block.
 func NewHosting(
-	self string, placement Placement, peers Peers, runner *process.Runner, command func(name string) (process.Command, bool),
+	self string, placement Placement, peers Peers, runner *process.Runner, programs Programs,
 	present func(context.Context, record.Principal) bool, denied func(alias string, user record.Principal, h HostUse),
 ) Hosting {
-	return Hosting{self, placement, placement.Changes(), peers, runner, command, present, denied}
+	return Hosting{self, placement, placement.Changes(), peers, runner, programs, present, denied}
 }
 
 // NoHosting returns a Hosting that rejects stdio upstreams, and opens all connections on this node.
 func NoHosting() Hosting {
-	return Hosting{command: func(string) (process.Command, bool) { return process.Command{}, false }}
+	return Hosting{programs: noPrograms{}}
 }
 
 // errNotHeld returns the error for a claim that this node does not hold. The error means that
@@ -81,8 +81,9 @@ type childManager struct {
 	stopping    atomic.Bool // see leaving
 	pausedUntil atomic.Pointer[time.Time]
 
-	table   *stdio.Table
-	minIdle time.Duration // minIdleForMemory outside tests
+	table     *stdio.Table
+	neighbors *childManager // in a trial, the node's other processes, which can stop to free memory
+	minIdle   time.Duration // minIdleForMemory outside tests
 
 	mu         sync.Mutex
 	supervised map[string]bool // claims that have a supervisor
@@ -152,7 +153,7 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 		return nil, nil, err
 	}
 	defer memory.End()
-	ran, finish, err := cs.table.AwaitInstall(ctx, up.rec.Command, command)
+	ran, finish, err := cs.table.AwaitInstall(ctx, up.programName(), command)
 	if err != nil {
 		return nil, nil, errNotHeld(claim)
 	}
@@ -161,7 +162,7 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	if emptyHome := up.adaptSandbox(&command, k); emptyHome {
 		ran = false
 	}
-	if err := up.addPersonalKey(ctx, &command, c); err != nil {
+	if err := up.addSecrets(ctx, &command, c); err != nil {
 		return nil, nil, up.startFailed(sl, err)
 	}
 	ch, started, err := up.startChild(k, claim, sl, command, !ran)

@@ -8,8 +8,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
 )
 
-// addPersonalKey passes the API key of c to command. Only the node's configuration can name the
-// variable, because variables such as LD_PRELOAD would let the API run code.
+// addPersonalKey passes the API key of c to command. Except for a package, only the node's configuration
+// can name the variable, because variables such as LD_PRELOAD would let the API run code.
 func (up *upstream) addPersonalKey(ctx context.Context, command *process.Command, c *Caller) error {
 	if c.account == nil {
 		return nil

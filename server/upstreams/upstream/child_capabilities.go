@@ -41,7 +41,7 @@ func (up *upstream) capabilityAdvice(roots bool) string {
 	if !up.processes {
 		return ""
 	}
-	if command, _ := up.ups.hosting.command(up.rec.Command); roots && !command.PassRoots {
+	if command, _ := up.ups.hosting.programs.Command(&up.rec); roots && !command.PassRoots {
 		return "a process on a node gets no roots; pass its directories as arguments, or set pass_roots for the command " + up.rec.Command
 	}
 	if !sharesChildren(&up.rec) {

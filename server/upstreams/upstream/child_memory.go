@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -37,7 +38,7 @@ func (up *upstream) reserveMemory(ctx context.Context, k sessionKey) (*process.R
 			f = fault.New(fault.Quota, "cannot start a process of upstream %q: you already use half of the %d MiB for stdio servers on node %s", up.rec.Alias, o.runner.Budget()>>20, o.self).
 				WithHint("the request did not run; end sessions that you do not use, or raise upstreams.process_memory")
 		}
-		if !cs.stopLongestIdle(ctx, owner) {
+		if !cmp.Or(cs.neighbors, cs).stopLongestIdle(ctx, owner) {
 			cs.stopAndRelease(ctx, up.claimName(k))
 			return nil, f.WithDetail(detailFullNode, o.self).After(5 * time.Second)
 		}

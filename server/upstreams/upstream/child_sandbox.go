@@ -40,7 +40,7 @@ func networkOf(events []egress.Event) *ProcessNetwork {
 // its program, and enforces the sandbox level that the upstream requires. Placement checks the same, but with an
 // older view of this node.
 func (up *upstream) runnable() (process.Command, bool) {
-	command, ok := up.ups.hosting.command(up.rec.Command)
+	command, ok := up.ups.hosting.programs.Command(&up.rec)
 	if !ok {
 		return command, false
 	}

@@ -127,6 +127,7 @@ func (up *upstream) startTimeoutError(ctx context.Context, claim record.Claim) e
 func (up *upstream) startAdvice(k sessionKey, proc *process.Process) (advice string) {
 	const single = "; if the server allows only one instance, set "
 	switch {
+	case up.ups.config.trial:
 	case k.mode != modeShared && k.principal != record.Catalog:
 		advice = single + "--isolation shared: " + up.rec.SessionMode + " runs another process to list tools"
 	case k.mode == modeShared && up.maxChildren() > 1:

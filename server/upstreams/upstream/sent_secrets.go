@@ -21,8 +21,8 @@ func (u *Upstreams) SentSecrets(ctx context.Context, alias string, c Caller) (se
 		return nil
 	}
 	if up.processes {
-		command, _ := u.hosting.command(up.rec.Command)
-		_ = up.addPersonalKey(ctx, &command, &c)
+		command, _ := u.hosting.programs.Command(&up.rec)
+		_ = up.addSecrets(ctx, &command, &c)
 		return command.Secrets()
 	}
 	sent, _ := up.storedCredential(ctx)

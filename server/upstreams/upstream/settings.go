@@ -33,7 +33,7 @@ func (up *upstream) commandChanged() bool {
 	if !up.processes {
 		return false
 	}
-	now, _ := up.ups.hosting.command(up.rec.Command)
+	now, _ := up.ups.hosting.programs.Command(&up.rec)
 	if up.command.Sandbox.Protected.Includes(&now.Sandbox.Protected) { // another command was removed
 		now.Sandbox.Protected = up.command.Sandbox.Protected
 	}

@@ -82,9 +82,9 @@ func NewTest(c TestConfig) *Upstreams {
 	if k.Runner == nil {
 		k.Runner = process.NewRunner(process.Config{})
 	}
-	h := Hosting{k.Self, k.Claims, k.Changes, k.Peers, k.Runner, k.Command, k.Present, func(string, record.Principal, HostUse) {}}
-	if h.command == nil {
-		h.command = NoHosting().command
+	h := Hosting{k.Self, k.Claims, k.Changes, k.Peers, k.Runner, namedCommands{find: k.Command}, k.Present, func(string, record.Principal, HostUse) {}}
+	if k.Command == nil {
+		h.programs = NoHosting().programs
 	}
 	if h.present == nil {
 		h.present = func(context.Context, record.Principal) bool { return true }
@@ -173,3 +173,11 @@ func (f fakeKeys) Open(purpose string, aad, sealed []byte) ([]byte, error) {
 
 // StopIdleAtOnce lets any idle process stop to free memory. Call it before Run.
 func (u *Upstreams) StopIdleAtOnce() { u.children.minIdle = 0 }
+
+// namedCommands implements Programs for upstreams without a package.
+type namedCommands struct {
+	Programs
+	find func(name string) (process.Command, bool)
+}
+
+func (c namedCommands) Command(u *record.Upstream) (process.Command, bool) { return c.find(u.Command) }

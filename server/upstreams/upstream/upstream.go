@@ -40,6 +40,7 @@ type common struct {
 	// once a process has started from a different definition.
 	command      process.Command
 	startedOther atomic.Bool
+	variables    sealedVariables
 
 	outdated atomic.Bool // a process has an old command, secret or sandbox, so the upstream must be replaced
 
@@ -124,7 +125,7 @@ func newUpstream(u *Upstreams, rec record.Upstream) (*upstream, error) {
 	up.ctx, up.cancel = context.WithCancel(context.Background())
 	up.latest.Store(u.newSettings(&rec))
 	if up.stdio() {
-		up.command, _ = u.hosting.command(rec.Command)
+		up.command, _ = u.hosting.programs.Command(&up.rec)
 		up.sites = &sites{all: []*site{{siteState: &siteState{address: receipt.AddressID(rec.Addresses()[0])}, up: up}}}
 		return up, nil
 	}

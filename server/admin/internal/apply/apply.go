@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/admin/internal/upstreams"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/packages"
 )
 
 const (
@@ -67,12 +68,19 @@ func (h *Handlers) ApplyDirectory(ctx context.Context, c *operation.Call, term u
 // change was an apply of the same owner, because the retry would silently undo it. reverts is as in
 // objects.Planner.
 func (h *Handlers) applyWithRetries(ctx context.Context, c *operation.Call, spec *adminapi.ApplySpec, term uint64, reverts string) (adminapi.Plan, adminapi.Info, error) {
-	if !h.applies.Take(ctx, maxApplies) {
-		return adminapi.Plan{}, adminapi.Info{}, fault.New(fault.Overloaded, "this node is busy with other applies").After(time.Second)
-	}
-	defer h.applies.Release()
+	tried := make(map[string][]byte)
 	for attempt := 0; ; attempt++ {
-		plan, info, err := h.applyOnce(ctx, c, *spec, term, reverts)
+		plan, info, err := h.applyOnce(ctx, c, *spec, term, reverts, tried)
+		for needed, ok := errors.AsType[untried](err); ok; needed, ok = errors.AsType[untried](err) {
+			var locks [][]byte
+			if locks, err = h.Upstreams.AwaitTrials(ctx, c, needed); err != nil {
+				return plan, info, err
+			}
+			for i := range needed {
+				tried[needed[i].Key()] = locks[i]
+			}
+			plan, info, err = h.applyOnce(ctx, c, *spec, term, reverts, tried)
+		}
 		lost, ok := errors.AsType[*lostRace](err)
 		if !ok {
 			return plan, info, err
@@ -97,7 +105,16 @@ type lostRace struct {
 	sameOwner bool
 }
 
-func (h *Handlers) applyOnce(ctx context.Context, c *operation.Call, spec adminapi.ApplySpec, term uint64, reverts string) (none adminapi.Plan, info adminapi.Info, err error) {
+// untried is the error for a plan whose trials have not passed yet. The apply waits for them without its slot.
+type untried []packages.Trial
+
+func (untried) Error() string { return "the plan needs trials" }
+
+func (h *Handlers) applyOnce(ctx context.Context, c *operation.Call, spec adminapi.ApplySpec, term uint64, reverts string, tried map[string][]byte) (none adminapi.Plan, info adminapi.Info, err error) {
+	if !h.applies.Take(ctx, maxApplies) {
+		return none, info, fault.New(fault.Overloaded, "this node is busy with other applies").After(time.Second)
+	}
+	defer h.applies.Release()
 	missing, err := h.prepareImpact(ctx, c, &spec)
 	if err != nil {
 		return none, info, err
@@ -116,7 +133,7 @@ func (h *Handlers) applyOnce(ctx context.Context, c *operation.Call, spec admina
 		return none, info, cmp.Or[error](err, &lostRace{error: errors.New("the access rules keep changing")})
 	}
 	c.Rights = policy.Of(&c.Caller)
-	template := objects.Planner{Ctx: ctx, Call: c, Spec: &spec, Reverts: reverts, Kinds: h.AllKinds, Routes: h.Operations, Names: h.Names, Denied: h.Denied, Base: base, Policy: policy}
+	template := objects.Planner{Ctx: ctx, Call: c, Spec: &spec, Reverts: reverts, Kinds: h.AllKinds, Routes: h.Operations, Names: h.Names, Denied: h.Denied, Base: base, Policy: policy, Tried: tried}
 	if spec.Resume {
 		spec.Owner, spec.Prune = record.DirectoryOwner, true
 		if spec.Documents, template.Directory, err = h.Directory.Agreed(ctx); err != nil {
@@ -143,6 +160,9 @@ func (h *Handlers) applyOnce(ctx context.Context, c *operation.Call, spec admina
 	recorded := p.Directory == nil || bytes.Equal(last.Directory.Hash, p.Directory) && last.Directory.Timeline == base.Meta().Timeline
 	if spec.DryRun || p.isEmpty() && recorded {
 		return result, info, nil
+	}
+	if len(p.Untried) > 0 {
+		return none, info, untried(p.Untried)
 	}
 	if template.Discover = p.changedLogins(); len(template.Discover) > 0 {
 		p = &applier{Planner: new(template), h: h} // plan again, now with the settings of the real providers

@@ -6,6 +6,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/admin/internal/people"
 	"github.com/mcpraft/mcpraft/server/admin/internal/roles"
+	"github.com/mcpraft/mcpraft/server/admin/internal/upstreams"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -13,6 +14,7 @@ import (
 type Handlers struct {
 	*operation.Config
 	Names      *lookup.Names
+	Upstreams  *upstreams.Handlers
 	Roles      *roles.Handlers
 	People     *people.Handlers
 	Keys       objects.Keys
@@ -24,8 +26,8 @@ type Handlers struct {
 }
 
 // New returns the Handlers of a node.
-func New(names *lookup.Names, rules *roles.Handlers, users *people.Handlers, keys objects.Keys, routes operation.Routes, denied objects.Denied) *Handlers {
-	return &Handlers{Config: names.Config, Names: names, Roles: rules, People: users, Keys: keys, Operations: routes, Denied: denied}
+func New(names *lookup.Names, servers *upstreams.Handlers, rules *roles.Handlers, users *people.Handlers, keys objects.Keys, routes operation.Routes, denied objects.Denied) *Handlers {
+	return &Handlers{Config: names.Config, Names: names, Upstreams: servers, Roles: rules, People: users, Keys: keys, Operations: routes, Denied: denied}
 }
 
 // Routes returns the operations on documents.

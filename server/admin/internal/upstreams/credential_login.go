@@ -211,7 +211,7 @@ func (h *Handlers) checkAccounts(ctx context.Context, caller *operation.Call, u 
 	case c.NeedsREST() && u.Transport != record.TransportREST && !u.Disabled:
 		return fault.New(fault.Invalid, "invalid credential: %s has a query key or explicit OAuth endpoints, which require transport rest", c.Name).
 			WithHint("give an MCP server a key in a header, or a login whose provider publishes metadata")
-	case u.Transport == record.TransportStdio && c.Kind != record.CredentialKey:
+	case u.Transport == record.TransportStdio && u.Package == nil && c.Kind != record.CredentialKey: // see variableCredentials
 		return fault.New(fault.Invalid, "invalid credential: a stdio server takes only personal API keys").WithHint("use --personal-key")
 	case c.Name != "" && hasHeader(record.HeaderNames(c.SentIn()), u.IdentityHeader):
 		return fault.New(fault.Invalid, "invalid identity_header: credential %s is sent in the header %s", c.Name, u.IdentityHeader).WithHint("use another header, such as X-Mcpraft-Identity")

@@ -56,7 +56,7 @@ func upstreamRequest(d *objects.Document) *adminapi.PutUpstreamRequest {
 	spec := d.Value.(*adminapi.UpstreamDocument)
 	r := &adminapi.PutUpstreamRequest{Alias: d.Name, UpstreamSpec: spec.UpstreamSpec}
 	r.URL, r.FallbackURLs = cmp.Or(d.Secret, r.URL), slices.Clone(r.FallbackURLs)
-	if r.Transport == "" && r.Command != "" {
+	if r.Transport == "" && r.Command+r.Package != "" {
 		r.Transport = record.TransportStdio
 	} else if r.Transport == "" && len(r.Operations) > 0 {
 		r.Transport = record.TransportREST
@@ -82,8 +82,11 @@ func checkUpstreamDocument(d *objects.Document) error {
 		return record.ValidAlias(d.Name) // the other rules depend on the URL
 	}
 	u, err := upstreamRecord(r)
-	if err != nil {
+	if err = cmp.Or(err, checkPackage(&u, false)); err != nil {
 		return err
+	}
+	if u.Package != nil {
+		u.Command = cmp.Or(u.Command, "packages") // the operation selects the runner
 	}
 	if u.Operations = record.OperationSetOf(operations); operations == nil {
 		u.Operations.Digest = r.OperationsDigest

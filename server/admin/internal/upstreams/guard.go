@@ -27,7 +27,7 @@ func (h *Handlers) guardPutUpstream(d *objects.Delegate, r *adminapi.PutUpstream
 	if err != nil {
 		return err
 	}
-	if err := checkOrigin(d, r, &old); err != nil {
+	if err := cmp.Or(checkOrigin(d, r, &old), selectRunner(d.Resolver.Ctx, d.Resolver.Call, r)); err != nil {
 		return err
 	}
 	pin := cmp.Or(r.Pin, old.Pin) // as in PinOf
@@ -62,6 +62,11 @@ func (h *Handlers) guardPutUpstream(d *objects.Delegate, r *adminapi.PutUpstream
 	}
 	if old.Alias != "" && !rerouted && !change.Has(record.ClassIdentity) {
 		return nil
+	}
+	if next.Package != nil && rerouted {
+		if err := checkRunner(d, r.Command); err != nil {
+			return err
+		}
 	}
 	if r.HeaderCredential != old.HeaderCredential || r.Credential != old.Credential || r.SecretRef != old.SecretRef { // a credential can override them
 		if err := checkLiftHeaders(d, &old); err != nil {
@@ -109,7 +114,7 @@ func (h *Handlers) checkConnect(d *objects.Delegate, r, old *record.Upstream, ad
 		addresses = r.Addresses()
 	}
 	added := addressesOf(withVirtualHosts(addresses))
-	newCommand := r.Command != "" && r.Command != old.Command
+	newCommand := r.Command != "" && r.Program() != old.Program()
 	commandInUse := false
 	for other, err := range d.View.Upstreams(0, "") {
 		if err != nil {
@@ -118,7 +123,7 @@ func (h *Handlers) checkConnect(d *objects.Delegate, r, old *record.Upstream, ad
 		if sealedurl.Open(h.Keys, &other) != nil || other.HasRedactedURL() { // its paths are unknown, so any path overlaps
 			other.SetURLSecrets(record.URLSecrets{URLs: other.Origins()}, nil)
 		}
-		sameCommand := newCommand && other.Command == r.Command
+		sameCommand := newCommand && other.Program() == r.Program()
 		if other.Alias == r.Alias || !sameCommand && !overlap(added, addressesOf(other.URLs())) {
 			continue
 		}
@@ -128,6 +133,7 @@ func (h *Handlers) checkConnect(d *objects.Delegate, r, old *record.Upstream, ad
 				return err
 			}
 			commandInUse = commandInUse || sameCommand
+		case sameCommand && r.Package != nil: // it gives no access to the other upstream's secrets or files
 		case sameCommand:
 			return foreignCommand(r.Command)
 		default:

@@ -24,6 +24,7 @@ type Handlers struct {
 	*operation.Config
 	Tools       *tools.Handlers
 	Upstreams   Upstreams
+	Trials      Trials
 	Nodes       Nodes
 	Sealer      Sealer
 	Keys        objects.Keys
@@ -63,8 +64,8 @@ type Sources interface {
 }
 
 // New returns the Handlers of a node.
-func New(toolAPI *tools.Handlers, upstreams Upstreams, nodes Nodes, sealer Sealer, keys objects.Keys, accounts *useraccount.Manager, registries Sources, membership Membership) *Handlers {
-	return &Handlers{Config: toolAPI.Names.Config, Names: toolAPI.Names, Tools: toolAPI, Upstreams: upstreams, Nodes: nodes, Sealer: sealer, Keys: keys, Connections: accounts, Sources: registries, Membership: membership}
+func New(toolAPI *tools.Handlers, upstreams Upstreams, trials Trials, nodes Nodes, sealer Sealer, keys objects.Keys, accounts *useraccount.Manager, registries Sources, membership Membership) *Handlers {
+	return &Handlers{Config: toolAPI.Names.Config, Names: toolAPI.Names, Tools: toolAPI, Upstreams: upstreams, Trials: trials, Nodes: nodes, Sealer: sealer, Keys: keys, Connections: accounts, Sources: registries, Membership: membership}
 }
 
 var ownAccount = &operation.Guard{Reason: "its handler calls loginTarget"}

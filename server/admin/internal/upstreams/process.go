@@ -80,7 +80,7 @@ func (h *Handlers) health(ctx context.Context, view *fsm.View, u *record.Upstrea
 	if u.Transport != record.TransportStdio || u.Disabled {
 		return list, nil
 	}
-	c, err := candidatesFor(view, u.Command, u.RequireSandbox)
+	c, err := candidatesFor(view, u)
 	return append(c.health(h.Node, unavailable), list...), err
 }
 

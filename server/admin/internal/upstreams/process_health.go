@@ -21,8 +21,8 @@ type processCandidates struct {
 	unfit []record.Member
 }
 
-func candidatesFor(view *fsm.View, command, sandbox string) (processCandidates, error) {
-	c := processCandidates{need: record.Requirement{Command: command, Sandbox: sandbox}}
+func candidatesFor(view *fsm.View, u *record.Upstream) (processCandidates, error) {
+	c := processCandidates{need: u.Requirement()}
 	for m, err := range view.Members() {
 		switch {
 		case err != nil:
@@ -65,7 +65,11 @@ func (h *Handlers) addProcessHealth(ctx context.Context, view *fsm.View, list []
 		if err != nil {
 			return err
 		}
-		if candidates[i], err = candidatesFor(view, u.Command, u.RequireSandbox); err != nil {
+		stored, err := view.Upstream(0, u.Alias)
+		if err != nil {
+			return err
+		}
+		if candidates[i], err = candidatesFor(view, &stored); err != nil {
 			return err
 		}
 		if able := candidates[i].nodes; !slices.Contains(able, h.Node) {

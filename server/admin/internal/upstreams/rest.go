@@ -112,7 +112,7 @@ func retainsOperations(r *adminapi.PutUpstreamRequest, old *record.Upstream) boo
 	return err == nil && record.OperationSetOf(encoded) == old.Operations
 }
 
-// writeUpstream proposes put with its operations, unless the upstream already has them.
+// writeUpstream proposes put with its lock file, or with its operations unless the upstream already has them.
 func writeUpstream(ctx context.Context, c *operation.Call, o adminapi.WriteOptions, r any, put *fsm.PutUpstream) (receipt adminapi.Receipt, info adminapi.Info, err error) {
 	if err := omitStoredOperations(ctx, c, put); err != nil {
 		return receipt, info, err
@@ -122,7 +122,11 @@ func writeUpstream(ctx context.Context, c *operation.Call, o adminapi.WriteOptio
 		return err
 	}}
 	if objects.PlanOf(c) == nil { // a plan is staged as a whole
-		put.Operations, err = staged.Store(put.Operations)
+		large := &put.Operations
+		if put.Lock != nil {
+			large = &put.Lock
+		}
+		*large, err = staged.Store(*large)
 		put.Staged, put.Pages = staged.Id, staged.Pages
 	}
 	if err == nil {

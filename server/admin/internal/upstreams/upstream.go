@@ -53,6 +53,9 @@ func (h *Handlers) putUpstream(ctx context.Context, c *operation.Call, r *admina
 	if err == nil {
 		err = h.sealURLs(ctx, c, &put.Upstream)
 	}
+	if err == nil {
+		err = h.tryProgram(ctx, c, put)
+	}
 	if err != nil {
 		return none, info, err
 	}
@@ -62,8 +65,11 @@ func (h *Handlers) putUpstream(ctx context.Context, c *operation.Call, r *admina
 // checkedUpstream returns the command that stores r, after the checks that the state machine
 // does not make.
 func (h *Handlers) checkedUpstream(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamRequest) (none *fsm.PutUpstream, err error) {
+	if err := selectRunner(ctx, c, r); err != nil {
+		return none, err
+	}
 	u, err := upstreamRecord(r)
-	if err != nil {
+	if err = cmp.Or(err, checkPackage(&u, !u.Disabled)); err != nil {
 		return none, err
 	}
 	if err := checkCredentialKinds(ctx, c, r); err != nil {
@@ -150,6 +156,10 @@ func runnable(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamReq
 		if err != nil {
 			return err
 		}
+		if m.Runner(r.Command) != nil && r.Package == "" {
+			return fault.New(fault.Invalid, "invalid upstream: the command %q runs packages, so it needs a package", r.Command).
+				WithHint("add one, as in: mcpraft upstreams add %s -- npx -y PACKAGE", r.Alias)
+		}
 		known = append(known, m.Commands...)
 		if need.MetBy(&m) {
 			nodes = append(nodes, m.Node)
@@ -218,6 +228,9 @@ func (h *Handlers) describeUpstream(ctx context.Context, c *operation.Call, view
 		return err
 	}
 	if shown.Sandboxes, err = sandboxesOf(view, u.Command); err != nil {
+		return err
+	}
+	if shown.Installation, err = installationOf(view, u); err != nil {
 		return err
 	}
 	if claim, err := view.Claim(record.ChildClaim(u.Alias, record.ConnectionsSlot)); err == nil {
@@ -331,6 +344,9 @@ func (h *Handlers) summarizeUpstreams(ctx context.Context, call *operation.Call,
 
 func upstreamSize(u *record.Upstream) int {
 	n := 1024 + len(u.URL) + len(u.HostHeader) + len(u.ServerName) + len(u.ServerCA) + len(u.OpenAPI) + 2*u.OverrideBytes() + operation.MetadataSize(u.Metadata)
+	if p := u.Package; p != nil {
+		n += 2*len(strings.Join(slices.Concat(p.Args, p.Source.With, p.Source.Extras), " ")) + operation.MetadataSize(p.Env)
+	}
 	if u.Origin != nil {
 		n += len(u.Origin.Pinned()) + len(u.Origin.Variant) + operation.MetadataSize(u.Origin.Inputs)
 	}

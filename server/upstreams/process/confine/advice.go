@@ -30,8 +30,12 @@ func (p *Plan) Advice(output string) string {
 		return "for semaphores and shared memory, add " + sharedMemory + " to sandbox.write; other programs share that directory"
 	case p.abi < abiUnixSockets && socketDenial.MatchString(output):
 		return "for Unix sockets on this kernel, set sandbox.level: shield"
+	case p.untrusted && networkDenial.MatchString(output):
+		return "list the host in sandbox.network, or its port in sandbox.ports if the program cannot use a proxy"
 	case p.network != AnyNetwork && networkDenial.MatchString(output):
 		return "list the host in sandbox.network, or set it to any if the program cannot use a proxy"
+	case p.untrusted:
+		return "a package is read-only, so give it a path below ${HOME}, or add the path to sandbox.read or sandbox.write"
 	}
 	return "add the path to sandbox.read or sandbox.write"
 }

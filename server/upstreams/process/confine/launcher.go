@@ -86,19 +86,19 @@ func (l *Launcher) Start(cmd *exec.Cmd, p *Policy) (_ *Sandbox, err error) {
 	if err := l.dirs.prepare(s, cmd, p); err != nil {
 		return nil, fmt.Errorf("cannot create the sandbox's directories: %w", err)
 	}
-	if s.Plan.Level == Off {
+	if p.Installation.replaceHome(cmd); s.Plan.Level == Off {
 		return s, cmd.Start()
 	}
-	if err := checkLocation(cmd, newExclusion(p.Protected.Secret), s); err != nil {
+	if err := checkLocation(cmd, newExclusion(p.Protected.Secret), s, &p.Installation); err != nil {
 		return nil, err
 	}
 	return s, s.launch(cmd, p)
 }
 
 // checkLocation explains in advance why a program among the node's files would fail.
-func checkLocation(cmd *exec.Cmd, secret *exclusion, s *Sandbox) error {
+func checkLocation(cmd *exec.Cmd, secret *exclusion, s *Sandbox, in *Installation) error {
 	for _, path := range []string{programPath(cmd), cmd.Dir} {
-		if target, _ := resolve(path); path != s.home && target != "" && secret.covers(target) {
+		if target, _ := resolve(path); path != s.home && !in.contains(path) && target != "" && secret.covers(target) {
 			return fmt.Errorf("cannot use %s: the sandbox hides it, because it is among the node's data or secrets; move it elsewhere, or set sandbox.level: off", path)
 		}
 	}

@@ -47,6 +47,8 @@ type Plan struct {
 
 	abi       int
 	network   Network
+	ports     []uint16
+	untrusted bool
 	namespace bool // the program gets a new network namespace
 
 	sharesMemory bool // a strict policy grants sharedMemory
@@ -59,13 +61,24 @@ func (s Support) plan(p *Policy) (Plan, error) {
 		return Plan{}, fmt.Errorf("cannot block signals: %s; to accept that, remove sandbox.require_signal_scoping", cmp.Or(s.Problem, s.SignalGap()))
 	case s.ABI < abiMin && p.Optional:
 		return Plan{Level: Off, Enforced: Off, Gaps: []string{s.Problem}}, nil
+	case s.ABI < abiMin && p.Untrusted:
+		return Plan{}, fmt.Errorf("cannot enforce the strict sandbox that packages need: %s", s.Problem)
 	case s.ABI < abiMin:
 		return Plan{}, fmt.Errorf("cannot enforce sandbox level %s: %s; to run without a sandbox, set sandbox.level: off", p.Level, s.Problem)
 	}
 	plan := Plan{Level: p.Level, Enforced: p.Level, SignalGap: s.SignalGap(), abi: s.ABI, network: AnyNetwork}
 	if p.Level == Strict {
-		plan.network = p.Network
+		plan.network, plan.ports, plan.untrusted = p.Network, p.Ports, p.Untrusted
+		if len(p.Ports) > 0 {
+			s.NamespaceProblem = "sandbox.ports rules out a network namespace"
+		}
 		plan.namespace = plan.proxied() && s.NamespaceProblem == ""
+	}
+	if len(plan.ports) > 0 && s.ABI < abiTCP {
+		return Plan{}, fmt.Errorf("cannot restrict ports: the kernel has Landlock ABI %d, and sandbox.ports needs ABI 4 (Linux 6.7)", s.ABI)
+	}
+	if p.Untrusted && s.NamespaceProblem != "" && s.ABI < abiTCP && !p.Optional { // a download always uses the proxy
+		return Plan{}, fmt.Errorf("cannot restrict the network of packages: that needs network namespaces (%s) or Linux 6.7; allow namespaces (see docs/guides/sandbox.md), or use a fixed command", s.NamespaceProblem)
 	}
 	if plan.proxied() && !plan.namespace && s.ABI < abiTCP {
 		return Plan{}, fmt.Errorf("cannot restrict network hosts: that needs network namespaces (%s) or Linux 6.7; allow namespaces (see docs/guides/sandbox.md), or set sandbox.network to none or any", s.NamespaceProblem)

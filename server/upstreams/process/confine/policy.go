@@ -40,10 +40,17 @@ type Policy struct {
 	// regardless of Optional and AllowPartial.
 	RequireSignalScoping bool
 
+	Invalid string // if not empty, why no program can run under the policy
+
+	// Untrusted is set for a package, for which no weaker level and no open network can be configured.
+	Untrusted    bool
+	Installation Installation
+
 	// The remaining fields apply only to Strict.
 	Read, Write []string // files and directories; Write implies Read
 	Network     Network
-	Home        string // name of the home directory, which persists; "" means a temporary one
+	Ports       []uint16 // TCP ports that the program can reach on any host, along with DNS
+	Home        string   // name of the home directory, which persists; "" means a temporary one
 }
 
 // Protected lists the paths that no policy can grant. They need not exist.
@@ -55,6 +62,9 @@ type Protected struct {
 // Validate returns all errors in p that do not depend on the machine.
 func (p *Policy) Validate() error {
 	var errs []error
+	if p.Invalid != "" {
+		errs = append(errs, errors.New(p.Invalid))
+	}
 	if !slices.Contains([]Level{"", Off, Shield, Strict}, p.Level) {
 		errs = append(errs, fmt.Errorf("invalid sandbox level %q: must be off, shield or strict", p.Level))
 	}

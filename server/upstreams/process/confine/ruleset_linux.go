@@ -18,6 +18,8 @@ import (
 // maxEntries limits the directory entries that one ruleset examines.
 const maxEntries = 200_000
 
+const dnsPort = 53
+
 // Sets of Landlock access rights.
 const (
 	readRights = ll.AccessFSExecute | ll.AccessFSReadFile | ll.AccessFSReadDir
@@ -40,8 +42,8 @@ type ruleset struct {
 	readable map[inode]bool // the files and directory trees that a rule allows to be read
 }
 
-// newRuleset returns a ruleset without rules for files. If proxyPort is not 0, it is the only TCP
-// port that the ruleset allows.
+// newRuleset returns a ruleset without rules for files. If proxyPort is not 0, the ruleset allows
+// only that TCP port and those of the plan.
 func newRuleset(plan *Plan, proxyPort int) (*ruleset, error) {
 	strict := plan.Level == Strict
 	c := landlock.Config{HandledAccessFS: landlock.V2.HandledAccessFS}
@@ -59,9 +61,16 @@ func newRuleset(plan *Plan, proxyPort int) (*ruleset, error) {
 		c.Scoped |= ll.ScopeAbstractUnixSocket
 	}
 	var rules []landlock.Rule
+	ports := slices.Clone(plan.ports)
+	if len(ports) > 0 {
+		ports = append(ports, dnsPort)
+	}
 	if proxyPort != 0 {
+		ports = append(ports, uint16(proxyPort))
+	}
+	for _, port := range ports {
 		c.HandledAccessNet = ll.AccessNetBindTCP | ll.AccessNetConnectTCP
-		rules = append(rules, landlock.ConnectTCP(uint16(proxyPort)))
+		rules = append(rules, landlock.ConnectTCP(port))
 	}
 	fd, _, err := c.NewRulesetFD(rules...)
 	if err != nil {
@@ -76,7 +85,7 @@ func (r *ruleset) grantPolicy(s *Sandbox, cmd *exec.Cmd, p *Policy) error {
 	secrets := p.Protected.Secret
 	if s.Plan.Level == Strict {
 		writable = slices.Concat(resolveAll(systemWritable), grantTargets(p.Write))
-		readable = slices.Concat(resolveAll(systemReadable), installation(programPath(cmd), variable(cmd.Env, "PATH")), grantTargets(p.Read), writable)
+		readable = slices.Concat(resolveAll(systemReadable), programFiles(cmd, p), grantTargets(p.Read), writable)
 		secrets = slices.Concat(secrets, systemSecrets)
 	} else {
 		// The root covers the other two, unless they are below a directory that cannot be listed.
@@ -99,7 +108,23 @@ func (r *ruleset) grantPolicy(s *Sandbox, cmd *exec.Cmd, p *Policy) error {
 			}
 		}
 	}
+	if in := p.Installation; in.Writable {
+		r.add(in.Dir, readRights|writeRights, nil)
+	} else if in.Dir != "" {
+		r.add(in.Dir, readRights, nil)
+	}
 	return nil
+}
+
+// programFiles returns the paths that the program of cmd needs in order to start.
+func programFiles(cmd *exec.Cmd, p *Policy) (paths []string) {
+	if p.Installation.Dir == "" {
+		return installation(programPath(cmd), variable(cmd.Env, "PATH"))
+	}
+	for _, runtime := range p.Installation.Runtimes {
+		paths = append(paths, installation(runtime, "")...)
+	}
+	return paths
 }
 
 // resolveAll returns the absolute paths that exist, without symbolic links or duplicates.

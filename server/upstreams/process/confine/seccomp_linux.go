@@ -93,7 +93,10 @@ func socketRules(plan *Plan) []syscallRule {
 	case plan.network == AnyNetwork, plan.namespace:
 		allowIP(unix.SOCK_STREAM, unix.IPPROTO_TCP)
 		allowIP(unix.SOCK_DGRAM, unix.IPPROTO_UDP)
-	case plan.proxied():
+	case plan.proxied(), len(plan.ports) > 0:
+		if len(plan.ports) > 0 { // for DNS; neither Landlock nor a filter can restrict the port
+			allowIP(unix.SOCK_DGRAM, unix.IPPROTO_UDP)
+		}
 		// Landlock checks bind and connect. These calls do the same implicitly.
 		allowIP(unix.SOCK_STREAM, unix.IPPROTO_TCP)
 		rules = append(rules, deny(unix.SYS_LISTEN), deny(unix.SYS_SENDTO, hasFlag(3, unix.MSG_FASTOPEN)),

@@ -15,17 +15,23 @@ const maxHostName = 253
 // Hosts is a list of allowed destinations. The zero value allows nothing.
 type Hosts struct {
 	patterns []string // in the form that normalize returns
+	all      bool     // port 443 of every host
 }
 
 // ParseHosts parses patterns of the form HOST or HOST:PORT. The default port is 443. HOST is a name,
-// an IP address, or *.DOMAIN, which matches all names below DOMAIN.
+// an IP address, or *.DOMAIN, which matches all names below DOMAIN. The pattern * matches port 443 of
+// every host.
 func ParseHosts(patterns []string) (Hosts, error) {
 	var h Hosts
 	for _, pattern := range patterns {
+		if pattern == "*" {
+			h.all = true
+			continue
+		}
 		rest, wildcard := strings.CutPrefix(pattern, "*.")
 		destination, ok := normalize(rest, "443")
 		if !ok {
-			return Hosts{}, fmt.Errorf("invalid network host %q: must be HOST or HOST:PORT, such as api.example.org or *.example.org:8443", pattern)
+			return Hosts{}, fmt.Errorf("invalid network host %q: must be *, HOST or HOST:PORT, such as api.example.org or *.example.org:8443", pattern)
 		}
 		if wildcard {
 			destination = "*." + destination
@@ -37,6 +43,11 @@ func ParseHosts(patterns []string) (Hosts, error) {
 
 // allows reports whether a normalized destination matches any pattern.
 func (h Hosts) allows(destination string) bool {
+	return h.all && strings.HasSuffix(destination, ":443") || h.Names(destination)
+}
+
+// Names reports whether a normalized destination matches a pattern other than *.
+func (h Hosts) Names(destination string) bool {
 	return slices.ContainsFunc(h.patterns, func(pattern string) bool {
 		if suffix, wildcard := strings.CutPrefix(pattern, "*"); wildcard {
 			_, err := netip.ParseAddrPort(destination)

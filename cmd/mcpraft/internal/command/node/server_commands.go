@@ -89,9 +89,11 @@ func (b *commandSet) load(fromFile map[string]config.Command) {
 	b.fromFile, b.all = fromFile, b.loaded.Processes(fromFile, b.protected)
 	node := &b.loaded.Config
 	// Roots name directories on the client's machine. Any other node can have a proxy on loopback.
-	sameMachine := (node.Node.Laptop || os.Getenv(devnode.NodeVariable) != "") && node.Listen.LocalClients()
+	personal := node.Node.Laptop || os.Getenv(devnode.NodeVariable) != ""
+	sameMachine := personal && node.Listen.LocalClients()
 	for name, c := range b.all {
 		c.Pass, c.PassRoots = slices.Concat(b.pass, c.Pass), c.PassRoots || sameMachine
+		c.Sandbox.Optional = c.Sandbox.Optional || personal && c.Sandbox.Untrusted // their user can run any program
 		b.all[name] = c
 	}
 }

@@ -1,0 +1,139 @@
+package packages
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+const (
+	pollInterval = 200 * time.Millisecond
+	pollTimeout  = 3 * time.Second // for another node
+)
+
+// A Trial is a change of a stdio upstream that must work before it is stored.
+type Trial struct {
+	Upstream  record.Upstream   // at the revision that it replaces
+	Variables map[string]string // of its credential
+	Lock      []byte            // the stored lock file of its package; nil to resolve the package
+	Exclusive bool              // the server has files outside its home, so its running processes drain first
+
+	Nodes  []string // the first of these that is able to runs the trial; each request must list them in the same order
+	Others []string // these install the package afterward, so that no call waits for them after the commit
+}
+
+func (t *Trial) request() trialRequest {
+	return trialRequest{Upstream: t.Upstream, Variables: t.Variables, Lock: t.Lock, Exclusive: t.Exclusive}
+}
+
+// Key identifies the content of t.
+func (t *Trial) Key() string { return t.request().key() }
+
+// A status is the result of one poll of a trial.
+type status struct {
+	lock   []byte
+	began  bool
+	err    error                   // why it has not passed
+	passed map[string]trialRequest // by node
+}
+
+// Await starts trials or joins them, and returns their lock files when all have passed. If that takes until the
+// given time, the error has adminapi.DetailTrial, and the trials continue. began reports whether any was started.
+func (t *Trials) Await(ctx context.Context, until time.Time, trials []Trial) (locks [][]byte, began bool, err error) {
+	for {
+		var running error
+		all := supervise.Map(trials, func(trial Trial) status { return t.poll(ctx, &trial) })
+		for _, s := range all {
+			began = began || s.began
+			if s.err != nil && fault.As(s.err).Details[adminapi.DetailTrial] == "" {
+				return nil, began, s.err
+			}
+			running = cmp.Or(running, s.err)
+		}
+		if running == nil {
+			return supervise.Map(all, func(s status) []byte { return t.forget(ctx, s) }), began, nil
+		}
+		if time.Until(until) <= 0 || wait.Sleep(ctx, pollInterval) != nil {
+			return nil, began, running
+		}
+	}
+}
+
+// forget discards the results of a trial, so that a later request for a tag resolves it again.
+func (t *Trials) forget(ctx context.Context, s status) (lock []byte) {
+	for node, q := range s.passed {
+		q.Forget = true
+		_, _ = t.ask(ctx, node, q) // on error, the result expires
+	}
+	return s.lock
+}
+
+func (t *Trials) ask(ctx context.Context, node string, q trialRequest) (trialResponse, error) {
+	if node == t.self {
+		return t.serve(ctx, q)
+	}
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	return opTrial.Call(ctx, t.node, node, q)
+}
+
+func (t *Trials) poll(ctx context.Context, trial *Trial) status {
+	alias, kind := trial.Upstream.Alias, fault.Unsupported
+	var reasons []string
+	for _, node := range trial.Nodes {
+		response, err := t.ask(ctx, node, trial.request())
+		switch f := response.Failure; {
+		case err != nil:
+			if reasons = append(reasons, "on "+node+", "+fault.As(err).Message); fault.Of(err) != fault.Unsupported {
+				kind = fault.Unavailable
+			}
+		case f != nil:
+			return status{err: fault.New(fault.Invalid, "the trial of %s failed on node %s: %s", alias, node, f.Message).
+				WithHint("%s", strings.TrimSuffix("nothing was changed; "+f.Hint, "; ")).WithDetail(adminapi.DetailOutput, f.Output)}
+		case !response.Passed:
+			return status{began: response.Began, err: errRunning(alias, node, response.Progress)}
+		default:
+			return t.installOnOthers(ctx, trial, node, response.Lock)
+		}
+	}
+	return status{err: fault.New(kind, "no node can run the trial of %s: %s", alias, strings.Join(reasons, "; ")).
+		WithHint("nothing was changed; correct that on a node, and try again")}
+}
+
+// installOnOthers follows a trial that has passed on node. It ignores a node that fails, because that node
+// reports its problem after the commit.
+func (t *Trials) installOnOthers(ctx context.Context, trial *Trial, node string, lock []byte) status {
+	s := status{lock: lock, passed: map[string]trialRequest{node: trial.request()}}
+	q := trialRequest{Upstream: trial.Upstream, Lock: lock, InstallOnly: true}
+	others := slices.DeleteFunc(slices.Clone(trial.Others), func(other string) bool { return other == node })
+	for i, response := range supervise.Map(others, func(other string) *trialResponse {
+		if response, err := t.ask(ctx, other, q); err == nil {
+			return &response
+		}
+		return nil
+	}) {
+		switch {
+		case response == nil:
+		case response.Passed || response.Failure != nil:
+			s.passed[others[i]] = q
+		default:
+			s.err = errRunning(trial.Upstream.Alias, others[i], response.Progress)
+		}
+	}
+	return s
+}
+
+func errRunning(alias, node, progress string) error {
+	progress = "on " + node + ", " + progress
+	return fault.New(fault.Unavailable, "the trial of %s is still running: %s", alias, progress).
+		WithHint("nothing has changed yet; repeat the request to commit it after the trial").
+		WithDetail(adminapi.DetailTrial, alias).WithDetail(adminapi.DetailProgress, progress).After(time.Second)
+}

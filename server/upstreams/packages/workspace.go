@@ -1,0 +1,186 @@
+package packages
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
+)
+
+const (
+	stepTimeout  = 10 * time.Minute // for each run of npm or uv
+	queryTimeout = 10 * time.Second // for the version of a runtime
+	outputLines  = 30               // in the error of a trial
+)
+
+var (
+	// sharedVariable matches the variables of a runner that also reach install scripts and servers.
+	sharedVariable = regexp.MustCompile(`^(PATH|SSL_CERT_(FILE|DIR)|NODE_EXTRA_CA_CERTS|(REQUESTS|CURL)_CA_BUNDLE)(=|$)`)
+
+	registryVariable = regexp.MustCompile(`(?i)^(npm_config_(.*:)?registry|UV_(DEFAULT_INDEX|INDEX|INDEX_URL|EXTRA_INDEX_URL|FIND_LINKS))=`)
+	registryURL      = regexp.MustCompile(`https?://[^\s,]+`)
+	publicRegistries = []string{"registry.npmjs.org:443", "pypi.org:443", "files.pythonhosted.org:443"}
+)
+
+// withoutDownloadSettings returns runner as a command that has none of its secrets.
+func withoutDownloadSettings(runner *process.Command) process.Command {
+	shared := func(list []string) []string {
+		return slices.DeleteFunc(slices.Clone(list), func(variable string) bool { return !sharedVariable.MatchString(variable) })
+	}
+	c := *runner
+	c.Packages, c.Env, c.Pass, c.EnvFiles = nil, shared(c.Env), shared(c.Pass), nil
+	return c
+}
+
+// A progress holds the current step of an installation or a trial, and its output.
+type progress struct {
+	step atomic.Pointer[string]
+	log  atomic.Pointer[process.Log]
+}
+
+// begin starts a step, and returns its log.
+func (p *progress) begin(format string, args ...any) *process.Log {
+	log := new(process.Log)
+	p.step.Store(new(fmt.Sprintf(format, args...)))
+	p.log.Store(log)
+	return log
+}
+
+func (p *progress) String() string {
+	step, log := p.step.Load(), p.log.Load()
+	if log == nil {
+		return "waiting for other installations"
+	}
+	return strings.TrimSuffix(*step+": "+log.Newest(), ": ")
+}
+
+// output returns the last lines of the current step.
+func (p *progress) output() string {
+	var text []string
+	if log := p.log.Load(); log != nil {
+		lines, _ := log.Lines(outputLines)
+		for _, line := range lines {
+			text = append(text, line.Text)
+		}
+	}
+	return strings.Join(text, "\n")
+}
+
+// A workspace is a directory in which a package manager runs.
+type workspace struct {
+	*os.Root // the package chooses the content, so links must not lead outside
+
+	starter  *process.Runner
+	runner   *process.Command
+	runtime  runtime
+	progress *progress
+}
+
+// download runs the package manager with the runner's settings for registries.
+func (w *workspace) download(ctx context.Context, step string, args ...string) error {
+	c := *w.runner
+	env, err := c.Environment()
+	if err != nil {
+		return err
+	}
+	c.Packages, c.Registries, c.Sandbox.Network = nil, slices.Clone(publicRegistries), confine.Proxied
+	for _, variable := range slices.DeleteFunc(env, func(v string) bool { return !registryVariable.MatchString(v) }) {
+		for _, address := range registryURL.FindAllString(variable, -1) {
+			if u, err := url.Parse(address); err == nil {
+				c.Registries = append(c.Registries, net.JoinHostPort(strings.ToLower(u.Hostname()), portOf(u)))
+			}
+		}
+	}
+	c.Hosts = slices.Concat(c.Hosts, c.Registries)
+	return w.run(ctx, c, step, args)
+}
+
+func portOf(u *url.URL) string {
+	if port := u.Port(); port != "" {
+		return port
+	}
+	return map[string]string{"http": "80", "https": "443"}[u.Scheme]
+}
+
+// hasSecrets reports whether a download receives a password or a token, so that it must run no code of the package.
+func (w *workspace) hasSecrets() bool {
+	env, _ := w.runner.Environment() // on error, the download does not start
+	return len(w.runner.Secrets()) > 0 || slices.ContainsFunc(env, func(variable string) bool {
+		return strings.Contains(variable, "://") && strings.ContainsAny(variable, "@?")
+	})
+}
+
+// run runs the package manager as c, in a temporary home and with write access to nothing but the workspace.
+func (w *workspace) run(ctx context.Context, c process.Command, step string, args []string) error {
+	isHome := func(variable string) bool { return variable == "HOME" || strings.HasPrefix(variable, "HOME=") }
+	c.Path, c.Args, c.Dir, c.MemoryLimit = w.runtime.manager, args, w.Name(), 0
+	c.Env, c.Pass = slices.DeleteFunc(slices.Clone(c.Env), isHome), slices.DeleteFunc(slices.Clone(c.Pass), isHome)
+	c.Sandbox.Home, c.Sandbox.Write, c.Sandbox.Ports = "", nil, nil
+	c.Sandbox.Installation = confine.Installation{Dir: w.Name(), Writable: true, Runtimes: []string{w.runtime.manager, w.runtime.Path}}
+	log := w.progress.begin("%s", step)
+	p, err := w.starter.Start(c, log, nil)
+	if err != nil {
+		return fmt.Errorf("%s failed: %w", step, err)
+	}
+	defer p.Close()
+	ctx, cancel := context.WithTimeoutCause(ctx, stepTimeout, fmt.Errorf("it did not finish within %v", stepTimeout))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { p.Kill(context.Cause(ctx).Error()) })()
+	p.CloseInput() // a script that prompts must not wait
+	_, _ = io.Copy(log, p)
+	if <-p.Done(); !p.Succeeded() {
+		return fmt.Errorf("%s failed: %s", step, p.How())
+	}
+	return nil
+}
+
+// read returns up to limit bytes of a regular file.
+func (w *workspace) read(name string, limit int64) ([]byte, error) {
+	f, err := w.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
+		return nil, errors.Join(err, fmt.Errorf("%.80q is not a regular file", name))
+	}
+	return io.ReadAll(io.LimitReader(f, limit))
+}
+
+// program describes the executable at path, and reports whether it exists. script matches the first bytes of a script.
+func (w *workspace) program(path string, script *regexp.Regexp) (program, bool) {
+	head, err := w.read(path, 512)
+	return program{Path: path, Script: script.Match(head)}, err == nil
+}
+
+// query runs one of the node's own programs, which needs no sandbox, and returns the lines of its output.
+func query(ctx context.Context, runner *process.Command, path string, args ...string) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	cmd, c := exec.CommandContext(ctx, path, args...), withoutDownloadSettings(runner)
+	cmd.Env, _ = c.Environment() // it names no file
+	cmd.Dir, cmd.WaitDelay = "/", time.Second
+	out, err := cmd.Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		err = fmt.Errorf("%w: %.200s", err, strings.Join(strings.Fields(string(exit.Stderr)), " "))
+	}
+	if err != nil {
+		return nil, fault.New(fault.Unsupported, "%s failed: %v", filepath.Base(path), err)
+	}
+	return strings.Split(strings.TrimSpace(string(out)), "\n"), nil
+}

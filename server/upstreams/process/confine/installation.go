@@ -1,0 +1,40 @@
+package confine
+
+import (
+	"cmp"
+	"os/exec"
+	"strings"
+)
+
+// An Installation is a package among the node's files, which a strict policy grants in spite of Protected.
+type Installation struct {
+	Dir      string // without symbolic links; "" if the program is not a package
+	Writable bool
+
+	// Runtimes lists the node's programs that the package needs, such as its interpreter. The sandbox derives
+	// no grant from the program itself, whose links and first line the package controls.
+	Runtimes []string
+}
+
+// HomeMarker stands for the home directory in the arguments and variables of an Installation's program.
+const HomeMarker = "\x01HOME\x01"
+
+func (in *Installation) contains(path string) bool {
+	return in.Dir != "" && strings.HasPrefix(path+"/", in.Dir+"/")
+}
+
+// replaceHome replaces each HomeMarker in cmd, whose variables must name the final home.
+func (in *Installation) replaceHome(cmd *exec.Cmd) {
+	if in.Dir == "" {
+		return
+	}
+	home := cmp.Or(variable(cmd.Env, "HOME"), cmd.Dir)
+	for _, list := range [][]string{cmd.Args, cmd.Env} {
+		for i, text := range list {
+			list[i] = strings.ReplaceAll(text, HomeMarker, home)
+		}
+	}
+}
+
+// RemoveAll removes a directory whose content a program has chosen.
+func RemoveAll(dir string) { removeAll(dir) }
