@@ -183,23 +183,34 @@ func (d *rulesDiff) grants() {
 			return d.forced(record.KindGrant, record.GrantName(id.Role, id.Subject), "auth", verb, id.Role, id.Subject)
 		}
 		what := "grant of role " + id.Role + " to " + id.Subject
-		grant := slices.Concat(command("grant"), flags("--on", old.On...), flags("--scope", old.Scopes...), d.expiryFlag(old.Expires))
-		switch g, remains := d.after.grants[id]; {
-		case remains && reflect.DeepEqual(g, old):
-		case !remains || d.expired(g.Expires):
+		g, remains := d.after.grants[id]
+		was, left := d.unexpired(&old), d.unexpired(&g)
+		var grant [][]string
+		for _, part := range was {
+			grant = append(grant, slices.Concat(command("grant"), flags("--on", part.On...), flags("--scope", part.Scopes...), d.expiryFlag(part.Expires)))
+		}
+		switch {
+		case remains && (reflect.DeepEqual(g, old) || len(was) > 0 && reflect.DeepEqual(left, was)):
+		case !remains || len(left) == 0:
 			d.change.RemoveGrants = append(d.change.RemoveGrants, id)
-			undo := [][]string{grant}
 			if slices.Contains(d.change.RemoveRoles, id.Role) {
-				undo = [][]string{d.putRole(id.Role), grant}
+				grant = slices.Insert(grant, 0, d.putRole(id.Role))
 			}
-			if !d.expired(old.Expires) {
-				d.add(what+" was revoked", undo...)
+			if len(was) > 0 {
+				d.add(what+" was revoked", grant...)
 			}
 		default:
-			d.change.PutGrants = append(d.change.PutGrants, g)
-			d.add(what+" was narrowed", command("revoke"), grant)
+			if d.before.version < fsm.GrantPartsSince {
+				left = left[:1]
+			}
+			d.change.PutGrants = append(d.change.PutGrants, record.GrantOf(left))
+			d.add(what+" was narrowed", slices.Insert(grant, 0, command("revoke"))...)
 		}
 	}
+}
+
+func (d *rulesDiff) unexpired(g *record.Grant) []record.Grant {
+	return slices.DeleteFunc(g.Parts(), func(part record.Grant) bool { return d.expired(part.Expires) })
 }
 
 func (d *rulesDiff) roles() {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -113,13 +114,12 @@ func (r *rules) restrict(later *rules) {
 		return role, role.Validate() == nil
 	})
 	restrictEach(r.grants, later.grants, func(g, other record.Grant) (record.Grant, bool) {
-		on, some := intersectOn(g.On, other.On)
-		g.On = on
-		g.Scopes = union(g.Scopes, other.Scopes, func(a, b string) bool { return a == b })
-		if endsBefore(other.Expires, g.Expires) {
-			g.Expires = other.Expires
+		parts := intersectParts(g.Parts(), other.Parts())
+		if len(parts) == 0 {
+			return g, false
 		}
-		return g, some && exists(g.Role) && g.Validate() == nil
+		g = record.GrantOf(parts[:min(len(parts), record.MaxGrantParts)])
+		return g, exists(g.Role) && g.Validate() == nil
 	})
 	tokens := maps.Clone(later.tokens)
 	for name, t := range tokens {
@@ -200,6 +200,29 @@ func (r *rules) includes(outer, inner string) bool {
 	b, hasOuter := r.role(outer)
 	_, narrowed := intersectRoles(a, b)
 	return outer == inner || hasInner && hasOuter && !narrowed
+}
+
+// intersectParts returns what the parts of both versions of a grant allow.
+func intersectParts(own, later []record.Grant) (left []record.Grant) {
+	for _, g := range own {
+		var parts []record.Grant
+		for _, other := range later {
+			part, some := g, false
+			part.On, some = intersectOn(g.On, other.On)
+			part.Scopes = union(g.Scopes, other.Scopes, func(a, b string) bool { return a == b })
+			if endsBefore(other.Expires, g.Expires) {
+				part.Expires = other.Expires
+			}
+			if some {
+				parts = append(parts, part)
+			}
+		}
+		if slices.ContainsFunc(parts, func(part record.Grant) bool { return reflect.DeepEqual(part, g) }) {
+			parts = []record.Grant{g}
+		}
+		left = append(left, parts...)
+	}
+	return left
 }
 
 // intersectRoles returns the parts of the roles in own that the roles in later allow too.

@@ -36,7 +36,7 @@ func (s *impactSearch) administrators() (*administrators, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !s.hasExpired(g.Expires) && s.isAdministrative(g.Held()) {
+		if !s.grantHasEnded(&g) && s.isAdministrative(g.Held()) {
 			all.granted = true
 			all.delegates[g.Subject] = all.delegates[g.Subject] || !record.IsBuiltIn(g.Role) && g.Role != record.RoleApprover
 		}
@@ -67,8 +67,8 @@ func (s *impactSearch) mayRemoveAdminPermissions(c *adminapi.PlannedChange, all 
 	case record.KindGrant:
 		var g adminapi.GrantSpec
 		unreadable := json.Unmarshal(c.Before, &g) != nil
-		expired := g.Expires != 0 && !g.Expires.Time().After(s.Now)
-		return narrows && !expired && (unreadable || s.isAdministrative(record.HeldRole{Role: g.Role}) || all.delegates[g.Subject]), nil
+		inEffect := slices.ContainsFunc(g.Parts(), func(part adminapi.GrantSpec) bool { return part.Expires == 0 || part.Expires.Time().After(s.Now) })
+		return narrows && inEffect && (unreadable || s.isAdministrative(record.HeldRole{Role: g.Role}) || all.delegates[g.Subject]), nil
 	case record.KindToken:
 		t, err := s.before.view.Token(0, c.Name)
 		if fault.Of(err) == fault.NotFound {
@@ -95,6 +95,8 @@ func onlyWidens(c *adminapi.PlannedChange) bool {
 			return to != nil
 		case "on":
 			return to != nil && (from == nil || !onlyAdds(from, to))
+		case "also":
+			return !onlyAdds(from, to)
 		case "scopes":
 			return c.Kind != record.KindGrant || !onlyAdds(to, from)
 		case "permissions", "resources", "roles":

@@ -76,7 +76,8 @@ func unevaluatedFields(c *adminapi.PlannedChange) (fields []string) {
 	}
 	before, after := membersOf(c.Before), membersOf(c.After)
 	for _, name := range changedFields(c) {
-		if !slices.Contains(evaluatedFields[c.Kind], name) && (name != "expires" || !isExtended(before[name], after[name])) {
+		widens := name == "expires" && isExtended(before[name], after[name]) || name == "also" && onlyAdds(before[name], after[name])
+		if !slices.Contains(evaluatedFields[c.Kind], name) && !widens {
 			fields = append(fields, name)
 		}
 	}

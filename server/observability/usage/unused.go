@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 	"math/big"
+	"slices"
 	"strings"
 	"time"
 
@@ -153,7 +154,7 @@ func (s *unusedSearch) checkGrants(ctx context.Context) error {
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
-		if s.hasExpired(g.Expires) || !s.Sees(record.PatternRole, g.Role) {
+		if s.grantHasEnded(&g) || !s.Sees(record.PatternRole, g.Role) {
 			continue
 		}
 		subject, _ := record.ParseSubject(g.Subject) // stored subjects are valid
@@ -224,6 +225,10 @@ func (s *unusedSearch) checkTokens() error {
 		s.add(candidate{adminapi.UnusedItem{Name: t.Name, Note: "roles: " + strings.Join(roles, ", ")}, t.Created.Time(), last, ""})
 	}
 	return nil
+}
+
+func (h *History) grantHasEnded(g *record.Grant) bool {
+	return !slices.ContainsFunc(g.Parts(), func(part record.Grant) bool { return !h.hasExpired(part.Expires) })
 }
 
 func (h *History) hasExpired(expires record.LogTime) bool {

@@ -14,7 +14,7 @@ import (
 // comes closest to allowing the request, if any role is relevant.
 type Explanation struct {
 	Verdict
-	By      *record.Grant // grant that assigns Role; nil for a role of an API token
+	By      *record.Grant // the part of a grant that assigns Role; nil for a role of an API token
 	Pattern string        // pattern of Role that matches or ("!") excludes the target, or ""
 	Why     Reason        // why Role does not allow the request
 	Nearest string        // narrowest role that would allow it if granted; "" if OK or none
@@ -178,7 +178,7 @@ func (p *Policy) all() func(yield func(*role) bool) {
 	}
 }
 
-// A Holder is a grant that allows its subject to perform an Act.
+// A Holder is a part of a grant that allows its subject to perform an Act.
 type Holder struct {
 	*record.Grant
 	When string // the role's condition, which can vary by caller and request
@@ -248,8 +248,13 @@ func (p *Policy) Rules() (roles []record.Role, grants []record.Grant, blocks []r
 		roles = append(roles, r.Role)
 	}
 	for _, list := range p.grants {
-		for _, g := range list {
-			grants = append(grants, *g)
+		for i, g := range list {
+			if i == 0 || list[i-1].Role != g.Role {
+				grants = append(grants, *g)
+				continue
+			}
+			whole := &grants[len(grants)-1]
+			whole.Also = append(whole.Also, record.GrantPart{On: g.On, Scopes: g.Scopes, Expires: g.Expires})
 		}
 	}
 	for _, b := range p.blocks {

@@ -17,7 +17,7 @@ func PolicyOf(view *fsm.View, now record.LogTime) (*Policy, error) {
 		return nil, err
 	}
 	p := &Policy{
-		Settings: all.Settings, Revision: all.Revision, shared: new(sharing),
+		Settings: all.Settings, Revision: all.Revision, version: view.Meta().ClusterVersion, shared: new(sharing),
 		roles: make(map[string]*role, all.Roles), grants: make(map[string][]*record.Grant, all.Grants), blocks: make(map[string]*record.Block, all.Blocks),
 	}
 	for r, err := range view.Roles(0) {
@@ -30,7 +30,7 @@ func PolicyOf(view *fsm.View, now record.LogTime) (*Policy, error) {
 		if err != nil {
 			return nil, err
 		}
-		p.grants[g.Subject] = append(p.grants[g.Subject], &g)
+		p.grants[g.Subject] = appendParts(p.grants[g.Subject], &g)
 	}
 	for b, err := range view.Blocks(0) {
 		if err != nil {
@@ -42,9 +42,17 @@ func PolicyOf(view *fsm.View, now record.LogTime) (*Policy, error) {
 	return p.from(now), err
 }
 
+// appendParts appends each part of g as a grant of its own.
+func appendParts(list []*record.Grant, g *record.Grant) []*record.Grant {
+	for _, part := range g.Parts() {
+		list = append(list, &part)
+	}
+	return list
+}
+
 // from returns a copy of p that treats rules as expired as of now.
 func (p *Policy) from(now record.LogTime) *Policy {
-	next := &Policy{Settings: p.Settings, Revision: p.Revision, at: now, roles: p.roles, grants: p.grants, blocks: p.blocks, implied: p.implied, shared: p.shared, listed: p.listed, standings: p.standings}
+	next := &Policy{Settings: p.Settings, Revision: p.Revision, version: p.version, at: now, roles: p.roles, grants: p.grants, blocks: p.blocks, implied: p.implied, shared: p.shared, listed: p.listed, standings: p.standings}
 	note := func(expires record.LogTime) {
 		if expires > now && (next.ends == 0 || expires < next.ends) {
 			next.ends = expires
@@ -67,7 +75,7 @@ func (p *Policy) with(view *fsm.View, changed map[fsm.Change]struct{}, now recor
 	if err != nil {
 		return nil, err
 	}
-	next := &Policy{Settings: all.Settings, Revision: all.Revision, roles: maps.Clone(p.roles), grants: maps.Clone(p.grants), blocks: maps.Clone(p.blocks), shared: p.shared, listed: p.listed, standings: p.standings}
+	next := &Policy{Settings: all.Settings, Revision: all.Revision, version: view.Meta().ClusterVersion, roles: maps.Clone(p.roles), grants: maps.Clone(p.grants), blocks: maps.Clone(p.blocks), shared: p.shared, listed: p.listed, standings: p.standings}
 	for c := range changed {
 		gone := false
 		switch c.Kind {
@@ -97,7 +105,7 @@ func (p *Policy) with(view *fsm.View, changed map[fsm.Change]struct{}, now recor
 			}
 			list := slices.DeleteFunc(slices.Clone(next.grants[subject]), func(g *record.Grant) bool { return g.Role == role })
 			if !gone {
-				list = append(list, &g)
+				list = appendParts(list, &g)
 			}
 			next.grants[subject] = list
 			if len(list) == 0 {

@@ -84,15 +84,19 @@ func (r *Rights) predictByRoles(a *Act) (out Prediction) {
 
 func (n *names) key() string { return fmt.Sprintf("%t %q %q %q;", n.all, n.exact, n.prefixes, n.globs) }
 
-// OfGrant returns the most that g can allow: its role on its resources, regardless of conditions and
-// scopes. mcpOnly is false if the role also has permissions for the admin API.
+// OfGrant returns the most that g can allow: its role on the resources of its unexpired parts, regardless
+// of conditions and scopes. mcpOnly is false if the role also has permissions for the admin API.
 func (p *Policy) OfGrant(g *record.Grant) (r *Rights, mcpOnly bool) {
 	r = &Rights{Mode: record.AccessEnforce, listed: p.listed}
 	role := p.role(g.Role)
 	if role == nil {
 		return r, true
 	}
-	r.roles = []heldRole{{role: role, on: patterns(g.On)}}
+	for _, part := range g.Parts() {
+		if !p.expired(part.Expires) {
+			r.roles = append(r.roles, heldRole{role: role, on: patterns(part.On)})
+		}
+	}
 	return r, !slices.ContainsFunc(role.Permissions, func(permission string) bool {
 		return !slices.Contains(builtIn[record.RoleUser].Permissions, permission)
 	})

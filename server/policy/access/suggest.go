@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 )
@@ -86,9 +87,17 @@ func (r *role) allowsOnly(a *Act) bool {
 	})
 }
 
-// canAdd reports whether a grant of role leaves the terms of the subject's current grant of it unchanged.
+// canAdd reports whether the subject's current grant of role has room for s.
 func (p *Policy) canAdd(subject, role string, s Suggestion) bool {
-	return !slices.ContainsFunc(p.grants[subject], func(g *record.Grant) bool {
-		return g.Role == role && !p.expired(g.Expires) && (g.Expires != 0 || s.For != 0 || !slices.Equal(g.Scopes, s.Scopes) || len(g.On) == record.MaxHeldOn)
-	})
+	parts := 0
+	for _, g := range p.grants[subject] {
+		switch {
+		case g.Role != role || p.expired(g.Expires):
+		case g.Expires == 0 && s.For == 0 && slices.Equal(g.Scopes, s.Scopes):
+			return len(g.On) < record.MaxHeldOn
+		default:
+			parts++
+		}
+	}
+	return parts == 0 || parts < record.MaxGrantParts && p.version >= fsm.GrantPartsSince
 }

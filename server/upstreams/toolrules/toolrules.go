@@ -95,7 +95,9 @@ func All(view *fsm.View) (all []Rule, err error) {
 		if err != nil {
 			return nil, err
 		}
-		add(Grant, g.Role, g.At, false, g.On...)
+		for _, part := range g.Parts() {
+			add(Grant, g.Role, g.At, false, part.On...)
+		}
 	}
 	hidden, err := view.HiddenTools(0)
 	first, fields := len(all), make(map[bool][]saved)

@@ -107,11 +107,12 @@ func (e *Section) scimGrants(sources []scimGroups, rules *adminapi.Access, err e
 			return p != record.MayCallTools && p != record.MayGetPrompts && p != record.MayReadResources
 		})
 	}
+	inEffect := func(part adminapi.GrantSpec) bool { return part.Expires == 0 || time.Now().Before(part.Expires.Time()) }
 	for _, s := range sources {
 		before := len(e.Findings)
 		for _, g := range rules.Grants {
 			group, ok := strings.CutPrefix(g.Subject, "group:"+s.id+"#")
-			if !ok || !administrative[g.Role] || g.Expires != 0 && time.Now().After(g.Expires.Time()) {
+			if !ok || !administrative[g.Role] || !slices.ContainsFunc(g.Parts(), inEffect) {
 				continue
 			}
 			subject := "group:" + s.name + "#" + group

@@ -56,6 +56,9 @@ func (h *Handlers) Replacements(ctx context.Context, c *operation.Call, r operat
 			add(record.KindRole, role.Name, &r.Roles[i])
 		}
 		for i, grant := range r.Grants {
+			if r.Add { // the stored parts remain
+				break
+			}
 			subject, _ := n.ResolveSubject("subject", grant.Subject) // the handler reports errors
 			add(record.KindGrant, record.GrantName(grant.Role, subject), &r.Grants[i])
 		}

@@ -82,7 +82,8 @@ func (c *accessChange) put(p *objects.Planner, d *objects.Document, old *objects
 		c.sources[fmt.Sprintf("roles[%d]", len(c.Roles))] = d
 		c.Roles = append(c.Roles, roles.RoleSpecOf(d))
 	case *adminapi.GrantSpec:
-		if objects.HasPassed(spec.Expires) && old != nil && p.Owners[d.ID()].Owner == p.Spec.Owner && !objects.HasPassed(adminapi.TimeAt(objects.RecordOf[record.Grant](old).Expires)) {
+		end := roles.EndOf(spec)
+		if objects.HasPassed(end) && old != nil && p.Owners[d.ID()].Owner == p.Spec.Owner && !objects.HasPassed(roles.EndOf(new(adminapi.GrantSpecOf(objects.RecordOf[record.Grant](old))))) {
 			c.remove(d.Of, old) // an operation cannot set a time in the past, and this has the same effect
 			d.Changed = true
 			p.Result.Changes = append(p.Result.Changes, adminapi.PlannedChange{
@@ -90,7 +91,7 @@ func (c *accessChange) put(p *objects.Planner, d *objects.Document, old *objects
 			})
 			return
 		}
-		if p.SkipExpired(d, spec.Expires) {
+		if p.SkipExpired(d, end) {
 			return
 		}
 		c.sources[fmt.Sprintf("grants[%d]", len(c.Grants))] = d

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -12,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/admin/internal/roles"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/observability/auditstore"
 )
@@ -173,11 +173,13 @@ func (p *applier) declare(v *inverse, now *objects.Stored) {
 
 // expiryOf returns when the old value of a grant or a block ends, or 0.
 func expiryOf(v *inverse) adminapi.Time {
-	var ends struct{ Expires, Until adminapi.Time }
-	if v.Kind == record.KindGrant || v.Kind == record.KindBlock {
-		_ = json.Unmarshal(v.before.Spec, &ends) // it was just encoded
+	switch v.Kind {
+	case record.KindGrant:
+		return roles.EndOf(new(adminapi.GrantSpecOf(objects.RecordOf[record.Grant](v.before))))
+	case record.KindBlock:
+		return adminapi.TimeAt(objects.RecordOf[record.Block](v.before).Until)
 	}
-	return max(ends.Expires, ends.Until)
+	return 0
 }
 
 // removeCreated calls remove for the objects of kind k that the reverted change created.

@@ -256,6 +256,11 @@ var fieldInfos = map[string]map[string]fieldInfo{
 		"on":      {title: "Resources", help: helpRoleScope},
 		"scopes":  {title: "Required scopes", help: "The grant applies only to tokens with all of these scopes; empty matches every token."},
 		"expires": {title: "Expires", help: "Empty means that the grant is permanent."},
+
+		"also":         {title: "Further parts", help: "More access with the same role. Each part has its own resources, scopes and end."},
+		"also.on":      {title: "Resources", help: helpRoleScope},
+		"also.scopes":  {title: "Required scopes", help: "The part applies only to tokens with all of these scopes; empty matches every token."},
+		"also.expires": {title: "Expires", help: "Empty means that the part is permanent."},
 	},
 	record.KindBlock: {
 		"subject": {title: "Subject", help: "One of user:ISSUER#NAME, client:ISSUER#ID and token/NAME."},

@@ -72,9 +72,12 @@ func roleSize(r *record.Role) int {
 
 func grantSize(g *record.Grant) int {
 	n := 320 + len(g.Subject)
-	for _, text := range slices.Concat(g.On, g.Scopes) {
-		n += 2 * len(text)
+	for _, part := range g.Parts() {
+		for _, text := range slices.Concat(part.On, part.Scopes) {
+			n += 2 * len(text)
+		}
 	}
+	n += 64 * len(g.Also)
 	return n
 }
 

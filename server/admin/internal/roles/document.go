@@ -57,11 +57,13 @@ func grantKind() *objects.Kind {
 	return objects.StoredAs(&objects.Kind{
 		Ops:     accessOps,
 		Pattern: func(name string) record.Pattern { return operation.RoleNamed(GrantNamed(name).Role) },
-		Check: func(d *objects.Document) (err error) {
+		Check: func(d *objects.Document) error {
 			spec := d.Value.(*adminapi.GrantSpec)
-			g := record.Grant{Subject: lookup.WithKind(spec.Subject), Role: spec.Role, Scopes: spec.Scopes}
-			g.On, err = lookup.ResolveEach("on", spec.On, lookup.OfflinePattern)
-			return cmp.Or(err, g.Validate())
+			parts, err := resolveParts("", lookup.WithKind(spec.Subject), spec, lookup.OfflinePattern)
+			if err != nil {
+				return err
+			}
+			return new(record.GrantOf(parts)).Validate()
 		},
 		Resolve: func(p *objects.Planner, d *objects.Document) error {
 			spec := d.Value.(*adminapi.GrantSpec)

@@ -554,7 +554,7 @@ func (h *Handlers) who(ctx context.Context, c *operation.Call, r *adminapi.WhoRe
 	if err != nil {
 		return none, info, err
 	}
-	page, err := pageOf(list, r.After, r.Limit, func(h *adminapi.Holder) string { return h.Subject + " " + h.Role })
+	page, err := pageOf(list, r.After, r.Limit, holderKey)
 	return page, info, err
 }
 
@@ -624,7 +624,9 @@ func (h *Handlers) review(ctx context.Context, c *operation.Call, r *adminapi.Re
 	_, grants, _ := policy.Rules()
 	for _, g := range grants {
 		s := of(g.Subject)
-		s.Roles = append(s.Roles, adminapi.Reason{HeldRole: adminapi.HeldRoleOf(g.Held()), By: adminapi.Principal(g.By), At: adminapi.TimeAt(g.At), Expires: adminapi.TimeAt(g.Expires)})
+		for _, part := range g.Parts() {
+			s.Roles = append(s.Roles, adminapi.Reason{HeldRole: adminapi.HeldRoleOf(part.Held()), By: adminapi.Principal(g.By), At: adminapi.TimeAt(g.At), Expires: adminapi.TimeAt(part.Expires)})
+		}
 	}
 	if _, err := n.Tokens(func(t *record.Token) bool {
 		s := of(operation.TokenNamed(t.Name).String())

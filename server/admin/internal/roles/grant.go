@@ -125,80 +125,39 @@ func (d *proposedChange) putGrants() error {
 		if err != nil {
 			return err
 		}
-		held, err := resolveRole(d.resolver, field+".on", spec.HeldRole)
+		given, err := resolveParts(field+".", subject, spec, d.resolver.Pattern)
 		if err != nil {
 			return err
 		}
-		g := record.Grant{Subject: subject, Role: held.Role, On: held.On, Scopes: spec.Scopes, Expires: LogTime(spec.Expires)}
-		if err := cmp.Or(d.checkGrant(held), operation.WithField(field+".role", d.exists(g.Role))); err != nil {
+		if err := cmp.Or(checkParts(given, d.checkGrant), operation.WithField(field+".role", d.exists(spec.Role))); err != nil {
 			return err
 		}
 		var before any
-		if at, ok := d.grant(g.Subject, g.Role); ok {
-			old := d.grants[at]
-			before = adminapi.GrantSpecOf(&old)
-			if !d.r.Add {
-				err = d.checkRevoke(old.Held())
-			} else if !objects.HasPassed(adminapi.TimeAt(old.Expires)) { // the resources of an expired grant must not return
-				err = d.joins(&old, &g)
-				g.On = unionResources(old.On, g.On)
-			}
-			if err != nil {
-				return err
-			}
+		var stored []record.Grant
+		if at, ok := d.grant(subject, spec.Role); ok {
+			before, stored = adminapi.GrantSpecOf(&d.grants[at]), d.grants[at].Parts()
 		}
-		if err := g.Validate(); err != nil {
+		if !d.r.Add {
+			err = checkParts(stored, d.checkRevoke)
+		}
+		if err := cmp.Or(err, new(record.GrantOf(given)).Validate()); err != nil {
+			return err
+		}
+		parts, err := d.combineParts(field+".", stored, given)
+		if err != nil {
+			return err
+		}
+		g := record.GrantOf(parts)
+		if err := cmp.Or(g.Validate(), d.checkPartsSupported(&g)); err != nil {
 			return err
 		}
 		if d.change("grant of "+g.Role+" to "+g.Subject, before, adminapi.GrantSpecOf(&g)) {
-			if err := cmp.Or(inFuture(field+".expires", spec.Expires), mayGiveUntil(d.Call, g.Role, g.Expires)); err != nil {
-				return err
-			}
 			d.command.PutGrants = append(d.command.PutGrants, g)
-			d.warnUnknownNames(showGrant(d.resolver, &g).Unknown, g.On)
+			d.warnUnknownNames(showGrant(d.resolver, &g).Unknown, resourcesOf(parts))
 			d.warnUnknownUser(g.Subject, "apply to")
 		}
 		return nil
 	})
-}
-
-// joins rejects merging grants with different expiry times or scopes, because the merge would
-// unintentionally change the terms of one of them. The exception is a new grant that covers
-// everything the old grant allows.
-func (d *proposedChange) joins(old, more *record.Grant) error {
-	if old.Expires == more.Expires && slices.Equal(old.Scopes, more.Scopes) {
-		return nil
-	}
-	covers := len(more.On) == 0 || len(old.On) > 0 && !slices.ContainsFunc(old.On, func(on string) bool { return !slices.Contains(more.On, on) })
-	longer := more.Expires == 0 || old.Expires != 0 && more.Expires >= old.Expires
-	easier := !slices.ContainsFunc(more.Scopes, func(scope string) bool { return !slices.Contains(old.Scopes, scope) })
-	if covers && longer && easier {
-		return nil // no access is lost
-	}
-	has := "permanently"
-	if old.Expires != 0 {
-		has = "until " + adminapi.TimeAt(old.Expires).String()
-	}
-	if len(old.Scopes) > 0 {
-		has += ", for tokens with " + operation.AbbreviateList(old.Scopes)
-	}
-	subject := d.resolver.Short(old.Subject)
-	return fault.New(fault.Conflict, "%s already has the role %s %s: one grant cannot have different expiration times or scopes", subject, old.Role, has).
-		WithHint("revoke it first (mcpraft auth revoke %s %s), or grant a separate role for the other resources (mcpraft auth roles put)", old.Role, shell.Quote(subject))
-}
-
-// unionResources returns the union of the resources of two grants. An empty list means all
-// resources.
-func unionResources(old, more []string) []string {
-	if len(old) == 0 || len(more) == 0 {
-		return nil
-	}
-	for _, on := range more {
-		if !slices.Contains(old, on) {
-			old = append(slices.Clip(old), on)
-		}
-	}
-	return old
 }
 
 func inFuture(field string, t adminapi.Time) error {
@@ -236,28 +195,28 @@ func (d *proposedChange) removeGrants() error {
 			return d.hasNot(subject, less.Role)
 		}
 		old := d.grants[at]
-		less.On = asStored(d.resolver, less.On, old.On)
+		held := resourcesOf(old.Parts())
+		less.On = asStored(d.resolver, less.On, held)
 		if err := d.checkRevoke(less); err != nil { // the stored spelling can select more
 			return err
 		}
 		id := fsm.GrantID{Subject: subject, Role: less.Role}
 		what := "grant of " + id.Role + " to " + id.Subject
-		left := slices.DeleteFunc(slices.Clone(old.On), func(on string) bool { return slices.Contains(less.On, on) })
-		if len(less.On) == 0 || len(left) == 0 && len(old.On) > 0 {
+		left := withoutResources(old.Parts(), less.On)
+		if len(less.On) == 0 || len(left) == 0 {
 			d.change(what, adminapi.GrantSpecOf(&old), nil)
 			d.command.RemoveGrants = append(d.command.RemoveGrants, id)
 			return nil
 		}
-		if len(left) != len(old.On)-len(less.On) {
-			all := "everything that the role covers"
-			if len(old.On) > 0 {
-				all = operation.AbbreviateList(old.On)
+		if !containsAll(held, less.On) {
+			all := operation.AbbreviateList(held)
+			if slices.Contains(held, wholeRole) {
+				all = "everything that the role covers"
 			}
 			return fault.New(fault.Conflict, "%s has the role %s on %s: cannot revoke only %s", d.resolver.Short(subject), id.Role, all, operation.AbbreviateList(less.On)).
 				WithHint("grant the role on fewer resources, or revoke it entirely: mcpraft auth revoke %s %s", id.Role, shell.Quote(d.resolver.Short(subject)))
 		}
-		kept := old
-		kept.On = left
+		kept := record.GrantOf(left)
 		d.change(what, adminapi.GrantSpecOf(&old), adminapi.GrantSpecOf(&kept))
 		d.command.PutGrants = append(d.command.PutGrants, kept)
 		return nil

@@ -2,6 +2,7 @@ package roles
 
 import (
 	"fmt"
+	"hash/crc32"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
@@ -42,9 +43,14 @@ func showRole(n *lookup.Resolver, r *record.Role) adminapi.Role {
 func showGrant(n *lookup.Resolver, g *record.Grant) adminapi.Grant {
 	return adminapi.Grant{
 		GrantSpec: adminapi.GrantSpecOf(g), By: adminapi.Principal(g.By), At: adminapi.TimeAt(g.At), Revision: g.Revision,
-		Unknown: n.UnknownNames(g.Subject, g.On...),
+		Unknown: n.UnknownNames(g.Subject, resourcesOf(g.Parts())...),
 	}
 }
 
 // tokenRoles returns the effective roles of an API token.
 func tokenRoles(t *record.Token) []record.HeldRole { return record.TokenRoles(t.Roles, t.Admin) }
+
+// holderKey orders holders by subject, role and end. The hash distinguishes parts that end together.
+func holderKey(h *adminapi.Holder) string {
+	return fmt.Sprintf("%s %s %016x%08x", h.Subject, h.Role, int64(h.Expires), crc32.ChecksumIEEE(fmt.Append(nil, h.On, h.Scopes)))
+}

@@ -264,7 +264,7 @@ func (d *proposedChange) exceptedSubjects() (list []record.Pattern) {
 		add(d.roles[i].Resources)
 	}
 	for i := range d.grants {
-		add(d.grants[i].On)
+		add(resourcesOf(d.grants[i].Parts()))
 	}
 	for _, held := range d.Caller.Roles {
 		add(held.On)
@@ -466,7 +466,8 @@ func (h *Handlers) hasAdmin(terms *lookup.Resolver, grants []record.Grant, block
 		return h.Role == record.RoleAdmin && len(h.On) == 0 && (expires == 0 || expires > now) &&
 			!slices.ContainsFunc(subjects, func(subject string) bool { return blocked[terms.OwnerOf(subject)] })
 	}
-	if len(h.Names.Standing) > 0 || slices.ContainsFunc(grants, func(g record.Grant) bool { return counts(g.Held(), g.Expires, g.Subject) }) {
+	partCounts := func(part record.Grant) bool { return counts(part.Held(), part.Expires, part.Subject) }
+	if len(h.Names.Standing) > 0 || slices.ContainsFunc(grants, func(g record.Grant) bool { return slices.ContainsFunc(g.Parts(), partCounts) }) {
 		return true, nil
 	}
 	tokens, err := terms.Tokens(func(t *record.Token) bool {

@@ -212,6 +212,12 @@ func showRule(p *cli.Page, rule adminapi.ChangedRule) {
 	default:
 		p.Line("%s %s", p.Paint(cli.Yellow, "~"), p.Rule(rule.What))
 	}
+	if was, is := grantLines(rule.Before), grantLines(rule.After); len(was) > 1 || len(is) > 1 {
+		for _, line := range difference(was, is) {
+			p.Line("    %s", line)
+		}
+		return
+	}
 	before, after := partsOf(rule.Before), partsOf(rule.After)
 	for _, part := range ruleParts {
 		was, is := before[part.key], after[part.key]
@@ -229,19 +235,38 @@ func showRule(p *cli.Page, rule adminapi.ChangedRule) {
 			showPart(p, part.key, []string{was[0] + " → " + is[0]})
 			continue
 		}
-		var difference []string
-		for _, text := range was {
-			if !slices.Contains(is, text) {
-				difference = append(difference, "- "+text)
-			}
-		}
-		for _, text := range is {
-			if !slices.Contains(was, text) {
-				difference = append(difference, "+ "+text)
-			}
-		}
-		showPart(p, part.key, difference)
+		showPart(p, part.key, difference(was, is))
 	}
+}
+
+// difference returns the removed and the added texts, each with its sign.
+func difference(was, is []string) (lines []string) {
+	for _, text := range was {
+		if !slices.Contains(is, text) {
+			lines = append(lines, "- "+text)
+		}
+	}
+	for _, text := range is {
+		if !slices.Contains(was, text) {
+			lines = append(lines, "+ "+text)
+		}
+	}
+	return lines
+}
+
+// grantLines describes each part of a JSON grant in one line. It returns nil for other rules.
+func grantLines(rule json.RawMessage) []string {
+	var g adminapi.GrantSpec
+	if json.Unmarshal(rule, &g) != nil || g.Role == "" {
+		return nil
+	}
+	return cli.Map(g.Parts(), func(part adminapi.GrantSpec) string {
+		until := "permanently"
+		if part.Expires != 0 {
+			until = "until " + part.Expires.String()
+		}
+		return "on " + cli.FirstNonEmpty(strings.Join(part.On, ", "), "all resources of the role") + " " + until + cli.Prefixed(", with scopes ", strings.Join(part.Scopes, " "))
+	})
 }
 
 // ruleParts lists the user-editable fields of rules, each with the text shown when it is absent.

@@ -45,6 +45,14 @@ type accessGrant struct {
 	On      []string `json:"on,omitempty"`
 	Scopes  []string `json:"scopes,omitempty"`
 	Expires endTime  `json:"expires,omitzero"`
+
+	Also []accessGrantPart `json:"also,omitempty"`
+}
+
+type accessGrantPart struct {
+	On      []string `json:"on,omitempty"`
+	Scopes  []string `json:"scopes,omitempty"`
+	Expires endTime  `json:"expires,omitzero"`
 }
 
 type accessBlock struct {
@@ -83,7 +91,8 @@ func fileOf(all adminapi.Access) AccessFile {
 		}
 	}
 	for _, g := range all.Grants {
-		f.Grants = append(f.Grants, accessGrant{g.Subject, g.Role, g.On, g.Scopes, endTime{g.Expires}})
+		also := cli.Map(g.Also, func(p adminapi.GrantPart) accessGrantPart { return accessGrantPart{p.On, p.Scopes, endTime{p.Expires}} })
+		f.Grants = append(f.Grants, accessGrant{g.Subject, g.Role, g.On, g.Scopes, endTime{g.Expires}, also})
 	}
 	for _, b := range all.Blocks {
 		f.Blocks = append(f.Blocks, accessBlock{b.Subject, b.Reason, endTime{b.Until}})
@@ -106,7 +115,11 @@ func (f *AccessFile) change() adminapi.AccessChange {
 		to.Roles = append(to.Roles, adminapi.RoleSpec{Name: r.Name, Permissions: r.Permissions, Resources: r.Resources, When: r.When, Description: r.Description})
 	}
 	for _, g := range f.Grants {
-		to.Grants = append(to.Grants, adminapi.GrantSpec{Subject: subjectOf(g.Subject), HeldRole: adminapi.HeldRole{Role: g.Role, On: g.On}, Scopes: g.Scopes, Expires: g.Expires.Time})
+		spec := adminapi.GrantSpec{Subject: subjectOf(g.Subject), HeldRole: adminapi.HeldRole{Role: g.Role, On: g.On}, Scopes: g.Scopes, Expires: g.Expires.Time}
+		for _, p := range g.Also {
+			spec.Also = append(spec.Also, adminapi.GrantPart{On: p.On, Scopes: p.Scopes, Expires: p.Expires.Time})
+		}
+		to.Grants = append(to.Grants, spec)
 	}
 	for _, b := range f.Blocks {
 		to.Blocks = append(to.Blocks, adminapi.BlockSpec{Subject: subjectOf(b.Subject), Reason: b.Reason, Until: b.Until.Time})
@@ -241,7 +254,9 @@ func checkNewNames(ctx context.Context, c *adminapi.Client, d *cli.Document) err
 		names = append(names, r.Resources...)
 	}
 	for _, g := range all.Grants {
-		names = append(names, slices.Concat([]string{g.Subject}, g.On, g.Scopes)...)
+		for _, part := range g.Parts() {
+			names = append(names, slices.Concat([]string{g.Subject}, part.On, part.Scopes)...)
+		}
 	}
 	for _, b := range all.Blocks {
 		names = append(names, b.Subject)

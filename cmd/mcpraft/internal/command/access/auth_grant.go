@@ -44,8 +44,9 @@ func newGrantCommand(a *cli.App) *cobra.Command {
 		Use:   "grant ROLE SUBJECT…",
 		Short: "Grant a role to users, groups or clients",
 		Long: `Grant a role to users, groups or clients, on all of the role's resources or, with --on, a subset.
-Existing grants of the role are retained. The grant takes effect immediately on every node,
-including in open sessions. For SUBJECT and RESOURCE, see mcpraft auth --help.`,
+Existing access is retained with its own end, so --for and --scope apply only to what you add. The
+grant takes effect immediately on every node, including in open sessions. For SUBJECT and RESOURCE,
+see mcpraft auth --help.`,
 		Example: `  mcpraft auth grant user group:corp#sales --on server/crm
   mcpraft auth grant user alice@example.org --on 'crm__delete_*' --for 8h
   mcpraft auth grant viewer group:corp#on-call`,
@@ -94,7 +95,7 @@ has through another role or group. To check, run mcpraft auth can-i.`,
 			return changeOfRules(a, cmd, to)
 		},
 	}
-	cmd.Flags().StringArrayVar(&on, "on", nil, "revoke only on these comma-separated `RESOURCES`, written as they were granted")
+	cmd.Flags().StringArrayVar(&on, "on", nil, "revoke only on these comma-separated `RESOURCES`, written as they were granted; * is a grant without --on")
 	flags.add(cmd)
 	return cmd
 }

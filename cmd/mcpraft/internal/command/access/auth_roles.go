@@ -266,7 +266,9 @@ func showRole(p *cli.Page, r adminapi.Role, grants []adminapi.Grant) {
 	}
 	var rows [][]string
 	for _, g := range grants {
-		rows = append(rows, []string{p.Subject(g.Subject), formatGrantResources(g.On), p.UserOr(g.By, g.By.String()), cli.FormatAge(g.At), cli.FormatExpiry(g.Expires)})
+		for _, part := range g.Parts() {
+			rows = append(rows, []string{p.Subject(g.Subject), formatGrantResources(part.On), p.UserOr(g.By, g.By.String()), cli.FormatAge(g.At), cli.FormatExpiry(part.Expires)})
+		}
 	}
 	p.Table([]string{"SUBJECT", "ON", "GRANTED BY", "AGE", "EXPIRES"}, rows)
 }

@@ -330,7 +330,7 @@ func warnStaleAccessRules(ctx context.Context, a *cli.App, c *adminapi.Client, s
 		}
 	}
 	for _, g := range all.Grants {
-		if slices.ContainsFunc(g.On, names) {
+		if slices.ContainsFunc(g.Parts(), func(part adminapi.GrantSpec) bool { return slices.ContainsFunc(part.On, names) }) {
 			grants++
 		}
 	}
