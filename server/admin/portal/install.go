@@ -16,9 +16,10 @@ import (
 // An installation is the data of the Connect tab.
 type installation struct {
 	clientfile.Remote
-	Clients  []clientSetup
-	Registry string // the URL of the registry
-	Document string // the server.json of a server outside the gateway, which has no URL and no Clients
+	Clients   []clientSetup
+	Selection *selectionForm // only for all servers
+	Registry  string         // the URL of the registry
+	Document  string         // the server.json of a server outside the gateway, which has no URL and no Clients
 }
 
 // A clientSetup adds a server to one client, through a link or a text to copy.
@@ -64,7 +65,17 @@ func (v *visit) installationOf(o *offer) (*installation, error) {
 	}
 	in.Name, in.URL = o.Server, listings.EndpointURL(v.c.PublicURL, o.Server)
 	if o.Server == record.ListingOfAll {
-		in.Name = "mcpraft"
+		form, err := v.selectionForm()
+		if err != nil {
+			return nil, err
+		}
+		in.Name, in.URL, in.Selection = "mcpraft", in.URL+form.Only.Path(), form
+		if form.Only != "" {
+			in.RegistryName = "" // that entry has all tools
+		}
+		if form.Error != nil {
+			return &installation{Selection: form}, nil
+		}
 	}
 	in.NeedsToken = !v.auth.SignsIn(v.caller.Principal.Issuer)
 	for _, client := range clientfile.All() {

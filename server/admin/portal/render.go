@@ -30,7 +30,7 @@ var (
 	//go:embed logo.svg
 	logo []byte
 
-	pageTemplate = template.Must(template.New("page.html").Funcs(template.FuncMap{"count": count, "nameParts": nameParts}).ParseFS(templates, "*.html"))
+	pageTemplate = template.Must(template.New("page.html").Funcs(template.FuncMap{"count": count, "nameParts": nameParts, "sentence": sentence}).ParseFS(templates, "*.html"))
 	styleHash    = sha256.Sum256([]byte(style))
 	logoURL      = "data:image/svg+xml;base64," + base64.StdEncoding.EncodeToString(logo)
 )

@@ -12,10 +12,11 @@ import (
 //
 // The transport does not modify a Request until the Handler returns.
 type Request struct {
-	ID     string // request ID for logs and errors; not the JSON-RPC ID
-	Alias  string // the alias in /servers/{alias}/mcp; "" for the aggregate
-	Find   bool   // the path ends in /find, so tools are searched instead of listed
-	Prefix string // path of the gateway's public URL; put it before every path that is shown to the client
+	ID     string    // request ID for logs and errors; not the JSON-RPC ID
+	Alias  string    // the alias in /servers/{alias}/mcp; "" for the aggregate
+	Find   bool      // the path ends in /find, so tools are searched instead of listed
+	Only   Selection // from the path, and checked; only without Alias
+	Prefix string    // path of the gateway's public URL; put it before every path that is shown to the client
 	Caller Caller
 	Remote string // client address, resolved through trusted proxies
 	Agent  string // the client's user agent, shortened and printable
@@ -71,7 +72,7 @@ const StatelessSuffix = "/stateless"
 
 // Path returns the path of the request's endpoint over Streamable HTTP, without Prefix.
 func (q *Request) Path() string {
-	path := "/mcp"
+	path := "/mcp" + q.Only.Path()
 	if q.Alias != "" {
 		path = "/servers/" + q.Alias + path
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
@@ -49,9 +50,14 @@ func listFailure(s *catalog.Slice) record.ListFailure {
 	return s.Failure
 }
 
+const maxShownSelection = 200 // bytes
+
 // withLikelyCause returns e, the error for an unknown item, with the outage of the upstream alias. It adds
 // nothing at a virtual server or if the client is not allowed to use the upstream.
 func (d *Dispatcher) withLikelyCause(v *catalog.View, m *exchange.Message, what record.PatternKind, alias string, e *mcp.Error) error {
+	if only := m.Request.Only; only != "" {
+		e.Message += "; the URL of this endpoint selects only " + safetext.Truncate(string(only), maxShownSelection, "…")
+	}
 	if v.Virtual != nil || record.ValidAlias(alias) != nil || !VisibilityOf(d.access.Now(), &m.Request.Caller, "").Reaches(alias) {
 		return e
 	}

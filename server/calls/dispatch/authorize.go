@@ -19,6 +19,9 @@ func (d *Dispatcher) admit(t *Target, v *catalog.View, hints catalog.Hints, abse
 		t.via = v.Virtual.Name
 	}
 	q, act := t.of.Request, t.act()
+	if t.shape != shapeControl && !Selection(q.Only).allows(t) { // before the rules, so that the error reveals nothing
+		return nil, t.Reject(absent())
+	}
 	var err error
 	switch t.shape {
 	case shapeControl:

@@ -73,7 +73,7 @@ func (f *Frontend) connect(a admission, source *http.Request, conn *capacity.Con
 	c.ctx, c.end = context.WithCancelCause(context.Background())
 	c.streamCtx, c.cancelStreams = context.WithCancelCause(c.ctx)
 	q := &a.request
-	a.request = exchange.Request{ID: q.ID, Alias: q.Alias, Find: q.Find, Stateless: q.Stateless, Prefix: q.Prefix, Caller: q.Caller, Remote: q.Remote, Peer: q.Peer, Local: q.Local, Agent: q.Agent, Transport: transport, Connection: c, Header: q.Header}
+	a.request = exchange.Request{ID: q.ID, Alias: q.Alias, Find: q.Find, Only: q.Only, Stateless: q.Stateless, Prefix: q.Prefix, Caller: q.Caller, Remote: q.Remote, Peer: q.Peer, Local: q.Local, Agent: q.Agent, Transport: transport, Connection: c, Header: q.Header}
 	a.request.Admission = &a
 	c.now.Store(&a)
 	c.slot.principal, c.slot.conn = q.Caller.Principal, conn

@@ -80,6 +80,7 @@ func resourceKindOf(path string) (p resourceKind, alias string, find bool) {
 	if path == portalPath || path == "/connections" || strings.HasPrefix(path, "/connections/") {
 		return pages, "", false
 	}
+	path, _ = exchange.CutSelection(path)
 	path, find = strings.CutSuffix(strings.TrimSuffix(path, exchange.StatelessSuffix), "/find")
 	if rest, ok := strings.CutPrefix(path, "/servers/"); ok {
 		slash := strings.IndexByte(rest, '/')
@@ -96,21 +97,31 @@ func resourceKindOf(path string) (p resourceKind, alias string, find bool) {
 	return resourceNone, "", false
 }
 
-// isStateless reports whether the path of an endpoint ends in exchange.StatelessSuffix.
-func isStateless(path string) bool {
-	return strings.HasSuffix(strings.TrimSuffix(path, "/"), exchange.StatelessSuffix)
+// optionsOf returns the selection in the path of an endpoint, and whether the path ends in
+// exchange.StatelessSuffix.
+func optionsOf(path string) (only exchange.Selection, stateless bool) {
+	path, only = exchange.CutSelection(strings.TrimSuffix(path, "/"))
+	return only, strings.HasSuffix(path, exchange.StatelessSuffix)
+}
+
+// checkSelection returns an error if the path of q has an invalid selection.
+func checkSelection(q *exchange.Request) error {
+	if err := q.Only.Check(); err != nil {
+		return callcause.With(callcause.UnknownPath, fault.As(err))
+	}
+	return nil
 }
 
 // resourceKindNames holds the path segment that follows the server name for each kind.
 var resourceKindNames = [...]string{endpoint: "/mcp", events: "/sse", messages: "/messages"}
 
-// pathOf is the inverse of resourceKindOf.
-func pathOf(p resourceKind, alias string, find bool) string {
-	path := resourceKindNames[p]
-	if alias != "" {
-		path = "/servers/" + alias + path
+// pathOf is the inverse of resourceKindOf, for the endpoint of q.
+func pathOf(p resourceKind, q *exchange.Request) string {
+	path := resourceKindNames[p] + q.Only.Path()
+	if q.Alias != "" {
+		path = "/servers/" + q.Alias + path
 	}
-	if find {
+	if q.Find {
 		path += "/find"
 	}
 	return path
@@ -118,7 +129,12 @@ func pathOf(p resourceKind, alias string, find bool) string {
 
 // noSuchResource returns the error for an unknown path.
 func (f *Frontend) noSuchResource(path string) error {
-	return callcause.With(callcause.UnknownPath, fault.New(fault.NotFound, "path %s not found", path).
+	err := fault.New(fault.NotFound, "path %s not found", path)
+	if strings.Contains(path+"/", exchange.SelectionInfix) {
+		return callcause.With(callcause.UnknownPath, err.
+			WithHint("to select tools, use %[1]s/mcp/only/LIST or %[1]s/mcp/only/LIST/find; in LIST, %s", f.prefix, exchange.SelectionHint))
+	}
+	return callcause.With(callcause.UnknownPath, err.
 		WithHint("MCP is at %[1]s/servers/{name}/mcp for a single server, and at %[1]s/mcp for all servers; the admin API uses a separate port", f.prefix))
 }
 

@@ -41,6 +41,9 @@ type eventStream struct {
 
 // serveEvents performs admission from step 5 for the two HTTP+SSE paths.
 func (v *requestState) serveEvents() error {
+	if err := checkSelection(&v.request); err != nil {
+		return err
+	}
 	switch {
 	case !v.f.c.SSE:
 		return callcause.With(callcause.UnknownPath, fault.New(fault.NotFound, "HTTP+SSE (protocol version 2024-11-05) is disabled on this node").
@@ -73,7 +76,7 @@ func (v *requestState) openEvents() error {
 	v.f.events.Store(name, eventStream{c, wire})
 	defer v.f.events.Delete(name)
 	v.status = http.StatusOK
-	if wire.Begin((&url.URL{Path: v.f.prefix + pathOf(messages, v.request.Alias, v.request.Find), RawQuery: "sessionId=" + name}).String()) == nil {
+	if wire.Begin((&url.URL{Path: v.f.prefix + pathOf(messages, &v.request), RawQuery: "sessionId=" + name}).String()) == nil {
 		c.serve(wire)
 	}
 	return nil

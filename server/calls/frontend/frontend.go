@@ -172,9 +172,9 @@ func (f *Frontend) newRequestState(w http.ResponseWriter, r *http.Request, seen 
 			place = pages
 		}
 		v.resource, v.path, v.request = place, path, f.requestOf(r, alias, find)
-		v.request.Stateless = isStateless(path)
+		v.request.Only, v.request.Stateless = optionsOf(path)
 		if place == events || place == messages {
-			v.path = pathOf(endpoint, alias, find)
+			v.path = pathOf(endpoint, &v.request)
 		}
 	}
 	v.request.ID = f.ids.Of(r.Header.Get(HeaderRequestID))
@@ -240,7 +240,7 @@ func (v *requestState) serve() error {
 	case v.resource != endpoint:
 		return v.f.noSuchResource(v.r.URL.EscapedPath())
 	}
-	if err := checkMethod(v.r.Method); err != nil {
+	if err := cmp.Or(checkMethod(v.r.Method), checkSelection(&v.request)); err != nil {
 		return err
 	}
 	if err := v.authenticate(); err != nil {

@@ -27,7 +27,7 @@ func (v *requestState) serveRegistry() error {
 	}
 	if v.r.Header["Authorization"] != nil || v.r.Header[auth.HeaderAPIKey] != nil {
 		path := v.path
-		v.path = pathOf(endpoint, "", false) // the token's audience
+		v.path = resourceKindNames[endpoint] // the token's audience
 		if err := v.authenticate(); err != nil {
 			return err
 		}

@@ -147,9 +147,12 @@ func (f *Frontend) admitTCP(wire *pipe.Conn, a *admission) (mcp.ID, error) {
 		return e.ID, e
 	}
 	a.path, a.request.Prefix = f.route(o.Endpoint), f.prefix
-	a.request.Stateless = isStateless(a.path)
+	a.request.Only, a.request.Stateless = optionsOf(a.path)
 	if a.resource, a.request.Alias, a.request.Find = resourceKindOf(a.path); a.resource != endpoint {
 		return o.ID, f.noSuchResource(o.Endpoint[:min(len(o.Endpoint), maxShownPath)])
+	}
+	if err := checkSelection(&a.request); err != nil {
+		return o.ID, err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), headerTimeout)
 	defer cancel()

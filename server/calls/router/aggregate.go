@@ -34,7 +34,7 @@ func (aggregate) joined() bool { return true }
 func (e aggregate) isVirtual() bool { return e.virtual != "" }
 
 func (e aggregate) visibility(now stateSnapshot) dispatch.Visibility {
-	return dispatch.VisibilityOf(now.rules, &e.q.Caller, e.virtual)
+	return dispatch.VisibilityOf(now.rules, &e.q.Caller, e.virtual).Only(e.q.Only)
 }
 
 func (e aggregate) viewAt(now stateSnapshot) viewKey {
@@ -50,6 +50,9 @@ func (e aggregate) visibleView(now stateSnapshot) *catalog.View {
 // view returns the caller's filtered view as of the request's arrival. Lists, pages, search and
 // instructions use it. Calls are resolved in the unfiltered view and then authorized.
 func (e aggregate) view() *catalog.View { return e.r.view(e.unfiltered, e.by) }
+
+// permitted is like view, but ignores the selection in the client's URL.
+func (e aggregate) permitted() *catalog.View { return e.r.view(e.unfiltered, e.by.Only("")) }
 
 func (e aggregate) forStream() endpoint {
 	e.unfiltered, e.by = nil, dispatch.Visibility{}

@@ -41,6 +41,9 @@ func (e aggregate) forModel() *catalog.View {
 
 // derived returns the variant of the caller's view that the flags in key select, and caches it.
 func (e aggregate) derived(key viewKey, derive func(*catalog.View) *catalog.View) *catalog.View {
+	if !e.by.Cacheable() {
+		return derive(e.view())
+	}
 	key.unfiltered, key.by = e.unfiltered, e.by
 	if v, ok := e.r.views.Get(key); ok {
 		return v

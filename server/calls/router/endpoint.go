@@ -97,7 +97,7 @@ func (r *Router) endpoint(ctx context.Context, q *exchange.Request) (endpoint, e
 		return nil, err
 	}
 	whole, joined := now.unfilteredView(q.Alias)
-	e := aggregate{r, q.Alias, q, whole, dispatch.VisibilityOf(now.rules, &q.Caller, q.Alias)}
+	e := aggregate{r, q.Alias, q, whole, dispatch.VisibilityOf(now.rules, &q.Caller, q.Alias).Only(q.Only)}
 	switch {
 	case q.Alias == "":
 	case joined:

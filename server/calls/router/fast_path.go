@@ -112,6 +112,9 @@ func (b *fastBatch) search(g *mcp.FastParse) ([]byte, bool) {
 	if v == "" {
 		return nil, false
 	}
+	if b.q.Only != "" { // see exchange.Selection
+		return b.localResult(g, v)
+	}
 	era := 0
 	if g.Version != nil {
 		era = 1

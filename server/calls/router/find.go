@@ -178,7 +178,7 @@ func (e find) withShortInstructions(result []byte) []byte {
 	if v := e.unfiltered.Virtual; v != nil && v.Instructions != "" {
 		text = v.Instructions + "\n\n" + text
 	}
-	return mcp.WithField(result, mcp.Quote(text), "instructions")
+	return mcp.WithField(result, mcp.Quote(e.withUnmatched(text)), "instructions")
 }
 
 func (e find) list(ctx context.Context, q *exchange.Request, m *exchange.Message, c *claim, v mcp.Version) (exchange.Answer, bool) {
@@ -265,7 +265,7 @@ func (e find) checkCall(by string, arguments []byte, isObject bool) error {
 	item, ok := e.searched().Find(catalog.Tool, tool)
 	switch {
 	case !ok:
-		if hidden, there := e.unfiltered.Find(catalog.Tool, tool); there && !hidden.AppOnly() {
+		if hidden, there := e.unfiltered.Find(catalog.Tool, tool); there && !hidden.AppOnly() && e.by.Selection().Sees(hidden) {
 			if err := e.r.dispatcher.Missed(e.q, e.virtual, hidden); err != nil {
 				return exchange.Deny(exchange.DenialOf(err), errors.New(mcp.FromFault(err, "").Message))
 			}

@@ -33,7 +33,11 @@ func (r *Router) list(ctx context.Context, q *exchange.Request, m *exchange.Mess
 			return reject(q, m, mcp.FromFault(err, q.ID))
 		}
 	}
-	result, err := r.page(k, cursor)
+	page := r.page
+	if q.Only != "" { // see exchange.Selection
+		page = render
+	}
+	result, err := page(k, cursor)
 	if err != nil {
 		return reject(q, m, mcp.InvalidParams("unknown params.cursor of %s: %v", m.Method(), err))
 	}

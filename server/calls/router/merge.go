@@ -29,11 +29,25 @@ func (e aggregate) joinedResult() []byte {
 		said = NoAccess + "Connect to " + strings.Join(places, " or ") + " instead."
 	} else if e.allHidden() {
 		said = NoAccess + e.accessAdvice()
+	} else {
+		said = e.withUnmatched(said)
 	}
 	if said != "" {
 		result = mcp.WithField(result, mcp.Quote(said), "instructions")
 	}
 	return result
+}
+
+// Unmatched is the prefix of the instructions' first line if an entry of the client's selection matches nothing.
+const Unmatched = "These names in the URL of this endpoint match nothing that you can use: "
+
+// withUnmatched returns the instructions after a line about likely errors in the client's selection. They
+// do not fail the request, because a server can be unavailable for a while.
+func (e aggregate) withUnmatched(instructions string) string {
+	if entries := e.by.Selection().Unmatched(e.permitted()); len(entries) > 0 {
+		return strings.TrimSpace(Unmatched + strings.Join(entries, ", ") + "\n\n" + instructions)
+	}
+	return instructions
 }
 
 // accessAdvice explains to a caller without permissions how to get access.
@@ -60,7 +74,7 @@ func (e aggregate) accessAdvice() string {
 }
 
 // allHidden reports whether access rules hide every item of the endpoint from the caller.
-func (e aggregate) allHidden() bool { return e.view() != e.unfiltered && e.view().Empty() }
+func (e aggregate) allHidden() bool { return e.permitted() != e.unfiltered && e.permitted().Empty() }
 
 // maxGroups is the maximum number of groups named in the NoAccess instructions.
 const maxGroups = 5
@@ -77,8 +91,8 @@ func (e aggregate) usableVirtuals() (list []string) {
 	}
 	now := e.r.now()
 	for _, name := range now.rules.Of(&e.q.Caller).Servers() {
-		there := aggregate{r: e.r, virtual: name, q: e.q}
-		if _, ok := now.catalog.Virtual(name); ok && name != e.virtual && len(list) < maxSuggestedVirtuals && !there.visibleView(now).Empty() {
+		whole, ok := now.catalog.Virtual(name)
+		if ok && name != e.virtual && len(list) < maxSuggestedVirtuals && !e.r.view(whole, dispatch.VisibilityOf(now.rules, &e.q.Caller, name)).Empty() {
 			list = append(list, e.q.Prefix+"/servers/"+name+"/mcp")
 		}
 	}

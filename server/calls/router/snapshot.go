@@ -64,8 +64,12 @@ type viewKey struct {
 	forApps    bool // with the unprefixed names that views call
 }
 
-// view returns whole, filtered by a visibility filter.
+// view returns whole, filtered by a visibility filter. It applies a selection to the cached view of the
+// caller's permissions, and does not cache the result.
 func (r *Router) view(whole *catalog.View, by dispatch.Visibility) *catalog.View {
+	if !by.Cacheable() {
+		return r.view(whole, by.Only("")).Only(by.Selection())
+	}
 	if by.Whole() {
 		return whole
 	}

@@ -61,8 +61,8 @@ type grant struct {
 	bytes   int       // set by put
 }
 
-func (g *grant) reaches(endpoint string) bool {
-	return g.endpoints == nil || slices.Contains(g.endpoints, endpoint)
+func (g *grant) reaches(endpoint string, only exchange.Selection) bool {
+	return g.endpoints == nil || slices.Contains(g.endpoints, endpoint) || slices.Contains(g.endpoints, endpoint+only.Path())
 }
 
 func (g *grant) current(now time.Time) bool {

@@ -196,7 +196,8 @@ func (v *verifier) endpoints(c claims) (only []string, err error) {
 		path, ours := weburl.Below(v.public, audience)
 		switch {
 		case ours && endpoint(path) != "":
-			only = append(only, listedAt(endpoint(path)))
+			listed, selection := listedAt(endpoint(path))
+			only = append(only, listed+selection.Path())
 		case ours && (path == "" || path == "/"), slices.Contains(v.c.Audiences, audience):
 			return nil, nil
 		}

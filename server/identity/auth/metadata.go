@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -46,7 +47,7 @@ func (a *Auth) Challenge(r *http.Request, err error) string {
 		challenge += `error="invalid_token", `
 	}
 	resource := ""
-	if path := a.unprefixed(r.URL.Path); endpoint(path) != "" {
+	if path := a.unprefixed(r.URL.EscapedPath()); endpoint(path) != "" {
 		resource = path // not normalized: clients compare it with the metadata
 	}
 	// The URL is below the prefix, because an ingress may route no other path to the gateway.
@@ -69,21 +70,26 @@ func (a *Auth) metadataPath() string { return weburl.Prefix(a.c.PublicURL) + res
 // otherwise.
 func endpoint(path string) string {
 	path = strings.TrimSuffix(path, "/")
-	listed := listedAt(path)
+	listed, only := listedAt(path)
 	alias, ok := strings.CutPrefix(listed, "/servers/")
 	if ok {
 		alias, ok = strings.CutSuffix(alias, "/mcp")
 	}
-	if listed == "/mcp" || ok && record.ValidAlias(alias) == nil {
+	if listed == "/mcp" && only.Check() == nil || ok && record.ValidAlias(alias) == nil {
 		return path
 	}
 	return ""
 }
 
 // listedAt maps the path of a tool search endpoint or a stateless endpoint to the plain endpoint with the
-// same tools. They have the same permissions, so a token for any of them is valid for all.
-func listedAt(path string) string {
-	return strings.TrimSuffix(strings.TrimSuffix(path, exchange.StatelessSuffix), "/find")
+// same tools. They have the same permissions, so a token for any of them is valid for all. It is also valid
+// for every selection of those tools, which listedAt returns separately and decoded.
+func listedAt(path string) (listed string, only exchange.Selection) {
+	path, only = exchange.CutSelection(path)
+	if decoded, err := url.PathUnescape(string(only)); err == nil {
+		only = exchange.Selection(decoded)
+	}
+	return strings.TrimSuffix(strings.TrimSuffix(path, exchange.StatelessSuffix), "/find"), only
 }
 
 // Metadata returns the handler for requests that clients send before they have a token: everything
@@ -138,7 +144,7 @@ func errorBody(err error) []byte {
 // document returns the metadata that r requests. The prefix of the public URL can come before the
 // well-known path, as in a challenge, or after it, where RFC 9728 section 3.1 puts it.
 func (a *Auth) document(r *http.Request) ([]byte, error) {
-	path := r.URL.Path
+	path := r.URL.EscapedPath() // the resource must be the URL as the client wrote it
 	if a.unprefixed(path) == assertionKeysPath {
 		return a.keys.AssertionKeySet()
 	}

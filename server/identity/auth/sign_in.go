@@ -180,10 +180,11 @@ func (a *Auth) Approvable(scopes []string) (approvable []string) {
 }
 
 // EndpointOf returns the MCP path that a resource indicator (RFC 8707) names, or "" for the whole
-// gateway. ok is false for any other resource.
+// gateway. The path omits a selection of tools, which is never stored. ok is false for any other resource.
 func (a *Auth) EndpointOf(resource string) (path string, ok bool) {
 	path, ours := weburl.Below(a.c.PublicURL, resource)
-	return listedAt(endpoint(path)), ours && (path == "/" || isResource(path))
+	listed, _ := listedAt(endpoint(path))
+	return listed, ours && (path == "/" || isResource(path))
 }
 
 // SignInURL returns the URL of the gateway as an authorization server, or "" if it is not one.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
@@ -31,7 +32,7 @@ func (l *Log) enter(n *rawEvent, r *rules) (err error) {
 	}
 	row := n.identity(q)
 	d := &row.Details
-	d.Outcome, d.Error, d.Cause, d.Endpoint = exchange.Lost.String(), fault.OutcomeUnknown.String(), callcause.NodeLost, q.Path()
+	d.Outcome, d.Error, d.Cause, d.Endpoint = exchange.Lost.String(), fault.OutcomeUnknown.String(), callcause.NodeLost, safetext.Truncate(q.Path(), maxEndpoint, "…")
 	if q.Session != "" {
 		d.Session = l.redactor.HashSession(q.Session)
 	}

@@ -22,6 +22,9 @@ type SplitVisibility interface {
 	// Split returns a comparable Visibility that makes the same decisions at every upstream that is not in
 	// the sorted list named. common is nil if no other upstream is visible.
 	Split() (common Visibility, named []string)
+
+	// Cacheable reports whether the results may displace the cached results of other Visibilities.
+	Cacheable() bool
 }
 
 // A filter applies a Visibility to one upstream at a time.
@@ -34,7 +37,7 @@ type filter struct {
 
 func filterOf(s Visibility) filter {
 	f := filter{visibility: s}
-	if s, ok := s.(SplitVisibility); ok {
+	if s, ok := s.(SplitVisibility); ok && s.Cacheable() {
 		f.common, f.named = s.Split()
 		f.split = true
 	}

@@ -27,7 +27,9 @@ type everywhereAndOwn struct {
 	own string
 }
 
-func (e everywhereAndOwn) Sees(i *Item) bool             { return e.everywhere.Sees(i) || i.Alias == e.own }
+func (e everywhereAndOwn) Sees(i *Item) bool { return e.everywhere.Sees(i) || i.Alias == e.own }
+func (everywhereAndOwn) Cacheable() bool     { return true }
+
 func (e everywhereAndOwn) Split() (Visibility, []string) { return e.everywhere, []string{e.own} }
 
 func numberedTools(alias string, n int) *Slice {

@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/mcpclient"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
 )
 
 // A Gateway gives commands access to a cluster's MCP endpoints.
@@ -22,6 +23,7 @@ type Gateway struct {
 	Bases  []string      // base URLs of MCP ports
 	Limit  time.Duration // timeout per session; 0 means none
 	Find   bool          // use tool search instead of a tool list
+	Only   exchange.Selection
 
 	Public string // the cluster's public URL, if it is configured and the user named no MCP address
 }
@@ -113,7 +115,7 @@ func (g *Gateway) Open(ctx context.Context, alias string, c mcpclient.Config) (*
 		return nil, mcpclient.Server{}, err
 	}
 	for _, base := range g.Bases {
-		c.URLs = append(c.URLs, base+cli.Endpoint{Server: alias, Find: g.Find}.Path())
+		c.URLs = append(c.URLs, base+cli.Endpoint{Server: alias, Only: g.Only, Find: g.Find}.Path())
 	}
 	config, err := g.Target.MCPTLS()
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/clientfile"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
 )
 
 // checkLoads returns an error if the client would not load the entry. It only warns if a settings file is
@@ -83,6 +84,9 @@ func endpointOf(e clientfile.Entry) (at cli.Endpoint) {
 	if e.URL == "" && cli.IsOwnEntry(e) {
 		flags := e.Args[:len(e.Args)-len(cli.WrappedCommand(e))]
 		return cli.Endpoint{Server: workspace.FlagValue(flags, "--server"), Find: workspace.FlagValue(flags, "--tools") == cli.ToolsFind}
+	}
+	if before, rest, found := strings.Cut(e.URL, cli.AggregatePath+exchange.SelectionInfix); found && !strings.Contains(before, "/servers/") {
+		return cli.Endpoint{Find: strings.HasSuffix(rest, "/find")} // a selection renames no tool
 	}
 	if _, rest, found := strings.Cut(e.URL, "/servers/"); found {
 		at.Server, _, _ = strings.Cut(rest, "/")

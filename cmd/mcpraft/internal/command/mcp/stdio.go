@@ -81,7 +81,7 @@ Logs are written to standard error.`,
 			} else if err != nil {
 				return err
 			}
-			e, o := cli.Endpoint{Server: at.Server, Find: at.Tools == cli.ToolsFind, Stateless: stateless}, pipe.Options{Header: pipe.Bearer(t.Token)}
+			e, o := cli.Endpoint{Server: at.Server, Only: at.Only, Find: at.Tools == cli.ToolsFind, Stateless: stateless}, pipe.Options{Header: pipe.Bearer(t.Token)}
 			if node != "" || !t.IsPlainMCP() { // the system's roots take megabytes
 				if o.TLS, err = t.MCPTLS(); err != nil {
 					return err
