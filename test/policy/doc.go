@@ -32,6 +32,8 @@
 //   - Two users never share an exchanged token. exchange_test.go checks that with separate sequences.
 //   - A token for a person allows what both its roles and the person allow. personal_token_test.go checks that
 //     with a separate sequence.
+//   - Each part of a grant ends at its own time, and a selection in the URL only narrows. grant_parts_test.go and
+//     selection_test.go check that with separate sequences.
 //   - A renamed tool escapes no restriction, at any node or endpoint. rename_test.go has separate sequences.
 //   - Equivalent calls get the same decision. Seeds 2n and 2n+1 differ only in their route.
 //

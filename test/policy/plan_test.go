@@ -517,6 +517,8 @@ var endpoints = table[endpoint]{
 	{3, "aggregate", endpoint{path: "/mcp", tool: "SERVER__work"}},
 	{3, "single", endpoint{path: "/servers/SERVER/mcp", tool: "work"}},
 	{1, "search", endpoint{path: "/mcp/find", tool: "SERVER__work", search: true}},
+	{1, "selection", endpoint{path: "/mcp/only/SERVER,none__get_*", tool: "SERVER__work"}},
+	{1, "search in a selection", endpoint{path: "/mcp/only/SERVER__*,!*__none/find", tool: "SERVER__work", search: true}},
 	{1, "virtual", endpoint{path: "/servers/vSERVER/mcp", tool: "renamed", virtual: "vSERVER"}},
 	{1, "virtual of the team", endpoint{path: "/servers/lab-vSERVER/mcp", tool: "renamed", virtual: "lab-vSERVER"}},
 }

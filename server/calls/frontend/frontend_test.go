@@ -958,6 +958,9 @@ func TestASlashAtTheEndIsNoDifference(t *testing.T) {
 		"/mcp": 200, "/mcp/": 200, "/servers/a/mcp": 200, "/servers/a/mcp/": 200, "/servers/a-9/mcp": 200,
 		"/servers//mcp": 404, "/servers/a/b/mcp": 404, "/servers/mcp": 404, "/servers/a": 404, "/mcp/x": 404, "/MCP": 404, "//mcp": 404,
 		"/mcp/find/x": 404, "/mcp/find/find": 404, "/find": 404, "/servers/a/find": 404, "/mcp//find": 404,
+		"/mcp/only/a,b__*/": 200, "/mcp/only/find/find/stateless": 200, "/servers/only/mcp": 200, "/mcp/only": 404, "/mcp/only//find": 404,
+		"/mcp/only/server/a": 404, "/servers/a/mcp/only/b": 404, "/mcp/only/a/only/b": 404, "/mcp/only/,": 400, "/mcp/only/a,,b": 400, "/mcp/only/!a": 400,
+		"/mcp/only/a__%22": 400, "/mcp/only/" + strings.Repeat("a,", exchange.MaxSelectionEntries) + "a": 400,
 		"/mcp/stateless/": 200, "/mcp/stateless/find": 404, "/mcp/stateless/stateless": 404, "/stateless": 404, "/servers/a/stateless": 404,
 	} {
 		if o := s.do(t, "POST", path, ping); o.StatusCode != want {
@@ -974,8 +977,9 @@ func TestFindIsAnotherFaceOfAnEndpoint(t *testing.T) {
 	}})
 	for path, want := range map[string]exchange.Request{
 		"/mcp": {}, "/mcp/find": {Find: true}, "/mcp/find/": {Find: true}, "/servers/a/mcp": {Alias: "a"}, "/servers/a/mcp/find": {Alias: "a", Find: true}, "/servers/find/mcp": {Alias: "find"},
+		"/mcp/only/find": {Only: "find"}, "/mcp/only/stateless": {Only: "stateless"}, "/mcp/only/a%2Cb__%2A/find": {Only: "a,b__*", Find: true}, "/servers/only/mcp": {Alias: "only"},
 	} {
-		if o := s.do(t, "POST", path, ping); o.StatusCode != 200 || got.Alias != want.Alias || got.Find != want.Find {
+		if o := s.do(t, "POST", path, ping); o.StatusCode != 200 || got.Alias != want.Alias || got.Find != want.Find || got.Only != want.Only || got.Stateless {
 			t.Errorf("%s: %d, server %q, find %v", path, o.StatusCode, got.Alias, got.Find)
 		}
 	}

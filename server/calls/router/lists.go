@@ -33,11 +33,7 @@ func (r *Router) list(ctx context.Context, q *exchange.Request, m *exchange.Mess
 			return reject(q, m, mcp.FromFault(err, q.ID))
 		}
 	}
-	page := r.page
-	if q.Only != "" { // see exchange.Selection
-		page = render
-	}
-	result, err := page(k, cursor)
+	result, err := r.page(k, cursor, q.Only)
 	if err != nil {
 		return reject(q, m, mcp.InvalidParams("unknown params.cursor of %s: %v", m.Method(), err))
 	}
@@ -77,9 +73,9 @@ type pageKey struct {
 }
 
 // page returns one page of a list, encoded for an era. It caches a page from the second request on, because
-// most pages of users with their own permissions are requested only once.
-func (r *Router) page(k pageKey, cursor string) ([]byte, error) {
-	if cursor != "" {
+// most pages of users with their own permissions are requested only once. It caches no page of a selection.
+func (r *Router) page(k pageKey, cursor string, only exchange.Selection) ([]byte, error) {
+	if cursor != "" || only != "" {
 		return render(k, cursor)
 	}
 	if known, ok := r.lists.Get(k); ok {

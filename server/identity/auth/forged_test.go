@@ -595,3 +595,24 @@ func TestAMethodIsForOneTypeAndSizeOfKey(t *testing.T) {
 		t.Error("a method that no public key has fits one")
 	}
 }
+
+func TestAnAudienceWithASelectionOpensOnlyThatSelection(t *testing.T) {
+	f := newFixture(t, corp(t), small())
+	for aud, opens := range map[string]string{
+		"/mcp":                 "/mcp /mcp/only/a,b__* /mcp/only/a,b__*/find /mcp/only/find",
+		"/mcp/only/a%2Cb__%2A": "/mcp/only/a,b__* /mcp/only/a,b__*/find",
+		"/servers/a/mcp":       "",
+	} {
+		forged := goodSmall()
+		forged.claims["aud"] = audience + aud
+		var opened []string
+		for _, path := range []string{"/mcp", "/mcp/only/a,b__*", "/mcp/only/a,b__*/find", "/mcp/only/find"} {
+			if _, err := f.Authenticate(t.Context(), "", forged.sign(t), path); err == nil {
+				opened = append(opened, path)
+			}
+		}
+		if got := strings.Join(opened, " "); got != opens {
+			t.Errorf("a token for %s opens %q, want %q", aud, got, opens)
+		}
+	}
+}

@@ -80,7 +80,7 @@ func TestMetadataListsTheScopesThatGrantsAskFor(t *testing.T) {
 
 func TestMetadataIsThatOfTheEndpoint(t *testing.T) {
 	f := newFixture(t, corp(t), small())
-	for _, path := range []string{"", "/mcp", "/mcp/", "/servers/demo/mcp", "/servers/demo/mcp/", "/mcp/find", "/servers/demo/mcp/find", "/mcp/stateless", "/servers/demo/mcp/find/stateless"} {
+	for _, path := range []string{"", "/mcp", "/mcp/", "/servers/demo/mcp", "/servers/demo/mcp/", "/mcp/find", "/servers/demo/mcp/find", "/mcp/stateless", "/servers/demo/mcp/find/stateless", "/mcp/only/crm,a__get_*", "/mcp/only/crm%2Ca__%2A/find"} {
 		w := ask(f.Auth, http.MethodGet, resourcePath+path)
 		var got struct {
 			Resource string   `json:"resource"`
@@ -93,7 +93,7 @@ func TestMetadataIsThatOfTheEndpoint(t *testing.T) {
 			t.Errorf("%s: %d %s", path, w.Code, w.Body)
 		}
 	}
-	for _, path := range []string{resourcePath + "/servers/Demo/mcp", resourcePath + "/mcp//", resourcePath + "/mcp/find/find", resourcePath + "/find", resourcePath + "x", openIDPath, "/register", "/token"} {
+	for _, path := range []string{resourcePath + "/servers/Demo/mcp", resourcePath + "/mcp//", resourcePath + "/mcp/only/a%22", resourcePath + "/mcp/find/find", resourcePath + "/find", resourcePath + "x", openIDPath, "/register", "/token"} {
 		if w := ask(f.Auth, http.MethodGet, path); w.Code != http.StatusNotFound {
 			t.Errorf("%s = %d %s", path, w.Code, w.Body)
 		}
