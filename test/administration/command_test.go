@@ -13,6 +13,8 @@ import (
 var commands = []string{
 	"auth grant user USER",
 	"auth grant reader USER --on server/billing --for 24h",
+	"auth grant reader USER --on server/wiki --for 48h",
+	"auth revoke reader USER --on server/billing",
 	"auth grant user email:USER@example.org",
 	"auth revoke reader group:corp#sales --force",
 	"auth block USER",

@@ -96,7 +96,7 @@ func (d *proposedChange) addPart(parts []record.Grant, more record.Grant) []reco
 		}
 		rest := uncovered(more, old)
 		if more.Expires != old.Expires && !slices.Equal(resourcesOf(rest), onOf(more)) {
-			d.warnOutlasted(old)
+			d.warnOutlasted(old, more)
 		}
 		if len(rest) == 0 {
 			return parts
@@ -122,14 +122,19 @@ func (d *proposedChange) addPart(parts []record.Grant, more record.Grant) []reco
 	return append(result, more)
 }
 
-// warnOutlasted explains that access continues after the requested end.
-func (d *proposedChange) warnOutlasted(old record.Grant) {
+// warnOutlasted explains that some resources of more stay accessible after its end.
+func (d *proposedChange) warnOutlasted(old, more record.Grant) {
 	subject, until := d.resolver.Short(old.Subject), "permanently"
 	if old.Expires != 0 {
 		until = "until " + adminapi.TimeAt(old.Expires).String()
 	}
-	d.warn(fmt.Sprintf("warning: %s already has the role %s on %s %s, and retains that access; to end it earlier, first run: mcpraft auth revoke %s %s --on RESOURCE",
-		subject, old.Role, operation.AbbreviateList(onOf(old)), until, old.Role, shell.Quote(subject)))
+	on := slices.DeleteFunc(slices.Clone(onOf(old)), func(text string) bool { return text != wholeRole && !slices.Contains(more.On, text) })
+	revoke := []string{"mcpraft", "auth", "revoke", old.Role, subject}
+	for _, text := range on {
+		revoke = append(revoke, "--on", text)
+	}
+	d.warn(fmt.Sprintf("warning: %s already has the role %s on %s %s, and retains that access; to end it earlier, first run: %s",
+		subject, old.Role, operation.AbbreviateList(on), until, shell.Join(revoke...)))
 }
 
 // checkPartsSupported precedes the version gate, which neither a dry run nor its hint covers.

@@ -1,11 +1,12 @@
 // The forms of roles, grants, blocks and the access mode.
 import { html } from '../lib/html.js';
-import { accessModes, changeAccess, getAccess, objectName } from '../lib/access.js';
+import { accessModes, changeAccess, getAccess, objectName, partsOf, wholeGrant } from '../lib/access.js';
 import { APIError, get } from '../lib/api.js';
 import { sentence } from '../lib/format.js';
 import { describeSubject } from '../lib/names.js';
 import { onlyUses } from '../lib/reach.js';
 import { subjects } from '../lib/sources.js';
+import { hasExpired } from '../ui/subject.js';
 import { cli, flag, misread, noCommand, remaining, sequence } from './cli.js';
 import { addGrant, GrantReview } from './grant-review.js';
 import { endTime, picked, serversAndTools } from './pickers.js';
@@ -82,12 +83,23 @@ export const grant = {
 			on, role: { ...role, description: '', locked: true }, expires: endTime,
 		};
 	},
-	load: (name) => rule('grant').load(name).then(withChoice),
-	save: (draft) => (draft.old ? rule('grant').save(draft) : addGrant(draft.spec)),
+	omit: () => ['also'], // the form edits one part
+	async load(name) {
+		const [, part = 0, whole] = /^(?:(\d+):)?(.*)$/s.exec(name);
+		const found = partsOf(await rule('grant').load(whole))[Number(part)];
+		if (!found) throw new APIError('this part of the grant no longer exists', { code: 'not_found' });
+		return withChoice(found);
+	},
+	save: (draft) => (draft.old ? rule('grant').save({ ...draft, spec: wholeGrant(draft) }) : addGrant(draft.spec)),
+	documents: (draft) => [{ kind: 'grant', spec: wholeGrant(draft) }],
 	Review: (props) => html`<${GrantReview} ...${props} roles=${rules?.roles} modeWarning=${modeWarning()} />`,
-	command: ({ spec: { role = 'ROLE', subject = 'SUBJECT', ...spec }, old }) => (spec.on?.some(misread) ? noCommand : sequence(
-		old && cli(['auth', 'revoke', role, subject]), // a grant command only adds resources
-		cli(['auth', 'grant', role, subject], flag('on', spec.on), flag('scope', spec.scopes), flag('for', remaining(spec.expires))))),
+	command(draft) {
+		const { role = 'ROLE', subject = 'SUBJECT' } = draft.spec;
+		const parts = partsOf(wholeGrant(draft)).filter((p) => p.part === (draft.old?.object.part ?? 0) || !hasExpired(p.expires));
+		return parts.some((p) => p.on?.some(misread)) ? noCommand : sequence(
+			draft.old && cli(['auth', 'revoke', role, subject]), // a grant command only adds access
+			...parts.map((p) => cli(['auth', 'grant', role, subject], flag('on', p.on), flag('scope', p.scopes), flag('for', remaining(p.expires)))));
+	},
 };
 
 /** @type {import('./spec.js').Definition} */

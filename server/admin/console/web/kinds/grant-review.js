@@ -1,6 +1,6 @@
 // The effect of a grant in one sentence, with the node's warnings, before the grant is saved.
 import { html } from '../lib/html.js';
-import { changeAccess } from '../lib/access.js';
+import { changeAccess, partsOf, wholeGrant } from '../lib/access.js';
 import { can, get } from '../lib/api.js';
 import { useLoad } from '../lib/data.js';
 import { clock, plain, plural, relative, sentence } from '../lib/format.js';
@@ -9,6 +9,7 @@ import { allowsTool, onlyUses } from '../lib/reach.js';
 import { Banner } from '../ui/basics.js';
 import { Warnings } from '../ui/dialog.js';
 import { ErrorBanner } from '../ui/page.js';
+import { hasExpired } from '../ui/subject.js';
 
 const conjunction = new Intl.ListFormat('en');
 
@@ -39,21 +40,18 @@ async function effectOf(role, { role: name, on }) {
 	return `can use ${conjunction.format(await Promise.all(servers.map((server) => useOf(role, on.filter((p) => serverOf(p) === server), server))))}`;
 }
 
-/**
- * addGrant saves a new grant. A subject has one grant for each role, so the node adds to an existing grant, unless that grant has expired.
- * @param {API.GrantSpec} spec @param {boolean} [dryRun]
- */
-export const addGrant = (spec, dryRun) => changeAccess({ grants: [spec], add: true, dry_run: dryRun }).catch((error) => {
-	throw Object.assign(error, /already has the role/.test(error.message) && { hint: 'Select the same duration and scopes or another role, or edit the existing grant.' });
-});
+/** addGrant saves a new grant. The node adds it to the subject's grant of that role, and each part retains its end. @param {API.GrantSpec} spec @param {boolean} [dryRun] */
+export const addGrant = (spec, dryRun) => changeAccess({ grants: [spec], add: true, dry_run: dryRun });
 
 /** @param {{draft: import('./spec.js').Draft, roles?: API.Role[], modeWarning: string | false, failed: boolean}} props failed is set if the form already shows an error */
 export function GrantReview({ draft: { spec, old }, roles, modeWarning, failed }) {
 	const role = roles?.find((r) => r.name === spec.role);
 	const effect = useLoad(JSON.stringify([spec.role, spec.on]), () => effectOf(role, spec)).data;
-	const trial = useLoad(JSON.stringify(spec), () => (old ? changeAccess({ grants: [spec], dry_run: true }) : addGrant(spec, true)));
+	const trial = useLoad(JSON.stringify(spec), () => (old ? changeAccess({ grants: [wholeGrant({ spec, old })], dry_run: true }) : addGrant(spec, true)));
 	const { notes, changes } = trial.data ?? {};
-	const existing = !old && trial.data && (changes?.length ? changes[0].before : spec);
+	const existing = old ? old.object.whole : changes?.[0]?.before;
+	const others = existing ? partsOf(existing).filter((p) => p.part !== old?.object.part && !hasExpired(p.expires)) : [];
+	const describe = (/** @type {API.Grant} */ p) => `${coverageOf(p).replace(/^(All|Everything) /, (word) => word.toLowerCase())} ${period(p.expires)}`;
 	if (Date.parse(spec.expires) < Date.now()) return html`<${Banner} tone="warn" title="This grant expired ${relative(spec.expires)}.">Select a duration to renew it.<//>`;
 	if (trial.error) return !failed && html`<${ErrorBanner} title="This grant cannot be saved." error=${{ ...trial.error, message: trial.error.message.replace(/^grants\[0\]\S*: /, '') }} />`;
 	const details = [
@@ -61,7 +59,8 @@ export function GrantReview({ draft: { spec, old }, roles, modeWarning, failed }
 		role && onlyUses(role) && spec.on?.some((p) => parseResource(p).tool?.includes('*')) && 'This includes future tools that match a pattern.',
 		role?.when && `The role applies only when ${plain(role.when)}.`,
 		spec.scopes && `The caller's token needs the scope ${plain(conjunction.format(spec.scopes))}.`,
-		existing && !(Date.parse(existing.expires) < Date.now()) && `This adds to an existing grant on ${coverageOf(existing).replace(/^(All|Everything) /, (word) => word.toLowerCase())}, which the YAML omits.`,
+		others.length > 0 && `This adds to an existing grant on ${conjunction.format(others.map(describe))}${old ? '' : ', which the YAML omits'}.`,
+		!old && changes?.length === 0 && 'An existing grant already allows this.',
 		role && onlyUses(role) && modeWarning,
 	].filter(Boolean);
 	return html`${effect && trial.data && html`<${Banner} tone="info" icon="shield" title=${sentence(`${describeSubject(spec.subject).label} ${effect} ${period(spec.expires)}.`)}>

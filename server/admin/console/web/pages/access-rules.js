@@ -1,10 +1,11 @@
 // The lists of roles, grants and blocks.
 import { html, useMemo } from '../lib/html.js';
-import { accessModes, changeAccess, getAccess, objectName } from '../lib/access.js';
+import { accessModes, changeAccess, getAccess, objectName, partsOf } from '../lib/access.js';
 import { useLoad } from '../lib/data.js';
 import { command, plain, principal, relative } from '../lib/format.js';
 import { coverageOf, describeSubject, shortSubject, subjectsText } from '../lib/names.js';
 import { createAction, editAction, exportAction, ownerColumn, ownerOf, removeAction } from '../kinds/actions.js';
+import { misread, noCommand } from '../kinds/cli.js';
 import { Button } from '../ui/actions.js';
 import { Banner, Tag } from '../ui/basics.js';
 import { confirm } from '../ui/dialog.js';
@@ -22,17 +23,20 @@ export function AccessMode({ of }) {
 /** Rules shows one list of rules below the access mode. Other properties go to the List. @param {{kind: 'role' | 'grant' | 'block', columns: any[], [property: string]: any}} props */
 function Rules({ kind, columns, ...list }) {
 	const access = useLoad('access', getAccess, 30_000);
-	const data = useMemo(() => access.data && { items: access.data[`${kind}s`] }, [access.data]);
+	const data = useMemo(() => access.data && { items: kind === 'grant' ? access.data.grants.flatMap(partsOf) : access.data[`${kind}s`] }, [access.data]);
 	const id = (/** @type {any} */ rule) => objectName(kind, rule);
 	return html`<${AccessMode} of=${access.data} />
-		<${List} ...${list} of=${{ ...access, data }} noun=${kind} id=${id} columns=${[...columns, ownerColumn(kind, id)]} toolbar=${html`<${Button} style="end wide" action=${exportAction(kind)} />`} />`;
+		<${List} ...${list} of=${{ ...access, data }} noun=${kind} id=${(/** @type {any} */ rule) => `${id(rule)} ${rule.part ?? ''}`} columns=${[...columns, ownerColumn(kind, id)]} toolbar=${html`<${Button} style="end wide" action=${exportAction(kind)} />`} />`;
 }
 
 const codes = (/** @type {string[] | undefined} */ list) => (list?.length ? html`<code>${plain(list.join(', '))}</code>` : '–');
 const labelOf = (/** @type {{subject: string}} */ rule) => describeSubject(rule.subject).label;
 
-/** grantName names a grant in its menu. @param {{subject: string, role: string}} g */
-export const grantName = (g) => `${labelOf(g)} as ${g.role}`;
+/** grantName names a grant, or one of its parts, in its menu. @param {{subject: string, role: string, on?: string[], whole?: API.Grant}} g */
+export const grantName = (g) => `${labelOf(g)} as ${g.role}${g.whole?.also ? ` on ${coverageOf(g)}` : ''}`;
+
+/** editGrantAction opens the form of one part of a grant. @param {import('../lib/access.js').GrantPart} g */
+export const editGrantAction = (g) => editAction('grant', `${ownerOf('grant', objectName('grant', g)) ? '' : `${g.part}:`}${objectName('grant', g)}`);
 
 const states = [{ value: 'active', label: 'Active', has: (g) => !hasExpired(g.expires) }, { value: 'expired', label: 'Expired', has: (g) => hasExpired(g.expires) }];
 
@@ -46,16 +50,24 @@ export const Roles = () => html`<${Rules} kind="role" label="Roles" command="mcp
 		{ title: 'Resources', style: 'text', cell: (r) => html`${codes(r.resources)}${r.when && html`<small>When <code>${plain(r.when)}</code></small>`}` },
 	]} />`;
 
-/** revokeAction revokes a grant, or only one of its resources. @param {API.Grant} g @param {string} [on] @returns {import('../ui/actions.js').Action | false} */
-export const revokeAction = (g, on) => !ownerOf('grant', objectName('grant', g)) && { label: 'Revoke', icon: 'trash', danger: true, needs: 'access.change', run: () => confirm({
-	title: `Revoke role ${g.role}?`, text: hasExpired(g.expires) ? 'The grant has expired, so nobody loses access.' : `${subjectsText([g.subject])} loses the role${on || g.on ? ` on ${coverageOf({ role: g.role, on: on ? [on] : g.on })}` : ''} immediately.`, button: 'Revoke grant', danger: true, done: 'Grant revoked.',
-	command: command('mcpraft', 'auth', 'revoke', g.role, shortSubject(g.subject), on && '--on', on), run: () => changeAccess({ remove: { grants: [{ subject: g.subject, role: g.role, on: on && [on] }] } }),
-}) };
+/** revokeAction revokes a part of a grant, or only one of its resources. @param {import('../lib/access.js').GrantPart} g @param {string} [only] @returns {import('../ui/actions.js').Action | false} */
+export function revokeAction(g, only) {
+	const resourcesOf = (/** @type {API.Grant} */ part) => part.on ?? ['*'];
+	const on = only ? [only] : g.whole.also && resourcesOf(g);
+	const loses = partsOf(g.whole).some((part) => !hasExpired(part.expires) && (!on || resourcesOf(part).some((resource) => on.includes(resource))));
+	return !ownerOf('grant', objectName('grant', g)) && { label: 'Revoke', icon: 'trash', danger: true, needs: 'access.change', run: () => confirm({
+		title: `Revoke role ${g.role}?`, button: 'Revoke grant', danger: true, done: 'Grant revoked.',
+		text: !loses ? 'The grant has expired, so nobody loses access.'
+			: `${subjectsText([g.subject])} loses the role${on || g.on ? ` on ${coverageOf({ role: g.role, on: on ?? g.on })}` : ''} immediately.${g.whole.also ? ' Their other grants remain.' : ''}`,
+		command: on?.some(misread) ? noCommand : command('mcpraft', 'auth', 'revoke', g.role, shortSubject(g.subject), ...(on ?? []).flatMap((resource) => ['--on', resource])),
+		run: () => changeAccess({ remove: { grants: [{ subject: g.subject, role: g.role, on }] } }),
+	}) };
+}
 
 export const Grants = () => html`<${Rules} kind="grant" label="Grants" command="mcpraft export" filterLabel="Filter by name, server or role" name=${grantName} groups=${states}
 	text=${(g) => `${subjectsText([g.subject])} ${g.subject} ${g.role} ${coverageOf(g)}`}
 	empty=${html`<${Empty} icon="user" tone="info" title="No grants yet" actions=${html`<${Button} action=${createAction('grant')} />`} command="mcpraft auth grant ROLE SUBJECT">A grant assigns a role to a user, group or client.<//>`}
-	actions=${(g) => [editAction('grant', objectName('grant', g)), revokeAction(g)]}
+	actions=${(g) => [editGrantAction(g), revokeAction(g)]}
 	columns=${[
 		{ title: 'Person or group', style: 'text', cell: (g) => html`<${Subject} of=${g.subject}><${Expired} at=${g.expires} /><//>
 			<div class="compact">${coverageOf(g)} <span class="muted">· ${g.role}${g.expires && ` · ${hasExpired(g.expires) ? 'ended' : 'ends'} ${relative(g.expires)}`}</span></div>` },

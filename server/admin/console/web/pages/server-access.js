@@ -1,6 +1,6 @@
 // The Access tab of a server: the grants and API tokens that apply to it.
 import { html } from '../lib/html.js';
-import { getAccess, objectName } from '../lib/access.js';
+import { getAccess, objectName, partsOf } from '../lib/access.js';
 import { can } from '../lib/api.js';
 import { getAll, useLoad } from '../lib/data.js';
 import { plain, sentence } from '../lib/format.js';
@@ -12,7 +12,7 @@ import { Badge, Banner, Card } from '../ui/basics.js';
 import { Empty, Loaded, PermissionRequired } from '../ui/page.js';
 import { Expiry, Subject } from '../ui/subject.js';
 import { Table } from '../ui/table.js';
-import { AccessMode, grantName, revokeAction } from './access-rules.js';
+import { AccessMode, editGrantAction, grantName, revokeAction } from './access-rules.js';
 
 /** @typedef {{access: API.Access, tokens?: API.Token[], virtuals?: any[]}} Rules a list is undefined if the user cannot read it */
 
@@ -30,9 +30,9 @@ const describe = ({ kinds, only, except }) => plain(sentence(kinds.map((kind) =>
 function holdersOf({ access, tokens = [], virtuals = [] }, server) {
 	const roles = new Map(access.roles.map((r) => [r.name, r]));
 	const through = virtualsOf(virtuals, server);
-	/** @type {{subject: string, role: string, on?: string[], expires?: string, grant?: API.Grant, token?: string, limited?: boolean}[]} */
+	/** @type {{subject: string, role: string, on?: string[], expires?: string, grant?: import('../lib/access.js').GrantPart, token?: string, limited?: boolean}[]} */
 	const held = [
-		...access.grants.map((grant) => ({ ...grant, grant })),
+		...access.grants.flatMap(partsOf).map((grant) => ({ ...grant, grant })),
 		...tokens.filter((t) => !t.disabled).flatMap((t) => (t.roles?.length ? t.roles : [{ role: t.admin ? 'admin' : 'user' }]).map((h) => ({ ...h, subject: `token/${t.name}`, token: t.name, limited: t.limited, expires: t.expires }))),
 	];
 	return held.filter((h) => !(Date.parse(h.expires) < Date.now())).flatMap((h) => {
@@ -57,8 +57,8 @@ export function Access({ server: { alias } }) {
 			${hidden.length > 0 && html`<${Banner} tone="warn" title="The list is incomplete.">You are not allowed to list ${hidden.join(' or ')}.<//>`}
 			<${Card} title="Grants and API tokens" aside=${html`<${Button} action=${check} /><${Button} style="primary" action=${grantAction({ on: [on] })} />`}
 				footer=${html`<small>Shows the rules that you can see. Blocks, hidden tools and guardrails also apply.</small>`}>
-				${!holders.length ? html`<${Empty} icon="user" title="No grants or API tokens apply to ${alias}" />` : html`<${Table} label="Access" items=${holders} id=${(h) => objectName('grant', h)} name=${grantName}
-					actions=${({ grant, token }) => (grant ? [editAction('grant', objectName('grant', grant)), grant.on?.includes(on) && revokeAction(grant, on)] : [{ ...editAction('token', token, 'Edit roles'), needs: 'tokens.put_roles' }])}
+				${!holders.length ? html`<${Empty} icon="user" title="No grants or API tokens apply to ${alias}" />` : html`<${Table} label="Access" items=${holders} id=${(h) => `${objectName('grant', h)} ${h.grant?.part}`} name=${grantName}
+					actions=${({ grant, token }) => (grant ? [editGrantAction(grant), grant.on?.includes(on) && revokeAction(grant, on)] : [{ ...editAction('token', token, 'Edit roles'), needs: 'tokens.put_roles' }])}
 					columns=${[
 						{ title: 'Name', style: 'text', cell: (h) => html`<${Subject} of=${h.subject}>
 							${data.access.blocks.some((b) => b.subject === h.subject && !(Date.parse(b.until) < Date.now())) && html`<${Badge} tone="deny">Blocked<//>`}<//>` },

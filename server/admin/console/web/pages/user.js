@@ -68,7 +68,7 @@ function grantedThrough(subject) {
 /** @param {{of: API.UserProfile}} props */
 const Access = ({ of }) => html`<${Card} title="Access" aside=${html`${can('access.explain') && html`<a class="link" href="${href('access', 'check')}?${new URLSearchParams({ as: `user:${shortID(of)}` })}">Check a permission</a>`}
 	<${Button} action=${!of.provisioning?.denied && grantAction({ subject: `user:${shortID(of)}` })} />`}>
-	${!of.roles.length ? none('No roles.') : html`<${Table} label="Roles" items=${of.roles} id=${(h) => `${h.role} ${h.subject}`} columns=${[
+	${!of.roles.length ? none('No roles.') : html`<${Table} label="Roles" items=${of.roles} id=${(h) => JSON.stringify(h)} columns=${[
 		{ title: 'Servers and tools', style: 'text', cell: (h) => html`<b>${coverageOf(h)}</b><small class="compact">${h.role} · ${grantedThrough(h.subject)}</small>
 			${h.when && html`<small>If ${plain(h.when)}</small>`}${h.scopes && html`<small>With scopes ${plain(h.scopes.join(' '))}</small>`}` },
 		{ title: 'Role', style: 'wide', cell: (h) => h.role },
