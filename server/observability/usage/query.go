@@ -16,7 +16,8 @@ const monthLayout = "2006-01"
 
 // A Query selects and groups calls.
 type Query struct {
-	User record.Principal // the resolved adminapi.UsageRequest.User
+	User  record.Principal // the resolved adminapi.UsageRequest.User
+	Group record.Subject   // the resolved adminapi.UsageRequest.Group; without an issuer, it matches at every issuer
 
 	request    *adminapi.UsageRequest
 	names      []string
@@ -24,7 +25,7 @@ type Query struct {
 	first, end record.Day
 }
 
-// ParseQuery validates r. The caller must set User if r names a user.
+// ParseQuery validates r. The caller must set User and Group if r names them.
 func ParseQuery(r *adminapi.UsageRequest, now time.Time) (*Query, error) {
 	q := &Query{request: r, names: strings.Split(cmp.Or(r.By, "server"), ",")}
 	by := &q.by
@@ -55,7 +56,7 @@ func ParseQuery(r *adminapi.UsageRequest, now time.Time) (*Query, error) {
 
 // NamesUsers reports whether the result reveals anything about users, groups or clients.
 func (q *Query) NamesUsers() bool {
-	return q.by.user || q.by.group || q.by.client || q.request.User != ""
+	return q.by.user || q.by.group || q.by.client || q.request.User != "" || q.request.Group != ""
 }
 
 func (q *Query) parsePeriod(now time.Time) error {

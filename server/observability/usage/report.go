@@ -66,7 +66,9 @@ type table struct {
 	size    int
 	total   cell
 
-	unattributed bool // calls without a user could belong to the selected user
+	unattributed  bool // calls without a user could belong to the selected user or group
+	groupsUnknown bool // so could the calls of a user with unknown groups
+	groupFound    bool
 
 	user        record.Principal
 	userNumber  int
@@ -92,6 +94,12 @@ func (h *History) Report(ctx context.Context, q *Query) (report adminapi.UsageRe
 	if t.unattributed {
 		report.Coverage.Summary += " Some calls were recorded without their user, and are not included."
 	}
+	if t.groupsUnknown {
+		report.Coverage.Summary += " Some users whose groups are not all known are not included."
+	}
+	if q.request.Group != "" && !t.groupFound {
+		report.Coverage.Summary += " No caller in this period had that group; check its spelling in the totals by group."
+	}
 	return report, err
 }
 
@@ -109,7 +117,7 @@ func (t *table) addDays() error {
 }
 
 func (t *table) addRecord(u *record.UserUsage) error {
-	if t.request.User != "" && u.User != t.User {
+	if t.request.Group != "" && !t.inGroup(u) || t.request.User != "" && u.User != t.User {
 		t.unattributed = t.unattributed || !u.Attributed() && t.includesServer(u.User.Subject)
 		return nil
 	}
@@ -127,9 +135,20 @@ func (t *table) addRecord(u *record.UserUsage) error {
 		}
 	}
 	if t.size > maxCells || t.size > adminapi.MaxUsageRows && t.request.Limit == 0 {
-		return fault.New(fault.TooLarge, "cannot report more than %d rows", adminapi.MaxUsageRows).WithHint("select one server or one user, or group by fewer fields")
+		return fault.New(fault.TooLarge, "cannot report more than %d rows", adminapi.MaxUsageRows).WithHint("select one server, user or group, or group by fewer fields")
 	}
 	return nil
+}
+
+// inGroup reports whether the user of u had the selected group during its month.
+func (t *table) inGroup(u *record.UserUsage) bool {
+	if !u.Attributed() || cmp.Or(t.Group.Issuer, u.User.Issuer) != u.User.Issuer {
+		return false
+	}
+	known, unknown := record.SplitGroups(u.Groups)
+	found := slices.Contains(known, t.Group.Name)
+	t.groupFound, t.groupsUnknown = t.groupFound || found, t.groupsUnknown || unknown && !found
+	return found
 }
 
 func (t *table) includesServer(name string) bool {
@@ -175,7 +194,9 @@ func (t *table) cellsOf(u *record.UserUsage) (list []map[*rowKey]*cell) {
 		key.user = subjectOf(u)
 	}
 	groups := []string{""}
-	if t.by.group {
+	if t.by.group && t.request.Group != "" {
+		groups = groupsOf(&record.UserUsage{User: u.User, Groups: []string{t.Group.Name}})
+	} else if t.by.group {
 		groups = groupsOf(u)
 	}
 	for _, key.group = range groups {

@@ -88,6 +88,24 @@ func TestAccessInABrowser(t *testing.T) {
 	nodejs.InBrowser(t, "access.mjs", "--config", config)
 }
 
+// TestPartsOfAGrantInABrowser gives one person tools that end at different times, and edits and revokes each.
+func TestPartsOfAGrantInABrowser(t *testing.T) { withTwoPeople(t, "grant-parts.mjs") }
+
+// TestSpreadsheetsInABrowser downloads more calls than one request returns, and the usage of one group.
+func TestSpreadsheetsInABrowser(t *testing.T) { withTwoPeople(t, "spreadsheets.mjs") }
+
+// withTwoPeople runs a script with the tokens of Zoë, who is in the group finance, and Dan in PEOPLE.
+func withTwoPeople(t *testing.T, script string) {
+	idp := fakes.StartIDP(t, "")
+	t.Setenv("PEOPLE", idp.SignNamed(t, "mcp", "00u1", "Zoë Diaz", "zoe@example.org", "finance", "staff")+" "+idp.SignNamed(t, "mcp", "00u2", "Dan Wu", "dan@example.org", "staff"))
+	config := filepath.Join(t.TempDir(), "more.yaml")
+	text := fmt.Sprintf(`auth: {issuers: {corp: {issuer: %q, jwks_url: "%[1]s/jwks", audience: [mcp], claims: {groups: realm_access.roles}}}}`, idp.URL)
+	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	nodejs.InBrowser(t, script, "--config", config)
+}
+
 // TestProvisionedUsersInABrowser grants access to the users and groups of a SCIM directory, and shows their states.
 func TestProvisionedUsersInABrowser(t *testing.T) {
 	idp, dir, secret := fakes.StartIDP(t, ""), t.TempDir(), strings.Repeat("s", 32)

@@ -229,17 +229,35 @@ type PageFlags struct {
 
 // Add registers the flags on cmd. what names the value of --after in the help.
 func (p *PageFlags) Add(cmd *cobra.Command, what string) {
-	cmd.Flags().Uint64Var(&p.Limit, "limit", 0, fmt.Sprintf("maximum number of results, 1 to %d (default %d)", adminapi.MaxListLimit, adminapi.DefaultListLimit))
+	cmd.Flags().Uint64Var(&p.Limit, "limit", 0, fmt.Sprintf("maximum number of results, 1 to %d (default %d; all with -o csv)", adminapi.MaxListLimit, adminapi.DefaultListLimit))
 	cmd.Flags().StringVar(&p.After, "after", "", "continue after this `"+what+"` from the previous page")
 }
 
-// ShowPage is like show for one page of a list. In table output it also prints how to get the next
+// ListPages returns the page that r requests. For CSV without --limit, it returns that page and all later
+// pages. after and limit point into r.
+func ListPages[R, T any](ctx context.Context, a *App, list func(context.Context, *R) (adminapi.Page[T], adminapi.Info, error), r *R, after *string, limit *uint64) (adminapi.Page[T], error) {
+	whole := a.Flags.Output == FormatCSV && *limit == 0
+	if whole {
+		*limit = adminapi.MaxListLimit
+	}
+	all, _, err := list(ctx, r)
+	for whole && err == nil && all.Next != "" {
+		var page adminapi.Page[T]
+		*after = all.Next
+		page, _, err = list(ctx, r)
+		all.Items, all.Next = append(all.Items, page.Items...), page.Next
+		all.Silent = slices.Compact(slices.Sorted(slices.Values(append(all.Silent, page.Silent...))))
+	}
+	return all, err
+}
+
+// ShowPage is like Show for one page of a list. For tables and CSV, it also prints how to get the next
 // page.
 func (a *App) ShowPage(next string, value any, human func(*Page)) error {
 	if err := a.Show(value, human); err != nil {
 		return err
 	}
-	if next != "" && a.Flags.Output == FormatTable {
+	if next != "" && a.Flags.Output.HasTables() {
 		a.Note("more results are available: add --after %s", shell.Quote(next))
 	}
 	return nil

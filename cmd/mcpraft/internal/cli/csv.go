@@ -1,63 +1,98 @@
 package cli
 
 import (
+	"bytes"
 	"encoding/csv"
-	"io"
+	"os"
+	"regexp"
 	"strings"
 
-	"github.com/spf13/cobra"
-
-	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-const csvAnnotation = "csv"
-
-// AllowCSV lets cmd accept -o csv. Its result must be one Page.Table, even without rows.
-func AllowCSV(cmd *cobra.Command) {
-	if cmd.Annotations == nil {
-		cmd.Annotations = make(map[string]string)
-	}
-	cmd.Annotations[csvAnnotation] = "true"
+// A sheet collects the CSV form of a Page: its tables, separated by empty lines, or else its fields.
+type sheet struct {
+	tables bytes.Buffer
+	fields [][2]string
+	found  bool // the page has a table, which can be empty
 }
 
-// CheckFormat returns an error if cmd does not support the requested output format.
-func (a *App) CheckFormat(cmd *cobra.Command) error {
-	if a.Flags.Output != FormatCSV || cmd.Annotations[csvAnnotation] != "" {
-		return nil
+// CSV reports whether the tables of p are written as CSV. Their cells should then be exact values, such
+// as IDs and numbers without units. All other text of p goes to standard error.
+func (p *Page) CSV() bool { return p.sheet != nil }
+
+// Age formats a past time for a cell: as an age or, in CSV, which is read later, as a time.
+func (p *Page) Age(t adminapi.Time) string {
+	if p.CSV() && t != 0 {
+		return FormatTime(t)
 	}
-	return fault.New(fault.Invalid, "%s does not support -o csv", cmd.CommandPath()).WithHint("use -o json")
+	return FormatAge(t)
 }
 
-// CSV reports whether the table of p is written as CSV. Its cells should then be exact values, such as
-// IDs and numbers without units. All other text of p goes to standard error.
-func (p *Page) CSV() bool { return p.csv != nil }
+// Expiry is like Age for an expiration time.
+func (p *Page) Expiry(t adminapi.Time) string {
+	if p.CSV() {
+		return FormatTime(t)
+	}
+	return FormatExpiry(t)
+}
 
-// writeCSV writes a table as specified by RFC 4180. header can be nil.
-func writeCSV(w io.Writer, header []string, rows [][]string, width int) error {
+// add appends a table as specified by RFC 4180. header can be nil.
+func (s *sheet) add(header []string, rows [][]string, width int) {
 	if header != nil {
 		rows = append([][]string{header}, rows...)
 	}
-	out := csv.NewWriter(w)
+	if s.found {
+		s.tables.WriteString("\r\n")
+	}
+	s.found = true
+	out := csv.NewWriter(&s.tables)
 	out.UseCRLF = true
 	cells := make([]string, width)
 	for _, row := range rows {
 		for i := range cells {
 			cells[i] = csvCell(cell(row, i))
 		}
-		if err := out.Write(cells); err != nil {
-			return err
-		}
+		_ = out.Write(cells) // to a buffer
 	}
 	out.Flush()
-	return out.Error()
 }
 
+func (s *sheet) addFields(pairs [][2]string) {
+	for _, pair := range pairs {
+		if pair[0] == "" && len(s.fields) > 0 {
+			pair[0] = s.fields[len(s.fields)-1][0]
+		}
+		s.fields = append(s.fields, pair)
+	}
+}
+
+// bytesFor returns the text to write to out. At the start of a file, it has the byte order mark without
+// which Excel does not read UTF-8. A program that reads from a pipe gets no mark.
+func (s *sheet) bytesFor(out any) []byte {
+	if !s.found && len(s.fields) > 0 {
+		s.add([]string{"FIELD", "VALUE"}, Map(s.fields, func(pair [2]string) []string { return pair[:] }), 2)
+	}
+	if f, ok := out.(*os.File); ok && s.tables.Len() > 0 {
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Size() == 0 {
+			return append([]byte("\ufeff"), s.tables.Bytes()...)
+		}
+	}
+	return s.tables.Bytes()
+}
+
+// lossyNumber matches an ID that a spreadsheet would change by reading it as a number.
+var lossyNumber = regexp.MustCompile(`^(0\d+|\d{16,}|\d+[eE]\d+)$`)
+
 // csvCell escapes control characters, and puts an apostrophe before text that a spreadsheet would
-// evaluate. That includes text after a semicolon, which separates cells in many locales.
+// evaluate or change. That includes text after a semicolon, which separates cells in many locales.
 func csvCell(text string) string {
+	if lossyNumber.MatchString(text) {
+		return "'" + text
+	}
 	parts := strings.Split(Escape(text), ";")
 	for i, part := range parts {
-		if strings.IndexAny(strings.TrimLeft(part, ` "`), "=+-@＝＋－＠") == 0 {
+		if part != "-" && strings.IndexAny(strings.TrimLeft(part, ` "`), "=+-@＝＋－＠") == 0 {
 			parts[i] = "'" + part
 		}
 	}

@@ -23,7 +23,7 @@ type Kind[T any] struct {
 	Name     func(T) string // if nil, show and rm do not complete names
 	Header   []string
 	Row      func(T) []string
-	NamedRow func(*Page, T) []string                                        // replaces Row if a column shows users
+	NamedRow func(*Page, T) []string                                        // replaces Row if a column shows users or times
 	Detail   func(ctx context.Context, c *adminapi.Client, p *Page, item T) // table output of show
 
 	// The remaining fields are optional.
@@ -61,7 +61,11 @@ func (k Kind[T]) ListCommand(a *App) *cobra.Command {
 			return err
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-			list, _, err := k.List(ctx, c, ListQuery{options, pages})
+			q := &ListQuery{options, pages}
+			page := func(ctx context.Context, q *ListQuery) (adminapi.Page[T], adminapi.Info, error) {
+				return k.List(ctx, c, *q)
+			}
+			list, err := ListPages(ctx, a, page, q, &q.After, &q.Limit)
 			if err != nil {
 				return err
 			}

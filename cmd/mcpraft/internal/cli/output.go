@@ -26,11 +26,14 @@ const (
 	FormatTable Format = "table" // human-readable columns or aligned fields
 	FormatJSON  Format = "json"  // one JSON value, snake_case, times in RFC 3339
 	FormatYAML  Format = "yaml"  // the same value as YAML
-	FormatCSV   Format = "csv"   // the table of a command that calls AllowCSV
+	FormatCSV   Format = "csv"   // the tables, for a spreadsheet
 )
 
 // Formats lists the values of --output.
 var Formats = []string{string(FormatTable), string(FormatJSON), string(FormatYAML), string(FormatCSV)}
+
+// HasTables reports whether f shows what a command draws on a Page, and not its encoded result.
+func (f *Format) HasTables() bool { return *f == FormatTable || *f == FormatCSV }
 
 func (f *Format) String() string { return string(*f) }
 
@@ -62,12 +65,19 @@ func (a *App) Show(value any, human func(*Page)) error {
 	default:
 		p := &Page{W: &b, Color: a.Color(a.Stdout), Exact: !IsTerminal(a.Stdout), layout: &a.Flags.layout, Width: TerminalWidth(a.Stdout), issuers: a.Issuers, names: &a.names}
 		if a.Flags.Output == FormatCSV {
-			p.csv, p.W, p.Color = &b, a.Stderr, a.Color(a.Stderr)
+			p.sheet, p.W, p.Color = new(sheet), a.Stderr, a.Color(a.Stderr)
 		}
 		if human(p); p.err != nil {
 			return p.err
 		}
-		advice = p.advice
+		if advice = p.advice; p.CSV() {
+			if p.sheet.found {
+				a.NotePage().Fields(p.sheet.fields...)
+			} else if len(p.sheet.fields) == 0 {
+				a.Note("the CSV is empty, because this result has no table")
+			}
+			b.Write(p.sheet.bytesFor(a.Stdout))
+		}
 	}
 	_, err := a.Stdout.Write(b.Bytes())
 	if a.Flags.Output == FormatTable {
@@ -182,7 +192,7 @@ type Page struct {
 	Width   int               // terminal width in characters; 0 if unknown
 	issuers map[string]string // issuer URLs by name; if nil, URLs are shown in full
 	names   *nameCache        // nil shows only IDs
-	csv     io.Writer         // if not nil, receives the table
+	sheet   *sheet            // if not nil, receives the tables
 	advice  []string          // see Advise
 	err     error             // why the requested layout cannot be produced
 }
@@ -199,6 +209,10 @@ func (p *Page) Line(format string, args ...any) {
 // Fields writes aligned "label: value" lines. A pair with an empty label continues the previous
 // one.
 func (p *Page) Fields(pairs ...[2]string) {
+	if p.CSV() {
+		p.sheet.addFields(pairs)
+		return
+	}
 	w := tabwriter.NewWriter(p.W, 0, 0, 2, ' ', 0)
 	for _, pair := range pairs {
 		label := pair[0]

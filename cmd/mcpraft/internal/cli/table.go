@@ -49,6 +49,9 @@ func (a *App) AddLayout(cmd *cobra.Command) {
 // columns never become narrower.
 func (a *App) ContinueTables() { a.Flags.layout.widths = make(map[int]int) }
 
+// Sorts reports whether the user has chosen an order, which applies to one table at a time.
+func (a *App) Sorts() bool { return a.Flags.layout.sort != "" }
+
 // pad widens the cells of rows to the widest cell of their column so far.
 func (l *layout) pad(header []string, rows [][]string) {
 	for _, row := range append([][]string{header}, rows...) {
@@ -65,7 +68,7 @@ func (l *layout) pad(header []string, rows [][]string) {
 
 // check rejects layout flags for formats other than table and CSV.
 func (l *layout) check(f Format) error {
-	if f == FormatTable || f == FormatCSV || l.columns == nil && l.sort == "" && !l.noHeaders && !l.quiet {
+	if f.HasTables() || l.columns == nil && l.sort == "" && !l.noHeaders && !l.quiet {
 		return nil
 	}
 	return fault.New(fault.Invalid, "--columns, --sort, --no-headers and --quiet apply only to tables, not to %s", f).
@@ -191,7 +194,7 @@ func (p *Page) Table(header []string, rows [][]string) {
 		}
 	}
 	if p.CSV() {
-		p.err = writeCSV(p.csv, header, rows, width)
+		p.sheet.add(header, rows, width)
 		return
 	}
 	if p.Width > 0 {

@@ -9,7 +9,7 @@ import (
 
 // LearnIssuerNames lets a table show issuers by name. If it fails, the table shows their URLs.
 func (a *App) LearnIssuerNames(ctx context.Context, c *adminapi.Client) {
-	if a.Flags.Output == FormatTable {
+	if a.Flags.Output.HasTables() {
 		me, _, _ := c.WhoAmI(ctx, &adminapi.WhoAmIRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}})
 		a.Issuers = me.Issuers
 	}

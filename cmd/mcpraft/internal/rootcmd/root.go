@@ -63,12 +63,12 @@ for "cluster".`,
 			DisableDefaultCmd: true,
 		},
 	}
-	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return a.CheckFormat(cmd) }
+	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return checkFormat(a, cmd) }
 	all := root.PersistentFlags()
 	all.StringVar(&a.Flags.Addr, "addr", "", "admin API of any node, `HOST:PORT` or URL (MCPRAFT_ADDR)")
 	all.StringVar(&a.Flags.Token, "token", "", "bearer `TOKEN`; visible to other local users, so prefer MCPRAFT_TOKEN or a context")
 	all.StringVar(&a.Flags.Context, "context", "", "`NAME` of the saved context to use (MCPRAFT_CONTEXT)")
-	all.VarP(&a.Flags.Output, "output", "o", "output format: table, json or yaml")
+	all.VarP(&a.Flags.Output, "output", "o", "output format: table, json, yaml or csv")
 	all.BoolVar(&a.Flags.NoColor, "no-color", false, "disable colored output (NO_COLOR)")
 	cli.DurationVar(all, &a.Flags.Timeout, "timeout", 10*time.Second, "time out a request after this `DURATION`")
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(cli.Formats, cobra.ShellCompDirectiveNoFileComp))

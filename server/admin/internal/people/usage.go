@@ -2,6 +2,7 @@ package people
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -29,12 +30,31 @@ func (h *Handlers) usageReport(ctx context.Context, c *operation.Call, r *admina
 		return report, info, err
 	}
 	info, err = h.withUsage(ctx, c, r.ReadOptions, func(history *usage.History) (err error) {
+		if q.Group, err = h.usageGroup(ctx, c, r.Group); err != nil {
+			return err
+		}
 		if q.User, err = h.usageUser(ctx, c, r.User); err == nil {
 			report, err = history.Report(ctx, q)
 		}
 		return err
 	})
 	return report, info, err
+}
+
+// usageGroup resolves the group of a report: NAME, ISSUER#NAME or group:ISSUER#NAME.
+func (h *Handlers) usageGroup(ctx context.Context, c *operation.Call, text string) (group record.Subject, err error) {
+	const prefix = string(record.SubjectGroup) + ":"
+	if text = strings.TrimPrefix(text, prefix); !strings.Contains(text, "#") {
+		return record.Subject{Kind: record.SubjectGroup, Name: text}, nil
+	}
+	n, err := h.Names.NewResolver(ctx, c)
+	if err != nil {
+		return group, err
+	}
+	if text, err = n.Subject("group", prefix+text); err != nil {
+		return group, err
+	}
+	return record.ParseSubject(text)
 }
 
 // usageUser resolves the user of a report. It returns the zero Principal for "".

@@ -77,7 +77,7 @@ const [file] = await Promise.all([page.waitForEvent('download'), click(page, 'Ex
 const withoutNames = (/** @type {string} */ csv) => csv.replace(/^((?:[^,]*,){3})[^,]*/gm, '$1');
 const exported = fs.readFileSync(await file.path(), 'utf8');
 assert.match(exported, /,'=1\+1,/);
-assert.equal(withoutNames(exported), withoutNames(await mcpraft('calls', 'ls', '--failed', '-o', 'csv')));
+assert.equal(withoutNames(exported), withoutNames(`\ufeff${await mcpraft('calls', 'ls', '--failed', '-o', 'csv')}`));
 
 step('search by request ID, user and tool');
 for (const [text, count] of Object.entries({ crm__export: 1, 'nightly-report': 6, [requestID]: 1 })) {

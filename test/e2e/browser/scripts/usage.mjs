@@ -25,8 +25,8 @@ step('export the same CSV as the CLI');
 await page.getByRole('radiogroup').getByText('User').click();
 await page.getByRole('row', { name: /^token\/agent 4/ }).waitFor();
 const [file] = await Promise.all([page.waitForEvent('download'), click(page, 'Export CSV')]);
-assert.equal(fs.readFileSync(await file.path(), 'utf8'), await mcpraft('usage', '--by', 'user', '-o', 'csv'));
-assert.equal(csv([['=1+1', 'a;@b', 'c,"d"', '\t-', 0, undefined]]), `'=1+1,a;'@b,"c,""d""",\\t-,0,\r\n`);
+assert.equal(fs.readFileSync(await file.path(), 'utf8'), `\ufeff${await mcpraft('usage', '--by', 'user', '-o', 'csv')}`);
+assert.equal(csv([['=1+1', 'a;@b', 'c,"d"', '\t-', 0, undefined, '-', '007', '1234567890123456789']]), `'=1+1,a;'@b,"c,""d""",\\t-,0,,-,'007,'1234567890123456789\r\n`);
 
 step('list the objects without a use');
 await page.getByRole('link', { name: /API tokens/ }).click();

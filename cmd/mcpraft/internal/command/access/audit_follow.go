@@ -3,7 +3,6 @@ package access
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -50,7 +48,7 @@ func followAudit(a *cli.App, cmd *cobra.Command, filter adminapi.AuditFilter) er
 			return fault.New(fault.Invalid, "--%s cannot be used with --follow", name).WithHint("omit --%s; to include earlier events, use --since", name)
 		}
 	}
-	if a.Flags.Output == cli.FormatYAML || a.Flags.Output == cli.FormatCSV {
+	if a.Flags.Output == cli.FormatYAML {
 		return fault.New(fault.Invalid, "--follow does not support -o %s", a.Flags.Output).WithHint("use -o json for one event per line")
 	}
 	if filter.Calls { // print each call once, when it ends
@@ -198,18 +196,8 @@ func (f *auditFollower) scan(ctx context.Context, since adminapi.Time) (missing 
 }
 
 func (f *auditFollower) print(events []adminapi.AuditRow) error {
-	if f.app.Flags.Output == cli.FormatJSON {
-		out := json.NewEncoder(safetext.JSONWriter{To: f.app.Stdout})
-		out.SetEscapeHTML(false)
-		for i := range events {
-			if err := out.Encode(eventForJSON(events[i])); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
 	if len(events) == 0 {
 		return nil
 	}
-	return f.app.Show(events, func(p *cli.Page) { drawEvents(p, events, f.filter.Calls) })
+	return writeEvents(f.app, events, f.filter.Calls, f.app.Flags.Output == cli.FormatJSON)
 }

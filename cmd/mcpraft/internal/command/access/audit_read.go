@@ -17,7 +17,6 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/notation"
-	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
@@ -47,6 +46,23 @@ func drawAuditRows(p *cli.Page, list []adminapi.AuditRow) {
 	}
 	p.Table([]string{"ID", "TIME", "USER", "ACTION", "RESOURCE", "OUTCOME", "FROM"}, rows)
 }
+
+func drawAuditCSV(p *cli.Page, list []adminapi.AuditRow) {
+	header := []string{
+		"id", "time", "user", "user_name", "client", "action", "resource", "outcome", "reason", "role", "address", "request_id", "times",
+		"arguments", "before", "after",
+	}
+	p.Table(header, cli.Map(list, func(r adminapi.AuditRow) []string {
+		d := &r.Details
+		return []string{
+			r.ID, r.Timestamp.Format(time.RFC3339Nano), r.User, actorOf(p, &r), d.Client, r.Action, onOf(&r), d.Outcome, d.Reason, d.Role, r.IPAddress, d.RequestID, countOf(&r),
+			string(d.Arguments), string(d.Before), string(d.After),
+		}
+	}))
+}
+
+// countOf returns the number of requests that an event stands for.
+func countOf(r *adminapi.AuditRow) string { return strconv.FormatUint(max(r.Details.Times, 1), 10) }
 
 // actorOf returns the user who caused an audit event.
 func actorOf(p *cli.Page, r *adminapi.AuditRow) string {
@@ -204,9 +220,10 @@ func newAuditExportCommand(a *cli.App) *cobra.Command {
 	var flags auditFlags
 	cmd := &cobra.Command{
 		Use:   "export",
-		Short: "Export audit events as JSON Lines, oldest first",
-		Long: `Export all matching audit events as JSON, one per line, oldest first. If a node is unavailable and no
-other node has its events, the command reports the gap on standard error and exits with code 8.`,
+		Short: "Export audit events as JSON Lines or CSV, oldest first",
+		Long: `Export all matching audit events as JSON, one per line, oldest first. For a spreadsheet, add -o csv.
+If a node is unavailable and no other node has its events, the command reports the gap on standard
+error and exits with code 8.`,
 		Example: `  mcpraft audit export --since 2026-05-01T00:00Z --until 2026-06-01T00:00Z > may.jsonl
   mcpraft audit export --user alice@example.org | jq -r .action | sort -u`,
 		Args: cobra.NoArgs,
@@ -215,43 +232,16 @@ other node has its events, the command reports the gap on standard error and exi
 			if err != nil {
 				return err
 			}
-			if filter.Until == 0 { // or the export would include new events, even its own
-				filter.Until = adminapi.TimeOf(time.Now())
-			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				missing, err := exportEvents(ctx, a, c, filter)
-				if err != nil {
-					return err
+				if a.Flags.Output == cli.FormatCSV {
+					a.LearnIssuerNames(ctx, c)
 				}
-				for _, text := range missing {
-					a.Note("results are incomplete: %s", text)
-				}
-				if len(missing) > 0 {
-					return cli.ExitDegraded
-				}
-				return nil
+				return exportEvents(ctx, a, c, adminapi.AuditRequest{AuditFilter: filter, Oldest: true})
 			})
 		},
 	}
 	flags.add(cmd)
 	return cmd
-}
-
-// exportEvents writes each matching event as a line, and returns the reasons why events may be missing.
-func exportEvents(ctx context.Context, a *cli.App, c *adminapi.Client, filter adminapi.AuditFilter) (missing []string, err error) {
-	r := &adminapi.AuditRequest{AuditFilter: filter, Oldest: true, Limit: adminapi.MaxAuditRows}
-	out := json.NewEncoder(safetext.JSONWriter{To: a.Stdout})
-	out.SetEscapeHTML(false)
-	for {
-		page, _, err := c.Audit(ctx, r)
-		for i := 0; err == nil && i < len(page.Items); i++ {
-			err = out.Encode(&page.Items[i])
-		}
-		missing = appendNew(missing, page.Missing)
-		if r.Cursor = page.Next; err != nil || r.Cursor == "" {
-			return missing, err
-		}
-	}
 }
 
 func newAuditHashCommand(a *cli.App) *cobra.Command {

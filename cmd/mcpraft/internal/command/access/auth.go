@@ -56,7 +56,7 @@ func subjectOf(typed string) string {
 // askRules is like ask, but first fetches the issuer names used to display subjects.
 func askRules(a *cli.App, cmd *cobra.Command, f func(context.Context, *adminapi.Client) error) error {
 	return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-		if a.Flags.Output == cli.FormatTable {
+		if a.Flags.Output.HasTables() {
 			me, _, err := c.WhoAmI(ctx, &adminapi.WhoAmIRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}})
 			if err != nil {
 				return err
@@ -121,7 +121,7 @@ func showIdentity(p *cli.Page, me adminapi.Identity) {
 func showHolders(p *cli.Page, subject string, list []adminapi.Holder) {
 	var rows [][]string
 	for _, h := range list {
-		rows = append(rows, []string{p.Subject(h.Subject), h.Role, formatGrantResources(h.On), cli.FormatExpiry(h.Expires), holderRequirements(h)})
+		rows = append(rows, []string{p.Subject(h.Subject), h.Role, formatGrantResources(p, h.On), p.Expiry(h.Expires), holderRequirements(h)})
 	}
 	header := []string{subject, "ROLE", "ON", "EXPIRES", "CONDITIONS"}
 	if !slices.ContainsFunc(list, func(h adminapi.Holder) bool { return holderRequirements(h) != "" }) {
@@ -131,8 +131,8 @@ func showHolders(p *cli.Page, subject string, list []adminapi.Holder) {
 }
 
 // formatGrantResources formats the resources to which a grant is limited.
-func formatGrantResources(on []string) string {
-	return cli.FirstNonEmpty(abbreviateList(on), "whole role")
+func formatGrantResources(p *cli.Page, on []string) string {
+	return cli.FirstNonEmpty(abbreviateList(p, on), "whole role")
 }
 
 // holderRequirements describes the scopes and condition that a role holder must also satisfy.

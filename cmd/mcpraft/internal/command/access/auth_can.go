@@ -136,12 +136,12 @@ PERMISSION and RESOURCE, see mcpraft auth can-i.`,
 			r := &adminapi.WhoRequest{After: pages.After, Limit: pages.Limit}
 			r.Permission, r.On = parsePermissionArgs(args)
 			return askRules(a, cmd, func(ctx context.Context, c *adminapi.Client) error {
-				list, _, err := c.Who(ctx, r)
+				list, err := cli.ListPages(ctx, a, c.Who, r, &r.After, &r.Limit)
 				if err != nil {
 					return err
 				}
 				return a.ShowPage(list.Next, list, func(p *cli.Page) {
-					if len(list.Items) == 0 {
+					if len(list.Items) == 0 && !p.CSV() {
 						p.Line("no subject has this permission through a role; the token in the node configuration has all permissions")
 						return
 					}

@@ -115,8 +115,15 @@ subject. In observe mode, these are the requests that enforce mode would deny.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r := &adminapi.ReviewRequest{After: pages.After, Limit: pages.Limit}
 			return askRules(a, cmd, func(ctx context.Context, c *adminapi.Client) error {
-				review, _, err := c.Review(ctx, r)
-				if err != nil {
+				var review adminapi.Review
+				page := func(ctx context.Context, r *adminapi.ReviewRequest) (_ adminapi.Page[adminapi.Reviewed], info adminapi.Info, err error) {
+					silent := review.Silent
+					review, info, err = c.Review(ctx, r)
+					review.Silent = appendNew(silent, review.Silent)
+					return review.Page, info, err
+				}
+				list, err := cli.ListPages(ctx, a, page, r, &r.After, &r.Limit)
+				if review.Page = list; err != nil {
 					return err
 				}
 				show := showReview
@@ -146,10 +153,10 @@ func showReview(p *cli.Page, review adminapi.Review) {
 			if r.By != (adminapi.Principal{}) {
 				by = p.UserOr(r.By, r.By.String())
 			}
-			rows = append(rows, []string{p.Subject(s.Subject), r.Role, formatGrantResources(r.On), by, cli.FormatAge(r.At), cli.FormatExpiry(r.Expires)})
+			rows = append(rows, []string{p.Subject(s.Subject), r.Role, formatGrantResources(p, r.On), by, p.Age(r.At), p.Expiry(r.Expires)})
 		}
 	}
-	if len(rows) == 0 {
+	if len(rows) == 0 && !p.CSV() {
 		p.Line("no grants or API tokens found")
 		return
 	}
@@ -164,11 +171,11 @@ func showDenials(p *cli.Page, review adminapi.Review) {
 			if r.Passed {
 				result = "allowed"
 			}
-			rows = append(rows, []string{p.Subject(s.Subject), r.Permission, r.On, strconv.FormatUint(r.Times, 10), cli.FormatAge(r.Last), result})
+			rows = append(rows, []string{p.Subject(s.Subject), r.Permission, r.On, strconv.FormatUint(r.Times, 10), p.Age(r.Last), result})
 		}
 	}
 	switch {
-	case len(rows) > 0:
+	case len(rows) > 0 || p.CSV():
 		p.Table([]string{"SUBJECT", "PERMISSION", "ON", "COUNT", "LAST", "RESULT"}, rows)
 	case review.Mode == record.AccessOpen.String():
 		p.Line("requests are not recorded in open mode; to record them without denying any, run mcpraft auth mode observe")

@@ -161,8 +161,12 @@ func Holders(all adminapi.Access, role string) []adminapi.Grant {
 // listWidth is the maximum width of a list in a table cell.
 const listWidth = 32
 
-// abbreviateList formats as many items as fit in a table cell, followed by a count of the rest.
-func abbreviateList(list []string) string {
+// abbreviateList formats as many items as fit in a table cell, followed by a count of the rest. CSV
+// has all items.
+func abbreviateList(p *cli.Page, list []string) string {
+	if p.CSV() {
+		return strings.Join(list, ", ")
+	}
 	for n := len(list); n > 1; n-- {
 		text := strings.Join(list[:n], " ")
 		if n < len(list) {
@@ -197,7 +201,7 @@ func newRolesListCommand(a *cli.App) *cobra.Command {
 				return a.Show(adminapi.Page[adminapi.Role]{Items: all.Roles}, func(p *cli.Page) {
 					var rows [][]string
 					for _, r := range all.Roles {
-						rows = append(rows, []string{r.Name, strconv.Itoa(len(Holders(all, r.Name))), abbreviateList(r.Resources), cli.FirstNonEmpty(r.Description, abbreviateList(r.Permissions))})
+						rows = append(rows, []string{r.Name, strconv.Itoa(len(Holders(all, r.Name))), abbreviateList(p, r.Resources), cli.FirstNonEmpty(r.Description, abbreviateList(p, r.Permissions))})
 					}
 					p.Table([]string{"NAME", "GRANTS", "ON", "DESCRIPTION"}, rows)
 				})
@@ -267,7 +271,7 @@ func showRole(p *cli.Page, r adminapi.Role, grants []adminapi.Grant) {
 	var rows [][]string
 	for _, g := range grants {
 		for _, part := range g.Parts() {
-			rows = append(rows, []string{p.Subject(g.Subject), formatGrantResources(part.On), p.UserOr(g.By, g.By.String()), cli.FormatAge(g.At), cli.FormatExpiry(part.Expires)})
+			rows = append(rows, []string{p.Subject(g.Subject), formatGrantResources(p, part.On), p.UserOr(g.By, g.By.String()), p.Age(g.At), p.Expiry(part.Expires)})
 		}
 	}
 	p.Table([]string{"SUBJECT", "ON", "GRANTED BY", "AGE", "EXPIRES"}, rows)

@@ -27,7 +27,7 @@ nodes' configuration). A client chooses its own name. Rules and audit events use
 				return err
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				list, _, err := c.SignIns(ctx, r)
+				list, err := cli.ListPages(ctx, a, c.SignIns, r, &r.After, &r.Limit)
 				if err != nil {
 					return err
 				}
@@ -35,7 +35,7 @@ nodes' configuration). A client chooses its own name. Rules and audit events use
 				return a.ShowPage(list.Next, list, func(p *cli.Page) {
 					p.Table([]string{"USER", "CLIENT", "CLIENT ID", "VALID FOR", "CREATED", "REFRESHED", "ID"}, cli.Map(list.Items, func(s adminapi.SignIn) []string {
 						valid := cli.FirstNonEmpty(s.Endpoint, "all endpoints") + cli.TextIf(s.Admin, ", admin API")
-						return []string{p.User(s.User), cli.FirstNonEmpty(s.ClientName, "-"), s.Client, valid, cli.FormatAge(s.Created), cli.FormatAge(s.Refreshed), s.ID}
+						return []string{p.User(s.User), cli.FirstNonEmpty(s.ClientName, "-"), s.Client, valid, p.Age(s.Created), p.Age(s.Refreshed), s.ID}
 					}))
 				})
 			})

@@ -39,12 +39,11 @@ time zone. A call with the status "no result" is still running, or its node stop
 With --failed, the list also has the other requests that failed, such as connections and requests with
 an expired token. The user is nobody unless the token proves who sent the request.
 
-For the next step, run mcpraft calls show ID. For a spreadsheet, use -o csv.`,
+For the next step, run mcpraft calls show ID. For a spreadsheet of all matching calls, use -o csv.`,
 		Example: `  mcpraft calls ls --user alice@example.org --around 10:03 --failed
   mcpraft calls ls --on server/crm --cause errors --since 1h
-  mcpraft calls ls --since 2026-05-12 --limit 10000 -o csv`,
+  mcpraft calls ls --since 7d -o csv > calls.csv`,
 	}
-	cli.AllowCSV(cmd)
 	return asEventList(a, cmd, true)
 }
 
@@ -80,13 +79,13 @@ func drawCalls(p *cli.Page, list []adminapi.AuditRow) {
 func drawCallsCSV(p *cli.Page, list []adminapi.AuditRow) {
 	header := []string{
 		"id", "time", "user", "user_name", "client", "action", "server", "name", "status", "outcome", "cause",
-		"upstream_status", "summary", "error_text", "ms", "node", "request_id",
+		"upstream_status", "summary", "error_text", "ms", "node", "request_id", "address", "times",
 	}
 	p.Table(header, cli.Map(list, func(r adminapi.AuditRow) []string {
 		c, d := summaryOf(&r), &r.Details
 		return []string{
 			r.ID, r.Timestamp.Format(time.RFC3339Nano), r.User, callerOf(p, &r), d.Client, r.Action, c.Server, c.Name, c.Status, d.Outcome, c.Cause,
-			cli.NumberIf(uint64(d.UpstreamStatus)), c.Summary, d.ErrorText, strconv.FormatFloat(d.Took, 'f', -1, 64), c.Node, d.RequestID,
+			cli.NumberIf(uint64(d.UpstreamStatus)), c.Summary, d.ErrorText, strconv.FormatFloat(d.Took, 'f', -1, 64), c.Node, d.RequestID, r.IPAddress, countOf(&r),
 		}
 	}))
 }

@@ -29,11 +29,12 @@ With --unused, list the servers, tools, grants and API tokens that had no use in
 history could lack a use, the status is "unknown" and the exit code is 8.`,
 		Example: `  mcpraft usage
   mcpraft usage --by group,server -o csv
+  mcpraft usage --group sales --by tool
   mcpraft usage --since 30d --by day,server
   mcpraft usage --unused 60d`,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			unused := cmd.Flags().Changed("unused")
-			for _, name := range []string{"by", "month", "since", "until", "server", "user", "limit"} {
+			for _, name := range []string{"by", "month", "since", "until", "server", "user", "group", "limit"} {
 				if unused && cmd.Flags().Changed(name) {
 					return cli.UsageError(cmd, fmt.Errorf("--unused cannot be used with --%s", name))
 				}
@@ -57,10 +58,10 @@ history could lack a use, the status is "unknown" and the exit code is 8.`,
 	f.StringVar(&r.Until, "until", "", "with --since, report through this `DATE`")
 	f.StringVar(&r.Server, "server", "", "count only calls to the upstream with this `NAME`")
 	f.StringVar(&r.User, "user", "", "count only calls by this `USER`: a name, an email address or an ID")
+	f.StringVar(&r.Group, "group", "", "count only calls by the members of this `GROUP`, such as sales or corp#sales")
 	f.Uint64Var(&r.Limit, "limit", 0, "show only the first `N` rows")
 	cli.DurationVar(f, &window, "unused", 0, "list the objects without a use in this `DURATION`")
 	read.Add(cmd)
-	cli.AllowCSV(cmd)
 	return cmd
 }
 

@@ -45,14 +45,14 @@ Users whom SCIM has provisioned, and who have never authenticated, come last.`,
 				return err
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				list, _, err := c.Users(ctx, r)
+				list, err := cli.ListPages(ctx, a, c.Users, r, &r.After, &r.Limit)
 				if err != nil {
 					return err
 				}
 				a.LearnIssuerNames(ctx, c)
 				return a.ShowPage(list.Next, list, func(p *cli.Page) {
 					p.Table([]string{"ID", "NAME", "EMAIL", "GROUPS", "STATE", "LAST SEEN"}, cli.Map(list.Items, func(u adminapi.User) []string {
-						return []string{p.UserID(u.User), cli.FirstNonEmpty(u.Name, u.Username), emailOf(&u), abbreviateList(u.Groups), u.State, cli.FormatAge(u.LastSeen)}
+						return []string{p.UserID(u.User), cli.FirstNonEmpty(u.Name, u.Username), emailOf(&u), abbreviateList(p, u.Groups), u.State, p.Age(u.LastSeen)}
 					}))
 				})
 			})
@@ -139,23 +139,23 @@ func showUser(p *cli.Page, u *adminapi.UserProfile) {
 	}
 	if section("Clients", "sign_ins", len(u.SignIns)) {
 		p.Table([]string{"CLIENT", "CLIENT ID", "CREATED", "REFRESHED", "ID"}, cli.Map(u.SignIns, func(s adminapi.SignIn) []string {
-			return []string{s.ClientName, s.Client, cli.FormatAge(s.Created), cli.FormatAge(s.Refreshed), s.ID}
+			return []string{s.ClientName, s.Client, p.Age(s.Created), p.Age(s.Refreshed), s.ID}
 		}))
 	}
 	if section("API tokens", "tokens", len(u.Tokens)) {
 		p.Table([]string{"NAME", "FOR", "ROLES", "EXPIRES"}, cli.Map(u.Tokens, func(t adminapi.Token) []string {
-			return []string{t.Name, p.User(t.User), tokenRoles(t), cli.FormatExpiry(t.Expires)}
+			return []string{t.Name, p.User(t.User), tokenRoles(p, t), p.Expiry(t.Expires)}
 		}))
 	}
 	if section("Accounts", "connections", len(u.Connections)) {
 		p.Table([]string{"UPSTREAM", "STATE", "CREATED"}, cli.Map(u.Connections, func(c adminapi.Connection) []string {
-			return []string{c.Upstream, c.State, cli.FormatAge(c.Created)}
+			return []string{c.Upstream, c.State, p.Age(c.Created)}
 		}))
 	}
 	if section("Problems in the last 24 hours", "problems", len(u.Problems)) {
 		p.Table([]string{"EVENT", "AGE", "TOOL", "STATUS", "CAUSE"}, cli.Map(u.Problems, func(r adminapi.AuditRow) []string {
 			c := summaryOf(&r)
-			return []string{r.ID, cli.FormatAge(adminapi.TimeOf(r.Timestamp)), c.Name, c.Status, c.Summary}
+			return []string{r.ID, p.Age(adminapi.TimeOf(r.Timestamp)), c.Name, c.Status, c.Summary}
 		}))
 	}
 }

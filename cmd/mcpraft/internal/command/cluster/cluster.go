@@ -44,14 +44,14 @@ func newMembersCommand(a *cli.App) *cobra.Command {
 					return err
 				}
 				for _, m := range list.Items {
-					if m.Former && a.Flags.Output == cli.FormatTable {
+					if m.Former && a.Flags.Output.HasTables() {
 						a.Note("%s", m.TakesOver())
 					}
 				}
 				return a.Show(list, func(p *cli.Page) {
 					var rows [][]string
 					for _, m := range list.Items {
-						rows = append(rows, []string{m.Node, cli.TextIf(m.Leader, "leader"), cli.YesNo(m.Voter), m.PeerAddr, m.AdminAddr, m.MCPAddr, shortID(m.Disk), m.Binary, cli.FormatAge(m.Started)})
+						rows = append(rows, []string{m.Node, cli.TextIf(m.Leader, "leader"), cli.YesNo(m.Voter), m.PeerAddr, m.AdminAddr, m.MCPAddr, shortID(m.Disk), m.Binary, p.Age(m.Started)})
 					}
 					p.Table([]string{"NODE", "LEADER", "VOTER", "PEER", "ADMIN", "MCP", "DISK", "VERSION", "UP"}, rows)
 				})

@@ -219,14 +219,14 @@ func newRegistryListCommand(a *cli.App) *cobra.Command {
 			}
 			r := &adminapi.EntriesRequest{ReadOptions: options, Type: typ, Prefix: prefix, After: pages.After, Limit: pages.Limit}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				list, _, err := c.Entries(ctx, r)
+				list, err := cli.ListPages(ctx, a, c.Entries, r, &r.After, &r.Limit)
 				if err != nil {
 					return err
 				}
 				return a.ShowPage(list.Next, list, func(p *cli.Page) {
 					var rows [][]string
 					for _, e := range list.Items {
-						rows = append(rows, []string{e.Key, e.Location, e.OwnerNode, strconv.FormatUint(e.Revision, 10), cli.FormatAge(e.Updated)})
+						rows = append(rows, []string{e.Key, e.Location, e.OwnerNode, strconv.FormatUint(e.Revision, 10), p.Age(e.Updated)})
 					}
 					p.Table([]string{"KEY", "LOCATION", "OWNER", "REVISION", "UPDATED"}, rows)
 				})

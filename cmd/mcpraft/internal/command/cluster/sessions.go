@@ -59,7 +59,11 @@ from the node that holds them. Nodes that do not respond are reported.`,
 			}
 			r.After, r.Limit = pages.After, pages.Limit
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				list, err := listSessions(ctx, c, r, all || r.State != "")
+				page := func(ctx context.Context, r *adminapi.SessionsRequest) (adminapi.SessionPage, adminapi.Info, error) {
+					list, err := listSessions(ctx, c, *r, all || r.State != "")
+					return list, adminapi.Info{}, err
+				}
+				list, err := cli.ListPages(ctx, a, page, &r, &r.After, &r.Limit)
 				if err != nil {
 					return err
 				}
@@ -69,7 +73,7 @@ from the node that holds them. Nodes that do not respond are reported.`,
 				return a.ShowPage(list.Next, list, func(p *cli.Page) {
 					var rows [][]string
 					for _, s := range list.Items {
-						rows = append(rows, []string{shortSessionID(s), s.State, p.UserOr(s.User, s.User.String()), p.Client(sessionClient(s)), s.Endpoint, s.Protocol, cli.FormatAge(s.LastActive), cli.FormatAge(s.Created), cli.FirstNonEmpty(s.Transport, "-"), sessionBackend(s)})
+						rows = append(rows, []string{shortSessionID(s), s.State, p.UserOr(s.User, s.User.String()), p.Client(sessionClient(s)), s.Endpoint, s.Protocol, p.Age(s.LastActive), p.Age(s.Created), cli.FirstNonEmpty(s.Transport, "-"), sessionBackend(s)})
 					}
 					p.Table([]string{"ID", "STATE", "USER", "CLIENT", "UPSTREAM", "PROTOCOL", "ACTIVE", "AGE", "TRANSPORT", "BACKEND"}, rows)
 				})

@@ -62,14 +62,14 @@ has no owner while it waits for a person or for the client's next poll.`,
 			}
 			r.Status, r.After, r.Limit = cli.TextIf(!all, r.Status), pages.After, pages.Limit
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				list, _, err := c.Tasks(ctx, &r)
+				list, err := cli.ListPages(ctx, a, c.Tasks, &r, &r.After, &r.Limit)
 				if err != nil {
 					return err
 				}
 				a.LearnIssuerNames(ctx, c)
 				return a.ShowPage(list.Next, list, func(p *cli.Page) {
 					p.Table([]string{"ID", "STATUS", "TOOL", "USER", "OWNER", "SIZE", "AGE"}, cli.Map(list.Items, func(t adminapi.Task) []string {
-						return []string{t.ID, taskStatus(&t), mcpconn.WireName(t.Server, t.Tool), p.User(t.User), cli.FirstNonEmpty(t.OwnerNode, "-"), cli.FormatSize(int64(t.Bytes)), cli.FormatAge(t.Created)}
+						return []string{t.ID, taskStatus(&t), mcpconn.WireName(t.Server, t.Tool), p.User(t.User), cli.FirstNonEmpty(t.OwnerNode, "-"), cli.FormatSize(int64(t.Bytes)), p.Age(t.Created)}
 					}))
 				})
 			})

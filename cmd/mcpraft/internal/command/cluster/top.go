@@ -40,7 +40,7 @@ Keys: n, u, t and w expand nodes, servers, tools and users; s sorts by calls, er
 				return fault.New(fault.Invalid, "top does not support -o yaml, because it streams its output").WithHint("use -o json for one object per line")
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				return top(ctx, a, c, once || a.Flags.Output == cli.FormatTable && !cli.IsTerminal(a.Stdout))
+				return top(ctx, a, c, once || a.Flags.Output == cli.FormatCSV || a.Flags.Output == cli.FormatTable && !cli.IsTerminal(a.Stdout))
 			})
 		},
 	}
@@ -200,6 +200,9 @@ func (s *screen) draw() error {
 		}
 		_, err = s.Stdout.Write(append(cli.EscapeJSON(text), '\n'))
 		return err
+	}
+	if s.Flags.Output == cli.FormatCSV {
+		return s.Show(nil, func(p *cli.Page) { s.newest.draw(p, s.framing) })
 	}
 	var b bytes.Buffer
 	p := &cli.Page{W: &b, Color: s.Color(s.Stdout)}

@@ -62,7 +62,9 @@ func (c *TopView) draw(p *cli.Page, f framing) {
 	}
 	shares := share(tables, f.table, f.lines-2-len(remarks)-2*len(tables))
 	for i, t := range tables {
-		if f.lines == 0 {
+		if p.CSV() {
+			shares[i] = len(t.rows)
+		} else if f.lines == 0 {
 			shares[i] = min(len(t.rows), defaultRows)
 		}
 		p.Line("")

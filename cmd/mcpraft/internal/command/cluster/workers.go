@@ -37,7 +37,7 @@ failure.`,
 					return err
 				}
 				return a.Show(root, func(p *cli.Page) {
-					p.Table([]string{"WORKER", "STRATEGY", "STATE", "RESTARTS", "SINCE", "LAST FAILURE"}, workerRows(nil, root, 0))
+					p.Table([]string{"WORKER", "STRATEGY", "STATE", "RESTARTS", "SINCE", "LAST FAILURE"}, workerRows(p, nil, root, 0))
 				})
 			})
 		},
@@ -47,14 +47,14 @@ failure.`,
 // maxWorkerDepth limits the depth of the printed tree. A node's tree has four levels.
 const maxWorkerDepth = 32
 
-func workerRows(rows [][]string, w adminapi.Worker, depth int) [][]string {
+func workerRows(p *cli.Page, rows [][]string, w adminapi.Worker, depth int) [][]string {
 	name := strings.Repeat("  ", depth) + w.Name
-	rows = append(rows, []string{name, w.Strategy, w.State, strconv.FormatUint(w.Restarts, 10), cli.FormatAge(w.Since), w.LastFailure})
+	rows = append(rows, []string{name, w.Strategy, w.State, strconv.FormatUint(w.Restarts, 10), p.Age(w.Since), w.LastFailure})
 	if depth == maxWorkerDepth {
 		return rows
 	}
 	for _, child := range w.Children {
-		rows = workerRows(rows, child, depth+1)
+		rows = workerRows(p, rows, child, depth+1)
 	}
 	return rows
 }

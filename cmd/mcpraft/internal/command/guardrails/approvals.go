@@ -63,14 +63,15 @@ func newApprovalsListCommand(a *cli.App) *cobra.Command {
 				return cli.UsageError(cmd, errors.New("--all cannot be used with --state"))
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				list, _, err := c.Approvals(ctx, &adminapi.ApprovalsRequest{State: cli.TextIf(!all, state), After: pages.After, Limit: pages.Limit})
+				r := &adminapi.ApprovalsRequest{State: cli.TextIf(!all, state), After: pages.After, Limit: pages.Limit}
+				list, err := cli.ListPages(ctx, a, c.Approvals, r, &r.After, &r.Limit)
 				if err != nil {
 					return err
 				}
 				a.LearnIssuerNames(ctx, c)
 				return a.ShowPage(list.Next, list, func(p *cli.Page) {
 					p.Table([]string{"ID", "STATE", "REQUESTER", "TOOL", "GUARDRAILS", "WAITS FOR", "AGE", "DEADLINE"}, cli.Map(list.Items, func(r adminapi.Approval) []string {
-						return []string{r.ID, r.State, p.User(r.User), toolOf(&r), strings.Join(r.Guardrails, ","), waitsFor(&r), cli.FormatAge(r.Created), deadlineOf(&r)}
+						return []string{r.ID, r.State, p.User(r.User), toolOf(&r), strings.Join(r.Guardrails, ","), waitsFor(&r), p.Age(r.Created), deadlineOf(&r)}
 					}))
 				})
 			})

@@ -20,7 +20,8 @@ func newTaintsCommand(a *cli.App) *cobra.Command {
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				list, _, err := c.Taints(ctx, &adminapi.TaintsRequest{User: cli.FirstNonEmpty(args...), After: pages.After, Limit: pages.Limit})
+				r := &adminapi.TaintsRequest{User: cli.FirstNonEmpty(args...), After: pages.After, Limit: pages.Limit}
+				list, err := cli.ListPages(ctx, a, c.Taints, r, &r.After, &r.Limit)
 				if err != nil {
 					return err
 				}

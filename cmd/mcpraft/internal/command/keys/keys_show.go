@@ -39,7 +39,7 @@ func drawKeys(p *cli.Page, keys *adminapi.Keys) {
 	p.Line("")
 	var rows [][]string
 	row := func(purpose string, k adminapi.Key, size, state string) {
-		rows = append(rows, []string{purpose, k.ID, k.Algorithm, fmt.Sprint(k.KeyLength), fmt.Sprint(k.IVLength), k.Mode, cli.FormatAge(k.Created), size, state})
+		rows = append(rows, []string{purpose, k.ID, k.Algorithm, fmt.Sprint(k.KeyLength), fmt.Sprint(k.IVLength), k.Mode, p.Age(k.Created), size, state})
 	}
 	for _, k := range keys.Ring {
 		row("key ring", k, "", "")

@@ -48,7 +48,7 @@ func newConnectionsListCommand(a *cli.App) *cobra.Command {
 			}
 			r.Upstream, r.After, r.Limit = cli.FirstNonEmpty(args...), pages.After, pages.Limit
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				list, _, err := c.Connections(ctx, r)
+				list, err := cli.ListPages(ctx, a, c.Connections, r, &r.After, &r.Limit)
 				if err != nil {
 					return err
 				}
@@ -59,7 +59,7 @@ func newConnectionsListCommand(a *cli.App) *cobra.Command {
 						if c.User != nil {
 							user = p.UserOr(*c.User, c.User.String())
 						}
-						return []string{c.Upstream, user, c.State, cli.YesNo(c.Catalog), cli.FormatAge(c.Created), c.Used.Time().UTC().Format("2006-01-02"), cli.FirstNonEmpty(c.Reason, "-")}
+						return []string{c.Upstream, user, c.State, cli.YesNo(c.Catalog), p.Age(c.Created), c.Used.Time().UTC().Format("2006-01-02"), cli.FirstNonEmpty(c.Reason, "-")}
 					}))
 				})
 			})

@@ -198,10 +198,10 @@ var credentialKind = cli.Kind[adminapi.Credential]{
 		return c.RemoveCredential(ctx, &adminapi.RemoveCredentialRequest{WriteOptions: o, Name: name})
 	},
 	Header: []string{"NAME", "KIND", "HEADER", "TOKEN URL", "ACCESS TOKEN", "UPDATED", "REVISION"},
-	Row: func(c adminapi.Credential) []string {
+	NamedRow: func(p *cli.Page, c adminapi.Credential) []string {
 		return []string{
 			c.Name, c.Kind, credentialHeaders(c), cli.FirstNonEmpty(c.TokenURL, "-"), tokenState(c),
-			cli.FormatAge(c.Updated), strconv.FormatUint(c.Revision, 10),
+			p.Age(c.Updated), strconv.FormatUint(c.Revision, 10),
 		}
 	},
 	Detail: func(_ context.Context, _ *adminapi.Client, p *cli.Page, c adminapi.Credential) {

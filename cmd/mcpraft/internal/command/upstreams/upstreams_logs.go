@@ -55,7 +55,7 @@ func showLog(p *cli.Page, log adminapi.UpstreamLog) {
 	}
 }
 
-func processRows(list []adminapi.Process) (rows [][]string) {
+func processRows(page *cli.Page, list []adminapi.Process) (rows [][]string) {
 	for _, p := range list {
 		pid := "-"
 		if p.PID != 0 {
@@ -74,7 +74,7 @@ func processRows(list []adminapi.Process) (rows [][]string) {
 		case p.Standby:
 			role = "standby, starting"
 		}
-		rows = append(rows, []string{p.Slot, p.Node, role, pid, memory, strconv.FormatUint(p.Restarts, 10), cli.FormatAge(p.Since), cli.FirstNonEmpty(p.Problem, p.LastExit, "-")})
+		rows = append(rows, []string{p.Slot, p.Node, role, pid, memory, strconv.FormatUint(p.Restarts, 10), page.Age(p.Since), cli.FirstNonEmpty(p.Problem, p.LastExit, "-")})
 	}
 	return rows
 }

@@ -8,12 +8,11 @@ import { clock, plain, plural, timeZone } from '../lib/format.js';
 import { useQuery } from '../lib/route.js';
 import { Button } from '../ui/actions.js';
 import { Banner, Card } from '../ui/basics.js';
-import { useSubmit } from '../ui/dialog.js';
 import { Empty, ErrorBanner, Loaded, Page } from '../ui/page.js';
 import { Pager, Table } from '../ui/table.js';
 import { isUnverified } from '../ui/client.js';
 import { Call, CallStatus, clientOf } from './call.js';
-import { exportCalls } from './calls-export.js';
+import { useExport } from './calls-export.js';
 import { Filters, periods } from './calls-filters.js';
 
 /** @typedef {import('../lib/calls.js').CallFilters} CallFilters */
@@ -22,7 +21,7 @@ export default function Calls() {
 	const filters = useQuery();
 	const query = callQuery(filters);
 	const [following, setFollowing] = useState(false);
-	const exporting = useSubmit();
+	const exporting = useExport(query);
 	const list = usePages('/v1/audit', query, { cursor: 'cursor' });
 	useEffect(() => (following ? follow(list.reload) : undefined), [following, JSON.stringify(query), list.page]);
 	const listed = list.data?.items.find((/** @type {API.AuditRow} */ e) => e.id === filters.id);
@@ -30,7 +29,7 @@ export default function Calls() {
 	const selected = listed ?? (other.data?.call && other.data);
 	const actions = [
 		{ label: following ? 'Stop following' : 'Follow', icon: following ? 'off' : 'play', run: () => setFollowing(!following) },
-		{ label: exporting.busy ? 'Exporting…' : 'Export CSV', icon: 'download', run: () => exporting.busy || exporting.submit(() => exportCalls(query)) },
+		exporting.action,
 	].map((action) => html`<${Button} action=${{ ...action, readOnly: true }} />`);
 	return html`<${Page} title="Calls" description="Recent calls and failed connections on all nodes, with their causes." actions=${actions}>
 		<${Filters} filters=${filters} since=${query.since} />

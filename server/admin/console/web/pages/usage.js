@@ -1,9 +1,10 @@
 // Totals of calls for one month.
 import { html } from '../lib/html.js';
 import { can, get } from '../lib/api.js';
-import { csv } from '../lib/csv.js';
+import { csv, csvFile } from '../lib/csv.js';
 import { useData } from '../lib/data.js';
 import { clientName, command, latency, number, plain, plural, sentence, subjectName } from '../lib/format.js';
+import { describeSubject, shortSubject, subjectsText } from '../lib/names.js';
 import { href, setQuery, useQuery } from '../lib/route.js';
 import { Card, download, Icon, Meter, Tile } from '../ui/basics.js';
 import { Client } from '../ui/client.js';
@@ -39,19 +40,20 @@ function Month() {
 	const fields = ['server', 'tool', ...(can('users.read') ? ['user', 'group', 'client'] : [])];
 	const month = choices.includes(query.month) ? query.month : choices[0];
 	const by = fields.includes(query.by) ? query.by : fields[0];
-	const report = useData('/v1/usage', { month, limit: maxRows });
-	const grouped = useData(by !== 'server' && '/v1/usage', { month, by, limit: maxRows });
+	const group = (can('users.read') && query.group) || '';
+	const report = useData('/v1/usage', { month, group, limit: maxRows });
+	const grouped = useData(by !== 'server' && '/v1/usage', { month, group, by, limit: maxRows });
 	const options = choices.map((value) => ({ value, label: dateFormat({ month: 'long', year: 'numeric' }).format(Date.parse(value)) }));
-	const actions = html`<${Select} aria-label="Month" options=${options} value=${month} onChange=${(/** @type {string} */ value) => setQuery({ month: value })} />
-		<button type="button" class="btn" onClick=${() => exportCSV(month, by)}><${Icon} name="download" />Export CSV</button>`;
+	const actions = html`<${GroupFilter} month=${month} group=${group} /><${Select} aria-label="Month" options=${options} value=${month} onChange=${(/** @type {string} */ value) => setQuery({ month: value })} />
+		<button type="button" class="btn" onClick=${() => exportCSV(month, group, by)}><${Icon} name="download" />Export CSV</button>`;
 	const picker = html`<${Segments} label="Group by" options=${fields.map((value) => ({ value, label: sentence(value) }))} value=${by}
 		onChange=${(/** @type {string} */ value) => setQuery({ by: value })} />`;
 	return html`<${Page} title="Usage" description=${report.data ? describe(report.data.coverage) : 'Calls by server, tool and user.'} actions=${actions}>
 		<${Loaded} of=${report} what="usage">${(/** @type {API.UsageReport} */ data) => html`
-			<${Gaps} of=${data.coverage} /><${Tiles} report=${data} month=${month} running=${month === choices[0]} /><${CallsPerDay} month=${month} />
+			<${Gaps} of=${data.coverage} /><${Tiles} report=${data} month=${month} group=${group} running=${month === choices[0]} />${!group && html`<${CallsPerDay} month=${month} />`}
 			<div class="cols usage">
 				<${Card} title="Totals" aside=${picker}>
-					<${Loaded} of=${by === 'server' ? report : grouped} what="totals" inCard>${(/** @type {API.UsageReport} */ totals) => html`<${Totals} report=${totals} month=${month} />`}<//>
+					<${Loaded} of=${by === 'server' ? report : grouped} what="totals" inCard>${(/** @type {API.UsageReport} */ totals) => html`<${Totals} report=${totals} month=${month} group=${group} />`}<//>
 				<//>
 				<${UnusedSummary} />
 			</div>`}<//>
@@ -61,23 +63,32 @@ function Month() {
 /** @param {string | undefined} name */
 const isPlaceholder = (name) => name?.startsWith('(');
 
+/** GroupFilter offers the groups that have calls in a month. @param {{month: string, group: string}} props */
+function GroupFilter({ month, group }) {
+	/** @type {API.UsageRow[]} */
+	const rows = useData(can('users.read') && '/v1/usage', { month, by: 'group', limit: maxRows }).data?.items ?? [];
+	const groups = [...new Set([group, ...rows.map((row) => row.group)])].filter((name) => name && !isPlaceholder(name));
+	const options = groups.map((value) => ({ value, label: subjectsText([value]) })).sort((a, b) => a.label.localeCompare(b.label));
+	return groups.length > 0 && html`<${Select} aria-label="Only this group" options=${[{ value: '', label: 'All groups' }, ...options]} value=${group} onChange=${(/** @type {string} */ value) => setQuery({ group: value })} />`;
+}
+
 /**
  * CallsLink links a count to its calls, if the Calls page can select them.
  * @param {{row: API.UsageRow, show: 'errors' | 'denied', coverage: API.UsageCoverage, children: any}} props
  */
 function CallsLink({ row, show, coverage, children }) {
 	const { server, tool, user } = row;
-	if (!row[show] || !can('audit.read') || row.group || row.client || [server, tool, user].some(isPlaceholder)) return children;
+	if (useQuery().group || !row[show] || !can('audit.read') || row.group || row.client || [server, tool, user].some(isPlaceholder)) return children;
 	const filters = Object.entries({ show, server, tool, user, since: coverage.from, until: coverage.to }).filter(([, value]) => value);
 	return html`<a class="link" href="${href('calls')}?${new URLSearchParams(filters)}">${children}</a>`;
 }
 
-/** @param {{report: API.UsageReport, month: string, running: boolean}} props running is set for the current month */
-function Tiles({ report: { total, coverage }, month, running }) {
+/** @param {{report: API.UsageReport, month: string, group: string, running: boolean}} props running is set for the current month */
+function Tiles({ report: { total, coverage }, month, group, running }) {
 	const previous = monthBefore(month, 1);
 	const recorded = Date.parse(coverage.recorded_since) <= Date.parse(previous);
 	/** @type {API.UsageCounts | undefined} */
-	const before = useData(recorded && '/v1/usage', { month: previous, limit: 1 }).data?.total;
+	const before = useData(recorded && '/v1/usage', { month: previous, group, limit: 1 }).data?.total;
 	const name = dateFormat({ month: 'long' }).format(Date.parse(previous));
 	const compare = (/** @type {'calls' | 'users'} */ field) => {
 		if (!before) return `No full history for ${name}`;
@@ -118,8 +129,8 @@ function Name({ row, by }) {
 	return name;
 }
 
-/** @param {{report: API.UsageReport, month: string}} props */
-function Totals({ report: { by: fields, items, total, omitted, coverage }, month }) {
+/** @param {{report: API.UsageReport, month: string, group: string}} props */
+function Totals({ report: { by: fields, items, total, omitted, coverage }, month, group }) {
 	if (!items.length) return html`<${Empty} icon="usage" title="No calls in this month">Calls appear here as soon as they end.<//>`;
 	const by = fields.at(-1);
 	/** @type {(title: string, show: 'errors' | 'denied', style: string) => import('../ui/table.js').Column} */
@@ -135,18 +146,18 @@ function Totals({ report: { by: fields, items, total, omitted, coverage }, month
 	];
 	return html`<${Table} label="Totals" items=${items} id=${(/** @type {API.UsageRow} */ r) => `${r.server} ${r[by]}`} columns=${columns} sortBy="Calls" limit=${20} />
 		<footer><small class="grow">${plural(items.length, by)}${omitted && `, and ${number(omitted)} more in the export`}${by === 'group' && '. A user counts in each of their groups.'}</small>
-			<code class="muted wide">${command('mcpraft', 'usage', '--month', month, '--by', by)}</code></footer>`;
+			<code class="muted wide">${command('mcpraft', 'usage', '--month', month, group && '--group', group && shortSubject(group), '--by', by)}</code></footer>`;
 }
 
-/** exportCSV saves a report with the columns of the CLI. @param {string} month @param {string} by */
-async function exportCSV(month, by) {
+/** exportCSV saves a report with the columns of the CLI. @param {string} month @param {string} group @param {string} by */
+async function exportCSV(month, group, by) {
 	try {
 		/** @type {API.UsageReport} */
-		const report = await get('/v1/usage', { month, by });
+		const report = await get('/v1/usage', { month, group, by });
 		const names = ['server', 'tool'].includes(by) ? [] : [`${by}_name`];
 		const header = [...report.by, ...names, 'calls', 'users', 'errors', 'denied', 'other', 'mean_ms', 'last_used'];
 		const rows = report.items.map((row) => header.map((field) => (names.includes(field) ? nameOf[by](row) : row[field])));
-		download(`usage-${month}-by-${by}.csv`, csv([header, ...rows]), 'text/csv');
+		download(`usage-${month}${group && `-of-${describeSubject(group).label}`}-by-${by}.csv`, csvFile(csv([header, ...rows])), 'text/csv');
 	} catch (error) {
 		toast(`Cannot export the usage: ${error.message}`);
 	}
