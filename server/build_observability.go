@@ -183,7 +183,8 @@ func (s *Server) resetOutcomes(changes []fsm.Change) {
 // buildNodeMetrics creates the statistics and the metrics of the node itself.
 func (s *Server) buildNodeMetrics() {
 	s.nodeStats = nodestats.New(machine.New(s.c.Node.Dir).Read, s.app)
-	s.registry.MustRegister(nodemetrics.NewCollector(s.node, s.nodeStats.Machine, s.c.Node.Binary, s.started))
+	ready := func() bool { return s.passes(adminapi.Readyz) }
+	s.registry.MustRegister(nodemetrics.NewCollector(s.node, ready, s.nodeStats.Machine, s.c.Node.Binary, s.started))
 }
 
 // app returns this node's application statistics for a sample.

@@ -95,11 +95,12 @@ tests:
         eval_time: 6m
         exp_samples: [{labels: 'ALERTS{alertname="McpraftFollowerLags", alertstate="firing", instance="node-2", severity="warning"}', value: 1}]
 
-  - name: McpraftNotReady
+  - name: McpraftNotReady omits a node that still serves
     interval: 1m
     input_series:
-      - {series: 'mcpraft_problems{level="fail", kind="cluster", name="not_ready", node="n2", local="false", instance="node-1"}', values: _x5 1x5}
-      - {series: 'mcpraft_problems{level="fail", kind="cluster", name="not_ready", node="n2", local="true", instance="node-2"}', values: _x5 1x5}
+      - {series: 'mcpraft_problems{level="fail", kind="cluster", name="not_ready", node="n1", local="true", instance="node-1"}', values: _x5 1x5}
+      - {series: 'mcpraft_ready{instance="node-1"}', values: 1x10}
+      - {series: 'mcpraft_ready{instance="node-2"}', values: 1x4 0x5}
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing", alertname!~"Mcpraft(Problem|ClusterMissing|HealthUnknown)"}', eval_time: 6m}
       - expr: ALERTS{alertstate="firing", alertname!~"Mcpraft(Problem|ClusterMissing|HealthUnknown)"}

@@ -215,6 +215,9 @@ func (l *link) serve(c *connection) (pause time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	defer close(c.gone)
+	if l.class == 0 {
+		l.port.o.Metrics.rtt.DeleteLabelValues(l.node)
+	}
 	lived := time.Since(l.since)
 	l.up, l.since, l.last = nil, time.Now(), unreachable(c.target, err)
 	if lived < minConnectionLifetime && !errors.Is(err, errAdopted) {

@@ -63,7 +63,7 @@ func callKinds() []callKind {
 		{"a tool that fails, in the modern era", 300, modern("/mcp", "web__bad"), 1, 0, 1, one("tools/call", "web__bad", "tool_error")},
 		{"an unknown tool", 300, old(call("web__none")), 1, 1, 0, one("tools/call", "", "-32602")},
 		{"an unknown tool of the modern era", 300, modern("/mcp", "web__none"), 1, 1, 0, one("tools/call", "", "-32602")},
-		{"an unknown tool that the server is asked for", 300, modern("/servers/web/mcp", "none"), 1, 1, 0, one("tools/call", "_other", "-32602")},
+		{"an unknown tool that the server is asked for", 300, modern("/servers/web/mcp", "none"), 1, 1, 0, one("tools/call", "web___other", "-32602")},
 		{"a ping", 300, old(ping), 1, 0, 0, one("ping", "", "")},
 		{"a notification", 600, old(told), 1, 0, 0, nil},
 		{"a foreign token", 150, func(c *clustertest.Cluster, n int, _ string) (*http.Response, error) {

@@ -97,9 +97,20 @@ func (p Panel) object() object {
 	return o
 }
 
+var rateOf = regexp.MustCompile(`rate\((\w+\{[^}]*\})\[\$__rate_interval\]\)`)
+
+// rateFromZero replaces rate(), which misses everything that a series has counted before its first sample. A series
+// began at 0 if its node was scraped without it, or has just started.
+const rateFromZero = `(($1 unless $1 offset $$__rate_interval) / ($$__rate_interval_ms / 1000) and on (cluster, instance) ` +
+	`(mcpraft_uptime_seconds{} offset $$__rate_interval or mcpraft_uptime_seconds{} < $$__rate_interval_ms / 1000) or $0)`
+
 // Expr is the query with all filters.
 func (p Panel) Expr() string {
-	return strings.NewReplacer(`{}`, `{cluster=~"$cluster",instance=~"$node"}`, `{`, `{cluster=~"$cluster",instance=~"$node",`).Replace(p.Query)
+	query := p.Query
+	if !strings.Contains(query, "mcpraft_system_") { // the machine's counters are older than the node
+		query = rateOf.ReplaceAllString(query, rateFromZero)
+	}
+	return strings.NewReplacer(`{}`, `{cluster=~"$cluster",instance=~"$node"}`, `{`, `{cluster=~"$cluster",instance=~"$node",`).Replace(query)
 }
 
 var summedBy = regexp.MustCompile(`\bby \(([^)]*)\)`)

@@ -110,7 +110,7 @@ type Error interface {
 // Details of a fault.Error. They survive the trip between nodes, and MCP clients do not receive them.
 const (
 	Detail     = "cause"
-	DetailRule = "cause_rule" // the rate limit that denied the call, or the creator who stops its token
+	DetailRule = "cause_rule" // the rate limit that denied the call, or "TOKEN by CREATOR" for TokenStopped
 )
 
 // Errors is the filter value that selects every cause for which [IsError] is true.

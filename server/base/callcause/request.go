@@ -7,6 +7,7 @@ import (
 
 // The subcauses of requests that the gateway rejects before it looks for a server.
 const (
+	Challenge      = Denied + "/oauth_challenge" // makes a working client sign in, or refresh its token
 	TokenExpired   = Denied + "/token_expired"
 	TokenRevoked   = Denied + "/token_revoked"
 	TokenStopped   = Denied + "/token_stopped"
@@ -46,6 +47,7 @@ const (
 )
 
 var rejections = map[string]text{
+	Challenge:      {sentence: "The client was asked to sign in, or to refresh its token", next: noToken.next},
 	TokenExpired:   {sentence: "The token has expired", next: renewToken},
 	TokenRevoked:   {sentence: "The token was revoked, or its sign-in has ended", next: renewToken},
 	TokenStopped:   {sentence: "The API token has stopped, because {creator} is blocked or deactivated", next: "If a service still needs the token, become its creator, and give the service the new secret. To do so, run: mcpraft token rotate {token}"},

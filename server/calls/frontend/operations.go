@@ -1,6 +1,8 @@
 package frontend
 
 import (
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -10,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/observability/nodestats"
@@ -17,7 +20,7 @@ import (
 
 const (
 	// MaxNamed is the number of tools, and of servers, that get individual metrics, in order of
-	// first use. The rest are counted together.
+	// first use. The other tools of a server are counted together, as SERVER___other.
 	MaxNamed = 100
 
 	otherName  = nodestats.Other
@@ -32,6 +35,7 @@ var latencyBuckets = []float64{0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.
 type operations struct {
 	lists      func(server, tool string) bool
 	seconds    *prometheus.HistogramVec
+	calls      *prometheus.CounterVec
 	all        nodestats.Latency
 	messages   atomic.Uint64
 	errors     atomic.Uint64
@@ -41,6 +45,7 @@ type operations struct {
 	series  sync.Map // operation to *measured
 	mu      sync.Mutex
 	tools   map[string]*nodestats.Use
+	others  map[string]*nodestats.Use // by SERVER___other
 	servers map[string]*nodestats.Use
 	users   users
 }
@@ -53,7 +58,8 @@ type operation struct {
 
 type measured struct {
 	seconds prometheus.Observer
-	of      []*nodestats.Use // usage of the target tool and server
+	calls   [exchange.Lost + 1]prometheus.Counter // by result; nil unless it is a tool's
+	of      []*nodestats.Use                      // usage of the target tool and server
 }
 
 func newOperations(r prometheus.Registerer, lists func(server, tool string) bool) *operations {
@@ -61,12 +67,16 @@ func newOperations(r prometheus.Registerer, lists func(server, tool string) bool
 		lists: lists,
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "mcp_server_operation_duration_seconds",
-			Help: "Duration of client requests, by method, tool (as SERVER__TOOL; only the first 100 tools used) and error type.", Buckets: latencyBuckets,
+			Help: "Duration of client requests, by method, tool (as SERVER__TOOL; after the first 100 tools used, SERVER___other) and error type.", Buckets: latencyBuckets,
 		}, []string{"mcp_method_name", "gen_ai_tool_name", "error_type"}),
-		tools: make(map[string]*nodestats.Use), servers: make(map[string]*nodestats.Use),
+		calls: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "mcpraft_tool_calls_total",
+			Help: "Tool calls, by tool (as in mcp_server_operation_duration_seconds) and result. A tool's first call starts all results at 0.",
+		}, []string{"tool", "result"}),
+		tools: make(map[string]*nodestats.Use), others: make(map[string]*nodestats.Use), servers: make(map[string]*nodestats.Use),
 	}
 	if r != nil {
-		r.MustRegister(o.seconds)
+		r.MustRegister(o.seconds, o.calls)
 	}
 	return o
 }
@@ -74,7 +84,9 @@ func newOperations(r prometheus.Registerer, lists func(server, tool string) bool
 // observe counts a finished message. It records no latency for subscriptions, whose duration is up
 // to the client.
 func (o *operations) observe(method string, m *exchange.Message) {
-	o.messages.Add(1)
+	if o.messages.Add(1); m.Outcome.Cause == callcause.Challenge { // neither an error nor a denial
+		return
+	}
 	switch m.Outcome.Result {
 	case exchange.OK:
 	case exchange.ToolError:
@@ -122,6 +134,9 @@ func operationOf(method string, m *exchange.Message) operation {
 
 // countUse counts a request for its server, tool and user.
 func (o *operations) countUse(s *measured, m *exchange.Message) {
+	if calls := s.calls[m.Outcome.Result]; calls != nil && !m.TaskResult {
+		calls.Inc()
+	}
 	note := func(u *nodestats.Use) {
 		switch {
 		case m.TaskResult: // its call has been counted with that outcome
@@ -171,16 +186,21 @@ func (o *operations) measure(key operation) *measured {
 	defer o.mu.Unlock()
 	s, name, kind, known := new(measured), "", key.err, true
 	if key.server != "" {
-		u, _ := of(o.servers, key.server, true)
-		s.of = append(s.of, u)
+		s.of = append(s.of, of(o.servers, key.server))
 	}
 	if key.tool != "" {
-		var u *nodestats.Use
+		named := o.tools
 		name = key.server + "__" + key.tool
-		if u, known = of(o.tools, name, key.private || o.lists(key.server, key.tool)); !known {
-			name = otherName
+		if named[name] == nil && (len(named) >= MaxNamed || !key.private && !o.lists(key.server, key.tool)) {
+			named, name, key.tool = o.others, key.server+"__"+otherName, otherName
+			if found, ok := o.series.Load(key); ok {
+				return found.(*measured)
+			}
 		}
-		s.of = append(s.of, u)
+		s.of = append(s.of, of(named, name))
+		for result := range s.calls {
+			s.calls[result] = o.calls.WithLabelValues(name, exchange.Result(result).String())
+		}
 	}
 	if code, err := strconv.Atoi(kind); err == nil && !knownCode(code) {
 		kind, known = otherError, false
@@ -192,22 +212,15 @@ func (o *operations) measure(key operation) *measured {
 	return s
 }
 
-// of returns the usage counter for name. It returns the shared counter and false if there are too
-// many names or the name does not exist.
-func of(all map[string]*nodestats.Use, name string, exists bool) (u *nodestats.Use, named bool) {
-	if all[name] == nil {
-		named := len(all)
-		if all[otherName] != nil {
-			named--
-		}
-		if !exists || named >= MaxNamed {
-			name = otherName
-		}
+// of returns the usage counter for name, or the shared counter if there are too many names.
+func of(all map[string]*nodestats.Use, name string) *nodestats.Use {
+	if all[name] == nil && len(all) >= MaxNamed {
+		name = otherName
 	}
 	if all[name] == nil {
 		all[name] = &nodestats.Use{Took: new(nodestats.Latency)}
 	}
-	return all[name], name != otherName
+	return all[name]
 }
 
 // knownCode reports whether a JSON-RPC error code gets its own series. Servers can invent arbitrary
@@ -227,10 +240,12 @@ func (o *operations) deleteUpstream(server string) {
 		return true
 	})
 	delete(o.servers, server)
-	for name := range o.tools {
+	for _, name := range slices.AppendSeq([]string{server + "__" + otherName}, maps.Keys(o.tools)) {
 		if strings.HasPrefix(name, server+"__") {
 			o.seconds.DeletePartialMatch(prometheus.Labels{"gen_ai_tool_name": name})
+			o.calls.DeletePartialMatch(prometheus.Labels{"tool": name})
 			delete(o.tools, name)
+			delete(o.others, name)
 		}
 	}
 }
@@ -253,7 +268,7 @@ func (f *Frontend) Sample() nodestats.App {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	a.Tools, a.Servers = used(o.tools), used(o.servers)
+	a.Tools, a.Servers = append(used(o.tools), used(o.others)...), used(o.servers)
 	return a
 }
 

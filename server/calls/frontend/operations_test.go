@@ -68,15 +68,20 @@ func TestOperationsAreCountedUnderBoundedNames(t *testing.T) {
 	if n := uint64(2*(MaxNamed+50) + 2); a.Messages != n || a.Errors != MaxNamed+50+1 || a.ToolErrors != 1 {
 		t.Errorf("%d messages, %d errors, %d of tools", a.Messages, a.Errors, a.ToolErrors)
 	}
-	if len(a.Tools) != MaxNamed+1 || len(a.Servers) != 2 {
-		t.Errorf("%d tools and %d servers have numbers, want %d and 2", len(a.Tools), len(a.Servers), MaxNamed+1)
+	if len(a.Tools) != MaxNamed+2 || len(a.Servers) != 2 {
+		t.Errorf("%d tools and %d servers have numbers, want %d and 2", len(a.Tools), len(a.Servers), MaxNamed+2)
 	}
-	others := slices.IndexFunc(a.Tools, func(u nodestats.Used) bool { return u.Name == otherName })
-	if others < 0 || a.Tools[others].Calls != 2*50+2 || a.Tools[others].Errors != 50+2 {
+	others := slices.IndexFunc(a.Tools, func(u nodestats.Used) bool { return u.Name == "crm___other" })
+	if others < 0 || a.Tools[others].Calls != 2*50+1 || a.Tools[others].Errors != 50+1 {
 		t.Errorf("what has no name of its own: %+v", a.Tools)
 	}
 	if n := testutil.CollectAndCount(o.seconds); n > 2*(MaxNamed+1)+2 {
 		t.Errorf("the histogram has %d series", n)
+	}
+	for result, want := range map[string]float64{"tool_error": 1, "lost": 0} { // a server that starts late has its own series
+		if got := testutil.ToFloat64(o.calls.WithLabelValues("files___other", result)); got != want {
+			t.Errorf("files has %v calls with the result %s, want %v", got, result, want)
+		}
 	}
 	f.Forget("crm")
 	call("files", "read", exchange.Outcome{Result: exchange.ToolError, Error: "tool_error"})

@@ -17,6 +17,7 @@ import (
 // A Collector reads the node's state at scrape time, so its metrics cost nothing between scrapes.
 type Collector struct {
 	node    *raftnode.Node
+	ready   func() bool
 	machine func() (machine.Sample, bool)
 	started time.Time
 	build   prometheus.Metric
@@ -26,7 +27,7 @@ func gauge(name, help string) *prometheus.Desc { return prometheus.NewDesc(name,
 
 var (
 	descUptime    = gauge("mcpraft_uptime_seconds", "Time since this process started.")
-	descReady     = gauge("mcpraft_ready", "1 if this node is ready to receive traffic.")
+	descReady     = gauge("mcpraft_ready", "1 if this node passes /readyz, so that load balancers send it traffic.")
 	descHasLeader = gauge("mcpraft_raft_has_leader", "1 if this node knows a leader.")
 	descIsLeader  = gauge("mcpraft_raft_is_leader", "1 if this node is the leader.")
 	descTerm      = gauge("mcpraft_raft_term", "Current term.")
@@ -55,11 +56,12 @@ var (
 	descStalls = prometheus.NewDesc("mcpraft_pebble_stalls_total", "Write stalls of the state machine's storage.", nil, nil)
 )
 
-// NewCollector returns the Collector of a node that runs the given version.
-func NewCollector(node *raftnode.Node, machine func() (machine.Sample, bool), binary string, started time.Time) *Collector {
+// NewCollector returns the Collector of a node that runs the given version. ready is the result of /readyz.
+func NewCollector(node *raftnode.Node, ready func() bool, machine func() (machine.Sample, bool), binary string, started time.Time) *Collector {
 	build := prometheus.NewDesc("mcpraft_build_info", "Always 1. Labels give the mcpraft and Go versions.", []string{"version", "go"}, nil)
 	return &Collector{
 		node:    node,
+		ready:   ready,
 		machine: machine,
 		started: started,
 		build:   prometheus.MustNewConstMetric(build, prometheus.GaugeValue, 1, binary, runtime.Version()),
@@ -77,7 +79,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	out <- c.build
 	send(descUptime, time.Since(c.started).Seconds())
 	s := c.node.Status()
-	send(descReady, one(s.Ready && c.node.Withdrawn() == nil))
+	send(descReady, one(c.ready()))
 	send(descHasLeader, one(s.Leader != ""))
 	send(descIsLeader, one(s.Role == "leader"))
 	send(descTerm, float64(s.Term))

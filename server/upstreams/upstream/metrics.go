@@ -39,7 +39,7 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Namespace: "mcpraft", Subsystem: "upstream", Name: "call_seconds",
 			Help:    "Time from sending a call to an upstream until its response.",
-			Buckets: []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60},
+			Buckets: []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 120, 300},
 		}, []string{"upstream"}),
 		probes:       counter("probes_total", "Probes of an upstream's era, by result: modern, legacy, inconclusive, failed.", "result"),
 		sessions:     counter("sessions_total", "Upstream sessions, by event: opened, reopened, lost.", "event"),
@@ -76,7 +76,11 @@ type upstreamMetrics struct {
 	time  prometheus.Observer
 }
 
+// upstream returns the metrics of an upstream. The usual failures start at 0, because rate() misses a series' first sample.
 func (m *Metrics) upstream(alias string) upstreamMetrics {
+	for _, kind := range []fault.Kind{fault.Unreachable, fault.OutcomeUnknown, fault.Timeout, fault.Overloaded, fault.Unavailable} {
+		m.calls.WithLabelValues(alias, kind.String())
+	}
 	return upstreamMetrics{all: m, alias: alias, ok: m.calls.WithLabelValues(alias, "ok"), time: m.seconds.WithLabelValues(alias)}
 }
 

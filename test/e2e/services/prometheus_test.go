@@ -36,33 +36,14 @@ func TestPrometheusAnswersEveryQuestion(t *testing.T) {
 		clustertest.AdminTLS, "access.mode=enforce", "pitr.wal_archive.flush=1s", "telemetry.otlp.endpoint=" + broken.URL,
 		"backup.destination.type=local", "backup.destination.path=" + filepath.Join(c.Dir, "archive"),
 	}
-	for i := range c.Nodes {
-		c.Start(i)
-	}
-	run := func(line string) string {
-		t.Helper()
-		out, talk, code := clustertest.RunCLI(t, c.Dir, strings.Fields(line)...)
-		if code != 0 {
-			t.Fatalf("mcpraft %s = %d\n%s%s", line, code, out, talk)
-		}
-		return out
-	}
-	succeeds := func(line string) {
-		t.Helper()
-		clustertest.Eventually(t, "mcpraft "+line+" succeeds", func() bool {
-			_, _, code := clustertest.RunCLI(t, c.Dir, strings.Fields(line)...)
-			return code == 0
-		})
-	}
-	run(fmt.Sprintf("context add prod --addr %s,%s,%s --token-file token --ca-file ca.crt", c.Nodes[0].Admin, c.Nodes[1].Admin, c.Nodes[2].Admin))
-	succeeds("status --exit-code")
+	run := startProduction(c)
 	printed := run("token create prometheus --role metrics --expires 366d")
 	p, metrics := startPrometheus(c, printed), strings.TrimSpace(printed)
 	run("upstreams add demo " + fakes.StartCounted(t).URL + "/mcp")
 	run("upstreams add broken " + broken.URL + "/mcp")
 	run("limits put few --limit 1 --window 1m --on demo__echo")
 	run("upstreams cache demo --lists --ttl 1s")
-	succeeds("backup verify --level drill")
+	succeeds(c, "backup verify --level drill")
 	callInAllWays(c, metrics)
 	var led struct{ Node string }
 	if err := json.Unmarshal([]byte(run("cluster leader show -o json")), &led); err != nil {
@@ -84,6 +65,32 @@ func TestPrometheusAnswersEveryQuestion(t *testing.T) {
 		return len(missing) == 0
 	})
 	checkMetrics(c, c.Nodes[(c.Index(led.Node)+1)%3], metrics)
+}
+
+// startProduction starts the nodes, and returns a function that runs the CLI in a context for all of them.
+func startProduction(c *clustertest.Cluster) (run func(line string) string) {
+	for i := range c.Nodes {
+		c.Start(i)
+	}
+	run = func(line string) string {
+		c.T.Helper()
+		out, talk, code := clustertest.RunCLI(c.T, c.Dir, strings.Fields(line)...)
+		if code != 0 {
+			c.T.Fatalf("mcpraft %s = %d\n%s%s", line, code, out, talk)
+		}
+		return out
+	}
+	run(fmt.Sprintf("context add prod --addr %s,%s,%s --token-file token --ca-file ca.crt", c.Nodes[0].Admin, c.Nodes[1].Admin, c.Nodes[2].Admin))
+	succeeds(c, "status --exit-code")
+	return run
+}
+
+func succeeds(c *clustertest.Cluster, line string) {
+	c.T.Helper()
+	clustertest.Eventually(c.T, "mcpraft "+line+" succeeds", func() bool {
+		_, _, code := clustertest.RunCLI(c.T, c.Dir, strings.Fields(line)...)
+		return code == 0
+	})
 }
 
 // checkMetrics has Prometheus's own tool read what a node tells.
@@ -204,7 +211,7 @@ func (p *prometheus) query(expr string) []json.RawMessage {
 }
 
 // variables says what those of Grafana stand for.
-var variables = strings.NewReplacer("$cluster", "prod", "$node", ".*", "$server", ".*", "$__rate_interval", "20s")
+var variables = strings.NewReplacer("$cluster", "prod", "$node", ".*", "$server", ".*", "$__rate_interval_ms", "20000", "$__rate_interval", "20s")
 
 func (p *prometheus) emptyPanels() (list []string) {
 	p.t.Helper()

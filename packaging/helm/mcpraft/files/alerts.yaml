@@ -36,25 +36,25 @@ groups:
       - alert: McpraftNodeDown # also if the target has disappeared, as that of a pending pod does
         expr: >-
           up{job="mcpraft"} == 0
-          or max by (namespace, cluster, node) (mcpraft_problems{name="unreachable"}) > 0 unless on (namespace, cluster) up{job="mcpraft"} == 0
+          or max by (namespace, cluster, node) (mcpraft_problems{name=~"unreachable|data_lost"}) > 0 unless on (namespace, cluster) up{job="mcpraft"} == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ or $labels.instance $labels.node }} is not responding. A three-node cluster tolerates the loss of only one node."
-          action: Check the node's log for the cause and restart the node, or run `mcpraft doctor --config FILE` on its machine.
+          action: Run `mcpraft status` to see the cause and the next step. If it shows the node as ready, only the scrape fails, for example because its token has expired.
       - alert: McpraftNoLeader
         expr: max by (namespace, cluster, job, instance) (mcpraft_problems{name="no_leader"}) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no leader and cannot accept writes. If all nodes report this, a majority of the voters is unavailable."
-          action: Restart the unavailable nodes or repair the network between them. `mcpraft status` lists them.
+          action: Run `mcpraft status` to see the next step. Leave the nodes that pass /readyz running and in the load balancer, because they still serve calls.
       - alert: McpraftLeaderFlaps
         expr: round(sum by (namespace, cluster) (increase(mcpraft_raft_terms_led_total[15m]))) > 3
         labels: {severity: warning}
         annotations:
           summary: The leader has changed {{ $value }} times in 15 minutes. Writes wait during each election.
-          action: "Run `mcpraft top` to find an overloaded machine, and check the Replication row of the dashboard for a slow disk or network. Fix the cause, or stop that node until it is fixed."
+          action: "Run `mcpraft top` to find an overloaded machine, and check the Replication row of the dashboard for a slow disk or network. Fix the cause."
       - alert: McpraftFollowerLags
         expr: mcpraft_read_staleness_seconds > 30 and mcpraft_raft_has_leader == 1
         for: 2m
@@ -62,12 +62,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not caught up with the leader for {{ $value | humanizeDuration }} and is serving stale data."
           action: "Check the LAG column of `mcpraft status`. If the node is not catching up, run `mcpraft doctor --config FILE` on its machine and restart it."
-      - alert: McpraftNotReady
-        expr: max by (namespace, cluster, job, instance) (mcpraft_problems{name="not_ready", local="true"}) > 0
+      - alert: McpraftNotReady # not for a node that still serves without a leader
+        expr: max by (namespace, cluster, job, instance) (mcpraft_ready) == 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} is not ready and should not receive traffic."
+          summary: "{{ $labels.instance }} fails /readyz, so load balancers send it no traffic."
           action: Run `mcpraft status` to see the reason.
       - alert: McpraftReadOnly
         expr: max by (namespace, cluster) (mcpraft_read_only) > 0
@@ -132,7 +132,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The upstream {{ $labels.upstream }} is not responding. Calls to its tools fail.
-          action: Run `mcpraft upstreams show {{ $labels.upstream }}` to see the reason. Restart the server, then check it with `mcpraft upstreams test {{ $labels.upstream }}`.
+          action: Run `mcpraft status` to see the cause and the next step. Then check the server with `mcpraft upstreams test {{ $labels.upstream }}`.
       - alert: McpraftSandboxUnenforced
         expr: mcpraft_sandbox_unenforced_commands > 0
         for: 15m

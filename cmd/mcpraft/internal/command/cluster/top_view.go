@@ -229,6 +229,8 @@ func useRow(u *adminapi.UseNumbers) []string {
 	name := u.Name
 	if name == "_other" {
 		name = "(others)"
+	} else if server, ok := strings.CutSuffix(name, "___other"); ok {
+		name = server + " (others)"
 	}
 	return []string{name, diagnose.PerSecond(u.Rate), strconv.FormatUint(u.Calls, 10), strconv.FormatUint(u.UpstreamErrors(), 10), cli.FormatMillis(u.P50), cli.FormatMillis(u.P99)}
 }

@@ -20,7 +20,7 @@ export const errorShare = (use) => (use && attemptsOf(use) > 0 ? (100 * errorsOf
 /** linkedCount links a number other than 0 to the calls of a server or tool. @param {Use | undefined} use @param {number | undefined} n @param {string} show @param {string} [unit] */
 function linkedCount(use, n, show, unit) {
 	const [server, ...tool] = use?.name.split('__') ?? [];
-	return linkToCalls(number(n, unit), n > 0 && server !== '_other' && { show, server, tool: tool.join('__'), ...use.period });
+	return linkToCalls(number(n, unit), n > 0 && server !== '_other' && tool[0] !== '_other' && { show, server, tool: tool.join('__'), ...use.period });
 }
 
 /** useTraffic returns the traffic by name, if the user is allowed to read it. @param {'servers' | 'tools' | 'users'} list @param {{name: string, seconds: number}} [range] @returns {Map<string, Use> | undefined} */

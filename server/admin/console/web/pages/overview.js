@@ -64,7 +64,7 @@ const Nodes = ({ status }) => html`<${Card} title="Cluster" aside=${status.data 
 /** @param {Props} props */
 const TopTools = ({ metrics: { tools, period } }) => html`<${Card} title="Top tools" aside=${can('tools.list') && html`<a class="link" href="#/tools">All tools</a>`}>
 	<${Table} label="Top tools" items=${tools} id=${(t) => t.name} sortBy="Calls" limit=${maxRows} columns=${[
-		{ title: 'Tool', cell: (t) => (t.name === '_other' ? 'Other tools' : html`<a class="cut block" href=${href('servers', t.name.split('__')[0])}><code>${plain(t.name)}</code></a>`) },
+		{ title: 'Tool', cell: (t) => (t.name === '_other' ? 'Other tools' : html`<a class="cut block" href=${href('servers', t.name.split('__')[0])}>${t.name.endsWith('___other') ? `Other tools of ${t.name.split('__')[0]}` : html`<code>${plain(t.name)}</code>`}</a>`) },
 		...trafficColumns((t) => ({ ...t, period })).map((c, i) => (i ? c : { ...c, style: 'num' })),
 	]} /><//>`;
 
