@@ -24,7 +24,7 @@ import (
 // buildAuth creates authentication, and the review of provisioned users.
 func (s *dataPlane) buildAuth(self record.Principal) (err error) {
 	s.auth, err = auth.New(s.node, s.access, authUsers{s.users, s}, s.owner.rootKeys, s.owner.tryKeyRing, auth.Config{
-		Options: s.c.Auth, Actor: self, Dir: s.c.Node.Dir, Registerer: s.registry, Logger: s.log,
+		Options: s.c.Auth, Actor: self, Dir: s.c.Node.Dir, Observe: s.outcomes.Attempt, Registerer: s.registry, Logger: s.log,
 	})
 	if err != nil {
 		return err

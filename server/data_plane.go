@@ -187,6 +187,7 @@ func (s *dataPlane) buildDataPlane(ctx context.Context, node Node) error {
 	s.buildFirewall(ctx)
 	s.buildUsers(self)
 	s.buildAccess()
+	s.outcomes = problems.NewTracker()
 	if err := s.buildAuth(self); err != nil {
 		return err
 	}
@@ -194,7 +195,6 @@ func (s *dataPlane) buildDataPlane(ctx context.Context, node Node) error {
 		return err
 	}
 	s.buildUsage(self)
-	s.outcomes = problems.NewTracker()
 	s.buildCredentials(self)
 	s.buildAccounts(self)
 	s.buildSignIns(self)

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"net/url"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -45,6 +46,8 @@ func (noBrowsers) CheckSession(context.Context, *exchange.Caller, string) error 
 func (noBrowsers) BeginLogin(context.Context, string, string) (string, auth.Begun, error) {
 	return "", auth.Begun{}, errNotFaked
 }
+
+func (noBrowsers) CodeOf(url.Values, auth.Begun) (string, error) { return "", nil }
 
 func (noBrowsers) FinishLogin(context.Context, auth.Begun, string) (string, error) {
 	return "", errNotFaked

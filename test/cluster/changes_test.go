@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,6 +28,8 @@ type outsideChange struct {
 	// label is a part of a series of the gauge, and says is a part of the problem's text or advice. Without them,
 	// users must notice nothing.
 	label, says string
+
+	needsStop bool // the advice is for a stopped node, which virtual time cannot follow
 }
 
 func crmBecomes(h http.HandlerFunc) func(*installation) func() {
@@ -59,6 +62,25 @@ func crmRelists(h http.HandlerFunc) func(*installation) func() {
 	}
 }
 
+// failsSteadily makes crm fail three calls in ten. The entry must outlast the successes between them.
+func failsSteadily(w *installation) func() {
+	var calls atomic.Int64
+	undo := w.crm.become(func(rw http.ResponseWriter, r *http.Request) {
+		if n := calls.Add(1) % 10; n == 0 || n == 1 || n == 4 {
+			failingLike("500")(rw, r)
+		} else {
+			serveFaults(rw, r)
+		}
+	})
+	for round := range 12 {
+		w.work()
+		if list, _ := w.problems(); round > 4 && len(list) == 0 {
+			w.T.Errorf("there is no problem after %d requests", calls.Load())
+		}
+	}
+	return undo
+}
+
 func withAPI(w *installation) {
 	w.WriteFile("api.json", `{"openapi":"3.0.3","info":{"title":"hr","version":"1"},"paths":{"/people":{"get":{"operationId":"people",`+
 		`"responses":{"200":{"description":"OK","content":{"application/json":{"schema":{"type":"object"}}}}}}}}}`)
@@ -78,9 +100,11 @@ func postUser(w *installation, name, id string) {
 }
 
 const (
-	crmErrors = `kind="upstream_errors",level="fail",local="false",name="",node="",upstream="crm"`
-	crmDown   = `kind="upstream_down",level="fail",local="false",name="",node="",upstream="crm"`
-	lostRule  = `kind="rule_unmatched",level="fail"`
+	crmErrors       = `kind="upstream_errors",level="fail",local="false",name="",node="",upstream="crm"`
+	crmDown         = `kind="upstream_down",level="fail",local="false",name="",node="",upstream="crm"`
+	failedSignIns   = `kind="sign_in",level="fail"`
+	doubtfulSignIns = `kind="sign_in",level="warn"`
+	lostRule        = `kind="rule_unmatched",level="fail"`
 )
 
 var (
@@ -91,6 +115,7 @@ var (
 var outsideChanges = []outsideChange{
 	// Servers.
 	{name: "a server responds with HTTP 500", change: crmBecomes(failingLike("500")), label: crmErrors, says: "HTTP 500"},
+	{name: "a server fails three calls in ten", change: failsSteadily, label: `kind="upstream_errors",level="warn"`, says: "calls failed. crm responded with HTTP 500"},
 	{name: "a server limits its rate", change: crmBecomes(failingLike("429")), label: crmErrors, says: "HTTP 429"},
 	{name: "a server requires a key", change: crmBecomes(failingLike("401")), label: crmErrors, says: "requires a credential"},
 	{name: "a server requires a scope", change: crmBecomes(failingLike("scope")), label: crmErrors, says: "requires a scope"},
@@ -122,8 +147,20 @@ var outsideChanges = []outsideChange{
 	{name: "a REST API is down", prepare: withAPI, label: `upstream="hr"`, says: "503", change: func(w *installation) func() {
 		return w.api.become(responding(http.StatusServiceUnavailable, "text/plain", "down"))
 	}},
+	{name: "a REST API moves its paths", prepare: withAPI, label: `upstream="hr"`, says: "the API's base URL", change: func(w *installation) func() {
+		w.users = append(w.users, w.Must("token", "create", "cy"))
+		return w.api.become(responding(http.StatusNotFound, "application/json", "{}"))
+	}},
+	{
+		name: "a server revokes the gateway's key", setup: []string{"upstreams set crm --header X-Api-Key:0123456789"},
+		change: crmBecomes(failingLike("401")), label: crmErrors, says: "mcpraft credentials show ",
+	},
 
 	// Renamed tools.
+	{
+		name: "a virtual server loses its tool", setup: []string{"virtual put desk --tools crm__limited,crm__good"},
+		change: crmRenames, label: `kind="rule_unmatched",level="warn"`, says: "virtual server desk",
+	},
 	{
 		name: "a guardrail loses its tool", setup: []string{"guardrails put four-eyes --on crm__limited,crm__leak --action approve"},
 		change: crmRenames, label: lostRule, says: "guardrail four-eyes no longer applies at crm: the server has renamed or removed the tool limited",
@@ -158,7 +195,7 @@ var outsideChanges = []outsideChange{
 	{name: "a provider issues other tokens", prepare: withTokenEndpoint, change: func(w *installation) func() {
 		return w.tokens.become(responding(http.StatusOK, "application/json", `{"access_token":"ijklmnop","token_type":"bearer","expires_in":1}`))
 	}},
-	{name: "a provider changes its audience", label: `kind="cluster",level="warn"`, says: `audience is "other"`, change: func(w *installation) func() {
+	{name: "a provider changes its audience", label: `kind="sign_in",level="warn"`, says: `audience is wrong ("other"`, change: func(w *installation) func() {
 		w.call(w.jwt("ann", "aud", "other"), w.tool)
 		if list, _ := w.problems(); len(list) > 0 {
 			w.T.Errorf("one user's token causes %v", list)
@@ -182,6 +219,37 @@ var outsideChanges = []outsideChange{
 			w.try(0, "POST /Users", `{"userName":"cy@example.org","externalId":"1"}`)
 		}
 	}},
+
+	// Sign-ins, groups and tokens.
+	{name: "a provider's clock is ahead", settings: withSSO, label: failedSignIns, says: "not valid yet", change: ssoBecomes(ssoIssuing("nbf", 1<<32))},
+	{name: "a provider's token endpoint fails", settings: withSSO, label: failedSignIns, says: "responds with errors", change: ssoBecomes(ssoFailingAt("/token", 500))},
+	{name: "a provider forgets a redirect URI", settings: withSSO, label: doubtfulSignIns, says: "did not return", change: ssoBecomes(ssoFailingAt("/authorize", 400))},
+	{name: "a provider unassigns the application", settings: withSSO, label: doubtfulSignIns, says: "denies them (access_denied)", change: ssoBecomes(ssoDenying)},
+	{
+		name: "a provider renames the required group", settings: append(slices.Clip(withSSO), "auth.issuers.sso.login.require=eng"),
+		label: doubtfulSignIns, says: "login.require", change: ssoBecomes(ssoIssuing("groups", []string{"platform"})),
+	},
+	{name: "a provider gets a new URL", label: doubtfulSignIns, says: "name another issuer", change: func(w *installation) func() {
+		for range 5 {
+			w.call(w.jwt("ann", "iss", "https://new.example"), w.tool)
+		}
+		return func() { w.call(w.jwt("ann"), w.tool) }
+	}},
+	{name: "clients send expired tokens", change: func(w *installation) func() {
+		for _, user := range strings.Fields("a b c d e f") {
+			w.call(w.jwt(user, "exp", 1), w.tool)
+		}
+		return nil
+	}},
+	{name: "a provider renames a granted group", settings: withSSO, prepare: withTeam, label: `kind="group_empty"`, says: `group "eng" of issuer sso`, change: teamBecomes(4, "platform")},
+	{name: "a member misses the renaming of a group", settings: withSSO, prepare: withTeam, label: `kind="group_empty"`, says: `group "eng"`, change: teamBecomes(3, "platform")},
+	{name: "a provider stops sending groups", settings: withSSO, prepare: withTeam, label: `kind="group_empty"`, says: `group "eng"`, change: teamBecomes(4)},
+	{name: "a user changes teams", settings: withSSO, prepare: withTeam, change: teamBecomes(1, "sales")},
+	{name: "a provider empties a provisioned group", label: `kind="group_empty"`, says: `group "Sales" of issuer corp`, change: emptiesSales},
+	{name: "a token in use is about to expire", label: `kind="token"`, says: "token job expires at", change: usesToken("30m", 21*time.Minute)},
+	{name: "a token in use has expired", label: `kind="token"`, says: "token job expired at", change: usesToken("1m", time.Minute)},
+	{name: "an unused token expires", setup: []string{"token create job --expires 10s"}, change: func(*installation) func() { return nil }},
+	{name: "the creator of a token leaves", label: `kind="token"`, says: "token job has stopped", change: offboardsCreator},
 
 	// Keys and certificates.
 	{name: "the key file is emptied", label: `name="root_key"`, says: "keys", change: func(w *installation) func() {
@@ -248,6 +316,15 @@ var outsideChanges = []outsideChange{
 		w.Nodes[2].Kill()
 		return func() { w.Start(2) }
 	}},
+	{name: "two disks are lost", nodes: 3, needsStop: true, label: `name="data_lost",node="n3"`, says: "force-new-cluster", change: func(w *installation) func() {
+		w.Nodes[1].Kill()
+		w.Nodes[2].Kill()
+		for i := 1; i <= 2; i++ {
+			w.Wipe(i)
+			w.Start(i)
+		}
+		return nil
+	}},
 
 	// Nothing changes outside.
 	{name: "one user sends bad arguments", change: func(w *installation) func() {
@@ -308,6 +385,9 @@ func (row outsideChange) test(t *testing.T) {
 		return i >= 0 && strings.Contains(strings.Join(series, ""), row.label)
 	})
 	t.Log(problem)
+	if row.needsStop {
+		return
+	}
 	if undo != nil {
 		undo()
 	} else {

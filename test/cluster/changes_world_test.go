@@ -89,9 +89,9 @@ func reportingProgress(w http.ResponseWriter, r *http.Request) {
 // An installation is a working cluster with two users, and the things outside that it depends on.
 type installation struct {
 	*scimCluster
-	crm, api, hook, tokens *service
-	users                  []string // their tokens
-	tool                   string   // that the users call
+	crm, api, hook, tokens, sso *service
+	users                       []string // their tokens
+	tool                        string   // that the users call
 }
 
 func newInstallation(t *testing.T, nodes int) *installation {
@@ -103,6 +103,7 @@ func newInstallation(t *testing.T, nodes int) *installation {
 	w.crm, w.api = startService(t, serveFaults), startService(t, responding(http.StatusOK, "application/json", "{}"))
 	w.hook = startService(t, responding(http.StatusOK, "application/json", `{"decision":true}`))
 	w.tokens = startService(t, responding(http.StatusOK, "application/json", `{"access_token":"abcdefgh","token_type":"Bearer","expires_in":1}`))
+	w.sso = startService(t, serveSSO)
 	return w
 }
 
@@ -117,7 +118,7 @@ func (w *installation) start(settings ...string) {
 }
 
 func (w *installation) fill(text string) string {
-	return strings.NewReplacer("{dir}", w.Dir, "{crm}", w.crm.URL, "{api}", w.api.URL, "{hook}", w.hook.URL, "{tokens}", w.tokens.URL).Replace(text)
+	return strings.NewReplacer("{dir}", w.Dir, "{crm}", w.crm.URL, "{api}", w.api.URL, "{hook}", w.hook.URL, "{tokens}", w.tokens.URL, "{sso}", w.sso.URL).Replace(text)
 }
 
 func (w *installation) run(lines ...string) {
@@ -168,7 +169,9 @@ func (w *installation) work() bool {
 // problems returns the entries of status that are not notices, and the series of the gauge for such entries.
 func (w *installation) problems() (list []adminapi.Problem, series []string) {
 	var s adminapi.ClusterStatus
-	w.RunJSON(&s, "status")
+	w.DecodeRun(&s, []string{"status", "--addr", w.Nodes[0].Admin, "--token", w.Token}, func(args ...string) (string, string, int) {
+		return clustertest.RunCLI(w.T, w.Dir, args...) // Run waits for nodes that may never catch up
+	})
 	r, _ := http.NewRequestWithContext(w.T.Context(), http.MethodGet, "http://"+w.Nodes[0].Admin+"/metrics", http.NoBody)
 	r.Header.Set("Authorization", "Bearer "+w.Token)
 	metrics := bodyOrError(http.DefaultClient.Do(r))

@@ -141,7 +141,7 @@ func (v *visit) finishIdentity(a signin.Attempt[identityAttempt]) error {
 	if v.retry = a.Next.Server; r != nil {
 		v.cancel = v.c.SignIns.DenialURL(r)
 	}
-	code, err := signin.CodeOf(v.r, a.Begun)
+	code, err := v.auth.CodeOf(v.r.URL.Query(), a.Begun)
 	if err != nil {
 		return err
 	}

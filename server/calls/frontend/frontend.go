@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/net/weburl"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/capacity"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
@@ -304,6 +305,9 @@ func (v *requestState) checkSource() error {
 func (v *requestState) authenticate() error {
 	token, err := tokenOf(v.r)
 	if err != nil {
+		if v.r.Header["Authorization"] == nil && v.r.Header[auth.HeaderAPIKey] == nil && !wantsWebSocket(v.r) && v.f.auth.Challenge(v.r, err) != auth.PlainChallenge {
+			return callcause.With(callcause.Challenge, err)
+		}
 		return err
 	}
 	err = v.f.identify(v.r.Context(), &v.admission, token)
@@ -478,7 +482,11 @@ func (v *requestState) listen() error {
 		return err
 	}
 	defer v.f.streams.releaseSlot(&v.ticket)
-	if err := v.f.handler.Listen(ctx, &v.request, v); err != nil {
+	err := v.f.handler.Listen(ctx, &v.request, v)
+	v.mu.Lock()
+	ended := v.streamed && fault.Of(err) == fault.NotFound // with its session, as every stream does
+	v.mu.Unlock()
+	if err != nil && !ended {
 		return err
 	}
 	v.open()

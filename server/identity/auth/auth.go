@@ -148,6 +148,7 @@ type Config struct {
 	Actor record.Principal // this node, as the actor of its proposals
 	Dir   string           // the node's data directory; if it is "", fetched issuer keys do not survive a restart
 
+	Observe    func(Attempt)         // nil, or receives the outcomes of sign-ins and of the issuers' tokens; must not block
 	Registerer prometheus.Registerer // nil disables metrics
 	Logger     *slog.Logger          // nil discards logs
 }
@@ -555,9 +556,14 @@ func (a *Auth) checkJWT(ctx context.Context, token string) (grant, error) {
 		return grant{}, rejected(err, reasonFormat, fault.As(err).Message, "")
 	}
 	if i := slices.IndexFunc(a.verifiers, func(v *verifier) bool { return v.c.Issuer == issuer }); i >= 0 && !a.keys.SignedAssertion(token) {
-		return a.verifiers[i].verify(ctx, token)
+		g, err := a.verifiers[i].verify(ctx, token)
+		a.observeToken(a.verifiers[i], g.caller.Principal.Subject, err)
+		return g, err
 	}
-	return grant{}, a.unknownIssuer(issuer)
+	if err = a.unknownIssuer(issuer); len(a.verifiers) == 1 { // the provider can have a new URL
+		a.observeToken(a.verifiers[0], "", err)
+	}
+	return grant{}, err
 }
 
 // explain adds a default hint to a fault.Unauthenticated error that has no hint.

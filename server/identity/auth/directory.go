@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 )
 
@@ -198,10 +199,34 @@ func (i *Issuer) errLoginRequire(c *exchange.Caller) *fault.Error {
 
 // denial returns the error for a blocked caller. Its hint names auth unblock only if that can help.
 func (a *Auth) denial(c *exchange.Caller) error {
-	if err := a.rules.Lockout(c).Err(c); err != nil {
-		return err
+	err := a.rules.Lockout(c).Err(c)
+	creator, stopped := StoppingCreator(c, a.rules.IsBlocked)
+	if !stopped {
+		return cmp.Or(err, errBlocked)
 	}
-	return errBlocked
+	e := fault.New(fault.Forbidden, "a creator of this API token is blocked at this gateway")
+	if err != nil {
+		e.Message = fault.As(err).Message
+	}
+	e.WithHint("an administrator can take over the token, and give you its new secret: mcpraft token rotate %s", c.Token).
+		WithDetail(callcause.DetailRule, c.Token+" by "+record.UserOf(creator).String())
+	return callcause.With(callcause.TokenStopped, exchange.Deny(exchange.DeniedBlock, e))
+}
+
+// StoppingCreator returns the creator because of whom the API token of c is blocked. It returns false if the
+// token would also be blocked without its creators.
+func StoppingCreator(c *exchange.Caller, isBlocked func(*exchange.Caller) bool) (record.Principal, bool) {
+	blockedWith := func(creator record.Principal) bool {
+		isOther := func(p record.Principal) bool { return p != creator && p != c.Principal }
+		only := *c
+		only.Creators = slices.DeleteFunc(slices.Clone(c.Creators), isOther)
+		only.Inherited = slices.DeleteFunc(slices.Clone(c.Inherited), func(i exchange.Caller) bool { return isOther(i.Principal) })
+		return isBlocked(&only)
+	}
+	if i := slices.IndexFunc(c.Creators, blockedWith); i >= 0 && !blockedWith(c.Principal) {
+		return c.Creators[i], true
+	}
+	return record.Principal{}, false
 }
 
 // CheckProvisioned returns fault.Forbidden if the directory denies a user, or has deactivated the user after

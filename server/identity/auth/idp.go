@@ -142,11 +142,11 @@ func (v *verifier) idTokenClaims(ctx context.Context, text, nonce string) (c cla
 	if err := v.checkIDTokenMethod(text, nonce == ""); err != nil {
 		return nil, err
 	}
-	if _, err := v.parser.ParseWithClaims(text, &c, v.key(ctx)); err != nil && nonce == "" {
+	if t, err := v.parser.ParseWithClaims(text, &c, v.key(ctx)); err != nil && nonce == "" {
 		// A key rotation or a wrong clock must not sign users out.
 		return nil, fault.New(fault.Unavailable, "cannot verify the ID token from %s: %s", v.c.Name, fault.As(rejectionError(err)).Message)
 	} else if err != nil {
-		return nil, rejectionError(err)
+		return nil, v.parseFailure(ctx, t, c, err)
 	}
 	audiences, err := c.list("aud")
 	party, _ := c.text("azp")

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/MicahParks/keyfunc/v3"
@@ -45,7 +44,6 @@ type verifier struct {
 	groupWarnings rate.Sometimes // rate-limits warnings about ignored groups
 	idp           loginClient
 	signIn        bool // the issuer's users can sign in to the gateway
-	wrongAudience atomic.Pointer[wrongAudience]
 
 	subjectClaims func(context.Context, *Issuer) ([]string, error) // can be nil
 }
@@ -105,8 +103,8 @@ func (v *verifier) verify(ctx context.Context, token string) (result grant, reje
 		return grant{}, err
 	}
 	g, err := v.grant(c)
-	if v.observeAudience(v.attribute(err, c)); err != nil {
-		return g, err
+	if err != nil {
+		return g, v.attribute(err, c)
 	}
 	return g, v.addFormerIDs(ctx, c, &g.caller)
 }

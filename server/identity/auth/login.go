@@ -8,6 +8,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"io"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -80,8 +81,10 @@ func (a *Auth) begin(ctx context.Context, issuer, redirect string, offline bool)
 	}
 	server, err := v.metadata(ctx)
 	if err != nil {
+		a.observeSignIn(v.c.Name, err)
 		return "", b, err
 	}
+	a.report(Attempt{Issuer: v.c.Name, Failure: FailureNoReturn})
 	b = Begun{
 		Issuer: v.c.Name, State: oauth2.GenerateVerifier(), Nonce: oauth2.GenerateVerifier(), Verifier: oauth2.GenerateVerifier(), Redirect: redirect,
 		IssuerURL: server.Issuer, NamesIssuer: server.NamesIssuer,
@@ -110,6 +113,20 @@ type Identity struct {
 	Tokens      oauth.Token    // the issuer's
 }
 
+// CodeOf returns the authorization code in the query of the issuer's response to b.
+func (a *Auth) CodeOf(query url.Values, b Begun) (string, error) {
+	code, err := oauth.Callback{State: b.State, Issuer: b.IssuerURL, NamesIssuer: b.NamesIssuer}.Code(query)
+	if denied, ok := errors.AsType[*oauth.DeniedError](err); ok {
+		a.report(Attempt{Issuer: b.Issuer, Failure: FailureDenied, Detail: errorCode.FindString(denied.Code)})
+		return "", fault.New(fault.Unauthenticated, "%s denied the sign-in: %.200s", b.Issuer, denied.Code).WithHint("%.400s", denied.Description)
+	}
+	if err != nil {
+		a.report(Attempt{Issuer: b.Issuer, Failure: FailureOther, Detail: err.Error()})
+		return "", fault.New(fault.Unauthenticated, "cannot sign in with %s: %v", b.Issuer, err).WithHint("sign in again")
+	}
+	return code, nil
+}
+
 // FinishLogin exchanges an authorization code for user credentials that Authenticate and
 // AuthenticateAdmin accept on every node.
 func (a *Auth) FinishLogin(ctx context.Context, b Begun, code string) (credentials string, err error) {
@@ -131,6 +148,11 @@ func (a *Auth) FinishSignIn(ctx context.Context, b Begun, code string) (id Ident
 		if response, ok := errors.AsType[*oauth.Error](err); ok && response.Status < 500 {
 			kind = fault.Unauthenticated
 		}
+		failure := map[fault.Kind]string{fault.Unavailable: FailureProvider, fault.Unauthenticated: FailureCode}[kind]
+		if oauth.ClientRejected(err) {
+			failure = FailureClient
+		}
+		a.report(Attempt{Issuer: v.c.Name, Failure: failure})
 		return id, fault.New(kind, "issuer %s did not confirm your identity: %w", v.c.Name, err).
 			WithHint("sign in again; if that fails, check client_id and %s under auth.issuers.%s.login", v.c.Login.setting(), v.c.Name)
 	}
@@ -138,7 +160,7 @@ func (a *Auth) FinishSignIn(ctx context.Context, b Begun, code string) (id Ident
 	if id.Caller, err = v.identify(ctx, id.Tokens, b.Nonce, record.User{}); err == nil {
 		id.Profile, issued, err = a.admitLogin(ctx, &id.Caller)
 	}
-	if err == nil {
+	if a.observeSignIn(v.c.Name, err); err == nil {
 		id.Credentials, err = a.loginOf(&id.Caller, issued)
 	}
 	return id, err

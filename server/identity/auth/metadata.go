@@ -27,12 +27,15 @@ const (
 	mirrorRetry = 10 * time.Second // how long a failed fetch is cached
 )
 
+// PlainChallenge is the challenge of a gateway at which clients cannot discover an authorization server.
+const PlainChallenge = "Bearer"
+
 // Challenge returns the WWW-Authenticate value for r, which was rejected with err. If no issuer is
 // an authorization server, the value is just "Bearer", because any parameters would make clients
 // look for a server to register with.
 func (a *Auth) Challenge(r *http.Request, err error) string {
 	if len(a.servers.list) == 0 {
-		return "Bearer"
+		return PlainChallenge
 	}
 	e := fault.As(err)
 	challenge := "Bearer "

@@ -124,7 +124,7 @@ func (a *Auth) checkAccessToken(ctx context.Context, text string) (grant, error)
 		return grant{}, err
 	}
 	if time.Now().UnixMilli() >= t.Expires {
-		expired := grant{proof: proof{a.userOfSignIn(ctx, t.SignIn), callcause.TokenExpired}}
+		expired := grant{proof: proof{a.userOfSignIn(ctx, t.SignIn), callcause.Challenge}}
 		return expired, fault.New(fault.Unauthenticated, "invalid token: it has expired").WithHint("refresh the token")
 	}
 	view, _, err := a.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/url"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/net/oauth"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
 )
 
@@ -15,6 +15,7 @@ const attemptPurpose = "sign-in attempt"
 // Issuers performs the requests of a sign-in. *auth.Auth implements it.
 type Issuers interface {
 	BeginLogin(ctx context.Context, issuer, redirect string) (address string, b auth.Begun, err error)
+	CodeOf(query url.Values, b auth.Begun) (code string, err error)
 	FinishLogin(ctx context.Context, b auth.Begun, code string) (credentials string, err error)
 }
 
@@ -48,21 +49,9 @@ func (f Flow) Finish(w http.ResponseWriter, r *http.Request) (credentials, next 
 	} else if err != nil {
 		return "", "", err
 	}
-	code, err := CodeOf(r, a.Begun)
+	code, err := f.Issuers.CodeOf(r.URL.Query(), a.Begun)
 	if err == nil {
 		credentials, err = f.Issuers.FinishLogin(r.Context(), a.Begun, code)
 	}
 	return credentials, a.Next, err
-}
-
-// CodeOf returns the authorization code in the issuer's response to b.
-func CodeOf(r *http.Request, b auth.Begun) (string, error) {
-	code, err := oauth.Callback{State: b.State, Issuer: b.IssuerURL, NamesIssuer: b.NamesIssuer}.Code(r.URL.Query())
-	if denied, ok := errors.AsType[*oauth.DeniedError](err); ok {
-		return "", fault.New(fault.Unauthenticated, "%s denied the sign-in: %.200s", b.Issuer, denied.Code).WithHint("%.400s", denied.Description)
-	}
-	if err != nil {
-		return "", fault.New(fault.Unauthenticated, "cannot sign in with %s: %v", b.Issuer, err).WithHint("sign in again")
-	}
-	return code, nil
 }

@@ -36,10 +36,10 @@ func isRoutine(row *adminapi.AuditRow) bool {
 	return closed || noStream || noList || d.Reason == fallsBack
 }
 
-// matchFailure applies Filter.Failures to an event that is not a call. The single events of an anonymous flood
-// would fill a page, so they need a filter by user or by ID.
+// matchFailure applies Filter.Failures to an event that is not a call. OAuth challenges and the single events of
+// an anonymous flood would fill a page, so they need a filter by user or by ID.
 func (m *matcher) matchFailure(row *adminapi.AuditRow) bool {
-	flood := row.User == "" && row.Details.Times == 1
+	flood := row.User == "" && row.Details.Times == 1 || outcomeOf(&row.Details).Cause == callcause.Challenge
 	return isFailure(row) && (len(m.IDs) > 0 || !isRoutine(row) && (len(m.Users) > 0 || !flood))
 }
 
@@ -58,8 +58,12 @@ func requestOf(row *adminapi.AuditRow) (r *callcause.Request, name string) {
 	c, name := callOf(row)
 	r = &callcause.Request{Call: *c, IsCall: isCall(row.Action), InSession: d.Session != ""}
 	r.User = shell.Quote(cmp.Or(row.User, "nobody"))
-	if token, ok := strings.CutPrefix(row.User, "user:"+record.TokenIssuer+"#"); ok && d.Denial == exchange.DeniedRole.String() {
+	token, isToken := strings.CutPrefix(row.User, "user:"+record.TokenIssuer+"#")
+	if isToken && d.Denial == exchange.DeniedRole.String() {
 		r.User = shell.Quote("token/" + token) // a token has its own roles, which its user lacks
+	}
+	if r.Cause == callcause.TokenStopped {
+		r.Token, r.Creator, _ = strings.Cut(d.Rule, " by ")
 	}
 	if r.IsCall {
 		return r, name

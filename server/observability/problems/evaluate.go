@@ -29,8 +29,7 @@ type verdict struct {
 
 // evaluate returns the verdict on one activity at u. all holds the outcomes of all nodes.
 func evaluate(u *adminapi.Upstream, a Activity, all []Outcome) verdict {
-	list := slices.DeleteFunc(slices.Clone(all), func(o Outcome) bool { return o.Activity != a || isObsolete(u, o) })
-	slices.SortStableFunc(list, func(a, b Outcome) int { return cmp.Compare(a.Age, b.Age) })
+	list := slices.DeleteFunc(newestFirst(all, a), func(o Outcome) bool { return isObsolete(u, o) })
 	without := func(omit func(Outcome) bool) verdict {
 		return latestFailures(slices.DeleteFunc(slices.Clone(list), func(o Outcome) bool { return o.Cause != "" && omit(o) }))
 	}

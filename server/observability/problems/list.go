@@ -71,6 +71,12 @@ func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
 	}
 	slices.SortStableFunc(list, bySeverity)
 	failed, of := lastMinute(recent, e.Outcomes)
+	if steady, calls := steadyFailures(u, e.Outcomes); len(list) == 0 && calls > 0 {
+		o := commonest(steady)
+		sentence, next := explain(u, o)
+		add(adminapi.ProblemWarn, adminapi.ProblemUpstreamErrors, o.Cause, fmt.Sprintf("upstream %s has errors: %d of the last %d calls failed. %s", u.Alias, len(steady), calls, sentence), next)
+		failed, _ = lastMinute(steady, nil)
+	}
 	if len(list) == 0 && failed > 0 && 10*failed >= of {
 		warn(adminapi.ProblemUpstreamErrors, "For their causes, run: mcpraft calls ls --on server/"+u.Alias+" --failed", "has errors: %d in the last minute", failed)
 	}

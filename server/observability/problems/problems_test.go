@@ -84,7 +84,7 @@ func TestHealthFollowsOutcomes(t *testing.T) {
 				w.call(1, "a", "x", ok)
 				w.call(1, "a", "x", http500)
 			}
-		}, "has errors: 10 in the last minute"},
+		}, "20 of the last 39 calls failed"},
 		"a short burst":    {func(w *world) { w.call(4, "a", "x", http500) }, "has errors: 4 in the last minute"},
 		"a rare error":     {func(w *world) { w.call(30, "a", "x", ok); w.call(1, "a", "x", http500) }, ""},
 		"an unknown cause": {func(w *world) { w.call(5, "a", "x", failed("new", 0, "")) }, "The cause is unknown"},

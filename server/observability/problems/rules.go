@@ -69,6 +69,8 @@ func describeRule(r *toolrules.Rule, alias string) (name, fix string) {
 		return of + "rate limit " + r.Name, "limits" + put
 	case toolrules.Role:
 		return of + "role " + r.Name, "auth roles" + put
+	case toolrules.Virtual:
+		return "an item of virtual server " + r.Name, "virtual put " + r.Name + " --tools " + shell.Quote(strings.Join(list, ","))
 	case toolrules.Grant:
 		return of + "a grant of role " + r.Name, "auth grant " + r.Name + " SUBJECT --on " + renamed + " && mcpraft auth revoke " + r.Name + " SUBJECT --on " + shell.Quote(old)
 	}

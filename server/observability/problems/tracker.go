@@ -2,7 +2,7 @@
 // list is the only definition of health.
 //
 // Each node has a [Tracker], which stores the latest outcomes at each upstream. [OfUpstream] combines the
-// outcomes of all nodes with the state of an upstream.
+// outcomes of all nodes with the state of an upstream, and [OfIssuers] evaluates their sign-ins.
 // Nothing depends on a leader.
 package problems
 
@@ -46,15 +46,16 @@ const (
 
 // An Outcome is the result of one request (docs/format/peer.md).
 type Outcome struct {
-	Activity Activity `cbor:"1,keyasint,omitempty"`
-	Age      int64    `cbor:"2,keyasint,omitempty"` // in ms, so that the nodes' clocks need not agree
-	User     uint32   `cbor:"3,keyasint,omitempty"` // a hash
-	Tool     uint32   `cbor:"4,keyasint,omitempty"` // a hash
-	Cause    string   `cbor:"5,keyasint,omitempty"` // "" for a success
-	Status   int      `cbor:"6,keyasint,omitempty"` // the upstream's HTTP status
-	Reason   string   `cbor:"7,keyasint,omitempty"` // an error code; for a login or a refresh, a message
-	Run      int64    `cbor:"8,keyasint,omitempty"` // for how many ms only this user had been failing
-	Target   string   `cbor:"9,keyasint,omitempty"` // of a redirect
+	Activity  Activity `cbor:"1,keyasint,omitempty"`
+	Age       int64    `cbor:"2,keyasint,omitempty"`  // in ms, so that the nodes' clocks need not agree
+	User      uint32   `cbor:"3,keyasint,omitempty"`  // a hash
+	Tool      uint32   `cbor:"4,keyasint,omitempty"`  // a hash
+	Cause     string   `cbor:"5,keyasint,omitempty"`  // "" for a success
+	Status    int      `cbor:"6,keyasint,omitempty"`  // the upstream's HTTP status
+	Reason    string   `cbor:"7,keyasint,omitempty"`  // an error code; for a login or a refresh, a message
+	Run       int64    `cbor:"8,keyasint,omitempty"`  // for how many ms only this user had been failing
+	Target    string   `cbor:"9,keyasint,omitempty"`  // of a redirect
+	Successes uint64   `cbor:"10,keyasint,omitempty"` // of the activity on the node since this failure
 
 	Node string `cbor:"-"`
 }
@@ -82,7 +83,7 @@ type series struct {
 	successes [window]atomic.Int64 // time<<userBits | user
 
 	mu       sync.Mutex
-	failures []Outcome // oldest first; Age holds the time
+	failures []Outcome // oldest first; Age holds the time, and Successes the count at that time
 }
 
 // NewTracker returns an empty Tracker.
@@ -179,7 +180,7 @@ func (t *Tracker) add(alias string, began, ended time.Time, o Outcome) {
 		i := s.evictedBy(o.User)
 		s.failures = slices.Delete(s.failures, i, i+1)
 	}
-	o.Age = now
+	o.Age, o.Successes = now, s.count.Load()
 	s.failures = append(s.failures, o)
 }
 
@@ -268,7 +269,10 @@ func (h *history) outcomes(now int64) (list []Outcome) {
 			}
 		}
 		s.mu.Lock()
-		list = append(list, s.failures...)
+		for _, o := range s.failures {
+			o.Successes = s.count.Load() - o.Successes
+			list = append(list, o)
+		}
 		s.mu.Unlock()
 	}
 	for i := range list {

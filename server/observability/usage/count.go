@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
@@ -100,6 +101,7 @@ func (r *Recorder) countToken(name string, day record.Day) {
 	if name != "" && r.tokenDays[name] < day {
 		r.tokenDays[name], r.tally.tokens[name] = day, day
 		r.grew()
+		wait.Wake(r.grown) // see hasExpiringToken
 	}
 }
 

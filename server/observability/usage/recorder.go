@@ -7,6 +7,7 @@ package usage
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -38,7 +39,7 @@ type Recorder struct {
 	mode     func() record.UsageMode
 	snapshot func() *catalog.Snapshot
 	c        Config
-	grown    chan struct{} // capacity 1; the tally has its first count, or is half full
+	grown    chan struct{} // capacity 1; the tally has its first count or a new token, or is half full
 	flushes  chan chan error
 
 	mu        sync.Mutex
@@ -125,7 +126,7 @@ func (r *Recorder) Run(ctx context.Context) error {
 		var err error
 		select {
 		case <-r.grown:
-			if _, counters := r.pending(); counters >= maxCounters/2 {
+			if _, counters := r.pending(); counters >= maxCounters/2 || r.hasExpiringToken(ctx) {
 				err = r.commit(commits, false)
 			}
 		case done := <-r.flushes:
@@ -141,6 +142,23 @@ func (r *Recorder) Run(ctx context.Context) error {
 		r.writeMarker()
 	}
 	return nil
+}
+
+// hasExpiringToken reports whether the tally has the use of a token that expires too soon for status to learn of
+// that use from the next commit.
+func (r *Recorder) hasExpiringToken(ctx context.Context) bool {
+	r.mu.Lock()
+	names := slices.Collect(maps.Keys(r.tally.tokens))
+	r.mu.Unlock()
+	view, _, err := r.replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return false
+	}
+	defer view.Close()
+	return slices.ContainsFunc(names, func(name string) bool {
+		t, _ := view.Token(0, name) // a revoked token has no expiry
+		return t.Expires != 0 && time.Until(t.Expires.Time()) < 2*fsm.UsageInterval
+	})
 }
 
 // pending returns the time of the tally's first count, and its size.

@@ -26,12 +26,13 @@ const (
 	Hiding
 	Role
 	Grant
+	Virtual
 )
 
 // A Rule is one tool pattern of a rule.
 type Rule struct {
 	Source  Source
-	Name    string // of the guardrail, the limit or the role
+	Name    string // of the guardrail, the limit, the role or the virtual server
 	Pattern record.Pattern
 	Except  bool     // the pattern excludes tools from the rule
 	List    []string // all resources in the same field of the rule
@@ -98,6 +99,18 @@ func All(view *fsm.View) (all []Rule, err error) {
 		for _, part := range g.Parts() {
 			add(Grant, g.Role, g.At, false, part.On...)
 		}
+	}
+	for v, err := range view.Virtuals(0, "") {
+		if err != nil {
+			return nil, err
+		}
+		var tools []string
+		for _, item := range v.Items {
+			if strings.HasPrefix(item.Of, string(record.PatternTool)+"/") {
+				tools = append(tools, item.Of)
+			}
+		}
+		add(Virtual, v.Name, v.Updated, false, tools...)
 	}
 	hidden, err := view.HiddenTools(0)
 	first, fields := len(all), make(map[bool][]saved)

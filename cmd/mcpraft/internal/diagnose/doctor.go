@@ -151,7 +151,7 @@ func Node(ctx context.Context, a *cli.App, flags nodeconf.ConfigFlags, files []s
 		report = append(report, checkPorts(c))
 	}
 	report = append(report, Clock(), checkSandbox(ctx, a, loaded, running && !offline))
-	report = append(report, checkSignIn(ctx, c, offline, running)...)
+	report = append(report, checkSignIn(ctx, a, c, offline, running)...)
 	report = append(report, checkSCIM(ctx, a, c, running && !offline)...)
 	if !offline {
 		report = append(report, checkPeers(ctx, a, c))

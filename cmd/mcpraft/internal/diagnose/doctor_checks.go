@@ -379,6 +379,7 @@ func Cluster(a *cli.App, cmd *cobra.Command) *Section {
 	if view.Access != "" {
 		e.access(view.Access, record.AccessOpen)
 	}
+	e.clusterPublicURL(a, cmd)
 	e.clusterSCIM(a, cmd, view.Directories)
 	e.clientWarnings(view.ClientWarnings)
 	e.problems(&view.ClusterStatus, LevelFail)

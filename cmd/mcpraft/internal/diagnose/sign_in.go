@@ -3,21 +3,20 @@ package diagnose
 import (
 	"context"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/net/netdial"
 	"github.com/mcpraft/mcpraft/internal/net/oauth"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
 )
 
 // checkSignIn tests the gateway's clients at the identity providers, and lists their redirect URIs. It
 // returns no section if users cannot sign in.
-func checkSignIn(ctx context.Context, c *config.Config, offline, running bool) []*Section {
+func checkSignIn(ctx context.Context, a *cli.App, c *config.Config, offline, running bool) []*Section {
 	issuers, _ := c.AuthIssuers() // checkCertificates reports unreadable files
 	e := &Section{Name: "sign-in"}
 	for _, i := range issuers {
@@ -31,7 +30,7 @@ func checkSignIn(ctx context.Context, c *config.Config, offline, running bool) [
 		}
 	}
 	if len(c.Auth.SignIn.Issuers) > 0 && running && !offline {
-		checkPublicURL(ctx, e, c.PublicURL())
+		checkPublicURL(ctx, e, a, nil, c.PublicURL(), true)
 	}
 	if len(e.Findings) == 0 {
 		return nil
@@ -82,19 +81,4 @@ func adviceFor(err error) string {
 		return fault.As(err).Hint
 	}
 	return "check that the issuer's URL is exact, and that this machine can reach it"
-}
-
-// checkPublicURL requests the metadata as a client does. An ingress often routes only the prefix.
-func checkPublicURL(ctx context.Context, e *Section, public string) {
-	transport := &http.Transport{DialContext: netdial.Dialer{}.DialContext, Proxy: http.ProxyFromEnvironment}
-	defer transport.CloseIdleConnections()
-	address := oauth.ServerMetadataURLs(public)[0]
-	switch server, err := oauth.FetchServer(ctx, oauth.NewHTTPClient(transport), address); {
-	case err != nil:
-		e.warn("clients cannot sign in unless that URL reaches the MCP port; check the load balancer's routes and certificate", "cannot read the gateway's metadata: %v", err)
-	case server.Issuer != public:
-		e.fail("give every node the same auth.public_url and auth.sign_in, and restart them", "%s names the authorization server %s", address, server.Issuer)
-	default:
-		e.OK("clients can sign in at %s", public)
-	}
 }

@@ -32,11 +32,12 @@ func (h *Handlers) ClusterStatus(ctx context.Context, c *operation.Call, r *admi
 			others = append(others, m.Node)
 		}
 	}
-	var settings []adminapi.Problem
+	var settings, signIns []adminapi.Problem
 	var certificates []operation.NodeResponse[certexpiry.Report]
 	var queries sync.WaitGroup
 	queries.Go(func() { settings = h.settingsProblems(ctx) })
 	queries.Go(func() { certificates = h.certificateReports(ctx) })
+	queries.Go(func() { signIns = h.Upstreams.IssuerProblems(ctx, append(slices.Clip(others), h.Node)) })
 	defer queries.Wait()
 	h.fetchStatus(ctx, c, others, told)
 	if len(told) <= len(others) { // a silent member may still respond to the membership query
@@ -68,7 +69,7 @@ func (h *Handlers) ClusterStatus(ctx context.Context, c *operation.Call, r *admi
 	view.Access = c.Access.Now().Settings.Mode.String()
 	h.addUpstreams(ctx, c, &view)
 	queries.Wait()
-	if err := cmp.Or(addVersionHold(ctx, c, &view), h.addDirectories(ctx, c, &view), h.addUnmatchedRules(ctx, c, &view)); err != nil {
+	if err := cmp.Or(addVersionHold(ctx, c, &view), h.addDirectories(ctx, c, &view), h.addUnmatchedRules(ctx, c, &view), h.addAccessProblems(ctx, c, &view)); err != nil {
 		return adminapi.ClusterStatus{}, info, err
 	}
 	addNodeCertificates(&view, certificates)
@@ -80,7 +81,12 @@ func (h *Handlers) ClusterStatus(ctx context.Context, c *operation.Call, r *admi
 	view.ClientWarnings = h.Upstreams.Tools.ClusterClientWarnings(ctx, c)
 	// The leader's alarm has the same text, but can be a minute old.
 	dropAlarms(&view, view.Leader, raftnode.AlarmSettings)
-	view.Attention = append(view.Attention, settings...)
+	view.Attention = append(append(view.Attention, settings...), signIns...)
+	for i, p := range view.Attention {
+		if p.Node == here.Node && p.Name == "not_ready" && passed(h.Observer.Checks(adminapi.Readyz)) {
+			view.Attention[i].NextStep = "It still passes /readyz and serves calls, so leave it in the load balancer. " + p.NextStep
+		}
+	}
 	view.Summarize()
 	return view, info, nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/admin/internal/upstreams"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/observability/problems"
 	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
 )
 
@@ -24,8 +25,9 @@ type Handlers struct {
 	Relay      Relay
 	Gathered   http.Handler // serves /metrics
 
-	peers peersCheck
-	saves operation.Slots
+	peers  peersCheck
+	groups problems.Groups
+	saves  operation.Slots
 }
 
 // A Relay runs a read operation on another node.

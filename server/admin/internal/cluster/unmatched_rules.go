@@ -43,6 +43,8 @@ func canSeeRule(c *operation.Call, r *toolrules.Rule) bool {
 		return c.AllowedAny(record.Pattern{What: record.PatternKind(record.GuardrailKind.Name), Name: r.Name}, adminapi.OpsOf(record.GuardrailKind).List)
 	case toolrules.Limit:
 		return c.AllowedAny(record.Pattern{What: record.PatternLimit, Name: r.Name}, adminapi.OpLimits)
+	case toolrules.Virtual:
+		return c.AllowedAny(record.Pattern{What: record.PatternVirtual, Name: r.Name}, adminapi.OpVirtuals)
 	case toolrules.Hiding:
 		return c.Inspects(r.Pattern)
 	}

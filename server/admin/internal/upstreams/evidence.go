@@ -32,7 +32,7 @@ func (h *Handlers) collectEvidence(ctx context.Context, view *fsm.View) (e upstr
 	e.members = len(nodes)
 	var crew supervise.Crew
 	untimed := ctx
-	crew.Go(func() { e.outcomes, e.unknown = h.collectOutcomes(untimed, nodes) })
+	crew.Go(func() { e.outcomes, e.unknown = h.collectOutcomes(untimed, nodes, false) })
 	ctx, cancel := context.WithTimeout(ctx, operation.StatusTimeout)
 	defer cancel()
 	crew.Go(func() { e.failing = operation.QueryNodes(ctx, nodes, h.Nodes.Failing) })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -18,9 +19,15 @@ const (
 	outcomesTimeout = operation.StatusTimeout
 )
 
-// collectOutcomes returns the outcomes of all nodes at the upstreams that have recently failed on any node.
-// unknown has an entry for each node that has not reported.
-func (h *Handlers) collectOutcomes(ctx context.Context, nodes []string) (all problems.Report, unknown []adminapi.Problem) {
+// IssuerProblems returns the problems that the sign-ins and the tokens at the given nodes show.
+func (h *Handlers) IssuerProblems(ctx context.Context, nodes []string) []adminapi.Problem {
+	outcomes, _ := h.collectOutcomes(ctx, nodes, true) // the list of upstreams reports the silent nodes
+	return problems.OfIssuers(outcomes)
+}
+
+// collectOutcomes returns the outcomes of all nodes at the upstreams, or else the issuers, that have recently failed
+// on any node. unknown has an entry for each node that has not reported.
+func (h *Handlers) collectOutcomes(ctx context.Context, nodes []string, issuers bool) (all problems.Report, unknown []adminapi.Problem) {
 	all = make(problems.Report)
 	round := func(batches [][]string) {
 		ctx, cancel := context.WithTimeout(ctx, outcomesTimeout)
@@ -51,7 +58,11 @@ func (h *Handlers) collectOutcomes(ctx context.Context, nodes []string) (all pro
 			}
 		}
 	}
-	if round([][]string{nil}); len(all) > 0 {
+	round([][]string{nil})
+	maps.DeleteFunc(all, func(key string, _ []problems.Outcome) bool {
+		return strings.HasPrefix(key, problems.IssuerPrefix) != issuers
+	})
+	if len(all) > 0 {
 		round(slices.Collect(slices.Chunk(slices.Sorted(maps.Keys(all)), outcomesBatch)))
 	}
 	return all, unknown

@@ -141,7 +141,7 @@ func drawAuditRow(p *cli.Page, r *adminapi.AuditRow) {
 		{"reason", d.Reason},
 		{"cause", d.Cause + cli.Prefixed(", ", d.Subcause)},
 		{"upstream status", cli.NumberIf(uint64(d.UpstreamStatus))},
-		{"rate limit", d.Rule},
+		{cmp.Or(cli.TextIf(d.Denial == "block", "stopped token"), "rate limit"), d.Rule},
 		{"server's message", d.ErrorText},
 		{"allowed by role", d.Role},
 		{"from", r.IPAddress},

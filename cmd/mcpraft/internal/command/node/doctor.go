@@ -16,8 +16,8 @@ func newDoctorCommand(a *cli.App) *cobra.Command {
 		Short: "Diagnose problems with a local node or the current cluster",
 		Long: `Check a node on this machine, whether or not it is running: its configuration, data
 directory, certificates, ports, peers, clock, sandbox and health. If you pass no
-configuration and a cluster is selected, that cluster is checked instead. The command
-makes no changes. The exit code is 8 if any check fails.`,
+configuration and a cluster is selected, that cluster and its public URL are checked
+instead. The command makes no changes. The exit code is 8 if any check fails.`,
 		Example: `  mcpraft doctor                            # the current cluster, such as "mcpraft dev"
   mcpraft doctor --config /etc/mcpraft/mcpraft.yaml
   mcpraft doctor mcpraft.yaml --offline     # do not contact any node
