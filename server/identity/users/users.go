@@ -23,6 +23,7 @@ const (
 	maxBatchBytes  = 256 << 10
 	commitInterval = 5 * time.Second
 	commitTimeout  = 5 * time.Second
+	stopTimeout    = time.Second // for the last commit
 	checkInterval  = time.Minute // between checks of the alarms
 )
 
@@ -130,6 +131,9 @@ func (d *Directory) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
+			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+			defer cancel()
+			_ = d.Flush(last) // without a leader, the user's next request records the user
 			return nil
 		case <-d.observed:
 			if commit == nil {

@@ -117,3 +117,14 @@ func TestAnAlarmNamesTheFormerIDWhileRulesDo(t *testing.T) {
 	check("https://new.example", true)
 	check(issuer, false)
 }
+
+func TestANodeThatStopsRecordsItsNewUsers(t *testing.T) {
+	d, _, _ := newDirectory(t)
+	d.Observe(seen("a", "Ann", "a@example.org", 1))
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	_ = d.Run(stopped)
+	if err := d.read(t.Context(), func(view *fsm.View) error { _, err := view.User(0, user("a")); return err }); err != nil {
+		t.Error(err)
+	}
+}
