@@ -34,8 +34,8 @@ type TrialResult struct {
 }
 
 // Try connects to an upstream from this node, counts its tools and ends the sessions that it opened.
-// It uses a separate client with the same address policy, so it does not affect the sessions, health
-// or metrics of a stored upstream. Ending the sessions can take cleanupTimeout after ctx has ended.
+// It uses a separate client with the same address policy, so it does not affect the sessions or metrics of
+// a stored upstream. Ending the sessions can take cleanupTimeout after ctx has ended.
 func (u *Upstreams) Try(ctx context.Context, t Trial) (TrialResult, error) {
 	rec, config := t.Upstream, u.config
 	rec.Disabled, rec.HealthCheck = false, record.HealthCheck{}
@@ -51,6 +51,9 @@ func (u *Upstreams) Try(ctx context.Context, t Trial) (TrialResult, error) {
 	defer client.close()
 
 	result, err := client.countTools(ctx, rec.Alias)
+	if tried := client.watched(rec.Alias); tried != nil {
+		u.adoptHealth(tried, err != nil, errors.Is(ctx.Err(), context.DeadlineExceeded))
+	}
 	if err != nil {
 		err = result.explain(fault.As(err), ctx.Err() != nil, config.Secrets.signer(rec.SecretRef) != nil)
 	}
@@ -60,6 +63,30 @@ func (u *Upstreams) Try(ctx context.Context, t Trial) (TrialResult, error) {
 		up.(*upstream).deleteSession(ctx, st.(*sessionState))
 	}
 	return result, err
+}
+
+// adoptHealth records what a trial has learned about the URLs of the stored upstream, if the trial reached
+// them in the same way. Otherwise the state of an idle upstream would contradict its test.
+func (u *Upstreams) adoptHealth(tried *upstream, failed, timedOut bool) {
+	stored, err := u.find(tried.rec.Alias)
+	if err != nil || stored.balancer != nil {
+		return
+	}
+	rec := stored.settings().Upstream
+	rec.SealedURLs = tried.rec.SealedURLs
+	if rec.Compare(&tried.rec).Has(record.ClassAddress | record.ClassRoute | record.ClassIdentity) {
+		return
+	}
+	for i, s := range stored.sites.all {
+		switch seen := tried.sites.all[i].health.Status(); {
+		case failed && seen.Failures > 0:
+			s.afterFailure(s.health.RecordOutage(seen.Reason), seen.Reason)
+		case seen.LastResponse != 0:
+			s.recordSuccess()
+		case timedOut && tried.sites.all[i] == tried.sites.active():
+			s.afterFailure(s.health.RecordOutage(reasonHandshakeTimeout), reasonHandshakeTimeout)
+		}
+	}
 }
 
 // unsavedCredential stands for the secret of a Trial. No stored credential has this name.
