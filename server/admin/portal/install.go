@@ -49,7 +49,7 @@ func (v *visit) fillConnect(p *page, id string) error {
 	if p.Servers, err = v.servers("", nil); err != nil {
 		return err
 	}
-	p.Servers = slices.DeleteFunc(p.Servers, func(s server) bool { return !s.Connected && !s.NeedsLogin })
+	p.Servers = slices.DeleteFunc(p.Servers, func(s server) bool { return !s.Connected && !s.NeedsLogin && !s.Lost })
 	p.Clients, err = v.clients()
 	return err
 }

@@ -195,8 +195,9 @@ func (v *visit) sync() error {
 	return err
 }
 
-// targetIn returns the user's target at an upstream, or nil if the user cannot connect to it.
-func (v *visit) targetIn(view *fsm.View, alias string) (*useraccount.Target, error) {
+// targetIn returns the user's target at an upstream, or nil if the user cannot connect to it. With owned, it
+// also returns the target of an account that the user has connected earlier.
+func (v *visit) targetIn(view *fsm.View, alias string, owned bool) (*useraccount.Target, error) {
 	t, err := useraccount.TargetOf(view, alias, v.caller.Principal)
 	if k := fault.Of(err); k == fault.NotFound || k == fault.Unsupported || err == nil && !t.Credential.Login.Personal {
 		return nil, nil //nolint:nilnil // not for this user
@@ -207,15 +208,19 @@ func (v *visit) targetIn(view *fsm.View, alias string) (*useraccount.Target, err
 	if t.Credential.Kind == record.CredentialExchange && !v.auth.SignsIn(t.User.Issuer) {
 		return nil, nil //nolint:nilnil // the user has no token to exchange
 	}
-	if allowed, err := dispatch.CanUse(v.access.Now(), view, &v.caller, alias); !allowed {
+	allowed, err := dispatch.CanUse(v.access.Now(), view, &v.caller, alias)
+	if !allowed && owned && err == nil {
+		allowed, err = t.IsOwned(view)
+	}
+	if !allowed {
 		return nil, err
 	}
 	return t, nil
 }
 
-func (v *visit) target(alias string) (t *useraccount.Target, err error) {
+func (v *visit) target(alias string, owned bool) (t *useraccount.Target, err error) {
 	err = v.read(func(view *fsm.View) (err error) {
-		t, err = v.targetIn(view, alias)
+		t, err = v.targetIn(view, alias, owned)
 		return err
 	})
 	if t == nil {
@@ -249,7 +254,8 @@ func (v *visit) change(alias string) error {
 	if err := v.checkForm(); err != nil {
 		return err
 	}
-	t, err := v.target(alias)
+	action := v.r.PostFormValue("action")
+	t, err := v.target(alias, action == "disconnect")
 	if err != nil {
 		return err
 	}
@@ -257,9 +263,12 @@ func (v *visit) change(alias string) error {
 		return v.beginIdentity(v.c.IssuerNames[t.User.Issuer], identityAttempt{Server: alias})
 	}
 	ctx := v.r.Context()
-	switch v.r.PostFormValue("action") {
+	switch action {
 	case "disconnect":
 		_, err = v.accounts.Logout(ctx, t, v.propose("connections.logout"))
+		if _, gone := v.target(alias, false); err == nil && gone != nil { // the user has no role for it
+			return v.redirect(v.pageOf("-/connect"))
+		}
 	case "key":
 		err = v.accounts.SaveKey(ctx, t, v.r.PostFormValue("key"), v.propose("connections.connect"))
 	default:
@@ -306,7 +315,7 @@ func (v *visit) callback(alias string) error {
 		v.retry = alias
 		return fault.New(fault.Invalid, "this login was not started in this browser, has expired, or has already finished")
 	}
-	t, err := v.target(attempt.Alias)
+	t, err := v.target(attempt.Alias, false)
 	if err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ func (v *visit) reach() (*reach, error) {
 	}
 	r.expiries = r.rules.Expiries(r.caller)
 	for _, account := range accounts {
-		if !account.disabled {
+		if !account.disabled && !account.Lost {
 			r.accounts[account.Name] = account
 		}
 	}

@@ -81,6 +81,7 @@ type server struct {
 	TakesKey, Exchanges   bool
 	Basic                 bool // the key is USER:PASSWORD
 	Connected, NeedsLogin bool
+	Lost                  bool // the user has no role for the server, and can only remove the account
 	disabled              bool
 }
 
@@ -114,7 +115,7 @@ func (v *visit) list(alias string) error {
 }
 
 // servers returns the upstreams that the user can connect to: the one with the given alias, or those
-// that the client of r would reach, or all.
+// that the client of r would reach, or all. Without r, it includes every account that the user has stored.
 func (v *visit) servers(alias string, r *authserver.Request) (rows []server, err error) {
 	err = v.read(func(view *fsm.View) error {
 		wanted := func(name string) bool { return alias == "" || name == alias }
@@ -129,7 +130,11 @@ func (v *visit) servers(alias string, r *authserver.Request) (rows []server, err
 			if u.Credential == "" || !wanted(u.Alias) {
 				continue
 			}
-			t, err := v.targetIn(view, u.Alias)
+			t, err := v.targetIn(view, u.Alias, false)
+			lost := t == nil && err == nil && r == nil
+			if lost {
+				t, err = v.targetIn(view, u.Alias, true)
+			}
 			if t == nil {
 				if err != nil {
 					return err
@@ -143,6 +148,9 @@ func (v *visit) servers(alias string, r *authserver.Request) (rows []server, err
 			row := serverOf(t, &c)
 			if t.Credential.UsesIDJAG() {
 				row.manage(v.accounts.SignedIn(t, &c))
+			}
+			if lost {
+				row = server{Name: row.Name, Initial: row.Initial, Lost: true, Detail: "You can no longer use this server, but the gateway still stores your account"}
 			}
 			rows = append(rows, row)
 		}
@@ -164,6 +172,8 @@ func serverOf(t *useraccount.Target, c *record.Connection) server {
 		}
 	case useraccount.Unusable(c):
 		s.NeedsLogin, s.Detail = true, "The authorization expired or was revoked"
+	case useraccount.IsRejected(c):
+		s.NeedsLogin, s.Detail = true, "The server rejected your account or key "+ago(c.Refresh.At.Time())
 	case len(c.WantedScopes) > 0:
 		s.NeedsLogin, s.Detail = true, "The server needs more permissions: "+strings.Join(c.WantedScopes, ", ")
 	case c.Used == c.Created && days < 2:

@@ -49,6 +49,8 @@ type Account interface {
 	Resource() string
 	// Refused records that the upstream rejected value, and reports whether to retry.
 	Refused(value string) bool
+	// Accepted records that the upstream has served a call.
+	Accepted()
 	// Unauthorized returns the error for a request that is not retried after HTTP 401. catalog is
 	// set for a request of the catalog.
 	Unauthorized(alias string, catalog bool) *fault.Error

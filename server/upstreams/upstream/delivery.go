@@ -126,6 +126,7 @@ func (u *Upstreams) Deliver(ctx context.Context, alias string, c Caller, m *mcp.
 	}
 	if ctx.Err() == nil && !c.AtMostOnce && !d.bound() {
 		if reply := up.transport.tryFast(ctx, up, d); reply != nil {
+			d.confirmAccount(reply)
 			written := d.receipt
 			*d = delivery{}
 			deliveries.Put(d)
@@ -133,7 +134,20 @@ func (u *Upstreams) Deliver(ctx context.Context, alias string, c Caller, m *mcp.
 		}
 	}
 	reply, err := up.deliver(ctx, d, await)
+	d.confirmAccount(reply)
 	return reply, d.receipt, err
+}
+
+// confirmAccount reports that the server has accepted the account of d, if any. Many servers respond to other
+// methods without checking it.
+func (d *delivery) confirmAccount(reply *mcp.Message) {
+	if d.caller.account == nil || reply == nil {
+		return
+	}
+	switch d.message.Method() {
+	case mcp.ToolsCall, mcp.PromptsGet, mcp.ResourcesRead:
+		d.caller.account.Accepted()
+	}
 }
 
 // findForDelivery returns the upstream for d, if the rules under which d was authorized are still current.

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/trace"
@@ -43,6 +44,7 @@ type Usable interface {
 	Context() context.Context
 	Header(ctx context.Context, alias string) (name, value string, err error)
 	Refused(value string) bool
+	Accepted()
 	Unauthorized(alias string, catalog bool) *fault.Error
 	LacksScopes(alias string, scopes []string) *fault.Error
 }
@@ -297,12 +299,15 @@ func (s *snapshot) justForced() bool {
 }
 
 // Unauthorized returns the error for a request that the upstream rejected with HTTP 401, if no other
-// token is available. The connection is not changed, because the fault may be the upstream's.
+// token is available. The account stays in use, because the fault may be the upstream's.
 // catalog is set if the request lists the upstream for all users.
 func (a *Account) Unauthorized(alias string, catalog bool) *fault.Error {
 	s, err := a.current(alias)
 	if err != nil {
 		return fault.As(err)
+	}
+	if !s.rec.Tokens.Refreshable && !IsRejected(&s.rec) {
+		a.m.queueRejection(&fsm.FinishRefresh{Key: s.rec.Key, Version: s.rec.Version, Failure: rejectedReason})
 	}
 	return explainExpiry(a.m.accountError(alias, s, catalog, "was rejected by the server (HTTP 401)"), alias, s)
 }

@@ -72,6 +72,13 @@ func (t *Target) Connection(view *fsm.View) (record.Connection, error) {
 	return c, err
 }
 
+// IsOwned reports whether the user of t has stored a personal account or key. Its owner needs no role to see
+// and remove it.
+func (t *Target) IsOwned(view *fsm.View) (bool, error) {
+	c, err := t.Connection(view)
+	return c.Login != 0 && t.Credential.Login.Personal && t.Credential.Kind != record.CredentialExchange, err
+}
+
 func (m *Manager) connectionOf(ctx context.Context, t *Target) (c record.Connection, err error) {
 	err = m.read(ctx, raftnode.Linearizable, func(view *fsm.View) error {
 		c, err = t.Connection(view)

@@ -89,6 +89,9 @@ type Manager struct {
 	wake  chan struct{} // capacity 1; outdated is not empty
 	sweep chan struct{} // capacity 1; a credential has changed
 
+	rejections sync.Map      // *fsm.FinishRefresh by record.ConnectionKey; see queueRejection
+	rejected   chan struct{} // capacity 1; rejections is not empty
+
 	mu          sync.RWMutex // never held while blocking
 	credentials map[string]*record.Credential
 	generation  uint64            // counts changes to credentials, so that stale reads are not cached
@@ -131,7 +134,7 @@ func New(
 		c: c, http: oauth.NewHTTPClient(transport), newest: raftnode.NewPacedReader(node), metrics: newMetrics(c.Registerer),
 		alarm:    loginAlarms{problems: make(map[string]problem), shown: make(map[string]bool)},
 		slots:    c.Capacity.NewLimiter(capacity.Bounds{Limit: capacity.Refreshes, Common: maxRefreshes, Reserve: maxRefreshes / 4, Wait: capacity.NoTimeout}),
-		stopping: stopping, stop: stop, wake: make(chan struct{}, 1), sweep: make(chan struct{}, 1),
+		stopping: stopping, stop: stop, wake: make(chan struct{}, 1), sweep: make(chan struct{}, 1), rejected: make(chan struct{}, 1),
 		credentials: make(map[string]*record.Credential), entries: make(map[string]*entry), outdated: make(map[*entry]bool),
 	}
 }
@@ -208,6 +211,7 @@ func (m *Manager) invalidateLocked(e *entry) {
 // waits for the refreshes in flight, whose results would otherwise be lost. Call it once.
 func (m *Manager) Run(ctx context.Context) {
 	var upkeep sync.WaitGroup
+	upkeep.Go(func() { m.commitRejections(ctx) })
 	upkeep.Go(func() {
 		for wait.Sleep(ctx, upkeepInterval) == nil {
 			m.recordUse(ctx)

@@ -15,7 +15,8 @@ import (
 )
 
 // loginTarget authorizes a change to the caller's connection at an upstream, and returns its target.
-// Every user who is allowed to use a personal upstream can connect to it.
+// Every user who is allowed to use a personal upstream can connect to it, and the owner of a connection
+// can always remove it.
 func (h *Handlers) loginTarget(ctx context.Context, c *operation.Call, o adminapi.WriteOptions, alias string, catalog bool) (*useraccount.Target, error) {
 	if err := operation.RejectOptions(o, true, true, "a login cannot be repeated"); err != nil {
 		return nil, err
@@ -35,6 +36,9 @@ func (h *Handlers) loginTarget(ctx context.Context, c *operation.Call, o adminap
 		return nil, err
 	}
 	t, err := useraccount.TargetOf(view, alias, c.Caller.Principal)
+	if err == nil && !allowed && c.Route.Op.Op == adminapi.OpLogout {
+		allowed, err = t.IsOwned(view)
+	}
 	switch {
 	case fault.Of(err) == fault.NotFound, !allowed && (c.MCPOnly || !c.CanSeeServer(alias)):
 		return nil, dispatch.NoServer(alias)
