@@ -108,7 +108,7 @@ func TestToolThatLosesItsFixedArgumentIsWithheld(t *testing.T) {
 		echoArguments(server, "issues", `"org":{"type":"string"}`)
 		c.Must("upstreams", "refresh", "git")
 		c.Says(0, "status", "an override withholds (1), such as git__issues: it has no argument owner")
-		c.Says(0, "tools ls git --all", "override: it has no argument owner")
+		c.Says(0, "tools ls git --all", "an override withholds it: it has no argument owner")
 		c.Says(3, "tools call git__issues org=other")
 		c.MustAll("upstreams set git --pool-size 3", "tools hide git__issues") // the stored rule stays valid
 		if out := c.Must("status"); strings.Contains(out, "override") {

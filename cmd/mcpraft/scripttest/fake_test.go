@@ -422,7 +422,9 @@ func (f *fakeCluster) putUpstream(r *http.Request) (any, error) {
 func (f *fakeCluster) listUpstreams(*http.Request) (any, error) {
 	var page adminapi.Page[adminapi.Upstream]
 	for _, name := range sortedNames(f.upstreams) {
-		page.Items = append(page.Items, f.upstreams[name])
+		u := f.upstreams[name]
+		u.Status.State, _ = u.StateOf()
+		page.Items = append(page.Items, u)
 	}
 	return page, nil
 }

@@ -105,7 +105,12 @@ func (f *fakeCluster) listTools(r *http.Request) (any, error) {
 			continue
 		}
 		tool := adminapi.Tool{Name: mcpconn.WireName(alias, "add"), Server: alias, Own: "add", Description: "Adds two numbers.\nExactly.", Tokens: 50, Held: alias == "held"}
+		tool.Verdict = adminapi.Verdict{State: adminapi.ToolAvailable, Listed: true, Callable: true}
+		if tool.Held {
+			tool.Verdict = adminapi.Verdict{State: adminapi.ToolHeld, Why: "it is held"}
+		}
 		if rule := f.hidden.Compile().Rule(alias, "add"); rule != nil {
+			tool.Verdict = adminapi.Verdict{State: adminapi.ToolHidden, Why: "it is hidden", Next: "mcpraft tools unhide " + tool.Name}
 			tool.Hidden = &adminapi.Hidden{Of: rule.Of, By: adminapi.Principal{Issuer: "mcpraft", Subject: "admin"}, At: fakeTime}
 		}
 		if q.Get("hidden") == "" || q.Get("hidden") == fmt.Sprint(tool.Hidden != nil || tool.Held) {

@@ -31,7 +31,7 @@ func TestFilesystemServerWithAFixedPathReadsNoOtherFile(t *testing.T) {
 	for i, addr := range c.MCPAddrs() {
 		clustertest.Eventually(t, "the node withholds the tools", func() bool {
 			_, notes, _ := c.Run("tools", "ls", "--addr", c.Nodes[i].Admin)
-			return strings.Contains(notes, "withheld by an override")
+			return strings.Contains(notes, "withheld tools not listed")
 		})
 		for path, prefix := range map[string]string{"/mcp": "files__", "/mcp/find": "files__", "/servers/files/mcp": "", "/servers/desk/mcp": ""} {
 			for _, era := range []string{"legacy", "auto"} {

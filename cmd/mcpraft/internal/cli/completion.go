@@ -70,7 +70,7 @@ func (a *App) CompleteVirtuals(cmd *cobra.Command, args []string, typed string) 
 // UpstreamNames lists and names upstreams, which several command packages complete.
 var UpstreamNames = Kind[adminapi.Upstream]{
 	List: func(ctx context.Context, c *adminapi.Client, q ListQuery) (adminapi.Page[adminapi.Upstream], adminapi.Info, error) {
-		return c.Upstreams(ctx, &adminapi.UpstreamsRequest{ReadOptions: q.ReadOptions, After: q.After, Limit: q.Limit})
+		return c.Upstreams(ctx, &adminapi.UpstreamsRequest{ReadOptions: q.ReadOptions, After: q.After, Limit: q.Limit, States: true})
 	},
 	Name: func(u adminapi.Upstream) string { return u.Alias },
 }

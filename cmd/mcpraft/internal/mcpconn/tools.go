@@ -9,7 +9,6 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/mcpclient"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
@@ -84,20 +83,12 @@ func hiddenTool(ctx context.Context, c *adminapi.Client, name string) error {
 		return omittedToolError(ctx, c, server, own)
 	}
 	for _, t := range list {
-		if t.Withheld && (t.Name == name || t.Own == own) {
-			return fault.New(fault.NotFound, "%s is withheld, because model providers reject its input schema", name).
-				WithHint("to allow such tools, run: mcpraft upstreams set %s --unset withhold-incompatible", t.Server)
-		}
-		if t.Held && (t.Name == name || t.Own == own) {
-			return fault.New(fault.NotFound, "%s is held until its definition is approved", name).
-				WithHint("to review it, run: mcpraft tools review %s", t.Server)
-		}
-		if t.Hidden != nil && (t.Name == name || t.Own == own) && record.Principal(t.Hidden.By) == record.RestoreActor {
-			return fault.New(fault.NotFound, "%s", (&record.HidingRule{Of: t.Hidden.Of}).Conflict())
-		}
-		if t.Hidden != nil && (t.Name == name || t.Own == own) {
-			return fault.New(fault.NotFound, "%s is hidden from all clients: %s hid %s at %s", name, t.Hidden.By, t.Hidden.Of, cli.FormatTime(t.Hidden.At)).
-				WithHint("to make it visible again, run: mcpraft tools unhide %s", shell.Operands(t.Name))
+		if v := t.Verdict; v.Why != "" && (t.Name == name || t.Own == own) {
+			e := fault.New(fault.NotFound, "cannot use %s: %s", name, v.Why)
+			if v.Next != "" {
+				e = e.WithHint("run: %s", v.Next)
+			}
+			return e
 		}
 	}
 	return nil
@@ -106,10 +97,14 @@ func hiddenTool(ctx context.Context, c *adminapi.Client, name string) error {
 // ListTools lists the tools of the upstream in args, or of all upstreams. hidden is as in
 // [adminapi.ToolsRequest].
 func ListTools(ctx context.Context, c *adminapi.Client, args []string, hidden *bool) ([]adminapi.Tool, error) {
-	r := &adminapi.ToolsRequest{Server: cli.FirstNonEmpty(args...), Hidden: hidden, Limit: adminapi.MaxListLimit}
+	return AllTools(ctx, c, adminapi.ToolsRequest{Server: cli.FirstNonEmpty(args...), Hidden: hidden})
+}
+
+// AllTools returns all pages of r.
+func AllTools(ctx context.Context, c *adminapi.Client, r adminapi.ToolsRequest) ([]adminapi.Tool, error) {
 	list := []adminapi.Tool{} // non-nil, to encode as []
-	for {
-		page, _, err := c.Tools(ctx, r)
+	for r.Limit = adminapi.MaxListLimit; ; {
+		page, _, err := c.Tools(ctx, &r)
 		if err != nil {
 			return nil, cli.WithVirtualHint(ctx, c, r.Server, err)
 		}

@@ -9,7 +9,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
-	"github.com/mcpraft/mcpraft/server/policy/guardrail"
 )
 
 func (h *Handlers) testGuardrails(ctx context.Context, c *operation.Call, r *adminapi.GuardrailTestRequest) (test adminapi.GuardrailTest, info adminapi.Info, err error) {
@@ -35,28 +34,21 @@ func (h *Handlers) testGuardrails(ctx context.Context, c *operation.Call, r *adm
 	if err != nil {
 		return test, info, err
 	}
-	act := sample.Act
-	on, remote := act.On, c.Remote
-	if r.As != nil {
-		remote = ""
-	}
+	on = record.Pattern{What: sample.What, Server: sample.Server, Name: sample.Item}
 	request, response, err := sampleMessages(on, r.Arguments, r.Result)
 	if err != nil {
 		return test, info, err
 	}
-	if sample.Rejected != "" {
-		return adminapi.GuardrailTest{On: on.String(), Who: sample.Who, Outcome: "blocked", Message: sample.Rejected, InScope: []string{}, Decisions: []adminapi.GuardrailDecision{}}, info, nil
-	}
-	request, _ = sample.Fixed.InsertInto(request)
 	set, err := h.Guardrails.Now(ctx)
 	if err != nil {
 		return test, info, err
 	}
-	test = set.Try(ctx, guardrail.Call{
-		Caller: &sample.Caller, Remote: remote, Server: on.Server, Via: act.Via, What: on.What, Item: on.Name,
-		ReadOnly: act.ReadOnly, Destructive: act.Destructive, Tool: act.Tool, Fixed: sample.Fixed,
-	}, r.Taints, request, response)
-	test.On, test.Who = on.String(), sample.Who
+	test = adminapi.GuardrailTest{Outcome: "blocked", Message: sample.Rejected, InScope: []string{}, Decisions: []adminapi.GuardrailDecision{}}
+	if sample.Rejected == "" {
+		request, _ = sample.Fixed.InsertInto(request)
+		test = set.Try(ctx, sample.Call, r.Taints, request, response)
+	}
+	test.On, test.Who, test.Verdict, test.Warning = on.String(), sample.Who, sample.Verdict, sample.Warning
 	return test, info, nil
 }
 

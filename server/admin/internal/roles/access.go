@@ -22,6 +22,15 @@ func (h *Handlers) access(ctx context.Context, c *operation.Call, r *adminapi.Ac
 		AccessSettings: adminapi.AccessSettingsOf(new(c.Access.InEffect(policy.Settings))), Revision: policy.Revision,
 		Roles: []adminapi.Role{}, Grants: []adminapi.Grant{}, Blocks: []adminapi.Block{},
 	}
+	terms, err := h.Names.NewResolver(ctx, c)
+	if err != nil {
+		return adminapi.Access{}, info, err
+	}
+	if r.Server != "" {
+		page, err := holders(terms, policy, r)
+		all.Holders, all.Next = page.Items, page.Next
+		return all, info, err
+	}
 	var revision uint64
 	var done int
 	if r.After != "" {
@@ -31,10 +40,6 @@ func (h *Handlers) access(ctx context.Context, c *operation.Call, r *adminapi.Ac
 		if revision != policy.Revision {
 			return adminapi.Access{}, info, fault.New(fault.Precondition, "the access rules have changed since the previous page").WithHint("list them again from the first page")
 		}
-	}
-	terms, err := h.Names.NewResolver(ctx, c)
-	if err != nil {
-		return adminapi.Access{}, info, err
 	}
 	bytes, at := 0, 0
 	// page adds a rule if it is visible, was not on an earlier page, and fits.
@@ -56,7 +61,9 @@ func (h *Handlers) access(ctx context.Context, c *operation.Call, r *adminapi.Ac
 		page(operation.RoleNamed(g.Role), grantSize(&g), func() { all.Grants = append(all.Grants, showGrant(terms, &g)) })
 	}
 	for _, b := range blocks {
-		page(operation.SubjectNamed(b.Subject), 256+len(b.Subject)+len(b.Reason), func() { all.Blocks = append(all.Blocks, adminapi.BlockOf(&b)) })
+		shown := adminapi.BlockOf(&b)
+		shown.Expired = hasPassed(b.Until)
+		page(operation.SubjectNamed(b.Subject), 256+len(b.Subject)+len(b.Reason), func() { all.Blocks = append(all.Blocks, shown) })
 	}
 	info.Revision = policy.Revision
 	return all, info, nil
@@ -96,6 +103,9 @@ func (h *Handlers) ChangeAccess(ctx context.Context, c *operation.Call, r *admin
 			return adminapi.ChangedAccess{}, info, err
 		}
 		answer := adminapi.ChangedAccess{Revision: d.policy.Revision, Changes: d.changes, Notes: d.warnings}
+		if r.DryRun {
+			answer.Tools = toolsOfGrants(d.resolver, d.policy, r.Grants)
+		}
 		if r.DryRun || len(d.changes) == 0 {
 			return answer, info, nil
 		}

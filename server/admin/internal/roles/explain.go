@@ -21,6 +21,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/calls/dispatch"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
 	"github.com/mcpraft/mcpraft/server/policy/access"
+	"github.com/mcpraft/mcpraft/server/policy/guardrail"
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 )
 
@@ -44,6 +45,12 @@ type permissionQuery struct {
 	mcp    bool   // the permission applies to MCP requests
 	prefix string // path of the public URL
 
+	asked    string // the permission in the request
+	anywhere bool   // the request names no resource
+
+	known    bool // the caller is allowed to know the item's definition and state
+	sample   bool // the request has the arguments of a call
+	appOnly  bool // see catalog.Item.AppOnly
 	fixed    catalog.FixedArguments
 	rejected string // why an override stops the call; "" if none does
 }
@@ -70,7 +77,7 @@ func (h *Handlers) parsePermissionQuery(ctx context.Context, c *operation.Call, 
 	}
 	q := &permissionQuery{Resolver: n, policy: policy, act: &access.Act{Operation: operation.PermissionFor(permission)}, prefix: weburl.Prefix(h.Observer.Status().PublicURL)}
 	about, visible := h.resourcesFor(permission), false
-	q.mcp = slices.Contains(operation.Uses, permission)
+	q.mcp, q.asked, q.anywhere = slices.Contains(operation.Uses, permission), permission, on == ""
 	if q.act.On = about; on != "" {
 		text, err := n.Pattern("on", on)
 		if err != nil {
@@ -99,8 +106,9 @@ func (h *Handlers) parsePermissionQuery(ctx context.Context, c *operation.Call, 
 	}
 	if q.mcp && q.act.On.One() && q.act.On.What != record.PatternServer && q.act.On.What != record.PatternAll {
 		q.act.Operation, q.act.Args = "", args // model a client request, so that conditions see the tool's properties
+		q.known, q.sample = visible || others || c.Inspects(q.act.On), len(args) > 0
 		if q.act.On.What == record.PatternTool {
-			q.describeTool(visible || others)
+			q.describeTool()
 		}
 	}
 	return q, info, nil
@@ -108,11 +116,12 @@ func (h *Handlers) parsePermissionQuery(ctx context.Context, c *operation.Call, 
 
 // describeTool adds the effective definition of a tool to q, as the dispatcher does for a call. If the caller
 // must not know the tool, it counts as unlisted and has no override.
-func (q *permissionQuery) describeTool(known bool) {
+func (q *permissionQuery) describeTool() {
 	var tool catalog.Effective
-	if s, ok := q.Snapshot.All.Slice(q.act.On.Server); ok && known {
-		if tool = s.Effective(q.act.On.Name); s.Tool(q.act.On.Name) != nil {
-			q.act.Tool = s.Tool(q.act.On.Name).Raw
+	if s, ok := q.Snapshot.All.Slice(q.act.On.Server); ok && q.known {
+		tool = s.Effective(q.act.On.Name)
+		if i := s.Tool(q.act.On.Name); i != nil {
+			q.act.Tool, q.appOnly = i.Raw, i.AppOnly()
 		}
 	}
 	args, conflict := tool.Fixed.Insert(q.act.Args)
@@ -134,6 +143,9 @@ func (q *permissionQuery) resolveAtVirtual(others bool) error {
 		return missing
 	}
 	target, item, ok := dispatch.Resolve(view, on.What, on.Name)
+	if alias, own, listed := q.Snapshot.Origin(view, on.What, on.Name); !ok && listed {
+		return withAbsence(q.Resolver, record.Pattern{What: on.What, Server: alias, Name: own}, missing)
+	}
 	act := access.Act{On: target, Via: on.Server}
 	if item != nil {
 		act.ReadOnly, act.Destructive = item.ReadOnly, item.Destructive
@@ -166,7 +178,20 @@ func listed(n *lookup.Resolver, p record.Pattern) (visible bool, err error) {
 	if !listed || !n.Call.Inspects(p) && !n.Call.WouldList(p, catalog.HintsOf(nil)) {
 		return false, nil
 	}
-	return false, lookup.Unknown(fmt.Sprintf("%s of %s", p.What, p.Server), p.Name, known)
+	missing := lookup.Unknown(fmt.Sprintf("%s of %s", p.What, p.Server), p.Name, known)
+	if s, _ := n.Snapshot.All.Slice(p.Server); s.Err != "" || slices.ContainsFunc(s.Quarantined, func(q record.Quarantined) bool { return q.Name == p.Name }) {
+		return false, withAbsence(n, p, missing)
+	}
+	return false, missing
+}
+
+// withAbsence replaces the hint for an item that was not found with the reason, if the caller is allowed to know it.
+func withAbsence(n *lookup.Resolver, item record.Pattern, missing *fault.Error) error {
+	outage, err := n.Outage(item.Server)
+	if v := cmp.Or(outage, lookup.Absence(n.Snapshot, item)); v.Next != "" && n.Call.Inspects(item) {
+		missing = missing.WithHint("%s; run: %s", v.Why, v.Next)
+	}
+	return cmp.Or(err, error(missing))
 }
 
 // resourcesFor returns the resources that a permission can apply to. The zero Pattern means that it
@@ -188,40 +213,45 @@ func (h *Handlers) resourcesFor(permission string) record.Pattern {
 	return record.Pattern{}
 }
 
-func (h *Handlers) explain(ctx context.Context, c *operation.Call, r *adminapi.ExplainRequest) (adminapi.Explanation, adminapi.Info, error) {
-	none := adminapi.Explanation{}
+func (h *Handlers) explain(ctx context.Context, c *operation.Call, r *adminapi.ExplainRequest) (e adminapi.Explanation, info adminapi.Info, err error) {
 	q, info, err := h.parsePermissionQuery(ctx, c, r.ReadOptions, r.Permission, r.On, r.Args, r.As != nil)
 	if err != nil {
-		return none, info, err
+		return e, info, err
 	}
-	who, caller := callerNamed(&c.Caller), c.Caller
-	if caller.Limited { // the user can have other permissions
-		who = operation.TokenNamed(caller.Token).String()
+	id, err := q.identify(r.As)
+	if err != nil {
+		return e, info, err
 	}
-	q.act.Remote = c.Remote
-	if r.As != nil {
-		if who, caller, err = resolveCaller(q.Resolver, r.As); err != nil {
-			return none, info, err
+	e = h.explainRoles(q, id)
+	var v adminapi.Verdict
+	if q.act.Operation == "" && q.Servers[q.act.On.Server] { // otherwise the item's state is unknown
+		var guardrails *guardrail.Set
+		if guardrails, err = h.Guardrails.Now(ctx); err == nil {
+			v, err = h.verdict(q, id, guardrails)
 		}
-		q.act.Remote = ""
+	} else if q.mcp && q.act.On.What == record.PatternServer && q.act.On.One() {
+		v, err = q.Outage(q.act.On.Name)
 	}
-	directory, err := q.explainDirectory(who, &caller, r.As)
-	if err != nil || directory.Why != "" {
-		return directory, info, err
+	if v.State != "" {
+		e.Verdict = &v
+	}
+	return e, info, err
+}
+
+// explainRoles explains whether the access rules allow the action of q.
+func (h *Handlers) explainRoles(q *permissionQuery, id *identity) adminapi.Explanation {
+	c, who, caller, directory := q.Call, id.who, id.caller, id.denial
+	if directory.On = q.act.On.String(); directory.Why != "" {
+		return directory
 	}
 	e := q.policy.Explain(&caller, q.act)
-	if r.As != nil && r.As.Token != "" && e.Why != access.Blocked {
-		if revoked, err := isRevoked(q.Resolver, r.As.Token); err != nil || revoked {
-			return adminapi.Explanation{Who: who, On: q.act.On.String(), Why: who + " ended when all tokens of its user were revoked", Mode: q.policy.Settings.Mode.String()}, info, err
-		}
-	}
 	by := e.By
-	hidden := func(subject string) bool { return r.As != nil && subject != who && lookup.HidesAddress(c, subject) }
+	hidden := func(subject string) bool { return id.other && subject != who && lookup.HidesAddress(c, subject) }
 	if e.By != nil && hidden(e.By.Subject) {
 		e.By = nil
 	}
 	if e.Block != nil && hidden(e.Block.Subject) {
-		return adminapi.Explanation{Who: who, On: q.act.On.String(), Why: q.Short(who) + " is blocked", Mode: q.policy.Settings.Mode.String()}, info, nil
+		return adminapi.Explanation{Who: who, On: q.act.On.String(), Why: q.Short(who) + " is blocked", Mode: q.policy.Settings.Mode.String()}
 	}
 	if e.Nearest != "" && !q.policy.Settings.Disclose && !c.CanSeeRole(e.Nearest) {
 		e.Nearest = q.policy.Nearest(q.act, c.CanSeeRole)
@@ -237,23 +267,19 @@ func (h *Handlers) explain(ctx context.Context, c *operation.Call, r *adminapi.E
 	answer.Why = q.describe(who, &caller, &e) + q.assumption(&e)
 	e.By = by                                           // a suggestion retains the terms of a hidden grant, too
 	if q.act.On.What == "" && e.Why != access.Blocked { // adminapi.Resource.Own
-		return adminapi.Explanation{Allowed: true, Who: who, Why: "any caller with a valid token is allowed to do this", Mode: answer.Mode}, info, nil
+		return adminapi.Explanation{Allowed: true, Who: who, Why: "any caller with a valid token is allowed to do this", Mode: answer.Mode}
 	}
-	if role := q.policy.Of(&caller).MaySome(q.act); r.On == "" && !e.OK && role != "" && e.Why != access.Blocked {
+	if role := q.policy.Of(&caller).MaySome(q.act); q.anywhere && !e.OK && role != "" && e.Why != access.Blocked {
 		answer.Allowed, answer.Role, answer.Grant, answer.Pattern = true, role, nil, ""
-		answer.Why = fmt.Sprintf("the role %s, held by %s, allows %s on part of %s", role, q.Short(who), r.Permission, q.act.On)
+		answer.Why = fmt.Sprintf("the role %s, held by %s, allows %s on part of %s", role, q.Short(who), q.asked, q.act.On)
 	}
-	if h.isAdminOnly(r.Permission) && e.Why != access.Blocked && !q.policy.Of(&caller).Lasting().Unrestricted() {
-		why := fmt.Sprintf("%s cannot be delegated, and %s is not a permanent administrator of the whole cluster", r.Permission, q.Short(who))
-		return adminapi.Explanation{Who: who, On: answer.On, Role: record.RoleAdmin, Why: why, Mode: answer.Mode}, info, nil
+	if h.isAdminOnly(q.asked) && e.Why != access.Blocked && !q.policy.Of(&caller).Lasting().Unrestricted() {
+		why := fmt.Sprintf("%s cannot be delegated, and %s is not a permanent administrator of the whole cluster", q.asked, q.Short(who))
+		return adminapi.Explanation{Who: who, On: answer.On, Role: record.RoleAdmin, Why: why, Mode: answer.Mode}
 	}
-	if r.As != nil {
-		if warning := q.UnknownUserWarning(who, "apply to", "--as"); warning != "" {
-			answer.Warning = strings.TrimPrefix(warning, "warning: ")
-		}
-	}
+	answer.Warning = id.warning
 	if q.rejected != "" { // no role and no mode changes that
-		return adminapi.Explanation{Who: who, On: answer.On, Why: q.rejected, Mode: answer.Mode}, info, nil
+		return adminapi.Explanation{Who: who, On: answer.On, Why: q.rejected, Mode: answer.Mode}
 	}
 	if !answer.Allowed {
 		if doubt := q.policy.Doubt(&caller, q.act); doubt != "" {
@@ -266,43 +292,16 @@ func (h *Handlers) explain(ctx context.Context, c *operation.Call, r *adminapi.E
 			answer.Why += fmt.Sprintf("; the request is allowed anyway, because the mode is %s", q.policy.Settings.Mode)
 		}
 	}
-	return answer, info, nil
+	return answer
 }
 
-// isRevoked reports whether a revocation of its user has ended an API token.
-func isRevoked(n *lookup.Resolver, token string) (revoked bool, err error) {
-	err = n.Read(func(view *fsm.View) error {
-		t, err := view.Token(0, token)
-		if err != nil {
-			return err
-		}
+// isRevoked reports whether a revocation of its user has ended an API token. So does an error.
+func isRevoked(n *lookup.Resolver, t *record.Token) (revoked bool) {
+	return n.Read(func(view *fsm.View) error {
 		u, err := view.UserOrNew(0, t.Principal)
-		revoked = auth.IsRevoked(view, &u, &t)
+		revoked = auth.IsRevoked(view, &u, t)
 		return err
-	})
-	return revoked, err
-}
-
-// A Sample is a simulated call.
-type Sample struct {
-	Act      *access.Act
-	Who      string // the name of Caller
-	Caller   exchange.Caller
-	Fixed    catalog.FixedArguments // Act.Args includes them
-	Rejected string                 // why an override stops the call; "" if none does
-}
-
-// SampleCall returns a use of the resource on by the caller that as describes. If as is nil, that is the
-// caller of c.
-func (h *Handlers) SampleCall(ctx context.Context, c *operation.Call, o adminapi.ReadOptions, permission, on string, args []byte, as *adminapi.Somebody) (s Sample, info adminapi.Info, err error) {
-	q, info, err := h.parsePermissionQuery(ctx, c, o, permission, on, args, true)
-	if err != nil {
-		return s, info, err
-	}
-	if s = (Sample{q.act, callerNamed(&c.Caller), c.Caller, q.fixed, q.rejected}); as != nil {
-		s.Who, s.Caller, err = resolveCaller(q.Resolver, as)
-	}
-	return s, info, err
+	}) != nil || revoked
 }
 
 // callerNamed returns the name of a caller in the notation of rules.
@@ -330,6 +329,14 @@ func resolveCaller(n *lookup.Resolver, s *adminapi.Somebody) (who string, caller
 		return operation.TokenNamed(s.Token).String(), caller, err
 	}
 	text := s.User
+	if text == "" && len(s.Groups) > 0 { // any member of the groups
+		if text = strings.TrimPrefix(s.Groups[0], "group:"); !strings.Contains(text, "#") && len(n.Names.Issuers) == 1 {
+			text = slices.Collect(maps.Keys(n.Names.Issuers))[0] + "#" + text
+		}
+		if text = "group:" + text; !strings.Contains(text, "#") {
+			return "", caller, fault.New(fault.Invalid, "invalid group %.80q: must name its identity provider", s.Groups[0]).WithHint("write it as ISSUER#NAME, or also name a user")
+		}
+	}
 	if !strings.Contains(text, ":") && text != string(record.SubjectAnyone) && n.FindsUser(text) {
 		user, err := n.FindUser(text)
 		if err == nil {

@@ -9,7 +9,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
-	"github.com/mcpraft/mcpraft/server/identity/auth"
 )
 
 // explainDirectory returns the denial of a caller whom the directory locks out, without a Why if there is none.
@@ -47,9 +46,8 @@ func (q *permissionQuery) explainDirectory(who string, c *exchange.Caller, as *a
 // withoutLockedOut removes the grants to single users whom the directory denies.
 func (q *permissionQuery) withoutLockedOut(list []adminapi.Holder) (kept []adminapi.Holder, err error) {
 	for _, h := range list {
-		var c exchange.Caller
-		if s, _ := record.ParseSubject(q.VisibleOwnerOf(h.Subject)); s.Kind == record.SubjectUser {
-			c = exchange.Caller{Principal: s.Principal(), Method: auth.MethodJWT}
+		c := userNamed(q.Resolver, h.Subject)
+		if c.Principal.Subject != "" {
 			err = cmp.Or(err, q.Bind(&c))
 		}
 		if !c.Lockout(nil).Denies() && !q.Names.Binder.Excludes(&c) {

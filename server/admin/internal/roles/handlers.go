@@ -8,6 +8,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/policy/guardrail"
+	"github.com/mcpraft/mcpraft/server/policy/ratelimit"
 	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
 )
 
@@ -17,9 +19,17 @@ type Handlers struct {
 	Names       *lookup.Names
 	Tokens      Tokens
 	Connections *useraccount.Manager
+	Guardrails  *guardrail.Guardrails
+	Limits      Limits
 	Observer    Observer
 	Nodes       Nodes
 	Operations  operation.Routes
+}
+
+// Limits are the rate limits that this node enforces.
+type Limits interface {
+	// Forbids returns the name of a limit of 0 calls that applies to a call, or "".
+	Forbids(*ratelimit.Call) string
 }
 
 // An Observer reports this node's local status.
@@ -32,8 +42,11 @@ type Nodes interface {
 }
 
 // New returns the Handlers of a node.
-func New(names *lookup.Names, tokens Tokens, accounts *useraccount.Manager, observer Observer, nodes Nodes, routes operation.Routes) *Handlers {
-	return &Handlers{Config: names.Config, Names: names, Tokens: tokens, Connections: accounts, Observer: observer, Nodes: nodes, Operations: routes}
+func New(names *lookup.Names, tokens Tokens, accounts *useraccount.Manager, guardrails *guardrail.Guardrails, limits Limits, observer Observer, nodes Nodes, routes operation.Routes) *Handlers {
+	return &Handlers{
+		Config: names.Config, Names: names, Tokens: tokens, Connections: accounts, Guardrails: guardrails, Limits: limits,
+		Observer: observer, Nodes: nodes, Operations: routes,
+	}
 }
 
 var givesRoles = &operation.Guard{Reason: "its handler calls mayGive with the revision of the rules that it writes against"}

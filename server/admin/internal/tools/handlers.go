@@ -5,6 +5,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/admin/internal/roles"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/upstreams/lastseen"
 )
@@ -12,12 +13,13 @@ import (
 // Handlers holds the parts of a node that the operations use.
 type Handlers struct {
 	Names    *lookup.Names
+	Roles    *roles.Handlers
 	LastSeen *lastseen.Store
 }
 
 // New returns the Handlers of a node.
-func New(names *lookup.Names, lastSeen *lastseen.Store) *Handlers {
-	return &Handlers{Names: names, LastSeen: lastSeen}
+func New(names *lookup.Names, rules *roles.Handlers, lastSeen *lastseen.Store) *Handlers {
+	return &Handlers{Names: names, Roles: rules, LastSeen: lastSeen}
 }
 
 // Routes returns the operations that do not follow from Kinds.

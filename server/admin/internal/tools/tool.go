@@ -30,46 +30,71 @@ func (h *Handlers) tools(ctx context.Context, c *operation.Call, r *adminapi.Too
 		return none, info, err
 	}
 	defer view.Close()
-	var u record.Upstream
-	if r.Server != "" {
-		if u, err = view.Upstream(0, r.Server); err != nil {
-			return none, info, err
-		}
-	}
 	snapshot, err := h.Names.Catalog.Current(ctx)
 	if err != nil {
 		return none, info, err
 	}
-	if u.Transport == record.TransportClient {
-		page, err := operation.Collect(ctx, c, h.lastSeenTools(snapshot, &u, r), limit, 0, operation.Listing[adminapi.Tool, adminapi.Tool]{
-			Size: func(t *adminapi.Tool) int { return 1024 + len(t.Description) },
-			Show: func(t *adminapi.Tool) adminapi.Tool { return *t },
-			Key:  func(t *adminapi.Tool) string { return t.Name },
-			On: func(t *adminapi.Tool) record.Pattern {
-				return record.Pattern{What: record.PatternTool, Server: t.Server, Name: t.Own}
-			},
-		})
-		return page, info, err
+	items, via := snapshot.All.Items(catalog.Tool), ""
+	verdictOf := func(tool record.Pattern, _ string) (adminapi.Verdict, error) {
+		return cmp.Or(lookup.Absence(snapshot, tool), adminapi.Verdict{State: adminapi.ToolAvailable, Listed: true, Callable: true}), nil
 	}
-	page, err := operation.Collect(ctx, c, toolsOf(snapshot, r), limit, 0, operation.Listing[*catalog.Item, adminapi.Tool]{
-		Size: func(i **catalog.Item) int { return 256 + len((*i).Raw) },
-		Show: func(i **catalog.Item) adminapi.Tool { return toolOf(snapshot, *i) },
-		Key:  func(i **catalog.Item) string { return (*i).Public },
-		On: func(i **catalog.Item) record.Pattern {
-			return record.Pattern{What: record.PatternTool, Server: (*i).Alias, Name: (*i).Name}
-		},
+	if as := callerOf(r); as != nil {
+		if verdictOf, err = h.Roles.Verdicts(ctx, c, r.ReadOptions, as); err != nil {
+			return none, info, err
+		}
+		if _, ok := snapshot.Virtual(r.Server); ok {
+			via = r.Server
+		}
+		items = snapshot.EveryTool(via)
+	}
+	tools := toolsOf(snapshot, items, r, via)
+	if r.Server != "" && via == "" {
+		u, err := view.Upstream(0, r.Server)
+		if err != nil {
+			return none, info, err
+		}
+		if u.Transport == record.TransportClient {
+			tools = h.lastSeenTools(snapshot, &u, r)
+		}
+	}
+	on := func(t *adminapi.Tool) record.Pattern {
+		return record.Pattern{What: record.PatternTool, Server: t.Server, Name: t.Own}
+	}
+	page, err := operation.Collect(ctx, c, tools, limit, 0, operation.Listing[adminapi.Tool, adminapi.Tool]{
+		Size: func(t *adminapi.Tool) int { return 1024 + len(t.Title) + len(t.Description) },
+		Show: func(t *adminapi.Tool) adminapi.Tool { return *t },
+		Key:  func(t *adminapi.Tool) string { return t.Name },
+		On:   on,
 	})
+	for i := 0; i < len(page.Items) && err == nil; i++ {
+		page.Items[i].Verdict, err = verdictOf(on(&page.Items[i]), via)
+	}
 	return page, info, err
 }
 
-// toolsOf yields the tools that match the filters of r.
-func toolsOf(snapshot *catalog.Snapshot, r *adminapi.ToolsRequest) iter.Seq2[*catalog.Item, error] {
-	return func(yield func(*catalog.Item, error) bool) {
-		for _, i := range snapshot.All.Items(catalog.Tool) {
+// callerOf returns the caller whose verdicts r requests, or nil.
+func callerOf(r *adminapi.ToolsRequest) *adminapi.Somebody {
+	if r.As+r.Group == "" {
+		return nil
+	}
+	as := &adminapi.Somebody{User: r.As}
+	if token, ok := strings.CutPrefix(r.As, "token/"); ok {
+		as = &adminapi.Somebody{Token: token}
+	}
+	if r.Group != "" {
+		as.Groups = []string{r.Group}
+	}
+	return as
+}
+
+// toolsOf yields the items that match the filters of r. via is r.Server if that is a virtual server.
+func toolsOf(snapshot *catalog.Snapshot, items []*catalog.Item, r *adminapi.ToolsRequest, via string) iter.Seq2[adminapi.Tool, error] {
+	return func(yield func(adminapi.Tool, error) bool) {
+		for _, i := range items {
 			switch {
-			case i.Public <= r.After, r.Server != "" && r.Server != i.Alias, !containsWords(i.Public, r.Query):
+			case i.Public <= r.After, r.Server != via && r.Server != i.Alias, !containsWords(i.Public, r.Query):
 			case r.Hidden != nil && *r.Hidden != snapshot.Hides(record.PatternTool, i.Alias, i.Name, nil):
-			case !yield(i, nil):
+			case !yield(toolOf(snapshot, i), nil):
 				return
 			}
 		}

@@ -96,6 +96,9 @@ func (h *Handlers) describeVirtual(ctx context.Context, c *operation.Call, view 
 			shown.Left[i].Why = "upstream " + of.Server + " runs in its clients, so a virtual server cannot include its items"
 		}
 	}
+	if err == nil {
+		shown.Dependents, err = DependentsOf(c, view, snapshot, v.Name)
+	}
 	return err
 }
 
@@ -147,19 +150,9 @@ func noMatchReason(snapshot *catalog.Snapshot, of string) string {
 		return ""
 	}
 	for _, i := range snapshot.All.Items(catalog.Tool) {
-		if !i.MatchedBy(p) {
-			continue
+		if i.MatchedBy(p) {
+			return lookup.Absence(snapshot, record.Pattern{What: p.What, Server: i.Alias, Name: i.Name}).Why
 		}
-		if rule := snapshot.Hidden(i.Alias, i.Name); rule != nil {
-			return fmt.Sprintf("it is hidden from all clients: %s hid %s", rule.By, rule.Of)
-		}
-		if reason := i.Effective.Withheld; reason != "" {
-			return "an override withholds it: " + reason
-		}
-		if snapshot.Withheld(i) {
-			return "model providers reject its schema, and upstream " + i.Alias + " has withhold_incompatible"
-		}
-		return ""
 	}
 	return ""
 }

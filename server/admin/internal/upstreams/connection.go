@@ -18,7 +18,7 @@ func ConnectionOf(t *useraccount.Target, c *record.Connection) adminapi.Connecti
 	shown := adminapi.ConnectionOf(c)
 	shown.Upstream, shown.Catalog = t.Upstream.Alias, c.Key.User == t.Credential.Login.Catalog
 	switch {
-	case useraccount.Unusable(c):
+	case useraccount.Unusable(c), useraccount.IsRejected(c):
 		shown.State = adminapi.ConnectionNeedsLogin
 	case c.Refresh.Failures > 0:
 		shown.State = adminapi.ConnectionRetrying
@@ -48,6 +48,23 @@ func (h *Handlers) upstreamLogin(view *fsm.View, u *adminapi.Upstream) (*adminap
 	login.Connected, _, err = useraccount.CatalogState(view, &c)
 	login.Connected = login.Connected || c.Login.Personal && u.Transport == record.TransportREST // it is listed without an account
 	return login, err
+}
+
+// hasOwnAccounts reports whether u has connections that no other upstream uses.
+func hasOwnAccounts(view *fsm.View, u *record.Upstream) (bool, error) {
+	of, err := operation.Optional(view.Credential(0, u.Credential))
+	if err != nil || !of.HasConnections() {
+		return false, err
+	}
+	for other, err := range view.Upstreams(0, "") {
+		if err != nil || other.Alias != u.Alias && other.Credential == u.Credential {
+			return false, err
+		}
+	}
+	for _, err := range ConnectionsAt(view, &of, nil, nil) {
+		return true, err
+	}
+	return false, nil
 }
 
 // ConnectionsAt lists the valid connections of a credential: the user's, or else all with a key greater than behind.

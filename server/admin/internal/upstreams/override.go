@@ -139,6 +139,16 @@ func (h *Handlers) planOverride(ctx context.Context, c *operation.Call, r *admin
 	rule.Hint = "" // selects by its pattern
 	plan = adminapi.OverriddenTools{Server: alias, Tools: len(selectedBy(&rule, tools)), Overrides: append([]record.ToolOverride{}, next.Overrides...)}
 	plan.Removed = slices.DeleteFunc(slices.Clone(old.Overrides), func(o record.ToolOverride) bool { return slices.ContainsFunc(next.Overrides, o.Equal) })
+	for _, replaced := range plan.Removed {
+		for _, name := range slices.Sorted(maps.Keys(replaced.Set)) {
+			if _, retained := r.Set[name]; !retained && !r.Remove {
+				plan.Lifted = append(plan.Lifted, "the fixed argument "+name)
+			}
+		}
+		if replaced.Hint == record.HintDestructive && r.Hint == "" && !r.Remove {
+			plan.Lifted = append(plan.Lifted, "the hint destructive")
+		}
+	}
 	for _, i := range tools {
 		if reason := catalog.EffectiveTool(next.Overrides, i.Name, i.Raw).Withheld; reason != "" && i.Effective.Withheld == "" && snapshot.Hidden(alias, i.Name) == nil {
 			plan.Withheld = append(plan.Withheld, adminapi.WithheldTool{Name: i.Public, Reason: reason})

@@ -227,6 +227,12 @@ func (h *Handlers) describeUpstream(ctx context.Context, c *operation.Call, view
 	if shown.Login, err = h.upstreamLogin(view, shown); err != nil {
 		return err
 	}
+	if shown.Dependents, err = tools.DependentsOf(c, view, snapshot, u.Alias); err != nil {
+		return err
+	}
+	if shown.Dependents.Accounts, err = hasOwnAccounts(view, u); err != nil {
+		return err
+	}
 	if shown.Sandboxes, err = sandboxesOf(view, u.Command); err != nil {
 		return err
 	}
@@ -240,6 +246,7 @@ func (h *Handlers) describeUpstream(ctx context.Context, c *operation.Call, view
 	shown.Health, err = h.health(ctx, view, u)
 	shown.State = evidence.apply(shown)
 	evidence.addProblems(shown, snapshot)
+	shown.Status = statusOf(shown)
 	return err
 }
 
@@ -334,7 +341,9 @@ func (h *Handlers) summarizeUpstreams(ctx context.Context, call *operation.Call,
 		if state := evidence.apply(&items[i]); states {
 			items[i].State = state
 		}
-		evidence.addProblems(&items[i], snapshot)
+		if evidence.addProblems(&items[i], snapshot); states {
+			items[i].Status = statusOf(&items[i])
+		}
 	}
 	if unknown != nil && len(items) > 0 {
 		unknown(evidence.unknown)

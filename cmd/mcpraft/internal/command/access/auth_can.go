@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -46,6 +47,9 @@ func newCanICommand(a *cli.App) *cobra.Command {
 		Long: `Check whether you or another user has a permission, and show why. The exit code is 0 for yes
 and 1 for no. If access is denied, the output lists commands that would each grant it.
 
+The exit code covers only the access rules. If they allow a tool that is hidden, held or cannot
+be called for another reason, the output starts with "unavailable" and that reason.
+
 RESOURCE is a tool as tools ls prints it, or any form listed in mcpraft auth --help. PERMISSION
 is tools.call, prompts.get, resources.read or an admin API operation, such as upstreams.put.
 If you omit PERMISSION, it is inferred from the resource.
@@ -64,10 +68,10 @@ For another user, the check uses the groups in that user's newest token. --group
 			} else {
 				as.User = strings.TrimPrefix(subjectOf(who), "user:")
 			}
-			if who != "" {
+			if who != "" || len(as.Groups) > 0 {
 				r.As = &as
-			} else if as.Client != "" || len(as.Groups)+len(as.Scopes) > 0 {
-				return cli.UsageError(cmd, errors.New("--group, --client and --scope require --as ISSUER#NAME"))
+			} else if as.Client != "" || len(as.Scopes) > 0 {
+				return cli.UsageError(cmd, errors.New("--client and --scope require --as or --group"))
 			}
 			if arguments != "" {
 				object, err := toolschema.ReadObject(a, "--args", arguments, `use the form --args '{"amount": 900}'`)
@@ -109,11 +113,20 @@ For another user, the check uses the groups in that user's newest token. --group
 func showExplanation(p *cli.Page, e adminapi.Explanation) {
 	e.Why = strings.Replace(e.Why, p.WithIssuerName(e.Who), p.Subject(e.Who), 1)
 	defer showProvisioning(p, e.Provisioning)
-	if e.Allowed {
-		p.Line("%s: %s", p.Paint(cli.Green, "yes"), e.Why)
+	v := cmp.Or(e.Verdict, &adminapi.Verdict{Callable: true})
+	switch {
+	case e.Allowed && !v.Callable:
+		p.Line("%s: %s", p.Paint(cli.Red, "unavailable"), cli.VerdictText(*v))
+		p.Line("%s", e.Why)
 		return
+	case e.Allowed:
+		p.Line("%s: %s", p.Paint(cli.Green, "yes"), e.Why)
+	default:
+		p.Line("%s: %s", p.Paint(cli.Red, "no"), e.Why)
 	}
-	p.Line("%s: %s", p.Paint(cli.Red, "no"), e.Why)
+	if v.Why != "" && v.State != adminapi.ToolDenied {
+		p.Line("%s: %s", v.State, cli.VerdictText(*v))
+	}
 	if len(e.Next) > 0 {
 		p.Line("to grant access, run one of:")
 	}

@@ -25,7 +25,8 @@ func newTestCommand(a *cli.App) *cobra.Command {
 changed, held (for approval) or blocked, and the exit code is 0 for all of them.
 
 The test sends nothing to the upstream, and stores no taint or approval. It does call the
-webhooks and AuthZEN endpoints in scope. It does not check roles; see mcpraft auth can-i.
+webhooks and AuthZEN endpoints in scope. It warns if the call would not reach the guardrails,
+for example because no role allows it.
 
 TOOL can also be prompt/SERVER/NAME or resource/SERVER/URI. The --result file holds an MCP
 result. Any other content becomes the text of a result.`,
@@ -41,10 +42,10 @@ result. Any other content becomes the text of a result.`,
 			switch r.On = args[0]; {
 			case result == "-" && strings.TrimPrefix(arguments, "@") == "-":
 				return cli.UsageError(cmd, errors.New("only one of --args and --result can read standard input"))
-			case who != "":
+			case who != "" || len(as.Groups) > 0:
 				r.As = &as
-			case as.Client != "" || len(as.Groups)+len(as.Scopes) > 0:
-				return cli.UsageError(cmd, errors.New("--group, --client and --scope require --as ISSUER#NAME"))
+			case as.Client != "" || len(as.Scopes) > 0:
+				return cli.UsageError(cmd, errors.New("--client and --scope require --as or --group"))
 			}
 			if r.Arguments, err = readArguments(a, arguments); err != nil {
 				return err
@@ -101,6 +102,12 @@ func readResult(a *cli.App, path string) (json.RawMessage, error) {
 }
 
 func showTest(p *cli.Page, t *adminapi.GuardrailTest) {
+	if t.Warning != "" {
+		p.Line("%s %s", p.Paint(cli.Yellow, "warning:"), t.Warning)
+	}
+	if v := t.Verdict; v.Why != "" && !v.Callable {
+		p.Line("%s a real call fails regardless of the guardrails: %s", p.Paint(cli.Yellow, "warning:"), cli.VerdictText(v))
+	}
 	p.Fields(withValues(
 		[2]string{"outcome", t.Outcome},
 		[2]string{"message", t.Message},

@@ -4,13 +4,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/mcpconn"
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
@@ -24,6 +27,7 @@ type toolView struct {
 
 func newToolsListCommand(a *cli.App) *cobra.Command {
 	var all, size bool
+	var r adminapi.ToolsRequest
 	cmd := &cobra.Command{
 		Use:   "ls [SERVER]",
 		Short: "List the tools of one or all MCP servers",
@@ -31,22 +35,23 @@ func newToolsListCommand(a *cli.App) *cobra.Command {
 aggregate endpoint. Servers with a stale or missing catalog are reported on standard
 error, and the exit code is 8. SERVER can also be a virtual server.
 
---all includes hidden tools and who hid them. --size estimates how many tokens of model
-context the tools use, per server, or per tool if you specify SERVER.`,
+--as lists the tools that another user sees. --all adds the missing tools, each with its
+state, the reason and the next step. --size estimates how many tokens of model context the
+tools use, per server, or per tool if you specify SERVER.`,
 		Example: `  mcpraft tools ls
   mcpraft tools ls demo -o json
-  mcpraft tools ls --all
+  mcpraft tools ls --as alice@example.org --all
   mcpraft tools ls --size`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: a.CompleteServers,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			switch {
+			switch r.Server = cli.FirstNonEmpty(args...); {
 			case all && size:
 				return cli.UsageError(cmd, fmt.Errorf("--all cannot be used with --size: hidden tools use no tokens"))
-			case all:
-				return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error { return listAllTools(ctx, a, c, args) })
 			case size:
-				return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error { return sizeTools(ctx, a, c, args) })
+				return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error { return sizeTools(ctx, a, c, r) })
+			case all || r.As+r.Group != "":
+				return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error { return listVerdicts(ctx, a, c, r, all) })
 			}
 			return mcpconn.WithGateway(a, cmd, func(ctx context.Context, g *mcpconn.Gateway) error {
 				err := mcpconn.ShowNamed(ctx, g, args, mcp.ToolsList, "tools",
@@ -60,60 +65,83 @@ context the tools use, per server, or per tool if you specify SERVER.`,
 				if err != nil || a.Flags.Output != cli.FormatTable {
 					return err
 				}
-				hidden := true
-				left, _ := mcpconn.ListTools(ctx, g.Admin, args, &hidden) // without permission, omit the notes
-				held, withheld := 0, 0
-				for _, t := range left {
-					if t.Hidden == nil && t.OverrideWithholds != "" {
-						withheld++
-					} else if t.Hidden == nil && t.Held {
-						held++
-					}
-				}
-				if withheld > 0 {
-					a.Note("%s withheld by an override; use --all to see why", cli.Plural(withheld, "tool"))
-				}
-				if n := len(left) - held - withheld; n > 0 {
-					a.Note("%s not listed; use --all to list everything", cli.Plural(n, "hidden tool"))
-				}
-				if held > 0 {
-					a.Note("%s held for approval; to review, run: mcpraft tools review", cli.Plural(held, "tool"))
-				}
+				missing, _ := mcpconn.ListTools(ctx, g.Admin, args, new(true)) // without permission, omit the note
+				noteMissing(a, missing)
 				return nil
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "include hidden tools and who hid them")
+	cmd.Flags().BoolVar(&all, "all", false, "include the missing tools, with the reasons")
+	cmd.Flags().StringVar(&r.As, "as", "", "list the tools of `WHO`: a user as in auth can-i, or token/NAME")
+	cmd.Flags().StringVar(&r.Group, "group", "", "list the tools of a member of `GROUP`; with --as, it replaces the user's groups")
 	cmd.Flags().BoolVar(&size, "size", false, "estimate how many tokens of model context the tools use")
 	return cmd
 }
 
-// listAllTools prints the tools, including hidden ones, of the upstream in args or of all
-// upstreams.
-func listAllTools(ctx context.Context, a *cli.App, c *adminapi.Client, args []string) error {
-	list, err := listWithLastSeen(ctx, a, c, args, nil)
+// noteMissing counts the tools that a list omits, by state.
+func noteMissing(a *cli.App, tools []adminapi.Tool) {
+	counts := make(map[string]int)
+	for _, t := range tools {
+		if !t.Verdict.Listed {
+			counts[cmp.Or(t.Verdict.State, "other")]++
+		}
+	}
+	for _, state := range slices.Sorted(maps.Keys(counts)) {
+		a.Note("%s not listed; use --all to see why", cli.Plural(counts[state], state+" tool"))
+	}
+}
+
+func isMissing(t adminapi.Tool) bool { return t.Verdict.State != "" && !t.Verdict.Listed }
+
+// listVerdicts prints the tools of r with the node's verdicts. Unless all is set, it omits the missing tools.
+func listVerdicts(ctx context.Context, a *cli.App, c *adminapi.Client, r adminapi.ToolsRequest, all bool) error {
+	list, err := listWithLastSeen(ctx, a, c, r)
 	if err != nil {
 		return err
 	}
+	if r.As+r.Group != "" {
+		noteCallerAndServers(ctx, a, c, r)
+	}
+	if !all {
+		noteMissing(a, list)
+		list = slices.DeleteFunc(list, isMissing)
+	}
 	return a.Show(list, func(p *cli.Page) {
-		var rows [][]string
-		for _, t := range list {
-			rows = append(rows, []string{t.Name, hiddenBy(p, t), mcpconn.FirstLine(cli.FirstNonEmpty(t.Description, t.Title))})
-		}
-		p.Table([]string{"NAME", "HIDDEN BY", "DESCRIPTION"}, rows)
+		p.Table([]string{"NAME", "STATE", "DETAILS"}, cli.Map(list, func(t adminapi.Tool) []string {
+			details := cli.FirstNonEmpty(cli.VerdictText(t.Verdict), mcpconn.FirstLine(cli.FirstNonEmpty(t.Description, t.Title)))
+			return []string{t.Name, cmp.Or(t.Verdict.State, "unknown"), details}
+		}))
 	})
 }
 
-// listWithLastSeen is like mcpconn.ListTools, and includes the upstreams that run in their clients.
-func listWithLastSeen(ctx context.Context, a *cli.App, c *adminapi.Client, args []string, hidden *bool) ([]adminapi.Tool, error) {
-	list, err := mcpconn.ListTools(ctx, c, args, hidden)
+// noteCallerAndServers reports what no row can show: a user who was never seen, and servers whose tools are unknown.
+func noteCallerAndServers(ctx context.Context, a *cli.App, c *adminapi.Client, r adminapi.ToolsRequest) {
+	if r.As != "" && !strings.HasPrefix(r.As, "token/") {
+		spec := adminapi.ExplainSpec{Permission: record.MayCallTools, As: &adminapi.Somebody{User: r.As}}
+		if e, _, _ := c.Explain(ctx, &adminapi.ExplainRequest{ExplainSpec: spec}); e.Warning != "" { // the notes are optional
+			a.Note("warning: %s", e.Warning)
+		}
+	}
+	page, _, _ := c.Upstreams(ctx, &adminapi.UpstreamsRequest{States: true, Limit: adminapi.MaxListLimit})
+	for _, u := range page.Items {
+		unlisted := u.Transport != record.TransportClient && (u.Catalogue == nil || u.Catalogue.Bytes == 0)
+		if (unlisted || u.Status.Level == adminapi.ProblemFail) && (r.Server == "" || r.Server == u.Alias) {
+			a.Note("the state of upstream %s is %q, so tools can be missing or fail; run: mcpraft upstreams show %[1]s", u.Alias, u.Status.State)
+		}
+	}
+}
+
+// listWithLastSeen is like mcpconn.AllTools, and includes the upstreams that run in their clients.
+func listWithLastSeen(ctx context.Context, a *cli.App, c *adminapi.Client, r adminapi.ToolsRequest) ([]adminapi.Tool, error) {
+	list, err := mcpconn.AllTools(ctx, c, r)
 	if err != nil {
 		return nil, err
 	}
 	var seen, omitted []string
-	for _, alias := range cli.ClientUpstreams(ctx, c, args...) {
-		if len(args) == 0 {
-			more, _ := mcpconn.ListTools(ctx, c, []string{alias}, hidden) // on error, the server is reported as omitted
+	for _, alias := range cli.ClientUpstreams(ctx, c, strings.Fields(r.Server)...) {
+		if one := r; r.Server == "" {
+			one.Server = alias
+			more, _ := mcpconn.AllTools(ctx, c, one) // on error, the server is reported as omitted
 			list = append(list, more...)
 		}
 		if slices.ContainsFunc(list, func(t adminapi.Tool) bool { return t.Server == alias }) {
@@ -127,22 +155,6 @@ func listWithLastSeen(ctx context.Context, a *cli.App, c *adminapi.Client, args 
 	return list, nil
 }
 
-// hiddenBy describes who hid a tool and when, or that it is held. It returns "" for a visible tool.
-func hiddenBy(p *cli.Page, t adminapi.Tool) string {
-	switch {
-	case t.Hidden != nil:
-		return fmt.Sprintf("%s, %s ago", p.UserOr(t.Hidden.By, t.Hidden.By.String()), cli.FormatAge(t.Hidden.At))
-	case t.OverrideWithholds != "":
-		return "override: " + t.OverrideWithholds
-	case t.Withheld:
-		return "incompatible: see mcpraft upstreams show " + t.Server
-	case t.Held:
-		return "held: see mcpraft tools review"
-	default:
-		return ""
-	}
-}
-
 // A serverSize is the model context cost of a server's tools.
 type serverSize struct {
 	Server string `json:"server"`
@@ -151,12 +163,14 @@ type serverSize struct {
 }
 
 // sizeTools prints the token cost of visible tools, largest first. It lists each upstream, or each
-// tool of the upstream in args.
-func sizeTools(ctx context.Context, a *cli.App, c *adminapi.Client, args []string) error {
-	tools, err := listWithLastSeen(ctx, a, c, args, new(bool))
+// tool of r.Server.
+func sizeTools(ctx context.Context, a *cli.App, c *adminapi.Client, r adminapi.ToolsRequest) error {
+	r.Hidden = new(false)
+	tools, err := listWithLastSeen(ctx, a, c, r)
 	if err != nil {
 		return err
 	}
+	tools = slices.DeleteFunc(tools, isMissing)
 	slices.SortStableFunc(tools, func(a, b adminapi.Tool) int { return cmp.Compare(b.Tokens, a.Tokens) })
 	servers := []serverSize{} // non-nil, to encode as []
 	tokens := 0
@@ -170,7 +184,7 @@ func sizeTools(ctx context.Context, a *cli.App, c *adminapi.Client, args []strin
 		servers[i].Tokens += t.Tokens
 	}
 	slices.SortStableFunc(servers, func(a, b serverSize) int { return cmp.Compare(b.Tokens, a.Tokens) })
-	if len(args) > 0 {
+	if r.Server != "" {
 		err = a.Show(tools, func(p *cli.Page) {
 			p.Table([]string{"NAME", "TOKENS"}, cli.Map(tools, func(t adminapi.Tool) []string { return []string{t.Name, strconv.Itoa(t.Tokens)} }))
 		})

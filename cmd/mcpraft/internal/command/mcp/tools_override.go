@@ -107,8 +107,8 @@ func (o *overrideChange) run(ctx context.Context, c *adminapi.Client) (err error
 	if n := len(done.Withheld); n > 0 {
 		effects = append(effects, "withhold "+cli.Plural(n, "tool")+" from all clients, unless you exempt them with --except")
 	}
-	if lifted := o.lifted(done.Removed); len(lifted) > 0 {
-		effects = append(effects, "remove "+strings.Join(lifted, ", ")+" from the override, unless you repeat them")
+	if len(done.Lifted) > 0 {
+		effects = append(effects, "remove "+strings.Join(done.Lifted, ", ")+" from the override, unless you repeat them")
 	}
 	if len(effects) > 0 && !o.spec.DryRun {
 		if err := a.Confirm(strings.Join(effects, ", and "), done.Server, o.yes); err != nil {
@@ -129,24 +129,6 @@ func (o *overrideChange) run(ctx context.Context, c *adminapi.Client) (err error
 		a.Note("no listed tool matches %s; the override applies to the tools that appear later", r.Tools)
 	}
 	return a.Show(done, func(p *cli.Page) { drawOverrides(p, []serverOverrides{{done.Server, done.Overrides}}) })
-}
-
-// lifted returns the flags of the replaced overrides that restrict calls, and that the command omits.
-func (o *overrideChange) lifted(replaced []record.ToolOverride) (flags []string) {
-	if o.spec.Remove {
-		return nil
-	}
-	for _, old := range replaced {
-		for _, name := range slices.Sorted(maps.Keys(old.Set)) {
-			if _, ok := o.spec.Set[name]; !ok {
-				flags = append(flags, "--set "+name)
-			}
-		}
-		if old.Hint == record.HintDestructive && o.spec.Hint == "" {
-			flags = append(flags, "--destructive")
-		}
-	}
-	return flags
 }
 
 // values converts the values of --set like those of a call, with the schemas of the selected tools.

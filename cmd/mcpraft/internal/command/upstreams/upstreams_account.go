@@ -205,12 +205,9 @@ func ownsAccounts(ctx context.Context, c *adminapi.Client, u *adminapi.Upstream)
 
 // removalDisconnects reports whether the removal of u can disconnect accounts. They stay if another
 // upstream uses their credential, as after a rename.
-func removalDisconnects(ctx context.Context, c *adminapi.Client, u *adminapi.Upstream) bool {
-	if !ownsAccounts(ctx, c, u) {
-		return false
-	}
-	shared, _ := anyUpstream(ctx, c, func(other adminapi.Upstream) bool { return other.Alias != u.Alias && other.Credential == u.Credential })
-	return !shared
+func removalDisconnects(u *adminapi.Upstream) bool {
+	unknown := u.Status.State == "" // the node is not upgraded yet
+	return slices.Contains(managedAccountNames(u.Alias), u.Credential) && (u.Dependents.Accounts || unknown)
 }
 
 // confirmDisconnect asks once whether a change may disconnect all accounts.

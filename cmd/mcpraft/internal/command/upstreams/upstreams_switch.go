@@ -24,7 +24,7 @@ func newUpstreamsSwitchCommand(a *cli.App, on bool) *cobra.Command {
 		ValidArgsFunction: a.CompleteUpstreams,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				done, changed, err := switchUpstream(ctx, c, args[0], on)
+				done, changed, err := switchUpstream(ctx, a, c, args[0], on)
 				if err != nil {
 					return err
 				}
@@ -42,7 +42,7 @@ func newUpstreamsSwitchCommand(a *cli.App, on bool) *cobra.Command {
 
 // switchUpstream enables or disables an upstream. It preserves all other fields, including
 // concurrent changes.
-func switchUpstream(ctx context.Context, c *adminapi.Client, alias string, on bool) (_ upstreamChange, changed bool, _ error) {
+func switchUpstream(ctx context.Context, a *cli.App, c *adminapi.Client, alias string, on bool) (_ upstreamChange, changed bool, _ error) {
 	for {
 		u, info, err := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: alias})
 		if err != nil || u.Disabled == !on {
@@ -52,6 +52,9 @@ func switchUpstream(ctx context.Context, c *adminapi.Client, alias string, on bo
 		r := &adminapi.PutUpstreamRequest{WriteOptions: cli.IdempotentWrite(), Alias: alias, UpstreamSpec: u.UpstreamSpec}
 		r.IfMatch = u.Revision
 		receipt, info, err := c.PutUpstream(ctx, r)
+		if err == nil && !on {
+			noteAll(a, u.Dependents.Warnings)
+		}
 		if fault.Of(err) != fault.Precondition {
 			return upstreamChange{alias, cli.NewChange(receipt, info)}, true, err
 		}

@@ -273,9 +273,10 @@ rejected. To remove it from a client's configuration, run: mcpraft connect CLIEN
 			return v, info, orUpstream(ctx, c, name, err)
 		},
 		Remove: func(ctx context.Context, c *adminapi.Client, name string, o adminapi.WriteOptions) (adminapi.Receipt, adminapi.Info, error) {
+			old, _, _ := c.Virtual(ctx, &adminapi.VirtualRequest{Name: name}) // the warnings are optional
 			receipt, info, err := c.RemoveVirtual(ctx, &adminapi.RemoveVirtualRequest{WriteOptions: o, Name: name})
 			if err == nil {
-				warnStaleAccessRules(ctx, a, c, name)
+				noteAll(a, old.Dependents.Warnings, old.Dependents.Removal)
 			}
 			return receipt, info, orUpstream(ctx, c, name, err)
 		},
@@ -293,49 +294,10 @@ rejected. To remove it from a client's configuration, run: mcpraft connect CLIEN
 	}
 }
 
-// warnAffectedVirtuals reports the virtual servers that lose items when an upstream is removed.
-func warnAffectedVirtuals(ctx context.Context, a *cli.App, c *adminapi.Client, upstream string) {
-	list, _, err := c.Virtuals(ctx, &adminapi.VirtualsRequest{Limit: adminapi.MaxListLimit})
-	if err != nil { // the note is optional
-		return
-	}
-	for _, v := range list.Items {
-		if slices.ContainsFunc(v.Items, func(i adminapi.VirtualItem) bool {
-			of, err := record.ParsePattern(i.Of)
-			return err == nil && of.Server == upstream
-		}) {
-			a.Note("virtual server %s uses items from %s, which are excluded without that upstream", v.Name, upstream)
-		}
-	}
-}
-
-// warnStaleAccessRules warns if access rules still name a removed server, because they would apply
-// to a new server with that name.
-func warnStaleAccessRules(ctx context.Context, a *cli.App, c *adminapi.Client, server string) {
-	all, _, err := c.Access(ctx, &adminapi.AccessRequest{})
-	if err != nil { // the note is optional
-		return
-	}
-	names := func(resource string) bool {
-		part := strings.Split(resource, "/") // exclusions ("!") grant nothing, so they do not match
-		if of, err := record.ParsePattern(resource); err == nil {
-			return of.Server == server
-		}
-		return len(part) > 1 && part[1] == server && slices.Contains([]string{"server", "upstream", "virtual", "tool", "prompt", "resource"}, part[0])
-	}
-	roles, grants := 0, 0
-	for _, r := range all.Roles {
-		if slices.ContainsFunc(r.Resources, names) {
-			roles++
-		}
-	}
-	for _, g := range all.Grants {
-		if slices.ContainsFunc(g.Parts(), func(part adminapi.GrantSpec) bool { return slices.ContainsFunc(part.On, names) }) {
-			grants++
-		}
-	}
-	if roles+grants > 0 {
-		a.Note("%s and %s still refer to %s and would apply to a new server with that name; to review them, run: mcpraft export", cli.Plural(roles, "role"), cli.Plural(grants, "grant"), server)
+// noteAll prints the node's warnings about a server that is disabled or removed.
+func noteAll(a *cli.App, lists ...[]string) {
+	for _, text := range slices.Concat(lists...) {
+		a.Note("%s", text)
 	}
 }
 

@@ -1,0 +1,166 @@
+package roles
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
+	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
+	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/policy/access"
+	"github.com/mcpraft/mcpraft/server/policy/guardrail"
+	"github.com/mcpraft/mcpraft/server/policy/ratelimit"
+	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
+)
+
+// verdict decides whether id can see and use the item of q, and why not. It follows the steps of a real call:
+// authentication, the catalog, the roles, rate limits, guardrails and the account. test/policy compares the
+// two. It is the only source of the verdicts that the CLI and the console show for a caller.
+func (h *Handlers) verdict(q *permissionQuery, id *identity, guardrails *guardrail.Set) (v adminapi.Verdict, err error) {
+	on, rights := q.act.On, q.policy.Of(&id.caller)
+	if id.denial.Why != "" || q.policy.Blocked(&id.caller) != nil {
+		return h.denied(q, id, false), nil
+	}
+	listed := rights.Mode != record.AccessEnforce || rights.Sees(q.act)
+	if v, err = q.Outage(on.Server); v.State == "" && q.known {
+		v = lookup.Absence(q.Snapshot, on)
+	}
+	if err != nil || v.State != "" && (listed || q.known) {
+		return v, err
+	}
+	roles := rights.Predict(q.act)
+	if q.sample { // the arguments decide
+		roles = access.Prediction{Allowed: q.rejected == "" && (rights.Mode != record.AccessEnforce || rights.May(q.act).OK)}
+	}
+	if roles.Denied() {
+		return h.denied(q, id, listed), nil
+	}
+
+	v = adminapi.Verdict{State: adminapi.ToolAvailable, Listed: !q.appOnly, Callable: true}
+	obstacle := func(state string, callable bool, next, format string, args ...any) {
+		if v.Callable && (v.Why == "" || !callable) { // a denial replaces a remark
+			v.State, v.Callable, v.Next, v.Why = state, callable, next, fmt.Sprintf(format, args...)
+		}
+	}
+	if !roles.Allowed {
+		e := q.policy.Explain(&id.caller, q.act)
+		obstacle(adminapi.ToolConditional, true, "", "a role allows only some calls: %s", cmp.Or(q.policy.When(e.Role), "it has a condition"))
+	}
+	if name := h.Limits.Forbids(&ratelimit.Call{Caller: &id.caller, On: on, Via: q.act.Via}); name != "" {
+		obstacle(adminapi.ToolBlocked, false, "mcpraft limits show "+shell.Operands(name), "rate limit %s allows no calls", name)
+	}
+	switch r, always := guardrails.Predict(q.guardrailCall(id)); {
+	case r == nil:
+	case !always:
+		obstacle(adminapi.ToolConditional, true, "mcpraft guardrails show "+r.Name, "guardrail %s can block or hold a call", r.Name)
+	case r.Action == record.ActionApprove:
+		obstacle(adminapi.ToolConditional, true, "mcpraft guardrails show "+r.Name, "guardrail %s holds each call for an approval", r.Name)
+	default:
+		obstacle(adminapi.ToolBlocked, false, "mcpraft guardrails show "+r.Name, "guardrail %s blocks every call", r.Name)
+	}
+	account, err := h.accountVerdict(q.Resolver, &id.caller, on.Server)
+	if account.Why != "" {
+		obstacle(account.State, account.Callable, account.Next, "%s", account.Why)
+	}
+	if q.appOnly {
+		obstacle(adminapi.ToolConditional, true, "", "it is only for the user interface of an MCP App")
+	}
+	if s, ok := q.Snapshot.All.Slice(on.Server); ok && s.Err != "" {
+		obstacle(adminapi.ToolConditional, true, "mcpraft upstreams show "+on.Server, "the latest listing of upstream %s failed, so calls can fail too", on.Server)
+	}
+	return v, err
+}
+
+// denied returns the verdict for a caller whom the access rules deny.
+func (h *Handlers) denied(q *permissionQuery, id *identity, listed bool) adminapi.Verdict {
+	e := h.explainRoles(q, id)
+	return adminapi.Verdict{State: adminapi.ToolDenied, Listed: listed, Why: e.Why, Next: cmp.Or(e.Next...)}
+}
+
+func (q *permissionQuery) guardrailCall(id *identity) guardrail.Call {
+	act := q.act
+	return guardrail.Call{
+		Caller: &id.caller, Remote: act.Remote, Server: act.On.Server, Via: act.Via, What: act.On.What, Item: act.On.Name,
+		ReadOnly: act.ReadOnly, Destructive: act.Destructive, Tool: act.Tool, Fixed: q.fixed,
+	}
+}
+
+// accountVerdict returns the zero Verdict unless c lacks a working account at an upstream.
+func (h *Handlers) accountVerdict(n *lookup.Resolver, c *exchange.Caller, alias string) (v adminapi.Verdict, err error) {
+	err = n.Read(func(view *fsm.View) error {
+		t, err := useraccount.TargetOf(view, alias, c.Principal)
+		if k := fault.Of(err); k == fault.NotFound || k == fault.Unsupported || err == nil && !n.Servers[alias] {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		stored, err := t.Connection(view)
+		usable, personal := stored.Login != 0 && !useraccount.Unusable(&stored), t.Credential.Login.Personal
+		switch v = (adminapi.Verdict{State: adminapi.ToolNeedsLogin, Callable: usable}); {
+		case personal && c.Delegated:
+			v.Callable, v.Why = false, useraccount.ErrDelegated(alias).Message
+		case personal && c.Principal.Subject == "": // any member of a group
+			v = adminapi.Verdict{State: adminapi.ToolConditional, Callable: true, Why: "each user needs an account at upstream " + alias}
+		case usable && !useraccount.IsRejected(&stored):
+		case personal:
+			v.Why = fmt.Sprintf("the user has no working account at upstream %s, and can connect one at %s", alias, h.Connections.Link(alias))
+		default:
+			v.Why, v.Next = "upstream "+alias+" has no working shared account", "mcpraft upstreams login "+alias
+		}
+		return err
+	})
+	return v, err
+}
+
+// Verdicts returns a function that decides whether the caller that as describes can see and call a tool. via is a
+// virtual server, or "". The result is not safe for concurrent use.
+func (h *Handlers) Verdicts(ctx context.Context, c *operation.Call, o adminapi.ReadOptions, as *adminapi.Somebody) (func(tool record.Pattern, via string) (adminapi.Verdict, error), error) {
+	if err := c.CheckAllowed(adminapi.OpExplain.String(), record.Pattern{What: record.PatternCluster}); err != nil {
+		return nil, err
+	}
+	q, _, err := h.parsePermissionQuery(ctx, c, o, record.MayCallTools, "", nil, true)
+	if err != nil {
+		return nil, err
+	}
+	id, err := q.identify(as)
+	if err != nil {
+		return nil, err
+	}
+	guardrails, err := h.Guardrails.Now(ctx)
+	return func(tool record.Pattern, via string) (adminapi.Verdict, error) {
+		one := *q
+		one.act, one.known, one.anywhere = &access.Act{On: tool, Via: via}, true, false
+		one.describeTool()
+		return h.verdict(&one, id, guardrails)
+	}, err
+}
+
+// A Sample is a simulated call.
+type Sample struct {
+	guardrail.Call
+	Who, Warning string           // as in adminapi.Explanation
+	Rejected     string           // why an override stops the call; "" if none does
+	Verdict      adminapi.Verdict // without the guardrails
+}
+
+// SampleCall returns a use of the resource on by the caller that as describes. If as is nil, that is the
+// caller of c.
+func (h *Handlers) SampleCall(ctx context.Context, c *operation.Call, o adminapi.ReadOptions, permission, on string, args []byte, as *adminapi.Somebody) (s Sample, info adminapi.Info, err error) {
+	q, info, err := h.parsePermissionQuery(ctx, c, o, permission, on, args, true)
+	if err != nil {
+		return s, info, err
+	}
+	id, err := q.identify(as)
+	if err != nil {
+		return s, info, err
+	}
+	s = Sample{Call: q.guardrailCall(id), Who: id.who, Warning: id.warning, Rejected: q.rejected}
+	s.Verdict, err = h.verdict(q, id, new(guardrail.Set))
+	return s, info, err
+}
