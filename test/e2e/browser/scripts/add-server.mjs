@@ -82,7 +82,7 @@ for (const [role, name, on] of [['user', 'sales', 'server/demo'], ['user', 'inte
 await mcpraft('token', 'create', 'nightly');
 await go(page, '#/servers/crm?tab=access');
 const rows = page.getByRole('table', { name: 'Access' }).locator('tbody tr');
-for (const hasText of [/interns.*Tools that match tool.crm.find/s, /support.*virtual server support/s, /staff.*Tools, except tool.crm.erase/s, /nightly.*Tools, prompts, resources/s]) await rows.filter({ hasText }).waitFor();
+for (const hasText of [/interns.*Tools find/s, /support.*virtual server support/s, /staff.*Tools find(?!.*erase)/s, /nightly.*All tools; all prompts; all resources/s]) await rows.filter({ hasText }).waitFor();
 assert.equal(await rows.count(), 4);
 await page.getByText('Access mode: Enforce.').waitFor();
 await inspect(page, 'server-access');

@@ -4,7 +4,6 @@ import { test } from 'node:test';
 import { indent, lineOf, read } from '../../../../server/admin/console/web/lib/json.js';
 import { validate, Schema, InvalidInput } from '../../../../server/admin/console/web/lib/schema.js';
 import { hostLabel, interpret, nameFrom, programLabel } from '../../../../server/admin/console/web/lib/address.js';
-import { allowsTool, reachOf } from '../../../../server/admin/console/web/lib/reach.js';
 import { coverageOf, resourcesText, subjectsText } from '../../../../server/admin/console/web/lib/names.js';
 import { merge, mergeTerms, minutes, restartedNodes, timeSeries } from '../../../../server/admin/console/web/lib/samples.js';
 import { bytes, clientName, command, duration, issuers, latency, learnNames, number, plain, sentence, span, summary } from '../../../../server/admin/console/web/lib/format.js';
@@ -199,13 +198,6 @@ test('subjects and resources have names', () => {
 	assert.equal(resourcesText(['*', 'server/crm', 'tool/crm/a/b', 'crm__get__all', 'tool/*/*', '!crm__x', 'role/user']), 'All servers, crm, a/b of crm, get__all of crm, All tools of any server, !crm__x, role/user');
 });
 
-test('allowsTool intersects a grant with its role', () => {
-	const role = { permissions: ['tools.*'], resources: ['server/c*', 'tool/wiki/get', '!tool/*__erase_*'] };
-	const tools = [['crm', 'get'], ['crm', 'erase_all'], ['wiki', 'get'], ['wiki', 'put']];
-	const allowed = (...on) => tools.filter(([server, tool]) => allowsTool(role, on, server, tool)).map((t) => t.join('.')).join();
-	assert.deepEqual([allowed('*'), allowed('server/wiki'), allowed('tool/crm/*'), allowed('tool/wiki__g*'), allowed('prompt/crm/*')], ['crm.get,wiki.get', 'wiki.get', 'crm.get', 'wiki.get', '']);
-});
-
 test('interpret sends only names to a registry', () => {
 	for (const [kind, texts] of Object.entries({
 		name: ['github', 'io.github.example/crm', 'com.example/mcp', '@example/crm'],
@@ -226,14 +218,6 @@ test('a proposed name is valid and free', () => {
 	assert.deepEqual(['uvx mcp-server-git', 'KEY=1 python3 /srv/notes.py', 'docker run -i example/wiki:2'].map((line) => nameFrom(programLabel(line))), ['git', 'notes', 'wiki']);
 	assert.equal(nameFrom('<日本語>'), 'server');
 	assert.equal(nameFrom('a'.repeat(13) + ' bcd', ['aaaaaaaaaaaaa-bc']), 'aaaaaaaaaaaaa-2');
-});
-
-test('reachOf finds the rules that apply to a server', () => {
-	const reach = (resources, on, via, permissions = ['*']) => reachOf({ permissions, resources }, on, 'crm', via);
-	const all = { kinds: ['tool', 'prompt', 'resource'], only: [], except: [] };
-	for (const found of [reach(['*']), reach(['server/c*', 'tool/crm/a', '!tool/wiki/a']), reach(['*'], ['server/help'], 'help')]) assert.deepEqual(found, all);
-	for (const found of [reach(['server/crm-2']), reach(['upstream/crm']), reach(['*', '!server/crm']), reach(['*'], ['server/help']), reach(['prompt/crm/*'], ['tool/crm/*']), reach(['*'], [], '', ['*.list'])]) assert.equal(found, null);
-	assert.deepEqual(reach(['tool/*/get_*', '!tool/crm/get_all'], ['tool/crm__get_a*', 'server/wiki']), { kinds: ['tool'], only: [['tool/*/get_*'], ['tool/crm__get_a*']], except: ['tool/crm/get_all'] });
 });
 
 test('clientName omits only the real ID', () => {

@@ -16,7 +16,7 @@ await callTool(`${nodes[0].mcp}/mcp`, `Bearer ${agent}`, 'demo__add', { a: 'not 
 await page.evaluate(() => (location.hash = '#/usage'));
 await signIn(page, token);
 const errors = page.getByRole('row', { name: /^demo 4 1 1 0/ }).getByRole('link', { name: '1' });
-assert.match(await errors.getAttribute('href'), /^#\/calls\?show=errors&server=demo&since=/);
+assert.match(await errors.getAttribute('href'), /^#\/calls\?show=errors&only=calls&server=demo&since=/);
 await page.getByRole('img', { name: /4 calls, 1 error/ }).waitFor();
 await loaded(page);
 await inspect(page, 'usage');

@@ -1,10 +1,9 @@
 // The forms of roles, grants, blocks and the access mode.
 import { html } from '../lib/html.js';
-import { accessModes, changeAccess, getAccess, objectName, partsOf, wholeGrant } from '../lib/access.js';
+import { accessModes, changeAccess, getAccess, objectName, onlyUses, partsOf, wholeGrant } from '../lib/access.js';
 import { APIError, get } from '../lib/api.js';
 import { sentence } from '../lib/format.js';
 import { describeSubject } from '../lib/names.js';
-import { onlyUses } from '../lib/reach.js';
 import { subjects } from '../lib/sources.js';
 import { hasExpired } from '../ui/subject.js';
 import { cli, flag, misread, noCommand, remaining, sequence } from './cli.js';
@@ -32,7 +31,8 @@ function rule(kind) {
 			const stored = find(all, objectName(kind, { name, ...spec }));
 			if (old && stored?.revision !== old.revision) throw new APIError(`the ${kind} has changed since you opened the form`, { code: 'precondition_failed' });
 			// A dry run resolves short forms of a subject, which the lookup above cannot.
-			if (!old && (stored || (await changeAccess({ ...body, dry_run: true })).changes?.some((c) => c.before))) throw new APIError(`the ${kind} already exists`, { code: 'conflict', hint: `Edit the existing ${kind} instead.` });
+			const replaced = !old && (stored ?? (await changeAccess({ ...body, dry_run: true })).changes?.find((c) => c.before)?.before);
+			if (replaced && !(kind === 'block' && all.blocks.find((b) => b.subject === replaced.subject)?.expired)) throw new APIError(`the ${kind} already exists`, { code: 'conflict', hint: `Edit the existing ${kind} instead.` });
 			return changeAccess(body, all.revision);
 		},
 	};

@@ -1,11 +1,9 @@
 // The effect of a grant in one sentence, with the node's warnings, before the grant is saved.
 import { html } from '../lib/html.js';
-import { changeAccess, partsOf, wholeGrant } from '../lib/access.js';
-import { can, get } from '../lib/api.js';
+import { changeAccess, onlyUses, partsOf, wholeGrant } from '../lib/access.js';
 import { useLoad } from '../lib/data.js';
 import { clock, plain, plural, relative, sentence } from '../lib/format.js';
 import { coverageOf, describeSubject, parseResource, resourcesText } from '../lib/names.js';
-import { allowsTool, onlyUses } from '../lib/reach.js';
 import { Banner } from '../ui/basics.js';
 import { Warnings } from '../ui/dialog.js';
 import { ErrorBanner } from '../ui/page.js';
@@ -22,22 +20,16 @@ function period(expires) {
 	return `for ${hours % 24 ? plural(hours, 'hour') : plural(hours / 24, 'day')}`;
 }
 
-/** useOf describes what a role allows at one server. It names the patterns if the tools cannot be counted. @param {API.Role} role @param {string[]} patterns @param {string | undefined} server */
-async function useOf(role, patterns, server) {
-	const list = server && !server.includes('*') && can('tools.list') && (await get('/v1/tools', { server, limit: 1000 }).catch(() => null));
-	if (!list || list.next || !list.items.length) return resourcesText(patterns).replace(/^All/, 'all') + (role.resources.join() === '*' ? '' : ` within the role ${role.name}`);
-	const on = patterns.map(parseResource).map(({ tool }) => (tool ? `tool/${server}/${tool}` : `server/${server}`));
-	const tools = list.items.filter((/** @type {API.Tool} */ t) => !t.hidden && !t.held && !t.withheld && allowsTool(role, on, server, t.own));
-	return `${tools.length === 1 ? `the tool ${plain(tools[0].own)}` : plural(tools.length, 'tool')} of ${server}`;
-}
+/** useOf describes what a role allows at one server. It names the patterns unless the node has counted the tools. @param {API.Role} role @param {string[]} patterns @param {string | undefined} server @param {string} [tools] */
+const useOf = (role, patterns, server, tools) => (tools ? `${plain(tools)} of ${server}` : resourcesText(patterns).replace(/^All/, 'all') + (role.resources.join() === '*' ? '' : ` within the role ${role.name}`));
 
-/** effectOf completes a sentence about the holder of a role. @param {API.Role | undefined} role is undefined if the user cannot see it @param {API.HeldRole} held */
-async function effectOf(role, { role: name, on }) {
+/** effectOf completes a sentence about the holder of a role. @param {API.Role | undefined} role is undefined if the user cannot see it @param {API.HeldRole} held @param {API.ChangedAccess['tools']} [tools] */
+function effectOf(role, { role: name, on }, tools) {
 	if (!role || !onlyUses(role)) return `has the role ${name} on ${on && !on.includes('*') ? resourcesText(on) : 'everything that it covers'}`;
 	if (!on) return role.resources.join() === '*' ? 'can use all servers, including future ones,' : `can use everything in the role ${name}`;
 	const serverOf = (/** @type {string} */ pattern) => parseResource(pattern).server;
 	const servers = [...new Set(on.map(serverOf))];
-	return `can use ${conjunction.format(await Promise.all(servers.map((server) => useOf(role, on.filter((p) => serverOf(p) === server), server))))}`;
+	return `can use ${conjunction.format(servers.map((server) => useOf(role, on.filter((p) => serverOf(p) === server), server, tools?.[server])))}`;
 }
 
 /** addGrant saves a new grant. The node adds it to the subject's grant of that role, and each part retains its end. @param {API.GrantSpec} spec @param {boolean} [dryRun] */
@@ -46,7 +38,6 @@ export const addGrant = (spec, dryRun) => changeAccess({ grants: [spec], add: tr
 /** @param {{draft: import('./spec.js').Draft, roles?: API.Role[], modeWarning: string | false, failed: boolean}} props failed is set if the form already shows an error */
 export function GrantReview({ draft: { spec, old }, roles, modeWarning, failed }) {
 	const role = roles?.find((r) => r.name === spec.role);
-	const effect = useLoad(JSON.stringify([spec.role, spec.on]), () => effectOf(role, spec)).data;
 	const trial = useLoad(JSON.stringify(spec), () => (old ? changeAccess({ grants: [wholeGrant({ spec, old })], dry_run: true }) : addGrant(spec, true)));
 	const { notes, changes } = trial.data ?? {};
 	const existing = old ? old.object.whole : changes?.[0]?.before;
@@ -63,6 +54,6 @@ export function GrantReview({ draft: { spec, old }, roles, modeWarning, failed }
 		!old && changes?.length === 0 && 'An existing grant already allows this.',
 		role && onlyUses(role) && modeWarning,
 	].filter(Boolean);
-	return html`${effect && trial.data && html`<${Banner} tone="info" icon="shield" title=${sentence(`${describeSubject(spec.subject).label} ${effect} ${period(spec.expires)}.`)}>
+	return html`${trial.data && html`<${Banner} tone="info" icon="shield" title=${sentence(`${describeSubject(spec.subject).label} ${effectOf(role, spec, old?.object.part ? undefined : trial.data.tools)} ${period(spec.expires)}.`)}>
 		${details.map((text) => html`<small class="block">${text}</small>`)}<//>`}<${Warnings} of=${notes} />`;
 }

@@ -1,5 +1,6 @@
 // Importing remote servers from an MCP client's configuration.
 import { html, useState } from '../lib/html.js';
+import { nameFrom } from '../lib/address.js';
 import { invalidate } from '../lib/data.js';
 import { plain, plural } from '../lib/format.js';
 import { Badge, Code } from '../ui/basics.js';
@@ -29,8 +30,11 @@ function parse(text) {
 	}
 	const servers = Object.entries(file?.mcpServers ?? file?.servers ?? {});
 	if (!servers.length || servers.length > maxEntries) return { entries: [], error: `The file must have 1 to ${maxEntries} entries under mcpServers or servers.` };
+	const taken = [];
 	return { entries: servers.map(([key, entry]) => {
-		const name = key.toLowerCase().replace(/[^a-z0-9]+/g, '-').slice(0, 16).replace(/^-|-$/g, '');
+		const short = key.toLowerCase().replace(/[^a-z0-9]+/g, '-').slice(0, 16).replace(/^-|-$/g, '');
+		const name = short && !taken.includes(short) ? short : nameFrom(short, taken);
+		taken.push(name);
 		const url = entry?.httpUrl ?? entry?.url ?? entry?.serverUrl;
 		const headers = Object.entries(entry?.headers ?? {});
 		if (isDisabled(file, key, entry)) return { name, problem: 'Disabled in the file' };

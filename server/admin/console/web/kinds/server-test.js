@@ -1,6 +1,7 @@
 // Connection tests.
 import { html, useEffect, useState } from '../lib/html.js';
 import { call, get, path } from '../lib/api.js';
+import { invalidate } from '../lib/data.js';
 import { plain, plural, sentence } from '../lib/format.js';
 import { specOf } from '../lib/servers.js';
 import { Banner } from '../ui/basics.js';
@@ -36,7 +37,7 @@ async function testServer(name) {
 export function Test({ name }) {
 	const [content, setContent] = useState(null);
 	useEffect(() => {
-		testServer(name).then((result) => html`<${TestResult} result=${result} />`, (error) => html`<${ErrorBanner} title="Connection failed." error=${error} />`).then(setContent);
+		testServer(name).then((result) => html`<${TestResult} result=${result} />`, (error) => html`<${ErrorBanner} title="Connection failed." error=${error} />`).then(setContent).finally(invalidate); // the result changes the server's status
 	}, []);
 	return html`<${Dialog} title="Test connection to ${name}">${content ?? html`<${Loading} />`}<${CloseButton} /><//>`;
 }

@@ -10,12 +10,12 @@ export const accessModes = {
 	enforce: ['Enforce', 'Requests that no role allows are denied.'],
 };
 
-/** getAccess returns all roles, grants and blocks that the user can see. @returns {Promise<API.Access>} */
-export async function getAccess() {
-	let all = await get('/v1/access');
+/** getAccess returns all roles, grants and blocks that the user can see, or else the holders at a server. @param {string} [server] @returns {Promise<API.Access>} */
+export async function getAccess(server) {
+	let all = { holders: [], ...(await get('/v1/access', { server })) };
 	for (let i = 0; all.next && i < maxPages; i++) {
-		const page = await get('/v1/access', { after: all.next });
-		all = { ...all, next: page.next, roles: [...all.roles, ...page.roles], grants: [...all.grants, ...page.grants], blocks: [...all.blocks, ...page.blocks] };
+		const page = await get('/v1/access', { server, after: all.next });
+		all = { ...all, next: page.next, roles: [...all.roles, ...page.roles], grants: [...all.grants, ...page.grants], blocks: [...all.blocks, ...page.blocks], holders: [...all.holders, ...(page.holders ?? [])] };
 	}
 	return all;
 }
@@ -38,3 +38,12 @@ export function wholeGrant({ spec, old }) {
 	const [first, ...also] = parts.map((part) => Object.fromEntries(['on', 'scopes', 'expires'].filter((key) => part[key]).map((key) => [key, part[key]])));
 	return { subject: spec.subject, role: spec.role, ...first, also };
 }
+
+/** somebody returns the caller of a check, or undefined for the signed-in user. @param {string} [subject] a person, a group or token/NAME @param {string} [group] @returns {API.Somebody | undefined} */
+export function somebody(subject, group) {
+	const token = /^token\/(.+)/.exec(subject ?? '')?.[1];
+	return subject || group ? { token, user: (!token && subject) || undefined, groups: group ? [group] : undefined } : undefined;
+}
+
+/** onlyUses reports whether a role has no permission for the admin API. @param {API.Role} role */
+export const onlyUses = (role) => role.permissions.every((p) => ['tools.call', 'prompts.get', 'resources.read'].includes(p));

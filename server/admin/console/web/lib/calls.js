@@ -4,8 +4,8 @@ import { can } from './api.js';
 import { userName } from './format.js';
 
 /**
- * The parameters of the Calls page. tool is the name at server, and id selects a call.
- * @typedef {Partial<Record<'show' | 'q' | 'user' | 'server' | 'tool' | 'guardrail' | 'denial' | 'since' | 'until' | 'id', string>>} CallFilters
+ * The parameters of the Calls page. tool is the name at server, and id selects a call. only omits the other failed requests.
+ * @typedef {Partial<Record<'show' | 'q' | 'user' | 'server' | 'tool' | 'guardrail' | 'denial' | 'only' | 'since' | 'until' | 'id', string>>} CallFilters
  */
 
 /** callsHref returns a link to the Calls page. @param {CallFilters} filters */
@@ -33,10 +33,10 @@ function searchQuery(text) {
 }
 
 /** callQuery returns the parameters of /v1/audit. @param {CallFilters} filters @returns {Record<string, string>} */
-export function callQuery({ show, q = '', user, server, tool, guardrail, denial, since, until }) {
+export function callQuery({ show, q = '', user, server, tool, guardrail, denial, only, since, until }) {
 	const search = searchQuery(q.trim());
 	return {
-		calls: 'true', failures: 'true', user, guardrail, denial, until,
+		calls: 'true', failures: only ? undefined : 'true', user, guardrail, denial, until,
 		since: since ?? (search.request_id ? '24h' : '1h'),
 		resource: server && (tool ? `tool/${server}/${tool}` : `server/${server}`),
 		...callGroups.find((group) => group.value === show)?.query,

@@ -67,3 +67,6 @@ export const coverageOf = ({ role, on }) => (on?.length && !on.includes('*') ? r
 
 /** subjectsText names a list of subjects. @param {string[] | undefined} subjects */
 export const subjectsText = (subjects) => (subjects ?? []).map(describeSubject).map(({ label, detail }) => (detail ? `${label} (${detail.replace(/^(Group|Directory|Client|Address|User|Every)(?= )/, (word) => word.toLowerCase())})` : label)).join(', ');
+
+/** withNames replaces the people and groups in an explanation with their names. @param {string} text */
+export const withNames = (text) => plain(text).replace(/\b(user|email|group):[^\s#]+#[^\s,;]+/g, (subject, kind) => `${kind === 'group' ? 'the group ' : ''}${describeSubject(subject).label}`);

@@ -1,6 +1,6 @@
 // The status and settings of servers, and the requests that several pages share.
 import { call, can, get, path } from './api.js';
-import { plural, relative } from './format.js';
+import { relative, sentence } from './format.js';
 
 /** The names of the transports. */
 export const transports = { http: 'Streamable HTTP', stdio: 'stdio', sse: 'SSE', websocket: 'WebSocket', tcp: 'TCP', rest: 'REST API', client: 'stdio, in each client' };
@@ -33,42 +33,22 @@ export const toolCount = (u) => (u.catalogue ?? u.last_seen)?.tools;
 
 /** @typedef {{tone: import('../ui/basics.js').Tone, icon?: string, label: string, reason?: string, since?: string}} ServerStatus */
 
-/** statusOf returns the status of a server, with the reason if it is not healthy. @param {API.Upstream} u @returns {ServerStatus} */
-export function statusOf(u) {
-	const c = u.catalogue;
-	const failing = u.health?.find((h) => h.failing && h.in_use) ?? u.health?.find((h) => h.failing);
-	const starting = u.health?.find((h) => h.starting);
-	switch (u.state || (u.disabled ? 'disabled' : c?.error ? 'failing' : 'listed')) {
-		case 'disabled':
-			return { tone: 'off', label: 'Disabled' };
-		case 'failing':
-			return { tone: 'bad', label: 'Failing', since: failing?.since ?? c?.failed, reason: failing?.reason ?? c?.error };
-		case 'needs login':
-			return { tone: 'warn', icon: 'key', label: 'Needs sign-in', reason: 'Sign in to list its tools' };
-		case 'starting':
-		case 'not listed yet':
-			return { tone: 'info', icon: 'clock', label: 'Starting', since: starting?.starting, reason: starting?.said };
-		case 'on a fallback':
-			return { tone: 'warn', label: 'Degraded', since: failing?.since, reason: `Using a fallback URL: ${failing?.reason ?? 'the primary URL is failing'}` };
-		case 'degraded':
-			return { tone: 'warn', label: 'Degraded', since: failing?.since, reason: `A replica is failing: ${failing?.reason}` };
-		case 'listed in part':
-			return { tone: 'warn', label: 'Degraded', since: c?.failed, reason: c?.error };
-	}
-	const errors = u.attention?.find((p) => p.kind === 'upstream_errors');
-	if (errors) return { tone: errors.level === 'fail' ? 'bad' : 'warn', label: 'Has errors', reason: errors.text.slice(errors.text.indexOf(': ') + 2) };
-	if (inClients(u)) return { tone: 'info', label: 'Runs in clients', reason: 'Each client starts its own process, so only the clients know its health' };
-	if (c?.unapproved) return { tone: 'warn', label: 'Needs review', reason: `${plural(c.unapproved, 'definition')} to review` };
-	if (c?.truncated) return { tone: 'warn', label: 'Degraded', reason: 'The server lists more items than the gateway accepts' };
-	if (u.idle) return { tone: 'off', icon: 'clock', label: 'Idle', reason: u.responded ? `Last responded ${relative(u.responded)}` : 'No response recorded yet' };
-	return { tone: 'ok', label: 'Healthy' };
+/** @type {Record<string, import('../ui/basics.js').Tone>} */
+const tones = { ok: 'ok', fail: 'bad', warn: 'warn', notice: 'info', unknown: 'off' };
+const labels = { listed: 'Healthy', 'needs login': 'Needs sign-in', 'not listed yet': 'Starting' };
+const icons = { 'needs login': 'key', starting: 'clock', 'not listed yet': 'clock' };
+
+/** statusOf returns the properties with which to display the status that the node reports. @param {API.Upstream} u @returns {ServerStatus} */
+export function statusOf({ status: { state, level, reason, since }, idle, responded }) {
+	if (idle && level === 'unknown') return { tone: 'off', icon: 'clock', label: 'Idle', reason: responded ? `Last responded ${relative(responded)}` : 'No response recorded yet' };
+	return { tone: tones[level], icon: icons[state], label: labels[state] ?? sentence(state), reason: reason && sentence(reason), since };
 }
 
 /** needsAttention reports whether a server needs an administrator. @param {API.Upstream} u */
 export const needsAttention = (u) => !!u.attention;
 
 /** specOf removes the read-only fields from a server, and its operations, which their digest retains. @param {API.Upstream} u @returns {API.UpstreamSpec} */
-export const specOf = ({ alias, created, updated, revision, catalogue, last_seen, processes, holder, health, attention, recent_errors, responded, idle, state, sandboxes, restart_requests, login, operations, overrides, ...spec }) => spec;
+export const specOf = ({ alias, created, updated, revision, catalogue, last_seen, processes, holder, health, attention, recent_errors, responded, idle, state, status, dependents, sandboxes, restart_requests, login, operations, overrides, ...spec }) => spec;
 
 /** setDisabled disables or enables a server. A list omits some fields, so it reads the server first. @param {string} name @param {boolean} disabled */
 export async function setDisabled(name, disabled) {

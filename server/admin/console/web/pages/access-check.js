@@ -1,8 +1,9 @@
 // The access check, which explains whether a subject has a permission.
 import { html, useState } from '../lib/html.js';
+import { somebody } from '../lib/access.js';
 import { call, me } from '../lib/api.js';
 import { command, plain, sentence } from '../lib/format.js';
-import { describeSubject, parseSubject } from '../lib/names.js';
+import { parseSubject, withNames } from '../lib/names.js';
 import { useQuery } from '../lib/route.js';
 import { resources, subjects } from '../lib/sources.js';
 import { Banner, Card, Code, Facts } from '../ui/basics.js';
@@ -11,11 +12,19 @@ import { Field, Input } from '../ui/inputs.js';
 import { ErrorBanner } from '../ui/page.js';
 import { Picker } from '../ui/picker.js';
 import { Groups, Standing } from '../ui/provisioning.js';
+import { VerdictBanner } from '../ui/verdict.js';
 
 const sources = { subject: subjects('group', 'user', 'token'), on: resources(), group: subjects('group') };
 
-/** withNames replaces the people and groups in an explanation with their names. @param {string} text */
-const withNames = (text) => plain(text).replace(/\b(user|email|group):[^\s#]+#[^\s,;]+/g, (subject, kind) => `${kind === 'group' ? 'the group ' : ''}${describeSubject(subject).label}`);
+/** Result starts with the verdict on a real call, if the node has one, because the roles are only one step. @param {{of: API.Explanation}} props */
+function Result({ of: { allowed, why, verdict: v } }) {
+	const roles = `${withNames(why)}.`;
+	if (v?.why && v.state !== 'denied') {
+		return html`<${VerdictBanner} of=${v} title=${v.callable ? 'Depends on the call:' : 'Unavailable:'} /><p><b>${allowed ? 'Allowed' : 'Not allowed'} by the roles:</b> ${roles}</p>`;
+	}
+	const ok = v?.callable ?? allowed;
+	return html`<${Banner} role="status" tone=${ok ? 'ok' : 'deny'} title=${ok ? 'Allowed:' : 'Denied:'}>${roles}<//>`;
+}
 
 export function Check() {
 	const [values, setValues] = useState({ subject: useQuery().as ?? '', group: '', permission: 'tools.call', on: useQuery().on ?? '' });
@@ -25,10 +34,8 @@ export function Check() {
 	const [subject, group, permission, on] = Object.values(values).map((value) => value.trim());
 	const onSubmit = (/** @type {Event} */ e) => {
 		e.preventDefault();
-		const token = /^token\/(.+)/.exec(subject)?.[1];
-		const as = token ? { token } : subject ? { user: subject, groups: group ? [group] : undefined } : undefined;
 		setChecked(null);
-		submit(async () => setChecked({ values, result: await call('POST', '/v1/access/explain', { body: { permission, on: on || undefined, as } }) }));
+		submit(async () => setChecked({ values, result: await call('POST', '/v1/access/explain', { body: { permission, on: on || undefined, as: somebody(subject, group) } }) }));
 	};
 	const change = (/** @type {string} */ key, /** @type {string} */ value) => setValues({ ...values, [key]: value });
 	const field = (/** @type {string} */ key, /** @type {string} */ label, /** @type {object} */ attributes) => html`<${Field} label=${label} optional=${key !== 'permission'}>
@@ -44,7 +51,7 @@ export function Check() {
 		<div class="row"><button class="btn primary" disabled=${busy}>Check access</button></div>
 		${error && html`<${ErrorBanner} error=${error} />`}
 		${result?.warning && html`<${Banner} tone="warn" title="Warning:">${plain(result.warning.replace(/^warning: /, ''))}<//>`}
-		${result && html`<${Banner} role="status" tone=${result.allowed ? 'ok' : 'deny'} title=${result.allowed ? 'Allowed:' : 'Denied:'}>${withNames(result.why)}.<//>
+		${result && html`<${Result} of=${result} />
 			${result.provisioning && html`${!result.provisioning.denied && html`<${Standing} of=${result.provisioning} />`}<${Facts} of=${[
 				['Directory', sentence(result.provisioning.state)], ['Groups', html`<${Groups} issuer=${parseSubject(result.who).issuer} of=${result.provisioning} />`],
 			]} />`}

@@ -22,7 +22,7 @@ export function AccessMode({ of }) {
 
 /** Rules shows one list of rules below the access mode. Other properties go to the List. @param {{kind: 'role' | 'grant' | 'block', columns: any[], [property: string]: any}} props */
 function Rules({ kind, columns, ...list }) {
-	const access = useLoad('access', getAccess, 30_000);
+	const access = useLoad('access', () => getAccess(), 30_000);
 	const data = useMemo(() => access.data && { items: kind === 'grant' ? access.data.grants.flatMap(partsOf) : access.data[`${kind}s`] }, [access.data]);
 	const id = (/** @type {any} */ rule) => objectName(kind, rule);
 	return html`<${AccessMode} of=${access.data} />

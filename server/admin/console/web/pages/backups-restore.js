@@ -39,7 +39,10 @@ export function RestorePicker({ pitr, now, backups, labels }) {
 	const all = lanes(pitr, now);
 	const oldest = Math.min(...all.flatMap((lane) => lane.segments.map((s) => s.from)));
 	const [span, setSpan] = useState(now - oldest > day ? '1d' : 'All');
-	if (!all.length) return html`<${Card} title="Restore points"><${Empty} icon="clock" title="No restore points yet">The first backup is in progress.<//><//>`;
+	if (!all.length) {
+		return html`<${Card} title="Restore points">${pitr.problem ? html`<${Empty} icon="warn" title="The restore points cannot be read">See the problem above.<//>`
+			: html`<${Empty} icon="clock" title="No restore points yet">The first restore point appears after the next backup.<//>`}<//>`;
+	}
 	const marks = [...backups.map((b) => ({ at: Date.parse(b.at), kind: 'backup', name: b.id })), ...labels.map((l) => ({ at: Date.parse(l.at), kind: 'label', name: l.name }))];
 	const selectAt = (/** @type {number} */ at) => setPoint({ at, timeline: timeline || undefined });
 	const selectTime = (/** @type {string} */ text) => text && selectAt(new Date(text).getTime());

@@ -16,11 +16,11 @@ import { RestorePicker } from './backups-restore.js';
 const description = 'Scheduled backups and a continuous archive of changes, for point-in-time recovery.';
 
 /** The levels of verification, starting with the most thorough. */
-const levels = { drill: 'Test restore', decode: 'Checksums and records', files: 'Checksums' };
+const levels = { drill: 'Test restore', decode: 'Checksums and records', files: 'File sizes' };
 
 /** @type {Action} */
 const createBackup = { label: 'Create backup', icon: 'plus', needs: 'backups.run', run: () => confirm({
-	title: 'Create backup', button: 'Create backup', done: 'Backup created and verified.',
+	title: 'Create backup', button: 'Create backup', done: 'Backup created.',
 	fields: [{ name: 'reason', label: 'Reason', optional: true, help: 'The reason is stored with the backup.' }],
 	command: ({ reason }) => command('mcpraft', 'backup', 'run', reason && '--reason', reason),
 	run: ({ reason }) => call('POST', '/v1/backups', { body: { reason } }),

@@ -17,7 +17,7 @@ export const periods = [
 ];
 
 /** The filters that only links set. */
-const linked = ['user', 'tool', 'guardrail', 'denial'];
+const linked = ['user', 'tool', 'guardrail', 'denial', 'only'];
 
 /** @param {Record<string, string>} values */
 const change = (values) => setQuery({ ...values, id: '' });

@@ -17,7 +17,7 @@ function disconnectAction(c) {
 	const user = c.user && `${c.user.issuer}#${c.user.subject}`;
 	return { label: 'Disconnect', icon: 'trash', danger: true, needs: user ? 'connections.remove' : 'credentials.put', run: () => confirm({
 		title: `Disconnect ${nameOf(c)} from ${c.upstream}?`, text: 'The gateway deletes the tokens and asks the provider to revoke them. Calls fail until the account is connected again.',
-		button: 'Disconnect account', danger: true, done: 'Account disconnected.',
+		button: 'Disconnect account', danger: true, done: (r) => (r.removed ? 'Account disconnected.' : 'The account was already disconnected.'),
 		command: user ? command('mcpraft', 'connections', 'rm', c.upstream, '--user', user) : command('mcpraft', 'upstreams', 'logout', c.upstream),
 		run: () => (user ? call('DELETE', path`/v1/upstreams/${c.upstream}/connections`, { query: { user } }) : call('DELETE', path`/v1/upstreams/${c.upstream}/connection`)),
 	}) };

@@ -73,7 +73,7 @@ function removeTaints(of) {
 	const user = `${of.issuer}#${of.subject}`;
 	return { label: 'Remove taints', icon: 'trash', danger: true, needs: 'taints.remove', run: () => confirm({
 		title: `Remove the taints of ${principal(of)}?`, text: 'This applies to all clients of the user. A conversation that has read untrusted content is no longer restricted.',
-		button: 'Remove taints', danger: true, command: command('mcpraft', 'guardrails', 'untaint', user), run: () => call('DELETE', '/v1/taints', { query: { user } }), done: 'Taints removed.',
+		button: 'Remove taints', danger: true, command: command('mcpraft', 'guardrails', 'untaint', user), run: () => call('DELETE', '/v1/taints', { query: { user } }), done: (r) => (r.callers ? 'Taints removed.' : 'The user had no taints left.'),
 	}) };
 }
 

@@ -39,14 +39,14 @@ export function Attention({ status, servers }) {
 
 	const all = servers.data?.items ?? [];
 	// A role can allow the list of servers without the cluster status, so the servers carry their own entries.
-	const failing = all.flatMap((u) => (u.attention ? [{ name: u.alias, ...partsOf(u.attention[0]) }] : [])).sort((a, b) => a.tone.localeCompare(b.tone));
+	const failing = all.filter((u) => u.attention).sort((a, b) => statusOf(a).tone.localeCompare(statusOf(b).tone));
 	const others = status.data?.attention?.filter((p) => !p.upstream || p.kind === 'rule_unmatched') ?? [];
 	const pending = approvals.data?.items ?? [];
 	const deadline = pending.reduce((first, a) => Math.min(first, Date.parse(a.expires)), Infinity);
 	const rows = [
 		pending.length > 0 && html`<${Row} link=${href('approvals')} tone="warn" icon="approval" detail="The next expires in ${span(deadline - Date.now())}">
 			<b>${plural(pending.length, 'call')}</b> ${pending.length === 1 ? 'needs' : 'need'} approval<//>`,
-		...failing.slice(0, maxServers).map((s) => html`<${Row} link=${href('servers', s.name)} tone=${s.tone} icon=${s.icon ?? s.tone} detail=${sentence(s.reason, [s.name])}>
+		...failing.slice(0, maxServers).flatMap((u) => u.attention.map((p) => ({ name: u.alias, ...partsOf(p) }))).map((s) => html`<${Row} link=${href('servers', s.name)} tone=${s.tone} icon=${s.icon ?? s.tone} detail=${sentence(s.reason, [s.name])}>
 			<b>${s.name}</b> ${s.state}<//>`),
 		...others.map((p) => html`<${Row} link=${p.upstream ? href('servers', p.upstream) : '#/cluster'} tone="warn" icon=${p.upstream ? 'warn' : 'cluster'} detail=${p.next_step}>${apiText(p.text)}<//>`),
 		failed.length > 0 && html`<${Row} tone="bad" icon="warn" detail=${apiText(failed[0].of.error.message)}><b>Cannot check ${names(failed)}.</b>${' '}

@@ -5,7 +5,7 @@ import { callsHref } from '../lib/calls.js';
 import { command, plain, plural } from '../lib/format.js';
 import { filterHref, route } from '../lib/route.js';
 import { inClients, removeOwnCredential, setDisabled, statusOf } from '../lib/servers.js';
-import { removeAction } from '../kinds/actions.js';
+import { Dependents, removeAction } from '../kinds/actions.js';
 import { Login } from '../kinds/server-login.js';
 import { Test } from '../kinds/server-test.js';
 import { copyAction } from '../ui/actions.js';
@@ -31,6 +31,7 @@ export const loginAction = (u) => u.login && { label: 'Sign in', icon: 'key', ne
 export function otherActions(u) {
 	const name = u.alias;
 	const tools = inClients(u) ? 'its tools' : plural(u.catalogue?.tools ?? 0, 'tool');
+	const address = path`/v1/upstreams/${name}`;
 	const verb = u.disabled ? 'Enable' : 'Disable';
 	return [
 		!inClients(u) && endpointOf(name) && copyAction('endpoint', endpointOf(name)),
@@ -42,12 +43,13 @@ export function otherActions(u) {
 		}) },
 		{ label: verb, icon: u.disabled ? 'ok' : 'off', needs: 'upstreams.put', run: () => confirm({
 			title: `${verb} server ${name}?`, text: u.disabled ? 'Clients can use its tools again.' : `Clients lose access to ${tools} until you enable the server.`, button: `${verb} server`,
+			details: !u.disabled && html`<${Dependents} route=${address} />`,
 			command: command('mcpraft', 'upstreams', verb.toLowerCase(), name), run: () => setDisabled(name, !u.disabled), done: `Server ${name} ${verb.toLowerCase()}d.`,
 		}) },
 		removeAction('upstream', name, {
-			text: `Clients lose access to ${tools}.${u.login ? ' All accounts are disconnected.' : ''} You cannot undo this action.`, command: command('mcpraft', 'upstreams', 'rm', name),
+			text: `Clients lose access to ${tools}. You cannot undo this action.`, details: html`<${Dependents} route=${address} removal />`, command: command('mcpraft', 'upstreams', 'rm', name),
 			async run() {
-				await call('DELETE', path`/v1/upstreams/${name}`, { revision: u.revision });
+				await call('DELETE', address, { revision: u.revision });
 				for (const credential of [u.credential, u.client_credential, u.header_credential]) await removeOwnCredential(name, credential);
 				if (route.get().path[1] === name) location.hash = '#/servers';
 			},

@@ -28,7 +28,8 @@ export function CacheStatistics({ server }) {
 	const status = useData('/v1/cache', undefined, 10_000);
 	const clear = { label: 'Clear cache', icon: 'trash', needs: 'cache.clear', run: () => confirm({
 		title: server ? `Clear the cache of ${server}?` : 'Clear the cache?', text: 'All nodes discard their cached results, so the next calls reach the server.', button: 'Clear cache',
-		command: command('mcpraft', 'cache', 'clear', server), run: () => call('POST', '/v1/cache/clear', { query: { upstream: server } }), done: 'Cache cleared.',
+		command: command('mcpraft', 'cache', 'clear', server), run: () => call('POST', '/v1/cache/clear', { query: { upstream: server } }),
+		done: (r) => (r.unconfirmed ? `Cache cleared, except on ${r.unconfirmed.join(', ')}, which will clear it on returning.` : 'Cache cleared.'),
 	}) };
 	const count = (/** @type {string} */ title, /** @type {string} */ key, style = 'num wide') => ({ title, style, cell: (use) => number(use[key] ?? 0) });
 	return html`<${Card} title="Cache statistics" aside=${html`<${Button} action=${clear} />`}><${Loaded} of=${status} what="cache statistics" inCard>${(/** @type {API.CacheStatus} */ s) => {

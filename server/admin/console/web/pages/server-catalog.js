@@ -20,7 +20,8 @@ const version = (u) => JSON.stringify([u.disabled, u.catalogue?.listed, u.catalo
 
 /** @param {Props & {noun: string}} props */
 const None = ({ server: u, noun }) => html`<${Empty} icon="tool" title="No ${noun}s">
-	${u.disabled ? 'The server is disabled.' : inClients(u) && !u.last_seen ? 'No client has listed them yet.' : u.catalogue?.listed || u.last_seen ? `The server lists no ${noun}s that you can use.` : 'The server has not responded yet.'}<//>`;
+	${u.disabled ? 'The server is disabled.' : inClients(u) && !u.last_seen ? 'No client has listed them yet.' : u.catalogue?.held ? `Clients see no ${noun}s, and ${plural(u.catalogue.held, 'definition')} of this server ${u.catalogue.held === 1 ? 'is' : 'are'} held.`
+		: u.catalogue?.listed || u.last_seen ? `The server lists no ${noun}s that you can use.` : 'The server has not responded yet.'}<//>`;
 
 /** @param {Props} props */
 const ToolsOf = ({ server }) => html`<${ToolList} of=${useAll('/v1/tools', { server: server.alias })} server=${server.alias} runs=${!inClients(server)} empty=${html`<${None} server=${server} noun="tool" />`} />`;
@@ -52,7 +53,7 @@ function Items({ server, noun, members }) {
 }
 
 /** @param {Props} props */
-export const Prompts = ({ server }) => html`<${Items} server=${server} noun="prompt" members=${['prompts']} />`;
+export const Prompts = ({ server }) => html`<${Review} server=${server} kinds=${['prompt']} /><${Items} server=${server} noun="prompt" members=${['prompts']} />`;
 
 /** @param {Props} props */
-export const Resources = ({ server }) => html`<${Items} server=${server} noun="resource" members=${['resources', 'resourceTemplates']} />`;
+export const Resources = ({ server }) => html`<${Review} server=${server} kinds=${['resource', 'template', 'skill']} /><${Items} server=${server} noun="resource" members=${['resources', 'resourceTemplates']} />`;

@@ -25,10 +25,10 @@ export function Events({ server: u, brief }) {
 	<//>`;
 }
 
-/** collapse counts repetitions of an event within a minute. @param {Event[]} events @param {Event} e */
+/** collapse counts identical events within a minute. @param {Event[]} events @param {Event} e */
 function collapse(events, e) {
 	const last = events.at(-1);
-	if (last?.text === e.text && Date.parse(last.at) - Date.parse(e.at) <= 60_000) last.times++;
+	if (last?.text === e.text && last.detail === e.detail && Date.parse(last.at) - Date.parse(e.at) <= 60_000) last.times++;
 	else events.push({ ...e, times: 1 });
 	return events;
 }

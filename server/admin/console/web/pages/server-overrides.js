@@ -25,7 +25,7 @@ function requestOf(alias, { tools, except, set, hint }) {
 /** add opens the form. An override that withholds tools or lifts a restriction has to be submitted twice. @param {string} alias */
 function add(alias) {
 	let warned = '';
-	confirm({ title: `Override tools of ${alias}`, text: 'The gateway inserts fixed arguments into every call, and withholds a selected tool that lacks one. The override replaces any other for the same tools.', button: 'Save override', done: 'The override is saved.',
+	confirm({ title: `Override tools of ${alias}`, text: 'The gateway inserts fixed arguments into every call, and withholds a selected tool that lacks one. The override replaces any other for the same tools.', button: 'Save override', done: (r) => `The override is saved, and selects ${plural(r.tools, 'tool')}.`,
 		fields: [{ name: 'tools', label: 'Tools', placeholder: 'get_*', help: 'A name, in which * matches any text.' }, { name: 'except', label: 'Except', optional: true, help: 'Names, separated by commas.' },
 			{ name: 'set', label: 'Fixed arguments', optional: true, placeholder: '{"owner": "acme"}', help: 'A JSON object. The values are not secret.' },
 			{ name: 'hint', label: 'Hint', optional: true, options: Object.entries(hints).map(([value, label]) => ({ value, label })) }],
@@ -36,9 +36,8 @@ function add(alias) {
 		async run(values) {
 			const request = requestOf(alias, values);
 			if (!request.set) throw new APIError('invalid fixed arguments: must be a JSON object, such as {"owner": "acme"}', { code: 'invalid', hint: 'For a number above 2^53, use the command.' });
-			const { withheld, removed = [] } = await send({ ...request, dry_run: true });
-			const lifted = removed.flatMap((/** @type {{set?: object, hint?: string}} */ old) => [...Object.keys(old.set ?? {}).filter((name) => !Object.hasOwn(request.set ?? {}, name)).map((name) => `the fixed argument ${name}`),
-				...(old.hint === 'destructive' && !request.hint ? ['the hint Destructive'] : [])]).join(', ');
+			const plan = await send({ ...request, dry_run: true });
+			const [withheld, lifted] = [plan.withheld, plan.lifted?.join(', ') ?? ''];
 			if ((!withheld && !lifted) || warned === JSON.stringify(request)) return send(request);
 			warned = JSON.stringify(request);
 			if (!withheld) throw new APIError(`this override replaces another, and removes ${lifted}`, { hint: 'To remove them, save again. To retain them, enter them here too.' });

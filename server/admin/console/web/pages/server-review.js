@@ -21,13 +21,14 @@ function decideAction(server, definitions, verdict) {
 	}) };
 }
 
-/** @param {{server: API.Upstream}} props */
-export function Review({ server: { alias, catalogue } }) {
-	const { data } = useData(can('definitions.list') && path`/v1/upstreams/${alias}/review`, { limit: 50 }, 15_000);
+/** @param {{server: API.Upstream, kinds?: string[]}} props kinds restricts it to the definitions of one tab */
+export function Review({ server: { alias, catalogue }, kinds }) {
+	const { data: all } = useData(can('definitions.list') && path`/v1/upstreams/${alias}/review`, { limit: 50 }, 15_000);
+	const data = all && { ...all, items: all.items.filter((d) => kinds?.includes(d.kind) ?? true) };
 	const pending = data?.items.filter((d) => d.state !== 'rejected');
 	const version = (/** @type {string} */ title, /** @type {unknown} */ definition) => definition && html`<div class="field"><span>${title}</span>
 		<${Code} label="definition" text=${JSON.stringify(definition, null, 2).slice(0, maxDefinitionLength)} /></div>`;
-	const invalid = catalogue?.quarantined ?? [];
+	const invalid = (!kinds && catalogue?.quarantined) || [];
 	return html`${data?.items.length > 0 && html`<${Card} title="Definitions to review" aside=${pending.length > 1 && html`<${Button} action=${decideAction(alias, pending, 'approve')} />`}
 			footer=${html`<small>Models follow the text of a definition, so read it before you approve it. ${data.next && 'More definitions appear after you review these.'}</small>`}>
 			<ul class="list">${data.items.map((/** @type {API.Definition} */ d) => html`<li key=${d.hash}><details>

@@ -3,10 +3,9 @@ import { html, useEffect, useState } from '../lib/html.js';
 import { can, get, path } from '../lib/api.js';
 import { callsHref } from '../lib/calls.js';
 import { apiText } from '../lib/cluster.js';
-import { useAll, useData } from '../lib/data.js';
+import { useData } from '../lib/data.js';
 import { duration, number, plain, plural, relative, sentence } from '../lib/format.js';
 import { useMetrics } from '../lib/metrics.js';
-import { virtualsOf } from '../lib/reach.js';
 import { href, redirect, useQuery } from '../lib/route.js';
 import { addressOf, authMethods, authOf, inClients, statusOf, toolCount, transports } from '../lib/servers.js';
 import { editAction, ManagedBanner, Owner, ownerOf, yamlAction } from '../kinds/actions.js';
@@ -115,7 +114,7 @@ const reviewModes = { report: 'Changes are reported', changes: 'Changes require 
 function Details({ server: u }) {
 	const pools = useData(can('pools.list') && !inClients(u) && '/v1/pools', undefined, 10_000).data;
 	const pool = pools?.items.find((p) => p.alias === u.alias);
-	const virtuals = virtualsOf(useAll(can('virtuals.list') && '/v1/virtuals').data?.items ?? [], u.alias);
+	const virtuals = u.dependents?.virtuals ?? [];
 	const owner = ownerOf('upstream', u.alias);
 	return html`<${Card} title="Details"><${Facts} of=${[
 		['Transport', transports[u.transport]],
@@ -128,7 +127,7 @@ function Details({ server: u }) {
 		['In flight', pool && `${number(pool.in_use)} of ${number(pool.size + pool.max_overflow)} on ${pools.node}`],
 		['Queued', pool && `${number(pool.waiting)}, with ${number(pool.refused)} rejected`],
 		['Connections', pool && plural(pool.connections ?? pool.processes ?? 0, 'open connection')],
-		['Virtual servers', virtuals.length > 0 && virtuals.map((v, i) => html`${i > 0 && ', '}<a class="link" href=${href('virtual', v.name)}>${v.name}</a>`)],
+		['Virtual servers', virtuals.length > 0 && virtuals.map((v, i) => html`${i > 0 && ', '}<a class="link" href=${href('virtual', v)}>${v}</a>`)],
 		['Managed by', owner && html`<${Owner} of=${owner} />`],
 		['Updated', html`<${Time} at=${u.updated} />`],
 	]} /><//>`;

@@ -2,48 +2,56 @@
 import { html } from '../lib/html.js';
 import { call, can } from '../lib/api.js';
 import { useAll, useData } from '../lib/data.js';
-import { command, number, plain, principal, relative, summary } from '../lib/format.js';
+import { command, number, plain, plural, summary } from '../lib/format.js';
 import { href } from '../lib/route.js';
 import { trafficColumns, useTraffic } from '../lib/traffic.js';
 import { approvalAction, createAction, grantAction, Owner, ownerOf } from '../kinds/actions.js';
 import { Button } from '../ui/actions.js';
-import { Badge, Card } from '../ui/basics.js';
+import { Badge, Banner, Card } from '../ui/basics.js';
 import { confirm } from '../ui/dialog.js';
 import { Empty, Loaded, Page, Tabs } from '../ui/page.js';
 import { RangePicker, useRange } from '../ui/plot.js';
 import { List, Table } from '../ui/table.js';
+import { VerdictBadge } from '../ui/verdict.js';
 
 /** @typedef {import('../ui/actions.js').Action} Action */
 
-const isWithheld = (/** @type {API.Tool} */ t) => t.withheld || !!t.override_withholds;
-const setHidden = (/** @type {string} */ pattern, /** @type {boolean} */ hidden) => call('POST', '/v1/tools/hidden', { body: { tools: [pattern], show: !hidden } });
+/** setHidden returns the node's count of the matching tools, and a warning if there are none. @param {string} pattern @param {boolean} hidden */
+async function setHidden(pattern, hidden) {
+	const { tools, unmatched } = await call('POST', '/v1/tools/hidden', { body: { tools: [pattern], show: !hidden } });
+	return { tools, note: unmatched && `no listed tool matches ${pattern}. The rule applies to tools that appear later; to undo it, open Hiding rules.` };
+}
 
 /** @param {string} pattern @param {boolean} hidden the current state @returns {Action} */
 const toggleAction = (pattern, hidden) => ({ label: hidden ? 'Unhide' : 'Hide from clients', icon: hidden ? 'ok' : 'off', needs: 'tools.hide', run: () => confirm({
-	title: `${hidden ? 'Unhide' : 'Hide'} ${pattern}?`, text: hidden ? 'Clients can list and call it again.' : 'No client can list or call it until you unhide it.', button: hidden ? 'Unhide' : 'Hide',
-	command: command('mcpraft', 'tools', hidden ? 'unhide' : 'hide', pattern), run: () => setHidden(pattern, !hidden), done: `${pattern} is ${hidden ? 'visible' : 'hidden'}.`,
+	title: `${hidden ? 'Unhide' : 'Hide'} ${pattern}?`, text: hidden ? 'The hiding rules no longer apply to it.' : 'No client can list or call it until you unhide it.', button: hidden ? 'Unhide' : 'Hide',
+	command: command('mcpraft', 'tools', hidden ? 'unhide' : 'hide', pattern), run: () => setHidden(pattern, !hidden), done: (r) => `${plural(r.tools, 'tool')} ${hidden ? 'unhidden' : 'hidden'}.`,
 }) });
 
 /** @type {Action} */
 const hideAction = { label: 'Hide tools', icon: 'off', needs: 'tools.hide', run: () => confirm({
 	title: 'Hide tools', text: 'The rule also applies to tools that appear later.', button: 'Hide tools', fields: [{ name: 'pattern', label: 'Pattern', placeholder: 'crm__delete_*' }],
-	command: ({ pattern }) => command('mcpraft', 'tools', 'hide', pattern || 'PATTERN'), run: ({ pattern }) => setHidden(pattern, true), done: 'The tools are hidden.',
+	command: ({ pattern }) => command('mcpraft', 'tools', 'hide', pattern || 'PATTERN'), run: ({ pattern }) => setHidden(pattern, true), done: (r) => `${plural(r.tools, 'tool')} hidden.`,
 }) };
+
+/** @param {{of: API.Tool}} props */
+const Badges = ({ of: t }) => html`${!t.verdict.listed && t.verdict.state !== 'held' && html`<${VerdictBadge} of=${t.verdict} />`}
+	${t.unapproved && html`<a href="${href('servers', t.server)}?${new URLSearchParams({ tab: 'tools', review: t.own })}"><${Badge} tone="warn">Needs review<//></a>`}`;
 
 /** toolTable returns the properties of a table of tools. @param {Map<string, API.UseNumbers> | undefined} traffic @param {'name' | 'own'} nameField @param {boolean} runs whether the console can call the tools */
 export const toolTable = (traffic, nameField, runs = true) => ({
 	label: 'Tools',
 	id: (/** @type {API.Tool} */ t) => t[nameField],
 	actions: (/** @type {API.Tool} */ t) => [
-		runs && !t.hidden && !t.held && !isWithheld(t) && { label: 'Run tool', icon: 'play', href: href('servers', t.server, t.own) },
+		runs && t.verdict.callable && { label: 'Run tool', icon: 'play', href: href('servers', t.server, t.own) },
 		...(t.own.includes('*') ? [] : [grantAction({ on: [`tool/${t.server}/${t.own}`] }), approvalAction(t)]), // a pattern cannot escape *
 		{ label: 'Check access', icon: 'user', needs: 'access.explain', href: `#/access/check?on=${encodeURIComponent(t.name)}` },
 		toggleAction(t.name, !!t.hidden),
 	],
 	columns: [
 		{ title: 'Tool', style: 'text fill', sort: (t) => t[nameField], cell: (/** @type {API.Tool} */ t) => html`<div>
-				${!runs || t.hidden || t.held || isWithheld(t) ? html`<code>${plain(t[nameField])}</code>` : html`<a href=${href('servers', t.server, t.own)}><code>${plain(t[nameField])}</code></a>`}</div>
-			${t.hidden && html`<${Badge} tone="off" title="Hidden by ${principal(t.hidden.by)} ${relative(t.hidden.at)}">Hidden<//>`}${t.unapproved ? html`<${Badge} tone="warn">Needs review<//>` : t.held && html`<${Badge} tone="off">Rejected<//>`}${isWithheld(t) && html`<${Badge} tone="off" title=${t.override_withholds ? `An override withholds it: ${plain(t.override_withholds)}` : 'Model providers reject its input schema'}>Withheld<//>`}
+				${!runs || !t.verdict.callable ? html`<code>${plain(t[nameField])}</code>` : html`<a href=${href('servers', t.server, t.own)}><code>${plain(t[nameField])}</code></a>`}</div>
+			<${Badges} of=${t} />
 			<small class="clamp" title=${summary(t.description)}>${summary(t.description || t.title)}</small>` },
 		nameField === 'name' && { title: 'Server', style: 'wide', sort: (t) => t.server, cell: (t) => html`<a href=${href('servers', t.server)}>${t.server}</a>` },
 		...(traffic ? trafficColumns((t) => traffic.get(`${t.server}__${t.own}`)) : []),
@@ -52,8 +60,8 @@ export const toolTable = (traffic, nameField, runs = true) => ({
 });
 
 const groups = [
-	{ value: 'visible', label: 'Visible', has: (t) => !t.hidden && !t.held && !isWithheld(t) },
-	{ value: 'hidden', label: 'Hidden', has: (t) => !!(t.hidden || isWithheld(t) || (t.held && !t.unapproved)) },
+	{ value: 'visible', label: 'Visible', has: (t) => t.verdict.listed },
+	{ value: 'hidden', label: 'Hidden', has: (t) => !t.verdict.listed && t.verdict.state !== 'held' },
 	{ value: 'review', label: 'Needs review', has: (t) => !!t.unapproved },
 ];
 
@@ -70,7 +78,15 @@ export default function Tools({ path: [tab = 'all'] }) {
 	<//>`;
 }
 
-const AllTools = () => html`<${ToolList} of=${useAll('/v1/tools')} empty=${html`<${Empty} icon="tool" tone="info" title="No tools yet" command="mcpraft upstreams add NAME URL"
+/** Reviews counts all definitions that await review, because prompts and resources are not in the list of tools. */
+function Reviews() {
+	const servers = useAll(can('upstreams.list') && '/v1/upstreams', { states: true }).data?.items.filter((u) => u.catalogue?.unapproved) ?? [];
+	const count = servers.reduce((n, u) => n + u.catalogue.unapproved, 0);
+	return count > 0 && html`<${Banner} tone="warn" title="${plural(count, 'definition')} to review.">This includes prompts and resources, at
+		${servers.map((u, i) => html`${i ? ', ' : ' '}<a href="${href('servers', u.alias)}?tab=tools">${u.alias}</a>`)}.<//>`;
+}
+
+const AllTools = () => html`<${Reviews} /><${ToolList} of=${useAll('/v1/tools')} empty=${html`<${Empty} icon="tool" tone="info" title="No tools yet" command="mcpraft upstreams add NAME URL"
 	actions=${html`<${Button} style="primary" action=${createAction('upstream')} />`}>Tools appear here after you add a server.<//>`} />`;
 
 function HidingRules() {

@@ -79,7 +79,7 @@ function GroupFilter({ month, group }) {
 function CallsLink({ row, show, coverage, children }) {
 	const { server, tool, user } = row;
 	if (useQuery().group || !row[show] || !can('audit.read') || row.group || row.client || [server, tool, user].some(isPlaceholder)) return children;
-	const filters = Object.entries({ show, server, tool, user, since: coverage.from, until: coverage.to }).filter(([, value]) => value);
+	const filters = Object.entries({ show, only: 'calls', server, tool, user, since: coverage.from, until: coverage.to }).filter(([, value]) => value);
 	return html`<a class="link" href="${href('calls')}?${new URLSearchParams(filters)}">${children}</a>`;
 }
 

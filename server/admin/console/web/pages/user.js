@@ -2,9 +2,9 @@
 import { html } from '../lib/html.js';
 import { can } from '../lib/api.js';
 import { callsHref } from '../lib/calls.js';
-import { useData } from '../lib/data.js';
+import { useAll, useData } from '../lib/data.js';
 import { clock, command, plain, principal, relative, sentence, userID } from '../lib/format.js';
-import { coverageOf, describeSubject } from '../lib/names.js';
+import { coverageOf, describeSubject, withNames } from '../lib/names.js';
 import { href } from '../lib/route.js';
 import { useTraffic } from '../lib/traffic.js';
 import { grantAction } from '../kinds/actions.js';
@@ -14,7 +14,8 @@ import { CallStatus } from '../ui/call-status.js';
 import { Client } from '../ui/client.js';
 import { Loaded, Page } from '../ui/page.js';
 import { Groups, Standing } from '../ui/provisioning.js';
-import { Table } from '../ui/table.js';
+import { List, Table } from '../ui/table.js';
+import { VerdictBadge } from '../ui/verdict.js';
 import { endSignInAction, releaseAction, revokeTokenAction, userActions } from './user-actions.js';
 
 /** @type {Record<string, import('../ui/basics.js').Tone>} */
@@ -49,7 +50,8 @@ export function User({ id }) {
 			<div class="cols">
 				<div class="stack"><${Access} of=${u} />${can('audit.read') && html`<${Problems} of=${u} />`}<${Credentials} of=${u} /></div>
 				<div class="stack"><${Identity} of=${u} /><${Accounts} of=${u} /></div>
-			</div>`}<//>
+			</div>
+			${can('tools.list') && can('access.explain') && html`<h2>Tools</h2><${Tools} of=${u} />`}`}<//>
 	<//>`;
 }
 
@@ -75,6 +77,16 @@ const Access = ({ of }) => html`<${Card} title="Access" aside=${html`${can('acce
 		{ title: 'Granted through', style: 'text wide', cell: (h) => grantedThrough(h.subject) },
 		{ title: 'Expires', style: 'num', cell: (h) => (h.expires ? html`<${Time} at=${h.expires} />` : 'Never') },
 	]} />`}<//>`;
+
+const toolGroups = [{ value: 'callable', label: 'Can call', has: (t) => t.verdict.callable }, { value: 'missing', label: 'Cannot call', has: (t) => !t.verdict.callable }];
+
+/** Tools lists every tool with the node's verdict for the user. @param {{of: API.UserProfile}} props */
+const Tools = ({ of }) => html`<${List} of=${useAll('/v1/tools', { as: `user:${shortID(of)}` }, 30_000)} label="Tools" noun="tool" id=${(t) => t.name} groups=${toolGroups} limit=${20}
+	command=${command('mcpraft', 'tools', 'ls', '--as', shortID(of), '--all')} empty=${none('No server lists a tool.')}
+	actions=${(t) => [{ label: 'Check access', icon: 'user', href: `${href('access', 'check')}?${new URLSearchParams({ as: `user:${shortID(of)}`, on: t.name })}` }]} columns=${[
+		{ title: 'Tool', style: 'text fill', cell: (t) => html`<code>${plain(t.name)}</code><small>${t.verdict.why && sentence(withNames(t.verdict.why))}</small>` },
+		{ title: 'Status', cell: (t) => html`<${VerdictBadge} of=${t.verdict} />` },
+	]} />`;
 
 /** @param {{of: API.UserProfile}} props */
 const Problems = ({ of }) => html`<${Card} title="Problems in the last 24 hours" aside=${html`<a class="link" href=${callsHref({ user: `user:${userID(of.user)}`, since: '24h' })}>All calls</a>`}>

@@ -4,7 +4,7 @@ import { call, path } from '../lib/api.js';
 import { useAll, useData } from '../lib/data.js';
 import { command, number, plain, plural, sentence } from '../lib/format.js';
 import { href } from '../lib/route.js';
-import { createAction, editAction, exportAction, ManagedBanner, ownerColumn, removeAction } from '../kinds/actions.js';
+import { createAction, Dependents, editAction, exportAction, ManagedBanner, ownerColumn, removeAction } from '../kinds/actions.js';
 import { Button, copyAction, Menu } from '../ui/actions.js';
 import { Banner, Card, Facts, Time } from '../ui/basics.js';
 import { Connect, endpointOf } from '../ui/connect.js';
@@ -15,6 +15,7 @@ import { List, Table } from '../ui/table.js';
 const otherActions = ({ name, revision }) => [
 	endpointOf(name) && copyAction('endpoint', endpointOf(name)),
 	removeAction('virtual', name, { text: 'Its endpoint stops working. The source servers do not change.', command: command('mcpraft', 'virtual', 'rm', name),
+		details: html`<${Dependents} route=${path`/v1/virtuals/${name}`} removal />`,
 		run: async () => (await call('DELETE', path`/v1/virtuals/${name}`, { revision }), (location.hash = '#/virtual')) }),
 ];
 

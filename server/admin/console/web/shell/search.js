@@ -108,7 +108,7 @@ function useSearchable(pages) {
 		...(servers?.items ?? []).map((u) => ({ kind: 'Server', icon: 'server', name: u.alias, link: href('servers', u.alias) })),
 		...(virtuals?.items ?? []).map((v) => ({ kind: 'Virtual server', icon: 'virtual', name: v.name, detail: v.title, link: href('virtual', v.name) })),
 		...(cluster.get().data?.members ?? []).map((m) => ({ kind: 'Node', icon: 'cluster', name: m.node, link: href('cluster', m.node) })),
-		...(tools.data?.items ?? []).map((t) => ({ kind: 'Tool', icon: 'tool', name: t.name, detail: t.title, link: t.hidden || t.held || t.withheld ? `${href('servers', t.server)}?tab=tools` : href('servers', t.server, t.own) })),
+		...(tools.data?.items ?? []).map((t) => ({ kind: 'Tool', icon: 'tool', name: t.name, detail: t.title, link: !t.verdict.callable ? `${href('servers', t.server)}?tab=tools` : href('servers', t.server, t.own) })),
 		...(sessions?.items ?? []).map((s) => ({ kind: 'Session', icon: 'session', name: s.id.slice(0, 8), detail: [principal(s.user), s.client_info?.name ?? clientName(s.client_id)].filter(Boolean).join(', '), link: href('sessions', s.id) })),
 	], [servers, virtuals, tools.data, sessions]);
 	return { all, loading: can('tools.list') && !tools.error && (!tools.data || !!tools.data.next), partial: !!sessions?.next };

@@ -100,8 +100,8 @@ export function useSubmit() {
  * @property {string} [typeName] text that the user must type
  * @property {{name: string, label: string, value?: string, help?: string, placeholder?: string, optional?: boolean, options?: import('./inputs.js').Option[]}[]} [fields]
  * @property {string | ((values: Record<string, string>) => string)} command the equivalent command
- * @property {(values: Record<string, string>) => Promise<unknown>} run can open another dialog
- * @property {string} done the toast
+ * @property {(values: Record<string, string>) => Promise<any>} run can open another dialog; the node's warnings in its result are shown
+ * @property {string | ((result: any) => string)} done the toast, which a function derives from the result of run
  */
 
 /** confirm opens a dialog that makes a change, and then reloads the page's data. @param {Confirmation} change */
@@ -117,9 +117,10 @@ export function Confirm({ title, text, details, button, danger, typeName, fields
 		e.preventDefault();
 		const self = current.get();
 		submit(async () => {
-			await run(values).finally(invalidate);
-			if (current.get() === self) closeDialog();
-			toast(done);
+			const result = await run(values).finally(invalidate);
+			const isLast = current.get() === self;
+			if (isLast) closeDialog();
+			announce(typeof done === 'string' ? done : done(result), isLast ? [result?.warnings, result?.notes, result?.note].flat().filter(Boolean) : []);
 		});
 	};
 	return html`<${Dialog} title=${title}><form class="stack" onSubmit=${onSubmit}>
