@@ -97,7 +97,7 @@ func TestOwnCallsDoNotRevealDeniedNames(t *testing.T) {
 	stranger.User += "0"
 	b.write(t, "n1", nil, stranger, unknown,
 		callEvent(now, "r", auditstore.Details{Outcome: "refused", Cause: callcause.Denied, Denial: "role"}),
-		callEvent(now, "r", auditstore.Details{Outcome: "refused", Cause: callcause.Denied, Denial: "rate_limit", Rule: "private", ErrorText: "private"}))
+		callEvent(now, "r", auditstore.Details{Outcome: "refused", Cause: callcause.Denied, Denial: "rate_limit", Rule: "few", ErrorText: "private"}))
 	r, view := b.readers["n1"], viewOf(t, b.replica)
 	own, err := r.CallsOf(t.Context(), view, caller)
 	if err != nil || len(own.Calls) != 3 || own.Calls[1] != own.Calls[2] || own.Calls[1].Kind != "tool" || strings.Contains(fmt.Sprint(own), "private") {
