@@ -77,7 +77,13 @@ func sessionHash(id string) string {
 
 // newReader returns a reader for audit log queries.
 func (s *Server) newReader() *audit.Reader {
-	return audit.NewReader(s.node, s.audit, audit.ReaderConfig{Self: s.c.Node.Node, Dir: audit.DirIn(s.c.Node.Dir), Disk: s.auditDisk()})
+	return audit.NewReader(s.node, s.audit, audit.ReaderConfig{
+		Self: s.c.Node.Node, Dir: audit.DirIn(s.c.Node.Dir), Disk: s.auditDisk(), Issuers: s.issuerIDs(),
+		View: func(ctx context.Context) (*fsm.View, error) {
+			view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+			return view, err
+		},
+	})
 }
 
 // buildSinks creates the sinks that export audit events.

@@ -346,11 +346,8 @@ func TestTheClientTheRecordAndThePortalAgreeOnEveryCause(t *testing.T) {
 			messages[verdict] = message
 
 			status, summary := call.Status, call.Summary
-			switch {
-			case r.Details.Denial == "hidden", code == callcause.ListOutdated:
+			if r.Details.Denial == "hidden" || code == callcause.ListOutdated {
 				status, summary = "not sent", "No tool has this name"
-			case r.Details.Denial == "rate_limit":
-				summary = "A rate limit was exceeded"
 			}
 			if own := c.portal("activity", "li", id); !strings.Contains(strings.ToLower(own), status) || !strings.Contains(own, summary) || strings.Contains(own, "run: mcpraft") {
 				t.Errorf("%s: the portal has %q, want %s and %q", f.target, own, status, summary)

@@ -63,7 +63,8 @@ func TestEventOfAnEarlierReleaseIsRedactedWhenRead(t *testing.T) {
 		if string(row.Details.Arguments) != want || row.ResourceID != "crm/db://HIDDEN@host/a?token=HIDDEN" {
 			t.Errorf("%s is shown as %s, about %s", stored, row.Details.Arguments, row.ResourceID)
 		}
-		if showsText(&row, "token=x") || !showsText(&row, "host/a?token") {
+		shows := func(word string) bool { return (&textMatcher{words: []string{word}}).match(row) }
+		if shows("token=x") || !shows("host/a?token") {
 			t.Error("a search must match the redacted event, not the stored one")
 		}
 	}

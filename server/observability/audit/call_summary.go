@@ -5,9 +5,11 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
+	"github.com/mcpraft/mcpraft/server/policy/approval"
 )
 
 func isCall(action string) bool {
@@ -17,7 +19,7 @@ func isCall(action string) bool {
 // Summarize sets row.Call if row is the event of a call, or of another MCP request that failed.
 func Summarize(row *adminapi.AuditRow) { SummarizeWith(nil, row) }
 
-// SummarizeWith is like [Summarize], but adapts the advice to the upstream in view, which can be nil.
+// SummarizeWith is like [Summarize], but adapts the result to the upstream and the approval in view, which can be nil.
 func SummarizeWith(view *fsm.View, row *adminapi.AuditRow) {
 	if !isCall(row.Action) && !isFailure(row) {
 		return
@@ -27,11 +29,34 @@ func SummarizeWith(view *fsm.View, row *adminapi.AuditRow) {
 		u, _ := view.Upstream(0, c.Server) // a removed upstream gets the general advice
 		c.InClients = u.Transport == record.TransportClient && !u.Disabled
 	}
-	row.Call = &adminapi.CallSummary{Name: name, Server: c.Server, Node: c.Node, Status: c.Status(), Cause: c.Code()}
+	row.Call = &adminapi.CallSummary{Name: name, Server: c.Server, Node: c.Node, Cause: c.Code()}
+	row.Call.Status = currentStatus(view, &c.Call)
 	row.Call.Summary, row.Call.NextStep = c.Explain()
 	if row.Details.Reason == fallsBack {
 		row.Call.Summary, row.Call.NextStep = fallbackSummary, fallbackStep
 	}
+}
+
+// approvalEnds holds the causes for the states in which an approval ends without a call.
+var approvalEnds = map[record.ApprovalState]string{
+	record.ApprovalDenied: callcause.ApprovalDenied, record.ApprovalExpired: callcause.ApprovalExpired, record.ApprovalCanceled: callcause.ApprovalCanceled,
+}
+
+// currentStatus returns the status of c. If c was held, and its approval in view has since ended, it also
+// updates the cause of c. A decision creates no event for a call whose client has stopped waiting.
+func currentStatus(view *fsm.View, c *callcause.Call) string {
+	if view == nil || c.Code() != callcause.AwaitingApproval {
+		return c.Status()
+	}
+	id, _ := record.ParseApprovalID(c.Approval)
+	a, err := view.Approval(0, id)
+	switch state := a.StateAt(view.Meta().Timeline, approval.Now(view)); {
+	case err == nil && approvalEnds[state] != "":
+		c.Cause = approvalEnds[state]
+	case err == nil && state != record.ApprovalPending, fault.Of(err) == fault.NotFound: // the client's retry is another call
+		return "not sent"
+	}
+	return c.Status()
 }
 
 func outcomeOf(d *adminapi.AuditDetails) *callcause.Call {

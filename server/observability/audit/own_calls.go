@@ -1,7 +1,9 @@
 package audit
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
@@ -10,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/notation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
@@ -71,21 +74,20 @@ func (r *Reader) CallsOf(ctx context.Context, view *fsm.View, user record.Princi
 		return own, err
 	}
 	for i := range found.Rows {
-		own.Calls = append(own.Calls, ownCallOf(&found.Rows[i].Row))
+		own.Calls = append(own.Calls, ownCallOf(view, &found.Rows[i].Row))
 	}
 	omitted, err := OmittedCalls(view)
 	own.More, own.Incomplete = found.Reached != nil, len(found.Missing)+len(omitted) > 0
 	return own, err
 }
 
-func ownCallOf(row *adminapi.AuditRow) OwnCall {
+func ownCallOf(view *fsm.View, row *adminapi.AuditRow) OwnCall {
 	c, name := callOf(row)
-	c.Limit = ""
 	if looksUnknown(c) || c.Unlisted() && !atAggregate(&row.Details) { // a virtual server does not name its upstreams
 		c = &callcause.Call{Outcome: c.Outcome, Cause: callcause.UnknownName, Kind: c.Kind}
 		name = concealedName(row, name)
 	}
-	own := OwnCall{Time: row.Timestamp, Kind: c.Kind, Name: name, Client: row.Details.Client, RequestID: row.Details.RequestID, Status: c.Status()}
+	own := OwnCall{Time: row.Timestamp, Kind: c.Kind, Name: name, Client: row.Details.Client, RequestID: row.Details.RequestID, Status: currentStatus(view, c)}
 	if via, _, _ := strings.Cut(strings.TrimPrefix(row.Details.Endpoint, "/servers/"), "/"); !atAggregate(&row.Details) && c.Server != "" && c.Server != via {
 		if item, named := strings.CutPrefix(name, c.Server+record.NameSeparator); named {
 			own.Name, own.Via, own.Upstream, own.Item = "", via, c.Server, item
@@ -95,7 +97,23 @@ func ownCallOf(row *adminapi.AuditRow) OwnCall {
 	request := callcause.Request{Call: *c, IsCall: true, InSession: row.Details.Session != ""}
 	own.Summary, _ = request.Explain() // its next step is for an operator
 	_, own.NextStep = c.ExplainToCaller()
+	if c.Limit != "" {
+		own.NextStep = cmp.Or(limitAdvice(view, c.Limit), own.NextStep)
+	}
 	return own
+}
+
+// limitAdvice tells a caller whether to wait for a rate limit, as the error of the call did. It returns "" if
+// the limit is unknown.
+func limitAdvice(view *fsm.View, name string) string {
+	switch l, err := view.Limit(0, name); {
+	case err != nil:
+		return ""
+	case l.Limit == 0:
+		return "The limit allows no calls, so waiting does not help. Ask an administrator."
+	default:
+		return fmt.Sprintf("The limit is %d per %v. Try again after that period.", l.Limit, notation.Duration(time.Duration(l.Window)*time.Millisecond))
+	}
 }
 
 // maxConcealedName is shorter than the part of a long name that precedes the hash in its public name.

@@ -93,6 +93,10 @@ type ReaderConfig struct {
 	Self string          // name of this node
 	Dir  string          // contains one subdirectory per chain
 	Disk auditstore.Disk // storage and encryption of the chains
+
+	// A text search for another node reads names and the states of approvals from View, which can be nil.
+	View    func(context.Context) (*fsm.View, error)
+	Issuers map[string]string // the IDs of the identity providers, by name
 }
 
 // Asked is the peer interface that a Reader needs from a node.
@@ -107,6 +111,8 @@ type Reader struct {
 	self     string
 	dir      string
 	disk     auditstore.Disk
+	view     func(context.Context) (*fsm.View, error)
+	issuers  map[string]string
 	flush    func() error
 	checking chan struct{} // allows one verification at a time
 	slots    cpuSlots
@@ -120,7 +126,7 @@ type Reader struct {
 
 // NewReader returns a Reader and registers its handlers for requests from other nodes.
 func NewReader(node Asked, w Writer, c ReaderConfig) *Reader {
-	r := &Reader{node: node, self: c.Self, dir: c.Dir, disk: c.Disk, flush: w.Flush, Hash: w.Hash, checking: make(chan struct{}, 1)}
+	r := &Reader{node: node, self: c.Self, dir: c.Dir, disk: c.Disk, view: c.View, issuers: c.Issuers, flush: w.Flush, Hash: w.Hash, checking: make(chan struct{}, 1)}
 	r.ownSearches = make(chan struct{}, maxOwnSearches)
 	r.slots = make(cpuSlots, max(runtime.GOMAXPROCS(0)/2, 1))
 	r.index = &index{free: maxIndexBytes, segments: make(map[string]*segmentIndex)}
@@ -140,6 +146,12 @@ func (r *Reader) searchLocal(ctx context.Context, q *Query) (*Answer, error) {
 	if err != nil {
 		return nil, err
 	}
+	if q.Filter.Text != "" && r.view != nil {
+		if s.text.view, err = r.view(ctx); err != nil {
+			return nil, err
+		}
+		defer s.text.view.Close()
+	}
 	return r.runSearch(ctx, s, q)
 }
 
@@ -150,6 +162,7 @@ func (r *Reader) search(q *Query) (*search, error) {
 	}
 	s := &search{order: order{q.Oldest}, matcher: m, after: q.After, limit: min(max(q.Limit, 1), MaxFound), dir: r.dir, disk: r.disk, opened: make(map[*auditstore.Segment]int)}
 	s.slots, s.index, s.stored = r.slots, r.index, q.Stored
+	s.text = &textMatcher{words: strings.Fields(strings.ToLower(q.Filter.Text)), issuers: r.issuers, named: q.Filter.Names}
 	s.within()
 	return s, nil
 }
@@ -197,6 +210,7 @@ func (r *Reader) Find(ctx context.Context, view *fsm.View, q *Query) (*Answer, e
 	if err != nil {
 		return nil, err
 	}
+	s.text.view = view
 	if err := s.addChanges(view); err != nil {
 		return nil, err
 	}

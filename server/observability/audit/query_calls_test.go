@@ -115,7 +115,7 @@ func TestOwnCallsShowResolvedAndUnknownNamesAlike(t *testing.T) {
 	shown := func(name, code, denial string) string {
 		row := &adminapi.AuditRow{ResourceType: "tool", ResourceID: resourceID("tool", name)}
 		row.Details = adminapi.AuditDetails{Outcome: "refused", Cause: code, Denial: denial, Endpoint: "/mcp"}
-		return ownCallOf(row).Name
+		return ownCallOf(nil, row).Name
 	}
 	long, token := strings.Repeat("x", 3000), "mcpraft_ann_"+strings.Repeat("A", 26)
 	names := map[string]string{"a_b_0123abcd": "a.b", long[:37] + "_0123abcd": long[:60]} // public and upstream names

@@ -22,7 +22,7 @@ type Filter struct {
 	Action  string   `cbor:"4,keyasint,omitempty"` // a permission as in roles, with an optional wildcard at one end
 	On      string   `cbor:"5,keyasint,omitempty"` // a pattern for record.ParseResource
 	Outcome string   `cbor:"6,keyasint,omitempty"`
-	Text    string   `cbor:"7,keyasint,omitempty"` // substring of the event as stored
+	Text    string   `cbor:"7,keyasint,omitempty"` // words that the event must show; see textMatcher
 
 	// Chain and Number select a single event by ID.
 	Chain  string `cbor:"8,keyasint,omitempty"`
@@ -38,6 +38,7 @@ type Filter struct {
 	HiddenReads []string `cbor:"16,keyasint,omitempty"` // admin operations to omit unless they were denied
 	Failures    bool     `cbor:"17,keyasint,omitempty"` // only the events of calls and of other failed MCP requests
 	Changes     bool     `cbor:"18,keyasint,omitempty"` // only configuration changes
+	Names       bool     `cbor:"19,keyasint,omitempty"` // Text also matches the names of users and clients
 }
 
 // Outcomes lists the possible outcomes of an event.
@@ -85,7 +86,6 @@ func (f *Filter) matcher() (*matcher, error) {
 	if f.Outcome != changed {
 		m.need(f.Outcome)
 	}
-	m.need(f.Text)
 	m.need(f.Guardrail)
 	if len(f.IDs) == 1 {
 		m.need(f.IDs[0])

@@ -182,13 +182,14 @@ func (l *randomLog) damage() {
 func (l *randomLog) scan(q Query) (rows []adminapi.AuditRow, damage []string) {
 	m, err := q.Filter.matcher()
 	l.must(err)
+	text := &textMatcher{words: strings.Fields(q.Filter.Text)}
 	for b, err := range l.disk.Blocks(filepath.Join(l.dir, l.chain), m.mayMatchBlock) {
 		if err != nil {
 			damage = append(damage, "n1: "+fault.As(err).Message)
 			continue
 		}
 		for r, err := range b.Read(m.mayMatch) {
-			if row := RowOf(l.chain, &r); err == nil && m.match(&row) {
+			if row := RowOf(l.chain, &r); err == nil && m.match(&row) && text.match(row) {
 				rows = append(rows, row)
 			}
 		}

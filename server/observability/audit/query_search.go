@@ -69,6 +69,7 @@ type part struct {
 type search struct {
 	order
 	*matcher
+	text   *textMatcher
 	after  *Position // nil for the first page
 	limit  int
 	dir    string // contains the chains
@@ -240,7 +241,7 @@ func (s *search) first(from, to int64) Position {
 // add appends row to parts if it matches the query. change is the stored form of a change event, or nil.
 func (s *search) add(parts []part, row adminapi.AuditRow, change *record.ChangeRow) []part {
 	at := positionOf(&row)
-	if !s.match(&row) || !showsText(&row, s.Text) || s.after != nil && s.compare(at, *s.after) <= 0 || s.Changes && !isConfiguration(change) {
+	if !s.match(&row) || s.after != nil && s.compare(at, *s.after) <= 0 || s.Changes && !isConfiguration(change) || !s.text.match(row) {
 		return parts
 	}
 	if !s.stored {
@@ -370,19 +371,9 @@ func (s *search) changes(view *fsm.View, first, last uint64) ([]part, error) {
 		if change.Number > last {
 			break
 		}
-		if change.Erased == nil && s.match(new(rowWithoutValues(&change))) && s.changeContainsText(&change) {
+		if change.Erased == nil && s.match(new(rowWithoutValues(&change))) {
 			parts = s.add(parts, RowOfChange(&change), &change)
 		}
 	}
 	return parts, nil
-}
-
-// changeContainsText reports whether change contains the filter text in the encoding that a chain
-// would store.
-func (s *search) changeContainsText(change *record.ChangeRow) bool {
-	if s.Text == "" {
-		return true
-	}
-	data, err := record.Marshal(change)
-	return err == nil && (&matcher{needles: [][]byte{[]byte(s.Text)}}).mayMatch(data)
 }

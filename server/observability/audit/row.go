@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"bytes"
 	"encoding/json"
 	"strconv"
 	"strings"
@@ -83,20 +82,6 @@ func redactedID(kind, name string) string {
 		return redact.URI(name)
 	}
 	return name
-}
-
-// showsText reports whether a row whose stored form contains text still does after redaction.
-// Without this check, a search could guess a stored secret one character at a time.
-func showsText(row *adminapi.AuditRow, text string) bool {
-	if text == "" {
-		return true
-	}
-	shown, err := json.Marshal(row)
-	if err != nil || !bytes.Contains(shown, []byte(redact.Mask)) && !bytes.Contains(shown, []byte(redact.HiddenValue)) {
-		return err == nil
-	}
-	quoted, _ := json.Marshal(text) // strings always encode
-	return bytes.Contains(shown, quoted[1:len(quoted)-1]) || bytes.Contains(row.Details.Arguments, []byte(text))
 }
 
 // UserOf returns the string that identifies p in audit events.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -85,6 +86,9 @@ func (h *Handlers) anyMatch(ctx context.Context, view *fsm.View, f audit.Filter)
 	return err == nil && len(found.Rows) > 0
 }
 
+// generatedID matches the IDs that nodes give to requests and tasks.
+var generatedID = regexp.MustCompile(`^([0-9a-f]{8}-[0-9a-z]+|t-[0-9a-f]{32})$`)
+
 // auditQuery validates r and resolves the names in its filter. misspelled describes an action or an issuer that
 // this node does not know. It is an error only if no event has that name, because the log can come from another
 // release or configuration.
@@ -92,7 +96,7 @@ func (h *Handlers) auditQuery(ctx context.Context, c *operation.Call, r *adminap
 	if r.Limit > adminapi.MaxAuditRows {
 		return nil, nil, fault.New(fault.Invalid, "invalid limit %d: must be at most %d", r.Limit, adminapi.MaxAuditRows)
 	}
-	q = &audit.Query{Oldest: r.Oldest, Limit: int(r.Limit), Filter: audit.Filter{Text: r.Text}}
+	q = &audit.Query{Oldest: r.Oldest, Limit: int(r.Limit), Filter: audit.Filter{Text: r.Text, Names: c.CheckReadsUsers() == nil}}
 	if q.Limit == 0 {
 		q.Limit = adminapi.DefaultListLimit
 	}
@@ -107,6 +111,9 @@ func (h *Handlers) auditQuery(ctx context.Context, c *operation.Call, r *adminap
 	}
 	if err := setDetailFilters(&q.Filter, &r.AuditFilter); err != nil {
 		return nil, nil, err
+	}
+	if id := strings.TrimSpace(r.Text); r.Calls && r.RequestID == "" && generatedID.MatchString(id) { // uses the index, and finds routine failures
+		q.Filter.Text, q.Filter.IDs = "", []string{id}
 	}
 	if r.Action != "" {
 		q.Filter.Action, misspelled = r.Action, knownAction(r.Action)
