@@ -82,7 +82,7 @@ func (s *dataPlane) buildGuardrails(self record.Principal) {
 		return s.guardrails.Counts(ctx)
 	}))
 	s.approvals = approval.New(s.node, s.auth.Keys(), approvalUsers{s.auth, s}, s.handoffs, transport, credential, approval.Config{
-		Actor: self, Registerer: s.registry, Logger: s.log,
+		Actor: self, Laptop: s.c.Gateway.ClientProcesses, Registerer: s.registry, Logger: s.log,
 	})
 	s.node.Watch(s.approvals.Changed)
 	s.node.LeaderTask("approvals", s.approvals.Purge)

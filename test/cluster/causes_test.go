@@ -290,7 +290,7 @@ func (c *faultyCluster) failures(t *testing.T) []failure {
 		fails("crm__leak", callcause.Denied, "denied", "leaks", "Guardrail leaks withheld"),
 		fails("crm__unchecked", callcause.Denied, "denied", "dlp", "its check failed"),
 		fails("crm__approve", callcause.AwaitingApproval, waiting, "is pending", "had not decided"),
-		fails("crm__confirm", callcause.AwaitingConfirmation, waiting, "to confirm", "had not confirmed"),
+		fails("crm__confirm", callcause.AwaitingConfirmation, waiting, "can confirm", "had not confirmed"),
 		during(func(func()) { c.decide("deny", "deny") }, fails("crm__deny", callcause.ApprovalDenied, "denied", "was denied", "was denied")),
 		during(func(func()) {}, fails("crm__expire", callcause.ApprovalExpired, "denied", "has expired", "expired")),
 		during(func(func()) { c.MustAll("guardrails put changing --approvals 2") },

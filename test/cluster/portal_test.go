@@ -99,7 +99,7 @@ func TestThePortalDecidesApprovalsLikeTheAdminAPI(t *testing.T) {
 		link := c.URL + "/connections/-/approvals/"
 		ann.Settles(t, "billing", "a-1")
 		ann.Settles(t, "files", link+"a-2")
-		script.Settles(t, "files", link+"a-3")
+		script.Settles(t, "files", "only in a client that supports elicitation")
 		allow := func(u *logintest.User, id string, phrases ...string) {
 			t.Helper()
 			var held struct{ Binding string }
@@ -119,7 +119,7 @@ func TestThePortalDecidesApprovalsLikeTheAdminAPI(t *testing.T) {
 		wantPortalPage(ann.User, t, "approvals/a-1", "Waiting for 1 approver", "!Allow once")
 		allow(ann.User, "a-1", "cannot approve your own call")
 		p, err := script.Open(c.URL+"/connections/-/signin", url.Values{"token": {script.Token}, "server": {"-/approvals/a-3"}})
-		wantPage(t, p, err, "The requester has to confirm", "!Allow once")
+		wantPage(t, p, err, "An API token cannot confirm", "!Allow once")
 		allow(script, "a-3", "for MCP only") // a model can hold this token
 
 		form := wantPortalPage(bob.User, t, "approvals", "1 call waiting", "billing__whoami", "refunds", "!files")

@@ -58,7 +58,8 @@ type Users interface {
 
 // Config holds the options of an Approvals.
 type Config struct {
-	Actor record.Principal // this node
+	Actor  record.Principal // this node
+	Laptop bool             // the node's owner can confirm the calls of API tokens
 
 	Registerer prometheus.Registerer // nil disables metrics
 	Logger     *slog.Logger          // nil discards logs
@@ -192,16 +193,25 @@ func (a *Approvals) Await(ctx context.Context, h *Held) *Held {
 	}
 }
 
+// confirmationLink returns the page on which the requester confirms a call, or "" if the requester has only an
+// API token that was created for it. A model can hold that token, so the portal does not accept its confirmation.
+func (a *Approvals) confirmationLink(r *record.Approval) string {
+	if r.Requester.Principal.Issuer == record.TokenIssuer && len(r.Requester.Creators) > 0 && !a.c.Laptop {
+		return ""
+	}
+	return a.users.Link(r.ID)
+}
+
 // Find returns the latest state of an approval that this node knows of, without its arguments. An
 // approval that has been removed counts as expired.
 func (a *Approvals) Find(ctx context.Context, id record.ApprovalID) (*Held, error) {
-	h := &Held{url: a.users.Link(id)}
+	h := new(Held)
 	err := a.read(ctx, raftnode.Any, func(view *fsm.View) (err error) {
 		if h.Approval, err = view.Approval(0, id); fault.Of(err) == fault.NotFound {
 			h.Approval = record.Approval{ID: id, State: record.ApprovalExpired}
 			return nil
 		}
-		h.State = h.StateAt(view.Meta().Timeline, Now(view))
+		h.State, h.url = h.StateAt(view.Meta().Timeline, Now(view)), a.confirmationLink(&h.Approval)
 		return err
 	})
 	return h, err

@@ -183,7 +183,7 @@ func (a *Approvals) latest(ctx context.Context, c *Call, arguments []byte, after
 			case err != nil:
 				return err
 			case stored.ID > h.ID && c.mayUse(&stored):
-				h.Approval, h.url = stored, a.users.Link(stored.ID)
+				h.Approval, h.url = stored, a.confirmationLink(&stored)
 			}
 		}
 		now := Now(view)

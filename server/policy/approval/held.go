@@ -22,7 +22,7 @@ type Held struct {
 	record.Approval
 	Arguments []byte
 
-	url string // of the approval in the portal or the console
+	url string // see confirmationLink
 
 	ofFormerHolder bool // an earlier holder of the caller's ID has requested it
 }
@@ -37,7 +37,7 @@ func (h *Held) Error() string {
 	const again = "Call again with the same arguments."
 	switch until := h.Expires.Time().Format(timeLayout); {
 	case h.AwaitsRequester():
-		return fmt.Sprintf("Not executed. Approval %v is pending until %s. Ask the user to confirm the call at %s. %s", h.ID, until, h.url, again)
+		return fmt.Sprintf("Not executed. Approval %v is pending until %s. %s %s", h.ID, until, h.howToConfirm(), again)
 	case h.State == record.ApprovalPending:
 		return fmt.Sprintf("Not executed. Approval %v is pending until %s. %s", h.ID, until, again)
 	case h.State == record.ApprovalApproved:
@@ -53,6 +53,13 @@ func (h *Held) Error() string {
 	default:
 		return fmt.Sprintf("Not executed. Approval %v has expired. Calling again requests a new approval.", h.ID)
 	}
+}
+
+func (h *Held) howToConfirm() string {
+	if h.url == "" {
+		return "With an API token, the user can confirm the call only in a client that supports elicitation. Ask the user to use such a client, or to contact an administrator."
+	}
+	return "Ask the user to confirm the call at " + h.url + "."
 }
 
 // CallCause implements callcause.Error.
@@ -77,7 +84,7 @@ func (h *Held) CallCause() string {
 func (h *Held) Status() string {
 	status := fmt.Sprintf("Waiting for approval %v until %s.", h.ID, h.Expires.Time().Format(timeLayout))
 	if h.AwaitsRequester() {
-		status += " Ask the user to confirm the call at " + h.url + "."
+		status += " " + h.howToConfirm()
 	}
 	return status
 }
