@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -69,6 +70,8 @@ type heldCall struct {
 	Repeated                 string // when an identical call was sent, or ""
 	Decisions                []string
 	Binding                  string // set if the user can decide
+	Withdraws                bool   // with Binding: the call is already allowed
+	Reason, Problem          string // a reason that the user has to correct, and why
 }
 
 func (v *visit) fillApprovals(p *page, id string) error {
@@ -116,6 +119,9 @@ func (v *visit) ownApprovals() (own []heldCall, err error) {
 				a.State = a.StateAt(view.Meta().Timeline, approval.Now(view))
 				c := summaryOf(new(adminapi.ApprovalOf(&a)))
 				c.Tool = safetext.Escape(v.toolName(view, a.Server, a.Tool))
+				if _, unconfirmed := a.Missing(); unconfirmed && a.State == record.ApprovalPending && a.Requester.Principal.Issuer == record.TokenIssuer {
+					c.Note = "An API token cannot confirm a call here. Repeat the call in a client that asks for confirmation (MCP elicitation), or ask an administrator."
+				}
 				own = append(own, c)
 			}
 		}
@@ -168,6 +174,12 @@ func (v *visit) detailsOf(a *adminapi.Approval, awaited bool) heldCall {
 	}
 	if awaited {
 		c.Binding, c.Note = a.Binding, "An approval covers this exact call, once."
+	} else if a.State == record.ApprovalApproved.String() && slices.Contains(a.Choices, adminapi.DecisionDeny) {
+		c.Binding, c.Withdraws = a.Binding, true
+	}
+	if c.Reason = v.r.PostFormValue("reason"); len(c.Reason) > record.MaxReason {
+		excess := c.Reason[len(safetext.Truncate(c.Reason, record.MaxReason, "")):]
+		c.Problem = "The reason is too long. Remove at least " + count(utf8.RuneCountInString(excess), "character") + "."
 	}
 	return c
 }
@@ -181,6 +193,9 @@ func (v *visit) decide(id string) error {
 	d := adminapi.DecisionSpec{Decision: v.r.PostFormValue("decision"), Reason: v.r.PostFormValue("reason"), Binding: v.r.PostFormValue("binding")}
 	if d.Binding == "" { // after a restore, the ID could belong to another call
 		return fault.New(fault.Invalid, "this form does not identify the call").WithHint("reload the approval and try again")
+	}
+	if len(d.Reason) > record.MaxReason {
+		return v.showTab(approvalsTab, id) // detailsOf marks the field
 	}
 	if e := fault.As(v.approver().Decide(v.r.Context(), id, d)); e != nil { // its hint is for the CLI
 		return fault.New(e.Kind, "%s", e.Message).WithHint("open the approval again to see its current state")

@@ -9,6 +9,7 @@ import (
 	"html/template"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 
@@ -213,13 +214,20 @@ func (v *visit) fail(err error) {
 	}
 }
 
+// operatorHint matches a hint that needs access to the configuration of the gateway or the identity provider.
+var operatorHint = regexp.MustCompile(`^configure |under auth\.|to auth\.|node's configuration`)
+
 // renderError shows p with an error. The status is never 401, which would need a challenge.
 func (v *visit) renderError(p page, err error) error {
 	e := fault.As(err)
-	if e.Kind.Status() >= 500 {
-		v.c.Logger.Warn("cannot serve the connections page", "request_id", v.request.ID, "error", err)
-	}
 	p.Error, p.Hint = sentence(e.Message), sentence(e.Hint)
+	forOperator := operatorHint.MatchString(e.Hint)
+	if forOperator {
+		p.Hint = "Try again. If that fails, give an administrator the request ID " + v.request.ID + ", which is in the gateway's log."
+	}
+	if e.Kind.Status() >= 500 || forOperator {
+		v.c.Logger.Warn("cannot serve the connections page", "request_id", v.request.ID, "error", err, "hint", e.Hint)
+	}
 	if e.Kind == fault.Unauthenticated {
 		return v.render(http.StatusForbidden, p)
 	}

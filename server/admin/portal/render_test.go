@@ -2,6 +2,7 @@ package portal
 
 import (
 	"html"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -10,6 +11,8 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/observability/audit"
 )
 
@@ -102,6 +105,27 @@ func TestAgesUseTheLargestUnit(t *testing.T) {
 		if got := ago(time.Now().Add(-age)); got != want {
 			t.Errorf("%v: got %q, want %q", age, got, want)
 		}
+	}
+}
+
+func TestTimeLeftIsRounded(t *testing.T) {
+	for left, want := range map[time.Duration]string{0: "1 minute left", 8*time.Hour - 2*time.Minute: "8 hours left", day - time.Minute: "1 day left", 7*day - time.Hour: "7 days left"} {
+		if got := timeLeft(time.Now().Add(left)); got != want {
+			t.Errorf("%v: got %q, want %q", left, got, want)
+		}
+	}
+}
+
+func TestAHintForOperatorsGoesToTheLog(t *testing.T) {
+	var log strings.Builder
+	w := httptest.NewRecorder()
+	v := &visit{Pages: &Pages{c: Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}}, w: w, request: &exchange.Request{ID: "r-1"}}
+	failure := fault.New(fault.Unauthenticated, "issuer corp did not confirm your identity").WithHint("check client_id and client_secret_file under auth.issuers.corp.login")
+	if err := v.renderError(page{SignIn: true}, failure); err != nil {
+		t.Fatal(err)
+	}
+	if shown := w.Body.String(); strings.Contains(shown, "client_secret_file") || !strings.Contains(shown, "request ID r-1") || !strings.Contains(log.String(), "client_secret_file") {
+		t.Errorf("the page is\n%s\nand the log has %s", shown, &log)
 	}
 }
 

@@ -19,6 +19,8 @@ func nameParts(name string) []string {
 	return strings.SplitAfter(name, "_")
 }
 
+const day = 24 * time.Hour
+
 // ago returns the age of t in words, such as "3 days ago".
 func ago(t time.Time) string {
 	if time.Since(t) < time.Minute {
@@ -29,12 +31,17 @@ func ago(t time.Time) string {
 
 // timeLeft returns the time until t in words, such as "3 hours left".
 func timeLeft(t time.Time) string {
-	return period(max(time.Until(t).Round(time.Minute), time.Minute)) + " left"
+	left := max(time.Until(t), time.Minute)
+	for _, unit := range []time.Duration{time.Minute, time.Hour, day} { // a new grant for 8 hours must not have 7 left
+		if left >= unit {
+			left = (left + unit/4).Truncate(unit)
+		}
+	}
+	return period(left) + " left"
 }
 
 // period returns d in its largest whole unit.
 func period(d time.Duration) string {
-	const day = 24 * time.Hour
 	switch {
 	case d >= day:
 		return count(int(d/day), "day")
