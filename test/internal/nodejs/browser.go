@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,14 +14,17 @@ import (
 	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
-// InBrowser runs a script of test/e2e/browser/scripts against three nodes of mcpraft dev with these flags, and
+// InBrowser runs a script of test/e2e/browser/scripts against mcpraft dev with these flags, by default on three nodes, and
 // returns its output.
 func InBrowser(t *testing.T, script string, flags ...string) string {
 	t.Helper()
 	script = scriptPath(t, script)
 	home := t.TempDir()
 	path := filepath.Join(home, "ready.json")
-	dev := procs.Start(t, "dev", home, append([]string{"dev", "--nodes", "3", "--ephemeral", "--ready-file", path}, flags...)...)
+	if !slices.Contains(flags, "--nodes") {
+		flags = append(flags, "--nodes", "3")
+	}
+	dev := procs.Start(t, "dev", home, append([]string{"dev", "--ephemeral", "--ready-file", path}, flags...)...)
 	clustertest.Eventually(t, "the ready file", func() bool {
 		_, ok := procs.ReadReadyFile(t, path)
 		return ok

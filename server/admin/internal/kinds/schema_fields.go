@@ -276,7 +276,7 @@ var fieldInfos = map[string]map[string]fieldInfo{
 		"subjects":    {title: "Subjects", help: helpSubjects},
 		"resources":   {title: "Resources", help: helpResources},
 		"when_unsure": {title: "Without a leader", enum: "allow refuse", def: "allow", help: "Whether a node without a leader allows calls up to its share of the limit (the default) or rejects them."},
-		"wait":        {title: "Wait", help: "How long a call can wait for quota, at most 50s; empty means that it is rejected at once."},
+		"wait":        {title: "Wait", help: "How long a call can wait for quota, at most 50s; a call whose turn is later is rejected at once."},
 	},
 	record.KindHiddenTools: {
 		"rules":      {title: "Rules", help: "The last rule that matches a tool applies."},

@@ -71,7 +71,7 @@ const headerValue = process.env.SECRET;
 process.env.SECRET = String(generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export({ type: 'pkcs8', format: 'pem' })).trim();
 await check('create a credential with a private key', {
 	hash: '#/credentials', open: button('Create credential'), undo: 'mcpraft credentials rm signed', want: /private_key_jwt/,
-	values: { name: 'signed', kind: 'OAuth client credentials', token_url: 'https://id.example/token', client_id: 'gateway', auth_method: 'private_key_jwt', issuer: 'https://id.example', secret_lines: process.env.SECRET },
+	values: { name: 'signed', kind: 'OAuth client credentials', token_url: 'https://id.example/token', client_id: 'gateway', auth_method: 'private_key_jwt', issuer: 'https://id.example', secret: process.env.SECRET },
 });
 await shell('mcpraft credentials rm signed');
 process.env.SECRET = headerValue;

@@ -82,13 +82,13 @@ await page.getByText('review: Require approval').waitFor();
 await page.getByRole('link', { name: 'a-2' }).click();
 await request('a-2').getByText('wrong customer').waitFor();
 
-step('reject self-approval');
+step('offer no self-approval');
 const own = callTool(`${node.mcp}/mcp`, `Bearer ${token}`, 'demo__echo', { text: 'mine' });
 own.catch(() => {}); // is still held when the test ends
 await queued('a-3');
 await go(page, '#/approvals/a-3');
-await click(request('a-3'), 'Allow');
-await page.getByText('Cannot record your decision.').waitFor();
+await request('a-3').getByText('You cannot allow this call.').waitFor();
+assert.equal(await request('a-3').getByRole('button', { name: 'Allow' }).count(), 0);
 assert.equal(await page.evaluate(() => globalThis.broken), undefined, 'a page interpreted markup');
 
 step('confirm a call without a role, after single sign-on');

@@ -165,3 +165,10 @@ export async function finish() {
 	step('done');
 	process.exit(0); // the nodes hold connections to the servers in this process
 }
+
+/** portal signs in to the portal of a node, and opens a tab. @param {Node} node @param {string} token @param {string} tab */
+export async function portal(node, token, tab) {
+	const page = await open({ admin: `${node.mcp}/connections/-/${tab}` });
+	await signIn(page, token);
+	return page;
+}

@@ -7,9 +7,32 @@ import { hostLabel, interpret, nameFrom, programLabel } from '../../../../server
 import { coverageOf, resourcesText, subjectsText } from '../../../../server/admin/console/web/lib/names.js';
 import { merge, mergeTerms, minutes, restartedNodes, timeSeries } from '../../../../server/admin/console/web/lib/samples.js';
 import { bytes, clientName, command, duration, issuers, latency, learnNames, number, plain, sentence, span, summary } from '../../../../server/admin/console/web/lib/format.js';
+import { diff } from '../../../../server/admin/console/web/lib/diff.js';
+import { fieldErrors } from '../../../../server/admin/console/web/lib/problems.js';
 import { lanes } from '../../../../server/admin/console/web/pages/backups-timeline.js';
 
 const violations = (value, schema) => validate(value, schema).map((m) => `${m.pointer} ${m.text}`);
+
+test('diff loses no text, also beyond its limit', () => {
+	const words = (n, step) => Array.from({ length: n }, (_, i) => (i * step) % 7).join(' ');
+	for (const [before, after] of [['', 'a'], ['a b', ''], ['a a', 'a'], ['😀 x', '😁 x'], [words(50, 3), words(60, 2)], [words(5000, 3), words(5000, 2)]]) {
+		const without = (change) => diff(before, after).filter((run) => run.change !== change).map((run) => run.text).join('');
+		assert.deepEqual([without('ins'), without('del')], [before, after]);
+	}
+});
+
+test('fieldErrors marks the fields that state a whole error', () => {
+	const values = { name: 'crm', on: ['a'], when: '1', credential: '', notify_credential: 'key', 'rules.0.port': 'x', rules: [{}] };
+	for (const [original, want] of Object.entries({
+		'grants[0]: grant is not valid: on[1]: is bad; or worse; rules[0].port: is missing': { on: 'Is bad; or worse.', 'rules.0.port': 'Enter a value.' },
+		'invalid JSON body at line 1, column 9 (/rules/0/port): expected an integer of at most 32 bits': { 'rules.0.port': 'Expected an integer.' },
+		'upstream is not valid: alias: has 3 bytes, the limit is 2': { name: 'Too long. Remove at least 1 character.' },
+		'invalid condition: must be true or false': { when: 'Invalid condition: must be true or false.' },
+		'credential key does not exist': { notify_credential: 'Credential key does not exist.' },
+		'x is not valid: on: is bad; other: is bad': {},
+		'it depends on the weather': {},
+	})) assert.deepEqual(fieldErrors({ code: 'invalid', original, hint: '' }, values), want, original);
+});
 
 test('read agrees with JSON.parse', () => {
 	for (const text of ['{}', '[]', ' {"a": [1, -2.5e3, true, null, "\\u00e4\\n"], "b": {"c": {}}} ', '"x"', '0', '{"__proto__": 1}']) assert.deepEqual(read(text).value, JSON.parse(text));

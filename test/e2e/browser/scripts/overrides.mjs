@@ -17,7 +17,7 @@ for (const [set, error] of [['b=1', 'must be a JSON object'], ['{"b": "1"}', 'no
 	await click(dialog, 'Save override');
 	await dialog.getByText(error).waitFor();
 }
-assert.equal(await code(dialog), "mcpraft tools override 'demo__*' --except demo__echo --set b:=40");
+assert.equal(await code(dialog), "mcpraft tools override 'tool/demo/*' --except tool/demo/echo --set b:=40");
 assert.match(await mcpraft('tools', 'override'), /no overrides/);
 await inspect(page, 'override-form');
 await click(dialog, 'Save override');

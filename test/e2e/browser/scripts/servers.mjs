@@ -6,7 +6,7 @@ import http from 'node:http';
 export const markup = '<img src=x onerror="globalThis.broken=1">';
 
 /** @typedef {{path: string, query: URLSearchParams, body: string, headers: http.IncomingHttpHeaders, origin: string}} Request */
-/** @typedef {{status?: number, headers?: Record<string, string>, json?: unknown}} Reply */
+/** @typedef {{status?: number, headers?: Record<string, string>, json?: unknown, text?: string}} Reply text replaces the encoding of json */
 
 /** listen starts an HTTP server, and returns its origin. @param {(request: Request) => Reply | Promise<Reply>} handle */
 export async function listen(handle) {
@@ -14,8 +14,8 @@ export async function listen(handle) {
 		let body = '';
 		for await (const chunk of request) body += chunk;
 		const url = new URL(request.url, `http://${request.headers.host}`);
-		const { status = 200, headers, json } = await handle({ path: url.pathname, query: url.searchParams, body, headers: request.headers, origin: url.origin });
-		response.writeHead(status, { ...(json && { 'Content-Type': 'application/json' }), ...headers }).end(JSON.stringify(json));
+		const { status = 200, headers, json, text } = await handle({ path: url.pathname, query: url.searchParams, body, headers: request.headers, origin: url.origin });
+		response.writeHead(status, { ...(json && { 'Content-Type': 'application/json' }), ...headers }).end(text ?? JSON.stringify(json));
 	}).listen(0, '127.0.0.1').unref();
 	await once(server, 'listening');
 	return `http://127.0.0.1:${/** @type {import('node:net').AddressInfo} */ (server.address()).port}`;

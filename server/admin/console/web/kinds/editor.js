@@ -9,7 +9,7 @@ import { closeDialog, Dialog, announce, useSubmit } from '../ui/dialog.js';
 import { Field, Input } from '../ui/inputs.js';
 import { ErrorBanner } from '../ui/page.js';
 import { Fields } from './form.js';
-import { fieldsOf, toSpec } from './spec.js';
+import { toSpec } from './spec.js';
 
 export { loadForm } from './kinds.js';
 
@@ -33,16 +33,16 @@ export function Editor({ kind, noun, verb, name: oldName, form: { definition, sc
 	const [values, setValues] = useState(old ? { ...object.proposed, ...toSpec(schema, proposal?.amend?.(object) ?? object, 'form').spec } : proposal?.values ?? definition.initial ?? {});
 	const [attempts, setAttempts] = useState(0);
 	const [tested, setTested] = useState({ report: proposal?.report });
-	const saving = useSubmit();
 	const testing = useSubmit();
 	const blocker = useWriteBlocker();
 	const element = useRef(null);
 
-	const { spec, errors: invalid } = toSpec(schema, values);
+	const { spec, errors: invalid, fields: entered } = toSpec(schema, values);
 	if (named && !name.trim()) invalid.name = 'Enter a name.';
 	const draft = { name: name.trim(), spec, old };
-	const errors = attempts ? { ...errorsOfResponse(saving.error, [...(named && !old ? ['name'] : []), ...fieldsOf(schema, values).map((f) => f.key)]), ...invalid } : {};
-	const invalidCount = attempts && Object.keys(invalid).length;
+	const saving = useSubmit({ ...(named && !old && { name: draft.name }), ...entered });
+	const errors = attempts ? { ...saving.errors, ...invalid } : {};
+	const invalidCount = Object.keys(errors).length;
 	const test = definition.test?.(draft);
 	const report = testing.error ? html`<${ErrorBanner} title="Cannot test the connection." error=${testing.error} />` : tested.report?.(draft);
 	const warning = definition.warning?.(draft);
@@ -54,7 +54,7 @@ export function Editor({ kind, noun, verb, name: oldName, form: { definition, sc
 		target.closest('details')?.setAttribute('open', '');
 		target.focus();
 		target.scrollIntoView({ block: 'center' });
-	}, [attempts, saving.error]);
+	}, [attempts, saving.errors]);
 	useEffect(() => void element.current.querySelector('[data-test]')?.scrollIntoView({ block: 'nearest' }), [tested, testing.error]);
 
 	const save = (/** @type {Event} */ e) => {
@@ -87,8 +87,8 @@ export function Editor({ kind, noun, verb, name: oldName, form: { definition, sc
 					${(attributes) => html`<${Input} ...${attributes} name="name" value=${name} onChange=${setName} />`}<//>`}
 				${fields(false)}
 				${test && report && html`<div data-test>${report}</div>`}
-				${warning && html`<${Banner} tone="warn">${warning}<//>`}
-				${definition.Review && html`<div class="stack review" role="status">${!Object.keys(invalid).length && html`<${definition.Review} draft=${draft} failed=${!!saving.error} />`}</div>`}
+				${warning && html`<div class="pinned"><${Banner} tone="warn">${warning}<//></div>`}
+				${definition.Review && html`<div class="stack review" role="status">${!Object.keys(invalid).length && html`<${definition.Review} draft=${draft} failed=${!!saving.error || invalidCount > 0} />`}</div>`}
 				${definition.advanced && html`<details><summary>Advanced <small>${definition.advanced}</small></summary><div class="stack">${fields(true)}</div></details>`}
 			</form>
 			<aside><${Equivalent} kind=${kind} definition=${definition} named=${named} draft=${{ ...draft, name: draft.name || 'NAME', spec: toSpec(schema, values, 'preview').spec }} /></aside>
@@ -103,14 +103,6 @@ export function Editor({ kind, noun, verb, name: oldName, form: { definition, sc
 
 /** commitTypedText makes a picker accept its text. A tap on a button does not move the focus in every browser. */
 const commitTypedText = () => /** @type {HTMLElement} */ (document.querySelector('.picker input:focus'))?.blur();
-
-/** errorsOfResponse assigns an error to the first field that its message names. @param {import('../lib/api.js').APIError | null} error @param {string[]} keys @returns {Record<string, string>} */
-function errorsOfResponse(error, keys) {
-	if (error?.code === 'conflict' && keys[0] === 'name' && /exists/.test(error.message)) return { name: 'This name is in use.' };
-	const message = error?.code === 'invalid' ? error.message.replace(/^[^:]* is not valid: /, '') : ''; // the prefix names the kind
-	const key = message.split(/[^a-z_]+/).map((word) => (word === 'alias' ? 'name' : word)).find((word) => keys.includes(word));
-	return key ? { [key]: sentence(message) } : {};
-}
 
 /** @param {{kind: string, definition: import('./spec.js').Definition, named: boolean, draft: import('./spec.js').Draft}} props */
 function Equivalent({ kind, definition, named, draft }) {

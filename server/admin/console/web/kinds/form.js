@@ -42,7 +42,10 @@ const controls = {
 		if (p.widget === 'multiline' || value.includes('\n')) return labeled(props, (a) => textarea(a, value, onChange));
 		return labeled(props, (a) => html`<${Input} ...${a} type=${p.writeOnly ? 'password' : 'text'} placeholder=${p.format === 'duration' ? duration(a.placeholder ?? '') : a.placeholder} value=${value} onChange=${onChange} />`);
 	},
-	number: (props) => labeled(props, (a) => html`<${Input} ...${a} inputmode="numeric" value=${props.value ?? ''} onChange=${props.onChange} />`),
+	number(props) {
+		const shown = (/** @type {unknown} */ n) => String(typeof n === 'number' ? n / (props.property.unit ?? 1) : n ?? '');
+		return labeled(props, (a) => html`<${Input} ...${a} inputmode="numeric" placeholder=${shown(a.placeholder)} value=${shown(props.value)} onChange=${props.onChange} />`);
+	},
 	boolean: ({ property, value, onChange }) => html`<${Checkbox} label=${property.title} help=${property.description} checked=${!!value} onChange=${onChange} />`,
 	enum(props) {
 		const { property: p, required, onChange, form } = props;
@@ -75,6 +78,7 @@ const controls = {
 		</fieldset>`;
 		return grouped(props, html`${rows.map(row)}<div class="row"><button type="button" class="btn" onClick=${() => onChange([...rows, {}])}><${Icon} name="plus" />Add ${noun.toLowerCase()}</button></div>`);
 	},
-	json: ({ property, value, onChange, path }) => html`<${JSONEditor} id="spec-${path}" label="${property.title} (JSON)" rows=${4} allowEmpty schema=${property}
-		text=${value instanceof JSONText ? value.text : JSON.stringify(value, null, 2) ?? ''} onChange=${(text) => onChange(new JSONText(text))} />`,
+	json: ({ property, value, onChange, path, form }) => html`<${JSONEditor} id="spec-${path}" label="${property.title} (JSON)" rows=${4} allowEmpty schema=${property}
+		text=${value instanceof JSONText ? value.text : JSON.stringify(value, null, 2) ?? ''} onChange=${(text) => onChange(new JSONText(text))} />
+		${form.errors[path] && html`<small class="bad tone" tabindex="-1" data-invalid>${form.errors[path]}</small>`}`,
 };

@@ -1,4 +1,5 @@
 // The form of a guardrail. The property check exists only in the form, and selects the fields that apply.
+import { issuers } from '../lib/format.js';
 import { checkOf } from '../lib/guardrails.js';
 import { resources, subjects } from '../lib/sources.js';
 import { picked, serversAndTools } from './pickers.js';
@@ -42,7 +43,7 @@ const fields = {
 	on_error: { when: uses('detect', 'webhook', 'authzen'), default: 'block', description: '' },
 
 
-	by: { section: 'Approval', when: approves, default: 'others', description: 'To approve your own test call, select The requester.', widget: 'segments', labels: { others: 'Other people', self: 'The requester' } },
+	by: { section: 'Approval', when: approves, default: 'others', description: 'To approve your own test call, select The requester. With an API token, the requester needs a client that supports elicitation.', widget: 'segments', labels: { others: 'Other people', self: 'The requester' } },
 	approvals: { when: (v) => approves(v) && v.by !== 'self' },
 	decide_within: { when: approves },
 	use_within: { when: approves },
@@ -73,7 +74,10 @@ export const guardrail = (generic) => ({
 	initial: { check: 'none' },
 	presets,
 	fields: () => fields,
-	warning: ({ spec }) => spec.action === 'approve' && uses('detect', 'size')(spec) && 'Only calls that match the check wait for approval. To hold every call, set Check to None.',
+	warning: ({ spec }) => [
+		spec.action === 'approve' && uses('detect', 'size')(spec) && 'Only calls that match the check wait for approval. To hold every call, set Check to None.',
+		spec.by === 'self' && !issuers.size && "Without an identity provider, users can confirm only in a client that supports elicitation. Only a laptop's owner can confirm for them.",
+	].filter(Boolean).join(' '),
 	load: (name) => generic.load(name).then((stored) => ({ ...stored, check: checkOf(stored) })),
 	save: (draft) => generic.save(withoutCheck(draft)),
 	command: (draft) => generic.command(withoutCheck(draft)),

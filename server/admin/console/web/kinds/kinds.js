@@ -31,12 +31,14 @@ export async function loadForm(kind, name, collapsed) {
 	const info = (await get('/v1/kinds')).items.find((k) => k.kind === kind);
 	const definition = builtIn[kind] ?? declared(kind, info.plural);
 	const object = name === undefined ? null : await definition.load(name);
-	const fields = (await definition.fields?.(object)) ?? {};
+	const fields = (await definition.fields?.(object, info.schema.properties)) ?? {};
 	for (const field of collapsed ? Object.values(fields) : []) if (field.widget === 'choices') field.widget = 'select';
 	const omitted = definition.omit?.(object, Object.keys(info.schema.properties)) ?? [];
 	const keys = [...new Set([...Object.keys(fields), ...Object.keys(info.schema.properties)])].filter((key) => !omitted.includes(key));
+	const applies = definition.applies ?? {};
+	const hints = (/** @type {string} */ key) => fields[key] ?? (applies[key] && !object?.[key] && { when: applies[key] }); // a hidden field would lose its stored value
 	/** @type {import('./spec.js').Property} */
-	const schema = { ...info.schema, properties: Object.fromEntries(keys.map((key) => [key, { ...info.schema.properties[key], ...fields[key] }])) };
+	const schema = { ...info.schema, properties: Object.fromEntries(keys.map((key) => [key, { ...info.schema.properties[key], ...hints(key) }])) };
 	const isAdvanced = (/** @type {string} */ key) => !!definition.advanced && (!(key in fields) || !!collapsed?.includes(key));
 	return { definition, schema, object, isAdvanced, named: info.naming === 'named' };
 }

@@ -12,7 +12,7 @@ export const limit = {
 		limit: {}, window: {}, per: {}, resources: serversAndTools(),
 		subjects: { ...picked(subjects('group', 'user', 'token', 'everyone')), title: 'People and groups', description: '', placeholder: 'Everyone' },
 		burst: { description: 'If set, a token bucket of this capacity replaces the fixed window.' },
-		wait: { description: 'If set, a call over the limit waits up to this long instead of failing. At most 50s.' },
+		wait: { description: 'If set, a call over the limit waits up to this long for its turn. If its turn is later, it fails at once. At most 50s.' },
 		when_unsure: { labels: { allow: 'Allow', refuse: 'Reject' }, widget: 'segments' },
 	}),
 	omit: () => ['algorithm'], // follows from burst, as in the CLI
@@ -40,7 +40,7 @@ export const firewall = {
 
 /** @type {import('./spec.js').Definition} */
 export const audit = {
-	fields: () => ({ calls: {}, keep_for: { mandatory: true }, keep_bytes: { mandatory: true }, when_full: { labels: { refuse: 'Reject requests', drop: 'Drop events' }, widget: 'segments' } }),
+	fields: () => ({ calls: {}, keep_for: { mandatory: true }, keep_bytes: { mandatory: true, title: 'Size limit (MiB)', unit: 2 ** 20, description: 'For each node. At least 64; the default is 10240 (10 GiB).' }, when_full: { labels: { refuse: 'Reject requests', drop: 'Drop events' }, widget: 'segments' } }),
 	load: () => get('/v1/settings/audit'),
 	save: ({ spec, old }) => call('PUT', '/v1/settings/audit', { body: spec, revision: old.revision }),
 	command: ({ spec }) => withInput(cli(['audit', 'settings'], flag('calls', spec.calls), flag('max-age', spec.keep_for), flag('max-size', spec.keep_bytes && `${spec.keep_bytes}B`), flag('when-full', spec.when_full), flag('usage', spec.usage || 'default'), flag('rules', '-')), spec.rules ?? []),

@@ -38,7 +38,7 @@ async function propose(url, transport, taken) {
 /** AddServer is the dialog. @param {{openForm: (proposal?: Proposal) => Promise<void>}} props */
 export function AddServer({ openForm }) {
 	const [input, setInput] = useState('');
-	const { busy, error, submit } = useSubmit();
+	const { busy, error, errors, submit } = useSubmit({ url: input });
 	const open = useRef(true);
 	useEffect(() => () => void (open.current = false), []);
 	const members = useData(can('members.list') && '/v1/cluster/members');
@@ -58,7 +58,7 @@ export function AddServer({ openForm }) {
 				if (!can('sources.search')) throw new APIError('permission denied: sources.search', { hint: "Enter the server's URL instead." });
 				return openDialog(FromRegistry, { initial: text });
 			}
-			if (!entry.transport) throw new APIError('invalid URL: must have a host and no spaces', { hint: 'Start it with https://, http://, wss://, ws://, tls:// or tcp://.' });
+			if (!entry.transport) throw new APIError('invalid URL: must have a host and no spaces', { code: 'invalid', hint: 'Start it with https://, http://, wss://, ws://, tls:// or tcp://.' });
 			const proposal = await propose(entry.url, entry.transport, taken);
 			if (open.current) await openForm(proposal);
 		});
@@ -69,7 +69,7 @@ export function AddServer({ openForm }) {
 	}[entry.kind];
 	const link = (/** @type {string} */ label, /** @type {Proposal} */ proposal) => html`<button type="button" class="link" onClick=${() => openForm(proposal)}>${label}</button>`;
 	return html`<${Dialog} title="Add server" style="medium"><form class="stack" onSubmit=${next}>
-		<${Field} label="URL, command or name" help=${help}>${(attributes) => html`<${Input} ...${attributes} autofocus autocapitalize="off" list="commands" readonly=${busy} value=${input} onChange=${setInput} />`}<//>
+		<${Field} label="URL, command or name" help=${help} error=${errors.url}>${(attributes) => html`<${Input} ...${attributes} autofocus autocapitalize="off" list="commands" readonly=${busy} value=${input} onChange=${setInput} />`}<//>
 		<datalist id="commands">${commands.map((command) => html`<option value=${command} />`)}</datalist>
 		${entry.kind === 'program' && html`<${Banner} title="Add programs with the CLI.">The API never accepts a program. This command adds it to a local cluster, or prints the steps for other nodes.<//>
 			<${Code} text="mcpraft upstreams add ${nameFrom(programLabel(text), taken)} -- ${text}" />`}

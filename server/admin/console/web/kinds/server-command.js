@@ -18,7 +18,7 @@ function flagValues({ auth, header, secret, client_id, client_secret, authorize_
 
 /** @param {any} spec */
 function authFlags({ auth, transport, header = 'Authorization', client_id, client_secret, authorize_url, token_url, scopes }) {
-	if (auth === 'header') return [`--header "${header.replace(/["$`\\!]/g, '')}: $${secretVariable}"`];
+	if (auth === 'header') return header.split(/\s*,\s*/).map((name, i) => `--header "${name.replace(/["$`\\!]/g, '')}: $${secretVariable}${i ? `_${i + 1}` : ''}"`);
 	if (auth === 'key') return flag('personal-key', transport === 'stdio' ? 'env' : header);
 	const endpoints = [...flag('authorize-url', authorize_url), ...flag('token-url', token_url)];
 	return [...flag('login', auth), ...endpoints, ...flag('client-id', client_id), ...flag('client-secret-file', client_secret && 'secret.txt'), ...flag('scope', scopes)];

@@ -28,7 +28,7 @@ export function Login({ server, mode }) {
 	const catalog = mode !== 'shared';
 	const [login, setLogin] = useState(null);
 	const [text, setText] = useState('');
-	const { busy, error, submit } = useSubmit();
+	const { busy, error, errors, submit } = useSubmit(login?.mode === 'key' ? { key: text } : {});
 	const done = () => (invalidate(), closeDialog(), toast(`Account connected to ${server}.`));
 	const start = () => submit(async () => {
 		const started = await begin(server, catalog);
@@ -52,7 +52,7 @@ export function Login({ server, mode }) {
 	return html`<${Dialog} title="Sign in to ${server}"><form class="stack" onSubmit=${onSubmit}>
 		<p>${catalog ? 'The gateway lists the tools with your account. Each user connects their own account for calls.' : 'All users of this server will share the account that you connect.'}</p>
 		${login?.url && html`<a class="btn primary" href=${login.url} target="_blank" rel="noopener noreferrer">Sign in at ${plain(new URL(login.url).host)}</a>`}
-		${(isKey || login?.manual) && html`<${Field} label=${isKey ? 'API key' : 'Final URL'} help=${!isKey && 'After you sign in, the new tab shows a connection error for 127.0.0.1. Paste the URL from its address bar.'}>
+		${(isKey || login?.manual) && html`<${Field} label=${isKey ? 'API key' : 'Final URL'} error=${errors.key} help=${!isKey && 'After you sign in, the new tab shows a connection error for 127.0.0.1. Paste the URL from its address bar.'}>
 			${(attributes) => html`<${Input} ...${attributes} type="password" required value=${text} onChange=${setText} />`}<//>`}
 		${error && html`<${ErrorBanner} title="Cannot sign in." error=${error}><button type="button" class="link" onClick=${start}>Retry</button><//>`}
 		<${Code} text=${command('mcpraft', 'upstreams', 'login', server, catalog && '--catalog')} />

@@ -27,7 +27,11 @@ export function OperationPicker({ property, value, path, form, values, setValues
 	const set = (/** @type {object} */ changes) => setValues((current) => ({ ...current, ...changes })); // the user can type during a conversion
 	const choose = (/** @type {File | undefined} */ file) => {
 		set({ [path]: undefined });
-		if (file) submit(async () => set({ [path]: await upload(file) }));
+		if (file) submit(async () => {
+			const uploaded = await upload(file);
+			const header = uploaded.preview.schemes.find((scheme) => scheme.kind === 'header')?.name; // applies if the user selects an API key
+			setValues((current) => ({ ...current, [path]: uploaded, header: current.header || header }));
+		});
 	};
 	return html`<${Field} label=${property.title} error=${form.errors[path] && 'Choose a file.'} help=${busy ? 'Converting…' : 'Swagger 2.0 or OpenAPI 3, as one JSON or YAML file of up to 4 MiB.'}>
 			${(attributes) => html`<input ...${attributes} type="file" name=${path} disabled=${busy} onChange=${(e) => choose(e.target.files[0])} />`}<//>
@@ -77,6 +81,7 @@ function Suggestions({ preview: { url, schemes }, values, set }) {
 		${plain(text)} <button type="button" class="link" onClick=${() => set(changes)}>${action}</button></small>`;
 	return [
 		schemes.length > 0 && html`<small>Authentication in the description: ${plain(schemes.map((s) => [s.kind, s.name].join(' ').trim()).join(', '))}.</small>`,
+		schemes.length > 0 && schemes.every((s) => ['query', 'basic'].includes(s.kind)) && html`<small>Create a credential of that type on the Credentials page, and select Stored credential here.</small>`,
 		url && !values.url && offer(`The description's server is ${url}.`, 'Use this URL', { url }),
 		needsEndpoints && authorize_url && token_url && offer(`Its OAuth endpoints are ${authorize_url} and ${token_url}.`, 'Use these endpoints', { authorize_url, token_url }),
 	];

@@ -53,7 +53,7 @@ function Entry({ entry, back }) {
 	const [name, setName] = useState(entry.name.split('/')[1].toLowerCase().replace(/[^a-z0-9]+/g, '-').slice(0, 16).replace(/^-|-$/g, ''));
 	const [choice, setChoice] = useState(/** @type {Choice} */ ({ auth: 'none', inputs: {} }));
 	const [{ variants = [], plan, planned }, setResult] = useState({});
-	const { busy, error, submit } = useSubmit();
+	const { busy, error, errors, submit } = useSubmit(plan?.url && { ...choice.inputs, name });
 	const review = (/** @type {Choice} */ next) => submit(async () => {
 		setChoice(next);
 		const inputs = Object.fromEntries(Object.entries(next.inputs).filter(([, value]) => value));
@@ -70,9 +70,9 @@ function Entry({ entry, back }) {
 	return html`<form class="stack" onSubmit=${next}>
 		<div><h3>${entry.name} ${entry.version}</h3><small>From ${entry.source}. ${plain(entry.description)}</small></div>
 		${error && html`<${ErrorBanner} title="Cannot add the server." error=${error} />`}
-		<${Field} label="Name" help=${server.nameHelp}>${(attributes) => html`<${Input} ...${attributes} required value=${name} onChange=${setName} />`}<//>
+		<${Field} label="Name" help=${server.nameHelp} error=${errors.name}>${(attributes) => html`<${Input} ...${attributes} required value=${name} onChange=${setName} />`}<//>
 		${planned && html`<${Variants} variants=${variants} current=${plan?.variant.number} select=${(variant) => review({ variant, auth: 'none', inputs: {} })} />`}
-		${plan?.url && html`<${Remote} plan=${plan} choice=${choice} edit=${setChoice} review=${review} />`}
+		${plan?.url && html`<${Remote} plan=${plan} choice=${choice} errors=${errors} edit=${setChoice} review=${review} />`}
 		${ready && html`<${Facts} of=${[['URL', plan.url], ...(plan.settings ?? []).map((h) => [h.name, h.secret ? 'Secret' : plain(h.value)])]} />`}
 		${plan?.program && html`<${Banner} title="Add packages with the CLI.">The API never accepts a program. The command below asks for the inputs, and sets up <code>${plain(plan.program.join(' '))}</code>.<//>`}
 		${plan && html`<${Warnings} of=${plan.warnings} /><${Code} text=${commandOf(name, choice, plan)} />`}
@@ -93,8 +93,8 @@ function Variants({ variants, current, select }) {
 
 const logins = [{ value: 'none', label: 'The headers of the entry, if any' }, ...['personal', 'shared'].map((value) => ({ value, label: authMethods[value][0] }))];
 
-/** @param {{plan: API.EntryPlan, choice: Choice, edit: (choice: Choice) => void, review: (choice: Choice) => void}} props */
-function Remote({ plan, choice, edit, review }) {
+/** @param {{plan: API.EntryPlan, choice: Choice, errors: Record<string, string>, edit: (choice: Choice) => void, review: (choice: Choice) => void}} props */
+function Remote({ plan, choice, errors, edit, review }) {
 	const control = (/** @type {API.EntryInput} */ input, /** @type {object} */ attributes) => {
 		const onChange = (/** @type {string} */ value) => edit({ ...choice, inputs: { ...choice.inputs, [input.name]: value } });
 		const common = { ...attributes, onChange, required: input.missing, value: Object.hasOwn(choice.inputs, input.name) ? choice.inputs[input.name] : '' };
@@ -104,7 +104,7 @@ function Remote({ plan, choice, edit, review }) {
 	};
 	return html`${can('credentials.put') && html`<${Field} label="Authentication">
 			${(attributes) => html`<${Select} ...${attributes} options=${logins} value=${choice.auth} onChange=${(auth) => review({ ...choice, auth, inputs: {} })} />`}<//>`}
-		${plan.inputs?.map((input) => html`<${Field} key=${input.name} label=${plain(input.name)} help=${plain(input.description)}>${(attributes) => control(input, attributes)}<//>`)}`;
+		${plan.inputs?.map((input) => html`<${Field} key=${input.name} label=${plain(input.name)} help=${plain(input.description)} error=${Object.hasOwn(errors, input.name) && errors[input.name]}>${(attributes) => control(input, attributes)}<//>`)}`;
 }
 
 /** @param {string} name @param {Choice} choice @param {API.EntryPlan} plan */

@@ -133,6 +133,12 @@ export const server = {
 	nameHelp: 'Clients see tools as NAME__TOOL. Use up to 16 lowercase letters, digits and hyphens. You cannot change the name later.',
 	initial: { transport: 'http', auth: 'none' },
 	advanced: 'Sessions, health checks, cache, TLS and more',
+	applies: Object.fromEntries([
+		...['recovery', 'require_sandbox', 'files'].map((key) => [key, (/** @type {any} */ v) => v.transport === 'stdio']),
+		...['secret_ref', 'fallback_urls', 'balance', 'weights', 'server_name', 'server_ca', 'client_credential'].map((key) => [key, isRemote]),
+		...['host_header', 'header_credential', 'identity_header', 'forward_headers'].map((key) => [key, (/** @type {any} */ v) => isRemote(v) && v.transport !== 'tcp']),
+		...['session_mode', 'protocol_version', 'event_webhooks'].map((key) => [key, (/** @type {any} */ v) => !isREST(v)]),
+	]),
 	async fields(old) {
 		const list = (/** @type {string} */ operation, /** @type {() => Promise<any>} */ load) => (can(operation) ? load().then((page) => page.items, () => null) : null);
 		const [members, credentials] = await Promise.all([list('members.list', () => get('/v1/cluster/members')), list('credentials.list', () => getAll('/v1/credentials'))]);
@@ -150,7 +156,13 @@ export const server = {
 			auth: { title: 'Authentication', enum: Object.keys(authMethods).filter((m) => m === old?.auth || (!inClients(old) && (offered[m] ?? can('credentials.put')))), labels: authMethods, widget: 'choices', mandatory: true },
 			credential: { when: (v) => v.auth === 'credential', mandatory: true, description: '', ...(stored && identity(stored)) },
 			header: { type: 'string', title: 'Header', placeholder: 'Authorization', when: (v) => isRemote(v) && ['header', 'key'].includes(v.auth) },
-			secret: { type: 'string', title: 'Secret', writeOnly: true, mandatory: old?.auth !== 'header', when: (v) => v.auth === 'header', description: `The complete header value, such as "Bearer KEY".${old?.auth === 'header' ? ' Leave it empty to keep the stored secret.' : ''}` },
+			secret: {
+				type: 'string', title: 'Secret', writeOnly: true, mandatory: old?.auth !== 'header', when: (v) => v.auth === 'header',
+				vary: ({ header = '' }) => ({
+					widget: header.includes(',') ? 'multiline' : undefined,
+					description: `${header.includes(',') ? 'One line for each header, in the same order.' : `The complete header value${/^(authorization)?$/i.test(header) ? ', such as "Bearer KEY"' : ''}.`}${old?.auth === 'header' ? ' Leave it empty to keep the stored secret.' : ''}`,
+				}),
+			},
 			keep_headers: {
 				type: 'array', items: { type: 'string' }, title: 'Headers to keep', when: (v) => old?.auth === 'header' && v.auth !== 'header' && isRemote(v),
 				description: `The server now receives ${old?.header ?? 'Authorization'}. Only the headers in this list stay, and they accompany the calls of every user.`,
@@ -170,7 +182,7 @@ export const server = {
 			max_result: { when: isREST },
 		};
 	},
-	omit: (old, keys) => inClients(old) ? keys.filter((key) => !clientFields.includes(key)) : ['origin', 'url_file', 'url_env', 'operations', 'openapi', 'overrides', ...(isREST(old) ? ['session_mode', 'protocol_version'] : [])],
+	omit: (old, keys) => inClients(old) ? keys.filter((key) => !clientFields.includes(key)) : ['origin', 'url_file', 'url_env', 'operations', 'openapi', 'overrides'],
 	async load(name) {
 		const u = await get(path`/v1/upstreams/${name}`);
 		const stored = u.credential && (await get(path`/v1/credentials/${u.credential}`).catch(() => null)); // needs another permission

@@ -1,4 +1,5 @@
 // Conversion between a kind's JSON Schema, the values of its form, and its spec.
+import { Exact, numberOf, parse } from '../lib/exact.js';
 import { duration } from '../lib/format.js';
 
 /**
@@ -20,6 +21,7 @@ import { duration } from '../lib/format.js';
  * @property {'segments' | 'choices' | 'select' | 'multiline'} [widget]
  * @property {(props: any) => any} [control] replaces the generated control
  * @property {string} [placeholder]
+ * @property {number} [unit] the form shows a number divided by this
  * @property {boolean} [mandatory] like an entry in the parent's required
  * @property {string} [missing] the error if a mandatory property is empty
  * @property {unknown} [standIn] replaces a missing restriction in the equivalent command, so that the command fails instead of allowing more
@@ -62,16 +64,19 @@ export const mapText = (map) => Object.entries(map).map((entry) => entry.join('=
 /**
  * toSpec converts the values of a form to a spec, and omits empty optional fields. A spec converts to itself.
  * @param {Property} schema @param {any} values @param {'form' | 'preview'} [use] form retains the choice of unrestricted, and preview has stand-ins
- * @returns {{spec: any, errors: Record<string, string>}} errors are keyed by paths such as rules.0.action
+ * @returns {{spec: any, errors: Record<string, string>, fields: Record<string, unknown>}} errors and the values of the fields are keyed by paths such as rules.0.action
  */
 export function toSpec(schema, values, use) {
 	/** @type {Record<string, string>} */
 	const errors = {};
+	/** @type {Record<string, unknown>} */
+	const fields = {};
 	const object = (/** @type {Property} */ of, /** @type {any} */ value, /** @type {string} */ prefix) => Object.fromEntries(fieldsOf(of, value).flatMap(({ key, property, required }) => {
 		const path = prefix + key;
 		const result = convert(property, value[key], path);
+		if (property.type !== 'boolean') fields[path] = result; // a checkbox shows no error
 		if (use !== 'form' && same(result, [unrestricted])) return [];
-		const empty = result === undefined || result === '' || result === false || (typeof result === 'object' && !Object.keys(result ?? {}).length);
+		const empty = result === undefined || result === '' || result === false || (typeof result === 'object' && !(result instanceof Exact) && !Object.keys(result ?? {}).length);
 		if (use === 'preview' && property.standIn && empty && (required || errors[path])) return [[key, property.standIn]];
 		if (!required) return empty || result === 0 || result === '0s' ? [] : [[key, result]];
 		if (property.type === 'boolean') return [[key, !!result]];
@@ -92,7 +97,10 @@ export function toSpec(schema, values, use) {
 			case 'lines':
 				return p.control ? value : value.map((line) => line.trim()).filter(Boolean); // a picked name can end with a space
 			case 'number':
-				return (p.type === 'integer' ? /^\s*-?\d+\s*$/ : /^\s*-?\d*\.?\d+\s*$/).test(value) ? Number(value) : fail(p.type === 'integer' ? 'Must be a whole number.' : 'Must be a number.');
+				if (typeof value !== 'string') return value;
+				if (p.type === 'integer' && !p.unit && !/^\s*-?\d+\s*$/.test(value)) return fail('Must be a whole number.');
+				if (!/^\s*-?\d*\.?\d+\s*$/.test(value)) return fail('Must be a number.');
+				return p.unit ? Math.round(Number(value) * p.unit) : numberOf(value.trim());
 			case 'map': {
 				if (typeof value !== 'string') return value;
 				const entries = value.split('\n').filter((line) => line.trim()).map((line) => /^\s*([^=]+?)\s*=(.*)$/.exec(line)?.slice(1));
@@ -100,7 +108,7 @@ export function toSpec(schema, values, use) {
 			}
 			case 'json':
 				try {
-					return value instanceof JSONText ? (value.text.trim() ? JSON.parse(value.text) : undefined) : value;
+					return value instanceof JSONText ? (value.text.trim() ? parse(value.text) : undefined) : value;
 				} catch {
 					return fail('Must be valid JSON.');
 				}
@@ -110,7 +118,7 @@ export function toSpec(schema, values, use) {
 		}
 		return value;
 	};
-	return { spec: object(schema, values, ''), errors };
+	return { spec: object(schema, values, ''), errors, fields };
 }
 
 /** same reports whether two JSON values are equal, including the order of their keys. @param {unknown} a @param {unknown} b */
@@ -142,8 +150,9 @@ export const same = (a, b) => JSON.stringify(a) === JSON.stringify(b);
  * @property {string} [nameHelp]
  * @property {any} [initial] the values for a new object
  * @property {{label: string, name: string, values: any}[]} [presets] complete values that a new object can start from
- * @property {(old: any) => Record<string, Property> | Promise<Record<string, Property>>} [fields] orders, extends and adds properties
+ * @property {(old: any, declared?: Record<string, Property>) => Record<string, Property> | Promise<Record<string, Property>>} [fields] orders, extends and adds properties
  * @property {string} [advanced] if set, describes a collapsed section with the other properties
+ * @property {Record<string, (values: any) => boolean>} [applies] like when, for the properties of that section
  * @property {(old: any, keys: string[]) => string[]} [omit] properties that the form does not show
  * @property {(name: string) => Promise<any>} load returns the object's properties and its revision
  * @property {(draft: Draft) => Promise<any>} save the form shows the notes of its result

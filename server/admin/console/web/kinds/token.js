@@ -1,5 +1,5 @@
 // The form of an API token. After a token is created, only its roles can change.
-import { call, get, path } from '../lib/api.js';
+import { APIError, call, get, path } from '../lib/api.js';
 import { describeSubject } from '../lib/names.js';
 import { subjects } from '../lib/sources.js';
 import { openDialog } from '../ui/dialog.js';
@@ -40,13 +40,19 @@ export const token = {
 		const roles = { items: { type: 'object', required: ['role'], properties: { role, on } }, description: 'The user role allows MCP requests to its servers and tools. The other built-in roles are for the admin API.' };
 		return old ? { roles } : {
 			ttl: { title: 'Expires in', enum: ['24h', '720h', '2160h', '8784h'], labels: { '24h': '1 day', '720h': '30 days', '2160h': '90 days', '8784h': '1 year' }, widget: 'segments', mandatory: true },
-			holder: { ...picked(holders), type: 'string', title: 'User', description: "The token acts as this user, and never exceeds the access of an identity provider's user. The default is the token's name." },
+			holder: { ...picked(holders), type: 'string', title: 'User', description: "The token acts as this user, and the default is the token's name. A token for another user of an identity provider never exceeds that user's access, and cannot use the portal or personal accounts." },
 			roles,
 		};
 	},
 	omit: (old) => ['hash', 'keep_secret', 'expires', 'user', ...(old ? ['admin', 'scopes', 'client_id', 'sessions'] : [])],
 	load: (name) => get(path`/v1/tokens/${name}`).then((stored) => ({ ...stored, roles: stored.roles?.map((held) => withChoice(held)) })),
-	save: ({ name, spec: { holder, ...spec }, old }) => (old ? call('PUT', path`/v1/tokens/${name}/roles`, { body: spec, revision: old.revision }) : call('POST', '/v1/tokens', { body: { name, user: userOf(holderOf(holder)), literal_user: holderOf(holder)?.startsWith('mcpraft#') || undefined, ...spec } })),
+	async save({ name, spec: { holder, ...spec }, old }) {
+		if (old?.spec.roles && !spec.roles) throw new APIError('roles: keep at least one role, because a token without one is not restricted', { code: 'invalid', hint: 'To end its access, revoke the token.' });
+		if (old) return call('PUT', path`/v1/tokens/${name}/roles`, { body: spec, revision: old.revision });
+		return call('POST', '/v1/tokens', { body: { name, user: userOf(holderOf(holder)), literal_user: holderOf(holder)?.startsWith('mcpraft#') || undefined, ...spec } }).catch((error) => {
+			throw /^invalid user/.test(error.message) ? new APIError(`holder: ${error.original}`, { code: error.code, hint: 'Select a person from the list.' }) : error;
+		});
+	},
 	command: ({ name, spec, old }) => (spec.roles?.some((held) => held.on?.join('').includes(',')) ? noCommand // --role splits every kind of resource
 		: old ? cli(['token', 'roles', name], spec.roles ? roleFlags(spec.roles) : flag('role', ''))
 		: cli(['token', 'create', name], flag('expires', spec.ttl), flag('for', holderOf(spec.holder)), roleFlags(spec.roles), flag('admin', spec.admin), flag('scope', spec.scopes), flag('client', spec.client_id), flag('sessions', spec.sessions))),
@@ -55,6 +61,6 @@ export const token = {
 		const { expires, user, client_id, admin, scopes, sessions } = old.object;
 		return [{ kind: 'token', name, spec: { keep_secret: true, expires, user, client_id, admin: admin || undefined, scopes, sessions, ...spec } }];
 	},
-	warning: ({ spec }) => !spec.roles && "A token without a role can use all servers, or all of its user's servers.",
+	warning: ({ spec, old }) => !spec.roles && !old?.spec.roles && "A token without a role can use all servers, or all of its user's servers.",
 	saved: ({ old }, created) => old || openDialog(NewToken, { name: created.name, token: created.token, warning: created.warning }),
 };

@@ -1,5 +1,7 @@
 // The admin API client, and the state of the connection to the node that serves the page.
+import { parse } from './exact.js';
 import { issuers, learnNames, names } from './format.js';
+import { forPeople } from './problems.js';
 import { store } from './store.js';
 
 const root = new URL('../', document.baseURI); // a proxy can add a path prefix
@@ -27,8 +29,10 @@ export const staleSince = store(0);
 export class APIError extends Error {
 	/** @param {string} message @param {{hint?: string, code?: string, request_id?: string, details?: Record<string, string>}} [more] */
 	constructor(message, more = {}) {
-		super(message);
-		this.hint = more.hint ?? '';
+		const shown = forPeople(message, more.hint ?? '', more.code ?? '');
+		super(shown.message);
+		this.original = message;
+		this.hint = shown.hint;
 		this.code = more.code ?? '';
 		this.requestID = more.request_id ?? '';
 		this.details = more.details ?? {};
@@ -89,7 +93,7 @@ export async function call(method, route, options = {}) {
 	}
 	if (!response.ok) throw errorOf(response, text, route);
 	if (!isRead) await waitUntilApplied(response.headers);
-	const result = type === 'application/x-ndjson' ? resultOfStream(text) : text && JSON.parse(text);
+	const result = type === 'application/x-ndjson' ? resultOfStream(text) : text && parse(text);
 	learnNames(result?.names);
 	return result;
 }
@@ -131,7 +135,7 @@ async function waitUntilApplied(headers) {
 
 /** resultOfStream returns the result of a long-running operation, which follows its progress lines. @param {string} text */
 function resultOfStream(text) {
-	const last = JSON.parse(text.trimEnd().split('\n').pop());
+	const last = parse(text.trimEnd().split('\n').pop());
 	if (last.error) throw new APIError(last.error.message, last.error);
 	return last.result;
 }

@@ -25,22 +25,13 @@ export const callGroups = [
 	{ value: 'denied', label: 'Denied', query: { cause: 'denied' } },
 ];
 
-/** searchQuery decides what the text of the search field names. @param {string} text @returns {Record<string, string>} */
-function searchQuery(text) {
-	if (!text) return {};
-	if (/^(t-)?[0-9a-f]{8}[\w.-]*$/.test(text)) return { request_id: text };
-	return /^[a-z0-9-]+__[^@]+$/.test(text) ? { resource: text } : { user: text };
-}
-
 /** callQuery returns the parameters of /v1/audit. @param {CallFilters} filters @returns {Record<string, string>} */
 export function callQuery({ show, q = '', user, server, tool, guardrail, denial, only, since, until }) {
-	const search = searchQuery(q.trim());
 	return {
-		calls: 'true', failures: only ? undefined : 'true', user, guardrail, denial, until,
-		since: since ?? (search.request_id ? '24h' : '1h'),
+		calls: 'true', failures: only ? undefined : 'true', user, guardrail, denial, until, text: q.trim(),
+		since: since ?? (q.trim() ? '24h' : '1h'),
 		resource: server && (tool ? `tool/${server}/${tool}` : `server/${server}`),
 		...callGroups.find((group) => group.value === show)?.query,
-		...search,
 	};
 }
 

@@ -1,4 +1,5 @@
 // Formatting of numbers, times, untrusted text and shell commands.
+import { Exact } from './exact.js';
 
 const integers = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
 const decimals = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
@@ -6,7 +7,7 @@ const decimals = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
 /** number formats n, or returns a dash if there is no data. @param {number | undefined | null} n @param {string} [unit] */
 export function number(n, unit = '') {
 	if (n === undefined || n === null || Number.isNaN(n)) return '–';
-	return (Math.abs(n) >= 10 ? integers : decimals).format(n) + unit;
+	return (Math.abs(n) >= 10 ? integers : decimals).format(/** @type {any} */ (n) instanceof Exact ? /** @type {any} */ (String(n)) : n) + unit;
 }
 
 /** @param {number | undefined | null} n */
@@ -24,12 +25,12 @@ export function bytes(n) {
 /** latency formats the duration of a request. @param {number | undefined | null} ms */
 export const latency = (ms) => (ms >= 1000 ? number(ms / 1000, ' s') : number(ms, ' ms'));
 
-/** span formats a duration in its largest unit. @param {number} ms */
-export function span(ms) {
+/** span formats a duration in its largest unit. @param {number} ms @param {(n: number) => number} [round] */
+export function span(ms, round = Math.floor) {
 	const s = Math.max(0, Math.round(ms / 1000));
 	if (s < 60) return `${s} s`;
-	if (s < 3600) return `${Math.floor(s / 60)} min`;
-	if (s < 48 * 3600) return `${Math.floor(s / 3600)} h`;
+	if (round(s / 60) < 60) return `${round(s / 60)} min`;
+	if (round(s / 3600) < 48) return `${round(s / 3600)} h`;
 	return `${Math.round(s / 86400)} d`;
 }
 
@@ -44,7 +45,7 @@ export function duration(text) {
 export function relative(time) {
 	if (!time) return '–';
 	const ms = new Date(time).getTime() - Date.now();
-	return ms > 2000 ? `in ${span(ms)}` : `${span(-ms)} ago`;
+	return ms > 2000 ? `in ${span(ms, Math.round)}` : `${span(-ms)} ago`;
 }
 
 /** clock formats a time in the user's time zone. It omits today's date. @param {string | number | undefined} time */
@@ -60,6 +61,17 @@ export const timeZone = new Intl.DateTimeFormat('en', { timeZoneName: 'short' })
 
 /** localTime formats a time for a datetime-local input. @param {string | number} time */
 export const localTime = (time) => new Date(time).toLocaleString('sv').replace(' ', 'T');
+
+/**
+ * zoned converts a date or a time without a zone, as clock shows it, to a time of the API. It returns other text unchanged.
+ * @param {string | undefined} text such as today, 13:40 or 2027-01-05 13:40 @param {boolean} [end] whether a date alone means the end of that day
+ */
+export function zoned(text, end) {
+	const [, day = '', time] = /^(today|yesterday|\d{4}-\d\d-\d\d)?[ t]*(\d?\d:\d\d(?::\d\d)?)?$/.exec(text?.toLowerCase()) ?? [];
+	const t = new Date(`${/^\d/.test(day) ? day : localTime(Date.now()).split('T')[0]}T${time?.replace(/^\d:/, '0$&') ?? '00:00'}`);
+	t.setDate(t.getDate() - Number(day === 'yesterday') + Number(!!end && !time));
+	return (day || time) && t.getTime() ? t.toISOString() : text;
+}
 
 /** plain converts a value to a string, and escapes control and bidirectional characters. @param {unknown} text */
 export const plain = (text) =>

@@ -1,4 +1,5 @@
 // A JSON parser that reports the position of each value and of the first syntax error, and a formatter.
+import { parse } from './exact.js';
 import { childPointer } from './schema.js';
 
 const maxDepth = 200;
@@ -113,7 +114,7 @@ class Reader {
 		const word = /^[^\s,:{}[\]"]*/.exec(this.text.slice(this.at, this.at + 400))[0];
 		if (!word) this.fail('expected a value');
 		try {
-			const value = JSON.parse(word);
+			const value = parse(word);
 			this.at += word.length;
 			return value;
 		} catch {

@@ -1,5 +1,6 @@
 // The HTTP transport of the console's MCP clients, for both protocol eras.
 import { APIError, endSession, nodeURL, path, sessionHeaders } from './api.js';
+import { parse } from './exact.js';
 
 /** The client capabilities. The user responds to sampling requests in place of a model. */
 export const capabilities = { elicitation: { form: {}, url: {} }, sampling: {} };
@@ -30,7 +31,8 @@ export async function readReply(response, options) {
 	const message = await readMessages(response, options);
 	if (message?.result) return { result: message.result, requestID };
 	const error = message?.error ?? { message: `The node responded with ${response.status} ${response.statusText}.` };
-	const failure = new APIError(error.message, { code: response.status === 404 ? 'not_found' : String(error.code ?? ''), hint: error.data?.hint ?? error.hint, request_id: error.data?.request_id ?? error.request_id ?? requestID });
+	const failure = new APIError(String(error.message), { code: response.status === 404 ? 'not_found' : String(error.code ?? ''), hint: String(error.data?.hint ?? error.hint ?? ''), request_id: error.data?.request_id ?? error.request_id ?? requestID });
+	failure.message = failure.original; // it can be the text of a server
 	if (response.status === 401) endSession(failure);
 	throw failure;
 }
@@ -54,7 +56,7 @@ async function readMessages(response, { onNotification, onRequest, signal }) {
 /** parseJSON returns null for invalid JSON. @param {string} text */
 function parseJSON(text) {
 	try {
-		return JSON.parse(text);
+		return parse(text);
 	} catch {
 		return null;
 	}

@@ -1,6 +1,7 @@
 // The subset of JSON Schema that forms need. The server still validates every value. Schemas are
 // untrusted: they can be recursive or have 10,000 properties, so every traversal has a step limit.
 // Patterns are never evaluated, because a pattern can take exponential time.
+import { Exact, keepsDigits } from './exact.js';
 import { plural } from './format.js';
 
 const maxSteps = 20_000;
@@ -8,11 +9,14 @@ const maxViolations = 20;
 
 /** @typedef {{pointer: string, text: string}} Violation */
 
+/** @param {unknown} value */
+export const isNumber = (value) => typeof value === 'number' || value instanceof Exact;
+
 /** typeOf returns the JSON Schema type of a value. @param {unknown} value */
 export function typeOf(value) {
 	if (value === null) return 'null';
 	if (Array.isArray(value)) return 'array';
-	if (typeof value === 'number') return Number.isInteger(value) ? 'integer' : 'number';
+	if (isNumber(value)) return Number.isInteger(Number(value)) ? 'integer' : 'number';
 	return typeof value;
 }
 
@@ -206,12 +210,12 @@ function check(value, of, pointer, found) {
 		if (length < raw.minLength) report(length ? `must have at least ${raw.minLength} characters` : 'must not be empty');
 		if (length > raw.maxLength) report(`must have at most ${raw.maxLength} characters, but has ${length}`);
 	}
-	if (typeof value === 'number') {
+	if (isNumber(value)) {
 		if (value < raw.minimum) report(`must be at least ${raw.minimum}`);
 		if (value > raw.maximum) report(`must be at most ${raw.maximum}`);
 		if (typeof raw.exclusiveMinimum === 'number' && value <= raw.exclusiveMinimum) report(`must be greater than ${raw.exclusiveMinimum}`);
 		if (typeof raw.exclusiveMaximum === 'number' && value >= raw.exclusiveMaximum) report(`must be less than ${raw.exclusiveMaximum}`);
-		if (type === 'integer' && !Number.isSafeInteger(value)) report('is too large for a browser: use the command line');
+		if (type === 'integer' && !keepsDigits && !Number.isSafeInteger(value)) report('is too large for this browser: update it, or use the command line');
 	}
 	if (type === 'array') {
 		if (value.length < raw.minItems) report(`must have at least ${plural(raw.minItems, 'item')}`);

@@ -14,6 +14,7 @@ import { toolCount } from './servers.js';
  * @property {(text: string, signal: AbortSignal) => Promise<Found>} search reports a failure in status, and still offers the typed text
  * @property {(value: string) => import('./names.js').Name} describe
  * @property {string} placeholder
+ * @property {(text: string, found: Found) => string | undefined} [resolve] returns the value of the only known option that text names
  * @property {(value: string) => string} [normalize] returns the spelling of a value that search uses
  */
 
@@ -51,6 +52,10 @@ export function subjects(...kinds) {
 		placeholder: kinds.includes('group') ? 'Name, email address or group' : 'Name or email address',
 		describe: describeSubject,
 		normalize: shortSubject,
+		resolve(text, { options }) {
+			const named = options.filter((o) => o.note !== 'As typed' && o.label.toLowerCase() === text.toLowerCase());
+			return named.length === 1 && !/[@#]/.test(text) ? named[0].value : undefined; // a person can choose a name that imitates an address
+		},
 		async search(text, signal) {
 			let status = can('users.search') ? undefined : 'Your roles lack users.read, so type the whole address or name.';
 			const fail = (/** @type {Error} */ error) => void (status = `Cannot search: ${error.message}`);

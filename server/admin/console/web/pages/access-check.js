@@ -30,7 +30,7 @@ export function Check() {
 	const [values, setValues] = useState({ subject: useQuery().as ?? '', group: '', permission: 'tools.call', on: useQuery().on ?? '' });
 	const [checked, setChecked] = useState(null);
 	const result = checked?.values === values && checked.result; // a late response can belong to other values
-	const { busy, error, submit } = useSubmit();
+	const { busy, error, errors, submit } = useSubmit(values);
 	const [subject, group, permission, on] = Object.values(values).map((value) => value.trim());
 	const onSubmit = (/** @type {Event} */ e) => {
 		e.preventDefault();
@@ -38,7 +38,7 @@ export function Check() {
 		submit(async () => setChecked({ values, result: await call('POST', '/v1/access/explain', { body: { permission, on: on || undefined, as: somebody(subject, group) } }) }));
 	};
 	const change = (/** @type {string} */ key, /** @type {string} */ value) => setValues({ ...values, [key]: value });
-	const field = (/** @type {string} */ key, /** @type {string} */ label, /** @type {object} */ attributes) => html`<${Field} label=${label} optional=${key !== 'permission'}>
+	const field = (/** @type {string} */ key, /** @type {string} */ label, /** @type {object} */ attributes) => html`<${Field} label=${label} error=${errors[key]} optional=${key !== 'permission'}>
 		${(a) => (sources[key] ? html`<${Picker} ...${a} ...${attributes} label=${label} source=${sources[key]} single values=${[values[key]].filter(Boolean)} onChange=${([value = '']) => change(key, value)} />`
 			: html`<${Input} ...${a} ...${attributes} value=${values[key]} onChange=${(value) => change(key, value)} />`)}<//>`;
 	return html`<${Card} title="Check access"><form class="stack pad" onSubmit=${onSubmit}>

@@ -30,10 +30,10 @@ export const Firewall = () => html`<${ManagedBanner} kind="firewall" /><div clas
 function Test() {
 	const [body, setBody] = useState({ from: '', port: 'mcp' });
 	const [result, setResult] = useState(null);
-	const { busy, error, submit } = useSubmit();
+	const { busy, error, errors, submit } = useSubmit({ from: body.from });
 	const onSubmit = (/** @type {Event} */ e) => (e.preventDefault(), setResult(null), submit(async () => setResult(await call('POST', '/v1/firewall/test', { body }))));
 	return html`<${Card} title="Test a connection"><form class="stack pad" onSubmit=${onSubmit}>
-		<${Field} label="Source address">${(a) => html`<${Input} ...${a} required placeholder="10.1.2.3" value=${body.from} onChange=${(from) => setBody({ ...body, from: from.trim() })} />`}<//>
+		<${Field} label="Source address" error=${errors.from}>${(a) => html`<${Input} ...${a} required placeholder="10.1.2.3" value=${body.from} onChange=${(from) => setBody({ ...body, from: from.trim() })} />`}<//>
 		<${Field} label="Port">${(a) => html`<${Select} ...${a} options=${[{ value: 'mcp', label: 'MCP' }, { value: 'admin', label: 'Admin' }]} value=${body.port} onChange=${(port) => setBody({ ...body, port })} />`}<//>
 		<div class="row"><button class="btn" disabled=${busy}>Test connection</button></div>
 		${error && html`<${ErrorBanner} error=${error} />`}

@@ -1,6 +1,6 @@
 // The list of API tokens.
 import { html } from '../lib/html.js';
-import { call, path } from '../lib/api.js';
+import { call, me, path } from '../lib/api.js';
 import { useAll } from '../lib/data.js';
 import { command, plain, principal, sentence } from '../lib/format.js';
 import { coverageOf } from '../lib/names.js';
@@ -35,7 +35,7 @@ const actionsOf = ({ name, revision }) => [
 ];
 
 /** @param {API.Token} token */
-const permissionsOf = ({ roles, admin }) => (roles?.length ? plain(roles.map((r) => (r.on?.length ? `${r.role} on ${coverageOf(r)}` : r.role)).join('; ')) : admin ? 'Administrator' : 'MCP only');
+const permissionsOf = ({ roles, admin }) => (roles?.length ? plain(roles.map((r) => (r.on?.length ? `${r.role} on ${coverageOf(r)}` : r.role)).join('; ')) : admin ? 'Administrator' : me.get().mode === 'enforce' ? "MCP only, with its user's grants" : 'MCP only, all servers');
 
 /** @param {API.Token} token */
 function expiryOf({ expires, disabled }) {

@@ -1,6 +1,6 @@
 // One approval request, with its exact arguments and the buttons that decide it.
 import { html, useEffect, useMemo, useRef, useState } from '../lib/html.js';
-import { call, can, get, me, path } from '../lib/api.js';
+import { call, can, get, path } from '../lib/api.js';
 import { useWriteBlocker } from '../lib/cluster.js';
 import { every, invalidate, useLoad } from '../lib/data.js';
 import { clock, command, plain, plural, principal, relative } from '../lib/format.js';
@@ -62,18 +62,17 @@ export const Approval = ({ id }) => html`<${Loaded} of=${useApproval(id)} what="
 function Request({ a }) {
 	const [binding] = useState(a.binding); // after a restore, the ID can name another call
 	const [reason, setReason] = useState('');
-	const { busy, error, submit } = useSubmit();
+	const { busy, error, errors, submit } = useSubmit({ reason: reason.trim() });
 	const blocker = useWriteBlocker();
 	const text = useMemo(() => indent(a.arguments ?? ''), [a.arguments]);
 	if (a.binding !== binding) return html`<${Banner} tone="warn" role="alert" title="Request ${a.id} now refers to a different call.">Reload the page to review it.<//>`;
 
-	// A user needs no permission to confirm their own call. The node makes the final check.
-	const confirms = a.self && me.get().subject.startsWith('user:') && me.get().name === a.user.subject;
-	const decides = a.state === 'pending' && !a.withheld && (can('approvals.decide') || confirms);
+	const [allows, decides] = ['allow', 'deny'].map((decision) => a.choices?.includes(decision));
+	const approved = a.state === 'approved';
 	const decide = (/** @type {string} */ decision) => submit(async () => {
 		await call('POST', path`/v1/approvals/${a.id}/decision`, { body: { decision, reason: reason.trim() || undefined, binding } }).finally(invalidate);
 		setReason('');
-		toast(`You ${decision === 'allow' ? 'allowed' : 'denied'} request ${a.id}.`);
+		toast(`You ${decision === 'allow' ? 'allowed' : approved ? 'withdrew the approval of' : 'denied'} request ${a.id}.`);
 	});
 	const button = (/** @type {string} */ decision, /** @type {string} */ style, /** @type {string} */ icon, /** @type {string} */ label) =>
 		html`<button type="button" class="btn ${style}" disabled=${busy || !!blocker} title=${blocker || undefined} onClick=${() => decide(decision)}><${Icon} name=${icon} />${label}</button>`;
@@ -96,10 +95,13 @@ function Request({ a }) {
 					<div class="grow"><b>${principal(d.by)}</b> ${d.allow ? 'allowed' : 'denied'} the call<small>${plain(d.reason)}</small></div><small>${clock(d.at)}</small></div></li>`)}
 				${isActive(a) && html`<li><div class="row"><${Icon} name="clock" style="muted" /><div class="grow">Waiting for ${waiting}</div></div></li>`}
 			</ul></div></div>`}
-			${decides && html`<${Field} label="Reason" optional help="The audit log records the reason. The client sees the reason for a denial.">
-				${(attributes) => html`<${Input} ...${attributes} maxlength="256" value=${reason} onChange=${setReason} />`}<//>`}
+			${decides && !allows && !approved && html`<${Banner} title="You cannot allow this call.">${a.missing > 0 ? 'It needs an approver who has neither made the call nor already allowed it.'
+				: 'Only the requester can confirm it. With an API token, that needs a client that supports elicitation. To decide such calls yourself, set Approved by to Other people in the guardrail.'}<//>`}
+			${decides && html`<${Field} label="Reason" optional error=${errors.reason} help="The audit log records the reason. The client sees the reason for a denial.">
+				${(attributes) => html`<${Input} ...${attributes} value=${reason} onChange=${setReason} />`}<//>`}
 			${error && html`<${ErrorBanner} title="Cannot record your decision." error=${error} />`}
 		</div>
-		${decides && html`<footer><code class="muted wide">${command('mcpraft', 'approvals', 'allow', a.id)}</code>${button('deny', 'end', 'close', 'Deny')}${button('allow', 'primary', 'check', 'Allow')}</footer>`}
+		${decides && html`<footer><code class="muted wide">${command('mcpraft', 'approvals', allows ? 'allow' : 'deny', a.id)}</code>
+			${button('deny', 'end', 'close', approved ? 'Withdraw approval' : 'Deny')}${allows && button('allow', 'primary', 'check', 'Allow')}</footer>`}
 	</section>`;
 }

@@ -41,13 +41,13 @@ function Queue({ items, selected, history }) {
 	const query = useQuery();
 	const [count, setCount] = useState(pageSize);
 	const search = String(new URLSearchParams(query));
-	const matching = items.filter((a) => `${a.id} ${toolOf(a)} ${principal(a.user)}`.toLowerCase().includes((query.q ?? '').trim().toLowerCase()));
+	const matching = items.filter((a) => (query.q ?? '').toLowerCase().split(/\s+/).every((word) => `${a.id} ${toolOf(a)} ${principal(a.user)}`.toLowerCase().includes(word)));
 	const row = (/** @type {any} */ a) => {
 		const left = Date.parse(a.expires) - Date.now();
 		const progress = history ? html`<${Time} at=${a.created} />` : a.needed ? `${a.needed - a.missing} of ${a.needed} approvals` : 'Needs confirmation';
 		return html`<li key=${a.id}><a class="row" href=${href('approvals', a.id) + (search && `?${search}`)} aria-current=${a.id === selected ? 'true' : undefined}>
 			<div class="grow"><b><code>${toolOf(a)}</code></b><small>${a.id} · ${principal(a.user)} · ${progress}</small></div>
-			${history ? html`<${State} of=${a} />` : html`<${Badge} tone=${left < urgentMs ? 'warn' : 'off'} icon="clock">${span(left)} left<//>`}</a></li>`;
+			${history ? html`<${State} of=${a} />` : html`<${Badge} tone=${left < urgentMs ? 'warn' : 'off'} icon="clock">${span(left, Math.round)} left<//>`}</a></li>`;
 	};
 	return html`<section class="card" aria-label="Requests">
 		<header><${FilterBox} label="Filter by tool or user" value=${query.q ?? ''} onChange=${(q) => setQuery({ q })} /></header>

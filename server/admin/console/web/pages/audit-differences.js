@@ -1,12 +1,13 @@
 // The fields of an object before and after a change.
 import { html } from '../lib/html.js';
 import { plain } from '../lib/format.js';
+import { typeOf } from '../lib/schema.js';
 import { Card, Tag } from '../ui/basics.js';
 import { Table } from '../ui/table.js';
 
 /** flatten returns each value with its path: {pool: {size: 4}} becomes pool.size. An array is one value. @param {any} value @param {string} [path] @returns {[string, any][]} */
 function flatten(value, path = '') {
-	if (value === null || typeof value !== 'object' || Array.isArray(value)) return [[path, value]];
+	if (typeOf(value) !== 'object') return [[path, value]];
 	return Object.entries(value).flatMap(([key, inner]) => flatten(inner, path ? `${path}.${key}` : key));
 }
 

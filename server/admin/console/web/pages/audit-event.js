@@ -27,7 +27,7 @@ export const resourceOf = (event) => [event.resource_type, event.resource_id].fi
 
 /** statusOf labels an event like the Calls page. @param {API.AuditDetails} of @returns {typeof outcomes.ok} */
 function statusOf(of) {
-	if (of.cause === 'awaiting_approval') return { tone: 'info', icon: 'clock', label: 'Waiting for approval' };
+	if (of.cause === 'awaiting_approval') return { tone: 'info', icon: 'clock', label: 'Held for approval' };
 	if (of.denial) return { tone: 'deny', label: `Denied: ${plain(denialText(of.denial))}` };
 	if (of.cause === 'denied' || ['forbidden', 'unauthenticated'].includes(of.reason)) return { tone: 'deny', label: 'Denied' };
 	if (of.cause === 'canceled') return { tone: 'off', label: 'Canceled' };

@@ -68,8 +68,8 @@ export function RestorePicker({ pitr, now, backups, labels }) {
 		${point && html`<${Selected} point=${point} pitr=${pitr} onSelect=${setPoint} />`}`;
 }
 
-/** changeName formats the name of a Raft command: "5 CreateSession" becomes "5 × create session". @param {string} name */
-const changeName = (name) => plain(name).replace(/^(\d+) /, '$1 × ').replace(/\b(?:[A-Z][a-z]+)+\b/, (words) => words.replace(/\B[A-Z]/g, ' $&').toLowerCase());
+/** changeName formats the name of a Raft command: "5 CreateSession" becomes "5 × create session", and "PutUpstream upstream crm" becomes "put upstream crm". @param {string} name */
+const changeName = (name) => plain(name).replace(/^(\d+) /, '$1 × ').replace(/\b(?:[A-Z][a-z]+)+\b/, (words) => words.replace(/\B[A-Z]/g, ' $&').toLowerCase()).replace(/\b([a-z]+) \1(?= |$)/, '$1');
 
 /** Changes reads the archive, and reads it again after the point has been archived. @param {{point: Point, archived: boolean, onSelect: (point: Point) => void}} props */
 function Changes({ point, archived, onSelect }) {

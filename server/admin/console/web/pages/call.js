@@ -1,14 +1,17 @@
 // The status and the details of one call. The node supplies the words, so that the CLI shows the same ones.
 import { html, useEffect, useRef } from '../lib/html.js';
-import { can } from '../lib/api.js';
+import { call as request, can, get } from '../lib/api.js';
 import { callsHref, senderOf } from '../lib/calls.js';
 import { clientName, command, latency, plain, sentence } from '../lib/format.js';
 import { decisionText } from '../lib/guardrails.js';
 import { href } from '../lib/route.js';
 import { denialText } from '../lib/traffic.js';
+import { ownerOf } from '../kinds/actions.js';
+import { Button } from '../ui/actions.js';
 import { Banner, Code, Facts, Icon } from '../ui/basics.js';
 import { CallStatus, toneOf } from '../ui/call-status.js';
 import { Client } from '../ui/client.js';
+import { confirm } from '../ui/dialog.js';
 
 export { CallStatus };
 
@@ -44,12 +47,23 @@ function stepsOf({ action, call, details: d }) {
 	return [...steps, { name, tone: call.status === 'may have run' ? 'bad' : toneOf(call), text: d.ms ? `${result} after ${latency(d.ms)}` : result }];
 }
 
+/** @param {string} server @returns {import('../ui/actions.js').Action} */
+const recordErrorsAction = (server) => ({ label: 'Record error messages', needs: 'audit.put_settings', run: () => confirm({
+	title: `Record the error messages of ${server}?`, text: 'The audit log will store the messages of later calls. They can contain arguments and personal data.',
+	button: 'Record messages', command: command('mcpraft', 'audit', 'settings', '--record-errors', server), done: `Later errors of ${server} are recorded.`,
+	async run() {
+		const { revision, nodes, default_usage, ...body } = await get('/v1/settings/audit');
+		await request('PUT', '/v1/settings/audit', { query: { record_errors: server }, body, revision });
+	},
+}) });
+
 /** @param {{of: API.AuditRow}} props */
 function Explanation({ of: { call, details } }) {
 	const [, text, run] = /^(.*?run:) (.*)$/s.exec(call.next_step) ?? ['', call.next_step];
 	return html`<div class="pad stack">
 		<${Banner} tone=${toneOf(call)} title="${plain(call.summary)}.">${plain(text)}<//>
 		${run && html`<${Code} label="next step" text=${run} />`}
+		${run?.includes('--record-errors') && !ownerOf('audit') && html`<div class="row"><${Button} action=${recordErrorsAction(call.server)} /></div>`}
 		${details.error_text && html`<div class="field"><span>Message from the server</span><${Code} label="message" text=${details.error_text} />
 			<small>Recorded because an audit rule sets <code>errors: text</code>.</small></div>`}
 	</div>`;

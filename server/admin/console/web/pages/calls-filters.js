@@ -27,7 +27,7 @@ function Search({ value }) {
 	const [text, setText] = useState(value);
 	useEffect(() => setText(value), [value]);
 	useEffect(() => {
-		const timer = text !== value && setTimeout(() => change({ q: text, user: '' }), typingPause);
+		const timer = text !== value && setTimeout(() => change({ q: text }), typingPause);
 		return () => clearTimeout(timer);
 	}, [text, value]);
 	return html`<${FilterBox} label="User, tool or request ID" value=${text} onChange=${setText} />`;

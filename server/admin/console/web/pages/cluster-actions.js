@@ -10,10 +10,10 @@ import { confirm } from '../ui/dialog.js';
 export const addNodeAction = { label: 'Add node', icon: 'plus', needs: 'members.add', run: () => confirm({
 	title: 'Add node',
 	text: 'Start the node first, so that it is waiting to join. It joins as a non-voter, and becomes a voter after it has caught up.',
-	fields: [{ name: 'node', label: 'Node name', placeholder: 'node-4' }, { name: 'address', label: 'Peer address', placeholder: '10.0.0.4:7442', help: 'The host and port of the node’s peer listener.' }],
+	fields: [{ name: 'node', label: 'Node name', placeholder: 'node-4' }, { name: 'peer_addr', label: 'Peer address', placeholder: '10.0.0.4:7442', help: 'The host and port of the node’s peer listener.' }],
 	button: 'Add node',
-	command: ({ node, address }) => command('mcpraft', 'cluster', 'add', node.trim() || 'NODE', address.trim() || 'PEER_ADDR'),
-	run: ({ node, address }) => call('PUT', path`/v1/cluster/members/${node.trim()}`, { body: { peer_addr: address.trim() } }),
+	command: ({ node, peer_addr: address }) => command('mcpraft', 'cluster', 'add', node.trim() || 'NODE', address.trim() || 'PEER_ADDR'),
+	run: ({ node, peer_addr: address }) => call('PUT', path`/v1/cluster/members/${node.trim()}`, { body: { peer_addr: address.trim() } }),
 	done: 'Node added.',
 }) };
 

@@ -20,10 +20,12 @@ const changes = { 'members.add': ['plus', 'added or updated'], 'members.remove':
 function describe(event) {
 	const [icon, verb] = changes[event.action];
 	const user = userName(event.user?.replace(/^node:/, '')) || 'The cluster';
-	const { before, after } = /** @type {{before?: {node?: string}, after?: {node?: string}}} */ (event.details);
+	const { before, after } = /** @type {{before?: {node?: string, binary?: string}, after?: {node?: string, binary?: string}}} */ (event.details);
 	const node = after?.node ?? before?.node ?? event.resource_id ?? 'a node';
 	const action = event.action === 'members.add' && after ? (before ? 'updated' : 'added') : verb;
-	return { icon, at: Date.parse(event.timestamp), text: plain(`${user} ${action} ${node}`), link: href('audit', event.id) };
+	const restarted = action === 'updated' && event.user === `node:${node}`; // a node reports each new process
+	const text = restarted ? `${node} restarted${before.binary === after.binary ? '' : ` with version ${after.binary}`}` : `${user} ${action} ${node}`;
+	return { icon: restarted ? 'cluster' : icon, at: Date.parse(event.timestamp), text: plain(text), link: href('audit', event.id) };
 }
 
 /** @param {{terms: import('../lib/samples.js').Term[]}} props */

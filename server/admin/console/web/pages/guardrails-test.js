@@ -20,7 +20,7 @@ export function GuardrailTest() {
 	const [tested, setTested] = useState(null);
 	/** @type {API.GuardrailTest | false} */
 	const test = tested?.values === values && tested.result; // a result belongs to the values that were tested
-	const { busy, error, submit } = useSubmit();
+	const { busy, error, errors, submit } = useSubmit({ on: values.on, taint: values.taint, subject: values.subject, group: values.group });
 	const bind = (/** @type {string} */ key) => (/** @type {string} */ value) => setValues({ ...values, [key]: value });
 	const onSubmit = (/** @type {Event} */ e) => {
 		e.preventDefault();
@@ -30,7 +30,7 @@ export function GuardrailTest() {
 		const body = { on, as: somebody(subject, group), taints: taint && [taint], arguments: args && read(args).value, result: result && (read(result).value ?? result) };
 		submit(async () => setTested({ values, result: await call('POST', '/v1/guardrail/test', { body }) }));
 	};
-	const field = (/** @type {string} */ key, /** @type {string} */ label, placeholder = '') => html`<${Field} label=${label} optional=${key !== 'on'}>
+	const field = (/** @type {string} */ key, /** @type {string} */ label, placeholder = '') => html`<${Field} label=${label} error=${errors[key]} optional=${key !== 'on'}>
 		${(a) => html`<${Input} ...${a} required=${key === 'on'} placeholder=${placeholder} value=${values[key]} onChange=${bind(key)} />`}<//>`;
 	return html`<${Card} title="Test"><form class="stack pad" onSubmit=${onSubmit}>
 		<p class="muted">Evaluate the saved guardrails for a sample call. The test calls webhooks and AuthZEN endpoints, but not the tool.</p>

@@ -44,7 +44,8 @@ export const TopTools = ({ server }) => html`<${Card} title="Tools" aside=${serv
 function Items({ server, noun, members }) {
 	const c = server.catalogue;
 	const present = members.filter((m) => !server.disabled && c?.[m === 'resourceTemplates' ? 'templates' : m]);
-	const items = useLoad(noun + version(server), async () => ({ items: (await Promise.all(present.map((m) => list(server.alias, m)))).flat() }));
+	const usable = (/** @type {typeof members[0]} */ m) => list(server.alias, m).catch((error) => (error.code === 'not_found' ? [] : Promise.reject(error))); // a user without access gets 404
+	const items = useLoad(noun + version(server), async () => ({ items: (await Promise.all(present.map(usable))).flat() }));
 	const id = (/** @type {any} */ item) => plain(item.uri ?? item.uriTemplate ?? item.name);
 	return html`<${List} of=${items} label="${noun}s" noun=${noun} id=${id} command=${command('mcpraft', `${noun}s`, 'ls')} empty=${html`<${None} server=${server} noun=${noun} />`} columns=${[
 		{ title: noun === 'prompt' ? 'Name' : 'URI', style: 'text', cell: (item) => html`<code>${id(item)}</code>` },

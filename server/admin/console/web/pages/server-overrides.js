@@ -1,6 +1,7 @@
 // The rules that fix the arguments and hints of a server's tools.
 import { html } from '../lib/html.js';
 import { APIError, call, can } from '../lib/api.js';
+import { keepsDigits, parse } from '../lib/exact.js';
 import { command, plain, plural } from '../lib/format.js';
 import { inClients } from '../lib/servers.js';
 import { ownerOf } from '../kinds/actions.js';
@@ -12,12 +13,12 @@ import { Table } from '../ui/table.js';
 const hints = { '': 'As the server declares', read_only: 'Read-only', destructive: 'Destructive' };
 const send = (/** @type {object} */ body) => call('POST', '/v1/tools/overrides', { body });
 
-/** requestOf converts the form. Its set is undefined unless the text is a JSON object that survives parsing. @param {string} alias @param {Record<string, string>} values */
+/** requestOf converts the form. Its set is undefined unless the text is a JSON object whose numbers keep their digits. @param {string} alias @param {Record<string, string>} values */
 function requestOf(alias, { tools, except, set, hint }) {
-	const named = (/** @type {string} */ name) => `${alias}__${name.trim().replace(new RegExp(`^${alias}__`), '')}`;
+	const named = (/** @type {string} */ name) => (name.trim().startsWith(`${alias}__`) ? name.trim() : `tool/${alias}/${name.trim()}`);
 	const request = { tools: named(tools), except: except.split(/[\s,]+/).filter(Boolean).map(named), hint, set: undefined };
 	try {
-		if (/^\s*(\{|$)/.test(set)) request.set = JSON.parse(set.trim() || '{}', (_, value) => (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER ? JSON.parse('') : value));
+		if (/^\s*(\{|$)/.test(set) && (keepsDigits || !/\d{16}/.test(set))) request.set = parse(set.trim() || '{}');
 	} catch { /* the text is incomplete while the user types */ }
 	return request;
 }
@@ -35,7 +36,7 @@ function add(alias) {
 		},
 		async run(values) {
 			const request = requestOf(alias, values);
-			if (!request.set) throw new APIError('invalid fixed arguments: must be a JSON object, such as {"owner": "acme"}', { code: 'invalid', hint: 'For a number above 2^53, use the command.' });
+			if (!request.set) throw new APIError('set: must be a JSON object, such as {"owner": "acme"}', { code: 'invalid', hint: keepsDigits ? '' : 'For a long number, use the command.' });
 			const plan = await send({ ...request, dry_run: true });
 			const [withheld, lifted] = [plan.withheld, plan.lifted?.join(', ') ?? ''];
 			if ((!withheld && !lifted) || warned === JSON.stringify(request)) return send(request);

@@ -1,5 +1,6 @@
 // The result of a tool call. The content is untrusted: it is shown as text, and large content is truncated.
 import { html, useState } from '../lib/html.js';
+import { parse } from '../lib/exact.js';
 import { bytes, latency, plain, plural } from '../lib/format.js';
 import { equal } from '../lib/schema.js';
 import { Badge, download } from '../ui/basics.js';
@@ -31,7 +32,7 @@ export function Result({ reply: { result, requestID, elapsed }, name }) {
 /** duplicates reports whether a part is the serialized form of the structured content. @param {any} part @param {unknown} structured */
 function duplicates(part, structured) {
 	try {
-		return structured !== undefined && part?.type === 'text' && part.text?.length < 100_000 && equal(JSON.parse(part.text), structured);
+		return structured !== undefined && part?.type === 'text' && part.text?.length < 100_000 && equal(parse(part.text), structured);
 	} catch {
 		return false;
 	}

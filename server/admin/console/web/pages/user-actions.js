@@ -1,7 +1,7 @@
 // The actions that end a user's access.
 import { html } from '../lib/html.js';
 import { changeAccess } from '../lib/access.js';
-import { APIError, call, path } from '../lib/api.js';
+import { APIError, call, get, path } from '../lib/api.js';
 import { useLoad } from '../lib/data.js';
 import { command, plain, plural, principal, userID } from '../lib/format.js';
 import { Facts } from '../ui/basics.js';
@@ -68,10 +68,14 @@ export function userActions(u, block) {
 			fields: [reasonField], button: 'Block user', danger: true, done: 'User blocked.', command: (values) => command('mcpraft', 'auth', 'block', user, ...reasonFlag(values)),
 			run: ({ reason }) => changeAccess({ blocks: [{ subject: `user:${user}`, reason: reason || undefined }] }),
 		}) },
-		!!block && { label: 'Unblock', needs: 'access.change', run: () => confirm({
+		isBlocked && { label: 'Unblock', needs: 'access.change', run: () => confirm({
 			title: `Unblock ${principal(u.user)}?`, text: isDenied ? 'This removes only the block. The user has no access until the identity provider activates the user.' : 'The roles of the user apply again after a new sign-in.',
 			button: 'Unblock', done: 'Block removed.',
-			command: command('mcpraft', 'auth', 'unblock', block.subject), run: () => changeAccess({ remove: { blocks: [block.subject] } }),
+			command: command('mcpraft', 'auth', 'unblock', block?.subject ?? user),
+			async run() { // a list of users lacks the block, which can name an address
+				const { subject } = block ?? (await get('/v1/users/profile', { user })).block ?? { subject: `user:${user}` };
+				await changeAccess({ remove: { blocks: [subject] } });
+			},
 		}) },
 		offboardAction(u),
 	];

@@ -1,6 +1,6 @@
 // Global search and keyboard shortcuts.
 import { html, useEffect, useMemo, useState } from '../lib/html.js';
-import { can } from '../lib/api.js';
+import { can, get, path } from '../lib/api.js';
 import { cluster } from '../lib/cluster.js';
 import { useAll, useData, useLoad } from '../lib/data.js';
 import { clientName, plain, principal } from '../lib/format.js';
@@ -45,8 +45,9 @@ export function Search({ pages }) {
 	const [text, setText] = useState('');
 	const [selected, setSelected] = useState(0);
 	const { all, loading, partial } = useSearchable(pages);
-	const people = usePeople(text.trim());
-	const results = match(all, text, people.data ?? []);
+	const people = useFound(can('users.search') && text.trim(), findPeople);
+	const events = useFound(can('audit.read') && /^(?=.*[\d-])[\w.-]{3,80}$/.exec(text.trim())?.[0], findEvents);
+	const results = [...(events.data ?? []), ...match(all, text, people.data ?? [])];
 	const open = (/** @type {Result} */ result) => {
 		closeDialog();
 		location.hash = result.link;
@@ -61,12 +62,13 @@ export function Search({ pages }) {
 		document.getElementById(`result-${next}`)?.scrollIntoView({ block: 'nearest' });
 	};
 	return html`<${Dialog} title="Search" style="large">
-		<${Input} role="combobox" aria-label="Search" placeholder="People, groups, servers, tools, sessions, nodes and pages" aria-expanded=${results.length > 0} aria-controls="results" autofocus
+		<${Input} role="combobox" aria-label="Search" placeholder="People, groups, servers, tools, API tokens, pages and IDs" aria-expanded=${results.length > 0} aria-controls="results" autofocus
 			aria-activedescendant=${results[selected] ? `result-${selected}` : undefined} value=${text} onChange=${(value) => (setText(value), setSelected(0))} onKeyDown=${onKeyDown} />
 		<ul class="results" id="results" role="listbox" aria-label="Results">${results.map((r, i) => html`<li class="item" id="result-${i}" role="option" aria-selected=${i === selected} onClick=${() => open(r)}>
 			<${Icon} name=${r.icon} /><span class="grow cut">${plain(r.name)} <small>${plain(r.detail)}</small></span><small>${r.kind}</small></li>`)}</ul>
-		${text && !results.length && html`<p role="status">${loading || people.loading ? 'Searching…' : `No results for “${plain(text)}”.`}</p>`}
+		${text && !results.length && html`<p role="status">${loading || people.loading || events.loading ? 'Searching…' : `No results for “${plain(text)}”.`}</p>`}
 		${people.error && html`<small>Cannot search people: ${plain(people.error.message)}</small>`}
+		${events.error && html`<small>Cannot search the audit log: ${plain(events.error.message)}</small>`}
 		${text && partial && html`<small>The search covers only the first 1,000 active sessions.</small>`}
 	<//>`;
 }
@@ -81,20 +83,32 @@ function match(all, text, people) {
 	return [...found.filter(rank), ...people, ...found.filter((r) => !rank(r))].sort((a, b) => rank(b) - rank(a)).slice(0, maxResults);
 }
 
-/** usePeople searches people and groups after a pause in typing. A group links to its grants. @param {string} text */
-function usePeople(text) {
+/** useFound asks the node after a pause in typing. @param {string | false | undefined} text @param {(text: string) => Promise<Result[]>} find */
+function useFound(text, find) {
 	const [settled, setSettled] = useState('');
-	const wanted = can('users.search') ? text : '';
+	const wanted = text || '';
 	useEffect(() => {
 		const timer = setTimeout(() => setSettled(wanted), 150);
 		return () => clearTimeout(timer);
 	}, [wanted]);
-	const { data, error } = useLoad(settled === wanted ? wanted : '', async () => (await findSubjects(wanted)).items.map(({ subject }) => {
-		const { label: name, detail, icon } = describeSubject(subject);
-		return subject.startsWith('user:') ? { kind: 'Person', icon, name, detail, link: href('users', subject.slice('user:'.length)) }
-			: { kind: 'Grants', icon, name, detail, link: `${href('access', 'grants')}?${new URLSearchParams({ q: subject })}` };
-	}));
+	const { data, error } = useLoad(settled === wanted ? wanted : '', () => find(wanted));
 	return { data, error, loading: !!wanted && !data && !error };
+}
+
+/** findPeople searches people and groups. A group links to its grants. @param {string} text @returns {Promise<Result[]>} */
+const findPeople = async (text) => (await findSubjects(text)).items.map(({ subject }) => {
+	const { label: name, detail, icon } = describeSubject(subject);
+	return subject.startsWith('user:') ? { kind: 'Person', icon, name, detail, link: href('users', subject.slice('user:'.length)) }
+		: { kind: 'Grants', icon, name, detail, link: `${href('access', 'grants')}?${new URLSearchParams({ q: subject })}` };
+});
+
+/** findEvents returns the event with an ID, and the latest events of the request with that ID. @param {string} id @returns {Promise<Result[]>} */
+async function findEvents(id) {
+	const [event, { items }] = await Promise.all([
+		/-\d+$/.test(id) && get(path`/v1/audit/rows/${id}`).catch((error) => (error.code === 'not_found' ? null : Promise.reject(error))),
+		get('/v1/audit', { request_id: id, limit: 3 }),
+	]);
+	return [event, ...items].filter(Boolean).map((e) => ({ kind: e === event ? 'Event' : 'Request', icon: 'audit', name: id, detail: `${e.action} ${e.resource_id ?? ''}`, link: href('audit', e.id) }));
 }
 
 /** @param {Props['pages']} pages */
@@ -102,6 +116,7 @@ function useSearchable(pages) {
 	const servers = useAll(can('upstreams.list') && '/v1/upstreams').data;
 	const virtuals = useAll(can('virtuals.list') && '/v1/virtuals').data;
 	const tools = useAll(can('tools.list') && '/v1/tools');
+	const tokens = useAll(can('tokens.list') && '/v1/tokens').data;
 	const sessions = useData(can('sessions.list') && '/v1/sessions', { state: 'active', limit: 1000 }).data;
 	const all = useMemo(() => [
 		...pages.map((p) => ({ kind: 'Page', icon: p.icon, name: p.title, link: href(p.name) })),
@@ -109,7 +124,8 @@ function useSearchable(pages) {
 		...(virtuals?.items ?? []).map((v) => ({ kind: 'Virtual server', icon: 'virtual', name: v.name, detail: v.title, link: href('virtual', v.name) })),
 		...(cluster.get().data?.members ?? []).map((m) => ({ kind: 'Node', icon: 'cluster', name: m.node, link: href('cluster', m.node) })),
 		...(tools.data?.items ?? []).map((t) => ({ kind: 'Tool', icon: 'tool', name: t.name, detail: t.title, link: !t.verdict.callable ? `${href('servers', t.server)}?tab=tools` : href('servers', t.server, t.own) })),
+		...(tokens?.items ?? []).map((t) => ({ kind: 'API token', icon: 'key', name: t.name, detail: principal(t.user), link: `${href('access', 'tokens')}?q=${t.name}` })),
 		...(sessions?.items ?? []).map((s) => ({ kind: 'Session', icon: 'session', name: s.id.slice(0, 8), detail: [principal(s.user), s.client_info?.name ?? clientName(s.client_id)].filter(Boolean).join(', '), link: href('sessions', s.id) })),
-	], [servers, virtuals, tools.data, sessions]);
+	], [servers, virtuals, tools.data, tokens, sessions]);
 	return { all, loading: can('tools.list') && !tools.error && (!tools.data || !!tools.data.next), partial: !!sessions?.next };
 }

@@ -1,6 +1,7 @@
 // The MCP endpoint, and the configuration that connects a client to it.
 import { html, useState } from '../lib/html.js';
-import { me } from '../lib/api.js';
+import { can, me, path } from '../lib/api.js';
+import { useData } from '../lib/data.js';
 import { command } from '../lib/format.js';
 import { Banner, Code } from './basics.js';
 import { CloseButton, Dialog, Warnings } from './dialog.js';
@@ -34,10 +35,14 @@ export function Connect({ server, token }) {
 }
 
 /** NewToken is the dialog that shows a token's secret once. @param {{name: string, token: string, warning?: string}} props */
-export const NewToken = ({ name, token, warning }) => html`<${Dialog} title="API token ${name}" style="large">
-	<${Warnings} of=${[warning]} />
-	<${Banner} tone="warn" title="Copy the token now.">The cluster stores only its hash, so you cannot see it again.<//>
-	<div class="field"><span>Token</span><${Code} label="token" text=${token} /></div><${Connect} token=${token} />
-	${endpointOf() && !warning && html`<div class="field"><span>Portal</span><${Code} label="portal address" text=${endpointOf().replace(/mcp$/, 'portal')} />
-		<small>The token's user can sign in there to see their tools, and why a call failed.</small></div>`}<${CloseButton} label="Done" />
-<//>`;
+export function NewToken({ name, token, warning }) {
+	const stored = useData(can('tokens.show') && path`/v1/tokens/${name}`).data;
+	return html`<${Dialog} title="API token ${name}" style="large">
+		<${Warnings} of=${[warning]} />
+		<${Banner} tone="warn" title="Copy the token now.">The cluster stores only its hash, so you cannot see it again.<//>
+		<div class="field"><span>Token</span><${Code} label="token" text=${token} /></div><${Connect} token=${token} />
+		${stored?.delegated ? !warning && html`<small>This token cannot sign in to the portal or use personal accounts, because someone else created it for its user.</small>`
+			: stored && endpointOf() && html`<div class="field"><span>Portal</span><${Code} label="portal address" text=${endpointOf().replace(/mcp$/, 'portal')} />
+				<small>The token's user can sign in there to see their tools, and why a call failed.</small></div>`}<${CloseButton} label="Done" />
+	<//>`;
+}

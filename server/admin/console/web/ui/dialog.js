@@ -1,8 +1,9 @@
 // Modal dialogs and toasts. One host renders them, so that they outlive the row or menu that opened them.
-import { html, useEffect, useId, useLayoutEffect, useRef, useState } from '../lib/html.js';
+import { html, useEffect, useId, useLayoutEffect, useMemo, useRef, useState } from '../lib/html.js';
 import { apiText, useWriteBlocker } from '../lib/cluster.js';
 import { invalidate } from '../lib/data.js';
 import { plain } from '../lib/format.js';
+import { fieldErrors, isEmpty } from '../lib/problems.js';
 import { store, useStore } from '../lib/store.js';
 import { Banner, Code, Icon } from './basics.js';
 import { Field, Input, Select } from './inputs.js';
@@ -74,9 +75,15 @@ export function announce(done, warnings) {
 	openDialog(() => html`<${Dialog} title=${done} style="medium"><${Warnings} of=${warnings} /><${CloseButton} /><//>`);
 }
 
-/** useSubmit tracks one asynchronous operation at a time, and records its error. */
-export function useSubmit() {
+/**
+ * useSubmit tracks one asynchronous operation at a time, and records its error. An error that refers to fields
+ * is in errors instead, and the first of those fields gets the focus.
+ * @param {Record<string, unknown>} [fields] see fieldErrors
+ */
+export function useSubmit(fields = {}) {
 	const [state, set] = useState({ busy: false, error: null });
+	const errors = useMemo(() => fieldErrors(state.error, fields), [state.error]);
+	useEffect(() => void (isEmpty(errors) || /** @type {HTMLElement} */ ((document.querySelector('dialog') ?? document).querySelector('[aria-invalid=true]'))?.focus()), [errors]);
 	const submit = async (/** @type {() => unknown} */ run) => {
 		set({ busy: true, error: null });
 		try {
@@ -86,7 +93,7 @@ export function useSubmit() {
 			set({ busy: false, error });
 		}
 	};
-	return { ...state, submit };
+	return { busy: state.busy, error: isEmpty(errors) ? state.error : null, errors, submit };
 }
 
 /**
@@ -111,7 +118,7 @@ export const confirm = (change) => openDialog(Confirm, change);
 export function Confirm({ title, text, details, button, danger, typeName, fields = [], command, run, done }) {
 	const [values, setValues] = useState(() => Object.fromEntries(fields.map((f) => [f.name, f.value ?? f.options?.[0].value ?? ''])));
 	const [typed, setTyped] = useState('');
-	const { busy, error, submit } = useSubmit();
+	const { busy, error, errors, submit } = useSubmit(values);
 	const blocker = useWriteBlocker();
 	const onSubmit = (/** @type {Event} */ e) => {
 		e.preventDefault();
@@ -126,7 +133,7 @@ export function Confirm({ title, text, details, button, danger, typeName, fields
 	return html`<${Dialog} title=${title}><form class="stack" onSubmit=${onSubmit}>
 		${text && html`<p>${text}</p>`}
 		${details}
-		${fields.map((f) => html`<${Field} label=${f.label} help=${f.help} optional=${f.optional}>${(attributes) => html`<${f.options ? Select : Input} ...${attributes} options=${f.options}
+		${fields.map((f) => html`<${Field} label=${f.label} help=${f.help} error=${errors[f.name]} optional=${f.optional}>${(attributes) => html`<${f.options ? Select : Input} ...${attributes} options=${f.options}
 			required=${!f.optional} placeholder=${f.placeholder} value=${values[f.name]} onChange=${(value) => setValues({ ...values, [f.name]: value })} />`}<//>`)}
 		${typeName && html`<label class="field"><span>Type <b>${plain(typeName)}</b> to confirm</span><${Input} value=${typed} onChange=${setTyped} /></label>`}
 		<${Code} text=${typeof command === 'string' ? command : command(values)} />

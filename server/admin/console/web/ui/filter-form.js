@@ -10,9 +10,9 @@ export const typingPause = 600;
 
 /**
  * FilterForm shows fields, and hides the fields of more until the user opens them or one has a value.
- * @param {{page: string, values: Record<string, string>, fields: Filter[], more?: Filter[]}} props
+ * @param {{page: string, values: Record<string, string>, fields: Filter[], more?: Filter[], errors?: Record<string, string>}} props
  */
-export function FilterForm({ page, values, fields, more = [] }) {
+export function FilterForm({ page, values, fields, more = [], errors = {} }) {
 	const applied = filterHref(page, values);
 	const [edits, setEdits] = useState({ applied: '', values });
 	const draft = edits.applied === applied ? edits.values : values;
@@ -25,7 +25,7 @@ export function FilterForm({ page, values, fields, more = [] }) {
 		const timer = draft !== values && setTimeout(() => apply(draft), typingPause);
 		return () => clearTimeout(timer);
 	}, [edits.values, applied]);
-	const field = (/** @type {Filter} */ f) => html`<${Field} label=${f.label}>${(attributes) => (f.options
+	const field = (/** @type {Filter} */ f) => html`<${Field} label=${f.label} error=${errors[f.name]}>${(attributes) => (f.options
 		? html`<${Select} ...${attributes} name=${f.name} options=${f.options} value=${draft[f.name] ?? ''} onChange=${(value) => apply({ ...draft, [f.name]: value })} />`
 		: html`<input class="input" ...${attributes} name=${f.name} autocomplete="off" spellcheck=${false} placeholder=${f.example} value=${draft[f.name] ?? ''}
 			onInput=${(e) => setEdits({ applied, values: { ...draft, [f.name]: e.target.value } })} />`)}<//>`;

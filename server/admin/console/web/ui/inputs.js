@@ -13,7 +13,7 @@ export function Field({ label, help, error, optional, children }) {
 	const id = useId();
 	return html`<div class="field"><label for=${id}>${label}${optional && html` <span class="muted">(optional)</span>`}</label>
 		${children({ id, 'aria-invalid': !!error, 'aria-describedby': error || help ? `${id}-help` : undefined })}
-		${(error || help) && html`<small id="${id}-help" class=${error ? 'bad tone' : ''}>${error || help}</small>`}</div>`;
+		${(error || help) && html`<small id="${id}-help" class=${error ? 'bad tone text' : ''}>${error || help}</small>`}</div>`;
 }
 
 /** Input is a text input. Other properties become its attributes. @param {{onChange?: (value: string) => void, [attribute: string]: any}} props */

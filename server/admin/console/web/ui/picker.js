@@ -50,6 +50,14 @@ export function Picker({ source, label, values, onChange, single, readonly, plac
 		setText('');
 		close();
 	};
+	const latest = useRef(null);
+	latest.current = { values, onChange };
+	const commit = async (/** @type {string} */ typed) => { // the text is a value at once, and becomes the value that it names after a search
+		const named = found.current && source.resolve?.(typed, found);
+		add([named || typed]);
+		const value = !found.current && source.resolve?.(typed, await source.search(typed, new AbortController().signal));
+		if (value && input.current && latest.current.values.includes(typed)) latest.current.onChange([...new Set(latest.current.values.map((v) => (v === typed ? value : v)))]);
+	};
 	const onKeyDown = (/** @type {KeyboardEvent} */ e) => {
 		const step = { ArrowDown: 1, ArrowUp: -1 }[e.key];
 		if (readonly || e.isComposing) return;
@@ -74,7 +82,7 @@ export function Picker({ source, label, values, onChange, single, readonly, plac
 			<input ...${attributes} ref=${input} role="combobox" autocomplete="off" autocapitalize="off" spellcheck=${false} readonly=${readonly} placeholder=${values.length ? '' : placeholder ?? source.placeholder}
 				aria-autocomplete="list" aria-expanded=${options.length > 0} aria-controls=${listID} aria-activedescendant=${active < 0 ? undefined : `${listID}-${active}`}
 				aria-describedby="${attributes.id}-chosen ${attributes['aria-describedby'] ?? ''}" value=${text} onKeyDown=${onKeyDown} onPaste=${onPaste}
-				onInput=${(e) => (setText(e.target.value), setMoved(null), setOpen(true))} onBlur=${(e) => (e.target.value.trim() && document.hasFocus() ? add([e.target.value.trim()]) : close())} />
+				onInput=${(e) => (setText(e.target.value), setMoved(null), setOpen(true))} onBlur=${(e) => (e.target.value.trim() && document.hasFocus() ? commit(e.target.value.trim()) : close())} />
 		</div>
 		<div class=${open ? 'menu options' : 'sr'}>
 			<ul id=${listID} ref=${list} role="listbox" aria-label="${label} options" hidden=${!options.length}>${options.map((o, i) => html`<li class="item" id="${listID}-${i}" role="option" aria-selected=${i === active} onClick=${() => add([o.value])}>

@@ -1,9 +1,10 @@
 // Forms for tool arguments and elicitations. The schemas are untrusted, so all sizes are limited. A value
 // without a matching control is edited as JSON.
 import { html, useEffect, useRef, useState } from '../lib/html.js';
+import { numberOf } from '../lib/exact.js';
 import { number, plain, plural } from '../lib/format.js';
 import { read } from '../lib/json.js';
-import { childPointer, display, equal, InvalidInput, Schema, unescapePointer } from '../lib/schema.js';
+import { childPointer, display, equal, InvalidInput, isNumber, Schema, unescapePointer } from '../lib/schema.js';
 import { Icon } from './basics.js';
 import { Checkbox, Input, Select } from './inputs.js';
 import { JSONEditor } from './json-editor.js';
@@ -77,7 +78,7 @@ const FormButton = ({ icon, onClick, children }) => html`<div><button type="butt
 
 /** constraintsOf describes the allowed values. @param {Schema} of @param {string} kind @param {boolean} required */
 function constraintsOf({ raw }, kind, required) {
-	const [low, high] = [raw.minimum, raw.maximum].map((n) => (typeof n === 'number' ? n : undefined));
+	const [low, high] = [raw.minimum, raw.maximum].map((n) => (isNumber(n) ? n : undefined));
 	return [
 		{ integer: 'integer', number: 'number', json: 'JSON' }[kind],
 		low !== undefined && high !== undefined ? `${low} to ${high}` : low !== undefined ? `at least ${low}` : high !== undefined && `at most ${high}`,
@@ -108,7 +109,7 @@ const BooleanInput = ({ value, onChange, attributes }) => html`<${Select} ...${a
 /** NumberInput retains the typed text, such as 1.50, while it represents the value. @param {Control} props */
 function NumberInput({ value, onChange, attributes }) {
 	const [typed, setTyped] = useState('');
-	const shown = value instanceof InvalidInput ? value.text : Object.is(parseNumber(typed), value) ? typed : value === undefined ? '' : display(value);
+	const shown = value instanceof InvalidInput ? value.text : equal(parseNumber(typed), value) ? typed : value === undefined ? '' : display(value);
 	return html`<${Input} ...${attributes} inputmode="decimal" value=${shown} onChange=${(text) => (setTyped(text), onChange(parseNumber(text)))} />`;
 }
 
@@ -116,7 +117,7 @@ function NumberInput({ value, onChange, attributes }) {
 function parseNumber(typed) {
 	const text = typed.trim();
 	if (!text) return undefined;
-	return /^-?\d+(\.\d+)?([eE][+-]?\d+)?$/.test(text) && Number.isFinite(Number(text)) ? Number(text) : new InvalidInput(typed, 'must be a number');
+	return /^-?\d+(\.\d+)?([eE][+-]?\d+)?$/.test(text) && Number.isFinite(Number(text)) ? numberOf(text) : new InvalidInput(typed, 'must be a number');
 }
 
 /** @param {Control} props */

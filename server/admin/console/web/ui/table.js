@@ -54,18 +54,22 @@ export const Pager = ({ of, previous = 'Previous', next = 'Next' }) => (of.previ
 	<button type="button" class="btn" disabled=${!of.next} onClick=${of.next}>${next}</button>
 </nav>`;
 
+/** textIn returns the text that a cell passes to its elements. @param {any} node @returns {string} */
+const textIn = (node) => (Array.isArray(node) ? node.map(textIn).join(' ') : node?.props ? textIn(node.props.children) : typeof node === 'string' ? node : '');
+
 /**
  * List is a table with a text filter, optional groups, and all states. The filter and the group are part of the URL.
  * @param {TableProps & {
  *   of: import('../lib/data.js').Data<{items: any[], next?: string}>, noun: string, empty: any, command: string, toolbar?: any,
  *   filterLabel?: string, text?: (item: any) => string, groups?: {value: string, label: string, has: (item: any) => boolean}[],
- * }} props text returns what the filter searches
+ * }} props text returns what the filter searches in addition to the cells
  */
 export function List({ of, noun, empty, command, toolbar, filterLabel = 'Filter by name', text, groups, ...table }) {
 	const { q = '', show = '' } = useQuery();
 	const all = of.data?.items;
-	const texts = useMemo(() => all?.map((item) => (text ?? table.id)(item).toLowerCase()), [all]);
 	const words = q.toLowerCase().split(/\s+/).filter(Boolean);
+	const cellsOf = (/** @type {any} */ item) => table.columns.map((c) => c && !c.style?.includes('num') && c.cell(item));
+	const texts = useMemo(() => words.length > 0 && all?.map((item) => textIn([(text ?? table.id)(item), cellsOf(item)]).toLowerCase()), [all, words.length > 0]);
 	return html`<${Loaded} of=${of} what="${noun}s">${() => {
 		if (!all.length) return html`<${Card}>${empty}<//>`;
 		const matching = all.filter((_, i) => words.every((word) => texts[i].includes(word)));
