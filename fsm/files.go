@@ -41,6 +41,13 @@ func (v *View) AllFiles(scope record.Scope, alias, behind string) iter.Seq2[reco
 	return viewRecords[record.Files](v, lower, upper)
 }
 
+// ErasedAt returns when a user was last erased. It returns 0 if that has not happened, or cannot be read.
+func (v *View) ErasedAt(scope record.Scope, user record.Principal) record.LogTime {
+	var e record.Erasure
+	_, _ = v.read(erasureKey(scope, erasureOf(user)), &e) // the next scan reads it again
+	return e.At
+}
+
 func (t *tx) files(id record.FilesID) record.Files {
 	if f := files.get(t, filesKey(t.scope, id.Alias, id.Owner())); f != nil {
 		return *f
@@ -129,6 +136,9 @@ func (c *MoveFiles) validate() error {
 }
 
 func (c *MoveFiles) apply(t *tx) Outcome {
+	if t.actor.Issuer == record.NodeIssuer { // it follows an erasure, after which no event can name the user
+		t.action = ""
+	}
 	f := t.files(c.ID)
 	switch {
 	case f.Node != c.From:

@@ -20,6 +20,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 	"github.com/mcpraft/mcpraft/server/upstreams/catalogrelay"
 	"github.com/mcpraft/mcpraft/server/upstreams/credential"
+	"github.com/mcpraft/mcpraft/server/upstreams/homes"
 	"github.com/mcpraft/mcpraft/server/upstreams/lastseen"
 	"github.com/mcpraft/mcpraft/server/upstreams/listings"
 	"github.com/mcpraft/mcpraft/server/upstreams/placement"
@@ -39,11 +40,21 @@ func (s *dataPlane) buildUpstreams(self record.Principal, upstreamRecords *upstr
 		return err
 	}
 	s.secrets = secrets
+	programs := upstreamPrograms{s.installer, s.credentials}
+	command := func(ctx context.Context, u *record.Upstream) (process.Command, bool) {
+		c, ok := programs.Command(u)
+		if ok && u.Package != nil {
+			values, _ := programs.Variables(ctx, u) // the start of a process reports errors
+			_ = c.Fill(values)
+		}
+		return c, ok
+	}
+	s.homes = homes.New(s.node, command, func() bool { return s.placement.Leaving() }, homes.Config{Self: s.c.Node.Node, Dir: g.SandboxDir, Logger: s.log})
 	s.placement = placement.New(s.node, s.isOnlyMember, placement.Config{Self: s.c.Node.Node, Process: s.node.Status().Process, Actor: self, Logger: s.log})
 	denied := func(alias string, user record.Principal, h upstream.HostUse) {
 		s.audit.DeniedConnections(alias, user, h.Host, h.Denied, h.Connections)
 	}
-	hosting := upstream.NewHosting(s.c.Node.Node, s.placement, s.node, s.processes, upstreamPrograms{s.installer, s.credentials}, s.userIsPresent, denied)
+	hosting := upstream.NewHosting(s.c.Node.Node, s.placement, s.node, s.processes, s.homes, programs, s.userIsPresent, denied)
 	credentials, accounts, keys := upstreamCredentials{s.credentials}, upstreamAccounts{s.accounts}, upstreamKeys{s.auth.Keys(), s.auth}
 	s.upstreams = upstream.New(upstreamRecords, s.sessions, upstreamCatalog{s}, credentials, accounts, keys, hosting, upstream.Config{
 		Secrets: secrets,
@@ -72,6 +83,10 @@ type upstreamCatalog struct{ plane *dataPlane }
 
 func (c upstreamCatalog) InitializeResult(alias string) []byte {
 	return c.plane.catalog.InitializeResult(alias)
+}
+
+func (c upstreamCatalog) Listed(alias, method string) []byte {
+	return c.plane.catalog.Listed(alias, method)
 }
 
 func (c upstreamCatalog) ListChanged(alias, method string) {

@@ -47,6 +47,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/catalogrelay"
 	"github.com/mcpraft/mcpraft/server/upstreams/commands"
 	"github.com/mcpraft/mcpraft/server/upstreams/credential"
+	"github.com/mcpraft/mcpraft/server/upstreams/homes"
 	"github.com/mcpraft/mcpraft/server/upstreams/lastseen"
 	"github.com/mcpraft/mcpraft/server/upstreams/listings"
 	"github.com/mcpraft/mcpraft/server/upstreams/packages"
@@ -92,6 +93,7 @@ type dataPlane struct {
 	commands        *commands.Commands
 	installer       *packages.Installer
 	placement       *placement.Placement
+	homes           *homes.Store
 	processes       *process.Runner
 	upstreams       *upstream.Upstreams
 	lastSeen        *lastseen.Store

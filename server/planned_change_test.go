@@ -63,7 +63,7 @@ func TestStatusReportsAnUpstreamThatNoNodeCanRun(t *testing.T) {
 		return map[string]process.Command{"greets": {Path: "sh", Args: []string{"-c", greets}}}
 	}
 	admin := start(t, c).client(t, false)
-	put := &adminapi.PutUpstreamRequest{Alias: "kid", UpstreamSpec: adminapi.UpstreamSpec{Transport: "stdio", Command: "greets"}}
+	put := &adminapi.PutUpstreamRequest{Alias: "kid", UpstreamSpec: adminapi.UpstreamSpec{Transport: "stdio", Command: "greets", SessionMode: "shared"}}
 	if _, _, err := admin.PutUpstream(t.Context(), put); err != nil {
 		t.Fatal(err)
 	}

@@ -76,6 +76,7 @@ func (s *dataPlane) superviseDataPlane() branches {
 	sessions.Add("streams", s.sessions.Run, supervise.Permanent)
 	children := one("processes")
 	children.Add("lease", s.placement.Run, supervise.Permanent)
+	children.Add("files", s.homes.Run, supervise.Permanent)
 	core := supervise.New("core", supervise.OneForAll, o)
 	core.AddSupervisor(registry)
 	core.AddSupervisor(callers)

@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/observability/problems"
 	"github.com/mcpraft/mcpraft/server/operations/certexpiry"
 	"github.com/mcpraft/mcpraft/server/operations/configdiff"
+	"github.com/mcpraft/mcpraft/server/upstreams/homes"
 	"github.com/mcpraft/mcpraft/server/upstreams/serverentry"
 	"github.com/mcpraft/mcpraft/server/upstreams/sources"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
@@ -118,6 +119,10 @@ func (*observer) UpstreamCertificates(context.Context) (map[string][]certexpiry.
 
 func (twoNodes) CheckSecret(*record.Upstream) error { return nil }
 func (twoNodes) IgnoredAddresses(string) int        { return 0 }
+
+func (twoNodes) Files(context.Context, string, homes.Query) (homes.Report, error) {
+	return homes.Report{}, nil
+}
 
 func (twoNodes) Try(context.Context, upstream.Trial) (upstream.TrialResult, error) {
 	return upstream.TrialResult{}, nil

@@ -10,7 +10,6 @@ import (
 type Files struct {
 	Upstream string `cbor:"1,keyasint" json:"upstream"`
 	User     string `cbor:"2,keyasint,omitempty" json:"user,omitempty"` // empty if all users share the files
-	Name     string `cbor:"3,keyasint,omitempty" json:"name,omitempty"` // the user's email address, if known
 	Node     string `cbor:"4,keyasint" json:"node"`
 	Since    Time   `cbor:"5,keyasint,omitempty" json:"since,omitzero"`
 

@@ -135,7 +135,7 @@ func (t *faultTrial) start(ctx context.Context) (err error) {
 	}
 	add := t.addServer(healthyServer)
 	if t.stdio {
-		add = "upstreams add " + healthyServer + " --command tools"
+		add = "upstreams add " + healthyServer + " --command tools --isolation shared"
 	}
 	commands := []string{"sources put official --disabled", "auth roles put caller --on server/*", "auth grant caller issuer:corp", add}
 	for _, server := range t.servers {

@@ -75,7 +75,7 @@ func startWithChild(ctx context.Context, o options) (*cluster, *adminapi.Client,
 func putChild(ctx context.Context, admin *adminapi.Client, alias, recovery string) error {
 	return waitFor(ctx, 30*time.Second, func() error {
 		_, _, err := admin.PutUpstream(ctx, &adminapi.PutUpstreamRequest{
-			Alias: alias, UpstreamSpec: adminapi.UpstreamSpec{Transport: "stdio", Command: "child", Recovery: recovery, Failover: adminapi.DurationOf(30 * time.Second)},
+			Alias: alias, UpstreamSpec: adminapi.UpstreamSpec{Transport: "stdio", Command: "child", SessionMode: "shared", Recovery: recovery, Failover: adminapi.DurationOf(30 * time.Second)},
 		})
 		return err
 	})

@@ -34,7 +34,7 @@ func startHop(ctx context.Context, o options, upstream string, owner bool) (*way
 func (w *way) toChild(ctx context.Context, o options, owner bool) error {
 	if err := waitFor(ctx, 30*time.Second, func() error {
 		out, err := exec.CommandContext(ctx, o.binary, "--addr", strings.Join(w.admins, ","), "--token", benchAdmin,
-			"upstreams", "add", "child", "--command", "child").CombinedOutput()
+			"upstreams", "add", "child", "--command", "child", "--isolation", "shared").CombinedOutput()
 		if err != nil && !strings.Contains(string(out), "exists") {
 			return fmt.Errorf("%w\n%s", err, out)
 		}

@@ -47,7 +47,7 @@ var soakWorkloads = []soakWorkload{
 	{name: "rest", every: 200 * time.Millisecond, run: calls("rest__echo", nativeText)},
 	{
 		name: "stdio", every: 200 * time.Millisecond, run: calls("child__echo", nativeText),
-		setup: []string{"upstreams add child --command child"},
+		setup: []string{"upstreams add child --command child --isolation shared"},
 	},
 	{
 		name: "stdio-processes", every: 5 * time.Second, run: inSession(calls("isolated__echo", nativeText)),

@@ -85,7 +85,7 @@ func TestALongDrainEndsNoCallFromAnotherNode(t *testing.T) {
 		c.StartAll()
 		c.AwaitClusterVersion(fsm.MaxVersion)
 		_, url := fakes.StartServer(t, fakeserver.Modern)
-		c.MustAll("upstreams add crm --command crm", "upstreams add forms "+url)
+		c.MustAll("upstreams add crm --command crm --isolation shared", "upstreams add forms "+url)
 		client := &goclient.Raw{UpstreamPath: goclient.PathsOf("crm")[0], Token: c.Token, Era: goclient.ModernEra}
 		client.Must(t, c.Nodes[0].MCP, "tools/call", client.ToolCall("good", nil))
 		holder, other := c.Nodes[dialer.Load()], c.Nodes[(dialer.Load()+1)%3]
@@ -113,7 +113,7 @@ func TestAStoppingNodeSendsItsOwnCallToItsBusyProcess(t *testing.T) {
 		c.WriteCommands(fmt.Sprintf("crm: {command: %q}\n", startAskingProgram(t, func(conn net.Conn) { holders <- dialerOf(c, conn) })))
 		c.StartAll()
 		c.AwaitClusterVersion(fsm.MaxVersion)
-		c.MustAll("upstreams add crm --command crm")
+		c.MustAll("upstreams add crm --command crm --isolation shared")
 		client := &goclient.Raw{UpstreamPath: goclient.PathsOf("crm")[0], Token: c.Token, Era: goclient.ModernEra}
 		client.Must(t, c.Nodes[0].MCP, "tools/call", client.ToolCall("good", nil))
 		holder := c.Nodes[<-holders]
@@ -146,7 +146,7 @@ func TestARepeatGetsItsFormWhileTheProcessDrains(t *testing.T) {
 				c.WriteCommands(fmt.Sprintf("crm: {command: %q}\n", startAskingProgram(t, func(net.Conn) { starts.Add(1) })))
 				c.StartAll()
 				c.AwaitClusterVersion(fsm.MaxVersion)
-				c.MustAll("guardrails put single --on server/crm --action once", "upstreams add crm --command crm")
+				c.MustAll("guardrails put single --on server/crm --action once", "upstreams add crm --command crm --isolation shared")
 				client := &goclient.Raw{UpstreamPath: goclient.PathsOf("crm")[0], Token: c.Token, Era: goclient.ModernEra}
 				call := client.ToolCall("good", goclient.Object{"key": name})
 				ctx, cancel := context.WithTimeout(t.Context(), toolTime/4)

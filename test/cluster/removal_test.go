@@ -46,7 +46,7 @@ func TestRemovalOfARunningNodeFailsNoCall(t *testing.T) {
 		})))
 		c.StartAll()
 		c.AwaitClusterVersion(fsm.MaxVersion)
-		c.Must("upstreams", "add", "crm", "--command", "crm")
+		c.Must("upstreams", "add", "crm", "--command", "crm", "--isolation", "shared")
 		client := &goclient.Raw{UpstreamPath: goclient.PathsOf("crm")[0], Token: c.Token, Era: goclient.ModernEra}
 		client.Must(t, c.Nodes[0].MCP, "tools/call", client.ToolCall("good", nil))
 		gone, other := c.Nodes[holder.Load()], c.Nodes[(holder.Load()+1)%3]
@@ -112,7 +112,7 @@ func TestAbandonedRemovalsEndNoCallAndNoProcess(t *testing.T) {
 		})))
 		c.StartAll()
 		c.AwaitClusterVersion(fsm.MaxVersion)
-		c.Must("upstreams", "add", "crm", "--command", "crm")
+		c.Must("upstreams", "add", "crm", "--command", "crm", "--isolation", "shared")
 		client := &goclient.Raw{UpstreamPath: goclient.PathsOf("crm")[0], Token: c.Token, Era: goclient.ModernEra}
 		for range len(c.Nodes) + 1 {
 			client.Must(t, c.Nodes[0].MCP, "tools/call", client.ToolCall("good", nil))

@@ -52,6 +52,7 @@ var fieldChanges = []fieldChange{
 	{"Disabled", ``, `"disabled":true`},
 	{"SessionMode", `"session_mode":"shared"`, `"session_mode":"per_principal"`},
 	{"RequireSandbox", asStdio, `"require_sandbox":"strict"`},
+	{"Files", asStdio + `,"files":"discard"`, `"files":"keep"`},
 	{"ForwardHeaders", `"forward_headers":["X-A","X-B"]`, `"forward_headers":["X-A"]`},
 	{"Pin", ``, `"pin":"changes"`},
 	{"Cache", `"cache":[{"what":"resource","name":"*","ttl":"1m","public":true}]`, `"cache":[{"what":"resource","name":"*","ttl":"1m","public":false}]`},

@@ -150,6 +150,7 @@ var settings = table[setting]{
 	{2, "failover timeout", setting{func(p *plan) bool { return p.wire.connected() }, func(_ *plan, u *upstreamSpec) { u.Failover = adminapi.DurationOf(longFailover) }}},
 	{2, "relocate", setting{(*plan).sharesProcesses, func(_ *plan, u *upstreamSpec) { u.Recovery = record.RecoverRelocate }}},
 	{2, "takeover", setting{(*plan).sharesProcesses, func(_ *plan, u *upstreamSpec) { u.Recovery = record.RecoverTakeover }}},
+	{1, "temporary homes", setting{func(p *plan) bool { return p.wire == overStdio }, func(_ *plan, u *upstreamSpec) { u.Files = record.FilesDiscard }}},
 }
 
 const tenantHeader = "X-Tenant"
@@ -163,6 +164,9 @@ func sendsHeaders(p *plan) bool {
 // upstreamSpec returns the initial settings of the upstream.
 func (s *scenario) upstreamSpec() upstreamSpec {
 	u := upstreamSpec{Transport: string(s.wire), SessionMode: s.sessionMode, Weights: slices.Clone(s.topology.weights)}
+	if s.sharesProcesses() { // the default of a stored upstream
+		u.SessionMode = record.ModeShared
+	}
 	u.EventWebhooks = s.delivery.allowsWebhooks
 	u.Overrides = s.overrideRules(s.initialOwner())
 	if !s.inClient() {

@@ -70,7 +70,7 @@ type Command struct {
 	Command     string   `yaml:"command" path:"program" read:"never" help:"Program: an absolute path, or a name that is looked up in PATH. No shell is involved."`
 	Packages    []string `yaml:"packages,omitempty" help:"Instead of a program, the packages that administrators can run: npm:NAME or pypi:NAME, which can end in *. Such a command is a runner. Its sandbox is strict, and its variables apply only to downloads."`
 	Args        []string `yaml:"args" help:"Arguments of the program, one per item."`
-	Dir         string   `yaml:"dir" path:"program" read:"never" help:"Working directory. Empty: the root of the file system, or the private home directory of a strict sandbox."`
+	Dir         string   `yaml:"dir" path:"program" read:"never" help:"Working directory. Empty: the home directory, or the root of the file system if the sandbox is off."`
 	Env         []string `yaml:"env" help:"Environment variables, as KEY=VALUE."`
 	PassEnv     []string `yaml:"pass_env" help:"Names of environment variables to pass from the node to the program. Otherwise, it inherits only PATH, HOME, USER, LANG, LC_ALL, TZ and TMPDIR."`
 	EnvFiles    []string `yaml:"env_files" path:"variables" read:"use" help:"Environment variables to read from files, as KEY=/path. The files are read each time the program starts."`

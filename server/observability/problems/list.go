@@ -69,6 +69,7 @@ func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
 			add(level, adminapi.ProblemUpstreamErrors, o.Cause, text, next)
 		}
 	}
+	list = append(list, ofFiles(u)...)
 	slices.SortStableFunc(list, bySeverity)
 	failed, of := lastMinute(recent, e.Outcomes)
 	if steady, calls := steadyFailures(u, e.Outcomes); len(list) == 0 && calls > 0 {

@@ -103,6 +103,9 @@ func (w *watcher) scheduleListing() {
 // run lists the upstream repeatedly until ctx is done.
 func (w *watcher) run(ctx context.Context) {
 	retry := firstRetry
+	if w.inherits && w.record.ListsOnDemand() && w.isCurrent(ctx) && !w.awaitChange(ctx) {
+		return
+	}
 	for wait.Sleep(ctx, time.Until(w.pace.next)) == nil {
 		begun := time.Now()
 		select {
@@ -141,8 +144,10 @@ func (w *watcher) run(ctx context.Context) {
 			pause, wake = wait, nil // notifications do not shorten the delay
 		}
 		expired := time.After(pause)
-		if err == nil && !found.isIncomplete() && w.record.StartsOnDemand() {
-			expired = nil // a listing would start the process; it is listed again whenever it starts
+		if err == nil && !found.isIncomplete() && (w.record.StartsOnDemand() || w.record.ListsOnDemand()) {
+			expired = nil // a listing would start a process, and the upstream's processes report changes
+		} else if w.isBlocked(err) {
+			expired = time.After(defaultTTL)
 		}
 		select {
 		case <-wake:
@@ -152,6 +157,27 @@ func (w *watcher) run(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// isCurrent reports whether the stored listing is complete, and belongs to the upstream's record.
+func (w *watcher) isCurrent(ctx context.Context) bool {
+	old, err := w.storedListing(ctx)
+	return err == nil && old != nil && old.Error == "" && old.Upstream == w.record.Revision
+}
+
+// awaitChange waits for a change notification or a refresh. It returns false if ctx ends first.
+func (w *watcher) awaitChange(ctx context.Context) bool {
+	select {
+	case <-w.wake:
+	case <-w.refresh:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
+// isBlocked reports whether a listing process could not run beside a user's process.
+func (w *watcher) isBlocked(err error) bool {
+	return w.record.ListsOnDemand() && fault.Of(err) == fault.Conflict
 }
 
 // count resets the notification count and logs a warning if it was excessive.
@@ -170,7 +196,7 @@ func (w *watcher) list(ctx context.Context) (_ *listing, err error) {
 	ctx, span := w.of.c.Tracer.Begin(ctx, trace.Internal, "catalogue "+w.record.Alias, time.Now())
 	defer func() { span.End(exchange.OutcomeOf(nil, err).Error) }()
 	found, err := w.walk(ctx)
-	blame := err != nil && fault.Of(err) != fault.NotFound // NotFound means the record was removed, which also stops the watcher
+	blame := err != nil && !w.isBlocked(err) && fault.Of(err) != fault.NotFound // NotFound means the record was removed, which also stops the watcher
 	if err == nil {
 		err = w.write(ctx, found)
 		blame = fault.Of(err) == fault.Quota

@@ -140,7 +140,7 @@ func runtimeOf(ctx context.Context, runner *process.Command, source *record.Pack
 
 // open returns a workspace in an empty dir.
 func (i *Installer) open(dir string, runner *process.Command, r runtime, p *progress) (*workspace, error) {
-	confine.RemoveAll(dir)
+	_ = confine.RemoveAll(dir)
 	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
 		return nil, err
 	}
@@ -201,7 +201,7 @@ func (i *Installer) install(ctx context.Context, id string, runner *process.Comm
 	if in == nil {
 		var err error
 		if in, err = i.fill(ctx, id, runner, r, lock, p); err != nil {
-			confine.RemoveAll(i.path(id))
+			_ = confine.RemoveAll(i.path(id))
 			return nil, err
 		}
 		i.log.Info("installed a package", "package", in.Package, "dir", in.dir)
@@ -220,7 +220,7 @@ func (i *Installer) fill(ctx context.Context, id string, runner *process.Command
 	if err != nil {
 		return nil, err
 	}
-	confine.RemoveAll(i.path(id))
+	_ = confine.RemoveAll(i.path(id))
 	w, err := i.open(filepath.Join(i.path(id), treeDir), runner, r, p)
 	if err != nil {
 		return nil, err

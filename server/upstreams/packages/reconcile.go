@@ -145,7 +145,7 @@ func (i *Installer) removeUnused() {
 		e.busy <- struct{}{} // only a caller that has just marked e as needed could hold it
 		e.installed, e.checked = nil, false
 		i.mu.Unlock()
-		confine.RemoveAll(i.path(id))
+		_ = confine.RemoveAll(i.path(id))
 		i.mu.Lock()
 		if <-e.busy; time.Since(e.needed) >= unusedTimeout {
 			delete(i.entries, id)

@@ -26,6 +26,7 @@
 //     replaced the holder. A live node loses a claim only at its own request.
 //   - A child or standby goes only to a node that enforces the sandbox level that its upstream
 //     requires.
+//   - A child that has files goes only to the node with those files (see package homes).
 //   - One principal gets at most half of an upstream's children, rounded up.
 //   - If an upstream is configured for standbys, its child has a standby as long as another live
 //     node offers the command. The standby is a separate claim on that node, which is the first

@@ -200,6 +200,11 @@ func (t *term) successor(view *fsm.View, name, command, avoid string, full ...st
 		return record.Member{}, err
 	}
 	alias, slot, _ := record.ParseChildClaim(name)
+	if node, err := boundNode(view, alias, slot); err != nil {
+		return record.Member{}, err
+	} else if node != "" {
+		return t.boundMember(view, alias, node, need, avoid)
+	}
 	standby, err := view.Claim(record.StandbyClaim(alias, slot))
 	if err == nil && standby.Node != avoid {
 		m, err := view.Member(standby.Node)

@@ -108,7 +108,7 @@ func (p *Placement) watch(changes []fsm.Change) {
 				delete(p.known, c.Key)
 				relevant = true
 			}
-		case fsm.ChangedUpstream:
+		case fsm.ChangedUpstream, fsm.ChangedFiles:
 			relevant = true
 		}
 	}

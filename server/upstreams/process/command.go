@@ -55,6 +55,9 @@ type Command struct {
 	// killed if it exceeds the limit. 0 means no limit. Linux only.
 	MemoryLimit int64
 
+	// SharedDisk is set if all nodes run on one machine, so that a path is the same file for each.
+	SharedDisk bool
+
 	Sandbox confine.Policy
 	Hosts   []string // the hosts that a sandbox with a proxy allows; see egress.ParseHosts
 

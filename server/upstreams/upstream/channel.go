@@ -111,6 +111,9 @@ func (ch *channel) handleMessage(m *mcp.Message) bool {
 	if ch.listChanged != nil && m.Method() != mcp.ResourceUpdated && demux.IsChangeNotification(m) {
 		ch.listChanged()
 	}
+	if ch.up.processes && m.Kind() == mcp.KindNotification {
+		ch.reportListChange(m)
+	}
 	taken := !ch.withholds(m) && ch.mux.Dispatch(m)
 	if !taken && m.Kind() == mcp.KindRequest {
 		ch.serverRequests.start(context.Background(), m)

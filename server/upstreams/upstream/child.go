@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
+	"github.com/mcpraft/mcpraft/server/upstreams/homes"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/stdio"
 )
@@ -35,6 +36,7 @@ type Hosting struct {
 	changes  <-chan struct{}
 	peers    Peers
 	runner   *process.Runner
+	files    *homes.Store
 	programs Programs
 	present  func(context.Context, record.Principal) bool
 	denied   func(alias string, user record.Principal, h HostUse)
@@ -53,10 +55,10 @@ type Placement interface {
 // other users. denied is called when the sandbox of a process has denied connections, with the zero user for a
 // shared process. It must not block.
 func NewHosting(
-	self string, placement Placement, peers Peers, runner *process.Runner, programs Programs,
+	self string, placement Placement, peers Peers, runner *process.Runner, files *homes.Store, programs Programs,
 	present func(context.Context, record.Principal) bool, denied func(alias string, user record.Principal, h HostUse),
 ) Hosting {
-	return Hosting{self, placement, placement.Changes(), peers, runner, programs, present, denied}
+	return Hosting{self, placement, placement.Changes(), peers, runner, files, programs, present, denied}
 }
 
 // NoHosting returns a Hosting that rejects stdio upstreams, and opens all connections on this node.
@@ -85,12 +87,16 @@ type childManager struct {
 	neighbors *childManager // in a trial, the node's other processes, which can stop to free memory
 	minIdle   time.Duration // minIdleForMemory outside tests
 
+	demand atomic.Pointer[chan struct{}] // see notifyDemand
+
 	mu         sync.Mutex
 	supervised map[string]bool // claims that have a supervisor
 }
 
 func newChildManager(u *Upstreams) *childManager {
-	return &childManager{ups: u, reconcileNow: make(chan struct{}, 1), table: stdio.NewTable(DefaultCheckThreshold), minIdle: minIdleForMemory, supervised: make(map[string]bool)}
+	cs := &childManager{ups: u, reconcileNow: make(chan struct{}, 1), table: stdio.NewTable(DefaultCheckThreshold), minIdle: minIdleForMemory, supervised: make(map[string]bool)}
+	cs.demand.Store(new(make(chan struct{})))
+	return cs
 }
 
 // holdsClaim reports whether this node currently holds the claim that c runs under.
@@ -130,7 +136,7 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 		c = new(Caller)
 	} else if k.mode == modePerPrincipal {
 		one := *c
-		one.Capabilities, c = processCapabilities(c), &one
+		one.Capabilities, c = up.processCapabilities(c), &one
 	}
 	cs := up.ups.children
 	sl := cs.table.Slot(up.claimName(k))
@@ -159,16 +165,22 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	}
 	responded := false
 	defer func() { finish(responded) }()
-	if emptyHome := up.adaptSandbox(&command, k); emptyHome {
-		ran = false
-	}
+	up.reportDenials(&command, k)
 	if err := up.addSecrets(ctx, &command, c); err != nil {
 		return nil, nil, up.startFailed(sl, err)
 	}
-	ch, started, err := up.startChild(k, claim, sl, command, !ran)
+	up.awaitListing(ctx, k)
+	home, err := up.openHome(ctx, k, sl, &command)
 	if err != nil {
 		return nil, nil, err
 	}
+	ch, started, err := up.startChild(k, claim, sl, command, home, !ran)
+	if err != nil {
+		home.Close(ctx)
+		return nil, nil, err
+	}
+	up.followFiles(home, started)
+	cs.notifyDemand()
 	memory.Attach(started.Proc)
 	up.stopWithAccount(ch, k, c, started.Proc.Done())
 	ch.startupTimeout = up.startupTimeout(ran)
@@ -177,6 +189,10 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 		return nil, nil, up.handshakeFailed(ctx, k, ch, started, claim, err)
 	}
 	responded = true
+	if err := home.End(ctx); err != nil {
+		ch.close()
+		return nil, nil, up.homeError(k, sl, err)
+	}
 	if advice := passEnvAdvice(started.Proc); advice != "" { // its tools can still fail
 		sl.Log.Say("mcpraft: " + advice)
 	}
@@ -202,6 +218,9 @@ func (up *upstream) handshakeFailed(ctx context.Context, k sessionKey, ch *chann
 		return errNotHeld(claim)
 	}
 	sl := c.Slot
+	if err := up.listingBlocked(k, sl); err != nil {
+		return err
+	}
 	up.lastFailedSlot.Store(sl)
 	advice := up.startAdvice(k, c.Proc)
 	defer sl.ExplainFailure(advice)
@@ -239,7 +258,7 @@ func (up *upstream) startFailed(sl *stdio.Slot, err error) error {
 
 // startChild starts the process for k under the named claim. first is set if the command has not
 // yet run on this node.
-func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, command process.Command, first bool) (*channel, *stdio.Child, error) {
+func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, command process.Command, home *homes.Home, first bool) (*channel, *stdio.Child, error) {
 	o := &up.ups.hosting
 	token, held := o.claims.Held(name)
 	if !held || up.ups.children.leaving() {
@@ -263,7 +282,7 @@ func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, comman
 	if restarted {
 		up.metrics.restarted()
 	}
-	ch := newChannel(up.sites.all[0], &childLink{manager: up.ups.children, child: c}, k.mode == modeShared)
+	ch := newChannel(up.sites.all[0], &childLink{manager: up.ups.children, child: c, home: home}, k.mode == modeShared)
 	ch.noRoots = !command.PassRoots
 	lifetime, stop := context.WithCancel(context.Background())
 	ch.stop = func() { c.MarkStopping(); stop() }

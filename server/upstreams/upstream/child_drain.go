@@ -48,6 +48,9 @@ func (ch *channel) stopWhenOutdated(k sessionKey) {
 		select {
 		case <-tick.C:
 			up.drainIfIdle(k, c)
+			if up.isListing(k) {
+				c.DrainIfIdle(listingLinger)
+			}
 			var reason string
 			if filesChanged() {
 				reason = "a file in env_files has changed"
@@ -141,11 +144,18 @@ func (l *childLink) run(ctx context.Context, out *call) (*mcp.Message, error) {
 		return nil, err
 	}
 	defer c.Exit()
+	if err := l.beginRequest(); err != nil {
+		out.endSpan(nil, err)
+		return nil, err
+	}
 	if out.path.channel().shared && out.sink != nil {
 		out.sink = noRequestsSink{out.sink, out.up}
 	}
 	before := c.Slot.Health.LastResponse()
 	reply, err := out.do(ctx)
+	if unbound := l.home.End(ctx); unbound != nil && err == nil {
+		return nil, out.up.unboundError(unbound)
+	}
 	if timeout := l.drainExpired.Load(); timeout != nil && errors.Is(err, demux.ErrStreamEnded) {
 		return nil, fault.New(fault.OutcomeUnknown, "the process of upstream %q was replaced, and the call did not finish within %v of the change", alias, *timeout).
 			WithDetail(callcause.Detail, callcause.ProcessExited).

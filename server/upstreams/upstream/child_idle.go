@@ -1,19 +1,12 @@
 package upstream
 
 import (
-	"context"
-	"time"
-
-	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/stdio"
 )
 
 // A shared process that starts on demand (record.Upstream.StartsOnDemand) has no supervisor. A request starts
 // it, and it stops after its keep-alive time. A listener neither starts it nor keeps it running, unless the
 // listener watches a resource.
-
-// demandPollInterval is how often a listener checks whether a stopped process has started.
-const demandPollInterval = time.Second
 
 // drainIfIdle drains the process c for k if it starts on demand and is idle.
 func (up *upstream) drainIfIdle(k sessionKey, c *stdio.Child) {
@@ -30,20 +23,4 @@ func (up *upstream) drainIfIdle(k sessionKey, c *stdio.Child) {
 	} else if c.DrainIfIdle(up.processKeepAlive()) {
 		c.Slot.Log.Say("mcpraft: stopping, because the process is idle; the next request starts it")
 	}
-}
-
-// awaitDemand waits until a request has started the process for k, or until l needs that process.
-func (l *listener) awaitDemand(ctx context.Context, up *upstream, k sessionKey) error {
-	for up.settings().StartsOnDemand() && len(l.watchedURIs()) == 0 {
-		s := up.acquireSession(k)
-		running := s.acceptsCalls()
-		if s.release(); running {
-			break
-		}
-		l.notifyBegun()
-		if err := wait.Sleep(ctx, demandPollInterval); err != nil {
-			return err
-		}
-	}
-	return nil
 }

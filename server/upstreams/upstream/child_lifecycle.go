@@ -54,6 +54,7 @@ func (cs *childManager) reconcileLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+		cs.notifyDemand()
 		own, err := cs.ups.hosting.claims.Own()
 		if err != nil {
 			cs.ups.config.Logger.Debug("cannot read process locks", "error", err)
@@ -103,7 +104,7 @@ func (cs *childManager) reconcileClaim(ctx context.Context, claim record.Claim) 
 	case err != nil && fault.Of(err) != fault.NotFound && fault.Of(err) != fault.Unavailable:
 	case err != nil:
 		cs.stopAndRelease(ctx, claim.Name)
-	case !up.processes || !up.wantsSlot(slot) || up.cannotStart(cs.table.Slot(claim.Name)):
+	case !up.processes || !up.wantsSlot(slot) || up.isMisplaced(slot) || up.cannotStart(cs.table.Slot(claim.Name)):
 		cs.releaseWhenDrained(ctx, claim)
 	case up.settings().StartsOnDemand():
 	case record.SharedSlot(slot):
@@ -153,7 +154,7 @@ func (cs *childManager) stopAndRelease(ctx context.Context, name string) {
 		return
 	}
 	sl := cs.table.Slot(name)
-	sl.BlockAndStop()
+	cs.stopForHandOff(ctx, sl)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 	defer cancel()
 	if err := cs.ups.hosting.claims.Release(ctx, name, token); err != nil {
@@ -250,7 +251,7 @@ func (cs *childManager) applyRecovery(ctx context.Context, up *upstream, claim r
 	if ctx.Err() != nil {
 		return false
 	}
-	if recovery := up.settings().Recovery; recovery != record.RecoverRelocate && recovery != record.RecoverTakeover {
+	if !up.settings().MovesOnFailure() {
 		return true
 	}
 	if token, held := cs.ups.hosting.claims.Held(claim.Name); !held || token != claim.Token {
@@ -268,7 +269,7 @@ func (cs *childManager) applyRecovery(ctx context.Context, up *upstream, claim r
 // move stops the process of a claim and transfers the claim to another node.
 func (cs *childManager) move(ctx context.Context, up *upstream, claim record.Claim) error {
 	sl := cs.table.Slot(claim.Name)
-	sl.BlockAndStop()
+	cs.stopForHandOff(ctx, sl)
 	if err := cs.ups.hosting.claims.Move(ctx, claim.Name, claim.Token, up.rec.Command); err != nil {
 		sl.Unblock()
 		return err

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/upstreams/homes"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/httpclient"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/membudget"
@@ -23,6 +24,7 @@ const (
 type childLink struct {
 	manager *childManager
 	child   *stdio.Child
+	home    *homes.Home // nil unless the upstream keeps files
 
 	drainExpired atomic.Pointer[time.Duration] // the timeout of a drain that has ended with running calls
 	abandonedAt  atomic.Int64                  // in Unix nanoseconds; see recordSilence

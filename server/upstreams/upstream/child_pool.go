@@ -8,6 +8,7 @@ import (
 	"hash/fnv"
 	"io"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -29,8 +30,10 @@ func (up *upstream) childKey(c *Caller) sessionKey {
 	switch {
 	case up.rec.SessionMode == modePerSession && c.Session != "":
 		return sessionKey{mode: modePerSession, session: c.Session, principal: c.Principal, login: login}
+	case up.servesAllClients():
+		return sessionKey{mode: modePerPrincipal, principal: c.Principal, login: login, home: true}
 	case up.rec.SessionMode == modePerSession, up.rec.SessionMode == modePerPrincipal:
-		return sessionKey{mode: modePerPrincipal, principal: c.Principal, capabilities: capabilitiesDigest(processCapabilities(c)), login: login}
+		return sessionKey{mode: modePerPrincipal, principal: c.Principal, capabilities: capabilitiesDigest(up.processCapabilities(c)), login: login}
 	}
 	k := sessionKey{mode: modeShared}
 	if n := up.maxChildren(); n > 1 { // a caller always gets the same process, through any node
@@ -46,9 +49,17 @@ func (up *upstream) childKey(c *Caller) sessionKey {
 	return k
 }
 
+// servesAllClients reports whether each user has one process, regardless of the capabilities of the user's clients.
+func (up *upstream) servesAllClients() bool {
+	return up.processes && up.rec.SessionMode == modePerPrincipal && up.rec.Files != ""
+}
+
 // processCapabilities returns the capabilities to declare to the process of a principal. A modern client
 // can vary its capabilities with each request, which must not start a process each time.
-func processCapabilities(c *Caller) []byte {
+func (up *upstream) processCapabilities(c *Caller) []byte {
+	if up.servesAllClients() {
+		return allCapabilities
+	}
 	if c.Modern {
 		return SharedCapabilities(c.Capabilities)
 	}
@@ -102,10 +113,12 @@ func (k sessionKey) childSlot() string {
 		return hex.EncodeToString(h.Sum(nil)[:12])
 	}
 	owner := func() string { return "-" + record.OwnerOf(k.principal) }
-	switch k.mode {
-	case modePerSession:
+	switch {
+	case k.home:
+		return record.HomeSlot(k.principal, strings.TrimPrefix(strconv.FormatUint(k.login, 10), "0"))
+	case k.mode == modePerSession:
 		return sessionSlotPrefix + digest(k.session) + owner()
-	case modePerPrincipal:
+	case k.mode == modePerPrincipal:
 		return "p" + digest(k.principal.Issuer, k.principal.Subject, string(k.capabilities[:])) + owner()
 	default:
 		return strconv.FormatUint(uint64(k.slot), 10)

@@ -3,7 +3,6 @@ package upstream
 import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
-	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 	"github.com/mcpraft/mcpraft/server/upstreams/process/egress"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/stdio"
 )
@@ -58,9 +57,8 @@ func (up *upstream) cannotStart(sl *stdio.Slot) bool {
 	return !ok
 }
 
-// adaptSandbox prepares command for the process of k. It reports whether the process gets an empty
-// home directory, in which it may have to install itself.
-func (up *upstream) adaptSandbox(command *process.Command, k sessionKey) (emptyHome bool) {
+// reportDenials reports the connections that the sandbox denies to the process for k.
+func (up *upstream) reportDenials(command *process.Command, k sessionKey) {
 	command.OnConnections = func(e egress.Event) {
 		if e.Reason == "" {
 			return
@@ -68,9 +66,4 @@ func (up *upstream) adaptSandbox(command *process.Command, k sessionKey) (emptyH
 		up.metrics.connectionsDenied(e.Count)
 		up.ups.hosting.denied(up.rec.Alias, k.principal, hostUseOf(e))
 	}
-	if k.mode == modeShared || command.Sandbox.Level != confine.Strict {
-		return false
-	}
-	command.Sandbox.Home = "" // users must not share files
-	return true
 }

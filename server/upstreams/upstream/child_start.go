@@ -129,7 +129,7 @@ func (up *upstream) startAdvice(k sessionKey, proc *process.Process) (advice str
 	switch {
 	case up.ups.config.trial:
 	case k.mode != modeShared && k.principal != record.Catalog:
-		advice = single + "--isolation shared: " + up.rec.SessionMode + " runs another process to list tools"
+		advice = single + "--isolation shared"
 	case k.mode == modeShared && up.maxChildren() > 1:
 		advice = single + "--pool-size 1"
 	case up.settings().Recovery == record.RecoverTakeover:

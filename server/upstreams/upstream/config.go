@@ -40,6 +40,8 @@ type Records interface {
 type Catalog interface {
 	// InitializeResult returns the initialize result that the catalog has for an upstream, or nil.
 	InitializeResult(alias string) []byte
+	// Listed returns the result that the catalog has for initialize or a list method, or nil unless it is complete.
+	Listed(alias, method string) []byte
 	// Compare returns the hash of the definition of an item in a replica's response to method, and whether
 	// the catalog has another definition of that item.
 	Compare(alias, method string, item []byte) (hash [32]byte, conflicts bool)

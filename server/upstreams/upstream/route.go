@@ -47,7 +47,7 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, d *delivery, loc
 			up.countFullProcessPool(c, kind)
 		}
 		if err != nil {
-			return none, up.routingError(ctx, err, last)
+			return none, up.routingError(ctx, k, err, last)
 		}
 		var done T
 		tried := time.Now()
@@ -90,7 +90,7 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, d *delivery, loc
 			until = time.Now().Add(up.failoverTimeout()) // the time was spent waiting for a process that has only now left
 		}
 		if time.Until(until) < routeRetryDelay || wait.Sleep(ctx, routeRetryDelay) != nil {
-			return none, up.routingError(ctx, err, last)
+			return none, up.routingError(ctx, k, err, last)
 		}
 		if up, err = up.current(c); err != nil {
 			if errors.Is(err, errRetired) && c.Rechecker != nil { // lets the caller decide on the new server
@@ -145,13 +145,16 @@ func misrouted(err error) bool {
 }
 
 // routingError returns the error for an operation that no node ran.
-func (up *upstream) routingError(ctx context.Context, err, last error) error {
+func (up *upstream) routingError(ctx context.Context, k sessionKey, err, last error) error {
 	if ctx.Err() != nil {
 		return up.recordOutcome(context.Cause(ctx))
 	}
 	bySandbox := fault.As(err).Details[record.DetailSandbox] != ""
 	if kind := fault.Of(err); last != nil && !bySandbox && kind != fault.Overloaded && kind != fault.Quota && kind != fault.Unsupported {
 		err = last
+	}
+	if node, kind := up.filesNode(k.childSlot()), fault.Of(err); node != "" && (misrouted(err) || kind == fault.Timeout || kind == fault.Unavailable) {
+		return up.recordOutcome(up.filesUnavailable(node, err))
 	}
 	if misrouted(err) || fault.Of(err) == fault.Timeout {
 		f := fault.New(fault.Unavailable, "the process of upstream %q did not restart on any node within %v", up.rec.Alias, up.failoverTimeout()).
@@ -182,6 +185,10 @@ func (up *upstream) checkHeld(k sessionKey) error {
 }
 
 func (up *upstream) openRouted(ctx context.Context, c *Caller) (Opened, error) {
+	if result := up.listed(c, mcp.Initialize); result != nil {
+		version, _ := mcp.Text(mcp.Field(result, "protocolVersion"))
+		return Opened{Initialize: result, Version: mcp.Version(version)}, nil
+	}
 	return route(ctx, up, c, nil, func(up *upstream, k sessionKey) (Opened, error) { return up.openHeld(ctx, k, c) },
 		func(up *upstream, claim record.Claim) (Opened, error) {
 			return up.ups.forwarder.open(ctx, up, claim, c)
@@ -201,6 +208,9 @@ func (up *upstream) openHeld(ctx context.Context, k sessionKey, c *Caller) (Open
 }
 
 func (up *upstream) callRouted(ctx context.Context, d *delivery) (*mcp.Message, error) {
+	if reply := up.respondWithoutProcess(d, func() bool { return up.isUnclaimed(up.childKey(&d.caller)) }); reply != nil {
+		return reply, nil
+	}
 	return route(ctx, up, &d.caller, d, func(up *upstream, k sessionKey) (*mcp.Message, error) { return up.callHeld(ctx, k, d) },
 		func(up *upstream, claim record.Claim) (*mcp.Message, error) {
 			return up.ups.forwarder.call(ctx, up, claim.Node, d)
@@ -211,6 +221,9 @@ func (up *upstream) callRouted(ctx context.Context, d *delivery) (*mcp.Message, 
 func (up *upstream) callHeld(ctx context.Context, k sessionKey, d *delivery) (*mcp.Message, error) {
 	if err := up.checkHeld(k); err != nil {
 		return nil, err
+	}
+	if reply := up.respondWithoutProcess(d, func() bool { return !up.hasProcess(k) }); reply != nil {
+		return reply, nil
 	}
 	if up.processes {
 		if err := up.awaitChild(ctx, k, &d.caller, d.message, d.sink); err != nil {
@@ -233,8 +246,8 @@ func (s noRequestsSink) Ask(_ context.Context, m *mcp.Message) (*mcp.Message, er
 }
 
 func (up *upstream) notifyRouted(ctx context.Context, c *Caller, m *mcp.Message) error {
-	if up.processes && up.childKey(c).mode == modeShared {
-		return nil // it would affect the other callers
+	if k, _ := up.keyFor(c); up.processes && (k.mode == modeShared || k.home && up.isUnclaimed(k)) {
+		return nil // it would affect the other callers, or has no recipient
 	}
 	_, err := route(ctx, up, c, nil, func(up *upstream, k sessionKey) (struct{}, error) { return struct{}{}, up.notifyHeld(ctx, k, c, m) },
 		func(up *upstream, claim record.Claim) (struct{}, error) {
@@ -287,6 +300,9 @@ func (up *upstream) endHeld(ctx context.Context, k sessionKey, c *Caller) {
 
 // listenRouted listens to the caller's process or connection, on any node, until the stream ends.
 func (l *listener) listenRouted(ctx context.Context, up *upstream) error {
+	if err := l.awaitWhile(ctx, func() bool { return up.processes && up.isUnclaimed(up.childKey(l.caller)) }); err != nil {
+		return err
+	}
 	_, err := route(ctx, up, l.caller, nil, func(up *upstream, k sessionKey) (struct{}, error) { return struct{}{}, l.listenHeld(ctx, up, k) },
 		func(up *upstream, claim record.Claim) (struct{}, error) {
 			return struct{}{}, up.ups.forwarder.listen(ctx, up, claim, l)
@@ -297,6 +313,9 @@ func (l *listener) listenRouted(ctx context.Context, up *upstream) error {
 func (l *listener) listenHeld(ctx context.Context, up *upstream, k sessionKey) error {
 	if err := up.checkHeld(k); err != nil {
 		return err
+	}
+	if up.isListing(k) {
+		return l.listenForCatalog(ctx, up, k)
 	}
 	if err := l.awaitDemand(ctx, up, k); err != nil {
 		return err

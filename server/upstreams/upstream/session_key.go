@@ -29,6 +29,7 @@ type sessionKey struct {
 	modern       bool             // for TCP and WebSocket, where each era has separate connections
 	slot         uint32           // index of a shared stdio process; otherwise Caller.isolationID
 	login        uint64           // for a process that holds a personal API key
+	home         bool             // the process serves all clients of its user
 	replica      replicaID        // see perReplica
 	process      string           // the ID of the client's own process
 }

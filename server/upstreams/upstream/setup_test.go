@@ -82,7 +82,7 @@ func NewTest(c TestConfig) *Upstreams {
 	if k.Runner == nil {
 		k.Runner = process.NewRunner(process.Config{})
 	}
-	h := Hosting{k.Self, k.Claims, k.Changes, k.Peers, k.Runner, namedCommands{find: k.Command}, k.Present, func(string, record.Principal, HostUse) {}}
+	h := Hosting{k.Self, k.Claims, k.Changes, k.Peers, k.Runner, nil, namedCommands{find: k.Command}, k.Present, func(string, record.Principal, HostUse) {}}
 	if k.Command == nil {
 		h.programs = NoHosting().programs
 	}
@@ -126,11 +126,13 @@ func (f fakeRecords) Operations(ctx context.Context, u *record.Upstream) ([]reco
 
 func (f fakeCatalog) Mark() []byte { return orZero(f.TestConfig.Mark) }
 
+func (fakeCatalog) Listed(string, string) []byte { return nil }
+
 func (f fakeCatalog) InitializeResult(alias string) []byte {
-	if f.Listed == nil {
+	if f.TestConfig.Listed == nil {
 		return nil
 	}
-	return f.Listed(alias)
+	return f.TestConfig.Listed(alias)
 }
 
 func (f fakeCatalog) Compare(alias, method string, item []byte) (hash [32]byte, conflicts bool) {

@@ -2,6 +2,7 @@ package clustertest
 
 import (
 	"path/filepath"
+	"slices"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -13,10 +14,13 @@ func (c *Cluster) WriteCommands(text string) {
 	c.Settings = append(c.Settings, "upstreams.command_file="+filepath.Join(c.Dir, "commands.yaml"))
 }
 
-// AddCommand registers a stdio upstream with the name of its command. It retries until a node has
-// advertised the command.
+// AddCommand registers a stdio upstream with the name of its command. Unless flags need another
+// isolation, it has one shared process. AddCommand retries until a node has advertised the command.
 func (c *Cluster) AddCommand(alias string, flags ...string) {
 	c.T.Helper()
+	if !slices.Contains(flags, "--isolation") && !slices.Contains(flags, "--personal-key") {
+		flags = append(flags, "--isolation", "shared")
+	}
 	Eventually(c.T, alias+" is registered", func() bool {
 		_, _, code := c.Run(append([]string{"upstreams", "add", alias, "--command", alias}, flags...)...)
 		return code == 0

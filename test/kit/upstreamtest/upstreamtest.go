@@ -24,6 +24,7 @@ type fakes struct {
 func (f fakes) Get(string) (record.Upstream, error)                         { return f.lookup() }
 func (f fakes) Mark() []byte                                                { return f.mark }
 func (fakes) InitializeResult(string) []byte                                { return nil }
+func (fakes) Listed(string, string) []byte                                  { return nil }
 func (fakes) ListChanged(_, _ string)                                       {}
 func (fakes) Compare(_, _ string, _ []byte) (hash [32]byte, conflicts bool) { return hash, false }
 

@@ -49,7 +49,29 @@ func (h *Handlers) removeMember(ctx context.Context, c *operation.Call, r *admin
 	if r.Revoke {
 		return changeMember(ctx, c, r.WriteOptions, r.Node, func(ctx context.Context, _ string) error { return h.removeAndRevoke(ctx, c, r) })
 	}
+	if err := checkNoFiles(ctx, c, r.Node); err != nil { // they must not delay a revocation
+		return adminapi.MemberChange{}, adminapi.Info{}, err
+	}
 	return changeMember(ctx, c, r.WriteOptions, r.Node, h.Membership.Remove)
+}
+
+// checkNoFiles returns an error if node has the files of a stdio server.
+func checkNoFiles(ctx context.Context, c *operation.Call, node string) error {
+	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	for f, err := range view.AllFiles(0, "", "") {
+		if err != nil {
+			return err
+		}
+		if f.Node == node {
+			return fault.New(fault.Conflict, "cannot remove node %s: it has files of upstream %s", node, f.ID.Alias).
+				WithHint("to list its files, run: mcpraft upstreams files --node %s; copy them and add --to NODE, or add --discard", node)
+		}
+	}
+	return nil
 }
 
 func changeMember(ctx context.Context, c *operation.Call, o adminapi.WriteOptions, node string, change func(ctx context.Context, node string) error) (adminapi.MemberChange, adminapi.Info, error) {

@@ -18,6 +18,9 @@ import (
 func upstreamDocument(u *record.Upstream) any {
 	spec := adminapi.UpstreamDocument{UpstreamSpec: adminapi.UpstreamOf(u).UpstreamSpec}
 	spec.OperationsDigest = ""
+	if u.SharesProcess() { // another cluster would use its default
+		spec.SessionMode = record.ModeShared
+	}
 	if u.Disabled {
 		spec.Disabled = new(true)
 	}
@@ -93,6 +96,9 @@ func checkUpstreamDocument(d *objects.Document) error {
 	}
 	for _, rule := range r.Cache {
 		u.Cache = append(u.Cache, rule.Record())
+	}
+	if u.Transport == record.TransportStdio && u.Credential != "" { // the default, which depends on the stored upstream
+		u.SessionMode = cmp.Or(u.SessionMode, record.ModePerPrincipal)
 	}
 	if r.Pin != "report" {
 		u.Pin = r.Pin

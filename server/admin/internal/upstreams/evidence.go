@@ -24,6 +24,7 @@ type upstreamEvidence struct {
 	outcomes  problems.Report
 	unknown   []adminapi.Problem // the nodes whose outcomes are missing
 	members   int
+	files     map[string][]adminapi.FilesOnNode // by alias
 }
 
 // collectEvidence queries all nodes. They probe their failing URLs first, so read Upstream.Health afterward.
@@ -37,6 +38,7 @@ func (h *Handlers) collectEvidence(ctx context.Context, view *fsm.View) (e upstr
 	defer cancel()
 	crew.Go(func() { e.failing = operation.QueryNodes(ctx, nodes, h.Nodes.Failing) })
 	crew.Go(func() { e.responded = operation.QueryNodes(ctx, nodes, h.Nodes.LastResponses) })
+	crew.Go(func() { e.files = h.summarizeFiles(untimed, view) })
 	crew.Wait()
 	return e
 }
@@ -62,6 +64,7 @@ func (e *upstreamEvidence) apply(u *adminapi.Upstream) (state string) {
 	for _, h := range u.Health { // a probe can have just succeeded
 		u.Responded = max(u.Responded, h.Heard)
 	}
+	u.FileNodes = e.files[u.Alias]
 	e.dropOutdatedTimeouts(u)
 	problems.ExcuseProcess(u, e.outcomes[u.Alias])
 	state, _ = u.StateOf()

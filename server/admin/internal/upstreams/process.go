@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/homes"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 )
 
@@ -22,6 +23,8 @@ type Upstreams interface {
 	Log(ctx context.Context, node, alias string, lines int) (upstream.Log, error)
 	Health(ctx context.Context, node, alias string) ([]upstream.Health, error)
 	Stats() []upstream.Stats
+	// Files queries any node about the files of stdio servers.
+	Files(ctx context.Context, node string, q homes.Query) (homes.Report, error)
 	// Try runs a connection test.
 	Try(context.Context, upstream.Trial) (upstream.TrialResult, error)
 	// CheckSecret rejects an upstream that cannot use the node secret that it names.
@@ -116,7 +119,10 @@ func (h *Handlers) processes(ctx context.Context, view *fsm.View, alias string) 
 		return h.Upstreams.Processes(ctx, node, alias)
 	}) {
 		for _, slot := range slots[told.Node] {
-			list = append(list, processOf(told, slot))
+			p := processOf(told, slot)
+			if hasListed := record.SlotOwner(p.Slot) == record.OwnerOf(record.Catalog) && p.PID == 0 && p.Failures == 0 && p.Starting == 0; !hasListed {
+				list = append(list, p)
+			}
 		}
 	}
 	return list, nil

@@ -79,6 +79,9 @@ func (h *Handlers) checkedUpstream(ctx context.Context, c *operation.Call, r *ad
 	if err != nil {
 		return none, err
 	}
+	if err := isolationDefaults(ctx, c, &u, &old); err != nil {
+		return none, err
+	}
 	u.URL, u.FallbackURLs, u.Origin = r.URL, r.FallbackURLs, restoreOrigin(c, r, &old)
 	if !u.Disabled {
 		if err := h.Upstreams.CheckSecret(&u); err != nil {
@@ -241,6 +244,9 @@ func (h *Handlers) describeUpstream(ctx context.Context, c *operation.Call, view
 	}
 	if claim, err := view.Claim(record.ChildClaim(u.Alias, record.ConnectionsSlot)); err == nil {
 		shown.Holder = claim.Node
+	}
+	if m, _ := view.Moves(0, u.Alias); m.From != "" { // the next read reports an error
+		shown.LastMove = &adminapi.Move{From: m.From, To: m.To, At: adminapi.TimeAt(m.At)}
 	}
 	evidence := h.collectEvidence(ctx, view)
 	shown.Health, err = h.health(ctx, view, u)

@@ -30,7 +30,7 @@ func newTree(t *testing.T) *tree {
 	t.Helper()
 	root, err := os.MkdirTemp("", "confine") // short enough for socket paths
 	must(t, err)
-	t.Cleanup(func() { removeAll(root) })
+	t.Cleanup(func() { _ = RemoveAll(root) })
 	root, err = filepath.EvalSymlinks(root)
 	must(t, err)
 	tr := &tree{root: root}

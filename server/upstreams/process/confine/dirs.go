@@ -15,6 +15,7 @@ import (
 // privateDirs manages the directories that belong to one command or one process:
 //
 //	home/NAME   the home directory of a command
+//	cache/NAME  the caches of an upstream's package managers
 //	tmp/NUMBER  a directory that is removed when its process exits
 type privateDirs struct {
 	root  string
@@ -33,10 +34,14 @@ func (d *privateDirs) prepare(s *Sandbox, cmd *exec.Cmd, p *Policy) (err error) 
 		tmpDenied = fixed.covers(tmp) || fixed.leadsThrough(tmp)
 		err = d.replaceUnusable(s, cmd.Env, p, fixed)
 	case Strict:
-		if s.temp, err = d.temporary(s); err == nil {
+		if s.temp, err = d.temporary(s); err == nil && p.Private == nil {
 			s.home, err = d.home(s, p.Home)
+			cmd.Dir = cmp.Or(cmd.Dir, s.home)
 		}
-		cmd.Dir = cmp.Or(cmd.Dir, s.home)
+	}
+	if err == nil && p.Private != nil {
+		err = d.preparePrivate(s, cmd, p)
+		cmd.Dir = cmp.Or(cmd.Dir, s.home, variable(cmd.Env, "HOME"))
 	}
 	if s.temp != "" {
 		cmd.Env = append(cmd.Env, "TMPDIR="+s.temp)
@@ -65,7 +70,7 @@ func (d *privateDirs) replaceUnusable(s *Sandbox, env []string, p *Policy, fixed
 			s.temp, err = d.temporary(s)
 		}
 	}
-	if err != nil || !filepath.IsAbs(variable(env, "HOME")) {
+	if err != nil || !filepath.IsAbs(variable(env, "HOME")) || p.Private != nil && p.Private.ReplaceHome {
 		return err
 	}
 	if home, _ := resolve(variable(env, "HOME")); fixed.covers(home) {
@@ -82,7 +87,7 @@ func (l *Launcher) Warnings(program string, env []string, p *Policy) (warnings [
 	if p.Level != Shield || l.support().ABI < abiMin {
 		return nil
 	}
-	if home := variable(env, "HOME"); filepath.IsAbs(home) {
+	if home := variable(env, "HOME"); filepath.IsAbs(home) && p.Private == nil {
 		if target, _ := resolve(home); newExclusion(p.Protected.Secret, p.Protected.modifiable()).covers(target) {
 			warnings = append(warnings, fmt.Sprintf("the sandbox replaces HOME %s, which is among the node's files, with %s; "+
 				"copy the program's files there, or set another HOME in env", home, filepath.Join(l.dirs.root, "home", p.Home)))
@@ -118,7 +123,7 @@ func (d *privateDirs) home(s *Sandbox, name string) (string, error) {
 // temporary creates a directory that s.Close removes.
 func (d *privateDirs) temporary(s *Sandbox) (string, error) {
 	parent := filepath.Join(d.root, "tmp")
-	d.clean.Do(func() { removeAll(parent) })
+	d.clean.Do(func() { _ = RemoveAll(parent) })
 	parent, err := createResolved(parent)
 	if err != nil {
 		return "", err
@@ -138,16 +143,15 @@ func createResolved(dir string) (string, error) {
 	return filepath.EvalSymlinks(dir)
 }
 
-// removeAll removes dir, including read-only subdirectories such as those of Go's module cache.
-// Anything that remains is removed after the node's next start.
-func removeAll(dir string) {
+// RemoveAll removes dir, including read-only subdirectories such as those of Go's module cache.
+func RemoveAll(dir string) error {
 	if os.RemoveAll(dir) == nil {
-		return
+		return nil
 	}
 	_ = os.Chmod(dir, 0o700)
 	root, err := os.OpenRoot(dir) // the program chose the contents, so links must not lead outside
 	if err != nil {
-		return
+		return err
 	}
 	defer root.Close()
 	_ = fs.WalkDir(root.FS(), ".", func(path string, entry fs.DirEntry, err error) error {
@@ -156,7 +160,7 @@ func removeAll(dir string) {
 		}
 		return nil
 	})
-	_ = os.RemoveAll(dir)
+	return os.RemoveAll(dir)
 }
 
 // variable returns the value of the last entry for name in env.

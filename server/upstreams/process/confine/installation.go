@@ -35,6 +35,3 @@ func (in *Installation) replaceHome(cmd *exec.Cmd) {
 		}
 	}
 }
-
-// RemoveAll removes a directory whose content a program has chosen.
-func RemoveAll(dir string) { removeAll(dir) }

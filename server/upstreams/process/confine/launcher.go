@@ -60,7 +60,8 @@ type Sandbox struct {
 	// policy's network is Proxied or Observed. The caller must serve it.
 	Proxy net.Listener
 
-	home, temp string   // private directories; "" if the program uses the node's
+	home, temp string // private directories; "" if the program uses the node's
+	cache      string
 	remove     []string // directories that Close removes
 
 	exposesSecret func() bool // nil without rules
@@ -72,7 +73,7 @@ func (s *Sandbox) ExposesSecret() bool { return s.exposesSecret != nil && s.expo
 
 // Start starts cmd under p. cmd.Env must be the program's complete environment, to which Start adds
 // the variables for the private directories and the proxy. If cmd.Dir is empty, the program runs in
-// its private home directory under Strict, and otherwise in the root directory.
+// its home directory under Strict or with p.Private, and otherwise in the root directory.
 func (l *Launcher) Start(cmd *exec.Cmd, p *Policy) (_ *Sandbox, err error) {
 	s := new(Sandbox)
 	if s.Plan, err = l.Plan(p); err != nil {
@@ -120,6 +121,6 @@ func (s *Sandbox) Close() {
 		s.Proxy.Close()
 	}
 	for _, dir := range s.remove {
-		removeAll(dir)
+		_ = RemoveAll(dir) // anything that remains is removed after the node's next start
 	}
 }

@@ -46,6 +46,8 @@ type Policy struct {
 	Untrusted    bool
 	Installation Installation
 
+	Private *PrivateDirs // if not nil, it replaces Home
+
 	// The remaining fields apply only to Strict.
 	Read, Write []string // files and directories; Write implies Read
 	Network     Network

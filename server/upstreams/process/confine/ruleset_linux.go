@@ -99,7 +99,7 @@ func (r *ruleset) grantPolicy(s *Sandbox, cmd *exec.Cmd, p *Policy) error {
 	}{
 		{readable, readRights, newExclusion(secrets)},
 		{writable, writeRights, newExclusion(secrets, p.Protected.modifiable())},
-		{resolveAll([]string{s.home, s.temp}), readRights | writeRights, newExclusion()},
+		{resolveAll([]string{s.home, s.temp, s.cache}), readRights | writeRights, newExclusion()},
 	} {
 		inodes := inodesOf(g.except)
 		for _, path := range g.paths {

@@ -18,6 +18,12 @@ import (
 // For an update, the kubelet writes a new directory, replaces the link and removes the old directory.
 const dataLink = "..data"
 
+// IsVolume reports whether dir is a Kubernetes volume, whose files only the kubelet writes.
+func IsVolume(dir string) bool {
+	_, err := os.Readlink(filepath.Join(dir, dataLink))
+	return err == nil
+}
+
 // unversioned removes the version directories of volumes from a clean, absolute path, so that all
 // versions of a file have one name. It does not use the file system, so it cannot race with an update.
 func unversioned(path string) string {

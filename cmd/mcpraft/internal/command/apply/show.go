@@ -71,7 +71,6 @@ func (r *result) show(a *cli.App, dryRun bool) error {
 		for _, warning := range r.Warnings {
 			a.Note("warning: %s", warning)
 		}
-		a.NoteSharingIn(&r.Plan)
 		for _, conflict := range r.Conflicts[:min(len(r.Conflicts), maxConflicts)] {
 			a.Note("conflict: %s", conflict)
 		}

@@ -63,7 +63,6 @@ func (r *devRun) awaitDocuments(ctx context.Context, client *adminapi.Client) er
 		for _, warning := range plan.Warnings {
 			r.app.Note("warning: %s", warning)
 		}
-		r.app.NoteSharingIn(&plan)
 		return err
 	}
 	return nil

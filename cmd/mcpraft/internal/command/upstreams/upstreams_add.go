@@ -82,7 +82,7 @@ standard error. A server that does not respond stays registered and is retried.`
   mcpraft upstreams add old https://old.example/sse --transport sse
   mcpraft upstreams add ticker tls://ticker.example:7443
   mcpraft upstreams add files --command mcp_files --isolation per_session
-  mcpraft upstreams add notes --command mcp_notes --recovery takeover --health-threshold 3`,
+  mcpraft upstreams add notes --command mcp_notes --isolation shared --recovery takeover --health-threshold 3`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if entry.given(cmd) != "" {
@@ -181,17 +181,10 @@ func (s *upstreamSave) show(ctx context.Context, c *adminapi.Client, done cli.Ch
 		return err
 	}
 	s.notePinned()
-	if s.startsSharing {
-		a.NoteSharing(isolateCommand(alias)+cli.TextIf(spec.Recovery == record.RecoverTakeover, " --recovery restart"), alias)
-	}
 	if spec.Disabled {
 		return nil
 	}
 	return s.finishSetup(ctx, c, done.Revision, more)
-}
-
-func isolateCommand(alias string) string {
-	return "run: mcpraft upstreams set " + alias + " --isolation per_principal"
 }
 
 // upstreamFlags are the flags of add and set that are not plain fields of the upstream.
@@ -228,6 +221,7 @@ func (u *upstreamFlags) add(a *cli.App, cmd *cobra.Command) {
 	addWaitFlag(a, cmd, &u.wait)
 	_ = cmd.RegisterFlagCompletionFunc("transport", cobra.FixedCompletions(
 		[]string{record.TransportHTTP, record.TransportSSE, record.TransportTCP, record.TransportWebSocket, record.TransportStdio, record.TransportClient}, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("files", cobra.FixedCompletions([]string{record.FilesKeep, record.FilesDiscard}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("balance", cobra.FixedCompletions([]string{record.BalanceURLs, record.BalanceDNS}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("protocol-version", cobra.FixedCompletions(
 		append(cli.Map(mcp.Versions(), func(v mcp.Version) string { return string(v) }), "auto"), cobra.ShellCompDirectiveNoFileComp))
@@ -250,7 +244,8 @@ func specFlags(f *pflag.FlagSet, spec *adminapi.UpstreamSpec) {
 	f.BoolVar(&spec.Plain, "plain", spec.Plain, "allow tcp:// beyond loopback, where calls and credentials travel unencrypted")
 	f.StringVar(&spec.Command, "command", spec.Command, "stdio: `NAME` of a command in the nodes' configuration")
 	f.StringVar(&spec.SessionMode, "session-mode", spec.SessionMode, "how upstream sessions are shared: shared, per_principal, per_session or per_call")
-	f.StringVar(&spec.SessionMode, "isolation", spec.SessionMode, "stdio: how processes are shared: shared (the default), per_principal or per_session")
+	f.StringVar(&spec.SessionMode, "isolation", spec.SessionMode, "stdio: who has a separate process and home: per_principal (each user, the default), per_session or shared")
+	f.StringVar(&spec.Files, "files", spec.Files, "stdio: keep (homes persist, and a process stays on the node with its files, the default) or discard (homes are temporary, and processes always fail over)")
 	duration(&spec.RequestTimeout, "request-timeout", "timeout for each request to the server (default: the node's setting)")
 	f.Var(specSize{&spec.MaxResult}, "max-result", "REST: `SIZE` at which results are truncated, from 1KiB to 16MiB (default 64KiB)")
 	f.Lookup("max-result").DefValue = ""

@@ -51,7 +51,7 @@ func (r *importRun) replace(ctx context.Context, a mcpconn.Adoption) error {
 
 	spec := old.UpstreamSpec
 	if r.inClient || old.Transport != record.TransportStdio || a.Discard {
-		spec = adminapi.UpstreamSpec{Transport: record.TransportStdio, Command: alias, RequireSandbox: string(confine.Off)}
+		spec = adminapi.UpstreamSpec{Transport: record.TransportStdio, Command: alias, SessionMode: record.ModeShared, RequireSandbox: string(confine.Off)}
 		if r.inClient {
 			spec = clientSpec(alias, a.Server.Name)
 		}

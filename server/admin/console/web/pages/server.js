@@ -22,6 +22,7 @@ import { loginAction, otherActions, ServerBadge, testAction } from './server-act
 import { Cache } from './server-cache.js';
 import { Prompts, Resources, Tools, TopTools } from './server-catalog.js';
 import { Events } from './server-events.js';
+import { Files } from './server-files.js';
 import { Incompatible } from './server-incompatible.js';
 import { Processes } from './server-processes.js';
 import { Replicas } from './server-replicas.js';
@@ -38,6 +39,7 @@ const tabsOf = (u) => [
 	{ name: 'access', title: 'Access', View: Access },
 	u.login && can('connections.list') && { name: 'connections', title: 'Connections', View: Connections },
 	u.transport === 'stdio' && { name: 'processes', title: 'Processes', View: Processes },
+	u.transport === 'stdio' && { name: 'files', title: 'Files', View: Files },
 	{ name: 'cache', title: 'Cache', View: Cache },
 	{ name: 'events', title: 'Events', View: Events },
 	{ name: 'settings', title: 'Settings', View: Settings },
@@ -76,6 +78,7 @@ function StatusBanner({ server: u }) {
 	const shortcuts = {
 		upstream_down: u.transport === 'stdio' && link('processes', 'View its logs'),
 		upstream_errors: can('audit.read') && html`<a href=${callsHref({ show: 'errors', server: u.alias })}>View the calls</a>`,
+		upstream_files: link('files', 'View the files'),
 		upstream_override: link('tools', 'View the tools'),
 		upstream_review: link('tools', 'Review definitions'),
 	};
@@ -149,6 +152,8 @@ function Settings({ server: u }) {
 		['Health check', inClients(u) ? 'None' : sentence(list(u.health_check)) || 'Default'],
 		['Pool', sentence(list(u.pool)) || 'Default'],
 		['Recovery', u.transport === 'stdio' && sentence(u.recovery || 'restart')],
+		['Files', u.transport === 'stdio' && sentence(u.files || 'not tracked')],
+		['Last move', u.last_move && html`From ${u.last_move.from} to ${u.last_move.to}, <${Time} at=${u.last_move.at} />`],
 		['Required sandbox', u.transport === 'stdio' && sentence(u.require_sandbox || 'off')],
 		['Incompatible tools', u.withhold_incompatible ? 'Withheld' : 'Listed'],
 		['Client certificate', u.client_credential],

@@ -126,3 +126,14 @@ func (sl *Slot) Drain() <-chan struct{} {
 	close(empty)
 	return empty
 }
+
+// StopIfIdle drains the slot's process if it has started and has been idle for d. It reports whether the slot still
+// has a process, or is about to start one.
+func (sl *Slot) StopIfIdle(d time.Duration) bool {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	if sl.child != nil && sl.start == nil {
+		sl.child.DrainIfIdle(d)
+	}
+	return sl.child != nil || sl.start != nil
+}

@@ -96,3 +96,10 @@ func (t *Table) AwaitInstall(ctx context.Context, name string, command process.C
 		}
 	}, nil
 }
+
+// HasRun reports whether the last start under name has succeeded.
+func (t *Table) HasRun(name string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.commands[name] != nil && t.commands[name].lastStarted.Path != ""
+}

@@ -1,0 +1,36 @@
+package problems
+
+import (
+	"fmt"
+
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// ofFiles returns a problem for each node whose files of u are not served.
+func ofFiles(u *adminapi.Upstream) (list []adminapi.Problem) {
+	for _, f := range u.FileNodes {
+		var reason, remedy string
+		switch f.State {
+		case adminapi.FilesUnavailable:
+			reason, remedy = "are on "+f.Node+", which is unavailable", "Start "+f.Node+", or move a copy with --to, or --discard them"
+		case adminapi.FilesMissing:
+			reason, remedy = "are missing on "+f.Node, "Restore them and confirm with --to "+f.Node+", or --discard them"
+		case adminapi.FilesStranded:
+			reason, remedy = "are on "+f.Node+", apart from the files that all users share", "Copy them to the node with the shared files, and move them with --to"
+		default:
+			continue
+		}
+		whose := fmt.Sprintf("the files of %d users", f.Users)
+		if f.Shared {
+			whose = "its files"
+		} else if f.Users == 1 {
+			whose = "the files of 1 user"
+		}
+		list = append(list, adminapi.Problem{
+			Level: adminapi.ProblemFail, Kind: adminapi.ProblemUpstreamFiles, Upstream: u.Alias, Node: f.Node,
+			Text:     fmt.Sprintf("upstream %s cannot serve files: %s %s", u.Alias, whose, reason),
+			NextStep: fmt.Sprintf("%s. To list them, run: mcpraft upstreams files %s --node %s", remedy, u.Alias, f.Node),
+		})
+	}
+	return list
+}

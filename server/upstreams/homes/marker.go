@@ -1,0 +1,87 @@
+package homes
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/storage/durable"
+)
+
+// Suffixes of the files next to a home.
+const (
+	markerSuffix = ".json"
+	movedSuffix  = ".moved"
+)
+
+const markerVersion = 1
+
+// A marker describes the files of one owner on this node. The zero value stands for a missing marker.
+type marker struct {
+	Version int              `json:"version"`
+	User    record.Principal `json:"user,omitzero"`
+	Created record.LogTime   `json:"created"`
+	Paths   []string         `json:"paths,omitempty"` // that the server needs
+	Written bool             `json:"written,omitempty"`
+}
+
+// readMarker reads the marker of the given home.
+func readMarker(home string) (marker, error) {
+	data, err := os.ReadFile(home + markerSuffix)
+	if errors.Is(err, fs.ErrNotExist) {
+		return marker{}, nil
+	} else if err != nil {
+		return marker{}, err
+	}
+	m, err := parseMarker(data)
+	if err != nil {
+		return marker{}, fmt.Errorf("cannot read %s: %w", home+markerSuffix, err)
+	}
+	return m, nil
+}
+
+func parseMarker(data []byte) (m marker, err error) {
+	if err = json.Unmarshal(data, &m); err == nil && m.Version != markerVersion {
+		err = fmt.Errorf("it has version %d, but this binary supports %d", m.Version, markerVersion)
+	}
+	return m, err
+}
+
+func (m marker) write(home string) error {
+	m.Version = markerVersion
+	data, _ := json.Marshal(m) // cannot fail
+	if err := durable.MkdirAll(durable.OS, filepath.Dir(home), 0o700); err != nil {
+		return err
+	}
+	return durable.Replace(home+markerSuffix, append(data, '\n'), durable.Options{})
+}
+
+// exists reports whether path exists. It returns true if that is unknown.
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// maxEmptyDirs is the number of directories from which a home counts as having files, to limit the work for each call.
+const maxEmptyDirs = 256
+
+// hasFiles reports whether a home has anything other than directories, pipes and sockets.
+func hasFiles(home string) (found bool) {
+	seen := 0
+	_ = filepath.WalkDir(home+"/", func(_ string, entry fs.DirEntry, err error) error { // the slash follows a link to another disk
+		if seen++; err != nil {
+			found = !errors.Is(err, fs.ErrNotExist)
+		} else {
+			found = entry.Type().IsRegular() || entry.Type() == fs.ModeSymlink || seen > maxEmptyDirs
+		}
+		if found {
+			return fs.SkipAll
+		}
+		return nil
+	})
+	return found
+}

@@ -1,0 +1,178 @@
+package homes
+
+import (
+	"context"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/raftnode/peerop"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
+)
+
+const (
+	maxReported    = 1000 // entries in each list of a Report
+	measureTimeout = 2 * time.Second
+)
+
+var opQuery = peer.Op[Query, Report](peerop.UpstreamFiles)
+
+// A Query asks a node about its files (docs/format/files.md).
+type Query struct {
+	Alias    string `cbor:"1,keyasint,omitempty"` // "" means all upstreams
+	MinIndex uint64 `cbor:"2,keyasint,omitempty"` // the node applies this entry first
+	Scan     bool   `cbor:"3,keyasint,omitempty"` // the node acts on moves and discards first
+
+	Accept  *record.Files `cbor:"4,keyasint,omitempty"` // the node must have a copy, which it can use from then on
+	Measure []string      `cbor:"5,keyasint,omitempty"` // owners
+	Unused  bool          `cbor:"6,keyasint,omitempty"` // the report lists the unused copies
+}
+
+// A Report is the response to a Query.
+type Report struct {
+	Dir     string `cbor:"1,keyasint,omitempty"` // holds ALIAS/OWNER
+	Leaving bool   `cbor:"2,keyasint,omitempty"` // the node starts no process
+
+	Missing []string        `cbor:"3,keyasint,omitempty"` // results of fsm.FilesKey
+	Unused  []record.Files  `cbor:"4,keyasint,omitempty"` // as of the last scan
+	Sizes   map[string]Size `cbor:"5,keyasint,omitempty"` // by owner; omits those that took too long
+}
+
+// A Size summarizes the regular files of one owner.
+type Size struct {
+	Bytes    int64 `cbor:"1,keyasint,omitempty"`
+	Modified int64 `cbor:"2,keyasint,omitempty"` // the latest, in Unix seconds
+
+	Paths []string `cbor:"3,keyasint,omitempty"` // outside the home, as this node names them
+}
+
+// Query sends q to a node, which can be this node.
+func (s *Store) Query(ctx context.Context, node string, q Query) (Report, error) {
+	if node == s.c.Self {
+		return s.report(ctx, q)
+	}
+	return opQuery.Call(ctx, s.node, node, q)
+}
+
+func (s *Store) report(ctx context.Context, q Query) (r Report, err error) {
+	if q.MinIndex != 0 {
+		err = s.catchUp(ctx, q.MinIndex)
+	}
+	if err == nil && q.Scan {
+		_ = s.scan(ctx) // Run tries again, and reports errors
+	}
+	if err == nil && q.Accept != nil {
+		err = s.accept(ctx, q.Accept)
+	}
+	if err != nil {
+		return r, err
+	}
+	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return r, err
+	}
+	defer view.Close()
+	r = Report{Dir: filepath.Join(s.c.Dir, "files"), Leaving: s.leaving(), Sizes: make(map[string]Size)}
+	for f, err := range view.AllFiles(0, q.Alias, "") {
+		if err != nil {
+			return r, err
+		}
+		var c process.Command
+		if len(f.Paths) > 0 {
+			_, c = s.upstream(ctx, f.ID.Alias)
+		}
+		if len(r.Missing) < maxReported && s.missing(f, &c) != "" {
+			r.Missing = append(r.Missing, fsm.FilesKey(f.ID.Alias, f.ID.Owner()))
+		}
+	}
+	if q.Unused {
+		s.mu.Lock()
+		r.Unused = slices.DeleteFunc(slices.Clone(s.unused), func(f record.Files) bool { return f.ID.Alias != q.Alias })
+		s.mu.Unlock()
+		r.Unused = r.Unused[:min(len(r.Unused), maxReported)]
+	}
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+	for _, owner := range q.Measure {
+		if size, err := measure(ctx, filepath.Join(r.Dir, q.Alias, owner)); err == nil {
+			r.Sizes[owner] = size
+		}
+	}
+	return r, nil
+}
+
+// upstream returns an upstream and its command on this node. Either is the zero value if it is unknown.
+func (s *Store) upstream(ctx context.Context, alias string) (u record.Upstream, c process.Command) {
+	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return u, c
+	}
+	defer view.Close()
+	if u, err = view.Upstream(0, alias); err == nil {
+		c, _ = s.command(ctx, &u)
+	}
+	return u, c
+}
+
+// accept checks that this node has a copy of f, and writes its marker. A command can name other directories on each
+// node, so paths are compared by their last element.
+func (s *Store) accept(ctx context.Context, f *record.Files) error {
+	home := s.path(f.ID)
+	u, c := s.upstream(ctx, f.ID.Alias)
+	if c.Path == "" && !u.Disabled {
+		return fault.New(fault.Unsupported, "node %s cannot run the command %q", s.c.Self, u.Command).WithHint("add it to upstreams.commands in that node's configuration")
+	}
+	m := marker{User: f.ID.User, Written: f.Written}
+	for _, p := range namedPaths(&c, true) {
+		if slices.ContainsFunc(f.Paths, func(path string) bool { return filepath.Base(path) == filepath.Base(p.path) }) {
+			m.Paths = append(m.Paths, p.path)
+		}
+	}
+	needed := m.Paths
+	if f.Home {
+		needed = append([]string{home}, needed...)
+	}
+	if i := slices.IndexFunc(needed, func(path string) bool { return !exists(path) }); i >= 0 {
+		return fault.New(fault.Precondition, "cannot move the files of upstream %s: node %s has no %s", f.ID.Alias, s.c.Self, needed[i]).
+			WithHint("copy the files there first; to see their paths, run: mcpraft upstreams files %s", f.ID.Alias)
+	}
+	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	m.Created = view.Meta().LogTime
+	s.disk.acquire()
+	defer s.disk.release()
+	return m.write(home)
+}
+
+// measure returns the size of a home, and of the paths in its marker.
+func measure(ctx context.Context, home string) (size Size, err error) {
+	m, err := readMarker(home)
+	size.Paths = m.Paths
+	roots := []string{home}
+	for _, path := range m.Paths {
+		roots = append(roots, path, path+"-wal")
+	}
+	for _, root := range roots {
+		if target, missing := filepath.EvalSymlinks(root); missing == nil && err == nil {
+			err = filepath.WalkDir(target, func(_ string, entry fs.DirEntry, err error) error {
+				if err != nil || !entry.Type().IsRegular() {
+					return ctx.Err() // a file can be deleted meanwhile
+				}
+				if info, err := entry.Info(); err == nil {
+					size.Bytes, size.Modified = size.Bytes+info.Size(), max(size.Modified, info.ModTime().Unix())
+				}
+				return ctx.Err()
+			})
+		}
+	}
+	return size, err
+}

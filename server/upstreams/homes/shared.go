@@ -1,0 +1,113 @@
+package homes
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
+)
+
+// notifyTimeout is the time for another node to apply a new binding. A node that takes longer loses its lease.
+const notifyTimeout = 3 * time.Second
+
+// bindPaths binds a whole upstream to this node. It returns when the processes on other nodes no longer receive
+// requests, because they would serve their own copies of the paths.
+func (s *Store) bindPaths(ctx context.Context, f record.Files) error {
+	f.Paths = f.Paths[:min(len(f.Paths), record.MaxFilePaths)]
+	others, err := s.markPaths(ctx, f)
+	if err != nil {
+		return err
+	}
+	index, err := s.propose(ctx, &fsm.BindFiles{Files: f})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, notifyTimeout)
+	defer cancel()
+	supervise.Map(others, func(node string) error {
+		_, err := s.Query(ctx, node, Query{Alias: f.ID.Alias, MinIndex: index})
+		return err
+	})
+	return nil
+}
+
+// markPaths adds the paths of f to its marker, and returns the other nodes that run processes of the upstream.
+func (s *Store) markPaths(ctx context.Context, f record.Files) ([]string, error) {
+	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return nil, err
+	}
+	defer view.Close()
+	nodes := make(map[string]bool)
+	for claim, err := range view.Claims(record.ChildClaim(f.ID.Alias, "")) {
+		if err != nil {
+			return nil, err
+		}
+		nodes[claim.Node] = true
+	}
+	delete(nodes, s.c.Self)
+	s.disk.acquire()
+	defer s.disk.release()
+	m, err := readMarker(s.path(f.ID))
+	if err != nil {
+		return nil, err
+	}
+	if m.Version == 0 {
+		m.Created = view.Meta().LogTime
+	}
+	m.Paths, m.Written = slices.Compact(slices.Sorted(slices.Values(append(m.Paths, f.Paths...)))), m.Written || f.Written
+	return slices.Collect(maps.Keys(nodes)), m.write(s.path(f.ID))
+}
+
+// forgetDeleted removes from the marker the files that a process has written and then deleted, such as a lock file.
+// s.disk must be held.
+func (s *Store) forgetDeleted(f record.Files) error {
+	deleted := func(path string) bool { return slices.Contains(f.Paths, path) && !exists(path) }
+	if !f.Written || !slices.ContainsFunc(f.Paths, deleted) {
+		return nil
+	}
+	m, err := readMarker(s.path(f.ID))
+	if err != nil || m.Version == 0 {
+		return err
+	}
+	m.Paths = slices.DeleteFunc(m.Paths, deleted)
+	return m.write(s.path(f.ID))
+}
+
+// missing returns a path that this node should have according to f, but lacks, or "". c is the upstream's command.
+func (s *Store) missing(f record.Files, c *process.Command) string {
+	if f.Node != s.c.Self {
+		return ""
+	}
+	home := s.path(f.ID)
+	if f.Home && !exists(home) {
+		return home
+	}
+	if len(f.Paths) == 0 {
+		return ""
+	}
+	m, err := readMarker(home)
+	if err != nil || m.Version == 0 { // the disk was replaced, so a path that exists can be empty
+		return home + markerSuffix
+	}
+	for _, p := range namedPaths(c, true) {
+		if slices.Contains(m.Paths, p.path) && !exists(p.path) {
+			return p.path
+		}
+	}
+	return ""
+}
+
+// missingError omits the path from its message, which the client receives.
+func (s *Store) missingError(id record.FilesID, path string) error {
+	s.c.Logger.Warn("the files of a stdio server are missing", "upstream", id.Alias, "path", path)
+	return fault.New(fault.Unavailable, "upstream %q: its files are missing on node %s", id.Alias, s.c.Self).
+		WithHint("an administrator can restore or discard them; to see their paths, run: mcpraft upstreams files %s", id.Alias)
+}

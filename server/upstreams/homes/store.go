@@ -1,0 +1,158 @@
+package homes
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"path/filepath"
+	"sync"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/wait"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
+)
+
+// maxKnown limits the cached bindings. Others are read from the replica on demand.
+const maxKnown = 1 << 16
+
+// ErrElsewhere reports that the files of a process are on another node, or were just discarded.
+var ErrElsewhere = errors.New("the files have moved")
+
+// A Node is the cluster node that a Store runs on. *raftnode.Node implements it.
+type Node interface {
+	raftnode.Replica
+	Watch(func(changes []fsm.Change))
+	Handle(op uint16, h peer.Handler)
+	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
+}
+
+// Config holds the options of a Store.
+type Config struct {
+	Self   string // this node's name
+	Dir    string // holds the private directories of sandboxes
+	Logger *slog.Logger
+}
+
+// A Store manages the files of stdio servers on one node. It is safe for concurrent use.
+type Store struct {
+	c       Config
+	node    Node
+	command func(context.Context, *record.Upstream) (process.Command, bool)
+	leaving func() bool
+	wake    chan struct{} // capacity 1; triggers a scan
+
+	disk lock           // held while directories are created or removed; guards open
+	open map[*Home]bool // whose processes have not exited
+
+	mu         sync.Mutex
+	known      map[key]record.Files
+	generation uint64         // counts changes, so that a read that raced with one is not cached
+	unused     []record.Files // copies that the last scan has found
+}
+
+type key struct{ alias, owner string }
+
+// A lock is a mutex that can be held during a commit, which would stop virtual time.
+type lock chan struct{}
+
+func (l lock) acquire() { l <- struct{}{} }
+func (l lock) release() { <-l }
+
+// New returns a Store, and registers its peer call. command returns this node's command for an upstream. leaving
+// reports whether this node starts no processes, because it is about to stop.
+func New(node Node, command func(context.Context, *record.Upstream) (process.Command, bool), leaving func() bool, c Config) *Store {
+	s := &Store{
+		c: c, node: node, command: command, leaving: leaving, wake: make(chan struct{}, 1),
+		disk: make(lock, 1), open: make(map[*Home]bool), known: make(map[key]record.Files),
+	}
+	node.Handle(opQuery.ServedBy(func(ctx context.Context, _ peer.From, q Query) (Report, error) { return s.report(ctx, q) }))
+	node.Watch(s.watch)
+	return s
+}
+
+func (s *Store) watch(changes []fsm.Change) {
+	for _, c := range changes {
+		switch c.Kind {
+		case fsm.ChangedFiles, fsm.ChangedAll:
+			s.invalidate()
+			wait.Wake(s.wake)
+		case fsm.ChangedErasure, fsm.ChangedUpstream:
+			wait.Wake(s.wake)
+		}
+	}
+}
+
+func (s *Store) invalidate() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.known)
+	s.generation++
+}
+
+// binding returns a record from the local replica, or the zero value if there is none.
+func (s *Store) binding(k key) (record.Files, error) {
+	s.mu.Lock()
+	f, ok := s.known[k]
+	generation := s.generation
+	s.mu.Unlock()
+	if ok || k.owner == "" {
+		return f, nil
+	}
+	view, _, err := s.node.Read(context.Background(), raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return f, err
+	}
+	defer view.Close()
+	if f, err = view.Files(0, k.alias, k.owner); err != nil {
+		return f, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.generation == generation && len(s.known) < maxKnown {
+		s.known[k] = f
+	}
+	return f, nil
+}
+
+// Shared returns the binding of a whole upstream. Its Node is "" if there is none, or if it cannot be read.
+func (s *Store) Shared(alias string) record.Files {
+	f, _ := s.binding(key{alias, record.SharedFiles}) // Open and Begin report the error
+	return f
+}
+
+// NodeOf returns the node that has the files for the process in slot, or "" if none is known. If there are two such
+// nodes, it returns one that is not this node.
+func (s *Store) NodeOf(alias, slot string) string {
+	own, _ := s.binding(key{alias, record.FilesOwner(slot)}) // as in Shared
+	if shared := s.Shared(alias); own.Node == "" || own.Node == s.c.Self && shared.Node != "" {
+		return shared.Node
+	}
+	return own.Node
+}
+
+// propose commits c, and waits until this node has applied it. It returns the index of the commit.
+func (s *Store) propose(ctx context.Context, c fsm.Command) (index uint64, err error) {
+	receipt, err := s.node.Propose(ctx, raftnode.Request{Actor: record.Principal{Issuer: record.NodeIssuer, Subject: s.c.Self}, Command: c})
+	if err != nil {
+		return 0, err
+	}
+	return receipt.Index, s.catchUp(ctx, receipt.Index)
+}
+
+// catchUp waits until the cached bindings include the entry at index.
+func (s *Store) catchUp(ctx context.Context, index uint64) error {
+	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any, MinIndex: index})
+	if err == nil {
+		view.Close()
+		s.invalidate()
+	}
+	return err
+}
+
+// path returns the home directory of id.
+func (s *Store) path(id record.FilesID) string {
+	return filepath.Join(s.c.Dir, "files", id.Alias, id.Owner())
+}

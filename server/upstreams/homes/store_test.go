@@ -1,0 +1,184 @@
+package homes
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
+	"github.com/mcpraft/mcpraft/test/model/cluster"
+)
+
+var (
+	notes = record.Upstream{Alias: "notes", Transport: record.TransportStdio, Command: "notes", SessionMode: record.ModePerPrincipal, Files: record.FilesKeep}
+	ann   = record.FilesID{Alias: "notes", User: record.Principal{Issuer: "corp", Subject: "ann"}}
+	bob   = record.FilesID{Alias: "notes", User: record.Principal{Issuer: "corp", Subject: "bob"}}
+)
+
+// A world has two nodes, each with a directory for the path that the command names.
+type world struct {
+	*testing.T
+	cluster *cluster.Cluster
+	n1, n2  *Store
+}
+
+func newWorld(t *testing.T, dirs ...string) *world {
+	w := &world{T: t, cluster: cluster.New(t, t.Context())}
+	dirs = append(dirs, t.TempDir(), t.TempDir())
+	start := func(name, dir string) (s *Store) {
+		command := func(context.Context, *record.Upstream) (process.Command, bool) {
+			return process.Command{Path: "notes", Env: []string{"DB=" + dir + "/data/notes.db"}, Sandbox: confine.Policy{Level: confine.Shield}}, true
+		}
+		w.cluster.Start(name, func(n *cluster.Node) {
+			s = New(n, command, func() bool { return false }, Config{Self: name, Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+		})
+		return s
+	}
+	w.n1, w.n2 = start("n1", dirs[0]), start("n2", dirs[1])
+	w.cluster.Announce()
+	w.commit(&fsm.PutUpstream{Upstream: notes})
+	return w
+}
+
+func (w *world) check(err error) {
+	w.Helper()
+	if err != nil {
+		w.Fatal(err)
+	}
+}
+
+func (w *world) commit(c fsm.Command) {
+	w.Helper()
+	index, err := w.n1.propose(w.Context(), c)
+	w.check(errors.Join(err, w.n2.catchUp(w.Context(), index)))
+}
+
+func (w *world) open(s *Store, id record.FilesID) (*Home, error) {
+	c, _ := s.command(w.Context(), &notes)
+	return s.Open(w.Context(), &notes, record.HomeSlot(id.User, ""), &id, &c)
+}
+
+// save starts a process that writes a file in its home.
+func (w *world) save(s *Store, id record.FilesID) *Home {
+	w.Helper()
+	h, err := w.open(s, id)
+	w.check(err)
+	write(w.T, h.dir+"/notes.txt", "milk")
+	w.check(h.End(w.Context()))
+	return h
+}
+
+func (w *world) wantNode(id record.FilesID, want string) {
+	w.Helper()
+	view, err := w.cluster.View()
+	w.check(err)
+	defer view.Close()
+	if f, err := view.Files(0, id.Alias, id.Owner()); err != nil || f.Node != want {
+		w.Fatalf("the files are on %q, want %q: %v", f.Node, want, err)
+	}
+}
+
+func TestFirstFileBindsOnlyItsUser(t *testing.T) {
+	w := newWorld(t)
+	empty, err := w.open(w.n1, bob)
+	w.check(err)
+	w.check(os.MkdirAll(empty.dir+"/.cache", 0o700))
+	w.check(empty.End(t.Context()))
+	late, err := w.open(w.n2, ann)
+	w.check(err)
+	w.save(w.n1, ann)
+	w.wantNode(ann, "n1")
+	w.wantNode(bob, "")
+
+	write(t, late.dir+"/notes.txt", "tea")
+	if late.End(t.Context()) == nil {
+		t.Error("a second node acknowledged a write")
+	}
+	late.Close(t.Context())
+	if w.check(w.n2.scan(t.Context())); len(w.n2.unused) != 1 || !hasFiles(late.dir) {
+		t.Errorf("unused copies = %v", w.n2.unused)
+	}
+}
+
+func TestMissingHomeIsNeverReplaced(t *testing.T) {
+	w := newWorld(t)
+	h := w.save(w.n1, ann)
+	w.check(os.RemoveAll(h.dir))
+	_, reopened := w.open(w.n1, ann)
+	for _, err := range []error{h.Begin(), reopened} {
+		if err == nil || !strings.Contains(err.Error(), "missing on node n1") || exists(h.dir) {
+			t.Errorf("error = %v", err)
+		}
+	}
+}
+
+func TestNamedPathBindsAllUsers(t *testing.T) {
+	w := newWorld(t)
+	other, err := w.open(w.n2, bob)
+	w.check(errors.Join(err, other.End(t.Context())))
+	w.commit(&fsm.AcquireClaim{Claim: record.Claim{Name: record.ChildClaim("notes", other.slot), Node: "n2", Process: record.ID{2}}})
+	h, err := w.open(w.n1, ann)
+	w.check(err)
+	db := h.paths[0].path
+	write(t, db, "milk")
+	w.check(h.End(t.Context()))
+	if err := other.Begin(); !errors.Is(err, ErrElsewhere) {
+		t.Errorf("another node serves its own path: %v", err)
+	}
+	h.Close(t.Context())
+	w.check(os.Remove(db))
+	if _, err := w.open(w.n1, bob); err == nil {
+		t.Error("a process started without the file")
+	}
+}
+
+func TestNodeAnnouncesFilesAfterARestore(t *testing.T) {
+	before := newWorld(t)
+	before.save(before.n2, ann)
+	w := newWorld(t, before.n1.c.Dir, before.n2.c.Dir)
+	w.check(w.n2.scan(t.Context()))
+	w.wantNode(ann, "n2")
+}
+
+func TestMoveRetainsTheOriginalUntilAnErasure(t *testing.T) {
+	w := newWorld(t)
+	h := w.save(w.n1, ann)
+	moving := &record.Files{ID: ann, Node: "n1", Home: true}
+	if w.n2.accept(t.Context(), moving) == nil {
+		t.Error("a node accepted files that it lacks")
+	}
+	write(t, w.n2.path(ann)+"/notes.txt", "milk")
+	w.check(w.n2.accept(t.Context(), moving))
+	w.commit(&fsm.MoveFiles{ID: ann, From: "n1", To: "n2"})
+	if err := h.Begin(); !errors.Is(err, ErrElsewhere) {
+		t.Errorf("the first node still serves: %v", err)
+	}
+	if w.check(w.n1.scan(t.Context())); exists(h.dir) || !hasFiles(h.dir+movedSuffix) {
+		t.Error("the original was not renamed")
+	}
+	w.commit(&fsm.EraseAudit{Erasure: record.Erasure{Of: record.ErasureOf(record.UserOf(ann.User).String())}})
+	w.check(errors.Join(w.n1.scan(t.Context()), w.n2.scan(t.Context())))
+	w.wantNode(ann, "")
+	if hasFiles(w.n1.c.Dir) || hasFiles(w.n2.c.Dir) {
+		t.Error("the erased user has files")
+	}
+	w.save(w.n2, ann)
+	w.check(w.n2.scan(t.Context()))
+	w.wantNode(ann, "n2")
+}
+
+func TestDiscardedFilesDoNotReturn(t *testing.T) {
+	w := newWorld(t)
+	w.save(w.n1, ann).Close(t.Context())
+	w.commit(&fsm.MoveFiles{ID: ann, From: "n1", Others: []string{"n2"}})
+	h, err := w.open(w.n1, ann) // before any scan
+	if w.check(err); hasFiles(h.dir) {
+		t.Error("the home has the discarded files")
+	}
+}

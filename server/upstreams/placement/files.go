@@ -1,0 +1,49 @@
+package placement
+
+import (
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+)
+
+// boundNode returns the node that has the files of the process in slot, or "" if it has none.
+func boundNode(view *fsm.View, alias, slot string) (string, error) {
+	shared, err := view.Files(0, alias, record.SharedFiles)
+	owner := record.FilesOwner(slot)
+	if err != nil || owner == "" {
+		return shared.Node, err
+	}
+	own, err := view.Files(0, alias, owner)
+	switch {
+	case err != nil || own.Node == "":
+		return shared.Node, err
+	case shared.Node != "" && shared.Node != own.Node:
+		return "", fault.New(fault.Unsupported, "upstream %q: your files are on node %s, but the files that its users share are on node %s", alias, own.Node, shared.Node).
+			WithHint("an administrator can bring them together; to see their paths, run: mcpraft upstreams files %s", alias)
+	}
+	return own.Node, nil
+}
+
+// boundMember returns the node that has the files of a process, if that node can run it now.
+func (t *term) boundMember(view *fsm.View, alias, node string, need record.Requirement, avoid string) (record.Member, error) {
+	m, err := view.Member(node)
+	switch {
+	case err != nil && fault.Of(err) != fault.NotFound:
+		return m, err
+	case err != nil || node == avoid || !t.lives(m):
+		return m, fault.New(fault.Unavailable, "node %s is unavailable", node).After(time.Second)
+	case !need.MetBy(&m):
+		return m, fault.New(fault.Unsupported, "upstream %q: its files are on node %s, which cannot run the command %q", alias, node, need.Command).
+			WithHint("to see why, run: mcpraft doctor")
+	}
+	return m, nil
+}
+
+// Leaving reports whether this node accepts no claims, after Leave or Pause.
+func (p *Placement) Leaving() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.leaving || time.Now().Before(p.paused)
+}

@@ -1,0 +1,145 @@
+package upstream
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/wait/aligned"
+	"github.com/mcpraft/mcpraft/server/upstreams/homes"
+	"github.com/mcpraft/mcpraft/server/upstreams/process"
+	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
+	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/stdio"
+)
+
+// filesInterval is how often a node looks for files that a process has written outside calls.
+const filesInterval = time.Second
+
+// Files sends a query about the files of stdio servers to a node.
+func (u *Upstreams) Files(ctx context.Context, node string, q homes.Query) (homes.Report, error) {
+	return u.hosting.files.Query(ctx, node, q)
+}
+
+func (up *upstream) keepsFiles() bool { return up.rec.Files == record.FilesKeep }
+
+// filesNode returns the node to which the process in slot is bound, or "".
+func (up *upstream) filesNode(slot string) string {
+	if !up.keepsFiles() {
+		return ""
+	}
+	return up.ups.hosting.files.NodeOf(up.rec.Alias, slot)
+}
+
+// isMisplaced reports whether the process in slot has files on another node.
+func (up *upstream) isMisplaced(slot string) bool {
+	node := up.filesNode(slot)
+	return node != "" && node != up.ups.hosting.self
+}
+
+// writesSharedPath reports whether the server has written to a path that all its processes use.
+func (up *upstream) writesSharedPath() bool {
+	return up.keepsFiles() && up.ups.hosting.files.Shared(up.rec.Alias).Written
+}
+
+// openHome gives command the home directory for the process of k. It returns nil if the upstream keeps no files.
+func (up *upstream) openHome(ctx context.Context, k sessionKey, sl *stdio.Slot, command *process.Command) (*homes.Home, error) {
+	if !up.keepsFiles() {
+		if up.rec.Files != "" {
+			homes.Prepare(command, up.rec.Alias)
+		} else if k.mode != modeShared && command.Sandbox.Level == confine.Strict { // users must not share the command's home
+			command.Sandbox.Private = &confine.PrivateDirs{Cache: up.rec.Alias, ReplaceHome: true}
+		}
+		return nil, nil
+	}
+	var owner *record.FilesID
+	if k.mode == modeShared || up.rec.SessionMode == modePerPrincipal && k.principal != record.Catalog {
+		owner = &record.FilesID{Alias: up.rec.Alias, User: k.principal}
+	}
+	home, err := up.ups.hosting.files.Open(ctx, &up.rec, k.childSlot(), owner, command)
+	return home, up.homeError(k, sl, err)
+}
+
+// homeError converts the reason why the process for k cannot use its files.
+func (up *upstream) homeError(k sessionKey, sl *stdio.Slot, err error) error {
+	switch kind := fault.Of(err); {
+	case err == nil:
+		return nil
+	case errors.Is(err, homes.ErrElsewhere), kind == fault.Conflict, kind == fault.Precondition, up.ctx.Err() != nil:
+		up.ups.children.requestReconcile()
+		return errNotHeld(sl.Name)
+	case fault.As(err).Hint == "":
+		return up.startFailed(sl, err)
+	case k.mode == modeShared: // its supervisor must back off
+		sl.RecordFailure(fault.As(err).Message)
+	}
+	return err
+}
+
+// followFiles binds the files that a process writes outside calls, until it has exited.
+func (up *upstream) followFiles(home *homes.Home, c *stdio.Child) {
+	if home == nil {
+		return
+	}
+	home.Started(func() {
+		c.MarkStopping()
+		c.Proc.Kill("its files were moved or deleted")
+		<-c.Proc.Done()
+	})
+	up.ups.spawn(func() {
+		tick := aligned.NewTicker(filesInterval)
+		defer tick.Stop()
+		for exited := false; !exited; {
+			select {
+			case <-tick.C:
+			case <-c.Proc.Done():
+				exited = true
+			}
+			ctx, cancel := context.WithTimeout(context.Background(), releaseTimeout)
+			if exited {
+				home.Close(ctx)
+			} else if err := home.Check(ctx); err != nil {
+				up.log.Debug("cannot bind the files of a process yet", "claim", c.Slot.Name, "error", err)
+			}
+			cancel()
+		}
+	})
+}
+
+// stopForHandOff stops the process of a slot, and binds the files that it has saved, before its claim is given up.
+func (cs *childManager) stopForHandOff(ctx context.Context, sl *stdio.Slot) {
+	sl.BlockAndStop()
+	if alias, slot, ok := record.ParseChildClaim(sl.Name); ok && cs.ups.hosting.files != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
+		defer cancel()
+		cs.ups.hosting.files.CloseSlot(ctx, alias, slot)
+	}
+}
+
+// beginRequest returns an error if the process must not receive a request, because it would not serve its files.
+func (l *childLink) beginRequest() error {
+	err := l.home.Begin()
+	if errors.Is(err, homes.ErrElsewhere) {
+		l.manager.requestReconcile()
+		return errNotHeld(l.child.Slot.Name)
+	}
+	return err
+}
+
+// unboundError replaces the result of a request whose files may never be served.
+func (up *upstream) unboundError(err error) error {
+	return fault.New(fault.OutcomeUnknown, "upstream %q: cannot keep the files that the request may have written on node %s: %s",
+		up.rec.Alias, up.ups.hosting.self, cmp.Or(fault.As(err).Message, err.Error())).
+		WithHint("check whether the change is there before you repeat it").WithDetail("upstream", up.rec.Alias)
+}
+
+// filesUnavailable returns the error for a request that has waited in vain for the node with its files.
+func (up *upstream) filesUnavailable(node string, cause error) error {
+	f := fault.New(fault.Unavailable, "upstream %q: its files are on node %s, which did not serve them within %v", up.rec.Alias, node, up.failoverTimeout()).
+		WithHint("the request did not run; try again when that node is back; for the alternatives, an administrator can run: mcpraft status").
+		WithDetail("upstream", up.rec.Alias).After(time.Second)
+	f.Cause = cause
+	return f
+}
