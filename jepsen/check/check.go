@@ -30,6 +30,8 @@ func Claims() []Claim {
 		{"token-kept", "A token that was issued and not revoked is never unknown to any node."},
 		{"token-revoked", "A token that was revoked is refused: at once by the node that revoked it, and by every node once the cluster has been whole for a second, whatever was done to it since."},
 		{"child", "One process of a stdio server at a time is given calls: when another has been given one, those before it never are again."},
+		{"files-kept", "A call to a stdio server that succeeds sees everything that the user's earlier calls have written."},
+		{"files-own", "A call to a stdio server never sees what another user has written."},
 		{"call-once", "A tool call reaches the upstream at most once; one that was refused never does."},
 		{"call-answer", "An answer belongs to the call; a call that is not answered has a stated reason, which without faults there is none."},
 		{"grant", "Without faults the access token for an upstream is asked for by one node, for all."},
@@ -82,6 +84,7 @@ func All(run *history.Run, ops []history.Operation, faults []history.Fault) []Fi
 	c.tokens()
 	c.calls()
 	c.children()
+	c.files()
 	c.grants()
 	c.logins()
 	c.streams()

@@ -204,6 +204,8 @@ func TestEveryMutantIsFound(t *testing.T) {
 		{"a token outlives its revocation on another node", "token-revoked", ops(token(history.Issue, history.OK, ""), token(history.Revoke, history.OK, ""), later(on("n2", token(history.Present, history.OK, ""))))},
 
 		{"two processes of one server at a time", "child", ops(ran("x"), ran("y"), ran("x"))},
+		{"a home is replaced by an empty one", "files-kept", ops(note("ann/1", "ann/1"), note("ann/2", "ann/2"))},
+		{"users share a home", "files-own", ops(note("ann/1", "bob/1 ann/1"))},
 
 		{"a call is sent again behind the caller's back", "call-once", ops(executed(), executed(), call(history.Call, history.OK, "", "t"))},
 		{"a call is carried out and refused", "call-once", ops(executed(), call(history.Call, history.Refused, "unavailable", ""))},
@@ -260,6 +262,7 @@ func TestSoundHistoriesAreLeftAlone(t *testing.T) {
 		"an end of unknown outcome":  ops(session(history.Initialize, history.OK, ""), session(history.End, history.Unknown, "outcome_unknown"), session(history.Use, history.Rejected, "not_found")),
 		"a token":                    ops(token(history.Issue, history.OK, ""), on("n2", token(history.Present, history.OK, "")), token(history.Revoke, history.OK, ""), token(history.Present, history.Rejected, "not_found")),
 		"a call to a child":          ops(ran("x"), call(history.Call, history.OK, "", "t")),
+		"notes that stay":            ops(note("ann/1", "ann/1"), note("bob/1", "bob/1"), note("ann/3", "ann/1 ann/2 ann/3")),
 		"a call":                     ops(executed(), call(history.Call, history.OK, "", "t")),
 		"calls during applies":       ops(slices.Concat(denials(""), denials(history.ConfigA), []history.Operation{executed(), probe(history.ConfigA, history.OK, "")})...),
 		"exports during applies":     ops(exported(history.ConfigA), exported(history.ConfigB), ended(exported(""), history.Refused, "unreachable")),
@@ -369,7 +372,12 @@ func TestEveryClaimHasAMutant(t *testing.T) {
 	if !cites(findings, "alive") {
 		t.Error("a node that ended by itself is no finding")
 	}
-	if len(Claims()) != 29 {
+	if len(Claims()) != 31 {
 		t.Errorf("%d claims: give each new one a mutant above", len(Claims()))
 	}
+}
+
+func note(key, result string) history.Operation {
+	user, _, _ := strings.Cut(key, "/")
+	return history.Operation{Do: history.Append, Key: key, Value: user, End: history.OK, Result: result}
 }

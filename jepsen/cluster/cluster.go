@@ -30,6 +30,9 @@ const name = "jepsen"
 // ChildCommand is what nodes call the program of Config.Child.
 const ChildCommand = "child"
 
+// NotesCommand runs the same program with the argument "notes".
+const NotesCommand = "notes"
+
 // Config says what to lay out.
 type Config struct {
 	Nodes    int
@@ -175,7 +178,7 @@ cluster:
   bootstrap_expect: %d
   join:%s
 auth: {bootstrap_token_file: %s, key_file: %s, public_url: "https://gateway.example"}
-upstreams: {allow_private: true, commands: {%s: %s}}
+upstreams: {allow_private: true, sandbox: {dir: %s}, commands: {%s: %s, %s: {command: %q, args: [notes]}}}
 mcp: {approval_hold: 200ms, tasks: {promote_after: 50ms, ttl: 1h}}
 sessions: {max_per_principal: 100000}
 storage: {cache: 16MiB, memtable: 4MiB, ballast: 16MiB}
@@ -183,7 +186,7 @@ log: {level: info, format: text}
 shutdown: {drain: 2s}
 `, n.Name, n.Data(), n.MCP, n.Admin, n.Peer, n.Advertise,
 		filepath.Join(n.dir, "node.crt"), filepath.Join(n.dir, "node.key"), at("ca.crt"),
-		name, l.c.Nodes, join.String(), at("token"), at("keys"), ChildCommand, child)
+		name, l.c.Nodes, join.String(), at("token"), at("keys"), filepath.Join(n.dir, "sandbox"), ChildCommand, child, NotesCommand, l.c.Child[0])
 	if l.c.Archive {
 		config += fmt.Sprintf("backup: {destination: {type: local, path: %s}}\npitr: {enabled: true, wal_archive: {segment: 256KiB, flush: 1s}}\n", at("archive"))
 	}

@@ -43,6 +43,8 @@ const (
 	Call   = "call"   // tools: a tool call; Key names it
 	Stream = "stream" // tools: a call that reports progress, resumed through other nodes when its stream breaks
 
+	Append = "append" // files: the user Value adds the note Key; Result lists all notes in that user's file
+
 	Listen = "listen" // news: Steps is what the stream of the session Key brought, through Hops connections
 
 	Login     = "login"      // logins: the user Key connects an account

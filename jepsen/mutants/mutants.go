@@ -166,6 +166,11 @@ func All() []Mutant {
 			Workloads: []string{"children"}, Faults: []string{"isolate-leader", "split"}, Hold: 15 * time.Second, Claim: "child",
 		},
 		{
+			Name: "files-without-binding", About: "the first file in a home does not bind its user to the node",
+			file: "server/upstreams/homes/home.go", old: "	if isNew {\n", new: "	if false {\n",
+			Workloads: []string{"files"}, Faults: []string{"isolate-leader", "split"}, Hold: 15 * time.Second, Claim: "files-kept",
+		},
+		{
 			Name: "simulated-log-not-synced", Simulated: true, About: "the log of the simulation acknowledges a write that it has not synced",
 			file: "test/sim/simstore/store.go",
 			old:  "	if err := s.file.Sync(); err != nil {\n		return err\n	}\n	return s.apply(body)\n", new: "	return s.apply(body)\n",

@@ -58,6 +58,7 @@ var judges = map[string]string{
 	"child": workload.Children, "call-once": workload.Tools, "call-answer": workload.Tools, "stream": workload.Tools, "news": workload.News, "subscription": workload.News, "grant": workload.Guarded,
 	"refresh-once": workload.Logins, "login-kept": workload.Logins, "login-own": workload.Logins,
 	"approval": workload.Approvals, "taint": workload.Taints, "task": workload.Tasks, "repeat": workload.Retries,
+	"files-kept": workload.Files, "files-own": workload.Files,
 	"recovery": workload.Recovery,
 }
 

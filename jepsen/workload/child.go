@@ -20,7 +20,7 @@ const childAlias = "child"
 
 // RegisterChild tells the cluster of the server that its nodes may run.
 func RegisterChild(ctx context.Context, l *cluster.Cluster) error {
-	return register(ctx, l, childAlias, adminapi.UpstreamSpec{Transport: "stdio", Command: cluster.ChildCommand})
+	return register(ctx, l, childAlias, adminapi.UpstreamSpec{Transport: "stdio", Command: cluster.ChildCommand, SessionMode: "shared", Files: "discard"})
 }
 
 // A Child is that server: one process, which a node has started. It writes down each

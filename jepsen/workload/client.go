@@ -35,6 +35,7 @@ const (
 	Taints    = history.Taints
 	Tasks     = history.Tasks
 	Recovery  = "recovery" // needs a cluster with an archive
+	Files     = "files"    // not in All, because its files prevent the removal of nodes
 )
 
 // All are the workloads in the order in which clients are given to them.
@@ -82,6 +83,8 @@ func New(ctx context.Context, s *Setup, workload string, i int) (*Client, error)
 	switch workload {
 	case Children:
 		c.server = childAlias
+	case Files:
+		c.server = notesAlias
 	case News:
 		c.server = newsAlias
 	case Guarded:
@@ -140,7 +143,7 @@ func newToken(ctx context.Context, l *cluster.Cluster, name string) (string, err
 func (c *Client) Run(ctx context.Context) {
 	step := map[string]func(context.Context){
 		Registry: c.registry, Once: c.once, Claims: c.claims, Sessions: c.sessions(), Tokens: c.tokens(), Tools: c.inSession(c.tools), Children: c.inSession(c.call), Guarded: c.inSession(c.call), News: c.listen, Logins: c.logins(), Apply: c.apply(), Recovery: c.recovery,
-		Approvals: c.approvals(), Taints: c.asCaller(c.taints), Tasks: c.tasks(), Retries: c.asCaller(c.retries),
+		Approvals: c.approvals(), Taints: c.asCaller(c.taints), Tasks: c.tasks(), Retries: c.asCaller(c.retries), Files: c.asCaller(c.files),
 	}[c.workload]
 	for ctx.Err() == nil {
 		step(ctx)

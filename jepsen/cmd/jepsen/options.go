@@ -73,7 +73,7 @@ func (o *options) complete() error {
 		return fmt.Errorf("--nodes %d: 3 or 5", o.nodes)
 	}
 	for _, w := range o.workloads {
-		if !slices.Contains(workload.All(), w) {
+		if !slices.Contains(workload.All(), w) && w != workload.Files {
 			return fmt.Errorf("no workload is called %q: %s", w, strings.Join(workload.All(), ", "))
 		}
 	}
@@ -224,6 +224,14 @@ func newChild() *cobra.Command {
 	cmd.Flags().StringVar(&c.File, "file", "", "history that all of them append to")
 	cmd.Flags().Int64Var(&start, "start", 0, "of the run, in nanoseconds since 1970")
 	return cmd
+}
+
+// newNotes returns the stdio server of the files workload.
+func newNotes() *cobra.Command {
+	return &cobra.Command{
+		Use: "notes", Hidden: true, Args: cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) error { return workload.ServeNotes(os.Stdin, os.Stdout) },
+	}
 }
 
 func newFaults() *cobra.Command {

@@ -148,6 +148,9 @@ func (r *run) register(ctx context.Context) error {
 	if slices.Contains(r.workloads, workload.Children) {
 		err = errors.Join(err, workload.RegisterChild(ctx, r.cluster))
 	}
+	if slices.Contains(r.workloads, workload.Files) {
+		err = errors.Join(err, workload.RegisterNotes(ctx, r.cluster))
+	}
 	if slices.Contains(r.workloads, workload.News) {
 		err = errors.Join(err, r.upstream.RegisterNews(ctx, r.cluster))
 	}

@@ -1,0 +1,74 @@
+package workload
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/internal/storage/durable"
+	"github.com/mcpraft/mcpraft/jepsen/cluster"
+	"github.com/mcpraft/mcpraft/jepsen/history"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+const notesAlias = "notes"
+
+// RegisterNotes registers the stdio server of the files workload, with the default settings.
+func RegisterNotes(ctx context.Context, l *cluster.Cluster) error {
+	return register(ctx, l, notesAlias, adminapi.UpstreamSpec{Transport: "stdio", Command: cluster.NotesCommand})
+}
+
+// files appends a note. It often continues as a new user, so that faults also meet first writes.
+func (c *Client) files(_ context.Context, in session) (reusable bool) {
+	o := c.begin(c.node(), history.Append, c.subject+"/"+c.value())
+	o.Value = c.subject
+	ctx, cancel := c.patience()
+	defer cancel()
+	m, _, err := c.exchange(ctx, packet{method: http.MethodPost, node: o.Node, session: in.id, token: c.token, body: toolCall(arguments{Key: o.Key})}, &o)
+	if err == nil {
+		err = m.fault()
+	}
+	o.Result, o.GaveUp = m.text(), ctx.Err() != nil
+	c.finish(&o, err)
+	return err != nil || c.rng.IntN(100) != 0 // a user who fails must see the files again
+}
+
+// ServeNotes is a stdio server that adds the key of each call to a file in its working directory. It responds with
+// all keys in that file.
+func ServeNotes(in io.Reader, out io.Writer) error {
+	const file = "notes.txt"
+	lines := bufio.NewScanner(in)
+	for lines.Scan() {
+		var m incoming
+		if err := json.Unmarshal(lines.Bytes(), &m); err != nil {
+			return err
+		}
+		if m.ID == nil {
+			continue
+		}
+		response := m.formality()
+		if response == "" {
+			stored, err := os.ReadFile(file)
+			if err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+			m.Params.Arguments.Key = strings.Join(slices.Concat(strings.Fields(string(stored)), []string{m.Params.Arguments.Key}), " ")
+			if err := durable.Replace(file, []byte(m.Params.Arguments.Key), durable.Options{}); err != nil {
+				return err
+			}
+			response = m.marked()
+		}
+		if _, err := fmt.Fprintln(out, response); err != nil {
+			return err
+		}
+	}
+	return lines.Err()
+}
