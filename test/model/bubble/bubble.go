@@ -30,7 +30,7 @@ func Run(t *testing.T, f func(t *testing.T)) {
 	t.Parallel()
 	args := []string{"-test.run=^" + t.Name() + "$", fmt.Sprint("-test.short=", testing.Short()), fmt.Sprint("-test.cpu=", runtime.GOMAXPROCS(0))}
 	if end, ok := t.Deadline(); ok { // it says where it hangs before this process is ended
-		args = append(args, "-test.timeout="+(time.Until(end)-5*time.Second).String())
+		args = append(args, "-test.timeout="+max(time.Until(end)-5*time.Second, time.Second).String())
 	}
 	if testing.Verbose() {
 		args = append(args, "-test.v")
