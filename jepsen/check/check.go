@@ -29,6 +29,7 @@ func Claims() []Claim {
 		{"session-own", "A principal never gets anything out of another's session."},
 		{"token-kept", "A token that was issued and not revoked is never unknown to any node."},
 		{"token-revoked", "A token that was revoked is refused: at once by the node that revoked it, and by every node once the cluster has been whole for a second, whatever was done to it since."},
+		{"expiry", "Unless most clocks are wrong, no node accepts a token that expired more than 22 seconds ago, or rejects one that lasts for more than 22 seconds yet."},
 		{"child", "One process of a stdio server at a time is given calls: when another has been given one, those before it never are again."},
 		{"files-kept", "A call to a stdio server that succeeds sees everything that the user's earlier calls have written."},
 		{"files-own", "A call to a stdio server never sees what another user has written."},
@@ -82,6 +83,7 @@ func All(run *history.Run, ops []history.Operation, faults []history.Fault) []Fi
 	c.claims()
 	c.sessions()
 	c.tokens()
+	c.expiry()
 	c.calls()
 	c.children()
 	c.files()

@@ -15,6 +15,8 @@ type Fault struct {
 
 	// Down are nodes that did not run, or had reason not to serve, until Whole.
 	Down []string `json:"down,omitempty"`
+	// Shifted are the nodes whose clocks were wrong until Ended.
+	Shifted []string `json:"shifted,omitempty"`
 	// Isolated is a leader that reached no other node from Cut until Healed.
 	Isolated string `json:"isolated,omitempty"`
 	Cut      int64  `json:"cut,omitempty"`

@@ -40,6 +40,9 @@ const (
 	Present = "present" // tokens: any request with it
 	Revoke  = "revoke"  // tokens
 
+	IssueExpiring   = "issue-expiring"   // expiry: the token Key, which lasts for Limit
+	PresentExpiring = "present-expiring" // expiry: a request with it, at the MCP port if Method is set
+
 	Call   = "call"   // tools: a tool call; Key names it
 	Stream = "stream" // tools: a call that reports progress, resumed through other nodes when its stream breaks
 
@@ -128,7 +131,7 @@ type Operation struct {
 	Request    string `json:"request,omitempty"` // its Idempotency-Key
 	Mode       string `json:"mode,omitempty"`    // of a read: linearizable, bounded, any
 	MinIndex   uint64 `json:"min_index,omitempty"`
-	Limit      int64  `json:"limit_ms,omitempty"` // of staleness
+	Limit      int64  `json:"limit_ms,omitempty"` // of staleness, or of a token's life
 
 	Call   int64  `json:"call"`
 	Return int64  `json:"return,omitempty"` // 0: unknown

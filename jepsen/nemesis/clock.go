@@ -73,9 +73,10 @@ func (n *Nemesis) shift(nodes []*cluster.Node, how string, by func(since time.Du
 		names = append(names, node.Name)
 	}
 	return &active{
-		detail: fmt.Sprint(names, " ", how),
-		proof:  func() string { return n.clocksAreWrong(nodes) },
-		end:    func() error { cancel(); return <-ended },
+		detail:  fmt.Sprint(names, " ", how),
+		shifted: names,
+		proof:   func() string { return n.clocksAreWrong(nodes) },
+		end:     func() error { cancel(); return <-ended },
 	}, nil
 }
 

@@ -51,6 +51,7 @@ type active struct {
 	down     []string      // nodes that do not run, or have reason not to serve
 	cut      int64         // since when isolated, a leader, has reached no other node
 	isolated string
+	shifted  []string // nodes whose clocks are wrong
 	flood    *history.Flood
 	// proof shows that it was real; it is asked before the end, again after it if
 	// the answer was "".
@@ -185,7 +186,7 @@ func (n *Nemesis) Do(ctx context.Context, batch []Fault) (proven bool) {
 			n.problem("fault %s cannot be begun: %v", f.Name, err)
 			continue
 		}
-		r.Detail, r.Down, r.Isolated, r.Cut = a.detail, a.down, a.isolated, a.cut
+		r.Detail, r.Down, r.Isolated, r.Cut, r.Shifted = a.detail, a.down, a.isolated, a.cut, a.shifted
 		n.say("fault %s: %s", f.Name, a.detail)
 		all = append(all, done{a, r})
 		if len(batch) > 1 {

@@ -24,6 +24,7 @@ const (
 	Claims    = "claims"
 	Sessions  = "sessions"
 	Tokens    = "tokens"
+	Expiry    = "expiry"
 	Tools     = "tools"
 	Children  = "children"
 	News      = "news"
@@ -40,7 +41,7 @@ const (
 
 // All are the workloads in the order in which clients are given to them.
 func All() []string {
-	return []string{Registry, Sessions, Tools, Once, Claims, Tokens, Children, News, Guarded, Logins, Apply, Approvals, Taints, Tasks, Retries}
+	return []string{Registry, Sessions, Tools, Once, Claims, Tokens, Children, News, Guarded, Logins, Apply, Approvals, Taints, Tasks, Retries, Expiry}
 }
 
 // A Setup is what the clients of a run share.
@@ -143,7 +144,7 @@ func newToken(ctx context.Context, l *cluster.Cluster, name string) (string, err
 func (c *Client) Run(ctx context.Context) {
 	step := map[string]func(context.Context){
 		Registry: c.registry, Once: c.once, Claims: c.claims, Sessions: c.sessions(), Tokens: c.tokens(), Tools: c.inSession(c.tools), Children: c.inSession(c.call), Guarded: c.inSession(c.call), News: c.listen, Logins: c.logins(), Apply: c.apply(), Recovery: c.recovery,
-		Approvals: c.approvals(), Taints: c.asCaller(c.taints), Tasks: c.tasks(), Retries: c.asCaller(c.retries), Files: c.asCaller(c.files),
+		Approvals: c.approvals(), Taints: c.asCaller(c.taints), Tasks: c.tasks(), Retries: c.asCaller(c.retries), Files: c.asCaller(c.files), Expiry: c.expiry(),
 	}[c.workload]
 	for ctx.Err() == nil {
 		step(ctx)

@@ -27,13 +27,13 @@ func (c *Client) tokens() func(context.Context) {
 		i := c.rng.IntN(len(held))
 		switch n := c.rng.IntN(100); {
 		case n < 60:
-			c.present(c.node(), held[i])
+			c.present(history.Present, c.node(), held[i])
 		case n < 90 && len(revoked) > 0:
-			c.present(c.node(), revoked[c.rng.IntN(len(revoked))])
+			c.present(history.Present, c.node(), revoked[c.rng.IntN(len(revoked))])
 		case n >= 90:
 			node := c.node()
 			c.revoke(node, held[i])
-			c.present(node, held[i])
+			c.present(history.Present, node, held[i])
 			revoked = append(revoked[max(0, len(revoked)+1-maxHeld):], held[i])
 			held = append(held[:i], held[i+1:]...)
 		}
@@ -61,8 +61,8 @@ func (c *Client) revoke(node string, g grant) {
 }
 
 // present asks a node something that every holder of a token may ask.
-func (c *Client) present(node string, g grant) {
-	o := c.begin(node, history.Present, g.name)
+func (c *Client) present(do, node string, g grant) {
+	o := c.begin(node, do, g.name)
 	client, err := adminapi.New(adminapi.Config{Addrs: []string{c.Cluster.Node(node).Admin}, Token: g.secret, Timeout: time.Minute})
 	if err == nil {
 		defer client.Close()
