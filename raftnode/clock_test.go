@@ -128,6 +128,25 @@ func TestClocksWithoutAnyMajorityDecideNothing(t *testing.T) {
 	})
 }
 
+func TestLogTimeIgnoresABriefJumpOfTheMajority(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := form(t, nil)
+		defer c.closeAll()
+		right := c.leader()
+		for _, ahead := range []time.Duration{24 * time.Hour, 0} {
+			for _, h := range c.hosts {
+				if h != right {
+					h.setAhead(ahead)
+				}
+			}
+			time.Sleep(10 * time.Second) // the leader hands over
+		}
+		if off := time.Until(right.put("a").Outcome.Time.Time()); off.Abs() > maxClockOffset {
+			t.Errorf("log time is off by %v", off)
+		}
+	})
+}
+
 func TestOnlyVoterServesAfterSleepAndRetainsByLogTime(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, nil)

@@ -144,7 +144,7 @@ func (n *Node) checkCanLead(ctx context.Context) error {
 
 // logEpoch appends EpochStart and waits until it is applied.
 func (n *Node) logEpoch(ctx context.Context, r *raft.Raft, term uint64) (*epoch, error) {
-	stamp := max(record.LogTimeAt(n.Now()), n.fsm.Meta().LogTime)
+	stamp := max(record.LogTimeAt(n.epochTime()), n.fsm.Meta().LogTime)
 	since := time.Now()
 	a := n.logDirect(ctx, r, stamp, n.internalProposal(term, &fsm.EpochStart{
 		Node: n.cfg.Node, Process: n.ident.process, Binary: n.cfg.Binary, Supports: fsm.MaxVersion,
