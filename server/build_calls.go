@@ -68,6 +68,7 @@ func (s *dataPlane) buildSessions(self record.Principal) {
 	s.sessions = session.New(sessionNode{s.node, s.largeCalls}, self, s.auth.Keys(), s.activity, s.releaseSession, ended, session.Config{
 		Dir:         s.sessionsDir(),
 		Store:       s.owner.storeOptions(),
+		Capacity:    s.capacity,
 		CreateRate:  sessionRate,
 		CreateBurst: sessionBurst,
 		Metrics:     s.sessionMetrics,

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/internal/wait"
+	"github.com/mcpraft/mcpraft/internal/wait/aligned"
 )
 
 // Alarm is raised while a node has been at a limit for alarmAfter.
@@ -63,9 +64,12 @@ func (n *Node) extend(key episodeKey, e episode) {
 	n.episodes[key] = e
 }
 
-// Run maintains the alarm until ctx is done.
+// Run maintains the alarm and the memory budget until ctx is done.
 func (n *Node) Run(ctx context.Context, alarms Alarms) error {
 	for {
+		if s := n.streams.Load(); s != nil {
+			s.divide()
+		}
 		problems, active := n.check()
 		if len(problems) > maxNamed {
 			problems = append(problems[:maxNamed], fmt.Sprintf("%d more limits are reached", len(problems)-maxNamed))
@@ -75,12 +79,12 @@ func (n *Node) Run(ctx context.Context, alarms Alarms) error {
 		} else {
 			alarms.Raise(Alarm, strings.Join(problems, "; ")+"; to see the rejected calls, run: mcpraft calls ls --cause overloaded")
 		}
-		var tick <-chan time.Time
-		if active {
-			tick = time.After(time.Second)
+		pause := time.Second
+		if !active {
+			pause = aligned.Next(pause)
 		}
 		select {
-		case <-tick:
+		case <-time.After(pause):
 		case <-n.began:
 		case <-ctx.Done():
 			return nil

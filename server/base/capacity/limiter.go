@@ -42,6 +42,7 @@ type Limiter struct {
 	mu       sync.Mutex
 	c        Bounds
 	used     [parts]int64
+	peak     int64 // see peakMessageMemory
 	borrowed int64 // from c.Parent
 	accounts accounts
 	holds    Hold // the root of a ring, oldest first
@@ -189,6 +190,7 @@ func (l *Limiter) grant(h *Hold, a *account, n int64) bool {
 	h.prev, h.next = l.holds.prev, &l.holds
 	h.prev.next, h.next.prev = h, h
 	l.count(h, +1)
+	l.peak = max(l.peak, l.used[common]+l.used[reserve]+l.used[reclaimed])
 	return true
 }
 

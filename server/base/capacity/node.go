@@ -32,6 +32,10 @@ const (
 	clientShare   = 60
 	upstreamShare = 40
 
+	// The copies of a message that a node holds at once.
+	requestCopies = 2
+	resultCopies  = 3
+
 	maxControlMessages = 1024
 	maxContinuations   = 512
 
@@ -52,17 +56,20 @@ type Node struct {
 	// UserID, if not nil, formats a user for the alarm. Set it before Run.
 	UserID func(User) string
 
+	memory       int64 // Resources.Memory
+	streams      atomic.Pointer[StreamLimiter]
 	retained     atomic.Int64  // see RetainedBytes
 	listsGranted atomic.Uint64 // shows whether the queue of AwaitResponse moves
 
 	mu       sync.Mutex
+	shares   []share
 	episodes map[episodeKey]episode
 	began    chan struct{} // capacity 1; signals a new episode
 }
 
 // NewNode returns the limits for r.
 func NewNode(r Resources) *Node {
-	n := &Node{episodes: make(map[episodeKey]episode), began: make(chan struct{}, 1)}
+	n := &Node{memory: r.Memory, episodes: make(map[episodeKey]episode), began: make(chan struct{}, 1)}
 	n.Requests = n.NewLimiter(Within(Requests, int64(r.Requests), int64(r.Requests+1)/2))
 	n.ControlMessages = n.NewLimiter(Bounds{Limit: ControlMessages, Common: maxControlMessages / 2, Reserve: maxControlMessages / 2, Wait: BriefWait})
 	n.Continuations = n.NewLimiter(Bounds{Limit: Continuations, Common: maxContinuations / 2, Reserve: maxContinuations / 2})
@@ -84,6 +91,10 @@ func NewNode(r Resources) *Node {
 	n.MediumResults = n.NewLimiter(Bounds{Limit: MediumResultMemory, Common: memory / 24, Reserve: memory / 48, Wait: NoTimeout, Waiters: max(r.Requests, defaultWaiters)})
 	n.LargeResults = n.NewLimiter(Bounds{Limit: LargeResultMemory, Common: memory / 6, Reserve: memory / 12, Wait: NoTimeout, Waiters: max(r.Requests, defaultWaiters)})
 	n.InputMemory = n.NewLimiter(Bounds{Limit: InputMemory, Common: max(memory/12, minInputMemory), Reserve: memory / 48})
+	n.Budget(n.RequestMemory, requestCopies)
+	n.Budget(n.MediumResults, resultCopies)
+	n.Budget(n.LargeResults, resultCopies)
+	n.Budget(n.InputMemory, requestCopies)
 	return n
 }
 
@@ -94,20 +105,15 @@ func (n *Node) MemoryLimit(used float64) (bytes float64) {
 	var fullest float64
 	for _, l := range []*Limiter{n.RequestMemory, n.MediumResults, n.LargeResults, n.InputMemory} {
 		held, _ := l.Counts()
-		bytes += float64(l.c.Common + l.c.Reserve) // these limiters are never resized
+		l.mu.Lock()
+		bytes += float64(l.c.Common + l.c.Reserve)
 		fullest = max(fullest, min(float64(held)/float64(l.c.Common), 1))
+		l.mu.Unlock()
 	}
 	if fullest < 0.5 || used <= 0 {
 		return bytes
 	}
 	return min(bytes, used/fullest)
-}
-
-// inFlightMemory estimates the memory of the calls in flight, with two copies of each large message.
-func (n *Node) inFlightMemory() int64 {
-	calls, _ := n.Requests.Counts()
-	requests, _ := n.RequestMemory.Counts()
-	return calls*CallMemory + 2*(requests+n.RetainedBytes())
 }
 
 // RetainedBytes returns the size of the results that have been read, and not yet written to their clients.

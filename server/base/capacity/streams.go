@@ -27,17 +27,22 @@ type StreamLimiter struct {
 	total int64
 	read  func(metric string) int64
 
-	admitting        sync.Mutex // guards the fields below; acquire it before Limiter.mu
-	fit, collections int64      // fit includes the open streams, and can be negative
-	peak             int64      // the most streams that were open since fit was last above them
-	collected        time.Time
-	rejected         map[User]bool // since the common part last had room; at most total
+	admitting          sync.Mutex // guards the fields below; acquire it before Limiter.mu
+	budget             int64      // the memory for streams and messages, in streams; can be negative
+	fit                int64      // the streams that the node admits, including the open ones
+	messages           int64      // peakMessageMemory at the latest measurement
+	collections, limit int64      // of the runtime, at that measurement
+	peak               int64      // the most streams that were open since fit was last above them
+	collected          time.Time
+	rejected           map[User]bool // since the common part last had room; at most total
 }
 
 // NewStreamLimiter returns the node's limiter for at most total streams. If n is nil, it ignores memory.
 func (n *Node) NewStreamLimiter(total, perUser int64) *StreamLimiter {
-	s := &StreamLimiter{Limiter: n.NewLimiter(Within(Streams, total, perUser)), total: total, read: readMetric, fit: total, rejected: make(map[User]bool)}
-	s.advise = s.advice
+	s := &StreamLimiter{Limiter: n.NewLimiter(Within(Streams, total, perUser)), total: total, read: readMetric, budget: total, fit: total, rejected: make(map[User]bool)}
+	if s.advise = s.advice; n != nil {
+		n.streams.Store(s)
+	}
 	return s
 }
 
@@ -107,9 +112,12 @@ func (s *StreamLimiter) resize() {
 // measure derives fit from each new collection. The collector's cost is the ratio of what it scans to the
 // free memory, which must therefore stay above half of that. Memory without pointers, such as the block cache,
 // can fill most of the limit. A sixteenth of the limit is left for fragmentation.
+//
+// The memory of messages is known only roughly, and a collection also counts copies that have just died. The budget
+// therefore falls only by what twice that memory cannot explain.
 func (s *StreamLimiter) measure() {
 	collections, limit := s.read("/gc/cycles/total:gc-cycles"), s.read("/gc/gomemlimit:bytes")
-	if collections == s.collections {
+	if collections == s.collections && limit == s.limit {
 		return
 	}
 	room := limit - limit/16 - s.read("/gc/heap/live:bytes") - s.read("/gc/scan/total:bytes")/2
@@ -118,8 +126,21 @@ func (s *StreamLimiter) measure() {
 	}
 	open, _ := s.Counts()
 	connections, _ := s.node.ClientConnections.Counts()
-	fit, displaced := open+room/streamMemory, s.node.inFlightMemory()/streamMemory+max(connections-open, 0)
-	s.collections, s.fit = collections, max(fit, min(fit+displaced, minStreams))
+	calls, _ := s.node.Requests.Counts()
+	measured, messages := open+room/streamMemory, s.node.peakMessageMemory()
+	s.budget -= max(s.limit-limit, 0) / streamMemory
+	s.budget = min(max(s.budget, measured), measured+2*max(messages, s.messages)/streamMemory)
+	displaced := calls*CallMemory/streamMemory + max(connections-open, 0)
+	s.collections, s.limit, s.messages, s.fit = collections, limit, messages, max(s.budget, min(s.budget+displaced, minStreams))
+}
+
+// divide gives messages the memory that the open streams leave.
+func (s *StreamLimiter) divide() {
+	s.admitting.Lock()
+	defer s.admitting.Unlock()
+	s.resize()
+	open, _ := s.Counts()
+	s.node.divide((s.budget - open) * streamMemory)
 }
 
 // advice states the memory that the open streams and the rejected users need, if memory is the limit.

@@ -218,3 +218,46 @@ func TestIdleConnectionsLockNobodyOut(t *testing.T) {
 		t.Errorf("%d users have joined", got)
 	}
 }
+
+func TestStreamsAndMessagesDivideOneBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newModelProcess(2048*mib, 120_000)
+		go func() { _ = p.node.Run(t.Context(), new(alarm)) }()
+		results := func() (holds []*Hold) { // of one user, who takes all that the node allows
+			time.Sleep(2 * time.Second)
+			for h := new(Hold); p.node.LargeResults.TryAcquire(h, at("heavy", "files"), 8*mib); h = new(Hold) {
+				holds = append(holds, h)
+			}
+			p.buffers.Store(int64(len(holds)) * 8 * mib * resultCopies)
+			return holds
+		}
+		release := func(holds []*Hold) {
+			for _, h := range holds {
+				h.Release()
+			}
+			p.buffers.Store(0)
+		}
+		alone := results()
+		release(alone)
+		p.join(100_000)
+		release(p.holds[:1000])
+		beside := results()
+		if used := p.read("/gc/heap/live:bytes"); len(beside) == 0 || len(beside) > len(alone)/2 || used > p.limit.Load() {
+			t.Errorf("a full node has %d results and uses %d MiB; an empty node has %d", len(beside), used/mib, len(alone))
+		}
+		if joined := p.join(500); joined != 500 {
+			t.Errorf("beside large results, %d users have joined", joined)
+		}
+		release(beside)
+		release(p.holds)
+		if again := results(); len(again) != len(alone) {
+			t.Errorf("without streams, there are %d results instead of %d", len(again), len(alone))
+		} else {
+			release(again)
+		}
+		p.limit.Store(256 * mib)
+		if lowered := results(); len(lowered) != len(beside) {
+			t.Errorf("under a lower memory limit, there are %d results", len(lowered))
+		}
+	})
+}

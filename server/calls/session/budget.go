@@ -15,8 +15,8 @@ type budget struct {
 	used    prometheus.Gauge
 }
 
-func newBudget(limit int64, used prometheus.Gauge) budget {
-	return budget{limit, capacity.NewLimiter(capacity.Within(capacity.ResumptionMemory, limit, limit/2)), used}
+func newBudget(node *capacity.Node, limit int64, used prometheus.Gauge) budget {
+	return budget{limit, node.Budget(capacity.NewLimiter(capacity.Within(capacity.ResumptionMemory, limit, limit/2)), 1), used}
 }
 
 // add changes the size of the ring of st by n bytes, and reports whether they were available. st.mu must be held.

@@ -22,6 +22,7 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/base/bytecache"
+	"github.com/mcpraft/mcpraft/server/base/capacity"
 )
 
 // A Place reports the position of this node's replica and its changes. *raftnode.Node implements
@@ -47,6 +48,7 @@ type Node interface {
 	Peers
 
 	Room() error
+	CheckClock() error
 	Raise(alarm, message string)
 	Clear(alarm string)
 }
@@ -79,6 +81,8 @@ type Config struct {
 	CreateRate  float64 // sessions per second that a principal may create on this node
 	CreateBurst int     // burst size for CreateRate
 	RingBytes   int64   // limit on events retained for resumption; one principal can use half
+
+	Capacity *capacity.Node // lowers RingBytes when memory is short; can be nil
 
 	Metrics *Metrics     // nil means unregistered
 	Logger  *slog.Logger // nil means discard
@@ -172,7 +176,7 @@ func New(node Node, actor record.Principal, keys KeyRing, activity *Activity, le
 		disk:        nameOfDisk(node.Status().Disk),
 		absent:      absences{homes: make(map[home]*absence)},
 		toNotify:    newChangedSet(),
-		events:      newBudget(c.RingBytes, c.Metrics.ringBytes),
+		events:      newBudget(c.Capacity, c.RingBytes, c.Metrics.ringBytes),
 		records:     newCallRecords(),
 		remoteReads: semaphore.NewWeighted(maxRemoteReads),
 		changed:     newChangedSet(),

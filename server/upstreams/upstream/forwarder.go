@@ -78,7 +78,7 @@ type forwardedOp struct {
 func newForwarder(u *Upstreams) *forwarder {
 	limits := u.config.Capacity
 	// Chunks have separate memory, because an announced result holds the node's memory while it waits for them.
-	chunks := membudget.Meter{Budget: u.config.Budget, Node: capacity.NewNode(capacity.Resources{}), NoTimeout: true}
+	chunks := membudget.Meter{Budget: u.config.Budget, Node: limits.Separate(), NoTimeout: true}
 	r := &forwarder{
 		ups:            u,
 		calls:          limits.NewLimiter(capacity.Bounds{Limit: capacity.ForwardedCalls, Common: maxForwardedCalls, Reserve: maxForwardedCalls / 4, Wait: DefaultPoolWait}),
