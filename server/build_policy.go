@@ -54,7 +54,7 @@ func (s *dataPlane) buildFirewall(ctx context.Context) {
 
 // readmit repeats the admission checks that depend on the configuration.
 func (s *dataPlane) readmit(q *exchange.Request) error {
-	return cmp.Or(s.firewall.Readmit(q.Peer, q.Local, q.Remote), s.auth.CheckBlocked(&q.Caller))
+	return cmp.Or(s.firewall.Readmit(q.Peer, q.Local, q.Remote), s.auth.CheckBlocked(&q.Caller), s.node.CheckClock())
 }
 
 // buildLimits creates the cluster-wide rate limiter.

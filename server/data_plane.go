@@ -151,6 +151,8 @@ type Node interface {
 	Staleness() time.Duration
 	Removed() bool
 	IsOnlyVoter() bool
+	RetentionTime() time.Time
+	ClockChanged() <-chan struct{}
 	ClusterVersion() uint32
 	DiskStalled(time.Duration)
 	AwaitsRestore() error

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -48,9 +49,9 @@ func (s *dataPlane) holdsClients() bool {
 	return time.Since(s.firstServed()) < limit && s.operatorErr() == nil
 }
 
-// awaitRules blocks until every set of rules has been loaded once, or ctx is done.
+// awaitRules blocks until every set of rules has been loaded once, or ctx is done. The clock must also be right.
 func (s *dataPlane) awaitRules(ctx context.Context) error {
-	if err := s.rules.LoadExternal(ctx); err != nil {
+	if err := cmp.Or(s.rules.LoadExternal(ctx), s.node.CheckClock()); err != nil {
 		return err
 	}
 	select {
@@ -74,7 +75,7 @@ func (s *dataPlane) startingErr() error {
 	if err := s.policyErr(); err != nil { // first, because a new cluster also lacks keys, and this error names its missing members
 		return err
 	}
-	return s.rules.Unusable()
+	return cmp.Or(s.rules.Unusable(), s.node.CheckClock())
 }
 
 // policyErr returns an error until this node enforces the cluster's policy, which is every set of rules

@@ -121,6 +121,7 @@ func NewHistory(b backups.Backups, archive backups.Archive, reader *audit.Reader
 type Node interface {
 	raftnode.Replica
 	AwaitsRestore() error
+	CheckClock() error
 	AwaitVersion(ctx context.Context) error
 }
 

@@ -28,6 +28,7 @@ var errNotFaked = fault.New(fault.Unsupported, "the fixture lacks this component
 
 type localNode struct{ raftnode.Replica }
 
+func (localNode) CheckClock() error    { return nil }
 func (localNode) AwaitsRestore() error { return nil }
 
 func (n localNode) AwaitVersion(ctx context.Context) error {

@@ -14,13 +14,17 @@ import (
 // A loneNode is the only member of its cluster. It ignores alarms.
 type loneNode struct{ raftnode.Replica }
 
-func (loneNode) Raise(_, _ string)           {}
-func (loneNode) Clear(string)                {}
-func (loneNode) Staleness() time.Duration    { return 0 }
-func (loneNode) Removed() bool               { return false }
-func (loneNode) IsOnlyVoter() bool           { return true }
-func (loneNode) ClusterVersion() uint32      { return fsm.MaxVersion }
-func (loneNode) Handle(uint16, peer.Handler) {}
+func (loneNode) Raise(_, _ string)             {}
+func (loneNode) Clear(string)                  {}
+func (loneNode) Staleness() time.Duration      { return 0 }
+func (loneNode) Now() time.Time                { return time.Now() }
+func (loneNode) RetentionTime() time.Time      { return time.Now() }
+func (loneNode) CheckClock() error             { return nil }
+func (loneNode) ClockChanged() <-chan struct{} { return nil }
+func (loneNode) Removed() bool                 { return false }
+func (loneNode) IsOnlyVoter() bool             { return true }
+func (loneNode) ClusterVersion() uint32        { return fsm.MaxVersion }
+func (loneNode) Handle(uint16, peer.Handler)   {}
 
 func (loneNode) Call(context.Context, string, uint16, []byte) ([]byte, error) {
 	return nil, errors.ErrUnsupported

@@ -81,6 +81,15 @@ func failsSteadily(w *installation) func() {
 	return undo
 }
 
+// clockJumps moves the clock of the last node.
+func clockJumps(by time.Duration) func(*installation) func() {
+	return func(w *installation) func() {
+		clock := &w.Nodes[len(w.Nodes)-1].ClockAhead
+		clock.Store(int64(by))
+		return func() { clock.Store(0) }
+	}
+}
+
 func withAPI(w *installation) {
 	w.WriteFile("api.json", `{"openapi":"3.0.3","info":{"title":"hr","version":"1"},"paths":{"/people":{"get":{"operationId":"people",`+
 		`"responses":{"200":{"description":"OK","content":{"application/json":{"schema":{"type":"object"}}}}}}}}}`)
@@ -312,6 +321,10 @@ var outsideChanges = []outsideChange{
 		w.Nodes[0].ExtraDiskUse.Store(49 << 30)
 		return func() { w.Nodes[0].ExtraDiskUse.Store(0) }
 	}},
+	{name: "a clock is ahead", nodes: 3, label: `name="clock",node="n3"`, says: "2h0m0s ahead", change: clockJumps(2 * time.Hour)},
+	{name: "a clock is behind", nodes: 3, label: `name="clock",node="n3"`, says: "3m0s behind", change: clockJumps(-3 * time.Minute)},
+	{name: "a clock is slightly wrong", nodes: 3, change: clockJumps(2 * time.Second)},
+	{name: "a laptop has slept", change: clockJumps(10 * time.Minute)},
 	{name: "a machine is lost", nodes: 3, label: `name="unreachable",node="n3"`, says: "n3 is unreachable", change: func(w *installation) func() {
 		w.Nodes[2].Kill()
 		return func() { w.Start(2) }

@@ -80,7 +80,7 @@ func (c *connection) handleBatch(lines [][]byte) {
 // connection is still open.
 func (b *readBatch) admit() bool {
 	c, f := b.c, b.c.f
-	if b.admission = c.now.Load(); b.expired(b.startedAt) {
+	if b.admission = c.now.Load(); b.expired(b.startedAt) && f.guard.Starting() == nil { // which fails if the clock is wrong
 		c.cancelStreams(errTokenEnded())
 	} else if epoch := f.epoch.Load(); b.epoch != epoch || !f.auth.Again(&b.request.Caller) {
 		again := *b.admission

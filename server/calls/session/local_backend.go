@@ -54,10 +54,13 @@ func (s *Sessions) localBackend(b record.Backend) *localBackend {
 
 func (s *Sessions) owns() []*localBackend { return []*localBackend{&s.inMemory, &s.onDisk} }
 
-// open returns the localStore, opening the store if necessary. The error is of kind Unavailable.
+// open returns the localStore, opening the store if necessary. The error is of kind Unavailable or Stale.
 func (o *localBackend) open() (*localStore, error) {
 	if g := o.local.Load(); g != nil {
 		return g, nil
+	}
+	if err := o.s.node.CheckClock(); err != nil { // the store's log time starts at the wall clock
+		return nil, err
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -112,6 +112,8 @@ type Node interface {
 	Peers
 	// AwaitsRestore returns an error while this node has no data and waits for a restore.
 	AwaitsRestore() error
+	// CheckClock returns an error while this node's clock must not decide whether a token has expired.
+	CheckClock() error
 }
 
 // Rules provides the current access rules. *access.Access implements it.
@@ -360,6 +362,9 @@ func (a *Auth) Authenticate(ctx context.Context, clientID, credentials, endpoint
 	if errors.Is(err, errBlocked) {
 		return g.caller, a.denial(&g.caller)
 	} else if err != nil {
+		if g.proof.cause == callcause.TokenExpired { // a node that is cut off may not know that its clock is wrong
+			err = cmp.Or(a.rules.Fresh(), err)
+		}
 		return exchange.Caller{}, g.proof.attach(err)
 	}
 	caller := g.caller
@@ -399,6 +404,11 @@ func (a *Auth) find(ctx context.Context, credentials string) (grant, error) {
 			return grant{}, a.reject(ctx, rejected(err, reasonFormat, err.Message, ""))
 		}
 		return grant{}, a.explain(fault.New(fault.Unauthenticated, "the token is missing"))
+	}
+	if err := a.node.CheckClock(); err != nil {
+		if _, static := a.checkStatic(sha256.Sum256([]byte(credentials))); !static {
+			return grant{}, err
+		}
 	}
 	method, g, err := a.lookUp(ctx, credentials)
 	if err != nil {

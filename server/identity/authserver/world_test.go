@@ -137,6 +137,7 @@ type authFakes struct {
 }
 
 func (authFakes) Handle(uint16, peer.Handler)                 {}
+func (authFakes) CheckClock() error                           { return nil }
 func (authFakes) AwaitsRestore() error                        { return nil }
 func (authFakes) Lockout(c *exchange.Caller) exchange.Lockout { return c.Lockout(nil) }
 func (authFakes) Fresh() error                                { return nil }

@@ -31,6 +31,9 @@ import (
 type Node interface {
 	raftnode.Replica
 	Status() raftnode.Status
+	Now() time.Time
+	RetentionTime() time.Time
+	CheckClock() error
 	Watch(func(changes []fsm.Change))
 	Handle(op uint16, h peer.Handler)
 	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
@@ -243,9 +246,13 @@ func (l *Log) save(ctx, opening context.Context, notes []rawEvent, lost uint64) 
 	l.rowBuf = slices.Grow(l.rowBuf[:0], len(notes))
 	defer func() { clear(l.rowBuf) }()
 	var waiting []chan error
-	again := uint64(0)
+	again, ahead := uint64(0), time.Duration(0)
+	if l.node.CheckClock() != nil {
+		ahead = time.Since(l.node.Now())
+	}
 	for i := range notes {
 		if row := l.rowOf(&notes[i], r); row != nil {
+			row.Time -= ahead.Microseconds()
 			rows = append(rows, row)
 			if notes[i].required {
 				again++
@@ -294,7 +301,7 @@ func (l *Log) missing(n uint64) *auditstore.Row {
 // nodeEvent returns an event for an action of this node itself.
 func (l *Log) nodeEvent(action string, d auditstore.Details) *auditstore.Row {
 	return &auditstore.Row{
-		Time: time.Now().UnixMicro(), User: UserOf(l.c.Actor), Action: action,
+		Time: l.node.Now().UnixMicro(), User: UserOf(l.c.Actor), Action: action,
 		Type: string(record.PatternMember), Resource: l.c.Self, Details: d,
 	}
 }

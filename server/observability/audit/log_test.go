@@ -35,7 +35,10 @@ type world struct {
 	sent  int
 
 	seeded, leaderless atomic.Bool
+	logBehind          atomic.Int64 // the lag of RetentionTime
 }
+
+func (w *world) RetentionTime() time.Time { return time.Now().Add(-time.Duration(w.logBehind.Load())) }
 
 type node struct {
 	*world
@@ -549,7 +552,11 @@ func TestOldRowsGoEverywhere(t *testing.T) {
 		n1.calls(3)
 		_ = wait.Sleep(t.Context(), 25*time.Hour) // each day has a segment
 		n1.calls(2)
+		w.logBehind.Store(int64(25 * time.Hour))
 		_ = wait.Sleep(t.Context(), time.Hour+3*retentionInterval) // what follows is old enough, too
+		w.has("n1", "n1", 5)                                       // but only by the wall clock
+		w.logBehind.Store(0)
+		_ = wait.Sleep(t.Context(), 3*retentionInterval)
 		w.has("n1", "n1", 2)
 		w.has("n2", "n1", 2)
 		h := w.heads()["n1"]
@@ -561,6 +568,8 @@ func TestOldRowsGoEverywhere(t *testing.T) {
 }
 
 func (*node) DiskStalled(time.Duration) {}
+func (*node) Now() time.Time            { return time.Now() }
+func (*node) CheckClock() error         { return nil }
 
 // A fakeRedactor masks nothing.
 type fakeRedactor struct{}

@@ -72,7 +72,7 @@ func (l *Log) retainChain(ctx context.Context, name string, heads map[string]rec
 		for {
 			first := true
 			if _, err := w.Trim(func(next auditstore.Head, total int64) bool {
-				if first && next.Number > floor.Floor && l.exceedsRetention(name, &next, total) {
+				if first && next.Number > floor.Floor && l.exceedsRetention(name, w, &next, total) {
 					floor.Floor, floor.Former = next.Number, next.Former
 				}
 				first = false
@@ -94,7 +94,7 @@ func (l *Log) retainChain(ctx context.Context, name string, heads map[string]rec
 // exceedsRetention reports whether the events before next should be removed because they are too
 // old or the chain is too large. Events that a sink still needs are removed only if the chain is
 // too large.
-func (l *Log) exceedsRetention(chain string, next *auditstore.Head, total int64) bool {
+func (l *Log) exceedsRetention(chain string, w *auditstore.Writer, next *auditstore.Head, total int64) bool {
 	r := l.rules.Load()
 	if r == nil {
 		return false
@@ -106,8 +106,9 @@ func (l *Log) exceedsRetention(chain string, next *auditstore.Head, total int64)
 	if bytes == 0 {
 		bytes = record.DefaultAuditBytes
 	}
-	old := next.From < time.Now().Add(-age).UnixMicro()
-	return total > bytes || old && next.First-1 <= l.exported(chain)
+	before := l.node.RetentionTime().Add(-age).UnixMicro()
+	// The time in next alone proves nothing, because the node can have started with a clock that was behind.
+	return total > bytes || next.From < before && next.First-1 <= l.exported(chain) && w.OldestEndsBefore(before)
 }
 
 var errNotOpen = errors.New("this node's audit chain is not open yet")

@@ -88,6 +88,7 @@ type Sinks struct {
 type replicatedState struct {
 	read    bool
 	cluster record.ID
+	logTime record.LogTime
 	cursors map[fsm.SinkID]record.SinkCursor
 	heads   []record.AuditHead
 	members map[string]bool // nil if not needed
@@ -204,7 +205,7 @@ func (s *Sinks) read(ctx context.Context) (k replicatedState, err error) {
 	if err != nil {
 		return k, err
 	}
-	k = replicatedState{read: true, cluster: view.Meta().ClusterID, cursors: make(map[fsm.SinkID]record.SinkCursor)}
+	k = replicatedState{read: true, cluster: view.Meta().ClusterID, logTime: view.Meta().LogTime, cursors: make(map[fsm.SinkID]record.SinkCursor)}
 	for _, c := range list {
 		k.cursors[fsm.SinkID{Sink: c.Sink, Chain: c.Chain}] = c
 	}
@@ -306,7 +307,7 @@ func (s *Sinks) outdated(k *replicatedState) (list []fsm.SinkID) {
 		switch {
 		case nodeOf(c.Chain) == s.c.Node && s.named(c.Sink) == nil:
 			list = append(list, id)
-		case k.head(c.Chain) == nil && time.Since(c.At.Time()) > cursorRetention:
+		case k.head(c.Chain) == nil && k.logTime.Sub(c.At) > cursorRetention:
 			list = append(list, id)
 		}
 	}

@@ -71,6 +71,13 @@ func (w *Writer) Trim(may func(next Head, total int64) bool) (removed int, err e
 	return removed, nil
 }
 
+// OldestEndsBefore reports whether the oldest segment has no event from the time t on, in Unix microseconds.
+func (w *Writer) OldestEndsBefore(t int64) bool {
+	paths, err := segmentsOf(w.dir)
+	later := func(s *segmentReader) (*Block, error) { return s.next(func(h *Head) bool { return h.To >= t }) }
+	return err == nil && len(paths) > 0 && readSegment(paths[0], later, func(_ *Block, err error) bool { return fault.Of(err) == fault.Integrity })
+}
+
 // firstBlock returns the header of the first intact block in the given segments.
 func firstBlock(paths []string) (h Head, found bool, err error) {
 	for _, path := range paths {

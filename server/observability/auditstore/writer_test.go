@@ -285,6 +285,9 @@ func TestTrimPassesOverDamage(t *testing.T) {
 	if err := os.WriteFile(paths[1], []byte("damaged"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	if w.OldestEndsBefore(0) || !w.OldestEndsBefore(1) {
+		t.Error("the oldest segment does not end at the time of its event")
+	}
 	removed, err := w.Trim(func(next Head, _ int64) bool { return next.Number <= 3 })
 	if now, _ := segmentsOf(dir); err != nil || removed != 2 || len(now) != 2 {
 		t.Errorf("%d were removed, %d are left, %v", removed, len(now), err)

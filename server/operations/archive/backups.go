@@ -45,6 +45,12 @@ type Config struct {
 	Scratch string // local directory in which restore drills run
 }
 
+// A Replica is the part of a raftnode.Node that backups use.
+type Replica interface {
+	raftnode.Replica
+	RetentionTime() time.Time
+}
+
 // Keys are the root keys of this node; *keyring.KeyRing implements the interface.
 type Keys interface {
 	// Openers returns the IDs of the root keys.
@@ -58,7 +64,7 @@ type Keys interface {
 // Backups takes, verifies and deletes the cluster's backups. It is safe for concurrent use. Only
 // one backup or prune runs at a time across the cluster, and a second returns Conflict.
 type Backups struct {
-	replica  raftnode.Replica
+	replica  Replica
 	keys     Keys
 	c        Config
 	working  atomic.Bool           // this process is running a backup or prune
@@ -73,7 +79,7 @@ type Backups struct {
 }
 
 // New returns a Backups for c.
-func New(replica raftnode.Replica, keys Keys, c Config) *Backups {
+func New(replica Replica, keys Keys, c Config) *Backups {
 	return &Backups{replica: replica, keys: keys, c: c}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -105,6 +106,30 @@ func TestOneNodeAtATimeWorksOnBackups(t *testing.T) {
 	if _, err := b.Run(t.Context(), "", nil); err != nil {
 		t.Errorf("Run after the holder is gone = %v", err)
 	}
+}
+
+// An earlierReplica has a log time that is a week behind the wall clock.
+type earlierReplica struct{ *solo.Replica }
+
+func (earlierReplica) RetentionTime() time.Time { return time.Now().AddDate(0, 0, -7) }
+
+func TestPruneUsesLogTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, replica, _ := newBackups(t)
+		b.c.Retention = snapshot.Retention{Days: 1}
+		for range 2 {
+			if _, err := b.Run(t.Context(), "", nil); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(72 * time.Hour)
+		}
+		for want, r := range []Replica{earlierReplica{replica}, replica} {
+			b.replica = r
+			if p, err := b.Prune(t.Context(), false); err != nil || len(p.Deleted) != want {
+				t.Errorf("deleted %v, want %d backups: %v", p.Deleted, want, err)
+			}
+		}
+	})
 }
 
 func TestPruneKeepsWhatIsHeld(t *testing.T) {

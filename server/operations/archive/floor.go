@@ -4,8 +4,6 @@ import (
 	"context"
 	"math"
 	"sync/atomic"
-
-	"github.com/mcpraft/mcpraft/raftnode"
 )
 
 // A Floor limits log compaction to the entries that have been archived, until the log outgrows
@@ -17,7 +15,7 @@ type Floor struct {
 }
 
 type floorSource struct {
-	replica raftnode.Replica
+	replica Replica
 	log     Log
 }
 
@@ -25,7 +23,7 @@ type floorSource struct {
 func NewFloor(p PITR) *Floor { return &Floor{pitr: p.withDefaults()} }
 
 // Attach connects f to its node.
-func (f *Floor) Attach(replica raftnode.Replica, log Log) { f.on.Store(&floorSource{replica, log}) }
+func (f *Floor) Attach(replica Replica, log Log) { f.on.Store(&floorSource{replica, log}) }
 
 // Index returns the highest index that compaction may delete. The node calls it on every
 // compaction. It is safe for concurrent use.

@@ -60,10 +60,10 @@ func (b *Backups) planPrune(ctx context.Context, backups snapshot.Backups) (p Pr
 	if err != nil {
 		return p, err
 	}
-	since := record.LogTimeAt(time.Now().Add(-b.current().History))
-	needed, gone := s.expired(since)
+	now := b.replica.RetentionTime()
+	needed, gone := s.expired(record.LogTimeAt(now.Add(-b.current().History)))
 	p.PrunedArchive = gone
-	p.PrunePlan, err = backups.PlanPrune(ctx, b.current().Retention, time.Now(), time.UTC, func(x snapshot.Backup) bool {
+	p.PrunePlan, err = backups.PlanPrune(ctx, b.current().Retention, now, time.UTC, func(x snapshot.Backup) bool {
 		return needed[baseName{x.State.Timeline, x.State.Index}]
 	})
 	return p, err

@@ -30,6 +30,12 @@ type Node interface {
 	Removed() bool
 	// IsOnlyVoter reports whether no change can commit without this node.
 	IsOnlyVoter() bool
+	// Now returns the cluster's time, even if this node's clock is wrong.
+	Now() time.Time
+	// CheckClock returns an error while this node's clock is wrong.
+	CheckClock() error
+	// ClockChanged returns a channel that is closed when Now jumps or the result of CheckClock changes.
+	ClockChanged() <-chan struct{}
 	// ClusterVersion returns the cluster version that the replica has applied.
 	ClusterVersion() uint32
 }
@@ -140,9 +146,9 @@ const (
 )
 
 // Run loads the rules and then applies each change, until ctx is done. Rules expire according to
-// this node's clock.
+// the cluster's time.
 func (a *Access) Run(ctx context.Context) error {
-	read, old := true, false
+	read, old, clockChanged := true, false, a.node.ClockChanged()
 	for {
 		var failed bool
 		if read {
@@ -152,7 +158,7 @@ func (a *Access) Run(ctx context.Context) error {
 			}
 		}
 		rules := a.Now()
-		if now := record.LogTimeAt(time.Now()); rules.ends != 0 && rules.ends <= now {
+		if now := record.LogTimeAt(a.node.Now()); rules.ends != 0 && rules.ends <= now {
 			rules = rules.from(now)
 			a.now.Store(rules)
 			a.notifyWatchers()
@@ -163,7 +169,7 @@ func (a *Access) Run(ctx context.Context) error {
 		}
 		wait := expiryCheckInterval
 		if rules.ends != 0 {
-			wait = min(wait, max(time.Until(rules.ends.Time()), time.Millisecond))
+			wait = min(wait, max(rules.ends.Time().Sub(a.node.Now()), time.Millisecond))
 		}
 		if limit := a.maxStaleness(); limit != 0 {
 			wait = min(wait, max(limit-a.node.Staleness(), ageEvery))
@@ -177,6 +183,9 @@ func (a *Access) Run(ctx context.Context) error {
 			read = true
 		case <-timer.C:
 			read = failed
+		case <-clockChanged: // rules that had expired can apply again
+			clockChanged = a.node.ClockChanged()
+			a.Changed([]fsm.Change{{Kind: fsm.ChangedAll}})
 		case <-ctx.Done():
 			timer.Stop()
 			return nil
@@ -223,7 +232,7 @@ func (a *Access) load(ctx context.Context, changed map[fsm.Change]struct{}) (*Po
 		return nil, err
 	}
 	defer view.Close()
-	now := record.LogTimeAt(time.Now())
+	now := record.LogTimeAt(a.node.Now())
 	var p *Policy
 	if slices.ContainsFunc(slices.Collect(maps.Keys(changed)), func(c fsm.Change) bool { return c.Kind == fsm.ChangedAll }) {
 		if p, err = PolicyOf(view, now); err == nil {
@@ -313,5 +322,5 @@ func (a *Access) Fresh() error {
 		return fault.New(fault.Stale, "this node has had no contact with the leader since it started, or for longer than max_staleness (%v)", limit).
 			WithHint("use another node, or try again later; an administrator can find the unreachable nodes with: mcpraft status")
 	}
-	return nil
+	return a.node.CheckClock()
 }

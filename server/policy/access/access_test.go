@@ -1,6 +1,7 @@
 package access
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -71,16 +72,21 @@ func operate(t testing.TB, operation, on string) *Act {
 
 type testNode struct {
 	raftnode.Replica
-	staleness func() time.Duration
-	removed   bool
-	onlyVoter bool
-	version   uint32
+	staleness    func() time.Duration
+	removed      bool
+	onlyVoter    bool
+	version      uint32
+	ahead        atomic.Int64 // of Now
+	clockChanged chan struct{}
 }
 
-func (n *testNode) Staleness() time.Duration { return n.staleness() }
-func (n *testNode) Removed() bool            { return n.removed }
-func (n *testNode) IsOnlyVoter() bool        { return n.onlyVoter }
-func (n *testNode) ClusterVersion() uint32   { return n.version }
+func (n *testNode) Staleness() time.Duration      { return n.staleness() }
+func (n *testNode) Now() time.Time                { return time.Now().Add(time.Duration(n.ahead.Load())) }
+func (n *testNode) CheckClock() error             { return nil }
+func (n *testNode) ClockChanged() <-chan struct{} { return n.clockChanged }
+func (n *testNode) Removed() bool                 { return n.removed }
+func (n *testNode) IsOnlyVoter() bool             { return n.onlyVoter }
+func (n *testNode) ClusterVersion() uint32        { return n.version }
 
 // newAccess returns an Access on a node that is never stale, and knows nothing about callers and tools.
 func newAccess(replica raftnode.Replica, c Config) *Access {

@@ -156,6 +156,23 @@ func TestAChangeConcernsOnlyWhomItIsAbout(t *testing.T) {
 	}
 }
 
+func TestRulesFollowJumpsOfTheClusterTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newState(t)
+		node := s.node.(*testNode)
+		node.clockChanged = make(chan struct{})
+		s.change(fsm.ChangeAccess{PutBlocks: []record.Block{{Subject: user("bob"), Until: record.LogTimeAt(time.Now().Add(time.Hour))}}})
+		go func() { _ = s.Run(t.Context()) }()
+		for _, ahead := range []time.Duration{0, 2 * time.Hour, 0} {
+			node.ahead.Store(int64(ahead))
+			node.clockChanged <- struct{}{}
+			if synctest.Wait(); s.IsBlocked(person("bob")) != (ahead == 0) {
+				t.Errorf("%v later, the block of an hour applies: %v", ahead, ahead != 0)
+			}
+		}
+	})
+}
+
 func TestWhatExpiresEndsByItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newState(t)

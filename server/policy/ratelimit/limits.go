@@ -35,6 +35,7 @@ type Node interface {
 	peer.LeaderCaller
 	Leader() (node, addr string, ok bool)
 	Status() raftnode.Status
+	Now() time.Time
 	LeaderTask(name string, run func(ctx context.Context, term raftnode.Term) error)
 }
 
@@ -193,8 +194,7 @@ func (l *Limits) at(do func(m *machine)) {
 }
 
 func (l *Limits) settime() {
-	now := time.Now()
-	l.m.now, l.m.wall = now.Sub(l.startedAt)+time.Second, time.Duration(now.UnixNano())
+	l.m.now, l.m.wall = time.Since(l.startedAt)+time.Second, time.Duration(l.node.Now().UnixNano())
 }
 
 // Load applies the limits of this replica before it returns. Run calls it after each change.

@@ -26,6 +26,8 @@ type Node struct {
 
 	// ExtraDiskUse is subtracted from the 50 GiB that are free on a disk of 100 GiB. It requires virtual time.
 	ExtraDiskUse atomic.Uint64
+	// ClockAhead is added to the clock that the node compares with the voters, in nanoseconds. It requires virtual time.
+	ClockAhead atomic.Int64
 }
 
 // NewNode returns a node with new addresses. It writes no files and does not add the node to c.Nodes.

@@ -101,6 +101,7 @@ func (p *virtualProcess) configure(a *mcprafttest.App, settings []string) (serve
 	c, err := mcprafttest.ConfigureNode(a, p.node.ConfigFile(), append(settings, "node.data_dir="+p.disk.dir))
 	c.Node.FS, c.Node.OpenLog, c.Node.BallastBytes = p.disk.fs, p.disk.openLog, 0
 	c.Node.FreeDisk = func() (free, total uint64, err error) { return 50<<30 - p.node.ExtraDiskUse.Load(), 100 << 30, nil }
+	c.Node.WallClock = func() time.Time { return time.Now().Add(time.Duration(p.node.ClockAhead.Load())) }
 	c.Node.Dial = func(ctx context.Context, addr string) (net.Conn, error) { return p.dial(ctx, "tcp", addr) }
 	c.Gateway.Dial, c.Gateway.Reaper = p.dial, nil
 	if before := p.node.cluster.BeforeDial; before != nil {

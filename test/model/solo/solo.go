@@ -204,6 +204,9 @@ func (r *Replica) Cut(index uint64) {
 	r.kept = slices.DeleteFunc(slices.Clone(r.kept), func(e wal.Entry) bool { return e.Index <= index })
 }
 
+// RetentionTime returns the wall clock.
+func (r *Replica) RetentionTime() time.Time { return time.Now() }
+
 // VersionErr returns an error below fsm.MinVersion, as a node does whose version is held.
 func (r *Replica) VersionErr() error {
 	if why := (fsm.VersionBlock{Version: r.Machine.Meta().ClusterVersion, Held: true}).BelowMinVersion(); why != "" {
