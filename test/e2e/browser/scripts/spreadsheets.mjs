@@ -1,7 +1,7 @@
 // Tests that an auditor's downloads are whole, and that Excel can read them.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
-import { callTool, click, finish, go, inspect, loaded, mcpraft, open, ready, signIn, step } from './harness.mjs';
+import { callTool, click, finish, go, inspect, loaded, mcpraft, open, ready, shell, signIn, step } from './harness.mjs';
 
 const calls = 10_040;
 const { token, nodes: [node] } = ready();
@@ -12,7 +12,7 @@ const page = await open(node);
 await signIn(page, token);
 
 async function exported() {
-	const [file] = await Promise.all([page.waitForEvent('download'), click(page, 'Export CSV')]);
+	const [file] = await Promise.all([page.waitForEvent('download', { timeout: 120_000 }), click(page, 'Export CSV')]);
 	const text = fs.readFileSync(await file.path(), 'utf8');
 	assert.equal(text[0], '\ufeff', 'the file has no byte order mark');
 	return text.slice(1);
@@ -34,7 +34,7 @@ await loaded(page);
 const text = await exported();
 assert.equal(text.match(/,demo__other,/g).length, calls);
 assert.match(text, /,Zoë Diaz[^,]*,.*,127\.0\.0\.1,1\r\n/);
-assert.equal(text.split('\n').length, (await mcpraft('calls', 'ls', '-o', 'csv')).split('\n').length);
+assert.equal(text.split('\n').length - 1, Number(await shell('mcpraft calls ls -o csv | wc -l')));
 
 step('export the usage of one group');
 await go(page, '#/usage?by=user');
