@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
@@ -15,8 +14,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/policy/access"
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 )
-
-func hasPassed(end record.LogTime) bool { return end != 0 && !end.Time().After(time.Now()) }
 
 // holders returns a page of the visible grants and API tokens that allow items of an upstream.
 func holders(n *lookup.Resolver, policy *access.Policy, r *adminapi.AccessRequest) (page adminapi.Page[adminapi.Holder], err error) {

@@ -6,13 +6,14 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 )
 
 // DependentsOf returns what the caller sees of the objects that name an upstream or a virtual server.
-func DependentsOf(c *operation.Call, view *fsm.View, snapshot *catalog.Snapshot, server string) (d adminapi.Dependents, err error) {
+func (h *Handlers) DependentsOf(c *operation.Call, view *fsm.View, snapshot *catalog.Snapshot, server string) (d adminapi.Dependents, err error) {
 	names := func(resource string) bool {
 		p, err := record.ParseResource(resource) // an exclusion grants nothing, and does not parse
 		return err == nil && (p.Server == server || p.Name == server && !p.Prefix &&
@@ -52,7 +53,7 @@ func DependentsOf(c *operation.Call, view *fsm.View, snapshot *catalog.Snapshot,
 	}
 	for _, g := range grants {
 		if slices.ContainsFunc(g.Parts(), func(p record.Grant) bool { return slices.ContainsFunc(p.On, names) }) && c.CanSeeRule(operation.RoleNamed(g.Role)) {
-			rules = append(rules, "a grant of "+g.Role+" to "+g.Subject)
+			rules = append(rules, "a grant of "+g.Role+" to "+(&lookup.Resolver{Names: h.Names}).Short(g.Subject))
 		}
 	}
 	if len(rules) > 0 {

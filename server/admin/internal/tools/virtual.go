@@ -97,7 +97,7 @@ func (h *Handlers) describeVirtual(ctx context.Context, c *operation.Call, view 
 		}
 	}
 	if err == nil {
-		shown.Dependents, err = DependentsOf(c, view, snapshot, v.Name)
+		shown.Dependents, err = h.DependentsOf(c, view, snapshot, v.Name)
 	}
 	return err
 }

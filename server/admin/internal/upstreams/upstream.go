@@ -230,7 +230,7 @@ func (h *Handlers) describeUpstream(ctx context.Context, c *operation.Call, view
 	if shown.Login, err = h.upstreamLogin(view, shown); err != nil {
 		return err
 	}
-	if shown.Dependents, err = tools.DependentsOf(c, view, snapshot, u.Alias); err != nil {
+	if shown.Dependents, err = h.Tools.DependentsOf(c, view, snapshot, u.Alias); err != nil {
 		return err
 	}
 	if shown.Dependents.Accounts, err = hasOwnAccounts(view, u); err != nil {

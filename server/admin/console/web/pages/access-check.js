@@ -43,7 +43,7 @@ export function Check() {
 			: html`<${Input} ...${a} ...${attributes} value=${values[key]} onChange=${(value) => change(key, value)} />`)}<//>`;
 	return html`<${Card} title="Check access"><form class="stack pad" onSubmit=${onSubmit}>
 		<div class="cols even">
-			${field('subject', 'Person, group or token', { placeholder: 'You' })}${field('on', 'Server or tool', { placeholder: 'Any' })}
+			${field('subject', 'Person, group or token', { placeholder: group ? 'Any member' : 'You' })}${field('on', 'Server or tool', { placeholder: 'Any' })}
 			${field('permission', 'Permission', { required: true, list: 'permissions' })}${field('group', 'As a member of the group', { placeholder: 'Group' })}
 		</div>
 		<datalist id="permissions">${['tools.call', 'prompts.get', 'resources.read', ...me.get().may].map((p) => html`<option value=${p} />`)}</datalist>

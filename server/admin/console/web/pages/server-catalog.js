@@ -19,7 +19,7 @@ import { ToolList, toolTable } from './tools.js';
 const version = (u) => JSON.stringify([u.disabled, u.catalogue?.listed, u.catalogue?.tools, u.catalogue?.held, u.catalogue?.unapproved, u.last_seen]);
 
 /** @param {Props & {noun: string}} props */
-const None = ({ server: u, noun }) => html`<${Empty} icon="tool" title="No ${noun}s">
+const None = ({ server: u, noun }) => html`<${Empty} icon="tool" title="No ${noun}s${u.catalogue?.held ? ' available' : ''}">
 	${u.disabled ? 'The server is disabled.' : inClients(u) && !u.last_seen ? 'No client has listed them yet.' : u.catalogue?.held ? `Clients see no ${noun}s, and ${plural(u.catalogue.held, 'definition')} of this server ${u.catalogue.held === 1 ? 'is' : 'are'} held.`
 		: u.catalogue?.listed || u.last_seen ? `The server lists no ${noun}s that you can use.` : 'The server has not responded yet.'}<//>`;
 
