@@ -166,6 +166,10 @@ func (d *decoder) list(n *strictyaml.Node, f field, v reflect.Value, path string
 	for i, item := range n.Items {
 		at := fmt.Sprintf("%s[%d]", path, i)
 		d.origins[at] = d.at(item.Position)
+		if f.integers && is(item, strictyaml.Int) {
+			items[i] = item.Text
+			continue
+		}
 		d.scalar(item, field{typ: reflect.TypeFor[string]()}, reflect.ValueOf(items).Index(i), at)
 	}
 	setItems(v, items)

@@ -120,7 +120,7 @@ upstreams:
 `)
 	fromFile, err := ReadCommands(write("commands.yaml", `
 online: {command: a, env_files: [KEY=/run/key], sandbox: {level: strict, network: any}}
-listed: {command: a, sandbox: {level: strict, network: [api.example]}}
+listed: {command: a, sandbox: {level: strict, network: [api.example], ports: [5432]}}
 `))
 	if err != nil {
 		t.Fatal(err)

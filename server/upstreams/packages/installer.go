@@ -23,7 +23,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
 )
 
-// maxInstalls limits the package managers that run at once for trials, and again for stored upstreams.
+// maxInstalls limits the package managers that run at once for stored upstreams.
 const maxInstalls = 2
 
 // Commands provides the commands in the node's configuration. *commands.Commands implements it.
@@ -102,6 +102,7 @@ func (i *Installer) Command(u *record.Upstream) (c process.Command, ok bool) {
 	runner, err := i.runnerOf(u)
 	if err == nil && in != nil {
 		c, err = in.command(&runner, u.Package)
+		c.Sandbox.Home = fmt.Sprintf("%s.%s.%x", u.Command, u.Alias, uint64(u.Created)) // the upstreams of a runner share nothing
 	}
 	return c, err == nil && in != nil
 }

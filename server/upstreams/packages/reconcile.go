@@ -16,7 +16,7 @@ import (
 const (
 	reconcileInterval = 5 * time.Second  // in addition to after each change; also the first delay after a failure
 	maxRetryDelay     = 5 * time.Minute  // between failed installations
-	unusedTimeout     = 70 * time.Minute // outlasts any trial, and the drain of a process
+	unusedTimeout     = 70 * time.Minute // outlasts the longest drain of a process
 )
 
 // Changed receives the changes of the local replica. It does not block.

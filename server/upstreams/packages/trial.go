@@ -2,6 +2,7 @@ package packages
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -11,15 +12,19 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/raftnode/peerop"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
 )
 
 const (
-	maxTrials     = 256 // running or retained on one node
-	maxStarts     = 8   // servers that run at once for trials
-	resultTimeout = 10 * time.Minute
+	maxTrials        = 256 // running or retained on one node
+	maxTrialInstalls = 4   // package managers that run at once for trials
+	maxStarts        = 8   // servers that run at once for trials
+
+	// abandonTimeout is how long a trial runs, and its result is retained, after the last request for it.
+	abandonTimeout = time.Minute
 )
 
 var opTrial = peer.Op[trialRequest, trialResponse](peerop.Trial)
@@ -53,7 +58,7 @@ type (
 func (q trialRequest) key() string {
 	q.Forget = false
 	encoded, _ := record.Encode(&q) // records always encode
-	return fmt.Sprintf("trial-%.16x", sha256.Sum256(encoded))
+	return fmt.Sprintf("%x", sha256.Sum256(encoded))
 }
 
 // A Node is the part of a raftnode.Node that trials use.
@@ -88,15 +93,15 @@ type trial struct {
 	runtime  runtime
 	progress progress
 
-	result trialResponse // this field and ended are guarded by Trials.mu
-	ended  time.Time
+	result *trialResponse // nil while it runs; guarded by Trials.mu
+	asked  chan struct{}  // capacity 1; signaled by each request, and closed when no request can find the trial
 }
 
 // NewTrials returns the Trials of the node named self, and serves the requests of other nodes.
 func NewTrials(self string, node Node, installer *Installer, start Starter) *Trials {
 	t := &Trials{
 		self: self, node: node, installer: installer, start: start, known: make(map[string]*trial),
-		queue: make(chan *trial, maxTrials), installs: make(chan struct{}, maxInstalls), starts: make(chan struct{}, maxStarts),
+		queue: make(chan *trial, maxTrials), installs: make(chan struct{}, maxTrialInstalls), starts: make(chan struct{}, maxStarts),
 	}
 	node.Handle(opTrial.ServedBy(func(ctx context.Context, _ peer.From, q trialRequest) (trialResponse, error) { return t.serve(ctx, q) }))
 	return t
@@ -109,7 +114,12 @@ func (t *Trials) Run(ctx context.Context) error {
 	for {
 		select {
 		case run := <-t.queue:
+			ctx, abandon := context.WithCancel(ctx)
 			running.Go(func() { t.complete(ctx, run) })
+			running.Go(func() {
+				defer abandon()
+				t.retain(ctx, run)
+			})
 		case <-ctx.Done():
 			return nil
 		}
@@ -122,7 +132,7 @@ func (t *Trials) serve(ctx context.Context, q trialRequest) (trialResponse, erro
 	if response, ok := t.report(key, q); ok || q.Forget {
 		return response, nil
 	}
-	run := &trial{trialRequest: q}
+	run := &trial{trialRequest: q, asked: make(chan struct{}, 1)}
 	if u := &q.Upstream; u.Package != nil {
 		var err error
 		if run.runner, err = t.installer.runnerOf(u); err != nil {
@@ -138,14 +148,13 @@ func (t *Trials) serve(ctx context.Context, q trialRequest) (trialResponse, erro
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	maps.DeleteFunc(t.known, func(_ string, old *trial) bool { return !old.ended.IsZero() && time.Since(old.ended) > resultTimeout })
-	if len(t.known) >= maxTrials {
-		return trialResponse{}, fault.New(fault.Overloaded, "it has %d trials; try again in %v", maxTrials, resultTimeout)
+	if len(t.known) >= maxTrials || len(t.queue) == maxTrials {
+		return trialResponse{}, fault.New(fault.Overloaded, "it already has %d trials", maxTrials)
 	}
 	began := t.known[key] == nil
 	if began {
 		t.known[key] = run
-		t.queue <- run // it has room for all known trials
+		t.queue <- run
 	}
 	return trialResponse{Began: began, Progress: "preparing"}, nil
 }
@@ -156,14 +165,34 @@ func (t *Trials) report(key string, q trialRequest) (trialResponse, bool) {
 	defer t.mu.Unlock()
 	run := t.known[key]
 	switch {
-	case run == nil || !run.ended.IsZero() && time.Since(run.ended) > resultTimeout:
+	case run == nil:
 		return trialResponse{}, false
-	case run.ended.IsZero():
+	case run.result == nil:
+		wait.Wake(run.asked)
 		return trialResponse{Progress: run.progress.String()}, true
 	case q.Forget || run.result.Failure != nil && !q.InstallOnly:
 		delete(t.known, key)
+		close(run.asked)
+	default:
+		wait.Wake(run.asked)
 	}
-	return run.result, true
+	return *run.result, true
+}
+
+// retain returns when no request is interested in a trial anymore, and removes it.
+func (t *Trials) retain(ctx context.Context, run *trial) {
+	for open := true; open; {
+		select {
+		case _, open = <-run.asked:
+		case <-time.After(abandonTimeout):
+			open = false
+		case <-ctx.Done():
+			open = false
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.known, func(_ string, other *trial) bool { return other == run })
 }
 
 // complete runs a trial and records its result.
@@ -178,8 +207,8 @@ func (t *Trials) complete(ctx context.Context, run *trial) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if run.result, run.ended = result, time.Now(); ctx.Err() != nil { // another node must take over
-		delete(t.known, run.key())
+	if ctx.Err() == nil { // otherwise the node is stopping, and another node must take over
+		run.result = &result
 	}
 }
 
@@ -187,7 +216,11 @@ func (t *Trials) try(ctx context.Context, run *trial, result *trialResponse) err
 	u, command := &run.Upstream, run.runner
 	if u.Package != nil {
 		var in *installation
-		err := holding(ctx, t.installs, func() (err error) {
+		slots := t.installs
+		if _, installed := t.installer.Command(u); installed { // a rollback does not wait for downloads
+			slots = t.starts
+		}
+		err := holding(ctx, slots, func() (err error) {
 			in, result.Lock, err = t.install(ctx, run)
 			return err
 		})
@@ -208,7 +241,7 @@ func (t *Trials) install(ctx context.Context, run *trial) (in *installation, loc
 		hint += "; some packages need python, with or prerelease"
 	}
 	if lock = run.Lock; lock == nil {
-		lock, err = t.installer.resolve(ctx, run.key(), &run.runner, run.runtime, &u.Package.Source, &run.progress)
+		lock, err = t.installer.resolve(ctx, "resolve-"+rand.Text(), &run.runner, run.runtime, &u.Package.Source, &run.progress)
 	}
 	if err == nil {
 		hint = "see the output; if a script needs a host, add it to the sandbox.network of upstreams.commands." + u.Command

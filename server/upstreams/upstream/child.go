@@ -193,7 +193,7 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 		ch.close()
 		return nil, nil, up.homeError(k, sl, err)
 	}
-	if advice := passEnvAdvice(started.Proc); advice != "" { // its tools can still fail
+	if advice := up.passEnvAdvice(started.Proc); advice != "" { // its tools can still fail
 		sl.Log.Say("mcpraft: " + advice)
 	}
 	started.Touch()

@@ -135,16 +135,16 @@ func (up *upstream) startAdvice(k sessionKey, proc *process.Process) (advice str
 	case up.settings().Recovery == record.RecoverTakeover:
 		advice = single + "--recovery restart"
 	}
-	if text := passEnvAdvice(proc); text != "" {
+	if text := up.passEnvAdvice(proc); text != "" {
 		advice += "; " + text
 	}
 	return advice
 }
 
 // passEnvAdvice names the node's network variables that proc lacks, or returns "".
-func passEnvAdvice(proc *process.Process) string {
+func (up *upstream) passEnvAdvice(proc *process.Process) string {
 	names := proc.WithheldVariables()
-	if len(names) == 0 {
+	if len(names) == 0 || up.rec.Package != nil { // its runner passes variables only to downloads
 		return ""
 	}
 	return "if the server needs the node's network settings, add to its command: pass_env: [" + strings.Join(names, ", ") + "]"

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -71,7 +72,8 @@ func (u *Upstreams) TryProcess(ctx context.Context, rec record.Upstream, command
 		return fault.New(fault.Invalid, "the server did not list its tools within %v", limit).
 			WithHint("check that its arguments select the stdio transport; to allow more time, add --request-timeout %v", 5*limit)
 	}
-	return fault.New(fault.Invalid, "%s", fault.As(err).Message).WithHint("%s", trialHint(&rec))
+	reason := strings.Replace(fault.As(err).Message, fmt.Sprintf("the process of upstream %q on node %s", rec.Alias, hosting.self), "the server", 1)
+	return fault.New(fault.Invalid, "%s", reason).WithHint("%s", trialHint(&rec))
 }
 
 // suspend drains and stops the processes of an upstream, which do not start again until resume is called.

@@ -63,7 +63,7 @@ func (h *Handlers) guardPutUpstream(d *objects.Delegate, r *adminapi.PutUpstream
 	if old.Alias != "" && !rerouted && !change.Has(record.ClassIdentity) {
 		return nil
 	}
-	if next.Package != nil && rerouted {
+	if next.Package != nil { // other variables can also supply code
 		if err := checkRunner(d, r.Command); err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -194,6 +195,22 @@ func checkNetwork(t *testing.T, p *program, tr *tree, mode string) {
 	}
 	if complete := p.Plan.Enforced == Strict; complete && mode == "port" {
 		t.Error("the plan does not report that the port is open at every address")
+	}
+}
+
+func TestPortsAllowOnlyThoseTCPPorts(t *testing.T) {
+	if abi := requireLandlock(t).ABI; abi < abiTCP {
+		prereq.Missing(t, "this test needs Landlock ABI %d, and the kernel has %d", abiTCP, abi)
+	}
+	tr, database, other := newTree(t), listen(t, "tcp", "127.0.0.1:0"), listen(t, "tcp", "127.0.0.1:0")
+	for _, network := range []Network{NoNetwork, Proxied} {
+		policy := tr.strict(network)
+		policy.Ports = []uint16{netip.MustParseAddrPort(database).Port()}
+		p := start(t, tr.launcher(), policy)
+		p.expect(true, "tcp", database)
+		p.expect(false, "tcp", other)
+		p.expect(false, "fastopen", other)
+		p.expect(false, "listen")
 	}
 }
 

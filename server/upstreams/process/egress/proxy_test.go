@@ -126,6 +126,16 @@ func TestOnlyListedHostsAreDialed(t *testing.T) {
 	})
 }
 
+func TestTheWildcardAllowsOnlyPort443(t *testing.T) {
+	hosts, err := ParseHosts([]string{"*", "named.example"})
+	if err != nil || !hosts.allows("any.example:443") || hosts.allows("any.example:80") || hosts.allows("any.example:8443") {
+		t.Errorf("got %+v, %v", hosts, err)
+	}
+	if hosts.Names("any.example:443") || !hosts.Names("named.example:443") {
+		t.Error("only a named host can be the node's machine")
+	}
+}
+
 func TestRequestsReachAnAllowedHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, false, "allowed.example", "allowed.example:80")
@@ -185,7 +195,7 @@ func FuzzHosts(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, pattern string) {
 		hosts, err := ParseHosts([]string{pattern})
-		if err != nil {
+		if err != nil || pattern == "*" {
 			return
 		}
 		normal := strings.TrimPrefix(hosts.patterns[0], "*.")
