@@ -12,9 +12,16 @@ RUN CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH go build -trimpath -ldflags=
  && install -d -m 1777 /out/tmp \
  && install -d -o 65532 -g 65532 -m 0770 /out/var/lib/mcpraft /out/var/cache/mcpraft
 
+# Debian's Git is too old for mcp-server-git.
+FROM mambaorg/micromamba:2 AS git
+USER root
+RUN micromamba create --yes --always-copy --override-channels --channel conda-forge --prefix /usr/lib/runtimes 'git>=2.52'
+
 FROM node:24-slim AS runtimes
+COPY --from=git /usr/lib/runtimes /usr/lib/runtimes
 COPY --from=ghcr.io/astral-sh/uv:0.9 /uv /uvx /usr/bin/
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates git python3 python-is-python3 \
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates python3 python-is-python3 \
+ && ln -s /usr/lib/runtimes/bin/git /usr/bin/ \
  && rm -r /var/lib/apt/lists/* \
  && groupadd --gid 65532 mcpraft \
  && useradd --no-log-init --uid 65532 --gid 65532 --home-dir /var/cache/mcpraft --shell /usr/sbin/nologin mcpraft

@@ -2,8 +2,8 @@
 # Usage: runtimes.sh amd64|arm64
 #
 # Writes the base layer of the runtimes image to root.tar, and its package versions to packages.txt,
-# in the current directory. Node.js and uv come from conda-forge, because Debian has no uv and an
-# older Node.js.
+# in the current directory. Node.js, uv and Git come from conda-forge, because Debian has no uv, an
+# older Node.js, and a Git that is too old for mcp-server-git.
 set -eu
 umask 022
 
@@ -17,12 +17,13 @@ esac
 prefix=/usr/lib/runtimes
 CONDA_PKGS_DIRS=$PWD/cache CONDA_OVERRIDE_GLIBC=2.36 micromamba create --yes --quiet --always-copy \
 	--override-channels --channel conda-forge --platform "$platform" \
-	--prefix "$PWD/extra$prefix" --relocate-prefix $prefix nodejs=24 uv
+	--prefix "$PWD/extra$prefix" --relocate-prefix $prefix nodejs=24 uv 'git>=2.52'
 
-mkdir -p extra/usr/local/bin extra/usr/share/doc/runtimes
+mkdir -p extra/usr/bin extra/usr/local/bin extra/usr/share/doc/runtimes
 for program in node npm npx uv uvx; do
 	ln -s $prefix/bin/$program extra/usr/local/bin/
 done
+ln -s $prefix/bin/git extra/usr/bin/ # not next to node, which PyPI packages must not find
 for record in "extra$prefix"/conda-meta/*.json; do
 	package=$(basename "$record" .json)
 	echo "conda-forge $package"
@@ -32,7 +33,7 @@ rm -r "extra$prefix/conda-meta" "extra$prefix/include" # the records name paths 
 tar -cf extra.tar --owner=0 --group=0 --mode=go-w -C extra usr
 
 # shellcheck disable=SC2016 # mmdebstrap passes the root directory to each hook as $1
-mmdebstrap --variant=apt --architectures="$1" --include=ca-certificates,git,passwd,python3,python-is-python3 \
+mmdebstrap --variant=apt --architectures="$1" --include=ca-certificates,passwd,python3,python-is-python3 \
 	--dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
 	--customize-hook='tar-in extra.tar /' \
 	--customize-hook='chroot "$1" groupadd --gid 65532 mcpraft' \

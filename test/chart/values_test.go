@@ -216,6 +216,21 @@ func equal[T any](t *testing.T, what string, got, want T) {
 	}
 }
 
+func TestPackagesGetARunnerAndTheRuntimesImage(t *testing.T) {
+	manifest := render(t, `
+packages: ["npm:@example/*", "pypi:time"]
+config: {upstreams: {commands: {packages: {sandbox: {ports: [5432]}}}}}
+`).manifest()
+	for _, want := range []string{"-runtimes", "- npm:@example/*", "- pypi:time", "allow_partial: true", "- 5432", "allow_private: true"} {
+		if !strings.Contains(manifest, want) {
+			t.Errorf("the manifest lacks %q", want)
+		}
+	}
+	if _, err := tryRender(`packages: [left-pad]`); err == nil || strings.Contains(render(t, "").manifest(), "packages:") {
+		t.Error("a package is allowed without a valid pattern")
+	}
+}
+
 func TestPodsGetExtraContainersAndTheRuntimesImage(t *testing.T) {
 	objects := decode(t, render(t, `
 image: {tag: v1, runtimes: true}

@@ -110,14 +110,17 @@ func testPackageEntry(l procs.Laptop, registry *registrytest.Registry) {
 	}
 	registry.Publish(l.T, "active", entry("1.0.0", "npm", "@example/notes", ""))
 	const add = "upstreams add notes --disabled --yes --input API_KEY=planted --from "
-	l.Lacks(l.Run(0, add+"com.example/notes --print", "env_files", "pin: changes"), "planted")
+	l.Lacks(l.Run(0, add+"com.example/notes --print", "kind: variables", `package: "npm:@example/notes@1.0.0"`, "pin: changes"), "planted")
 	status, _, _ := clustertest.RunCLI(l.T, l.Home, "status", "-o", "json")
 	addr := regexp.MustCompile(`"admin_addr": *"(.*?)"`).FindStringSubmatch(status)[1]
 	elsewhere := procs.Laptop{T: l.T, Home: l.T.TempDir()} // has no command file
-	elsewhere.Run(fault.Unsupported.Exit(), "upstreams add notes --yes --from com.example/notes --read /srv/notes --addr "+addr+" --token "+l.Read("mcpraft/laptop/token"),
-		"no node has the command notes_v1_0_0_", "API_KEY=/etc/mcpraft/notes.", "/srv/notes")
+	elsewhere.Run(fault.Unsupported.Exit(), "upstreams add notes --yes --from com.example/notes --input API_KEY=planted --command-file nodes.yaml --read /srv/notes --addr "+addr+
+		" --token "+l.Read("mcpraft/laptop/token"), "no runner allows", "install nodes.yaml")
+	if text := elsewhere.Read("nodes.yaml"); !clustertest.ContainsAll(text, "npm:@example/notes", "/srv/notes") || strings.Contains(text, "planted") {
+		l.T.Errorf("the file for the nodes must have only a runner:\n%s", text)
+	}
 	l.Run(0, add+"com.example/notes")
-	commands("notes_v1_0_0_", "strict", "any", "allow_partial")
+	commands("notes@1.0.0", "strict", "any", "allow_partial")
 	l.Run(0, "upstreams set notes --env LEVEL=debug --env ZONE=eu --allow-host api.example")
 
 	registry.Publish(l.T, "active", entry("1.1.0", "npm", "@example/notes", ""))
@@ -133,7 +136,7 @@ func testPackageEntry(l procs.Laptop, registry *registrytest.Registry) {
 
 	l.Run(0, "upstreams add keys --disabled --yes --from com.example/notes@1.0.0 --personal-key API_KEY")
 	l.Run(5, "upstreams upgrade keys --yes", "personal keys")
-	l.Run(0, "upstreams upgrade keys --yes --to 1.1.0", "enter them again")
+	l.Lacks(l.Run(0, "upstreams upgrade keys --yes --to 1.1.0"), "enter them again")
 	commands("personal_env: API_KEY")
 
 	l.Write("server.json", entry("1.0.0", "oci", "images.example/notes", `, "runtimeArguments": [{"name": "--network", "value": "host"}]`))
@@ -142,8 +145,8 @@ func testPackageEntry(l procs.Laptop, registry *registrytest.Registry) {
 	l.Run(0, add+"server.json --allow-runtime-arguments --sandbox off --command-file nodes.yaml", "--network host -e API_KEY -e LEVEL -e ZONE images.example/notes:1.0.0")
 	l.Write("server.json", strings.ReplaceAll(l.Read("server.json"), "1.0.0", "1.1.0"))
 	l.Run(0, "upstreams upgrade notes --yes --from server.json --allow-runtime-arguments --command-file nodes.yaml")
-	if text := l.Read("nodes.yaml"); strings.Count(text, "API_KEY=planted") != 2 {
-		l.T.Errorf("the file for the nodes must have both versions:\n%s", text)
+	if text := l.Read("nodes.yaml"); !clustertest.ContainsAll(text, "API_KEY=planted", "notes:1.1.0") {
+		l.T.Errorf("the file for the nodes must have the new version and its secret:\n%s", text)
 	}
 }
 
@@ -172,7 +175,7 @@ func testEntryInputs(l procs.Laptop) {
 	upgrade("1.1.0")
 
 	// An older release stored the values.
-	printed, _, _ := clustertest.RunCLI(l.T, l.Home, "upstreams", "upgrade", "db", "--from", "db.json", "--print")
+	printed, _, _ := clustertest.RunCLI(l.T, l.Home, "upstreams", "upgrade", "db", "--from", "db.json", "--print", "--yes", "--command-file", "mcpraft/laptop/commands.yaml")
 	marks := regexp.MustCompile(`(?s)"?dsn \(not stored\).*?(\n *)"?replica \(not stored\)[^\n]*`)
 	l.Write("db.yaml", marks.ReplaceAllString(printed, "dsn: app:planted-1@db${1}replica: app:planted-2@db"))
 	l.Run(0, "apply -f db.yaml --owner db --adopt")
@@ -191,7 +194,7 @@ func testEntryInputs(l procs.Laptop) {
 	write("1.2.0")
 	l.Run(0, "upstreams upgrade db --yes --force --from db.json")
 	l.Run(0, "upstreams show db -o json", "dsn (not stored)")
-	l.Run(0, "upstreams upgrade db --from db.json --print", "--replica app:planted-2@db")
+	l.Run(0, "upstreams upgrade db --from db.json --print --yes --command-file mcpraft/laptop/commands.yaml", "--replica app:planted-2@db")
 }
 
 // The saved upstreams are disabled, so nothing is contacted or run.

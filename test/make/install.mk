@@ -128,6 +128,13 @@ bin/python/installed: test/make/install.mk
 	micromamba create -y -q -p $(abspath bin/python) -c conda-forge $(PYTHON_PACKAGES)
 	@touch $@
 
+# The programs of the runtimes image.
+bin/runtimes/installed: test/make/install.mk
+	@command -v micromamba >/dev/null || { echo "make packages-proof needs micromamba to install Node.js, Python, uv and Git from conda-forge"; exit 1; }
+	rm -rf bin/runtimes
+	micromamba create -y -q -p $(abspath bin/runtimes) -c conda-forge nodejs=24 python=3.13 uv 'git>=2.52'
+	@touch $@
+
 VSCODE_DIR = bin/vscode/lib/node_modules/code-server/lib/vscode
 VSCODE_INSTALL = PATH="$(abspath bin/vscode/bin):$$PATH" npm install --omit=dev --ignore-scripts --no-audit --no-fund --loglevel=error
 

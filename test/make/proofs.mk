@@ -130,8 +130,7 @@ REGISTRY_MODULE := github.com/modelcontextprotocol/registry/cmd/registry@v1.8.21
 REAL_ENTRIES    := github.com/stacklok/toolhive-catalog@v0.20260824.0
 
 .PHONY: registry-proof
-registry-proof: test-binary ## test against the official registry server and 110 real entries; needs npm, Landlock and PostgreSQL, which it installs with apt
-	test -x "$$(pg_config --bindir)/initdb" || { apt-get update -qq && apt-get install -y -qq postgresql libpq-dev; }
+registry-proof: test-binary postgresql ## test against the official registry server and 110 real entries; needs npm, Landlock and PostgreSQL, which it installs with apt
 	GOBIN=$(abspath bin) $(GO) install $(REGISTRY_MODULE)
 	$(GO) mod download $(REAL_ENTRIES)
 	REGISTRY_SERVER=$(abspath bin/registry) POSTGRES_BIN=$$(pg_config --bindir) \
@@ -141,6 +140,14 @@ registry-proof: test-binary ## test against the official registry server and 110
 .PHONY: sandbox-servers
 sandbox-servers: bin/python/installed chromium test-binary ## install published stdio servers into empty caches and compare them across sandbox levels; needs npm and micromamba
 	SANDBOX_PYTHON=$(abspath bin/python/bin/python) $(PROCESS_TEST) -v -timeout 30m ./test/proof/sandbox
+
+.PHONY: packages-proof
+packages-proof: bin/runtimes/installed chromium postgresql test-binary ## run twelve published npm and PyPI servers on three nodes from init, and measure their cost; needs micromamba
+	PACKAGES_RUNTIMES=$(abspath bin/runtimes) POSTGRES_BIN=$$(pg_config --bindir) $(PROCESS_TEST) -v -timeout 1h ./test/proof/packages
+
+.PHONY: postgresql
+postgresql:
+	test -x "$$(pg_config --bindir)/initdb" || { apt-get update -qq && apt-get install -y -qq postgresql libpq-dev; }
 
 SETUP_DIR := test/proof/setup
 

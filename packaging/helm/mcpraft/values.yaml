@@ -17,6 +17,10 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
+# The npm and PyPI packages that administrators can run, such as "npm:@modelcontextprotocol/*" or
+# pypi:mcp-server-time. Any pattern selects image.runtimes. See docs/guides/packages.md.
+packages: []
+
 # Configuration for every node. Accepts any key in docs/samples/mcpraft.example.yaml except the
 # names, addresses and files that the chart sets. A change causes a rolling restart.
 # Write "off" and "on" in quotes.

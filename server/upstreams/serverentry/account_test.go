@@ -145,7 +145,7 @@ func TestAnUpgradeRecoversArgumentsThatAreNotStored(t *testing.T) {
 	}
 	for name, want := range map[string]map[string]string{"x": old.options.Inputs, "other": nil} {
 		e, _ := Parse([]byte(pkg("npm", name, "2.0.0", arguments)))
-		o := Options{Variant: 1, Inputs: make(map[string]string)}
+		o := Options{Variant: 1, Inputs: make(map[string]string), AsCommand: true}
 		o.Reuse(&old.Origin)
 		if p, err := e.Plan(o); err != nil || len(p.Missing()) != 2 || !maps.Equal(p.Recover(old.Program), want) {
 			t.Errorf("%s: %+v, %v", name, p, err)

@@ -78,7 +78,7 @@ func (b *builder) resolve(f field) value {
 	if len(v.Inputs) == 0 && (strings.Contains(v.Value, "${") || isSecret(f.name, f.Input, "")) {
 		v.Fixed = false // a sample such as YOUR_KEY, which must not replace the real value in an upgrade
 	}
-	if v.state == resolved && !v.Secret && strings.Contains(v.Value, "${") {
+	if v.state == resolved && !v.Secret && strings.Contains(v.Value, "${") && (!b.seals() || escape(v.Value) != v.Value) {
 		b.warn("${…} in %s is not expanded", f.name)
 	}
 	return v
@@ -123,7 +123,7 @@ func (b *builder) input(v *value, f field, name string, in model.Input) string {
 		v.state, v.lacking = max(v.state, omitted), append(v.lacking, name)
 	}
 	public := isPublic(f, in, text, slices.Contains(b.options.Unverified, name))
-	v.Inputs = append(v.Inputs, name)
+	v.Inputs, v.private = append(v.Inputs, name), v.private || !public
 	if i := slices.IndexFunc(b.Inputs, func(other Input) bool { return other.Name == name }); i >= 0 {
 		b.Inputs[i].Missing, b.Inputs[i].public = b.Inputs[i].Missing || missing, b.Inputs[i].public && public
 	} else {

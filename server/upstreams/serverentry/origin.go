@@ -19,7 +19,7 @@ import (
 var plainArgument = regexp.MustCompile(`^([\pL\d_./~, -]*|https?://[\w.-]+(:\d+)?/?)$`)
 
 // isPublic reports whether text is known to be public. Free text in a header or a variable never is,
-// because entries often do not mark a connection string. Any process on a node can read an argument.
+// because entries often do not mark a connection string. Viewers can read a plain argument.
 func isPublic(f field, in model.Input, text string, unverified bool) bool {
 	if text == "" || text == in.Default || len(in.Choices) > 0 || in.Format == model.FormatBoolean || in.Format == model.FormatNumber {
 		return true

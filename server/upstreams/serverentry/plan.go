@@ -50,6 +50,10 @@ type Options struct {
 	HasCredential     bool
 	CredentialHeaders []string
 
+	// AsCommand is set if a command will run the program as it is. Otherwise nodes install the package, and
+	// variables hold the arguments that are not known to be public.
+	AsCommand bool
+
 	OmitHeaders  bool // the upstream cannot send any header of the entry
 	DeferSecrets bool // required secrets can be missing, because the plan is only printed
 
@@ -71,6 +75,10 @@ type Plan struct {
 	// must obtain separate consent for it.
 	RuntimeArguments []string `json:"runtime_arguments,omitempty"`
 
+	// Launch is set for a package unless Options.AsCommand is, or else CannotLaunch has the reason.
+	Launch       *Launch `json:"launch,omitempty"`
+	CannotLaunch string  `json:"cannot_launch,omitempty"`
+
 	Fields   []Field  `json:"-"` // the URL comes first
 	Warnings []string `json:"warnings,omitempty"`
 
@@ -88,6 +96,8 @@ type Setting struct {
 	Inputs []string `json:"-"` // the inputs in the value
 
 	Template string `json:"-"` // the entry's text, such as Bearer {token}
+
+	private bool // an input is not known to be public
 }
 
 // Plan resolves a variant. It ignores inputs that have no place, which [Plan.Account] reports.
@@ -117,6 +127,11 @@ func (e *Entry) Plan(o Options) (*Plan, error) {
 		p.Warnings = append(p.Warnings, "this version is deprecated: "+cmp.Or(e.StatusMessage, "the publisher gave no reason"))
 	}
 	p.Origin = record.UpstreamOrigin{Name: e.Name, Version: e.Version, Digest: e.Digest, Variant: v.ID(), Inputs: p.originInputs()}
+	if p.IsPackage() && !o.AsCommand {
+		if p.Launch, err = p.launch(); err != nil {
+			p.CannotLaunch = fault.As(err).Message
+		}
+	}
 	return p, nil
 }
 

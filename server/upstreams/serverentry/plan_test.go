@@ -28,7 +28,7 @@ func planOf(text, inputs string) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := Options{Inputs: make(map[string]string)}
+	o := Options{Inputs: make(map[string]string), AsCommand: true}
 	for pair := range strings.SplitSeq(inputs, " ") {
 		name, value, _ := strings.Cut(pair, "=")
 		o.Inputs[name] = value

@@ -47,6 +47,40 @@ func cutPrefix(words, prefix []string) ([]string, bool) {
 	return words[len(prefix):], true
 }
 
+// seals reports whether nodes will install the package, which lets its arguments refer to variables.
+func (p *Plan) seals() bool { return p.IsPackage() && !p.IsContainer() && !p.options.AsCommand }
+
+// argumentVariable returns the name of the variable for one item of an argument.
+func argumentVariable(name string, item int) string {
+	return fmt.Sprintf("%s%.64s_%d", ArgumentPrefix, notInVariable.ReplaceAllString(strings.ToUpper(name), "_"), item+1)
+}
+
+var notInVariable = regexp.MustCompile(`\W`)
+
+// sealArgument returns the items of an argument, with references in place of those that are not public. An
+// argument that an earlier version has sealed stays, unless it gets a new value.
+func (b *builder) sealArgument(f field, v *value) (words []string) {
+	if f.supplied && !slices.ContainsFunc(v.Inputs, func(name string) bool { _, given := b.options.Inputs[name]; return given }) {
+		for v.state = resolved; slices.Contains(b.options.Supplied, argumentVariable(f.name, len(words))); {
+			words = append(words, Reference(argumentVariable(f.name, len(words))))
+		}
+		return words
+	}
+	for i, item := range items(v.Value, f.repeated) {
+		if v.state != omitted && item != "" && (v.Secret || v.private && !strings.Contains(item, homeReference)) {
+			s := v.Setting
+			s.Name, s.Value, s.Secret = argumentVariable(f.name, i), item, true
+			if slices.ContainsFunc(b.Settings, func(other Setting) bool { return other.Name == s.Name && other.Value != item }) {
+				b.fail("it has two secret arguments with the name %s", f.name)
+			}
+			b.Settings, words = append(b.Settings, s), append(words, Reference(s.Name))
+		} else {
+			words = append(words, escape(item))
+		}
+	}
+	return words
+}
+
 func (b *builder) program(p *model.Package) {
 	launcher := launchers[p.RegistryType]
 	variables, others := splitRuntimeArguments(p.RuntimeArguments, launcher)
@@ -118,7 +152,13 @@ func (b *builder) arguments(prefix string, args []model.Argument) (words []strin
 	for i, a := range args {
 		name := cmp.Or(strings.TrimLeft(a.Name, "-"), a.ValueHint, fmt.Sprint(prefix, i+1))
 		f := field{name: name, Input: a.Input, variables: a.Variables, argument: true, repeated: a.IsRepeated && a.Value == ""}
+		seals := b.seals() && prefix != "runtime"
+		f.supplied = seals && slices.Contains(b.options.Supplied, argumentVariable(name, 0))
 		v := b.resolve(f)
+		values := items(v.Value, f.repeated)
+		if seals {
+			values = b.sealArgument(f, &v)
+		}
 		entry := b.account(f, v)
 		isFlag := isNamed(a) || strings.HasPrefix(cmp.Or(a.Value, a.Default), "-")
 		var flag string // the previous argument, if it is a flag that the entry declares as positional
@@ -146,10 +186,10 @@ func (b *builder) arguments(prefix string, args []model.Argument) (words []strin
 				b.warn("%s", problem) // Account reports the other case
 			}
 		}
-		if v.Secret {
+		if v.Secret && !seals {
 			b.fail("it takes a secret in the argument %s, which other processes can read", name)
 		}
-		for _, item := range items(v.Value, f.repeated) {
+		for _, item := range values {
 			isSwitch := a.Format == model.FormatBoolean
 			switch {
 			case !b.spend(a.Name):

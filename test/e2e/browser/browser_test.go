@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/trace/tracetest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/nodejs"
+	"github.com/mcpraft/mcpraft/test/internal/packagetest"
 )
 
 // TestTheConsoleInABrowser follows a new user from an empty cluster to a working client, and then
@@ -50,6 +51,20 @@ func TestEachFormInABrowser(t *testing.T) {
 
 func TestAddingFromARegistryInABrowser(t *testing.T) {
 	nodejs.InBrowser(t, "registry.mjs")
+}
+
+// TestAddingPackagesInABrowser uses a server that starts slowly, so that the page shows the progress of its trial.
+func TestAddingPackagesInABrowser(t *testing.T) {
+	registry, config := packagetest.Start(t), filepath.Join(t.TempDir(), "more.yaml")
+	server := packagetest.NodeServer(`[...process.argv.slice(2), process.env.API_KEY].join(" ")`) + `Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2000);`
+	registry.PublishNPM("notes-mcp", "2.0.0", `,"bin":"index.js"`, "#!/usr/bin/env node\n"+`throw new Error('cannot find module zod <img src=x onerror="broken=1">')`)
+	registry.PublishNPM("notes-mcp", "1.0.0", `,"bin":"index.js"`, server)
+	registry.PublishNPM("notes-mcp", "1.1.0", `,"bin":"index.js"`, server)
+	text := fmt.Sprintf(`upstreams: {commands: {packages: {packages: ["npm:*"], env: ["npm_config_registry=%s/npm/"], sandbox: {allow_partial: true}}}}`, registry.URL)
+	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	nodejs.InBrowser(t, "packages.mjs", "--config", config)
 }
 
 // TestEachChangeInABrowser checks that each confirmation dialog and its command give the same result.

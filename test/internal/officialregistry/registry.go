@@ -34,7 +34,7 @@ func Start(t *testing.T) *Server {
 	if binary == "" {
 		t.Skip("make registry-proof runs this test")
 	}
-	database, addr, seed := startPostgres(t), freeAddr(t), make([]byte, 32)
+	database, addr, seed := StartPostgres(t), freeAddr(t), make([]byte, 32)
 	_, _ = rand.Read(seed)
 	cmd := exec.Command(binary)
 	cmd.Env = []string{
@@ -78,8 +78,8 @@ func (s *Server) send(method, path, body, token string) []byte {
 	return text
 }
 
-// startPostgres returns the URL of a new database.
-func startPostgres(t *testing.T) string {
+// StartPostgres returns the URL of a new database.
+func StartPostgres(t *testing.T) string {
 	dir, err := os.MkdirTemp("", "mcpraft-postgres-") // another user cannot enter t.TempDir
 	check(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })

@@ -70,7 +70,7 @@ func TestRegistryProofInstallsAndUpgradesAPackage(t *testing.T) {
 	l.Run(0, "upstreams upgrade all --yes --wait 5m", "+ command npx -y "+pkg+"@2026.7.4")
 	awaitAlarm(false)
 	l.Run(0, "tools approve all --all --yes")
-	l.Run(0, "tools call all__get-env", "planted", "all_v1_1_0")
+	l.Run(0, "tools call all__get-env", "planted")
 
 	setStatus("1.1.0+b.1", "deleted")
 	l.Run(0, "upstreams outdated", "deleted", "has a bug")

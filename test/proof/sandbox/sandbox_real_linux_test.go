@@ -1,11 +1,9 @@
 package sandbox
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -14,12 +12,11 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/server/upstreams/process/egress"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
+	"github.com/mcpraft/mcpraft/test/internal/packagetest"
 )
 
 // A realServer is a published stdio server and the calls that exercise it. In its strings, WORK
@@ -73,7 +70,7 @@ func TestSandboxRunsPublishedServers(t *testing.T) {
 		_, _ = io.WriteString(w, "<!doctype html><title>Local page</title><h1>Hello</h1>")
 	}))
 	t.Cleanup(site.Close)
-	env := []string{"NODE_EXTRA_CA_CERTS=" + os.Getenv("NODE_EXTRA_CA_CERTS"), "TMPDIR=/tmp", "HTTPS_PROXY=" + startRegistryProxy(t, registry.Host)}
+	env := []string{"NODE_EXTRA_CA_CERTS=" + os.Getenv("NODE_EXTRA_CA_CERTS"), "TMPDIR=/tmp", "HTTPS_PROXY=" + packagetest.StartProxy(t, registry.Host)}
 	for _, s := range []realServer{
 		{"filesystem", npx("'@modelcontextprotocol/server-filesystem@2026.8.31', WORK"), "write: [WORK], " + network, []realCall{
 			{"write_file", `{"path": "WORK/note", "content": "one"}`, "Successfully"},
@@ -109,28 +106,6 @@ func TestSandboxRunsPublishedServers(t *testing.T) {
 			}
 		})
 	}
-}
-
-// startRegistryProxy returns the URL of a proxy for the node that connects only to the npm registry.
-// It stands for a company's proxy, and lets the test use a mirror at any address.
-func startRegistryProxy(t *testing.T, registry string) string {
-	hosts, err := egress.ParseHosts([]string{registry})
-	if err != nil {
-		t.Fatal(err)
-	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	dial := func(ctx context.Context, destination string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", destination)
-	}
-	var serving sync.WaitGroup
-	serving.Go(func() {
-		egress.New(egress.Config{Hosts: hosts, Dial: dial, Report: func(egress.Event) {}}).Serve(t.Context(), l)
-	})
-	t.Cleanup(serving.Wait)
-	return "http://" + l.Addr().String()
 }
 
 var timestamp = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d-]+Z`)

@@ -30,7 +30,7 @@ func (a *App) WithClient(cmd *cobra.Command, f func(context.Context, *adminapi.C
 		return err
 	}
 	t.override, _ = cmd.Flags().GetBool("force") // false if cmd has no such flag
-	t.named = a.names.add
+	t.named, t.trial = a.names.add, a.trialNotes()
 	client, err := t.Client(a.Flags.Timeout, t.Addresses...)
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func (t Target) ClientWith(token func() string, timeout time.Duration, addrs ...
 	}
 	return adminapi.New(adminapi.Config{
 		Addrs: Map(addrs, t.URL), Token: t.Token, CurrentToken: token, TLS: config, Dial: t.Dial,
-		Timeout: timeout, Override: t.override, Named: t.named,
+		Timeout: timeout, Override: t.override, Named: t.named, Trial: t.trial,
 	})
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/safetext"
+	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 // A Format is an output format for command results.
@@ -112,6 +113,10 @@ func (a *App) Fail(err error) {
 	}](err); ok {
 		report = "\n" + strings.TrimSuffix(r.Report(), "\n\n")
 	}
+	if e.Details[adminapi.DetailPackage] != "" {
+		e = new(*e)
+		e.Hint = a.PackageHint(e)
+	}
 	if advice := a.initAdvice(e.Hint + report); advice != "" && !strings.Contains(e.Hint, "mcpraft init") {
 		e = new(*e)
 		e.Hint = strings.TrimPrefix(e.Hint+"; "+advice, "; ")
@@ -122,6 +127,9 @@ func (a *App) Fail(err error) {
 	}
 	p := &Page{W: a.Stderr, Color: a.Color(a.Stderr)}
 	p.Line("%s %s", p.Paint(Red, "error:"), EscapeLines(e.Message))
+	if output := e.Details[adminapi.DetailOutput]; output != "" { // after initAdvice, because the server wrote it
+		report += "\n" + output + "\n"
+	}
 	if len(report) > 1 {
 		p.Line("\n%s", EscapeLines(report[1:]))
 	}

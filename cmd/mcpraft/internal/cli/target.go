@@ -58,6 +58,7 @@ type Target struct {
 	renewal  *renewal // nil unless Token comes from a sign-in
 	override bool     // see adminapi.Config.Override
 	named    func(adminapi.Names)
+	trial    func(alias, progress string)
 	fromInit *initEvidence // nil unless the target comes from App.Target
 }
 

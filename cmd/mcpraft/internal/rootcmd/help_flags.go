@@ -60,6 +60,7 @@ var flagGroups = map[string][]flagGroup{
 		{"Sign-in Without a Secret", "private-key-file client-assertion-file"},
 		{"Network", "trusted-proxies allow-private"},
 		{"S3", "s3-endpoint s3-access-key-file s3-secret-key-file"},
+		{"Stdio Servers", "packages command env"},
 		{"SCIM", "scim replace-scim-token"},
 	}),
 	"mcpraft pitr restore":      withCommon("config latest to-time to-label to-index keep-revocations dry-run yes", restoreGroups),

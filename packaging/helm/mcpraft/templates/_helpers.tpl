@@ -51,6 +51,13 @@ auth:
       {{- end }}
     {{- end }}
   {{- end }}
+{{- with .Values.packages }}
+upstreams:
+  commands:
+    packages:
+      packages: {{ toJson . }}
+      sandbox: {network: ["*"], allow_partial: true}
+{{- end }}
 shutdown: {drain: {{ .Values.drainSeconds }}s}
 {{- if or (include "mcpraft.hasState" .) .Values.stateSecrets }}
 state:

@@ -34,7 +34,7 @@ capabilities: {drop: [ALL]}
 name: mcpraft
 {{- if $image.digest }}
 image: {{ $image.repository }}@{{ $image.digest }}
-{{- else if $image.runtimes }}
+{{- else if or $image.runtimes .Values.packages }}
 image: {{ $image.repository }}:{{ $image.tag | default .Chart.AppVersion | trimSuffix "-runtimes" }}-runtimes
 {{- else }}
 image: {{ $image.repository }}:{{ $image.tag | default .Chart.AppVersion }}

@@ -98,7 +98,7 @@ func (h *Handlers) sourceEntry(ctx context.Context, c *operation.Call, r *admina
 	return adminapi.SourceEntry{Source: selected[0].Name, Entry: body}, info, e.CheckNotDeleted()
 }
 
-// planEntryRequest serves the console. The CLI plans locally, so that the secrets of a package never
+// planEntryRequest serves the console. The CLI plans locally, so that the secrets for a command file never
 // reach the API.
 type planEntryRequest struct {
 	adminapi.EntryReference
@@ -106,14 +106,22 @@ type planEntryRequest struct {
 	Inputs      map[string]string `json:"inputs,omitempty"`
 	OmitHeaders bool              `json:"omit_headers,omitempty"`
 	Login       bool              `json:"login,omitempty"`
+
+	Line      string   `json:"line,omitempty"`      // an npx or uvx line, instead of an entry
+	Variables []string `json:"variables,omitempty"` // for the line, as NAME=VALUE
 }
 
 type entryPlan struct {
 	Variants []serverentry.Variant `json:"variants,omitempty"`
-	Plan     *serverentry.Plan     `json:"plan,omitempty"` // nil after a tie, or if no variant is usable
+	Plan     *serverentry.Plan     `json:"plan,omitempty"`   // nil after a tie, or if no variant is usable
+	Launch   *serverentry.Launch   `json:"launch,omitempty"` // for a line
 }
 
 func (h *Handlers) planEntry(ctx context.Context, c *operation.Call, r *planEntryRequest) (result entryPlan, info adminapi.Info, err error) {
+	if r.Line != "" {
+		result.Launch, err = serverentry.ParseLine(r.Line, r.Variables)
+		return result, info, err
+	}
 	found, info, err := h.sourceEntry(ctx, c, &adminapi.SourceEntryRequest{EntryReference: r.EntryReference})
 	if err != nil {
 		return result, info, err

@@ -82,7 +82,7 @@ func checkCredentialKinds(ctx context.Context, c *operation.Call, r *adminapi.Pu
 		return fault.New(fault.Invalid, "invalid client_credential: %s is not a client certificate", c.Name).
 			WithHint("use --credential %s (in the API: credential)", c.Name)
 	}
-	if c, err := view.Credential(0, r.HeaderCredential); err == nil && c.Kind != record.CredentialHeader && !r.Disabled {
+	if c, err := view.Credential(0, r.HeaderCredential); err == nil && c.Kind != record.CredentialHeader && !r.Disabled && r.Package == "" {
 		return fault.New(fault.Invalid, "invalid header_credential: %s has kind %s, not header", c.Name, c.Kind).
 			WithHint("pass the headers with --header, or store them with: mcpraft credentials add NAME --header HEADER --value-file FILE")
 	}

@@ -4,6 +4,7 @@ test -z "$(find /usr -type f -perm /6000)"
 ls /usr/share/doc/runtimes/nodejs-*/* /usr/share/doc/runtimes/uv-*/* >/dev/null # licenses
 python -c 'import sqlite3, ssl; assert ssl.create_default_context().get_ca_certs()'
 test -x "$(git --exec-path)/git-remote-https"
+git --version | awk -F "[ .]" '{ exit !($3 > 2 || $4 >= 52) }' # for mcp-server-git
 
 mkdir -p /tmp/packages/package /tmp/packages/whoami-1.dist-info
 cd /tmp/packages

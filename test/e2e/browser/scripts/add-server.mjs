@@ -58,9 +58,9 @@ await addServer(page, 'ftp://127.0.0.1/mcp');
 await dialog.getByText('Invalid URL').waitFor();
 await close();
 await click(page, 'Add server');
-await dialog.getByLabel('URL, command or name').fill('npx -y @example/server-memory@1.2 --key planted');
+await dialog.getByLabel('URL, command or name').fill('node /srv/server-memory.js --key planted');
 await page.keyboard.press('Enter');
-assert.equal(await code(dialog), 'mcpraft upstreams add memory -- npx -y @example/server-memory@1.2 --key planted');
+assert.equal(await code(dialog), 'mcpraft upstreams add memory -- node /srv/server-memory.js --key planted');
 await inspect(page, 'add-server-program');
 await close();
 

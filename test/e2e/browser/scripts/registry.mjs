@@ -28,10 +28,10 @@ await addServer(page, 'tracker');
 await dialog.getByText('malformed entries').waitFor();
 await inspect(page, 'registry-search');
 
-step('a package needs the CLI, and a remote gets its inputs');
+step('a package shows its line, and a remote gets its inputs');
 await click(dialog, /^Select com.example/);
 await dialog.getByLabel('Variant').selectOption('2');
-await dialog.getByText('npx -y tracker-mcp@1.0.0').waitFor();
+await dialog.getByText('npm:tracker-mcp@1.0.0').waitFor();
 await dialog.getByLabel('Variant').selectOption('1');
 await dialog.getByLabel('region').selectOption('eu');
 await dialog.getByLabel('X-Key').fill('planted');

@@ -179,6 +179,9 @@ func (d directory) checkRepeated(a *cli.App, c *cluster, s *settings) error {
 	if err == nil && c.scimFile(firstIssuer) != "" { // --scim edits the rendered text, in the first run or in a later run
 		first, err = first.withSCIM(firstIssuer)
 	}
+	if err == nil { // so does --packages
+		first, err = first.withPackages(c.config.Upstreams.Commands[runnerName].Packages)
+	}
 	if err != nil || !reflect.DeepEqual(first.config, c.config) { // another release can have written other text
 		return differs(sharedFile)
 	}

@@ -38,18 +38,27 @@ func (c *cluster) withNodes(hosts []string) (*cluster, error) {
 		if slices.Contains(c.config.Cluster.Join, addr) {
 			continue
 		}
-		last := c.lookup("cluster.join").Items[len(c.nodes)-1]
-		lines := splitLines(c.text)
-		if before, rest := cutLine(lines[last.Line-1], last.Column); strings.TrimSpace(before) == "-" {
-			lines = slices.Insert(lines, last.Line, before+strconv.Quote(addr))
-		} else {
-			lines[last.Line-1] = before + strconv.Quote(addr) + ", " + rest
-		}
-		if c, err = parseCluster([]byte(strings.Join(lines, "\n"))); err != nil {
+		if c, err = c.withItem("cluster.join", addr); err != nil {
 			return nil, err
 		}
 	}
 	return c, nil
+}
+
+// withItem returns c with item in the list at path, which must not be empty.
+func (c *cluster) withItem(path, item string) (*cluster, error) {
+	items := c.lookup(path).Items
+	if len(items) == 0 {
+		return nil, fault.New(fault.Unsupported, "cannot add %s to %s: init cannot edit the form of %s", item, sharedFile, path).
+			WithHint("add it yourself, and run mcpraft init again")
+	}
+	last, lines := items[len(items)-1], splitLines(c.text)
+	if before, rest := cutLine(lines[last.Line-1], last.Column); strings.TrimSpace(before) == "-" {
+		lines = slices.Insert(lines, last.Line, before+strconv.Quote(item))
+	} else {
+		lines[last.Line-1] = before + strconv.Quote(item) + ", " + rest
+	}
+	return parseCluster([]byte(strings.Join(lines, "\n")))
 }
 
 // withEntry returns c with value at path, which must be unset. It edits the text, so that comments

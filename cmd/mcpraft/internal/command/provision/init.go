@@ -28,6 +28,7 @@ type initFlags struct {
 	renew    bool
 	validity config.Duration
 
+	packages     []string
 	program      program
 	replaceCA    string
 	replaceToken bool
@@ -50,6 +51,9 @@ mcpraft setup --bundle.
 To change a setting, edit DIRECTORY/shared.yaml, run "mcpraft init DIRECTORY" again, and
 install the new bundles. Do not edit the files on a node.
 
+--packages lets administrators run the npm or PyPI packages that match a pattern, in a strict
+sandbox. The nodes need Node.js with npm, or Python with uv. No package is allowed by default.
+
 --command adds the program after "--" to shared.yaml, as a stdio server that the nodes can
 run. The values of --env become files in DIRECTORY/secrets.
 
@@ -68,6 +72,7 @@ With --replace-token, each node accepts the old token until its new bundle is in
 		Example: `  mcpraft init prod --nodes node-1,node-2,node-3 --backup /mnt/backups
   mcpraft init prod --add node-4
   mcpraft init prod --renew --validity 90d
+  mcpraft init prod --packages 'npm:@modelcontextprotocol/*,pypi:mcp-server-time'
   mcpraft init prod --command github --env GITHUB_TOKEN -- github-mcp-server stdio
   mcpraft init prod --scim corp
   mcpraft init prod --replace-ca start`,
@@ -107,6 +112,11 @@ With --replace-token, each node accepts the old token until its new bundle is in
 			case len(f.program.env) > 0 && len(f.program.args) == 0:
 				return cli.UsageError(cmd, errors.New("--env requires --command"))
 			}
+			if cmd.Flags().Changed("packages") {
+				if err := checkPatterns(f.packages); err != nil {
+					return err
+				}
+			}
 			f.settings.askPrivate = !cmd.Flags().Changed("allow-private")
 			return runInit(cmd.Context(), a, directory(filepath.Clean(args[0])), &f)
 		},
@@ -117,6 +127,7 @@ With --replace-token, each node accepts the old token until its new bundle is in
 	cmd.Flags().Func("validity", "`DURATION` of new certificates, such as 90d (default: as before, initially the CA's ten years)", func(text string) error {
 		return f.validity.UnmarshalText([]byte(text))
 	})
+	cmd.Flags().StringSliceVar(&f.packages, "packages", nil, "`PATTERNS` of packages to allow, as npm:NAME or pypi:NAME, which can end in * (repeatable)")
 	cmd.Flags().StringVar(&f.program.name, "command", "", "`NAME` under which to add the program after -- to upstreams.commands")
 	cmd.Flags().StringArrayVar(&f.program.env, "env", nil, "variable for that program, as `NAME` to copy it from your environment, or NAME=VALUE (repeatable)")
 	cmd.Flags().StringVar(&f.replaceCA, "replace-ca", "", "run a `STAGE` of the CA's replacement: start, switch or finish")
@@ -156,6 +167,9 @@ func runInit(ctx context.Context, a *cli.App, d directory, f *initFlags) error {
 	}
 	if len(f.add) > 0 && len(next.nodes) == len(c.nodes) && !f.renew {
 		a.Note("the node is already listed, and retains its certificate; if that was revoked, add --renew at least five minutes after the revocation")
+	}
+	if next, err = next.withPackages(f.packages); err != nil {
+		return err
 	}
 	secrets := make(map[string][]byte)
 	if len(f.program.args) > 0 {
@@ -206,6 +220,9 @@ func runInit(ctx context.Context, a *cli.App, d directory, f *initFlags) error {
 	}
 	r := newReport(d, next, created)
 	r.CAStage, r.TokenReplaced, r.Command = f.replaceCA, f.replaceToken, f.program.name
+	if len(f.packages) > 0 {
+		r.Packages = next.config.Upstreams.Commands[runnerName].Packages
+	}
 	r.CATrustedAgain, r.SCIM = trustsAgain, d.scimEndpoints(next, f.scim)
 	if stage := d.stage(); stage != stageFinish {
 		r.CAStage = stage // every run reports an unfinished replacement

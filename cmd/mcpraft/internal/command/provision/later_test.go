@@ -173,3 +173,19 @@ func TestCommandWarnsOfSecretsAndNeverPrintsThem(t *testing.T) {
 		}
 	}
 }
+
+func TestPackagesAreAllowedInAnyRun(t *testing.T) {
+	w := newWorkstation(t)
+	if w.fails("--nodes a --backup none --packages npm:x@1.0.0", "cannot use --packages"); w.has(sharedFile) {
+		t.Fatal("an invalid pattern created the cluster")
+	}
+	const first = "--nodes a --backup none --packages npm:@scope/*,pypi:time"
+	for _, flags := range []string{first, first, "--packages pypi:time --packages npm:other", first} {
+		w.must(w.run(flags))
+	}
+	if r := w.unpack("a").Upstreams.Commands[runnerName]; !slices.Equal(r.Packages, []string{"npm:@scope/*", "pypi:time", "npm:other"}) || !slices.Equal(r.Sandbox.Network, []string{"*"}) {
+		t.Errorf("the runner is %+v", r)
+	}
+	w.fails("--packages=", "must have 1 to")
+	w.fails("--command packages -- npx", "already exists")
+}

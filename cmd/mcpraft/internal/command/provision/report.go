@@ -20,10 +20,11 @@ type report struct {
 	RedirectURIs []string        `json:"redirect_uris,omitempty"`
 	Backups      bool            `json:"backups"`
 
-	Command        string `json:"command,omitempty"`
-	CAStage        string `json:"ca_stage,omitempty"`
-	CATrustedAgain bool   `json:"ca_trusted_again,omitempty"`
-	TokenReplaced  bool   `json:"token_replaced,omitempty"`
+	Packages       []string `json:"packages,omitempty"`
+	Command        string   `json:"command,omitempty"`
+	CAStage        string   `json:"ca_stage,omitempty"`
+	CATrustedAgain bool     `json:"ca_trusted_again,omitempty"`
+	TokenReplaced  bool     `json:"token_replaced,omitempty"`
 
 	SCIM []scimEndpoint `json:"scim,omitempty"`
 }
@@ -69,6 +70,11 @@ func (r *report) draw(p *cli.Page) {
 // drawNextSteps prints the steps that follow the installation of the bundles.
 func (r *report) drawNextSteps(p *cli.Page) {
 	d := r.Directory
+	if len(r.Packages) > 0 {
+		p.Line("Administrators can run these packages: %s", strings.Join(r.Packages, ", "))
+		p.Line("The nodes need Node.js with npm, or Python with uv. To add a server, paste the line from its README:")
+		p.Line("  mcpraft --context %s upstreams add NAME -- npx -y PACKAGE", shell.Quote(r.Context))
+	}
 	if r.Command != "" {
 		p.Line("The program must be installed on the nodes. To add its server, run:")
 		p.Line("  mcpraft --context %s upstreams add %s --command %s", shell.Quote(r.Context), strings.ReplaceAll(r.Command[:min(len(r.Command), 16)], "_", "-"), r.Command)

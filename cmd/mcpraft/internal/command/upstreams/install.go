@@ -32,7 +32,7 @@ func (e *entryFlags) addShared(cmd *cobra.Command) {
 	f.IntVar(&e.variant, "variant", 0, "entry: `NUMBER` of the remote or package to use, instead of the preferred one")
 	f.StringArrayVar(&e.inputs, "input", nil, "entry: value of an input, as `NAME=VALUE`; repeatable")
 	f.StringArrayVar(&e.inputFiles, "input-file", nil, "entry: file with the value of an input, such as a secret, as `NAME=FILE`; repeatable")
-	f.StringVar(&e.commandFile, "command-file", "", "entry: command `FILE` into which to merge a package's definition, for distribution to the nodes")
+	f.StringVar(&e.commandFile, "command-file", "", "entry: command `FILE` into which to merge a runner for this package, or the command of an image, for distribution to the nodes")
 	f.BoolVar(&e.allowRuntime, "allow-runtime-arguments", false, "entry: let it pass arguments to npx, uvx or docker, which can run other code or expose this machine")
 }
 
@@ -75,7 +75,7 @@ type installation struct {
 	entered map[string]string // the inputs from flags and prompts, unlike those of an earlier version
 	plan    *serverentry.Plan
 
-	command config.Command // of a package
+	command config.Command // for the command file
 
 	// These fields are set for an upgrade.
 	before    [][2]string // the summary of the running version
@@ -136,8 +136,11 @@ func (in *installation) runAdd(ctx context.Context, c *adminapi.Client) (err err
 		}
 	}
 	if in.plan.IsPackage() {
-		in.command.Sandbox, in.spec.Pin = defaultSandbox(), cmp.Or(in.spec.Pin, record.PinChanges)
-		return in.installPackage(ctx, c)
+		if in.spec.Pin = cmp.Or(in.spec.Pin, record.PinChanges); !in.needsCommand() {
+			return in.installPackage(ctx, c)
+		}
+		in.command.Sandbox = defaultSandbox("any") // the launcher downloads the package
+		return in.installCommand(ctx, c)
 	}
 	in.describeCredential(ctx, c)
 	return in.installRemote(ctx, c)

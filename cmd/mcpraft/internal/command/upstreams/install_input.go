@@ -102,11 +102,6 @@ func (in *installation) withhold(names ...string) {
 	in.options.Unverified = slices.DeleteFunc(in.options.Unverified, func(name string) bool { return slices.Contains(names, name) })
 }
 
-// unstoredInputs returns the entered inputs that do not affect the name of a package's command.
-func (in *installation) unstoredInputs() []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(in.entered)), func(name string) bool { _, ok := in.plan.Origin.Inputs[name]; return ok })
-}
-
 // askMissing prompts for the required inputs that have no value. Without a terminal, it lists them.
 func (in *installation) askMissing(ctx context.Context) error {
 	if err := in.replan(); err != nil {

@@ -1,236 +1,120 @@
 package upstreams
 
 import (
-	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"reflect"
-	"regexp"
+	"io/fs"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/strictyaml"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/serverentry"
 )
 
-// defaultSandbox allows any host, because the launcher downloads the package, and an entry lists no hosts.
-func defaultSandbox() config.Sandbox {
-	return config.Sandbox{Level: record.SandboxStrict, Network: []string{"any"}, AllowPartial: true}
+// needsCommand reports whether a new upstream runs its entry as a command, instead of as a package that the
+// nodes install. A local cluster runs every program so.
+func (in *installation) needsCommand() bool {
+	if in.commandFile != "" {
+		return in.plan.Launch == nil || in.more.sandbox.Level == record.SandboxOff
+	}
+	return in.targetFile() != ""
 }
 
-var (
-	notInCommandName = regexp.MustCompile(`[^a-z\d]+`)
-	versionedCommand = regexp.MustCompile(`^\w+_v\w*_[\da-f]{8}$`)
-)
-
-// packageCommandName returns a name such as tracker_v1_4_2_5f3a90c1. Each version and each set of stored inputs
-// gets another command, so one write to the upstream switches all nodes.
-func packageCommandName(alias string, o *record.UpstreamOrigin) string {
-	version := strings.TrimPrefix(strings.ToLower(o.Version), "v")
-	return notInCommandName.ReplaceAllString(fmt.Sprintf("%s_v%.24s_%s", alias, version, fingerprint(alias, o)[:8]), "_")
-}
-
-// ownsCommand reports whether the CLI has created a command for an upstream.
-func ownsCommand(alias, command string) bool {
-	return command == alias || versionedCommand.MatchString(command) && strings.HasPrefix(command, notInCommandName.ReplaceAllString(alias+"_v", "_"))
-}
-
-// fingerprint is long enough that a publisher cannot find other values with the same result.
-func fingerprint(values ...any) string {
-	text, _ := json.Marshal(values) // they are plain data
-	return fmt.Sprintf("%.10x", sha256.Sum256(text))
-}
-
-func programOf(c *config.Command) []string { return append([]string{c.Command}, c.Args...) }
-
-func variableNames(variables []string) (names []string) {
-	for _, variable := range variables {
-		if name, _, _ := strings.Cut(variable, "="); name != "" {
-			names = append(names, name)
-		}
-	}
-	return names
-}
-
-// targetFile returns the command file to write, or "" if the definition is printed.
-func (in *installation) targetFile() string {
-	return cmp.Or(in.commandFile, cli.TextIf(!in.more.print, in.save.file))
-}
-
-// installPackage completes in.command, which holds the defaults or the settings to retain, and saves it.
-func (in *installation) installPackage(ctx context.Context, c *adminapi.Client) error {
-	if err := in.checkProgram(); err != nil {
-		return err
-	}
-	if err := in.applySandbox(); err != nil {
-		return err
-	}
-	if err := in.defineCommand(ctx); err != nil {
-		return err
-	}
-	if err := in.review(); err != nil {
-		return err
-	}
-	undo, err := in.writeCommand()
-	if err != nil {
-		return err
-	}
-	if in.more.print {
-		if in.commandFile == "" {
-			in.app.Note("add these lines to the nodes' configuration before you apply the document:\n%s", cli.EscapeLines(in.definition()))
-			in.app.NoteInitAdvice("add these lines to the nodes' configuration") // the lines come from a registry
-		}
-		return in.save.print(in.cmd, in.spec)
-	}
-	done, err := in.save.put(ctx, c, in.old, in.spec, in.old.Revision)
-	if err != nil {
-		if in.commandFile == "" && fault.Of(err) != fault.OutcomeUnknown {
-			return errors.Join(in.explain(err), undo())
-		}
-		return in.explain(err)
-	}
-	if in.targetFile() == "" {
-		in.app.Note("the nodes' definition of the command %s applies, including its variables and sandbox", in.spec.Command)
-		if names := in.unstoredInputs(); len(names) > 0 {
-			in.app.Note("that definition decides these inputs, whatever you entered: %s", strings.Join(names, ", "))
-		}
-	} else if in.commandFile != "" {
-		in.app.Advise("the definition takes effect after you install %s as upstreams.command_file on the nodes, and reload them", in.commandFile)
-	}
-	return in.save.show(ctx, c, done, in.spec, in.more)
-}
-
-// checkProgram runs before and after the prompts, because an input can add runtime arguments.
-func (in *installation) checkProgram() error {
-	if in.inherited != nil && !in.plan.SamePackage(in.inherited) {
-		return in.needsReplacement("an input changes its runtime arguments")
-	}
-	if len(in.plan.RuntimeArguments) == 0 || in.allowRuntime {
-		return nil
-	}
-	return fault.New(fault.Invalid, "the entry passes its own arguments to %s: %s", in.plan.Program[0], shell.Join(in.plan.RuntimeArguments...)).
-		WithHint("they can run other code or expose the machine; if you trust them, add --allow-runtime-arguments")
-}
-
-func (in *installation) applySandbox() error {
-	change := in.save.sandbox
-	in.save.sandbox = sandboxChange{} // so that put leaves the command file alone
-	change.elsewhere = in.save.file == "" || in.commandFile != ""
-	if change.values.NetworkMode != "" && slices.Equal(in.command.Sandbox.Network, defaultSandbox().Network) {
-		in.command.Sandbox.Network = nil // "any" bypasses the proxy
-	}
-	if err := change.apply(&in.command); err != nil {
-		return err
-	}
-	if in.command.Sandbox.Level == record.SandboxOff {
-		in.command.Sandbox = config.Sandbox{Level: record.SandboxOff}
-	} else if in.plan.IsContainer() {
-		return fault.New(fault.Invalid, "cannot sandbox %s: Docker runs it outside the node", in.plan.Variant.Target).
-			WithHint("to rely on the container instead, add --sandbox off")
-	}
-	return nil
-}
-
-// defineCommand asks for the inputs, and moves the flags that describe the program from in.save to in.command.
-func (in *installation) defineCommand(ctx context.Context) error {
-	c, s := &in.command, in.save
-	if s.accounts != nil && s.accounts.key != "" {
-		if s.accounts.key == keyInEnv {
-			return cli.UsageError(in.cmd, errors.New("--personal-key requires the name of the package's variable"))
-		}
-		c.PersonalEnv, s.accounts.key = s.accounts.key, keyInEnv
-	}
-	in.removeCleared(c)
-	external := variableNames(slices.Concat(c.EnvFiles, c.PassEnv, []string{c.PersonalEnv}))
-	in.options.Supplied = slices.Concat(external, variableNames(c.Env), variableNames(s.env))
-	in.options.Replaced = slices.Concat(external, variableNames(s.env))
-	in.options.DeferSecrets = in.targetFile() == ""
-	if err := in.complete(ctx); err != nil {
-		return err
-	}
-	in.removeCleared(c) // an answer to a prompt can be empty too
-	for _, v := range in.plan.Settings {
-		if !slices.Contains(in.options.Supplied, v.Name) || in.overrides(v) && !slices.Contains(external, v.Name) {
-			c.Env = setVariable(c.Env, v.Name+"="+v.Value)
-		}
-	}
-	for _, variable := range s.env {
-		c.Env = setVariable(c.Env, variable)
-	}
-	s.env = nil
-	c.Command, c.Args = in.plan.Program[0], in.plan.Program[1:]
-	in.spec.Transport, in.spec.Command = record.TransportStdio, packageCommandName(s.alias, in.spec.Origin)
-	if names := in.unstoredInputs(); len(names) > 0 && in.spec.Command == in.old.Command && in.targetFile() == "" && !in.more.print {
-		return fault.New(fault.Invalid, "cannot change the inputs %s of %s: the nodes' configuration defines the command %s", strings.Join(names, ", "), s.alias, in.spec.Command).
-			WithHint("to get the new definition for the nodes, add --print or --command-file FILE")
-	}
-	if err := c.Validate(); err != nil {
-		return fault.New(fault.Invalid, "invalid command: %v", err)
+// checkLaunch runs before and after the prompts, like checkProgram.
+func (in *installation) checkLaunch() error {
+	if in.plan.Launch == nil {
+		return fault.New(fault.Unsupported, "%s", in.plan.CannotLaunch).
+			WithHint("to write a command for the nodes instead, add --command-file FILE")
 	}
 	return in.checkProgram()
 }
 
-// writeCommand merges the command into the target file, if there is one.
-func (in *installation) writeCommand() (undo func() error, err error) {
-	file, name := in.targetFile(), in.spec.Command
-	if file == "" {
-		return func() error { return nil }, nil
-	}
-	former, err := config.AddCommand(file, name, in.command, cli.WritePrivate)
-	if err == nil && in.commandFile != "" {
-		in.app.Note("wrote the command %s to %s", name, file)
-	}
-	in.save.newCommand = true
-	in.save.newRevision = !reflect.DeepEqual(former, &in.command)
-	return func() error { return restoreCommand(file, name, former) }, err
-}
-
-// definition returns the lines for the nodes' configuration. Possible secrets become files, whose names
-// stay the same across versions, and differ between packages.
-func (in *installation) definition() string {
-	c := in.command
-	c.Env, c.EnvFiles = nil, slices.Clone(c.EnvFiles)
-	prefix := "/etc/mcpraft/" + in.save.alias + "." + fingerprint(in.plan.Variant.ID(), in.plan.RuntimeArguments)
-	for _, variable := range in.command.Env {
-		if name, value, _ := strings.Cut(variable, "="); in.isPublic(name, value) {
-			c.Env = append(c.Env, variable)
-		} else {
-			c.EnvFiles = append(c.EnvFiles, name+"="+prefix+"."+name+secretSuffix(in.save.app))
-		}
-	}
-	text, _ := strictyaml.Marshal(map[string]any{"upstreams": map[string]any{"commands": map[string]config.Command{in.spec.Command: c}}}) // it is plain data
-	return strings.TrimSpace(string(text))
-}
-
-// explain adds the next step if the nodes cannot run the command.
-func (in *installation) explain(err error) error {
-	switch e := fault.As(err); {
-	case e.Details[record.DetailSandbox] != "":
-		return e.WithHint("to see what a node enforces, run mcpraft doctor there; to run the package unconfined, add --sandbox off")
-	case e.Kind != fault.Unsupported || !strings.HasPrefix(e.Message, "no node has the command"):
+// installPackage asks for the inputs, and saves the package of the plan. in.spec has the variables to retain.
+func (in *installation) installPackage(ctx context.Context, c *adminapi.Client) (err error) {
+	s, spec, o := in.save, &in.spec, &in.options
+	if err := in.checkLaunch(); err != nil {
 		return err
 	}
-	e := fault.New(fault.Unsupported, "cannot save upstream %s yet: no node has the command %s", in.save.alias, in.spec.Command)
-	again := "run this command again for version " + in.entry.Version
-	if file := in.targetFile(); file != "" {
-		return e.WithHint("install %s as upstreams.command_file on the nodes, then %s", file, again)
+	if s.accounts != nil && s.accounts.key != keyInEnv {
+		spec.PersonalEnv = s.accounts.key
 	}
-	lines := in.definition()
-	return &remoteCommandError{e.WithHint("add these lines to the nodes' configuration, write any env_files, reload the nodes, then %s", again).WithDetail("config", lines), lines}
+	if s.keptVariables, err = sealedVariables(ctx, c, *variablesField(spec)); err != nil {
+		return err
+	}
+	o.Replaced, o.DeferSecrets = variableNames(append(slices.Clone(s.env), spec.PersonalEnv)), in.more.print
+	o.Supplied = slices.Concat(o.Replaced, s.keptVariables, slices.Sorted(maps.Keys(spec.Env)))
+	first := in.plan.Launch
+	if err := in.complete(ctx); err != nil {
+		return err
+	}
+	if err := in.checkLaunch(); err != nil {
+		return err
+	}
+	if s.launch = in.plan.Launch; s.keep && (s.launch.Package != first.Package || !slices.Equal(s.launch.With, first.With)) {
+		return in.needsReplacement("an input changes its runtime arguments")
+	}
+	for _, v := range in.plan.Settings {
+		stays := slices.Contains(o.Supplied, v.Name) && !in.overrides(v) && !strings.HasPrefix(v.Name, serverentry.ArgumentPrefix)
+		if stays || slices.Contains(o.Replaced, v.Name) {
+			delete(s.launch.Env, v.Name)
+			delete(s.launch.Secrets, v.Name)
+		}
+	}
+	if l := s.launch; l.IsVersionOf(spec) && len(in.plan.RuntimeArguments) == 0 { // an administrator has set them
+		l.Extras, l.With, l.Python, l.Prerelease, l.Bin = spec.Extras, spec.With, spec.Python, spec.Prerelease, spec.Bin
+	}
+	s.launch.Describe(spec)
+	s.unsetEnv = in.plan.Cleared(in.entered)
+	if in.commandFile != "" {
+		if err := in.defineRunner(); err != nil {
+			return err
+		}
+	}
+	return in.reviewAndSave(ctx, c)
 }
 
-// removeCleared removes the variables for which an empty input was entered.
-func (in *installation) removeCleared(c *config.Command) {
-	cleared := in.plan.Cleared(in.entered)
-	for _, variables := range []*[]string{&c.Env, &c.EnvFiles, &c.PassEnv} {
-		*variables = slices.DeleteFunc(*variables, func(v string) bool { name, _, _ := strings.Cut(v, "="); return slices.Contains(cleared, name) })
+// defineRunner sets in.command to a runner for only this package, with the other settings that the file has.
+func (in *installation) defineRunner() error {
+	commands, err := config.ReadCommands(in.commandFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
+	if in.command = commands[in.save.alias]; len(in.command.Packages) == 0 {
+		in.command = config.Command{Sandbox: defaultSandbox("*")}
+	}
+	p, _ := record.ParsePackage(in.spec.Package) // it is from a Launch
+	in.command.Packages, in.spec.Command = []string{p.Unversioned()}, in.save.alias
+	if err := in.applySandbox(); err != nil {
+		return err
+	}
+	return in.validateCommand()
+}
+
+// upgradePackage also converts an upstream whose command the CLI cannot read. It compares the new package
+// with the package that runs, and not with the origin, which anyone who administers the upstream can write.
+func (in *installation) upgradePackage(ctx context.Context, c *adminapi.Client) error {
+	old, spec, l := &in.old.UpstreamSpec, &in.spec, in.plan.Launch
+	if err := in.checkLaunch(); err != nil {
+		return err
+	}
+	in.before = in.summary(old, new(config.Command), nil)
+	switch {
+	case l.IsVersionOf(old) && (len(in.plan.RuntimeArguments) == 0 || slices.Equal(l.With, old.With)):
+		return in.installPackage(ctx, c)
+	case in.old.Login != nil:
+		return in.needsReplacement("its personal keys are bound to the program that runs now")
+	case old.Package == "":
+		in.app.Note("warning: a runner replaces the command %s, whose variables and sandbox no longer apply; enter each variable with --input", old.Command)
+	default:
+		in.app.Note("the package or its runtime arguments change, so it receives none of the stored variables")
+	}
+	if old.Package != "" || in.plan.Variant.ID() != old.Origin.Variant {
+		in.withhold(in.hiddenInputs()...)
+	}
+	spec.Command, spec.Package, spec.Credential, spec.HeaderCredential, spec.PersonalEnv, spec.Env = "", "", "", "", "", nil
+	return in.installPackage(ctx, c)
 }

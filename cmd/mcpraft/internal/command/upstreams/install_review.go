@@ -2,6 +2,7 @@ package upstreams
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -86,6 +87,16 @@ func (in *installation) summary(spec *adminapi.UpstreamSpec, c *config.Command, 
 	add("headers", spec.HeaderCredential)
 	for _, h := range headers {
 		add("header", h.name+": "+shown(h.name, h.value))
+	}
+	add("command", shell.Join(serverentry.ProgramOf(spec)...))
+	for _, name := range slices.Sorted(maps.Keys(spec.Env)) {
+		add("env", name+"="+shell.Quote(spec.Env[name]))
+	}
+	if l := in.save.launch; l != nil {
+		add("sealed", strings.Join(slices.Sorted(maps.Keys(l.Secrets)), ", "))
+	}
+	if len(c.Packages) > 0 {
+		add("sandbox", describeSandbox(&c.Sandbox))
 	}
 	if c.Command == "" {
 		return lines

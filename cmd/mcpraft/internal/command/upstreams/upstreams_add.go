@@ -37,7 +37,7 @@ loopback requires --plain.
 
 --from adds a server from a registry (mcpraft search) or a server.json file. The command pins
 the version, prompts for required inputs, shows the URL or program, and asks for confirmation.
-A package defaults to --pin changes and a strict sandbox that allows any host.
+A package from an entry defaults to --pin changes.
 
 --header values are sealed in the cluster, as with credentials add, and removed with the
 server. They accompany a login or any other credential. A key in the URL is sealed too.
@@ -59,12 +59,14 @@ retried on another.
 --balance spreads new sessions and stateless calls over replicas instead: the URLs, or all
 their addresses in DNS. A session or task stays with its replica, through any node.
 
-A stdio server has no URL. It refers to a command in the nodes' configuration, because
-each node controls what it runs, and the API never accepts a program. With a local
-mcpraft dev cluster, the program after "--" and the --env variables are written to the
-cluster's command file, and the program runs in the current directory. For any other
-cluster, the command prints the lines to add to the nodes' configuration.
+A stdio server has no URL. An npx or uvx line after "--" becomes a package at an exact
+version, which the nodes' configuration must allow (mcpraft init --packages). A node
+installs and starts it before anything is saved. --env values are sealed, and an argument
+can refer to one as '${NAME}'. Any other program must be a command in the nodes'
+configuration, and the CLI prints the lines to add there.
 
+With a local mcpraft dev cluster, any program after "--" and the --env variables are
+written to the cluster's command file, and the program runs in the current directory.
 --sandbox and its related flags restrict that program. In a strict sandbox, it runs in
 a private home directory, unless --read or --write covers the current directory.
 
@@ -100,6 +102,7 @@ standard error. A server that does not respond stays registered and is retried.`
 				return err
 			}
 			switch {
+			case save.runsPackage(cmd, &spec): // see check
 			case len(program) > 0 && spec.Command != "":
 				return cli.UsageError(cmd, fmt.Errorf("--command cannot be used with a program after --: specify either a configured command or a program"))
 			case len(program) > 0:
@@ -118,7 +121,7 @@ standard error. A server that does not respond stays registered and is retried.`
 			if err != nil {
 				return err
 			}
-			if spec.URL, spec.FallbackURLs, err = upstreamURLs(cmd, spec, urls); err != nil {
+			if spec.URL, spec.FallbackURLs, err = upstreamURLs(cmd, spec, urls, len(program) > 0); err != nil {
 				return err
 			}
 			followURL(cmd, &spec)
@@ -145,7 +148,7 @@ standard error. A server that does not respond stays registered and is retried.`
 				}
 				return save.show(ctx, c, done, spec, &more)
 			})
-			return withAddHint(err, args[0], save.file != "" && spec.Transport == record.TransportStdio && !spec.EventWebhooks)
+			return withAddHint(err, args[0], save.file != "" && save.launch == nil && spec.Transport == record.TransportStdio && !spec.EventWebhooks)
 		},
 	}
 	f := cmd.Flags()
@@ -242,7 +245,7 @@ func specFlags(f *pflag.FlagSet, spec *adminapi.UpstreamSpec) {
 	f.StringVar(&spec.ClientCredential, "client-credential", spec.ClientCredential, "`NAME` of a credential with the TLS client certificate, instead of --client-cert")
 	f.StringVar(&spec.IdentityHeader, "identity-header", spec.IdentityHeader, "`NAME` of a header, such as Authorization, in which to send a signed JWT that names the caller")
 	f.BoolVar(&spec.Plain, "plain", spec.Plain, "allow tcp:// beyond loopback, where calls and credentials travel unencrypted")
-	f.StringVar(&spec.Command, "command", spec.Command, "stdio: `NAME` of a command in the nodes' configuration")
+	f.StringVar(&spec.Command, "command", spec.Command, "stdio: `NAME` of a command in the nodes' configuration, or of the runner for a package")
 	f.StringVar(&spec.SessionMode, "session-mode", spec.SessionMode, "how upstream sessions are shared: shared, per_principal, per_session or per_call")
 	f.StringVar(&spec.SessionMode, "isolation", spec.SessionMode, "stdio: who has a separate process and home: per_principal (each user, the default), per_session or shared")
 	f.StringVar(&spec.Files, "files", spec.Files, "stdio: keep (homes persist, and a process stays on the node with its files, the default) or discard (homes are temporary, and processes always fail over)")
@@ -305,7 +308,7 @@ func followURL(cmd *cobra.Command, spec *adminapi.UpstreamSpec) {
 
 // upstreamURLs validates the URL arguments and returns the primary and fallback URLs. Every
 // transport except stdio and client requires a URL.
-func upstreamURLs(cmd *cobra.Command, spec adminapi.UpstreamSpec, args []string) (string, []string, error) {
+func upstreamURLs(cmd *cobra.Command, spec adminapi.UpstreamSpec, args []string, hasProgram bool) (string, []string, error) {
 	stdio := spec.Transport == record.TransportStdio
 	refuse := func(format string, values ...any) (string, []string, error) {
 		return "", nil, cli.UsageError(cmd, fmt.Errorf(format, values...))
@@ -316,7 +319,7 @@ func upstreamURLs(cmd *cobra.Command, spec adminapi.UpstreamSpec, args []string)
 		return refuse("unexpected %q before --: put the program after --, and pass each variable with a separate --env", name)
 	case stdio && len(args) > 0:
 		return refuse("a stdio upstream takes --command, not a URL")
-	case stdio && spec.Command == "":
+	case stdio && spec.Command == "" && !hasProgram:
 		return refuse("a stdio upstream requires --command, or a program after --")
 	case stdio, spec.Transport == record.TransportClient && len(args) == 0:
 		return "", nil, nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"time"
@@ -133,6 +134,12 @@ func urlDigest(url string) string { return fmt.Sprintf("%x", sha256.Sum256([]byt
 func (r *importRun) identical(ctx context.Context, u adminapi.Upstream, from workspace.Workspace, s clientfile.Named) bool {
 	if r.inClient {
 		return true // each client runs its own definition
+	}
+	if l := r.launchOf(s); l != nil && u.Package != "" {
+		if l.SetVariables(environmentOf(s)) != nil || !maps.Equal(l.Env, u.Env) || len(l.Secrets) == 0 {
+			return len(s.Env) == len(u.Env) && maps.Equal(l.Env, u.Env) && u.Credential == ""
+		}
+		return r.yes && isSealedAs(ctx, r.c, managedVariableNames(u.Alias), u.Credential, variablesCredential(l.Secrets))
 	}
 	if s.URL == "" {
 		commands, _ := config.ReadCommands(r.file) // on error, no command is found

@@ -53,7 +53,7 @@ func filterCommands(alias string, f clientfile.ToolFilter) []string {
 
 // addFiltered hides the tools that the file disables and then adds the server. Every node applies
 // the changes in this order, so the tools are never callable.
-func (r *importRun) addFiltered(ctx context.Context, from workspace.Workspace, s clientfile.Named, i *imported) error {
+func (r *importRun) addFiltered(ctx context.Context, s clientfile.Named, i *imported, add func() error) error {
 	alias, hidden := i.Alias, false
 	defer func() {
 		if hidden && i.Alias == "" {
@@ -74,7 +74,7 @@ func (r *importRun) addFiltered(ctx context.Context, from workspace.Workspace, s
 	case err != nil:
 		return err
 	}
-	if err := r.add(ctx, from, s, i); err != nil || i.Alias == "" {
+	if err := add(); err != nil || i.Alias == "" {
 		return err
 	}
 	i.reportFilter(filter)

@@ -16,14 +16,20 @@ import (
 // that refers to a file, because documents contain no secrets.
 func (s *upstreamSave) print(cmd *cobra.Command, spec adminapi.UpstreamSpec) error {
 	switch {
-	case len(s.program) > 0:
-		return cli.UsageError(cmd, fmt.Errorf("--print cannot be used with a program after --: define it in the nodes' configuration, and pass its name with --command"))
+	case len(s.program) > 0 && s.launch == nil:
+		return cli.UsageError(cmd, fmt.Errorf("--print cannot be used with a program other than npx or uvx: define it in the nodes' configuration, and pass its name with --command"))
 	case s.accounts != nil && spec.Transport == record.TransportStdio:
 		return cli.UsageError(cmd, fmt.Errorf("--print cannot be used with the accounts of a stdio server: declare the credential, and pass its name with --credential"))
 	case s.keyPair != "":
 		return cli.UsageError(cmd, fmt.Errorf("--print cannot be used with --client-cert: declare the credential, and pass its name with --client-credential"))
 	}
 	var documents []adminapi.Document
+	if s.launch != nil {
+		var err error
+		if documents, err = s.printVariables(&spec); err != nil {
+			return err
+		}
+	}
 	if len(s.headers) > 0 {
 		name := managedCredentialNames(s.alias)[0]
 		switch {

@@ -48,9 +48,9 @@ the constants, the name of each method and path and, unless you give another, th
 It asks for confirmation before a name moves to another request. --dry-run shows a diff.
 --unset set=NAME removes a constant.
 
-With a local mcpraft dev cluster, a program after "--" replaces the program of a stdio
-server, and --env sets its individual environment variables. --read, --write and
---allow-host replace the whole list in its sandbox.`,
+For a package, and with a local mcpraft dev cluster, the line after "--" replaces the program
+of a stdio server, and --env sets its individual environment variables. With mcpraft dev,
+--read, --write and --allow-host replace the whole list in its sandbox.`,
 		Example: `  mcpraft upstreams set search --request-timeout 5m
   mcpraft upstreams set search --url https://new.example/mcp --unset request-timeout
   mcpraft upstreams set tracker --header "Authorization: Bearer $API_KEY"

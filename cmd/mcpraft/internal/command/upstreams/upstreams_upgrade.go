@@ -26,10 +26,13 @@ func newUpstreamsUpgradeCommand(a *cli.App) *cobra.Command {
 	var to string
 	cmd := &cobra.Command{
 		Use:   "upgrade NAME",
-		Short: "Change the version of an MCP server from a registry",
-		Long: `Change a server that was added with --from to the latest version of its entry, or to any other
-version with --to. The command shows the difference, prompts for new inputs, and asks for
-confirmation. The entry determines the URL or the program. Other settings are retained.
+		Short: "Change the version of a package, or of a server from a registry",
+		Long: `Change a package to its latest version, or to any other version with --to. A node installs and
+starts the new version first. If that trial fails, the old version keeps serving.
+
+For a server that was added with --from, the version is that of its entry. The command shows the
+difference, prompts for new inputs, and asks for confirmation.
+The entry determines the URL or the program. Other settings are retained.
 
 An existing secret never goes to another origin or another package, even with --yes. Enter it
 again if you trust the new version. If files manage the server, use --print.`,
@@ -49,7 +52,7 @@ again if you trust the new version. If files manage the server, use --print.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&to, "to", "", "`VERSION` of the entry (default: the latest)")
+	f.StringVar(&to, "to", "", "`VERSION` of the package or the entry (default: the latest)")
 	f.StringVar(&entry.from, "from", "", "server.json `FILE` with the new version, instead of the source")
 	entry.addShared(cmd)
 	f.StringArrayVarP(&more.headers, "header", "H", nil, "`'NAME: VALUE'` header that the entry does not have; repeatable")
@@ -66,15 +69,21 @@ func (in *installation) runUpgrade(ctx context.Context, c *adminapi.Client, to s
 		return err
 	}
 	in.spec, in.save.keep = in.old.UpstreamSpec, true
-	if err := in.loadVersion(ctx, c, to); err != nil {
-		return err
+	hasEntry := in.old.Origin != nil || in.old.Package == ""
+	if hasEntry {
+		if err := in.loadVersion(ctx, c, to); err != nil {
+			return err
+		}
 	}
-	if in.isCurrent() {
+	if hasEntry && in.isCurrent() {
 		unchanged := upstreamChange{alias, cli.NewChange(adminapi.Receipt{Revision: in.old.Revision, Time: in.old.Updated}, adminapi.Info{})}
 		return in.app.Show(unchanged, func(p *cli.Page) { p.Line("upstream %s already has version %s", alias, in.entry.Version) })
 	}
 	if force, _ := in.cmd.Flags().GetBool("force"); !force && !in.more.print && isDeclared(ctx, c, record.KindUpstream, alias) {
 		return fault.New(fault.Conflict, "cannot upgrade upstream %s: files manage it", alias).WithHint("add --print, and put the result into those files")
+	}
+	if !hasEntry {
+		return in.upgradeVersion(ctx, c, to)
 	}
 	if err := in.choose(in.old.Origin); err != nil {
 		return err
@@ -88,7 +97,7 @@ func (in *installation) runUpgrade(ctx context.Context, c *adminapi.Client, to s
 	case in.plan.IsPackage() != (in.old.Transport == record.TransportStdio):
 		return in.needsReplacement("it would change between a remote and a package")
 	case in.plan.IsPackage():
-		return in.upgradePackage(ctx, c)
+		return in.upgradeProgram(ctx, c)
 	}
 	return in.upgradeRemote(ctx, c)
 }
@@ -98,7 +107,8 @@ func (in *installation) loadVersion(ctx context.Context, c *adminapi.Client, to 
 	o, alias := in.old.Origin, in.save.alias
 	switch {
 	case o == nil:
-		return fault.New(fault.Invalid, "upstream %s was not added from a registry entry", alias).WithHint("to change it, run: mcpraft upstreams set %s", alias)
+		return fault.New(fault.Invalid, "upstream %s has no package, and was not added from a registry entry", alias).
+			WithHint("to change it, run mcpraft upstreams set %s; for a stdio server, end with the new line: -- npx -y PACKAGE@VERSION", alias)
 	case in.from != "":
 		err = in.readEntry()
 	case o.Source == "":
@@ -230,19 +240,25 @@ func (in *installation) retainHeaders(ctx context.Context, c *adminapi.Client, s
 	return nil
 }
 
-// upgradePackage compares the new package with the command file, and not with the origin, which anyone
-// who administers the upstream can write.
-func (in *installation) upgradePackage(ctx context.Context, c *adminapi.Client) error {
+// upgradeProgram retains a command that the command file has. It compares the new package with that command,
+// and not with the origin, which anyone who administers the upstream can write.
+func (in *installation) upgradeProgram(ctx context.Context, c *adminapi.Client) error {
 	commands, err := config.ReadCommands(cmp.Or(in.commandFile, in.save.file))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	old, found := commands[in.old.Command]
+	if in.old.Package != "" || in.targetFile() == "" || !found && !in.needsCommand() {
+		return in.upgradePackage(ctx, c)
+	}
 	in.before = in.summary(&in.old.UpstreamSpec, &old, nil)
-	in.command.Sandbox = defaultSandbox()
+	in.command.Sandbox, in.options.AsCommand = defaultSandbox("any"), true
 	in.options.Unverified = slices.DeleteFunc(in.options.Unverified, func(name string) bool { // already an argument
 		return strings.Contains(strings.Join(old.Args, "\n"), in.options.Inputs[name])
 	})
+	if err := in.replan(); err != nil {
+		return err
+	}
 	maps.Copy(in.options.Inputs, in.plan.Recover(programOf(&old)))
 	if err := in.replan(); err != nil {
 		return err
@@ -253,7 +269,7 @@ func (in *installation) upgradePackage(ctx context.Context, c *adminapi.Client) 
 	case in.old.Credential != "":
 		return in.needsReplacement("it has personal keys, and the command file does not show that the package stays the same")
 	case !found:
-		in.app.Note("warning: the definition of the command %s is not available here; copy your changes to the new definition, or use --command-file", in.old.Command)
+		in.app.Note("warning: the definition of the command %s is not available here; copy your changes to the new definition", in.old.Command)
 		if in.plan.Variant.ID() != in.old.Origin.Variant {
 			in.withhold(in.hiddenInputs()...)
 		}
@@ -266,11 +282,11 @@ func (in *installation) upgradePackage(ctx context.Context, c *adminapi.Client) 
 		}
 		in.command.MemoryLimit = old.MemoryLimit
 	}
-	if in.old.Credential != "" {
-		in.app.Note("warning: personal keys are bound to the command of one version, so users must enter them again")
+	if in.old.Credential != "" && in.old.Command != in.old.Alias {
+		in.app.Note("warning: personal keys are bound to the command %s, so users must enter them again", in.old.Command)
 		if !in.more.print {
 			in.save.accounts = &accountFlags{key: old.PersonalEnv}
 		}
 	}
-	return in.installPackage(ctx, c)
+	return in.installCommand(ctx, c)
 }

@@ -7,6 +7,7 @@ import { Banner, Code } from '../ui/basics.js';
 import { CloseButton, Dialog, openDialog, useSubmit } from '../ui/dialog.js';
 import { Field, Input } from '../ui/inputs.js';
 import { ErrorBanner } from '../ui/page.js';
+import { FromLine, parseLine } from './server-package.js';
 import { FromRegistry } from './server-registry.js';
 import { needsKey, reportOf } from './server-test.js';
 
@@ -45,7 +46,7 @@ export function AddServer({ openForm }) {
 	const servers = useAll(can('upstreams.list') && '/v1/upstreams');
 	const virtuals = useAll(can('virtuals.list') && '/v1/virtuals');
 	const waiting = Object.entries({ members, upstreams: servers, virtuals }).some(([kind, list]) => can(`${kind}.list`) && !list.data && !list.error);
-	const commands = [...new Set(members.data?.items.flatMap((/** @type {any} */ m) => m.commands ?? []))].sort();
+	const commands = [...new Set(members.data?.items.flatMap((/** @type {any} */ m) => m.commands?.filter((/** @type {string} */ c) => !m.runners?.some((/** @type {any} */ r) => r.command === c)) ?? []))].sort();
 	const taken = [...(servers.data?.items ?? []).map((u) => u.alias), ...(virtuals.data?.items ?? []).map((v) => v.name)];
 	const text = input.trim();
 	const entry = interpret(text, commands);
@@ -55,8 +56,10 @@ export function AddServer({ openForm }) {
 		if (!busy) submit(async () => {
 			if (entry.kind === 'command') return openForm({ name: nameFrom(text, taken), values: { transport: 'stdio', command: text, auth: 'none' }, collapsed });
 			if (entry.kind !== 'url') {
-				if (!can('sources.search')) throw new APIError('permission denied: sources.search', { hint: "Enter the server's URL instead." });
-				return openDialog(FromRegistry, { initial: text });
+				if (!can('sources.search')) throw new APIError('permission denied: sources.search', { hint: "Enter the server's URL instead, or use the CLI." });
+				if (entry.kind === 'name') return openDialog(FromRegistry, { initial: text });
+				const launch = await parseLine(text);
+				return open.current && openDialog(FromLine, { line: text, launch, name: nameFrom(programLabel(launch.package.replace(/^\w+:/, '')), taken) });
 			}
 			if (!entry.transport) throw new APIError('invalid URL: must have a host and no spaces', { code: 'invalid', hint: 'Start it with https://, http://, wss://, ws://, tls:// or tcp://.' });
 			const proposal = await propose(entry.url, entry.transport, taken);
@@ -66,12 +69,13 @@ export function AddServer({ openForm }) {
 	const help = !text ? 'For example, https://mcp.example.com/mcp, npx -y example-mcp or github.' : {
 		url: 'A node connects to this URL without credentials, and saves nothing.', name: 'The nodes search their registries for this name.',
 		command: "This command is in the nodes' configuration. It starts after you add the server.", program: '',
+		package: 'The nodes install this package, if their configuration allows it.',
 	}[entry.kind];
 	const link = (/** @type {string} */ label, /** @type {Proposal} */ proposal) => html`<button type="button" class="link" onClick=${() => openForm(proposal)}>${label}</button>`;
 	return html`<${Dialog} title="Add server" style="medium"><form class="stack" onSubmit=${next}>
 		<${Field} label="URL, command or name" help=${help} error=${errors.url}>${(attributes) => html`<${Input} ...${attributes} autofocus autocapitalize="off" list="commands" readonly=${busy} value=${input} onChange=${setInput} />`}<//>
 		<datalist id="commands">${commands.map((command) => html`<option value=${command} />`)}</datalist>
-		${entry.kind === 'program' && html`<${Banner} title="Add programs with the CLI.">The API never accepts a program. This command adds it to a local cluster, or prints the steps for other nodes.<//>
+		${entry.kind === 'program' && html`<${Banner} title="Add programs with the CLI.">Nodes install only npx and uvx lines. This command adds another program to a local cluster, or prints the steps for other nodes.<//>
 			<${Code} text="mcpraft upstreams add ${nameFrom(programLabel(text), taken)} -- ${text}" />`}
 		${error && html`<${ErrorBanner} error=${error} />`}
 		<div class="row wrap checks">${link('Add a REST API', { values: { transport: 'rest', auth: 'none' } })}${link('Enter all settings', undefined)}</div>

@@ -1,4 +1,5 @@
 // The command that is equivalent to the server form.
+import { launchLine } from '../lib/servers.js';
 import { cli, flag, secretVariable, sequence } from './cli.js';
 import { same } from './spec.js';
 
@@ -10,7 +11,7 @@ const flagNames = {
 };
 
 /** flagValues returns the value of each flag that a spec sets. @param {any} spec @returns {Record<string, any>} */
-function flagValues({ auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect, move_credentials, keep_headers, cache, health_check = {}, pool = {}, metadata, ...rest }) {
+function flagValues({ auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect, move_credentials, keep_headers, package: pkg, cache, health_check = {}, pool = {}, metadata, ...rest }) {
 	const nested = (/** @type {string} */ prefix, /** @type {object} */ object) => Object.entries(object).map(([key, value]) => [`${prefix}.${key}`, value]);
 	const entries = [...Object.entries(rest), ...nested('health_check', health_check), ...nested('pool', pool), ...(metadata ? [['metadata', Object.entries(metadata).map((e) => e.join('='))]] : [])];
 	return Object.fromEntries(entries.map(([key, value]) => [flagNames[key] ?? key.replaceAll('_', '-'), key === 'weights' ? String(value) : value]));
@@ -48,6 +49,7 @@ export function serverCommand({ name, spec, old }, credentialChanged) {
 	const flags = [
 		...Object.entries(values).flatMap(([key, value]) => (same(value, before[key]) && !restated.includes(key) ? [] : flag(key, key === 'server-ca' ? 'ca.pem' : value))),
 		...(credentialChanged ? authFlags(spec) : []), ...flag('unset', unset.filter((key) => key !== 'credential' || !credentialChanged)), ...flag('yes', spec.disconnect),
+		...(old && spec.package !== old.spec.package ? [`-- ${launchLine({ ...old.object, package: spec.package })}`] : []),
 	];
 	const urls = spec.transport === 'stdio' ? [] : [spec.url ?? 'URL', ...(spec.fallback_urls ?? [])];
 	return sequence(old ? flags.length > 0 && cli(['upstreams', 'set', name], flags) : cli(['upstreams', 'add', name, ...urls], flags), ...cacheCommands(name, spec.cache ?? [], old?.spec.cache ?? []));

@@ -9,6 +9,7 @@ import { CloseButton, closeDialog, Dialog, toast, useSubmit } from '../ui/dialog
 import { Field, Input, Select } from '../ui/inputs.js';
 import { ErrorBanner } from '../ui/page.js';
 import { cli, flag } from './cli.js';
+import { addPackage, LaunchFacts } from './server-package.js';
 import { server } from './server.js';
 
 /** @typedef {{variant?: number, auth: string, inputs: Record<string, string>}} Choice */
@@ -53,7 +54,7 @@ function Entry({ entry, back }) {
 	const [name, setName] = useState(entry.name.split('/')[1].toLowerCase().replace(/[^a-z0-9]+/g, '-').slice(0, 16).replace(/^-|-$/g, ''));
 	const [choice, setChoice] = useState(/** @type {Choice} */ ({ auth: 'none', inputs: {} }));
 	const [{ variants = [], plan, planned }, setResult] = useState({});
-	const { busy, error, errors, submit } = useSubmit(plan?.url && { ...choice.inputs, name });
+	const { busy, error, errors, submit } = useSubmit((plan?.url || plan?.launch) && { ...choice.inputs, name });
 	const review = (/** @type {Choice} */ next) => submit(async () => {
 		setChoice(next);
 		const inputs = Object.fromEntries(Object.entries(next.inputs).filter(([, value]) => value));
@@ -62,7 +63,8 @@ function Entry({ entry, back }) {
 	});
 	useEffect(() => void review(choice), []);
 
-	const ready = planned === choice && plan?.url && !plan.inputs?.some((i) => i.missing);
+	const usable = plan?.url || plan?.launch;
+	const ready = planned === choice && usable && !plan.inputs?.some((i) => i.missing);
 	const next = (/** @type {Event} */ e) => {
 		e.preventDefault();
 		if (!busy) void (ready ? submit(() => save(name, choice, plan)) : review(choice));
@@ -72,12 +74,14 @@ function Entry({ entry, back }) {
 		${error && html`<${ErrorBanner} title="Cannot add the server." error=${error} />`}
 		<${Field} label="Name" help=${server.nameHelp} error=${errors.name}>${(attributes) => html`<${Input} ...${attributes} required value=${name} onChange=${setName} />`}<//>
 		${planned && html`<${Variants} variants=${variants} current=${plan?.variant.number} select=${(variant) => review({ variant, auth: 'none', inputs: {} })} />`}
-		${plan?.url && html`<${Remote} plan=${plan} choice=${choice} errors=${errors} edit=${setChoice} review=${review} />`}
-		${ready && html`<${Facts} of=${[['URL', plan.url], ...(plan.settings ?? []).map((h) => [h.name, h.secret ? 'Secret' : plain(h.value)])]} />`}
-		${plan?.program && html`<${Banner} title="Add packages with the CLI.">The API never accepts a program. The command below asks for the inputs, and sets up <code>${plain(plan.program.join(' '))}</code>.<//>`}
+		${usable && html`<${Inputs} plan=${plan} choice=${choice} errors=${errors} edit=${setChoice} review=${review} />`}
+		${ready && plan.launch && html`<${LaunchFacts} launch=${plan.launch} />`}
+		${plan?.launch && plan.runtime_arguments && html`<${Banner} tone="warn" title="The entry passes its own arguments to ${plan.program[0]}.">They can run other code: <code>${plain(plan.runtime_arguments.join(' '))}</code><//>`}
+		${ready && plan.url && html`<${Facts} of=${[['URL', plan.url], ...(plan.settings ?? []).map((h) => [h.name, h.secret ? 'Secret' : plain(h.value)])]} />`}
+		${plan?.cannot_launch && html`<${Banner} title="Add this variant with the CLI.">${sentence(plain(plan.cannot_launch))}. The command below asks for the inputs, and sets up <code>${plain(plan.program.join(' '))}</code>.<//>`}
 		${plan && html`<${Warnings} of=${plan.warnings} /><${Code} text=${commandOf(name, choice, plan)} />`}
 		<${CloseButton}><button type="button" class="btn" onClick=${back}>Back</button>
-			${plan?.url && html`<button class="btn primary" disabled=${busy}>${ready ? 'Add server' : 'Review'}</button>`}<//>
+			${usable && html`<button class="btn primary" disabled=${busy}>${ready ? 'Add server' : 'Review'}</button>`}<//>
 	</form>`;
 }
 
@@ -94,7 +98,7 @@ function Variants({ variants, current, select }) {
 const logins = [{ value: 'none', label: 'The headers of the entry, if any' }, ...['personal', 'shared'].map((value) => ({ value, label: authMethods[value][0] }))];
 
 /** @param {{plan: API.EntryPlan, choice: Choice, errors: Record<string, string>, edit: (choice: Choice) => void, review: (choice: Choice) => void}} props */
-function Remote({ plan, choice, errors, edit, review }) {
+function Inputs({ plan, choice, errors, edit, review }) {
 	const control = (/** @type {API.EntryInput} */ input, /** @type {object} */ attributes) => {
 		const onChange = (/** @type {string} */ value) => edit({ ...choice, inputs: { ...choice.inputs, [input.name]: value } });
 		const common = { ...attributes, onChange, required: input.missing, value: Object.hasOwn(choice.inputs, input.name) ? choice.inputs[input.name] : '' };
@@ -102,13 +106,14 @@ function Remote({ plan, choice, errors, edit, review }) {
 		const empty = { value: '', label: input.default ? `Default (${plain(input.default)})` : '' };
 		return html`<${Select} ...${common} options=${[empty, ...input.choices.map((value) => ({ value, label: plain(value) }))]} />`;
 	};
-	return html`${can('credentials.put') && html`<${Field} label="Authentication">
+	return html`${plan.url && can('credentials.put') && html`<${Field} label="Authentication">
 			${(attributes) => html`<${Select} ...${attributes} options=${logins} value=${choice.auth} onChange=${(auth) => review({ ...choice, auth, inputs: {} })} />`}<//>`}
 		${plan.inputs?.map((input) => html`<${Field} key=${input.name} label=${plain(input.name)} help=${plain(input.description)} error=${Object.hasOwn(errors, input.name) && errors[input.name]}>${(attributes) => control(input, attributes)}<//>`)}`;
 }
 
 /** @param {string} name @param {Choice} choice @param {API.EntryPlan} plan */
-async function save(name, { auth }, { variant, url, origin, settings }) {
+async function save(name, { auth }, { variant, url, origin, settings, launch }) {
+	if (launch) return addPackage(name, launch, { origin, pin: 'changes' });
 	const headers = settings && { header: settings.map((h) => h.name).join(), secret: settings.map((h) => h.value).join('\n') };
 	const sealed = headers && (auth === 'none' ? { auth: 'header', ...headers } : { fixed_headers: headers });
 	const draft = { name, spec: { transport: variant.type, url, origin, auth, ...sealed }, old: null };
@@ -120,9 +125,10 @@ async function save(name, { auth }, { variant, url, origin, settings }) {
 }
 
 /** commandOf returns the equivalent command, which prompts for required secrets. @param {string} name @param {Choice} choice @param {API.EntryPlan} plan */
-function commandOf(name, { auth, variant, inputs: entered }, { origin, program, inputs = [] }) {
-	const shown = inputs.filter((i) => !i.secret && Object.hasOwn(entered, i.name) && entered[i.name]);
+function commandOf(name, { auth, variant, inputs: entered }, { origin, program, runtime_arguments, launch, inputs = [] }) {
+	const sealed = (/** @type {string} */ value) => Object.values(launch?.secrets ?? {}).some((secret) => secret.includes(value));
+	const shown = inputs.filter((i) => !i.secret && !sealed(entered[i.name]) && Object.hasOwn(entered, i.name) && entered[i.name]);
 	return cli(['upstreams', 'add', name || 'NAME'], flag('from', `${origin.name}@${origin.version}`), flag('source', origin.source), flag('variant', variant),
 		flag('input', shown.map((i) => `${i.name}=${entered[i.name]}`)), flag('login', auth === 'none' ? undefined : auth),
-		flag('sandbox', program?.[0] === 'docker' ? 'off' : undefined));
+		flag('allow-runtime-arguments', runtime_arguments && true), flag('sandbox', program?.[0] === 'docker' ? 'off' : undefined));
 }

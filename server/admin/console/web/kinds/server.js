@@ -27,9 +27,15 @@ const clientFields = ['transport', 'auth', 'request_timeout', 'failover_timeout'
 /** split separates the fields of the server from those of its credential. @param {any} spec */
 const split = ({ auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect, move_credentials, keep_headers, fixed_headers, ...server }) => ({ server, account: { auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect } });
 
+/** lineFields lists the fields of a package that the form retains. The CLI changes them with a new line. */
+const lineFields = ['extras', 'with', 'python', 'prerelease', 'bin', 'args', 'env', 'personal_env'];
+
+/** unversioned returns the name of a package as nodes compare it. @param {string} text */
+const unversioned = (text) => text.replace(/(?<!:)@.*/, '').replace(/^pypi:.*/, (name) => name.toLowerCase().replace(/[-_.]+/g, '-'));
+
 /** originsOf returns the only destinations to which a login's tokens can be sent. @param {any} spec */
-function originsOf({ transport, command, url, fallback_urls = [], host_header }) {
-	if (transport === 'stdio') return [`command:${command}`];
+function originsOf({ transport, command, package: pkg, url, fallback_urls = [], host_header }) {
+	if (transport === 'stdio') return [`command:${command}${pkg ? `/${unversioned(pkg)}` : ''}`];
 	const origins = [url, ...fallback_urls].flatMap((address) => {
 		const [, scheme = '', host = ''] = /^([^:/]+):\/\/(?:[^/?#]*@)?([^/?#]*)/.exec(address ?? '') ?? [];
 		return [host, host_header].filter(Boolean).map((h) => `${scheme}://${h}`.toLowerCase());
@@ -122,8 +128,8 @@ async function save(draft) {
 	return created;
 }
 
-/** retained returns the fields that leave the operations of a REST API unchanged. @param {Draft} draft */
-const retained = ({ old }) => ({ openapi: old?.object.openapi, operations_digest: old?.object.operations_digest });
+/** retained returns the fields that leave the operations of a REST API and the line of a package unchanged. @param {Draft} draft */
+const retained = ({ old }) => ({ openapi: old?.object.openapi, operations_digest: old?.object.operations_digest, ...Object.fromEntries(lineFields.filter((key) => old?.object[key]).map((key) => [key, old.object[key]])) });
 
 /** @param {Draft} draft */
 const serverSpec = (draft) => ({ ...(!isRemote(draft.spec) && draft.spec.auth === 'key' && { session_mode: 'per_principal' }), ...(draft.old?.object.origin && { origin: draft.old.object.origin }), ...(draft.old?.object.overrides && { overrides: draft.old.object.overrides }), ...retained(draft), ...split(draft.spec).server, credential: credentialOf(draft).name });
@@ -143,17 +149,18 @@ export const server = {
 		const list = (/** @type {string} */ operation, /** @type {() => Promise<any>} */ load) => (can(operation) ? load().then((page) => page.items, () => null) : null);
 		const [members, credentials] = await Promise.all([list('members.list', () => get('/v1/cluster/members')), list('credentials.list', () => getAll('/v1/credentials'))]);
 		const commands = members && [...new Set([...members.flatMap((m) => m.commands ?? []), old?.command].filter(Boolean))].sort();
-		const stored = credentials && [...new Set([...credentials.filter((c) => ['header', 'oauth', 'basic', 'query'].includes(c.kind)).map((c) => c.name), old?.credential].filter(Boolean))];
+		const stored = credentials && [...new Set([...credentials.filter((c) => (old?.package ? ['variables'] : ['header', 'oauth', 'basic', 'query']).includes(c.kind)).map((c) => c.name), old?.credential].filter(Boolean))];
 		const offered = { none: true, credential: stored?.length !== 0, exchange: can('credentials.put') && me.get().sign_in };
 		return {
-			transport: { enum: Object.keys(transports).filter((transport) => isREST({ transport }) === isREST(old) && inClients({ transport }) === inClients(old)), labels: transports, widget: 'segments', mandatory: true, description: '' },
+			transport: { enum: Object.keys(transports).filter((transport) => isREST({ transport }) === isREST(old) && inClients({ transport }) === inClients(old) && (!old?.package || transport === 'stdio')), labels: transports, widget: 'segments', mandatory: true, description: '' },
 			url: { when: isRemote, mandatory: true, placeholder: 'https://example.com/mcp', description: '' },
 			plain: { when: (v) => v.transport === 'tcp' },
+			package: { when: () => !!old?.package, mandatory: true, description: 'To upgrade, change the version. The old version keeps serving until the new version has passed a trial.' },
 			command: {
 				when: (v) => v.transport === 'stdio', mandatory: true, ...(commands?.length && identity(commands)),
 				description: 'An entry of upstreams.commands in the node configuration, which alone decides what a node runs. With mcpraft dev, add a program with: mcpraft upstreams add NAME -- PROGRAM',
 			},
-			auth: { title: 'Authentication', enum: Object.keys(authMethods).filter((m) => m === old?.auth || (!inClients(old) && (offered[m] ?? can('credentials.put')))), labels: authMethods, widget: 'choices', mandatory: true },
+			auth: { title: 'Authentication', enum: Object.keys(authMethods).filter((m) => m === old?.auth || (!inClients(old) && !old?.package && (offered[m] ?? can('credentials.put')))), labels: authMethods, widget: 'choices', mandatory: true },
 			credential: { when: (v) => v.auth === 'credential', mandatory: true, description: '', ...(stored && identity(stored)) },
 			header: { type: 'string', title: 'Header', placeholder: 'Authorization', when: (v) => isRemote(v) && ['header', 'key'].includes(v.auth) },
 			secret: {
@@ -182,7 +189,7 @@ export const server = {
 			max_result: { when: isREST },
 		};
 	},
-	omit: (old, keys) => inClients(old) ? keys.filter((key) => !clientFields.includes(key)) : ['origin', 'url_file', 'url_env', 'operations', 'openapi', 'overrides'],
+	omit: (old, keys) => inClients(old) ? keys.filter((key) => !clientFields.includes(key)) : [...lineFields, 'origin', 'url_file', 'url_env', 'operations', 'openapi', 'overrides'],
 	async load(name) {
 		const u = await get(path`/v1/upstreams/${name}`);
 		const stored = u.credential && (await get(path`/v1/credentials/${u.credential}`).catch(() => null)); // needs another permission

@@ -25,6 +25,9 @@ export const leaderlessSince = store(0);
 /** The time of the node's data if the data is stale, or 0. */
 export const staleSince = store(0);
 
+/** The progress of the trial for which a change waits, or ''. */
+export const trialProgress = store('');
+
 /** An APIError is an error response. The code is 'offline' if the node does not respond. */
 export class APIError extends Error {
 	/** @param {string} message @param {{hint?: string, code?: string, request_id?: string, details?: Record<string, string>}} [more] */
@@ -55,13 +58,31 @@ let lastResponse = 0;
 
 /**
  * call sends a request and returns the decoded response, or throws an APIError. After a write, it
- * waits until this node has applied the change.
+ * waits until this node has applied the change. It repeats a write while the node runs its trial.
  * @param {string} method
  * @param {string} route such as /v1/status
  * @param {{query?: Record<string, unknown>, body?: unknown, revision?: number, moveCredentials?: boolean, signal?: AbortSignal}} [options] revision sets If-Match
  * @returns {Promise<any>}
  */
 export async function call(method, route, options = {}) {
+	let waiting = false;
+	try {
+		for (;;) {
+			try {
+				return await send(method, route, options);
+			} catch (error) {
+				if (!error.details?.trial) throw error;
+				waiting = true;
+				trialProgress.set(`${error.details.trial}: ${error.details.progress}`);
+			}
+		}
+	} finally {
+		if (waiting) trialProgress.set('');
+	}
+}
+
+/** @type {typeof call} */
+async function send(method, route, options) {
 	const url = nodeURL(route);
 	for (const [name, value] of Object.entries(options.query ?? {})) {
 		if (value !== undefined && value !== '') url.searchParams.set(name, String(value));
@@ -69,7 +90,7 @@ export async function call(method, route, options = {}) {
 	const isRead = method === 'GET';
 	const headers = {
 		...sessionHeaders(),
-		...(isRead && { 'Mcpraft-Timeout': `${readTimeoutSeconds}s` }),
+		...(isRead ? { 'Mcpraft-Timeout': `${readTimeoutSeconds}s` } : { Prefer: 'wait=1' }),
 		...(options.revision && { 'If-Match': `"${options.revision}"` }),
 		...(options.moveCredentials && { 'Mcpraft-Move-Credentials': 'true' }),
 		...(options.body !== undefined && { 'Content-Type': 'application/json' }),

@@ -1,6 +1,6 @@
 // The status and settings of servers, and the requests that several pages share.
 import { call, can, get, path } from './api.js';
-import { relative, sentence } from './format.js';
+import { quote, relative, sentence } from './format.js';
 
 /** The names of the transports. */
 export const transports = { http: 'Streamable HTTP', stdio: 'stdio', sse: 'SSE', websocket: 'WebSocket', tcp: 'TCP', rest: 'REST API', client: 'stdio, in each client' };
@@ -19,14 +19,22 @@ export const authMethods = {
 	credential: ['Stored credential', 'A credential from the Credentials page.'],
 };
 
-/** ownCredentials returns the two alternating names of a credential that exists only for one server. The CLI uses the same names. @param {'header' | 'fixed' | 'login' | 'cert'} type @param {string} server */
+/** ownCredentials returns the two alternating names of a credential that exists only for one server. The CLI uses the same names. @param {'header' | 'fixed' | 'login' | 'cert' | 'env'} type @param {string} server */
 export const ownCredentials = (type, server) => [`${type}-${server}`, `${type}2-${server}`];
 
 /** authOf returns a key of authMethods. @param {API.Upstream} u */
 export const authOf = (u) => u.login?.mode ?? (ownCredentials('header', u.alias).includes(u.credential) ? 'header' : u.credential ? 'credential' : 'none');
 
 /** addressOf returns the URL or the command of a server. @param {API.Upstream} u */
-export const addressOf = (u) => (u.transport === 'stdio' ? `stdio: ${u.command}` : inClients(u) ? transports.client : u.url);
+export const addressOf = (u) => (u.transport === 'stdio' ? u.package ?? `stdio: ${u.command}` : inClients(u) ? transports.client : u.url);
+
+/** launchLine returns the npx or uvx line of a package. @param {API.Launch} p */
+export function launchLine(p) {
+	const [, registry, name, version = ''] = /^(\w*):?(@?[^@]*)(@.*)?/s.exec(p.package ?? '');
+	const target = `${name}${p.extras?.length ? `[${p.extras}]` : ''}${version}`;
+	const flags = [['--python', p.python], ['--prerelease', p.prerelease], ...(p.with ?? []).map((r) => ['--with', r]), [registry === 'npm' ? '--package' : '--from', p.bin && target]];
+	return [...(registry === 'npm' ? ['npx', '-y'] : ['uvx']), ...flags.filter(([, value]) => value).flat(), p.bin ?? target, ...(p.args ?? [])].map(quote).join(' ');
+}
 
 /** toolCount returns the number of a server's tools that clients see, or undefined if it is unknown. @param {API.Upstream} u */
 export const toolCount = (u) => (u.catalogue ?? u.last_seen)?.tools;
@@ -48,7 +56,7 @@ export function statusOf({ status: { state, level, reason, since }, idle, respon
 export const needsAttention = (u) => !!u.attention;
 
 /** specOf removes the read-only fields from a server, and its operations, which their digest retains. @param {API.Upstream} u @returns {API.UpstreamSpec} */
-export const specOf = ({ alias, created, updated, revision, catalogue, last_seen, processes, holder, health, attention, recent_errors, responded, idle, state, status, dependents, sandboxes, restart_requests, login, operations, overrides, ...spec }) => spec;
+export const specOf = ({ alias, created, updated, revision, catalogue, last_seen, processes, holder, health, attention, recent_errors, responded, idle, state, status, dependents, sandboxes, installation, restart_requests, login, operations, overrides, ...spec }) => spec;
 
 /** setDisabled disables or enables a server. A list omits some fields, so it reads the server first. @param {string} name @param {boolean} disabled */
 export async function setDisabled(name, disabled) {
@@ -58,6 +66,6 @@ export async function setDisabled(name, disabled) {
 
 /** removeOwnCredential removes a credential if it exists only for this server. The cluster rejects the removal if the credential is in use. @param {string} server @param {string | undefined} name */
 export async function removeOwnCredential(server, name) {
-	const own = /** @type {const} */ (['header', 'fixed', 'login', 'cert']).some((type) => ownCredentials(type, server).includes(name));
+	const own = /** @type {const} */ (['header', 'fixed', 'login', 'cert', 'env']).some((type) => ownCredentials(type, server).includes(name));
 	if (own && can('credentials.remove')) await call('DELETE', path`/v1/credentials/${name}`).catch(() => {});
 }

@@ -7,7 +7,7 @@ import { useData } from '../lib/data.js';
 import { duration, number, plain, plural, relative, sentence } from '../lib/format.js';
 import { useMetrics } from '../lib/metrics.js';
 import { href, redirect, useQuery } from '../lib/route.js';
-import { addressOf, authMethods, authOf, inClients, statusOf, toolCount, transports } from '../lib/servers.js';
+import { addressOf, authMethods, authOf, inClients, launchLine, statusOf, toolCount, transports } from '../lib/servers.js';
 import { editAction, ManagedBanner, Owner, ownerOf, yamlAction } from '../kinds/actions.js';
 import { Button, Menu } from '../ui/actions.js';
 import { Banner, Card, Code, Facts, Time } from '../ui/basics.js';
@@ -142,6 +142,8 @@ function Settings({ server: u }) {
 	const orDefault = (/** @type {string | undefined} */ text) => (text && text !== '0s' ? sentence(duration(text)) : 'Default');
 	return html`<${Card} title="Settings" aside=${html`<${Button} action=${yamlAction('upstream', u.alias)} />`}><${Facts} of=${[
 		['Address', plain(addressOf(u))],
+		['Runs as', u.package && html`<code>${plain(launchLine(u))}</code>`],
+		['Installation', u.installation?.nodes?.map((n) => `${n.node}: ${plain(n.problem ?? 'installed')}`).join('; ')],
 		[u.balance ? 'Other URLs' : 'Fallback URLs', plain(u.fallback_urls?.join(', '))],
 		['Load balancing', { urls: 'Over the URLs', dns: 'Over the addresses in DNS' }[u.balance]],
 		['Weights', u.weights?.join(', ')],

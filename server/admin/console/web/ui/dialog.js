@@ -1,5 +1,6 @@
 // Modal dialogs and toasts. One host renders them, so that they outlive the row or menu that opened them.
 import { html, useEffect, useId, useLayoutEffect, useMemo, useRef, useState } from '../lib/html.js';
+import { trialProgress } from '../lib/api.js';
 import { apiText, useWriteBlocker } from '../lib/cluster.js';
 import { invalidate } from '../lib/data.js';
 import { plain } from '../lib/format.js';
@@ -35,13 +36,23 @@ export const toast = (text) => message.set({ text });
 export function Overlays() {
 	const dialog = useStore(current);
 	const shown = useStore(message);
+	const progress = useStore(trialProgress);
 	useEffect(() => {
 		const timer = shown.text && setTimeout(() => toast(''), 5000);
 		return () => clearTimeout(timer);
 	}, [shown]);
 	useEffect(() => closeDialog, []); // a dialog can hold a secret, which must not outlast a sign-out
 	return html`${dialog && html`<${ErrorBoundary} key=${dialog.key}><${dialog.View} ...${dialog.props} /><//>`}
-		<div role="status">${shown.text && html`<div class="card toast row pad"><${Icon} name="ok" style="ok tone" />${plain(shown.text)}</div>`}</div>`;
+		<div role="status">${shown.text ? html`<div class="card toast row pad"><${Icon} name="ok" style="ok tone" />${plain(shown.text)}</div>`
+			: progress && !dialog && html`<div class="card toast row pad"><${Icon} name="clock" />${plain(progress)}</div>`}</div>`;
+}
+
+/** Trial shows the progress of the trial for which the dialog's change waits. */
+function Trial() {
+	const progress = useStore(trialProgress);
+	const ref = useRef(null);
+	useEffect(() => ref.current?.scrollIntoView({ block: 'nearest' }), [!progress]);
+	return progress && html`<div class="trial" ref=${ref}><${Banner} icon="clock" role="status" title="A node is trying the server.">${plain(progress)}<//></div>`;
 }
 
 /** Dialog is a modal window. The style drawer needs a body and a footer as children. @param {{title: string, style?: '' | 'medium' | 'large' | 'drawer', children: any}} props */
@@ -59,8 +70,8 @@ export function Dialog({ title, style = '', children }) {
 	}, []);
 	const heading = html`<h2 class="grow" id=${id}>${plain(title)}</h2>`;
 	return html`<dialog ref=${ref} class=${style} aria-labelledby=${id} onClose=${onClose}>${style === 'drawer'
-		? html`<div class="row">${heading}<button type="button" class="btn icon" aria-label="Close" onClick=${closeDialog}><${Icon} name="close" /></button></div>${children}`
-		: html`<div class="stack pad">${heading}${children}</div>`}</dialog>`;
+		? html`<div class="row wrap">${heading}<button type="button" class="btn icon" aria-label="Close" onClick=${closeDialog}><${Icon} name="close" /></button><${Trial} /></div>${children}`
+		: html`<div class="stack pad">${heading}<${Trial} />${children}</div>`}</dialog>`;
 }
 
 /** CloseButton is the last row of a dialog that changes nothing. @param {{label?: string, children?: any}} props */

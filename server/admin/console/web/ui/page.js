@@ -60,8 +60,9 @@ const withPeriod = (text) => (/[.!?]$/.test(text) ? text : `${text}.`);
 /** @param {{error: Partial<import('../lib/api.js').APIError>}} props */
 const Reason = ({ error }) => html`${withPeriod(apiText(error.message))} ${error.hint && apiText(error.hint)} ${error.requestID && html`(request <code>${error.requestID}</code>)`}`;
 
-/** ErrorBanner shows an error with its hint. @param {{title?: string, error: Partial<import('../lib/api.js').APIError>, children?: any}} props */
-export const ErrorBanner = ({ title, error, children }) => html`<${Banner} tone="bad" role="alert" title=${title}><${Reason} error=${error} /> ${children}<//>`;
+/** ErrorBanner shows an error with its hint, and the output of a trial that failed. @param {{title?: string, error: Partial<import('../lib/api.js').APIError>, children?: any}} props */
+export const ErrorBanner = ({ title, error, children }) => html`<${Banner} tone="bad" role="alert" title=${title}><${Reason} error=${error} /> ${children}<//>
+	${error.details?.output && html`<${Code} label="output" text=${error.details.output} />`}`;
 
 /** PermissionRequired names a permission that the user lacks. Put it in a card. @param {{operation: string}} props */
 export const PermissionRequired = ({ operation }) => html`<${Empty} icon="lock" title="Permission required" command=${command('mcpraft', 'auth', 'can-i', operation, '--as', me.get()?.subject)}>

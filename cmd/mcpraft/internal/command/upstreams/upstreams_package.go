@@ -1,0 +1,264 @@
+package upstreams
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/shell"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstreams/serverentry"
+)
+
+// managedVariableNames is like managedCredentialNames, for the variables of a package.
+func managedVariableNames(alias string) []string { return []string{"env-" + alias, "env2-" + alias} }
+
+// runsPackage reports whether the nodes will install the server. A local cluster runs an npx or uvx line as it
+// is, unless the command names a runner or prints a document.
+func (s *upstreamSave) runsPackage(cmd *cobra.Command, spec *adminapi.UpstreamSpec) bool {
+	converts := s.file == "" || firstChanged(cmd, "command", "print") != ""
+	return spec.Package != "" || converts && spec.Transport == record.TransportStdio && serverentry.IsLaunch(s.program)
+}
+
+// convertProgram applies the npx or uvx line and the variables to spec. It can be called again.
+func (s *upstreamSave) convertProgram(cmd *cobra.Command, spec *adminapi.UpstreamSpec) (err error) {
+	if s.launch = cmp.Or(s.launch, serverentry.NewLaunch()); len(s.program) > 0 {
+		if s.launch, err = serverentry.ParseLaunch(s.program); err != nil {
+			return err
+		}
+		if s.keep && spec.Package != "" && spec.Credential+spec.HeaderCredential != "" && !s.launch.IsVersionOf(spec) {
+			return fault.New(fault.Conflict, "cannot give the secrets of %s to another package", s.alias).
+				WithHint("to replace the upstream and all of its settings, use mcpraft upstreams add %s with --if-revision", s.alias)
+		}
+		cli.SetIf(&spec.Command, "", spec.Package == "" && !cmd.Flags().Changed("command")) // a fixed command is no runner
+		s.launch.Describe(spec)
+		spec.Origin = nil // the entry no longer describes it
+	}
+	return s.describeVariables(cmd, spec)
+}
+
+// describeVariables adds the variables from the flags to s.launch, and puts its public variables in spec.
+func (s *upstreamSave) describeVariables(cmd *cobra.Command, spec *adminapi.UpstreamSpec) error {
+	if flags := slices.Concat(s.sandbox.given, s.sandbox.unset); len(flags) > 0 {
+		return fault.New(fault.Invalid, "cannot use --%s for a package: only its runner has a sandbox", flags[0]).
+			WithHint("omit the flag; an operator can change the sandbox in upstreams.commands.%s", cmp.Or(spec.Command, "RUNNER"))
+	}
+	if err := s.launch.SetVariables(s.env); err != nil {
+		return fault.New(fault.Invalid, "cannot use --env: %s", fault.As(err).Message).WithHint("%s", cmp.Or(fault.As(err).Hint, "use --env NAME or --env NAME=VALUE"))
+	}
+	switch l := s.accounts; {
+	case l == nil:
+		cli.SetIf(&spec.PersonalEnv, "", spec.Credential == "")
+	case l.key != keyInEnv:
+		spec.PersonalEnv = l.key
+	case spec.PersonalEnv == "":
+		return cli.UsageError(cmd, errors.New("--personal-key requires the name of the package's variable"))
+	}
+	env := make(map[string]string)
+	maps.Copy(env, spec.Env)
+	maps.DeleteFunc(env, func(name, _ string) bool { return s.replacesVariable(name) })
+	maps.Copy(env, s.launch.Env)
+	spec.Env = env
+	return nil
+}
+
+// replacesVariable reports whether the command gives or removes a variable.
+func (s *upstreamSave) replacesVariable(name string) bool {
+	_, public := s.launch.Env[name]
+	_, secret := s.launch.Secrets[name]
+	return public || secret || slices.Contains(s.unsetEnv, name)
+}
+
+// variablesField returns the field of spec that names its variables. Personal keys take the credential.
+func variablesField(spec *adminapi.UpstreamSpec) *string {
+	if spec.PersonalEnv != "" {
+		return &spec.HeaderCredential
+	}
+	return &spec.Credential
+}
+
+// sealedVariables returns the names of the variables in a credential. It is empty for an empty name.
+func sealedVariables(ctx context.Context, c *adminapi.Client, credential string) ([]string, error) {
+	if credential == "" {
+		return nil, nil
+	}
+	stored, _, err := c.Credential(ctx, &adminapi.CredentialRequest{Name: credential})
+	if fault.Of(err) == fault.NotFound {
+		return nil, nil
+	}
+	return stored.Variables, err
+}
+
+func variablesCredential(secrets map[string]string) adminapi.NewCredential {
+	names := slices.Sorted(maps.Keys(secrets))
+	return adminapi.NewCredential{
+		CredentialSpec: adminapi.CredentialSpec{Kind: record.CredentialVariables, Variables: names},
+		Secret:         strings.Join(cli.Map(names, func(name string) string { return record.VariableLine(secrets[name]) }), "\n"),
+	}
+}
+
+// nextVariables returns the credential that spec needs, with the stored values that stay, and names it in spec.
+// It returns nil if no credential must be written.
+func (s *upstreamSave) nextVariables(ctx context.Context, c *adminapi.Client, old, spec *adminapi.UpstreamSpec) (*adminapi.NewCredential, error) {
+	managed, current := managedVariableNames(s.alias), *variablesField(spec)
+	if was := *variablesField(old); s.keep && old.Package != "" && (old.PersonalEnv == "") != (spec.PersonalEnv == "") {
+		spec.HeaderCredential, current = "", was // they move to the other field
+	}
+	field := variablesField(spec)
+	if *field = current; len(s.env)+len(s.unsetEnv) == 0 && s.launch.Package == "" {
+		return nil, nil
+	}
+	stored, err := sealedVariables(ctx, c, current)
+	if err := cmp.Or(err, s.launch.SetVariables(s.env, append(stored, spec.PersonalEnv)...)); err != nil {
+		return nil, err
+	}
+	maps.Copy(spec.Env, s.launch.Env) // those that refer to a stored variable
+	kept := slices.DeleteFunc(slices.Clone(stored), func(name string) bool {
+		isUsed := func(arg string) bool { return strings.Contains(arg, serverentry.Reference(name)) }
+		return s.replacesVariable(name) || strings.HasPrefix(name, serverentry.ArgumentPrefix) && !slices.ContainsFunc(spec.Args, isUsed)
+	})
+	next := variablesCredential(s.launch.Secrets)
+	switch {
+	case len(next.Variables) == 0 && len(kept) == len(stored):
+		return nil, nil
+	case current != "" && !slices.Contains(managed, current):
+		return nil, fault.New(fault.Invalid, "cannot seal the variables %s: %s takes its variables from credential %s", strings.Join(next.Variables, ", "), s.alias, current).
+			WithHint("store all of them with mcpraft credentials add %s --variable NAME --value-file FILE, and refer to a secret in an argument as '${NAME}'", current)
+	case len(next.Variables)+len(kept) == 0:
+		*field = ""
+		return nil, nil
+	case len(kept) > 0:
+		next.Variables, next.KeepFrom = append(next.Variables, kept...), []string{current}
+	case isSealedAs(ctx, c, managed, current, next):
+		return nil, nil
+	}
+	*field = spareName(managed, *variablesField(old))
+	return &next, nil
+}
+
+// savePackage seals the variables of a package. It returns the revision of the credential that it has created.
+func (s *upstreamSave) savePackage(ctx context.Context, c *adminapi.Client, old, spec *adminapi.UpstreamSpec) (created map[string]uint64, err error) {
+	if spec.Command == "" && spec.PersonalEnv != "" { // personal keys are bound to the runner
+		if spec.Command, err = runnerOf(ctx, c, spec.Package); err != nil {
+			return nil, err
+		}
+	}
+	next, err := s.nextVariables(ctx, c, old, spec)
+	if next == nil {
+		return nil, err
+	}
+	name := *variablesField(spec)
+	revision, err := createCredential(ctx, c, name, *next)
+	if err != nil {
+		return nil, err
+	}
+	return map[string]uint64{name: revision}, nil
+}
+
+// runnerOf returns the runner that a node would select for a package.
+func runnerOf(ctx context.Context, c *adminapi.Client, name string) (string, error) {
+	p, _ := record.ParsePackage(name) // an invalid name has no runner
+	members, _, err := c.Members(ctx, new(adminapi.MembersRequest))
+	var runners []string
+	for _, m := range members.Items {
+		for _, r := range m.Runners {
+			if r.Allows(p) {
+				runners = append(runners, r.Command)
+			}
+		}
+	}
+	if len(runners) > 0 {
+		return slices.Min(runners), nil
+	}
+	return "", cmp.Or[error](err, fault.New(fault.Unsupported, "no runner allows the package %s", p.Unversioned()).
+		WithHint("add it to the packages of a runner in the nodes' configuration").WithDetail(adminapi.DetailPackage, p.Unversioned()))
+}
+
+// printVariables returns the document for the secrets of a package, if it needs a new credential.
+func (s *upstreamSave) printVariables(spec *adminapi.UpstreamSpec) ([]adminapi.Document, error) {
+	p, _ := record.ParsePackage(spec.Package) // it has been parsed before
+	if !p.IsExact() {
+		return nil, fault.New(fault.Invalid, "cannot use --print without an exact version of %s", p.Unversioned()).
+			WithHint("write the package as %s@VERSION, or for an upgrade add --to VERSION", p.Name)
+	}
+	if len(s.launch.Secrets) == 0 {
+		return nil, nil
+	}
+	name, all := cmp.Or(*variablesField(spec), managedVariableNames(s.alias)[0]), maps.Clone(s.launch.Secrets)
+	for _, kept := range slices.DeleteFunc(s.keptVariables, s.replacesVariable) {
+		all[kept] = ""
+	}
+	*variablesField(spec) = name
+	credential := adminapi.CredentialDocument{CredentialSpec: variablesCredential(all).CredentialSpec}
+	credential.ValueFile = s.alias + "." + fingerprint(p.Unversioned(), credential.Variables) + ".secret" // never the file of another package
+	s.app.Note("write the values of these variables, one per line, to %s next to the document: %s", credential.ValueFile, strings.Join(credential.Variables, ", "))
+	return []adminapi.Document{documentOf(record.KindCredential, name, credential)}, nil
+}
+
+// notePackage reports the version that a node has resolved, and the arguments that became variables.
+func (s *upstreamSave) notePackage(ctx context.Context, c *adminapi.Client, old, spec *adminapi.UpstreamSpec) {
+	if spec.Package == old.Package && s.launch.Package == "" {
+		return
+	}
+	read := &adminapi.UpstreamRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}, Alias: s.alias}
+	switch u, _, err := c.Upstream(ctx, read); {
+	case err != nil: // the change has succeeded
+	case old.Package == "" || old.Package == u.Package:
+		s.app.Note("%s runs %s", s.alias, u.Package)
+	default:
+		s.app.Note("%s runs %s instead of %s", s.alias, u.Package, old.Package)
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.launch.Secrets)) {
+		if strings.HasPrefix(name, serverentry.ArgumentPrefix) && spec.Origin == nil {
+			s.app.Note("sealed an argument that looks like a secret; to replace it, run: mcpraft upstreams set %s --env %s=VALUE", s.alias, name)
+		}
+	}
+}
+
+// upgradeVersion changes the version of a package that has no registry entry.
+func (in *installation) upgradeVersion(ctx context.Context, c *adminapi.Client, to string) error {
+	if flag := cmp.Or(in.given(in.cmd), firstChanged(in.cmd, "header")); flag != "" {
+		return cli.UsageError(in.cmd, fmt.Errorf("--%s applies only to a server from a registry entry; use --to, or mcpraft upstreams set", flag))
+	}
+	s := in.save
+	p, _ := record.ParsePackage(in.old.Package) // it is stored
+	p.Version = cmp.Or(to, "latest")
+	if _, err := record.ParsePackage(p.String()); err != nil {
+		return cli.UsageError(in.cmd, errors.New("invalid --to: must be a version such as 1.4.2, a range or a tag"))
+	}
+	if err := s.convertProgram(in.cmd, &in.spec); err != nil {
+		return err
+	}
+	if in.spec.Package = p.String(); in.more.print {
+		return s.print(in.cmd, in.spec)
+	}
+	done, err := s.put(ctx, c, in.old, in.spec, in.old.Revision)
+	if err != nil {
+		return err
+	}
+	return s.show(ctx, c, done, in.spec, in.more)
+}
+
+// packageFields describes the package of u, if it has one.
+func packageFields(u adminapi.Upstream) (fields [][2]string) {
+	if u.Package == "" {
+		return nil
+	}
+	fields = [][2]string{{"runner", u.Command}, {"line", shell.Join(serverentry.ProgramOf(&u.UpstreamSpec)...)}, {"env", cmp.Or(cli.JoinPairs(u.Env), "-")}}
+	if i := u.Installation; i != nil {
+		fields = append(fields, [2]string{"lock file", fmt.Sprintf("%.12s", i.Lock) + cli.Prefixed(", for Python ", i.Python)}, [2]string{"previous package", cmp.Or(i.Previous, "-")})
+		for _, n := range i.Nodes {
+			fields = append(fields, [2]string{"on " + n.Node, cmp.Or(n.Problem, "installed")})
+		}
+	}
+	return fields
+}

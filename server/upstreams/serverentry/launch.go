@@ -1,0 +1,160 @@
+package serverentry
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/modelcontextprotocol/registry/pkg/model"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/redact"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// A Launch is a package with its arguments and variables, as nodes install and start it. Every field
+// except Secrets is the field of [adminapi.UpstreamSpec] with the same name.
+type Launch struct {
+	Package    string            `json:"package"`
+	Extras     []string          `json:"extras,omitempty"`
+	With       []string          `json:"with,omitempty"`
+	Python     string            `json:"python,omitempty"`
+	Prerelease string            `json:"prerelease,omitempty"`
+	Bin        string            `json:"bin,omitempty"`
+	Args       []string          `json:"args,omitempty"`
+	Env        map[string]string `json:"env,omitempty"`
+
+	Secrets map[string]string `json:"secrets,omitempty"` // for a credential of kind variables
+}
+
+// ArgumentPrefix starts the name of a variable that exists only to hold an argument.
+const ArgumentPrefix = "SEALED_ARG_"
+
+// homeReference stands for the private home directory of a process.
+const homeReference = "${HOME}"
+
+// Reference returns the text with which an argument refers to a variable.
+func Reference(variable string) string { return "${" + variable + "}" }
+
+// escape returns text in a form that nodes do not expand, except for the home directory.
+func escape(text string) string {
+	return strings.NewReplacer(homeReference, homeReference, "${", "$${").Replace(text)
+}
+
+// NewLaunch returns a Launch that has no package yet.
+func NewLaunch() *Launch {
+	return &Launch{Env: make(map[string]string), Secrets: make(map[string]string)}
+}
+
+// SetVariables adds variables that an administrator has entered as NAME=VALUE. They are secrets, unless they
+// refer to the home directory, to another of them or to one of the other names, because nodes do not expand a secret.
+func (l *Launch) SetVariables(variables []string, others ...string) error {
+	for _, variable := range variables {
+		name, value, _ := strings.Cut(variable, "=")
+		if err := record.ValidVariable(name); err != nil {
+			return err
+		}
+		l.set(name, value, strings.Contains(value, homeReference) || slices.ContainsFunc(slices.Concat(variables, others), func(v string) bool {
+			other, _, _ := strings.Cut(v, "=")
+			return other != "" && other != name && strings.Contains(value, Reference(other))
+		}))
+	}
+	return nil
+}
+
+func (l *Launch) set(name, value string, public bool) {
+	delete(l.Env, name)
+	delete(l.Secrets, name)
+	if public {
+		l.Env[name] = value
+	} else {
+		l.Secrets[name] = value
+	}
+}
+
+// SealArgument moves the argument with index i to a secret. It leaves the name of a flag in place.
+func (l *Launch) SealArgument(i int) {
+	name, flag := fmt.Sprint(ArgumentPrefix, i+1), flagPrefix.FindString(l.Args[i])
+	if _, sealed := l.Secrets[name]; !sealed {
+		l.Secrets[name], l.Args[i] = l.Args[i][len(flag):], flag+Reference(name)
+	}
+}
+
+var flagPrefix = regexp.MustCompile(`^--?[\w-]+=`)
+
+// sealSecretArguments seals the arguments that look like secrets, unless they refer to a variable.
+func (l *Launch) sealSecretArguments() {
+	previous := ""
+	for i, arg := range l.Args {
+		pair := []any{previous, arg} // a flag can mark its value
+		if redact.Value(pair); pair[1] != arg && !strings.Contains(arg, "${") {
+			l.SealArgument(i)
+		}
+		previous = l.Args[i]
+	}
+}
+
+// Describe makes spec run the package of l with its arguments. It does not change the variables.
+func (l *Launch) Describe(spec *adminapi.UpstreamSpec) {
+	spec.Transport, spec.Package, spec.Bin, spec.Args = record.TransportStdio, l.Package, l.Bin, l.Args
+	spec.Extras, spec.With, spec.Python, spec.Prerelease = l.Extras, l.With, l.Python, l.Prerelease
+}
+
+// IsVersionOf reports whether l has any version of the package of spec.
+func (l *Launch) IsVersionOf(spec *adminapi.UpstreamSpec) bool {
+	own, _ := record.ParsePackage(l.Package)
+	other, err := record.ParsePackage(spec.Package)
+	return err == nil && own.Unversioned() == other.Unversioned()
+}
+
+// ProgramOf returns the npx or uvx line for the package of spec, or nil if spec has no package.
+func ProgramOf(spec *adminapi.UpstreamSpec) []string {
+	p, err := record.ParsePackage(spec.Package)
+	if err != nil {
+		return nil
+	}
+	words, from := []string{"uvx"}, "--from"
+	if p.Registry == record.RegistryNPM {
+		words, from = []string{"npx", "-y"}, "--package"
+	}
+	add := func(flag string, values ...string) {
+		for _, value := range values {
+			if value != "" {
+				words = append(words, flag, value)
+			}
+		}
+	}
+	add("--python", spec.Python)
+	add("--prerelease", spec.Prerelease)
+	add("--with", spec.With...)
+	if len(spec.Extras) > 0 {
+		p.Name += "[" + strings.Join(spec.Extras, ",") + "]"
+	}
+	target := strings.TrimPrefix(p.String(), p.Registry+":")
+	if spec.Bin != "" {
+		add(from, target)
+	}
+	return slices.Concat(words, []string{cmp.Or(spec.Bin, target)}, spec.Args)
+}
+
+// launch returns the package of a plan with its variables, or the reason why only a command can run it.
+func (p *Plan) launch() (*Launch, error) {
+	if p.IsContainer() {
+		return nil, fault.New(fault.Unsupported, "cannot install the image %s: nodes install only npm and PyPI packages", p.Variant.Target)
+	}
+	l, err := ParseLaunch(p.Program)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range p.Settings {
+		if isTemplate := strings.Contains(s.Value, homeReference); !s.Secret && (isTemplate || !s.private && !isSecret(s.Name, model.Input{}, s.Value)) {
+			l.Env[s.Name] = escape(s.Value)
+		} else {
+			l.Secrets[s.Name] = s.Value
+		}
+	}
+	return l, nil
+}
