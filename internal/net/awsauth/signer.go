@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -30,6 +32,7 @@ type Signer struct {
 	Config  // read-only
 	state   atomic.Pointer[keyState]
 	wake    chan struct{}
+	reload  rate.Sometimes // see Rejected
 	fetched chan *keyState // for the fetch in progress, if any; only Run uses it
 }
 
@@ -44,7 +47,7 @@ type keyState struct {
 
 // NewSigner returns a signer that has no keys until Run has loaded them.
 func NewSigner(c Config) *Signer {
-	s := &Signer{Config: c, wake: make(chan struct{}, 1)}
+	s := &Signer{Config: c, wake: make(chan struct{}, 1), reload: rate.Sometimes{Interval: time.Minute}}
 	s.state.Store(&keyState{replaced: make(chan struct{})})
 	return s
 }
@@ -64,6 +67,14 @@ func (s *Signer) Ready(ctx context.Context) error {
 		_ = wait.SleepOr(ctx, keysTimeout, keys.replaced) // check reports that the keys are missing
 	}
 	return s.state.Load().check()
+}
+
+// Rejected reports that a server has rejected a signature. The keys are then loaded again, at most once per
+// minute. s can be nil.
+func (s *Signer) Rejected() {
+	if s != nil {
+		s.reload.Do(func() { wait.Wake(s.wake) })
+	}
 }
 
 // Err returns the reason if a fetch has failed and no valid keys remain. s can be nil.
@@ -98,7 +109,7 @@ func (s *Signer) Run(ctx context.Context, log *slog.Logger) {
 		s.publish(old, next, log)
 		if next.err != nil {
 			delay = backoff.Next()
-		} else if backoff.Reset(); next.value.CanExpire {
+		} else if backoff.Reset(); next.value.CanExpire || s.AccessKeyFile == "" && mayRunProcess() {
 			delay = time.Hour
 		}
 		if left := time.Until(next.value.Expires); left > 0 {

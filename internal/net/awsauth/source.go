@@ -3,6 +3,7 @@
 package awsauth
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/fips140"
 	"net/http"
@@ -137,6 +138,14 @@ func userFile(name string) string {
 func exists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
+}
+
+// mayRunProcess reports whether loading keys from a profile can run a program, which may prompt its user.
+func mayRunProcess() bool {
+	return slices.ContainsFunc(sharedFiles(), func(path string) bool {
+		text, _ := os.ReadFile(path) // loading the keys reports the error
+		return bytes.Contains(text, []byte("credential_process"))
+	})
 }
 
 // CredentialFiles returns the paths from which a Source without key files can get its credentials. They need

@@ -105,6 +105,7 @@ func (p *path) newCall(ctx context.Context, c *Caller, m *mcp.Message) (*call, e
 	}
 	if p.state == nil {
 		out.header = p.modernHeader(headers.post, m.Method(), params)
+		p.up.addRuntimeSession(out.header, c)
 	}
 	if p.probing {
 		params = out.asProbe(params)
@@ -170,6 +171,9 @@ func (c *call) do(ctx context.Context) (reply *mcp.Message, err error) {
 	}
 	if err == nil && reply.Err() != nil {
 		reply = c.redactFailure(reply)
+	}
+	if c.up.agentCore {
+		return runtimeRejection(reply, err)
 	}
 	return reply, err
 }

@@ -277,6 +277,9 @@ func isAmbiguousStatus(status int) bool {
 // an ended session or an unsupported feature. It counts as a failure only for a probe; see
 // recordProbe.
 func (s *site) recordRejection(r *rejection) {
+	if s != nil && (r.status == http.StatusUnauthorized || r.status == http.StatusForbidden) {
+		s.up.signer.Rejected()
+	}
 	if s != nil && isAmbiguousStatus(r.status) && r.failure != nil {
 		s.recordSuccess()
 	}

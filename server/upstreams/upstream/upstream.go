@@ -50,6 +50,7 @@ type common struct {
 	sessionLosses    sessionLosses
 	identityID       uint64          // see receipt.IdentityID
 	signer           *awsauth.Signer // nil unless the upstream's secret signs requests
+	agentCore        bool            // see agentcore.go
 
 	certificate      clientCertificate
 	dialedHeaders    handshakeHeaders
@@ -115,6 +116,7 @@ func newUpstream(u *Upstreams, rec record.Upstream) (*upstream, error) {
 		common: &common{
 			traits: traitsOf(&rec), ups: u, rec: rec, limiter: u.newLimiter(&rec), identityID: receipt.IdentityID(&rec),
 			signer:    u.config.Secrets.signer(rec.SecretRef),
+			agentCore: agentCoreURL.MatchString(rec.URL),
 			metrics:   u.config.Metrics.upstream(rec.Alias),
 			log:       u.config.Logger.With("upstream", rec.Alias),
 			warnLimit: rate.Sometimes{First: 10, Interval: time.Minute},
