@@ -87,7 +87,14 @@ func MissingCapability(required []byte) *Error {
 // IDs of the official extensions.
 const (
 	ExtensionEvents = "io.modelcontextprotocol/events"
+	ExtensionFiles  = "io.modelcontextprotocol/files"
 	ExtensionSkills = "io.modelcontextprotocol/skills"
 	ExtensionTasks  = "io.modelcontextprotocol/tasks"
 	ExtensionUI     = "io.modelcontextprotocol/ui"
 )
+
+// WithoutTransfers removes the settings of the draft files extension under which a client sends and fetches files
+// by itself. Those transfers would bypass the gateway, or lead to it. Inline files remain.
+func WithoutTransfers(settings []byte) []byte {
+	return WithoutField(WithoutField(settings, "upload"), "download")
+}

@@ -29,9 +29,20 @@ func ResultType(result []byte) string {
 	return text
 }
 
-// NeedsInput reports whether m is a response with an input_required result.
+// NeedsInput reports whether m is a response with an interim result, after which the client continues the call:
+// input_required, or a type from an extension that has a requestState.
 func (m *Message) NeedsInput() bool {
-	return m.Kind() == KindResult && ResultType(m.ResultSummary()) == ResultInputRequired
+	if m.Kind() != KindResult {
+		return false
+	}
+	switch result := m.ResultSummary(); ResultType(result) {
+	case ResultInputRequired:
+		return true
+	case ResultComplete, ResultTask:
+		return false
+	default:
+		return Field(result, "requestState") != nil
+	}
 }
 
 // An InputRequest is a request for input that a modern server needs to complete a call.

@@ -38,6 +38,9 @@ var extensions = []extension{
 		id: mcp.ExtensionSkills, single: asDeclared, joined: joinedSkills,
 		requests: map[string]shape{mcp.SkillsList: shapeControl, mcp.SkillsGet: shapeItem},
 	},
+	{id: mcp.ExtensionFiles, single: func(_ *Dispatcher, _ *exchange.Request, settings []byte) []byte {
+		return mcp.WithoutTransfers(settings)
+	}},
 	{
 		id: mcp.ExtensionEvents, alias: "events", single: (*Dispatcher).eventSettings, check: (*Dispatcher).checkDelivery,
 		requests: map[string]shape{

@@ -107,7 +107,9 @@ func (x *inputRounds) next(ctx context.Context, to *dispatch.Target, result []by
 	requests := slices.Collect(mcp.InputRequests(result))
 	repeated := !slices.ContainsFunc(requests, func(in mcp.InputRequest) bool { return !slices.Contains(x.accepted, urlOf(in)) })
 	backoff := min(firstPause<<(x.round-1), maxPause)
-	switch {
+	switch kind := mcp.ResultType(result); {
+	case kind != mcp.ResultInputRequired: // a retry would claim that the client has done what the result asks for
+		return nil, failure(m, unsupportedResult(kind)), nil
 	case len(requests) > 0 && x.ask == nil:
 		return nil, noInput(m, "the server requested %.40q during the call, but the client does not accept text/event-stream", requests[0].Method), nil
 	case len(requests) > task.MaxInputs:
@@ -131,6 +133,11 @@ func (x *inputRounds) next(ctx context.Context, to *dispatch.Target, result []by
 		return nil, noInput(m, "%v; the tool may have partly run", err), nil
 	}
 	return to.WithInput(state, responses), nil, nil
+}
+
+// unsupportedResult returns the error for a type of result that the gateway cannot convey to the client.
+func unsupportedResult(kind string) *mcp.Error {
+	return translationError("result_type", "the upstream returned a result of type %.64q, which this client's protocol version does not support", kind)
 }
 
 // collect sends requests concurrently, and returns the inputResponses for them.

@@ -187,7 +187,7 @@ func (w *sessionCall) upstreamResponse() (*mcp.Message, error) {
 	}
 	w.sawModernResult()
 	if kind := mcp.ResultType(answer.ResultSummary()); kind != mcp.ResultComplete {
-		return failure(w.to.Request(), withRequestID(w.q, translationError("result_type", "the upstream returned a result of type %q, which this client's protocol version does not support", kind))), nil
+		return failure(w.to.Request(), withRequestID(w.q, unsupportedResult(kind))), nil
 	}
 	return answer, nil
 }

@@ -27,6 +27,7 @@ func modernPath(upstream mcp.Version) eras {
 // declared returns the client capabilities to declare to the upstream: the subset of raw that works
 // through the gateway. It returns nil if raw is nil. It removes:
 //   - Tasks. Client-hosted tasks are not supported, and only some calls declare the extension.
+//   - File transfers.
 //   - Sampling, elicitation and roots, if the eras differ and the path is not bridged.
 //   - Capabilities that do not exist in the client's protocol version.
 func declared(raw []byte, path eras) []byte {
@@ -35,6 +36,7 @@ func declared(raw []byte, path eras) []byte {
 	}
 	raw = mcp.WithoutField(raw, "tasks")
 	raw = mcp.WithoutField(raw, "extensions", mcp.ExtensionTasks)
+	raw = mcp.Rewrite(raw, "extensions", func(all []byte) []byte { return mcp.Rewrite(all, mcp.ExtensionFiles, mcp.WithoutTransfers) })
 	if path.differ() && !path.bridged {
 		for _, name := range []string{"sampling", "elicitation", "roots"} {
 			raw = mcp.WithoutField(raw, name)
