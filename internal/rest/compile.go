@@ -33,6 +33,7 @@ type input struct {
 	Argument
 	argument string
 	shape    *shape
+	integers *shape // see withDigits
 
 	resource   *Route // the form of a path value, if its schema requires one
 	insertions []insertion
@@ -146,7 +147,7 @@ func (t *Tool) addInput(name string, a Argument) error {
 		a.Style = cmp.Or(a.Style, styles[a.In][0])
 	}
 	schema := strictjson.Compact(a.Schema)
-	in := &input{Argument: a, argument: name, shape: shapeOf(schema, shapeDepth)}
+	in := &input{Argument: a, argument: name, shape: shapeOf(schema, shapeDepth), integers: shapeOf(schema, integerDepth).onlyIntegers()}
 	if a.In == InPath {
 		in.resource = resourceOf(schema)
 	}

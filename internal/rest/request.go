@@ -45,12 +45,12 @@ func (t *Tool) Request(arguments []byte, reserved Reserved) (*Request, error) {
 	}
 	b := t.newBuilder(reserved)
 	for _, in := range t.inputs {
-		value, err := t.withConstants(in, given[in.argument])
+		value, err := t.withConstants(in, in.integers.withDigits(given[in.argument]))
 		if err != nil {
 			return nil, argumentError(in.argument, err)
 		}
 		if in.Value != nil {
-			value = strictjson.Compact(in.Value)
+			value = in.integers.withDigits(strictjson.Compact(in.Value))
 		}
 		if value == nil && in.Required {
 			return nil, fmt.Errorf("missing argument %q", in.argument)
@@ -217,7 +217,9 @@ func (b *builder) addQuery(in *input, value []byte) error {
 	if err := s.addPairs(in.Name, value); err != nil {
 		return err
 	}
-	if len(s.pairs) == 0 && in.Required {
+	// A filter can have no field, but a deletion without its filter could delete everything.
+	emptyFilter := value[0] == '{' && (in.shape == nil || !in.shape.hasRequired) && b.Method != http.MethodDelete
+	if len(s.pairs) == 0 && in.Required && !emptyFilter {
 		return errors.New("must not be empty")
 	}
 	for _, p := range s.pairs {

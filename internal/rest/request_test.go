@@ -161,7 +161,7 @@ func TestArgumentsAreSentExactlyOrRejected(t *testing.T) {
 			`{"n":12345678901234567890}`:  "/?v=1&n=12345678901234567890&t=c",
 			`{"o":{"a&t":"b&t=d"}}`:       "/?v=1&a%26t=b%26t%3Dd&t=c",
 			`{"n":"5"}`:                   "must be of type integer",
-			`{"n":1e3}`:                   "must be of type integer",
+			`{"n":1.5}`:                   "must be of type integer",
 			`{"t":"d"}`:                   "unknown argument",
 			`{"o":{"T":1}}`:               "another parameter",
 			`{"o":{"n[]":1}}`:             "another parameter",

@@ -67,8 +67,11 @@ func (r *Request) Result(res Response, mask func(string) string) (result []byte,
 	case len(body) == 0:
 		out = appendTextBlock(out, statusLine(res.Status))
 	case res.Status >= http.StatusMultipleChoices:
+		if !isText && MediaOf(contentType) != Binary { // a model needs the reason more than its exact bytes
+			text += ". Without its invalid bytes: " + legible(body)
+		}
 		out = appendTextBlock(out, statusLine(res.Status)+"\n"+mask(text))
-	case (isImage || !isText && !res.Cut) && mask(string(body)) != string(body):
+	case (isImage || !isText && !res.Cut) && hasSecret(body, mask):
 		out = appendTextBlock(out, mask(text)+". The file is omitted, because it contains the upstream's credential.")
 	case isImage:
 		out = append(out, `{"type":"image","mimeType":"`+http.DetectContentType(body)+`","data":"`...)
@@ -92,6 +95,20 @@ func (r *Request) Result(res Response, mask func(string) string) (result []byte,
 		return append(out, `],"isError":true}`...), false
 	}
 	return append(out, "]}"...), embeds
+}
+
+// legible returns the valid text in a body that may be damaged JSON or UTF-16, in the form that masks match.
+func legible(body []byte) string {
+	text := bytes.ToValidUTF8(bytes.ReplaceAll(body, []byte{0}, nil), nil)
+	if json.Valid(text) {
+		text = decodeEscapes(text)
+	}
+	return string(text)
+}
+
+// hasSecret reports whether mask would change a file.
+func hasSecret(file []byte, mask func(string) string) bool {
+	return slices.ContainsFunc([]string{string(file), legible(file)}, func(text string) bool { return mask(text) != text })
 }
 
 // appendResource appends a file as an embedded resource. Its URI only carries the file's name.
@@ -144,16 +161,17 @@ func appendTextBlock(out []byte, text string) []byte {
 }
 
 // bodyText returns a body as text, or describes a binary body. The content decides if the type is
-// unknown, because many APIs label text with a vendor's type or with none.
+// unknown, because many APIs label text with a vendor's type or with none. Others label a file as text.
 func bodyText(contentType string, body []byte) (text string, isText bool) {
 	media := MediaOf(contentType)
-	decoded := toUTF8(contentType, body)
+	decoded, valid := toUTF8(contentType, body)
 	switch {
+	case !valid || bytes.IndexByte(decoded, 0) >= 0:
 	case media == JSON && (strictjson.Rules{}.Valid(decoded) == nil || json.Valid(decoded)):
 		return compactText(decodeEscapes(decoded)), true
 	case json.Valid(decoded), isJSONLines(decoded): // possibly a file, so its layout stays
 		return string(decodeEscapes(decoded)), true
-	case media != Binary, utf8.Valid(decoded) && strings.HasPrefix(http.DetectContentType(decoded), "text/"):
+	case media != Binary, strings.HasPrefix(http.DetectContentType(decoded), "text/"):
 		return string(decoded), true
 	}
 	return fmt.Sprintf("Binary response: %s, %d bytes", cmp.Or(contentType, "unknown type"), len(body)), false
@@ -187,17 +205,18 @@ func compactText(valid []byte) string {
 }
 
 // toUTF8 decodes body by its byte order mark or its declared character set, and otherwise as UTF-8.
-func toUTF8(contentType string, body []byte) []byte {
+// valid is false if that would lose bytes.
+func toUTF8(contentType string, body []byte) (decoded []byte, valid bool) {
 	_, parameters, _ := mime.ParseMediaType(contentType)
 	charset, err := htmlindex.Get(parameters["charset"])
 	if err != nil {
 		charset = unicode.UTF8
 	}
 	if charset == unicode.UTF8 && (utf8.Valid(body) || MediaOf(contentType) == Binary) {
-		return bytes.TrimPrefix(body, []byte("\ufeff")) // without a copy
+		return bytes.TrimPrefix(body, []byte("\ufeff")), utf8.Valid(body) // without a copy
 	}
-	decoded, _, _ := transform.Bytes(unicode.BOMOverride(charset.NewDecoder()), body) // decoders replace invalid input
-	return decoded
+	decoded, _, err = transform.Bytes(unicode.BOMOverride(charset.NewDecoder()), body)
+	return decoded, err == nil && !bytes.ContainsRune(decoded, utf8.RuneError) // decoders replace invalid input
 }
 
 // decodeEscapes rewrites the strings of valid JSON with minimal escaping, so that detectors and masks

@@ -16,9 +16,10 @@ const shapeDepth = 3
 // A shape holds the types of a schema. Outside JSON, 5 and "5" are sent alike, but a rule on one does
 // not match the other, so the gateway has to check types. A nil shape allows every value.
 type shape struct {
-	types      []string // empty allows all
-	items      *shape
-	properties map[string]*shape
+	types       []string // empty allows all
+	items       *shape
+	properties  map[string]*shape
+	hasRequired bool // some property is required
 }
 
 func shapeOf(schema []byte, depth int) *shape {
@@ -36,6 +37,8 @@ func shapeOf(schema []byte, depth int) *shape {
 			for name := range strictjson.Elements(m.Value) {
 				s.types = append(s.types, text(name))
 			}
+		case "required":
+			s.hasRequired = bytes.ContainsRune(m.Value, '"')
 		case "anyOf", "oneOf":
 			alternatives = shapeOfAlternatives(m.Value, depth)
 		case "items":
@@ -78,7 +81,7 @@ func shapeOfAlternatives(list []byte, depth int) *shape {
 	var containers []*shape
 	for schema := range strictjson.Elements(list) {
 		alternative := shapeOf(schema, depth)
-		if alternative.types == nil {
+		if alternative == nil || alternative.types == nil {
 			return nil
 		}
 		types = append(types, alternative.types...)
@@ -128,7 +131,7 @@ func (s *shape) check(value []byte) error {
 
 func (s *shape) declares(property string) bool { return s != nil && s.properties[property] != nil }
 
-// typeOf returns the type of a JSON value. 1e3 is not an integer, because many servers read it as 1.
+// typeOf returns the type of a JSON value, as it is spelled; see withDigits.
 func typeOf(value []byte) string {
 	switch value[0] {
 	case '"':

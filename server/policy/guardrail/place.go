@@ -5,6 +5,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/mcpraft/mcpraft/internal/rest"
+
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
@@ -14,14 +16,15 @@ type place uint8
 
 // The places of values. A value that does not have the expected JSON type is scanned like data.
 const (
-	inData    place = iota // JSON that a user, a server or a model chose; everything is content
-	inURI                  // a string that must remain a valid URI
-	inFixed                // an identifier or a constraint, which a marker would corrupt
-	inChoice               // a value that a form offers, and that the client sends back
-	inKeyword              // like inFixed, but the values that MCP defines are not content
-	inOpaque               // a string or number that is encoded, or is not content
-	inNumber               // a number that MCP defines
-	inSkipped              // a value that is checked elsewhere, or describes the client
+	inData     place = iota // JSON that a user, a server or a model chose; everything is content
+	inURI                   // a string that must remain a valid URI
+	inFixed                 // an identifier or a constraint, which a marker would corrupt
+	inChoice                // a value that a form offers, and that the client sends back
+	inKeyword               // like inFixed, but the values that MCP defines are not content
+	inOpaque                // a string or number that is encoded, or is not content
+	inTextFile              // base64 of a file that is text in some encoding
+	inNumber                // a number that MCP defines
+	inSkipped               // a value that is checked elsewhere, or describes the client
 
 	// Objects whose members have names that a user or a server chose.
 	inReplies
@@ -70,6 +73,7 @@ const (
 
 	// Members whose place depends on another member of their object.
 	inMedia  // the data of a content block
+	inBlob   // the blob of a resource
 	inParams // the params of an input request
 
 	places
@@ -115,7 +119,7 @@ var members = func() (all [places]map[string]place) {
 			inKeyword: "type mimeType", inData: "text name title description input structuredContent isError", inMedia: "data", inURI: "uri",
 			inNumber: "size", inFixed: "id toolUseId", inResource: "resource", inBlock: "content", inAnnotations: "annotations", inIcon: "icons",
 		}},
-		inResource:    {{inURI: "uri", inKeyword: "mimeType", inData: "text name title", inOpaque: "blob", inAnnotations: "annotations"}},
+		inResource:    {{inURI: "uri", inKeyword: "mimeType", inData: "text name title", inBlob: "blob", inAnnotations: "annotations"}},
 		inAnnotations: {{inKeyword: "audience lastModified", inNumber: "priority"}},
 		inIcon:        {{inURI: "src", inKeyword: "mimeType theme", inData: "sizes"}},
 		inMessage:     {{inKeyword: "role stopReason", inBlock: "content", inData: "model"}},
@@ -215,6 +219,11 @@ func (at place) member(name, object []byte) (_ place, content bool) {
 			return inOpaque, false
 		}
 		return inData, true
+	case inBlob:
+		if kind, _ := mcp.Text(mcp.Field(object, "mimeType")); rest.MediaOf(kind) != rest.Binary {
+			return inTextFile, false
+		}
+		return inOpaque, false
 	case inParams:
 		method, _ := mcp.Text(mcp.Field(object, "method"))
 		return paramsFromServer(method), false

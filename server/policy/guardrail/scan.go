@@ -3,6 +3,7 @@ package guardrail
 import (
 	"bytes"
 	"cmp"
+	"encoding/base64"
 
 	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 	"github.com/mcpraft/mcpraft/server/policy/detect"
@@ -76,6 +77,9 @@ func (s *scanner) value(at place) {
 		case c == 't', c == 'f', c == 'n', c != '"' && at == inNumber:
 		case c != '"':
 			s.match(from, token, at, inShape)
+		case at == inTextFile: // without NUL bytes, UTF-16 has the digits and letters that detectors need
+			file, _ := base64.StdEncoding.AppendDecode(nil, s.decode(token)) // an invalid file has no more content
+			s.match(from, bytes.ToValidUTF8(bytes.ReplaceAll(file, []byte{0}, nil), []byte("?")), at, "a text file")
 		case at == inChoice:
 			s.match(from, s.decode(token), at, "a choice or default value")
 		case at == inFixed, at == inKeyword:

@@ -1,6 +1,7 @@
 package guardrail
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -318,5 +319,17 @@ func BenchmarkScanStructure(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+// A REST tool returns text that is not valid UTF-8 as a blob.
+func TestABlobOfTextIsScanned(t *testing.T) {
+	s := setOf(t, `{"detect":["card"],"in":"both","action":"redact"}`)
+	blob := base64.StdEncoding.EncodeToString([]byte("caf\xe9,4111 1111 1111 1111"))
+	for kind, blocked := range map[string]bool{"text/csv": true, "application/json": true, "application/pdf": false} {
+		result := `{"content":[{"type":"resource","resource":{"uri":"attachment:///a","blob":"` + blob + `","mimeType":"` + kind + `"}}]}`
+		if _, err := inspect(t, s, refund(), kindResult, mcp.ToolsCall, result); (err != nil) != blocked {
+			t.Errorf("%s: %v", kind, err)
+		}
 	}
 }

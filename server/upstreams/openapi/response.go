@@ -14,10 +14,12 @@ import (
 // accept returns the Accept header for the successful responses, or "" if the default is suitable.
 func (c *conversion) accept() (string, error) {
 	responses := c.endpoint.get("responses").resolved()
-	types := c.swaggerTypes("produces")
+	types, isFile := c.swaggerTypes("produces"), false
 	for status, response := range responses.members() {
 		if strings.HasPrefix(status, "2") {
 			types = append(types, contentTypes(response.resolved())...)
+			format := response.resolved().get("content").get("*/*").get("schema").resolved().get("format").text()
+			isFile = isFile || format == "byte" || format == "binary"
 		}
 	}
 	finite := slices.DeleteFunc(slices.Clone(types), func(name string) bool { return strings.HasPrefix(name, "text/event-stream") })
@@ -25,6 +27,9 @@ func (c *conversion) accept() (string, error) {
 		return "", errors.New("its response is a stream")
 	}
 	best := bestType(finite)
+	if isFile && best == "*/*" { // Spring labels the bytes with the first type in Accept
+		return best, nil
+	}
 	if best == "application/json" || rest.MediaOf(best) == rest.Binary || strings.Contains(best, "*") {
 		return "", nil
 	}

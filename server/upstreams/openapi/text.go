@@ -2,8 +2,9 @@ package openapi
 
 import (
 	"regexp"
+	"slices"
 	"strings"
-	"unicode"
+	"unicode/utf8"
 
 	"github.com/mcpraft/mcpraft/internal/text/safetext"
 )
@@ -15,26 +16,36 @@ const (
 
 // prose returns text without invisible characters, in at most limit bytes.
 func prose(text string, limit int) string {
-	text = text[:min(len(text), 4*limit)]
-	text = strings.TrimSpace(strings.Map(func(r rune) rune {
-		if isInvisible(r) {
-			return -1
-		}
-		return r
-	}, text))
-	return safetext.Truncate(text, limit, "…")
+	text = visible(strings.ReplaceAll(strings.ToValidUTF8(text[:min(len(text), 4*limit)], ""), "\r", ""))
+	return visible(safetext.Truncate(strings.TrimSpace(text), limit, "…")) // the cut can leave an embedding open
 }
 
-func isInvisible(r rune) bool {
-	if r < unicode.MaxASCII {
-		return r < ' ' && r != '\n' && r != '\t'
+// visible removes the characters that the catalog would reject in the tool of an MCP server.
+func visible(text string) string {
+	for {
+		hidden := make([]bool, len(text))
+		safetext.Invisible(text, false, func(start, end int) bool {
+			for i := start; i < end; i++ {
+				hidden[i] = true
+			}
+			return true
+		})
+		if !slices.Contains(hidden, true) {
+			return text
+		}
+		var rest []byte
+		for i := range len(text) {
+			if !hidden[i] {
+				rest = append(rest, text[i])
+			}
+		}
+		text = string(rest) // a removal can join two runs
 	}
-	return !unicode.IsGraphic(r) || r == unicode.ReplacementChar || safetext.Blank(r)
 }
 
 // isLegible reports whether a name or value, which cannot be edited, may appear in a schema.
 func isLegible(text string) bool {
-	return len(text) <= maxDescription && !strings.ContainsFunc(text, isInvisible)
+	return len(text) <= maxDescription && utf8.ValidString(text) && !strings.Contains(text, "\r") && visible(text) == text
 }
 
 // label returns text as one short line, for a message.
