@@ -84,6 +84,9 @@ func ParseKey(text string) (*Key, error) {
 	return k, nil
 }
 
+// Algorithm returns the algorithm with which k signs, such as RS256.
+func (k *Key) Algorithm() string { return k.method.Alg() }
+
 // keyParts holds the unchecked contents of a key's text.
 type keyParts struct {
 	key           any

@@ -126,7 +126,7 @@ func (c *Credentials) request(ctx context.Context, rec *record.Credential) (acce
 		token, err = c.requestToken(ctx, rec, as, methods, form)
 	}
 	if err != nil {
-		return "", ends, rejectionOf(err, rec)
+		return "", ends, rejectionOf(err, rec, as)
 	}
 	if err := token.Check(); err != nil {
 		return "", ends, fault.New(fault.Unreachable, "%v", err)
@@ -136,7 +136,7 @@ func (c *Credentials) request(ctx context.Context, rec *record.Credential) (acce
 
 // rejectionOf converts the error from a token request to an error with a hint. It omits the
 // response body, which could echo the request.
-func rejectionOf(err error, rec *record.Credential) error {
+func rejectionOf(err error, rec *record.Credential, as oauth.Client) error {
 	if errors.Is(err, oauth.ErrNoAssertion) {
 		return fault.New(fault.Unavailable, "%v", err).WithHint("an administrator can check the token file with mcpraft doctor on every node")
 	}
@@ -149,7 +149,7 @@ func rejectionOf(err error, rec *record.Credential) error {
 	case "":
 		return refused.WithHint("check its address: mcpraft credentials show %s", rec.Name)
 	case "invalid_client":
-		return refused.WithHint("check the client ID %q and %s", rec.ClientID, proofHint(rec))
+		return refused.WithHint("check the client ID %q and %s", rec.ClientID, proofHint(rec, as))
 	case "invalid_scope":
 		return refused.WithHint("check the scopes: %q", rec.Scopes)
 	case "access_denied", "invalid_target":
@@ -160,7 +160,11 @@ func rejectionOf(err error, rec *record.Credential) error {
 }
 
 // proofHint names what to check if the endpoint rejects the client of rec.
-func proofHint(rec *record.Credential) string {
+func proofHint(rec *record.Credential, as oauth.Client) string {
+	check := "that the provider has its public key"
+	if key, ok := as.Asserter.(*oauth.Key); ok {
+		check += " and accepts the algorithm " + key.Algorithm()
+	}
 	switch {
 	case rec.ClientAssertion != "":
 		return "that the provider trusts the token of upstreams.client_assertions." + rec.ClientAssertion + ", which may have expired"
@@ -169,7 +173,7 @@ func proofHint(rec *record.Credential) string {
 	case rec.CertificateExpires != 0 && time.Now().After(rec.CertificateExpires.Time()):
 		return "replace its certificate, which has expired"
 	case rec.Issuer == "":
-		return "that the provider has its public key; if the provider requires its issuer URL as the audience, add --issuer"
+		return check + "; if the provider requires its issuer URL as the audience, add --issuer"
 	}
-	return "that the provider has its public key"
+	return check
 }
