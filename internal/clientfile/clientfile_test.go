@@ -65,7 +65,12 @@ func edit(t *testing.T, d *datadriven.TestData, doc []byte) (string, error) {
 		}
 		return b.String(), err
 	case "variables":
-		return fmt.Sprintf("%q\n", Variables(doc)), nil
+		all, unclear := Variables(doc)
+		text := fmt.Sprintf("%q\n", all)
+		for _, line := range unclear {
+			text += line.Error() + "\n"
+		}
+		return text, nil
 	}
 	c, err := Lookup(client)
 	if err != nil {

@@ -1,53 +1,95 @@
 package clientfile
 
 import (
+	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 )
 
-const quotes = "\"'`"
-
-// Variables parses an EnvFile as editors do. Each line is NAME=value, with an optional "export"
-// prefix and optional quotes around the value. An unquoted "#" starts a comment.
-func Variables(text []byte) map[string]string {
-	all := make(map[string]string)
-	for line := range strings.Lines(savedfile.UnixLines(string(text))) {
-		line = strings.TrimSpace(line[:unquoted(line, "#")])
-		line = strings.TrimPrefix(line, "export ")
-		if at := unquoted(line, "=:"); at < len(line) {
-			all[strings.TrimSpace(line[:at])] = unquote(strings.TrimSpace(line[at+1:]))
-		}
-	}
-	return all
+// An UnclearLine is a line of a .env file that shells, Node.js, Python and Docker Compose do not read alike.
+// It contains no part of a value.
+type UnclearLine struct {
+	Number int
+	Name   string // of its variable; "" if the line can belong to any variable
+	Reason string // includes the fix
 }
 
-// unquoted returns the index of the first of chars outside quotes, or len(text).
-func unquoted(text, chars string) int {
-	var quote byte
-	for i := range len(text) {
-		switch c := text[i]; {
-		case quote != 0:
-			if c == quote && text[i-1] != '\\' {
-				quote = 0
+func (u UnclearLine) Error() string {
+	if u.Name == "" {
+		return fmt.Sprintf("line %d %s", u.Number, u.Reason)
+	}
+	return fmt.Sprintf("the value of %s in line %d %s", u.Name, u.Number, u.Reason)
+}
+
+var (
+	assignment = regexp.MustCompile(`^(?:export[ \t]+)?([A-Za-z_][\w.-]*)(?:[ \t]*=|:[ \t])`)
+	comment    = regexp.MustCompile(`[ \t]#.*`)
+	expansion  = regexp.MustCompile(`\$[\w{($]`)
+	lineBreaks = strings.NewReplacer(`\n`, "\n", `\r`, "\r")
+)
+
+// Variables parses a .env file. Each line is NAME=value, with an optional "export" before it and a comment after it.
+// A quoted value can have several lines. The result omits the variables of the unclear lines, which are in order.
+//
+// The libraries for this format expand variables, name no line, and quote the file in their errors.
+func Variables(text []byte) (all map[string]string, unclear []UnclearLine) {
+	all = make(map[string]string)
+	rest := savedfile.UnixLines(string(text))
+	for number := 1; rest != ""; number++ {
+		rest = strings.TrimLeft(rest, " \t")
+		line, next, _ := strings.Cut(rest, "\n")
+		match := assignment.FindStringSubmatch(line)
+		if match == nil {
+			if strings.TrimSpace(line) != "" && line[0] != '#' {
+				unclear = append(unclear, UnclearLine{Number: number, Reason: "is not NAME=VALUE; put a value of several lines in quotes"})
 			}
-		case strings.IndexByte(quotes, c) >= 0:
-			quote = c
-		case strings.IndexByte(chars, c) >= 0:
-			return i
+			rest = next
+			continue
 		}
+		name := match[1]
+		value, next, reason := valueAt(rest[len(match[0]):])
+		if all[name] = value; reason != "" {
+			delete(all, name)
+			unclear = append(unclear, UnclearLine{number, name, reason})
+		}
+		number += strings.Count(strings.TrimSuffix(rest[:len(rest)-len(next)], "\n"), "\n")
+		rest = next
 	}
-	return len(text)
+	return all, unclear
 }
 
-// unquote removes the quotes around a value. In double quotes, it also expands \n and \r.
-func unquote(value string) string {
-	last := len(value) - 1
-	if last < 1 || value[0] != value[last] || strings.IndexByte(quotes, value[0]) < 0 {
-		return value
+// valueAt returns the value at the start of text and the lines after it, or the reason why the value is unclear.
+func valueAt(text string) (value, next, reason string) {
+	const useQuotes = "; put the whole value in single quotes"
+	quoted := strings.TrimLeft(text, " \t")
+	if !strings.HasPrefix(quoted, `"`) && !strings.HasPrefix(quoted, `'`) {
+		value, next, _ = strings.Cut(text, "\n")
+		switch value = strings.TrimSpace(comment.ReplaceAllString(value, "")); {
+		case strings.Contains(value, "#"):
+			reason = "has a #, at which some programs cut it" + useQuotes
+		case strings.HasPrefix(value, "`"):
+			reason = "starts with a backtick, which some programs take for a quote" + useQuotes
+		case expansion.MatchString(value):
+			reason = "has a $, which some programs expand" + useQuotes
+		}
+		return value, next, reason
 	}
-	if value[0] == '"' {
-		return strings.NewReplacer(`\n`, "\n", `\r`, "\r").Replace(value[1:last])
+	value, after, closed := strings.Cut(quoted[1:], quoted[:1])
+	after, next, _ = strings.Cut(after, "\n")
+	switch after = strings.TrimSpace(after); {
+	case !closed:
+		reason = "has no closing quote"
+	case after != "" && after[0] != '#':
+		reason = "continues after its closing quote; use the other kind of quotes around it"
+	case quoted[0] == '\'':
+	case expansion.MatchString(value):
+		reason = "has a $, which some programs expand" + useQuotes
+	default:
+		if value = lineBreaks.Replace(value); strings.Contains(value, `\`) {
+			reason = "has a backslash, which some programs remove" + useQuotes
+		}
 	}
-	return value[1:last]
+	return value, next, reason
 }

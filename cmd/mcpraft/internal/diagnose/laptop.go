@@ -52,7 +52,7 @@ func checkEntries(a *cli.App, report *Section, dir string) {
 		}
 		for _, e := range f.Entries {
 			if cli.IsOwnEntry(e.Entry) && !e.Disabled {
-				if err := f.CheckLoads(workspace.System(a), e.Name); err != nil {
+				if err := f.CheckLoads(workspace.System(a), e); err != nil {
 					report.warn(err.Hint, "%s", err.Message)
 				}
 			}

@@ -144,6 +144,11 @@ func itemsOf(f *pflag.Flag, value string) []string {
 	switch {
 	case f.Value.Type() == "stringSlice":
 		return cli.Map(strings.Split(value, ","), strings.TrimSpace)
+	case f.Value.Type() == cli.SubjectsType:
+		if subjects, err := cli.SplitSubjects(value); err == nil && subjects != nil { // parsing reports an error
+			return subjects
+		}
+		return []string{value}
 	case f.Name == "on" && f.Value.Type() == "stringArray", f.Name == "except":
 		return cli.ExpandResources([]string{value})
 	case f.Name == "role", f.Name == "add": // ROLE@RESOURCE,…

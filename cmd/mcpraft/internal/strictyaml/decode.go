@@ -63,7 +63,9 @@ func (r Rules) decode(n *Node, key string, v reflect.Value) error {
 	case n.Kind == Null:
 		return r.noValue(n, key)
 	case v.Type() == reflect.TypeFor[json.RawMessage]():
-		return raw(n, v)
+		text, err := untyped(n)
+		v.SetBytes(text)
+		return err
 	case v.Kind() == reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
 		return r.decode(n, key, v.Elem())
@@ -75,7 +77,11 @@ func (r Rules) decode(n *Node, key string, v reflect.Value) error {
 		return invalid(n, u.UnmarshalText([]byte(n.canonicalText())))
 	}
 	if u, ok := v.Addr().Interface().(json.Unmarshaler); ok { // a document in another format, with its own rules
-		return invalid(n, u.UnmarshalJSON(n.AppendJSON(nil)))
+		text, err := untyped(n)
+		if err != nil {
+			return err
+		}
+		return invalid(n, u.UnmarshalJSON(text))
 	}
 	switch v.Kind() {
 	case reflect.Struct, reflect.Map:
@@ -95,21 +101,18 @@ func (r Rules) decode(n *Node, key string, v reflect.Value) error {
 	}
 }
 
-// raw stores n as JSON. No type says what its scalars are, so an unquoted scalar is a number whenever JSON
+// untyped returns n as JSON. No type says what its scalars are, so an unquoted scalar is a number whenever JSON
 // reads it as one, such as 1e+21.
-func raw(n *Node, v reflect.Value) error {
+func untyped(n *Node) ([]byte, error) {
 	for value := range n.All() {
-		switch {
+		switch *value = *value.AsInt(); {
 		case value.comment != "" && value.Kind == String:
-			return cutOff(value)
-		case value.Kind == Bool:
-			value.Text = strings.ToLower(value.Text)
+			return nil, cutOff(value)
 		case value.Kind == String && value.unquoted && json.Valid([]byte(value.Text)):
 			value.Kind = Float
 		}
 	}
-	v.SetBytes(n.AppendJSON(nil))
-	return nil
+	return n.LowerBooleans().AppendJSON(nil), nil
 }
 
 func cutOff(n *Node) error {

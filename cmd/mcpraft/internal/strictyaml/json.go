@@ -116,6 +116,16 @@ func (n *Node) AppendJSON(dst []byte) []byte {
 	}
 }
 
+// LowerBooleans changes the Booleans below n to lowercase, so that AppendJSON does not quote True. It returns n.
+func (n *Node) LowerBooleans() *Node {
+	for value := range n.All() {
+		if value.Kind == Bool {
+			value.Text = strings.ToLower(value.Text)
+		}
+	}
+	return n
+}
+
 func appendComma(dst []byte, index int) []byte {
 	if index == 0 {
 		return dst

@@ -1,6 +1,7 @@
 package workspace
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"path/filepath"
@@ -14,9 +15,9 @@ import (
 // vscodeAccess is the setting that limits VS Code to the servers of a registry, or to none.
 const vscodeAccess = "chat.mcp.access"
 
-// CheckLoads returns an error of kind Precondition if a setting keeps the client from loading an entry
-// with this name from f. Any other error means that a file with such settings is unreadable.
-func (f File) CheckLoads(s clientfile.System, name string) *fault.Error {
+// CheckLoads returns an error of kind Precondition if a setting keeps the client from loading e from f. Any other
+// error means that this is unknown.
+func (f File) CheckLoads(s clientfile.System, e clientfile.Named) *fault.Error {
 	w := Open(f.Path, f.Text, s.Home, s.Getenv)
 	var policyPaths []string
 	switch {
@@ -35,40 +36,46 @@ func (f File) CheckLoads(s clientfile.System, name string) *fault.Error {
 	if err := cmp.Or(unreadable, unreadablePolicy); err != nil {
 		return err.WithHint("fix that file")
 	}
-	setting, path := w.switchOf(switches, name)
+	setting, path := w.switchOf(switches, e.Name)
+	hint, files := fmt.Sprintf("change that setting to allow %q", e.Name), slices.Concat(switches, policies)
 	if setting == "" {
-		setting, path = policyOf(slices.Concat(switches, policies), name)
+		setting, path = accessOf(files, e.Name)
 	}
-	hint := fmt.Sprintf("change that setting to allow %q", name)
+	lists := checkLists(files, e)
+	if setting == "" && !lists.unsure {
+		setting, path = lists.setting, lists.path
+	}
 	switch setting {
 	case "":
-		return nil
+		return f.doubt(s, e.Name, lists)
 	case vscodeAccess:
 		hint = `set it to "all"; with "registry", install a public listing from the portal instead`
+	case allowedServers:
+		hint = "add this rule to that list: " + ruleText(e.Entry)
 	}
-	return fault.New(fault.Precondition, "%s does not load an entry named %q, because of %s in %s", f.Client.Title, name, setting, path).WithHint("%s", hint)
+	return fault.New(fault.Precondition, "%s does not load an entry named %q, because of %s in %s", f.Client.Title, e.Name, setting, path).WithHint("%s", hint)
 }
 
-// policyOf is like switchOf, for the policies of VS Code and Claude Code. Imports do not skip the servers
-// that these policies exclude.
-func policyOf(files []switchFile, name string) (setting, path string) {
-	named := func(rule any) bool { return at(rule, "serverName") == name }
-	mayAllow := false // the allow lists of all files add up, and a rule for a URL or a command can match any name
+// accessOf is like switchOf, for the policy of VS Code. Imports do not skip the servers that it excludes.
+func accessOf(files []switchFile, name string) (setting, path string) {
 	for _, f := range files {
-		if allowed, ok := at(f.settings, "allowedMcpServers").([]any); ok {
-			setting, path = "allowedMcpServers", f.path
-			mayAllow = mayAllow || slices.ContainsFunc(allowed, func(rule any) bool { return named(rule) || at(rule, "serverName") == nil })
-		}
-		denied, _ := at(f.settings, "deniedMcpServers").([]any)
-		switch access := at(f.settings, vscodeAccess); {
-		case access == "none", access == "registry" && !strings.Contains(name, "/"): // a registry's names have a namespace
+		if access := at(f.settings, vscodeAccess); access == "none" || access == "registry" && !strings.Contains(name, "/") { // a registry's names have a namespace
 			return vscodeAccess, f.path
-		case slices.ContainsFunc(denied, named):
-			return "deniedMcpServers", f.path
 		}
 	}
-	if mayAllow {
-		return "", ""
+	return "", ""
+}
+
+// doubt returns an error if a setting that only the client can evaluate may exclude the named entry.
+func (f File) doubt(s clientfile.System, name string, lists listVerdict) *fault.Error {
+	setting, path := lists.setting, lists.path
+	managed := map[string]string{"claude-code": filepath.Join(systemDir(s, "claude-code", "ClaudeCode"), "managed-mcp.json"), "codex": "/etc/codex/requirements.toml"}[f.Client.Name]
+	if text, err := readFile(managed, clientfile.MaxBytes); err == nil && (f.Client.Name != "codex" || bytes.Contains(text, []byte("mcp_servers"))) {
+		setting, path = "your organization's list of servers", managed
 	}
-	return setting, path
+	if setting == "" {
+		return nil
+	}
+	return fault.New(fault.Unsupported, "%s may not load an entry named %q, because of %s in %s", f.Client.Title, name, setting, path).
+		WithHint("check the client's list of servers, and ask the owner of that file to allow the entry")
 }

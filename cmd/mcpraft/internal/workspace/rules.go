@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/strictyaml"
 	"github.com/mcpraft/mcpraft/internal/clientfile"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/shell"
@@ -108,12 +107,7 @@ func ReadRules(client string, s clientfile.System, project string, files ...stri
 
 // rulesOf returns the rules in the content of a file, unless reading it has failed with err.
 func rulesOf(path, project string, text []byte, err error) (rules Rules) {
-	found, invalid := clientfile.Rules(text)
-	if invalid != nil && !slices.Contains([]string{".json", ".jsonc", ".toml"}, filepath.Ext(path)) {
-		if root, _ := strictyaml.Parse(text); root != nil && root.Kind == strictyaml.Map {
-			found, invalid = clientfile.Rules(root.AppendJSON(nil))
-		}
-	}
+	found, invalid := ReadConfig(text, clientfile.Rules)
 	if err = cmp.Or(err, invalid); err != nil {
 		return Rules{{Rule: clientfile.Rule{Project: project}, File: path, unreadable: err}}
 	}
@@ -153,19 +147,13 @@ func settingsFiles(client string, s clientfile.System) (own, inProject []string)
 	in := func(dir string, names ...string) {
 		own = append(own, cli.Map(names, func(name string) string { return filepath.Join(dir, name) })...)
 	}
-	system := func(linux, mac string) string {
-		if s.OS == "darwin" {
-			return filepath.Join("/Library/Application Support", mac)
-		}
-		return filepath.Join("/etc", linux)
-	}
 	if c, err := clientfile.Lookup(client); err == nil {
 		own = c.Paths(s)
 	}
 	switch dir := filepath.Dir(main); client {
 	case "claude-code":
 		in(cmp.Or(s.Getenv("CLAUDE_CONFIG_DIR"), filepath.Join(s.Home, ".claude")), "settings.json", "settings.local.json", "remote-settings.json")
-		in(system("claude-code", "ClaudeCode"), "managed-settings.json", "managed-settings.d/*.json")
+		in(systemDir(s, "claude-code", "ClaudeCode"), "managed-settings.json", "managed-settings.d/*.json")
 		return own, []string{".claude/settings.json", ".claude/settings.local.json"}
 	case "codex":
 		in(dir, "hooks.json", "*.config.toml")
@@ -176,7 +164,7 @@ func settingsFiles(client string, s clientfile.System) (own, inProject []string)
 		return own, []string{".cursor/cli.json"}
 	case "gemini":
 		in(dir, "policies/*.toml")
-		in(system("gemini-cli", "GeminiCli"), "settings.json", "system-defaults.json", "policies/*.toml")
+		in(systemDir(s, "gemini-cli", "GeminiCli"), "settings.json", "system-defaults.json", "policies/*.toml")
 		if path := s.Getenv("GEMINI_CLI_SYSTEM_SETTINGS_PATH"); path != "" {
 			own = append(own, path)
 		}
@@ -184,13 +172,21 @@ func settingsFiles(client string, s clientfile.System) (own, inProject []string)
 	case "goose":
 		in(dir, "permission.yaml")
 	case "opencode":
-		in(system("opencode", "opencode"), "opencode.json", "opencode.jsonc")
+		in(systemDir(s, "opencode", "opencode"), "opencode.json", "opencode.jsonc")
 		return own, []string{"opencode.json", "opencode.jsonc", ".opencode/opencode.json", ".opencode/opencode.jsonc"}
 	case "vscode":
 		in(dir, "settings.json")
 		return own, []string{".vscode/settings.json"}
 	}
 	return own, nil
+}
+
+// systemDir returns the directory of a client's settings for all users.
+func systemDir(s clientfile.System, linux, mac string) string {
+	if s.OS == "darwin" {
+		return filepath.Join("/Library/Application Support", mac)
+	}
+	return filepath.Join("/etc", linux)
 }
 
 // expand returns the files that a path with the name *.EXTENSION matches. Its directory is not a pattern.

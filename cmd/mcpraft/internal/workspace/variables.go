@@ -30,19 +30,19 @@ func (x *expander) value(name string) string {
 	}
 	value := x.getenv(name)
 	if value == "" && x.client == gemini && !x.Literal {
-		return x.geminiVariables()[name]
+		return x.geminiVariables(name)[name]
 	}
 	return value
 }
 
 // geminiVariables returns the variables of the nearest .env file, the only one that Gemini CLI reads.
-func (x *expander) geminiVariables() map[string]string {
+func (x *expander) geminiVariables(wanted string) map[string]string {
 	var dirs []string
 	for dir, _ := x.Path("."); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		dirs = append(dirs, filepath.Join(dir, ".gemini"), dir)
 	}
 	for _, dir := range append(dirs, filepath.Join(x.home, ".gemini"), x.home) {
-		if variables := x.dotEnv(dir); variables != nil {
+		if variables := x.dotEnv(dir, wanted); variables != nil {
 			return variables
 		}
 	}
@@ -51,12 +51,12 @@ func (x *expander) geminiVariables() map[string]string {
 
 // continueSecret returns the value of ${{ secrets.NAME }}, or "".
 func (x *expander) continueSecret(name string) string {
-	return cmp.Or(x.dotEnv(filepath.Join(x.home, ".continue"))[name], x.dotEnv(filepath.Join(x.Folder, ".continue"))[name], x.dotEnv(x.Folder)[name], x.getenv(name))
+	return cmp.Or(x.dotEnv(filepath.Join(x.home, ".continue"), name)[name], x.dotEnv(filepath.Join(x.Folder, ".continue"), name)[name], x.dotEnv(x.Folder, name)[name], x.getenv(name))
 }
 
 // dotEnv returns the variables of a directory's .env file, or nil if it cannot be read. It reports
-// invalid text, because another file could supply a different secret.
-func (x *expander) dotEnv(dir string) map[string]string {
+// invalid text and an unclear value of wanted, because another file could supply a different secret.
+func (x *expander) dotEnv(dir, wanted string) map[string]string {
 	path := filepath.Join(dir, ".env")
 	text, err := readFile(path, maxValueFile)
 	if invalid, ok := errors.AsType[*savedfile.Error](err); ok && !x.Literal {
@@ -65,7 +65,14 @@ func (x *expander) dotEnv(dir string) map[string]string {
 	if err != nil {
 		return nil
 	}
-	return clientfile.Variables(text)
+	variables, unclear := clientfile.Variables(text)
+	for _, line := range unclear {
+		if (line.Name == wanted || line.Name == "") && !x.Literal {
+			x.report(Placeholder{Text: path, Problem: "cannot be read: " + line.Error()})
+			break
+		}
+	}
+	return variables
 }
 
 // fileValue returns the trimmed content of a file whose path is relative to the client's file.

@@ -141,6 +141,12 @@ func TestAnEntryThatTheClientWouldNotLoadNamesTheSetting(t *testing.T) {
 		{"claude-code", ".claude.json", ".claude/remote-settings.json", `{"allowedMcpServers": []}`, "allowedMcpServers"},
 		{"claude-code", ".claude.json", ".claude/settings.json", `{"allowedMcpServers": [{"serverName": "mcpraft"}]}`, ""},
 		{"claude-code", ".claude.json", ".claude/settings.json", `{"allowedMcpServers": [{"serverUrl": "https://*"}]}`, ""},
+		{"claude-code", ".claude.json", ".claude/settings.json", `{"allowedMcpServers": [{"serverUrl": "https://*.EXAMPLE.org./m*"}]}`, ""},
+		{"claude-code", ".claude.json", ".claude/settings.json", `{"allowedMcpServers": [{"serverUrl": "https://*.example.org/other"}]}`, "allowedMcpServers"},
+		{"claude-code", ".claude.json", ".claude/settings.json", `{"allowedMcpServers": [{"serverName": "mcpraft"}, {"serverUrl": "https://a.example/*"}]}`, "allowedMcpServers"},
+		{"claude-code", ".claude.json", ".claude/settings.json", `{"allowedMcpServers": [{"serverName": "mcpraft"}, {"serverCommand": ["npx"]}]}`, ""},
+		{"claude-code", ".claude.json", ".claude/settings.json", `{"allowedMcpServers": [{"serverUrl": "${GATEWAY}"}]}`, "allowedMcpServers"},
+		{"claude-code", ".claude.json", ".claude/settings.json", `{"deniedMcpServers": [{"serverUrl": "*://mcp.example.org"}]}`, "deniedMcpServers"},
 		{"vscode", code + "mcp.json", code + "settings.json", `{"chat.mcp.access": "registry",}`, vscodeAccess},
 		{"vscode", "p/.vscode/mcp.json", code + "settings.json", `{"chat.mcp.access": "none"}`, vscodeAccess},
 		{"vscode", code + "mcp.json", code + "settings.json", `{"chat.mcp.access": "all"}`, ""},
@@ -148,7 +154,7 @@ func TestAnEntryThatTheClientWouldNotLoadNamesTheSetting(t *testing.T) {
 		w := open(t, c.file, map[string]string{c.in: c.text})
 		client, _ := clientfile.Lookup(c.client)
 		got, want := "", ""
-		if err := Read(client, w.path).CheckLoads(clientfile.System{OS: "linux", Home: w.home, Getenv: w.getenv}, "mcpraft"); err != nil {
+		if err := Read(client, w.path).CheckLoads(clientfile.System{OS: "linux", Home: w.home, Getenv: w.getenv}, clientfile.Named{Name: "mcpraft", Entry: clientfile.Entry{URL: "https://mcp.example.org/mcp"}}); err != nil {
 			_, got, _ = strings.Cut(err.Message, "because of ")
 		}
 		if c.want != "" {

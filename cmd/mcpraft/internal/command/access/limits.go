@@ -76,7 +76,7 @@ be longer.`,
 	cli.DurationVar(f, &wait, "wait", 0, "let a call over the limit wait for up to this `DURATION`, at most 50s; 0 disables waiting")
 	f.StringSliceVar(&given.Per, "per", nil, "count separately for each `WHAT`: user, client, tool or server (comma-separated)")
 	f.StringArrayVar(&on, "on", nil, "apply only to these comma-separated `RESOURCES`: server/crm, or tool names from tools ls")
-	f.StringArrayVar(&whom, "for", nil, "apply only to this `SUBJECT` (see mcpraft auth --help) or token/NAME; repeatable")
+	cli.SubjectsVar(f, &whom, "for", "apply only to these comma-separated `SUBJECTS` (see mcpraft auth --help) or token/NAME")
 	f.StringVar(&given.WhenUnsure, "failure-mode", "", "what a node does without a leader: allow (up to its share of the limit) or refuse (default allow)")
 	f.Uint64Var(&ifRevision, "if-revision", 0, "save only if the limit exists at this `REVISION`")
 	return cmd

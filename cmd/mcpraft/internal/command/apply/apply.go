@@ -154,8 +154,8 @@ func newDiffCommand(a *cli.App) *cobra.Command {
 		Long: `Show what mcpraft apply would change with the same files and flags, and print the plan's digest.
 To apply exactly this plan, pass the digest to mcpraft apply --plan. Secrets are never shown.
 
-The exit code is 0 if there are no changes and 1 if there are. It is 5 if apply would fail because
-objects belong to another owner. The viewer role is sufficient, except for audit settings.
+The exit code is 0 if there are no changes and 1 if there are. A failure has a higher code, such as 5
+if objects belong to another owner. The viewer role is sufficient, except for audit settings.
 
 With --impact, also show who would lose access that they have used recently. This requires the
 permissions usage.read and users.read, and changes neither the digest nor the exit code.`,
@@ -166,21 +166,18 @@ permissions usage.read and users.read, and changes neither the digest nor the ex
 			if p.Impact = adminapi.DurationOf(window); p.Impact <= 0 && cmd.Flags().Changed("impact") {
 				return cli.UsageError(cmd, errors.New("--impact must be a positive duration, such as 30d"))
 			}
-			return p.send(a, cmd, func(ctx context.Context, c *adminapi.Client, r result) error {
+			return a.ComparisonError(p.send(a, cmd, func(ctx context.Context, c *adminapi.Client, r result) error {
 				if r.Impact != nil {
 					a.LearnIssuerNames(ctx, c)
 				}
 				if err := r.show(a, true); err != nil || len(r.Changes) == 0 {
 					return err
 				}
-				return exitDifferent
-			})
+				return cli.ExitDifferent
+			}))
 		},
 	}
 	p.add(cmd)
 	cli.DurationVar(cmd.Flags(), &window, "impact", 0, "show who would lose access that they used in this `DURATION`")
 	return cmd
 }
-
-// exitDifferent is the exit code of diff for a plan with changes, as in diff(1).
-const exitDifferent cli.ExitCode = 1

@@ -47,7 +47,7 @@ func awaitUpstreams(ctx context.Context, a *cli.App, c *adminapi.Client, p *plan
 		}
 	}
 	if len(failed) > 0 {
-		return fault.New(fault.Unavailable, "the configuration is applied, but the cluster cannot list %s", strings.Join(failed, ", ")).
+		return fault.New(fault.Unavailable, "the configuration is applied, but the cluster cannot list all tools of %s", strings.Join(failed, ", ")).
 			WithHint("for details, run: mcpraft upstreams show %s", failed[0])
 	}
 	return nil
@@ -62,6 +62,9 @@ func awaitListing(ctx context.Context, c *adminapi.Client, alias string, applied
 		case err != nil, u.Disabled, u.Transport == record.TransportClient, u.Login != nil && !u.Login.Connected:
 			return "", err
 		case u.Catalogue != nil && u.Catalogue.Upstream == u.Revision && (u.Catalogue.Error == "" || time.Since(applied) > relistTime):
+			if t := u.Catalogue.FirstWithheld; t != nil && u.Catalogue.Error == "" {
+				return "an override withholds " + t.Name + ": " + t.Reason, nil
+			}
 			return u.Catalogue.Error, nil
 		case time.Since(applied) > listTimeout:
 			return "it was not listed in time", nil

@@ -82,7 +82,7 @@ func settingFlags(g *record.Guardrail) *pflag.FlagSet {
 	f.StringVar(&g.Description, "description", "", "`TEXT` that explains why the guardrail exists")
 	f.StringArrayVar(&g.On, "on", nil, "apply to these comma-separated `RESOURCES`: server/crm, tool names from tools ls, or *")
 	f.StringArrayVar(&g.Except, "except", nil, "exempt these comma-separated `RESOURCES` (empty: none)")
-	f.StringSliceVar(&g.Who, "who", nil, "apply only to these comma-separated `SUBJECTS` (see mcpraft auth --help) or token/NAME (empty: everyone)")
+	cli.SubjectsVar(f, &g.Who, "who", "apply only to these comma-separated `SUBJECTS` (see mcpraft auth --help) or token/NAME (empty: everyone)")
 	f.StringVar(&g.When, "when", "", "apply only if this CEL `CONDITION` is true (empty: always)")
 
 	f.StringSliceVar(&g.Detect, "detect", nil, "comma-separated `DETECTORS`: "+strings.Join(detect.Names, ", ")+" (empty: none)")
@@ -121,7 +121,7 @@ var renamedFields = map[string]string{"pattern": "patterns", "check-timeout": "t
 // changedFields returns the JSON fields whose flags were given. A nil value removes the field.
 func changedFields(settings *pflag.FlagSet, g *record.Guardrail) (map[string]json.RawMessage, error) {
 	g.On, g.Except = cli.ExpandResources(g.On), cli.ExpandResources(g.Except)
-	g.Who, g.Detect = cli.Map(g.Who, strings.TrimSpace), cli.Map(g.Detect, strings.TrimSpace)
+	g.Detect = cli.Map(g.Detect, strings.TrimSpace)
 	for _, list := range []*[]string{&g.Except, &g.Patterns} {
 		*list = slices.DeleteFunc(*list, func(item string) bool { return item == "" })
 	}

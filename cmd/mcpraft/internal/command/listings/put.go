@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -49,7 +48,7 @@ the MCP port can read the name, title and description of such a listing, or its 
 	f.StringVar(&l.Description, "description", "", "`TEXT` of at most 100 characters (empty: the description in the document)")
 	f.StringVar(&l.Contact, "contact", "", "`TEXT` that names whom to ask, such as 'Finance <finance@example.org>' (empty: none)")
 	f.StringVar(&l.RequestURL, "request-url", "", "HTTPS `URL` at which users request access (empty: the contact)")
-	f.StringSliceVar(&l.VisibleTo, "visible-to", nil, "show only to these comma-separated `SUBJECTS` (see mcpraft auth --help) or token/NAME (empty: all users)")
+	cli.SubjectsVar(f, &l.VisibleTo, "visible-to", "show only to these comma-separated `SUBJECTS` (see mcpraft auth --help) or token/NAME (empty: all users)")
 	f.BoolVar(&l.Public, "public", false, "also show to callers without a token, such as editors")
 	f.StringVar(&l.Status, "status", "", "`STATUS`: active, deprecated, or deleted to notify mirrors (empty: active)")
 	cmd.Flags().AddFlagSet(f)
@@ -62,7 +61,6 @@ func (p *putCommand) run(cmd *cobra.Command, args []string) error {
 	if err := p.readDocument(); err != nil {
 		return err
 	}
-	p.given.VisibleTo = cli.Map(p.given.VisibleTo, strings.TrimSpace)
 	changes, err := kindcmd.ChangedFields(p.settings, &p.given, nil)
 	switch {
 	case err != nil:

@@ -15,10 +15,10 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 )
 
-// checkLoads returns an error if the client would not load the entry. It only warns if a settings file is
-// unreadable, or with --print.
-func (c *connection) checkLoads(file *cli.ClientFile) error {
-	err := workspace.File{Client: c.client, Path: c.unresolvedPath, ClientFile: file}.CheckLoads(workspace.System(c.app), c.flags.name)
+// checkLoads returns an error if the client would not load the entry. It only warns if that is unknown,
+// or with --print.
+func (c *connection) checkLoads(file *cli.ClientFile, entry clientfile.Entry) error {
+	err := workspace.File{Client: c.client, Path: c.unresolvedPath, ClientFile: file}.CheckLoads(workspace.System(c.app), clientfile.Named{Name: c.flags.name, Entry: entry})
 	if err != nil && err.Kind == fault.Precondition && !c.flags.print {
 		return err
 	} else if err != nil {

@@ -13,8 +13,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-const exitDifferent cli.ExitCode = 1
-
 func newConfigDiffCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "diff",
@@ -24,7 +22,7 @@ Addresses, file paths, capacity and the keys in cluster.may_differ are not compa
 are redacted. The exit code is 1 if a setting differs.`,
 		Example: `  mcpraft config diff`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
+			return a.ComparisonError(a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 				diff, _, err := c.ConfigDiff(ctx, &adminapi.ConfigDiffRequest{})
 				if err != nil {
 					return err
@@ -33,8 +31,8 @@ are redacted. The exit code is 1 if a setting differs.`,
 					return err
 				}
 				a.Advise("make the files agree, or list intended differences in cluster.may_differ; then run: mcpraft config reload")
-				return exitDifferent
-			})
+				return cli.ExitDifferent
+			}))
 		},
 	}
 }

@@ -60,7 +60,7 @@ func loadCluster(file string) (_ *cluster, err error) {
 	if c.root, err = strictyaml.Parse(c.text); err != nil {
 		return nil, strictyaml.Fault(file, err)
 	}
-	c.root = normalize(cmp.Or(c.root, new(strictyaml.Node))) // an empty file has no root
+	c.root = cmp.Or(c.root, new(strictyaml.Node)).LowerBooleans() // an empty file has no root
 	for _, key := range []string{"node.name", "listen.peer.advertise", "listen.admin.advertise"} {
 		if c.lookup(key).Text != "" {
 			return nil, fault.New(fault.Invalid, "%s sets %s, which differs between nodes", file, key).WithHint("remove the key; init derives it from cluster.join")
@@ -75,14 +75,6 @@ func loadCluster(file string) (_ *cluster, err error) {
 		return nil, fault.New(fault.Invalid, "%s has no nodes", file).WithHint("list every node in cluster.join, as HOST:7442")
 	}
 	return c, nil
-}
-
-// normalize changes the Booleans below root to lowercase, because AppendJSON would quote True.
-func normalize(root *strictyaml.Node) *strictyaml.Node {
-	for n := range root.All() {
-		cli.SetIf(&n.Text, strings.ToLower(n.Text), n.Kind == strictyaml.Bool)
-	}
-	return root
 }
 
 func (c *cluster) loadNode(file, peer string) error {

@@ -111,5 +111,5 @@ func insertEntry(text []byte, parent, added *strictyaml.Node) []byte {
 // sameValue reports whether a and b are equal, whatever the order of their keys.
 func sameValue(a, b *strictyaml.Node) bool {
 	var x, y any
-	return json.Unmarshal(normalize(a).AppendJSON(nil), &x) == nil && json.Unmarshal(b.AppendJSON(nil), &y) == nil && reflect.DeepEqual(x, y)
+	return json.Unmarshal(a.LowerBooleans().AppendJSON(nil), &x) == nil && json.Unmarshal(b.AppendJSON(nil), &y) == nil && reflect.DeepEqual(x, y)
 }

@@ -106,7 +106,8 @@ func (r *run) planFile(f workspace.File) (moves []*move, err error) {
 	}
 	var blocked *fault.Error // any other entry retains its name, and Resolve has checked that
 	if merge {
-		blocked = f.CheckLoads(workspace.System(r.app), cmp.Or(r.journal.mergedEntry(f.Path), &change{Name: mergedEntry}).Name)
+		name := cmp.Or(r.journal.mergedEntry(f.Path), &change{Name: mergedEntry}).Name
+		blocked = f.CheckLoads(workspace.System(r.app), clientfile.Named{Name: name, Entry: r.node.entry(f.Client, "", false)})
 	}
 	for _, s := range servers {
 		at, client := place{f.Client.Name, s.Project, s.Name}, f.Client.InProject(s.Project)

@@ -62,7 +62,10 @@ func variablesOf(a *cli.App, cmd *cobra.Command, files, given []string) (env []s
 		if err != nil {
 			return nil, fault.New(fault.Invalid, "cannot read --env-file: %v", err)
 		}
-		variables := clientfile.Variables(text)
+		variables, unclear := clientfile.Variables(text)
+		if len(unclear) > 0 {
+			return nil, fault.New(fault.Invalid, "cannot read --env-file %s: %v", file, unclear[0])
+		}
 		for _, name := range slices.Sorted(maps.Keys(variables)) {
 			env = setVariable(env, name+"="+variables[name])
 		}
