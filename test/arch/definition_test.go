@@ -18,7 +18,6 @@ var originalReaders = map[string]string{
 	"definitions":        "reviews compare the upstream's definition",
 	"definitionOf":       "see definitions",
 	"VisibleItems":       "a pin holds the upstream's definition",
-	"tools":              "only its size",
 	"toolOf":             "no override changes a title or a description",
 	"planOverride":       "it passes the definition to catalog.EffectiveTool",
 	"checkFixedArgument": "the effective schema lacks the fixed arguments",

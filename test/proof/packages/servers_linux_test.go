@@ -153,4 +153,3 @@ func testSecrets(c *cluster) {
 		}
 	}
 }
-

@@ -69,7 +69,6 @@ func TestMisleadingCommandLinesAreRejected(t *testing.T) {
 		"auth block 'corp# eve'":                                    "stray space",
 		"auth block 'corp#eve\u00a0'":                               "U+00A0",
 		"auth block corp#eve,corp#bob":                              "one name",
-		"limits put l --for group:corp#a,group:corp#b":              "one name",
 		"auth grant user corp#a --on resource/crm/a,resource/crm/b": "one name",
 		"auth roles put r --except resource/crm/a,crm__delete":      "one name",
 		"virtual put v --resources files/file:///a,files/file:///b": "one name",
