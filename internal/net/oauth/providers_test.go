@@ -139,7 +139,7 @@ func TestRequestToken(t *testing.T) {
 		"no expiry":                      {response: `{"access_token":"a","token_type":"bearer"}`, want: Token{Access: "a", Type: "bearer"}},
 		"Google sends no refresh token":  {response: `{"access_token":"a","expires_in":3599}`, want: Token{Access: "a", Lifetime: 3599 * time.Second}},
 		"GitHub sends a form":            {response: "access_token=a&refresh_token=r&expires_in=60&token_type=bearer", want: Token{Access: "a", Type: "bearer", Refresh: "r", Lifetime: time.Minute}},
-		"GitHub fails with HTTP 200":     {response: "error=bad_refresh_token&error_description=secret", fails: true, grant: true},
+		"GitHub fails with HTTP 200":     {response: "error=bad_refresh_token&error_description=secret-1", fails: true, grant: true},
 		"GitHub rejects the client":      {response: `{"error":"incorrect_client_credentials"}`, fails: true, client: true},
 		"Slack fails with HTTP 200":      {response: `{"ok":false,"error":"invalid_refresh_token"}`, fails: true, grant: true},
 		"Slack nests the user's token":   {response: `{"ok":true,"access_token":"bot","authed_user":{"access_token":"a","token_type":"user","refresh_token":"r"}}`, want: Token{Access: "a", Type: "user", Refresh: "r"}},
@@ -151,7 +151,7 @@ func TestRequestToken(t *testing.T) {
 		"an error that repeats a secret": {response: `400||{"error":"bad token secret-1"}`, fails: true, grant: true},
 	} {
 		w := web{"https://id.example/t": test.response, "https://id.example/new": `{"access_token":"a"}`}
-		got, err := RequestToken(t.Context(), NewHTTPClient(w), "https://id.example/t", Client{ID: "gateway"}, url.Values{})
+		got, err := RequestToken(t.Context(), NewHTTPClient(w), "https://id.example/t", Client{ID: "gateway"}, url.Values{"refresh_token": {"secret-1"}})
 		if got != test.want || (err != nil) != test.fails || GrantRejected(err) != test.grant || ClientRejected(err) != test.client || strings.Contains(fmt.Sprint(err), "secret") {
 			t.Errorf("%s: got %+v, %v", name, got, err)
 		}
