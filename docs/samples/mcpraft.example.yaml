@@ -165,7 +165,7 @@ mcp:
   allowed_origins: []
   # Proxies in front of this listener and listen.admin, as addresses or ranges such as
   # 10.1.0.0/16. The client address is the last address in X-Forwarded-For that is not a
-  # trusted proxy.
+  # trusted proxy. The console also uses X-Forwarded-Host.
   trusted_proxies: []
   # Serve legacy clients over HTTP+SSE (protocol version 2024-11-05) at /sse and
   # /servers/NAME/sse. Set it on every node, because their messages can arrive at any
@@ -274,8 +274,9 @@ upstreams:
     # absolute paths. The data directory, the configuration, and the secrets that it
     # names are always protected.
     protect: []
-    # Absolute path of the directory that holds the private home and temporary
-    # directories of sandboxed programs. Empty: sandbox, in the data directory.
+    # Absolute path of the directory that holds the homes, caches and temporary
+    # directories of stdio servers. The homes have user data, which the backups of the
+    # cluster exclude. Empty: sandbox, in the data directory.
     dir: ""
   # Memory for all stdio servers on this node. At this limit, idle processes stop, and
   # new processes start on other nodes. 0B: half of the machine or container. From 0B to

@@ -36,6 +36,7 @@ const (
 	ProblemSCIM             = "scim"           // a change by an identity provider has failed
 	ProblemSignIn           = "sign_in"        // users of an identity provider cannot sign in, or their tokens are rejected
 	ProblemGroupEmpty       = "group_empty"    // a granted group has lost its members
+	ProblemClaimAbsent      = "claim_absent"   // an identity provider sends a configured claim for no user
 	ProblemToken            = "token"          // an API token in use is about to expire, has expired or has stopped
 )
 

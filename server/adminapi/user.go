@@ -72,6 +72,9 @@ type UserProfile struct {
 	Connections []Connection `json:"connections"`
 	Problems    []AuditRow   `json:"problems"` // the latest 10 tool calls that did not succeed, within 24 hours
 
+	// Remarks name the configured claims in which the provider has sent no value for the user, with the remedy.
+	Remarks []string `json:"remarks,omitempty"`
+
 	// Incomplete has, for each of the lists that can lack items, the reasons. Its keys are JSON field names.
 	Incomplete map[string][]string `json:"incomplete,omitempty"`
 }

@@ -99,6 +99,9 @@ func (l *loader) checkIssuer(at string, i Issuer) {
 			l.addProblem(at+".jwks_url", hint, "%v", err)
 		}
 	}
+	if i.JWKSTokenFile+i.JWKSCAFile != "" && auth.CheckURL(i.JWKSURL) != nil {
+		l.addProblem(at+".jwks_url", "set it to the jwks_uri of the issuer's metadata", "must be an https URL for jwks_token_file and jwks_ca_file")
+	}
 	if i.PublicKeyFile != "" {
 		l.checkPath(at+".public_key_file", i.PublicKeyFile)
 	}
@@ -182,6 +185,11 @@ func (c *fileChecker) auth() {
 				c.addProblem(at+".secret_file", err)
 			}
 		}
+		if i.JWKSCAFile != "" {
+			if _, err := savedfile.Certificates(i.JWKSCAFile); err != nil {
+				c.addProblem(at+".jwks_ca_file", fileFault(err))
+			}
+		}
 		if i.SCIM.TokenFile != "" {
 			if _, err := i.SCIM.readTokens(); err != nil {
 				c.addProblem(at+".scim.token_file", err)
@@ -223,7 +231,7 @@ func (c *Config) AuthIssuers() ([]auth.Issuer, error) {
 			Groups: i.Claims.Groups, Claims: i.Claims.Other, AdminAudience: i.AdminAudience,
 			ID: i.ID, NameClaim: i.Claims.Name, EmailClaim: i.Claims.Email, TrustEmail: i.TrustEmail,
 			GroupsSeparator: i.Claims.GroupsSeparator, JWKSAllowHTTP: i.JWKSAllowHTTP, RequireJWT: i.Require,
-			IDJAG: i.IDJAG, Unadvertised: bool(i.Unadvertised),
+			IDJAG: i.IDJAG, Unadvertised: bool(i.Unadvertised), JWKSTokenFile: i.JWKSTokenFile, JWKSCAFile: i.JWKSCAFile,
 		}
 		login, _ := i.login()
 		one.Login.ClientID, one.LoginScopes, one.Require, one.GitHub = login.ClientID, login.Scopes, login.Require, login.GitHub

@@ -25,7 +25,7 @@ func (l *Loaded) Certificates() (sources []certexpiry.Source) {
 			sources = append(sources, presented(key, v.String(), ""))
 		case f.key == "private_key_file":
 			sources = append(sources, keyCertificate(key, v.String()))
-		case f.key == "ca_file":
+		case f.key == "ca_file", f.key == "jwks_ca_file":
 			sources = append(sources, trusted(key, v.String()))
 		}
 	})

@@ -28,9 +28,10 @@ func (c *Config) ClientAssertions() credential.Assertions {
 	return assertions
 }
 
-// TokenFiles returns the files that are sent as client assertions, by key.
+// TokenFiles returns the files with a platform's tokens, by key.
 func (c *Config) TokenFiles() map[string]string {
 	files := c.filesOf("client_assertion_file")
+	maps.Copy(files, c.filesOf("jwks_token_file"))
 	for name, a := range c.Upstreams.ClientAssertions {
 		files["upstreams.client_assertions."+name+".file"] = a.File
 	}

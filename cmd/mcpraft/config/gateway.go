@@ -21,7 +21,7 @@ import (
 // MCP configures the MCP listener.
 type MCP struct {
 	AllowedOrigins      []string `yaml:"allowed_origins" help:"Browser origins that can call the gateway, as scheme://host[:port]; https://*.example.org matches all subdomains. Other clients send no origin and are not affected. A loopback listener always allows pages served from this machine."`
-	TrustedProxies      []string `yaml:"trusted_proxies" help:"Proxies in front of this listener and listen.admin, as addresses or ranges such as 10.1.0.0/16. The client address is the last address in X-Forwarded-For that is not a trusted proxy."`
+	TrustedProxies      []string `yaml:"trusted_proxies" help:"Proxies in front of this listener and listen.admin, as addresses or ranges such as 10.1.0.0/16. The client address is the last address in X-Forwarded-For that is not a trusted proxy. The console also uses X-Forwarded-Host."`
 	SSE                 bool     `yaml:"sse" help:"Serve legacy clients over HTTP+SSE (protocol version 2024-11-05) at /sse and /servers/NAME/sse. Set it on every node, because their messages can arrive at any node."`
 	RequestTimeout      Duration `yaml:"request_timeout" min:"100ms" max:"1h" help:"Default time to wait for an upstream's response, unless the upstream sets a timeout. Progress notifications extend it."`
 	StreamAfter         Duration `yaml:"stream_after" min:"0s" max:"5s" help:"How long a request may run before its response becomes an event stream, if the client accepts one. Python clients survive a node failure only after the stream has begun. At least 50ms. 0s: 2s for Node.js clients, and 50ms for all others."`

@@ -61,7 +61,11 @@ func (c Client) assertion(endpoint string) (string, error) {
 
 func (k *Key) assert(clientID, audience string) (string, error) {
 	issued := time.Now().Add(-assertionSkew)
-	token := jwt.NewWithClaims(k.method, jwt.MapClaims{
+	method := k.method
+	if method == jwt.SigningMethodRS256 && !k.fixed && k.Certificate != nil && IsEntraTenant(audience) { // as it documents; Okta rejects PS256
+		method = jwt.SigningMethodPS256
+	}
+	token := jwt.NewWithClaims(method, jwt.MapClaims{
 		"iss": clientID, "sub": clientID, "aud": audience, "jti": rand.Text(),
 		"iat": issued.Unix(), "nbf": issued.Unix(), "exp": issued.Add(assertionLifetime).Unix(),
 	})

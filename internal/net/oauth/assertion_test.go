@@ -60,7 +60,7 @@ func TestTheKeySelectsTheAlgorithmAndTheHeader(t *testing.T) {
 		"PKCS #1":     {r, pemBlock("RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(rsaKey)), "RS256", nil, nil},
 		"SEC 1":       {ec, pemBlock("EC PARAMETERS", nil) + pemBlock("EC PRIVATE KEY", valueOf(x509.MarshalECPrivateKey(ecKey))), "ES384", nil, nil},
 		"indented":    {ed, "\ufeff" + strings.ReplaceAll(ed.PEM(), "\n", "\r\n  "), "EdDSA", nil, nil},
-		"certificate": {r, ec.Certificate(time.Now()) + certificate + r.PEM(), "PS256", nil, base64.RawURLEncoding.EncodeToString(sum[:])},
+		"certificate": {r, ec.Certificate(time.Now()) + certificate + r.PEM(), "RS256", nil, base64.RawURLEncoding.EncodeToString(sum[:])},
 		"JWK":         {r, jwkOf(r, true, "PS384"), "PS384", "first", nil},
 		"JWK set":     {ec, `{"keys":[` + jwkOf(ec, true, "") + `]}`, "ES384", "first", nil},
 	} {
@@ -72,6 +72,10 @@ func TestTheKeySelectsTheAlgorithmAndTheHeader(t *testing.T) {
 		token := c.key.Verify(form, "https://id.example")
 		if token == nil || token.Header["alg"] != c.alg || token.Header["kid"] != c.kid || token.Header["x5t#S256"] != c.thumbprint {
 			t.Fatalf("%s: %+v", name, token)
+		}
+		atEntra := jwtPart(valueOf(key.assert("gateway", "https://login.microsoftonline.com/tenant/oauth2/v2.0/token")), 0).Get("alg")
+		if name == "certificate" && atEntra != "PS256" || name != "certificate" && atEntra != c.alg {
+			t.Errorf("%s signs with %s at Entra ID", name, atEntra)
 		}
 		claims := token.Claims.(jwt.MapClaims)
 		if seen[claims["jti"]] || claims["exp"].(float64)-claims["iat"].(float64) != 300 {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,19 +20,25 @@ type Error struct {
 	Status int
 	Code   string // "" if the response has no error code
 
+	reason    string // see providerReason
+	algorithm string // of the client assertion, if there was one
 	cause     cause
 	described cause // according to the words of error_description
 	temporary bool  // the response says that a later attempt can succeed
 }
 
 func (e *Error) Error() string {
+	text := fmt.Sprintf("the token endpoint rejected the request with %q (HTTP %d)", e.Code, e.Status)
 	switch {
 	case e.Code == "" && e.cause == causeClient:
-		return fmt.Sprintf("the token endpoint rejected the client (HTTP %d)", e.Status)
+		text = fmt.Sprintf("the token endpoint rejected the client (HTTP %d)", e.Status)
 	case e.Code == "":
-		return fmt.Sprintf("the token endpoint responded with HTTP %d and no token", e.Status)
+		text = fmt.Sprintf("the token endpoint responded with HTTP %d and no token", e.Status)
 	}
-	return fmt.Sprintf("the token endpoint rejected the request with %q (HTTP %d)", e.Code, e.Status)
+	if text = withReason(text, e.reason); e.algorithm != "" && e.likelyCause() == causeClient {
+		text += fmt.Sprintf("; the client assertion has the algorithm %.10s", e.algorithm)
+	}
+	return text
 }
 
 // A cause is the reason why a token request failed.
@@ -118,9 +125,14 @@ func describedCause(body []byte) cause {
 	return causeUnclear
 }
 
-// failureOf returns the error for a response without an access token.
-func failureOf(status int, code string, body []byte) *Error {
-	e := &Error{Status: status, Code: errorCode(code), cause: codeCauses[code], described: describedCause(body)}
+// failureOf returns the error for a response without an access token. sent is the request's form.
+func failureOf(status int, body []byte, sent url.Values) *Error {
+	fields := responseFields(body)
+	code := fields.Get("error")
+	e := &Error{
+		Status: status, Code: errorCode(code), cause: codeCauses[code], described: describedCause(body),
+		reason: providerReason(fields, sent), algorithm: jwtPart(sent.Get("client_assertion"), 0).Get("alg"),
+	}
 	e.temporary = code == "temporarily_unavailable" || code == "service_unavailable" || code == "request_timeout"
 	if IsOutageStatus(status) || code == "" && isProxyPage(status, body) {
 		e.cause = causeOutage
@@ -174,4 +186,16 @@ func ClientAccepted(err error) bool {
 func Decided(err error) bool {
 	e, ok := errors.AsType[*Error](err)
 	return ok && !e.temporary && !IsOutageStatus(e.Status) && codeCauses[e.Code] != causeOutage
+}
+
+// WithholdsOfflineAccess reports whether a login that requested OfflineAccess may have failed with err because
+// of that scope. Keycloak rejects the code of a user who lacks the role offline_access.
+func WithholdsOfflineAccess(err error) bool {
+	var code, reason string
+	if e, ok := errors.AsType[*Error](err); ok {
+		code, reason = e.Code, e.reason
+	} else if e, ok := errors.AsType[*DeniedError](err); ok {
+		code, reason = e.Code, e.Description
+	}
+	return code == "invalid_scope" || code == "not_allowed" || strings.Contains(strings.ToLower(reason), "offline")
 }

@@ -1,11 +1,10 @@
 package oauth
 
 import (
-	"encoding/base64"
+	"cmp"
 	"errors"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -33,10 +32,13 @@ func (t *Token) CheckIDJAG() error {
 	return nil
 }
 
-// AssertionGrant returns the form that redeems an ID-JAG (RFC 7523). It has no scopes, because the identity
-// provider may have granted fewer than the gateway requested.
-func AssertionGrant(assertion, resource string) url.Values {
-	form := url.Values{"grant_type": {"urn:ietf:params:oauth:grant-type:jwt-bearer"}, "assertion": {assertion}}
+// AssertionGrant returns the form that redeems an ID-JAG (RFC 7523). It requests the scopes that the identity
+// provider has granted, which can be fewer than the gateway requested. Keycloak adds no scope by itself.
+func AssertionGrant(assertion Token, resource string) url.Values {
+	form := url.Values{"grant_type": {"urn:ietf:params:oauth:grant-type:jwt-bearer"}, "assertion": {assertion.Access}}
+	if scope := cmp.Or(jwtPart(assertion.Access, 1).Get("scope"), assertion.Scope); scope != "" {
+		form.Set("scope", scope)
+	}
 	if resource != "" {
 		form.Set("resource", resource)
 	}
@@ -57,8 +59,5 @@ func ExchangeDenied(err error) (denied, ambiguous bool) {
 // IDLifetime returns how long after now the ID token of t expires, or 0 if it is missing or has expired. It
 // does not verify the token.
 func (t *Token) IDLifetime(now time.Time) time.Duration {
-	_, rest, _ := strings.Cut(t.ID, ".")
-	payload, _, _ := strings.Cut(rest, ".")
-	claims, _ := base64.RawURLEncoding.DecodeString(payload) // an invalid token has no expiry
-	return lifetime(url.Values{"expires_at": responseFields(claims)["exp"]}, now)
+	return lifetime(url.Values{"expires_at": jwtPart(t.ID, 1)["exp"]}, now)
 }

@@ -105,3 +105,11 @@ func GetAs(ctx context.Context, client *http.Client, address, accessToken string
 	}
 	return res.StatusCode, nil
 }
+
+// HasEmailScope reports whether the scope email can add an address to an issuer's access tokens. The other
+// issuers need a setting instead, and reject that scope with client credentials.
+func HasEmailScope(issuer string) bool {
+	host := hostOf(issuer)
+	return !IsEntraTenant(issuer) && !slices.ContainsFunc([]string{".okta.com", ".oktapreview.com", ".auth0.com", ".amazonaws.com"},
+		func(domain string) bool { return strings.HasSuffix(host, domain) })
+}

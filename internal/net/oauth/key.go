@@ -35,6 +35,7 @@ type Key struct {
 	signer crypto.Signer
 	method jwt.SigningMethod
 	id     string // the JWK's kid
+	fixed  bool   // the JWK names the algorithm
 }
 
 // ParseKey parses a private key in PEM or JWK format, with an optional certificate. Its errors include
@@ -49,7 +50,7 @@ func ParseKey(text string) (*Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	k := &Key{id: parts.id}
+	k := &Key{id: parts.id, fixed: parts.algorithm != ""}
 	var algorithms []string // the first is the default
 	switch key := parts.key.(type) {
 	case *rsa.PrivateKey:
@@ -57,9 +58,6 @@ func ParseKey(text string) (*Key, error) {
 			return nil, fmt.Errorf("the RSA key has %d bits, but must have at least %d; to create a key, run: openssl genpkey -algorithm RSA -out FILE", bits, minRSABits)
 		}
 		k.signer, algorithms = key, []string{"RS256", "RS384", "RS512", "PS256", "PS384", "PS512"}
-		if len(parts.certificates) > 0 { // as Entra ID documents
-			parts.algorithm = cmp.Or(parts.algorithm, "PS256")
-		}
 	case *ecdsa.PrivateKey:
 		k.signer, algorithms = key, map[int][]string{256: {"ES256"}, 384: {"ES384"}, 521: {"ES512"}}[key.Params().BitSize]
 	case ed25519.PrivateKey:
@@ -83,9 +81,6 @@ func ParseKey(text string) (*Key, error) {
 	}
 	return k, nil
 }
-
-// Algorithm returns the algorithm with which k signs, such as RS256.
-func (k *Key) Algorithm() string { return k.method.Alg() }
 
 // keyParts holds the unchecked contents of a key's text.
 type keyParts struct {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -74,24 +76,30 @@ func Register(ctx context.Context, at Endpoint, endpoint string, methods, scopes
 	return Client{}, registrationError(first, at.Redirect)
 }
 
-// successAsCreated makes package oauthex accept a registration with any status of success.
+// successAsCreated makes package oauthex accept a registration with any status of success. It converts other
+// responses to errors, because that package reads a reason only from HTTP 400, and Keycloak sends 403.
 type successAsCreated struct{ http.RoundTripper }
 
 func (t successAsCreated) RoundTrip(r *http.Request) (*http.Response, error) {
 	res, err := t.RoundTripper.RoundTrip(r)
-	if err == nil && res.StatusCode/100 == 2 {
-		res.StatusCode = http.StatusCreated
+	if err != nil {
+		return nil, err
 	}
-	return res, err
+	if res.StatusCode/100 == 2 {
+		res.StatusCode = http.StatusCreated
+		return res, nil
+	}
+	defer res.Body.Close()
+	body, _ := io.ReadAll(io.LimitReader(res.Body, maxResponseBytes)) // the reason is optional
+	e := failureOf(res.StatusCode, body, nil)
+	return nil, fmt.Errorf("%s (HTTP %d)", withReason(cmp.Or(e.Code, "no client was created"), e.reason), e.Status)
 }
 
 func registrationError(err error, redirect string) error {
 	reason, _, _ := strings.Cut(err.Error(), ":") // the rest can be a response with a secret
-	if rejected, ok := errors.AsType[*oauthex.ClientRegistrationError](err); ok {
-		reason = strings.TrimSuffix(rejected.ErrorCode+": "+rejected.ErrorDescription, ": ")
-	} else if _, ok := errors.AsType[*url.Error](err); ok {
+	if _, ok := errors.AsType[*url.Error](err); ok {
 		reason = Reason(err).Error()
 	}
-	return fault.New(fault.Unreachable, "cannot register the gateway with the provider: %.300s", reason).
+	return fault.New(fault.Unreachable, "cannot register the gateway with the provider: %.400s", reason).
 		WithHint("some providers accept only approved clients; create a client there with the redirect URI %s, and pass it with --client-id", redirect)
 }

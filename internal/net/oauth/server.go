@@ -90,7 +90,7 @@ func (c Callback) Code(query url.Values) (string, error) {
 	case !query.Has("iss") && c.NamesIssuer:
 		return "", fmt.Errorf("the response does not name its issuer, although %s always does", c.Issuer)
 	case query.Has("error"):
-		return "", &DeniedError{Code: query.Get("error"), Description: query.Get("error_description")}
+		return "", &DeniedError{Code: query.Get("error"), Description: providerReason(query, url.Values{"state": {c.State}})}
 	case query.Get("code") == "":
 		return "", errors.New("the response has no authorization code")
 	}
@@ -101,7 +101,7 @@ func (c Callback) Code(query url.Values) (string, error) {
 type DeniedError struct{ Code, Description string }
 
 func (e *DeniedError) Error() string {
-	return strings.TrimSuffix(fmt.Sprintf("the provider responded with %.200s: %.400s", e.Code, e.Description), ": ")
+	return withReason(fmt.Sprintf("the provider responded with %.200s", e.Code), e.Description)
 }
 
 // IsOutage reports whether the provider did not decide the request.

@@ -48,6 +48,8 @@ type Token struct {
 	IssuedType   string        // of Access after a token exchange (RFC 8693), or ""
 	Scope        string        // the granted scopes, or "" if the response does not list them
 	Lifetime     time.Duration // of Access; 0 if unknown
+
+	RefreshLifetime time.Duration // how long Refresh can stay unused; 0 if unknown or unlimited
 }
 
 // Check returns an error unless the access token can be sent as a bearer token.
@@ -69,25 +71,27 @@ func (t *Token) Check() error {
 // The client of package oauth2 is not used. It can send a refresh token twice, and it fails on
 // responses that providers send, such as an expires_in of 3600.0.
 func RequestToken(ctx context.Context, client *http.Client, endpoint string, as Client, form url.Values) (Token, error) {
+	form = maps.Clone(form)
 	status, header, body, err := post(ctx, client, endpoint, as, form)
 	if err != nil {
 		return Token{}, err
 	}
 	fields := responseFields(body)
-	if code := fields.Get("error"); status/100 != 2 || code != "" {
-		e := failureOf(status, code, body)
+	if status/100 != 2 || fields.Get("error") != "" {
+		e := failureOf(status, body, form)
 		e.temporary = e.temporary || header.Get("Retry-After") != ""
 		return Token{}, e
 	}
 	t := Token{
 		Access: fields.Get("access_token"), Type: fields.Get("token_type"), Refresh: fields.Get("refresh_token"),
 		ID: fields.Get("id_token"), IssuedType: fields.Get("issued_token_type"), Scope: fields.Get("scope"), Lifetime: lifetime(fields, time.Now()),
+		RefreshLifetime: lifetime(url.Values{"expires_in": fields["refresh_expires_in"]}, time.Now()),
 	}
 	switch {
 	case t.Access == "" && t.Refresh != "": // the grant is valid, so the next request can succeed
 		return t, &Error{Status: status, cause: causeOutage}
 	case t.Access == "":
-		return t, failureOf(status, "", body)
+		return t, failureOf(status, body, form)
 	}
 	return t, nil
 }
@@ -103,19 +107,22 @@ func errorCode(code string) string {
 // Revoke asks a provider to revoke a token (RFC 7009). hint is access_token or refresh_token.
 // ClientRejected recognizes the error for a rejected client.
 func Revoke(ctx context.Context, client *http.Client, endpoint string, as Client, token, hint string) error {
-	status, _, body, err := post(ctx, client, endpoint, as, url.Values{"token": {token}, "token_type_hint": {hint}})
-	switch {
-	case err != nil || status/100 == 2:
+	form := url.Values{"token": {token}, "token_type_hint": {hint}}
+	status, _, body, err := post(ctx, client, endpoint, as, form)
+	if err != nil || status/100 == 2 {
 		return err
-	case ClientRejected(failureOf(status, responseFields(body).Get("error"), body)):
-		return fmt.Errorf("the revocation endpoint responded with HTTP %d: %w", status, errClientRejected)
 	}
-	return fmt.Errorf("the revocation endpoint responded with HTTP %d", status)
+	e := failureOf(status, body, form)
+	text := withReason(fmt.Sprintf("the revocation endpoint responded with HTTP %d", status), e.reason)
+	if ClientRejected(e) {
+		return fmt.Errorf("%s: %w", text, errClientRejected)
+	}
+	return errors.New(text)
 }
 
-// post sends a form with client authentication, and returns the response.
+// post sends a form with client authentication, and returns the response. It adds the client's credentials
+// to form, even if a header carries them.
 func post(ctx context.Context, client *http.Client, endpoint string, as Client, form url.Values) (status int, header http.Header, body []byte, err error) {
-	form = maps.Clone(form)
 	if as.AuthMethod != AuthBasic {
 		form.Set("client_id", as.ID)
 	}
@@ -138,6 +145,7 @@ func post(ctx context.Context, client *http.Client, endpoint string, as Client, 
 	req.Header.Set("Accept", "application/json")
 	if as.AuthMethod == AuthBasic {
 		req.SetBasicAuth(url.QueryEscape(as.ID), url.QueryEscape(as.Secret))
+		form["client_secret"] = []string{as.Secret, strings.TrimPrefix(req.Header.Get("Authorization"), "Basic ")}
 	}
 	res, err := client.Do(req)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/identity/auth"
 	"github.com/mcpraft/mcpraft/server/identity/authserver"
 	"github.com/mcpraft/mcpraft/server/identity/signin"
 	"github.com/mcpraft/mcpraft/server/observability/audit"
@@ -126,10 +127,14 @@ type identityAttempt struct {
 
 func (v *visit) beginIdentity(issuer string, a identityAttempt) error {
 	address, begun, err := v.auth.BeginSignIn(v.r.Context(), issuer, v.c.PublicURL+root+"/-/callback")
-	if err == nil {
-		err = v.cookies.SaveAttempt(v.w, v.r, identityPurpose, begun.State, signin.Attempt[identityAttempt]{Begun: begun, Next: a})
-	}
 	if err != nil {
+		return err
+	}
+	return v.toIssuer(address, begun, a)
+}
+
+func (v *visit) toIssuer(address string, begun auth.Begun, a identityAttempt) error {
+	if err := v.cookies.SaveAttempt(v.w, v.r, identityPurpose, begun.State, signin.Attempt[identityAttempt]{Begun: begun, Next: a}); err != nil {
 		return err
 	}
 	return v.redirect(address)
@@ -141,17 +146,21 @@ func (v *visit) finishIdentity(a signin.Attempt[identityAttempt]) error {
 	if v.retry = a.Next.Server; r != nil {
 		v.cancel = v.c.SignIns.DenialURL(r)
 	}
+	var id auth.Identity
 	code, err := v.auth.CodeOf(v.r.URL.Query(), a.Begun)
-	if err != nil {
-		return err
+	if err == nil {
+		id, err = v.auth.FinishSignIn(ctx, a.Begun, code)
 	}
-	id, err := v.auth.FinishSignIn(ctx, a.Begun, code)
 	if err == nil {
 		err = v.checkBlocks(id.Caller, r)
 	}
 	if err != nil {
 		v.auth.DiscardTokens(ctx, a.Issuer, id)
-		return err
+		address, begun, err := v.auth.RetrySignIn(ctx, a.Begun, err)
+		if err != nil {
+			return err
+		}
+		return v.toIssuer(address, begun, a.Next)
 	}
 	v.caller = id.Caller
 	if err := v.accounts.SaveIdentity(ctx, id.Caller.Principal, id.Profile, id.Tokens, v.propose("signins.authenticate")); err != nil {

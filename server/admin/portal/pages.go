@@ -272,7 +272,7 @@ func (v *visit) change(alias string) error {
 	case "key":
 		err = v.accounts.SaveKey(ctx, t, v.r.PostFormValue("key"), v.propose("connections.connect"))
 	default:
-		return v.begin(t)
+		return v.begin(t, false)
 	}
 	if err != nil {
 		return err
@@ -288,9 +288,11 @@ func (v *visit) showChanged(alias string) error {
 	return v.redirect(v.pageOf(alias))
 }
 
-func (v *visit) begin(t *useraccount.Target) error {
+// begin starts a login. An optional login only improves a connection, so its failure is not shown.
+func (v *visit) begin(t *useraccount.Target, optional bool) error {
 	address, attempt, err := v.accounts.Begin(v.r.Context(), t, useraccount.Destination{})
 	if err == nil {
+		attempt.Optional = optional
 		err = v.cookies.SaveAttempt(v.w, v.r, attemptPurpose, attempt.State, attempt)
 	}
 	if err != nil {
@@ -322,8 +324,11 @@ func (v *visit) callback(alias string) error {
 	if useraccount.CallbackAlias(&t.Credential) != alias {
 		return fault.New(fault.Forbidden, "cannot connect to %s: the login was started by another user, or for another server", alias).WithHint("start the login again")
 	}
-	if err := v.accounts.Finish(v.r.Context(), t, &attempt, response, v.propose("connections.connect")); err != nil {
+	if err := v.accounts.Finish(v.r.Context(), t, &attempt, response, v.propose("connections.connect")); err != nil && !attempt.Optional {
 		return err
+	}
+	if attempt.ShortLived && !attempt.Optional && v.begin(t, true) == nil {
+		return nil
 	}
 	return v.showChanged(attempt.Alias)
 }

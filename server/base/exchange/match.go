@@ -68,7 +68,7 @@ func (c *Caller) matchOwn(s record.Subject) Match {
 	case s.Kind == record.SubjectClient:
 		yes = isUser && s == c.Client()
 	case s.Kind == record.SubjectGroup:
-		yes, unknown = isUser && slices.Contains(c.Groups, s.Name), c.GroupsUnknown
+		yes, unknown = isUser && InGroup(c.Groups, s.Name), c.GroupsUnknown
 	case s.Kind == record.SubjectEmail:
 		if yes = s.Name == c.Email; !yes && len(c.Addresses)+len(c.Unverified) > 0 {
 			address := s.Address()
@@ -102,7 +102,11 @@ func (c *Caller) Subjects() iter.Seq[record.Subject] {
 				return
 			}
 		}
-		for _, group := range c.Groups {
+		paths := PathsOf(c.Groups)
+		for i := range paths {
+			paths[i] += Subgroups
+		}
+		for _, group := range append(slices.Clip(c.Groups), paths...) {
 			if c.Method != methodJWT || !yield(of(record.SubjectGroup, group)) {
 				return
 			}
@@ -141,7 +145,7 @@ func (c *Caller) Doubt(subjects ...record.Subject) string {
 func (c *Caller) UserDoubt(user *Caller) string {
 	switch {
 	case c.Method == methodJWT:
-		return "restrictions apply to every group that the user's token, an earlier token or the SCIM directory lists"
+		return "restrictions apply to every group that the user's token, an earlier token or the SCIM directory lists, and to its parent groups"
 	case user.GroupsUnknown:
 		return "the groups of the API token's user are unknown, and restrictions on that user apply"
 	}

@@ -137,6 +137,8 @@ type Users interface {
 	Flush(context.Context) error
 	// Admitted is called when the credentials of a user have been verified.
 	Admitted(*exchange.Caller)
+	// NamesAddress reports whether a rule names an email address at the issuer with the given ID.
+	NamesAddress(ctx context.Context, issuer string) bool
 	// StartCheck starts a check of a user at the identity provider.
 	StartCheck(user record.Principal, maxAge time.Duration)
 	// Challenged is called for each caller that receives a step-up challenge, so that the other nodes can
@@ -239,8 +241,8 @@ func New(node Node, rules Rules, users Users, members keyring.Members, trial key
 		v.signIn = slices.Contains(c.SignIn.Issuers, i.Name)
 		a.verifiers = append(a.verifiers, v)
 	}
-	if a.servers = newServers(c.Issuers, c.HTTP); c.SignIn.Enabled() { // clients use only the first server
-		a.servers = &servers{list: []string{c.PublicURL}}
+	if a.servers = newServers(c.Issuers, c.HTTP); c.SignIn.Enabled() { // clients use the first server, unless they are configured for another
+		a.servers.list = slices.Insert(a.servers.list, 0, c.PublicURL)
 	}
 	node.Handle(opIssuerKeys.ServedBy(a.exchangeKeys))
 	return a, nil

@@ -73,6 +73,8 @@ type fakes struct {
 	scopes     func() []string
 	observe    func(fsm.Observation)
 	challenged func(Challenged)
+
+	namesAddress bool
 }
 
 func (*fakes) Raise(_, _ string)                           {}
@@ -86,6 +88,7 @@ func (f *fakes) Fresh() error                              { return f.fresh() }
 func (f *fakes) Scopes() []string                          { return f.scopes() }
 func (f *fakes) Observe(o fsm.Observation)                 { f.observe(o) }
 func (*fakes) Flush(context.Context) error                 { return nil }
+func (f *fakes) NamesAddress(context.Context, string) bool { return f.namesAddress }
 func (*fakes) Admitted(*exchange.Caller)                   {}
 func (*fakes) StartCheck(record.Principal, time.Duration)  {}
 func (f *fakes) Challenged(c Challenged)                   { f.challenged(c) }

@@ -31,7 +31,7 @@ func (b Binder) bind(view *fsm.View, u *record.User, c *exchange.Caller, stored 
 	bindGroups(c)
 	listed, err := b.bindDirectory(view, c)
 	err = cmp.Or(err, bindAddresses(view, u, c))
-	c.Inherited = withGroups(*c, append(listed, namesIn(stored)...))
+	c.Inherited = WithGroups(*c, append(listed, namesIn(stored)...))
 	if err := cmp.Or(err, b.bindInherited(view, u, c)); err != nil {
 		return err
 	}
@@ -113,10 +113,11 @@ func bindAddresses(view *fsm.View, u *record.User, c *exchange.Caller) error {
 	return nil
 }
 
-// withGroups returns the entry of Caller.Inherited that gives c the restrictions of more groups, or nil if c
-// has all of those groups.
-func withGroups(c exchange.Caller, more []string) []exchange.Caller {
-	all := slices.Compact(slices.Sorted(slices.Values(append(more, c.Groups...))))
+// WithGroups returns the entry of Caller.Inherited that gives c the restrictions of more groups, and of the
+// parents of all groups. It returns nil if c has all of those groups.
+func WithGroups(c exchange.Caller, more []string) []exchange.Caller {
+	all := append(more, c.Groups...)
+	all = slices.Compact(slices.Sorted(slices.Values(append(all, exchange.PathsOf(all)...))))
 	if len(all) <= len(c.Groups) {
 		return nil
 	}

@@ -134,3 +134,28 @@ func TestATokenForAnUnknownUserIsRestrictedAsItsCreatorFirst(t *testing.T) {
 		}
 	}
 }
+
+func TestRestrictionsCoverSubgroupsAndGrantsOnlyOnRequest(t *testing.T) {
+	i := small()
+	i.Groups, i.Claims = "groups", []string{"unit"}
+	f := newFixture(t, i)
+	token := small2JWT(t, func(f *forgery) {
+		f.claims["groups"], f.claims["unit"] = []string{"/a/b/c", "/a/d", "org/team"}, "/x/y"
+	})
+	c, err := f.Authenticate(t.Context(), "", token, "/mcp")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for want, names := range map[exchange.Match][]string{
+		exchange.Yes:     {"/a/b/c", "/a/b/c/...", "/a/b/...", "/a/...", "unit=/x/..."},
+		exchange.Unknown: {"/a", "/a/b", "unit=/x"},
+		exchange.No:      {"/", "/...", "/a/", "/a/*", "/a/**", "/b", "/a/b/c/d", "/a/b/c/d/...", "/a/b/cd", "/x", "org", "org/..."},
+	} {
+		for _, name := range names {
+			s := record.Subject{Kind: record.SubjectGroup, Issuer: c.Principal.Issuer, Name: name}
+			if got := c.Match(s); got != want || slices.Contains(slices.Collect(c.Subjects()), s) != (want == exchange.Yes) {
+				t.Errorf("%s: result %d, want %d", name, got, want)
+			}
+		}
+	}
+}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"golang.org/x/net/http/httpguts"
 )
 
 // Proxies lists the proxies that are trusted to report a client's address.
@@ -52,6 +54,16 @@ func (p Proxies) Client(r *http.Request) string {
 		}
 	}
 	return client.String()
+}
+
+// Host returns the host that the client of r has requested. A trusted proxy can report it in X-Forwarded-Host.
+func (p Proxies) Host(r *http.Request) string {
+	first, _, _ := strings.Cut(r.Header.Get("X-Forwarded-Host"), ",")
+	host := strings.TrimSpace(first)
+	if peer, ok := address(r.RemoteAddr); ok && p.has(peer) && host != "" && httpguts.ValidHostHeader(host) {
+		return host
+	}
+	return r.Host
 }
 
 func (p Proxies) has(a netip.Addr) bool {

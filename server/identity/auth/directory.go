@@ -150,7 +150,7 @@ func (i *Issuer) hasGroupOf(require []string, c *exchange.Caller) bool {
 		if i.IsGitHub() && !c.DirectoryGroups {
 			entry = strings.ToLower(entry)
 		}
-		return !isClaimEntry(entry) && slices.Contains(c.Groups, entry)
+		return !isClaimEntry(entry) && exchange.InGroup(c.Groups, entry)
 	})
 }
 

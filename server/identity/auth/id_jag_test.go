@@ -73,8 +73,8 @@ func TestAnUnadvertisedIssuerIsNoAuthorizationServer(t *testing.T) {
 		{Issuer: "https://actions.example", Audiences: []string{"gw"}, Scopes: []string{"job"}, Unadvertised: true},
 		{Issuer: "https://corp.example", Audiences: []string{"gw"}, Scopes: []string{"use"}},
 	}, nil)
-	if len(s.list) != 1 || s.list[0] != "https://corp.example" || s.scopes != "use" {
-		t.Errorf("advertised: %v with the scopes %q", s.list, s.scopes)
+	if len(s.list) != 1 || s.list[0] != "https://corp.example" || len(s.first.Scopes) != 1 || s.first.Scopes[0] != "use" {
+		t.Errorf("advertised: %v with the scopes %q", s.list, s.first.Scopes)
 	}
 }
 

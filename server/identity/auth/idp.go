@@ -76,9 +76,9 @@ func (v *verifier) metadata(ctx context.Context) (*oauth.Server, error) {
 }
 
 // identify returns the owner of the provider's tokens. nonce is "" after a refresh, and
-// before is zero at a sign-in. The error is fault.Unauthenticated or fault.Forbidden if
+// before and old, the earlier tokens, are zero at a sign-in. The error is fault.Unauthenticated or fault.Forbidden if
 // the provider does not confirm the user; any other error proves nothing.
-func (v *verifier) identify(ctx context.Context, token oauth.Token, nonce string, before record.User) (none exchange.Caller, err error) {
+func (v *verifier) identify(ctx context.Context, token, old oauth.Token, nonce string, before record.User) (none exchange.Caller, err error) {
 	formerGroups, _ := record.SplitGroups(before.Profile.Groups)
 	known, hadGroups := before.Principal, len(formerGroups) > 0
 	var c claims
@@ -89,11 +89,11 @@ func (v *verifier) identify(ctx context.Context, token oauth.Token, nonce string
 		c, err = v.idTokenClaims(ctx, token.ID, nonce)
 	}
 	denied := false
-	askedUserInfo := v.c.IsGitHub() || v.signIn && (c == nil || v.lacksClaims(c))
-	if err == nil && v.signIn && !v.c.IsGitHub() {
+	askedUserInfo := v.c.IsGitHub() || c == nil || v.absentClaims(c) != nil
+	if err == nil && !v.c.IsGitHub() {
 		c, err = v.addUserInfo(ctx, c, token.Access)
-		if denied = errors.Is(err, errNoUserInfo); denied {
-			err = nil
+		if denied = errors.Is(err, errNoUserInfo); denied || err == nil {
+			denied, err = !v.addAccessClaims(ctx, c, token.Access) || denied, nil
 		}
 	}
 	if err != nil {
@@ -111,9 +111,9 @@ func (v *verifier) identify(ctx context.Context, token oauth.Token, nonce string
 		return none, err
 	case known.Subject != "" && caller.Principal != known:
 		return none, fault.New(fault.Unauthenticated, "%s now reports another user", v.c.Name)
-	case denied && known.Subject != "" && (len(caller.ClaimedGroups) == 0 && hadGroups || !meets || lostClaim):
-		// The missing claims came from that endpoint before, so a firewall or a rate limit is at work.
-		return none, fault.New(fault.Unavailable, "cannot read the user's claims at %s: %v", v.c.Name, errNoUserInfo).WithHint("try again")
+	case denied && known.Subject != "" && (len(caller.ClaimedGroups) == 0 && hadGroups || !meets || lostClaim) && v.hasLostSource(c, old, token):
+		// The missing claims came from a source that fails now, so a firewall or a rate limit is at work.
+		return none, fault.New(fault.Unavailable, "cannot read the user's claims at %s: %v", v.c.Name, errNoUserInfo.Error()+", or its access token cannot be verified").WithHint("try again")
 	case !meets:
 		return none, v.c.errLoginRequire(&caller)
 	}
@@ -166,7 +166,7 @@ func (v *verifier) addUserInfo(ctx context.Context, c claims, accessToken string
 	if err != nil {
 		return nil, err
 	}
-	if c != nil && (server.UserInfoURL == "" || oauth.HasCompleteIDTokens(v.c.Issuer) || !v.lacksClaims(c)) {
+	if c != nil && (server.UserInfoURL == "" || oauth.HasCompleteIDTokens(v.c.Issuer) || v.absentClaims(c) == nil) {
 		return c, nil
 	}
 	if server.UserInfoURL == "" || oauth.HasCompleteIDTokens(v.c.Issuer) {
@@ -190,18 +190,61 @@ func (v *verifier) addUserInfo(ctx context.Context, c claims, accessToken string
 	return info, nil
 }
 
-// lacksClaims reports whether a claim that the configuration names is missing from c.
-func (v *verifier) lacksClaims(c claims) bool {
+// addAccessClaims adds the configured claims that c lacks from the same user's access token. Keycloak lists roles
+// only there. It returns false if the token has such a claim, but cannot be verified. The roles in an access
+// token of Entra ID can belong to another application.
+func (v *verifier) addAccessClaims(ctx context.Context, c claims, accessToken string) bool {
+	access, sub := unverifiedClaims(accessToken), c.textAt("sub")
+	found := slices.DeleteFunc(v.absentClaims(c), access.lacks)
+	if len(found) == 0 || oauth.HasCompleteIDTokens(v.c.Issuer) || access.textAt("sub") != sub && access.textAt("uid") != sub { // Okta uses uid
+		return true
+	}
+	if _, err := v.parse(ctx, accessToken); err != nil {
+		v.log.Warn("cannot read a user's claims from the access token", "issuer", v.c.Name, "claims", found, "error", err, "hint", "check auth.issuers."+v.c.Name+".methods")
+		return false
+	}
+	for _, name := range found {
+		if name != emailClaim { // only the document that has an address can verify it
+			c[name], _ = access.find(name)
+		}
+	}
+	return true
+}
+
+// hasLostSource reports whether claims are missing from c only because their source cannot be read. A claim that
+// the old tokens had, and the new tokens omit, has ended.
+func (v *verifier) hasLostSource(c claims, old, now oauth.Token) bool {
+	absent, id, access, unread := v.absentClaims(c), unverifiedClaims(old.ID), unverifiedClaims(old.Access), unverifiedClaims(now.Access)
+	return absent != nil && !slices.ContainsFunc(absent, func(name string) bool { return !(id.lacks(name) && access.lacks(name)) && unread.lacks(name) })
+}
+
+// unverifiedClaims returns the claims of a JWT, or nil for any other token.
+func unverifiedClaims(token string) (c claims) {
+	if parts := strings.Split(token, "."); len(parts) != 3 || decodeSegment(parts[1], &c) != nil {
+		return nil
+	}
+	return c
+}
+
+func (c claims) lacks(name string) bool {
+	raw, _ := c.find(name)
+	return raw == nil
+}
+
+// absentClaims returns the claims that the configuration names and c lacks, or nil.
+func (v *verifier) absentClaims(c claims) (absent []string) {
 	names := append([]string{v.c.Subject, v.c.Groups}, v.c.Claims...)
 	for _, required := range v.c.Require {
 		if name, _, isClaim := strings.Cut(required, "="); isClaim {
 			names = append(names, name)
 		}
 	}
-	return slices.ContainsFunc(names, func(name string) bool {
-		raw, _ := c.find(name)
-		return name != "" && raw == nil
-	})
+	for _, name := range names {
+		if name != "" && c.lacks(name) {
+			absent = append(absent, name)
+		}
+	}
+	return absent
 }
 
 // meets reports whether a user matches an entry of Issuer.Require or Issuer.RequireJWT.
@@ -212,7 +255,7 @@ func (v *verifier) meets(require []string, c claims, groups []string) bool {
 			required = strings.ToLower(required)
 		}
 		if !isClaim {
-			return slices.Contains(groups, required)
+			return exchange.InGroup(groups, required)
 		}
 		values, _, _ := c.texts(name, "")
 		return slices.Contains(values, value) && (name != "email" || strings.Trim(string(c["email_verified"]), `"`) == "true")
@@ -243,7 +286,7 @@ func (a *Auth) Reconfirm(ctx context.Context, user record.Principal, old oauth.T
 	if err != nil {
 		return oauth.Token{}, nil, err
 	}
-	token := old
+	token := oauth.Token{Access: old.Access}
 	if old.Refresh != "" {
 		form := url.Values{"grant_type": {"refresh_token"}, "refresh_token": {old.Refresh}}
 		oauth.AdaptSignInRefresh(form, v.c.Issuer, v.c.LoginScopes)
@@ -251,7 +294,7 @@ func (a *Auth) Reconfirm(ctx context.Context, user record.Principal, old oauth.T
 			return token, nil, err
 		}
 	}
-	caller, err := v.identify(ctx, token, "", a.storedUser(ctx, user))
+	caller, err := v.identify(ctx, token, old, "", a.storedUser(ctx, user))
 	var profile record.Profile
 	if err == nil {
 		profile, _, err = a.admitLogin(ctx, &caller)

@@ -167,7 +167,7 @@ func CheckLoginAt(ctx context.Context, i Issuer, publicURL string) (warnings []s
 			WithHint("sign in to find out; if that fails, check client_id and %s under auth.issuers.%s.login", i.Login.setting(), i.Name).
 			WithDetail(oauth.DetailInconclusive, "true")
 	case oauth.ClientRejected(err):
-		return nil, fault.New(fault.Unauthenticated, "issuer %s rejects the client %s", i.Name, i.Login.ClientID).
+		return nil, fault.New(fault.Unauthenticated, "issuer %s rejects the client %s: %v", i.Name, i.Login.ClientID, err).
 			WithHint("check client_id and %s under auth.issuers.%s.login, and the client's redirect URIs", i.Login.setting(), i.Name)
 	case !oauth.ClientAccepted(err):
 		return nil, fault.New(fault.Unavailable, "cannot reach the token endpoint of issuer %s: %v", i.Name, oauth.Reason(err))

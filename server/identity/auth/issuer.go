@@ -58,6 +58,9 @@ type Issuer struct {
 	// JWKSAllowHTTP allows a JWKS URL without TLS on any host. The network must then protect the
 	// keys: anyone who can change the response can sign tokens.
 	JWKSAllowHTTP bool
+	// JWKSTokenFile holds a bearer token for JWKS, and JWKSCAFile the only CAs that are trusted there. Both are
+	// optional, and each fetch reads them.
+	JWKSTokenFile, JWKSCAFile string
 
 	// Groups is the claim that lists a user's groups, as an exact name or a path such as
 	// realm_access.roles. If empty, no groups claim is read.

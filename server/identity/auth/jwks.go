@@ -2,6 +2,7 @@ package auth
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -19,6 +20,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/net/oauth"
 	"github.com/mcpraft/mcpraft/internal/net/outbound"
 	"github.com/mcpraft/mcpraft/internal/text/redact"
+	"github.com/mcpraft/mcpraft/internal/text/savedfile"
 	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
@@ -46,6 +48,8 @@ type remoteKeys struct {
 	seen    func(time.Time)
 	alarm   *issuerAlarm
 
+	tokenFile, caFile string // see Issuer.JWKSTokenFile
+
 	discover func(context.Context) (*oauth.Server, error) // finds the URL if url is empty
 
 	flight   singleflight.Group
@@ -71,7 +75,7 @@ func newRemoteKeys(i Issuer, client *http.Client, log *slog.Logger) (*remoteKeys
 	set, err := newKeySet(nil)
 	none := &keyRecord{Source: hashOf(i.Issuer, i.JWKS)}
 	r := &remoteKeys{
-		keySet: set, issuer: i.Name, url: i.JWKS, client: client, log: log,
+		keySet: set, issuer: i.Name, url: i.JWKS, client: client, log: log, tokenFile: i.JWKSTokenFile, caFile: i.JWKSCAFile,
 		changed: func() {}, seen: func(time.Time) {}, alarm: &issuerAlarm{},
 		unknown: rate.NewLimiter(rate.Every(minRefreshInterval), 1),
 		loaded:  newLatch(), attempted: newLatch(), confirmed: newLatch(),
@@ -202,8 +206,20 @@ func (r *remoteKeys) outlook() string {
 	return "its known keys expire at " + time.UnixMilli(r.active.Fetched).Add(maxStaleKeys).UTC().Format(time.RFC3339)
 }
 
-func (r *remoteKeys) download(ctx context.Context) ([]byte, error) {
-	address := r.url
+func (r *remoteKeys) download(ctx context.Context) (_ []byte, err error) {
+	address, client, token := r.url, r.client, ""
+	if r.tokenFile != "" {
+		if token, err = oauth.TokenFile(r.tokenFile).Read(); err != nil {
+			return nil, fmt.Errorf("jwks_token_file: %w", err)
+		}
+	}
+	if r.caFile != "" {
+		roots := x509.NewCertPool()
+		if err := savedfile.Trust(roots, r.caFile); err != nil {
+			return nil, fmt.Errorf("jwks_ca_file: %w", err)
+		}
+		client = oauth.NewHTTPClient(outbound.NewTransport(nil).WithRoots(roots))
+	}
 	if address == "" {
 		server, err := r.discover(ctx)
 		if err != nil {
@@ -214,7 +230,7 @@ func (r *remoteKeys) download(ctx context.Context) ([]byte, error) {
 		}
 		address = server.KeysURL
 	}
-	return get(ctx, r.client, address)
+	return get(ctx, client, address, token)
 }
 
 // record returns the latest record, which is never modified.
@@ -272,8 +288,8 @@ func newClient() *http.Client {
 	}
 }
 
-// get fetches a document of at most maxKeySetBytes within fetchTimeout.
-func get(ctx context.Context, client *http.Client, url string) ([]byte, error) {
+// get fetches a document of at most maxKeySetBytes within fetchTimeout. token can be empty.
+func get(ctx context.Context, client *http.Client, url, token string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	q, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
@@ -282,6 +298,9 @@ func get(ctx context.Context, client *http.Client, url string) ([]byte, error) {
 	}
 	q.Header.Set("Accept", "application/json, application/jwk-set+json")
 	q.Header.Set("User-Agent", "mcpraft")
+	if token != "" {
+		q.Header.Set("Authorization", "Bearer "+token)
+	}
 	answer, err := client.Do(q)
 	if err != nil {
 		return nil, outbound.Cause(err)

@@ -47,6 +47,7 @@ type Begun struct {
 
 	IssuerURL   string // the expected iss parameter of the response (RFC 9207)
 	NamesIssuer bool   // the issuer always sends that parameter
+	Offline     bool   `json:",omitempty"` // the request has the scope offline_access
 }
 
 // Logins returns the names of the issuers at which a browser can sign in.
@@ -74,6 +75,15 @@ func (a *Auth) BeginSignIn(ctx context.Context, issuer, redirect string) (addres
 	return a.begin(ctx, issuer, redirect, true)
 }
 
+// RetrySignIn begins b again without the scope offline_access, if the issuer may have withheld that scope.
+// Otherwise it returns failure, the error of b.
+func (a *Auth) RetrySignIn(ctx context.Context, b Begun, failure error) (address string, _ Begun, err error) {
+	if !b.Offline || !oauth.WithholdsOfflineAccess(failure) {
+		return "", b, failure
+	}
+	return a.begin(ctx, b.Issuer, b.Redirect, false)
+}
+
 func (a *Auth) begin(ctx context.Context, issuer, redirect string, offline bool) (address string, b Begun, err error) {
 	v, err := a.loginAt(issuer)
 	if err != nil {
@@ -95,6 +105,7 @@ func (a *Auth) begin(ctx context.Context, issuer, redirect string, offline bool)
 		p.Scopes = append([]string{"read:org"}, v.c.LoginScopes...)
 	case offline:
 		p = oauth.SignInProvider(server, v.c.LoginScopes)
+		b.Offline = slices.Contains(p.Scopes, oauth.OfflineAccess)
 	case v.signIn || len(v.c.Require) > 0: // the user must get the same claims as at a sign-in
 		p.Scopes = slices.DeleteFunc(oauth.SignInProvider(server, v.c.LoginScopes).Scopes, func(scope string) bool { return scope == "offline_access" })
 	case slices.Contains(server.Scopes, "email") && !slices.Contains(p.Scopes, "email"):
@@ -118,7 +129,8 @@ func (a *Auth) CodeOf(query url.Values, b Begun) (string, error) {
 	code, err := oauth.Callback{State: b.State, Issuer: b.IssuerURL, NamesIssuer: b.NamesIssuer}.Code(query)
 	if denied, ok := errors.AsType[*oauth.DeniedError](err); ok {
 		a.report(Attempt{Issuer: b.Issuer, Failure: FailureDenied, Detail: errorCode.FindString(denied.Code)})
-		return "", fault.New(fault.Unauthenticated, "%s denied the sign-in: %.200s", b.Issuer, denied.Code).WithHint("%.400s", denied.Description)
+		a.log.Warn("sign-in denied", "issuer", b.Issuer, "reason", err)
+		return "", fault.New(fault.Unauthenticated, "%s denied the sign-in: %w", b.Issuer, err).WithHint("sign in again; if that fails, ask the administrator of %s", b.Issuer)
 	}
 	if err != nil {
 		a.report(Attempt{Issuer: b.Issuer, Failure: FailureOther, Detail: err.Error()})
@@ -149,15 +161,16 @@ func (a *Auth) FinishSignIn(ctx context.Context, b Begun, code string) (id Ident
 			kind = fault.Unauthenticated
 		}
 		failure := map[fault.Kind]string{fault.Unavailable: FailureProvider, fault.Unauthenticated: FailureCode}[kind]
+		check := "the provider's settings for the client under auth.issuers." + v.c.Name + ".login"
 		if oauth.ClientRejected(err) {
-			failure = FailureClient
+			failure, check = FailureClient, "client_id and "+v.c.Login.setting()+" under auth.issuers."+v.c.Name+".login"
 		}
-		a.report(Attempt{Issuer: v.c.Name, Failure: failure})
-		return id, fault.New(kind, "issuer %s did not confirm your identity: %w", v.c.Name, err).
-			WithHint("sign in again; if that fails, check client_id and %s under auth.issuers.%s.login", v.c.Login.setting(), v.c.Name)
+		a.report(Attempt{Issuer: v.c.Name, Failure: failure, Detail: oauth.Reason(err).Error()})
+		a.log.Warn("sign-in failed", "issuer", v.c.Name, "reason", oauth.Reason(err))
+		return id, fault.New(kind, "issuer %s did not confirm your identity: %w", v.c.Name, err).WithHint("sign in again; if that fails, check %s", check)
 	}
 	var issued issuance
-	if id.Caller, err = v.identify(ctx, id.Tokens, b.Nonce, record.User{}); err == nil {
+	if id.Caller, err = v.identify(ctx, id.Tokens, oauth.Token{}, b.Nonce, record.User{}); err == nil {
 		id.Profile, issued, err = a.admitLogin(ctx, &id.Caller)
 	}
 	if a.observeSignIn(v.c.Name, err); err == nil {

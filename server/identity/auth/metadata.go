@@ -39,7 +39,7 @@ func (a *Auth) Challenge(r *http.Request, err error) string {
 	}
 	e := fault.As(err)
 	challenge := "Bearer "
-	scope := a.servers.scopes
+	scope := strings.Join(a.scopes(r.Context(), a.c.SignIn.Enabled() && len(a.servers.first.Scopes) > 0), " ")
 	switch {
 	case e != nil && e.Kind == fault.Forbidden:
 		challenge += `error="insufficient_scope", `
@@ -161,7 +161,7 @@ func (a *Auth) document(r *http.Request) ([]byte, error) {
 	}
 	route := weburl.Strip(path, weburl.Prefix(a.c.PublicURL), func(string) bool { return false })
 	if of, ok := strings.CutPrefix(route, resourcePath); ok && isResource(a.unprefixed(of)) {
-		return a.resource(a.unprefixed(of))
+		return a.resource(r.Context(), a.unprefixed(of))
 	}
 	if of, ok := strings.CutPrefix(route, serverPath); ok && isResource(a.unprefixed(of)) {
 		if a.c.SignIn.Enabled() {
@@ -184,31 +184,44 @@ func IsForMCP(public, audience string) bool {
 // endpoints.
 func isResource(path string) bool { return path == "" || endpoint(path) != "" }
 
-// resource returns the resource metadata for the endpoint at path, or for the gateway if path is
-// "".
-func (a *Auth) resource(path string) ([]byte, error) {
-	scopes := strings.Fields(a.servers.scopes)
-	for _, scope := range a.rules.Scopes() {
+// scopes returns the scopes that a client should request. With ofGrants, it adds the scopes that grants require.
+// The scopes of the first issuer remain with SignIn, which ignores them, because agents request them there.
+func (a *Auth) scopes(ctx context.Context, ofGrants bool) []string {
+	first, signIn := &a.servers.first, a.c.SignIn.Enabled()
+	var more []string
+	if ofGrants {
+		more = a.rules.Scopes()
+	}
+	if signIn {
+		more = a.Approvable(more)
+	} else if oauth.HasEmailScope(first.Issuer) && a.users.NamesAddress(ctx, first.PrincipalIssuer()) {
+		more = append([]string{emailClaim}, more...)
+	}
+	scopes := slices.Clone(first.Scopes)
+	for _, scope := range more {
 		if !slices.Contains(scopes, scope) {
 			scopes = append(scopes, scope)
 		}
 	}
-	if a.c.SignIn.Enabled() {
-		scopes = a.Approvable(scopes)
-	}
+	return scopes
+}
+
+// resource returns the resource metadata for the endpoint at path, or for the gateway if path is
+// "".
+func (a *Auth) resource(ctx context.Context, path string) ([]byte, error) {
 	return strictjson.Marshal(struct {
 		Resource string   `json:"resource"`
 		Servers  []string `json:"authorization_servers"`
 		Scopes   []string `json:"scopes_supported,omitempty"`
 		Methods  []string `json:"bearer_methods_supported"`
 		Name     string   `json:"resource_name"`
-	}{a.c.PublicURL + path, a.servers.list, scopes, []string{"header"}, "mcpraft"})
+	}{a.c.PublicURL + path, a.servers.list, a.scopes(ctx, true), []string{"header"}, "mcpraft"})
 }
 
 // servers holds the issuers that are advertised to clients as authorization servers.
 type servers struct {
 	list   []string // issuer URLs
-	scopes string   // scopes that the first issuer requires
+	first  Issuer   // zero if only the gateway is a server
 	client *http.Client
 
 	mu    sync.Mutex // held during a fetch, so that other requests wait for it
@@ -224,7 +237,7 @@ func newServers(issuers []Issuer, client *http.Client) *servers {
 			continue
 		}
 		if len(s.list) == 0 {
-			s.scopes = strings.Join(i.Scopes, " ")
+			s.first = i
 		}
 		s.list = append(s.list, i.Issuer)
 	}
@@ -259,7 +272,7 @@ func (s *servers) fetch(ctx context.Context) (text []byte, err error) {
 }
 
 func (s *servers) get(ctx context.Context, issuer, at string) ([]byte, error) {
-	text, err := get(ctx, s.client, at)
+	text, err := get(ctx, s.client, at, "")
 	if err != nil {
 		return nil, err
 	}

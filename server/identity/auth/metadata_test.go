@@ -141,3 +141,43 @@ func TestOldClientsGetACopyOfTheServersMetadata(t *testing.T) {
 		}
 	}
 }
+
+func TestClientsAreAskedForTheAddressWhileARuleNamesOne(t *testing.T) {
+	entra := corp(t)
+	entra.Issuer = "https://login.microsoftonline.com/tenant/v2.0"
+	for want, i := range map[string]Issuer{"mcp:use email": corp(t), "mcp:use": entra} {
+		f := newFixture(t, i)
+		f.fakes().namesAddress = true
+		challenge, metadata := f.Challenge(httptest.NewRequest(http.MethodPost, "/mcp", nil), nil), ask(f.Auth, http.MethodGet, resourcePath).Body.String()
+		if !strings.HasSuffix(challenge, `scope="`+want+`"`) || !strings.Contains(metadata, `["`+strings.ReplaceAll(want, " ", `","`)+`"]`) {
+			t.Errorf("%s: %s %s", i.Issuer, challenge, metadata)
+		}
+	}
+}
+
+func TestSignInHidesNoIssuerFromAgents(t *testing.T) {
+	i := corp(t)
+	i.Login.ClientID = "gateway"
+	f := newFixture(t, i)
+	f.c.SignIn.Issuers = []string{i.Name}
+	a, err := newAuth(f.replica, Config{Options: f.c.Options})
+	if err != nil {
+		t.Fatal(err)
+	}
+	challenge, metadata := a.Challenge(httptest.NewRequest(http.MethodPost, "/mcp", nil), nil), ask(a, http.MethodGet, resourcePath).Body.String()
+	if !strings.HasSuffix(challenge, `scope="mcp:use"`) || !strings.Contains(metadata, `["https://mcp.example.org","`+i.Issuer+`"],"scopes_supported":["mcp:use"]`) {
+		t.Errorf("%s %s", challenge, metadata)
+	}
+}
+
+func TestOnlyATrustedProxyReportsTheHost(t *testing.T) {
+	proxy, _ := ParseProxy("10.0.0.1")
+	for _, test := range [][3]string{
+		{"10.0.0.1:9", "admin.example:8443, inner", "admin.example:8443"}, {"10.0.0.2:9", "admin.example", "node"}, {"10.0.0.1:9", "", "node"}, {"10.0.0.1:9", "a/b", "node"},
+	} {
+		r := &http.Request{Host: "node", RemoteAddr: test[0], Header: http.Header{"X-Forwarded-Host": {test[1]}}}
+		if got := (Proxies{proxy}).Host(r); got != test[2] {
+			t.Errorf("%q: %s", test, got)
+		}
+	}
+}

@@ -143,6 +143,7 @@ func (authFakes) Lockout(c *exchange.Caller) exchange.Lockout { return c.Lockout
 func (authFakes) Fresh() error                                { return nil }
 func (authFakes) Scopes() []string                            { return nil }
 func (authFakes) Flush(context.Context) error                 { return nil }
+func (authFakes) NamesAddress(context.Context, string) bool   { return false }
 func (authFakes) Admitted(*exchange.Caller)                   {}
 func (authFakes) StartCheck(record.Principal, time.Duration)  {}
 func (authFakes) Challenged(auth.Challenged)                  {}

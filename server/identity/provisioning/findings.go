@@ -210,7 +210,7 @@ func (s *search) reviewGroups(i *auth.Issuer, rules []fsm.RuleSubject) error {
 	}
 	var missing []string
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		if exists, err := s.hasGroup(i, name); err != nil {
+		if exists, err := s.hasGroup(i, strings.TrimSuffix(name, exchange.Subgroups)); err != nil {
 			return err
 		} else if !exists {
 			missing = append(missing, fmt.Sprintf("%q", name))

@@ -1,6 +1,7 @@
 package users
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,7 +15,8 @@ import (
 )
 
 const (
-	// AlarmUnknown is raised while users have unknown groups, or unverified addresses that rules name.
+	// AlarmUnknown is raised while users have unknown groups, or while rules name addresses that are
+	// unverified or missing.
 	AlarmUnknown = "identity_unknown"
 	// AlarmRejected is raised while API tokens work although the identity provider has rejected a creator.
 	AlarmRejected = "rejected_user_tokens"
@@ -30,6 +32,7 @@ const (
 // A doubt holds the unknown facts of a user's latest credentials.
 type doubt struct {
 	groups    bool
+	noAddress bool // of a person
 	addresses []record.Hash
 	at        time.Time
 }
@@ -39,14 +42,41 @@ func (d *Directory) Admitted(c *exchange.Caller) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	old, had := d.doubts[c.Principal]
-	if !c.GroupsUnknown && len(c.Unverified) == 0 {
+	noAddress := len(c.Addresses)+len(c.Unverified) == 0 && !isService(c)
+	if !c.GroupsUnknown && len(c.Unverified) == 0 && !noAddress {
 		delete(d.doubts, c.Principal)
-	} else if had || len(d.doubts) < maxDoubts {
-		d.doubts[c.Principal] = doubt{c.GroupsUnknown, c.Unverified, time.Now()}
+	} else if had || len(d.doubts) < maxDoubts/2 || len(d.doubts) < maxDoubts && (c.GroupsUnknown || !noAddress) { // many issuers send no address
+		d.doubts[c.Principal] = doubt{c.GroupsUnknown, noAddress, c.Unverified, time.Now()}
 	}
-	if now := d.doubts[c.Principal]; now.groups != old.groups || !slices.Equal(now.addresses, old.addresses) {
+	if now := d.doubts[c.Principal]; now.groups != old.groups || now.noAddress != old.noAddress || !slices.Equal(now.addresses, old.addresses) {
 		wait.Wake(d.stale)
 	}
+}
+
+// isService reports whether c has a token from client credentials, as RFC 9068, Auth0 and Keycloak mark it.
+func isService(c *exchange.Caller) bool {
+	return strings.TrimSuffix(c.Principal.Subject, "@clients") == c.ClientID ||
+		c.Identity != nil && strings.EqualFold(c.Identity.Username, "service-account-"+c.ClientID)
+}
+
+// NamesAddress reports whether a rule names an email address at an issuer. It reads the rules only after a change.
+func (d *Directory) NamesAddress(ctx context.Context, issuer string) bool {
+	d.named.Lock()
+	defer d.named.Unlock()
+	if !d.named.current.Swap(true) {
+		d.named.issuers = make(map[string]bool)
+		if d.read(context.WithoutCancel(ctx), func(view *fsm.View) error {
+			subjects, err := view.RuleSubjects(0)
+			for _, s := range subjects {
+				d.named.issuers[s.Issuer] = d.named.issuers[s.Issuer] || s.Kind == record.SubjectEmail
+			}
+			return err
+		}) != nil {
+			d.named.current.Store(false)
+			return true
+		}
+	}
+	return d.named.issuers[issuer]
 }
 
 // checkIdentities updates AlarmUnknown and AlarmRejected.
@@ -61,12 +91,15 @@ func (d *Directory) checkIdentities(view *fsm.View) error {
 }
 
 func (d *Directory) reportDoubts(view *fsm.View) error {
-	withoutGroups, unverified := make(map[string]int), make(map[record.Hash]bool)
+	withoutGroups, withoutAddress, unverified := make(map[string]int), make(map[string]int), make(map[record.Hash]bool)
 	d.mu.Lock()
 	maps.DeleteFunc(d.doubts, func(_ record.Principal, one doubt) bool { return time.Since(one.at) > doubtAge })
 	for user, one := range d.doubts {
 		if one.groups {
 			withoutGroups[user.Issuer]++
+		}
+		if one.noAddress {
+			withoutAddress[user.Issuer]++
 		}
 		for _, address := range one.addresses {
 			unverified[address] = true
@@ -94,6 +127,10 @@ func (d *Directory) reportDoubts(view *fsm.View) error {
 		if n := rules[d.c.Issuers[name]]; n > 0 {
 			problems = append(problems, fmt.Sprintf("rules name email addresses that issuer %[1]s has not verified (%[2]d), so restrictions match them and grants do not: "+
 				"let it send email_verified (Entra ID: xms_edov), or set auth.issuers.%[1]s.trust_email if users cannot choose their address", name, n))
+		}
+		if n := withoutAddress[d.c.Issuers[name]]; n > 0 && d.NamesAddress(context.Background(), d.c.Issuers[name]) {
+			problems = append(problems, fmt.Sprintf("rules name email addresses, but issuer %[1]s has sent no address for some users (%[2]d), so no block, guardrail or grant by address reaches them: "+
+				"let it send the claim email to every client (Keycloak: the mappers of the client scope email), or name these users by their IDs", name, n))
 		}
 	}
 	d.setAlarm(AlarmUnknown, problems)

@@ -19,6 +19,10 @@ func TestAnAlarmNamesTheSettingForAnUnknownFact(t *testing.T) {
 		caller exchange.Caller
 		want   string
 	}{
+		{exchange.Caller{}, "has sent no address"},
+		{exchange.Caller{ClientID: "bob"}, ""},
+		{exchange.Caller{ClientID: "Agent", Identity: &record.Identity{Username: "service-account-agent"}}, ""},
+		{exchange.Caller{Addresses: []record.Hash{{1}}}, ""},
 		{exchange.Caller{GroupsUnknown: true}, "auth.issuers.corp.claims.groups"},
 		{exchange.Caller{Unverified: []record.Hash{record.AddressOf(issuer, "bob@example.org")}}, "auth.issuers.corp.trust_email"},
 		{exchange.Caller{Unverified: []record.Hash{record.AddressOf(issuer, "unnamed@example.org")}}, ""},
@@ -29,6 +33,16 @@ func TestAnAlarmNamesTheSettingForAnUnknownFact(t *testing.T) {
 		if got := raised[AlarmUnknown]; err != nil || !strings.Contains(got, test.want) || (got == "") != (test.want == "") {
 			t.Errorf("alarm %q, want %q; %v", got, test.want, err)
 		}
+	}
+}
+
+func TestNamesAddressFollowsTheRules(t *testing.T) {
+	d, replica, _ := newDirectory(t)
+	replica.Watch(d.Changed)
+	before := d.NamesAddress(t.Context(), issuer)
+	replica.Must(t, node, &fsm.ChangeAccess{PutBlocks: []record.Block{{Subject: "email:" + issuer + "#bob@example.org"}}})
+	if before || !d.NamesAddress(t.Context(), issuer) || d.NamesAddress(t.Context(), "https://other.example") {
+		t.Error("only the issuer of the block has a rule by address")
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -61,6 +62,12 @@ type Directory struct {
 	index map[queueKey]int  // into queue
 
 	doubts map[record.Principal]doubt
+
+	named struct { // the cache of NamesAddress
+		sync.Mutex
+		current atomic.Bool
+		issuers map[string]bool
+	}
 }
 
 // A queueKey includes the address, so that a rename does not hide the previous address from its rules.
@@ -111,6 +118,11 @@ func (d *Directory) Observe(o fsm.Observation) {
 
 // Changed processes state changes from this replica (see raftnode.Node.Watch). It does not block.
 func (d *Directory) Changed(changes []fsm.Change) {
+	if slices.ContainsFunc(changes, func(c fsm.Change) bool {
+		return slices.Contains([]fsm.ChangeKind{fsm.ChangedAccess, fsm.ChangedObject, fsm.ChangedLimit, fsm.ChangedAudit, fsm.ChangedAll}, c.Kind)
+	}) {
+		d.named.current.Store(false)
+	}
 	if slices.ContainsFunc(changes, func(c fsm.Change) bool {
 		return c.Kind == fsm.ChangedAccess || c.Kind == fsm.ChangedIssuer || c.Kind == fsm.ChangedAll
 	}) {

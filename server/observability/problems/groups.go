@@ -19,10 +19,11 @@ const (
 	minLeavers = 3   // for a group that still has members
 )
 
-// Groups finds the granted groups that have lost their members. The zero value is ready for concurrent use.
+// Groups finds the granted groups that have lost their members, and the claims that never arrive. The zero value is ready for concurrent use.
 type Groups struct {
 	mu      sync.Mutex // held during a scan, so that concurrent requests share it
 	emptied map[record.Subject]record.LogTime
+	sent    map[string]map[string]bool // the claims that have arrived, by the ID of each issuer that has users
 	until   time.Time
 }
 
@@ -38,7 +39,7 @@ func (g *Groups) Problems(view *fsm.View, binder auth.Binder, grants []record.Gr
 		if issuer.HasDirectoryGroups() && !issuer.IsClaimValue(group.Name) {
 			at, err = emptiedInDirectory(view, issuer, group.Name)
 		} else {
-			at, err = g.emptiedAt(view, group)
+			at, err = g.emptiedAt(view, binder, group)
 		}
 		if err != nil {
 			return nil, err
@@ -78,27 +79,59 @@ func emptiedInDirectory(view *fsm.View, issuer *auth.Issuer, name string) (at re
 }
 
 // emptiedAt returns when the tokens of its users stopped listing a group, or 0.
-func (g *Groups) emptiedAt(view *fsm.View, group record.Subject) (record.LogTime, error) {
+func (g *Groups) emptiedAt(view *fsm.View, binder auth.Binder, group record.Subject) (record.LogTime, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if began := time.Now(); !began.Before(g.until) {
-		emptied, err := scanGroups(view)
-		if err != nil {
-			return 0, err
-		}
-		g.emptied, g.until = emptied, time.Now().Add(scanShare*time.Since(began))
-	}
-	return g.emptied[group], nil
+	err := g.scan(view, binder)
+	return g.emptied[group], err
 }
 
-// scanGroups returns the groups that have lost their members. The groups of a user who does not return are never
-// updated, so a group also counts if most of its users have left it since any other member was last seen.
-func scanGroups(view *fsm.View) (map[record.Subject]record.LogTime, error) {
+// AbsentClaims returns an entry for each expected claim in which an issuer has sent no value for any of its users.
+func (g *Groups) AbsentClaims(view *fsm.View, binder auth.Binder) (list []adminapi.Problem, err error) {
+	if len(binder) == 0 {
+		return nil, nil
+	}
+	rules, err := view.RuleSubjects(0)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, issuer := range binder {
+		for _, claim := range issuer.ExpectedClaims(rules) {
+			if err = cmp.Or(err, g.scan(view, binder)); err != nil {
+				return nil, err
+			}
+			if sent := g.sent[issuer.PrincipalIssuer()]; sent != nil && !sent[claim] && claim != "email" { // an alarm reports missing addresses
+				list = append(list, adminapi.Problem{
+					Level: adminapi.ProblemWarn, Kind: adminapi.ProblemClaimAbsent,
+					Text:     fmt.Sprintf("issuer %s has sent no value in the claim %s for any user, so the rules that need it reach nobody", issuer.Name, claim),
+					NextStep: fmt.Sprintf("Add the claim at the provider (%s), or correct auth.issuers.%s.claims", auth.ClaimSettings, issuer.Name),
+				})
+			}
+		}
+	}
+	return list, err
+}
+
+// scan updates g, unless it is recent. The caller holds mu. The groups of a user who does not return are never
+// updated, so a group also counts as emptied if most of its users have left it since any other member was last seen.
+func (g *Groups) scan(view *fsm.View, binder auth.Binder) error {
+	began, sent := time.Now(), make(map[string]map[string]bool)
+	if began.Before(g.until) {
+		return nil
+	}
 	left, members, lastSeen := make(map[record.Subject][]record.LogTime), make(map[record.Subject]int), make(map[record.Subject]record.LogTime)
 	for m, err := range view.SearchUsers(0, "", "") {
 		seen, unread := view.Presence(0, m.User)
-		if err = cmp.Or(err, unread); err != nil {
-			return nil, err
+		u, unknown := view.UserOrNew(0, m.User)
+		if err = cmp.Or(err, unread, unknown); err != nil {
+			return err
+		}
+		if issuer := binder.Issuer(m.User.Issuer); issuer != nil && u.Known() && u.Erased == 0 {
+			if sent[m.User.Issuer] == nil {
+				sent[m.User.Issuer] = make(map[string]bool)
+			}
+			for _, claim := range issuer.ArrivedClaims(&u, &seen) {
+				sent[m.User.Issuer][claim] = true
+			}
 		}
 		group := record.Subject{Kind: record.SubjectGroup, Issuer: m.User.Issuer}
 		for _, group.Name = range seen.Groups {
@@ -116,5 +149,6 @@ func scanGroups(view *fsm.View) (map[record.Subject]record.LogTime, error) {
 			emptied[group] = slices.Max(times)
 		}
 	}
-	return emptied, nil
+	g.emptied, g.sent, g.until = emptied, sent, time.Now().Add(scanShare*time.Since(began))
+	return nil
 }

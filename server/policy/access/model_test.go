@@ -107,7 +107,9 @@ func (m *plainRules) may(c *exchange.Caller, a plainAct) bool {
 	}
 	return slices.ContainsFunc(m.grants, func(g record.Grant) bool {
 		is := g.Subject == "anyone" || g.Subject == user(c.Principal.Subject) || g.Subject == "issuer:"+issuer || g.Subject == "client:"+issuer+"#"+c.ClientID ||
-			slices.ContainsFunc(c.Groups, func(name string) bool { return g.Subject == group(name) })
+			slices.ContainsFunc(c.Groups, func(name string) bool {
+				return g.Subject == group(name) || g.Subject == group("/a/...") && (name == "/a" || name == "/a/b")
+			})
 		return is && !slices.ContainsFunc(g.Scopes, func(s string) bool { return !slices.Contains(c.Scopes, s) }) && m.allows(c, a, g.Held())
 	})
 }
@@ -152,7 +154,7 @@ func TestTheCompiledRulesDecideAsTheirDefinition(t *testing.T) {
 			}
 			m.roles, names = append(m.roles, r), append(names, r.Name, r.Name)
 		}
-		subjects := []string{"anyone", user("u1"), user("u2"), group("g1"), group("g2"), "issuer:" + issuer, "client:" + issuer + "#desk"}
+		subjects := []string{"anyone", user("u1"), user("u2"), group("g1"), group("g2"), group("/a"), group("/a/..."), "issuer:" + issuer, "client:" + issuer + "#desk"}
 		given := make(map[string]bool)
 		for range rapid.IntRange(0, 6).Draw(rt, "grants") {
 			g := record.Grant{Subject: rapid.SampledFrom(subjects).Draw(rt, "subject"), Role: rapid.SampledFrom(names).Draw(rt, "role")}
@@ -169,7 +171,7 @@ func TestTheCompiledRulesDecideAsTheirDefinition(t *testing.T) {
 			fewer = policyWith(t, m.roles, m.grants[1:])
 		}
 		for range 50 {
-			c := *person(rapid.SampledFrom([]string{"u1", "u2", "u3"}).Draw(rt, "user"), some(rt, []string{"g1", "g2"}, 2, "groups")...)
+			c := *person(rapid.SampledFrom([]string{"u1", "u2", "u3"}).Draw(rt, "user"), some(rt, []string{"g1", "g2", "/a", "/a/b", "/ab"}, 3, "groups")...)
 			c.Scopes = some(rt, []string{"s1", "s2"}, 2, "has scopes")
 			if rapid.IntRange(0, 4).Draw(rt, "token") == 0 {
 				c.Method = "token"

@@ -126,7 +126,7 @@ func (c *Credentials) request(ctx context.Context, rec *record.Credential) (acce
 		token, err = c.requestToken(ctx, rec, as, methods, form)
 	}
 	if err != nil {
-		return "", ends, rejectionOf(err, rec, as)
+		return "", ends, rejectionOf(err, rec)
 	}
 	if err := token.Check(); err != nil {
 		return "", ends, fault.New(fault.Unreachable, "%v", err)
@@ -134,9 +134,8 @@ func (c *Credentials) request(ctx context.Context, rec *record.Credential) (acce
 	return token.Access, usedUntil(asked, token.Lifetime), nil
 }
 
-// rejectionOf converts the error from a token request to an error with a hint. It omits the
-// response body, which could echo the request.
-func rejectionOf(err error, rec *record.Credential, as oauth.Client) error {
+// rejectionOf converts the error from a token request to an error with a hint.
+func rejectionOf(err error, rec *record.Credential) error {
 	if errors.Is(err, oauth.ErrNoAssertion) {
 		return fault.New(fault.Unavailable, "%v", err).WithHint("an administrator can check the token file with mcpraft doctor on every node")
 	}
@@ -149,7 +148,7 @@ func rejectionOf(err error, rec *record.Credential, as oauth.Client) error {
 	case "":
 		return refused.WithHint("check its address: mcpraft credentials show %s", rec.Name)
 	case "invalid_client":
-		return refused.WithHint("check the client ID %q and %s", rec.ClientID, proofHint(rec, as))
+		return refused.WithHint("check the client ID %q and %s", rec.ClientID, proofHint(rec))
 	case "invalid_scope":
 		return refused.WithHint("check the scopes: %q", rec.Scopes)
 	case "access_denied", "invalid_target":
@@ -160,11 +159,8 @@ func rejectionOf(err error, rec *record.Credential, as oauth.Client) error {
 }
 
 // proofHint names what to check if the endpoint rejects the client of rec.
-func proofHint(rec *record.Credential, as oauth.Client) string {
-	check := "that the provider has its public key"
-	if key, ok := as.Asserter.(*oauth.Key); ok {
-		check += " and accepts the algorithm " + key.Algorithm()
-	}
+func proofHint(rec *record.Credential) string {
+	const check = "that the provider has its public key and accepts that algorithm"
 	switch {
 	case rec.ClientAssertion != "":
 		return "that the provider trusts the token of upstreams.client_assertions." + rec.ClientAssertion + ", which may have expired"

@@ -74,16 +74,20 @@ func (m *Manager) reportUnfinished(t *Target) {
 	m.report(c.Name, problem{alarm: alarmSettings, message: message, until: time.Now().Add(suspicionAge)})
 }
 
-// checkRefreshable raises the alarm if a new login ends with its first token, and a scope would prevent that.
-func (m *Manager) checkRefreshable(ctx context.Context, t *Target, login *record.Connection) {
+// checkRefreshable raises the alarm if a new login ends with its first token, or is shortLived, and a scope would
+// prevent that.
+func (m *Manager) checkRefreshable(ctx context.Context, t *Target, login *record.Connection, shortLived bool) {
 	alias, c := t.Upstream.Alias, &t.Credential
-	if command := offlineHint(alias, c, login); command != "" && login.Tokens.Expires != 0 && oauth.OffersOfflineAccess(ctx, m.httpFor(c, alias), c.Login.Issuer) {
-		_, _ = m.connectionOf(ctx, t) // waits for the login, which can change the credential and would then clear the alarm
-		m.report(c.Name, problem{
-			alarm:   alarmSettings,
-			message: fmt.Sprintf("the provider of upstream %s issues no refresh token, so each login ends with its first access token; run: %s", alias, command),
-		})
+	effect := "ends a login that is idle for less than a day; allow offline_access there, and log in again, or run: " + offlineCommand(alias, c, login)
+	if !shortLived {
+		command := offlineHint(alias, c, login)
+		if command == "" || login.Tokens.Expires == 0 || !oauth.OffersOfflineAccess(ctx, m.httpFor(c, alias), c.Login.Issuer) {
+			return
+		}
+		effect = "issues no refresh token, so each login ends with its first access token; run: " + command
 	}
+	_, _ = m.connectionOf(ctx, t) // waits for the login, which can change the credential and would then clear the alarm
+	m.report(c.Name, problem{alarm: alarmSettings, message: "the provider of upstream " + alias + " " + effect})
 }
 
 // report records the problem of a credential. A suspicion does not replace a known problem.

@@ -39,12 +39,16 @@ func resourceHint(alias string) string { return "mcpraft upstreams set " + alias
 
 // offlineHint returns the command that requests a refresh token, or "" if login has one or has requested one.
 func offlineHint(alias string, c *record.Credential, login *record.Connection) string {
+	if c.Kind != record.CredentialLogin || login.Tokens.Refreshable || slices.Contains(c.Scopes, oauth.OfflineAccess) || oauth.IsGoogle(c.Login.Issuer) {
+		return ""
+	}
+	return offlineCommand(alias, c, login)
+}
+
+func offlineCommand(alias string, c *record.Credential, login *record.Connection) string {
 	scopes := c.Scopes
 	if len(scopes) == 0 {
 		scopes = login.Scopes
-	}
-	if c.Kind != record.CredentialLogin || login.Tokens.Refreshable || slices.Contains(c.Scopes, oauth.OfflineAccess) || oauth.IsGoogle(c.Login.Issuer) {
-		return ""
 	}
 	return "mcpraft upstreams set " + alias + flags("scope", union(scopes, []string{oauth.OfflineAccess})...)
 }

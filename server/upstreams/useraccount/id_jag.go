@@ -56,7 +56,7 @@ func (e *Exchanged) redeemIDJAG(ctx context.Context, alias string) *exchangeResu
 	asked := time.Now()
 	at, err := e.m.endpointOf(c, alias)
 	if err == nil {
-		token, err = oauth.RequestToken(ctx, at.HTTP, at.URL, at.Client, oauth.AssertionGrant(assertion.Access, c.Resource))
+		token, err = oauth.RequestToken(ctx, at.HTTP, at.URL, at.Client, oauth.AssertionGrant(assertion, c.Resource))
 	}
 	if err = cmp.Or(err, token.Check()); err == nil {
 		return e.issued(alias, token, asked, changes)

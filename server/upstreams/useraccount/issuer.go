@@ -52,7 +52,7 @@ func (m *Manager) SaveIdentity(ctx context.Context, user record.Principal, profi
 
 // reconfirm is the refresh of a connection to an identity provider.
 func (m *Manager) reconfirm(ctx context.Context, s *snapshot, old secrets, asked time.Time) (oauth.Token, *fsm.FinishRefresh, error) {
-	token, profile, failure := m.issuers.Reconfirm(ctx, s.rec.Key.User, oauth.Token{Access: old.Access, Refresh: old.Refresh})
+	token, profile, failure := m.issuers.Reconfirm(ctx, s.rec.Key.User, oauth.Token{Access: old.Access, Refresh: old.Refresh, ID: old.ID})
 	result, err := m.resultOf(s, old, token, asked, failure)
 	result.Profile = profile
 	return token, result, err

@@ -114,7 +114,6 @@ func (noSignIn) SignInClient(string) string { return "" }
 func TestGoogleRevokesOnlyTheLastConnectionOfAProject(t *testing.T) {
 	for driveClient, want := range map[string]int{"100-drive": 0, "200-drive": 1} {
 		inWorld(t, func(t *testing.T, w *world) {
-			w.nodes[0].issuers = noSignIn{}
 			w.change(func(c *record.Credential) {
 				c.Login.Issuer = oauth.GoogleIssuer
 				w.check(w.nodes[0].setClient(c, oauth.Client{ID: "100-mail", Secret: "s", AuthMethod: oauth.AuthBasic}))
@@ -134,6 +133,35 @@ func TestGoogleRevokesOnlyTheLastConnectionOfAProject(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTokensOfOneClientAreRevokedWithTheLastConnection(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		m, second := w.nodes[0], w.target("ann")
+		second.Credential.Name = "desk"
+		client, err := m.client(&w.target("ann").Credential)
+		w.check(err)
+		w.check(m.setClient(&second.Credential, client))
+		w.replica.Must(t, admin, &fsm.PutCredential{Credential: second.Credential})
+		stored, err := m.credential("desk")
+		w.check(err)
+		second.Credential = *stored
+		address, attempt, err := m.Begin(t.Context(), second, Destination{})
+		w.check(err)
+		back, err := w.provider.Authorize(address, "ann")
+		w.check(err)
+		w.check(m.Finish(t.Context(), second, attempt, back.Query(), m.propose))
+		for user, want := range map[string]int{"ann": 0, "bob": 1} {
+			before := w.provider.Counts().Revocations
+			w.login(user)
+			if w.logout(user); w.provider.Counts().Revocations-before != want {
+				t.Errorf("%s: got %+v, want %d more revocations", user, w.provider.Counts(), want)
+			}
+		}
+		if _, err := m.Logout(t.Context(), second, m.propose); err != nil || w.provider.Counts().Revocations != 3 {
+			t.Errorf("after the last connection: %+v, %v", w.provider.Counts(), err)
+		}
+	})
 }
 
 // activeAlarms holds messages by name.

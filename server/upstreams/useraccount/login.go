@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/url"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -22,6 +23,7 @@ import (
 const (
 	attemptAge      = 10 * time.Minute
 	exchangeTimeout = 20 * time.Second
+	minIdleTime     = 24 * time.Hour // a login that ends sooner without use needs offline_access
 
 	// maxChanges limits a user's logins per minute and node, because each one is a change event
 	// in the audit log.
@@ -100,6 +102,10 @@ type Attempt struct {
 	Scopes          []string
 	Extra           []string `json:",omitempty"` // the Scopes that the credential did not list
 	Expires         time.Time
+	Optional        bool `json:",omitempty"` // for the caller: the user is connected even if this attempt fails
+
+	// ShortLived is set by Finish if the login ends after a short idle time. The next login asks for offline_access.
+	ShortLived bool `json:"-"`
 }
 
 // Begin starts a login and returns the provider's URL for the user's browser. Unless to is zero, the
@@ -209,18 +215,27 @@ func (m *Manager) Finish(ctx context.Context, t *Target, a *Attempt, response ur
 		return err
 	}
 	now := record.Connection{Key: t.Key(), Generation: a.Generation, Scopes: a.Scopes, Upstream: a.Alias}
-	if now.Tokens, err = m.tokensOf(t.Key(), token, asked, secrets{history: history{Replaced: m.withReplaced(&old), Extra: a.Extra}}); err != nil {
+	h := history{Replaced: m.withReplaced(&old), Extra: a.Extra}
+	if now.Tokens, err = m.tokensOf(t.Key(), token, asked, secrets{history: h}); err != nil {
 		return err
 	}
-	if token.Refresh == "" && len(now.Scopes) == 0 { // a request for offline_access must repeat the provider's default scopes
+	a.ShortLived = token.RefreshLifetime > 0 && token.RefreshLifetime < minIdleTime && !slices.Contains(a.Scopes, oauth.OfflineAccess) &&
+		oauth.OffersOfflineAccess(ctx, m.httpFor(c, a.Alias), c.Login.Issuer)
+	if (token.Refresh == "" || a.ShortLived) && len(now.Scopes) == 0 { // a request for offline_access must repeat the provider's default scopes
 		if now.Scopes = union(strings.Fields(token.Scope)); len(now.Scopes) >= record.MaxCredentialScopes || now.Validate() != nil {
 			now.Scopes = nil
+		}
+	}
+	if a.ShortLived {
+		h.Extra = without(union(now.Scopes, []string{oauth.OfflineAccess}), c.Scopes)
+		if now.Tokens, err = m.tokensOf(t.Key(), token, asked, secrets{history: h}); err != nil {
+			return err
 		}
 	}
 	if err := propose(ctx, &fsm.PutConnection{Catalog: a.Catalog, Connection: now}); err != nil {
 		return err
 	}
-	m.checkRefreshable(ctx, t, &now)
+	m.checkRefreshable(ctx, t, &now, a.ShortLived)
 	return nil
 }
 

@@ -110,7 +110,7 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 		for i := range byte(3) {
 			n, member := &node{Replica: w.replica}, record.Member{Node: fmt.Sprint("n", i), Disk: record.ID{i + 1}, Process: record.ID{i + 1}, PeerAddr: "n:1", Supports: fsm.MaxVersion}
 			w.replica.Must(t, admin, &fsm.PutMember{Member: member})
-			n.Manager = New(nodeWithAlarms{n, w.keys}, w.keys, nil, w, nil, func(string, record.Principal, bool, string, bool) {}, Config{Actor: admin, Node: member.Node, Process: member.Process, PublicURL: "https://gw.example"})
+			n.Manager = New(nodeWithAlarms{n, w.keys}, w.keys, noSignIn{}, w, nil, func(string, record.Principal, bool, string, bool) {}, Config{Actor: admin, Node: member.Node, Process: member.Process, PublicURL: "https://gw.example"})
 			w.nodes = append(w.nodes, n)
 			running.Go(func() { n.Run(ctx) })
 		}

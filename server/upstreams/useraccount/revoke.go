@@ -56,10 +56,18 @@ func (m *Manager) revokeAll(ctx context.Context, list []record.Connection, crede
 }
 
 // revoke asks the provider to revoke the tokens of a removed connection, and reports whether it did.
-// Revoking a refresh token also revokes its access tokens (RFC 7009, section 2.1).
+// Revoking a refresh token also revokes its access tokens (RFC 7009, section 2.1). If that could end another
+// connection, the tokens are revoked with that connection instead.
 func (m *Manager) revoke(ctx context.Context, c *record.Credential, removed *record.Connection, s secrets) bool {
 	user := removed.Key.User
-	if c != issuerCredential && c.Login.RevokeURL == "" || m.sharesGoogleGrant(ctx, c, user) {
+	if c != issuerCredential && c.Login.RevokeURL == "" {
+		return false
+	}
+	if other, shares := m.sharesGrant(ctx, c, removed); shares {
+		if held, err := m.open(&other); err == nil {
+			held.Replaced = newestTokens(union(held.Replaced, s.Replaced, []string{cmp.Or(s.Refresh, s.Access)}))
+			_ = m.replaceSecrets(ctx, &other, held) // revocation is optional
+		}
 		return false
 	}
 	at, err := m.endpointOf(c, removed.Upstream)
@@ -99,41 +107,53 @@ func (m *Manager) withReplaced(old *record.Connection) []string {
 	if !Unusable(old) {
 		tokens = union(tokens, []string{cmp.Or(s.Refresh, s.Access)})
 	}
+	return newestTokens(tokens)
+}
+
+func newestTokens(tokens []string) []string {
 	for len(tokens) > maxReplaced || len(strings.Join(tokens, "")) > maxReplacedBytes {
 		tokens = tokens[1:]
 	}
 	return tokens
 }
 
-// sharesGoogleGrant reports whether revoking a token of user at c could end another connection. Google
-// revokes an account's grants to all clients of a project. The owner of a shared account is unknown,
-// so any other client of the project counts for it.
-func (m *Manager) sharesGoogleGrant(ctx context.Context, c *record.Credential, user record.Principal) (shares bool) {
-	issuer, client := c.Login.Issuer, c.ClientID
+// sharesGrant reports whether revoking a token of removed, whose credential is c, could end another connection,
+// and returns that connection if it is known. Keycloak ends a user's whole session with a client, and Google the
+// grants to all clients of a project. A shared account counts as that of the administrator who connected it. At
+// Google it can be anyone's, so any other client of the project counts for it.
+func (m *Manager) sharesGrant(ctx context.Context, c *record.Credential, removed *record.Connection) (other record.Connection, shares bool) {
+	user, issuer, client := cmp.Or(removed.Key.User, removed.By), c.Login.Issuer, c.ClientID
 	if c == issuerCredential {
 		issuer, client = user.Issuer, m.issuers.SignInClient(user.Issuer)
 	}
-	if !oauth.IsGoogle(issuer) {
-		return false
+	google := oauth.IsGoogle(issuer)
+	anyone := google && removed.Key.User == record.Principal{}
+	sameClient := func(otherIssuer, tokenURL, id string) bool {
+		if google {
+			return oauth.IsGoogle(otherIssuer) && id != "" && oauth.SameGoogleProject(client, id)
+		}
+		return id == client && (issuer != "" && otherIssuer == issuer || tokenURL != "" && tokenURL == c.TokenURL)
 	}
-	shared := user == record.Principal{}
 	err := m.read(ctx, raftnode.Linearizable, func(view *fsm.View) error {
-		connected := func(of *record.Credential, user record.Principal) bool {
-			other, err := view.Connection(0, record.ConnectionKey{Credential: of.Name, User: user})
-			return fault.Of(err) != fault.NotFound && other.ValidFor(of) && !Unusable(&other)
+		connected := func(of *record.Credential) bool {
+			key, _ := of.ConnectionOf(user)
+			found, err := view.Connection(0, key)
+			if fault.Of(err) != fault.NotFound && found.ValidFor(of) && !Unusable(&found) && (of.Login.Personal || found.By == user || anyone) {
+				other = found
+			}
+			return other.Login != 0
 		}
-		if signIn := m.issuers.SignInClient(oauth.GoogleIssuer); signIn != "" && oauth.SameGoogleProject(client, signIn) {
-			shares = shared || oauth.IsGoogle(user.Issuer) && connected(issuerCredential, user)
-		}
+		shares = anyone && sameClient(oauth.GoogleIssuer, "", m.issuers.SignInClient(oauth.GoogleIssuer)) ||
+			sameClient(user.Issuer, "", m.issuers.SignInClient(user.Issuer)) && connected(issuerCredential)
 		for of, err := range view.Credentials(0, "") {
 			if err != nil || shares {
 				return err
 			}
-			if oauth.IsGoogle(of.Login.Issuer) && oauth.SameGoogleProject(client, of.ClientID) {
-				shares = connected(&of, user) || shared && of.Login.Personal
+			if of.Kind == record.CredentialLogin && sameClient(of.Login.Issuer, of.TokenURL, of.ClientID) {
+				shares = connected(&of) || anyone && of.Login.Personal
 			}
 		}
 		return nil
 	})
-	return shares || err != nil
+	return other, shares || err != nil
 }

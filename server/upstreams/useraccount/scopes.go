@@ -60,9 +60,8 @@ func (m *Manager) scopesFor(c *record.Credential, old *record.Connection) []stri
 // it records that, and returns an explanation. Otherwise it returns nil.
 func (m *Manager) forgetDeniedScopes(ctx context.Context, t *Target, a *Attempt, failure error) error {
 	denied, _ := errors.AsType[*oauth.DeniedError](failure)
-	response, _ := errors.AsType[*oauth.Error](failure)
 	extra := a.Extra
-	if len(extra) == 0 || (denied == nil || denied.IsOutage()) && (response == nil || response.Code != "invalid_scope") {
+	if len(extra) == 0 || (denied == nil || denied.IsOutage()) && !oauth.WithholdsOfflineAccess(failure) {
 		return nil
 	}
 	old, err := m.connectionOf(ctx, t)
@@ -77,15 +76,20 @@ func (m *Manager) forgetDeniedScopes(ctx context.Context, t *Target, a *Attempt,
 		extra = added
 	}
 	s.Denied = union(s.Denied, extra)
-	sealed, err := m.seal(old.Key, s)
-	if err == nil {
-		err = m.propose(ctx, &fsm.UpdateConnections{Updates: []fsm.ConnectionUpdate{{Key: old.Key, Version: old.Version, Resealed: sealed}}})
-	}
-	if err != nil {
+	if err := m.replaceSecrets(ctx, &old, s); err != nil {
 		return err
 	}
 	return fault.New(fault.Invalid, "cannot connect to %s with the additional scopes %.300s: %v", a.Alias, strings.Join(extra, " "), failure).
 		WithHint("the next login omits them; an administrator can add them to the scopes of: mcpraft upstreams set %s --scope SCOPE", a.Alias)
+}
+
+// replaceSecrets stores s, which has the tokens of c and another history. It has no effect after a refresh of c.
+func (m *Manager) replaceSecrets(ctx context.Context, c *record.Connection, s secrets) error {
+	sealed, err := m.seal(c.Key, s)
+	if err != nil {
+		return err
+	}
+	return m.propose(ctx, &fsm.UpdateConnections{Updates: []fsm.ConnectionUpdate{{Key: c.Key, Version: c.Version, Resealed: sealed}}})
 }
 
 // union returns the distinct scopes of lists, in order of first appearance.

@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -32,6 +33,7 @@ func (h *Handlers) addAccessProblems(ctx context.Context, c *operation.Call, sta
 	policy := c.Access.Now()
 	tokens, err := problems.OfTokens(view, c.CanSeeToken, func(holder *exchange.Caller) bool { return policy.StoredBlock(holder) != nil })
 	groups, unread := h.groups.Problems(view, h.Upstreams.Tools.Names.Binder, grants)
-	status.Attention = append(append(status.Attention, groups...), tokens...)
-	return cmp.Or(err, unread)
+	claims, unscanned := h.groups.AbsentClaims(view, h.Upstreams.Tools.Names.Binder)
+	status.Attention = append(status.Attention, slices.Concat(groups, claims, tokens)...)
+	return cmp.Or(err, unread, unscanned)
 }

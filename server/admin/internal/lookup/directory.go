@@ -47,6 +47,21 @@ func (ns *Names) ReadUser(view *fsm.View, p record.Principal) (u StoredUser, err
 	return u, err
 }
 
+// ClaimRemarks describes the expected claims in which the provider has sent no value for u.
+func (ns *Names) ClaimRemarks(view *fsm.View, u *StoredUser) (remarks []string, err error) {
+	issuer := ns.Binder.Issuer(u.Principal.Issuer)
+	if issuer == nil || !u.Known() || u.Erased != 0 {
+		return nil, nil
+	}
+	rules, err := view.RuleSubjects(0)
+	for _, claim := range issuer.ExpectedClaims(rules) {
+		if !slices.Contains(issuer.ArrivedClaims(&u.User, &u.seen), claim) {
+			remarks = append(remarks, "issuer "+issuer.Name+" has sent no value in the claim "+claim+" for this user; if the user should have one, add the claim at the provider ("+auth.ClaimSettings+")")
+		}
+	}
+	return remarks, err
+}
+
 // Shown returns the API form of u.
 func (u *StoredUser) Shown(policy *access.Policy) adminapi.User {
 	state := adminapi.UserActive

@@ -201,6 +201,10 @@ func (n *Resolver) VisibleOwnerOf(subject string) string {
 // would. Groups that the request names replace the stored groups.
 func (n *Resolver) Simulate(s record.Subject, c *exchange.Caller) error {
 	c.OpenIssuer = slices.Contains(n.Names.OpenIssuers, s.Issuer)
+	defer func() { // also for the groups that the request names
+		c.Inherited = append(c.Inherited, auth.WithGroups(*c, nil)...)
+		*c = c.Identified()
+	}()
 	if s.Kind != record.SubjectUser && s.Kind != record.SubjectEmail {
 		return nil
 	}
@@ -217,7 +221,6 @@ func (n *Resolver) Simulate(s record.Subject, c *exchange.Caller) error {
 		}
 		if err = cmp.Or(err, n.Names.Binder.BindUser(view, &u.User, c)); c.DirectoryGroups && len(named) > 0 {
 			c.Groups = named
-			*c = c.Identified()
 		}
 		return err
 	})

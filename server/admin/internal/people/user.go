@@ -84,6 +84,9 @@ func (h *Handlers) user(ctx context.Context, c *operation.Call, r *adminapi.User
 		User: u.Shown(policy), Issuer: h.Names.IssuerName(p.Issuer),
 		Roles: []adminapi.Holder{}, SignIns: []adminapi.SignIn{}, Tokens: []adminapi.Token{}, Connections: []adminapi.Connection{}, Problems: []adminapi.AuditRow{},
 	}
+	if shown.Remarks, err = h.Names.ClaimRemarks(view, &u); err != nil {
+		return shown, info, err
+	}
 	if len(u.Caller.Inherited) > 0 {
 		shown.RestrictingGroups = u.Caller.Inherited[0].Groups
 	}

@@ -123,6 +123,9 @@ func showUser(p *cli.Page, u *adminapi.UserProfile) {
 		{"signed out", when(u.SignedOut)},
 		{"tokens revoked", when(u.Revoked)},
 	}, func(f [2]string) bool { return f[1] == "" })...)
+	for _, remark := range u.Remarks {
+		p.Line("\n%s %s", p.Paint(cli.Yellow, "note:"), remark)
+	}
 	if u.EmailOwner != nil {
 		p.Line("\n%s %s belongs to %s, so grants to the address do not apply to this user", p.Paint(cli.Yellow, "warning:"), u.Email, p.UserID(*u.EmailOwner))
 		p.Line("if the address was reassigned, run: mcpraft users release %s", shell.Quote(p.WithIssuerName("email:"+u.User.User.Issuer+"#"+u.Email)))
