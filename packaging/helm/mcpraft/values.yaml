@@ -50,6 +50,10 @@ scimSecrets: {}
 # A change to this map causes a rolling restart, but a change to the key does not.
 loginKeySecrets: {}
 
+# Lets pods call tools with their service account tokens; see docs/guides/workloads.md. Set it to the
+# cluster's issuer, such as https://kubernetes.default.svc.cluster.local. It adds config.auth.issuers.pods.
+podIssuer: ""
+
 # The volume of each pod. Kubernetes does not allow either value to change after the install.
 storage:
   size: 10Gi
@@ -100,8 +104,8 @@ podSecurityContext:
   fsGroup: 65532
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
-# An existing ServiceAccount, for example with a role that writes backups to S3. Nodes never call
-# the Kubernetes API.
+# An existing ServiceAccount, for example with a role that writes backups to S3. Nodes call the
+# Kubernetes API only to read the keys of podIssuer.
 serviceAccountName: ""
 podLabels: {}
 podAnnotations: {}

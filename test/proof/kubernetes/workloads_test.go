@@ -59,7 +59,7 @@ func startAPIServer(c *clustertest.Cluster, bin string) (address string, kubectl
 	server := procs.StartProgram(t, "kube-apiserver", c.Dir, filepath.Join(bin, "kube-apiserver"), "--etcd-servers="+etcd,
 		"--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--secure-port="+procs.PortOf(addrs[2]),
 		"--tls-cert-file="+filepath.Join(c.Nodes[0].Dir, "node.crt"), "--tls-private-key-file="+filepath.Join(c.Nodes[0].Dir, "node.key"),
-		"--token-auth-file=tokens.csv", "--authorization-mode=RBAC", "--service-cluster-ip-range=10.0.0.0/24",
+		"--token-auth-file=tokens.csv", "--anonymous-auth=false", "--authorization-mode=RBAC", "--service-cluster-ip-range=10.0.0.0/24",
 		"--service-account-issuer="+podsIssuer, "--service-account-key-file=accounts.key", "--service-account-signing-key-file=accounts.key")
 	t.Cleanup(server.Kill) // a graceful stop waits for watches
 	flags := []string{"--server=" + address, "--token=" + c.Token, "--certificate-authority=" + filepath.Join(c.Dir, "ca.crt")}
@@ -88,12 +88,8 @@ func TestWorkloadsGuide(t *testing.T) {
 	}
 	c := &logintest.SignInCluster{LoginCluster: logintest.NewLoginCluster(t)}
 	address, kubectl := startAPIServer(c.Cluster, bin)
-	kubectl(guideCommand(t, "kubectl create clusterrolebinding")...)
 	if discovery := kubectl(guideCommand(t, "kubectl get --raw /.well-known")...); !strings.Contains(discovery, podsIssuer) {
 		t.Errorf("the discovery document is %s", discovery)
-	}
-	if keys := kubectl(guideCommand(t, "kubectl get --raw /openid")...); !strings.Contains(keys, `"keys"`) {
-		t.Errorf("the keys are %s", keys)
 	}
 	for _, namespace := range []string{"agents", "other"} {
 		kubectl("create", "namespace", namespace)
@@ -101,10 +97,13 @@ func TestWorkloadsGuide(t *testing.T) {
 	}
 	github := fakes.StartProvider(t, time.Hour)
 	c.WriteFile("cloud", "first")
-	c.Env = []string{"SSL_CERT_FILE=" + filepath.Join(c.Dir, "ca.crt")}
+	c.WriteFile("kubernetes.token", kubectl("create", "token", "default", "--namespace", "other")) // as the chart mounts it
 	c.Settings = append(c.Settings, "access.mode=enforce", "upstreams.secrets.cloud.file="+filepath.Join(c.Dir, "cloud"))
 	for name, settings := range map[string][]string{
-		"pods":    {"issuer=" + podsIssuer, "jwks_url=" + address + "/openid/v1/jwks", "claims.groups=kubernetes.io.namespace"},
+		"pods": {
+			"issuer=" + podsIssuer, "jwks_url=" + address + "/openid/v1/jwks", "claims.groups=kubernetes.io.namespace",
+			"jwks_token_file=" + filepath.Join(c.Dir, "kubernetes.token"), "jwks_ca_file=" + filepath.Join(c.Dir, "ca.crt"),
+		},
 		"actions": {"issuer=" + actionsIssuer, "jwks_url=" + github.URL + "/keys", "require=repository_owner_id=1234", "claims.other=repository_id"},
 	} {
 		for _, setting := range append(settings, "audience="+audience, "advertise=false") {

@@ -11,7 +11,7 @@ app.kubernetes.io/instance: {{ include "mcpraft.name" . | quote }}
 
 {{/* The configuration shared by all nodes. Per-node settings are environment variables. */}}
 {{- define "mcpraft.config" -}}
-{{- mergeOverwrite (include "mcpraft.ownConfig" . | fromYaml) (deepCopy (.Values.config | default dict)) | toYaml }}
+{{- mergeOverwrite (include "mcpraft.ownConfig" . | fromYaml) (include "mcpraft.podIssuer" . | fromYaml) (deepCopy (.Values.config | default dict)) | toYaml }}
 {{- end }}
 
 {{/* Each configuration has its own ConfigMap, so an upgrade never changes the file of an existing pod. */}}
@@ -67,6 +67,23 @@ state:
   {{- if .Values.stateSecrets }}
   secrets_dir: /etc/mcpraft-state/secrets
   {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The issuer of the cluster's pods. Every service account is allowed to read its keys. */}}
+{{- define "mcpraft.podIssuer" -}}
+{{- with .Values.podIssuer }}
+{{- $service := printf "https://%s.%s.svc:%s" (include "mcpraft.name" $) $.Release.Namespace (include "mcpraft.servicePort" $) }}
+auth:
+  issuers:
+    pods:
+      issuer: {{ quote . }}
+      jwks_url: https://kubernetes.default.svc/openid/v1/jwks
+      jwks_token_file: /etc/mcpraft/kubernetes.token
+      jwks_ca_file: /etc/mcpraft/kubernetes.crt
+      audience: [{{ (($.Values.config).auth).public_url | default $service | trimSuffix "/" | quote }}]
+      advertise: false
+      claims: {groups: kubernetes.io.namespace}
 {{- end }}
 {{- end }}
 

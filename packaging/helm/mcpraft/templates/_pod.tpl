@@ -102,6 +102,10 @@ volumeMounts:
             {{- end }}
       {{- end }}
       {{- end }}
+      {{- if .Values.podIssuer }}
+      - serviceAccountToken: {path: kubernetes.token}
+      - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: kubernetes.crt}]}
+      {{- end }}
       {{- range $issuer, $secret := .Values.scimSecrets }}
       - secret: {name: {{ quote $secret }}, items: [{key: token, path: {{ print $issuer ".scim.secret" | quote }} }]}
       {{- end }}
