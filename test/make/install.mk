@@ -172,5 +172,19 @@ bin/kubelet/installed:
 	cd bin/kubelet && ln -L $(KUBELET_PROGRAMS) programs
 	@touch $@
 
+KEYCLOAK_VERSION := 26.7.3
+KEYCLOAK         := bin/keycloak-$(KEYCLOAK_VERSION)
+KEYCLOAK_JAVA    ?= bin/java/lib/jvm
+
+$(KEYCLOAK)/bin/kc.sh:
+	@command -v mvn >/dev/null || { echo "make keycloak-proof needs Maven, to download Keycloak"; exit 1; }
+	mvn -B -q dependency:copy -Dartifact=org.keycloak:keycloak-quarkus-dist:$(KEYCLOAK_VERSION):tar.gz -DoutputDirectory=bin
+	tar -xzf bin/keycloak-quarkus-dist-$(KEYCLOAK_VERSION).tar.gz -C bin
+	rm bin/keycloak-quarkus-dist-$(KEYCLOAK_VERSION).tar.gz
+
+bin/java/lib/jvm/bin/java:
+	@command -v micromamba >/dev/null || { echo "make keycloak-proof needs micromamba to install Java, or KEYCLOAK_JAVA"; exit 1; }
+	micromamba create -y -q -p $(abspath bin/java) -c conda-forge 'openjdk>=21,<26'
+
 bin/gitea/bin/gitea:
 	micromamba create -y -q -p $(abspath bin/gitea) -c conda-forge gitea=1.25.5

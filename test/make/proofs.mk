@@ -81,6 +81,10 @@ sign-in: peers browser bin/python/installed test/proof/signin/programs/node_modu
 	  PYTHON_SDK1=$(abspath bin/python/bin/python) SIGN_IN_PICTURES=$(abspath bin/pictures) \
 	  $(PROCESS_TEST) -v -timeout 1h ./test/proof/signin
 
+.PHONY: keycloak-proof
+keycloak-proof: $(KEYCLOAK)/bin/kc.sh $(KEYCLOAK_JAVA)/bin/java openssl test-binary ## follow the identity provider guide with Keycloak; needs Maven, and micromamba or KEYCLOAK_JAVA, the home of Java 21 or newer
+	KEYCLOAK_DIR=$(abspath $(KEYCLOAK)) KEYCLOAK_JAVA=$(abspath $(KEYCLOAK_JAVA)) $(PROCESS_TEST) -v -timeout 30m ./test/proof/keycloak
+
 .PHONY: workloads-proof
 workloads-proof: bin/kubernetes/bin/kube-apiserver test-binary ## call tools with the service account tokens of a real kube-apiserver; needs micromamba
 	KUBERNETES_BIN=$(abspath bin/kubernetes/bin) $(PROCESS_TEST) -timeout 10m -run Workloads ./test/proof/kubernetes

@@ -1,0 +1,9 @@
+package keycloak
+
+import (
+	"testing"
+
+	"github.com/mcpraft/mcpraft/test/internal/procs"
+)
+
+func TestMain(m *testing.M) { procs.Main(m) }
