@@ -24,10 +24,11 @@ func (u UnclearLine) Error() string {
 }
 
 var (
-	assignment = regexp.MustCompile(`^(?:export[ \t]+)?([A-Za-z_][\w.-]*)(?:[ \t]*=|:[ \t])`)
-	comment    = regexp.MustCompile(`[ \t]#.*`)
-	expansion  = regexp.MustCompile(`\$[\w{($]`)
-	lineBreaks = strings.NewReplacer(`\n`, "\n", `\r`, "\r")
+	assignment  = regexp.MustCompile(`^(?:export[ \t]+)?([A-Za-z_][\w.-]*)(?:[ \t]*=|:[ \t])`)
+	comment     = regexp.MustCompile(`[ \t]#.*`)
+	expansion   = regexp.MustCompile(`\$[\w{($]`)
+	windowsPath = regexp.MustCompile(`^(?:[A-Za-z]:|\.)\\`)
+	lineBreaks  = strings.NewReplacer(`\n`, "\n", `\r`, "\r")
 )
 
 // Variables parses a .env file. Each line is NAME=value, with an optional "export" before it and a comment after it.
@@ -69,6 +70,8 @@ func valueAt(text string) (value, next, reason string) {
 		switch value = strings.TrimSpace(comment.ReplaceAllString(value, "")); {
 		case strings.Contains(value, "#"):
 			reason = "has a #, at which some programs cut it" + useQuotes
+		case strings.HasPrefix(value, "“"), strings.HasPrefix(value, "‘"):
+			reason = "starts with a curly quote; use straight quotes"
 		case strings.HasPrefix(value, "`"):
 			reason = "starts with a backtick, which some programs take for a quote" + useQuotes
 		case expansion.MatchString(value):
@@ -86,10 +89,10 @@ func valueAt(text string) (value, next, reason string) {
 	case quoted[0] == '\'':
 	case expansion.MatchString(value):
 		reason = "has a $, which some programs expand" + useQuotes
+	case windowsPath.MatchString(value), strings.Contains(lineBreaks.Replace(value), `\`):
+		reason = "has a backslash, which some programs remove" + useQuotes
 	default:
-		if value = lineBreaks.Replace(value); strings.Contains(value, `\`) {
-			reason = "has a backslash, which some programs remove" + useQuotes
-		}
+		value = lineBreaks.Replace(value)
 	}
 	return value, next, reason
 }

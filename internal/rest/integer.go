@@ -2,7 +2,6 @@ package rest
 
 import (
 	"bytes"
-	"maps"
 	"math/big"
 	"regexp"
 	"slices"
@@ -21,12 +20,21 @@ func (s *shape) onlyIntegers() *shape {
 	if s == nil {
 		return nil
 	}
-	s.items = s.items.onlyIntegers()
-	maps.DeleteFunc(s.properties, func(_ string, property *shape) bool { return property.onlyIntegers() == nil })
-	if s.items == nil && len(s.properties) == 0 && !s.isInteger() {
+	kept := &shape{types: s.types, items: s.items.onlyIntegers(), additional: s.additional.onlyIntegers(), properties: map[string]*shape{}}
+	for name, property := range s.properties {
+		if property = property.onlyIntegers(); property != nil || kept.additional != nil {
+			kept.properties[name] = property
+		}
+	}
+	for _, variant := range s.variants {
+		if variant = variant.onlyIntegers(); variant != nil {
+			kept.variants = append(kept.variants, variant)
+		}
+	}
+	if kept.items == nil && kept.additional == nil && len(kept.properties)+len(kept.variants) == 0 && !s.isInteger() {
 		return nil
 	}
-	return s
+	return kept
 }
 
 func (s *shape) isInteger() bool {
@@ -36,19 +44,29 @@ func (s *shape) isInteger() bool {
 // shortNumber matches the JSON numbers whose digits are cheap to compute.
 var shortNumber = regexp.MustCompile(`^-?[\d.]{1,80}(?:[eE][+-]?0*\d{1,2})?$`)
 
+// Digits returns a whole number in plain digits, and any other text unchanged. It rounds nothing.
+func Digits(number string) string {
+	if shortNumber.MatchString(number) {
+		if n, ok := new(big.Rat).SetString(number); ok && n.IsInt() {
+			return n.Num().String()
+		}
+	}
+	return number
+}
+
 // withDigits returns the compact JSON value with each whole number in plain digits, where s has an integer.
-// It rounds nothing.
 func (s *shape) withDigits(value []byte) []byte {
 	if s == nil || value == nil {
 		return value
 	}
+	for _, variant := range s.variants {
+		value = variant.withDigits(value)
+	}
 	var parts [][]byte
 	switch typeOf(value) {
 	case "number":
-		if s.isInteger() && shortNumber.Match(value) {
-			if n, ok := new(big.Rat).SetString(string(value)); ok && n.IsInt() {
-				return []byte(n.Num().String())
-			}
+		if s.isInteger() {
+			return []byte(Digits(string(value)))
 		}
 		return value
 	case "array":
@@ -57,7 +75,11 @@ func (s *shape) withDigits(value []byte) []byte {
 		}
 	case "object":
 		for m := range strictjson.Members(value) {
-			parts = append(parts, slices.Concat(m.Name, []byte(":"), s.properties[text(m.Name)].withDigits(m.Value)))
+			property, declared := s.properties[text(m.Name)]
+			if !declared {
+				property = s.additional
+			}
+			parts = append(parts, slices.Concat(m.Name, []byte(":"), property.withDigits(m.Value)))
 		}
 	default:
 		return value

@@ -15,3 +15,16 @@ func TestAWholeNumberIsSentInDigitsWhereTheSchemaHasAnInteger(t *testing.T) {
 		}
 	}
 }
+
+func TestIntegersAreFoundInMapsAndAlternatives(t *testing.T) {
+	const one, other = `{"type":"object","properties":{"n":{"type":"integer"}}}`, `{"type":"object","properties":{"price":{"type":"number"}}}`
+	for _, schema := range []string{
+		`{"oneOf":[` + other + `,` + one + `]}`,
+		`{"type":"object","properties":{"price":{"type":"number"}},"additionalProperties":{"type":"integer"}}`,
+	} {
+		got := shapeOf([]byte(schema), integerDepth).onlyIntegers().withDigits([]byte(`{"n":3.0,"price":2.0}`))
+		if string(got) != `{"n":3,"price":2.0}` {
+			t.Errorf("%s: got %s", schema, got)
+		}
+	}
+}

@@ -207,9 +207,10 @@ func compactText(valid []byte) string {
 // toUTF8 decodes body by its byte order mark or its declared character set, and otherwise as UTF-8.
 // valid is false if that would lose bytes.
 func toUTF8(contentType string, body []byte) (decoded []byte, valid bool) {
-	_, parameters, _ := mime.ParseMediaType(contentType)
+	media, parameters, _ := mime.ParseMediaType(contentType)
 	charset, err := htmlindex.Get(parameters["charset"])
-	if err != nil {
+	// The library reads ASCII as Windows-1252, and servlets add a character set to any file.
+	if err != nil || strings.HasSuffix(strings.ToLower(parameters["charset"]), "ascii") || media == "application/octet-stream" {
 		charset = unicode.UTF8
 	}
 	if charset == unicode.UTF8 && (utf8.Valid(body) || MediaOf(contentType) == Binary) {

@@ -35,6 +35,8 @@ func TestResult(t *testing.T) {
 		{200, "text/plain", `[ "\u006b/ey" ]`, `"text":"[ \"HIDDEN\" ]"}]}`},
 		{200, "application/x-ndjson", "[1]\n[\"k\\/ey\"]\n", `"text":"[1]\n[\"HIDDEN\"]\n"}]}`},
 		{200, "text/plain; charset=iso-8859-1", "caf\xe9", `"text":"café"}]}`},
+		{200, "text/plain; charset=us-ascii", "café", `"text":"café"}]}`},
+		{200, "application/octet-stream;charset=ISO-8859-1", "caf\xe9", `"blob":"Y2Fm6Q=="}}]}`},
 		{200, "application/vnd.example", "text", `"text":"text"}]}`},
 		{200, "image/gif", "GIF89a", `"mimeType":"image/gif","data":"R0lGODlh"}]}`},
 		{200, "image/gif", "k/ey", `"text":"HIDDEN"}]}`},

@@ -2,6 +2,7 @@ package rest
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -20,6 +21,10 @@ type shape struct {
 	items       *shape
 	properties  map[string]*shape
 	hasRequired bool // some property is required
+
+	// Only withDigits reads these.
+	additional *shape   // of the other properties
+	variants   []*shape // the alternatives that are lists or objects, if there are several
 }
 
 func shapeOf(schema []byte, depth int) *shape {
@@ -43,6 +48,8 @@ func shapeOf(schema []byte, depth int) *shape {
 			alternatives = shapeOfAlternatives(m.Value, depth)
 		case "items":
 			s.items = shapeOf(m.Value, depth-1)
+		case "additionalProperties":
+			s.additional = shapeOf(m.Value, depth-1)
 		case "properties":
 			for property := range strictjson.Members(m.Value) {
 				s.properties[text(property.Name)] = shapeOf(property.Value, depth-1)
@@ -58,11 +65,11 @@ func shapeOf(schema []byte, depth int) *shape {
 	if alternatives == nil {
 		return s
 	}
-	if s.types == nil {
+	if s.variants = alternatives.variants; s.types == nil {
 		s.types = alternatives.types
 	}
 	if s.items == nil && len(s.properties) == 0 {
-		s.items, s.properties = alternatives.items, alternatives.properties
+		s.items, s.properties, s.additional = alternatives.items, alternatives.properties, cmp.Or(s.additional, alternatives.additional)
 	}
 	return s
 }
@@ -90,9 +97,9 @@ func shapeOfAlternatives(list []byte, depth int) *shape {
 		}
 	}
 	slices.Sort(types)
-	s := &shape{types: slices.Compact(types)}
+	s := &shape{types: slices.Compact(types), variants: containers}
 	if len(containers) == 1 {
-		s.items, s.properties = containers[0].items, containers[0].properties
+		s.items, s.properties, s.additional, s.variants = containers[0].items, containers[0].properties, containers[0].additional, containers[0].variants
 	}
 	return s
 }

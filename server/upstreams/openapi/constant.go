@@ -90,6 +90,9 @@ func (c *conversion) applyConstants(names map[*input]string) error {
 // fixParameter gives a whole input a constant value. The value is text, unless the input needs JSON.
 func (c *conversion) fixParameter(in *input, name string) {
 	value := c.Set[name]
+	if types := c.document.unwrap(in.schema).types(); slices.Contains(types, "integer") && strings.ContainsAny(value, ".eE") {
+		value = rest.Digits(value)
+	}
 	c.used[name], in.Value = true, strictjson.AppendQuote(nil, value)
 	if !c.document.unwrap(in.schema).isScalar() && json.Valid([]byte(value)) {
 		in.Value = strictjson.Sorted([]byte(value))

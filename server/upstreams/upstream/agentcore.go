@@ -1,7 +1,6 @@
 package upstream
 
 import (
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net/http"
@@ -22,8 +21,8 @@ const headerRuntimeSession = "X-Amzn-Bedrock-Agentcore-Runtime-Session-Id"
 // a microVM. Callers can choose the ID, so every node derives the same one and stores nothing.
 func (up *upstream) addRuntimeSession(header http.Header, c *Caller) {
 	if up.agentCore && header[headerRuntimeSession] == nil {
-		id := sha256.Sum256(fmt.Appendf(nil, "%q%q%q%q", up.ups.catalog.Mark(), up.rec.Alias, c.Principal.Issuer, c.Principal.Subject))
-		header[headerRuntimeSession] = []string{fmt.Sprintf("%x", id)}
+		id := up.ups.keys.MAC("runtime session", []byte(up.rec.Alias), []byte(c.Principal.Issuer), []byte(c.Principal.Subject))
+		header[headerRuntimeSession] = []string{fmt.Sprintf("mcpraft-%x", id)} // at least 33 characters
 	}
 }
 
@@ -43,7 +42,7 @@ func runtimeRejection(reply *mcp.Message, err error) (*mcp.Message, error) {
 	case err == nil && is(-32010, "Received error (404) from runtime"): // a new microVM does not know the session
 		return nil, &rejection{status: http.StatusNotFound, text: sanitize(e.Message)}
 	case is(-32005, "Session operation in progress"), is(-32003, "Rate limit exceeded"):
-		r := &rejection{status: http.StatusTooManyRequests, reason: sanitize(e.Message)}
+		r := &rejection{status: http.StatusTooManyRequests, reason: sanitize(e.Message), runtimeBusy: true}
 		r.failure = r.withDelay(failure)
 		return nil, r
 	}

@@ -59,6 +59,8 @@ type Keys interface {
 	Assert(audience string, c *exchange.Caller) (string, error)
 	// Revision changes with the keys of Assert. An assertion is not reused after a change.
 	Revision() uint64
+	// MAC returns a value that all nodes derive from parts, and that nobody else can compute.
+	MAC(purpose string, parts ...[]byte) []byte
 	// Open decrypts a value that a node has sealed.
 	Open(purpose string, aad, sealed []byte) ([]byte, error)
 }

@@ -37,6 +37,8 @@ func (p *path) repair(ctx context.Context, out *call, r *rejection) (declined, r
 		now := out.site.redirected().Load()
 		moved := now != nil && (out.redirected == nil || now.Path != out.redirected.Path)
 		return moved, moved
+	case r.runtimeBusy:
+		return harmless || r.matches(p.probe(ctx, out.caller, mcp.ToolsList, nil)), false
 	case p.state != nil && r.provesSessionLost(p.state.id != ""):
 		return p.dropIfLost(ctx, out, r)
 	case r.challenge.Error == "insufficient_scope" && p.up.loginFault(r) != nil: // the token lacks a scope of this tool
@@ -147,11 +149,11 @@ func (p *path) sendProbe(ctx context.Context, c *Caller, method string, override
 	return out, err
 }
 
-// needsVerification reports whether p has a session, a token or an unknown redirect. The probe itself can
+// needsVerification reports whether p has any session, a token or an unknown redirect. The probe itself can
 // use up a strict rate limit, so it is omitted for a while after the server has throttled a verified call.
 func (p *path) needsVerification() bool {
 	hasSession := p.state != nil && (p.state.id != "" || p.state.channel != nil)
-	return p.up.overHTTP && (hasSession || p.up.rec.Credential != "" || p.up.rec.HeaderCredential != "" || !p.site().responded.Load()) &&
+	return p.up.overHTTP && (hasSession || p.up.agentCore || p.up.rec.Credential != "" || p.up.rec.HeaderCredential != "" || !p.site().responded.Load()) &&
 		time.Since(time.Unix(0, p.lastThrottled().Load())) > throttledPause
 }
 

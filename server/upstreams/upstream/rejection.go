@@ -139,6 +139,8 @@ type rejection struct {
 
 	mayHaveRun   bool // the request can have run a tool
 	repeatedLoss bool // the request was not processed, because yet another session is lost; see sessionLosses
+
+	runtimeBusy bool // see runtimeRejection
 }
 
 // RedirectTarget returns the absolute URL of a redirect, without its query and secrets, or "".

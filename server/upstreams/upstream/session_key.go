@@ -48,9 +48,13 @@ func (up *upstream) keyFor(c *Caller) (k sessionKey, ok bool) {
 	up.observeSession(c.Attachment)
 	mode := up.rec.SessionMode
 	if mode == "" {
-		mode = modePerSession
-		if up.stateless() {
+		switch {
+		case up.agentCore: // each session is a microVM
+			mode = modePerPrincipal
+		case up.stateless():
 			mode = modeShared
+		default:
+			mode = modePerSession
 		}
 	}
 	if mode == modePerSession && c.Session == "" || mode == modeShared && up.perUser() {

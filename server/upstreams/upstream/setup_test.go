@@ -3,7 +3,9 @@ package upstream
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"crypto/tls"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/url"
@@ -167,6 +169,11 @@ func (f fakeKeys) Revision() uint64 { return orZero(f.KeyRevision) }
 
 func (f fakeKeys) Assert(audience string, c *exchange.Caller) (string, error) {
 	return f.TestConfig.Assert(audience, c)
+}
+
+func (fakeKeys) MAC(purpose string, parts ...[]byte) []byte {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q%q", purpose, parts))
+	return sum[:16]
 }
 
 func (f fakeKeys) Open(purpose string, aad, sealed []byte) ([]byte, error) {

@@ -20,8 +20,8 @@ type subjectsValue struct{ list *[]string }
 var (
 	subjectStart = regexp.MustCompile(`^\s*(?:(?:user|email|group|client|issuer):|token/|anyone\s*$|[^\s=@]+@[^\s=@]+\s*$)`)
 
-	// namePart matches what follows a comma in "CN=Sales,OU=Groups" and in "Sales, Europe".
-	namePart = regexp.MustCompile(`^(?: +\S|[\w.-]+=)`)
+	// namePart matches what follows a comma in "CN=Sales,OU=Groups".
+	namePart = regexp.MustCompile(`^ *[\w.-]+=`)
 )
 
 // SubjectsType is the type of the flags that SubjectsVar defines.
@@ -31,6 +31,9 @@ const SubjectsType = "stringSubjects"
 func SplitSubjects(text string) ([]string, error) {
 	if text == "" {
 		return nil, nil
+	}
+	if strings.ContainsAny(strings.TrimSpace(text), "\r\n") {
+		return nil, errors.New("has several lines; separate the subjects with commas, or repeat the flag")
 	}
 	reader := csv.NewReader(strings.NewReader(text))
 	reader.LazyQuotes = true

@@ -105,14 +105,21 @@ func (r Rules) decode(n *Node, key string, v reflect.Value) error {
 // reads it as one, such as 1e+21.
 func untyped(n *Node) ([]byte, error) {
 	for value := range n.All() {
-		switch *value = *value.AsInt(); {
-		case value.comment != "" && value.Kind == String:
-			return nil, cutOff(value)
-		case value.Kind == String && value.unquoted && json.Valid([]byte(value.Text)):
+		if *value = *value.AsInt(); value.Kind == String && value.unquoted && json.Valid([]byte(value.Text)) {
 			value.Kind = Float
 		}
 	}
-	return n.LowerBooleans().AppendJSON(nil), nil
+	return n.LowerBooleans().AppendJSON(nil), n.CheckUncut()
+}
+
+// CheckUncut returns an error if a comment may have cut off a string below n, as in "Team #2".
+func (n *Node) CheckUncut() error {
+	for value := range n.All() {
+		if value.comment != "" && value.Kind == String {
+			return cutOff(value)
+		}
+	}
+	return nil
 }
 
 func cutOff(n *Node) error {

@@ -14,8 +14,10 @@ import (
 const BooleanHint = `Helm and PyYAML turn on, off, yes and no into true or false, unless they are quoted`
 
 var (
-	// printedFloat excludes 1.000, which can mean one or a thousand.
-	printedFloat = regexp.MustCompile(`^-?(?:(?:0|[1-9]\d{0,15})\.0|[1-9](?:\.\d{1,16})?[eE]\+\d\d?)$`)
+	printedFloat = regexp.MustCompile(`^-?(?:0|[1-9]\d{0,15})(?:\.\d{1,16})?(?:[eE][-+]?\d\d?)?$`)
+
+	// thousands matches 1.000, which can mean one or a thousand.
+	thousands = regexp.MustCompile(`^-?[1-9]\d{0,2}\.\d{3}$`)
 
 	printedTime = regexp.MustCompile(`^(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[-+]\d\d:\d\d))$`)
 
@@ -25,10 +27,10 @@ var (
 	oddSpace = regexp.MustCompile(`(?m)^(?:[ -]*|[^#\n]*?[:,]|[ \w-]*)([^\P{Zs} ])`)
 )
 
-// AsInt returns n as an Int if n is a whole number that a program has printed as a float, such as
+// AsInt returns n as an Int if n is a whole number that is written as a float, such as
 // 1e+06 or 100.0. It returns other values unchanged, including numbers that a float may have rounded.
 func (n *Node) AsInt() *Node {
-	if !n.unquoted || !printedFloat.MatchString(n.Text) {
+	if !n.unquoted || !printedFloat.MatchString(n.Text) || thousands.MatchString(n.Text) {
 		return n
 	}
 	value, ok := new(big.Rat).SetString(n.Text)

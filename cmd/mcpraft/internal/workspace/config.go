@@ -21,6 +21,9 @@ func ReadConfig[T any](text []byte, read func(doc []byte) (T, error)) (T, error)
 	}
 	switch root, yamlErr := strictyaml.Parse(text); {
 	case root != nil && root.Kind == strictyaml.Map:
+		if err := root.CheckUncut(); err != nil {
+			return result, err
+		}
 		return read(root.AppendJSON(nil))
 	case yamlErr != nil && yamlKey.Match(text):
 		return result, yamlErr

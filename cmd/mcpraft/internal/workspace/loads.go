@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/internal/clientfile"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
@@ -19,19 +21,22 @@ const vscodeAccess = "chat.mcp.access"
 // error means that this is unknown.
 func (f File) CheckLoads(s clientfile.System, e clientfile.Named) *fault.Error {
 	w := Open(f.Path, f.Text, s.Home, s.Getenv)
+	switchPaths := w.switchFiles()
+	own, inProject := settingsFiles(f.Client.Name, s)
 	var policyPaths []string
 	switch {
 	case f.Client.Name == "claude-code":
-		own, _ := settingsFiles(f.Client.Name, s)
 		for _, path := range own {
 			policyPaths = append(policyPaths, expand(path)...)
 		}
+	case f.Client.Name == "gemini":
+		switchPaths = append(switchPaths, cmp.Or(s.Getenv(geminiSystemSettings), filepath.Join(systemDir(s, "gemini-cli", "GeminiCli"), "settings.json")))
 	case f.Client.Name == "vscode" && w.Folder != "":
 		policyPaths = []string{filepath.Join(filepath.Dir(f.Client.Path(s)), "settings.json")}
 	case f.Client.Name == "vscode":
 		policyPaths = []string{filepath.Join(w.dir, "settings.json")}
 	}
-	switches, unreadable := w.readSwitches(w.switchFiles())
+	switches, unreadable := w.readSwitches(switchPaths)
 	policies, unreadablePolicy := w.readSwitches(policyPaths)
 	if err := cmp.Or(unreadable, unreadablePolicy); err != nil {
 		return err.WithHint("fix that file")
@@ -47,6 +52,9 @@ func (f File) CheckLoads(s clientfile.System, e clientfile.Named) *fault.Error {
 	}
 	switch setting {
 	case "":
+		if lists.setting == "" && (f.Client.Name == "claude-code" || f.Client.Name == "gemini") {
+			lists = w.checkProject(inProject, files, e)
+		}
 		return f.doubt(s, e.Name, lists)
 	case vscodeAccess:
 		hint = `set it to "all"; with "registry", install a public listing from the portal instead`
@@ -54,6 +62,17 @@ func (f File) CheckLoads(s clientfile.System, e clientfile.Named) *fault.Error {
 		hint = "add this rule to that list: " + ruleText(e.Entry)
 	}
 	return fault.New(fault.Precondition, "%s does not load an entry named %q, because of %s in %s", f.Client.Title, e.Name, setting, path).WithHint("%s", hint)
+}
+
+// checkProject applies the settings of the current directory to e, in addition to files. The client can also
+// run elsewhere.
+func (w *Workspace) checkProject(names []string, files []switchFile, e clientfile.Named) listVerdict {
+	here, _ := os.Getwd()                                                                                       // without one, the names are relative
+	project, _ := w.readSwitches(cli.Map(names, func(name string) string { return filepath.Join(here, name) })) // the client reports a broken file
+	if setting, path := w.switchOf(project, e.Name); setting != "" && w.client == gemini {
+		return listVerdict{setting: setting, path: path}
+	}
+	return checkLists(slices.Concat(files, project), e)
 }
 
 // accessOf is like switchOf, for the policy of VS Code. Imports do not skip the servers that it excludes.

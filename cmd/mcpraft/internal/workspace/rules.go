@@ -165,7 +165,7 @@ func settingsFiles(client string, s clientfile.System) (own, inProject []string)
 	case "gemini":
 		in(dir, "policies/*.toml")
 		in(systemDir(s, "gemini-cli", "GeminiCli"), "settings.json", "system-defaults.json", "policies/*.toml")
-		if path := s.Getenv("GEMINI_CLI_SYSTEM_SETTINGS_PATH"); path != "" {
+		if path := s.Getenv(geminiSystemSettings); path != "" {
 			own = append(own, path)
 		}
 		return own, []string{".gemini/settings.json", ".gemini/policies/*.toml"}

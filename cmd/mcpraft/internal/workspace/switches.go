@@ -51,7 +51,7 @@ func (w *Workspace) readSwitches(paths []string) ([]switchFile, *fault.Error) {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, fault.New(fault.Invalid, "cannot read which servers %s disables: %v", path, err)
 		}
-		if inherited, ok := at(settings, "mcp").(map[string]any); ok && at(w.settings, "mcp", "allowed") != nil {
+		if inherited, ok := at(settings, "mcp").(map[string]any); ok && at(w.settings, "mcp", "allowed") != nil && path == w.geminiUserFile() {
 			delete(inherited, "allowed") // a project's list replaces the user's
 		}
 		files = append(files, switchFile{path, settings})
@@ -75,6 +75,9 @@ func (w *Workspace) switchOf(files []switchFile, server string) (setting, path s
 // geminiEnablement is the file that "gemini mcp disable" writes.
 const geminiEnablement = "mcp-server-enablement.json"
 
+// geminiSystemSettings is the variable that names an organization's settings, which override all others.
+const geminiSystemSettings = "GEMINI_CLI_SYSTEM_SETTINGS_PATH"
+
 // switchFiles returns the other files in which the client can disable a server of this file.
 func (w *Workspace) switchFiles() []string {
 	switch {
@@ -86,8 +89,11 @@ func (w *Workspace) switchFiles() []string {
 	case w.client != gemini || filepath.Base(w.dir) != ".gemini":
 		return nil
 	}
-	user := clientfile.Find("gemini", clientfile.System{Home: w.home, Getenv: w.getenv})
-	return []string{filepath.Join(filepath.Dir(user), geminiEnablement), user}
+	return []string{filepath.Join(filepath.Dir(w.geminiUserFile()), geminiEnablement), w.geminiUserFile()}
+}
+
+func (w *Workspace) geminiUserFile() string {
+	return clientfile.Find("gemini", clientfile.System{Home: w.home, Getenv: w.getenv})
 }
 
 // disablingSetting returns the setting of Gemini CLI or Claude Code that disables a server, or "".

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/internal/clientfile"
+	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
 // open returns the workspace of a file in a new home directory that has the given files.
@@ -123,6 +124,28 @@ func TestSwitchesOutsideAnEntryDisableItsServer(t *testing.T) {
 	w := open(t, ".mcp.json", map[string]string{".claude/settings.json": "{"})
 	if _, err := w.Disable(nil); err == nil {
 		t.Error("an invalid settings file was ignored")
+	}
+}
+
+func TestTheListsOfAProjectAndOfAnOrganizationApply(t *testing.T) {
+	const others = `{"mcp": {"allowed": ["docs"]}, "allowedMcpServers": []}`
+	for _, c := range []struct {
+		client, file, in string
+		want             fault.Kind
+	}{
+		{"claude-code", ".claude.json", "p/.claude/settings.json", fault.Unsupported},
+		{"gemini", ".gemini/settings.json", "p/.gemini/settings.json", fault.Unsupported},
+		{"gemini", ".gemini/settings.json", "system.json", fault.Precondition},
+	} {
+		w := open(t, c.file, map[string]string{c.in: others, "p/README": ""})
+		t.Chdir(filepath.Join(w.home, "p"))
+		env := map[string]string{geminiSystemSettings: filepath.Join(w.home, "system.json")}
+		system := clientfile.System{OS: "linux", Home: w.home, Getenv: func(name string) string { return env[name] }}
+		client, _ := clientfile.Lookup(c.client)
+		err := Read(client, w.path).CheckLoads(system, clientfile.Named{Name: "mcpraft", Entry: clientfile.Entry{URL: "https://mcp.example.org/mcp"}})
+		if err == nil || err.Kind != c.want || !strings.HasSuffix(err.Message, c.in) {
+			t.Errorf("%v: got %v", c, err)
+		}
 	}
 }
 
