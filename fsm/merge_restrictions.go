@@ -71,7 +71,7 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 	m.mergeCacheRules(own, later.Cache, put) // first, because separate sessions rule out public results
 	if later.Files == record.FilesKeep && own.Files != record.FilesKeep && own.Transport == later.Transport {
 		own.Files, own.Recovery = later.Files, later.Recovery // the nodes still have the homes
-		m.restrict("keeps its files", put(), set("--files", record.FilesDiscard, "--recovery", cmp.Or(before.Recovery, record.RecoverRestart))...)
+		m.restrict("keeps its files", put(), set("--local-files", record.FilesDiscard, "--recovery", cmp.Or(before.Recovery, record.RecoverRestart))...)
 	}
 	separates := ranksHigher(sessionModeOf(later), sessionModeOf(own), record.ModeShared, record.ModePerPrincipal, record.ModePerSession, record.ModePerCall)
 	if separates && own.Transport == later.Transport {

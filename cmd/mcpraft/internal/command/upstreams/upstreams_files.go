@@ -129,7 +129,7 @@ func moveFiles(ctx context.Context, a *cli.App, c *adminapi.Client, list []admin
 
 // filesFields describes the files of a stdio upstream, and the last move of a process.
 func filesFields(u adminapi.Upstream) [][2]string {
-	text := cli.FirstNonEmpty(u.Files, "not tracked; to keep them, use --files "+record.FilesKeep)
+	text := cli.FirstNonEmpty(u.Files, "not tracked; to keep them, use --local-files "+record.FilesKeep)
 	for _, on := range u.FileNodes {
 		whose := cli.Plural(int(on.Users), "user")
 		if on.Shared {
