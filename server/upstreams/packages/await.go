@@ -28,6 +28,7 @@ type Trial struct {
 
 	Nodes  []string // the first of these that is able to runs the trial; each request must list them in the same order
 	Others []string // these install the package afterward, so that no call waits for them after the commit
+	Needed []string // those of Others that have users' files, which no other node can serve
 }
 
 func (t *Trial) request() trialRequest {
@@ -96,8 +97,7 @@ func (t *Trials) poll(ctx context.Context, trial *Trial) status {
 				kind = fault.Unavailable
 			}
 		case f != nil:
-			return status{err: fault.New(fault.Invalid, "the trial of %s failed on node %s: %s", alias, node, f.Message).
-				WithHint("%s", strings.TrimSuffix("nothing was changed; "+f.Hint, "; ")).WithDetail(adminapi.DetailOutput, f.Output)}
+			return status{err: errFailed(alias, node, f)}
 		case !response.Passed:
 			return status{began: response.Began, err: errRunning(alias, node, response.Progress)}
 		default:
@@ -108,8 +108,8 @@ func (t *Trials) poll(ctx context.Context, trial *Trial) status {
 		WithHint("nothing was changed; correct that on a node, and try again")}
 }
 
-// installOnOthers follows a trial that has passed on node. It ignores a node that fails, because that node
-// reports its problem after the commit.
+// installOnOthers follows a trial that has passed on node. It ignores the failure of a node that is not needed,
+// because the list of problems has it after the commit.
 func (t *Trials) installOnOthers(ctx context.Context, trial *Trial, node string, lock []byte) status {
 	s := status{lock: lock, passed: map[string]trialRequest{node: trial.request()}}
 	q := trialRequest{Upstream: trial.Upstream, Lock: lock, InstallOnly: true}
@@ -122,6 +122,8 @@ func (t *Trials) installOnOthers(ctx context.Context, trial *Trial, node string,
 	}) {
 		switch {
 		case response == nil:
+		case response.Failure != nil && slices.Contains(trial.Needed, others[i]):
+			return status{err: errFailed(trial.Upstream.Alias, others[i]+", which has files of the upstream", response.Failure)}
 		case response.Passed || response.Failure != nil:
 			s.passed[others[i]] = q
 		default:
@@ -129,6 +131,11 @@ func (t *Trials) installOnOthers(ctx context.Context, trial *Trial, node string,
 		}
 	}
 	return s
+}
+
+func errFailed(alias, node string, f *failure) error {
+	return fault.New(fault.Invalid, "the trial of %s failed on node %s: %s", alias, node, f.Message).
+		WithHint("%s", strings.TrimSuffix("nothing was changed; "+f.Hint, "; ")).WithDetail(adminapi.DetailOutput, f.Output)
 }
 
 func errRunning(alias, node, progress string) error {

@@ -47,7 +47,8 @@ func (pypi) runtime(ctx context.Context, runner *process.Command, python string)
 	}
 	lines, err := query(ctx, runner, r.manager, slices.Concat([]string{"python", "find", "--no-project", "--system", "--no-cache", cmp.Or(python, "3")}, uvOptions)...)
 	if err != nil {
-		return r, fault.New(fault.Unsupported, "Python %s is not installed (%v)", cmp.Or(python, "3"), err)
+		return r, fault.New(fault.Unsupported, "Python %s is not installed (%v)", cmp.Or(python, "3"), err).
+			WithHint("install it on the node, or lock the package for the node's Python with: mcpraft upstreams upgrade NAME")
 	}
 	lines, err = query(ctx, runner, lines[0], "-I", "-S", "-c", `import os, sys; print(os.path.realpath(sys.executable)); print("%d.%d" % sys.version_info[:2])`)
 	if err == nil {

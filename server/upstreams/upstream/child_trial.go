@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/internal/wait"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/stdio"
 )
@@ -22,14 +23,14 @@ const packageStartTimeout = time.Minute
 // is like the one that lists a stored upstream, but needs no claim. watch receives its log. If exclusive is set,
 // the stored upstream's processes on this node drain first, and its calls wait.
 //
-// A server that takes personal keys is started only if the catalog has a key.
+// A server that takes personal keys is started only if the catalog has a key, or has listed it without one.
 func (u *Upstreams) TryProcess(ctx context.Context, rec record.Upstream, command process.Command, variables map[string]string, exclusive bool, watch func(*process.Log)) error {
 	if command.PersonalEnv != "" && rec.Credential != "" {
-		key, err := u.catalogKey(ctx, &rec)
-		if err != nil {
-			return nil //nolint:nilerr // most of these servers exit without a key, which would prove nothing
+		if key, err := u.catalogKey(ctx, &rec); err == nil {
+			command.Env = append(slices.Clone(command.Env), command.PersonalEnv+"="+key)
+		} else if u.catalog.Listed(rec.Alias, mcp.ToolsList) == nil {
+			return nil // many of these servers exit without a key, which would prove nothing
 		}
-		command.Env = append(slices.Clone(command.Env), command.PersonalEnv+"="+key)
 	}
 	if exclusive {
 		defer u.children.suspend(ctx, rec.Alias)()
@@ -70,7 +71,7 @@ func (u *Upstreams) TryProcess(ctx context.Context, rec record.Upstream, command
 		return err
 	case ctx.Err() != nil:
 		return fault.New(fault.Invalid, "the server did not list its tools within %v", limit).
-			WithHint("check that its arguments select the stdio transport; to allow more time, add --request-timeout %v", 5*limit)
+			WithHint("check that its arguments select the stdio transport; to allow more time, pass --request-timeout %v to upstreams add or upstreams set", 5*limit)
 	}
 	reason := strings.Replace(fault.As(err).Message, fmt.Sprintf("the process of upstream %q on node %s", rec.Alias, hosting.self), "the server", 1)
 	return fault.New(fault.Invalid, "%s", reason).WithHint("%s", trialHint(&rec))

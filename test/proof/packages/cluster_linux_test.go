@@ -67,7 +67,7 @@ func startCluster(t *testing.T, patterns, sandbox, commands string) *cluster {
 		}
 	}
 	for _, host := range hosts { // as setup --bundle does, without root and systemd
-		name, node := "node-"+strings.ReplaceAll(host, ".", "-"), procs.Laptop{T: t, Home: t.TempDir()}
+		name, node := "node-"+strings.ReplaceAll(host, ".", "-"), procs.Laptop{T: t, Home: shortDir(t)}
 		etc := filepath.Join(node.Home, "etc")
 		check(t, os.Mkdir(etc, 0o700))
 		check(t, exec.Command("tar", "-xf", filepath.Join(c.Home, "prod", name+".tar"), "-C", etc).Run())
@@ -81,6 +81,14 @@ func startCluster(t *testing.T, patterns, sandbox, commands string) *cluster {
 		return strings.Count(members, `"runners"`) == len(hosts)
 	})
 	return c
+}
+
+// shortDir returns a temporary directory that leaves room for the path of Chromium's socket.
+func shortDir(t *testing.T) string {
+	dir, err := os.MkdirTemp("", "") //nolint:usetesting // t.TempDir includes the test's name
+	check(t, err)
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	return dir
 }
 
 // in returns c for a subtest.

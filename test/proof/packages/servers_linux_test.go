@@ -30,7 +30,7 @@ var servers = []struct {
 	calls       []call
 }{
 	{"everything", "-- npx -y @modelcontextprotocol/server-everything", []call{{"get-sum", `{"a": 20, "b": 22}`, "42"}}},
-	{"memory", "--env MEMORY_FILE_PATH=${HOME}/memory.jsonl -- npx -y @modelcontextprotocol/server-memory", []call{
+	{"memory", "-- npx -y @modelcontextprotocol/server-memory", []call{
 		{"create_entities", `{"entities": [{"name": "Ada", "entityType": "person", "observations": []}]}`, "Ada"}, {"read_graph", `{}`, "Ada"},
 	}},
 	{"files", "-- npx -y @modelcontextprotocol/server-filesystem SHARED", []call{{"read_text_file", `{"path": "SHARED/note.txt"}`, "a note"}}},
@@ -44,7 +44,7 @@ var servers = []struct {
 	{"context7", "-- npx -y @upstash/context7-mcp --api-key " + secret, nil}, // its tools need its own service
 	{"time", "-- uvx mcp-server-time", []call{{"get_current_time", `{"timezone": "Asia/Tokyo"}`, "+09:00"}}},
 	{"git", "-- uvx mcp-server-git --repository SHARED", []call{{"git_status", `{"repo_path": "SHARED"}`, "note.txt"}}},
-	{"fetch", "-- uvx mcp-server-fetch", []call{{"fetch", `{"url": "SITE/page"}`, "Hello from the site"}}},
+	{"fetch", "-- uvx mcp-server-fetch --allow-private-ips", []call{{"fetch", `{"url": "SITE/page"}`, "Hello from the site"}}}, // the site is on loopback
 	{"sqlite", "-- uvx --with mcp<2 mcp-server-sqlite --db-path ${HOME}/db.sqlite", []call{
 		{"create_table", `{"query": "CREATE TABLE notes (text)"}`, "created"}, {"list_tables", `{}`, "notes"},
 	}},

@@ -85,9 +85,8 @@ func adoptLock(put *fsm.PutUpstream, encoded []byte) error {
 	}
 	u.Package = new(*u.Package)
 	u.Package.Source.Name = file.Package
-	lock := u.Lock() // a tag can resolve to a stored version, whose dependencies must not change
-	if lock == nil {
-		id := record.OperationSetOf(encoded)
+	lock, id := u.Lock(), record.OperationSetOf(encoded)
+	if lock == nil || lock.Digest != id.Digest { // a tag can resolve to a stored version with newer dependencies
 		lock, put.Lock = &record.PackageLock{Source: u.Package.Source, Python: file.Python, Digest: id.Digest, Bytes: id.Bytes}, encoded
 	}
 	others := slices.DeleteFunc(slices.Clone(u.Locks), func(l record.PackageLock) bool { return l.Source.Equal(&lock.Source) })
@@ -179,6 +178,13 @@ func placeTrial(view *fsm.View, trial *packages.Trial, old *record.Upstream) err
 	}
 	if u.Package != nil && old.Alias != "" && !old.Disabled {
 		trial.Others = trial.Nodes
+		for files, err := range view.AllFiles(0, u.Alias, "") {
+			if err != nil {
+				return err
+			} else if !slices.Contains(trial.Needed, files.Node) {
+				trial.Needed = append(trial.Needed, files.Node)
+			}
+		}
 	}
 	files, err := operation.Optional(view.Files(0, u.Alias, record.SharedFiles))
 	if trial.Exclusive = len(files.Paths) > 0 && slices.Contains(trial.Nodes, files.Node); trial.Exclusive {

@@ -28,6 +28,11 @@ export const staleSince = store(0);
 /** The progress of the trial for which a change waits, or ''. */
 export const trialProgress = store('');
 
+let abandoned = 0;
+
+/** abandonTrials ends the changes that wait for a trial, so that they are not saved. */
+export const abandonTrials = () => void abandoned++;
+
 /** An APIError is an error response. The code is 'offline' if the node does not respond. */
 export class APIError extends Error {
 	/** @param {string} message @param {{hint?: string, code?: string, request_id?: string, details?: Record<string, string>}} [more] */
@@ -65,13 +70,14 @@ let lastResponse = 0;
  * @returns {Promise<any>}
  */
 export async function call(method, route, options = {}) {
+	const before = abandoned;
 	let waiting = false;
 	try {
 		for (;;) {
 			try {
 				return await send(method, route, options);
 			} catch (error) {
-				if (!error.details?.trial) throw error;
+				if (!error.details?.trial || abandoned !== before) throw error;
 				waiting = true;
 				trialProgress.set(`${error.details.trial}: ${error.details.progress}`);
 			}

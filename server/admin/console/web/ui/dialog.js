@@ -1,6 +1,6 @@
 // Modal dialogs and toasts. One host renders them, so that they outlive the row or menu that opened them.
 import { html, useEffect, useId, useLayoutEffect, useMemo, useRef, useState } from '../lib/html.js';
-import { trialProgress } from '../lib/api.js';
+import { abandonTrials, trialProgress } from '../lib/api.js';
 import { apiText, useWriteBlocker } from '../lib/cluster.js';
 import { invalidate } from '../lib/data.js';
 import { plain } from '../lib/format.js';
@@ -23,8 +23,11 @@ export function openDialog(View, props) {
 	current.set({ View, props, key: ++opened, hash: location.hash });
 }
 
-/** closeDialog closes the current dialog. */
-export const closeDialog = () => current.set(null);
+/** closeDialog closes the current dialog, and cancels its change if that waits for a trial. */
+export function closeDialog() {
+	if (current.get()) abandonTrials();
+	current.set(null);
+}
 
 // Back and Forward close a dialog, because it belongs to the page that opened it.
 addEventListener('hashchange', () => current.get()?.hash !== location.hash && closeDialog());
