@@ -35,6 +35,7 @@ const (
 	ProblemRuleUnmatched    = "rule_unmatched" // a server has renamed or removed the last tool that a rule matched
 	ProblemSCIM             = "scim"           // a change by an identity provider has failed
 	ProblemSignIn           = "sign_in"        // users of an identity provider cannot sign in, or their tokens are rejected
+	ProblemDenials          = "denials"        // the rules deny nearly all calls of several users
 	ProblemGroupEmpty       = "group_empty"    // a granted group has lost its members
 	ProblemClaimAbsent      = "claim_absent"   // an identity provider sends a configured claim for no user
 	ProblemToken            = "token"          // an API token in use is about to expire, has expired or has stopped

@@ -208,7 +208,17 @@ func TestDoctorTriesThePublicURL(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T) {
 		w := newInstallation(t, 1)
 		w.start("auth.public_url={api}")
-		w.Says(0, "doctor", "clients can connect at "+w.api.URL)
+		for challenge, says := range map[string]string{
+			`Bearer error="invalid_token", resource_metadata="x"`: "clients can connect at " + w.api.URL,
+			`Bearer resource_metadata="x"`:                        "Authorization header does not reach",
+			`Basic realm="wiki"`:                                  "not as the gateway does",
+		} {
+			w.api.become(func(rw http.ResponseWriter, _ *http.Request) {
+				rw.Header().Set("WWW-Authenticate", challenge)
+				rw.WriteHeader(http.StatusUnauthorized)
+			})
+			w.Says(0, "doctor", says)
+		}
 		w.api.become(responding(http.StatusServiceUnavailable, "text/plain", "no backend"))
 		w.Says(0, "doctor", "responds with HTTP 503", "load balancer")
 		w.api.become(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })

@@ -106,7 +106,7 @@ func (c *fileChecker) profile(name string, p Profile) {
 	if now := time.Now(); now.After(pair.Leaf.NotAfter) || now.Before(pair.Leaf.NotBefore) {
 		c.addProblem(at+".cert_file", fault.New(fault.Invalid, "%s is valid from %s to %s, but today is %s", p.CertFile,
 			pair.Leaf.NotBefore.Format(time.DateOnly), pair.Leaf.NotAfter.Format(time.DateOnly), now.Format(time.DateOnly)).
-			WithHint("%s", c.Config.ProfileCertificate(at, name).Fix))
+			WithHint("if this machine's date is wrong, correct it; otherwise, %s", c.Config.ProfileCertificate(at, name).Fix))
 	}
 	if c.Config.Listen.Peer.TLS != name {
 		return

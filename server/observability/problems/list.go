@@ -102,6 +102,11 @@ func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
 	if e.NoTools && len(list) == 0 {
 		warn(adminapi.ProblemUpstreamDegraded, "Check the server's configuration and credential, and then run: mcpraft upstreams refresh "+u.Alias, "is degraded: it lists no tools")
 	}
+	for _, n := range cmp.Or(u.Installation, new(adminapi.Installation)).Nodes {
+		if n.Problem != "" && n.Problem != record.Installing {
+			warn(adminapi.ProblemUpstreamDegraded, "Correct that on the node, which tries again by itself. "+show, "is degraded: node %s cannot install its package: %s", n.Node, n.Problem)
+		}
+	}
 	if c.Truncated {
 		warn(adminapi.ProblemUpstreamDegraded, show, "is degraded: it lists more items than the gateway accepts")
 	}

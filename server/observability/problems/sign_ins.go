@@ -67,9 +67,13 @@ func (t *Tracker) Attempt(a auth.Attempt) {
 	t.add(IssuerPrefix+a.Issuer, time.Now(), time.Now(), o)
 }
 
-// OfIssuers returns the problems of the issuers in r, which holds the outcomes of all nodes.
+// OfIssuers returns the problems of the issuers and the denials in r, which holds the outcomes of all nodes.
 func OfIssuers(r Report) (list []adminapi.Problem) {
 	for _, key := range slices.Sorted(maps.Keys(r)) {
+		if key == allCalls {
+			list = append(list, ofDenials(r[key])...)
+			continue
+		}
 		issuer := strings.TrimPrefix(key, IssuerPrefix)
 		signIns, tokens := failuresInARow(r[key], Logins), failuresInARow(r[key], Calls)
 		if len(signIns) < minSignIns {
@@ -98,6 +102,9 @@ func appendIssuer(list []adminapi.Problem, issuer string, failures []Outcome, wi
 		return list
 	}
 	p := adminapi.Problem{Level: adminapi.ProblemWarn, Kind: adminapi.ProblemSignIn, Text: fmt.Sprintf(format+", because %s", issuer, len(failures), f.sentence)}
+	if !slices.ContainsFunc(failures, func(other Outcome) bool { return other.Node != o.Node }) {
+		f.next += ". All failures were on {node}, so also compare its key files with those of any other node"
+	}
 	if o.Reason != "" {
 		p.Text += " (" + o.Reason + ")"
 	}
@@ -109,7 +116,7 @@ func appendIssuer(list []adminapi.Problem, issuer string, failures []Outcome, wi
 }
 
 // failuresInARow returns the failures of an activity since its latest success, newest first. If a single node
-// cannot reach the provider, the successes of other nodes do not count.
+// rejects tokens or cannot reach the provider, the successes of other nodes do not count.
 func failuresInARow(all []Outcome, a Activity) []Outcome {
 	var inCluster []Outcome
 	onNode, recovered := make(map[string][]Outcome), make(map[string]bool)
@@ -121,7 +128,7 @@ func failuresInARow(all []Outcome, a Activity) []Outcome {
 			if onNode[o.Node] = append(onNode[o.Node], o); len(recovered) == 0 {
 				inCluster = append(inCluster, o)
 			}
-			if o.Cause == auth.FailureProvider && len(inCluster) < minSignIns && len(onNode[o.Node]) == minSignIns {
+			if (a == Calls || o.Cause == auth.FailureProvider) && len(inCluster) < minSignIns && len(onNode[o.Node]) == minSignIns {
 				return onNode[o.Node]
 			}
 		}

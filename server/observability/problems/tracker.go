@@ -101,6 +101,7 @@ func (t *Tracker) Message(m *exchange.Message) {
 	alias, o := m.Server, Outcome{User: hash(m.Request.Caller.Principal.Subject)}
 	switch m.Method() {
 	case mcp.ToolsCall, mcp.PromptsGet, mcp.ResourcesRead:
+		t.trackDenial(m, o.User)
 	case mcp.Initialize:
 		o.Activity = Connections
 	case mcp.ToolsList:

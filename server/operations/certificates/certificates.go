@@ -74,7 +74,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 func (m *Monitor) CheckFiles(context.Context) certexpiry.Report {
 	m.alarm.Lock()
 	defer m.alarm.Unlock()
-	list, now := certexpiry.Inspect(m.files...), time.Now()
+	list, now := certexpiry.Inspect(m.files...), m.node.Now()
 	others := slices.DeleteFunc(slices.Clone(list), func(c certexpiry.Certificate) bool { // AlarmCertificate covers it
 		return c.Kind == certexpiry.Leaf && c.Setting == "listen.peer.tls"
 	})

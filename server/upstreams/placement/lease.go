@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/wait/aligned"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -53,7 +55,7 @@ func (p *Placement) renew(ctx context.Context) {
 	p.mu.Lock()
 	leaving := p.leaving || time.Now().Before(p.paused)
 	p.mu.Unlock()
-	sent := time.Now()
+	sent, slept := time.Now(), timeSuspended()
 	answer, err := opRenew.CallLeader(ctx, p.node, renewRequest{Node: p.c.Self, Process: p.c.Process, Leaving: leaving})
 	if err != nil {
 		p.log.Debug("lease not renewed", "error", err)
@@ -67,18 +69,28 @@ func (p *Placement) renew(ctx context.Context) {
 	}
 	view.Close()
 	p.mu.Lock()
-	p.until = sent.Add(Lease)
+	p.until, p.slept = sent.Add(Lease), slept
 	p.mu.Unlock()
 	p.notifyChange()
 }
 
-// leased reports whether the lease is valid at now. It also checks the wall clock, because the
-// monotonic clock stops while the machine is suspended.
+// leased reports whether the lease is valid at now. The monotonic clock stops while the machine is suspended.
+// If the wall clock is further, the kernel tells a suspension from a step of that clock.
 func (p *Placement) leased(now time.Time) bool {
 	p.mu.Lock()
-	until := p.until
+	until, slept := p.until, p.slept
 	p.mu.Unlock()
-	return now.Before(until) && now.Round(0).Before(until.Round(0)) || !until.IsZero() && p.alone()
+	if now.Before(until) && (now.Round(0).Before(until.Round(0)) || now.Add(timeSuspended()-slept).Before(until)) {
+		return true
+	}
+	return !until.IsZero() && p.alone()
+}
+
+// timeSuspended returns how long the machine has been suspended since it started.
+func timeSuspended() time.Duration {
+	var boot, awake unix.Timespec
+	_, _ = unix.ClockGettime(bootClock, &boot), unix.ClockGettime(awakeClock, &awake) // the clocks exist
+	return time.Duration(boot.Nano() - awake.Nano())
 }
 
 // notifyChange signals Changes if the lease was gained or lost since the last call.

@@ -73,6 +73,7 @@ type Placement struct {
 	generation uint64        // counts changes, so that a read that raced with one is not cached
 	moved      chan struct{} // closed at the next change
 	until      time.Time     // when the lease expires; zero if there has been none
+	slept      time.Duration // timeSuspended when the lease was requested
 	signaled   bool          // lease state last signaled on Changes
 	leaving    bool
 	paused     time.Time // see Pause

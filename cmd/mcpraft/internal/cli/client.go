@@ -132,7 +132,7 @@ func (t Target) Explain(err error) error {
 		e.Hint = "to update the current revision, add --if-revision " + revision
 	case e.Kind == fault.NoLeader && e.Hint == "":
 		e.Hint = "a majority of voters must be running and able to reach each other; check them with mcpraft status"
-	case e.Kind == fault.Stale && e.Details["code"] == "":
+	case e.Kind == fault.Stale && e.Details["code"] == "" && e.Details["clock"] == "":
 		e.Hint = "use --consistency any to accept stale data, or check the cluster with mcpraft status"
 	case e.Kind == fault.OutcomeUnknown && strings.Contains(e.Hint, "Idempotency-Key"):
 		e.Hint = "check whether the change was applied before you retry"

@@ -216,7 +216,7 @@ func Clock() *Section {
 	case kept:
 		e.OK("synchronized by the system")
 	default:
-		e.warn("run chrony, systemd-timesyncd or another NTP client", "the system clock is not synchronized; a node that is 10 seconds ahead of the others cannot be the leader")
+		e.warn("run chrony, systemd-timesyncd or another NTP client", "the system clock is not synchronized; a node that is 10 seconds from the others stops serving")
 	}
 	return e
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -37,8 +38,8 @@ func (e *Section) clusterPublicURL(a *cli.App, cmd *cobra.Command) {
 	}
 }
 
-// checkPublicURL sends the first requests of a client. Its failures are warnings, because this machine may lack
-// the clients' route.
+// checkPublicURL sends the first requests of a client, with a token that the gateway must reject. Its failures are
+// warnings, because this machine may lack the clients' route.
 func checkPublicURL(ctx context.Context, e *Section, a *cli.App, config *tls.Config, public string, signIn bool) {
 	const balancer = "check that the load balancer is running and reaches the nodes' MCP ports, and check its routes, certificate and DNS name"
 	transport := &http.Transport{DialContext: netdial.Dialer{}.DialContext, Proxy: http.ProxyFromEnvironment, TLSClientConfig: config}
@@ -47,9 +48,10 @@ func checkPublicURL(ctx context.Context, e *Section, a *cli.App, config *tls.Con
 	}
 	defer transport.CloseIdleConnections()
 	client := oauth.NewHTTPClient(transport)
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, public+adminapi.Readyz, http.NoBody)
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, public+cli.AggregatePath, strings.NewReader(`{"jsonrpc":"2.0","id":1,"method":"ping"}`))
 	var res *http.Response
 	if err == nil {
+		r.Header = http.Header{"Authorization": {"Bearer doctor"}, "Content-Type": {"application/json"}, "Accept": {"application/json, text/event-stream"}}
 		res, err = client.Do(r)
 	}
 	if err != nil {
@@ -62,11 +64,13 @@ func checkPublicURL(ctx context.Context, e *Section, a *cli.App, config *tls.Con
 			e.warn("", "%s", line)
 		}
 	}
-	switch {
-	case signIn: // an ingress often routes only the prefix, which the metadata is not below
+	switch challenge := res.Header.Get("WWW-Authenticate"); {
+	case res.StatusCode != http.StatusUnauthorized || !strings.Contains(challenge, "resource_metadata="):
+		e.warn(balancer, "the public URL responds with HTTP %d at %s, and not as the gateway does", res.StatusCode, r.URL)
+	case !strings.Contains(challenge, "invalid_token"):
+		e.warn("make the load balancer forward that header", "the Authorization header does not reach the gateway through %s", public)
+	case signIn:
 		checkMetadata(ctx, e, client, public)
-	case res.StatusCode != http.StatusOK:
-		e.warn(balancer, "the public URL responds with HTTP %d at %s", res.StatusCode, r.URL)
 	default:
 		e.OK("clients can connect at %s", public)
 	}
