@@ -12,9 +12,10 @@ type Verdict struct {
 // Values of Verdict.State.
 const (
 	ToolAvailable   = "available"
-	ToolConditional = "conditional" // a condition or a guardrail decides each call
-	ToolDenied      = "denied"      // by the access rules
-	ToolBlocked     = "blocked"     // by a guardrail or a rate limit
+	ToolConditional = "conditional"  // a condition or a guardrail decides each call
+	ToolDenied      = "denied"       // by the access rules
+	ToolVirtualOnly = "virtual only" // the access rules allow it only through a virtual server
+	ToolBlocked     = "blocked"      // by a guardrail or a rate limit
 	ToolNeedsLogin  = "needs login"
 	ToolDisabled    = "disabled" // its server
 	ToolHidden      = "hidden"

@@ -39,6 +39,20 @@ func TestEachVerdictNamesAStepThatWorks(t *testing.T) {
 	})
 }
 
+func TestVerdictsCoverVirtualAndWholeServers(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
+		c := clustertest.Start(t, 1)
+		c.MustAll("upstreams add crm "+fakes.ServeTools(t, "get", "put"), "virtual put desk --tools crm__get", "auth mode enforce --yes",
+			"token create direct --role user@server/crm", "token create indirect --role user@server/desk", "token create partial --role user@crm__get")
+		c.Says(0, "auth can-i tools.call desk --as token/direct", "yes: ", "each current tool")
+		c.Says(1, "auth can-i tools.call crm --as token/partial", "1 of its 2 tools")
+		c.Says(0, "tools ls --all --as token/indirect", "virtual only", "virtual server desk")
+		c.Says(0, "auth who-can crm__get", "token/indirect")
+		c.MustAll("guardrails put stop --on server/crm --action block")
+		c.Says(0, "auth can-i tools.call crm --as token/direct", "unavailable: ", "guardrail stop")
+	})
+}
+
 func TestDisablingAndRemovingNameTheDependents(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T) {
 		c := clustertest.Start(t, 1)

@@ -64,7 +64,7 @@ func (d *Dispatcher) withLikelyCause(v *catalog.View, m *exchange.Message, what 
 	s, listed := v.Slice(alias)
 	if o := outageOf(s, what, alias, d.lookup); o.text != "" {
 		e.Message += "; upstream " + alias + " " + o.text
-	} else if listed && what == record.PatternTool {
+	} else if listed && what == record.PatternTool && m.Request.Only == "" { // a selection is the likelier cause
 		e.Message += cmp.Or(d.withheldForApproval(m.Request, alias), d.withheldBySharing(s, m.Request.Prefix))
 	}
 	return e

@@ -230,7 +230,9 @@ func (h *Handlers) explain(ctx context.Context, c *operation.Call, r *adminapi.E
 			v, err = h.verdict(q, id, guardrails)
 		}
 	} else if q.mcp && q.act.On.What == record.PatternServer && q.act.On.One() {
-		v, err = q.Outage(q.act.On.Name)
+		if v, err = q.Outage(q.act.On.Name); err == nil && v.State == "" && q.asked == record.MayCallTools && (r.As != nil || c.Inspects(q.act.On)) {
+			v, err = h.summarize(ctx, q, id, &e)
+		}
 	}
 	if v.State != "" {
 		e.Verdict = &v
@@ -432,11 +434,11 @@ func (q *permissionQuery) describe(who string, c *exchange.Caller, e *access.Exp
 		return text
 	case access.TakenAway:
 		return fmt.Sprintf("%s, excludes %s with the pattern %s", role, what, e.Pattern)
-	case access.Elsewhere:
-		return fmt.Sprintf("%s, does not cover %s", role, q.act.On)
 	}
 	if via := q.throughVirtual(c); via != "" {
 		return fmt.Sprintf("%s can use %s only through the virtual server %s, at %s/servers/%s/mcp", who, q.act.On, via, q.prefix, via)
+	} else if e.Why == access.Elsewhere {
+		return fmt.Sprintf("%s, does not cover %s", role, q.act.On)
 	}
 	return fmt.Sprintf("no role of %s allows %s", who, what)
 }
@@ -455,8 +457,18 @@ func (q *permissionQuery) permission() string {
 // throughVirtual returns a virtual server through which c is allowed the otherwise denied action,
 // or "".
 func (q *permissionQuery) throughVirtual(c *exchange.Caller) string {
+	for act := range q.atVirtuals {
+		if q.policy.Explain(c, act).OK {
+			return act.Via
+		}
+	}
+	return ""
+}
+
+// atVirtuals yields the action of q at each virtual server that has its item.
+func (q *permissionQuery) atVirtuals(yield func(*access.Act) bool) {
 	if q.act.Operation != "" {
-		return ""
+		return
 	}
 	for _, name := range slices.Sorted(maps.Keys(q.Servers)) {
 		view, ok := q.Snapshot.Virtual(name)
@@ -465,15 +477,16 @@ func (q *permissionQuery) throughVirtual(c *exchange.Caller) string {
 		}
 		for _, k := range catalog.AllKinds() {
 			for _, i := range view.Items(k) {
+				if i.Alias != q.act.On.Server || i.Name != q.act.On.Name || record.PatternOf(k) != q.act.On.What {
+					continue
+				}
 				act := *q.act
-				act.Via = name
-				if i.Alias == act.On.Server && i.Name == act.On.Name && record.PatternOf(k) == act.On.What && q.policy.Explain(c, &act).OK {
-					return name
+				if act.Via = name; !yield(&act) {
+					return
 				}
 			}
 		}
 	}
-	return ""
 }
 
 // next returns commands, the narrowest first, any one of which would give who the permission and no more.
@@ -536,8 +549,17 @@ func (h *Handlers) who(ctx context.Context, c *operation.Call, r *adminapi.WhoRe
 		q.act = &access.Act{Operation: "*", On: record.Pattern{What: record.PatternAll}}
 	}
 	var list []adminapi.Holder
-	for _, h := range q.policy.Who(q.act) {
-		list = append(list, adminapi.Holder{Subject: h.Subject, HeldRole: adminapi.HeldRoleOf(h.Held()), Scopes: h.Scopes, When: h.When, Expires: adminapi.TimeAt(h.Expires)})
+	acts, seen := []*access.Act{q.act}, make(map[string]bool)
+	if q.act.Via == "" {
+		acts = slices.AppendSeq(acts, q.atVirtuals)
+	}
+	for _, act := range acts {
+		for _, h := range q.policy.Who(act) {
+			holder := adminapi.Holder{Subject: h.Subject, HeldRole: adminapi.HeldRoleOf(h.Held()), Scopes: h.Scopes, When: h.When, Expires: adminapi.TimeAt(h.Expires)}
+			if key := holderKey(&holder); !seen[key] {
+				list, seen[key] = append(list, holder), true
+			}
+		}
 	}
 	if list, err = q.withoutLockedOut(list); err != nil {
 		return none, info, err
@@ -552,7 +574,8 @@ func (h *Handlers) who(ctx context.Context, c *operation.Call, r *adminapi.WhoRe
 			if c.Roles = []record.HeldRole{h}; t.Limited {
 				c.Inherited = []exchange.Caller{*holder.TokenUser()}
 			}
-			if e := q.policy.Explain(&c, q.act); e.OK || e.Why == access.NotSo {
+			e := q.policy.Explain(&c, q.act)
+			if e.OK || e.Why == access.NotSo || q.act.Via == "" && q.throughVirtual(&c) != "" {
 				list = append(list, adminapi.Holder{Subject: operation.TokenNamed(t.Name).String(), HeldRole: adminapi.HeldRoleOf(h), When: cmp.Or(q.policy.When(h.Role), q.policy.When(e.Role)), Expires: adminapi.TimeAt(t.Expires)})
 			}
 		}

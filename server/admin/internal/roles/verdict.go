@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/policy/access"
 	"github.com/mcpraft/mcpraft/server/policy/guardrail"
 	"github.com/mcpraft/mcpraft/server/policy/ratelimit"
+	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
 )
 
@@ -39,7 +40,10 @@ func (h *Handlers) verdict(q *permissionQuery, id *identity, guardrails *guardra
 		roles = access.Prediction{Allowed: q.rejected == "" && (rights.Mode != record.AccessEnforce || rights.May(q.act).OK)}
 	}
 	if roles.Denied() {
-		return h.denied(q, id, listed), nil
+		if v = h.denied(q, id, listed); q.rejected == "" && q.throughVirtual(&id.caller) != "" {
+			v.State = adminapi.ToolVirtualOnly
+		}
+		return v, nil
 	}
 
 	v = adminapi.Verdict{State: adminapi.ToolAvailable, Listed: !q.appOnly, Callable: true}
@@ -75,6 +79,53 @@ func (h *Handlers) verdict(q *permissionQuery, id *identity, guardrails *guardra
 		obstacle(adminapi.ToolConditional, true, "mcpraft upstreams show "+on.Server, "the latest listing of upstream %s failed, so calls can fail too", on.Server)
 	}
 	return v, err
+}
+
+// summarize adds the verdicts on the tools of a whole server to e, which explains only the roles for its name.
+// It returns a verdict if the roles allow tools of which none can be called.
+func (h *Handlers) summarize(ctx context.Context, q *permissionQuery, id *identity, e *adminapi.Explanation) (obstacle adminapi.Verdict, err error) {
+	guardrails, err := h.Guardrails.Now(ctx)
+	if err != nil {
+		return obstacle, err
+	}
+	via := q.act.On.Name
+	view, isVirtual := q.Snapshot.Virtual(via)
+	if !isVirtual {
+		view, via = q.Snapshot.All, ""
+	}
+	var tools, callable int
+	for _, i := range view.Items(catalog.Tool) {
+		if !isVirtual && i.Alias != q.act.On.Name {
+			continue
+		}
+		v, err := h.verdict(q.forTool(record.Pattern{What: record.PatternTool, Server: i.Alias, Name: i.Name}, via), id, guardrails)
+		if err != nil {
+			return v, err
+		}
+		if tools++; v.Callable {
+			callable++
+		} else {
+			obstacle = v
+		}
+	}
+	switch {
+	case callable == 0 && e.Allowed:
+		return obstacle, nil
+	case callable > 0 && callable == tools && !e.Allowed && q.policy.Settings.Mode == record.AccessEnforce:
+		e.Allowed, e.Role, e.Grant, e.Pattern, e.Next = true, "", nil, "", nil
+		e.Why = fmt.Sprintf("the roles of %s allow each current tool of %s", q.Short(id.who), q.act.On)
+	case callable > 0 && callable < tools:
+		e.Why += fmt.Sprintf("; %d of its %d tools can be called", callable, tools)
+	}
+	return adminapi.Verdict{}, nil
+}
+
+// forTool returns a copy of q for a call of a tool, whose state the caller is allowed to know.
+func (q *permissionQuery) forTool(tool record.Pattern, via string) *permissionQuery {
+	one := *q
+	one.act, one.known, one.anywhere = &access.Act{On: tool, Via: via}, true, false
+	one.describeTool()
+	return &one
 }
 
 // denied returns the verdict for a caller whom the access rules deny.
@@ -134,10 +185,7 @@ func (h *Handlers) Verdicts(ctx context.Context, c *operation.Call, o adminapi.R
 	}
 	guardrails, err := h.Guardrails.Now(ctx)
 	return func(tool record.Pattern, via string) (adminapi.Verdict, error) {
-		one := *q
-		one.act, one.known, one.anywhere = &access.Act{On: tool, Via: via}, true, false
-		one.describeTool()
-		return h.verdict(&one, id, guardrails)
+		return h.verdict(q.forTool(tool, via), id, guardrails)
 	}, err
 }
 

@@ -124,7 +124,7 @@ func showExplanation(p *cli.Page, e adminapi.Explanation) {
 	default:
 		p.Line("%s: %s", p.Paint(cli.Red, "no"), e.Why)
 	}
-	if v.Why != "" && v.State != adminapi.ToolDenied {
+	if v.Why != "" && v.State != adminapi.ToolDenied && v.State != adminapi.ToolVirtualOnly {
 		p.Line("%s: %s", v.State, cli.VerdictText(*v))
 	}
 	if len(e.Next) > 0 {

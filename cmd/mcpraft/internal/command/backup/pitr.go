@@ -139,6 +139,8 @@ func lossOf(s adminapi.PITR) string {
 		return "If every node failed now, a restore would fail: this node's keys do not open the latest backup. Run mcpraft keys test, and then: mcpraft backup run"
 	case s.ArchivedIndex == 0:
 		return "If every node failed now, all changes since the latest backup would be lost."
+	case s.LagSeconds == 0 && s.Problem != "":
+		return "If every node failed now, the loss would be unknown, because the backups need attention."
 	case s.LagSeconds == 0:
 		return "If every node failed now, no changes would be lost."
 	}

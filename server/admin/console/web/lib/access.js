@@ -1,5 +1,5 @@
 // The access rules.
-import { call, get } from './api.js';
+import { APIError, call, get } from './api.js';
 
 const maxPages = 100;
 
@@ -34,9 +34,22 @@ export const partsOf = (whole) => [whole, ...(whole.also ?? [])].map(({ on, scop
 /** wholeGrant returns the spec of a grant whose form edits one part. @param {Pick<import('../kinds/spec.js').Draft, 'spec' | 'old'>} draft @returns {any} */
 export function wholeGrant({ spec, old }) {
 	if (!old?.object.whole.also) return spec;
-	const parts = partsOf(old.object.whole).with(old.object.part, spec);
+	return grantOf(spec, partsOf(old.object.whole).with(old.object.part, spec));
+}
+
+/** @param {{subject: string, role: string}} holder @param {any[]} parts @returns {any} */
+function grantOf({ subject, role }, parts) {
 	const [first, ...also] = parts.map((part) => Object.fromEntries(['on', 'scopes', 'expires'].filter((key) => part[key]).map((key) => [key, part[key]])));
-	return { subject: spec.subject, role: spec.role, ...first, also };
+	return { subject, role, ...first, also };
+}
+
+/** removePart removes a part of a grant that has others, even if they share its resources. @param {GrantPart} g */
+export async function removePart(g) {
+	const all = await getAccess();
+	if (all.grants.find((other) => objectName('grant', other) === objectName('grant', g))?.revision !== g.revision) {
+		throw new APIError('the grant has changed since you opened the page', { code: 'precondition_failed' });
+	}
+	return changeAccess({ grants: [grantOf(g, partsOf(g.whole).filter(({ part }) => part !== g.part))] }, all.revision);
 }
 
 /** somebody returns the caller of a check, or undefined for the signed-in user. @param {string} [subject] a person, a group or token/NAME @param {string} [group] @returns {API.Somebody | undefined} */

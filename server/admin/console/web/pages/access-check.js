@@ -19,7 +19,7 @@ const sources = { subject: subjects('group', 'user', 'token'), on: resources(), 
 /** Result starts with the verdict on a real call, if the node has one, because the roles are only one step. @param {{of: API.Explanation}} props */
 function Result({ of: { allowed, why, verdict: v } }) {
 	const roles = `${withNames(why)}.`;
-	if (v?.why && v.state !== 'denied') {
+	if (v?.why && !['denied', 'virtual only'].includes(v.state)) {
 		return html`<${VerdictBanner} of=${v} title=${v.callable ? 'Depends on the call:' : 'Unavailable:'} /><p><b>${allowed ? 'Allowed' : 'Not allowed'} by the roles:</b> ${roles}</p>`;
 	}
 	const ok = v?.callable ?? allowed;

@@ -1,6 +1,6 @@
 // The lists of roles, grants and blocks.
 import { html, useMemo } from '../lib/html.js';
-import { accessModes, changeAccess, getAccess, objectName, partsOf } from '../lib/access.js';
+import { accessModes, changeAccess, getAccess, objectName, partsOf, removePart } from '../lib/access.js';
 import { useLoad } from '../lib/data.js';
 import { command, plain, principal, relative } from '../lib/format.js';
 import { coverageOf, describeSubject, shortSubject, subjectsText } from '../lib/names.js';
@@ -54,13 +54,15 @@ export const Roles = () => html`<${Rules} kind="role" label="Roles" command="mcp
 export function revokeAction(g, only) {
 	const resourcesOf = (/** @type {API.Grant} */ part) => part.on ?? ['*'];
 	const on = only ? [only] : g.whole.also && resourcesOf(g);
+	const overlaps = !only && on && partsOf(g.whole).some((other) => other.part !== g.part && resourcesOf(other).some((resource) => on.includes(resource)));
 	const loses = partsOf(g.whole).some((part) => !hasExpired(part.expires) && (!on || resourcesOf(part).some((resource) => on.includes(resource))));
 	return !ownerOf('grant', objectName('grant', g)) && { label: 'Revoke', icon: 'trash', danger: true, needs: 'access.change', run: () => confirm({
 		title: `Revoke role ${g.role}?`, button: 'Revoke grant', danger: true, done: 'Grant revoked.',
-		text: !loses ? 'The grant has expired, so nobody loses access.'
+		text: overlaps ? `Only this part is revoked. ${subjectsText([g.subject])} retains another part for the same resources.`
+			: !loses ? 'The grant has expired, so nobody loses access.'
 			: `${subjectsText([g.subject])} loses the role${on || g.on ? ` on ${coverageOf({ role: g.role, on: on ?? g.on })}` : ''} immediately.${g.whole.also ? ' Their other grants remain.' : ''}`,
-		command: on?.some(misread) ? noCommand : command('mcpraft', 'auth', 'revoke', g.role, shortSubject(g.subject), ...(on ?? []).flatMap((resource) => ['--on', resource])),
-		run: () => changeAccess({ remove: { grants: [{ subject: g.subject, role: g.role, on }] } }),
+		command: overlaps || on?.some(misread) ? noCommand : command('mcpraft', 'auth', 'revoke', g.role, shortSubject(g.subject), ...(on ?? []).flatMap((resource) => ['--on', resource])),
+		run: () => (overlaps ? removePart(g) : changeAccess({ remove: { grants: [{ subject: g.subject, role: g.role, on }] } })),
 	}) };
 }
 

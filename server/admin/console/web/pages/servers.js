@@ -37,7 +37,7 @@ function ServerList() {
 	const buttons = html`<${Button} action=${importAction} /><${Button} style="primary" action=${createAction('upstream')} />`;
 	return html`<${Page} title="Servers" description="Upstream MCP servers that clients reach through the gateway." actions=${buttons}>
 		<${List} of=${servers} label="Servers" noun="server" command="mcpraft upstreams ls" id=${(u) => u.alias} sortBy="Server" groups=${groups}
-			filterLabel="Filter by name or URL" text=${(u) => `${u.alias} ${addressOf(u)}`} toolbar=${html`<div class="row end wide">${traffic && html`<${RangePicker} />`}<${Button} action=${exportAction('upstream')} /></div>`}
+			filterLabel="Filter by name or URL" text=${(u) => `${u.alias} ${addressOf(u)} ${statusOf(u).label}`} toolbar=${html`<div class="row end wide">${traffic && html`<${RangePicker} />`}<${Button} action=${exportAction('upstream')} /></div>`}
 			empty=${html`<${Empty} icon="server" tone="info" title="No servers yet" actions=${buttons} command="mcpraft upstreams add NAME URL">Add an MCP server to make its tools available to clients.<//>`}
 			actions=${(u) => [editAction('upstream', u.alias), testAction(u), loginAction(u), ...otherActions(u)]}
 			columns=${[

@@ -62,13 +62,13 @@ export const toolTable = (traffic, nameField, runs = true) => ({
 const groups = [
 	{ value: 'visible', label: 'Visible', has: (t) => t.verdict.listed },
 	{ value: 'hidden', label: 'Hidden', has: (t) => !t.verdict.listed && t.verdict.state !== 'held' },
-	{ value: 'review', label: 'Needs review', has: (t) => !!t.unapproved },
+	{ value: 'review', label: 'Tools to review', has: (t) => !!t.unapproved },
 ];
 
 /** ToolList is a filtered list of all tools, or of the tools of one server. @param {{of: import('../lib/data.js').Data<any>, server?: string, runs?: boolean, empty: any}} props */
 export const ToolList = ({ of, server, runs, empty }) => html`<${List} ...${toolTable(useTraffic('tools', useRange()), server ? 'own' : 'name', runs)} of=${of} noun="tool" groups=${groups} empty=${empty}
 	toolbar=${can('metrics.show') && html`<div class="row end wide"><${RangePicker} /></div>`}
-	filterLabel="Filter by name or description" text=${(t) => `${t.name} ${t.title ?? ''} ${t.description ?? ''}`} command=${command('mcpraft', 'tools', 'ls', ...(server ? [server] : []))} />`;
+	filterLabel="Filter by name or description" text=${(t) => `${t.name} ${t.title ?? ''} ${t.description ?? ''} ${t.verdict.listed ? '' : t.verdict.state}`} command=${command('mcpraft', 'tools', 'ls', ...(server ? [server] : []))} />`;
 
 /** @param {{path: string[]}} props */
 export default function Tools({ path: [tab = 'all'] }) {

@@ -78,7 +78,8 @@ const Access = ({ of }) => html`<${Card} title="Access" aside=${html`${can('acce
 		{ title: 'Expires', style: 'num', cell: (h) => (h.expires ? html`<${Time} at=${h.expires} />` : 'Never') },
 	]} />`}<//>`;
 
-const toolGroups = [{ value: 'callable', label: 'Can call', has: (t) => t.verdict.callable }, { value: 'missing', label: 'Cannot call', has: (t) => !t.verdict.callable }];
+const reaches = (/** @type {API.Tool} */ t) => t.verdict.callable || t.verdict.state === 'virtual only';
+const toolGroups = [{ value: 'callable', label: 'Can call', has: reaches }, { value: 'missing', label: 'Cannot call', has: (t) => !reaches(t) }];
 
 /** Tools lists every tool with the node's verdict for the user. @param {{of: API.UserProfile}} props */
 const Tools = ({ of }) => html`<${List} of=${useAll('/v1/tools', { as: `user:${shortID(of)}` }, 30_000)} label="Tools" noun="tool" id=${(t) => t.name} groups=${toolGroups} limit=${20}

@@ -5,7 +5,7 @@ import { withNames } from '../lib/names.js';
 import { Badge, Banner, Code } from './basics.js';
 
 /** @param {API.Verdict} v @returns {import('./basics.js').Tone} */
-const toneOf = (v) => ({ available: 'ok', conditional: 'info', denied: 'deny', blocked: 'deny', held: 'warn', 'needs login': 'warn' }[v.state] ?? 'off');
+const toneOf = (v) => ({ available: 'ok', conditional: 'info', 'virtual only': 'info', denied: 'deny', blocked: 'deny', held: 'warn', 'needs login': 'warn' }[v.state] ?? 'off');
 
 /** @param {{of: API.Verdict}} props */
 export const VerdictBadge = ({ of }) => html`<${Badge} tone=${toneOf(of)} title=${of.why && sentence(withNames(of.why))}>${of.state === 'needs login' ? 'Needs sign-in' : sentence(of.state)}<//>`;
