@@ -1,6 +1,7 @@
 package homes
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"path/filepath"
@@ -22,8 +23,11 @@ import (
 const restTime = time.Minute
 
 // Prepare gives c a temporary home, unless it must retain its own, and the package caches of the upstream alias.
-// It reports whether c names its own home.
+// As in a package, ${HOME} refers to the home. It reports whether c names its own home.
 func Prepare(c *process.Command, alias string) (keepsHome bool) {
+	if c.Template == nil {
+		c.Args, c.Env = markHome(c.Args), markHome(c.Env)
+	}
 	var home string
 	for _, variable := range variables(c) {
 		if value, ok := strings.CutPrefix(variable, "HOME="); ok {
@@ -41,6 +45,14 @@ func Prepare(c *process.Command, alias string) (keepsHome bool) {
 	return keepsHome
 }
 
+func markHome(list []string) []string {
+	list = slices.Clone(list)
+	for i := range list {
+		list[i] = strings.ReplaceAll(list[i], "${HOME}", confine.HomeMarker)
+	}
+	return list
+}
+
 // A Home follows the files of one process. Its methods do nothing if it is nil.
 type Home struct {
 	store     *Store
@@ -55,6 +67,7 @@ type Home struct {
 
 	checking lock // guards the remaining fields
 	paths    []*namedPath
+	packages packageDirs
 	found    record.Files // paths that the shared binding must have
 	requests int          // including the start
 	lastEnd  time.Time
@@ -87,6 +100,10 @@ func (s *Store) Open(ctx context.Context, u *record.Upstream, slot string, owner
 	}
 	if err := h.verify(); err != nil {
 		return nil, err
+	}
+	if own, _ := s.binding(h.keys[len(h.keys)-1]); own.Home && owner != nil && h.dir == "" { // verify has read it
+		return nil, fault.New(fault.Unsupported, "upstream %q has files in a private home, but its command now sets HOME or has no sandbox", u.Alias).
+			WithHint("undo that change, or copy the files and discard the homes; to list them, run: mcpraft upstreams files %s", u.Alias)
 	}
 	if path := s.missing(s.Shared(u.Alias), c); path != "" {
 		return nil, s.missingError(h.found.ID, path)
@@ -199,7 +216,7 @@ func (h *Home) End(ctx context.Context) error {
 	h.checking.acquire()
 	defer h.checking.release()
 	defer func() { h.requests, h.lastEnd = h.requests-1, time.Now() }()
-	return h.check(ctx)
+	return cmp.Or(h.check(ctx), h.packages.check(confine.CacheDir(h.store.c.Dir, h.id.Alias)))
 }
 
 // Check binds the process to this node if it has files. After an error, its latest changes may never be served.

@@ -124,10 +124,14 @@ func (p *namedPath) isDirectoryArgument() bool {
 	return p.argument && err == nil && info.IsDir()
 }
 
-// isAwaited reports whether p does not exist yet, in a directory that does. The server is likely to create it.
+// isAwaited reports whether p does not exist yet, in a directory that does, or is itself a directory
+// for the server. The server is likely to create a file there.
 func (p *namedPath) isAwaited() bool {
+	if info, err := os.Stat(p.path); err == nil {
+		return info.IsDir() && !p.common
+	}
 	dir := filepath.Dir(p.path)
-	return dir != "/" && exists(dir) && !exists(p.path)
+	return dir != "/" && exists(dir)
 }
 
 // files returns the regular files at and below p, and the write-ahead log of an SQLite database.
@@ -174,6 +178,8 @@ func (p *namedPath) changed(hidden *confine.Protected, a activity) bool {
 	for path, now := range p.seen {
 		switch old := before[path]; {
 		case old == nil && path == p.path: // a generated key is data
+			return true
+		case old == nil && a == busy && !isPEM(path): // a server's notes can have any name
 			return true
 		case old != nil && os.SameFile(old, now) && old.Size() == now.Size() && old.ModTime().Equal(now.ModTime()):
 		case supplied.MatchString(path) || isPEM(path):

@@ -85,6 +85,16 @@ func TestOnlyTheServersChangesCount(t *testing.T) {
 	}
 }
 
+func TestAFileThatACallCreatesBindsWhateverItsName(t *testing.T) {
+	for _, name := range []string{"main.py", "tokenizer-notes.md"} {
+		p := &namedPath{path: t.TempDir()}
+		p.changed(new(confine.Protected), idle)
+		if write(t, filepath.Join(p.path, name), "text"); !p.changed(new(confine.Protected), busy) {
+			t.Errorf("%s binds nothing", name)
+		}
+	}
+}
+
 func FuzzMarker(f *testing.F) {
 	f.Add([]byte(`{"version":1,"user":{"issuer":"corp","subject":"ann"},"created":5,"paths":["/srv/a"],"written":true}`))
 	f.Add([]byte(`{"version":2}`))

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -104,6 +105,31 @@ func TestFirstFileBindsOnlyItsUser(t *testing.T) {
 	if w.check(w.n2.scan(t.Context())); len(w.n2.unused) != 1 || !hasFiles(late.dir) {
 		t.Errorf("unused copies = %v", w.n2.unused)
 	}
+}
+
+func TestABoundHomeIsReportedIfTheCommandWouldNotUseIt(t *testing.T) {
+	w := newWorld(t)
+	w.save(w.n1, ann).Close(t.Context())
+	unconfined := process.Command{Path: "notes", Sandbox: confine.Policy{Level: confine.Off}}
+	if _, err := w.n1.Open(t.Context(), &notes, record.HomeSlot(ann.User, ""), &ann, &unconfined); err == nil {
+		t.Error("the process starts without its files")
+	}
+}
+
+func TestAWriteIntoThePackageFailsAndReachesNoOtherUser(t *testing.T) {
+	w := newWorld(t)
+	npx := confine.CacheDir(w.n1.c.Dir, "notes") + "/npm_config_cache/_npx/1"
+	dist := npx + "/node_modules/@x/notes/dist"
+	w.check(os.MkdirAll(dist, 0o700))
+	write(t, npx+"/package.json", `{"dependencies": {"@x/notes": "1"}}`)
+	w.check(os.Chtimes(dist, time.Time{}, time.Unix(1, 0)))
+	h := w.save(w.n1, ann)
+	w.check(h.Begin())
+	write(t, dist+"/notes.json", "private")
+	if err := h.End(t.Context()); err == nil || exists(dist+"/notes.json") {
+		t.Errorf("the write was acknowledged, or remains: %v", err)
+	}
+	w.check(errors.Join(h.Begin(), h.End(t.Context())))
 }
 
 func TestMissingHomeIsNeverReplaced(t *testing.T) {

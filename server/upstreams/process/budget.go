@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 )
@@ -95,6 +96,18 @@ func (r *Runner) OverBudget() bool {
 	defer r.mu.Unlock()
 	all, _ := r.memoryUse("")
 	return all > r.Budget()
+}
+
+// KillOversized kills any child that alone uses more than the budget. Call it if another child needs memory.
+func (r *Runner) KillOversized() {
+	r.mu.Lock()
+	children := slices.Collect(maps.Keys(r.live))
+	r.mu.Unlock()
+	for _, p := range children {
+		if used := p.private.Load(); used > r.Budget() {
+			p.killForMemory(fmt.Sprintf("it used %d MiB, more than upstreams.process_memory allows for all servers", used>>20))
+		}
+	}
 }
 
 // memoryUse returns the used and reserved memory of all children, and of those of user. r.mu must be held.

@@ -111,7 +111,7 @@ func (ch *channel) handleMessage(m *mcp.Message) bool {
 	if ch.listChanged != nil && m.Method() != mcp.ResourceUpdated && demux.IsChangeNotification(m) {
 		ch.listChanged()
 	}
-	if ch.up.processes && m.Kind() == mcp.KindNotification {
+	if m.Kind() == mcp.KindNotification && ch.up.processes {
 		ch.reportListChange(m)
 	}
 	taken := !ch.withholds(m) && ch.mux.Dispatch(m)

@@ -56,6 +56,9 @@ func (up *upstream) capabilityAdvice(roots bool) string {
 // error code for that, and the SDKs fail without sending a request.
 var lacksCapability = regexp.MustCompile(`(?i)\bclient\b.{0,30}\bnot\b.{0,40}\b(capabilit|elicit|sampling|roots)`)
 
+// needsModern matches the errors of servers that offer a feature only in the modern era.
+var needsModern = regexp.MustCompile(`(?i)\b(requires?|needs?|only)\b.{0,40}` + string(mcp.V20260728))
+
 // maxCapabilityError is the size in bytes above which a response is not such an error.
 const maxCapabilityError = 2 << 10
 
@@ -65,13 +68,18 @@ func (p *path) explainMissingCapability(reply *mcp.Message) *mcp.Message {
 		return reply
 	}
 	failure := reply.Err()
-	if failure == nil && string(mcp.Field(reply.ResultSummary(), "isError")) != "true" || !lacksCapability.Match(reply.Bytes()) {
+	if failure == nil && string(mcp.Field(reply.ResultSummary(), "isError")) != "true" {
 		return reply
 	}
-	text := string(reply.Bytes())
+	text, complaint := string(reply.Bytes()), lacksCapability
 	roots := strings.Contains(strings.ToLower(text), "roots")
 	advice := p.up.capabilityAdvice(roots)
+	if needsModern.MatchString(text) {
+		complaint, advice = needsModern, "to run the server in that version, run: mcpraft upstreams set "+p.up.rec.Alias+" --protocol-version "+string(mcp.V20260728)
+	}
 	switch {
+	case !complaint.MatchString(text):
+		return reply
 	case advice == "" || p.modern() && !(roots && p.channel().noRoots): // a modern request has its client's capabilities
 		return reply
 	case strings.Contains(text, advice): // the server has quoted noClientError
@@ -80,7 +88,7 @@ func (p *path) explainMissingCapability(reply *mcp.Message) *mcp.Message {
 		return mcp.Failed(reply.ID(), &mcp.Error{Code: failure.Code, Message: failure.Message + "; " + advice, Data: failure.Data})
 	}
 	return reply.WithResult(mcp.RewriteList(reply.Result(), "content", func(block []byte) []byte {
-		if said, _ := mcp.Text(mcp.Field(block, "text")); lacksCapability.MatchString(said) {
+		if said, _ := mcp.Text(mcp.Field(block, "text")); complaint.MatchString(said) {
 			return mcp.WithField(block, mcp.Quote(said+"; "+advice), "text")
 		}
 		return block

@@ -132,7 +132,7 @@ func (l *childLink) beginRequest() error {
 func (up *upstream) unboundError(err error) error {
 	return fault.New(fault.OutcomeUnknown, "upstream %q: cannot keep the files that the request may have written on node %s: %s",
 		up.rec.Alias, up.ups.hosting.self, cmp.Or(fault.As(err).Message, err.Error())).
-		WithHint("check whether the change is there before you repeat it").WithDetail("upstream", up.rec.Alias)
+		WithHint("%s", cmp.Or(fault.As(err).Hint, "check whether the change is there before you repeat it")).WithDetail("upstream", up.rec.Alias)
 }
 
 // filesUnavailable returns the error for a request that has waited in vain for the node with its files.

@@ -39,6 +39,7 @@ func (up *upstream) reserveMemory(ctx context.Context, k sessionKey) (*process.R
 				WithHint("the request did not run; end sessions that you do not use, or raise upstreams.process_memory")
 		}
 		if !cmp.Or(cs.neighbors, cs).stopLongestIdle(ctx, owner) {
+			o.runner.KillOversized() // so that a retry succeeds
 			cs.stopAndRelease(ctx, up.claimName(k))
 			return nil, f.WithDetail(detailFullNode, o.self).After(5 * time.Second)
 		}

@@ -16,7 +16,7 @@ type Installation struct {
 	Runtimes []string
 }
 
-// HomeMarker stands for the home directory in the arguments and variables of an Installation's program.
+// HomeMarker stands for the home directory in the arguments and variables of a program.
 const HomeMarker = "\x01HOME\x01"
 
 func (in *Installation) contains(path string) bool {
@@ -24,10 +24,7 @@ func (in *Installation) contains(path string) bool {
 }
 
 // replaceHome replaces each HomeMarker in cmd, whose variables must name the final home.
-func (in *Installation) replaceHome(cmd *exec.Cmd) {
-	if in.Dir == "" {
-		return
-	}
+func replaceHome(cmd *exec.Cmd) {
 	home := cmp.Or(variable(cmd.Env, "HOME"), cmd.Dir)
 	for _, list := range [][]string{cmd.Args, cmd.Env} {
 		for i, text := range list {

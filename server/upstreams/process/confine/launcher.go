@@ -87,7 +87,7 @@ func (l *Launcher) Start(cmd *exec.Cmd, p *Policy) (_ *Sandbox, err error) {
 	if err := l.dirs.prepare(s, cmd, p); err != nil {
 		return nil, fmt.Errorf("cannot create the sandbox's directories: %w", err)
 	}
-	if p.Installation.replaceHome(cmd); s.Plan.Level == Off {
+	if replaceHome(cmd); s.Plan.Level == Off {
 		return s, cmd.Start()
 	}
 	if err := checkLocation(cmd, newExclusion(p.Protected.Secret), s, &p.Installation); err != nil {

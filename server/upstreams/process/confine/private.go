@@ -34,12 +34,18 @@ var launcherSettings = [][2]string{
 	{"PYTHONUSERBASE", ".local"},
 }
 
+// CacheDir returns the directory for a PrivateDirs.Cache, below the root of all private directories.
+func CacheDir(root, cache string) string { return filepath.Join(root, "cache", cache) }
+
 // preparePrivate creates the directories of p.Private. The variables of cmd take precedence over those that it adds.
 func (d *privateDirs) preparePrivate(s *Sandbox, cmd *exec.Cmd, p *Policy) (err error) {
-	if s.cache, err = createResolved(filepath.Join(d.root, "cache", p.Private.Cache)); err != nil {
+	if s.cache, err = createResolved(CacheDir(d.root, p.Private.Cache)); err != nil {
 		return err
 	}
 	env := []string{"FASTMCP_CHECK_FOR_UPDATES=off", "ORT_DISABLE_TELEMETRY=1"} // both would write to the home at each start
+	if p.Private.ReplaceHome {                                                  // the reference memory server would write into its package
+		env = append(env, "MEMORY_FILE_PATH="+HomeMarker+"/memory.jsonl")
+	}
 	for _, name := range cacheVariables {
 		env = append(env, name+"="+filepath.Join(s.cache, name))
 	}
