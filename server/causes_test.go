@@ -206,7 +206,7 @@ func TestEachCauseComesFromARealFailure(t *testing.T) {
 		{"desk", "get", callcause.LoginRequired, "not sent", "connected to desk"},
 		{"typo", "get", callcause.DNS, "not sent", "host name of typo"},
 		{"stopped", "get", callcause.Connect, "not sent", "connect to stopped"},
-		{"untrusted", "get", callcause.TLS, "not sent", "handshake with untrusted"},
+		{"untrusted", "get", callcause.TLS, "not sent", "does not trust"},
 		{"off", "get", callcause.Unavailable, "not sent", "off is disabled"},
 		{"crm", "500", callcause.HTTPStatus, "may have run", "crm responded with HTTP 500"},
 		{"crm", "403", callcause.HTTPStatus, "failed", "crm responded with HTTP 403"},

@@ -618,7 +618,7 @@ func TestValidateNamesEveryMistake(t *testing.T) {
 		{upstream(func(u *Upstream) { u.HealthCheck.Threshold = 101 }), "health_check: interval"},
 		{stdio(func(u *Upstream) { u.FallbackURLs = []string{"https://x.example"} }), "url: cannot be used with transport stdio"},
 		{stdio(func(u *Upstream) { u.Recovery = "x" }), `recovery: "x" is not one of restart, relocate, takeover`},
-		{stdio(func(u *Upstream) { u.Recovery, u.SessionMode = RecoverTakeover, ModePerSession }), "recovery: takeover requires a shared process"},
+		{stdio(func(u *Upstream) { u.Recovery, u.SessionMode = RecoverTakeover, ModePerSession }), "recovery: takeover requires --isolation shared"},
 		{stdio(func(u *Upstream) { u.FailoverTimeout = 3_600_001 }), "failover_timeout: must be at most one hour, not 3600001 ms"},
 		{&Member{Node: "A", Disk: ID{1}, Process: ID{1}, PeerAddr: "x"}, "node:"},
 		{&Member{Node: "a", Process: ID{1}, PeerAddr: "x"}, "disk: is missing"},

@@ -147,7 +147,7 @@ var records = map[string]any{
 	"origin": record.UpstreamOrigin{}, "upstream login": UpstreamLogin{}, "credential login": LoginSpec{}, "upstream openapi": OpenAPISource{},
 	"limit": Limit{}, "limit use": LimitUse{}, "last seen": LastSeen{}, "runner": record.Runner{}, "installation": Installation{}, "node installation": NodeInstallation{}, "problem": Problem{},
 	"tool override": record.ToolOverride{}, "withheld tool": WithheldTool{}, "cache rule": CacheRule{}, "node cache": NodeCache{}, "cache level": CacheLevel{}, "cache use": CacheUse{},
-	"verdict": Verdict{}, "upstream status": UpstreamStatus{}, "dependents": Dependents{},
+	"files on node": FilesOnNode{}, "move": Move{}, "verdict": Verdict{}, "upstream status": UpstreamStatus{}, "dependents": Dependents{},
 	"firewall": Firewall{}, "firewall rule": FirewallRule{},
 	"node log": NodeLog{}, "node log line": NodeLogLine{}, "member": Member{}, "check": Check{}, "digest check": DigestCheck{}, "status": Status{}, "protection": Protection{}, "worker": Worker{},
 }

@@ -22,6 +22,7 @@ import (
 type idleNode struct{ Node }
 
 func (idleNode) Watch(func([]fsm.Change))                                      {}
+func (idleNode) Now() time.Time                                                { return time.Now() }
 func (idleNode) Handle(uint16, peer.Handler)                                   {}
 func (idleNode) LeaderTask(string, func(context.Context, raftnode.Term) error) {}
 

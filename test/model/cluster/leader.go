@@ -36,7 +36,7 @@ func (n *Node) CallLeader(ctx context.Context, op uint16, body []byte) ([]byte, 
 	case !ok:
 		return nil, fault.New(fault.NoLeader, "no leader is known")
 	case leader == n.Name:
-		return n.handlers[op](ctx, peer.From{Node: n.Name}, body)
+		return n.handlers[op](ctx, peer.From{Node: n.Name, Process: n.Status().Process}, body)
 	default:
 		return n.Call(ctx, leader, op, body)
 	}
