@@ -27,6 +27,9 @@ const defaultName = "message"
 // has an ID, an empty data field and no name. CR, LF and NUL are removed from ID and Name, and line
 // breaks in Comment become spaces.
 //
+// Data is JSON, so U+0085, U+2028 and U+2029 can occur only in its strings. They become escapes, because
+// the Java SDK ends a line at them.
+//
 // A lone comment is not followed by an empty line, because the Java SDK stops reading after 256
 // empty events.
 func Append(dst []byte, e Event) []byte {
@@ -47,7 +50,7 @@ const directWrite = 64 << 10
 // Write writes the same bytes to w that [Append] produces, and returns how many were written. It
 // overwrites *scratch and may grow it. Large data without line breaks is not copied.
 func Write(w io.Writer, e Event, scratch *[]byte) (int, error) {
-	if len(e.Data) < directWrite || bytes.IndexByte(e.Data, '\n') >= 0 || bytes.IndexByte(e.Data, '\r') >= 0 {
+	if len(e.Data) < directWrite || bytes.IndexByte(e.Data, '\n') >= 0 || bytes.IndexByte(e.Data, '\r') >= 0 || hasSeparator(e.Data) {
 		*scratch = Append((*scratch)[:0], e)
 		return w.Write(*scratch)
 	}
@@ -99,7 +102,16 @@ func appendField(dst []byte, name, value string) []byte {
 	return append(dst, '\n')
 }
 
+var separatorsToEscapes = strings.NewReplacer("\u0085", `\u0085`, "\u2028", `\u2028`, "\u2029", `\u2029`)
+
+func hasSeparator(data []byte) bool {
+	return bytes.Contains(data, []byte("\u0085")) || bytes.Contains(data, []byte("\u2028")) || bytes.Contains(data, []byte("\u2029"))
+}
+
 func appendData(dst, data []byte) []byte {
+	if hasSeparator(data) {
+		data = []byte(separatorsToEscapes.Replace(string(data)))
+	}
 	for {
 		line, rest, more := cutLine(data)
 		dst = append(dst, "data: "...)

@@ -24,6 +24,7 @@ func TestAppendWritesTheFieldsOfTheStandard(t *testing.T) {
 		{"empty data", Event{Data: []byte{}}, "data: \n\n"},
 		{"data of three lines", Event{Data: []byte("a\nb\r\nc")}, "event: message\ndata: a\ndata: b\ndata: c\n\n"},
 		{"data that ends in a line end", Event{Data: []byte("a\n")}, "event: message\ndata: a\ndata: \n\n"},
+		{"Unicode line ends", Event{Data: []byte("\"a\u0085\u2028\u2029\u2026\"")}, "event: message\ndata: \"a\\u0085\\u2028\\u2029\u2026\"\n\n"},
 		{"named", Event{Name: "endpoint", Data: []byte("/messages")}, "event: endpoint\ndata: /messages\n\n"},
 		{"priming", Event{ID: "k5.0", HasID: true}, "id: k5.0\ndata: \n\n"},
 		{"id taken back", Event{HasID: true, Data: []byte("x")}, "id: \nevent: message\ndata: x\n\n"},
@@ -36,6 +37,13 @@ func TestAppendWritesTheFieldsOfTheStandard(t *testing.T) {
 		if got := string(Append(nil, test.event)); got != test.want {
 			t.Errorf("%s: %q, want %q", test.name, got, test.want)
 		}
+	}
+}
+
+func TestWriteEscapesUnicodeLineEndsInLargeData(t *testing.T) {
+	var out bytes.Buffer
+	if _, err := Write(&out, Event{Data: []byte(strings.Repeat("a", directWrite) + "\u2028")}, new([]byte)); err != nil || !strings.HasSuffix(out.String(), "a\\u2028\n\n") {
+		t.Errorf("the event ends with %q, %v", out.Bytes()[directWrite:], err)
 	}
 }
 
@@ -272,8 +280,8 @@ func FuzzReader(f *testing.F) {
 			if errA != nil {
 				return
 			}
-			if equal(a, Event{}) {
-				continue // an empty comment
+			if equal(a, Event{}) || hasSeparator(a.Data) {
+				continue // an empty comment, or data that is written with escapes
 			}
 			if len(a.Data) > limit {
 				t.Fatalf("an event of %d bytes above the limit of %d", len(a.Data), limit)
