@@ -313,6 +313,9 @@ func (c *call) exchange(ctx context.Context) (*mcp.Message, error) {
 		reply, err := c.readJSON(ctx, b)
 		return reply, b.asRejection(ctx, err)
 	case formatStream:
+		if c.delivery != nil && c.delivery.caller.Streaming != nil {
+			c.delivery.caller.Streaming()
+		}
 		return c.readStream(ctx, b)
 	case formatEmpty:
 		return nil, errNoResponse

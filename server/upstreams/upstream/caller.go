@@ -38,6 +38,9 @@ type Caller struct {
 	// response before it calls Await, but at least 50 ms and at most 250 ms.
 	QuietFor time.Duration
 
+	// Streaming, if not nil, is called after Await if the upstream responds to this node with an event stream.
+	Streaming func()
+
 	Modern bool // the caller uses the modern era
 
 	// Tasks adds the tasks extension to the Capabilities of a modern request, and NoInput removes elicitation,

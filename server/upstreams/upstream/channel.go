@@ -5,8 +5,10 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net/http"
+	"sync"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/server/base/capacity"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/demux"
@@ -124,19 +126,58 @@ func (ch *channel) handleMessage(m *mcp.Message) bool {
 
 // call sends the request of c, unless it was already sent, and waits for the response.
 func (ch *channel) call(ctx context.Context, c *call) (*mcp.Message, error) {
-	if c.inbox == nil {
-		if err := ch.startCall(ctx, c); err != nil {
-			return nil, err
-		}
+	sent := c.inbox != nil
+	if !sent {
+		c.inbox = ch.register(c)
 	}
 	defer ch.mux.Unregister(c.id, c.inbox)
 	c.serverRequests.channel, c.serverRequests.inbox = ch, c.inbox
-	return ch.mux.Await(ctx, c.inbox, func(m *mcp.Message) {
+	take := func(m *mcp.Message) {
 		if m.Kind() == mcp.KindRequest {
 			c.inbox.AwaitsInput.Store(new(c.timer.isPaused))
 		}
 		c.handleMessage(ctx, m)
-	})
+	}
+	if !sent {
+		if err := ch.sendAndRead(ctx, c, take); err != nil {
+			c.inbox = nil
+			return nil, err
+		}
+	}
+	return ch.mux.Await(ctx, c.inbox, take)
+}
+
+// sendAndRead sends the request of c. Over HTTP+SSE, it passes the messages for c to take while the POST is open,
+// because some servers respond to a POST only after the tool has returned.
+func (ch *channel) sendAndRead(ctx context.Context, c *call, take func(*mcp.Message)) error {
+	gate := c.gate
+	if _, posts := ch.link.(*sseLink); posts {
+		var reader supervise.Crew
+		defer c.inbox.Wake() // the reader can have seen the response
+		defer reader.Wait()
+		posting, stop := context.WithCancel(ctx)
+		defer stop()
+		gate = notifyingGate{c.gate, sync.OnceFunc(func() { reader.Go(func() { _, _ = ch.mux.Await(posting, c.inbox, take) }) })}
+	}
+	err := ch.link.send(ctx, c.message, c.header, gate)
+	c.recordWrite(err)
+	return err
+}
+
+// A notifyingGate calls passed when a request has passed its gate, which can be nil.
+type notifyingGate struct {
+	gate   httpclient.Gate
+	passed func()
+}
+
+func (g notifyingGate) Pass(ctx context.Context) (err error) {
+	if g.gate != nil {
+		err = g.gate.Pass(ctx)
+	}
+	if err == nil {
+		g.passed()
+	}
+	return err
 }
 
 // subscribe sends the subscriptions/listen request c and passes its messages to take. It returns
@@ -151,6 +192,18 @@ func (ch *channel) subscribe(ctx context.Context, c *call, take func(*mcp.Messag
 
 // startCall sends the request of c. On success, c has an inbox, and the caller must unregister it.
 func (ch *channel) startCall(ctx context.Context, c *call) error {
+	in := ch.register(c)
+	err := ch.link.send(ctx, c.message, c.header, c.gate)
+	if c.recordWrite(err); err != nil {
+		ch.mux.Unregister(c.id, in)
+		return err
+	}
+	c.inbox = in
+	return nil
+}
+
+// register returns a new inbox for c.
+func (ch *channel) register(c *call) *demux.Inbox {
 	var origin any
 	if c.caller != nil {
 		origin = c.caller.Origin
@@ -159,11 +212,5 @@ func (ch *channel) startCall(ctx context.Context, c *call) error {
 	if c.delivery != nil {
 		in.ChargeTo(c.delivery.usage, ch.up.rec.Alias)
 	}
-	err := ch.link.send(ctx, c.message, c.header, c.gate)
-	if c.recordWrite(err); err != nil {
-		ch.mux.Unregister(c.id, in)
-		return err
-	}
-	c.inbox = in
-	return nil
+	return in
 }

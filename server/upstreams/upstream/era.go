@@ -240,7 +240,7 @@ func (up *upstream) acceptsInitialize(ctx context.Context) (accepts, certain boo
 		defer ch.close()
 	}
 	p := &path{up: up, state: &sessionState{site: at, channel: ch}, probing: ch == nil}
-	st, err := p.initialize(ctx, new(Caller), mcp.NewestLegacy)
+	st, err := p.initialize(ctx, new(Caller), up.initializeParams(new(Caller), mcp.NewestLegacy))
 	if err == nil {
 		// A modern-only server of the Go SDK responds to initialize, and rejects the next message.
 		err = up.notifyIn(ctx, st, mcp.Notification(mcp.Initialized, nil))

@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net/http"
@@ -122,7 +123,15 @@ func newestLegacy(list []mcp.Version) mcp.Version {
 
 // initializeAs opens a legacy session, offering the given version.
 func (up *upstream) initializeAs(ctx context.Context, c *Caller, at *site, ch *channel, offer mcp.Version) (*sessionState, error) {
-	st, err := (&path{up: up, state: &sessionState{site: at, channel: ch}}).initialize(ctx, c, offer)
+	p, params := &path{up: up, state: &sessionState{site: at, channel: ch}}, up.initializeParams(c, offer)
+	st, err := p.initialize(ctx, c, params)
+	if r, ok := errors.AsType[*rejection](err); ok && r.mayRejectMembers() {
+		if plain := mcp.Rewrite(params, "capabilities", withoutMembers); !bytes.Equal(plain, params) {
+			if opened, again := p.initialize(ctx, c, plain); again == nil {
+				st, err = opened, nil
+			}
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -134,10 +143,24 @@ func (up *upstream) initializeAs(ctx context.Context, c *Caller, at *site, ch *c
 	return st, up.sendInitialized(ctx, st)
 }
 
+// mayRejectMembers reports whether a rejection of initialize can come from a decoder that knows no members of the
+// capabilities elicitation and sampling, as in the Java SDK up to 0.17.
+func (r *rejection) mayRejectMembers() bool {
+	return (r.status == http.StatusOK || r.status == http.StatusBadRequest) && !r.throttled() && !r.hasModernCode()
+}
+
+// withoutMembers returns capabilities as they were before 2025-11-25. An empty elicitation means form mode.
+func withoutMembers(capabilities []byte) []byte {
+	capabilities = mcp.Rewrite(capabilities, "sampling", func([]byte) []byte { return []byte("{}") })
+	if mcp.ParseClientCapabilities(capabilities).ElicitationForm {
+		return mcp.WithField(capabilities, []byte("{}"), "elicitation")
+	}
+	return mcp.WithoutField(capabilities, "elicitation")
+}
+
 // initialize performs the first half of the handshake.
-func (p *path) initialize(ctx context.Context, c *Caller, offer mcp.Version) (*sessionState, error) {
+func (p *path) initialize(ctx context.Context, c *Caller, params []byte) (*sessionState, error) {
 	up, at, ch := p.up, p.state.site, p.state.channel
-	params := up.initializeParams(c, offer)
 	if ch != nil && ch.noRoots {
 		params = mcp.WithoutField(params, "capabilities", "roots")
 	}
@@ -170,6 +193,8 @@ func (up *upstream) initializeParams(c *Caller, offer mcp.Version) []byte {
 	}
 	if k, shared := up.keyFor(c); (!shared || k.exclusive()) && len(c.ClientInfo) > 0 {
 		info = c.ClientInfo
+	} else if string(mcp.Field(capabilities, "elicitation")) == `{"form":{}}` { // every server knows the short form
+		capabilities = mcp.WithField(capabilities, []byte("{}"), "elicitation")
 	}
 	params := mcp.WithField(nil, mcp.Quote(string(offer)), "protocolVersion")
 	params = mcp.WithField(params, capabilities, "capabilities")

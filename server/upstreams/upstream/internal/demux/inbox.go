@@ -80,7 +80,7 @@ func (in *Inbox) Put(m *mcp.Message) bool {
 		return false
 	}
 	in.messages, in.queuedBytes = append(in.messages, m), in.queuedBytes+size
-	in.wake()
+	in.Wake()
 	return true
 }
 
@@ -93,7 +93,7 @@ func (in *Inbox) putOrFail(m *mcp.Message) {
 		in.mu.Lock()
 		defer in.mu.Unlock()
 		in.dropped = ErrEventsDropped
-		in.wake()
+		in.Wake()
 	}
 }
 
@@ -107,7 +107,7 @@ func (in *Inbox) finish(m *mcp.Message) {
 	if in.dropped = in.usage.HoldResult(in.upstream, int64(len(m.Bytes()))); in.dropped == nil {
 		in.response = m
 	}
-	in.wake()
+	in.Wake()
 }
 
 func (in *Inbox) err() error {
@@ -116,7 +116,8 @@ func (in *Inbox) err() error {
 	return in.dropped
 }
 
-func (in *Inbox) wake() {
+// Wake makes the consumer check the inbox again.
+func (in *Inbox) Wake() {
 	wait.Wake(in.ready)
 }
 
@@ -143,7 +144,7 @@ func (in *Inbox) result() *mcp.Message {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.response == nil || in.response.Kind() != mcp.KindResult || len(in.messages) > 0 {
-		in.wake()
+		in.Wake()
 		return nil
 	}
 	return in.response

@@ -323,7 +323,7 @@ func (x *Mux) tick() {
 	for _, in := range x.calls {
 		switch in.ticks = max(in.ticks-1, -1); in.ticks {
 		case 0:
-			in.wake()
+			in.Wake()
 		case 1:
 			x.ticking = true
 		}
