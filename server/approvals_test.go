@@ -96,7 +96,9 @@ func TestApprovalCoversOneCall(t *testing.T) {
 	expectText(t, ann.call("refund", `{"b":1.0,"a":"x"}`), "a-3 is pending")
 	expectText(t, bob.call("refund", `{"b":1,"a":"x"}`), "a-4 is pending")
 	expectText(t, ann.call("refund", `{"a":"x","b":1}`), "ran")
-	expectText(t, ann.call("refund", `{"b":1,"a":"x"}`), "a-5 is pending")
+	if got := ann.call("refund", `{"b":1,"a":"x"}`); !strings.Contains(got, "may have run. This call was not sent. Approval a-5 is pending") || strings.Contains(got, "Not executed") {
+		t.Errorf("the call after an identical call returned %s, want a warning", got)
+	}
 	if n.expectCalls(`{"b":1,"a":"x"}`, 1); n.pending("a-5").IdenticalSent == 0 {
 		t.Error("the approver does not see that an identical call was sent")
 	}

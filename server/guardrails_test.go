@@ -262,7 +262,7 @@ func (c *guardedClient) await(wanted func(*mcp.Message) bool) string {
 		select {
 		case m := <-c.received:
 			if c.seen = append(c.seen, string(m.Bytes())); wanted(m) {
-				return string(m.Bytes())
+				return string(mcp.FromToolError(m).Bytes())
 			} else if m.Kind() == mcp.KindRequest {
 				reply := mcp.Answer(m.ID(), []byte(c.respond(m)))
 				c.write(reply, reply.Bytes())

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
 // Addresses on the network in memory.
@@ -63,6 +65,9 @@ func readMessage(r *bufio.Reader) (m message, err error) {
 		}
 	}
 	line = bytes.TrimSpace(bytes.TrimPrefix(line, []byte("data:")))
+	if bytes.Contains(line, []byte(mcp.MetaError)) { // the gateway's failure of a call
+		line = mcp.FromToolError(must(mcp.Parse(line, mcp.FromUpstream))).Bytes()
+	}
 	m.text = string(line)
 	_ = json.Unmarshal(line, &m) // other fields have only their text
 	return m, err

@@ -441,7 +441,7 @@ func (c *matrixClient) send(method, params string, noID, batch bool) *mcp.Messag
 		select {
 		case m := <-c.received:
 			if m.ID() == mcp.NumberID(c.lastID) || m.Method() == mcp.Acknowledged {
-				return m
+				return mcp.FromToolError(m)
 			}
 		case <-timeout:
 			c.t.Fatalf("no response to %s %s", method, params)

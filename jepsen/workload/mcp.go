@@ -89,6 +89,16 @@ type message struct {
 	Error  *rpcError `json:"error"`
 }
 
+// UnmarshalJSON reads the gateway's failure of a tool call as an error.
+func (m *message) UnmarshalJSON(data []byte) error {
+	type plain message
+	err := json.Unmarshal(data, (*plain)(m))
+	if m.Result != nil && m.Result.Meta.Error != nil {
+		m.Result, m.Error = nil, m.Result.Meta.Error
+	}
+	return err
+}
+
 type result struct {
 	Content []struct {
 		Text string `json:"text"`
@@ -98,6 +108,7 @@ type result struct {
 		Approval struct {
 			ID string `json:"id"`
 		} `json:"io.github.mcpraft/approval"`
+		Error *rpcError `json:"io.github.mcpraft/error"`
 	} `json:"_meta"`
 
 	// These fields describe a task.

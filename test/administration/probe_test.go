@@ -5,6 +5,8 @@ import (
 	"io"
 	"net/http"
 	"strings"
+
+	"github.com/mcpraft/mcpraft/test/internal/goclient"
 )
 
 // A target is a tool as a client names it, and as usage history records it. Without a name, it is the
@@ -59,7 +61,7 @@ func (s *sequence) call(token, via, name, arguments string) string {
 		`"_meta":{"io.modelcontextprotocol/protocolVersion":"2026-07-28","io.modelcontextprotocol/clientCapabilities":{}}}}`, name, arguments)
 	_, text := s.send(token, http.MethodPost, s.cluster.Nodes[0].MCP+path, body,
 		"Content-Type", "application/json", "Accept", "application/json, text/event-stream", "Mcp-Protocol-Version", "2026-07-28", "Mcp-Method", "tools/call", "Mcp-Name", name)
-	return text
+	return goclient.UnwrappedBody(text)
 }
 
 func (s *sequence) seesListing(token, name string) bool {

@@ -142,7 +142,7 @@ func (r *roamer) post(ctx context.Context, body string) (http.Header, error) {
 	if err != nil {
 		return nil, err
 	}
-	if answer.StatusCode >= 300 || strings.Contains(string(text), `"error"`) {
+	if answer.StatusCode >= 300 || strings.Contains(string(text), `"error"`) || strings.Contains(string(text), gatewayFailure) {
 		return nil, fmt.Errorf("%s: %s", answer.Status, text)
 	}
 	return answer.Header, nil

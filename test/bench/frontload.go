@@ -233,7 +233,7 @@ func (c *frontCaller) exchange(header, body string, request bool) ([]byte, error
 	if id := answer.Header.Get("Mcp-Session-Id"); id != "" {
 		c.session = id
 	}
-	if answer.StatusCode == http.StatusServiceUnavailable {
+	if answer.StatusCode == http.StatusServiceUnavailable || bytes.Contains(text, []byte(gatewayFailure)) {
 		return nil, fmt.Errorf("%w: status %d: %.200s", errRejected, answer.StatusCode, text)
 	}
 	if answer.StatusCode/100 != 2 || request && !(bytes.Contains(text, []byte(`"result"`)) && bytes.Contains(text, []byte(c.want))) {

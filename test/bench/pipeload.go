@@ -184,7 +184,7 @@ func (c *pipeCaller) await() error {
 // deliver counts answers, each of which must be a result. A batch has taken as long as its last one.
 func (c *pipeCaller) deliver(block [][]byte) {
 	for _, line := range block {
-		if !bytes.Contains(line[:min(len(line), 48)], []byte(`"result":`)) {
+		if !bytes.Contains(line[:min(len(line), 48)], []byte(`"result":`)) || bytes.Contains(line, []byte(gatewayFailure)) {
 			select {
 			case c.answered <- fmt.Errorf("the node says %s", line):
 			default:

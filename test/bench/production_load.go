@@ -314,6 +314,9 @@ func (c *productionCaller) call() error {
 	return verifyResult(c.response.status, c.response.body.Bytes(), c.id, c.want)
 }
 
+// gatewayFailure is the key of _meta in a tool error with which the gateway has failed a call.
+const gatewayFailure = `"io.github.mcpraft/error"`
+
 // verifyResult returns an error unless body, which is JSON or an event stream, has a result with
 // that id and the text member want. It compares bytes, because parsing would take the processors
 // from the proxy.
@@ -325,7 +328,7 @@ func verifyResult(status int, body []byte, id int, want []byte) error {
 			return nil
 		}
 	}
-	if status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable || bytes.Contains(body, []byte(`"error":`)) {
+	if status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable || bytes.Contains(body, []byte(`"error":`)) || bytes.Contains(body, []byte(gatewayFailure)) {
 		return fmt.Errorf("%w: status %d: %.300q", errRejected, status, body)
 	}
 	return fmt.Errorf("unexpected response to request %d: status %d, %d bytes: %.300q", id, status, len(body), body)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/goclient"
 )
 
 // A bySecond is an upstream that notes in which second each call has reached it.
@@ -83,13 +84,13 @@ func limitWindows(t *testing.T) int {
 // callers are those who call at once.
 const callers = 20
 
-// callTally calls the upstream "tally" at a node, and returns the response's status.
-func callTally(c *clustertest.Cluster, client *http.Client, node int) (status int, _ error) {
+// callTally calls the upstream "tally" at a node, and returns the response's body.
+func callTally(c *clustertest.Cluster, client *http.Client, node int) (string, error) {
 	const body = `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"note","arguments":{},"_meta":{` +
 		`"io.modelcontextprotocol/protocolVersion":"2026-07-28","io.modelcontextprotocol/clientCapabilities":{}}}}`
 	r, err := http.NewRequestWithContext(c.T.Context(), http.MethodPost, "http://"+c.Nodes[node].MCP+"/servers/tally/mcp", strings.NewReader(body))
 	if err != nil {
-		return 0, err
+		return "", err
 	}
 	r.Header = http.Header{
 		"Authorization": {"Bearer " + c.Token}, "Content-Type": {"application/json"}, "Accept": {"application/json, text/event-stream"},
@@ -97,11 +98,11 @@ func callTally(c *clustertest.Cluster, client *http.Client, node int) (status in
 	}
 	answer, err := client.Do(r)
 	if err != nil {
-		return 0, err
+		return "", err
 	}
 	defer answer.Body.Close()
-	_, _ = io.Copy(io.Discard, answer.Body)
-	return answer.StatusCode, nil
+	text, _ := io.ReadAll(answer.Body) // the node may have been killed
+	return goclient.UnwrappedBody(string(text)), nil
 }
 
 // offer makes up to perSecond calls at all nodes, three quarters of them at one node, until the test
@@ -211,12 +212,12 @@ func TestAQuotaIsExactAcrossPlannedRestarts(t *testing.T) {
 				c.MustAll("upstreams add tally "+startBySecond(t).URL+"/mcp", fmt.Sprint("limits put daily --window 24h --failure-mode refuse --limit ", quota))
 				client := &http.Client{Transport: &http.Transport{DialContext: clustertest.DialContext, DisableKeepAlives: true}}
 				for i := range quota + 1 {
-					node, want := (c.Leader()+i%2)%nodes, http.StatusOK
+					node, want := (c.Leader()+i%2)%nodes, `"result"`
 					if i == quota {
-						want = http.StatusTooManyRequests
+						want = `"reason":"rate_limited"`
 					}
-					if status, err := callTally(c, client, node); status != want {
-						t.Fatalf("call %d of a quota of %d: status %d, %v; want %d", i+1, quota, status, err, want)
+					if got, err := callTally(c, client, node); !strings.Contains(got, want) {
+						t.Fatalf("call %d of a quota of %d: %s, %v; want %s", i+1, quota, got, err, want)
 					}
 					c.StopAndStart(node)
 				}

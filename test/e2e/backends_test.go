@@ -192,7 +192,7 @@ func (s *stayer) run(ctx context.Context, name, url, token string, pause time.Du
 			n++
 			began := time.Now()
 			limited, cancel := context.WithTimeout(ctx, stepLimit)
-			result, err := open.CallTool(limited, &mcp.CallToolParams{Name: "count", Arguments: map[string]any{"key": fmt.Sprint(name, "-", n)}})
+			result, err := goclient.UnwrappedResult(open.CallTool(limited, &mcp.CallToolParams{Name: "count", Arguments: map[string]any{"key": fmt.Sprint(name, "-", n)}}))
 			cancel()
 			if err == nil && !result.IsError {
 				if s.answered.Add(1); !failing.IsZero() {

@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/fixture"
+	"github.com/mcpraft/mcpraft/test/internal/goclient"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
 )
 
@@ -130,7 +131,7 @@ func startWorkingEditor(t *testing.T, c *clustertest.Cluster, revision string) (
 			<-updated
 		}
 		clustertest.Eventually(t, when+": an update is heard of", func() bool {
-			if _, err := editor.CallTool(t.Context(), &mcp.CallToolParams{Name: "left__touch", Arguments: map[string]any{}}); err != nil {
+			if _, err := goclient.UnwrappedResult(editor.CallTool(t.Context(), &mcp.CallToolParams{Name: "left__touch", Arguments: map[string]any{}})); err != nil {
 				t.Errorf("%s: touching: %v", when, err)
 			}
 			select {

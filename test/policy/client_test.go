@@ -17,7 +17,7 @@ const (
 )
 
 // retryRequest matches the results that ask a model to repeat its call.
-var retryRequest = regexp.MustCompile(`Call again with the same arguments|Not executed.*Calling again`)
+var retryRequest = regexp.MustCompile(`Call again with the same arguments|(Not executed|This call was not sent).*Calling again`)
 
 var mayHaveRun = regexp.MustCompile(`may have (partly )?(run|been executed)`)
 
@@ -59,7 +59,7 @@ func (s *scenario) arguments() object {
 func (s *scenario) callWith(arguments object) object {
 	call := object{"name": s.expand(s.endpoint.tool), "arguments": arguments}
 	if s.endpoint.search {
-		call = object{"name": "call_tool", "arguments": object{"tool_name": call["name"], "tool_arguments": arguments}}
+		call = object{"name": "call_tool", "arguments": object{"tool": call["name"], "tool_arguments": arguments}}
 	}
 	if s.client.tasks && !s.client.modern() {
 		call["task"] = object{}

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"net/http"
 	"time"
+
+	"github.com/mcpraft/mcpraft/test/internal/goclient"
 )
 
 const tasksExtension = "io.modelcontextprotocol/tasks"
@@ -50,8 +52,9 @@ type result struct {
 	InputRequests map[string]message
 }
 
-// parse returns the zero message for data that is not JSON.
+// parse returns the zero message for data that is not JSON. It returns the gateway's failure of a call as an error.
 func parse(data []byte) (m message) {
+	data = goclient.Unwrapped(data)
 	var raw struct{ Params, Result, Error json.RawMessage }
 	_, _ = json.Unmarshal(data, &m), json.Unmarshal(data, &raw)
 	m.text = m.Method + string(raw.Params) + string(raw.Result) + string(raw.Error)

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -257,6 +258,9 @@ func (v *visit) read(head string, body []byte) (answered bool) {
 		case m.Method() == mcp.Ping:
 			continue
 		case m.Kind() == mcp.KindRequest:
+			if _, err := strconv.ParseInt(string(m.ID()), 10, 32); err != nil {
+				v.s.t.Errorf("%s received a request with the ID %s, want a 32-bit integer", v.name, m.ID())
+			}
 			v.mu.Lock()
 			v.asked = append(v.asked, m.ID())
 			v.progress = mcp.Meta(m.Params(), mcp.MetaProgressToken)

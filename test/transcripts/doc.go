@@ -22,6 +22,7 @@
 //	"2"                           the result of a tool, if it is that text alone; tool error "2", if it is one
 //	{"roots":[]}                  any other result
 //	error -32602 "no tool" {…}    a JSON-RPC error, its message and data
+//	tool error -32603 "…" {…}     the gateway's failure of a call: a tool error with that text, and the error in _meta
 //	[404]                         the HTTP status, if it is not 200 or 202
 //	[Mcp-Name: add]               a header
 //	(the stream ends)             what is no message

@@ -121,6 +121,9 @@ func parseParams(method, text string) (params []byte, err error) {
 func write(m *mcp.Message) string {
 	switch m.Kind() {
 	case mcp.KindResult:
+		if failure := mcp.FromToolError(m); failure != m && bytes.Equal(mcp.AsToolError(failure, false).Result(), m.Result()) {
+			return "tool " + write(failure)
+		}
 		return writeResult(m.Result())
 	case mcp.KindFailure:
 		e := m.Err()

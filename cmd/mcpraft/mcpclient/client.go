@@ -77,7 +77,7 @@ type Server struct {
 func (c *Client) Open(ctx context.Context) (Server, error) {
 	capabilities := "{}"
 	if c.c.Answer != nil {
-		capabilities = `{"elicitation":{"form":{}}}`
+		capabilities = `{"elicitation":{}}`
 	}
 	params := fmt.Sprintf(`{"protocolVersion":%q,"capabilities":%s,"clientInfo":{"name":%s,"version":%s}}`,
 		protocol, cmp.Or(c.c.Capabilities, capabilities), mcp.Quote(cmp.Or(c.c.Name, "mcpraft")), mcp.Quote(cmp.Or(c.c.Version, "0")))
@@ -126,7 +126,7 @@ func (c *Client) Call(ctx context.Context, method string, params []byte) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	if e := answer.Err(); e != nil {
+	if e := mcp.FromToolError(answer).Err(); e != nil {
 		return nil, failure(0, e)
 	}
 	return answer.Result(), nil

@@ -187,6 +187,7 @@ func TestFailuresKeepTheirWordsAndGetAKind(t *testing.T) {
 		{200, `{"jsonrpc":"2.0","id":2,"error":{"code":-32601,"message":"words"}}`, fault.Unsupported},
 		{200, `{"jsonrpc":"2.0","id":2,"error":{"code":-32603,"message":"words","data":{"gateway":{"reason":"outcome_unknown"}}}}`, fault.OutcomeUnknown},
 		{200, `{"jsonrpc":"2.0","id":2,"error":{"code":-32603,"message":"words","data":{"gateway":{"reason":"node_lost"}}}}`, fault.OutcomeUnknown},
+		{200, `{"jsonrpc":"2.0","id":2,"result":{"isError":true,"_meta":{"io.github.mcpraft/error":{"code":-32603,"message":"words","data":{"gateway":{"reason":"node_lost"}}}}}}`, fault.OutcomeUnknown},
 		{401, `{"jsonrpc":"2.0","error":{"code":-32603,"message":"words"}}`, fault.Unauthenticated},
 		{503, `{"jsonrpc":"2.0","error":{"code":-32603,"message":"words","data":{"gateway":{"reason":"no_leader"}}}}`, fault.NoLeader},
 		{502, `<html>`, fault.OutcomeUnknown},

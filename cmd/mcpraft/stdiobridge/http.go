@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"net/http"
 	"net/http/httptrace"
 	"strings"
 	"sync"
@@ -193,10 +194,10 @@ type request struct {
 // startRequest forwards a request in a new goroutine, which delivers the response.
 func (w *httpWire) startRequest(run context.Context, m *mcp.Message) {
 	ctx, cancel := context.WithCancel(run)
-	r := &request{modern: mcp.Meta(m.Params(), mcp.MetaProtocolVersion) != nil, cancel: cancel, arrived: make(chan struct{})}
+	r := &request{modern: m.IsModern(), cancel: cancel, arrived: make(chan struct{})}
 	if err := w.enter(m.ID(), r); err != nil {
 		cancel()
-		w.deliver(mcp.Failed(m.ID(), mcp.FromFault(err, "")))
+		w.deliver(mcp.ForModel(m, mcp.Failed(m.ID(), mcp.FromFault(err, ""))))
 		return
 	}
 	before := w.newest
@@ -216,7 +217,7 @@ func (w *httpWire) startRequest(run context.Context, m *mcp.Message) {
 			return
 		}
 		if err != nil {
-			answer = mcp.Failed(m.ID(), wireError(err))
+			answer = mcp.ForModel(m, mcp.Failed(m.ID(), wireError(err)))
 		}
 		w.deliver(answer)
 	})
@@ -299,7 +300,9 @@ func (w *httpWire) isCanceled(id mcp.ID) bool {
 // unchanged.
 func wireError(err error) *mcp.Error {
 	if r := rejectionOf(err); r != nil && r.Answer != nil {
-		return r.Answer
+		e := *r.Answer
+		e.FailsCall = r.Status == http.StatusServiceUnavailable || r.Status == http.StatusTooManyRequests // no other node took it
+		return &e
 	}
-	return mcp.FromFault(err, "")
+	return mcp.FromRejection(err, "")
 }

@@ -2,7 +2,6 @@ package stdiobridge
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,8 +42,9 @@ type sizedMessage struct {
 
 // A pendingRequest is a client request that has no response yet.
 type pendingRequest struct {
-	method string
-	times  int // pending uses of its ID; all but the first are rejected
+	method       string
+	tool, modern bool // see mcp.AsToolError
+	times        int  // pending uses of its ID; all but the first are rejected
 }
 
 // Run forwards newline-delimited messages between a client and the endpoint in o until in ends, ctx
@@ -155,7 +155,11 @@ func (b *bridge) await(m *mcp.Message) {
 	if a.times == 0 && !mcp.IsSubscription(m.Method()) {
 		b.calls++
 	}
-	b.awaited[m.ID()] = pendingRequest{cmp.Or(a.method, m.Method()), a.times + 1}
+	if a.times == 0 {
+		a = pendingRequest{method: m.Method(), tool: m.AcceptsToolError(), modern: m.IsModern()}
+	}
+	a.times++
+	b.awaited[m.ID()] = a
 }
 
 // finish records that a request has a response or was canceled.
@@ -164,7 +168,8 @@ func (b *bridge) finish(id mcp.ID) {
 	defer b.mu.Unlock()
 	switch a := b.awaited[id]; {
 	case a.times > 1:
-		b.awaited[id] = pendingRequest{a.method, a.times - 1}
+		a.times--
+		b.awaited[id] = a
 	case a.times == 1:
 		delete(b.awaited, id)
 		if !mcp.IsSubscription(a.method) {
@@ -190,7 +195,11 @@ func (b *bridge) failPending() error {
 		if largest := b.largest.Load(); reason == nil || largest == nil || id != largest.request {
 			reason = mcp.FromFault(unknown(a.method), "")
 		}
-		answers = append(answers, mcp.Failed(id, reason))
+		answer := mcp.Failed(id, reason)
+		if a.tool {
+			answer = mcp.AsToolError(answer, a.modern)
+		}
+		answers = append(answers, answer)
 	}
 	b.mu.Unlock()
 	_ = b.client.Send(b.ctx, answers...)

@@ -230,7 +230,7 @@ func TestACallThatMayHaveBeenCarriedOutIsAnsweredAndNotRepeated(t *testing.T) {
 	c := start(t, first, second)
 	c.open()
 	c.say(call)
-	c.wants(`"id":1`, `"error"`, `"reason":"outcome_unknown"`, "check whether it took effect before you retry")
+	c.wants(`"id":1`, `"isError":true`, mcp.MetaError, `"reason":"outcome_unknown"`, "check whether it took effect before you retry")
 	if strings.Contains(second.asked(), "tools/call") {
 		t.Errorf("the call was repeated: %s", second.asked())
 	}

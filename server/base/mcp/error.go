@@ -41,6 +41,10 @@ type Error struct {
 
 	// Cause classifies an error of the gateway for the audit log. It is not part of the wire form.
 	Cause string
+
+	// FailsCall is set if the gateway has failed a valid, authenticated request; see ForModel. It is not part
+	// of the wire form, so no upstream can set it.
+	FailsCall bool
 }
 
 // Error returns e.Message.
@@ -80,6 +84,9 @@ var ErrNodeLost = errors.New("node_lost")
 // the reason instead of the fault's code.
 var ErrRateLimited = errors.New("rate_limited")
 
+// ErrNoSession is the cause of a fault for a session that its client must replace.
+var ErrNoSession = errors.New("no such session")
+
 // FromFault converts err to an error for a client. The code and message come from the fault. The
 // data holds the details, the request ID used in logs, and whether a retry can succeed. An *Error
 // in the chain is returned unchanged.
@@ -115,7 +122,10 @@ func FromFault(err error, requestID string) *Error {
 	if f.Hint != "" {
 		message += "; " + f.Hint
 	}
-	return &Error{Code: f.Kind.RPC(), Message: message, Data: raw, Cause: CauseOf(f)}
+	if errors.Is(f, ErrNoSession) { // some clients open a new session only after exactly this code and message
+		return &Error{Code: CodeInvalidRequest, Message: "Session terminated", Data: WithField(raw, Quote(message), "hint"), Cause: CauseOf(f)}
+	}
+	return &Error{Code: f.Kind.RPC(), Message: message, Data: raw, Cause: CauseOf(f), FailsCall: f.Kind != fault.Invalid && f.Kind != fault.Unauthenticated}
 }
 
 // publicDetails returns the details of f that clients receive, or nil.

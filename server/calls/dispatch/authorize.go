@@ -165,21 +165,29 @@ func (d *Dispatcher) authorize(q *exchange.Request, act *access.Act, absent func
 	case len(v.Scopes) > 0:
 		return exchange.Deny(exchange.DeniedScope, d.stepUp(c, v.Scopes))
 	case v.Reason() != "" && rules.Of(c).Sees(act):
-		err = mcp.InvalidParams("permission denied: a rule could not check this request (%s); correct the arguments, or ask an administrator of this gateway what is allowed", v.Reason())
+		err = restricted("a rule could not check this request (" + v.Reason() + "); correct the arguments, or ask an administrator of this gateway what is allowed")
 	case rules.Settings.Disclose:
 		err = disclosed(rules, c, act)
 	case rules.Of(c).Sees(act):
-		err = mcp.InvalidParams("permission denied: a rule restricts this request's arguments, source address or time; ask an administrator of this gateway what is allowed")
+		err = restricted("a rule restricts this request's arguments, source address or time; ask an administrator of this gateway what is allowed")
 	default:
 		err = absent()
 	}
 	return exchange.Deny(exchange.DeniedRole, err)
 }
 
+// restricted returns the denial for an item that its client can list.
+func restricted(reason string) error {
+	return &mcp.Error{Code: mcp.CodeInvalidParams, Message: "permission denied: " + reason, FailsCall: true}
+}
+
 // disclosed returns a denial that reveals that the item exists and names a role that would allow
 // it.
 func disclosed(rules *access.Policy, c *exchange.Caller, act *access.Act) error {
 	refused := fault.New(fault.Forbidden, "permission denied: %s is not allowed to use %s", record.UserOf(c.Principal), act.On)
+	if act.On.What == record.PatternTool && rules.Of(c).Sees(act) {
+		refused.Cause = mcp.ErrVisible
+	}
 	if doubt := rules.Doubt(c, act); doubt != "" {
 		refused.Message += " (" + doubt + ")"
 	}

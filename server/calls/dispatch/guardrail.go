@@ -153,7 +153,7 @@ func (t *Target) usesUpstream() bool { return t.shape == shapeItem || t.shape ==
 func (d *Dispatcher) conclude(ctx context.Context, t *Target, method string, answer *mcp.Message, err error) (*mcp.Message, error) {
 	c := t.call
 	if err == nil {
-		answer, err = d.checkResponse(ctx, t, method, answer)
+		answer, err = d.checkResponse(ctx, t, method, withoutMetaError(answer))
 	} else if blocked, ok := errors.AsType[*guardrail.Blocked](err); ok {
 		at := guardrail.NotSent
 		if t.Started() || mcp.IsRetry(t.request.Params()) {
@@ -176,6 +176,14 @@ func (d *Dispatcher) conclude(ctx context.Context, t *Target, method string, ans
 		return nil, err
 	}
 	return answer, nil
+}
+
+// withoutMetaError removes the member with which an upstream could claim that the gateway has failed the call.
+func withoutMetaError(answer *mcp.Message) *mcp.Message {
+	if mcp.Meta(answer.ResultSummary(), mcp.MetaError) == nil {
+		return answer
+	}
+	return answer.WithResultSummary(mcp.WithoutField(answer.ResultSummary(), "_meta", mcp.MetaError))
 }
 
 // checkResponse returns what the client receives for the upstream's response.

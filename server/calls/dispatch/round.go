@@ -181,6 +181,8 @@ func (r *round) transmit(ctx context.Context, await upstream.Await) (*mcp.Messag
 func (r *round) settleApproval(ctx context.Context, answer *mcp.Message) *mcp.Message {
 	switch {
 	case r.grant == nil:
+	case r.mayHaveRun && answer == nil && r.target.call.canceled() != nil:
+		r.grant.Interrupt()
 	case r.mayHaveRun:
 		return r.grant.Finish(answer, r.target.call.history.CredentialsIn)
 	default:

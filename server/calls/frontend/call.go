@@ -23,6 +23,7 @@ type call struct {
 	path     string
 	request  exchange.Request
 	messages []*exchange.Message
+	original *mcp.Message // a single message as it arrived; nil for a batch
 
 	ticket
 	id   mcp.ID // key in connection.calls; "" if not present
@@ -67,7 +68,8 @@ func (c *connection) inFlight(id []byte) bool {
 // start starts a request on another goroutine.
 func (k *call) start(refused error) {
 	m := k.messages[0]
-	k.modern = !k.request.HasSession || bytes.Contains(m.Params(), []byte("_meta")) && mcp.Meta(m.Params(), mcp.MetaProtocolVersion) != nil
+	k.original = m.Message
+	k.modern = !k.request.HasSession || bytes.Contains(m.Params(), []byte("_meta")) && m.IsModern()
 	if !k.enter(m.ID(), mcp.IsSubscription(m.Method()), refused) {
 		return
 	}
@@ -265,9 +267,9 @@ func (k *call) end(a exchange.Answer, err error) {
 	}
 	switch {
 	case err != nil:
-		k.finish(mcp.Failed(id, mcp.FromFault(err, k.request.ID).Traced(k.request.ID)).Bytes(), err)
+		k.finish(mcp.ForModel(k.original, mcp.Failed(id, mcp.FromRejection(err, k.request.ID).Traced(k.request.ID))).Bytes(), err)
 	case a.Message != nil:
-		k.finish(a.Message.Bytes(), nil)
+		k.finish(mcp.ForModel(k.original, a.Message).Bytes(), nil)
 	default: // the request was canceled
 		k.finish(nil, nil)
 	}

@@ -198,7 +198,7 @@ func (c *connection) abortedResponses(why *fault.Error) (list []*mcp.Message) {
 			sent, audited = fault.New(why.Kind, "the connection is closing, and this request was not executed: %s", why.Message), reason
 		}
 		c.f.auditError(&call.request, http.MethodPost, call.request.Alias, nil, audited)
-		list = append(list, mcp.Failed(id, mcp.FromFault(sent, call.request.ID)))
+		list = append(list, mcp.ForModel(call.original, mcp.Failed(id, mcp.FromRejection(sent, call.request.ID))))
 	}
 	return list
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/capacity"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/base/pipe"
 )
 
@@ -160,6 +161,6 @@ func (f *Frontend) DeliverForwarded(ctx context.Context, p Posted) error {
 
 // ErrNoStream returns the error for an HTTP+SSE message whose stream does not exist.
 func ErrNoStream() error {
-	return fault.New(fault.NotFound, "this caller has no event stream with that sessionId, or the stream has ended").
+	return fault.New(fault.NotFound, "this caller has no event stream with that sessionId, or the stream has ended: %w", mcp.ErrNoSession).
 		WithHint("open a new stream, and post to the address in its first event, with the same token").WithDetail(callcause.Detail, callcause.UnknownSession)
 }

@@ -438,7 +438,7 @@ func (v *requestState) readBody(ctx context.Context) (b body, err error) {
 func (v *requestState) message(ctx context.Context, m *exchange.Message, b *body) error {
 	v.label = labelOf("", m.Message)
 	if m.Kind() == mcp.KindRequest {
-		v.rpc = m.ID()
+		v.rpc, v.original = m.ID(), m.Message
 	}
 	if v.blockedErr != nil {
 		return v.blockedErr
@@ -468,6 +468,9 @@ func (v *requestState) message(ctx context.Context, m *exchange.Message, b *body
 		return err
 	}
 	m.Ended(answer.Message, nil)
+	if result := mcp.ForModel(v.original, answer.Message); result != answer.Message {
+		answer.Message, answer.Status = result, http.StatusOK // clients read no result under another status
+	}
 	return v.respond(answer)
 }
 

@@ -30,6 +30,7 @@ type requestState struct {
 	blockedErr error               // why an authenticated caller is blocked; sent as the message's response
 	messages   []*exchange.Message // nil until the body is parsed
 	rpc        mcp.ID              // ID of the request that awaits a response, or ""
+	original   *mcp.Message        // that request as it arrived, or nil
 	resumed    mcp.ID              // ID of the request whose stream a GET resumes, or ""; guarded by mu
 	label      string              // metric label: the message's method, or else the HTTP method
 

@@ -130,15 +130,20 @@ func (v *requestState) reject(err error) {
 	if v.ended || v.failed != nil {
 		return
 	}
-	e := fault.As(err)
+	e, failure := fault.As(err), mcp.Failed(v.rpc, mcp.FromRejection(err, v.request.ID))
+	result := mcp.ForModel(v.original, failure)
 	if v.streamed {
 		if v.rpc != "" {
-			_ = v.write(sse.Event{Data: mcp.Failed(v.rpc, mcp.FromFault(err, v.request.ID)).Bytes()})
+			_ = v.write(sse.Event{Data: result.Bytes()})
 		}
 		return
 	}
 	status := v.statusOf(e)
 	v.explain(e, status)
+	// A failure of this node retains HTTP 503, so that a load balancer or mcpraft stdio tries another node.
+	if result != failure && (status != http.StatusServiceUnavailable || e.Details["upstream"] != "") {
+		failure, status = result, http.StatusOK
+	}
 	if e.Kind == fault.Overloaded {
 		v.closeIfOverShare()
 	}
@@ -150,7 +155,7 @@ func (v *requestState) reject(err error) {
 		return
 	}
 	if v.resource == endpoint || v.f.c.SSE && (v.resource == events || v.resource == messages) {
-		v.json(status, mcp.Failed(v.rpc, mcp.FromFault(err, v.request.ID)).Bytes())
+		v.json(status, failure.Bytes())
 		return
 	}
 	text, err := json.Marshal(adminapi.ErrorBody{Error: adminapi.ErrorOf(e, v.request.ID)})

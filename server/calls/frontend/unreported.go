@@ -34,12 +34,15 @@ func (f *Frontend) auditResponse(q *exchange.Request, m *exchange.Message, answe
 	}
 }
 
-// auditEncoded records the member "error" of object, if that error has the ID of q.
+// auditEncoded records the error or tool error in object, if it has the ID of q.
 func (f *Frontend) auditEncoded(q *exchange.Request, verb, server string, object []byte) {
 	if !bytes.Contains(object, []byte(q.ID)) { // faster than parsing
 		return
 	}
 	data := mcp.Field(object, "error", "data")
+	if data == nil {
+		data = mcp.Field(object, "result", "_meta", mcp.MetaError, "data")
+	}
 	if !hasRequestID(data, q) {
 		return
 	}

@@ -19,7 +19,7 @@ import (
 // asks it to call again. If the requester has to confirm the call, the gateway asks by elicitation.
 
 // ApprovalHoldDefault is the default of Config.ApprovalHold. The shortest default timeout of an official
-// SDK is 5 s, and that SDK does not cancel the call.
+// SDK is 5 s.
 const ApprovalHoldDefault = 4 * time.Second
 
 const (
@@ -71,7 +71,7 @@ func (c *callLoop) awaitApproval(h *approval.Held) (again bool, _ *mcp.Message, 
 func (c *callLoop) awaitDecision(ctx context.Context, sink upstream.Sink, h *approval.Held, until time.Time) *approval.Held {
 	token := mcp.Meta(c.to.Request().Params(), "progressToken")
 	for n := 0; h.State == record.ApprovalPending && ctx.Err() == nil && time.Now().Before(until); n++ {
-		if token != nil { // progress must increase, also when the upstream starts to report its own
+		if token != nil && !c.r.mirrorsStream(c.q) { // progress must increase, also when the upstream starts to report its own
 			sink.Notification(mcp.Notification(mcp.Progress, fmt.Appendf(nil, `{"progressToken":%s,"progress":%g,"message":"Waiting for approval %v"}`, token, float64(n)/1e6, h.ID)))
 		}
 		waiting, cancel := context.WithTimeout(ctx, min(heldProgressEvery, time.Until(until)))

@@ -92,9 +92,9 @@ func (r *Router) batch(ctx context.Context, q *exchange.Request, batch []*exchan
 			})
 			m.Ended(answer.Message, err)
 			if err != nil {
-				answer.Message = mcp.Failed(m.ID(), mcp.FromFault(err, q.ID))
+				answer.Message = mcp.Failed(m.ID(), mcp.FromRejection(err, q.ID))
 			}
-			answers[i] = answer.Message
+			answers[i] = mcp.ForModel(m.Message, answer.Message)
 		})
 	}
 	wg.Wait()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/capacity"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
@@ -103,6 +104,8 @@ func (r *Router) call(ctx context.Context, q *exchange.Request, to *dispatch.Tar
 		return exchange.Answer{}, &openedCall{s, w.call}
 	case switched(err):
 		return exchange.Answer{}, err
+	case err != nil && fault.As(err).Details[callcause.Detail] == callcause.UnknownName: // the session's server is gone
+		answer = mcp.Failed(id, withRequestID(q, mcp.FromRejection(err, q.ID)))
 	case err != nil:
 		answer = mcp.Failed(id, withRequestID(q, mcp.FromFault(err, q.ID)))
 	}
@@ -125,7 +128,7 @@ func (e *notOpenedError) Unwrap() error { return e.error }
 // open opens the call in its session. It is called if the upstream does not respond immediately.
 func (w *sessionCall) open() (context.Context, upstream.Sink, error) {
 	if w.call == nil {
-		call, err := w.r.openCall(w.ctx, w.q, w.live, w.to.Request().ID(), w.stream, w.to.Received(), w.progress)
+		call, err := w.r.openCall(w.ctx, w.q, w.live, w.to.Message(), w.stream, w.progress)
 		if err != nil {
 			return nil, nil, &notOpenedError{err}
 		}
@@ -139,13 +142,22 @@ func (w *sessionCall) setCall(call *session.Call) {
 	capacity.UsageOf(w.request).Track((*reclaimableCall)(w))
 }
 
-// openCall opens a session's request that arrived at the time received.
-func (r *Router) openCall(ctx context.Context, q *exchange.Request, l *session.Live, id mcp.ID, s exchange.Stream, received time.Time, progress func(*mcp.Message)) (*session.Call, error) {
+// streamAt does nothing for an upstream that supports the modern era, in which it would have responded with JSON.
+// The client can have a session only because of another upstream.
+func (w *sessionCall) streamAt(at time.Time) {
+	if w.call != nil && !w.r.listedVersion(w.to.Server()).Modern() {
+		w.call.StreamAt(at)
+	}
+}
+
+// openCall opens the request m of a session.
+func (r *Router) openCall(ctx context.Context, q *exchange.Request, l *session.Live, m *exchange.Message, s exchange.Stream, progress func(*mcp.Message)) (*session.Call, error) {
 	_, batched := s.(shared)
-	return r.sessions.OpenCall(ctx, l, id, s, session.CallOptions{
+	return r.sessions.OpenCall(ctx, l, m.ID(), s, session.CallOptions{
 		JSONOnly: q.JSONOnly,
 		Shared:   batched || q.Connection != nil,
-		StreamAt: received.Add(r.streamDelay(q)),
+		Tool:     m.AcceptsToolError(),
+		StreamAt: m.Began.Add(r.streamDelay(q)),
 		Progress: progress,
 	})
 }
@@ -153,7 +165,9 @@ func (r *Router) openCall(ctx context.Context, q *exchange.Request, l *session.L
 // do runs the call and returns the response for the client.
 func (w *sessionCall) do(note func(context.Context) error) (*mcp.Message, error) {
 	answer, err := w.upstreamResponse()
-	if err != nil {
+	if err != nil && w.to.Started() {
+		return nil, session.Interrupted(ended(w.ctx, err))
+	} else if err != nil {
 		return nil, ended(w.ctx, err)
 	}
 	if note != nil && answer.Err() == nil {
@@ -199,8 +213,7 @@ func (w *sessionCall) canElicit() mcp.ClientCapabilities {
 	if w.q.JSONOnly {
 		return mcp.ClientCapabilities{}
 	}
-	version := w.live.Version()
-	return mcp.ParseClientCapabilities(declared(w.live.Record.Capabilities, eras{client: version, upstream: version}))
+	return mcp.ParseClientCapabilities(w.live.Record.Capabilities)
 }
 
 func (w *sessionCall) elicit(ctx context.Context, _ record.ApprovalID, params []byte) []byte {

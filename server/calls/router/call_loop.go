@@ -53,6 +53,9 @@ type requester interface {
 	// client cancels the call.
 	open() (context.Context, upstream.Sink, error)
 
+	// streamAt changes the time at which the response becomes an event stream, if open has set one.
+	streamAt(time.Time)
+
 	// canElicit returns the capabilities with which the gateway itself can ask the user. elicit does that,
 	// and returns nil if there is no reply yet. held is the approval to confirm, or 0 for a login.
 	canElicit() mcp.ClientCapabilities
@@ -75,6 +78,9 @@ type requester interface {
 func (c *callLoop) run(resume func() (*mcp.Message, error)) (answer *mcp.Message, err error) {
 	defer c.unwatch()
 	c.to.SetDriver(c)
+	if c.r.mirrorsStream(c.q) {
+		c.caller.Streaming = func() { c.client.streamAt(c.to.Received().Add(DefaultStreamAfter)) }
+	}
 	for to := c.to; ; resume = nil {
 		if resume != nil {
 			answer, err = resume()

@@ -29,7 +29,8 @@ func modernPath(upstream mcp.Version) eras {
 //   - Tasks. Client-hosted tasks are not supported, and only some calls declare the extension.
 //   - File transfers.
 //   - Sampling, elicitation and roots, if the eras differ and the path is not bridged.
-//   - Capabilities that do not exist in the client's protocol version.
+//
+// It retains capabilities that are newer than the client's protocol version, because clients and servers use them.
 func declared(raw []byte, path eras) []byte {
 	if raw == nil {
 		return nil
@@ -41,16 +42,6 @@ func declared(raw []byte, path eras) []byte {
 		for _, name := range []string{"sampling", "elicitation", "roots"} {
 			raw = mcp.WithoutField(raw, name)
 		}
-		return raw
-	}
-	if !path.client.AtLeast(mcp.V20250618) {
-		raw = mcp.WithoutField(raw, "elicitation")
-	}
-	if !path.client.AtLeast(mcp.V20251125) {
-		raw = mcp.WithoutField(raw, "elicitation", "form") // {} means form mode in 2025-06-18
-		raw = mcp.WithoutField(raw, "elicitation", "url")
-		raw = mcp.WithoutField(raw, "sampling", "tools")
-		raw = mcp.WithoutField(raw, "sampling", "context")
 	}
 	return raw
 }

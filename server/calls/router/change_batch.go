@@ -19,7 +19,8 @@ import (
 type changeBatch struct {
 	before, now stateSnapshot
 	at          session.Timestamp // of the last change
-	unknown     bool              // anything may have changed, and only at is set
+	number      uint64            // among the retained batches, from 1
+	unknown     bool              // anything may have changed, and only at and number are set
 
 	rules     access.Changes
 	snapshots int            // catalog snapshots that changed a list or a virtual server

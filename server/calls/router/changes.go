@@ -20,6 +20,8 @@ type changes struct {
 	newest  stateSnapshot // its catalog is nil before the first change
 	pending *changeBatch  // not announced yet; can be nil
 	recent  []*changeBatch
+
+	retained uint64 // the number of the newest batch in recent
 }
 
 const (
@@ -85,7 +87,8 @@ func (r *Router) announceChanges(ctx context.Context) {
 func (c *changes) start(now session.Timestamp) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.recent = []*changeBatch{{at: now, unknown: true}}
+	c.retained++
+	c.recent = []*changeBatch{{at: now, number: c.retained, unknown: true}}
 }
 
 // take returns the pending batch, or nil. current is the catalog of a batch that has none.
@@ -105,8 +108,10 @@ func (c *changes) retain(b *changeBatch) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.retained++
+	b.number = c.retained
 	if c.recent = append(c.recent, b); len(c.recent) > 1+maxRecent {
-		c.recent = append([]*changeBatch{{at: c.recent[1].at, unknown: true}}, c.recent[2:]...)
+		c.recent = append([]*changeBatch{{at: c.recent[1].at, number: c.recent[1].number, unknown: true}}, c.recent[2:]...)
 	}
 }
 
@@ -124,6 +129,23 @@ func (c *changes) missed(e endpoint, l *session.Listener, now session.Timestamp)
 		}
 	}
 	return lists
+}
+
+// since returns the list changes at e that follow the start of l and the batch with the number known. It also
+// returns the number of the newest batch.
+func (c *changes) since(e endpoint, l *session.Live, known uint64) (lists filter, newest uint64) {
+	c.mu.Lock()
+	recent, newest := c.recent, c.retained
+	c.mu.Unlock()
+	for _, b := range recent {
+		if b.number <= known || b.at.Before(l) {
+			continue
+		}
+		if lists = lists.or(b.effectOn(e, nil).lists); !e.joined() && b.upstreams[e.name()] > 0 {
+			lists = e.announced() // the upstream has reported its own changes to nobody
+		}
+	}
+	return lists, newest
 }
 
 // awaited returns a channel that is closed on the next catalog change.

@@ -154,6 +154,14 @@ func (b *backgroundCall) open() (context.Context, upstream.Sink, error) {
 	return b.ctx, b, nil
 }
 
+func (b *backgroundCall) streamAt(at time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.waiting != nil {
+		b.waiting.streamAt(at)
+	}
+}
+
 // recipient returns the request that waits for the call and the call's task. At most one is not nil.
 func (b *backgroundCall) recipient() (*modernCall, *task.Run) {
 	b.mu.Lock()

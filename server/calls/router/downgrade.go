@@ -20,7 +20,7 @@ func forwardToLegacyClient(q *exchange.Request, m *mcp.Message, l *session.Live,
 		return ask(m)
 	}
 	v := l.Version()
-	capabilities := mcp.ParseClientCapabilities(declared(l.Record.Capabilities, eras{client: v, upstream: v}))
+	capabilities := mcp.ParseClientCapabilities(l.Record.Capabilities)
 	if missing := capabilities.Missing(m.Method(), m.Params()); missing != nil {
 		return nil, &mcp.Error{
 			Code:    mcp.CodeMethodNotFound,

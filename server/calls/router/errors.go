@@ -19,10 +19,11 @@ func mismatch(format string, args ...any) *mcp.Error {
 // reason is machine-readable.
 func translationError(reason, format string, args ...any) *mcp.Error {
 	return &mcp.Error{
-		Code:    mcp.CodeInternal,
-		Cause:   callcause.BadResponse,
-		Message: fmt.Sprintf(format, args...),
-		Data:    mcp.WithField([]byte(`{"gateway":{"retryable":false}}`), mcp.Quote(reason), "gateway", "reason"),
+		Code:      mcp.CodeInternal,
+		FailsCall: true,
+		Cause:     callcause.BadResponse,
+		Message:   fmt.Sprintf(format, args...),
+		Data:      mcp.WithField([]byte(`{"gateway":{"retryable":false}}`), mcp.Quote(reason), "gateway", "reason"),
 	}
 }
 

@@ -50,8 +50,10 @@ const (
 		callSchema + `"annotations":{"destructiveHint":true,"openWorldHint":true},` + alwaysLoad + `}`
 	readDefinition = `{"name":"call_read_only_tool","description":"Like call_tool, for tools that find_tools marks read_only; refuses others.",` +
 		callSchema + `"annotations":{"readOnlyHint":true,"openWorldHint":true},` + alwaysLoad + `}`
-	callSchema = `"inputSchema":{"type":"object","properties":{"tool_name":{"type":"string"},` +
-		`"tool_arguments":{"type":"object","description":"As its inputSchema says"}},"required":["tool_name"]},`
+
+	// Some frameworks close an object that does not state that it is open, and reserve the parameter tool_name.
+	callSchema = `"inputSchema":{"type":"object","properties":{"tool":{"type":"string"},` +
+		`"tool_arguments":{"type":"object","additionalProperties":true,"description":"As its inputSchema says"}},"required":["tool"]},`
 
 	alwaysLoad = `"_meta":{"anthropic/alwaysLoad":true}`
 
@@ -233,9 +235,9 @@ func (e find) called(m *exchange.Message) []byte {
 		}
 		return append(append([]byte(`{"content":[`), textBlock(text)...), `]}`...)
 	case callTool, callReadOnly:
-		tool := mcp.Field(arguments, "tool_name")
+		tool := toolIn(arguments)
 		if name, _ := mcp.Text(tool); name == "" {
-			return mcp.ToolError(by + ` needs the name of a tool, as find_tools gives it, and that tool's own arguments: {"tool_name":"NAME","tool_arguments":{…}}`)
+			return mcp.ToolError(by + ` needs the name of a tool, as find_tools gives it, and that tool's own arguments: {"tool":"NAME","tool_arguments":{…}}`)
 		}
 		given, isObject := objectIn(mcp.Field(arguments, "tool_arguments"))
 		params := mcp.RewriteMembers(m.Params(), func(member strictjson.Member) []byte {
@@ -258,10 +260,18 @@ func (e find) called(m *exchange.Message) []byte {
 	return nil
 }
 
+// toolIn returns the tool that an indirect call names. Clients can have cached a definition with tool_name.
+func toolIn(arguments []byte) []byte {
+	if tool := mcp.Field(arguments, "tool_name"); tool != nil {
+		return tool
+	}
+	return mcp.Field(arguments, "tool")
+}
+
 // checkCall returns an error if a call of call_tool or call_read_only_tool must not reach the
 // tool that it names. The error tells a model what to do instead.
 func (e find) checkCall(by string, arguments []byte, isObject bool) error {
-	tool, _ := mcp.Text(mcp.Field(arguments, "tool_name"))
+	tool, _ := mcp.Text(toolIn(arguments))
 	item, ok := e.searched().Find(catalog.Tool, tool)
 	switch {
 	case !ok:
@@ -276,12 +286,12 @@ func (e find) checkCall(by string, arguments []byte, isObject bool) error {
 		return fmt.Errorf("%s does not say of itself that it only reads: run it with call_tool", tool)
 	}
 	for member := range strictjson.Members(arguments) {
-		if beside, _ := mcp.Text(member.Name); beside != "tool_name" && beside != "tool_arguments" {
-			return fmt.Errorf(`the arguments of %s, such as %q, belong in tool_arguments: {"tool_name":%q,"tool_arguments":{…}}`, tool, firstLine(beside, maxErrorNameBytes), tool)
+		if beside, _ := mcp.Text(member.Name); beside != "tool_arguments" && !mcp.Same(member.Value, toolIn(arguments)) {
+			return fmt.Errorf(`the arguments of %s, such as %q, belong in tool_arguments: {"tool":%q,"tool_arguments":{…}}`, tool, firstLine(beside, maxErrorNameBytes), tool)
 		}
 	}
 	if !isObject {
-		return fmt.Errorf(`tool_arguments is not an object: {"tool_name":%q,"tool_arguments":{…}}`, tool)
+		return fmt.Errorf(`tool_arguments is not an object: {"tool":%q,"tool_arguments":{…}}`, tool)
 	}
 	return nil
 }

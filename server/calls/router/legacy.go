@@ -25,7 +25,7 @@ func (r *Router) live(ctx context.Context, q *exchange.Request) (*session.Live, 
 		return nil, err
 	}
 	if l.Record.Endpoint != q.Alias {
-		return nil, fault.New(fault.NotFound, "the session belongs to an endpoint other than %q", q.Alias).
+		return nil, fault.New(fault.NotFound, "the session belongs to an endpoint other than %q: %w", q.Alias, mcp.ErrNoSession).
 			WithHint("open a session here: send initialize without %s", mcp.HeaderSession)
 	}
 	if v := mcp.Version(q.Version); q.HasVersion && !v.Known() {
@@ -41,10 +41,14 @@ func (r *Router) inSession(ctx context.Context, q *exchange.Request, e endpoint,
 	if err != nil {
 		return exchange.Answer{}, err
 	}
-	if m.Kind() == mcp.KindRequest {
-		return r.sessionRequest(ctx, q, e, m, c, l, s)
+	if m.Kind() != mcp.KindRequest {
+		return exchange.Answer{}, r.sessionMessage(ctx, q, e, m, l)
 	}
-	return exchange.Answer{}, r.sessionMessage(ctx, q, e, m, l)
+	answer, err := r.sessionRequest(ctx, q, e, m, c, l, s)
+	if err == nil && answer.Message != nil && m.Method() == mcp.ToolsCall {
+		r.catchUp(ctx, q, e, l, s, answer.Message)
+	}
+	return answer, err
 }
 
 // sessionMessage handles a client message that gets no response. Responses, cancellations and

@@ -91,7 +91,7 @@ func modernCaller(q *exchange.Request, c *claim) upstream.Caller {
 // relay sends a modern request to its upstream and returns the response. A client disconnect
 // cancels ctx and thus the call.
 func (r *Router) relay(ctx context.Context, q *exchange.Request, e endpoint, m *exchange.Message, to *dispatch.Target, caller upstream.Caller, s exchange.Stream) (exchange.Answer, error) {
-	call := &modernCall{m: m, user: q.Caller.Principal, id: m.ID(), stream: s, level: mcp.Severity(caller.LogLevel), can: mcp.ParseClientCapabilities(caller.Capabilities)}
+	call := &modernCall{m: m, user: q.Caller.Principal, id: m.ID(), tool: m.Method() == mcp.ToolsCall, stream: s, level: mcp.Severity(caller.LogLevel), can: mcp.ParseClientCapabilities(caller.Capabilities)}
 	call.callLoop = callLoop{r: r, q: q, to: withoutOwnReplies(to), caller: caller, client: call, ctx: ctx}
 	defer call.unwatch()
 	answer, err := call.relay()

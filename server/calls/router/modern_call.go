@@ -32,6 +32,7 @@ type modernCall struct {
 	// The timer of openAt reads these copies, because q and m can change while it runs.
 	user record.Principal
 	id   mcp.ID
+	tool bool
 
 	stream exchange.Stream
 	level  int         // minimum severity of log messages; 0 disables them
@@ -255,10 +256,16 @@ func (c *modernCall) openAt(at time.Time) {
 	})
 }
 
+func (c *modernCall) streamAt(at time.Time) {
+	if c.openTimer != nil && c.openTimer.Stop() {
+		c.openTimer.Reset(time.Until(at))
+	}
+}
+
 // send sends an event. The first event carries the ID that the client sends when it reconnects.
 func (c *modernCall) send(e sse.Event) {
 	if !c.marked.Swap(true) {
-		e.ID = c.r.sessions.Bookmark(c.user, c.id)
+		e.ID = c.r.sessions.Bookmark(c.user, c.id, c.tool)
 		e.HasID = e.ID != ""
 	}
 	_ = c.stream.Send(e) // a disconnect cancels the request's context

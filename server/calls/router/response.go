@@ -161,7 +161,7 @@ func failure(m *mcp.Message, e *mcp.Error) *mcp.Message { return mcp.Failed(m.ID
 // foreignCode wraps an upstream error whose code has no meaning for the client.
 func foreignCode(e *mcp.Error) *mcp.Error {
 	out := translationError("upstream_error", "the upstream responded with error %d: %s", e.Code, e.Message)
-	if e.Data != nil {
+	if out.FailsCall = false; e.Data != nil {
 		out.Data = mcp.WithField(out.Data, e.Data, "upstream")
 	}
 	return out
@@ -172,8 +172,7 @@ func foreignCode(e *mcp.Error) *mcp.Error {
 func missingCapability(path eras, e *mcp.Error) string {
 	required := mcp.Field(e.Data, "requiredCapabilities")
 	if path.differ() && !bytes.Equal(declared(required, path), required) {
-		return fmt.Sprintf("this tool needs %s, which requires a client that accepts text/event-stream and whose protocol version has it; this client uses %s",
-			required, path.client)
+		return fmt.Sprintf("this tool needs %s, which requires a client that accepts text/event-stream", required)
 	}
 	return "this tool needs a capability that the client did not declare: " + requiredBy(e)
 }

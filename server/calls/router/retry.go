@@ -195,7 +195,7 @@ func (x *round) handle(ctx context.Context, e sse.Event, after string) *mcp.Mess
 	case m.Kind() == mcp.KindRequest:
 		x.handleRequest(ctx, m, after)
 	case m.Kind() != mcp.KindNotification:
-		return m
+		return mcp.FromToolError(m)
 	case m.Method() == mcp.Cancelled:
 		x.pending = slices.DeleteFunc(x.pending, func(in pendingInput) bool { return in.Token == mcp.ID(mcp.Field(m.Params(), "requestId")) })
 	default:

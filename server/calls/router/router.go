@@ -37,7 +37,7 @@ type Host interface {
 // Config holds the options of a Router.
 type Config struct {
 	// StreamAfter is how long an upstream may take before the response becomes an event stream.
-	// Zero means DefaultStreamAfter, or 2 s for Node.js clients.
+	// Zero means DefaultStreamAfter, or the delay in adaptations.
 	StreamAfter time.Duration
 
 	// ApprovalHold is how long a call waits for its approval. Zero means ApprovalHoldDefault.
@@ -99,6 +99,7 @@ type Router struct {
 	searches       bytecache.Cache[searchKey, *searches]
 	table          *table
 	changes        changes
+	caughtUp       bytecache.Cache[string, uint64] // by session, the number of the newest batch that catchUp has covered
 	idle           spuriousChanges
 	watching       shares
 	lookups        lookups
@@ -127,6 +128,7 @@ func New(dispatcher *dispatch.Dispatcher, sessions *session.Sessions, items *cat
 		profiles: profiles{Limit: maxProfileBytes}, declarations: newDeclarations(),
 		serverInfo: serverInfoOf(c.Version), lists: lists{Limit: maxPages}, views: views{Limit: maxViews},
 		searches: bytecache.Cache[searchKey, *searches]{Limit: allSearchBytes}, requestedPages: bytecache.Cache[pageKey, struct{}]{Limit: maxRequestedPages},
+		caughtUp: bytecache.Cache[string, uint64]{Limit: maxCaughtUpBytes},
 	}
 	tasks.RevokeUnowned(r.isTaskRevoked, r.cancelAtUpstream)
 	dispatcher.SetClaims(task.NewClaims(tasks, r.inputTimeout, r.background.context, r.background.run))

@@ -20,8 +20,8 @@ import (
 // Listen serves a GET request, which opens a session's standalone stream or resumes a call's
 // stream. An attempt to resume a modern request's stream receives an error response.
 func (r *Router) Listen(ctx context.Context, q *exchange.Request, s exchange.Stream) error {
-	if answer, ok := r.sessions.Broken(q.Caller.Principal, q.LastEventID, q.ID); ok {
-		return s.Send(sse.Event{Data: answer.Bytes()})
+	if response, ok := r.sessions.Broken(q.Caller.Principal, q.LastEventID, q.ID); ok {
+		return s.Send(sse.Event{Data: response})
 	}
 	if !q.HasSession {
 		return errNoSuchStream()
@@ -109,13 +109,7 @@ func (c *sessionClient) subscribe(ctx context.Context, l *session.Live, gap bool
 		s.enqueue(lists.notices(), false)
 	}
 	if gap {
-		var notices []*notice
-		for _, i := range c.interests() {
-			if happened := i.eventAfterGap(e.visibleView(r.now())); happened != 0 {
-				notices = append(notices, (&change{server: i.server, subject: resource(i.uri), event: happened}).in(r.now()).notice(e.joined()))
-			}
-		}
-		s.enqueue(notices, false)
+		s.enqueue(r.noticesAfterGap(e, c.interests()), false)
 	}
 	s.start()
 	return f

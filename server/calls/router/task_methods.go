@@ -214,7 +214,7 @@ func (p *polledTask) result(ctx context.Context, m *exchange.Message, l *session
 	if !p.Status.Active() {
 		return exchange.Answer{Message: p.legacyResponse(ctx, m, l)}, nil
 	}
-	call, err := p.r.openCall(ctx, p.q, l, m.ID(), s, m.Began, nil)
+	call, err := p.r.openCall(ctx, p.q, l, m, s, nil)
 	if err != nil {
 		return exchange.Answer{}, err
 	}

@@ -20,15 +20,15 @@ func TestClientIsAskedWhatItDeclaredInItsWords(t *testing.T) {
 	}{
 		"form":                                 {mcp.V20251125, `{"elicitation":{}}`, "elicitation/create", form(`{}`), form(`{}`)},
 		"undeclared elicitation":               {mcp.V20251125, `{}`, "elicitation/create", form(`{}`), ""},
-		"elicitation before there was any":     {mcp.V20250326, `{"elicitation":{}}`, "elicitation/create", form(`{}`), ""},
+		"elicitation before there was any":     {mcp.V20250326, `{"elicitation":{}}`, "elicitation/create", form(`{}`), form(`{}`)},
 		"url":                                  {mcp.V20251125, `{"elicitation":{"url":{}}}`, "elicitation/create", `{"mode":"url","url":"u"}`, `{"mode":"url","url":"u"}`},
 		"url of a client that knows forms":     {mcp.V20251125, `{"elicitation":{"form":{}}}`, "elicitation/create", `{"mode":"url","url":"u"}`, ""},
-		"url before there was any":             {mcp.V20250618, `{"elicitation":{"url":{}}}`, "elicitation/create", `{"mode":"url","url":"u"}`, ""},
+		"url before there was any":             {mcp.V20250618, `{"elicitation":{"url":{}}}`, "elicitation/create", `{"mode":"url","url":"u"}`, `{"mode":"url","url":"u"}`},
 		"sampling":                             {mcp.V20241105, `{"sampling":{}}`, "sampling/createMessage", `{"messages":[]}`, `{"messages":[]}`},
 		"undeclared sampling":                  {mcp.V20241105, `{}`, "sampling/createMessage", `{"messages":[]}`, ""},
 		"sampling with tools":                  {mcp.V20251125, `{"sampling":{"tools":{}}}`, "sampling/createMessage", `{"tools":[]}`, `{"tools":[]}`},
 		"sampling with tools, undeclared":      {mcp.V20251125, `{"sampling":{}}`, "sampling/createMessage", `{"tools":[]}`, ""},
-		"sampling with tools before there was": {mcp.V20250618, `{"sampling":{"tools":{}}}`, "sampling/createMessage", `{"tools":[]}`, ""},
+		"sampling with tools before there was": {mcp.V20250618, `{"sampling":{"tools":{}}}`, "sampling/createMessage", `{"tools":[]}`, `{"tools":[]}`},
 		"roots":                                {mcp.V20241105, `{"roots":{}}`, "roots/list", `{}`, `{}`},
 		"undeclared roots":                     {mcp.V20241105, `{}`, "roots/list", `{}`, ""},
 		"a vendor's request":                   {mcp.V20241105, `{}`, "vendor/ask", `{}`, `{}`},
@@ -73,19 +73,20 @@ func TestClientIsAskedWhatItDeclaredInItsWords(t *testing.T) {
 }
 
 func TestCapabilitiesAreDeclaredAsFarAsTheyCanBeCarried(t *testing.T) {
+	const carried = `{"roots":{},"sampling":{"tools":{},"context":{}},"elicitation":{"form":{},"url":{}},"extensions":{"x/y":{}}}`
 	all := `{"roots":{},"sampling":{"tools":{},"context":{}},"elicitation":{"form":{},"url":{}},"tasks":{},"extensions":{"io.modelcontextprotocol/tasks":{},"x/y":{}}}`
 	for name, c := range map[string]struct {
 		path eras
 		want string
 	}{
-		"modern to modern": {eras{mcp.V20260728, mcp.V20260728, false}, `{"roots":{},"sampling":{"tools":{},"context":{}},"elicitation":{"form":{},"url":{}},"extensions":{"x/y":{}}}`},
+		"modern to modern": {eras{mcp.V20260728, mcp.V20260728, false}, carried},
 		"modern to legacy": {eras{mcp.V20260728, mcp.V20251125, false}, `{"extensions":{"x/y":{}}}`},
 		"legacy to modern": {eras{mcp.V20251125, mcp.V20260728, false}, `{"extensions":{"x/y":{}}}`},
-		"bridged":          {eras{mcp.V20250618, mcp.V20260728, true}, `{"roots":{},"sampling":{},"elicitation":{},"extensions":{"x/y":{}}}`},
-		"2025-11-25":       {eras{mcp.V20251125, mcp.V20250326, false}, `{"roots":{},"sampling":{"tools":{},"context":{}},"elicitation":{"form":{},"url":{}},"extensions":{"x/y":{}}}`},
-		"2025-06-18":       {eras{mcp.V20250618, mcp.V20251125, false}, `{"roots":{},"sampling":{},"elicitation":{},"extensions":{"x/y":{}}}`},
-		"2025-03-26":       {eras{mcp.V20250326, mcp.V20251125, false}, `{"roots":{},"sampling":{},"extensions":{"x/y":{}}}`},
-		"2024-11-05":       {eras{mcp.V20241105, mcp.V20251125, false}, `{"roots":{},"sampling":{},"extensions":{"x/y":{}}}`},
+		"bridged":          {eras{mcp.V20250618, mcp.V20260728, true}, carried},
+		"2025-11-25":       {eras{mcp.V20251125, mcp.V20250326, false}, carried},
+		"2025-06-18":       {eras{mcp.V20250618, mcp.V20251125, false}, carried},
+		"2025-03-26":       {eras{mcp.V20250326, mcp.V20251125, false}, carried},
+		"2024-11-05":       {eras{mcp.V20241105, mcp.V20251125, false}, carried},
 	} {
 		if got := string(declared([]byte(all), c.path)); got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)

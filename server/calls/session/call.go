@@ -20,6 +20,7 @@ const shortCall = 5 * time.Second
 type CallOptions struct {
 	JSONOnly bool // no event stream; only the response can be sent
 	Shared   bool // the stream also carries other calls and is not resumable
+	Tool     bool // a failure becomes a tool error; see mcp.ForModel
 	// StreamAt is when the response becomes an event stream, if the call has not finished by
 	// then. If it is zero, or if Shared is set, that happens after five seconds.
 	StreamAt time.Time
@@ -109,7 +110,7 @@ func (s *Sessions) OpenCall(ctx context.Context, l *Live, request mcp.ID, carrie
 }
 
 func (s *Sessions) newCall(ctx context.Context, l *Live, request mcp.ID, carrier exchange.Stream, o CallOptions) *Call {
-	c := &Call{s: s, live: l, options: o, startedAt: time.Now(), stream: s.newStream(l, request, carrier)}
+	c := &Call{s: s, live: l, options: o, startedAt: time.Now(), stream: s.newStream(l, request, carrier, o.Tool)}
 	c.ctx, c.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	if o.JSONOnly || o.Shared {
 		c.ids, c.prime = false, false
@@ -117,10 +118,10 @@ func (s *Sessions) newCall(ctx context.Context, l *Live, request mcp.ID, carrier
 	return c
 }
 
-func (s *Sessions) newStream(l *Live, request mcp.ID, carrier exchange.Stream) *stream {
+func (s *Sessions) newStream(l *Live, request mcp.ID, carrier exchange.Stream, tool bool) *stream {
 	v := l.Version()
 	return &stream{
-		id: s.newStreamID(), session: l.Record.ID, request: request, owner: s.self, keys: s.keys,
+		id: s.newCallStreamID(tool), session: l.Record.ID, request: request, owner: s.self, keys: s.keys,
 		ids:    v.AtLeast(mcp.V20250326), // earlier versions cannot resume
 		prime:  v.AtLeast(mcp.V20251125), // older clients do not know priming events
 		events: &s.events, principal: l.Record.Principal,
@@ -133,8 +134,14 @@ func (s *Sessions) newStream(l *Live, request mcp.ID, carrier exchange.Stream) *
 func (c *Call) switchToStream() {
 	c.openNow()
 	if c.lacksEventIDs() {
-		ping := mcp.Request(mcp.TextID(c.s.requestToken(c.stream, primingRequestNumber)), mcp.Ping, nil)
-		c.writeToClient(ping.Bytes(), true)
+		c.writeToClient(primingPing(), true)
+	}
+}
+
+// StreamAt replaces CallOptions.StreamAt, unless the stream has started.
+func (c *Call) StreamAt(at time.Time) {
+	if c.streamTimer != nil && !c.options.Shared && c.streamTimer.Stop() {
+		c.streamTimer.Reset(time.Until(at))
 	}
 }
 

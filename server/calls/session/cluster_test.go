@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -179,9 +180,8 @@ func (w *wire) firstID() string {
 // event ids alone.
 func (w *wire) messages() []*mcp.Message {
 	return slices.DeleteFunc(w.allMessages(), func(m *mcp.Message) bool {
-		text, _ := m.ID().Text()
-		t, _, _, ok := splitToken(text)
-		return ok && m.Method() == mcp.Ping && t.sequence == primingRequestNumber
+		number, err := strconv.ParseUint(string(m.ID()), 10, 31)
+		return err == nil && m.Method() == mcp.Ping && byte(number) == 0
 	})
 }
 

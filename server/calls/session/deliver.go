@@ -26,22 +26,15 @@ const (
 func (s *Sessions) Deliver(ctx context.Context, l *Live, m *mcp.Message) (handled bool, err error) {
 	switch {
 	case m.Kind() == mcp.KindResult || m.Kind() == mcp.KindFailure:
-		text, ok := m.ID().Text()
-		if !ok {
-			return true, nil
-		}
-		return true, s.routeClientMessage(ctx, l, text, m)
+		return true, s.routeClientMessage(ctx, l, m.ID(), m)
 	case m.Kind() != mcp.KindNotification:
 		return false, nil
 	case m.Method() == mcp.Cancelled:
 		s.cancelCall(ctx, l, m)
 		return true, nil
 	case m.Method() == mcp.Progress:
-		text, ok := mcp.Text(mcp.Field(m.Params(), "progressToken"))
-		if !ok {
-			return true, nil
-		}
-		return true, s.routeClientMessage(ctx, l, text, m)
+		id, _ := mcp.ParseID(mcp.Field(m.Params(), "progressToken"))
+		return true, s.routeClientMessage(ctx, l, id, m)
 	default:
 		return false, nil
 	}
@@ -66,28 +59,34 @@ func (s *Sessions) Asked(l *Live) bool {
 }
 
 // routeClientMessage routes a client's response or progress notification to the node that sent the
-// request. text is the token that identifies the request.
-func (s *Sessions) routeClientMessage(ctx context.Context, l *Live, text string, m *mcp.Message) error {
-	t, ok := parseToken(s.keys, l.Record.ID, text)
-	if !ok || t.kind != tokenRequest || t.sequence == primingRequestNumber {
-		return nil
+// request with the given ID.
+func (s *Sessions) routeClientMessage(ctx context.Context, l *Live, id mcp.ID, m *mcp.Message) error {
+	nodes, stream, number := s.locateRequest(l.Record.ID, id)
+	for _, node := range nodes {
+		if taken, err := s.deliverAt(ctx, node, &deliverRequest{Session: l.Record.ID, Stream: stream, Number: number}, m); taken || err != nil {
+			return err
+		}
 	}
-	if t.node == s.self {
-		s.deliverLocal(l.Record.ID, t.stream, t.sequence, m)
-		return nil
+	return nil
+}
+
+// deliverAt delivers m to the request q on node, and reports whether it was accepted.
+func (s *Sessions) deliverAt(ctx context.Context, node string, q *deliverRequest, m *mcp.Message) (taken bool, _ error) {
+	if node == s.self {
+		return s.deliverLocal(q.Session, q.Stream, q.Number, m), nil
 	}
-	q := &deliverRequest{Session: l.Record.ID, Stream: t.stream, Number: t.sequence, Message: m.Bytes()}
+	q.Message = m.Bytes()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deliverWait+time.Duration(len(q.Message)/deliverPace)*time.Second)
 	defer cancel()
 	for {
 		// Retrying is safe, because only the first response counts.
-		_, err := opDeliver.Call(ctx, s.node, t.node, *q)
+		a, err := opDeliver.Call(ctx, s.node, node, *q)
 		if err == nil || fault.Of(err) == fault.TooLarge {
-			return err
+			return a.Taken, err
 		}
 		if wait.Sleep(ctx, deliverRetry) != nil {
-			s.log.InfoContext(ctx, "cannot deliver a client's response: the requesting node is unavailable", "node", t.node, "error", err)
-			return nil
+			s.log.InfoContext(ctx, "cannot deliver a client's response: the requesting node is unavailable", "node", node, "error", err)
+			return false, nil
 		}
 	}
 }
@@ -99,17 +98,20 @@ func (s *Sessions) deliverLocal(session string, stream record.ID, number uint64,
 	sh.mu.Lock()
 	var a *pendingRequests
 	if h := sh.hubs[session]; h != nil {
-		a = h.requestsOf(stream)
+		a = h.requestsOf(stream, number)
 	}
 	sh.mu.Unlock()
 	return a != nil && a.deliver(number, m)
 }
 
-func (h *hub) requestsOf(stream record.ID) *pendingRequests {
-	if c := h.calls[stream]; c != nil {
-		return &c.requests
+// requestsOf returns the set that can have the request with the given number, or nil. stream can be zero.
+func (h *hub) requestsOf(stream record.ID, number uint64) *pendingRequests {
+	for id, c := range h.calls {
+		if id == stream || stream.IsZero() && c.requests.get(number) != nil {
+			return &c.requests
+		}
 	}
-	if h.requestStreamID == stream {
+	if h.requestStreamID == stream || stream.IsZero() {
 		return &h.requests
 	}
 	return nil

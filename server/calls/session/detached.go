@@ -26,7 +26,7 @@ func (s *Sessions) Detach(ctx context.Context, principal record.Principal, alias
 		return nil, nil, "", err
 	}
 	var first firstEvent
-	c, err := s.OpenCall(ctx, l, request, &first, CallOptions{})
+	c, err := s.OpenCall(ctx, l, request, &first, CallOptions{Tool: true}) // its reader calls mcp.FromToolError
 	if err != nil {
 		return nil, nil, "", err
 	}

@@ -188,8 +188,7 @@ func (l *Listener) open() error {
 	case !v.AtLeast(mcp.V20250326) || l.options.Shared:
 		return l.send(sse.Event{Comment: "open"})
 	case !v.AtLeast(mcp.V20251125):
-		t := token{kind: tokenRequest, node: l.s.self, stream: l.id, sequence: primingRequestNumber}
-		first = mcp.Request(mcp.TextID(t.format(l.s.keys, l.live.Record.ID)), mcp.Ping, nil).Bytes()
+		first = primingPing()
 	}
 	_, err := l.sendNumbered(first)
 	return err
@@ -220,13 +219,37 @@ func (s *Sessions) Now() Timestamp {
 // CommittedAt returns the Timestamp of a change with the log time t.
 func CommittedAt(t record.LogTime) Timestamp { return Timestamp{t, t} }
 
+// of returns the reading of the clock that dates l.
+func (t Timestamp) of(l *Live) record.LogTime {
+	if BackendOf(l.Record.ID) == record.BackendReplicated {
+		return t.log
+	}
+	return t.local
+}
+
+// Before reports whether t certainly precedes the start of l.
+func (t Timestamp) Before(l *Live) bool { return t.of(l) < l.Record.Created }
+
+// MayHaveListened reports whether the client of l has opened a GET stream, or is older than this process.
+func (s *Sessions) MayHaveListened(l *Live) bool {
+	_, known := s.listened.Get(l.Record.ID)
+	return known || l.Record.ID < s.firstID
+}
+
+// IsListening reports whether l has a GET stream on this node, or on a node that responds within timeout.
+func (s *Sessions) IsListening(ctx context.Context, l *Live, timeout time.Duration) bool {
+	if len(s.localStreams(l.Record.ID).Ranks) > 0 {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return s.Streams(ctx, []string{l.Record.ID})[l.Record.ID] > 0
+}
+
 // Missed reports whether the client may have listed before a change that this node saw at t, and has
 // not been notified since. Only the Source can call it.
 func (l *Listener) Missed(t Timestamp) bool {
-	at := t.local
-	if BackendOf(l.live.Record.ID) == record.BackendReplicated {
-		at = t.log
-	}
+	at := t.of(l.live)
 	// Log time advances only with a write, so a tie has no order. An early stream gets the live notification.
 	return !l.relisted && (at > l.live.Record.Created || l.late && at == l.live.Record.Created)
 }

@@ -99,7 +99,7 @@ func (s *Sessions) renew(ctx context.Context, l *Live) bool {
 func open(r *record.Session) bool { return r.State.Live() && r.State != record.Terminating }
 
 func errNoSession() error {
-	return fault.New(fault.NotFound, "session not found: this caller has no session with that ID, or the session has ended").
+	return fault.New(fault.NotFound, "session not found: this caller has no session with that ID, or the session has ended: %w", mcp.ErrNoSession).
 		WithHint("open a new session: send initialize without Mcp-Session-Id")
 }
 
@@ -399,6 +399,15 @@ func (s *Sessions) applyChange(l *Live) {
 }
 
 func errEnded() *fault.Error { return fault.New(fault.NotFound, "the session has ended") }
+
+// Interrupted returns err for a call that was sent. It adds a warning if the call's session has ended.
+func Interrupted(err error) error {
+	if fault.Of(err) != fault.NotFound {
+		return err
+	}
+	warned := *fault.As(err)
+	return warned.WithHint("the request may have been executed; check whether it took effect before you retry")
+}
 
 func errSuspended() *fault.Error {
 	return fault.New(fault.Forbidden, "an administrator has suspended the session")

@@ -42,6 +42,7 @@ func outranks(rank uint64, node string, other uint64, otherNode string) bool {
 // reports whether a node knows of an earlier stream, or has not responded. Nodes lose that knowledge
 // when they fail, so false is conclusive only for a session that was just created.
 func (s *Sessions) enter(ctx context.Context, l *Listener) (before bool) {
+	s.listened.Put(l.live.Record.ID, struct{}{}, len(l.live.Record.ID))
 	sh := s.shard(l.live.Record.ID)
 	sh.mu.Lock()
 	h := sh.hubFor(l.live)
@@ -287,6 +288,9 @@ func (s *Sessions) serveListen(_ context.Context, from peer.From, q listenReques
 
 // recordRemoteStreams records another node's GET streams for a session and returns the local ones.
 func (s *Sessions) recordRemoteStreams(node string, o *openStreams) openStreams {
+	if o.Before {
+		s.listened.Put(o.Session, struct{}{}, len(o.Session))
+	}
 	sh := s.shard(o.Session)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()

@@ -13,15 +13,10 @@ import (
 // applies to a session's requests on one node that belong to no call.
 const maxPendingRequests = 16
 
-// primingRequestNumber is the request number of pings that are sent only to give the client an
-// event ID. Their responses are ignored.
-const primingRequestNumber = 0
-
 // pendingRequests is a set of pending server-to-client requests: either those of one call, or those
 // of a session that belong to no call.
 type pendingRequests struct {
 	mu     sync.Mutex
-	last   uint64
 	open   map[uint64]*pendingRequest
 	closed bool
 }
@@ -32,21 +27,20 @@ type pendingRequest struct {
 	progress func(*mcp.Message) // nil discards progress
 }
 
-func (a *pendingRequests) add(q *pendingRequest) (number uint64, err error) {
+func (a *pendingRequests) add(number uint64, q *pendingRequest) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed {
-		return 0, fault.New(fault.Conflict, "the call has already completed")
+		return fault.New(fault.Conflict, "the call has already completed")
 	}
 	if len(a.open) >= maxPendingRequests {
-		return 0, fault.New(fault.Quota, "the stream already has the maximum of %d pending requests to the client", maxPendingRequests)
+		return fault.New(fault.Quota, "the stream already has the maximum of %d pending requests to the client", maxPendingRequests)
 	}
 	if a.open == nil {
 		a.open = make(map[uint64]*pendingRequest)
 	}
-	a.last++
-	a.open[a.last] = q
-	return a.last, nil
+	a.open[number] = q
+	return nil
 }
 
 func (a *pendingRequests) end(number uint64) {
@@ -73,12 +67,16 @@ func (a *pendingRequests) count() int {
 	return len(a.open)
 }
 
+func (a *pendingRequests) get(number uint64) *pendingRequest {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.open[number]
+}
+
 // deliver delivers the client's response or progress notification to a pending request and reports
 // whether it was accepted. Only the first response counts.
 func (a *pendingRequests) deliver(number uint64, m *mcp.Message) bool {
-	a.mu.Lock()
-	q := a.open[number]
-	a.mu.Unlock()
+	q := a.get(number)
 	if q == nil {
 		return false
 	}
@@ -115,12 +113,12 @@ func (c *Call) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
 		return nil, errCannotSendRequest()
 	}
 	q := &pendingRequest{response: make(chan *mcp.Message, 1), progress: c.options.Progress}
-	number, err := c.requests.add(q)
-	if err != nil {
+	number := c.s.newRequestNumber()
+	if err := c.requests.add(number, q); err != nil {
 		return nil, err
 	}
 	defer c.requests.end(number)
-	out := q.outgoing(m, c.s.requestToken(c.stream, number))
+	out := q.outgoing(m, c.s.requestID(c.session, c.id, number))
 	if !c.writeToClient(out.Bytes(), true) {
 		return nil, errCannotSendRequest()
 	}
@@ -147,16 +145,9 @@ func errCannotSendRequest() error {
 		WithHint("the client must accept text/event-stream")
 }
 
-// requestToken returns the ID under which the given request of a stream is sent to the client.
-func (s *Sessions) requestToken(st *stream, number uint64) string {
-	t := token{kind: tokenRequest, node: st.owner, stream: st.id, sequence: number}
-	return t.format(s.keys, st.session)
-}
-
-// outgoing returns m with token as its ID and, if m has a progress token, as that too. It saves the
+// outgoing returns m with the given ID and, if m has a progress token, as that too. It saves the
 // original progress token in q.
-func (q *pendingRequest) outgoing(m *mcp.Message, token string) *mcp.Message {
-	id := mcp.TextID(token)
+func (q *pendingRequest) outgoing(m *mcp.Message, id mcp.ID) *mcp.Message {
 	m = m.WithID(id)
 	old := mcp.Field(m.Params(), "_meta", "progressToken")
 	if old == nil {

@@ -245,7 +245,7 @@ func (r *resumption) takeOver(ctx context.Context) error {
 		Alias: rec.Alias, Protocol: rec.Protocol, Session: string(upstream),
 		Request: mcp.ID(rec.UpstreamRequest), LastEventID: string(rec.LastEventID), Call: string(request),
 	}
-	c, err := r.s.OpenCall(ctx, r.live, mcp.ID(rec.RequestID), r.transport, CallOptions{Progress: r.o.Progress})
+	c, err := r.s.OpenCall(ctx, r.live, mcp.ID(rec.RequestID), r.transport, CallOptions{Progress: r.o.Progress, Tool: isToolStream(id)})
 	if err != nil {
 		return r.sendLostError("this node cannot resume it")
 	}
@@ -255,7 +255,7 @@ func (r *resumption) takeOver(ctx context.Context) error {
 	r.s.endTakeover(session, id, t, c.stream.id)
 	answer, err := r.o.Resume(c, u)
 	if ended := context.Cause(c.ctx); err != nil && fault.Of(ended) == fault.NotFound { // the session has ended
-		answer = mcp.Failed(c.request, mcp.FromFault(ended, r.o.RequestID))
+		answer = mcp.Failed(c.request, mcp.FromFault(Interrupted(ended), r.o.RequestID))
 	} else if err != nil {
 		r.s.metrics.nodeLost.Inc()
 		answer = r.nodeLost(c.request, "another node could not retrieve the response from the upstream")
@@ -266,7 +266,7 @@ func (r *resumption) takeOver(ctx context.Context) error {
 // finish ends a call that was taken over and sends the response on the resuming GET.
 func (r *resumption) finish(c *Call, m *mcp.Message) error {
 	if a := c.Finish(m); a.Message != nil {
-		_ = r.send(sse.Event{ID: a.EventID, HasID: a.EventID != "", Data: a.Message.Bytes()})
+		_ = r.send(sse.Event{ID: a.EventID, HasID: a.EventID != "", Data: responseOn(c.id, a.Message, false)})
 	}
 	return nil
 }
@@ -285,7 +285,7 @@ func (r *resumption) sendLostError(why string) error {
 	t := token{kind: tokenFinal, node: r.s.self, stream: r.s.newStreamID(), sequence: 1, request: r.t.request}
 	_ = r.send(sse.Event{
 		ID: t.format(r.s.keys, r.live.Record.ID), HasID: true,
-		Data: r.nodeLost(r.t.request, why).Bytes(),
+		Data: responseOn(r.t.stream, r.nodeLost(r.t.request, why), false),
 	})
 	return nil
 }

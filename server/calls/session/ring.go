@@ -259,7 +259,7 @@ func (st *stream) finish(answer *mcp.Message, elsewhere bool) exchange.Answer {
 	if !st.opened {
 		return exchange.Answer{Message: answer}
 	}
-	e := st.append(answer.Bytes(), true, true)
+	e := st.append(responseOn(st.id, answer, false), true, true)
 	if st.moved {
 		return exchange.Answer{}
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/base/bytecache"
 	"github.com/mcpraft/mcpraft/server/base/capacity"
+	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
 // A Place reports the position of this node's replica and its changes. *raftnode.Node implements
@@ -121,6 +122,10 @@ type Sessions struct {
 
 	process [8]byte // first half of every stream ID from this process
 	streams atomic.Uint64
+	asked   atomic.Uint32 // see newRequestNumber
+
+	firstID  string                            // sorts before the record IDs of the sessions that are younger than this process
+	listened bytecache.Cache[string, struct{}] // sessions that have opened a GET stream on any node
 
 	changed  changedSet    // sessions whose records have changed
 	draining chan struct{} // closed when Drain starts
@@ -144,10 +149,11 @@ type sessionShard struct {
 }
 
 const (
-	maxCachedBytes  = 32 << 20 // of sessions; others are read from the replica on demand
-	liveBytes       = 512      // of a Live without its variable parts
-	partBytes       = 384      // of an attachment, sealed and opened, or of a metadata entry
-	maxUsedSessions = 1 << 18
+	maxCachedBytes   = 32 << 20 // of sessions; others are read from the replica on demand
+	liveBytes        = 512      // of a Live without its variable parts
+	partBytes        = 384      // of an attachment, sealed and opened, or of a metadata entry
+	maxUsedSessions  = 1 << 18
+	maxListenedBytes = 32 << 20
 )
 
 // New returns a new Sessions, registers its peer operations with the node, and watches the node's
@@ -196,6 +202,8 @@ func New(node Node, actor record.Principal, keys KeyRing, activity *Activity, le
 		s.shards[i].exported = make(map[string]struct{})
 	}
 	_, _ = rand.Read(s.process[:]) // never fails
+	s.asked.Store(binary.BigEndian.Uint32(s.process[:]))
+	s.firstID, s.listened.Limit = recordIDsFrom(time.Now()), maxListenedBytes
 	s.serve()
 	s.node.Watch(s.watch)
 	return s
@@ -226,6 +234,29 @@ func (s *Sessions) newStreamID() record.ID {
 	copy(id[:], s.process[:])
 	binary.BigEndian.PutUint64(id[8:], s.streams.Add(1))
 	return id
+}
+
+// toolStream is a bit in the counter of a stream ID, which the counter never reaches. It marks the stream of a tool
+// call, so that a node that has only an event ID can fail the call with a tool error.
+const toolStream = 0x80
+
+// newCallStreamID is like newStreamID, for the stream of a call.
+func (s *Sessions) newCallStreamID(tool bool) record.ID {
+	id := s.newStreamID()
+	if tool {
+		id[8] |= toolStream
+	}
+	return id
+}
+
+func isToolStream(id record.ID) bool { return id[8]&toolStream != 0 }
+
+// responseOn returns the event data for the response m on a call's stream. The frontend does not see it.
+func responseOn(stream record.ID, m *mcp.Message, modern bool) []byte {
+	if isToolStream(stream) {
+		m = mcp.AsToolError(m, modern)
+	}
+	return m.Bytes()
 }
 
 // isLocalStream reports whether this process generated the stream ID.

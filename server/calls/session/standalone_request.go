@@ -45,13 +45,13 @@ func (l *Listener) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error
 	defer cancel()
 	asks, stream := s.standaloneRequests(l.live)
 	q := &standaloneRequest{pendingRequest: &pendingRequest{response: make(chan *mcp.Message, 1), progress: l.options.Progress}, s: s, requests: asks, lastOnStream: time.Now()}
-	number, err := asks.add(q.pendingRequest)
+	number := s.newRequestNumber()
+	err := asks.add(number, q.pendingRequest)
 	if err != nil {
 		return nil, err
 	}
 	defer asks.end(number)
-	t := token{kind: tokenRequest, node: s.self, stream: stream, sequence: number}
-	out := q.outgoing(m, t.format(s.keys, session))
+	out := q.outgoing(m, s.requestID(session, stream, number))
 	q.out = sendRequestArgs{Session: session, Message: out.Bytes()}
 	if l.newest() {
 		q.out.Stream = l.id

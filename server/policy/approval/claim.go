@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/base/receipt"
 )
 
 // A Call is a tool call that needs an approval.
@@ -77,6 +78,15 @@ func rejectf(code, format string, args ...any) *Rejected {
 	return &Rejected{code: code, text: "Not executed. " + fmt.Sprintf(format, args...)}
 }
 
+// notRecorded returns the error for c if its approval cannot be requested or used.
+func notRecorded(c *Call, err error) error {
+	if c.Started || HasRound(c.Request) {
+		text := fmt.Sprintf("The gateway cannot continue this call now (%v), and the tool may have partly run; %s.", fault.Of(err), receipt.CheckEffect)
+		return &Rejected{code: callcause.ApprovalNotRequested, text: text}
+	}
+	return notExecuted(err)
+}
+
 func notExecuted(err error) error {
 	if fault.Of(err) == fault.Quota {
 		return rejectf(callcause.ApprovalLimit, "This call needs an approval, but %s. Wait until approvers have decided on earlier calls.", fault.As(err).Message)
@@ -106,7 +116,7 @@ func (a *Approvals) Claim(ctx context.Context, c *Call) (*Grant, error) {
 	_, held := errors.AsType[*Held](err)
 	_, rejected := errors.AsType[*Rejected](err)
 	if err != nil && !held && !rejected {
-		return nil, notExecuted(err)
+		return nil, notRecorded(c, err)
 	}
 	return grant, err
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
-// A Grant is the right to send Request once. Its holder must call Finish or Return.
+// A Grant is the right to send Request once. Its holder must call Finish, Interrupt or Return.
 type Grant struct {
 	ID      record.ApprovalID
 	Request *mcp.Message // with the arguments that the approvers saw

@@ -34,24 +34,37 @@ func (h *Held) AwaitsRequester() bool {
 }
 
 func (h *Held) Error() string {
+	sent := h.SentAt
+	if h.State == record.ApprovalUsed {
+		sent = h.Updated
+	}
+	if sent == 0 {
+		return "Not executed. " + h.explain()
+	}
+	// The client may have missed that call's response, and its model cannot tell the two calls apart.
+	return "An identical call was sent at " + sent.Time().Format(timeLayout) + " and may have run. This call was not sent. " + h.explain()
+}
+
+// explain returns the state of the approval and the client's next step.
+func (h *Held) explain() string {
 	const again = "Call again with the same arguments."
 	switch until := h.Expires.Time().Format(timeLayout); {
 	case h.AwaitsRequester():
-		return fmt.Sprintf("Not executed. Approval %v is pending until %s. %s %s", h.ID, until, h.howToConfirm(), again)
+		return fmt.Sprintf("Approval %v is pending until %s. %s %s", h.ID, until, h.howToConfirm(), again)
 	case h.State == record.ApprovalPending:
-		return fmt.Sprintf("Not executed. Approval %v is pending until %s. %s", h.ID, until, again)
+		return fmt.Sprintf("Approval %v is pending until %s. %s", h.ID, until, again)
 	case h.State == record.ApprovalApproved:
-		return fmt.Sprintf("Not executed. Approval %v was given, and is valid until %s. %s", h.ID, until, again)
+		return fmt.Sprintf("Approval %v was given, and is valid until %s. %s", h.ID, until, again)
 	case h.State == record.ApprovalDenied && h.reason() != "":
-		return fmt.Sprintf("Not executed. Approval %v was denied: %s. Do not repeat this call.", h.ID, h.reason())
+		return fmt.Sprintf("Approval %v was denied: %s. Do not repeat this call.", h.ID, h.reason())
 	case h.State == record.ApprovalDenied:
-		return fmt.Sprintf("Not executed. Approval %v was denied. Do not repeat this call.", h.ID)
+		return fmt.Sprintf("Approval %v was denied. Do not repeat this call.", h.ID)
 	case h.State == record.ApprovalUsed:
-		return fmt.Sprintf("Not executed. An identical call has used approval %v. Calling again requests a new approval.", h.ID)
+		return fmt.Sprintf("An identical call has used approval %v. Calling again requests a new approval.", h.ID)
 	case h.State == record.ApprovalCanceled:
-		return fmt.Sprintf("Not executed. Approval %v was canceled, because the gateway's configuration changed. Calling again requests a new approval.", h.ID)
+		return fmt.Sprintf("Approval %v was canceled, because the gateway's configuration changed. Calling again requests a new approval.", h.ID)
 	default:
-		return fmt.Sprintf("Not executed. Approval %v has expired. Calling again requests a new approval.", h.ID)
+		return fmt.Sprintf("Approval %v has expired. Calling again requests a new approval.", h.ID)
 	}
 }
 

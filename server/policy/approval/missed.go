@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/handoff"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/base/receipt"
 )
 
 // Several SDKs time out without a cancellation, and their model then repeats the call. If the response
@@ -51,6 +52,13 @@ func (g *Grant) retainIfLate(m *mcp.Message, credentialsIn func([]byte) []string
 	}
 	lines := append([]string{g.ID.String() + " " + g.sender.String()}, credentialsIn(m.Bytes())...)
 	g.result.Fill(m.WithID(mcp.TextID(strings.Join(lines, "\n"))).Bytes(), retainFor)
+}
+
+// Interrupt ends a request that was sent and then canceled. A client that cancels at its timeout receives no
+// response, so its retry learns that the tool may have run.
+func (g *Grant) Interrupt() {
+	const text = "The call was approved and sent, but was canceled before its response arrived. The tool may have run; " + receipt.CheckEffect + "."
+	g.retainIfLate(mcp.Answer(g.Request.ID(), mcp.ToolError(text)), func([]byte) []string { return nil })
 }
 
 // ofFormerUser reports whether the approval can belong to an earlier holder of the caller's ID.
@@ -113,7 +121,7 @@ func markRepeated(m *mcp.Message, id record.ApprovalID) *mcp.Message {
 // WithNotice appends notice to the response to a tool call. A result also gets meta under key in _meta.
 func WithNotice(m *mcp.Message, notice, key string, meta []byte) *mcp.Message {
 	if e := m.Err(); e != nil {
-		return mcp.Failed(m.ID(), &mcp.Error{Code: e.Code, Message: e.Message + " (" + notice + ")", Data: e.Data})
+		return mcp.Failed(m.ID(), &mcp.Error{Code: e.Code, Message: e.Message + " (" + notice + ")", Data: e.Data, FailsCall: e.FailsCall})
 	}
 	content := slices.Collect(strictjson.Elements(mcp.Field(m.Result(), "content")))
 	content = append(content, mcp.WithField([]byte(`{"type":"text"}`), mcp.Quote(notice), "text"))

@@ -62,7 +62,7 @@ func decodeRound(keys Keys, binding record.ID, state string) (r round, ok bool) 
 	return r, err == nil && keys.Verify(roundPurpose, mac, r.signed(binding)...)
 }
 
-var errNoRound = &Rejected{code: callcause.ApprovalNotContinued, text: "Not executed. This retry does not continue an approved call, or has already been sent. The tool may have run earlier; to start again, call it without requestState and inputResponses."}
+var errNoRound = &Rejected{code: callcause.ApprovalNotContinued, text: "This retry was not sent, because it does not continue an approved call, or has already been sent. The tool may have run earlier; to start again, call it without requestState and inputResponses."}
 
 // claimRound uses the round that the request state of c names, even if no guardrail requires the approval
 // anymore. It returns nil and no error if this cluster did not issue the state, because the upstream can

@@ -225,7 +225,7 @@ func (w *writer) write(n int) {
 func (w *writer) call(tool string, arguments map[string]any) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.t.Context()), clustertest.Timeout)
 	defer cancel()
-	result, err := w.session.CallTool(ctx, &mcp.CallToolParams{Name: tool, Arguments: arguments})
+	result, err := goclient.UnwrappedResult(w.session.CallTool(ctx, &mcp.CallToolParams{Name: tool, Arguments: arguments}))
 	switch {
 	case ctx.Err() != nil:
 		w.t.Errorf("%s was not answered within %v", tool, clustertest.Timeout)

@@ -58,7 +58,7 @@ func (k *Caller) Post(ctx context.Context, accept, text string) (string, error) 
 		if err == nil && a.StatusCode >= 300 {
 			err = fmt.Errorf("status %d: %s", a.StatusCode, body)
 		}
-		return string(body), err
+		return UnwrappedBody(string(body)), err
 	}
 	return "", err
 }

@@ -89,7 +89,7 @@ func SDKConnector(era string) Connector {
 			t.Fatalf("the client negotiated %s, want %s", got, era)
 		}
 		return func(tool string, arguments map[string]any) Outcome {
-			result, err := session.CallTool(t.Context(), &mcp.CallToolParams{Name: tool, Arguments: arguments})
+			result, err := UnwrappedResult(session.CallTool(t.Context(), &mcp.CallToolParams{Name: tool, Arguments: arguments}))
 			if err != nil {
 				return Outcome{Error: err.Error()}
 			}

@@ -107,7 +107,7 @@ func ReadBody(t *testing.T, a *http.Response) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return string(text)
+	return UnwrappedBody(string(text))
 }
 
 // Post sends one message to the endpoint at url.
@@ -140,7 +140,7 @@ func Exchange(c *clustertest.Cluster, token, path, text string, header http.Head
 	}
 	defer a.Body.Close()
 	all, _ := io.ReadAll(a.Body)
-	return string(all), a.Header.Get("Mcp-Session-Id")
+	return UnwrappedBody(string(all)), a.Header.Get("Mcp-Session-Id")
 }
 
 // RequestWithApps sends a request of 2026-07-28 to /mcp at node i, and returns the response.
@@ -158,7 +158,7 @@ func RequestWithApps(c *clustertest.Cluster, i int, method, name string) string 
 	}
 	defer response.Body.Close()
 	body, _ := io.ReadAll(response.Body)
-	return string(body)
+	return UnwrappedBody(string(body))
 }
 
 // Pause waits for d, and reports whether ctx is still active.

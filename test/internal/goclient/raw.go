@@ -103,6 +103,7 @@ func (c *Raw) Send(ctx context.Context, node, method string, params Object) (r R
 		if r.Body, err = io.ReadAll(response.Body); err != nil || len(r.Body) == 0 {
 			return r, err
 		}
+		r.Body = Unwrapped(r.Body)
 		return r, json.Unmarshal(r.Body, &r)
 	}
 	for events := sse.NewReader(response.Body, 1<<20); ; {
@@ -112,7 +113,7 @@ func (c *Raw) Send(ctx context.Context, node, method string, params Object) (r R
 		}
 		var m struct{ Method string }
 		if json.Unmarshal(event.Data, &m) == nil && m.Method == "" {
-			r.Body = bytes.Clone(event.Data)
+			r.Body = Unwrapped(bytes.Clone(event.Data))
 			return r, json.Unmarshal(r.Body, &r)
 		}
 	}

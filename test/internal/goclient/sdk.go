@@ -91,7 +91,7 @@ func CacheLevel(meta mcp.Meta) string {
 	return level
 }
 
-// A Call is a tool call. The scripts of test/e2e/peers/programs and test/proof/python/programs read it as JSON.
+// A Call is a tool call. The scripts of test/e2e/peers/programs and test/sdks/programs read it as JSON.
 type Call struct {
 	Tool      string `json:"tool"`
 	Arguments Object `json:"arguments"`
@@ -124,7 +124,7 @@ func ConnectAs(ctx context.Context, url, token, name string, respond func(contex
 func CallTool(ctx context.Context, session *mcp.ClientSession, call Call) (r Result) {
 	ctx, cancel := context.WithTimeout(ctx, 2*clustertest.Timeout)
 	defer cancel()
-	result, err := session.CallTool(ctx, &mcp.CallToolParams{Name: call.Tool, Arguments: call.Arguments})
+	result, err := UnwrappedResult(session.CallTool(ctx, &mcp.CallToolParams{Name: call.Tool, Arguments: call.Arguments}))
 	if err != nil {
 		r.Error = err.Error()
 		return r

@@ -22,7 +22,7 @@ type TCP struct {
 func (l *TCP) Ask(line string) string {
 	fmt.Fprintln(l, line)
 	answer, _ := l.Lines.ReadString('\n')
-	return strings.TrimSpace(answer)
+	return UnwrappedBody(strings.TrimSpace(answer))
 }
 
 // DialTCP connects to an endpoint and authenticates.

@@ -142,8 +142,9 @@ class Scenario {
 		await until('the call to start', () => fs.existsSync(started));
 		await event();
 		if (fails) {
-			const { error, ...result } = await response;
-			assert(['outcome_unknown', 'node_lost'].includes(error?.data?.gateway?.reason), `the call must end with an unknown outcome: ${error ?? JSON.stringify(result)}`);
+			const result = await response;
+			const error = result._meta?.['io.github.mcpraft/error'];
+			assert(['outcome_unknown', 'node_lost'].includes(error?.data?.gateway?.reason), `the call must end with an unknown outcome: ${result.error ?? JSON.stringify(result)}`);
 		}
 		write(released, '');
 		if (!fails) assert.match(JSON.stringify(await response), /finished\\n/);

@@ -65,12 +65,12 @@ func TestSignInWithOfficialClients(t *testing.T) {
 	}
 }
 
-// signInWithScript runs test/proof/python/programs/sign_in.py, or test/e2e/peers/programs/sign-in.mjs with a major version of the SDK.
+// signInWithScript runs test/sdks/programs/sign_in.py, or test/e2e/peers/programs/sign-in.mjs with a major version of the SDK.
 func signInWithScript(sdk string) func(*testing.T, *logintest.SignInCluster, *logintest.User, func() bool) {
 	return func(t *testing.T, c *logintest.SignInCluster, u *logintest.User, _ func() bool) {
 		args := []string{nodejs.Binary(t), nodejs.PeerFile(t, "sign-in.mjs"), c.URL + "/mcp", sdk}
 		if sdk == "python" {
-			args = []string{os.Getenv("PYTHON_SDK1"), clustertest.RepoFile("test/proof/python/programs/sign_in.py"), c.URL + "/mcp"}
+			args = []string{os.Getenv("PYTHON_SDK1"), clustertest.RepoFile("test/sdks/programs/sign_in.py"), c.URL + "/mcp"}
 		}
 		if out := u.RunSigningIn(t, logintest.CLIUser{User: u, Home: t.TempDir()}.Env(), true, args...); !strings.Contains(out, "called again: anyone") {
 			t.Error(out)

@@ -55,7 +55,9 @@ export async function callTool(url, authorization, name, args = {}, capabilities
 		headers: { Authorization: authorization, 'Content-Type': 'application/json', Accept: 'application/json, text/event-stream', 'Mcp-Protocol-Version': version, 'Mcp-Method': 'tools/call', 'Mcp-Name': name },
 		body: JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name, arguments: args, _meta: { 'io.modelcontextprotocol/protocolVersion': version, 'io.modelcontextprotocol/clientCapabilities': capabilities } } }),
 	});
-	return response.text();
+	const text = await response.text();
+	// The gateway's failure of a call is a tool error, which scripts must not mistake for a result.
+	return text.replace(/^(data: )?(.*"io\.github\.mcpraft\/error".*)$/m, (_, field, json) => `${field ?? ''}${JSON.stringify({ error: JSON.parse(json).result._meta['io.github.mcpraft/error'] })}`);
 }
 
 /** roles returns the leader and the other nodes. */

@@ -1,6 +1,6 @@
 // Calls tools with an official client and its default timeouts: node calls.mjs SDK
 //
-// It reads and prints the same lines as test/proof/python/programs/client.py. For SDK, see client.mjs. It declines
+// It reads and prints the same lines as test/sdks/programs/client.py. For SDK, see client.mjs. It declines
 // an elicitation whose message contains "declined", and accepts all others.
 import assert from "node:assert/strict";
 import { createInterface } from "node:readline";

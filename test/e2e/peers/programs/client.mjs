@@ -6,6 +6,13 @@ import { StreamableHTTPClientTransport as Transport1 } from "@modelcontextprotoc
 import { ElicitRequestSchema, ResourceUpdatedNotificationSchema } from "@modelcontextprotocol/sdk/types.js";
 import { Client as Client2, StreamableHTTPClientTransport as Transport2 } from "@modelcontextprotocol/client";
 
+// unwrapped throws the gateway's failure of a call, so that a test can tell it from an error of the tool.
+function unwrapped(result) {
+  const failure = result._meta?.["io.github.mcpraft/error"];
+  if (failure) throw Object.assign(new Error(failure.message), failure);
+  return result;
+}
+
 // open connects. `answer` is the content that accepts every elicitation, or a function that returns
 // the result of an elicitation. `updated` receives the URI of each resource that changes.
 export async function open(sdk, url, token, answer, updated = () => {}) {
@@ -25,7 +32,7 @@ export async function open(sdk, url, token, answer, updated = () => {}) {
   return {
     client,
     session: () => transport.sessionId,
-    call: (name, args, options) => first ? client.callTool({ name, arguments: args }, undefined, options) : client.callTool({ name, arguments: args }, options),
+    call: (name, args, options) => (first ? client.callTool({ name, arguments: args }, undefined, options) : client.callTool({ name, arguments: args }, options)).then(unwrapped),
     end: () => transport.terminateSession(),
   };
 }

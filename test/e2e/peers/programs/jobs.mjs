@@ -132,7 +132,8 @@ async function run(job) {
   for (const { tool, arguments: args } of job.calls) {
     const outcome = {};
     try {
-      const { content, isError } = await Promise.race([call({ name: tool, arguments: args }, outcome), timeout()]);
+      const { content, isError, _meta } = await Promise.race([call({ name: tool, arguments: args }, outcome), timeout()]);
+      if (_meta?.["io.github.mcpraft/error"]) throw new Error(content[0].text); // the gateway has failed the call
       Object.assign(outcome, { text: content.map((c) => c.text ?? "").join(""), isError });
     } catch (e) {
       outcome.error = String(e);

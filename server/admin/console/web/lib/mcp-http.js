@@ -29,8 +29,9 @@ export async function post(server, message, options) {
 export async function readReply(response, options) {
 	const requestID = response.headers.get('X-Request-Id') ?? '';
 	const message = await readMessages(response, options);
-	if (message?.result) return { result: message.result, requestID };
-	const error = message?.error ?? { message: `The node responded with ${response.status} ${response.statusText}.` };
+	const gatewayError = message?.result?._meta?.['io.github.mcpraft/error'];
+	if (message?.result && !gatewayError) return { result: message.result, requestID };
+	const error = gatewayError ?? message?.error ?? { message: `The node responded with ${response.status} ${response.statusText}.` };
 	const failure = new APIError(String(error.message), { code: response.status === 404 ? 'not_found' : String(error.code ?? ''), hint: String(error.data?.hint ?? error.hint ?? ''), request_id: error.data?.request_id ?? error.request_id ?? requestID });
 	failure.message = failure.original; // it can be the text of a server
 	if (response.status === 401) endSession(failure);
