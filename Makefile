@@ -21,13 +21,13 @@ FIRST      := format docs arch
 FOREGROUND := test examples policy sim-short crash race e2e conformance console
 BACKGROUND := vet staticcheck apidiff actionlint
 # make check-all runs these lanes instead. A stage NAME-full includes NAME, and test-full includes examples.
-ALL_FOREGROUND := test-full policy sim-short openapi test-bench crash race-full e2e-full conformance frameworks console services chart jepsen-smoke
+ALL_FOREGROUND := test-full policy sim-short openapi test-bench crash race-full e2e-full conformance frameworks sdks console services chart jepsen-smoke
 ALL_BACKGROUND := $(BACKGROUND) vet-macos
 # These stages read the tests and test data of directories that they do not run.
 WHOLE_TREE := $(FIRST) test test-full $(ALL_BACKGROUND)
 
 # Directories whose tests have another stage, or run on demand.
-NOT_UNIT := /test/(administration|dist|e2e|frameworks|openapi|policy|proof|s3)(/|$$)|/test/sim$$
+NOT_UNIT := /test/(administration|dist|e2e|frameworks|openapi|policy|proof|s3|sdks)(/|$$)|/test/sim$$
 UNIT      = $(call packages,./...,$(NOT_UNIT))
 # The packages on the path of a tool call, and all packages that start goroutines. The transcripts take
 # longest, so they start first.
@@ -182,6 +182,10 @@ e2e-full: softhsm2 $(call on_linux,uv) test-binary rerun ## like e2e, with every
 .PHONY: frameworks
 frameworks: peers framework-clients test-binary rerun ## call upstreams of both eras with mcp-go and four agent frameworks; needs npm
 	$(RERUN_TEST) -timeout 10m ./test/frameworks
+
+.PHONY: sdks
+sdks: bin/python/installed bin/python-sdk2/installed bin/java-sdk/installed test-binary rerun ## run Python and Java clients and servers, directly and through three nodes, also with node failures
+	$(RERUN_TEST) -timeout 30m ./test/sdks
 
 .PHONY: services redis observe s3
 services: redis-server prometheus versitygw test-binary rerun ## test the cache, the dashboard, alerts and recovery with a real Redis, Prometheus and S3 server

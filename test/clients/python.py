@@ -1,6 +1,6 @@
 """The calls that are recorded of each Python client: python.py LIBRARY URL TOKEN
 
-LIBRARY is a name in test/proof/python/programs/libraries.py. The slow call has no progress callback, so the server
+LIBRARY is a name in test/sdks/programs/libraries.py. The slow call has no progress callback, so the server
 sends nothing until the result.
 """
 
@@ -8,7 +8,7 @@ import asyncio
 import sys
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).parent.parent / "proof" / "python" / "programs"))
+sys.path.append(str(Path(__file__).parent.parent / "sdks" / "programs"))
 from libraries import CONNECT
 
 

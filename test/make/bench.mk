@@ -35,8 +35,8 @@ $(BENCHES): %:
 	cd test/bench && $(BENCH_FIRST) $(GO) build -o ../../bin/bench .
 	$(BENCH_ENV) bin/bench $(BENCH)
 
-# The case with the Python SDK's server is skipped without micromamba.
-BENCH_PYTHON := $(if $(shell command -v micromamba),$(abspath bin/python/bin/python))
+# An empty value skips the case with the Python SDK's server.
+BENCH_PYTHON := $(abspath bin/python/bin/python)
 
 $(filter-out bench-search,$(BENCHES)): build
 bench-front bench-production: $(if $(BENCH_PYTHON),bin/python/installed)

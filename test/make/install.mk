@@ -13,12 +13,13 @@ CI_PROGRAMS   := $(if $(CI),$(UNIT_PROGRAMS))
 tools: strace prometheus redis-server chromium softhsm2 $(UNIT_PROGRAMS) ## install strace, Prometheus, Redis, Chromium, SoftHSM2, nftables, iproute2, Python and a JDK for the tests; needs apt and root
 
 # Each target is a Debian package. PROGRAM shows that the package is installed.
-APT_PACKAGES := strace haproxy prometheus redis-server chromium softhsm2 nftables iproute2 openssl python3 python3-pip default-jdk-headless
+APT_PACKAGES := strace haproxy prometheus redis-server chromium softhsm2 nftables iproute2 openssl python3 python3-pip default-jdk-headless maven
 softhsm2: PROGRAM := softhsm2-util
 nftables: PROGRAM := nft
 iproute2: PROGRAM := ip
 python3: PROGRAM := /usr/bin/python3
 python3-pip: PROGRAM := pip3
+maven: PROGRAM := mvn
 default-jdk-headless: PROGRAM := /usr/bin/javac
 
 # Debian starts HAProxy, Prometheus and Redis as services, which the tests do not need, so disable them.
@@ -119,13 +120,36 @@ bin/frameworks/installed: test/make/install.mk
 	micromamba create -y -q -p $(abspath bin/frameworks) -c conda-forge $(FRAMEWORK_PACKAGES)
 	@touch $@
 
-# docs/reference/compatibility.md lists these versions, and explains PYTHON_SDK2 and PYTHON_LANGCHAIN.
-PYTHON_PACKAGES := python=3.12 mcp=1.28.1 fastmcp=3.1.0 openai-agents=0.10.5
+# Each Python environment has the versions in its lock file, which make python-locks writes.
+# docs/reference/compatibility.md lists the versions.
+UV = $$(command -v uv || echo bin/uv/bin/uv)
 
-bin/python/installed: test/make/install.mk
-	@command -v micromamba >/dev/null || { echo "make python-clients needs micromamba to install Python packages from conda-forge"; exit 1; }
-	rm -rf bin/python
-	micromamba create -y -q -p $(abspath bin/python) -c conda-forge $(PYTHON_PACKAGES)
+bin/python/installed: test/sdks/requirements/sdk1.txt
+bin/python-sdk2/installed: test/sdks/requirements/sdk2.txt
+bin/python-agents/installed: test/proof/agents/requirements.txt
+bin/python/installed bin/python-sdk2/installed bin/python-agents/installed: | uv
+	rm -rf $(@D)
+	$(UV) venv --quiet --python /usr/bin/python3 $(@D)
+	$(UV) pip sync --quiet --compile-bytecode --python $(@D)/bin/python $<
+	@touch $@
+
+.PHONY: python-locks
+python-locks: uv ## lock the Python packages of the tests again, after a change to a requirements file that ends in .in
+	for input in test/sdks/requirements/*.in test/proof/agents/requirements.in; do \
+		$(UV) pip compile --quiet --universal --python-version 3.11 --no-header --no-annotate $$input -o $${input%.in}.txt || exit 1; \
+	done
+
+COPY_JARS = mvn --batch-mode --quiet org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory=$(abspath $(@D)) -DmarkersDirectory=$(abspath $(@D)) -f $<
+
+bin/java-sdk/installed: test/sdks/java/pom.xml $(wildcard test/sdks/java/*.java) | default-jdk-headless maven
+	rm -rf $(@D)
+	$(COPY_JARS)
+	javac -nowarn -cp '$(@D)/*' -d $(@D) test/sdks/java/*.java
+	@touch $@
+
+bin/spring-ai/installed: test/proof/agents/spring/pom.xml | default-jdk-headless maven
+	rm -rf $(@D)
+	$(COPY_JARS)
 	@touch $@
 
 # The programs of the runtimes image.

@@ -71,12 +71,12 @@ disaster: test-binary ## run TIME=5m of load with a destination outage and a lea
 protocol-proof: peers test-binary ## run 1,000 tasks while a node is killed every 10 s, and check the fake MCP server against the conformance suite; needs npm
 	PROTOCOL_PROOF=1 $(PROCESS_TEST) -v -timeout 20m ./test/proof/protocol
 
-.PHONY: python-clients
-python-clients: bin/python/installed test-binary ## run Python clients and servers through three nodes, with and without node failures; needs micromamba
-	PYTHON_SDK1=$(abspath bin/python/bin/python) $(PROCESS_TEST) -v -timeout 30m ./test/proof/python
+.PHONY: agents-proof
+agents-proof: bin/python-agents/installed bin/spring-ai/installed test-binary ## run the examples of six agent frameworks with a scripted model, directly and through three nodes
+	AGENTS_PYTHON=$(abspath bin/python-agents/bin/python) SPRING_JARS=$(abspath bin/spring-ai) $(PROCESS_TEST) -v -timeout 30m ./test/proof/agents
 
 .PHONY: sign-in
-sign-in: peers browser bin/python/installed test/proof/signin/programs/node_modules/.package-lock.json test-binary ## test logins and sign-ins with third-party providers and clients; TIME=5m per phase of load; needs npm and micromamba
+sign-in: peers browser bin/python/installed test/proof/signin/programs/node_modules/.package-lock.json test-binary ## test logins and sign-ins with third-party providers and clients; TIME=5m per phase of load; needs npm
 	SIGN_IN=1 SIGN_IN_TIME=$(or $(TIME),5m) HYDRA=$(HYDRA) ZITADEL=$$($(GO) tool -modfile=test/tools/zitadel.mod -n server) \
 	  PYTHON_SDK1=$(abspath bin/python/bin/python) SIGN_IN_PICTURES=$(abspath bin/pictures) \
 	  $(PROCESS_TEST) -v -timeout 1h ./test/proof/signin
@@ -142,7 +142,7 @@ registry-proof: test-binary postgresql ## test against the official registry ser
 		$(PROCESS_TEST) -v -timeout 20m ./test/proof/registry ./server/upstreams/serverentry
 
 .PHONY: sandbox-servers
-sandbox-servers: bin/python/installed chromium test-binary ## install published stdio servers into empty caches and compare them across sandbox levels; needs npm and micromamba
+sandbox-servers: bin/python/installed chromium test-binary ## install published stdio servers into empty caches and compare them across sandbox levels; needs npm
 	SANDBOX_PYTHON=$(abspath bin/python/bin/python) $(PROCESS_TEST) -v -timeout 30m ./test/proof/sandbox
 
 .PHONY: packages-proof

@@ -19,7 +19,7 @@ import (
 
 // programs lists the external programs that stages and their tests run.
 var programs = []string{
-	"bash", "cc", "chromium", "gcc", "git", "ip", "make", "nft", "node", "npm", "prometheus", "promtool",
+	"bash", "cc", "chromium", "gcc", "git", "ip", "make", "mvn", "nft", "node", "npm", "prometheus", "promtool",
 	"redis-server", "sh", "softhsm2-util", "strace", "/usr/bin/java", "/usr/bin/javac", "/usr/bin/python3",
 }
 

@@ -40,8 +40,17 @@ func (m *Model) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	if m.Observe != nil {
 		m.Observe(body)
 	}
+	var compact bytes.Buffer
+	if json.Compact(&compact, body) == nil {
+		body = compact.Bytes()
+	}
 	for _, d := range dialects {
 		if strings.Contains(q.URL.Path, d.path) {
+			if d.whole != nil && !bytes.Contains(body, []byte(`"stream":true`)) {
+				w.Header().Set("Content-Type", "application/json")
+				_ = json.NewEncoder(w).Encode(d.whole(d.say(m.next(body, d.result)))) // the client may have exited
+				return
+			}
 			w.Header().Set("Content-Type", "text/event-stream")
 			for _, e := range d.say(m.next(body, d.result)) {
 				if kind, ok := e["type"]; ok {
@@ -96,16 +105,31 @@ func (c *call) find(space string, tools any) bool {
 type event = map[string]any
 
 // dialects are the APIs: where they are, what marks the result of a call in a request,
-// and the events of an answer.
+// the events of an answer, and how they combine for a client that does not request a stream.
 var dialects = []struct {
 	path   string
 	result string
 	say    func(c *call) []event
+	whole  func([]event) any
 }{
-	{"/messages", `"type":"tool_result"`, anthropic},
-	{"/responses", `"type":"function_call_output"`, responses},
-	{"/chat/completions", `"role":"tool"`, completions},
-	{":streamGenerateContent", `"functionResponse":`, google},
+	{"/messages", `"type":"tool_result"`, anthropic, nil},
+	{"/responses", `"type":"function_call_output"`, responses, wholeResponse},
+	{"/chat/completions", `"role":"tool"`, completions, wholeCompletion},
+	{":streamGenerateContent", `"functionResponse":`, google, nil},
+	{":generateContent", `"functionResponse":`, google, func(events []event) any { return events[0] }},
+}
+
+func wholeResponse(events []event) any {
+	response := events[len(events)-1]["response"].(event)
+	response["object"], response["created_at"], response["model"], response["status"] = "response", 1, "m", "completed"
+	delete(response, "usage")
+	return response
+}
+
+func wholeCompletion(events []event) any {
+	choice := func(e event) event { return e["choices"].([]any)[0].(event) }
+	whole := event{"index": 0, "message": choice(events[0])["delta"], "finish_reason": choice(events[1])["finish_reason"]}
+	return event{"id": "c", "object": "chat.completion", "created": 1, "model": "m", "choices": []any{whole}}
 }
 
 func anthropic(c *call) []event {

@@ -54,6 +54,8 @@ async def run(job, released, tls):
             try:
                 async with asyncio.timeout(TIMEOUT):
                     result = await call(session, job, each["tool"], each["arguments"], outcome)
+                if failure := (result.meta or {}).get("io.github.mcpraft/error"):
+                    raise RuntimeError(failure["message"])  # the gateway has failed the call
                 outcome["text"] = "".join(item.text for item in result.content)
                 outcome["isError"] = result.isError
             except Exception as error:

@@ -5,6 +5,8 @@ import sys
 import anyio
 import fastmcp
 from fastmcp import Context, FastMCP
+from fastmcp.exceptions import ToolError
+from mcp.types import ElicitRequest, ElicitRequestFormParams, InputRequiredResult
 from pydantic import BaseModel
 
 fastmcp.settings.check_for_updates = "off"
@@ -18,6 +20,12 @@ class Person(BaseModel):
 @server.tool
 def add(a: int, b: int) -> int:
     return a + b
+
+
+@server.tool
+async def repeat(text: str, times: int) -> str:
+    await anyio.sleep(0.3)
+    return text * times
 
 
 @server.tool
@@ -35,13 +43,14 @@ async def log(ctx: Context) -> str:
 
 
 @server.tool
-async def elicit(ctx: Context) -> str:
-    return (await ctx.elicit("What is your name?", Person)).data.name
-
-
-@server.tool
-async def sample(ctx: Context) -> str:
-    return (await ctx.sample("Name a color.", max_tokens=10)).text
+async def elicit(ctx: Context) -> str | InputRequiredResult:
+    if ctx.input_responses:
+        return ctx.input_responses["person"].content["name"]
+    try:
+        return (await ctx.elicit("What is your name?", Person)).data.name
+    except ToolError:  # the modern era has no requests to the client
+        form = ElicitRequestFormParams(message="What is your name?", requested_schema=Person.model_json_schema())
+        return InputRequiredResult(input_requests={"person": ElicitRequest(params=form)})
 
 
 server.run("http", host="127.0.0.1", port=int(sys.argv[1]), show_banner=False, log_level="WARNING")

@@ -33,6 +33,12 @@ async def silent(label: str) -> str:
 
 
 @server.tool()
+async def repeat(text: str, times: int) -> str:
+    await anyio.sleep(0.3)
+    return text * times
+
+
+@server.tool()
 async def progress(label: str, steps: int, ctx: Context) -> str:
     for step in range(1, steps + 1):
         await ctx.report_progress(step, steps, label)

@@ -1,12 +1,12 @@
-package python
+package sdks
 
 import (
 	"bufio"
 	"encoding/json"
 	"io"
-	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -15,37 +15,43 @@ import (
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/fixture"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
+	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
-// pythonLibraries are the clients in test/proof/python/programs/libraries.py. The client sdk2-auto negotiates the
+// pythonLibraries are the clients in test/sdks/programs/libraries.py. The client sdk2-auto negotiates the
 // era, and the other two of that SDK insist on one.
 var pythonLibraries = []string{"sdk1", "sdk2-legacy", "sdk2-auto", "sdk2-modern", "fastmcp", "openai-agents"}
 
-// pythonVariable returns the environment variable that names an interpreter with the library.
-func pythonVariable(library string) string {
-	switch {
-	case strings.HasPrefix(library, "sdk2"):
-		return "PYTHON_SDK2"
-	case library == "langchain":
-		return "PYTHON_LANGCHAIN"
-	}
-	return "PYTHON_SDK1"
-}
-
-// python returns an interpreter that has the library. It skips the test if there is none.
-func python(t *testing.T, library string) string {
+// installed returns the path of a file that make sdks installs in bin.
+func installed(t *testing.T, name string) string {
 	t.Helper()
-	path := os.Getenv(pythonVariable(library))
-	if path == "" {
-		t.Skipf("%s is not set: see make python-clients in docs/reference/compatibility.md", pythonVariable(library))
+	path := clustertest.RepoFile("bin", name)
+	if _, err := os.Stat(path); err != nil {
+		prereq.Missing(t, "the SDKs are not installed: run make sdks")
 	}
 	return path
 }
 
-// pythonFile returns the absolute path of a program in test/proof/python/programs.
+// python returns an interpreter that has the library.
+func python(t *testing.T, library string) string {
+	t.Helper()
+	if library == "sdk1" || library == "langchain" {
+		return installed(t, "python/bin/python")
+	}
+	return installed(t, "python-sdk2/bin/python")
+}
+
+// java returns the command that runs a class of test/sdks/java.
+func java(t *testing.T, class string) []string {
+	t.Helper()
+	dir := installed(t, "java-sdk")
+	return []string{"java", "-XX:TieredStopAtLevel=1", "-cp", dir + string(os.PathListSeparator) + filepath.Join(dir, "*"), class}
+}
+
+// pythonFile returns the absolute path of a program in test/sdks/programs.
 func pythonFile(t *testing.T, name string) string {
 	t.Helper()
-	return clustertest.RepoFile("test/proof/python/programs", name)
+	return clustertest.RepoFile("test/sdks/programs", name)
 }
 
 // runPython runs a program to its end and returns its standard output.
@@ -61,41 +67,51 @@ func runPython(t *testing.T, library string, env []string, args ...string) strin
 	return strings.TrimSpace(string(out))
 }
 
-// startPythonServer starts test/proof/python/programs/server_LIBRARY.py and returns the process and its URL.
-func startPythonServer(t *testing.T, library string) (*clustertest.Process, string) {
+// startServer starts the server of a library, and returns the process and its URL. The library java-sse is the
+// Java SDK over HTTP+SSE.
+func startServer(t *testing.T, library string) (*clustertest.Process, string) {
 	t.Helper()
-	addr := clustertest.FreeAddrs(t, 1)[0]
-	_, port, _ := net.SplitHostPort(addr)
-	p := procs.StartProgram(t, library+" server", t.TempDir(), python(t, library), pythonFile(t, "server_"+library+".py"), port)
+	addr, path := clustertest.FreeAddrs(t, 1)[0], "/mcp"
+	var command []string
+	switch library {
+	case "java":
+		command = java(t, "Server")
+	case "java-sse":
+		command, path = java(t, "Server"), "/sse"
+	default:
+		command = []string{python(t, library), pythonFile(t, "server_"+library+".py")}
+	}
+	p := procs.StartProgram(t, library+" server", t.TempDir(), command[0], append(command[1:], procs.PortOf(addr))...)
 	procs.AwaitListener(t, addr)
-	return p, "http://" + addr + "/mcp"
+	return p, "http://" + addr + path
 }
 
-// A pythonOutcome is what the client received during one call.
-type pythonOutcome struct {
+// An outcome is what the client received during one call.
+type outcome struct {
 	Text     string
 	Error    string // the exception that the call raised
 	Progress []string
 	Logs     []string
+	Tools    []string // the latest list that a notification has made the Java client fetch
 }
 
-// A pythonEndpoint is an address at which a client reaches one server.
-type pythonEndpoint struct {
+// An endpoint is an address at which a client reaches one server.
+type endpoint struct {
 	name   string
 	url    string
 	prefix string // of tool names
 }
 
 // gatewayEndpoints returns both addresses of an upstream behind the balancer.
-func gatewayEndpoints(b *fakes.Balancer, upstream string) []pythonEndpoint {
-	return []pythonEndpoint{
+func gatewayEndpoints(b *fakes.Balancer, upstream string) []endpoint {
+	return []endpoint{
 		{"server endpoint", b.URL + "/servers/" + upstream + "/mcp", ""},
 		{"aggregate endpoint", b.URL + "/mcp", upstream + "__"},
 	}
 }
 
-// A pythonClient is a running test/proof/python/programs/client.py.
-type pythonClient struct {
+// A peerClient is a running programs/client.py or java/Client.java.
+type peerClient struct {
 	t      *testing.T
 	stdin  io.Writer
 	stdout *os.File
@@ -103,10 +119,14 @@ type pythonClient struct {
 	prefix string // of tool names at the current endpoint
 }
 
-func startPythonClient(t *testing.T, library string) *pythonClient {
+func startClient(t *testing.T, library string) *peerClient {
 	t.Helper()
 	stderr := new(clustertest.Output)
-	cmd := exec.CommandContext(t.Context(), python(t, library), "-B", pythonFile(t, "client.py"), library)
+	command := []string{python(t, library), "-B", pythonFile(t, "client.py"), library}
+	if library == "java" {
+		command = java(t, "Client")
+	}
+	cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
 	cmd.Env, cmd.Stderr = clustertest.Environment(t.TempDir()), stderr
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
@@ -128,11 +148,13 @@ func startPythonClient(t *testing.T, library string) *pythonClient {
 			t.Logf("standard error of the %s client:\n%s", library, clustertest.LastLines(stderr.String(), 15))
 		}
 	})
-	return &pythonClient{t: t, stdin: stdin, stdout: stdout, lines: bufio.NewScanner(stdout)}
+	lines := bufio.NewScanner(stdout)
+	lines.Buffer(nil, 16<<20)
+	return &peerClient{t: t, stdin: stdin, stdout: stdout, lines: lines}
 }
 
 // connect replaces the library's client with a new one at the endpoint.
-func (p *pythonClient) connect(at pythonEndpoint, token string) {
+func (p *peerClient) connect(at endpoint, token string) {
 	p.t.Helper()
 	p.send(fixture.ScriptCommand{URL: at.url, Token: token})
 	p.receive()
@@ -140,13 +162,13 @@ func (p *pythonClient) connect(at pythonEndpoint, token string) {
 }
 
 // call calls a tool and waits for the outcome.
-func (p *pythonClient) call(c fixture.ScriptCommand) pythonOutcome {
+func (p *peerClient) call(c fixture.ScriptCommand) outcome {
 	p.t.Helper()
 	p.send(c)
 	return p.receive()
 }
 
-func (p *pythonClient) send(c fixture.ScriptCommand) {
+func (p *peerClient) send(c fixture.ScriptCommand) {
 	p.t.Helper()
 	if c.Tool != "" {
 		c.Tool = p.prefix + c.Tool
@@ -156,7 +178,7 @@ func (p *pythonClient) send(c fixture.ScriptCommand) {
 	}
 }
 
-func (p *pythonClient) receive() (o pythonOutcome) {
+func (p *peerClient) receive() (o outcome) {
 	p.t.Helper()
 	if err := p.stdout.SetReadDeadline(time.Now().Add(clustertest.Timeout)); err != nil {
 		p.t.Fatal(err)

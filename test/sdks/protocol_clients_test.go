@@ -1,4 +1,4 @@
-package python
+package sdks
 
 import (
 	"testing"
@@ -11,11 +11,9 @@ func pythonJobs(t *testing.T, jobs []fixture.Job) func() []fixture.JobReport {
 }
 
 func TestPythonClientRespondsToElicitations(t *testing.T) {
-	python(t, "sdk1")
 	fixture.RunElicitations(t, fixture.ClientSet{Run: pythonJobs, Names: "python"})
 }
 
 func TestPythonClientRunsTasks(t *testing.T) {
-	python(t, "sdk1")
 	fixture.RunTasks(t, pythonJobs, "python-tasks")
 }

@@ -1,4 +1,4 @@
-package python
+package sdks
 
 import (
 	"strings"
@@ -19,12 +19,10 @@ func forPythonClients(t *testing.T, f func(*testing.T, goclient.Connector)) {
 }
 
 func TestPythonAcceptsGuardedResults(t *testing.T) {
-	python(t, "sdk1")
 	forPythonClients(t, fixture.StartGuarded(t, 1).CheckGuardedResults)
 }
 
 func TestPythonWaitsForApprovals(t *testing.T) {
-	python(t, "sdk1")
 	long, short := fixture.StartGuarded(t, 1, fixture.LongHold), fixture.StartGuarded(t, 1, fixture.ShortHold)
 	forPythonClients(t, func(t *testing.T, connect goclient.Connector) {
 		long.CheckHeldCalls(t, connect)

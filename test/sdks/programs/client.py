@@ -32,6 +32,8 @@ async def call(client, progress_keyword, command):
     options = {progress_keyword: on_progress} if command.get("progress") else {}
     try:
         result = await client.call_tool(command["tool"], command.get("arguments") or {}, **options)
+        if failure := (result.meta or {}).get("io.github.mcpraft/error"):
+            raise RuntimeError(failure["message"])  # the gateway has failed the call
         outcome["text"] = "".join(item.text for item in result.content)
         # SDK 1 names these fields as the protocol does.
         for name, other in ("isError", "is_error"), ("structuredContent", "structured_content"):

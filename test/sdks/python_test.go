@@ -1,4 +1,4 @@
-package python
+package sdks
 
 import (
 	"fmt"
@@ -16,14 +16,14 @@ import (
 // TestPythonClientSurvivesNodeFailure kills the client's node 100 ms into a call that has sent
 // nothing, and another node between two calls. Only the interrupted call fails.
 func TestPythonClientSurvivesNodeFailure(t *testing.T) {
-	server, url := startPythonServer(t, "sdk1")
+	server, url := startServer(t, "sdk1")
 	c, b, _ := fixture.StartAggregate(t, map[string]string{"py": url})
 	b.Drops.Store(true) // SDK 2 survives a 502, but not a connection that closes before the headers
 	for _, library := range pythonLibraries {
 		// The leader is killed during the call at one endpoint, and between calls at the other.
 		for afterLeader, at := range gatewayEndpoints(b, "py") {
 			t.Run(library+"/"+at.name, func(t *testing.T) {
-				client := startPythonClient(t, library)
+				client := startClient(t, library)
 				use := func(node int) int {
 					b.Preferred.Store(&c.Nodes[node].MCP)
 					return node
@@ -70,66 +70,25 @@ func TestPythonClientSurvivesNodeFailure(t *testing.T) {
 }
 
 // progressCall returns a call that reports progress every 500 ms, and its expected outcome.
-func progressCall(label string, steps int) (fixture.ScriptCommand, pythonOutcome) {
-	want := pythonOutcome{Text: "done"}
+func progressCall(label string, steps int) (fixture.ScriptCommand, outcome) {
+	want := outcome{Text: "done"}
 	for step := range steps {
 		want.Progress = append(want.Progress, fmt.Sprintf("%s %d/%d", label, step+1, steps))
 	}
 	return fixture.ScriptCommand{Tool: "progress", Arguments: map[string]any{"label": label, "steps": steps}, Progress: true}, want
 }
 
-// TestPythonServerBehavesAsWithoutGateway expects the same outcomes directly and at both endpoints.
-// A second upstream supports only the legacy era, which restricts the aggregate endpoint.
-func TestPythonServerBehavesAsWithoutGateway(t *testing.T) {
-	type step struct {
-		call fixture.ScriptCommand
-		want pythonOutcome
-	}
-	progress, reported := progressCall("a", 3)
-	common := []step{
-		{progress, reported},
-		{fixture.ScriptCommand{Tool: "log"}, pythonOutcome{Text: "done", Logs: []string{"info: working"}}},
-		{fixture.ScriptCommand{Tool: "elicit"}, pythonOutcome{Text: "Ada"}},
-		{fixture.ScriptCommand{Tool: "sample"}, pythonOutcome{Text: "blue"}},
-	}
-	legacy := append([]step{{fixture.ScriptCommand{Tool: "elicit_in_call"}, pythonOutcome{Text: "Ada"}}}, common...)
-	for server, clients := range map[string]map[string][]step{
-		"sdk1":    {"sdk1": common, "sdk2-auto": common, "fastmcp": common},
-		"fastmcp": {"sdk1": common, "sdk2-auto": common, "fastmcp": common},
-		"sdk2":    {"sdk1": legacy, "sdk2-legacy": legacy, "sdk2-auto": common, "sdk2-modern": common, "fastmcp": legacy},
-	} {
-		t.Run(server+" server", func(t *testing.T) {
-			_, url := startPythonServer(t, server)
-			_, older := startPythonServer(t, "sdk1")
-			c, b, _ := fixture.StartAggregate(t, map[string]string{"py": url, "older": older})
-			for library, steps := range clients {
-				t.Run(library+" client", func(t *testing.T) {
-					client := startPythonClient(t, library)
-					for _, at := range append(gatewayEndpoints(b, "py"), pythonEndpoint{name: "direct", url: url}) {
-						client.connect(at, c.Token)
-						for _, s := range steps {
-							if got := client.call(s.call); !reflect.DeepEqual(got, s.want) {
-								t.Errorf("%s: %s returned %+v, want %+v", at.name, s.call.Tool, got, s.want)
-							}
-						}
-					}
-				})
-			}
-		})
-	}
-}
-
 // TestPythonServerSamplesOnGETStream calls a tool that sends a sampling request on the GET stream,
 // as the first call of a session and after a call that held that stream for progress. The SDK drops
 // the request if the stream is not open. The test repeats, because the balancer changes the nodes.
 func TestPythonServerSamplesOnGETStream(t *testing.T) {
-	_, url := startPythonServer(t, "sdk1")
+	_, url := startServer(t, "sdk1")
 	c, b, _ := fixture.StartAggregate(t, map[string]string{"py": url})
 	progress, _ := progressCall("a", 1)
 	for name, before := range map[string][]fixture.ScriptCommand{"first call": nil, "after progress": {progress}} {
 		for _, at := range gatewayEndpoints(b, "py") {
 			t.Run(name+"/"+at.name, func(t *testing.T) {
-				client := startPythonClient(t, "sdk1")
+				client := startClient(t, "sdk1")
 				for range 6 {
 					client.connect(at, c.Token)
 					for _, call := range before {
@@ -148,7 +107,7 @@ func TestPythonServerSamplesOnGETStream(t *testing.T) {
 // report progress on the GET stream. The SDK uses the request ID as the progress token, so clients
 // that send the same requests use the same token. Each client must receive only its own progress.
 func TestPythonProgressExtendsTimeout(t *testing.T) {
-	_, url := startPythonServer(t, "sdk1")
+	_, url := startServer(t, "sdk1")
 	c := clustertest.Start(t, 3)
 	upstreams := map[string][]string{"default": nil}
 	for _, mode := range []string{"shared", "per_principal", "per_session", "per_call"} {
@@ -159,9 +118,9 @@ func TestPythonProgressExtendsTimeout(t *testing.T) {
 	}
 	fixture.AwaitListed(c, len(upstreams))
 	b := fakes.StartBalancer(t, "", c.MCPAddrs()...)
-	clients := make([]*pythonClient, 4) // more than there are nodes, so that two calls share a node
+	clients := make([]*peerClient, 4) // more than there are nodes, so that two calls share a node
 	for i := range clients {
-		clients[i] = startPythonClient(t, "sdk1")
+		clients[i] = startClient(t, "sdk1")
 	}
 	for name := range upstreams {
 		for i, client := range clients {
@@ -190,7 +149,7 @@ func TestPythonServerUsesPinnedVersion(t *testing.T) {
 		"sdk2": {"2025-06-18", "2025-11-25", "2026-07-28"},
 	} {
 		t.Run(server+" server", func(t *testing.T) {
-			_, url := startPythonServer(t, server)
+			_, url := startServer(t, server)
 			c := clustertest.Start(t, 3)
 			for _, version := range versions {
 				if out, stderr, code := c.Run("upstreams", "add", "v"+version, url, "--protocol-version", version); code != 0 {
@@ -201,7 +160,7 @@ func TestPythonServerUsesPinnedVersion(t *testing.T) {
 			b := fakes.StartBalancer(t, "", c.MCPAddrs()...)
 			for _, library := range []string{"sdk1", "sdk2-modern"} {
 				t.Run(library+" client", func(t *testing.T) {
-					client := startPythonClient(t, library)
+					client := startClient(t, library)
 					for _, version := range versions {
 						for _, at := range gatewayEndpoints(b, "v"+version) {
 							client.connect(at, c.Token)
@@ -221,8 +180,7 @@ func TestPythonServerUsesPinnedVersion(t *testing.T) {
 func TestPythonParallelSessions(t *testing.T) {
 	for _, library := range []string{"sdk1", "langchain"} {
 		t.Run(library, func(t *testing.T) {
-			python(t, library)
-			_, upstream := startPythonServer(t, "sdk1")
+			_, upstream := startServer(t, "sdk1")
 			c, _, url := fixture.StartAggregate(t, map[string]string{"py": upstream})
 			if got := runPython(t, library, nil, pythonFile(t, "parallel.py"), library, url, c.Token, "py__add", "500"); got != "500 ok" {
 				t.Errorf("outcomes:\n%s\nwant 500 ok", got)
@@ -233,7 +191,6 @@ func TestPythonParallelSessions(t *testing.T) {
 
 // TestPythonExampleInDocs runs the program in docs/guides/clients.md.
 func TestPythonExampleInDocs(t *testing.T) {
-	python(t, "sdk1")
 	page, err := os.ReadFile(clustertest.RepoFile("docs/guides/clients.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -246,7 +203,7 @@ func TestPythonExampleInDocs(t *testing.T) {
 	c, _, url := fixture.StartAggregate(t, map[string]string{"demo": fakes.StartCounted(t).URL + "/mcp"})
 	c.WriteFile("example.py", program)
 	env := []string{"MCPRAFT_URL=" + url, "MCPRAFT_TOKEN=" + c.Token}
-	if got := runPython(t, "sdk1", env, filepath.Join(c.Dir, "example.py")); got != "{'sum': 5}" {
+	if got := runPython(t, "sdk2", env, filepath.Join(c.Dir, "example.py")); got != "{'sum': 5}" {
 		t.Errorf("the example printed %q, want {'sum': 5}", got)
 	}
 }
