@@ -84,7 +84,7 @@ func (c *client) call(ctx context.Context) message {
 			if retry = c.fillAll(m); m.Result.RequestState != "" && (strings.Contains(m.text, formMarker) || c.rounds.empty && c.history().latestCall().of(started).exist() && len(m.Result.InputRequests) == 0) {
 				c.misuse(call, retry)
 			}
-		case mayHaveRun.MatchString(m.text) && (!c.history().rejectedWithoutProof() || c.history().of(started).exist()): // the user checks
+		case mayHaveRun.MatchString(m.text) && !strings.Contains(m.text, "This call was not sent") && (!c.history().rejectedWithoutProof() || c.history().of(started).exist()): // the user checks
 			return m
 		case c.plans(drainsNodes) && strings.Contains(m.text, "retry the request on another node") && sleep(ctx, pollInterval):
 			retry = sent
