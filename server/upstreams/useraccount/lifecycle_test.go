@@ -164,6 +164,23 @@ func TestTokensOfOneClientAreRevokedWithTheLastConnection(t *testing.T) {
 	})
 }
 
+func TestTokensAreNotLeftToAnotherRevocationEndpoint(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.login("ann")
+		desk := w.target("ann").Credential
+		desk.Name, desk.Login.RevokeURL = "desk", "https://other.example/revoke"
+		w.replica.Must(t, admin, &fsm.PutCredential{Credential: desk})
+		stored, err := w.nodes[0].credential("desk")
+		w.check(err)
+		other := w.stored("ann")
+		other.Key.Credential, other.Generation = "desk", stored.Login.Generation
+		w.replica.Must(t, admin, &fsm.PutConnection{Connection: other})
+		if w.logout("ann"); w.provider.Counts().Revocations != 1 {
+			t.Errorf("got %+v, want a revocation", w.provider.Counts())
+		}
+	})
+}
+
 // activeAlarms holds messages by name.
 type activeAlarms struct{ sync.Map }
 

@@ -149,7 +149,8 @@ func (m *Manager) sharesGrant(ctx context.Context, c *record.Credential, removed
 			if err != nil || shares {
 				return err
 			}
-			if of.Kind == record.CredentialLogin && sameClient(of.Login.Issuer, of.TokenURL, of.ClientID) {
+			elsewhere := c != issuerCredential && of.Login.RevokeURL != "" && of.Login.RevokeURL != c.Login.RevokeURL // it must not receive the tokens
+			if of.Kind == record.CredentialLogin && !elsewhere && sameClient(of.Login.Issuer, of.TokenURL, of.ClientID) {
 				shares = connected(&of) || anyone && of.Login.Personal
 			}
 		}
