@@ -176,8 +176,8 @@ mcp:
   request_timeout: 10m
   # How long a request may run before its response becomes an event stream, if the
   # client accepts one. Python clients survive a node failure only after the stream has
-  # begun. At least 50ms. 0s: 2s for Node.js clients, up to 15s for the Python SDK 2, and 50ms for all others. From 0s
-  # to 5s.
+  # begun. At least 50ms. 0s: 2s for Node.js clients, up to 15s for the Python SDK 2,
+  # and 50ms for all others. From 0s to 5s.
   stream_after: 0s
   # How long a call waits for its approval before the client is asked to call again.
   # Keep it below the request timeout of your clients, which is 60s in the TypeScript
