@@ -110,6 +110,7 @@ func GetAs(ctx context.Context, client *http.Client, address, accessToken string
 // issuers need a setting instead, and reject that scope with client credentials.
 func HasEmailScope(issuer string) bool {
 	host := hostOf(issuer)
-	return !IsEntraTenant(issuer) && !slices.ContainsFunc([]string{".okta.com", ".oktapreview.com", ".auth0.com", ".amazonaws.com"},
+	customDomain := strings.Contains(issuer, host+"/oauth2/") || strings.HasSuffix(issuer, host+"/") // of Okta or Auth0
+	return !IsEntraTenant(issuer) && !customDomain && !slices.ContainsFunc([]string{".okta.com", ".oktapreview.com", ".auth0.com", ".amazonaws.com"},
 		func(domain string) bool { return strings.HasSuffix(host, domain) })
 }

@@ -325,6 +325,9 @@ func (v *visit) callback(alias string) error {
 		return fault.New(fault.Forbidden, "cannot connect to %s: the login was started by another user, or for another server", alias).WithHint("start the login again")
 	}
 	if err := v.accounts.Finish(v.r.Context(), t, &attempt, response, v.propose("connections.connect")); err != nil && !attempt.Optional {
+		if t.Online = true; attempt.Withheld && v.begin(t, false) == nil {
+			return nil
+		}
 		return err
 	}
 	if attempt.ShortLived && !attempt.Optional && v.begin(t, true) == nil {

@@ -30,12 +30,12 @@ func (i *Issuer) ExpectedClaims(rules []fsm.RuleSubject) (names []string) {
 	return append(names, i.Claims...)
 }
 
-// ArrivedClaims returns the claims of which the stored records of a user have a value. It can repeat a claim.
+// ArrivedClaims returns the claims that had a value when a user was last seen. It can repeat a claim.
 func (i *Issuer) ArrivedClaims(u *record.User, seen *record.Presence) (names []string) {
 	if u.Identity.Email != "" || len(u.Addresses) > 0 {
 		names = append(names, cmp.Or(i.EmailClaim, emailClaim))
 	}
-	for _, group := range namesIn(slices.Concat(seen.Groups, seen.Left, u.Profile.Groups)) {
+	for _, group := range namesIn(seen.Groups) {
 		if claim, _, _ := strings.Cut(group, "="); i.IsClaimValue(group) {
 			names = append(names, claim)
 		} else {

@@ -39,7 +39,11 @@ func (a *Auth) Challenge(r *http.Request, err error) string {
 	}
 	e := fault.As(err)
 	challenge := "Bearer "
-	scope := strings.Join(a.scopes(r.Context(), a.c.SignIn.Enabled() && len(a.servers.first.Scopes) > 0), " ")
+	scopes := a.scopes(r.Context(), a.c.SignIn.Enabled() && len(a.servers.first.Scopes) > 0)
+	if len(scopes) > 0 && len(a.servers.first.Scopes) == 0 { // clients would request these instead of the metadata's
+		scopes = a.scopes(r.Context(), true)
+	}
+	scope := strings.Join(scopes, " ")
 	switch {
 	case e != nil && e.Kind == fault.Forbidden:
 		challenge += `error="insufficient_scope", `

@@ -174,7 +174,7 @@ func (p *Policy) rolesOf(c *exchange.Caller) iter.Seq2[heldRole, *record.Grant] 
 				if p.IsBuiltInApprover(h.Role) && !h.BuiltIn {
 					continue
 				}
-				if r := p.role(h.Role); r != nil && !yield(heldRole{role: r, on: patterns(h.On), condition: r.condition.For(c)}, nil) {
+				if r := p.role(h.Role); r != nil && !yield(heldRole{role: r, on: patterns(h.On), condition: r.condition.ForGrant(c)}, nil) {
 					return
 				}
 			}
@@ -186,7 +186,7 @@ func (p *Policy) rolesOf(c *exchange.Caller) iter.Seq2[heldRole, *record.Grant] 
 				if r == nil {
 					continue
 				}
-				h := heldRole{role: r, on: patterns(g.On), condition: r.condition.For(c), bound: g.Expires != 0 || len(g.Scopes) > 0}
+				h := heldRole{role: r, on: patterns(g.On), condition: r.condition.ForGrant(c), bound: g.Expires != 0 || len(g.Scopes) > 0}
 				for _, scope := range g.Scopes {
 					if !c.HasScope(scope) {
 						h.missingScopes = append(h.missingScopes, scope)

@@ -23,7 +23,7 @@ type Suggestion struct {
 // denied. No suggestion adds another permission, resource or endpoint, or removes a restriction of the
 // role in e. A suggestion uses an existing role only if eligible accepts it.
 func (p *Policy) Suggest(c *exchange.Caller, subject string, act *Act, e *Explanation, eligible func(role string) bool) (list []Suggestion) {
-	if e.OK || e.Why == Blocked || e.Why == NoScope || e.Why == NotSo && p.role(e.Role).condition.For(c).MayBeTrue(act.request()) {
+	if e.OK || e.Why == Blocked || e.Why == NoScope || e.Why == NotSo && p.role(e.Role).condition.ForGrant(c).MayBeTrue(act.request()) {
 		return nil
 	}
 	terms := p.termsOf(c, e)
@@ -33,7 +33,7 @@ func (p *Policy) Suggest(c *exchange.Caller, subject string, act *Act, e *Explan
 	for _, conditional := range []bool{true, false} {
 		terms.Role = p.Nearest(act, func(name string) bool {
 			h := heldRole{role: p.role(name)}
-			h.condition = h.role.condition.For(c)
+			h.condition = h.role.condition.ForGrant(c)
 			return (h.When != "") == conditional && eligible(name) && h.allowsOnly(act) && h.explain(act).OK && p.canAdd(subject, name, terms)
 		})
 		if terms.Role != "" {

@@ -2,6 +2,7 @@ package condition
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -69,8 +70,13 @@ func Check(text string, guardrail bool) error {
 	if err == nil && p.readsTaints && !guardrail {
 		return fault.New(fault.Invalid, "invalid condition: only guardrails can read caller.taints").WithHint("to create a guardrail, see: mcpraft guardrails put --help")
 	}
+	if err == nil && slices.Contains(p.reads, "caller.groups") && subgroupsLiteral.MatchString(text) {
+		return fault.New(fault.Invalid, "invalid condition: no group ends in /...").WithHint("write caller.groups.exists(g, (g + '/').startsWith('/PATH/'))")
+	}
 	return err
 }
+
+var subgroupsLiteral = regexp.MustCompile(`/\.\.\.['"]`)
 
 // A program is a compiled condition. Subexpressions that depend only on the caller are compiled
 // separately into ofCaller and replaced by variables.

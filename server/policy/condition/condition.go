@@ -108,7 +108,8 @@ func textOf(v ref.Val) string {
 type ForCaller struct {
 	condition   *Condition
 	ofCaller    []ref.Val
-	alwaysFalse bool // false for every request of this caller
+	alwaysFalse bool       // false for every request of this caller
+	also        *ForCaller // must be true as well; see ForGrant
 }
 
 // For partially evaluates c for caller. It returns nil if c is true for every request of that
@@ -139,6 +140,27 @@ func (c *Condition) For(caller *exchange.Caller, taints ...string) *ForCaller {
 	return h
 }
 
+// ForGrant is like For, for a condition that allows something. That condition must also be true with the
+// parents of the caller's groups, so that a subgroup escapes no exception.
+func (c *Condition) ForGrant(caller *exchange.Caller) *ForCaller {
+	h := c.For(caller)
+	if h.AlwaysFalse() || !c.Reads("caller.groups") {
+		return h
+	}
+	parents := slices.DeleteFunc(exchange.PathsOf(caller.Groups), func(path string) bool { return slices.Contains(caller.Groups, path) })
+	if len(parents) == 0 {
+		return h
+	}
+	member := *caller
+	member.Groups = slices.Concat(caller.Groups, parents)
+	withParents := c.For(&member)
+	if withParents == nil {
+		return h
+	}
+	withParents.also = h
+	return withParents
+}
+
 // AlwaysFalse reports whether the condition is false for every request of the caller.
 func (h *ForCaller) AlwaysFalse() bool { return h != nil && h.alwaysFalse }
 
@@ -149,6 +171,9 @@ func (h *ForCaller) Key() string {
 	for _, v := range h.ofCaller {
 		parts = append(parts, textOf(v))
 	}
+	if h.also != nil {
+		parts = append(parts, h.also.Key())
+	}
 	return fmt.Sprintf("%q", parts)
 }
 
@@ -157,6 +182,9 @@ func (h *ForCaller) Key() string {
 func (h *ForCaller) Eval(a Request) (bool, error) {
 	if h == nil || h.alwaysFalse {
 		return h == nil, nil
+	}
+	if ok, err := h.also.Eval(a); !ok {
+		return false, err
 	}
 	p, err := h.condition.program()
 	if err != nil {
@@ -195,7 +223,7 @@ func (h *ForCaller) MayBeTrue(a Request) bool {
 	}
 	act := a // the copy keeps a off the heap if there is no condition
 	v, _, err := p.Eval(&conditionInput{of: h, act: &act, listed: true})
-	return err == nil && v != types.False
+	return err == nil && v != types.False && h.also.MayBeTrue(a)
 }
 
 // MustBeTrue reports whether the condition is true for a regardless of arguments, client address and time.
@@ -208,7 +236,7 @@ func (h *ForCaller) MustBeTrue(a Request) bool {
 		return false
 	}
 	v, _, _ := p.Eval(&conditionInput{of: h, act: &a, listed: true})
-	return v == types.True
+	return v == types.True && h.also.MustBeTrue(a)
 }
 
 // callerVariables resolves the caller.* variables.

@@ -69,6 +69,9 @@ func retryHint(t *Target, reason any) string {
 	denied, _ := errors.AsType[*oauth.DeniedError](err)
 	_, responded := errors.AsType[*oauth.Error](err)
 	byUser := denied != nil && *denied == oauth.DeniedError{Code: "access_denied"}
+	if slices.Contains(t.Credential.Scopes, oauth.OfflineAccess) && oauth.WithholdsOfflineAccess(err) {
+		return "have the provider allow the requested scopes; if it withholds only offline_access, connect in the portal, which then omits it"
+	}
 	if t.Credential.Resource == "" || denied == nil && !responded || byUser {
 		return retry
 	}

@@ -39,6 +39,7 @@ type Target struct {
 	Credential record.Credential
 	User       record.Principal // who makes the request
 	Catalog    bool             // the login also lists the upstream
+	Online     bool             // the login omits offline_access
 }
 
 // Key returns the key of the connection.
@@ -106,6 +107,8 @@ type Attempt struct {
 
 	// ShortLived is set by Finish if the login ends after a short idle time. The next login asks for offline_access.
 	ShortLived bool `json:"-"`
+	// Withheld is set by Finish if the provider may have rejected offline_access. A login with Target.Online can succeed.
+	Withheld bool `json:"-"`
 }
 
 // Begin starts a login and returns the provider's URL for the user's browser. Unless to is zero, the
@@ -142,6 +145,9 @@ func (m *Manager) Begin(ctx context.Context, t *Target, to Destination) (address
 	a = &Attempt{
 		Alias: t.Upstream.Alias, User: t.User, Credential: c.Name, Generation: c.Login.Generation, Catalog: t.Catalog, Replaces: old.Login,
 		State: m.newState(callback, to), Verifier: oauth2.GenerateVerifier(), Scopes: m.scopesFor(c, &old), Expires: time.Now().Add(attemptAge),
+	}
+	if t.Online {
+		a.Scopes = without(a.Scopes, []string{oauth.OfflineAccess})
 	}
 	a.Extra = without(a.Scopes, c.Scopes)
 	return authorizationURL(c, a), a, nil

@@ -64,7 +64,7 @@ func (m *Manager) revoke(ctx context.Context, c *record.Credential, removed *rec
 		return false
 	}
 	if other, shares := m.sharesGrant(ctx, c, removed); shares {
-		if held, err := m.open(&other); err == nil {
+		if held, err := m.open(&other); err == nil && c != issuerCredential { // only the issuer receives the tokens of a sign-in
 			held.Replaced = newestTokens(union(held.Replaced, s.Replaced, []string{cmp.Or(s.Refresh, s.Access)}))
 			_ = m.replaceSecrets(ctx, &other, held) // revocation is optional
 		}

@@ -61,6 +61,7 @@ func (m *Manager) scopesFor(c *record.Credential, old *record.Connection) []stri
 func (m *Manager) forgetDeniedScopes(ctx context.Context, t *Target, a *Attempt, failure error) error {
 	denied, _ := errors.AsType[*oauth.DeniedError](failure)
 	extra := a.Extra
+	a.Withheld = slices.Contains(a.Scopes, oauth.OfflineAccess) && oauth.WithholdsOfflineAccess(failure)
 	if len(extra) == 0 || (denied == nil || denied.IsOutage()) && !oauth.WithholdsOfflineAccess(failure) {
 		return nil
 	}
