@@ -162,7 +162,7 @@ func All() []Mutant {
 		},
 		{
 			Name: "child-without-claim", About: "a node that has lost its lease still gives calls to its processes",
-			file: "server/upstreams/placement/lease.go", old: "	return now.Before(until) && now.Round(0).Before(until.Round(0)) ||", new: "	return now.Before(until.Add(time.Hour)) ||",
+			file: "server/upstreams/placement/lease.go", old: "	if now.Before(until) && (", new: "	if now.Before(until.Add(time.Hour)) || (",
 			Workloads: []string{"children"}, Faults: []string{"isolate-leader", "split"}, Hold: 15 * time.Second, Claim: "child",
 		},
 		{

@@ -34,7 +34,7 @@ var Questions = []Question{
 		{"Alerts", "short", `count(ALERTS{alertname=~"Mcpraft.*",alertstate="firing"})` + orZero, 1},
 		{"Problems", "short", problems(`level!="notice"`), 1},
 		{"Nodes down", "short", problems(`name=~"unreachable|data_lost"`), 1},
-		{"Nodes not ready", "short", `count(mcpraft_ready{} == 0)` + orZero, 1},
+		{"Nodes not ready", "short", `count(max by (cluster, node) (mcpraft_problems{name="not_ready"})) or count(mcpraft_ready{} == 0)` + orZero, 1},
 		{"Upstreams down", "short", problems(`kind="upstream_down",upstream=~"$server"`), 1},
 		{"Upstreams with errors", "short", `count(max by (cluster, upstream) (mcpraft_problems{kind="upstream_errors",level=~"fail|warn",upstream=~"$server"}))` + orZero, 1},
 		{"Archive lag", "s", `max(mcpraft_wal_archive_lag_seconds{})`, 60},

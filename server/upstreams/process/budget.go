@@ -104,7 +104,7 @@ func (r *Runner) KillOversized() {
 	children := slices.Collect(maps.Keys(r.live))
 	r.mu.Unlock()
 	for _, p := range children {
-		if used := p.private.Load(); used > r.Budget() {
+		if used := p.private.Load(); used > max(r.Budget(), assumedMemory) {
 			p.killForMemory(fmt.Sprintf("it used %d MiB, more than upstreams.process_memory allows for all servers", used>>20))
 		}
 	}
