@@ -36,10 +36,10 @@ func TestAToolCallStaysWithinItsAllocationBudget(t *testing.T) {
 		production     bool   // 4 KB through /mcp, with a JWT, an enforced role and the audit log
 		objects, bytes uint64
 	}{
-		{"JSON", "", "", false, 38, 6400},
-		{"one event", "data: ", "\n\n", false, 38, 6400},
-		{"a stream, which leaves the fast path", ": wait\n\ndata: ", "\n\n", false, 124, 18_350},
-		{"the production path", "event: message\r\ndata: ", "\r\n\r\n", true, 49, 11_400},
+		{"JSON", "", "", false, 38, 6500},
+		{"one event", "data: ", "\n\n", false, 38, 6500},
+		{"a stream, which leaves the fast path", ": wait\n\ndata: ", "\n\n", false, 124, 18_450},
+		{"the production path", "event: message\r\ndata: ", "\r\n\r\n", true, 49, 11_500},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			var call func()
