@@ -29,6 +29,7 @@ type sessionCall struct {
 	call     *session.Call  // nil if the response arrived before a call had to be opened
 	former   *catalog.Slice // at an aggregate, the listing before the upstream reported a change
 	stored   storedCallCache
+	logs     *heldLogs // nil unless the client limits the size of an event
 }
 
 // arrive makes m cancelable if it is a session's request that can do work at an upstream.
@@ -81,6 +82,9 @@ func (r *Router) call(ctx context.Context, q *exchange.Request, to *dispatch.Tar
 	caller.QuietFor = r.streamDelay(q)
 	w := &sessionCall{live: l, path: path, request: ctx, stream: s}
 	w.callLoop = callLoop{r: r, q: q, to: to, caller: caller, client: w, ctx: untilCanceled(ctx, to.Message())}
+	if r.mirrorsStream(q) {
+		w.logs = &heldLogs{until: time.Now().Add(caller.QuietFor)}
+	}
 	id := to.Request().ID()
 	defer capacity.UsageOf(ctx).Untrack((*reclaimableCall)(w))
 	earlier, continued := s.(*openedCall)
@@ -116,6 +120,9 @@ func (r *Router) call(ctx context.Context, q *exchange.Request, to *dispatch.Tar
 		r.sessions.Answered(l, id)
 		return exchange.Answer{Message: answer}, nil
 	}
+	if w.logs != nil && answer != nil && len(answer.Bytes()) < adaptationOf(q).maxEvent { // otherwise the logs would cost the result
+		w.logs.release(w.call.Notify)
+	}
 	return w.call.Finish(answer), nil
 }
 
@@ -145,7 +152,8 @@ func (w *sessionCall) setCall(call *session.Call) {
 // streamAt does nothing for an upstream that supports the modern era, in which it would have responded with JSON.
 // The client can have a session only because of another upstream.
 func (w *sessionCall) streamAt(at time.Time) {
-	if w.call != nil && !w.r.listedVersion(w.to.Server()).Modern() {
+	if s, listed := w.r.catalog.Now().All.Slice(w.to.Server()); w.call != nil && !(listed && s.SpeaksModern()) {
+		w.logs.release(w.call.Notify)
 		w.call.StreamAt(at)
 	}
 }
@@ -249,7 +257,10 @@ func (w *sessionCall) Notification(m *mcp.Message) {
 	if !passesLogLevel(w.live, m) || w.to.Joined() && isListChange(m.Method()) && !w.awaitRelisting() {
 		return
 	}
-	w.call.Notify(m)
+	if !w.logs.hold(m) {
+		w.logs.release(w.call.Notify)
+		w.call.Notify(m)
+	}
 }
 
 // Ask forwards an upstream's request. If the client does not respond in time, it cancels the call.
@@ -266,6 +277,7 @@ func (w *sessionCall) forward(ctx context.Context, m *mcp.Message) (*mcp.Message
 		}
 		m = m.WithParams(withElicitationID(mcp.InputRequest{Method: m.Method(), Params: m.Params()}))
 	}
+	w.logs.release(w.call.Notify)
 	return forwardToLegacyClient(w.q, m, w.live, func(m *mcp.Message) (*mcp.Message, error) { return w.call.Ask(ctx, m) })
 }
 
