@@ -104,9 +104,10 @@ var values = map[string]map[string][]string{
 		"scopes":  {`"scopes":["write"]`, `"scopes":["read"]`},
 		"expires": {`"expires":"$SOON"`, `"expires":"$PAST"`},
 
-		"also.on":      {`"also":[{"on":["server/billing"]}]`},
-		"also.scopes":  {`"also":[{"on":["server/desk"],"scopes":["write"]}]`},
-		"also.expires": {`"also":[{"on":["server/wiki"],"expires":"$SOON"},{"on":["server/billing"],"expires":"$PAST"}]`},
+		"also": {
+			`"also":[{"on":["server/billing"]}]`, `"also":[{"on":["server/desk"],"scopes":["write"]}]`,
+			`"also":[{"on":["server/wiki"],"expires":"$SOON"},{"on":["server/billing"],"expires":"$PAST"}]`,
+		},
 	},
 	"block": {
 		"subject": {`"subject":"$ALICE"`, `"subject":"$BOB"`, `"subject":"client:corp#script"`},

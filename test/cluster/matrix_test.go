@@ -90,7 +90,7 @@ type matrixCell struct {
 	feature                string
 }
 
-func (c matrixCell) sharedProcess() bool { return c.server != "legacy/http" && c.mode == "" }
+func (c matrixCell) sharedProcess() bool { return c.server != "legacy/http" && c.mode == "shared" }
 
 func (c matrixCell) is(features ...string) bool { return slices.Contains(features, c.feature) }
 
@@ -107,13 +107,13 @@ var matrixDifferences = []struct {
 		return c.sharedProcess() && c.is("log")
 	}},
 	{row: "Logs and roots in a `shared` session", remedy: "--session-mode per_session", leaks: true, applies: func(c matrixCell) bool {
-		return c.mode == "shared" && c.is("log", "roots", "changed roots")
+		return c.mode == "shared" && !c.sharedProcess() && c.is("log", "roots", "changed roots")
 	}},
 	{row: "State in `per_call`", remedy: "--session-mode per_session", applies: func(c matrixCell) bool {
 		return c.mode == "per_call" && c.is("read", "subscription", "new tool")
 	}},
 	{row: "Items that a server adds to one session", remedy: "/servers/NAME/mcp", applies: func(c matrixCell) bool {
-		return c.endpoint == "/mcp" && !c.sharedProcess() && c.mode != "shared" && c.is("new tool")
+		return c.endpoint == "/mcp" && c.mode != "shared" && c.is("new tool")
 	}},
 	// The command of the matrix passes roots, and its server has the same features in both eras.
 	{row: "Roots at a process", remedy: "pass_roots", applies: func(matrixCell) bool { return false }},
@@ -199,9 +199,9 @@ func runMatrix(t *testing.T, name string) {
 	server := &statefulServer{legacy: name != "modern/stdio", modern: !strings.HasPrefix(name, "legacy")}
 	address, web := server.serveProcesses(t), clustertest.NewServer(server)
 	t.Cleanup(web.Close)
-	modes, target := []string{"", "per_principal", "per_session"}, []string{"--command", "program"}
+	modes, target := []string{"", "shared", "per_session"}, []string{"--command", "program"}
 	if name == "legacy/http" {
-		modes, target = append(modes, "shared", "per_call"), []string{web.URL}
+		modes, target = append(modes, "per_principal", "per_call"), []string{web.URL}
 	}
 	direct := func(modern bool) map[string][]matrixResult { // a client of the server's era stands in for the other
 		client := &matrixClient{user: aliceName, modern: server.modern && (modern || !server.legacy), urls: []string{web.URL}}
@@ -241,7 +241,7 @@ func checkCell(t *testing.T, cell matrixCell, results []matrixResult, alias, sho
 			remedy, leaks = strings.Replace(d.remedy, "NAME", alias, 1), d.leaks
 		}
 	}
-	if cell.mode == "shared" && cell.is("log") { // only the GET stream of the upstream's endpoint has all logs
+	if cell.mode == "shared" && !cell.sharedProcess() && cell.is("log") { // only the GET stream of the upstream's endpoint has all logs
 		leaks = !cell.modern && cell.endpoint != "/mcp"
 	}
 	for i, other := range []string{bobName, aliceName} {

@@ -86,7 +86,7 @@ func TestRulesAndTheirPreviewsReadTheOverride(t *testing.T) {
 		token := c.Must("token", "create", "bot", "--role", "acme")
 		c.Says(1, "auth can-i tools.call git__issues --token "+token)
 		c.MustAll("tools override git__issues --set owner=a@example.org --read-only", "guardrails put mail --on server/git --detect email --in arguments --action redact")
-		c.Says(2, "tools override git__issues --destructive", "remove --set owner from the override", "--yes")
+		c.Says(2, "tools override git__issues --destructive", "remove the fixed argument owner from the override", "--yes")
 		c.Says(0, "auth can-i tools.call git__issues --token "+token)
 		c.Says(1, `auth can-i tools.call git__issues --args {"owner":"other"} --token `+token, "the gateway sets the argument owner")
 		c.Says(0, "guardrails test git__issues", `"owner": "a@example.org"`)

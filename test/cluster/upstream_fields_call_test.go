@@ -29,7 +29,7 @@ func TestWaitingCallContinuesWhileItsAddressRemains(t *testing.T) {
 				c.urls[0] = "https://" + clustertest.FreeAddrs(t, 1)[0]
 			}
 			for i, change := range fieldChanges {
-				if change.before == asStdio || change.before == asREST { // a REST API asks for no input
+				if strings.HasPrefix(change.before, asStdio) || change.before == asREST { // a REST API asks for no input
 					continue
 				}
 				if testing.Short() && i%2 != pass { // each field at one of the URLs

@@ -42,7 +42,7 @@ func TestEachVerdictNamesAStepThatWorks(t *testing.T) {
 func TestVerdictsCoverVirtualAndWholeServers(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T) {
 		c := clustertest.Start(t, 1)
-		c.MustAll("upstreams add crm "+fakes.ServeTools(t, "get", "put"), "virtual put desk --tools crm__get", "auth mode enforce --yes",
+		c.MustAll("upstreams add crm "+fakes.ServeTools(t, "get", "put"), "virtual put desk --tools crm__get", "auth mode enforce",
 			"token create direct --role user@server/crm", "token create indirect --role user@server/desk", "token create partial --role user@crm__get")
 		c.Says(0, "auth can-i tools.call desk --as token/direct", "yes: ", "each current tool")
 		c.Says(1, "auth can-i tools.call crm --as token/partial", "1 of its 2 tools")
