@@ -54,6 +54,7 @@
 //	files now lists tools add                 and says nothing of it
 //	files lists one item at a time
 //	files numbers its events                  so that streams can be resumed
+//	files starts its streams at once          before it has an event
 //	files sends progress on the GET stream    as the Python SDK 1.28 does
 //	files also accepts initialize             as a server of the Python SDK 2 does
 //	files is pinned to 2025-11-25, has a timeout of 3s, allows event webhooks

@@ -30,6 +30,7 @@ type server struct {
 	lists     map[string][]byte   // results, by method
 	answers   map[string]string   // that are always given, as text, by method
 	atATime   int                 // items in each answer to a list; 0: all
+	eager     bool                // it sends the headers of a stream as soon as it has a request
 	numbered  bool                // its events have ids, and streams can be resumed
 	sessions  map[string]*opened  // by id
 	greeted   int                 // sessions so far
@@ -263,7 +264,9 @@ func (q *request) serve() {
 		q.show("handshakes")
 		q.write(http.StatusOK, mcp.Answer(q.m.ID(), nil))
 	default:
-		q.show("")
+		if q.show(""); q.eager {
+			q.begin()
+		}
 		q.wait()
 	}
 }

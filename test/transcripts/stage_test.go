@@ -375,6 +375,8 @@ func (s *stage) change(who, what string) error {
 		v.atATime = 1
 	case v != nil && what == "numbers its events":
 		v.numbered = true
+	case v != nil && what == "starts its streams at once":
+		v.eager = true
 	case v != nil && what == "sends progress on the GET stream":
 		v.progressOnGET = true
 	case v != nil && what == "also accepts initialize":

@@ -31,8 +31,10 @@ var adaptations = map[string]adaptation{
 	"node":   {streamAfter: 2 * time.Second},
 	"undici": {streamAfter: 2 * time.Second},
 
-	// The Python SDK 2, as of 2.4, fails a call whose response is an event of more than 1 MiB.
+	// The Python SDK 2, as of 2.4, fails a call whose response is an event of more than 1 MiB. Google ADK,
+	// as of 2.17, replaces that SDK's User-Agent.
 	"python-httpx2": {streamAfter: exchange.KeepAlive, maxEvent: 1 << 20},
+	"google-adk":    {streamAfter: exchange.KeepAlive, maxEvent: 1 << 20},
 }
 
 // adaptationOf returns the adaptation for the sender of q, or the zero value.

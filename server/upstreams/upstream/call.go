@@ -299,6 +299,9 @@ func (c *call) exchange(ctx context.Context) (*mcp.Message, error) {
 		return nil, err
 	}
 	c.responseSession = res.Header.Get(mcp.HeaderSession)
+	if c.delivery != nil && c.delivery.caller.Streaming != nil && res.Status < 300 && isMedia(res.Header.Get("Content-Type"), "text/event-stream") {
+		c.delivery.caller.Streaming() // openBody waits for the first event
+	}
 	b, err := openBody(ctx, c.newMeter(), res)
 	if err != nil {
 		return nil, err
@@ -313,9 +316,6 @@ func (c *call) exchange(ctx context.Context) (*mcp.Message, error) {
 		reply, err := c.readJSON(ctx, b)
 		return reply, b.asRejection(ctx, err)
 	case formatStream:
-		if c.delivery != nil && c.delivery.caller.Streaming != nil {
-			c.delivery.caller.Streaming()
-		}
 		return c.readStream(ctx, b)
 	case formatEmpty:
 		return nil, errNoResponse

@@ -77,7 +77,7 @@ func (c *call) tryFinish(ctx context.Context) (result *mcp.Message) {
 // awaitSilent is like tryFinish for a pending call that has had no response for c.firstWait. The end of
 // ctx interrupts it. c can be nil.
 func (c *call) awaitSilent(ctx context.Context) *mcp.Message {
-	if c == nil || c.conn == nil || c.mayGetProgressOnGET() || time.Since(c.sentAt) < c.firstWait() {
+	if c == nil || c.conn == nil || c.needsSlowWait() || time.Since(c.sentAt) < c.firstWait() {
 		return nil
 	}
 	c.site.replica.addLoad(1)
@@ -160,9 +160,15 @@ func (p *path) sendFast(ctx context.Context, d *delivery) *call {
 	return nil
 }
 
+// needsSlowWait reports whether c waits for something that only the slow path notices: progress on the GET
+// stream, or the headers of an event stream.
+func (c *call) needsSlowWait() bool {
+	return c.mayGetProgressOnGET() || c.delivery.caller.Streaming != nil
+}
+
 // firstWait returns how long c waits on its connection before it has any state for waiting.
 func (c *call) firstWait() time.Duration {
-	if c.mayGetProgressOnGET() { // only the slow path relays that progress
+	if c.needsSlowWait() {
 		return fastWait
 	}
 	return max(fastWait, min(c.delivery.caller.QuietFor, maxFastWait, c.timeout))
