@@ -150,7 +150,7 @@ func anthropic(c *call) []event {
 }
 
 func responses(c *call) []event {
-	item := event{"type": "message", "role": "assistant", "id": "msg_1", "content": []any{event{"type": "output_text", "text": farewell}}}
+	item := event{"type": "message", "role": "assistant", "id": "msg_1", "content": []any{event{"type": "output_text", "text": farewell, "annotations": []any{}}}}
 	if c != nil {
 		item = event{"type": "function_call", "id": "fc_1", "call_id": c.id, "name": c.tool, "arguments": c.args}
 		if c.space != "" {

@@ -1,7 +1,9 @@
 package agents
 
 import (
+	"bytes"
 	"context"
+	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -40,7 +42,7 @@ var (
 	// The gateway's failures.
 	failures = []step{
 		{"limited", `{}`, "rate limit closed"},
-		{"pay", `{}`, "the tool may have run"},
+		{"pay", `{}`, "the call may have been executed"},
 	}
 	searches = []step{
 		{"find_tools", `{"query":"reverse"}`, "shop__reverse"},
@@ -54,7 +56,7 @@ func TestModelReadsEveryOutcome(t *testing.T) {
 	}
 	direct := startShop(t)
 	c, b, _ := fixture.StartAggregate(t, map[string]string{"shop": direct})
-	c.Must("limits", "put", "closed", "--limit", "0", "--on", "shop__limited")
+	c.Must("limits", "put", "closed", "--limit", "0", "--window", "1m", "--on", "shop__limited")
 	for _, node := range c.MCPAddrs() {
 		client := goclient.Raw{UpstreamPath: goclient.PathsOf("shop")[1], Token: c.Token, Era: goclient.ModernEra}
 		clustertest.Eventually(t, "the rate limit", func() bool {
@@ -103,9 +105,11 @@ func startShop(t *testing.T) string {
 	}
 	handler := fakes.Handler(t, server, &mcp.StreamableHTTPOptions{Stateless: true, JSONResponse: true})
 	shop := clustertest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("Mcp-Name") == "pay" {
+		body, _ := io.ReadAll(r.Body)
+		if bytes.Contains(body, []byte(`"name":"pay"`)) {
 			panic(http.ErrAbortHandler)
 		}
+		r.Body = io.NopCloser(bytes.NewReader(body))
 		handler.ServeHTTP(w, r)
 	}))
 	t.Cleanup(shop.Close)
