@@ -25,6 +25,7 @@ var parseOnly = []struct{ match, reason string }{
 	{`mcpraft upstreams (add|set) .*--login|upstreams login (notion|crm)|login-notion|login --sso`, "needs an OAuth provider and a browser; test/e2e runs these commands"},
 	{`group:(pods|actions)#|upstreams add warehouse`, "needs the issuers and the secret of its guide; test/proof/kubernetes runs these commands"},
 	{`mcpraft upstreams (add|set) .*sandbox (shield|strict)`, "needs Landlock; test/e2e runs these flags"},
+	{`mcpraft upstreams \w+ db (--env DB_URL|--to)`, "needs a runner and a package registry; test/e2e runs these commands"},
 }
 
 // runAllSpans is the page on which even the bare name of a command is meant to be run.
@@ -93,7 +94,7 @@ var fixtures = []fixture{
 	// Files. An apply gets a new node afterward, because other examples would need --force.
 	{match: `mcpraft (?:apply|diff) -f`, last: true, script: `mcpraft export > cluster.yaml; mcpraft apply -f cluster.yaml --owner platform --adopt`},
 	{match: `mcpraft init prod`, last: true, script: `mcpraft context rm prod`},
-	{match: `mcpraft init prod(?:$| --add| --renew| --command| --replace)|prod/secrets/keys`, script: `mcpraft init prod --nodes node-1,node-2,node-3 --backup none`},
+	{match: `mcpraft init prod(?:$| --add| --renew| --command| --packages| --replace)|prod/secrets/keys`, script: `mcpraft init prod --nodes node-1,node-2,node-3 --backup none`},
 	{match: `mcpraft init prod --scim`, script: `mcpraft init prod --nodes node-1,node-2,node-3 --backup none; addissuer prod/shared.yaml`},
 	{match: `--replace-scim-token`, script: `mcpraft init prod --scim corp`},
 	{match: `--replace-ca (?:switch|finish)`, script: `mcpraft init prod --replace-ca start; mcpraft init prod --replace-ca switch`},
@@ -220,7 +221,7 @@ var (
 	readerEnvironment = []string{"MCPRAFT_CONTEXT=dev", "MCPRAFT_TOKEN=" + clitest.Token, "API_KEY=sample", "GITHUB_TOKEN=sample", "GITHUB_PERSONAL_ACCESS_TOKEN=sample"}
 
 	// stdioPrograms run the sample server when a node starts them.
-	stdioPrograms = []string{"npx", "docker"}
+	stdioPrograms = []string{"npx", "uvx", "docker"}
 
 	sampleTools = []string{
 		"search", "search_accounts", "delete_account", "delete_draft", "refund", "export", "create_issue",
