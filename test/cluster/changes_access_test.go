@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/cookiejar"
+	"net/http/httputil"
 	"net/url"
 	"slices"
 	"strings"
@@ -208,17 +209,16 @@ func TestDoctorTriesThePublicURL(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T) {
 		w := newInstallation(t, 1)
 		w.start("auth.public_url={api}")
-		for challenge, says := range map[string]string{
-			`Bearer error="invalid_token", resource_metadata="x"`: "clients can connect at " + w.api.URL,
-			`Bearer resource_metadata="x"`:                        "Authorization header does not reach",
-			`Basic realm="wiki"`:                                  "not as the gateway does",
-		} {
-			w.api.become(func(rw http.ResponseWriter, _ *http.Request) {
-				rw.Header().Set("WWW-Authenticate", challenge)
-				rw.WriteHeader(http.StatusUnauthorized)
-			})
-			w.Says(0, "doctor", says)
-		}
+		proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: w.MCPAddrs()[0]})
+		w.api.become(proxy.ServeHTTP)
+		w.Says(0, "doctor", "clients can connect at "+w.api.URL)
+		w.api.become(func(rw http.ResponseWriter, r *http.Request) {
+			r.Header.Del("Authorization")
+			proxy.ServeHTTP(rw, r)
+		})
+		w.Says(0, "doctor", "Authorization header does not reach")
+		w.api.become(responding(http.StatusOK, "text/html", "a wiki"))
+		w.Says(0, "doctor", "not as the gateway does")
 		w.api.become(responding(http.StatusServiceUnavailable, "text/plain", "no backend"))
 		w.Says(0, "doctor", "responds with HTTP 503", "load balancer")
 		w.api.become(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })

@@ -8,7 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
-const maxHeldLogs = 64 << 10 // bytes
+const maxHeldLogs = 256 << 10 // bytes
 
 // heldLogs delays the log messages of a call whose client limits the size of an event. A log message would start
 // an event stream, in which that client could not read a large result. Its methods do nothing if it is nil.

@@ -17,8 +17,8 @@ const (
 
 // denialSteps explains the denials that a wrong rule can cause for everybody, by Outcome.Status.
 var denialSteps = map[exchange.Denial]struct{ sentence, next string }{
-	exchange.DeniedRole:      {"no role allows them", "To see whether a grant was revoked, run: mcpraft audit ls --changes. For the denied users, run: mcpraft auth review"},
-	exchange.DeniedScope:     {"their tokens lack the scope of a grant", "For the denied users, run: mcpraft auth review"},
+	exchange.DeniedRole:      {"no role allows them", "To see whether a grant was revoked, run: mcpraft audit ls --changes. For the denied users, run: mcpraft calls ls --failed"},
+	exchange.DeniedScope:     {"their tokens lack the scope of a grant", "For the denied users, run: mcpraft calls ls --failed"},
 	exchange.DeniedRateLimit: {"a rate limit is used up", "A limit without --per user is shared by all users. To see the limits, run: mcpraft limits ls"},
 	exchange.DeniedGuardrail: {"a guardrail blocks them", "For its name, run: mcpraft calls ls --failed"},
 }

@@ -23,7 +23,7 @@ const (
 type Groups struct {
 	mu      sync.Mutex // held during a scan, so that concurrent requests share it
 	emptied map[record.Subject]record.LogTime
-	sent    map[string]map[string]bool // the claims that have arrived, by the ID of each issuer that has users
+	sent    map[string]map[string]record.LogTime // the claims that have arrived, by the ID of each issuer that has users
 	until   time.Time
 }
 
@@ -99,7 +99,7 @@ func (g *Groups) AbsentClaims(view *fsm.View, binder auth.Binder) (list []admina
 			if err = cmp.Or(err, g.scan(view, binder)); err != nil {
 				return nil, err
 			}
-			if sent := g.sent[issuer.PrincipalIssuer()]; sent != nil && !sent[claim] && claim != "email" { // an alarm reports missing addresses
+			if sent := g.sent[issuer.PrincipalIssuer()]; sent != nil && isAbsent(sent, claim) && claim != "email" { // an alarm reports missing addresses
 				list = append(list, adminapi.Problem{
 					Level: adminapi.ProblemWarn, Kind: adminapi.ProblemClaimAbsent,
 					Text:     fmt.Sprintf("issuer %s has sent no value in the claim %s for any user, so the rules that need it reach nobody", issuer.Name, claim),
@@ -111,10 +111,22 @@ func (g *Groups) AbsentClaims(view *fsm.View, binder auth.Binder) (list []admina
 	return list, err
 }
 
+const (
+	anyClaim = "" // the key for all users of an issuer
+
+	// claimMemory is longer than a weekend, in which only services without groups may call.
+	claimMemory = 4 * 24 * time.Hour
+)
+
+// isAbsent reports whether none of an issuer's recent users has a claim. sent has the latest visit for each claim.
+func isAbsent(sent map[string]record.LogTime, claim string) bool {
+	return sent[claim] == 0 || sent[anyClaim].Time().Sub(sent[claim].Time()) > claimMemory
+}
+
 // scan updates g, unless it is recent. The caller holds mu. The groups of a user who does not return are never
 // updated, so a group also counts as emptied if most of its users have left it since any other member was last seen.
 func (g *Groups) scan(view *fsm.View, binder auth.Binder) error {
-	began, sent := time.Now(), make(map[string]map[string]bool)
+	began, sent := time.Now(), make(map[string]map[string]record.LogTime)
 	if began.Before(g.until) {
 		return nil
 	}
@@ -127,10 +139,10 @@ func (g *Groups) scan(view *fsm.View, binder auth.Binder) error {
 		}
 		if issuer := binder.Issuer(m.User.Issuer); issuer != nil && u.Known() && u.Erased == 0 {
 			if sent[m.User.Issuer] == nil {
-				sent[m.User.Issuer] = make(map[string]bool)
+				sent[m.User.Issuer] = make(map[string]record.LogTime)
 			}
-			for _, claim := range issuer.ArrivedClaims(&u, &seen) {
-				sent[m.User.Issuer][claim] = true
+			for _, claim := range append(issuer.ArrivedClaims(&u, &seen), anyClaim) {
+				sent[m.User.Issuer][claim] = max(sent[m.User.Issuer][claim], seen.LastSeen, 1)
 			}
 		}
 		group := record.Subject{Kind: record.SubjectGroup, Issuer: m.User.Issuer}

@@ -46,7 +46,7 @@ func SplitSubjects(text string) ([]string, error) {
 		switch last := len(subjects) - 1; {
 		case i == 0 || strings.TrimSpace(part) == "" || subjectStart.MatchString(part) || !strings.Contains(subjects[last], "#"):
 			subjects = append(subjects, part)
-		case namePart.MatchString(part):
+		case namePart.MatchString(part), strings.HasSuffix(subjects[last], `\`): // LDAP escapes a comma
 			subjects[last] += "," + part
 		default:
 			return nil, errors.New(`write each subject in full, as in group:corp#a,group:corp#b; if the comma is part of a name, put the subject in double quotes: '"group:corp#a,b"'`)

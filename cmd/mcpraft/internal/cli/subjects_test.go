@@ -13,6 +13,7 @@ func TestACommaSeparatesOnlyWholeSubjects(t *testing.T) {
 		"group:corp#sales, support":                    nil,
 		"group:corp#a\ngroup:corp#b":                   nil,
 		`"group:corp#a,b"`:                             {"group:corp#a,b"},
+		`group:corp#CN=Doe\, John,OU=x`:                {`group:corp#CN=Doe\, John,OU=x`},
 		"group:corp#a,b":                               nil,
 		"group:corp#a,b,":                              nil,
 	} {

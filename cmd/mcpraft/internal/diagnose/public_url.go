@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
+	"io"
 	"net"
 	"net/http"
 	"strings"
@@ -48,32 +50,47 @@ func checkPublicURL(ctx context.Context, e *Section, a *cli.App, config *tls.Con
 	}
 	defer transport.CloseIdleConnections()
 	client := oauth.NewHTTPClient(transport)
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, public+cli.AggregatePath, strings.NewReader(`{"jsonrpc":"2.0","id":1,"method":"ping"}`))
-	var res *http.Response
-	if err == nil {
-		r.Header = http.Header{"Authorization": {"Bearer doctor"}, "Content-Type": {"application/json"}, "Accept": {"application/json, text/event-stream"}}
-		res, err = client.Do(r)
-	}
+	res, reason, err := ping(ctx, client, public, "doctor")
 	if err != nil {
 		e.warn(balancer, "cannot reach the public URL %s: %v", public, err)
 		return
 	}
-	if res.Body.Close(); res.TLS != nil {
+	if res.TLS != nil {
 		chain := func() (_, _ []*x509.Certificate, _ error) { return res.TLS.PeerCertificates, nil, nil }
 		for _, line := range certexpiry.NewReport(certexpiry.Inspect(certexpiry.Source{Setting: public, Load: chain, Fix: "renew it at the load balancer"}), time.Now()).Problems {
 			e.warn("", "%s", line)
 		}
 	}
-	switch challenge := res.Header.Get("WWW-Authenticate"); {
-	case res.StatusCode != http.StatusUnauthorized || !strings.Contains(challenge, "resource_metadata="):
-		e.warn(balancer, "the public URL responds with HTTP %d at %s, and not as the gateway does", res.StatusCode, r.URL)
-	case !strings.Contains(challenge, "invalid_token"):
+	_, withoutToken, _ := ping(ctx, client, public, "") // an error leaves it empty
+	switch {
+	case res.StatusCode != http.StatusUnauthorized || reason == "":
+		e.warn(balancer, "the public URL responds with HTTP %d at %s, and not as the gateway does", res.StatusCode, public+cli.AggregatePath)
+	case reason == withoutToken:
 		e.warn("make the load balancer forward that header", "the Authorization header does not reach the gateway through %s", public)
 	case signIn:
 		checkMetadata(ctx, e, client, public)
 	default:
 		e.OK("clients can connect at %s", public)
 	}
+}
+
+// ping sends an MCP request, and returns the response with the message of its JSON-RPC error, if any.
+func ping(ctx context.Context, client *http.Client, public, token string) (res *http.Response, reason string, err error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, public+cli.AggregatePath, strings.NewReader(`{"jsonrpc":"2.0","id":1,"method":"ping"}`))
+	if err != nil {
+		return nil, "", err
+	}
+	r.Header = http.Header{"Content-Type": {"application/json"}, "Accept": {"application/json, text/event-stream"}}
+	if token != "" {
+		r.Header.Set("Authorization", "Bearer "+token)
+	}
+	if res, err = client.Do(r); err != nil {
+		return nil, "", err
+	}
+	defer res.Body.Close()
+	var body struct{ Error struct{ Message string } }
+	_ = json.NewDecoder(io.LimitReader(res.Body, 64<<10)).Decode(&body) // another server sends anything
+	return res, body.Error.Message, nil
 }
 
 func checkMetadata(ctx context.Context, e *Section, client *http.Client, public string) {

@@ -21,8 +21,10 @@ func ReadConfig[T any](text []byte, read func(doc []byte) (T, error)) (T, error)
 	}
 	switch root, yamlErr := strictyaml.Parse(text); {
 	case root != nil && root.Kind == strictyaml.Map:
-		if err := root.CheckUncut(); err != nil {
-			return result, err
+		for _, e := range root.Entries {
+			if err := e.Value.CheckUncut(); err != nil && e.Value.Kind != strictyaml.String { // a single setting is no server
+				return result, err
+			}
 		}
 		return read(root.AppendJSON(nil))
 	case yamlErr != nil && yamlKey.Match(text):

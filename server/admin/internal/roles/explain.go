@@ -575,7 +575,12 @@ func (h *Handlers) who(ctx context.Context, c *operation.Call, r *adminapi.WhoRe
 				c.Inherited = []exchange.Caller{*holder.TokenUser()}
 			}
 			e := q.policy.Explain(&c, q.act)
-			if e.OK || e.Why == access.NotSo || q.act.Via == "" && q.throughVirtual(&c) != "" {
+			allowed := e.OK || e.Why == access.NotSo
+			if !allowed && q.act.Via == "" {
+				via := q.throughVirtual(&c)
+				allowed, h.On = via != "", []string{"server/" + via}
+			}
+			if allowed {
 				list = append(list, adminapi.Holder{Subject: operation.TokenNamed(t.Name).String(), HeldRole: adminapi.HeldRoleOf(h), When: cmp.Or(q.policy.When(h.Role), q.policy.When(e.Role)), Expires: adminapi.TimeAt(t.Expires)})
 			}
 		}

@@ -40,8 +40,17 @@ func (h *Handlers) verdict(q *permissionQuery, id *identity, guardrails *guardra
 		roles = access.Prediction{Allowed: q.rejected == "" && (rights.Mode != record.AccessEnforce || rights.May(q.act).OK)}
 	}
 	if roles.Denied() {
-		if v = h.denied(q, id, listed); q.rejected == "" && q.throughVirtual(&id.caller) != "" {
-			v.State = adminapi.ToolVirtualOnly
+		if v = h.denied(q, id, listed); q.rejected != "" || q.act.Via != "" || !q.known {
+			return v, nil
+		}
+		if via := q.throughVirtual(&id.caller); via != "" {
+			there, err := h.verdict(q.forTool(on, via), id, guardrails)
+			if there.Callable {
+				v.State = adminapi.ToolVirtualOnly
+			} else {
+				v.Why += ", where " + there.Why
+			}
+			return v, err
 		}
 		return v, nil
 	}
@@ -93,7 +102,7 @@ func (h *Handlers) summarize(ctx context.Context, q *permissionQuery, id *identi
 	if !isVirtual {
 		view, via = q.Snapshot.All, ""
 	}
-	var tools, callable int
+	tools, callable, denied := 0, 0, false
 	for _, i := range view.Items(catalog.Tool) {
 		if !isVirtual && i.Alias != q.act.On.Name {
 			continue
@@ -102,19 +111,21 @@ func (h *Handlers) summarize(ctx context.Context, q *permissionQuery, id *identi
 		if err != nil {
 			return v, err
 		}
+		denied = denied || v.State == adminapi.ToolDenied || v.State == adminapi.ToolVirtualOnly
 		if tools++; v.Callable {
 			callable++
 		} else {
 			obstacle = v
 		}
 	}
-	switch {
-	case callable == 0 && e.Allowed:
+	if callable == 0 && e.Allowed {
 		return obstacle, nil
-	case callable > 0 && callable == tools && !e.Allowed && q.policy.Settings.Mode == record.AccessEnforce:
+	}
+	if callable > 0 && !denied && !e.Allowed && q.policy.Settings.Mode == record.AccessEnforce {
 		e.Allowed, e.Role, e.Grant, e.Pattern, e.Next = true, "", nil, "", nil
 		e.Why = fmt.Sprintf("the roles of %s allow each current tool of %s", q.Short(id.who), q.act.On)
-	case callable > 0 && callable < tools:
+	}
+	if callable > 0 && callable < tools {
 		e.Why += fmt.Sprintf("; %d of its %d tools can be called", callable, tools)
 	}
 	return adminapi.Verdict{}, nil
@@ -124,7 +135,9 @@ func (h *Handlers) summarize(ctx context.Context, q *permissionQuery, id *identi
 func (q *permissionQuery) forTool(tool record.Pattern, via string) *permissionQuery {
 	one := *q
 	one.act, one.known, one.anywhere = &access.Act{On: tool, Via: via}, true, false
-	one.describeTool()
+	if tool.What == record.PatternTool {
+		one.describeTool()
+	}
 	return &one
 }
 

@@ -145,6 +145,9 @@ func lossOf(s adminapi.PITR) string {
 		return "If every node failed now, no changes would be lost."
 	}
 	lag := time.Duration(math.Ceil(s.LagSeconds)) * time.Second
+	if s.Problem != "" {
+		return fmt.Sprintf("If every node failed now, the last %s of changes would be lost, and possibly all data, because the backups need attention.", lag)
+	}
 	return fmt.Sprintf("If every node failed now, the last %s of changes would be lost.", lag)
 }
 

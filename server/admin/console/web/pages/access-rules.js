@@ -61,7 +61,7 @@ export function revokeAction(g, only) {
 		text: overlaps ? `Only this part is revoked. ${subjectsText([g.subject])} retains another part for the same resources.`
 			: !loses ? 'The grant has expired, so nobody loses access.'
 			: `${subjectsText([g.subject])} loses the role${on || g.on ? ` on ${coverageOf({ role: g.role, on: on ?? g.on })}` : ''} immediately.${g.whole.also ? ' Their other grants remain.' : ''}`,
-		command: overlaps || on?.some(misread) ? noCommand : command('mcpraft', 'auth', 'revoke', g.role, shortSubject(g.subject), ...(on ?? []).flatMap((resource) => ['--on', resource])),
+		command: overlaps ? undefined : on?.some(misread) ? noCommand : command('mcpraft', 'auth', 'revoke', g.role, shortSubject(g.subject), ...(on ?? []).flatMap((resource) => ['--on', resource])),
 		run: () => (overlaps ? removePart(g) : changeAccess({ remove: { grants: [{ subject: g.subject, role: g.role, on }] } })),
 	}) };
 }

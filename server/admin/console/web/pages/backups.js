@@ -82,7 +82,7 @@ function Health({ status: { pitr, drilled, verified, next_backup: nextBackup, ne
 		${pitr.problem && html`<${Banner} tone="bad" title="Backups need attention.">${apiText(pitr.problem)}<//>`}
 		${pitr.gaps?.map((gap) => html`<${Banner} tone="bad" title="The archive has a gap.">${apiText(gap.text)}<//>`)}
 		<div class="tiles">
-			<${Tile} title="Changes at risk" value=${lag > 0 ? span(Math.max(1000, lag * 1000)) : pitr.problem ? 'Unknown' : pitr.enabled ? 'None' : '–'}>If all nodes were lost now. Backups omit the audit events of calls.<//>
+			<${Tile} title="Changes at risk" value=${pitr.problem ? 'Unknown' : lag > 0 ? span(Math.max(1000, lag * 1000)) : pitr.enabled ? 'None' : '–'}>If all nodes were lost now. Backups omit the audit events of calls.<//>
 			<${Tile} title="Last backup" value=${exact(pitr.backup_at)}>${nextBackup ? html`Next ${exact(nextBackup)}` : 'None scheduled'}<//>
 			<${Tile} title="Last verification" value=${exact(verified?.at)}>${verified ? levels[verified.level] : 'Not verified yet'}${nextVerify && html`, next ${exact(nextVerify)}`}<//>
 			<${Tile} title="Restore time" value=${!drilled ? '–' : drilled.took_ms < 1000 ? '< 1 s' : span(drilled.took_ms)}>${drilled ? `Excludes downloads, tested ${relative(drilled.at)}` : 'No test restore yet'}<//>

@@ -120,7 +120,7 @@ export function useSubmit(fields = {}) {
  * @property {boolean} [danger]
  * @property {string} [typeName] text that the user must type
  * @property {{name: string, label: string, value?: string, help?: string, placeholder?: string, optional?: boolean, options?: import('./inputs.js').Option[]}[]} [fields]
- * @property {string | ((values: Record<string, string>) => string)} command the equivalent command
+ * @property {string | ((values: Record<string, string>) => string)} [command] the equivalent command
  * @property {(values: Record<string, string>) => Promise<any>} run can open another dialog; the node's warnings in its result are shown
  * @property {string | ((result: any) => string)} done the toast, which a function derives from the result of run
  */
@@ -150,7 +150,7 @@ export function Confirm({ title, text, details, button, danger, typeName, fields
 		${fields.map((f) => html`<${Field} label=${f.label} help=${f.help} error=${errors[f.name]} optional=${f.optional}>${(attributes) => html`<${f.options ? Select : Input} ...${attributes} options=${f.options}
 			required=${!f.optional} placeholder=${f.placeholder} value=${values[f.name]} onChange=${(value) => setValues({ ...values, [f.name]: value })} />`}<//>`)}
 		${typeName && html`<label class="field"><span>Type <b>${plain(typeName)}</b> to confirm</span><${Input} value=${typed} onChange=${setTyped} /></label>`}
-		<${Code} text=${typeof command === 'string' ? command : command(values)} />
+		${command && html`<${Code} text=${typeof command === 'string' ? command : command(values)} />`}
 		${error && html`<${ErrorBanner} error=${error} />`}
 		<${CloseButton} label="Cancel"><button class="btn ${danger ? 'danger' : 'primary'}" title=${blocker} disabled=${busy || !!blocker || (!!typeName && typed !== typeName)}>${button}</button><//>
 	</form><//>`;
