@@ -89,7 +89,8 @@ func (c *company) checkExplanations(token, on string, allowed bool) {
 	page, _, err := c.admin.Who(c.ctx, &adminapi.WhoRequest{Permission: "tools.call", On: on})
 	c.check(err)
 	i := slices.IndexFunc(page.Items, func(h adminapi.Holder) bool { return h.Subject == "token/"+token })
-	if e.Allowed && i < 0 || !e.Allowed && i >= 0 && page.Items[i].When == "" {
+	reaches := e.Allowed || strings.Contains(e.Why, "only through the virtual server")
+	if reaches && i < 0 || !reaches && i >= 0 && page.Items[i].When == "" {
 		c.t.Errorf("who-can %s disagrees about %s with: %s", on, token, e.Why)
 	}
 }
