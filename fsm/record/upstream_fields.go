@@ -54,8 +54,8 @@ var upstreamFields = []struct {
 	{ClassTuning, ifBalanced, []string{"Weights"}},
 	{ClassTuning, ifStdio, []string{"HealthCheck", "Recovery"}},
 	{ClassTuning, always, []string{"RequestTimeout", "FailoverTimeout", "Pool", "MaxResult", "Metadata", "Origin", "OpenAPI"}},
-	{ClassBookkeeping, never, []string{"Alias", "Created", "RestartRequests"}},
-	{ClassBookkeeping, always, []string{"Updated", "Revision", "Locks"}},
+	{ClassBookkeeping, never, []string{"Alias", "Created", "RestartRequests", "Locks"}},
+	{ClassBookkeeping, always, []string{"Updated", "Revision"}},
 }
 
 // An UpstreamChange is the difference between two records of an upstream.

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -12,6 +13,7 @@ import (
 
 const (
 	maxPackageDirs = 32       // that are examined for each call
+	maxDataFiles   = 8        // in each of them
 	maxManifest    = 64 << 10 // bytes
 )
 
@@ -26,9 +28,13 @@ type packageDir struct {
 	path  string
 	info  fs.FileInfo
 	names []string
+	data  map[string]fs.FileInfo // the files that are neither code nor a log, by path
 }
 
-// check returns an error if a file has been added since the last call, and renames that file so that no other user's
+// notStored matches the names of code, its documentation and logs.
+var notStored = regexp.MustCompile(`(?i)\.([cm]?[jt]s|map|md|log|rejected)$|^(license|package\.json$)`)
+
+// check returns an error if a file has been added or changed since the last call, and renames that file so that no other user's
 // process reads it. The first call only records the directories in the cache at root.
 func (p *packageDirs) check(root string) (err error) {
 	first := !p.read
@@ -46,7 +52,17 @@ func (p *packageDirs) check(root string) (err error) {
 	}
 	for i, before := range p.dirs {
 		info, statErr := packages.Stat(before.path)
-		if statErr != nil || !os.SameFile(info, before.info) || info.ModTime().Equal(before.info.ModTime()) { // npx replaces a whole package
+		if statErr != nil || !os.SameFile(info, before.info) { // npx replaces a whole package
+			continue
+		}
+		changed := !info.ModTime().Equal(before.info.ModTime())
+		for path, old := range before.data {
+			if now, err := packages.Stat(path); err == nil && (now.Size() != old.Size() || !now.ModTime().Equal(old.ModTime())) {
+				changed = true
+				_ = packages.Rename(path, path+".rejected") // another process may have done so
+			}
+		}
+		if !changed {
 			continue
 		}
 		now, _ := readPackageDir(packages, before.path)
@@ -85,12 +101,16 @@ func readPackageDirs(packages *os.Root) (dirs []packageDir) {
 }
 
 func readPackageDir(packages *os.Root, path string) (dir packageDir, subdirs []string) {
-	dir.path = path
+	dir.path, dir.data = path, make(map[string]fs.FileInfo)
 	dir.info, _ = packages.Stat(path)             // nil on error
 	entries, _ := fs.ReadDir(packages.FS(), path) // the server cannot read it either
 	for _, entry := range entries {
 		if dir.names = append(dir.names, entry.Name()); entry.IsDir() && entry.Name() != "node_modules" {
 			subdirs = append(subdirs, filepath.Join(path, entry.Name()))
+		} else if file := filepath.Join(path, entry.Name()); entry.Type().IsRegular() && !notStored.MatchString(entry.Name()) && len(dir.data) < maxDataFiles {
+			if info, err := packages.Stat(file); err == nil {
+				dir.data[file] = info
+			}
 		}
 	}
 	return dir, subdirs

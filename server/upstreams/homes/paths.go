@@ -124,14 +124,10 @@ func (p *namedPath) isDirectoryArgument() bool {
 	return p.argument && err == nil && info.IsDir()
 }
 
-// isAwaited reports whether p does not exist yet, in a directory that does, or is itself a directory
-// for the server. The server is likely to create a file there.
+// isAwaited reports whether p does not exist yet, in a directory that does. The server is likely to create it.
 func (p *namedPath) isAwaited() bool {
-	if info, err := os.Stat(p.path); err == nil {
-		return info.IsDir() && !p.common
-	}
 	dir := filepath.Dir(p.path)
-	return dir != "/" && exists(dir)
+	return dir != "/" && exists(dir) && !exists(p.path)
 }
 
 // files returns the regular files at and below p, and the write-ahead log of an SQLite database.

@@ -122,12 +122,15 @@ func TestAWriteIntoThePackageFailsAndReachesNoOtherUser(t *testing.T) {
 	dist := npx + "/node_modules/@x/notes/dist"
 	w.check(os.MkdirAll(dist, 0o700))
 	write(t, npx+"/package.json", `{"dependencies": {"@x/notes": "1"}}`)
+	write(t, dist+"/from-start.json", "")
 	w.check(os.Chtimes(dist, time.Time{}, time.Unix(1, 0)))
 	h := w.save(w.n1, ann)
-	w.check(h.Begin())
-	write(t, dist+"/notes.json", "private")
-	if err := h.End(t.Context()); err == nil || exists(dist+"/notes.json") {
-		t.Errorf("the write was acknowledged, or remains: %v", err)
+	for _, file := range []string{dist + "/notes.json", dist + "/from-start.json"} {
+		w.check(h.Begin())
+		write(t, file, "private")
+		if err := h.End(t.Context()); err == nil || exists(file) {
+			t.Errorf("the write of %s was acknowledged, or remains: %v", file, err)
+		}
 	}
 	w.check(errors.Join(h.Begin(), h.End(t.Context())))
 }

@@ -67,8 +67,8 @@ func selectRunner(ctx context.Context, c *operation.Call, r *adminapi.PutUpstrea
 	return nil
 }
 
-// literalPassword finds the password of a URL or a connection string, also in a text that refers to variables.
-var literalPassword = regexp.MustCompile(`(?i)://[^/@\s:]*:[^/@\s$]+@|\b(?:password|pwd)=[^$&;\s]`)
+// literalSecret finds a secret in a URL, a connection string or JSON, also in a text that refers to variables.
+var literalSecret = regexp.MustCompile(`(?i)://[^/@\s:]*:(?:[^/@\s$]|\$[^{])+@|(?:^|[?&;\s{,])"?(?:password|pwd|api_?key|token|secret)(?:=|":\s*")[^$&;\s"]`)
 
 // checkPackage rejects a package whose version is open although nothing resolves it, and one with secrets in
 // fields that are stored and exported unsealed.
@@ -88,13 +88,13 @@ func checkPackage(u *record.Upstream, resolves bool) error {
 		if i > 0 && literal(p.Args[i-1]) {
 			pair[0] = p.Args[i-1]
 		}
-		if redact.Value(pair); literal(arg) && pair[1] != arg || literalPassword.MatchString(arg) {
+		if redact.Value(pair); literal(arg) && pair[1] != arg || literalSecret.MatchString(arg) {
 			return fault.New(fault.Invalid, "invalid args[%d]: must not contain a secret", i).WithHint(sealed)
 		}
 	}
 	shown := redact.Metadata(p.Env)
 	for _, name := range slices.Sorted(maps.Keys(p.Env)) {
-		if value := p.Env[name]; value != "" && literal(value) && shown[name] != value || literalPassword.MatchString(value) {
+		if value := p.Env[name]; value != "" && literal(value) && shown[name] != value || literalSecret.MatchString(value) {
 			return fault.New(fault.Invalid, "invalid env.%.128s: must not contain a secret", name).WithHint(sealed)
 		}
 	}

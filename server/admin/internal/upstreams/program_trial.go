@@ -176,7 +176,7 @@ func placeTrial(view *fsm.View, trial *packages.Trial, old *record.Upstream) err
 	for _, m := range able {
 		trial.Nodes = append(trial.Nodes, m.Node)
 	}
-	if u.Package != nil && old.Alias != "" && !old.Disabled {
+	if u.Package != nil && old.Alias != "" {
 		trial.Others = trial.Nodes
 		for files, err := range view.AllFiles(0, u.Alias, "") {
 			if err != nil {

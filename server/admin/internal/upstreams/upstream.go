@@ -331,6 +331,15 @@ func (h *Handlers) summarizeUpstreams(ctx context.Context, call *operation.Call,
 		if err := h.undecided.add(view, &items[i]); err != nil {
 			return err
 		}
+		if items[i].Package != "" {
+			u, err := view.Upstream(0, items[i].Alias)
+			if err == nil {
+				items[i].Installation, err = installationOf(view, &u)
+			}
+			if err != nil {
+				return err
+			}
+		}
 		if items[i].LastSeen = h.Tools.LastSeenOf(call, snapshot, &items[i]); c != nil {
 			c.Quarantined, c.Incompatible, c.Upstream, c.Tokens, c.HiddenTools = nil, nil, 0, 0, 0 // omitted to keep the list small
 			if !states {
