@@ -251,19 +251,6 @@ func runInShell(ctx context.Context, args []string, stdout io.Writer) error {
 // mainNode is the name of the node that each sandbox starts with.
 const mainNode = "node-1"
 
-// move also accepts DIR/*, which the shell cannot expand because it does not see the sandbox's root.
-func move(from, to string) error {
-	dir, all := strings.CutSuffix(from, "/*")
-	if !all {
-		return os.Rename(from, to)
-	}
-	entries, err := os.ReadDir(dir)
-	for _, e := range entries {
-		err = errors.Join(err, os.Rename(filepath.Join(dir, e.Name()), filepath.Join(to, e.Name())))
-	}
-	return err
-}
-
 // standIn does the work of the programs that examples and fixtures depend on. Any other program
 // succeeds and does nothing.
 func (s *sandbox) standIn(ctx context.Context, args []string) error {
@@ -276,7 +263,7 @@ func (s *sandbox) standIn(ctx context.Context, args []string) error {
 	case "cp": // of a directory
 		return os.CopyFS(file, os.DirFS(args[len(args)-2]))
 	case "mv":
-		return move(args[len(args)-2], file)
+		return os.Rename(args[len(args)-2], file)
 	case "mkdir":
 		return os.MkdirAll(file, 0o700)
 	case "rm":
