@@ -84,10 +84,13 @@ func cliReference(root *cobra.Command) map[string]string {
 		fmt.Fprintf(&index, "\n## %s\n\n%s\n", group.title, group.intro)
 		index.table(group.rows)
 	}
+	common := commonFlagRows(root)
+	index.WriteString("\n## Common flags\n\nA command that gives one of these flags another meaning describes it on its own page.\n")
+	index.table(common)
 
 	pages := map[string]string{"cli.md": index.String()}
 	for _, cmd := range listed(root) {
-		p := cliPage{shared: shared}
+		p := cliPage{shared: shared, common: common}
 		p.command(cmd, "#")
 		p.WriteString("\n---\n\nThe [CLI reference](../cli.md) lists the other commands and the global flags.\n" + generatedNotice)
 		pages["cli/"+cmd.Name()+".md"] = strings.TrimPrefix(p.String(), "\n")
@@ -113,10 +116,22 @@ func sharedFlagGroups() []sharedFlags {
 	}
 }
 
+// commonFlagRows returns single flags that many commands have. Only the index describes them.
+func commonFlagRows(root *cobra.Command) (rows []flagRow) {
+	for _, from := range []struct{ command, flag string }{
+		{"server", "config"}, {"cluster remove", "dry-run"}, {"limits put", "force"}, {"server", "set"},
+	} {
+		cmd, _, _ := root.Find(strings.Fields(from.command)) // if it is missing, the stored reference differs
+		rows = append(rows, slices.DeleteFunc(flagRows(cmd.LocalFlags()), func(row flagRow) bool { return row.name != from.flag })...)
+	}
+	return rows
+}
+
 // A cliPage builds a page of the CLI reference in Markdown.
 type cliPage struct {
 	strings.Builder
 	shared []sharedFlags
+	common []flagRow
 }
 
 // escapeMarkdown keeps placeholders, wildcards and pipes in help text from being read as markup.
@@ -160,13 +175,19 @@ func (p *cliPage) prose(text string) {
 // flags writes a table of the flags of cmd, and links to the flags that another section describes.
 func (p *cliPage) flags(cmd *cobra.Command) {
 	rows := flagRows(cmd.LocalFlags())
-	var groups, likeAdd []string
+	var groups, common, likeAdd []string
 	for _, group := range p.shared {
 		if rest := without(rows, group.rows); len(rest) == len(rows)-len(group.rows) {
 			title := strings.ToLower(group.title)
 			rows, groups = rest, append(groups, fmt.Sprintf("[%s](../cli.md#%s)", title, strings.ReplaceAll(title, " ", "-")))
 		}
 	}
+	for _, row := range p.common {
+		if slices.Contains(rows, row) {
+			common = append(common, "`--"+row.name+"`")
+		}
+	}
+	rows = without(rows, p.common)
 	if cmd.CommandPath() == "mcpraft upstreams set" {
 		add, _, _ := cmd.Parent().Find([]string{"add"}) // if add is missing, the link test fails
 		rest := without(rows, flagRows(add.LocalFlags()))
@@ -176,6 +197,9 @@ func (p *cliPage) flags(cmd *cobra.Command) {
 		rows = rest
 	}
 	p.table(rows)
+	if len(common) > 0 {
+		fmt.Fprintf(p, "\n[Common flags](../cli.md#common-flags): %s.\n", strings.Join(common, ", "))
+	}
 	if len(groups) > 0 {
 		fmt.Fprintf(p, "\nThe command accepts the %s.\n", strings.Join(groups, " and the "))
 	}
