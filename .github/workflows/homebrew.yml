@@ -16,7 +16,7 @@ jobs:
       - name: Require the tap's token
         run: |
           if [ "$CONFIGURED" != true ]; then
-            echo "::error::cannot update the tap: the secret HOMEBREW_TAP_TOKEN is not set; see docs/operations/install.md#homebrew-tap"
+            echo "::error::cannot update the tap: the secret HOMEBREW_TAP_TOKEN is not set; see docs/internals/checklists.md#homebrew-tap"
             exit 1
           fi
         env:

@@ -43,7 +43,7 @@ func namedReleases(page string) (names []string) {
 func TestFeaturePagesNameNoRelease(t *testing.T) {
 	for name, page := range readAll(t, ".md") {
 		if names := namedReleases(page); len(names) > 0 && isFeaturePage(name) && name != "docs/operations/upgrade.md" {
-			t.Errorf("%s names the releases %q; move that history to docs/releases, or put a value in a code span", name, names)
+			t.Errorf("%s names the releases %q; move that history to the changelog or the upgrade notes, or put a value in a code span", name, names)
 		}
 	}
 }

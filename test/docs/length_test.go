@@ -20,13 +20,13 @@ func warn(format string, args ...any) {
 var readingPath = []string{
 	"docs/quickstart.md", "docs/concepts.md",
 	"docs/guides/add-server.md", "docs/guides/give-access.md", "docs/guides/approvals.md", "docs/guides/diagnose.md",
-	"docs/operations/production.md", "docs/operations/upgrade.md",
+	"docs/operations/plan.md", "docs/operations/production.md", "docs/operations/upgrade.md",
 }
 
 // TestManualStaysShort warns if the reading path, a feature page or the hand-written pages for users exceed
 // their guidelines.
 func TestManualStaysShort(t *testing.T) {
-	const pathLimit, pageLimit, totalLimit = 8000, 3000, 100000
+	const pathLimit, pageLimit, totalLimit = 8000, 3000, 92000
 	pages := readAll(t, ".md")
 	pathWords, totalWords := 0, 0
 	for _, name := range readingPath {

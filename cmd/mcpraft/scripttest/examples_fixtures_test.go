@@ -20,6 +20,7 @@ var parseOnly = []struct{ match, reason string }{
 	{`mcpraft cluster remove mcpraft-\d`, "names a Kubernetes pod"},
 	{`(^|&& )ssh \S+ sudo mcpraft`, "needs the package and systemd; test/dist runs these commands"},
 	{`mcpraft init .*--issuer`, "needs HTTPS URLs, which the sandbox replaces; test/dist runs this command"},
+	{`apply -f (github|sales|approvals|ci)\.yaml|ci-agent`, "needs the issuer and the servers of its files; TestCommonSetups runs these commands"},
 	{`mcpraft (apply|diff) --resume`, "needs a state directory; test/e2e runs these commands"},
 	{`mcpraft upstreams add .*--server-ca`, "needs a TLS server, and the sandbox has none"},
 	{`mcpraft upstreams (add|set) .*--login|upstreams login (notion|crm)|login-notion|login --sso`, "needs an OAuth provider and a browser; test/e2e runs these commands"},
