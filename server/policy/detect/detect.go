@@ -28,8 +28,8 @@ var Names = []string{Secrets, Credentials, Card, IBAN, Email, SSN, Invisible}
 
 // A Set is a group of detectors. It is safe for concurrent use.
 type Set struct {
-	names    []string // in the order of Names
-	patterns []*pattern
+	names  []string // in the order of Names
+	groups []*group // of the patterns
 }
 
 // New returns a Set of the named built-in detectors and the patterns, which are Go regular
@@ -46,6 +46,7 @@ func New(names, patterns []string) (*Set, error) {
 			s.names = append(s.names, name)
 		}
 	}
+	var parsed []*pattern
 	for _, pattern := range patterns {
 		re, err := regexp.Compile(pattern)
 		if err != nil {
@@ -56,8 +57,9 @@ func New(names, patterns []string) (*Set, error) {
 			return nil, fault.New(fault.Invalid, "invalid pattern %q: must not match the empty string", pattern).
 				WithHint("require at least one character, for example with + instead of *")
 		}
-		s.patterns = append(s.patterns, newPattern(re, tree))
+		parsed = append(parsed, newPattern(re, tree, maxTables/len(patterns)))
 	}
+	s.groups = groupsOf(parsed)
 	return s, nil
 }
 

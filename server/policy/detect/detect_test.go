@@ -269,7 +269,7 @@ func TestDeadlineEndsTheScan(t *testing.T) {
 }
 
 func TestDeadlineInterruptsOnePattern(t *testing.T) {
-	for expr, size := range map[string]int{`[a-z]{1000}[a-z]{1000}\d`: 16 << 20, `a(.*z)?`: 4 << 20} { // minutes and hours of work
+	for expr, size := range map[string]int{`\d[a-z]{1000}[a-z]{1000}[a-z]{1000}\d?`: 16 << 20, `a(.*z)?`: 4 << 20} { // minutes and hours of work
 		scan := newSet(t, nil, expr).Scan()
 		scan.Deadline = time.Now().Add(50 * time.Millisecond)
 		if _, err := scan.Find([]byte(strings.Repeat("a", size))); !errors.Is(err, ErrDeadline) {
@@ -288,7 +288,7 @@ func TestPatternsMatchAsPackageRegexpDoes(t *testing.T) {
 		set, re := newSet(t, nil, expr), regexp.MustCompile(expr)
 		for round := range 40 {
 			var text []byte
-			for range g.IntN(2 * shortText) {
+			for range g.IntN(2048) {
 				text = append(text, parts[g.IntN(len(parts)-round%2*2)]...)
 			}
 			var want []Span

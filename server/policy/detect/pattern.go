@@ -2,149 +2,126 @@ package detect
 
 import (
 	"bytes"
-	"io"
 	"regexp"
 	"regexp/syntax"
+	"slices"
 	"sync"
-	"unicode"
 	"unicode/utf8"
 )
 
-// shortText is the size up to which a search is too short to need an interruption.
-const shortText = 1024
+// This file finds the same matches as regexp's FindAllIndex, in two steps. One pass from the end of a text marks
+// every offset at which a match starts. A forward automaton then finds the end of the match at each leftmost mark.
 
-// A pattern is a regular expression whose search can stop at a deadline. Package regexp can be
-// interrupted only through a reader, and then neither skips to a prefix nor finds a second match.
+const (
+	maxTables = 8 << 20 // bytes of table.size for each direction, which the patterns of a Set divide
+	maxGroup  = 16      // patterns; the bits of state.matches
+	maxShared = 8       // the largest count of a repetition in a pattern that shares a pass
+)
+
+// A pattern is a regular expression that does not match the empty string.
 type pattern struct {
-	re     *regexp.Regexp
-	prefix []byte // of every match, in lower case if fold is set; may be empty
-	fold   bool
-
-	// The variants of re for a reader. A variant that resumes first consumes the previous character,
-	// which assertions such as \b need.
-	variants map[variant]func() *regexp.Regexp
+	tree    *syntax.Regexp
+	prefix  []byte // of every match; can be empty
+	limit   int    // its share of maxTables
+	forward func() *automaton
 }
 
-type variant struct{ anchored, resumes bool }
+func newPattern(re *regexp.Regexp, tree *syntax.Regexp, limit int) *pattern {
+	prefix, _ := re.LiteralPrefix()
+	return &pattern{tree, []byte(prefix), limit, sync.OnceValue(func() *automaton { return newAutomaton(tree, false, limit) })}
+}
 
-func newPattern(re *regexp.Regexp, tree *syntax.Regexp) *pattern {
-	p := &pattern{re: re, variants: make(map[variant]func() *regexp.Regexp)}
-	for v, lead := range map[variant]string{{}: "", {anchored: true}: `\A`, {resumes: true}: `(?s:.)`, {true, true}: `\A(?s:.)`} {
-		p.variants[v] = sync.OnceValue(func() *regexp.Regexp {
-			re, _ := regexp.Compile(lead + "(?:" + tree.String() + ")") // nil if lead makes it too large
-			return re
-		})
+// A group holds the patterns that share a backward pass.
+type group struct {
+	patterns []*pattern
+	backward func() *automaton
+}
+
+// groupsOf divides patterns into groups. A pattern with a long repetition is alone, because the states of such
+// patterns would multiply.
+func groupsOf(patterns []*pattern) (groups []*group) {
+	var shared []*pattern
+	for _, p := range patterns {
+		if hasLongRepetition(p.tree) {
+			groups = append(groups, newGroup([]*pattern{p}))
+		} else {
+			shared = append(shared, p)
+		}
 	}
-	if literal := leadingLiteral(tree); literal != nil {
-		p.fold = literal.Flags&syntax.FoldCase != 0
-		for _, r := range literal.Rune {
-			if r == utf8.RuneError || p.fold && r >= utf8.RuneSelf {
+	for some := range slices.Chunk(shared, maxGroup) {
+		groups = append(groups, newGroup(some))
+	}
+	return groups
+}
+
+func hasLongRepetition(re *syntax.Regexp) bool {
+	return re.Op == syntax.OpRepeat && max(re.Min, re.Max) > maxShared || slices.ContainsFunc(re.Sub, hasLongRepetition)
+}
+
+// newGroup returns a group whose backward program ends each pattern with a capture that has the pattern's index.
+func newGroup(patterns []*pattern) *group {
+	return &group{patterns, sync.OnceValue(func() *automaton {
+		all := &syntax.Regexp{Op: syntax.OpAlternate}
+		for i, p := range patterns {
+			tag := &syntax.Regexp{Op: syntax.OpCapture, Cap: i, Sub: []*syntax.Regexp{{Op: syntax.OpEmptyMatch}}}
+			all.Sub = append(all.Sub, &syntax.Regexp{Op: syntax.OpConcat, Sub: []*syntax.Regexp{reversed(p.tree), tag}})
+		}
+		return newAutomaton(all, true, len(patterns)*patterns[0].limit)
+	})}
+}
+
+// reversed returns an expression without captures that matches the reverse of each match of re. Assertions are
+// unchanged.
+func reversed(re *syntax.Regexp) *syntax.Regexp {
+	if re.Op == syntax.OpCapture {
+		return reversed(re.Sub[0])
+	}
+	out := &syntax.Regexp{Op: re.Op, Flags: re.Flags &^ syntax.NonGreedy, Rune: slices.Clone(re.Rune), Min: re.Min, Max: re.Max}
+	if re.Op == syntax.OpLiteral {
+		slices.Reverse(out.Rune)
+	}
+	for _, sub := range slices.Backward(re.Sub) {
+		out.Sub = append(out.Sub, reversed(sub))
+	}
+	return out
+}
+
+// findPatterns records the matches of the patterns in g.
+func (s *Scan) findPatterns(text []byte, g *group) {
+	if !s.spend(len(text)) || !slices.ContainsFunc(g.patterns, func(p *pattern) bool { return bytes.Contains(text, p.prefix) }) {
+		return
+	}
+	marks := pass{text: text}
+	marks.run(s, g.backward())
+	for i, p := range g.patterns {
+		for at := marks.starts[i].next(0); at >= 0 && !s.exceeded(); {
+			end := s.matchEnd(text, at, p.forward())
+			s.spans, s.matches = append(s.spans, Span{at, end, "pattern"}), s.matches+1
+			at = marks.starts[i].next(end)
+		}
+	}
+}
+
+// matchEnd returns the end of the match that starts at the offset at.
+func (s *Scan) matchEnd(text []byte, at int, forward *automaton) (end int) {
+	before := rune(edge)
+	if at > 0 {
+		before, _ = utf8.DecodeLastRune(text[:at])
+	}
+	for c := forward.start(s, before); s.spend(1); {
+		r, size := rune(edge), 0
+		if at < len(text) {
+			r, size = utf8.DecodeRune(text[at:])
+		}
+		if state := c.step(r); state != nil {
+			if state.matches != 0 {
+				end = at
+			}
+			if state.threads == "" {
 				break
-			} else if p.fold {
-				r = unicode.ToLower(r)
-			}
-			p.prefix = utf8.AppendRune(p.prefix, r)
-		}
-	}
-	return p
-}
-
-// leadingLiteral returns the literal with which every match of re starts, or nil.
-func leadingLiteral(re *syntax.Regexp) *syntax.Regexp {
-	switch re.Op {
-	case syntax.OpLiteral:
-		return re
-	case syntax.OpCapture, syntax.OpPlus, syntax.OpConcat:
-		for _, sub := range re.Sub {
-			if sub.Op != syntax.OpWordBoundary && sub.Op != syntax.OpBeginLine {
-				return leadingLiteral(sub)
 			}
 		}
+		at += size
 	}
-	return nil
-}
-
-// lower sets s.lowered to text with its ASCII letters in lower case. It leaves s.lowered empty if text
-// has the Kelvin sign or the long s, which also match ASCII letters.
-func (s *Scan) lower(text []byte) {
-	if s.lowered = s.lowered[:0]; bytes.Contains(text, []byte("\u212a")) || bytes.Contains(text, []byte("\u017f")) {
-		return
-	}
-	s.lowered = append(s.lowered, text...)
-	for i, c := range text {
-		if upper&classes[c] != 0 {
-			s.lowered[i] = c | ^toUpper
-		}
-	}
-}
-
-// findPattern records the same matches as FindAllIndex.
-func (s *Scan) findPattern(text []byte, p *pattern) {
-	prefix, searched := p.prefix, text
-	if p.fold && len(s.lowered) == 0 {
-		prefix = nil
-	} else if p.fold {
-		searched = s.lowered
-	}
-	if !s.spend(len(text)) || !bytes.Contains(searched, prefix) {
-		return
-	}
-	if len(text) <= shortText {
-		for _, m := range p.re.FindAllIndex(text, -1) {
-			s.addMatch(m[0], m[1])
-		}
-		return
-	}
-	in := &reader{scan: s}
-	for at := 0; at < len(text) && !s.exceeded(); {
-		i := bytes.Index(searched[at:], prefix)
-		if i < 0 {
-			return
-		}
-		at += i
-		// An attempt at each prefix skips most of the text. If the attempts read far, one pass is faster.
-		v := variant{anchored: len(prefix) > 0 && in.read < len(text), resumes: at > 0}
-		re := p.variants[v]()
-		if re == nil {
-			s.credit = -1
-			return
-		}
-		_, previous := utf8.DecodeLastRune(text[:at])
-		from := at - previous
-		in.text = text[from:]
-		switch m := re.FindReaderIndex(in); {
-		case m != nil:
-			if v.resumes {
-				_, size := utf8.DecodeRune(text[from+m[0]:])
-				m[0] += size
-			}
-			at = from + m[1]
-			s.addMatch(from+m[0], at)
-		case v.anchored:
-			at++
-		default:
-			return
-		}
-	}
-}
-
-func (s *Scan) addMatch(start, end int) {
-	s.spans = append(s.spans, Span{start, end, "pattern"})
-	s.matches++
-}
-
-// A reader is a text that ends early when its Scan exceeds a limit.
-type reader struct {
-	scan *Scan
-	text []byte
-	read int
-}
-
-func (r *reader) ReadRune() (c rune, size int, err error) {
-	if len(r.text) == 0 || !r.scan.spend(1) {
-		return 0, 0, io.EOF
-	}
-	c, size = utf8.DecodeRune(r.text)
-	r.text, r.read = r.text[size:], r.read+size
-	return c, size, nil
+	return end
 }

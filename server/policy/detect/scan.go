@@ -65,10 +65,9 @@ type Scan struct {
 	searched     []byte // the value of before at the last search
 	searchedText bool   // the current string has been searched
 
-	before  []byte // the text before the current string
-	after   []byte // the text after it
-	spans   []Span // matches in the current string
-	lowered []byte // see lower
+	before []byte // the text before the current string
+	after  []byte // the text after it
+	spans  []Span // matches in the current string
 }
 
 var tablesOnce sync.Once
@@ -115,7 +114,7 @@ func (s *Scan) FindBetween(before, text, after []byte) ([]Span, error) {
 // NeedsDecoding reports whether JSON escapes in text can hide a match. The built-in formats contain no
 // quotes, and their detectors understand escapes such as \n.
 func (s *Scan) NeedsDecoding(text []byte) bool {
-	return bytes.IndexByte(text, '\\') >= 0 && (len(s.set.patterns) > 0 || bytes.Contains(text, []byte(`\u`)) || bytes.Contains(text, []byte(`\/`)) ||
+	return bytes.IndexByte(text, '\\') >= 0 && (len(s.set.groups) > 0 || bytes.Contains(text, []byte(`\u`)) || bytes.Contains(text, []byte(`\/`)) ||
 		slices.ContainsFunc(s.credentials, func(c string) bool { return strings.ContainsAny(c, "\"\\\t\r\n") }))
 }
 
@@ -145,11 +144,8 @@ func (s *Scan) search(text []byte) []Span {
 			})
 		}
 	}
-	if slices.ContainsFunc(s.set.patterns, func(p *pattern) bool { return p.fold }) {
-		s.lower(text)
-	}
-	for _, p := range s.set.patterns {
-		s.findPattern(text, p)
+	for _, g := range s.set.groups {
+		s.findPatterns(text, g)
 	}
 	spans := s.spans
 	s.spans = nil
