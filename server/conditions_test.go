@@ -100,3 +100,19 @@ func TestApprovedCallMatchesOnceAndItsReasonIsMasked(t *testing.T) {
 	expectText(t, response(), "ran")
 	expectText(t, n.metrics(t), `mcpraft_guardrail_decisions_total{decision="approve",guardrail="refunds"} 1`)
 }
+
+// This test is not parallel, because it counts the allocations of the process.
+func TestRolesAndGuardrailsDecodeTheArgumentsOnce(t *testing.T) {
+	n := startGuardedNode(t, false, 0)
+	c := n.open(overWebSocket, n.holderOf("*", "size(args.rows) > 0"), nil)
+	arguments := `{"rows":[` + strings.Repeat(`{"id":1},`, 5000) + `{"id":1}]}`
+	cost := func() float64 { return testing.AllocsPerRun(1, func() { c.call("send", arguments) }) }
+	alone := cost()
+	for i := range 3 {
+		n.guardrail(fmt.Sprint("g", i), `{"on":["crm__send"],"when":"args.rows[0].id > 1","action":"block"}`)
+	}
+	if guarded := cost(); guarded > 1.3*alone {
+		t.Errorf("three guardrails raise the allocations of a call from %v to %v", alone, guarded)
+	}
+	n.expectCalls(mcp.ToolsCall, 4)
+}

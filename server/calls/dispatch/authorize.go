@@ -7,6 +7,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/policy/access"
+	"github.com/mcpraft/mcpraft/server/policy/condition"
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 )
 
@@ -31,7 +32,7 @@ func (d *Dispatcher) admit(t *Target, v *catalog.View, hints catalog.Hints, abse
 	case shapeItem:
 		var conflict *mcp.Error
 		t.request, conflict = t.fixed().InsertInto(t.request)
-		act.Args, act.Abridged = t.arguments(), t.call.abridged
+		act.Args, act.Abridged, act.Decoded = t.arguments(), t.call.abridged, &t.call.decoded
 		if d.hides(t.kind, t.server, t.item, nil) {
 			err = exchange.Deny(exchange.DeniedHidden, absent())
 		} else if err = d.authorize(q, act, absent); err == nil && conflict != nil && len(act.Abridged) == 0 {
@@ -60,7 +61,7 @@ func (d *Dispatcher) authorizeChanged(t *Target, request *mcp.Message) error {
 		return nil
 	}
 	act := t.act()
-	act.Args = mcp.Field(request.Params(), "arguments")
+	act.Args, act.Decoded = mcp.Field(request.Params(), "arguments"), &t.call.decoded
 	err := d.authorize(t.of.Request, act, func() error { return noItem(t.kind, t.item) })
 	t.of.Role = act.Role
 	return err
@@ -79,7 +80,7 @@ func (d *Dispatcher) Recheck(q *exchange.Request, t *Target) error {
 	case visibility.Whole(), t.shape == shapeControl:
 	case t.shape == shapeItem:
 		act := t.act()
-		act.Args, act.Abridged, act.Remote = t.arguments(), t.call.abridged, q.Remote
+		act.Args, act.Abridged, act.Remote, act.Decoded = t.arguments(), t.call.abridged, q.Remote, new(condition.Decoded)
 		allowed = visibility.rights.May(act).OK
 	case t.shape == shapeExtension:
 		allowed = d.canUseAll(q, t.server)

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/receipt"
 	"github.com/mcpraft/mcpraft/server/calls/task"
 	"github.com/mcpraft/mcpraft/server/policy/approval"
+	"github.com/mcpraft/mcpraft/server/policy/condition"
 	"github.com/mcpraft/mcpraft/server/policy/guardrail"
 	"github.com/mcpraft/mcpraft/server/policy/ratelimit"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
@@ -57,6 +58,8 @@ type callState struct {
 	history guardrail.History
 
 	inspection *guardrail.Inspection // of the latest request; nil if no guardrail applies
+
+	decoded condition.Decoded // from the authorization of a request to its inspection, but not during a wait for quota
 
 	round round // the current request
 

@@ -113,11 +113,13 @@ func (d *Dispatcher) inspectRequest(ctx context.Context, t *Target) (request *mc
 		return t.request, nil, nil
 	}
 	c := t.call
+	defer c.decoded.Release()
 	inspect := func() (*guardrail.Inspection, error) { return d.inspect(ctx, &c.round.by, t, &c.history) }
 	c.inspection, err = d.untilCurrent(ctx, inspect, func(in *guardrail.Inspection) (err error) {
 		if !t.Started() { // the same request was checked before it was held
 			c.history.Reset()
 		}
+		in.ShareDecoded(&c.decoded)
 		if request, err = in.ChangeRequest(ctx, t.request); err != nil {
 			return exchange.Deny(exchange.DeniedGuardrail, err)
 		}

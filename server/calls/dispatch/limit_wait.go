@@ -29,6 +29,7 @@ var (
 // AwaitQuota waits until the rate limits have counted t. It fails if they reject t, if the call is canceled, or
 // when draining ends. After a success, call Send or Refund.
 func (d *Dispatcher) AwaitQuota(ctx, draining context.Context, t *Target, await upstream.Await) error {
+	t.call.decoded.Release()
 	stopped, stop := context.WithCancel(draining)
 	defer stop()
 	var notOpened error

@@ -102,7 +102,7 @@ func (a *Act) permission() string {
 func (a *Act) itemSet() itemSet { return itemSet{a.On.What, a.On.Server, a.Via} }
 
 func (a *Act) request() condition.Request {
-	return condition.Request{Admin: a.Operation != "", On: a.On, ReadOnly: a.ReadOnly, Destructive: a.Destructive, Args: a.Args, Tool: a.Tool, Remote: a.Remote, Unknown: a.Abridged}
+	return condition.Request{Admin: a.Operation != "", On: a.On, ReadOnly: a.ReadOnly, Destructive: a.Destructive, Args: a.Args, Tool: a.Tool, Remote: a.Remote, Unknown: a.Abridged, Decoded: a.Decoded}
 }
 
 // CheckCondition returns an error if text is not a valid role condition. The empty string means no
@@ -115,6 +115,8 @@ type Facts struct {
 	Args                  []byte // arguments of a tool or prompt, as a JSON object
 	Tool                  []byte // the tool's definition, whose inputSchema declares their types; nil if unknown
 	Remote                string // client IP address
+
+	Decoded *condition.Decoded // see condition.Request
 
 	// Abridged names the arguments of an admitted call that Args does not have in full. A condition that
 	// depends on them allows the call to continue.

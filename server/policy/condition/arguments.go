@@ -1,10 +1,8 @@
 package condition
 
 import (
-	"bytes"
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -13,7 +11,6 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 
 	"github.com/mcpraft/mcpraft/internal/text/strictjson"
-	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
 // maxExact is the smallest integer that shares its float64 representation with another integer.
@@ -89,54 +86,38 @@ type decoder struct {
 	values int
 }
 
-// read decodes the call arguments that the condition uses. It parses them strictly, as untrusted
-// input, so that the upstream cannot interpret them differently.
-func (p *program) read(r *Request, b *budget) (*argument, error) {
-	text := bytes.TrimSpace(r.Args)
-	if len(text) == 0 || string(text) == "null" {
-		text = []byte("{}")
+// count adds decoded values and their steps, and returns an error if either exceeds its limit.
+func (d *decoder) count(values, steps int) error {
+	if d.values += values; d.values > maxValues {
+		return errorf("the arguments that the condition reads have more than %d values", maxValues)
 	}
-	if err := (strictjson.Rules{}).Valid(text); err != nil {
-		return nil, &Error{Reason: "cannot parse the arguments", cause: err}
-	}
-	args, d := new(argument), decoder{budget: b}
-	if text[0] != '{' {
-		return nil, &Error{Reason: "args must be an object", Mistyped: true}
-	}
-	for _, name := range r.Unknown {
-		if args.folded[fold(name)] == nil {
-			args.add(&argument{Val: unknown, parent: args, name: name, index: -1})
-		}
-	}
-	input := mcp.Field(r.Tool, "inputSchema")
-	err := d.object(args, text, newSchema(input, input), func(name string) bool {
-		used := p.anyArg || slices.Contains(p.foldedArgs, fold(name))
-		return used && !slices.Contains(r.Unknown, name)
-	})
-	return args, err
+	return d.spend(steps)
 }
 
-// object decodes the members that include selects into a. include can be nil.
-func (d *decoder) object(a *argument, text []byte, s *schema, include func(name string) bool) error {
-	for m := range strictjson.Members(text) {
-		name, _ := strictjson.Text(m.Name)
-		if include != nil && !include(name) {
-			continue
-		}
-		of, listed := s.member(name, d.budget)
-		member := &argument{parent: a, name: name, index: -1, listed: listed}
-		if other := a.add(member); other != nil {
-			return wrongCase(member, "that of "+other.path())
-		}
-		if err := d.decode(member, m.Value, of); err != nil {
-			return err
-		}
+// member decodes a member of the object a, whose schema is s, and adds it to a.
+func (d *decoder) member(a *argument, name string, text []byte, s *schema) (*argument, error) {
+	of, listed := s.member(name, d.budget)
+	member := &argument{parent: a, name: name, index: -1, listed: listed}
+	if err := a.addUnique(member); err != nil {
+		return nil, err
 	}
+	return member, d.decode(member, text, of)
+}
+
+// setObject sets the value of a from its members.
+func (a *argument) setObject() {
 	entries := make(map[ref.Val]ref.Val, len(a.members))
 	for _, m := range a.members {
 		entries[types.String(m.name)] = m.value()
 	}
 	a.Val = types.NewRefValMap(types.DefaultTypeAdapter, entries)
+}
+
+// addUnique is like add, but returns an error if another member's name differs only in case.
+func (a *argument) addUnique(member *argument) error {
+	if other := a.add(member); other != nil {
+		return wrongCase(member, "that of "+other.path())
+	}
 	return nil
 }
 
@@ -153,17 +134,18 @@ func (a *argument) add(member *argument) (other *argument) {
 // decode sets the value of a. A value that contradicts s becomes an error, which has an effect only if
 // the condition reads it.
 func (d *decoder) decode(a *argument, text []byte, s *schema) error {
-	if d.values++; d.values > maxValues {
-		return errorf("the arguments that the condition reads have more than %d values", maxValues)
-	}
-	if err := d.spend(1); err != nil {
+	if err := d.count(1, 1); err != nil {
 		return err
 	}
 	switch text[0] {
 	case '{':
-		if err := d.object(a, text, s, nil); err != nil {
-			return err
+		for m := range strictjson.Members(text) {
+			name, _ := strictjson.Text(m.Name)
+			if _, err := d.member(a, name, m.Value, s); err != nil {
+				return err
+			}
 		}
+		a.setObject()
 	case '[':
 		var elements []ref.Val
 		for item := range strictjson.Elements(text) {

@@ -38,6 +38,7 @@ type Request struct {
 	Args                  []byte         // arguments of a tool or prompt, as a JSON object
 	Tool                  []byte         // the tool's definition, for its inputSchema; nil if unknown
 	Remote                string         // client IP address
+	Decoded               *Decoded       // shared by the conditions on one message; can be nil
 
 	// Unknown names the arguments of an admitted call whose values were not stored, or holds
 	// AllArguments. A condition that depends on such a value is true: a role continues to allow the

@@ -61,7 +61,10 @@ func (in *Inspection) holdsFor(caller *exchange.Caller, r *Rule, taints []string
 	if c.What == record.PatternServer { // could run any tool
 		on.What = record.PatternTool
 	}
-	yes, err := when.Eval(condition.Request{On: on, ReadOnly: c.ReadOnly, Destructive: c.Destructive, Args: c.Arguments, Tool: c.Tool, Unknown: c.Unknown, Remote: c.Remote})
+	yes, err := when.Eval(condition.Request{
+		On: on, ReadOnly: c.ReadOnly, Destructive: c.Destructive, Args: c.Arguments, Tool: c.Tool, Unknown: c.Unknown, Remote: c.Remote,
+		Decoded: cmp.Or(in.shared, &in.decoded),
+	})
 	if err == nil {
 		return yes, nil
 	}

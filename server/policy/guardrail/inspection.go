@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/policy/condition"
 )
 
 // An Inspection applies the guardrails in scope to one message. Use a new Inspection for each message
@@ -21,6 +22,9 @@ type Inspection struct {
 	call  Call    // its Arguments follow the changes to a request
 	rules []*Rule // sorted by stage
 	trial *trial  // nil for a real call
+
+	decoded condition.Decoded  // until the end of apply
+	shared  *condition.Decoded // see ShareDecoded
 
 	taints        []string         // nil until they are read
 	inherited     *Rule            // the last rule whose condition was true only for a creator
@@ -60,6 +64,10 @@ func (s *Set) Inspect(c Call) *Inspection {
 	}
 	return &Inspection{g: s.g, call: c, rules: rules}
 }
+
+// ShareDecoded makes the conditions of the guardrails use d, so that they share the decoded arguments with
+// the conditions of roles. The caller releases d.
+func (in *Inspection) ShareDecoded(d *condition.Decoded) { in.shared = d }
 
 // ChangeRequest applies the guardrails that can change a request, and returns the request to send.
 // It returns m itself if nothing changed. The error of this and the following methods is a *Blocked.
@@ -117,6 +125,7 @@ func (in *Inspection) Reply(ctx context.Context, method string, m *mcp.Message) 
 
 // apply runs the rules in the stages from first to last on m.
 func (in *Inspection) apply(ctx context.Context, m *mcp.Message, k kind, method string, first, last stage) (*mcp.Message, error) {
+	defer in.decoded.Release()
 	p := payloadOf(m, k, method)
 	err := in.runStages(ctx, &p, first, last)
 	if k == kindRequest { // the modern era sends replies in the retry of the request
