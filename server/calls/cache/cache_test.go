@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"math"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -490,6 +491,28 @@ func TestNumbersAreThoseOfWhatHappened(t *testing.T) {
 		}
 		if !maps.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
+		}
+	})
+}
+
+func TestAHitCopiesThePayloadOnceAndHasASummary(t *testing.T) {
+	payload := strings.Repeat("x", 200_000)
+	inWorld(t, func(t *testing.T, w *world) {
+		w.rules(searches)
+		n, r := w.start("n1", inMemoryOnly), search("alice", 1)
+		n.wants("", r, `{"content":[{"type":"text","text":"`+payload+`"}],"structuredContent":{"text":"`+payload+`"}}`)
+		for _, id := range []mcp.ID{"8", mcp.TextID("0199d5c2-6a5e-7c1b-9d3f-2b8e4f6a7c90")} {
+			r.Message = r.Message.WithID(id)
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			hit, _ := n.Consider(r).Question.Find(t.Context(), nil)
+			runtime.ReadMemStats(&after)
+			if allocated := after.TotalAlloc - before.TotalAlloc; allocated > uint64(3*len(payload)) || len(hit.ResultSummary()) > 200 {
+				t.Errorf("the hit allocated %d bytes, and has a summary of %d", allocated, len(hit.ResultSummary()))
+			}
+			if m, err := mcp.Parse(hit.Bytes(), mcp.Inbound); err != nil || m.ID() != id || levelOf(m) != "memory" || bytes.Count(m.Result(), []byte(payload)) != 2 {
+				t.Errorf("the hit is %.100s, %v", hit.Bytes(), err)
+			}
 		}
 	})
 }

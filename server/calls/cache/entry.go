@@ -38,8 +38,23 @@ func (h *head) unexpired(now time.Time) bool {
 // An entry is a cached result. It is immutable.
 type entry struct {
 	head
-	latency time.Duration // upstream response time
-	result  []byte
+	latency  time.Duration // upstream response time
+	result   []byte        // a part of response
+	response *mcp.Message  // with paddingID
+	declared time.Duration // the declaredTTL of result
+}
+
+// paddingID is longer than the IDs that clients usually choose, so that those can replace it in place.
+const paddingID = mcp.ID(`"................................................"`)
+
+// setResult stores a copy of result. It parses the copy, so that no hit has to scan the payload.
+func (e *entry) setResult(result []byte) error {
+	m, err := mcp.Parse(mcp.Answer(paddingID, result).Bytes(), mcp.Limits{Bytes: 2 * MaxResult, Depth: mcp.FromUpstream.Depth + 1})
+	if err != nil {
+		return fault.New(fault.Integrity, "a cached result is not a JSON object: %v", err)
+	}
+	e.response, e.result, e.declared = m, m.Result(), declaredTTL(m.ResultSummary())
+	return nil
 }
 
 // stored is the serialized form of an entry, before sealing (docs/format/cache.md).
@@ -70,28 +85,25 @@ func decodeEntry(data []byte) (*entry, error) {
 	if e.ttl > record.MaxCacheTTL || e.latency > time.Hour || len(s.Stamp) > maxOrigins || len(s.Result) > MaxResult {
 		return nil, fault.New(fault.Integrity, "a cached result exceeds a limit")
 	}
-	if _, err := mcp.ParseObject(s.Result); err != nil {
-		return nil, fault.New(fault.Integrity, "a cached result is not a JSON object: %w", err)
+	if err := e.setResult(s.Result); err != nil {
+		return nil, err
 	}
-	e.result = bytes.TrimSpace(s.Result)
 	return e, nil
 }
 
-// clientResult returns the result for the client. It adds cache metadata and subtracts the age from
+// responseTo returns the response for the client. It adds cache metadata and subtracts the age from
 // ttlMs, so that the client's own cache does not extend the lifetime.
-func (e *entry) clientResult(method string, from levelID, now time.Time) []byte {
+func (e *entry) responseTo(request *mcp.Message, from levelID, now time.Time) *mcp.Message {
 	age := max(0, e.age(now))
-	result := e.result
-	if mcp.CacheHints(method) {
-		if ttl := declaredTTL(result); ttl > 0 {
-			result = mcp.WithField(result, strconv.AppendInt(nil, max(0, ttl-age).Milliseconds(), 10), "ttlMs")
-		}
+	result := e.response.ResultSummary()
+	if e.declared > 0 && mcp.CacheHints(request.Method()) {
+		result = mcp.WithField(result, strconv.AppendInt(nil, max(0, e.declared-age).Milliseconds(), 10), "ttlMs")
 	}
 	about := append(make([]byte, 0, 64), `{"age_ms":`...)
 	about = strconv.AppendInt(about, age.Milliseconds(), 10)
 	about = append(append(append(about, `,"level":"`...), from.String()...), `","saved_ms":`...)
 	about = append(strconv.AppendInt(about, e.latency.Milliseconds(), 10), '}')
-	return mcp.WithField(result, about, "_meta", MetaCache)
+	return e.response.WithResultSummary(mcp.WithField(result, about, "_meta", MetaCache)).TakeID(request.ID()) // of the copy
 }
 
 // declaredTTL returns the ttlMs of a result, capped at record.MaxCacheTTL. It returns 0 unless

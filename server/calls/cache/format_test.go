@@ -143,7 +143,7 @@ func FuzzEntry(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if shown := e.clientResult(mcp.ResourcesRead, inRedis, time.Now()); !json.Valid(shown) || mcp.Meta(shown, MetaCache) == nil {
+		if shown := e.responseTo(mcp.Request("1", mcp.ResourcesRead, nil), inRedis, time.Now()).Result(); !json.Valid(shown) || mcp.Meta(shown, MetaCache) == nil {
 			t.Errorf("it is shown as %s", shown)
 		}
 		encoded, err := e.encode()

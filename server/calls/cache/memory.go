@@ -7,8 +7,8 @@ import (
 	"github.com/maypok86/otter/v2"
 )
 
-// entryOverhead is the approximate memory use of an entry, excluding its result.
-const entryOverhead = 320
+// entryOverhead is the approximate memory use of an entry, excluding the text of its response.
+const entryOverhead = 576
 
 // syncExecutor is an otter executor that runs maintenance synchronously, so that otter starts no
 // goroutines.
@@ -32,7 +32,9 @@ func newMemory(bytes int64, maxSize int) *memory {
 	unit := share/(1<<30) + 1 // weights are 32-bit
 	return &memory{otter.Must(&otter.Options[key, *entry]{
 		MaximumWeight: uint64(min(bytes/unit, share/unit*int64(cmp.Or(maxSize, DefaultMaxSize)))), Executor: syncExecutor,
-		Weigher: func(_ key, e *entry) uint32 { return uint32(max(share, int64(cap(e.result)+entryOverhead)) / unit) },
+		Weigher: func(_ key, e *entry) uint32 {
+			return uint32(max(share, int64(cap(e.response.Bytes())+entryOverhead)) / unit)
+		},
 	})}
 }
 

@@ -1,7 +1,6 @@
 package cache
 
 import (
-	"bytes"
 	"context"
 	"sync/atomic"
 	"time"
@@ -168,7 +167,7 @@ func (q *Question) Find(ctx context.Context, wait func() (context.Context, error
 		if e != nil {
 			q.plan.server.counts[from].hit(e)
 			trace.Of(ctx).Event("is answered from the cache", trace.Cache, from.String())
-			return mcp.Answer(q.r.Message.ID(), e.clientResult(q.r.Message.Method(), from, time.Now())), nil
+			return e.responseTo(q.r.Message, from, time.Now()), nil
 		}
 	}
 	q.sent = time.Now()
@@ -250,7 +249,7 @@ func (q *Question) Done(ctx context.Context, answer *mcp.Message) {
 	if q.sent.IsZero() || answer == nil || q.askedClient.Load() {
 		return
 	}
-	ttl, public := q.cachePolicy(answer.Result())
+	ttl, public := q.cachePolicy(answer.ResultSummary())
 	if ttl == 0 || !final(answer) {
 		return
 	}
@@ -263,7 +262,10 @@ func (q *Question) Done(ctx context.Context, answer *mcp.Message) {
 	now := time.Now()
 	e := &entry{
 		head:    head{receivedAt: now, ttl: ttl, stamp: q.stamp, tags: q.tags, plan: q.plan},
-		latency: now.Sub(q.sent), result: bytes.Clone(answer.Result()), // the result can alias a larger buffer
+		latency: now.Sub(q.sent),
+	}
+	if e.setResult(answer.Result()) != nil {
+		return
 	}
 	if !q.c.invalidations.isValid(e.stamp, e.tags) {
 		q.releaseWaiters(k, e) // the waiters' requests also predate the invalidation
