@@ -186,7 +186,7 @@ func (w *sessionCall) do(note func(context.Context) error) (*mcp.Message, error)
 	if w.to.Request().Method() == mcp.ToolsList && answer.Err() == nil {
 		answer = answer.WithResult(taskListingOf(w.live).convert(answer.Result()))
 	}
-	return forLegacy(w.q, w.to.Request(), w.path, traceToolError(w.q, answer)), nil
+	return w.r.forLegacy(w.q, w.to.Request(), w.path, traceToolError(w.q, answer)), nil
 }
 
 // ended returns the reason why a call ended. It replaces a timeout error with the context's cause,

@@ -142,7 +142,7 @@ func (r *Router) resume(q *exchange.Request, l *session.Live, call *session.Call
 		return nil, err
 	}
 	request := cmp.Or(to.Request(), mcp.Request(call.Request(), mcp.MethodOf(answer.Result()), nil))
-	return forLegacy(q, request, path, traceToolError(q, answer)), nil
+	return r.forLegacy(q, request, path, traceToolError(q, answer)), nil
 }
 
 // resumeStream reads the rest of a call from the stream of its upstream. The response has the given ID.

@@ -91,7 +91,7 @@ func (c *modernCall) respondWithoutLogin(err error) exchange.Answer {
 		answer = mcp.Answer(m.ID(), mcp.InputRequired([]mcp.InputRequest{ask}, ""))
 		c.reportNotSent(err)
 	}
-	return exchange.Answer{Message: forModern(c.q, m, c.r.listedProfile(c.to.Server(), err), can, answer)}
+	return exchange.Answer{Message: c.r.forModern(c.q, m, c.r.listedProfile(c.to.Server(), err), can, answer)}
 }
 
 // withoutLogin responds in place of the upstream to a request that failed with the login error err.

@@ -84,7 +84,7 @@ func (c *modernCall) relay() (_ exchange.Answer, err error) {
 	case (c.tasks || continued) && mcp.ResultType(answer.ResultSummary()) == mcp.ResultTask:
 		return exchange.Answer{Message: answer.WithResult(completed(m.Method(), answer.Result(), c.profile.serverInfo))}, nil
 	}
-	answer = forModern(q, m.Message, c.profile, c.can, answer)
+	answer = r.forModern(q, m.Message, c.profile, c.can, answer)
 	if answer.Err() == nil {
 		answer = answer.WithResultSummary(r.personal(q, c.profile.personal, answer.ResultSummary()))
 	}

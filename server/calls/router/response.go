@@ -13,12 +13,12 @@ import (
 
 // forModern converts an upstream's response to m for a modern client. It adds whatever is missing,
 // based on the content of the response and not on the upstream's era.
-func forModern(q *exchange.Request, m *mcp.Message, p *profile, caps mcp.ClientCapabilities, answer *mcp.Message) *mcp.Message {
+func (r *Router) forModern(q *exchange.Request, m *mcp.Message, p *profile, caps mcp.ClientCapabilities, answer *mcp.Message) *mcp.Message {
 	if e := answer.Err(); e != nil {
 		return errorForModern(q, m, caps, answer)
 	}
 	result := withoutNulls(m.Method(), answer.ResultSummary(), true)
-	result = sanitizedList(m.Method(), result, p.modern())
+	result = r.sanitized.apply(m.Method(), result, p.modern())
 	if m.Method() == mcp.ToolsList {
 		result = withoutBadHeaders(tasksOmitted.convert(result))
 	}
@@ -36,12 +36,12 @@ func (r *Router) personal(q *exchange.Request, perUser bool, result []byte) []by
 
 // forLegacy converts an upstream's response to m to the protocol version of a legacy client, and
 // removes modern-only members.
-func forLegacy(q *exchange.Request, m *mcp.Message, path eras, answer *mcp.Message) *mcp.Message {
+func (r *Router) forLegacy(q *exchange.Request, m *mcp.Message, path eras, answer *mcp.Message) *mcp.Message {
 	if answer.Err() != nil {
 		return errorForLegacy(q, m, path, answer)
 	}
 	result := withoutNulls(m.Method(), answer.ResultSummary(), false)
-	result = sanitizedList(m.Method(), result, path.upstream.Modern())
+	result = r.sanitized.apply(m.Method(), result, path.upstream.Modern())
 	if path.differ() {
 		result = mcp.WithoutProtocolMeta(mcp.WithoutField(result, "resultType"))
 	}

@@ -25,6 +25,7 @@ func FuzzSummary(f *testing.F) {
 		if err != nil || parsed.Kind() != mcp.KindResult {
 			return
 		}
+		r := &Router{sanitized: newSanitizedLists()}
 		whole := mcp.Answer("1", parsed.Result()) // has no summary
 		if summary := parsed.ResultSummary(); isModern(summary) != isModern(whole.Result()) || mcp.ResultType(summary) != mcp.ResultType(whole.Result()) {
 			t.Errorf("%s and its summary %s differ in type", result, summary)
@@ -35,10 +36,10 @@ func FuzzSummary(f *testing.F) {
 				for _, upstream := range mcp.Versions() {
 					translate := func(answer *mcp.Message) []byte {
 						if !client.Modern() {
-							return forLegacy(q, m, eras{client, upstream, false}, answer).Result()
+							return r.forLegacy(q, m, eras{client, upstream, false}, answer).Result()
 						}
 						p := &profile{version: upstream, serverInfo: []byte(`{"name":"files"}`)}
-						return forModern(q, m, p, mcp.ClientCapabilities{}, answer).Result()
+						return r.forModern(q, m, p, mcp.ClientCapabilities{}, answer).Result()
 					}
 					if got, want := translate(parsed), translate(whole); !bytes.Equal(got, want) {
 						t.Fatalf("%s from %s to %s: %s became %s, want %s", method, upstream, client, result, got, want)

@@ -332,7 +332,7 @@ func (p *polledTask) legacyResponse(ctx context.Context, m *exchange.Message, l 
 	if e := answer.Err(); e != nil && e.Code == mcp.CodeURLElicitation {
 		return answer
 	}
-	answer = forLegacy(p.q, mcp.Request(m.ID(), mcp.ToolsCall, nil), eras{client: l.Version(), upstream: mcp.V20260728}, answer)
+	answer = p.r.forLegacy(p.q, mcp.Request(m.ID(), mcp.ToolsCall, nil), eras{client: l.Version(), upstream: mcp.V20260728}, answer)
 	if answer.Err() != nil {
 		return answer
 	}
