@@ -222,3 +222,30 @@ func TestCanITakesAGroupAsRulesNameIt(t *testing.T) {
 		}
 	}
 }
+
+func TestWhoCanReadsOnlyTheRolesThatTokensHold(t *testing.T) {
+	client := rulesClient(t, newFixture(t, solo.New(t)))
+	for i := range 50 {
+		spec := adminapi.TokenSpec{Name: fmt.Sprint("app", i), Roles: []adminapi.HeldRole{{Role: "user", On: []string{"server/files"}}}}
+		if _, _, err := client.CreateToken(t.Context(), &adminapi.CreateTokenRequest{TokenSpec: spec}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cost := func() float64 {
+		return testing.AllocsPerRun(1, func() {
+			if _, _, err := client.Who(t.Context(), &adminapi.WhoRequest{Permission: "tools.call", On: "server/crm"}); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	few, change := cost(), adminapi.AccessChange{}
+	for i := range 100 {
+		change.Roles = append(change.Roles, adminapi.RoleSpec{Name: fmt.Sprint("role", i), Permissions: []string{"tools.call"}, Resources: []string{"server/crm"}})
+	}
+	if _, _, err := client.ChangeAccess(t.Context(), &adminapi.ChangeAccessRequest{AccessChange: change}); err != nil {
+		t.Fatal(err)
+	}
+	if many := cost(); many > 1.5*few {
+		t.Errorf("100 unused roles raise the allocations from %v to %v", few, many)
+	}
+}

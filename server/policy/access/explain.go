@@ -39,6 +39,15 @@ const (
 // Explain returns the reason why c is or is not allowed to perform act, regardless of the access
 // mode.
 func (p *Policy) Explain(c *exchange.Caller, act *Act) Explanation {
+	e := p.ExplainHeld(c, act)
+	if !e.OK && e.Why != Blocked {
+		e.Nearest = p.Nearest(act, func(string) bool { return true })
+	}
+	return e
+}
+
+// ExplainHeld is like Explain, but reads only the roles that c holds, and so omits Nearest.
+func (p *Policy) ExplainHeld(c *exchange.Caller, act *Act) Explanation {
 	if b := p.Blocked(c); b != nil {
 		return Explanation{Why: Blocked, Block: b}
 	}
@@ -71,7 +80,6 @@ func (p *Policy) explainRoles(roles iter.Seq2[heldRole, *record.Grant], act *Act
 			nearest = e
 		}
 	}
-	nearest.Nearest = p.Nearest(act, func(string) bool { return true })
 	return nearest
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -435,7 +436,7 @@ func (q *permissionQuery) describe(who string, c *exchange.Caller, e *access.Exp
 	case access.TakenAway:
 		return fmt.Sprintf("%s, excludes %s with the pattern %s", role, what, e.Pattern)
 	}
-	if via := q.throughVirtual(c); via != "" {
+	if via := q.throughVirtual(c, q.atVirtuals); via != "" {
 		return fmt.Sprintf("%s can use %s only through the virtual server %s, at %s/servers/%s/mcp", who, q.act.On, via, q.prefix, via)
 	} else if e.Why == access.Elsewhere {
 		return fmt.Sprintf("%s, does not cover %s", role, q.act.On)
@@ -455,10 +456,10 @@ func (q *permissionQuery) permission() string {
 }
 
 // throughVirtual returns a virtual server through which c is allowed the otherwise denied action,
-// or "".
-func (q *permissionQuery) throughVirtual(c *exchange.Caller) string {
-	for act := range q.atVirtuals {
-		if q.policy.Explain(c, act).OK {
+// or "". acts are those of atVirtuals.
+func (q *permissionQuery) throughVirtual(c *exchange.Caller, acts iter.Seq[*access.Act]) string {
+	for act := range acts {
+		if q.policy.ExplainHeld(c, act).OK {
 			return act.Via
 		}
 	}
@@ -525,7 +526,7 @@ func (q *permissionQuery) next(who string, c *exchange.Caller, e *access.Explana
 func (q *permissionQuery) nextForUser(who string, token exchange.Caller, e *access.Explanation) []string {
 	list := q.next(record.UserOf(token.Principal).String(), token.TokenUser(), e)
 	token.Limited = false
-	own := q.policy.Explain(&token, q.act)
+	own := q.policy.ExplainHeld(&token, q.act)
 	if own.OK {
 		return list
 	}
@@ -574,10 +575,10 @@ func (h *Handlers) who(ctx context.Context, c *operation.Call, r *adminapi.WhoRe
 			if c.Roles = []record.HeldRole{h}; t.Limited {
 				c.Inherited = []exchange.Caller{*holder.TokenUser()}
 			}
-			e := q.policy.Explain(&c, q.act)
+			e := q.policy.ExplainHeld(&c, q.act)
 			allowed := e.OK || e.Why == access.NotSo
-			if !allowed && q.act.Via == "" {
-				via := q.throughVirtual(&c)
+			if !allowed {
+				via := q.throughVirtual(&c, slices.Values(acts[1:]))
 				allowed, h.On = via != "", []string{"server/" + via}
 			}
 			if allowed {

@@ -43,7 +43,7 @@ func (h *Handlers) verdict(q *permissionQuery, id *identity, guardrails *guardra
 		if v = h.denied(q, id, listed); q.rejected != "" || q.act.Via != "" || !q.known {
 			return v, nil
 		}
-		if via := q.throughVirtual(&id.caller); via != "" {
+		if via := q.throughVirtual(&id.caller, q.atVirtuals); via != "" {
 			there, err := h.verdict(q.forTool(on, via), id, guardrails)
 			if there.Callable {
 				v.State = adminapi.ToolVirtualOnly
@@ -62,7 +62,7 @@ func (h *Handlers) verdict(q *permissionQuery, id *identity, guardrails *guardra
 		}
 	}
 	if !roles.Allowed {
-		e := q.policy.Explain(&id.caller, q.act)
+		e := q.policy.ExplainHeld(&id.caller, q.act)
 		obstacle(adminapi.ToolConditional, true, "", "a role allows only some calls: %s", cmp.Or(q.policy.When(e.Role), "it has a condition"))
 	}
 	if name := h.Limits.Forbids(&ratelimit.Call{Caller: &id.caller, On: on, Via: q.act.Via}); name != "" {
