@@ -59,6 +59,7 @@ type Limits struct {
 	startedAt  time.Time
 	plans      atomic.Pointer[plans]
 	wake       chan struct{} // capacity 1; signals that the limits changed
+	urgent     chan struct{} // capacity 1; see hurry
 	loaded     chan struct{} // closed after the first successful load
 	loading    sync.Mutex    // prevents older limits from replacing newer ones
 	persisting chan struct{} // capacity 1; prevents older usage from replacing newer usage
@@ -66,6 +67,7 @@ type Limits struct {
 
 	mu       sync.Mutex // guards the fields below
 	m        machine
+	resting  bool // Run waits longer than tickEvery
 	links    map[string]*link
 	incoming map[string]stream // latest incoming stream, by node
 	full     time.Time         // when "too many counts" was last logged
@@ -79,7 +81,7 @@ func New(node Node, listedName record.NameLookup, c Config) *Limits {
 	l := &Limits{
 		node: node, listed: listedName,
 		c: c, log: cmp.Or(c.Logger, slog.New(slog.DiscardHandler)), metrics: newMetrics(c.Registerer), startedAt: time.Now(),
-		wake: make(chan struct{}, 1), loaded: make(chan struct{}), persisting: make(chan struct{}, 1),
+		wake: make(chan struct{}, 1), urgent: make(chan struct{}, 1), loaded: make(chan struct{}), persisting: make(chan struct{}, 1),
 		links: make(map[string]*link), incoming: make(map[string]stream),
 	}
 	l.m = machine{self: c.Self, serial: rand.Uint64() >> 1, queues: make(map[string]queue), send: l.send, log: func(what string, args ...any) { l.log.Warn(what, args...) }}
@@ -117,13 +119,13 @@ func (l *Limits) Run(ctx context.Context) error {
 	tick := time.NewTicker(tickEvery)
 	defer tick.Stop()
 	var looked, reread, last time.Time
-	idle := false
 	l.changed([]fsm.Change{{Kind: fsm.ChangedAll}}) // also after a restart, which can have interrupted a load
 	for {
 		read := false
 		select {
 		case <-l.wake:
 			read = true
+		case <-l.urgent:
 		case <-tick.C:
 			read = !reread.IsZero() && time.Since(reread) > rereadAfter
 		case <-ctx.Done():
@@ -137,22 +139,20 @@ func (l *Limits) Run(ctx context.Context) error {
 				reread = time.Now()
 			}
 		}
-		if time.Since(looked) > memberPollInterval {
+		if time.Since(looked) > memberPollInterval-tickEvery { // the previous tick can have been late
 			looked = time.Now()
 			l.maintainLinks(sending, &all)
 		}
-		now := false
+		var next time.Duration
 		l.at(func(m *machine) {
 			m.tick(time.Since(last))
-			now = len(m.rules) == 0 && len(m.counts.list) == 0 && len(m.leases.list) == 0
+			next = m.nextTick()
+			l.resting = next > tickEvery
 		})
-		last = time.Now()
-		if now { // tick slowly while there are no limits
-			tick.Reset(aligned.Next(memberPollInterval))
-		} else if idle {
-			tick.Reset(tickEvery)
+		if last = time.Now(); next == sweepPeriod { // together with the other idle work of the process
+			next = aligned.Next(next)
 		}
-		idle = now
+		tick.Reset(next)
 	}
 }
 
@@ -191,6 +191,15 @@ func (l *Limits) at(do func(m *machine)) {
 	defer l.mu.Unlock()
 	l.settime()
 	do(&l.m)
+	l.hurry()
+}
+
+// hurry wakes Run if it rests while the machine is urgent. l.mu must be held.
+func (l *Limits) hurry() {
+	if l.resting && l.m.isUrgent() {
+		l.resting = false
+		wait.Wake(l.urgent)
+	}
 }
 
 func (l *Limits) settime() {
@@ -295,6 +304,7 @@ func (l *Limits) take(ctx context.Context, c *Call, w *waiter) (*Taken, error) {
 	if !l.m.take(&t.t) {
 		ended := make(chan struct{})
 		t.t.wake = func() { close(ended) }
+		l.hurry()
 		l.mu.Unlock()
 		waiting := trace.Wait(ctx, "the leader's count of a limit")
 		_ = wait.For(ctx, ended)

@@ -25,6 +25,7 @@ const (
 	joinWait         = 50 * time.Millisecond  // how long a new leader waits for nodes beyond a majority
 	retryEvery       = 250 * time.Millisecond
 	sweepPeriod      = time.Second // time for one full sweep of each table
+	maxSwept         = 10_000      // entries for one tick, which holds the lock
 )
 
 // A machine is one node's state machine for the quota leasing protocol. It is deterministic and
@@ -188,7 +189,27 @@ func (m *machine) storeCopy(msg *message) {
 	}
 }
 
-// tick handles timeouts and eviction. It is called every few tens of milliseconds.
+// isUrgent reports whether a timeout can be due within milliseconds: a call or a recall waits, or the leader
+// waits for a node.
+func (m *machine) isUrgent() bool {
+	l := m.lead
+	return len(m.waiting) > 0 || l != nil && (len(l.calls) > 0 || len(m.rules) > 0 && (!l.ready ||
+		slices.ContainsFunc(m.members, func(node string) bool { return l.peers[node] == nil || !l.peers[node].joined })))
+}
+
+// nextTick returns how long tick can wait, unless the machine becomes urgent in the meantime.
+func (m *machine) nextTick() time.Duration {
+	if m.isUrgent() {
+		return tickEvery
+	}
+	sweeps := 1 + (len(m.counts.list)+len(m.leases.list))/maxSwept
+	if len(m.leases.list) > 0 { // a late sweep must still return a lease within returnGrace
+		sweeps = max(sweeps, 4)
+	}
+	return max(sweepPeriod/time.Duration(sweeps), tickEvery)
+}
+
+// tick handles timeouts and eviction. See nextTick for when to call it.
 func (m *machine) tick(since time.Duration) {
 	for len(m.waiting) > 0 {
 		w := m.waiting[0]
