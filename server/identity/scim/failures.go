@@ -36,6 +36,9 @@ func (s *Server) Changed(changes []fsm.Change) {
 	}) {
 		s.successes.Add(1)
 	}
+	for _, d := range s.directories {
+		d.addresses.changed(d.ID, changes)
+	}
 }
 
 // recordOutcome logs a failed request, and stores a failed change. Anyone can send a request with a wrong token,

@@ -132,21 +132,23 @@ func extractValueFilters(text string) (rest string, inner []filter.Expression, o
 // equalities returns the string that each attribute must equal for c to match.
 func (c condition) equalities() map[string]string {
 	found := make(map[string]string)
-	var visit func(filter.Expression)
-	visit = func(e filter.Expression) {
+	var visit func(e filter.Expression, parent string)
+	visit = func(e filter.Expression, parent string) {
 		switch e := e.(type) {
 		case *filter.LogicalExpression:
 			if e.Operator == filter.AND {
-				visit(e.Left)
-				visit(e.Right)
+				visit(e.Left, parent)
+				visit(e.Right, parent)
 			}
+		case *filter.ValuePath:
+			visit(e.ValueFilter, e.AttributePath.AttributeName+".")
 		case *filter.AttributeExpression:
 			if s, ok := c.literals.of(e).(string); ok && e.Operator == filter.EQ {
-				found[e.AttributePath.String()] = s
+				found[parent+e.AttributePath.String()] = s
 			}
 		}
 	}
-	visit(c.expression)
+	visit(c.expression, "")
 	return found
 }
 

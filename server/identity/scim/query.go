@@ -294,7 +294,7 @@ func (q *request) candidates(v *fsm.View, t *resourceType, c condition) (iter.Se
 		id, _ := record.ParseID(text) // no resource has the zero ID
 		return rendered(only(t.load(q, v, id)), func(o object) object { return o }), nil
 	}
-	for _, attribute := range []string{"externalid", "username", "displayname"} {
+	for _, attribute := range []string{"externalid", "username", "emails", "emails.value", "displayname"} {
 		if value, ok := equal[attribute]; ok {
 			if list := t.lookup(q, v, attribute, value); list != nil {
 				return list, nil

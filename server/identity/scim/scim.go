@@ -93,6 +93,7 @@ type directory struct {
 
 	users, groups        limits
 	scans, deactivations slots
+	addresses            addressIndex
 
 	recording  atomic.Bool // a request is committing the time of the last request
 	unreadable rate.Sometimes

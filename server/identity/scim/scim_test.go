@@ -63,6 +63,7 @@ func newWorld(t testing.TB) *world {
 	entra := corp
 	entra.Name, entra.ID, entra.Entra, entra.SharedGroupNames = "entra", "entra", true, true
 	w.server = New(w, Config{Issuers: []Issuer{corp, entra}, PublicURL: "https://gw.example", Logger: slog.New(slog.NewTextHandler(&w.log, nil))})
+	w.Watch(w.server.Changed)
 	return w
 }
 

@@ -239,6 +239,8 @@ func lookupUsers(q *request, v *fsm.View, attribute, value string) iter.Seq2[obj
 		return rendered(only(v.DirectoryUserByLogin(0, q.ID, value)), q.renderUser)
 	case "externalid":
 		return rendered(only(v.DirectoryUser(0, record.Principal{Issuer: q.ID, Subject: value})), q.renderUser)
+	case "emails", "emails.value":
+		return rendered(q.usersByAddress(v, value), q.renderUser)
 	case "displayname":
 		if value != "" {
 			return rendered(v.DirectoryUsersByName(0, q.ID, value), q.renderUser)
