@@ -26,6 +26,8 @@ type Gateway struct {
 	Only   exchange.Selection
 
 	Public string // the cluster's public URL, if it is configured and the user named no MCP address
+
+	needed exchange.Selection // like Only, but optional
 }
 
 // ProbeTimeout is the default timeout for probing an upstream. It exceeds the time that the gateway
@@ -111,6 +113,14 @@ func CompareBool(a, b bool) int {
 // Open starts a session with an upstream or virtual server, or with all upstreams if alias is "".
 // The caller must close the client.
 func (g *Gateway) Open(ctx context.Context, alias string, c mcpclient.Config) (*mcpclient.Client, mcpclient.Server, error) {
+	if g.needed != "" && g.Only == "" {
+		narrow := *g
+		narrow.Only = g.needed
+		client, server, err := narrow.Open(ctx, alias, c)
+		if kind := fault.Of(err); kind != fault.NotFound && kind != fault.Forbidden { // an older node or a proxy rejects the path
+			return client, server, err
+		}
+	}
 	if err := g.Target.CheckMCPURLs(ctx, g.Target.MCP...); err != nil {
 		return nil, mcpclient.Server{}, err
 	}

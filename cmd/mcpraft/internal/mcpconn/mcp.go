@@ -3,6 +3,7 @@ package mcpconn
 import (
 	"bufio"
 	"context"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/calls/router"
 )
@@ -48,7 +50,7 @@ type Match struct {
 // name, because the server gives the best error for a bad name.
 func (g *Gateway) WithNamed(ctx context.Context, c mcpclient.Config, method, member, name string, f func(context.Context, Match) error) error {
 	listed := false
-	err := g.WithSession(ctx, "", c, func(ctx context.Context, client *mcpclient.Client) error {
+	err := g.needing(selectionOf(method, name)).WithSession(ctx, "", c, func(ctx context.Context, client *mcpclient.Client) error {
 		item, err := FindItem(ctx, client, method, member, name)
 		if item == nil {
 			return err
@@ -66,6 +68,29 @@ func (g *Gateway) WithNamed(ctx context.Context, c mcpclient.Config, method, mem
 	return g.WithSession(ctx, alias, c, func(ctx context.Context, client *mcpclient.Client) error {
 		return f(ctx, Match{client, alias, own, nil})
 	})
+}
+
+// plainTool matches a name that a URL and a selection can contain as it is.
+var plainTool = regexp.MustCompile(`^[\w.-]+$`)
+
+// selectionOf returns the smallest selection whose list has the named item, or "" if name has no server. A selection
+// cannot name a prompt.
+func selectionOf(method, name string) exchange.Selection {
+	alias, _, _ := strings.Cut(name, "__")
+	switch tool := exchange.Selection(name); {
+	case record.ValidAlias(alias) != nil:
+		return ""
+	case method == mcp.ToolsList && plainTool.MatchString(name) && tool.Check() == nil:
+		return tool
+	}
+	return exchange.Selection(alias)
+}
+
+// needing returns a gateway whose aggregate endpoint can omit everything outside a selection.
+func (g *Gateway) needing(s exchange.Selection) *Gateway {
+	narrow := *g
+	narrow.needed = s
+	return &narrow
 }
 
 // FindItem returns the list item with the given name, or nil.
@@ -141,10 +166,14 @@ func ShowNamed[T any](ctx context.Context, g *Gateway, args []string, method, me
 	for _, u := range upstreams {
 		has[u.Alias] = false
 	}
+	var needed exchange.Selection
+	if len(args) == 1 && alone == "" {
+		needed = exchange.Selection(args[0])
+	}
 	list := []T{} // non-nil, to encode as []
 	said := ""    // the endpoint's instructions
 	err = g.Within(ctx, alone, func(ctx context.Context) error {
-		c, server, err := g.Open(ctx, alone, mcpclient.Config{})
+		c, server, err := g.needing(needed).Open(ctx, alone, mcpclient.Config{})
 		if err != nil {
 			return err
 		}
