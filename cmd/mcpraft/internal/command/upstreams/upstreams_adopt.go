@@ -38,7 +38,7 @@ func Resolve(a *cli.App, path string, text []byte) (resolved []workspace.Expansi
 		var i imported
 		from := r.from
 		from.Folder = cmp.Or(s.Project, from.Folder)
-		x, _ := r.resolve(from, s, &i) // the reason includes the error
+		x, _ := r.resolve(from, s, true, &i) // the reason includes the error
 		x.Odd = i.Reason
 		resolved = append(resolved, x)
 	}
