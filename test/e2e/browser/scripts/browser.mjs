@@ -154,7 +154,7 @@ await page.getByText('A top-level anyOf is rejected by Anthropic').waitFor();
 await inspect(page, 'incompatible-tools');
 await click(page, 'Withhold these tools');
 await click(page.getByRole('dialog'), 'Withhold tools');
-await page.getByTitle('Model providers reject its input schema').waitFor();
+await page.getByTitle('Model providers reject its schema').waitFor();
 await go(page, '#/servers');
 await api('DELETE', '/v1/upstreams/risky');
 

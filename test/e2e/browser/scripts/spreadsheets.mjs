@@ -29,6 +29,7 @@ const batch = Array.from({ length: 20 }, (_, id) => ({ jsonrpc: '2.0', id, metho
 for (let sent = 0; sent < calls; sent += batch.length) await (await post(batch)).text();
 
 step('export all calls');
+while (!(await shell('mcpraft users ls')).includes('Zoë')) await page.waitForTimeout(200); // a node records users every few seconds
 await go(page, '#/calls');
 await loaded(page);
 const text = await exported();
