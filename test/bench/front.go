@@ -553,6 +553,9 @@ func (c *cluster) startNodes(ctx context.Context, o options, upstream string, n 
 		if o.scim {
 			config = strings.Replace(config, "{bench: {", fmt.Sprintf("{bench: {scim: {token_file: %s, groups: displayName}, ", file("jwt.key")), 1)
 		}
+		if o.keySet != "" {
+			config = strings.Replace(config, "secret_file: "+file("jwt.key"), "public_key_file: "+o.keySet, 1)
+		}
 		if o.signInAt != "" {
 			config = strings.Replace(config, "  issuers: {", fmt.Sprintf(signInConfig, o.origin(c.addrs[0]), o.signInAt, file("jwt.key")), 1)
 		}

@@ -29,6 +29,7 @@ type options struct {
 	vmcp     string // path of ToolHive's vmcp
 	signInAt string // URL of an identity provider for auth.sign_in, or ""
 	config   string // more top-level keys for the nodes of startFront
+	keySet   string // the JWK set of the issuer of those nodes; "": a shared secret
 	scim     bool   // the issuer of those nodes provisions users and groups
 	https    bool   // the MCP listeners of those nodes use TLS
 	tcp      bool   // those nodes also have TCP listeners
@@ -134,7 +135,7 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&o.rate, "rate", 300, "members: calls per second at each node")
 	flags.IntVar(&o.detached, "detached", 10_000, "detached-memory: the number of calls")
 	flags.StringVar(&o.cases, "cases", productionCaseNames(), "production: the cases to measure")
-	flags.StringVar(&o.peers, "peers", "nginx,haproxy", "production: the proxies to compare with; empty: none")
+	flags.StringVar(&o.peers, "peers", "nginx,haproxy,agentgateway", "production: the proxies to compare with; empty: none")
 	flags.StringVar(&o.python, "python", "", "production: a Python interpreter that has the mcp package; empty: python-sdk is skipped")
 	flags.StringVar(&o.profile, "profile", "", "production, members, config-apply, scale, sizing, scim, soak: save profiles of the nodes in this directory")
 	if err := flags.Parse(args); err != nil {

@@ -25,12 +25,16 @@ func benchMembers(ctx context.Context, o options) error {
 		return err
 	}
 	defer certs.remove()
+	issuer, err := newTokenIssuer(certs)
+	if err != nil {
+		return err
+	}
 	rounds := make(map[int][]figures)
 	for round := range o.rounds {
 		for _, n := range sizes {
 			c.callers = n * callersPerMember
-			r := productionRun{o: o, productionCase: c, certs: certs, members: n}
-			s, err := r.measure(ctx, proxy{fmt.Sprint("members-", n), productionRun.startNode, o.binary}, round+1)
+			r := productionRun{o: o, productionCase: c, certs: certs, issuer: issuer, members: n}
+			s, err := r.measure(ctx, proxy{fmt.Sprint("members-", n), productionRun.startNode, o.binary, true}, round+1)
 			if err != nil {
 				return fmt.Errorf("%d members: %w", n, err)
 			}

@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
@@ -42,7 +43,8 @@ var productionCases = []productionCase{
 	{name: "all-py", response: responsePy, size: 4 << 10, callers: 32},
 	{name: "http2", response: responsePy, size: 4 << 10, callers: 32, http2: true},
 	{name: "64kb", response: responsePy, size: 64 << 10, callers: 32},
-	{name: "1mb", response: responseJSON, size: 1 << 20, callers: 32, plain: true},
+	{name: "1mb", response: responsePy, size: 1 << 20, callers: 8},
+	{name: "1mb-json", response: responseJSON, size: 1 << 20, callers: 32, plain: true},
 	{
 		name: "slow", response: responsePy, size: 4 << 10, callers: 1000,
 		minDelay: 50 * time.Millisecond, maxDelay: 200 * time.Millisecond,
@@ -97,8 +99,8 @@ func productionCaseNamed(name string) (productionCase, error) {
 	return productionCase{}, fmt.Errorf("invalid case %q: must be one of %s", name, productionCaseNames())
 }
 
-// benchProduction compares tool calls through mcpraft with calls through nginx and HAProxy, in the
-// configurations that deployments use. It prints one line for each case and proxy.
+// benchProduction compares tool calls through mcpraft with calls through nginx, HAProxy and agentgateway, in
+// the configurations that deployments use. It prints one line for each case and proxy.
 func benchProduction(ctx context.Context, o options) error {
 	var cases []productionCase
 	for name := range strings.SplitSeq(o.cases, ",") {
@@ -122,12 +124,16 @@ func benchProduction(ctx context.Context, o options) error {
 		return err
 	}
 	defer certs.remove()
+	issuer, err := newTokenIssuer(certs)
+	if err != nil {
+		return err
+	}
 	for _, c := range cases {
 		if c.response == responseSDK && o.python == "" {
 			progress("production/%s skipped: -python must name an interpreter that has the mcp package", c.name)
 			continue
 		}
-		if err := (productionRun{o: o, productionCase: c, certs: certs}).compare(ctx, proxies); err != nil {
+		if err := (productionRun{o: o, productionCase: c, certs: certs, issuer: issuer}).compare(ctx, proxies); err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
 	}
@@ -139,11 +145,15 @@ type productionRun struct {
 	o options
 	productionCase
 	certs   certificates
+	issuer  *tokenIssuer
 	members int // if not 0, the number of nodes, which each get o.rate calls per second
 }
 
 // compare measures the proxies in turn and prints their lines.
 func (r productionRun) compare(ctx context.Context, proxies []proxy) error {
+	if r.company { // agentgateway is not configured for those features
+		proxies = slices.DeleteFunc(slices.Clone(proxies), func(p proxy) bool { return p.name == agentgateway })
+	}
 	samples := make(map[string][]sample)
 	for round := range r.o.rounds {
 		for i := range proxies {
@@ -160,9 +170,14 @@ func (r productionRun) compare(ctx context.Context, proxies []proxy) error {
 	for _, p := range proxies {
 		r.line(p, samples[p.name], samples["nginx"]).print()
 	}
+	against := func(other string) string {
+		return fmt.Sprintf("against %s; %d alternating rounds of %v; %s", other, r.o.rounds, r.o.duration, machine())
+	}
+	if other := samples[agentgateway]; other != nil {
+		paired("production/"+r.name+"/rate-against-agentgateway", "calls/s", 1, against(agentgateway), samples["mcpraft"], other, rates).print()
+	}
 	if before := samples["before"]; before != nil {
-		conditions := fmt.Sprintf("against %s; %d alternating rounds of %v; %s", r.o.before, r.o.rounds, r.o.duration, machine())
-		paired("production/"+r.name+"/cpu-against-before", "µs of CPU time per call", 1, conditions, samples["mcpraft"], before, nodesCPU).print()
+		paired("production/"+r.name+"/cpu-against-before", "µs of CPU time per call", 1, against(r.o.before), samples["mcpraft"], before, nodesCPU).print()
 	}
 	return nil
 }
@@ -183,6 +198,10 @@ func (r productionRun) measure(ctx context.Context, p proxy, round int) (sample,
 	if r.company && p.binary != "" {
 		return r.measureCompany(ctx, l)
 	}
+	l.Gateway = p.gateway
+	if l.Tokens, err = r.issuer.tokensFor(r.callers); err != nil {
+		return sample{}, err
+	}
 	w, err := p.start(r, ctx, upstream)
 	if err != nil {
 		return sample{}, err
@@ -197,10 +216,11 @@ func (r productionRun) load(ctx context.Context, w *way, l productionLoad) (samp
 	idle, idleErr := w.residentKiB("VmRSS")
 	s, err := l.measure(ctx)
 	peak, peakErr := w.residentKiB("VmHWM") // fails if the proxy has exited
-	if err := errors.Join(idleErr, err, peakErr); err != nil {
+	private, privateErr := w.residentKiB("RssAnon")
+	if err := errors.Join(idleErr, err, peakErr, privateErr); err != nil {
 		return s, fmt.Errorf("%w\n%s", err, w.logs())
 	}
-	if r.memory {
+	if s.PrivateMiB = private / 1024; r.memory {
 		s.GrownKiB = (peak - idle) / float64(r.callers)
 	}
 	return s, nil
@@ -232,6 +252,7 @@ type ProductionFigures struct {
 	Rejected    int     `json:"rejected"` // the errors that are status 429 or 503, or a JSON-RPC error
 	Connections float64 `json:"upstream_conns_per_call"`
 	Peak        float64 `json:"peak_in_flight,omitempty"` // at the upstream
+	PrivateMiB  float64 `json:"private_mib"`              // anonymous resident memory after the calls
 	GrownKiB    float64 `json:"kib_per_call,omitempty"`
 	Allocations float64 `json:"allocations_per_call,omitempty"` // including background work
 }
@@ -242,13 +263,14 @@ func (r productionRun) line(p proxy, samples, nginx []sample) line {
 		Connections: math.Round(median(samples, connectionsPerCall)*1e4) / 1e4,
 		Allocations: math.Round(median(samples, func(s sample) float64 { return s.Mallocs / float64(max(s.Done, 1)) })),
 		Peak:        median(samples, func(s sample) float64 { return float64(s.Upstream.Peak) }),
+		PrivateMiB:  round(median(samples, func(s sample) float64 { return s.PrivateMiB })),
 		GrownKiB:    round(median(samples, func(s sample) float64 { return s.GrownKiB })),
 	}
 	for _, s := range samples {
 		figures.Errors += s.Failed
 		figures.Rejected += s.Rejected
 	}
-	features, count := "JWT, sessions, roles and audit", 1
+	features, count := "RS256 tokens, sessions, roles and audit", 1
 	if r.company {
 		features = companyFeatures
 		if p.binary != "" {

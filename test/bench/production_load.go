@@ -39,7 +39,8 @@ type productionLoad struct {
 	Callers  int
 	Rate     int      // calls per second of all callers; 0: as many as possible
 	Addrs    []string // of the proxy; the callers are spread over them
-	Tokens   []string // one for each caller; nil: JWTs
+	Tokens   []string // one for each caller
+	Gateway  bool     // the proxy must reject a forged token and a denied tool
 	Tool     string
 	Upstream string // origin, for /stats
 	Certs    certificates
@@ -83,6 +84,11 @@ func runProductionLoad(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if l.Gateway {
+		if err := l.checkGuards(c, config, callers[0]); err != nil {
+			return err
+		}
+	}
 	s, err := l.run(ctx, callers, warmUp+c.maxDelay, config)
 	if err != nil {
 		return err
@@ -96,14 +102,28 @@ func (l productionLoad) connect(c productionCase, config *tls.Config) ([]*produc
 	var setups errgroup.Group
 	setups.SetLimit(setupsAtOnce)
 	for i := range callers {
-		addr, token := l.Addrs[i%len(l.Addrs)], signed(benchKey, fmt.Sprintf("user-%d", i))
-		if l.Tokens != nil {
-			token = l.Tokens[i]
-		}
+		addr, token := l.Addrs[i%len(l.Addrs)], l.Tokens[i]
 		callers[i] = &productionCaller{tool: l.Tool, want: want, dial: func() (clientConn, error) { return dialProxy(c, addr, token, config) }}
 		setups.Go(callers[i].initialize)
 	}
 	return callers, setups.Wait()
+}
+
+// checkGuards returns an error unless the gateway does the work that it is measured with. The upstream responds
+// to any token and any tool.
+func (l productionLoad) checkGuards(c productionCase, config *tls.Config, caller *productionCaller) error {
+	token := l.Tokens[0]
+	forged := token[:strings.LastIndexByte(token, '.')+1] + base64URL(make([]byte, 256))
+	stranger := productionCaller{dial: func() (clientConn, error) { return dialProxy(c, l.Addrs[0], forged, config) }}
+	if err := stranger.initialize(); stranger.response.status != http.StatusUnauthorized {
+		return fmt.Errorf("a forged token got status %d instead of 401: %v", stranger.response.status, err)
+	}
+	caller.tool = strings.TrimSuffix(l.Tool, "echo") + "secret"
+	defer func() { caller.tool = l.Tool }()
+	if err := caller.call(); !errors.Is(err, errRejected) {
+		return fmt.Errorf("the call of a denied tool was not rejected: %v", err)
+	}
+	return nil
 }
 
 // run measures from the time when every caller has finished its first call and warm has passed, so

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,29 +18,34 @@ import (
 
 // proxy describes a system under test in `bench production`.
 type proxy struct {
-	name   string
-	start  func(r productionRun, ctx context.Context, upstream string) (*way, error)
-	binary string // of mcpraft; empty for a peer
+	name    string
+	start   func(r productionRun, ctx context.Context, upstream string) (*way, error)
+	binary  string // of mcpraft; empty for a peer
+	gateway bool   // it verifies tokens and applies a rule
 }
 
 // productionProxies returns the peers that are selected and installed, and the binaries to measure.
 func productionProxies(o options) ([]proxy, error) {
-	peers := []proxy{{name: "nginx", start: productionRun.startNginx}, {name: "haproxy", start: productionRun.startHAProxy}}
+	peers := []proxy{
+		{name: "nginx", start: productionRun.startNginx},
+		{name: "haproxy", start: productionRun.startHAProxy},
+		{name: agentgateway, start: productionRun.startAgentgateway, gateway: true},
+	}
 	var proxies []proxy
 	for _, name := range strings.FieldsFunc(o.peers, func(r rune) bool { return r == ',' }) {
 		i := slices.IndexFunc(peers, func(p proxy) bool { return p.name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("invalid peer %q: must be nginx or haproxy", name)
+			return nil, fmt.Errorf("invalid peer %q: must be nginx, haproxy or agentgateway", name)
 		}
 		if _, err := exec.LookPath(name); err != nil {
-			progress("production: %s skipped: %v (apt-get install %[1]s)", name, errNoPeer)
+			progress("production: %s skipped: it is not on PATH", name)
 			continue
 		}
 		proxies = append(proxies, peers[i])
 	}
-	proxies = append(proxies, proxy{"mcpraft", productionRun.startNode, o.binary})
+	proxies = append(proxies, proxy{"mcpraft", productionRun.startNode, o.binary, true})
 	if o.before != "" {
-		proxies = append(proxies, proxy{"before", productionRun.startNode, o.before})
+		proxies = append(proxies, proxy{"before", productionRun.startNode, o.before, true})
 	}
 	return proxies, nil
 }
@@ -63,6 +69,7 @@ func (r productionRun) startNode(ctx context.Context, upstream string) (*way, er
 		maps.Copy(environment, r.certs.environment())
 	}
 	defer setEnvironment(environment)()
+	r.o.keySet = r.issuer.keySet
 	w, err := startFront(ctx, r.o, r.url(upstream), max(r.members, 1))
 	if err != nil {
 		return nil, err
@@ -168,6 +175,34 @@ listen mcp
   bind %s %s
   server native %s pool-purge-delay 1m %s
 `, r.callers+1024, addr, bind, upstream, server)
+	})
+}
+
+const agentgateway = "agentgateway"
+
+// startAgentgateway starts agentgateway with the work of a node: it verifies tokens, applies a rule with the same
+// exception, and logs each call, which is its default.
+func (r productionRun) startAgentgateway(ctx context.Context, upstream string) (*way, error) {
+	return startPeer(ctx, agentgateway, "-f", func(_, addr string) string {
+		_, port, _ := net.SplitHostPort(addr)
+		listen, tls := "protocol: HTTP", ""
+		if !r.plain {
+			listen = fmt.Sprintf("protocol: HTTPS\n    tls: {cert: %s, key: %s}", r.certs.cert(), r.certs.key())
+			tls = fmt.Sprintf("backendTLS: {root: %s, hostname: localhost}", r.certs.ca())
+		}
+		return fmt.Sprintf(`config: {adminAddr: "127.0.0.1:0", statsAddr: "127.0.0.1:0", readinessAddr: "127.0.0.1:0"}
+binds:
+- port: %s
+  listeners:
+  - %s
+    routes:
+    - policies:
+        jwtAuth: {mode: strict, issuer: %q, audiences: [%s], jwks: {file: %s}}
+        mcpAuthorization: {rules: ['jwt.sub.startsWith("user-") && mcp.tool.name != "secret"']}
+        %s
+      backends:
+      - mcp: {targets: [{name: native, mcp: {host: "http://%s/mcp"}}]}
+`, port, listen, benchIssuer, benchAudience, r.issuer.keySet, tls, upstream)
 	})
 }
 

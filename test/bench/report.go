@@ -126,10 +126,11 @@ type sample struct {
 	CPU []time.Duration `json:"cpu,omitempty"` // of each process under load, and of the load itself
 
 	// Only `bench production` measures these.
-	Rejected int           `json:"rejected,omitempty"` // of Failed
-	Mallocs  float64       `json:"mallocs,omitempty"`  // of all nodes
-	Upstream upstreamStats `json:"upstream,omitzero"`
-	GrownKiB float64       `json:"-"` // resident memory of the proxy, per caller
+	Rejected   int           `json:"rejected,omitempty"` // of Failed
+	Mallocs    float64       `json:"mallocs,omitempty"`  // of all nodes
+	Upstream   upstreamStats `json:"upstream,omitzero"`
+	GrownKiB   float64       `json:"-"` // resident memory of the proxy, per caller
+	PrivateMiB float64       `json:"-"` // anonymous resident memory of the proxy, after the calls
 }
 
 func (s sample) rate() float64 { return float64(s.Done) / s.Elapsed.Seconds() }
