@@ -111,7 +111,6 @@ func TestIndexesLinkToEveryPage(t *testing.T) {
 		"docs/operations": "docs/operations",
 		"docs/reference":  "docs/reference",
 		"docs/internals":  "docs/internals",
-		"docs/releases":   "docs/releases",
 	}
 	pages := readAll(t, ".md")
 	for name := range pages {
