@@ -30,6 +30,8 @@ type options struct {
 	signInAt string // URL of an identity provider for auth.sign_in, or ""
 	config   string // more top-level keys for the nodes of startFront
 	keySet   string // the JWK set of the issuer of those nodes; "": a shared secret
+	commands string // more commands for those nodes, each followed by a comma
+	rows     string // width: a regular expression
 	scim     bool   // the issuer of those nodes provisions users and groups
 	https    bool   // the MCP listeners of those nodes use TLS
 	tcp      bool   // those nodes also have TCP listeners
@@ -72,7 +74,7 @@ var core = []benchmark{
 }
 
 // alone are those of no group: `make outage`, `make bench-search`, `make bench-apply`, `make bench-moved`, `make soak`, `bin/bench firewall` as root, `bin/bench numbers -before BINARY`, `bin/bench console`.
-var alone = []benchmark{{"outage", benchOutage}, {"search", benchSearch}, {"rest-call", benchRESTCall}, {"balance", benchBalance}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}, {"sandbox", benchSandbox}, {"moved", benchMoved}, {"config-apply", benchConfigApply}, {"soak", benchSoak}, {"scale", benchScale}, {"idle", benchIdle}, {"scim", benchSCIM}, {"sizing", benchSizing}, {"stream-memory", benchStreamMemory}, {"members", benchMembers}, {"state", benchState}}
+var alone = []benchmark{{"outage", benchOutage}, {"search", benchSearch}, {"rest-call", benchRESTCall}, {"balance", benchBalance}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}, {"sandbox", benchSandbox}, {"moved", benchMoved}, {"config-apply", benchConfigApply}, {"soak", benchSoak}, {"scale", benchScale}, {"idle", benchIdle}, {"scim", benchSCIM}, {"sizing", benchSizing}, {"stream-memory", benchStreamMemory}, {"members", benchMembers}, {"state", benchState}, {"width", benchWidth}}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -100,6 +102,8 @@ func run(ctx context.Context, args []string) error {
 	case "child":
 		time.Sleep(childStart)
 		return runChild(os.Stdin, os.Stdout)
+	case "width-child":
+		return runWidthChild()
 	case "quick-child":
 		return runChild(os.Stdin, os.Stdout)
 	case "native":
@@ -127,6 +131,7 @@ func run(ctx context.Context, args []string) error {
 	flags.StringVar(&o.binary, "mcpraft", "bin/mcpraft", "the binary to measure")
 	flags.IntVar(&o.pipes, "pipes", 8, "pipe-…: connections")
 	flags.StringVar(&o.setting, "setting", "", "pipe-…: only tcp, tls, websocket or governed; fan-out: only tcp or streams; scale: only this case; sizing, members: only these cases, separated by commas; scim: small")
+	flags.StringVar(&o.rows, "rows", "", "width: only the rows that match this regular expression")
 	flags.IntVar(&o.kills, "kills", 30, "failover: how often the leader is killed")
 	flags.StringVar(&o.before, "before", "", "tools-call-before, guardrails, tasks, numbers, traces, cache, production, writes, state: the binary to compare with; traces, production, writes, state: optional")
 	flags.StringVar(&o.vmcp, "vmcp", "", "tools-call: the vmcp of ToolHive; empty: found in PATH, or left out")

@@ -17,7 +17,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"testing"
 )
 
 // A Registry serves npm packages below /npm and wheels below /simple.
@@ -31,7 +30,7 @@ type Registry struct {
 }
 
 // Start starts an empty registry, which ends with the test.
-func Start(t *testing.T) *Registry {
+func Start(t interface{ Cleanup(func()) }) *Registry {
 	r := &Registry{files: make(map[string][]byte), versions: make(map[string]map[string]any)}
 	r.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		r.mu.Lock()
