@@ -16,7 +16,7 @@ func (in *Inspection) detect(r *Rule, p *payload) (finding, error) {
 	if r.invalid != nil {
 		return finding{}, r.invalid
 	}
-	s := scanner{scan: r.detectors.Scan(in.call.History.knownCredentials()...), rewrite: r.Action == record.ActionRedact}
+	s := scanner{scan: r.detectors.Scan(in.call.History.knownCredentials()...), rewrite: r.Action == record.ActionRedact, large: &p.large}
 	s.choices = r.in == record.InArguments && p.phase() == record.InResults
 	if p.scanned != nil {
 		s.scan.Deadline = s.scan.Deadline.Add(-p.scanned[r])

@@ -21,19 +21,18 @@ func (s *scanner) find(before, text, after []byte, depth int) []detect.Span {
 		return spans
 	}
 	var decoded []byte
-	for from, to := range strictjson.Embedded(text) {
-		for start, token := range tokens(text[:to], from) {
-			if !s.scan.NeedsDecoding(token) {
-				continue
-			}
-			decoded = strictjson.AppendText(decoded[:0], token)
-			e := escaped{token: token, at: 1}
-			for _, span := range s.find(text[:start+1], decoded, text[start+len(token):], depth+1) {
-				spans = append(spans, detect.Span{Start: start + e.encodedAt(span.Start), End: start + e.encodedAt(span.End), Label: span.Label})
-			}
-			if s.err != nil {
-				return nil
-			}
+	for bounds := range s.large.escapedTokens(text) {
+		start, token := bounds[0], text[bounds[0]:bounds[1]]
+		if !s.scan.NeedsDecoding(token) {
+			continue
+		}
+		decoded = strictjson.AppendText(decoded[:0], token)
+		e := escaped{token: token, at: 1}
+		for _, span := range s.find(text[:start+1], decoded, text[start+len(token):], depth+1) {
+			spans = append(spans, detect.Span{Start: start + e.encodedAt(span.Start), End: start + e.encodedAt(span.End), Label: span.Label})
+		}
+		if s.err != nil {
+			return nil
 		}
 	}
 	return detect.Merge(spans)

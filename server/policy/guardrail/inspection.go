@@ -212,7 +212,7 @@ func (in *Inspection) run(ctx context.Context, r *Rule, p *payload) error {
 			in.once = r
 		}
 		if f.changed != nil {
-			p.text = f.changed
+			p.text, p.large = f.changed, largeStrings{}
 		}
 	}
 	return nil

@@ -27,6 +27,7 @@ type payload struct {
 	text     []byte
 	original []byte
 	place    place
+	large    largeStrings // of text
 
 	// scanned is the time that each rule has spent on the replies in one request, which share a
 	// deadline. It is nil for other payloads.
@@ -76,7 +77,7 @@ func (p *payload) rewriteReplies(check func(*payload)) {
 			scanned = make(map[*Rule]time.Duration)
 		}
 		method := methodOfReply(text)
-		reply := payload{kindReply, method, text, text, methodPlaces[method].result, scanned}
+		reply := payload{kind: kindReply, method: method, text: text, original: text, place: methodPlaces[method].result, scanned: scanned}
 		check(&reply)
 		return reply.text
 	}

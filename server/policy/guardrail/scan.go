@@ -13,9 +13,10 @@ import (
 // limited the nesting depth.
 type scanner struct {
 	scan    *detect.Scan
-	rewrite bool // replace matches in strings
-	mask    bool // also replace matches in keys and numbers, which changes the shape
-	choices bool // scan only the values that forms offer
+	rewrite bool          // replace matches in strings
+	mask    bool          // also replace matches in keys and numbers, which changes the shape
+	choices bool          // scan only the values that forms offer
+	large   *largeStrings // can be nil
 
 	counts map[string]uint64 // matches by label; nil if there are none
 	fixed  string            // where a match cannot be replaced; "" if all can
@@ -114,6 +115,9 @@ func (s *scanner) token() []byte {
 func (s *scanner) decode(quoted []byte) []byte {
 	if bytes.IndexByte(quoted, '\\') < 0 {
 		return quoted[1 : len(quoted)-1]
+	}
+	if s.large != nil && len(quoted) >= largeString {
+		return s.large.decode(quoted)
 	}
 	if cap(s.decoded) < len(quoted) {
 		s.decoded = make([]byte, 0, len(quoted))
