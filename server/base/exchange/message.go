@@ -167,7 +167,7 @@ func classify(answer *mcp.Message, err error) Outcome {
 // isToolError reports whether result has "isError": true. It parses only results that can contain
 // the key, either literally or with a letter escaped.
 func isToolError(result []byte) bool {
-	if !bytes.Contains(result, []byte(`"isError"`)) && !bytes.Contains(result, []byte(`\u00`)) {
+	if !bytes.Contains(result, []byte(`Error"`)) && !bytes.Contains(result, []byte(`\u00`)) { // a rare first byte is found faster
 		return false
 	}
 	return string(mcp.Field(result, "isError")) == "true"

@@ -49,24 +49,21 @@ func RewriteElements(array []byte, f func(element []byte) []byte) []byte {
 // RewriteList returns object with f applied to each element of the list in the given member. f
 // returns its argument to leave the element unchanged, or nil to remove it.
 func RewriteList(object []byte, member string, f func(element []byte) []byte) []byte {
-	return Rewrite(object, member, func(list []byte) []byte { return FilterElements(list, f) })
-}
-
-// FilterElements is like RewriteElements, but f can return nil to remove an element.
-func FilterElements(array []byte, f func(element []byte) []byte) []byte {
-	var kept [][]byte
-	changed := false
-	for element := range strictjson.Elements(array) {
-		now := f(element)
-		changed = changed || !Same(now, element)
-		if now != nil {
-			kept = append(kept, now)
+	return Rewrite(object, member, func(list []byte) []byte {
+		var kept [][]byte
+		changed := false
+		for element := range strictjson.Elements(list) {
+			now := f(element)
+			changed = changed || !Same(now, element)
+			if now != nil {
+				kept = append(kept, now)
+			}
 		}
-	}
-	if !changed {
-		return array
-	}
-	return Array(kept)
+		if !changed {
+			return list
+		}
+		return Array(kept)
+	})
 }
 
 // Array returns a JSON array of the elements.

@@ -49,7 +49,7 @@
 //	payload.go       content for older clients
 //	downgrade.go     server-to-client requests for older clients
 //	nulls.go         removal of null members
-//	sanitize.go      repair of an upstream's lists
+//	list_cache.go    the converted lists of upstreams
 //	bridge.go        input requests of a modern upstream, for a session or a task
 //	retry.go         requests of a legacy upstream, for a modern client; see request_state.go
 //	capabilities.go  capability filtering

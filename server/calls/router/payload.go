@@ -110,6 +110,21 @@ func withoutTask(tool []byte) []byte {
 	return tool
 }
 
+// sanitizedList sanitizes the items of an upstream's list as the catalog does, and removes the
+// items that the catalog would reject. The modern argument is the upstream's era.
+func sanitizedList(method string, result []byte, modern bool) []byte {
+	kind, field, ok := catalog.ListOf(method)
+	if !ok {
+		return result
+	}
+	return mcp.RewriteList(result, field, func(item []byte) []byte {
+		if item = catalog.Mend(kind, item, modern); item != nil && kind == catalog.Tool {
+			item, _ = catalog.ForProviders(item)
+		}
+		return item
+	})
+}
+
 // withoutHiddenText removes the instructions from an upstream's self-description if they contain
 // text that is hidden from human readers.
 func withoutHiddenText(result []byte) []byte {

@@ -17,12 +17,14 @@ func (r *Router) forModern(q *exchange.Request, m *mcp.Message, p *profile, caps
 	if e := answer.Err(); e != nil {
 		return errorForModern(q, m, caps, answer)
 	}
-	result := withoutNulls(m.Method(), answer.ResultSummary(), true)
-	result = r.sanitized.apply(m.Method(), result, p.modern())
-	if m.Method() == mcp.ToolsList {
-		result = withoutBadHeaders(tasksOmitted.convert(result))
-	}
-	return answer.WithResultSummary(completed(m.Method(), result, p.serverInfo))
+	method, path := m.Method(), eras{client: mcp.V20260728, upstream: p.version}
+	return answer.WithResultSummary(r.converted.apply(method, path, answer.ResultSummary(), func(result []byte) []byte {
+		result = sanitizedList(method, withoutNulls(method, result, true), p.modern())
+		if method == mcp.ToolsList {
+			result = withoutBadHeaders(tasksOmitted.convert(result))
+		}
+		return completed(method, result, p.serverInfo)
+	}))
 }
 
 // personal sets the cache scope of result to private if the upstream identifies users, or if
@@ -40,15 +42,17 @@ func (r *Router) forLegacy(q *exchange.Request, m *mcp.Message, path eras, answe
 	if answer.Err() != nil {
 		return errorForLegacy(q, m, path, answer)
 	}
-	result := withoutNulls(m.Method(), answer.ResultSummary(), false)
-	result = r.sanitized.apply(m.Method(), result, path.upstream.Modern())
-	if path.differ() {
-		result = mcp.WithoutProtocolMeta(mcp.WithoutField(result, "resultType"))
-	}
-	if !path.client.AtLeast(path.upstream) {
-		result = olderResult(path.client, m.Method(), result)
-	}
-	return answer.WithResultSummary(result)
+	method := m.Method()
+	return answer.WithResultSummary(r.converted.apply(method, path, answer.ResultSummary(), func(result []byte) []byte {
+		result = sanitizedList(method, withoutNulls(method, result, false), path.upstream.Modern())
+		if path.differ() {
+			result = mcp.WithoutProtocolMeta(mcp.WithoutField(result, "resultType"))
+		}
+		if !path.client.AtLeast(path.upstream) {
+			result = olderResult(path.client, method, result)
+		}
+		return result
+	}))
 }
 
 // completed adds the members that every modern result has: resultType, serverInfo if known, and

@@ -95,7 +95,7 @@ type Router struct {
 	serverInfo     []byte // reported by aggregates
 	lists          lists
 	requestedPages bytecache.Cache[pageKey, struct{}]
-	sanitized      *sanitizedLists
+	converted      *convertedLists
 	views          views
 	searches       bytecache.Cache[searchKey, *searches]
 	table          *table
@@ -129,7 +129,7 @@ func New(dispatcher *dispatch.Dispatcher, sessions *session.Sessions, items *cat
 		profiles: profiles{Limit: maxProfileBytes}, declarations: newDeclarations(),
 		serverInfo: serverInfoOf(c.Version), lists: lists{Limit: maxPages}, views: views{Limit: maxViews},
 		searches: bytecache.Cache[searchKey, *searches]{Limit: allSearchBytes}, requestedPages: bytecache.Cache[pageKey, struct{}]{Limit: maxRequestedPages},
-		caughtUp: bytecache.Cache[string, uint64]{Limit: maxCaughtUpBytes}, sanitized: newSanitizedLists(),
+		caughtUp: bytecache.Cache[string, uint64]{Limit: maxCaughtUpBytes}, converted: newConvertedLists(),
 	}
 	tasks.RevokeUnowned(r.isTaskRevoked, r.cancelAtUpstream)
 	dispatcher.SetClaims(task.NewClaims(tasks, r.inputTimeout, r.background.context, r.background.run))

@@ -25,7 +25,7 @@ func FuzzSummary(f *testing.F) {
 		if err != nil || parsed.Kind() != mcp.KindResult {
 			return
 		}
-		r := &Router{sanitized: newSanitizedLists()}
+		r := &Router{converted: newConvertedLists()}
 		whole := mcp.Answer("1", parsed.Result()) // has no summary
 		if summary := parsed.ResultSummary(); isModern(summary) != isModern(whole.Result()) || mcp.ResultType(summary) != mcp.ResultType(whole.Result()) {
 			t.Errorf("%s and its summary %s differ in type", result, summary)

@@ -13,6 +13,9 @@ func Covers(p, on record.Pattern, tool record.ToolName, via string) bool {
 	if p.What == record.PatternTool {
 		return on.What == record.PatternTool && p.CoversTool(tool)
 	}
+	if p.What == record.PatternServer && p.One() && on.What == record.PatternTool { // the usual case, for each rule and listed tool
+		return p.Name == on.Server || p.Name == via
+	}
 	if on.Within(p) || via != "" && (record.Pattern{What: record.PatternServer, Name: via}).Within(p) {
 		return true
 	}

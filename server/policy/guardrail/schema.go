@@ -42,7 +42,7 @@ func (g *Guardrails) Schemas() *Schemas {
 // Relax returns the definition to list for a tool, given by its upstream name. The result is the
 // same for all callers.
 func (s *Schemas) Relax(server, name, via string, definition []byte) []byte {
-	if s == nil || definition == nil {
+	if s == nil || !bytes.Contains(definition, []byte("outputSchema")) && !bytes.Contains(definition, []byte(`\u00`)) { // a name can have escapes
 		return definition
 	}
 	c, tool := Call{Server: server, Via: via, What: record.PatternTool, Item: name}, s.listed.Tool(server, name)

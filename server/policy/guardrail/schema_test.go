@@ -134,3 +134,17 @@ func TestSchemaIsOmittedOnlyIfAReferenceCannotBeFollowed(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAToolWithAnOutputSchemaIsMatchedAgainstGuardrails(t *testing.T) {
+	schemas, lookups := newSchemas(setOf(t, `{"detect":["email"],"action":"redact"}`), nil), 0
+	schemas.listed = func(_, name string) string {
+		lookups++
+		return name
+	}
+	if schemas.Relax("crm", "get", "", []byte(`{"name":"get"}`)); lookups != 0 {
+		t.Error("a tool without an output schema was matched")
+	}
+	if got := schemas.Relax("crm", "get", "", []byte(`{"outputSch\u0065ma":{"type":"string","format":"email"}}`)); strings.Contains(string(got), "email") {
+		t.Errorf("an escaped name was not found: %s", got)
+	}
+}
