@@ -1,6 +1,8 @@
 package admin
 
 import (
+	"fmt"
+	"runtime"
 	"slices"
 	"testing"
 
@@ -48,5 +50,34 @@ func TestListedNamesAreStored(t *testing.T) {
 	who, _, err := client.Who(t.Context(), &adminapi.WhoRequest{Permission: "tools.call", On: "crm__admin_purge"})
 	if err != nil || !slices.ContainsFunc(who.Items, func(h adminapi.Holder) bool { return h.Subject == "anyone" }) {
 		t.Errorf("who = %+v, %v", who.Items, err)
+	}
+}
+
+func TestVerdictsSearchTheServersOnceForAllTools(t *testing.T) {
+	f := newFixture(t, solo.New(t))
+	var tools []string
+	for i := range 200 {
+		tools = append(tools, fmt.Sprint("tool", i))
+	}
+	f.lists(t, "crm", []datadriven.CmdArg{{Key: "tools", Vals: tools}})
+	client := rulesClient(t, f)
+	if _, _, err := client.ChangeAccess(t.Context(), &adminapi.ChangeAccessRequest{AccessChange: adminapi.AccessChange{Settings: &adminapi.AccessSettingsChange{Mode: "enforce"}}}); err != nil {
+		t.Fatal(err)
+	}
+	allocated := func() uint64 {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		page, _, err := client.Tools(t.Context(), &adminapi.ToolsRequest{Server: "crm", As: "corp#alice", Limit: 200})
+		if runtime.ReadMemStats(&after); err != nil || len(page.Items) != 200 || page.Items[0].Verdict.State != adminapi.ToolDenied {
+			t.Fatalf("%d tools, %v", len(page.Items), err)
+		}
+		return after.TotalAlloc - before.TotalAlloc
+	}
+	few := min(allocated(), allocated())
+	for i := range 150 {
+		f.lists(t, fmt.Sprint("other", i), []datadriven.CmdArg{{Key: "tools", Vals: tools[:1]}})
+	}
+	if many := min(allocated(), allocated()); many > few*3/2 {
+		t.Errorf("150 other servers raise the allocated bytes from %d to %d", few, many)
 	}
 }

@@ -141,7 +141,7 @@ func (a *Act) excludedBy(p record.Pattern) bool {
 // A grant of that role can be narrowed to the Act.
 func (p *Policy) Nearest(act *Act, eligible func(role string) bool) string {
 	var best *role
-	for r := range p.all() {
+	for r := range p.candidates(act) {
 		if _, ok := r.match(act); ok && eligible(r.Name) && (best == nil || cmp.Or(cmp.Compare(r.width(), best.width()), strings.Compare(r.Name, best.Name)) < 0) {
 			best = r
 		}
@@ -150,6 +150,30 @@ func (p *Policy) Nearest(act *Act, eligible func(role string) bool) string {
 		return ""
 	}
 	return best.Name
+}
+
+// candidates iterates over the roles that can allow act. It can repeat a role.
+func (p *Policy) candidates(act *Act) iter.Seq[*role] {
+	if act.Operation != "" || act.On.What != record.PatternTool {
+		return p.all()
+	}
+	p.indexOnce.Do(func() {
+		p.byServer = make(map[string][]*role)
+		for r := range p.all() {
+			for _, allowed := range r.allow {
+				server := record.AnyServer
+				if allowed.What == record.PatternServer && allowed.One() {
+					server = allowed.Name
+				} else if allowed.What == record.PatternTool && allowed.OneServer() {
+					server = allowed.Server
+				}
+				if list := p.byServer[server]; len(list) == 0 || list[len(list)-1] != r {
+					p.byServer[server] = append(list, r)
+				}
+			}
+		}
+	})
+	return slices.Values(slices.Concat(p.byServer[record.AnyServer], p.byServer[act.On.Server], p.byServer[act.Via]))
 }
 
 // width returns a score that is higher for roles with broader permissions.

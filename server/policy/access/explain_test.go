@@ -1,7 +1,9 @@
 package access
 
 import (
+	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -177,5 +179,25 @@ func TestANodeThatIsCutOffStopsServing(t *testing.T) {
 		if err := a.Fresh(); (err != nil) != c.stale || c.stale && fault.Of(err) != fault.Stale {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestNearestReadsOnlyTheRolesThatCanAllowATool(t *testing.T) {
+	var roles []record.Role
+	for name, on := range map[string]string{"whole": "server/crm", "tool": "tool/crm/search", "any": "tool/*/search", "prefix": "server/cr*", "virtual": "server/desk"} {
+		roles = append(roles, record.Role{Name: name, Permissions: []string{record.MayCallTools}, Resources: []string{"server/files", on}})
+	}
+	for i := range 100 {
+		roles = append(roles, record.Role{Name: fmt.Sprint("other", i), Permissions: []string{record.MayCallTools}, Resources: []string{fmt.Sprint("server/other", i)}})
+	}
+	p, act := policyWith(t, roles, nil), use(t, "tool/crm/search")
+	act.Via = "desk"
+	for _, r := range roles[:5] {
+		if got := p.Nearest(act, func(name string) bool { return name == r.Name }); got != r.Name {
+			t.Errorf("got %q, want %s", got, r.Name)
+		}
+	}
+	if read := len(slices.Collect(p.candidates(act))); read > 30 {
+		t.Errorf("%d roles are read", read)
 	}
 }

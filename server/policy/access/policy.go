@@ -28,6 +28,9 @@ type Policy struct {
 	implied impliedBlocks
 	scopes  atomic.Pointer[[]string] // cached result of Scopes
 
+	indexOnce sync.Once
+	byServer  map[string][]*role // by the servers whose tools they can allow; see candidates
+
 	known  [keyShards]shard
 	shared *sharing
 	listed record.NameLookup

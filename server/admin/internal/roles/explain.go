@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -46,6 +46,8 @@ type permissionQuery struct {
 	mcp    bool   // the permission applies to MCP requests
 	prefix string // path of the public URL
 
+	virtuals func() map[record.Pattern][]string // caches virtualsByItem for all copies of the query
+
 	asked    string // the permission in the request
 	anywhere bool   // the request names no resource
 
@@ -77,6 +79,7 @@ func (h *Handlers) parsePermissionQuery(ctx context.Context, c *operation.Call, 
 		return nil, info, lookup.KnownPermission(permission)
 	}
 	q := &permissionQuery{Resolver: n, policy: policy, act: &access.Act{Operation: operation.PermissionFor(permission)}, prefix: weburl.Prefix(h.Observer.Status().PublicURL)}
+	q.virtuals = sync.OnceValue(q.virtualsByItem)
 	about, visible := h.resourcesFor(permission), false
 	q.mcp, q.asked, q.anywhere = slices.Contains(operation.Uses, permission), permission, on == ""
 	if q.act.On = about; on != "" {
@@ -436,7 +439,7 @@ func (q *permissionQuery) describe(who string, c *exchange.Caller, e *access.Exp
 	case access.TakenAway:
 		return fmt.Sprintf("%s, excludes %s with the pattern %s", role, what, e.Pattern)
 	}
-	if via := q.throughVirtual(c, q.atVirtuals); via != "" {
+	if via := q.throughVirtual(c); via != "" {
 		return fmt.Sprintf("%s can use %s only through the virtual server %s, at %s/servers/%s/mcp", who, q.act.On, via, q.prefix, via)
 	} else if e.Why == access.Elsewhere {
 		return fmt.Sprintf("%s, does not cover %s", role, q.act.On)
@@ -456,9 +459,9 @@ func (q *permissionQuery) permission() string {
 }
 
 // throughVirtual returns a virtual server through which c is allowed the otherwise denied action,
-// or "". acts are those of atVirtuals.
-func (q *permissionQuery) throughVirtual(c *exchange.Caller, acts iter.Seq[*access.Act]) string {
-	for act := range acts {
+// or "".
+func (q *permissionQuery) throughVirtual(c *exchange.Caller) string {
+	for act := range q.atVirtuals {
 		if q.policy.ExplainHeld(c, act).OK {
 			return act.Via
 		}
@@ -471,6 +474,17 @@ func (q *permissionQuery) atVirtuals(yield func(*access.Act) bool) {
 	if q.act.Operation != "" {
 		return
 	}
+	for _, name := range q.virtuals()[record.Pattern{What: q.act.On.What, Server: q.act.On.Server, Name: q.act.On.Name}] {
+		act := *q.act
+		if act.Via = name; !yield(&act) {
+			return
+		}
+	}
+}
+
+// virtualsByItem returns the sorted names of the virtual servers that have each item.
+func (q *permissionQuery) virtualsByItem() map[record.Pattern][]string {
+	names := make(map[record.Pattern][]string)
 	for _, name := range slices.Sorted(maps.Keys(q.Servers)) {
 		view, ok := q.Snapshot.Virtual(name)
 		if !ok {
@@ -478,16 +492,12 @@ func (q *permissionQuery) atVirtuals(yield func(*access.Act) bool) {
 		}
 		for _, k := range catalog.AllKinds() {
 			for _, i := range view.Items(k) {
-				if i.Alias != q.act.On.Server || i.Name != q.act.On.Name || record.PatternOf(k) != q.act.On.What {
-					continue
-				}
-				act := *q.act
-				if act.Via = name; !yield(&act) {
-					return
-				}
+				item := record.Pattern{What: record.PatternOf(k), Server: i.Alias, Name: i.Name}
+				names[item] = append(names[item], name)
 			}
 		}
 	}
+	return names
 }
 
 // next returns commands, the narrowest first, any one of which would give who the permission and no more.
@@ -577,8 +587,8 @@ func (h *Handlers) who(ctx context.Context, c *operation.Call, r *adminapi.WhoRe
 			}
 			e := q.policy.ExplainHeld(&c, q.act)
 			allowed := e.OK || e.Why == access.NotSo
-			if !allowed {
-				via := q.throughVirtual(&c, slices.Values(acts[1:]))
+			if !allowed && q.act.Via == "" {
+				via := q.throughVirtual(&c)
 				allowed, h.On = via != "", []string{"server/" + via}
 			}
 			if allowed {

@@ -43,7 +43,7 @@ func (h *Handlers) verdict(q *permissionQuery, id *identity, guardrails *guardra
 		if v = h.denied(q, id, listed); q.rejected != "" || q.act.Via != "" || !q.known {
 			return v, nil
 		}
-		if via := q.throughVirtual(&id.caller, q.atVirtuals); via != "" {
+		if via := q.throughVirtual(&id.caller); via != "" {
 			there, err := h.verdict(q.forTool(on, via), id, guardrails)
 			if there.Callable {
 				v.State = adminapi.ToolVirtualOnly
