@@ -141,7 +141,7 @@ func TestOnlyAToolWithAnOutputSchemaIsMatchedAgainstGuardrails(t *testing.T) {
 		lookups++
 		return name
 	}
-	if schemas.Relax("crm", "get", "", []byte(`{"name":"get"}`)); lookups != 0 {
+	if schemas.Relax("crm", "get.item", "", []byte(`{"name":"get.item"}`)); lookups != 0 {
 		t.Error("a tool without an output schema was matched")
 	}
 	if got := schemas.Relax("crm", "get", "", []byte(`{"outputSch\u0065ma":{"type":"string","format":"email"}}`)); strings.Contains(string(got), "email") {
