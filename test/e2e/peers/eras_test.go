@@ -15,5 +15,5 @@ func TestAnOfficialModernProgramServesClientsOfBothEras(t *testing.T) {
 	t.Parallel()
 	c := clustertest.New(t, "e2e", 3)
 	command := fmt.Sprintf("{command: %s, args: [%s, %s]}", nodejs.Binary(t), nodejs.PeerFile(t, "only-modern.mjs"), filepath.Join(t.TempDir(), "calls"))
-	fixture.CheckBothEras(c, fixture.StartWithCommand(c, command))
+	fixture.CheckBothEras(c, fixture.StartWithCommand(c, command, onNetworkStorage...))
 }

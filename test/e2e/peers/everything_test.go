@@ -41,7 +41,7 @@ func TestOfficialServersOfAllKindsUnderKills(t *testing.T) {
 		}
 	}
 	for _, alias := range []string{"memory", "files", "everything"} {
-		c.AddCommand(alias)
+		c.AddCommand(alias, onNetworkStorage...)
 	}
 	_, port, _ := strings.Cut(clustertest.FreeAddrs(t, 1)[0], ":")
 	add("web", startReference(t, port))

@@ -29,6 +29,9 @@ everything: {command: %[1]s, args: [%[6]s, stdio], pass_roots: true}
 `, nodejs.Binary(c.T), script("server-memory"), filepath.Join(c.T.TempDir(), "memory.jsonl"), script("server-filesystem"), files, script("server-everything")))
 }
 
+// onNetworkStorage lets a server with files fail over. All nodes of a test have the same disk.
+var onNetworkStorage = []string{"--local-files", "discard"}
+
 // TestOfficialStdioServersGoOnElsewhere kills the node that runs the memory server,
 // twice, between calls through the aggregate and through its own endpoint on the
 // next node each: every call succeeds, and the graph is what was acknowledged.
@@ -38,7 +41,7 @@ func TestOfficialStdioServersGoOnElsewhere(t *testing.T) {
 	writeOfficialCommands(c, files)
 	c.StartAll()
 	for _, alias := range []string{"memory", "files"} {
-		c.AddCommand(alias)
+		c.AddCommand(alias, onNetworkStorage...)
 	}
 	fixture.AwaitListed(c, 2)
 	b := fakes.StartBalancer(t, "", c.MCPAddrs()...)
