@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/net/coalesce"
 	"github.com/mcpraft/mcpraft/internal/wait"
 )
 
@@ -45,7 +46,7 @@ func New(name string, l net.Listener, t *tls.Config, protocols []string, newServ
 		t = t.Clone()
 		t.NextProtos = protocols
 		t.DynamicRecordSizingDisabled = true // clients need whole messages, and each record costs a write
-		l = tls.NewListener(l, t)
+		l = tls.NewListener(coalesce.Listener{Listener: l}, t)
 	}
 	return &Port{Name: name, Listener: l, newServer: newServer, log: log, conns: make(chan net.Conn)}
 }

@@ -60,7 +60,9 @@ func (b *body) read(r *http.Request, rc *http.ResponseController) error {
 	if err := b.fill(r); err != nil {
 		return err
 	}
-	_ = rc.SetReadDeadline(time.Time{}) // later reads only detect a disconnect
+	if r.ProtoMajor == 1 { // in HTTP/2, the deadline applies only to the body
+		_ = rc.SetReadDeadline(time.Time{}) // later reads only detect a disconnect
+	}
 	return nil
 }
 

@@ -10,6 +10,8 @@ import (
 	"runtime/debug"
 	"sync/atomic"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/net/coalesce"
 )
 
 const (
@@ -113,6 +115,9 @@ func (c *conn) handshake() bool {
 	_ = secure.SetDeadline(time.Time{})
 	state := secure.ConnectionState()
 	if err != nil || state.NegotiatedProtocol != "" && state.NegotiatedProtocol != "http/1.1" {
+		if socket := coalesce.Below(secure); socket != nil && err == nil {
+			socket.WriteBehind()
+		}
 		if c.state.CompareAndSwap(idle, busy) {
 			c.handOff()
 		}

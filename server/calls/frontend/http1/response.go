@@ -1,6 +1,7 @@
 package http1
 
 import (
+	"cmp"
 	"errors"
 	"net"
 	"net/http"
@@ -9,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/net/coalesce"
 )
 
 // directWrite is the length from which a body is written without being copied into the buffer. It
@@ -162,6 +165,10 @@ func (w *response) flushWith(p []byte) {
 	if w.c.tls != nil { // TLS has no vectored write: fill the first record instead of sending a short one
 		n := min(max(directWrite-len(w.out), 0), len(p))
 		w.out, p = append(w.out, p[:n]...), p[n:]
+	}
+	if socket := coalesce.Below(w.c.nc); socket != nil {
+		socket.Hold()
+		defer func() { w.err = cmp.Or(w.err, socket.Release()) }()
 	}
 	if w.err == nil {
 		_, w.err = (&net.Buffers{w.out, p}).WriteTo(w.c.nc)
