@@ -12,17 +12,23 @@ import (
 // It is a blocked Bloom filter in which each query touches one cache line. Keys are never removed,
 // so a deleted key costs a read that finds nothing. The false positive rate is about one in a
 // million at a million keys, and one in ten at ten million keys. Only apply uses the filter.
-type keyFilter struct{ blocks []filterBlock }
+//
+// Keys spread over all pages of the filter, so a small state has a set of hashes instead.
+type keyFilter struct {
+	few    map[uint64]struct{} // nil once there are blocks
+	blocks []filterBlock
+}
 
 type filterBlock [8]uint64
 
 const (
 	filterBlockBits = 17 // 131,072 blocks of 64 bytes: 8 MiB
 	filterProbes    = 4
+	maxFewKeys      = 1 << 14
 )
 
 func newKeyFilter() *keyFilter {
-	return &keyFilter{blocks: make([]filterBlock, 1<<filterBlockBits)}
+	return &keyFilter{few: make(map[uint64]struct{})}
 }
 
 // isWriteOnly reports whether commands never read a table's keys, which is true of indexes and
@@ -56,6 +62,20 @@ func loadFilter(r pebble.Reader) (*keyFilter, error) {
 
 // add inserts a key, given its hash.
 func (f *keyFilter) add(h uint64) {
+	if f.blocks != nil {
+		f.setBits(h)
+		return
+	}
+	if f.few[h] = struct{}{}; len(f.few) > maxFewKeys {
+		f.blocks = make([]filterBlock, 1<<filterBlockBits)
+		for h := range f.few { // order: the bits are the same in any order
+			f.setBits(h)
+		}
+		f.few = nil
+	}
+}
+
+func (f *keyFilter) setBits(h uint64) {
 	block := &f.blocks[h>>(64-filterBlockBits)]
 	for range filterProbes {
 		block[h&7] |= 1 << (h >> 3 & 63)
@@ -65,6 +85,10 @@ func (f *keyFilter) add(h uint64) {
 
 // mayContain reports whether the key with hash h may have been added. There are no false negatives.
 func (f *keyFilter) mayContain(h uint64) bool {
+	if f.blocks == nil {
+		_, ok := f.few[h]
+		return ok
+	}
 	block := &f.blocks[h>>(64-filterBlockBits)]
 	for range filterProbes {
 		if block[h&7]&(1<<(h>>3&63)) == 0 {

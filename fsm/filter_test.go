@@ -44,3 +44,17 @@ func TestFilterRulesOutMostOtherKeys(t *testing.T) {
 		t.Errorf("%d of 100000 absent keys pass for present", wrong)
 	}
 }
+
+func TestFilterRetainsItsKeysWhenItGrows(t *testing.T) {
+	f, hash := newKeyFilter(), func(i int) uint64 { return xxh3.HashString(fmt.Sprint("key-", i)) }
+	for i := range 2 * maxFewKeys {
+		if f.add(hash(i)); (f.blocks != nil) != (i >= maxFewKeys) {
+			t.Fatalf("%d keys have %d blocks", i+1, len(f.blocks))
+		}
+	}
+	for i := range 2 * maxFewKeys {
+		if !f.mayContain(hash(i)) {
+			t.Fatalf("key %d is missing", i)
+		}
+	}
+}

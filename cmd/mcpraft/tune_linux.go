@@ -23,6 +23,10 @@ const (
 	// in a virtual machine. The amount is limited because huge pages can become scarce, and finding
 	// them takes time (golang/go#61718).
 	largePages = 256 << 20 // bytes
+
+	// smallPages is the start of that range, which gets no huge pages. Go fills its heap from the lowest
+	// address, so a small node has none. They would add a third to its resident memory.
+	smallPages = 48 << 20
 )
 
 // init enables timer slack and huge pages for a node. This must happen before main. During init, Go
@@ -78,6 +82,6 @@ func enlargePages() {
 	}
 	_ = unix.Munmap(room)
 	debug.FreeOSMemory() // or reused memory would be zeroed in full
-	_ = unix.Madvise(make([]byte, largePages), unix.MADV_HUGEPAGE)
+	_ = unix.Madvise(make([]byte, largePages)[smallPages:], unix.MADV_HUGEPAGE)
 	debug.FreeOSMemory()
 }
