@@ -1,6 +1,8 @@
 package session
 
 import (
+	"sync/atomic"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/mcpraft/mcpraft/server/base/capacity"
@@ -13,10 +15,12 @@ type budget struct {
 	limit   int64
 	limiter *capacity.Limiter
 	used    prometheus.Gauge
+
+	delivered atomic.Int64 // bytes that stream.retainDelivered has retained
 }
 
 func newBudget(node *capacity.Node, limit int64, used prometheus.Gauge) budget {
-	return budget{limit, node.Budget(capacity.NewLimiter(capacity.Within(capacity.ResumptionMemory, limit, limit/2)), 1), used}
+	return budget{limit: limit, limiter: node.Budget(capacity.NewLimiter(capacity.Within(capacity.ResumptionMemory, limit, limit/2)), 1), used: used}
 }
 
 // add changes the size of the ring of st by n bytes, and reports whether they were available. st.mu must be held.

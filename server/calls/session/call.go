@@ -239,8 +239,10 @@ func (c *Call) retention(now time.Time) time.Duration {
 		return 0
 	case now.Sub(c.startedAt) >= shortCall || !c.responseOnly():
 		return retentionPeriod
-	case c.clientLeft(), c.events.mostlyFree() && c.shared.Load() <= maxSessionBytes/2:
+	case c.clientLeft():
 		return shortRetentionPeriod
+	case c.events.mostlyFree() && c.shared.Load() <= maxSessionBytes/2:
+		return c.retainDelivered()
 	default:
 		return 0
 	}

@@ -45,6 +45,7 @@ var streamStories = []clusterStory{
 	{"a foreign event id resumes nothing, and opens a stream", foreignEventID},
 	{"rings are bounded", ringsAreBounded},
 	{"short calls are retained briefly and leave room for long calls", shortCallsLeaveRoom},
+	{"a busy node retains delivered responses more briefly", deliveredResponsesStaySmall},
 	{"what is kept is forgotten after a while", ringsExpire},
 }
 
@@ -658,6 +659,28 @@ func shortCallsLeaveRoom(t *testing.T, w *world) {
 	synctest.Wait()
 	if used := held(); used != 0 {
 		t.Errorf("%d bytes are left", used)
+	}
+}
+
+func deliveredResponsesStaySmall(t *testing.T, w *world) {
+	const size = 256 << 10
+	n := w.node("a")
+	id := n.begin(alice, mcp.V20251125)
+	text := mcp.Answer(call1, []byte(`{"x":"`+strings.Repeat("x", size)+`"}`))
+	for range 60 {
+		c := n.call(id, call1, new(wire))
+		c.openNow()
+		c.Finish(text)
+	}
+	for _, step := range []struct {
+		after time.Duration
+		want  int64
+	}{{0, maxDeliveredBytes}, {busyRetentionPeriod + 2*sweepInterval, maxDeliveredBytes / 2}, {shortRetentionPeriod, 0}} {
+		time.Sleep(step.after)
+		synctest.Wait()
+		if held := n.events.bytes(); held < step.want || held > step.want+size || held != n.events.delivered.Load() {
+			t.Errorf("after %v, %d bytes are retained and %d are counted, want about %d", step.after, held, n.events.delivered.Load(), step.want)
+		}
 	}
 }
 
