@@ -33,18 +33,19 @@ func TestAToolCallStaysWithinItsAllocationBudget(t *testing.T) {
 	for _, test := range []struct {
 		name           string
 		before, after  string // surround the upstream's result
-		production     bool   // 4 KB through /mcp, with a JWT, an enforced role and the audit log
+		production     int    // if not 0, the size of a result through /mcp, with a JWT, an enforced role and the audit log
 		objects, bytes uint64
 	}{
-		{"JSON", "", "", false, 38, 6500},
-		{"one event", "data: ", "\n\n", false, 38, 6500},
-		{"a stream, which leaves the fast path", ": wait\n\ndata: ", "\n\n", false, 124, 18_450},
-		{"the production path", "event: message\r\ndata: ", "\r\n\r\n", true, 49, 11_500},
+		{"JSON", "", "", 0, 38, 6500},
+		{"one event", "data: ", "\n\n", 0, 38, 6500},
+		{"a stream, which leaves the fast path", ": wait\n\ndata: ", "\n\n", 0, 124, 18_450},
+		{"the production path", "event: message\r\ndata: ", "\r\n\r\n", 4000, 49, 11_500},
+		{"a large result, whose buffer is reused", "event: message\r\ndata: ", "\r\n\r\n", 64_000, 140, 24_000},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			var call func()
-			if test.production {
-				p := startWithUsers(t, serveRawUpstream(t, test.before, test.after, strings.Repeat("done", 1000)))
+			if test.production > 0 {
+				p := startWithUsers(t, serveRawUpstream(t, test.before, test.after, strings.Repeat("done", test.production/len("done"))))
 				call = dialRaw(t, p.mcp, "/mcp", jwtOf("ann")).caller("raw__say")
 			} else {
 				p := startWithUpstream(t, testConfig(t, t.TempDir()), serveRawUpstream(t, test.before, test.after, "done"))

@@ -6,10 +6,12 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/mcpraft/mcpraft/internal/net/bufpool"
 )
 
 func TestReaderReleasesItsBufferBetweenEvents(t *testing.T) {
-	sizes := []int{1, idleBuffer, firstBuffer, 3 * firstBuffer, firstBuffer << pooledSizes, firstBuffer, 1}
+	sizes := []int{1, idleBuffer, bufpool.Min, 3 * bufpool.Min, 8 << 20, bufpool.Min, 1}
 	data := func(i int) []byte { return bytes.Repeat([]byte{'a' + byte(i)}, sizes[i]) }
 	var writes []io.Reader
 	for i := range sizes {

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/mcpraft/mcpraft/internal/net/bufpool"
 )
 
 func TestAppendWritesTheFieldsOfTheStandard(t *testing.T) {
@@ -227,7 +229,7 @@ func TestReaderKeepsItsLimit(t *testing.T) {
 		if !errors.Is(err, ErrTooLarge) {
 			t.Errorf("%s: %v, want ErrTooLarge", name, err)
 		}
-		if counted.n > 4*firstBuffer {
+		if counted.n > 4*bufpool.Min {
 			t.Errorf("%s: %d bytes were read for a limit of %d", name, counted.n, limit)
 		}
 	}

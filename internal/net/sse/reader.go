@@ -5,12 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/net/bufpool"
 )
 
 // ErrTooLarge is wrapped by the error for an event that exceeds the reader's limit.
 var ErrTooLarge = errors.New("the event is too large")
+
+// idleBuffer is the number of bytes that a Reader holds between events.
+const idleBuffer = 512
+
+var readBuffers bufpool.Pool
 
 // emptyReads limits consecutive empty reads; see io.ErrNoProgress.
 const emptyReads = 100
@@ -28,7 +36,7 @@ type Reader struct {
 	skipLF  bool // the last line ended in CR, so a following LF is skipped
 
 	// The buffer is either pooled or idle. A stream that waits for an event uses idle.
-	pooled *[]byte
+	pooled bool
 	idle   [idleBuffer]byte
 }
 
@@ -105,7 +113,9 @@ func (e *Event) set(line []byte) {
 	switch string(name) {
 	case "data":
 		if e.Data == nil {
-			e.Data = append([]byte{}, value...)
+			if e.Data = append(bufpool.Messages.Get(len(value)), value...); e.Data == nil {
+				e.Data = []byte{}
+			}
 		} else {
 			e.Data = append(append(e.Data, '\n'), value...)
 		}
@@ -186,20 +196,21 @@ func (r *Reader) ended(left int) error {
 
 // shrink releases the pooled buffer if all of it has been consumed.
 func (r *Reader) shrink() {
-	if r.pooled != nil && r.from == r.to {
-		putBuffer(r.pooled)
-		r.pooled, r.buf, r.from, r.to = nil, r.idle[:], 0, 0
+	if r.pooled && r.from == r.to {
+		readBuffers.Put(r.buf)
+		r.pooled, r.buf, r.from, r.to = false, r.idle[:], 0, 0
 	}
 }
 
 // grow moves the unconsumed bytes to a larger buffer.
 func (r *Reader) grow() {
-	grown := getBuffer(max(firstBuffer, 2*len(r.buf)))
-	r.from, r.to = 0, copy(*grown, r.buf[r.from:r.to])
-	if r.pooled != nil {
-		putBuffer(r.pooled)
+	size := max(bufpool.Min, 2*len(r.buf))
+	grown := slices.Grow(readBuffers.Get(size), size)[:size]
+	r.from, r.to = 0, copy(grown, r.buf[r.from:r.to])
+	if r.pooled {
+		readBuffers.Put(r.buf)
 	}
-	r.pooled, r.buf = grown, *grown
+	r.pooled, r.buf = true, grown
 }
 
 // fill makes room in the buffer and reads once. A full idle buffer is always replaced, so that a
@@ -208,7 +219,7 @@ func (r *Reader) fill() {
 	switch full := r.to == len(r.buf); {
 	case r.from == r.to:
 		r.from, r.to = 0, 0
-	case full && (r.from == 0 || r.pooled == nil):
+	case full && (r.from == 0 || !r.pooled):
 		r.grow()
 	case full:
 		r.from, r.to = 0, copy(r.buf, r.buf[r.from:r.to])

@@ -92,7 +92,10 @@ func (m *Message) Result() []byte { return m.part(partResult) }
 func (m *Message) Err() *Error { return m.failure }
 
 // Bytes returns the wire form, which is the original message on a single line.
-func (m *Message) Bytes() []byte { return m.wire }
+func (m *Message) Bytes() []byte {
+	m.loan().retain()
+	return m.wire
+}
 
 // Repairs returns the repairs that [Parse] made. Paths are relative to the message.
 func (m *Message) Repairs() []strictjson.Repair { return m.repairs }
@@ -102,7 +105,7 @@ func (m *Message) part(p part) []byte {
 	if at.none() {
 		return nil
 	}
-	value := m.wire[at.from:at.to:at.to]
+	value := m.Bytes()[at.from:at.to:at.to]
 	if p == partParams && value[0] == 'n' {
 		return nil
 	}
@@ -181,7 +184,7 @@ func (m *Message) withEncoded(p part, wire []byte) *Message {
 
 // appended returns the wire form with one more member. The envelope already has at least two.
 func (m *Message) appended(p part, value []byte) []byte {
-	body := bytes.TrimRight(m.wire[:len(m.wire)-1], " \t")
+	body := bytes.TrimRight(m.Bytes()[:len(m.wire)-1], " \t")
 	wire := make([]byte, 0, len(m.wire)+len(partNames[p])+len(value)+3)
 	wire = append(append(wire, body...), ',')
 	wire = append(append(wire, partNames[p]...), ':')

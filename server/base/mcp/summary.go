@@ -21,6 +21,7 @@ const (
 type summary struct {
 	text    []byte
 	payload payload
+	loan    *loan // see Message.Lend
 }
 
 // A payload locates the values that a summary omits, relative to the start of the result.
@@ -106,5 +107,5 @@ func summarize(result []byte, p payload) *summary {
 			text, done = append(append(text, result[done:c.from]...), c.placeholder...), c.to
 		}
 	}
-	return &summary{append(text, result[done:]...), p}
+	return &summary{text: append(text, result[done:]...), payload: p}
 }

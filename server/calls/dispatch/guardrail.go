@@ -209,11 +209,11 @@ func (d *Dispatcher) checkResponse(ctx context.Context, t *Target, method string
 // withinResultLimit truncates a tool's result at the limit of its upstream. It runs after the guardrails,
 // because a detector could miss a value that was cut.
 func (d *Dispatcher) withinResultLimit(t *Target, answer *mcp.Message) *mcp.Message {
-	if t.kind != record.PatternTool || len(answer.Result()) <= record.MinResultLimit {
+	if t.kind != record.PatternTool || answer.ResultSize() <= record.MinResultLimit {
 		return answer
 	}
 	u, _ := d.lookup(t.server) // a removed upstream has no limit
-	if limit := u.ResultLimit(); limit != 0 && len(answer.Result()) > limit {
+	if limit := u.ResultLimit(); limit != 0 && answer.ResultSize() > limit {
 		return answer.WithResult(guardrail.TruncateResult(answer.Result(), limit))
 	}
 	return answer

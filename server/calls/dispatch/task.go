@@ -48,6 +48,11 @@ func (d *Dispatcher) send(ctx context.Context, by upstream.Caller, t *Target, aw
 	if t.following == nil {
 		return d.upstreams.Deliver(ctx, t.server, by, t.request, await)
 	}
+	return d.sendAndFollow(ctx, by, t, await)
+}
+
+// sendAndFollow is send for a request that can start a task. It is separate because its frame is large.
+func (d *Dispatcher) sendAndFollow(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await) (*mcp.Message, receipt.Receipt, error) {
 	if t.following.request && !t.RequiresTask() {
 		if u, err := d.lookup(t.server); err == nil && u.SessionMode == record.ModePerCall { // a task would end with its session
 			t = t.FollowingTask(false, t.following.started)

@@ -462,7 +462,7 @@ func (v *requestState) message(ctx context.Context, m *exchange.Message, b *body
 	}
 	answer, err := v.f.handler.Post(ctx, &v.request, m, v)
 	if err == nil && answer.Message != nil {
-		err = v.holdResponse(v.messages, len(answer.Message.Bytes()))
+		err = v.holdResponse(v.messages, answer.Message.Size())
 	}
 	if v.f.auditResponse(&v.request, m, answer.Message, err); err != nil {
 		return err

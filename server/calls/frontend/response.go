@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -36,7 +37,10 @@ func (v *requestState) respond(a exchange.Answer) error {
 		return nil
 	}
 	v.setLimitHeaders()
-	v.json(orElse(a.Status, http.StatusOK), a.Message.Bytes())
+	a.Message.Consume(func(wire []byte) error {
+		v.json(orElse(a.Status, http.StatusOK), wire)
+		return v.failed
+	})
 	return nil
 }
 
@@ -96,8 +100,8 @@ func (v *requestState) json(status int, text []byte) {
 	v.status = status
 	v.deadline(responseTimeout)
 	v.w.WriteHeader(status)
-	n, _ := v.w.Write(text) // an error means that the client has disconnected
-	v.sent += n
+	n, err := v.w.Write(text) // an error means that the client has disconnected
+	v.sent, v.failed = v.sent+n, cmp.Or(v.failed, err)
 	v.messagesSent++
 }
 

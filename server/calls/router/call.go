@@ -79,9 +79,9 @@ func (r *Router) call(ctx context.Context, q *exchange.Request, to *dispatch.Tar
 	if method == mcp.ToolsCall || dispatch.UsesItem(method) {
 		r.sessions.RecordCall(l)
 	}
-	caller.QuietFor = r.streamDelay(q)
+	caller.QuietFor, caller.Consumes = r.streamDelay(q), true
 	w := &sessionCall{live: l, path: path, request: ctx, stream: s}
-	w.callLoop = callLoop{r: r, q: q, to: to, caller: caller, client: w, ctx: untilCanceled(ctx, to.Message())}
+	w.r, w.q, w.to, w.caller, w.client, w.ctx = r, q, to, caller, w, untilCanceled(ctx, to.Message())
 	if r.mirrorsStream(q) {
 		w.logs = &heldLogs{until: time.Now().Add(caller.QuietFor)}
 	}
@@ -120,7 +120,7 @@ func (r *Router) call(ctx context.Context, q *exchange.Request, to *dispatch.Tar
 		r.sessions.Answered(l, id)
 		return exchange.Answer{Message: answer}, nil
 	}
-	if w.logs != nil && answer != nil && len(answer.Bytes()) < adaptationOf(q).maxEvent { // otherwise the logs would cost the result
+	if w.logs != nil && answer != nil && answer.Size() < adaptationOf(q).maxEvent { // otherwise the logs would cost the result
 		w.logs.release(w.call.Notify)
 	}
 	return w.call.Finish(answer), nil

@@ -25,7 +25,7 @@ func (r *Router) catchUp(ctx context.Context, q *exchange.Request, e endpoint, l
 	if q.JSONOnly || q.Connection != nil || !r.sessions.MayHaveListened(l) {
 		return
 	}
-	if limit := adaptationOf(q).maxEvent; limit != 0 && len(response.Bytes()) > limit/4 { // escapes can triple the size
+	if limit := adaptationOf(q).maxEvent; limit != 0 && response.Size() > limit/4 { // escapes can triple the size
 		return
 	}
 	id := l.Record.ID

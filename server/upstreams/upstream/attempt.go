@@ -80,10 +80,7 @@ func (p *path) send(ctx context.Context, out *call, sink Sink) (reply *mcp.Messa
 		}
 	}
 	if err == nil {
-		if reply.Kind() == mcp.KindResult {
-			reply = p.applyResult(&d.caller, d.message, reply)
-		}
-		return p.explainMissingCapability(reply).WithID(d.message.ID()), false, nil
+		return p.forCaller(d, reply), false, nil
 	}
 	if r, ok := errors.AsType[*rejection](err); ok {
 		declined, repaired := p.repair(ctx, out, r)
@@ -101,6 +98,17 @@ func (p *path) send(ctx context.Context, out *call, sink Sink) (reply *mcp.Messa
 		return nil, true, err
 	}
 	return nil, false, err
+}
+
+// forCaller returns the upstream's response to d with the caller's ID. reply must not be used afterward.
+func (p *path) forCaller(d *delivery, reply *mcp.Message) *mcp.Message {
+	if reply.Kind() == mcp.KindResult {
+		reply = p.applyResult(&d.caller, d.message, reply)
+	}
+	if reply = p.explainMissingCapability(reply); p.channel() != nil {
+		return reply.WithID(d.message.ID())
+	}
+	return reply.TakeID(d.message.ID()) // only this call has the bytes of an HTTP response
 }
 
 // rejectionToResponse converts a rejection that contains a result or a JSON-RPC error into a response. An

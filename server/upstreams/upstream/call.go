@@ -357,7 +357,17 @@ func (c *call) readJSON(ctx context.Context, b *body) (*mcp.Message, error) {
 		}
 	}
 	b.meter.Retain(len(data))
-	return findResponse(list, c.id)
+	reply, err := findResponse(list, c.id)
+	c.lend(reply, data)
+	return reply, err
+}
+
+// lend lets the caller reuse the buffer from which reply, which can be nil, was parsed. The other messages of a batch
+// have their own copies.
+func (c *call) lend(reply *mcp.Message, buffer []byte) {
+	if reply != nil && c.delivery != nil && c.delivery.caller.Consumes {
+		reply.Lend(buffer)
+	}
 }
 
 // readStream reads an event stream up to the response, resuming the stream if the connection
@@ -406,6 +416,7 @@ func (c *call) readEvents(ctx context.Context, b *body) (*mcp.Message, error) {
 		reply, err := c.handleEvent(ctx, e)
 		if reply != nil || err != nil {
 			b.meter.Retain(len(e.Data))
+			c.lend(reply, e.Data)
 			return reply, err
 		}
 		c.recordPosition(e)

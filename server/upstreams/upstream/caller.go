@@ -43,6 +43,9 @@ type Caller struct {
 
 	Modern bool // the caller uses the modern era
 
+	// Consumes is set if only the client's request holds the response, and can pass it to mcp.Message.Consume.
+	Consumes bool
+
 	// Tasks adds the tasks extension to the Capabilities of a modern request, and NoInput removes elicitation,
 	// sampling and roots. They do not affect the choice of a session or process.
 	Tasks, NoInput bool

@@ -68,10 +68,7 @@ func (c *call) tryFinish(ctx context.Context) (result *mcp.Message) {
 	if c.isREST() {
 		return result
 	}
-	if result = c.path.applyResult(&d.caller, d.message, result); c.conn != nil { // soleMessage has made a copy
-		return result.TakeID(d.message.ID())
-	}
-	return c.path.explainMissingCapability(result).WithID(d.message.ID())
+	return c.path.forCaller(d, result)
 }
 
 // awaitSilent is like tryFinish for a pending call that has had no response for c.firstWait. The end of

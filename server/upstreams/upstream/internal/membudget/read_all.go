@@ -3,6 +3,9 @@ package membudget
 import (
 	"context"
 	"io"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/internal/net/bufpool"
 )
 
 // ReadAll appends the rest of source to first, up to limit bytes, and charges the memory to the
@@ -48,9 +51,8 @@ func grow(ctx context.Context, m *Meter, data []byte, length, limit int64) ([]by
 	if err := m.Acquire(ctx, size-int64(cap(data))); err != nil {
 		return nil, err
 	}
-	grown := make([]byte, len(data), size)
-	copy(grown, data)
-	return grown, nil
+	grown := slices.Grow(bufpool.Messages.Get(int(size)), int(size))
+	return append(grown[:0:size], data...), nil
 }
 
 // A TooLargeError reports a message that exceeds its size limit.
