@@ -20,7 +20,7 @@ var senders = map[string][]string{
 	"(*dispatch.round).transmit":        {"run"},
 	"(*dispatch.Dispatcher).fetch":      {"transmit"},
 	"(*dispatch.Dispatcher).send":       {"fetch", "fetch", "fetchWatched"},
-	"(dispatch.Upstreams).Deliver":      {"send", "send"},
+	"(dispatch.Upstreams).Deliver":      {"send", "sendAndFollow"},
 	"(dispatch.Upstreams).Call":         {"follow"},
 	"(*dispatch.Target).SetDriver":      {"run"},
 

@@ -131,7 +131,7 @@ func widthResult(server, method string, tools, size int) object {
 		return object{"prompts": list}
 	case "resources/list":
 		for i := range tools / 2 {
-			list = append(list, object{"uri": fmt.Sprintf("file:///docs/%d.md", i), "name": fmt.Sprint(i, ".md"), "mimeType": "text/markdown"})
+			list = append(list, object{"uri": fmt.Sprintf("file:///notes/%d.txt", i), "name": fmt.Sprint(i, ".md"), "mimeType": "text/markdown"})
 		}
 		return object{"resources": list}
 	case "resources/templates/list":
@@ -141,7 +141,7 @@ func widthResult(server, method string, tools, size int) object {
 	case "prompts/get":
 		return object{"messages": []object{{"role": "user", "content": object{"type": "text", "text": "Draft it."}}}}
 	case "resources/read":
-		return object{"contents": []object{{"uri": "file:///docs/1.md", "text": "A page."}}}
+		return object{"contents": []object{{"uri": "file:///notes/1.txt", "text": "A page."}}}
 	}
 	return nil
 }
