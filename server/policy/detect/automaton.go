@@ -200,7 +200,7 @@ func (e *expansion) follow(pc uint32) {
 	case i.Op == syntax.InstAlt:
 		e.follow(i.Out)
 		e.follow(i.Arg)
-	case i.Op == syntax.InstCapture && e.backward: // see newGroup
+	case i.Op == syntax.InstCapture && e.backward: // see backwardOf
 		e.matches |= 1 << (i.Arg / 2)
 	case i.Op == syntax.InstMatch:
 		e.matches = 1

@@ -3,6 +3,7 @@ package detect
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"regexp"
 	"slices"
 	"strings"
@@ -269,10 +270,14 @@ func TestDeadlineEndsTheScan(t *testing.T) {
 }
 
 func TestDeadlineInterruptsOnePattern(t *testing.T) {
-	for expr, size := range map[string]int{`\d[a-z]{1000}[a-z]{1000}[a-z]{1000}\d?`: 16 << 20, `a(.*z)?`: 4 << 20} { // minutes and hours of work
+	r, text := rand.New(rand.NewPCG(1, 2)), make([]byte, 16<<20)
+	for i := range text {
+		text[i] = "ab"[r.IntN(2)]
+	}
+	for _, expr := range []string{`\d` + strings.Repeat(".", 60) + "b", `a(.*z)?`} { // a new state for each byte, and hours of work
 		scan := newSet(t, nil, expr).Scan()
 		scan.Deadline = time.Now().Add(50 * time.Millisecond)
-		if _, err := scan.Find([]byte(strings.Repeat("a", size))); !errors.Is(err, ErrDeadline) {
+		if _, err := scan.Find(text); !errors.Is(err, ErrDeadline) {
 			t.Errorf("%s: %v", expr, err)
 		}
 	}

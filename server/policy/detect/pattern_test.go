@@ -27,7 +27,7 @@ func checkPatterns(t *testing.T, set *Set, patterns []string, text []byte) {
 
 func randomPattern(r *rand.Rand, depth int) string {
 	atoms := strings.Fields(`a a b ab k \d \s \S \w \b \B ^ $ (?m:^) (?m:$) . (?s:.) [^a] é (?i:é) (?i:k) (?i:s) \pL \p{Han} 東 \x{fffd} 😀 (?:)`)
-	repeats := strings.Fields(`* + ? *? +? ?? {2} {0,3} {1,4}? {2,} {0,9}`)
+	repeats := strings.Fields(`* + ? *? +? ?? {2} {0,3} {1,4}? {2,} {0,9} {9} {5,10}`)
 	var b strings.Builder
 	for range 1 + r.IntN(4) {
 		part := atoms[r.IntN(len(atoms))]
@@ -66,6 +66,11 @@ func TestRandomPatternsMatchAsPackageRegexpDoes(t *testing.T) {
 			}
 		}
 		set := newSet(t, nil, patterns...)
+		for _, g := range set.groups {
+			if g.relaxed != nil && round%2 == 1 { // the exact table counts as outgrown
+				g.backward().limit = minTable
+			}
+		}
 		for _, length := range []int{4, 20, 80, 4 * lanes * overlap} {
 			checkPatterns(t, set, patterns, randomText(r, r.IntN(length)))
 		}
@@ -150,6 +155,30 @@ func TestOrdinaryPatternsNeedFewStates(t *testing.T) {
 			t.Errorf("%s: a repeated search made %v allocations", name, allocs)
 		}
 	}
+}
+
+func TestAGapOfFixedLengthNeedsFewStates(t *testing.T) {
+	r, text := rand.New(rand.NewPCG(5, 6)), []byte(nil)
+	for len(text) < 100_000 {
+		text = fmt.Appendf(text, "request=%x took %d ms; ", r.Uint64(), r.IntN(900))
+		if r.IntN(50) == 0 {
+			text = append(text, "Key "...)
+		}
+	}
+	for _, p := range []string{`(?i)key.{32}\b`, `(?i)key.{20,80}\d`, `(?is)key.{100,1000}[0-9=]`, `[A-Z].{32}\d`} {
+		set := newSet(t, nil, p)
+		checkPatterns(t, set, []string{p}, text)
+		if size := set.groups[0].backward().table.Load().size; size > relaxAt {
+			t.Errorf("%s has a table of %d bytes", p, size)
+		}
+	}
+}
+
+func TestFalseMarksThatReadFarEndInTheExactPass(t *testing.T) {
+	patterns := []string{`a.*x.{9}b`}
+	set := newSet(t, nil, patterns...)
+	set.groups[0].backward().limit = minTable
+	checkPatterns(t, set, patterns, []byte("ax123456789b\n"+strings.Repeat("a", 200_000)+"x12345b\nax123456789b"))
 }
 
 func FuzzPattern(f *testing.F) {

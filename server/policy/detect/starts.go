@@ -15,8 +15,9 @@ const (
 
 // A pass marks the offsets in a text at which the patterns of a group match.
 type pass struct {
-	text   []byte
-	starts [maxGroup]offsets // by pattern
+	text     []byte
+	maxTable int               // the table.size at which the pass gives up
+	starts   [maxGroup]offsets // by pattern
 }
 
 // A lane is a cursor that has read the text after at, and stops at from.
@@ -24,6 +25,10 @@ type lane struct {
 	cursor
 	at, from int
 }
+
+func (p *pass) outgrown(a *automaton) bool { return a.table.Load().size >= p.maxTable }
+
+func (p *pass) stopped(l *lane) bool { return l.scan.exceeded() || p.outgrown(l.automaton) }
 
 func (p *pass) run(s *Scan, backward *automaton) {
 	l := lane{cursor: backward.start(s, edge), at: len(p.text)}
@@ -47,7 +52,7 @@ func (p *pass) runLanes(first lane) lane {
 		p.advance(&all[i], end)
 		assumed[i] = *all[i].state()
 	}
-	for more := true; more && !first.scan.exceeded(); {
+	for more := true; more && !p.stopped(&first); {
 		more = p.skip(&all)
 		for i := range all {
 			p.advance(&all[i], max(all[i].from, all[i].at-detour))
@@ -101,7 +106,7 @@ func (p *pass) skip(all *[lanes]lane) bool {
 
 // advance moves l to the offset to, or to the start of the character there.
 func (p *pass) advance(l *lane, to int) {
-	for l.skip(p.text, to); l.at > to && !l.scan.exceeded(); l.skip(p.text, to) {
+	for l.skip(p.text, to); l.at > to && !p.stopped(l); l.skip(p.text, to) {
 		r, size := utf8.DecodeLastRune(p.text[:l.at])
 		p.mark(l.step(r), l.at)
 		l.at -= size
