@@ -667,10 +667,11 @@ func deliveredResponsesStaySmall(t *testing.T, w *world) {
 	n := w.node("a")
 	id := n.begin(alice, mcp.V20251125)
 	text := mcp.Answer(call1, []byte(`{"x":"`+strings.Repeat("x", size)+`"}`))
-	for range 60 {
+	large := mcp.Answer(call1, []byte(`{"x":"`+strings.Repeat("x", maxDeliveredBytes)+`"}`)) // must not displace the others
+	for _, response := range append([]*mcp.Message{large}, slices.Repeat([]*mcp.Message{text}, 60)...) {
 		c := n.call(id, call1, new(wire))
 		c.openNow()
-		c.Finish(text)
+		c.Finish(response)
 	}
 	for _, step := range []struct {
 		after time.Duration
@@ -678,8 +679,9 @@ func deliveredResponsesStaySmall(t *testing.T, w *world) {
 	}{{0, maxDeliveredBytes}, {busyRetentionPeriod + 2*sweepInterval, maxDeliveredBytes / 2}, {shortRetentionPeriod, 0}} {
 		time.Sleep(step.after)
 		synctest.Wait()
-		if held := n.events.bytes(); held < step.want || held > step.want+size || held != n.events.delivered.Load() {
-			t.Errorf("after %v, %d bytes are retained and %d are counted, want about %d", step.after, held, n.events.delivered.Load(), step.want)
+		held := n.events.delivered.Load()
+		if others := n.events.bytes() - held; held > step.want || held < step.want-2*size || (others > maxDeliveredBytes) != (step.want > 0) {
+			t.Errorf("after %v, %d and %d bytes are retained, want about %d and the large response", step.after, held, others, step.want)
 		}
 	}
 }

@@ -24,6 +24,7 @@ const (
 	retentionPeriod      = 5 * time.Minute  // retention of a finished call's events
 	shortRetentionPeriod = 30 * time.Second // retention for a short call; see Call.retention
 	busyRetentionPeriod  = 3 * time.Second  // see retainDelivered
+	maxDeliveredResult   = 1 << 20          // a larger response takes long to send, so it does not count as delivered
 	maxDeliveredBytes    = 8 << 20
 	readerLease          = 15 * time.Second
 	eventOverhead        = 128 // bytes in addition to the data
@@ -282,7 +283,10 @@ func (st *stream) detach() {
 func (st *stream) retainDelivered() time.Duration {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	held := st.events.delivered.Load()
+	if st.bytes > maxDeliveredResult {
+		return shortRetentionPeriod
+	}
+	held := st.events.delivered.Load() + st.bytes
 	if held > maxDeliveredBytes {
 		return 0
 	}
