@@ -159,22 +159,22 @@ func TestAnExplanationHasTheErrorOfACondition(t *testing.T) {
 func TestANodeThatIsCutOffStopsServing(t *testing.T) {
 	const never = time.Duration(math.MaxInt64)
 	for name, c := range map[string]struct {
-		node       testNode
+		node       *testNode
 		limit, age time.Duration
 		stale      bool
 	}{
-		"within the default":       {node: testNode{version: 8}, age: 5 * time.Minute},
-		"beyond the default":       {node: testNode{version: 8}, age: 5*time.Minute + time.Second, stale: true},
-		"restarted without a peer": {node: testNode{version: 8}, age: never, stale: true},
-		"within a longer limit":    {node: testNode{version: 8}, limit: 24 * time.Hour, age: time.Hour},
-		"beyond a shorter limit":   {node: testNode{version: 7}, limit: 30 * time.Second, age: 31 * time.Second, stale: true},
-		"held at version 7":        {node: testNode{version: 7}, age: time.Hour},
-		"a laptop that has slept":  {node: testNode{version: 8, onlyVoter: true}, age: 8 * time.Hour},
-		"a single node at start":   {node: testNode{version: 8, onlyVoter: true}, limit: time.Minute, age: never},
+		"within the default":       {node: &testNode{version: 8}, age: 5 * time.Minute},
+		"beyond the default":       {node: &testNode{version: 8}, age: 5*time.Minute + time.Second, stale: true},
+		"restarted without a peer": {node: &testNode{version: 8}, age: never, stale: true},
+		"within a longer limit":    {node: &testNode{version: 8}, limit: 24 * time.Hour, age: time.Hour},
+		"beyond a shorter limit":   {node: &testNode{version: 7}, limit: 30 * time.Second, age: 31 * time.Second, stale: true},
+		"held at version 7":        {node: &testNode{version: 7}, age: time.Hour},
+		"a laptop that has slept":  {node: &testNode{version: 8, onlyVoter: true}, age: 8 * time.Hour},
+		"a single node at start":   {node: &testNode{version: 8, onlyVoter: true}, limit: time.Minute, age: never},
 	} {
 		a, p := newAccess(nil, Config{}), policyWith(t, nil, nil)
 		c.node.staleness = func() time.Duration { return c.age }
-		a.node, p.Settings.MaxStaleness = &c.node, uint64(c.limit.Milliseconds())
+		a.node, p.Settings.MaxStaleness = c.node, uint64(c.limit.Milliseconds())
 		a.now.Store(p)
 		if err := a.Fresh(); (err != nil) != c.stale || c.stale && fault.Of(err) != fault.Stale {
 			t.Errorf("%s: %v", name, err)
