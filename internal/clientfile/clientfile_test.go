@@ -66,11 +66,11 @@ func edit(t *testing.T, d *datadriven.TestData, doc []byte) (string, error) {
 		return b.String(), err
 	case "variables":
 		all, unclear := Variables(doc)
-		text := fmt.Sprintf("%q\n", all)
+		text := fmt.Appendf(nil, "%q\n", all)
 		for _, line := range unclear {
-			text += line.Error() + "\n"
+			text = fmt.Appendln(text, line.Error())
 		}
-		return text, nil
+		return string(text), nil
 	}
 	c, err := Lookup(client)
 	if err != nil {

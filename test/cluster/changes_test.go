@@ -245,7 +245,7 @@ var outsideChanges = []outsideChange{
 		return func() { w.call(w.jwt("ann"), w.tool) }
 	}},
 	{name: "clients send expired tokens", change: func(w *installation) func() {
-		for _, user := range strings.Fields("a b c d e f") {
+		for user := range strings.FieldsSeq("a b c d e f") {
 			w.call(w.jwt(user, "exp", 1), w.tool)
 		}
 		return nil

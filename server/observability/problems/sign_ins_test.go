@@ -29,14 +29,14 @@ func TestSignInsOfAllNodesAreEvaluatedTogether(t *testing.T) {
 		{auth.FailureProvider, "1.1.1.1.1.", adminapi.ProblemFail},
 		{auth.FailureClient, "11111", ""},
 	} {
-		var level string
+		var level strings.Builder
 		for _, p := range OfIssuers(Report{IssuerPrefix + "corp": of(test.cause, test.nodes)}) {
-			if level += p.Level; strings.Contains(p.String(), "{") {
+			if level.WriteString(p.Level); strings.Contains(p.String(), "{") {
 				t.Errorf("%+v: %s", test, p)
 			}
 		}
-		if level != test.level {
-			t.Errorf("%+v: the level is %q", test, level)
+		if level.String() != test.level {
+			t.Errorf("%+v: the level is %q", test, level.String())
 		}
 	}
 }

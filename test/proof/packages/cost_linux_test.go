@@ -79,13 +79,13 @@ func TestCostOfAStart(t *testing.T) {
 		{"everything", "npx -y @modelcontextprotocol/server-everything@2026.8.31", call{"get-sum", `{"a": 20, "b": 22}`, "42"}},
 		{"time", "uvx mcp-server-time@2026.10.19", call{"get_current_time", `{"timezone": "Asia/Tokyo"}`, "+09:00"}},
 	}
-	var commands string
+	var commands strings.Builder
 	for _, s := range compared {
 		words := strings.Fields(s.line)
-		commands += fmt.Sprintf("    %s: {command: %s, args: ['%s'], env: [HOME=%s], pass_env: [%s], sandbox: {level: 'off'}}\n",
+		fmt.Fprintf(&commands, "    %s: {command: %s, args: ['%s'], env: [HOME=%s], pass_env: [%s], sandbox: {level: 'off'}}\n",
 			s.name, words[0], strings.Join(words[1:], "', '"), t.TempDir(), strings.Join(downloadVariables, ", "))
 	}
-	c := startCluster(t, "npm:@modelcontextprotocol/*,pypi:mcp-server-time", fmt.Sprintf("{allow_partial: true, read: [%s]}", runtimes(t)), commands)
+	c := startCluster(t, "npm:@modelcontextprotocol/*,pypi:mcp-server-time", fmt.Sprintf("{allow_partial: true, read: [%s]}", runtimes(t)), commands.String())
 	for _, s := range compared {
 		aliases := []string{s.name + "-x", s.name}
 		c.Run(0, "upstreams add "+aliases[0]+" --isolation shared --wait 5m --command "+s.name)

@@ -129,15 +129,15 @@ func moveFiles(ctx context.Context, a *cli.App, c *adminapi.Client, list []admin
 
 // filesFields describes the files of a stdio upstream, and the last move of a process.
 func filesFields(u adminapi.Upstream) [][2]string {
-	text := cli.FirstNonEmpty(u.Files, "not tracked; to keep them, use --local-files "+record.FilesKeep)
+	parts := []string{cli.FirstNonEmpty(u.Files, "not tracked; to keep them, use --local-files "+record.FilesKeep)}
 	for _, on := range u.FileNodes {
 		whose := cli.Plural(int(on.Users), "user")
 		if on.Shared {
 			whose = "all users"
 		}
-		text += fmt.Sprintf("; %s on %s%s", whose, on.Node, cli.TextIf(on.State != adminapi.FilesAvailable, " ("+on.State+")"))
+		parts = append(parts, whose+" on "+on.Node+cli.TextIf(on.State != adminapi.FilesAvailable, " ("+on.State+")"))
 	}
-	fields := [][2]string{{"files", text}}
+	fields := [][2]string{{"files", strings.Join(parts, "; ")}}
 	if m := u.LastMove; m != nil {
 		fields = append(fields, [2]string{"last move", fmt.Sprintf("from %s to %s, %s", m.From, m.To, cli.FormatTime(m.At))})
 	}
