@@ -3,7 +3,7 @@
 #   docker build -t mcpraft .                        the binary alone, as in a release
 #   docker build -t mcpraft --target runtimes .      with Node.js, Python, uv and git, for stdio servers
 
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 ARG TARGETOS TARGETARCH
 WORKDIR /src
 COPY . .
@@ -17,9 +17,9 @@ FROM mambaorg/micromamba:2 AS git
 USER root
 RUN micromamba create --yes --always-copy --override-channels --channel conda-forge --prefix /usr/lib/runtimes 'git>=2.52'
 
-FROM node:24-slim AS runtimes
+FROM node:26-slim AS runtimes
 COPY --from=git /usr/lib/runtimes /usr/lib/runtimes
-COPY --from=ghcr.io/astral-sh/uv:0.9 /uv /uvx /usr/bin/
+COPY --from=ghcr.io/astral-sh/uv:0.14 /uv /uvx /usr/bin/
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates python3 python-is-python3 \
  && ln -s /usr/lib/runtimes/bin/git /usr/bin/ \
  && rm -r /var/lib/apt/lists/* \

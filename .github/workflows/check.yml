@@ -32,7 +32,7 @@ jobs:
     timeout-minutes: 60
     # The stages install Debian packages. Fault injection needs network namespaces and FUSE, and
     # the tests of stdio servers need an init process that reaps orphans.
-    container: {image: "golang:1.26-bookworm", options: --privileged --init}
+    container: {image: "golang:1.27-bookworm", options: --privileged --init}
     strategy:
       fail-fast: false
       matrix:
@@ -41,7 +41,10 @@ jobs:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0, persist-credentials: false} # the upgrade tests build the previous release
       - uses: actions/setup-node@v5
-        with: {node-version: 20}
+        with: {node-version: 26}
+      - if: matrix.stage == 'sdks'
+        uses: actions/setup-java@v5
+        with: {distribution: temurin, java-version: 25}
       - uses: actions/cache@v5
         with:
           path: |
@@ -63,7 +66,7 @@ jobs:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
       - uses: actions/setup-go@v6
-        with: {go-version: "1.26", check-latest: true}
+        with: {go-version: "1.27", check-latest: true}
       - run: CGO_ENABLED=0 go build -trimpath -o bin/mcpraft ./cmd/mcpraft
       - run: CGO_ENABLED=0 go test -trimpath -count=1 -v -run HasRead ./server/upstreams/process
       - run: test/macos/setup.sh bin/mcpraft

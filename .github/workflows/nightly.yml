@@ -14,7 +14,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     # containerd stores its overlay file systems in /tmp, which must not be an overlay itself.
-    container: {image: "golang:1.26-bookworm", options: --privileged --init, volumes: [/tmp]}
+    container: {image: "golang:1.27-bookworm", options: --privileged --init, volumes: [/tmp]}
     steps:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0, persist-credentials: false} # the upgrade starts at the previous release
@@ -29,5 +29,5 @@ jobs:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
       - uses: actions/setup-go@v6
-        with: {go-version: "1.26", check-latest: true}
+        with: {go-version: "1.27", check-latest: true}
       - run: make govulncheck

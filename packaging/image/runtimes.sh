@@ -17,7 +17,7 @@ esac
 prefix=/usr/lib/runtimes
 CONDA_PKGS_DIRS=$PWD/cache CONDA_OVERRIDE_GLIBC=2.36 micromamba create --yes --quiet --always-copy \
 	--override-channels --channel conda-forge --platform "$platform" \
-	--prefix "$PWD/extra$prefix" --relocate-prefix $prefix nodejs=24 uv 'git>=2.52'
+	--prefix "$PWD/extra$prefix" --relocate-prefix $prefix nodejs=26 uv 'git>=2.52'
 
 mkdir -p extra/usr/bin extra/usr/local/bin extra/usr/share/doc/runtimes
 for program in node npm npx uv uvx; do

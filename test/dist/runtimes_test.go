@@ -13,7 +13,7 @@ func TestTheRuntimesImageRunsStdioServers(t *testing.T) {
 	dir, archive := t.TempDir(), released(t, "*_runtimes.tar")
 	must(t, dir, `skopeo inspect "docker-archive:$1:$2"; skopeo copy -q "oci-archive:$1" oci:layout:image; umoci unpack --image layout:image bundle
 		cmp bundle/rootfs/usr/bin/mcpraft "$3/mcpraft"`, archive, image+"-runtimes", unpacked(t))
-	wantWords(t, must(t, dir, `cat "$1"`, released(t, "*_runtimes_*.txt")), "conda-forge nodejs-24.", "conda-forge uv-", "conda-forge git-", "debian python3-")
+	wantWords(t, must(t, dir, `cat "$1"`, released(t, "*_runtimes_*.txt")), "conda-forge nodejs-26.", "conda-forge uv-", "conda-forge git-", "debian python3-")
 	var spec struct {
 		Process struct {
 			User struct{ UID, GID int }

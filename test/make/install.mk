@@ -30,7 +30,7 @@ $(APT_PACKAGES):
 	  case $@ in haproxy|prometheus|redis-server) systemctl disable --now $@ 2>/dev/null || true;; esac
 
 # The tests of PyPI packages need uv, which Debian lacks. They prefer the uv in PATH.
-UV_VERSION := 0.14.0
+UV_VERSION := 0.14.1
 .PHONY: uv
 uv: python3
 	@command -v uv >/dev/null || test -x bin/uv/bin/uv || { $(MAKE) python3-pip && pip3 install --quiet --target bin/uv uv==$(UV_VERSION); }
@@ -45,7 +45,7 @@ dist-tools:
 peers: test/e2e/peers/programs/node_modules/.package-lock.json test/e2e/peers/programs/bin/everything-server ## install the official clients, servers and conformance suite for the tests; needs npm
 
 test/e2e/peers/programs/node_modules/.package-lock.json: test/e2e/peers/programs/package-lock.json
-	@command -v npm >/dev/null || { echo "make peers needs npm: install Node.js 20 or newer"; exit 1; }
+	@command -v npm >/dev/null || { echo "make peers needs npm: install Node.js 26"; exit 1; }
 	npm --prefix test/e2e/peers/programs ci --no-audit --no-fund --loglevel=error
 	@touch $@
 
@@ -58,7 +58,7 @@ framework-clients: test/frameworks/node_modules/.package-lock.json test/framewor
 
 # The frameworks run with the Node.js of test/e2e/peers/programs.
 test/frameworks/node_modules/.package-lock.json: test/frameworks/package-lock.json
-	@command -v npm >/dev/null || { echo "make frameworks needs npm: install Node.js 20 or newer"; exit 1; }
+	@command -v npm >/dev/null || { echo "make frameworks needs npm: install Node.js 26"; exit 1; }
 	npm --prefix test/frameworks ci --ignore-scripts --loglevel=error
 	@touch $@
 
@@ -79,27 +79,27 @@ test/e2e/browser/scripts/types:
 	@mkdir $@
 
 test/e2e/browser/scripts/node_modules/.package-lock.json: test/e2e/browser/scripts/package-lock.json
-	@command -v npm >/dev/null || { echo "make console needs npm: install Node.js 20 or newer"; exit 1; }
+	@command -v npm >/dev/null || { echo "make console needs npm: install Node.js 26"; exit 1; }
 	npm --prefix test/e2e/browser/scripts ci --no-audit --no-fund --loglevel=error
 	@touch $@
 
 test/proof/signin/programs/node_modules/.package-lock.json: test/proof/signin/programs/package-lock.json
-	@command -v npm >/dev/null || { echo "make sign-in needs npm: install Node.js 20 or newer"; exit 1; }
+	@command -v npm >/dev/null || { echo "make sign-in needs npm: install Node.js 26"; exit 1; }
 	npm --prefix test/proof/signin/programs ci --no-audit --no-fund --loglevel=error
 	@touch $@
 
 test/proof/setup/node_modules/.package-lock.json: test/proof/setup/package-lock.json
-	@command -v npm >/dev/null || { echo "make setup-proof and make setup-agents need npm: install Node.js 20 or newer"; exit 1; }
+	@command -v npm >/dev/null || { echo "make setup-proof and make setup-agents need npm: install Node.js 26"; exit 1; }
 	npm --prefix test/proof/setup ci --ignore-scripts --loglevel=error
 	@touch $@
 
 test/proof/setup/agents/node_modules/.package-lock.json: test/proof/setup/agents/package-lock.json
-	@command -v npm >/dev/null || { echo "make setup-agents needs npm: install Node.js 20 or newer"; exit 1; }
+	@command -v npm >/dev/null || { echo "make setup-agents needs npm: install Node.js 26"; exit 1; }
 	npm --prefix test/proof/setup/agents ci --loglevel=error
 	@touch $@
 
 test/openapi/node_modules/.package-lock.json: test/openapi/package-lock.json
-	@command -v npm >/dev/null || { echo "make openapi needs npm: install Node.js 20 or newer"; exit 1; }
+	@command -v npm >/dev/null || { echo "make openapi needs npm: install Node.js 26"; exit 1; }
 	npm --prefix test/openapi ci --omit=dev --ignore-scripts --loglevel=error
 	@touch $@
 
@@ -120,7 +120,7 @@ bin/frameworks/installed: test/make/install.mk
 	micromamba create -y -q -p $(abspath bin/frameworks) -c conda-forge $(FRAMEWORK_PACKAGES)
 	@touch $@
 
-# Each Python environment has the versions in its lock file, which make python-locks writes.
+# Each Python environment has the Python of .python-version, and the lock file that make python-locks writes.
 # docs/reference/compatibility.md lists the versions.
 UV = $$(command -v uv || echo bin/uv/bin/uv)
 
@@ -129,25 +129,25 @@ bin/python-sdk2/installed: test/sdks/requirements/sdk2.txt
 bin/python-agents/installed: test/proof/agents/requirements.txt
 bin/python/installed bin/python-sdk2/installed bin/python-agents/installed: | uv
 	rm -rf $(@D)
-	$(UV) venv --quiet --python /usr/bin/python3 $(@D)
+	$(UV) venv --quiet $(@D)
 	$(UV) pip sync --quiet --compile-bytecode --python $(@D)/bin/python $<
 	@touch $@
 
 .PHONY: python-locks
 python-locks: uv ## lock the Python packages of the tests again, after a change to a requirements file that ends in .in
 	for input in test/sdks/requirements/*.in test/proof/agents/requirements.in; do \
-		$(UV) pip compile --quiet --universal --python-version 3.11 --no-header --no-annotate $$input -o $${input%.in}.txt || exit 1; \
+		$(UV) pip compile --quiet --universal --python-version $$(cat .python-version) --no-header --no-annotate $$input -o $${input%.in}.txt || exit 1; \
 	done
 
 COPY_JARS = mvn --batch-mode --quiet org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory=$(abspath $(@D)) -DmarkersDirectory=$(abspath $(@D)) -f $<
 
-bin/java-sdk/installed: test/sdks/java/pom.xml $(wildcard test/sdks/java/*.java) | default-jdk-headless maven
+bin/java-sdk/installed: test/sdks/java/pom.xml $(wildcard test/sdks/java/*.java) | maven
 	rm -rf $(@D)
 	$(COPY_JARS)
-	javac -nowarn -cp '$(@D)/*' -d $(@D) test/sdks/java/*.java
+	javac --release 25 -nowarn -cp '$(@D)/*' -d $(@D) test/sdks/java/*.java
 	@touch $@
 
-bin/spring-ai/installed: test/proof/agents/spring/pom.xml | default-jdk-headless maven
+bin/spring-ai/installed: test/proof/agents/spring/pom.xml | maven
 	rm -rf $(@D)
 	$(COPY_JARS)
 	@touch $@
@@ -156,7 +156,7 @@ bin/spring-ai/installed: test/proof/agents/spring/pom.xml | default-jdk-headless
 bin/runtimes/installed: test/make/install.mk
 	@command -v micromamba >/dev/null || { echo "make packages-proof needs micromamba to install Node.js, Python, uv and Git from conda-forge"; exit 1; }
 	rm -rf bin/runtimes
-	micromamba create -y -q -p $(abspath bin/runtimes) -c conda-forge nodejs=24 python=3.13 uv 'git>=2.52'
+	micromamba create -y -q -p $(abspath bin/runtimes) -c conda-forge nodejs=26 python=3.15 uv 'git>=2.52'
 	@touch $@
 
 VSCODE_DIR = bin/vscode/lib/node_modules/code-server/lib/vscode
@@ -208,7 +208,7 @@ $(KEYCLOAK)/bin/kc.sh:
 
 bin/java/lib/jvm/bin/java:
 	@command -v micromamba >/dev/null || { echo "make keycloak-proof needs micromamba to install Java, or KEYCLOAK_JAVA"; exit 1; }
-	micromamba create -y -q -p $(abspath bin/java) -c conda-forge 'openjdk>=21,<26'
+	micromamba create -y -q -p $(abspath bin/java) -c conda-forge openjdk=25
 
 bin/gitea/bin/gitea:
 	micromamba create -y -q -p $(abspath bin/gitea) -c conda-forge gitea=1.25.5

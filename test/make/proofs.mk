@@ -82,7 +82,7 @@ sign-in: peers browser bin/python/installed test/proof/signin/programs/node_modu
 	  $(PROCESS_TEST) -v -timeout 1h ./test/proof/signin
 
 .PHONY: keycloak-proof
-keycloak-proof: $(KEYCLOAK)/bin/kc.sh $(KEYCLOAK_JAVA)/bin/java openssl test-binary ## follow the identity provider guide with Keycloak; needs Maven, and micromamba or KEYCLOAK_JAVA, the home of Java 21 or newer
+keycloak-proof: $(KEYCLOAK)/bin/kc.sh $(KEYCLOAK_JAVA)/bin/java openssl test-binary ## follow the identity provider guide with Keycloak; needs Maven, and micromamba or KEYCLOAK_JAVA, the home of Java 25
 	KEYCLOAK_DIR=$(abspath $(KEYCLOAK)) KEYCLOAK_JAVA=$(abspath $(KEYCLOAK_JAVA)) $(PROCESS_TEST) -v -timeout 30m ./test/proof/keycloak
 
 .PHONY: workloads-proof

@@ -1,6 +1,6 @@
 module github.com/mcpraft/mcpraft/zitadel
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/zitadel/oidc/v3/example/server
 

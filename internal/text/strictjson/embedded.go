@@ -5,7 +5,7 @@ import (
 	"errors"
 	"iter"
 
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
 )
 
 // Embedded yields the ranges of the JSON objects and arrays in text, such as the whole text, its

@@ -3,7 +3,7 @@ package strictjson
 import (
 	"bytes"
 
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
 )
 
 // Text decodes the JSON string raw. It returns false if raw is not a string. Invalid UTF-8 and

@@ -1,6 +1,6 @@
 module github.com/mcpraft/mcpraft/test/frameworks/mcpgo
 
-go 1.26.0
+go 1.27.0
 
 require github.com/mark3labs/mcp-go v1.6.0
 
