@@ -18,7 +18,7 @@ type recordKind struct {
 }
 
 func declare(name string, mode record.RestoreMode, effect record.AccessEffect, records merger, tables ...tableID) recordKind {
-	return recordKind{name: name, Traits: record.Traits{Restore: mode, Access: effect}, tables: tables, prefix: tables[0].key(0), records: records}
+	return recordKind{name: name, Restore: mode, Access: effect, tables: tables, prefix: tables[0].key(0), records: records}
 }
 
 func (k recordKind) refersTo(kinds ...string) recordKind {

@@ -1,5 +1,7 @@
 package fsm
 
+import "slices"
+
 // A savepoint is a position in a tx to which it can roll back. Ordinary commands need none, because
 // they finish their checks before their first write. Savepoints do not nest.
 type savepoint struct {
@@ -31,8 +33,8 @@ func (t *tx) beforeWrite(c *cell) {
 
 // rollBack undoes the writes since s. The key filter retains their keys, which is harmless.
 func (t *tx) rollBack(s savepoint) {
-	for i := len(t.undo) - 1; i >= 0; i-- {
-		t.order[t.undo[i].index] = t.undo[i].cell
+	for _, v := range slices.Backward(t.undo) {
+		t.order[v.index] = v.cell
 	}
 	t.undo = t.undo[:0]
 	t.links, t.changes, t.sum, t.switched = t.links[:s.links], t.changes[:s.changes], s.sum, s.switched

@@ -92,7 +92,7 @@ func (t *usageTx) addToUser(month record.Day, more *record.UserUsage) {
 func (t *usageTx) addToPlaceholder(month record.Day, placeholder string, rows record.UsageRows) {
 	for server, rows := range byServer(rows) {
 		key, u := t.userUsage(month, record.Principal{Issuer: placeholder, Subject: server})
-		other := record.UsageRow{UsageTarget: record.UsageTarget{Server: server, Item: record.UsageOther}}
+		other := record.UsageRow{Server: server, Item: record.UsageOther}
 		for _, r := range u.Rows.Merge(rows, record.MaxUsageRows) {
 			at, found := u.Rows.Find(&other)
 			if !found {

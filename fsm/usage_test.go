@@ -15,9 +15,9 @@ var countedUser = record.Principal{Issuer: "corp", Subject: "counted-user"}
 func usageRows(n int) (rows record.UsageRows) {
 	for i := range n {
 		rows = append(rows, record.UsageRow{
-			UsageClient: record.UsageClient{Client: "counted-client"},
-			UsageTarget: record.UsageTarget{Server: "crm", Item: fmt.Sprintf("t%04d", i)},
-			Counts:      record.UsageCounts{Calls: 1},
+			Client: "counted-client",
+			Server: "crm", Item: fmt.Sprintf("t%04d", i),
+			Counts: record.UsageCounts{Calls: 1},
 		})
 	}
 	return rows

@@ -75,8 +75,8 @@ func TestFirstEntriesBehindASnapshotMayComeTwice(t *testing.T) {
 		in, from, to := leader.node.instance.Load(), leader.node.ident.serverID(), raft.ServerID(f.node.ident.serverID())
 		var answer raft.AppendEntriesResponse
 		if err := in.transport.AppendEntries(to, raft.ServerAddress(to), &raft.AppendEntriesRequest{
-			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(from), Addr: []byte(from)},
-			Term:      in.raft.CurrentTerm(), PrevLogEntry: last.Index, PrevLogTerm: last.Term,
+			ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(from), Addr: []byte(from),
+			Term: in.raft.CurrentTerm(), PrevLogEntry: last.Index, PrevLogTerm: last.Term,
 		}, &answer); err != nil || !answer.Success {
 			t.Errorf("what follows the snapshot at %d, once more: %+v, %v", last.Index, answer, err)
 		}
@@ -124,7 +124,7 @@ func TestSnapshotForANodeThatIsAwayFailsOnceTheNodeIsBack(t *testing.T) {
 		snapshot, failed := &closing{Reader: strings.NewReader("state")}, make(chan error, 1)
 		go func() {
 			failed <- in.transport.InstallSnapshot(id, raft.ServerAddress(id), &raft.InstallSnapshotRequest{
-				RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: in.raft.CurrentTerm(), Size: 5,
+				ProtocolVersion: raft.ProtocolVersionMax, Term: in.raft.CurrentTerm(), Size: 5,
 			}, new(raft.InstallSnapshotResponse), snapshot)
 		}()
 		time.Sleep(time.Minute)

@@ -135,7 +135,7 @@ func TestAHeartbeatBeginsNoTerm(t *testing.T) {
 	})
 	for term := uint64(2); term < 5; term++ {
 		var a raft.AppendEntriesResponse
-		err := talker.AppendEntries("l", listening.LocalAddr(), &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{Addr: []byte("t")}, Term: term}, &a)
+		err := talker.AppendEntries("l", listening.LocalAddr(), &raft.AppendEntriesRequest{Addr: []byte("t"), Term: term}, &a)
 		if err != nil || a.Success != (term <= 3) {
 			t.Errorf("heartbeat of term %d: %+v, %v", term, a, err)
 		}
@@ -158,7 +158,7 @@ func TestNoHeartbeatOutlastsStopHeartbeats(t *testing.T) {
 		call.Respond(&raft.AppendEntriesResponse{Term: 3, Success: true}, nil)
 	})
 	heartbeat := func() error {
-		q := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{Addr: []byte("t")}, Term: 3}
+		q := &raft.AppendEntriesRequest{Addr: []byte("t"), Term: 3}
 		return talker.AppendEntries("l", listening.LocalAddr(), q, new(raft.AppendEntriesResponse))
 	}
 	var all sync.WaitGroup

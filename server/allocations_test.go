@@ -78,12 +78,12 @@ func startWithUsers(t *testing.T, url string) *instance {
 	c.Auth.Issuers = []auth.Issuer{{Name: "idp", Issuer: rawIssuer, Audiences: []string{"gateway"}, Secret: []byte(secret)}}
 	p := startWithUpstream(t, c, url)
 	admin := p.client(t, false)
-	_, _, accessErr := admin.ChangeAccess(t.Context(), &adminapi.ChangeAccessRequest{AccessChange: adminapi.AccessChange{
+	_, _, accessErr := admin.ChangeAccess(t.Context(), &adminapi.ChangeAccessRequest{
 		Settings: &adminapi.AccessSettingsChange{Mode: "enforce"},
 		Roles:    []adminapi.RoleSpec{{Name: "caller", Permissions: []string{"tools.call"}, Resources: []string{"tool/raw/*", "!tool/raw/secret"}}},
-		Grants:   []adminapi.GrantSpec{{Subject: "anyone", HeldRole: adminapi.HeldRole{Role: "caller"}}},
-	}})
-	_, _, auditErr := admin.PutAuditSettings(t.Context(), &adminapi.PutAuditSettingsRequest{AuditSettings: adminapi.AuditSettings{Calls: true}})
+		Grants:   []adminapi.GrantSpec{{Subject: "anyone", Role: "caller"}},
+	})
+	_, _, auditErr := admin.PutAuditSettings(t.Context(), &adminapi.PutAuditSettingsRequest{Calls: true})
 	if err := errors.Join(accessErr, auditErr); err != nil {
 		t.Fatal(err)
 	}

@@ -32,7 +32,7 @@ func (n *guardedNode) pending(id string) (a adminapi.Approval) {
 
 func (n *guardedNode) decide(id, decision string) {
 	n.t.Helper()
-	n.must(n.admin.DecideApproval(n.t.Context(), &adminapi.DecideApprovalRequest{ID: id, DecisionSpec: adminapi.DecisionSpec{Decision: decision, Reason: "checked"}}))
+	n.must(n.admin.DecideApproval(n.t.Context(), &adminapi.DecideApprovalRequest{ID: id, Decision: decision, Reason: "checked"}))
 }
 
 func (n *guardedNode) expectCalls(text string, want int) {
@@ -118,7 +118,7 @@ func TestHeldCallIsAuthorizedAgain(t *testing.T) {
 	for i, change := range []func(){
 		func() { n.must(n.admin.RevokeToken(t.Context(), &adminapi.RevokeTokenRequest{Name: "t1"})) },
 		func() {
-			n.must(n.admin.PutTokenRoles(t.Context(), &adminapi.PutTokenRolesRequest{Name: "t2", TokenRoles: adminapi.TokenRoles{Roles: []adminapi.HeldRole{{Role: "metrics"}}}}))
+			n.must(n.admin.PutTokenRoles(t.Context(), &adminapi.PutTokenRolesRequest{Name: "t2", Roles: []adminapi.HeldRole{{Role: "metrics"}}}))
 		},
 		func() { n.guardrail("never", `{"on":["crm__refund"],"action":"block"}`) },
 	} {
@@ -193,7 +193,7 @@ func TestApproversNeedThePermissionOnTheTool(t *testing.T) {
 		t.Cleanup(client.Close)
 		page, _, err := client.Approvals(t.Context(), &adminapi.ApprovalsRequest{State: "pending"})
 		_, _, get := client.Approval(t.Context(), &adminapi.ApprovalRequest{ID: "a-1"})
-		_, _, decide := client.DecideApproval(t.Context(), &adminapi.DecideApprovalRequest{ID: "a-1", DecisionSpec: adminapi.DecisionSpec{Decision: "allow"}})
+		_, _, decide := client.DecideApproval(t.Context(), &adminapi.DecideApprovalRequest{ID: "a-1", Decision: "allow"})
 		if err != nil || len(page.Items) != c.listed || c.listed > 0 && page.Items[0].Arguments != "" || fault.Of(get) != c.get || fault.Of(decide) != c.decide {
 			t.Errorf("%+v: list %v, %v; get %v; decide %v", c, page.Items, err, get, decide)
 		}

@@ -65,8 +65,8 @@ func TestEveryCallHasARow(t *testing.T) {
 		"user:mcpraft#test sessions.list session/* ok ",
 	}
 	refused, refusals := 0, uint64(0)
-	for i := len(list) - 1; i >= 0; i-- {
-		denied := list[i] == " auth.refused server/fake refused "
+	for i, l := range slices.Backward(list) {
+		denied := l == " auth.refused server/fake refused "
 		if denied {
 			refused, refusals = refused+1, refusals+max(rows[i].Details.Times, 1)
 		}

@@ -78,7 +78,7 @@ func TestApprovalOfABlockedApproverIsNotUsed(t *testing.T) {
 	bob, err := adminapi.New(adminapi.Config{Addrs: []string{n.instance.admin}, Token: n.token("bob", adminapi.HeldRole{Role: record.RoleAdmin})})
 	n.must(nil, adminapi.Info{}, err)
 	defer bob.Close()
-	n.must(bob.DecideApproval(t.Context(), &adminapi.DecideApprovalRequest{ID: "a-1", DecisionSpec: adminapi.DecisionSpec{Decision: "allow"}}))
+	n.must(bob.DecideApproval(t.Context(), &adminapi.DecideApprovalRequest{ID: "a-1", Decision: "allow"}))
 	before := n.server.access.Now().Revision
 	n.propose(&fsm.ChangeAccess{IfRevision: before, PutBlocks: []record.Block{{Subject: "user:https://corp.example#bob"}}})
 	n.eventually("the block applies", func() bool { return n.server.access.Now().Revision > before })

@@ -56,7 +56,7 @@ func TestPredictionsResolveTheNamesOfAVirtualServer(t *testing.T) {
 		"desk__crm__get": "tool/crm/get [upstream virtual]", "crm__get": "tool/crm/get [upstream]", "prompt/desk/crm__get": "prompt/crm/get [virtual]",
 		"resource/desk/gw://crm/note://get": "resource/crm/note://get [upstream virtual]", "desk__get": "not found",
 	} {
-		test, _, err := n.admin.TestGuardrails(t.Context(), &adminapi.GuardrailTestRequest{GuardrailTestSpec: adminapi.GuardrailTestSpec{On: on}})
+		test, _, err := n.admin.TestGuardrails(t.Context(), &adminapi.GuardrailTestRequest{On: on})
 		expectText(t, fmt.Sprint(test.On, " ", test.InScope, err), want)
 	}
 	n.holderOf("server/desk", "args.count == 1")

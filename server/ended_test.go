@@ -46,7 +46,7 @@ func startHolding(t *testing.T) (p *instance, ended chan string) {
 	c := testConfig(t, t.TempDir())
 	c.Gateway.AllowPrivate = true
 	p = start(t, c)
-	put := &adminapi.PutUpstreamRequest{Alias: "holds", UpstreamSpec: adminapi.UpstreamSpec{Transport: "http", URL: s.URL + "/mcp"}}
+	put := &adminapi.PutUpstreamRequest{Alias: "holds", Transport: "http", URL: s.URL + "/mcp"}
 	listed := make(chan struct{})
 	p.server.catalog.Watch(func(before, now *catalog.Snapshot) {
 		if len(before.All.Items(catalog.Tool)) == 0 && len(now.All.Items(catalog.Tool)) == 1 {
@@ -123,9 +123,9 @@ func TestAStreamEndsWhenItsTokenIsRevokedOrItsPersonBlocked(t *testing.T) {
 			return err
 		},
 	} {
-		token, _, err := admin.CreateToken(t.Context(), &adminapi.CreateTokenRequest{TokenSpec: adminapi.TokenSpec{
+		token, _, err := admin.CreateToken(t.Context(), &adminapi.CreateTokenRequest{
 			Name: name, User: &adminapi.Principal{Issuer: "https://idp.example", Subject: name},
-		}})
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -76,7 +76,7 @@ func startGateway(t *testing.T, release chan struct{}, change ...func(*Config)) 
 		f(&c)
 	}
 	p := start(t, c)
-	put := &adminapi.PutUpstreamRequest{Alias: "fake", UpstreamSpec: adminapi.UpstreamSpec{Transport: "http", URL: fakeUpstream(t, release)}}
+	put := &adminapi.PutUpstreamRequest{Alias: "fake", Transport: "http", URL: fakeUpstream(t, release)}
 	if _, _, err := p.client(t, false).PutUpstream(t.Context(), put); err != nil {
 		t.Fatal(err)
 	}

@@ -192,7 +192,7 @@ func (n *guardedNode) propose(c fsm.Command) {
 }
 
 func (n *guardedNode) credential(name, secret string) {
-	n.must(n.admin.PutCredential(n.t.Context(), &adminapi.PutCredentialRequest{Name: name, NewCredential: adminapi.NewCredential{CredentialSpec: adminapi.CredentialSpec{Kind: record.CredentialHeader}, Secret: secret}}))
+	n.must(n.admin.PutCredential(n.t.Context(), &adminapi.PutCredentialRequest{Name: name, Kind: record.CredentialHeader, Secret: secret}))
 }
 
 func (n *guardedNode) guardrail(name, spec string) {

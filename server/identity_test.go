@@ -77,7 +77,7 @@ func TestGrantsAcceptShortScopesOnBothPorts(t *testing.T) {
 	p := startWithEntra(t, t.TempDir())
 	var change adminapi.ChangeAccessRequest
 	for role, scope := range map[string]string{"user": "api://app/write", "viewer": "api://admin/view"} {
-		change.Grants = append(change.Grants, adminapi.GrantSpec{Subject: "issuer:corp", HeldRole: adminapi.HeldRole{Role: role}, Scopes: []string{scope}})
+		change.Grants = append(change.Grants, adminapi.GrantSpec{Subject: "issuer:corp", Role: role, Scopes: []string{scope}})
 	}
 	if _, _, err := p.client(t, false).ChangeAccess(t.Context(), &change); err != nil {
 		t.Fatal(err)

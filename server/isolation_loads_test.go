@@ -11,7 +11,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/net/oauth"
 	"github.com/mcpraft/mcpraft/internal/text/notation"
 	"github.com/mcpraft/mcpraft/server/base/capacity"
 	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
@@ -266,7 +265,7 @@ func addHungProvider(w *world) {
 		view := must(w.cluster.View())
 		defer view.Close()
 		u := must(view.Upstream(0, alias))
-		c := must(accounts.Configure(w.ctx, useraccount.Setup{Query: oauth.Query{URL: "http://" + resourceAddr + "/mcp"}, Name: alias, Alias: alias}, new(record.Credential)))
+		c := must(accounts.Configure(w.ctx, useraccount.Setup{URL: "http://" + resourceAddr + "/mcp", Name: alias, Alias: alias}, new(record.Credential)))
 		c.Login.Personal, c.Login.Origins = true, u.Origins()
 		w.commit(&fsm.PutCredential{Credential: c})
 		w.commit(&fsm.PutUpstream{IfRevision: u.Revision, Upstream: record.Upstream{Alias: alias, Transport: u.Transport, URL: u.URL, Credential: alias}})

@@ -27,7 +27,7 @@ func TestNextRoundWaitsForAFirstLogin(t *testing.T) {
 		response := inBackground(func() string {
 			return c.request(mcp.ToolsCall, `{"name":"send","arguments":{"do":"input"},`+state+`}`)
 		})
-		n.must(n.admin.Connect(t.Context(), &adminapi.ConnectRequest{Alias: alias, ConnectSpec: adminapi.ConnectSpec{Key: "key-of-the-account"}}))
+		n.must(n.admin.Connect(t.Context(), &adminapi.ConnectRequest{Alias: alias, Key: "key-of-the-account"}))
 		if got = response(); strings.Contains(got, `"ran`) {
 			return
 		}

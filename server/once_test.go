@@ -287,7 +287,7 @@ func TestOnceWithholdsAResultFromAnotherLogin(t *testing.T) {
 	n.propose(&fsm.PutCredential{Credential: record.Credential{Name: "own", Kind: record.CredentialKey, Header: "Authorization", Login: record.Login{Personal: true, Origins: []string{n.upstreamURL()}}}})
 	c := n.openCopy(record.Upstream{Alias: "shop", Credential: "own"})
 	connect := func(key string) {
-		n.must(n.admin.Connect(t.Context(), &adminapi.ConnectRequest{Alias: "shop", ConnectSpec: adminapi.ConnectSpec{Key: key}}))
+		n.must(n.admin.Connect(t.Context(), &adminapi.ConnectRequest{Alias: "shop", Key: key}))
 	}
 	const refund = `{"name":"refund"}`
 	connect("key-of-the-first-account")

@@ -19,7 +19,7 @@ func TestApprovalOfAQueuedCallEndsWithTheUpstreamsRevision(t *testing.T) {
 		u, info, err := n.admin.Upstream(t.Context(), &adminapi.UpstreamRequest{Alias: "crm"})
 		n.must(u, info, err)
 		u.Pool = adminapi.Pool{Size: size, Timeout: adminapi.DurationOf(time.Minute)}
-		n.must(n.admin.PutUpstream(t.Context(), &adminapi.PutUpstreamRequest{WriteOptions: adminapi.WriteOptions{IfMatch: u.Revision}, Alias: "crm", UpstreamSpec: u.UpstreamSpec}))
+		n.must(n.admin.PutUpstream(t.Context(), &adminapi.PutUpstreamRequest{IfMatch: u.Revision, Alias: "crm", UpstreamSpec: u.UpstreamSpec}))
 	}
 	setPool(1)
 	n.guardrail("refunds", `{"on":["crm__refund"],"action":"approve"}`)
@@ -63,7 +63,7 @@ func TestStatusReportsAnUpstreamThatNoNodeCanRun(t *testing.T) {
 		return map[string]process.Command{"greets": {Path: "sh", Args: []string{"-c", greets}}}
 	}
 	admin := start(t, c).client(t, false)
-	put := &adminapi.PutUpstreamRequest{Alias: "kid", UpstreamSpec: adminapi.UpstreamSpec{Transport: "stdio", Command: "greets", SessionMode: "shared"}}
+	put := &adminapi.PutUpstreamRequest{Alias: "kid", Transport: "stdio", Command: "greets", SessionMode: "shared"}
 	if _, _, err := admin.PutUpstream(t.Context(), put); err != nil {
 		t.Fatal(err)
 	}

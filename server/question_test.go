@@ -58,7 +58,7 @@ func TestAQuestionComesAgainOnTheClientsNextStream(t *testing.T) {
 	t.Parallel()
 	p := startGateway(t, nil)
 	answered := make(chan *mcp.Message, 1)
-	put := &adminapi.PutUpstreamRequest{Alias: "curious", UpstreamSpec: adminapi.UpstreamSpec{Transport: "http", URL: curiousUpstream(t, answered)}}
+	put := &adminapi.PutUpstreamRequest{Alias: "curious", Transport: "http", URL: curiousUpstream(t, answered)}
 	if _, _, err := p.client(t, false).PutUpstream(t.Context(), put); err != nil {
 		t.Fatal(err)
 	}

@@ -157,7 +157,7 @@ func TestAServerServesBothCarriersAndKeepsItsRecords(t *testing.T) {
 	for _, stream := range []bool{false, true} {
 		client := p.client(t, stream)
 		name := map[bool]string{false: "a/http", true: "a/stream"}[stream]
-		receipt, info, err := client.Register(t.Context(), &adminapi.RegisterRequest{Type: "tool", Key: name, EntrySpec: adminapi.EntrySpec{Location: "here"}})
+		receipt, info, err := client.Register(t.Context(), &adminapi.RegisterRequest{Type: "tool", Key: name, Location: "here"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -409,7 +409,7 @@ func TestStoppingFinishesWhatWasTaken(t *testing.T) {
 	done := make(chan error, 64)
 	for i := range cap(done) {
 		go func() {
-			_, _, err := client.Register(t.Context(), &adminapi.RegisterRequest{Type: "tool", Key: string(rune('a' + i%26)), WriteOptions: adminapi.WriteOptions{IdempotencyKey: "k"}})
+			_, _, err := client.Register(t.Context(), &adminapi.RegisterRequest{Type: "tool", Key: string(rune('a' + i%26)), IdempotencyKey: "k"})
 			done <- err
 		}()
 	}

@@ -26,7 +26,7 @@ func taken(age time.Duration, index uint64) Backup {
 	created := testNow.Add(-age)
 	s := testState(index)
 	s.LogTime = record.LogTimeAt(created)
-	return Backup{Manifest: Manifest{ID: fmt.Sprintf("%s-%d-00000000", created.Format(idTime), index), Created: created, State: s}}
+	return Backup{ID: fmt.Sprintf("%s-%d-00000000", created.Format(idTime), index), Created: created, State: s}
 }
 
 // kept is the indexes of the backups that a plan keeps.

@@ -135,7 +135,7 @@ func (w *fileWriter) begin() error {
 		return fault.New(fault.TooLarge, "backup exceeds the limit of %d files", maxFiles)
 	}
 	r, pipe := io.Pipe()
-	u := &fileUpload{Part: Part{Name: name}, pipe: pipe, stored: sha256.New(), done: make(chan error, 1)}
+	u := &fileUpload{Name: name, pipe: pipe, stored: sha256.New(), done: make(chan error, 1)}
 	go func() {
 		err := w.backups.Store.Put(w.ctx, w.backups.file(w.id, name), r, blob.IfAbsent)
 		r.CloseWithError(cmp.Or(err, io.ErrClosedPipe)) // unblock any pending write

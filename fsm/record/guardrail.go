@@ -15,7 +15,7 @@ var GuardrailKind = &Kind{
 	Example: `{"on":["tool/crm/*"],"detect":["secrets"],"action":"redact"}`,
 	New:     func() Spec { return new(Guardrail) },
 
-	Traits:     Traits{Restore: RestoreReport, Access: EffectRestricts},
+	Restore: RestoreReport, Access: EffectRestricts,
 	References: []string{KindCredential},
 }
 

@@ -17,7 +17,7 @@ var ListingKind = &Kind{
 	Example: `{"server":"crm","description":"Customers and deals","contact":"sales-ops@example.org"}`,
 	New:     func() Spec { return new(Listing) },
 
-	Traits:     Traits{Restore: RestoreReport, Access: EffectAllows},
+	Restore: RestoreReport, Access: EffectAllows,
 	References: []string{KindServer},
 }
 

@@ -7,7 +7,7 @@ var SourceKind = &Kind{
 	Example: `{"url":"https://catalog.example"}`,
 	New:     func() Spec { return new(Source) },
 
-	Traits:     Traits{Restore: RestoreReport, Access: EffectAllows},
+	Restore: RestoreReport, Access: EffectAllows,
 	References: []string{KindCredential},
 }
 

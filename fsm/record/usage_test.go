@@ -12,9 +12,9 @@ const packedRows = "040363726d0161" + "0201000005a09c01" + "050162" + "010001000
 func TestUsageRowsShareLeadingNames(t *testing.T) {
 	var rows UsageRows
 	rows.Merge(UsageRows{
-		{UsageTarget: UsageTarget{Server: "crm", Item: "b"}, Counts: UsageCounts{Calls: 1, Denied: 1}},
-		{UsageTarget: UsageTarget{Server: "crm", Item: "a"}, Counts: UsageCounts{Calls: 1, Micros: 5, LastUsed: 20_000}},
-		{UsageTarget: UsageTarget{Server: "crm", Item: "a"}, Counts: UsageCounts{Calls: 1, Errors: 1, LastUsed: 19_999}},
+		{Server: "crm", Item: "b", Counts: UsageCounts{Calls: 1, Denied: 1}},
+		{Server: "crm", Item: "a", Counts: UsageCounts{Calls: 1, Micros: 5, LastUsed: 20_000}},
+		{Server: "crm", Item: "a", Counts: UsageCounts{Calls: 1, Errors: 1, LastUsed: 19_999}},
 	}, MaxUsageRows)
 	if data, _ := rows.MarshalBinary(); hex.EncodeToString(data) != packedRows {
 		t.Errorf("encoded as %x, want %s", data, packedRows)

@@ -85,8 +85,8 @@ func parse(doc []byte) (*hujson.Value, *hujson.Object, error) {
 // member returns the index of the named member, or -1. For duplicates it returns the last, as JSON
 // parsers do.
 func member(object *hujson.Object, name string) int {
-	for i := len(object.Members) - 1; i >= 0; i-- {
-		if literal, ok := object.Members[i].Name.Value.(hujson.Literal); ok && literal.String() == name {
+	for i, v := range slices.Backward(object.Members) {
+		if literal, ok := v.Name.Value.(hujson.Literal); ok && literal.String() == name {
 			return i
 		}
 	}

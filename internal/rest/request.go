@@ -127,7 +127,7 @@ type builder struct {
 func (t *Tool) newBuilder(reserved Reserved) *builder {
 	header := http.Header{"Accept": {cmp.Or(t.operation.Accept, defaultAccept)}}
 	return &builder{
-		Request:   Request{Method: t.operation.Method(), Header: header, tool: t, reserved: reserved},
+		Method: t.operation.Method(), Header: header, tool: t, reserved: reserved,
 		query:     []byte(t.target.query),
 		variables: map[string]string{}, owners: map[string]*input{},
 	}

@@ -50,7 +50,7 @@ func (d *Disk) mount() error {
 	timeout := attributes
 	server, err := fs.Mount(d.dir, d.root, &fs.Options{
 		EntryTimeout: &timeout, AttrTimeout: &timeout,
-		MountOptions: fuse.MountOptions{DirectMountStrict: true, DisableXAttrs: true, FsName: "cachefs", Name: "cachefs", MaxWrite: 1 << 20},
+		DirectMountStrict: true, DisableXAttrs: true, FsName: "cachefs", Name: "cachefs", MaxWrite: 1 << 20,
 	})
 	d.server = server
 	return err

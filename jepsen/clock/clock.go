@@ -96,7 +96,7 @@ func writeOverlay(ctx context.Context, dir string) (string, error) {
 		return "", err
 	}
 	if strings.Count(string(text), original) != 1 {
-		return "", fmt.Errorf("%s/time.go: time.Now is not as this package knows it; it was made for Go 1.26", source)
+		return "", fmt.Errorf("%s/time.go: time.Now is not as this package knows it; it was made for Go 1.27", source)
 	}
 	if dir, err = filepath.Abs(dir); err != nil {
 		return "", err

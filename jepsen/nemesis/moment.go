@@ -79,7 +79,7 @@ func (n *Nemesis) crown(ctx context.Context, node *cluster.Node) {
 		if l := n.cluster.Leader(ctx); l == node {
 			return
 		}
-		r := &adminapi.TransferLeaderRequest{TransferSpec: adminapi.TransferSpec{To: node.Name}}
+		r := &adminapi.TransferLeaderRequest{To: node.Name}
 		_ = n.ask(func(ctx context.Context, c *adminapi.Client) error {
 			_, _, err := c.TransferLeader(ctx, r)
 			return err

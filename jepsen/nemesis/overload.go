@@ -36,7 +36,7 @@ func (n *Nemesis) overload() (*active, error) {
 		client := nodes[i%len(nodes)].Client()
 		wg.Go(func() {
 			for ctx.Err() == nil {
-				r := &adminapi.RegisterRequest{Type: "tool", Key: fmt.Sprintf("flood-%d", i), EntrySpec: adminapi.EntrySpec{Location: "x"}}
+				r := &adminapi.RegisterRequest{Type: "tool", Key: fmt.Sprintf("flood-%d", i), Location: "x"}
 				_, _, err := client.Register(ctx, r)
 				switch kind := fault.Of(err); {
 				case err == nil || kind == fault.Conflict:

@@ -80,7 +80,7 @@ type configurations struct {
 }
 
 func (s *configurations) apply(ctx context.Context, admin *adminapi.Client, config string) (adminapi.Info, error) {
-	_, info, err := admin.Apply(ctx, &adminapi.ApplyRequest{ApplySpec: adminapi.ApplySpec{Documents: documents(config, s.url), Owner: applyName, Prune: true}})
+	_, info, err := admin.Apply(ctx, &adminapi.ApplyRequest{Documents: documents(config, s.url), Owner: applyName, Prune: true})
 	if err == nil {
 		s.current = config
 	}
@@ -89,7 +89,7 @@ func (s *configurations) apply(ctx context.Context, admin *adminapi.Client, conf
 
 // export returns the owner's objects as JSON.
 func export(ctx context.Context, admin *adminapi.Client, mode adminapi.Consistency) (string, adminapi.Info, error) {
-	e, info, err := admin.Export(ctx, &adminapi.ExportRequest{ReadOptions: adminapi.ReadOptions{Consistency: mode}, Owner: applyName})
+	e, info, err := admin.Export(ctx, &adminapi.ExportRequest{Consistency: mode, Owner: applyName})
 	text, _ := json.Marshal(e) // wire types always encode
 	return string(text), info, err
 }
@@ -111,7 +111,7 @@ func (u *Upstream) RegisterApply(ctx context.Context, l *cluster.Cluster) error 
 	if len(s.exports) != 2 {
 		return fmt.Errorf("cannot distinguish the configurations by their exports: %v", s.exports)
 	}
-	created, _, err := admin.CreateToken(ctx, &adminapi.CreateTokenRequest{TokenSpec: adminapi.TokenSpec{Name: applyName, Roles: []adminapi.HeldRole{{Role: applyName}}}})
+	created, _, err := admin.CreateToken(ctx, &adminapi.CreateTokenRequest{Name: applyName, Roles: []adminapi.HeldRole{{Role: applyName}}})
 	s.token, u.configurations = created.Token, s
 	return err
 }

@@ -60,7 +60,7 @@ func (c *Client) showApproval(id string) (key string) {
 	o := c.begin(c.node(), history.ShowApproval, "")
 	ctx, cancel := c.patience()
 	defer cancel()
-	a, _, err := c.admin[o.Node].Approval(ctx, &adminapi.ApprovalRequest{ID: id, ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}})
+	a, _, err := c.admin[o.Node].Approval(ctx, &adminapi.ApprovalRequest{ID: id, Consistency: adminapi.Linearizable})
 	var shown arguments
 	_ = json.Unmarshal([]byte(a.Arguments), &shown) // a failed request has no arguments
 	o.Approval, o.Key = id, shown.Key
@@ -85,6 +85,6 @@ func (c *Client) decide(id string) {
 	}
 	ctx, cancel := c.patience()
 	defer cancel()
-	_, _, err := c.admin[o.Node].DecideApproval(ctx, &adminapi.DecideApprovalRequest{ID: id, DecisionSpec: adminapi.DecisionSpec{Decision: o.Do}})
+	_, _, err := c.admin[o.Node].DecideApproval(ctx, &adminapi.DecideApprovalRequest{ID: id, Decision: o.Do})
 	c.finish(&o, err)
 }

@@ -64,7 +64,7 @@ func (c *Client) acquire(node, name, value string) (token uint64, owned bool) {
 	o.Value = value
 	ctx, cancel := c.patience()
 	defer cancel()
-	r := &adminapi.RegisterRequest{Type: entryType, Key: name, EntrySpec: adminapi.EntrySpec{Location: value}}
+	r := &adminapi.RegisterRequest{Type: entryType, Key: name, Location: value}
 	receipt, info, err := c.admin[node].Register(ctx, r)
 	c.changed(&o, receipt, info, err)
 	if err == nil {

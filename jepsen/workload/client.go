@@ -131,7 +131,7 @@ func (c *Client) identify(ctx context.Context, subject string) error {
 func newToken(ctx context.Context, l *cluster.Cluster, name string) (string, error) {
 	var last error
 	for _, n := range l.Nodes() {
-		made, _, err := n.Client().CreateToken(ctx, &adminapi.CreateTokenRequest{TokenSpec: adminapi.TokenSpec{Name: name, Admin: true}})
+		made, _, err := n.Client().CreateToken(ctx, &adminapi.CreateTokenRequest{Name: name, Admin: true})
 		if err == nil {
 			return made.Token, nil
 		}

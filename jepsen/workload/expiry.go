@@ -30,7 +30,7 @@ func (c *Client) expiry() func(context.Context) {
 		o.Limit = []time.Duration{10 * time.Minute, time.Second, time.Second}[c.count%3].Milliseconds()
 		ctx, cancel := c.patience()
 		defer cancel()
-		made, _, err := c.admin[o.Node].CreateToken(ctx, &adminapi.CreateTokenRequest{TokenSpec: adminapi.TokenSpec{Name: o.Key, Admin: true, TTL: adminapi.Duration(o.Limit)}})
+		made, _, err := c.admin[o.Node].CreateToken(ctx, &adminapi.CreateTokenRequest{Name: o.Key, Admin: true, TTL: adminapi.Duration(o.Limit)})
 		if c.finish(&o, err); err == nil {
 			tokens, issued = append(tokens[max(0, len(tokens)+1-expiringTokens):], grant{o.Key, made.Token}), time.Now()
 		}

@@ -89,7 +89,7 @@ func (c *Client) login() bool {
 	ctx, cancel := c.patience()
 	defer cancel()
 	err := func() error {
-		attempt, _, err := c.admin[c.node()].BeginLogin(ctx, &adminapi.BeginLoginRequest{Alias: loginsAlias, LoginOptions: adminapi.LoginOptions{Port: 1}})
+		attempt, _, err := c.admin[c.node()].BeginLogin(ctx, &adminapi.BeginLoginRequest{Alias: loginsAlias, Port: 1})
 		if err != nil {
 			return err
 		}
@@ -97,7 +97,7 @@ func (c *Client) login() bool {
 		if err != nil {
 			return err
 		}
-		_, _, err = c.admin[o.Node].Connect(ctx, &adminapi.ConnectRequest{Alias: loginsAlias, ConnectSpec: adminapi.ConnectSpec{Attempt: attempt.Attempt, Response: back.RawQuery}})
+		_, _, err = c.admin[o.Node].Connect(ctx, &adminapi.ConnectRequest{Alias: loginsAlias, Attempt: attempt.Attempt, Response: back.RawQuery})
 		return err
 	}()
 	c.finish(&o, err)
@@ -129,7 +129,7 @@ func (c *Client) loginLost() bool {
 	ctx, cancel := c.patience()
 	defer cancel()
 	page, _, err := c.admin[o.Node].Connections(ctx, &adminapi.ConnectionsRequest{
-		ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}, Upstream: loginsAlias, User: "token/" + c.subject,
+		Consistency: adminapi.Linearizable, Upstream: loginsAlias, User: "token/" + c.subject,
 	})
 	if err != nil || len(page.Items) > 0 && page.Items[0].State != adminapi.ConnectionNeedsLogin {
 		return false

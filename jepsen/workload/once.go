@@ -66,7 +66,7 @@ func (c *Client) raise(do, node, key string, from adminapi.Entry, value, request
 	o.Value, o.Expect, o.IfRevision, o.Request = value, from.Location, from.Revision, request
 	ctx, cancel := c.patience()
 	defer cancel()
-	r := &adminapi.RegisterRequest{Type: entryType, Key: key, EntrySpec: adminapi.EntrySpec{Location: value}}
+	r := &adminapi.RegisterRequest{Type: entryType, Key: key, Location: value}
 	r.IfMatch, r.IdempotencyKey = from.Revision, request
 	receipt, info, err := c.admin[node].Register(ctx, r)
 	c.changed(&o, receipt, info, err)

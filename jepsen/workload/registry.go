@@ -73,7 +73,7 @@ func (c *Client) register(node, key string, revision uint64) {
 	o.Value, o.IfRevision = c.value(), revision
 	ctx, cancel := c.patience()
 	defer cancel()
-	r := &adminapi.RegisterRequest{Type: entryType, Key: key, EntrySpec: adminapi.EntrySpec{Location: o.Value}}
+	r := &adminapi.RegisterRequest{Type: entryType, Key: key, Location: o.Value}
 	r.IfMatch = revision
 	receipt, info, err := c.admin[node].Register(ctx, r)
 	c.changed(&o, receipt, info, err)

@@ -45,7 +45,7 @@ func (c *Client) issue(node string) (grant, bool) {
 	o := c.begin(node, history.Issue, fmt.Sprint(c.subject, "-", c.count))
 	ctx, cancel := c.patience()
 	defer cancel()
-	made, info, err := c.admin[node].CreateToken(ctx, &adminapi.CreateTokenRequest{TokenSpec: adminapi.TokenSpec{Name: o.Key, Admin: true}})
+	made, info, err := c.admin[node].CreateToken(ctx, &adminapi.CreateTokenRequest{Name: o.Key, Admin: true})
 	told(&o, info)
 	c.finish(&o, err)
 	return grant{o.Key, made.Token}, err == nil

@@ -50,7 +50,7 @@ func TestRaftTransportRunsOverThePort(t *testing.T) {
 		})
 		var appended raft.AppendEntriesResponse
 		err := t1.AppendEntries(ServerID("n2", to.Disk), raftAddress("n2", to.Disk), &raft.AppendEntriesRequest{
-			RPCHeader: raft.RPCHeader{Addr: []byte(t1.LocalAddr())}, Term: 7,
+			Addr: []byte(t1.LocalAddr()), Term: 7,
 			Entries: []*raft.Log{{Index: 1, Term: 7, Data: make([]byte, 1<<20)}},
 		}, &appended)
 		wg.Wait()
@@ -65,7 +65,7 @@ func TestRaftTransportRunsOverThePort(t *testing.T) {
 		})
 		var installed raft.InstallSnapshotResponse
 		err = t1.InstallSnapshot(ServerID("n2", to.Disk), raftAddress("n2", to.Disk), &raft.InstallSnapshotRequest{
-			RPCHeader: raft.RPCHeader{Addr: []byte(t1.LocalAddr())}, Size: int64(len(snapshot)),
+			Addr: []byte(t1.LocalAddr()), Size: int64(len(snapshot)),
 		}, &installed, bytes.NewReader(snapshot))
 		wg.Wait()
 		if err != nil || !installed.Success {

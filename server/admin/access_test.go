@@ -36,9 +36,9 @@ func TestAdministratorsWhoChangeRulesAtOnceAllSucceed(t *testing.T) {
 	var crew sync.WaitGroup
 	for i := range many {
 		crew.Go(func() {
-			_, _, err := client.ChangeAccess(t.Context(), &adminapi.ChangeAccessRequest{AccessChange: adminapi.AccessChange{
-				Add: true, Grants: []adminapi.GrantSpec{{Subject: "anyone", HeldRole: adminapi.HeldRole{Role: "user", On: []string{fmt.Sprintf("server/s%d", i)}}}},
-			}})
+			_, _, err := client.ChangeAccess(t.Context(), &adminapi.ChangeAccessRequest{
+				Add: true, Grants: []adminapi.GrantSpec{{Subject: "anyone", Role: "user", On: []string{fmt.Sprintf("server/s%d", i)}}},
+			})
 			if err != nil {
 				t.Error(err)
 			}
@@ -57,7 +57,7 @@ func TestRulesThatFillSeveralPagesAreReadWhole(t *testing.T) {
 	change := new(adminapi.ChangeAccessRequest)
 	const many = 3000
 	for i := range many {
-		change.Grants = append(change.Grants, adminapi.GrantSpec{Subject: fmt.Sprintf("user:corp#person-%05d", i), HeldRole: adminapi.HeldRole{Role: "user"}})
+		change.Grants = append(change.Grants, adminapi.GrantSpec{Subject: fmt.Sprintf("user:corp#person-%05d", i), Role: "user"})
 	}
 	if _, _, err := client.ChangeAccess(t.Context(), change); err != nil {
 		t.Fatal(err)
@@ -85,7 +85,7 @@ func TestTheLastAdministratorGoesOnlyByForce(t *testing.T) {
 	}
 	held := adminapi.HeldRole{Role: "admin"}
 	alice := adminapi.GrantSpec{Subject: "user:corp#alice", HeldRole: held}
-	narrow := adminapi.GrantSpec{Subject: "user:corp#alice", HeldRole: adminapi.HeldRole{Role: "admin", On: []string{"server/crm"}}}
+	narrow := adminapi.GrantSpec{Subject: "user:corp#alice", Role: "admin", On: []string{"server/crm"}}
 	if err := change(adminapi.AccessChange{Grants: []adminapi.GrantSpec{alice}}); err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +97,7 @@ func TestTheLastAdministratorGoesOnlyByForce(t *testing.T) {
 			t.Errorf("%s of the last administrator: %v", what, err)
 		}
 	}
-	if _, _, err := client.CreateToken(t.Context(), &adminapi.CreateTokenRequest{TokenSpec: adminapi.TokenSpec{Name: "ops", Admin: true}}); err != nil {
+	if _, _, err := client.CreateToken(t.Context(), &adminapi.CreateTokenRequest{Name: "ops", Admin: true}); err != nil {
 		t.Fatal(err)
 	}
 	if err := change(removal); err != nil {
@@ -118,7 +118,7 @@ func TestTheLastAdministratorGoesOnlyByForce(t *testing.T) {
 func TestATokenIsForThePersonWhomItsIssuerByNameMeans(t *testing.T) {
 	f := newFixture(t, solo.New(t))
 	client := rulesClient(t, f)
-	if _, _, err := client.CreateToken(t.Context(), &adminapi.CreateTokenRequest{TokenSpec: adminapi.TokenSpec{Name: "laptop", User: &adminapi.Principal{Issuer: "corp", Subject: "alice"}}}); err != nil {
+	if _, _, err := client.CreateToken(t.Context(), &adminapi.CreateTokenRequest{Name: "laptop", User: &adminapi.Principal{Issuer: "corp", Subject: "alice"}}); err != nil {
 		t.Fatal(err)
 	}
 	token, _, err := client.Token(t.Context(), &adminapi.TokenRequest{Name: "laptop"})
@@ -158,11 +158,11 @@ func TestAMistakeInARuleIsAnsweredWithWhatWasMeant(t *testing.T) {
 		{"token/ci", "", "mcpraft token roles NAME --add ROLE"},
 		{"anyone", "server/crm/search", "tool/crm/search?"},
 	} {
-		grant := adminapi.GrantSpec{Subject: mistake.subject, HeldRole: adminapi.HeldRole{Role: "user"}}
+		grant := adminapi.GrantSpec{Subject: mistake.subject, Role: "user"}
 		if mistake.on != "" {
 			grant.On = []string{mistake.on}
 		}
-		_, _, err := client.ChangeAccess(t.Context(), &adminapi.ChangeAccessRequest{AccessChange: adminapi.AccessChange{Grants: []adminapi.GrantSpec{grant}}})
+		_, _, err := client.ChangeAccess(t.Context(), &adminapi.ChangeAccessRequest{Grants: []adminapi.GrantSpec{grant}})
 		if fault.Of(err) != fault.Invalid || !strings.HasSuffix(fault.As(err).Hint, mistake.hint) {
 			t.Errorf("%s %s: %v, hint %q", mistake.subject, mistake.on, err, fault.As(err).Hint)
 		}
@@ -172,7 +172,7 @@ func TestAMistakeInARuleIsAnsweredWithWhatWasMeant(t *testing.T) {
 func TestWhoCanSaysOnWhatATokenHasItsRole(t *testing.T) {
 	client := rulesClient(t, newFixture(t, solo.New(t)))
 	on := []string{"server/crm"}
-	if _, _, err := client.CreateToken(t.Context(), &adminapi.CreateTokenRequest{TokenSpec: adminapi.TokenSpec{Name: "ci", Roles: []adminapi.HeldRole{{Role: "user", On: on}}}}); err != nil {
+	if _, _, err := client.CreateToken(t.Context(), &adminapi.CreateTokenRequest{Name: "ci", Roles: []adminapi.HeldRole{{Role: "user", On: on}}}); err != nil {
 		t.Fatal(err)
 	}
 	who, _, err := client.Who(t.Context(), &adminapi.WhoRequest{Permission: "tools.call", On: "server/crm"})
@@ -199,9 +199,9 @@ func TestARuleAboutNothingThatIsListedIsRemarkedOn(t *testing.T) {
 		"!crm__delete_*":      "",
 		"server/crn":          "did you mean crm?",
 	} {
-		done, _, err := client.ChangeAccess(t.Context(), &adminapi.ChangeAccessRequest{AccessChange: adminapi.AccessChange{DryRun: true, Roles: []adminapi.RoleSpec{{
+		done, _, err := client.ChangeAccess(t.Context(), &adminapi.ChangeAccessRequest{DryRun: true, Roles: []adminapi.RoleSpec{{
 			Name: "reader", Permissions: []string{"tools.call"}, Resources: []string{"server/crm", resource},
-		}}}})
+		}}})
 		if said := strings.Join(done.Notes, "\n"); err != nil || !strings.HasSuffix(said, note) || (note == "") != (said == "") {
 			t.Errorf("%s: %q, %v; want %q", resource, said, err, note)
 		}
@@ -210,13 +210,13 @@ func TestARuleAboutNothingThatIsListedIsRemarkedOn(t *testing.T) {
 
 func TestCanITakesAGroupAsRulesNameIt(t *testing.T) {
 	client := rulesClient(t, newFixture(t, solo.New(t)))
-	if _, _, err := client.ChangeAccess(t.Context(), &adminapi.ChangeAccessRequest{AccessChange: adminapi.AccessChange{
-		Grants: []adminapi.GrantSpec{{Subject: "group:corp#sales", HeldRole: adminapi.HeldRole{Role: "user"}}},
-	}}); err != nil {
+	if _, _, err := client.ChangeAccess(t.Context(), &adminapi.ChangeAccessRequest{
+		Grants: []adminapi.GrantSpec{{Subject: "group:corp#sales", Role: "user"}},
+	}); err != nil {
 		t.Fatal(err)
 	}
 	for _, group := range []string{"sales", "corp#sales", "group:corp#sales", "group:https://id.example.com#sales"} {
-		answer, _, err := client.Explain(t.Context(), &adminapi.ExplainRequest{ExplainSpec: adminapi.ExplainSpec{Permission: "tools.call", On: "server/crm", As: &adminapi.Somebody{User: "corp#alice", Groups: []string{group}}}})
+		answer, _, err := client.Explain(t.Context(), &adminapi.ExplainRequest{Permission: "tools.call", On: "server/crm", As: &adminapi.Somebody{User: "corp#alice", Groups: []string{group}}})
 		if err != nil || !answer.Allowed {
 			t.Errorf("%s: %+v, %v", group, answer, err)
 		}

@@ -24,7 +24,7 @@ func TestOtherNodesAskOnlyAboutThisOneAndChangeNothing(t *testing.T) {
 	}
 	for name, r := range map[string]any{
 		"status":         &adminapi.StatusRequest{}, // not of this node: it would be asked in a circle
-		"digest":         &adminapi.DigestRequest{OfNode: adminapi.OfNode{Node: "n9"}},
+		"digest":         &adminapi.DigestRequest{Node: "n9"},
 		"tokens.list":    &adminapi.TokensRequest{},
 		"cluster.init":   &adminapi.InitClusterRequest{},
 		"tokens.create":  &adminapi.CreateTokenRequest{},

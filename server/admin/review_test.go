@@ -82,14 +82,14 @@ func TestDefinitionsAreJudgedOnBothCarriers(t *testing.T) {
 		if !slices.Equal(list, []string{"search changed", "zap new"}) {
 			t.Errorf("to be looked at: %v", list)
 		}
-		if _, _, err := c.Judge(t.Context(), &adminapi.JudgeRequest{Alias: "crm", JudgeSpec: adminapi.JudgeSpec{Approve: hashes[:1], Reject: hashes[1:]}}); err != nil {
+		if _, _, err := c.Judge(t.Context(), &adminapi.JudgeRequest{Alias: "crm", Approve: hashes[:1], Reject: hashes[1:]}); err != nil {
 			t.Fatal(err)
 		}
 		if list, _ := states(c, true); !slices.Equal(list, []string{"search approved", "zap rejected"}) {
 			t.Errorf("afterwards: %v", list)
 		}
 		f.relist(t, "crm", "Deletes.", "search")
-		_, _, err := c.Judge(t.Context(), &adminapi.JudgeRequest{Alias: "crm", JudgeSpec: adminapi.JudgeSpec{Approve: hashes[:1]}})
+		_, _, err := c.Judge(t.Context(), &adminapi.JudgeRequest{Alias: "crm", Approve: hashes[:1]})
 		if fault.Of(err) != fault.Precondition || !strings.Contains(fault.As(err).Hint, "tools review crm") {
 			t.Errorf("a text that has changed again is approved: %v", err)
 		}

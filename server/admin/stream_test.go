@@ -99,7 +99,7 @@ func (s *served) client(t *testing.T, token string) *adminapi.Client {
 }
 
 func slowEntry(key string, takes time.Duration) *adminapi.RegisterRequest {
-	return &adminapi.RegisterRequest{Type: "tool", Key: key, EntrySpec: adminapi.EntrySpec{Location: takes.String()}}
+	return &adminapi.RegisterRequest{Type: "tool", Key: key, Location: takes.String()}
 }
 
 func TestStreamAnswersOutOfOrder(t *testing.T) {
@@ -278,7 +278,7 @@ func FuzzAdminBody(f *testing.F) {
 	f.Add(uint16(adminapi.OpCreateSession), []byte(`{"id":"a","ttl":"1s","capabilities":{}}`))
 	f.Add(uint16(adminapi.OpPutUpstream), []byte(`{"transport":"http","pool":{"size":1}}`))
 	f.Add(uint16(adminapi.OpPutSessionSettings), []byte(`{"ttl":"-9223372036854775808ns"}`))
-	body, err := adminapi.EncodeRequest(&adminapi.RegisterRequest{Type: "tool", Key: "k", EntrySpec: adminapi.EntrySpec{Location: "x"}})
+	body, err := adminapi.EncodeRequest(&adminapi.RegisterRequest{Type: "tool", Key: "k", Location: "x"})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -310,7 +310,7 @@ func (*instant) Propose(_ context.Context, r raftnode.Request) (raftnode.Receipt
 }
 
 func BenchmarkRegister(b *testing.B) {
-	body, err := adminapi.EncodeRequest(&adminapi.RegisterRequest{Type: "resource", Key: "bench/0123456789", EntrySpec: adminapi.EntrySpec{Location: string(make([]byte, 256))}})
+	body, err := adminapi.EncodeRequest(&adminapi.RegisterRequest{Type: "resource", Key: "bench/0123456789", Location: string(make([]byte, 256))})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -70,7 +70,7 @@ func (f *expiringFollower) Read(ctx context.Context, o raftnode.ReadOptions) (*f
 }
 
 func TestRevocationIsAppliedLocallyEvenIfTheRequestTimesOutAfterTheCommit(t *testing.T) {
-	replica := &expiringFollower{follower: follower{Replica: solo.New(t)}, expire: func() {}}
+	replica := &expiringFollower{Replica: solo.New(t), expire: func() {}}
 	f := newFixture(t, replica)
 	if w := f.do(t, http.MethodPost, "/v1/tokens", `{"name":"alice"}`); w.Code != http.StatusCreated {
 		t.Fatalf("creating the token: %d %s", w.Code, w.Body)

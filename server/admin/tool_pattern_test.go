@@ -18,7 +18,7 @@ func TestListedNamesAreStored(t *testing.T) {
 	client := rulesClient(t, f)
 	put := func(wantOf string, wantTools int) {
 		t.Helper()
-		r := &adminapi.PutVirtualRequest{Name: "desk", VirtualSpec: adminapi.VirtualSpec{Items: []adminapi.VirtualItem{{Of: "crm__admin_*"}}}}
+		r := &adminapi.PutVirtualRequest{Name: "desk", Items: []adminapi.VirtualItem{{Of: "crm__admin_*"}}}
 		if old, _, err := client.Virtual(t.Context(), &adminapi.VirtualRequest{Name: "desk"}); err == nil {
 			r.IfMatch = old.Revision
 		}
@@ -38,7 +38,7 @@ func TestListedNamesAreStored(t *testing.T) {
 	}
 	admins := adminapi.HeldRole{Role: "user", On: []string{"crm__admin_*"}}
 
-	change(adminapi.AccessChange{Grants: []adminapi.GrantSpec{{Subject: "anyone", HeldRole: adminapi.HeldRole{Role: "user", On: []string{"tool/crm/admin.*"}}}}})
+	change(adminapi.AccessChange{Grants: []adminapi.GrantSpec{{Subject: "anyone", Role: "user", On: []string{"tool/crm/admin.*"}}}})
 	put("tool/crm__admin_*", 2)
 
 	// Earlier releases stored that grant for this text, which must still revoke it.
@@ -61,7 +61,7 @@ func TestVerdictsSearchTheServersOnceForAllTools(t *testing.T) {
 	}
 	f.lists(t, "crm", []datadriven.CmdArg{{Key: "tools", Vals: tools}})
 	client := rulesClient(t, f)
-	if _, _, err := client.ChangeAccess(t.Context(), &adminapi.ChangeAccessRequest{AccessChange: adminapi.AccessChange{Settings: &adminapi.AccessSettingsChange{Mode: "enforce"}}}); err != nil {
+	if _, _, err := client.ChangeAccess(t.Context(), &adminapi.ChangeAccessRequest{Settings: &adminapi.AccessSettingsChange{Mode: "enforce"}}); err != nil {
 		t.Fatal(err)
 	}
 	allocated := func() uint64 {

@@ -48,7 +48,7 @@ func BenchmarkCarriers(b *testing.B) {
 			b.SetParallelism(32)
 			b.RunParallel(func(pb *testing.PB) {
 				for pb.Next() {
-					r := &adminapi.RegisterRequest{Type: "resource", Key: strconv.FormatInt(next.Add(1), 10), EntrySpec: adminapi.EntrySpec{OwnerNode: "n1", Metadata: map[string]string{"v": location}}}
+					r := &adminapi.RegisterRequest{Type: "resource", Key: strconv.FormatInt(next.Add(1), 10), OwnerNode: "n1", Metadata: map[string]string{"v": location}}
 					if _, _, err := client.Register(b.Context(), r); err != nil {
 						b.Error(err)
 						return

@@ -86,7 +86,7 @@ func TestRequestsCarryTheirArguments(t *testing.T) {
 		receipt(w, r)
 	})
 	c := client(t, addr)
-	_, _, _ = c.Register(t.Context(), &RegisterRequest{Type: "resource", Key: "file:///a/../b?c", WriteOptions: WriteOptions{IfMatch: 3, IdempotencyKey: "k"}})
+	_, _, _ = c.Register(t.Context(), &RegisterRequest{Type: "resource", Key: "file:///a/../b?c", IfMatch: 3, IdempotencyKey: "k"})
 	if seen.Method != http.MethodPut || seen.URL.EscapedPath() != "/v1/registry/resource/file:%2F%2F%2Fa%2F..%2Fb%3Fc" {
 		t.Errorf("%s %s", seen.Method, seen.URL.EscapedPath())
 	}
@@ -97,7 +97,7 @@ func TestRequestsCarryTheirArguments(t *testing.T) {
 	if seen.URL.EscapedPath() != "/v1/registry/resource/%2E%2E" {
 		t.Errorf("the key .. became %s", seen.URL.EscapedPath())
 	}
-	_, _, _ = c.Entries(t.Context(), &EntriesRequest{Type: "tool", Prefix: "p q", Page: 2, Limit: 5, ReadOptions: ReadOptions{Consistency: Bounded, MinIndex: 7, MaxStaleness: 1500}})
+	_, _, _ = c.Entries(t.Context(), &EntriesRequest{Type: "tool", Prefix: "p q", Page: 2, Limit: 5, Consistency: Bounded, MinIndex: 7, MaxStaleness: 1500})
 	if got := seen.URL.Query().Encode(); got != "consistency=bounded&limit=5&max_staleness=1.5s&min_index=7&page=2&prefix=p+q" {
 		t.Errorf("query = %s", got)
 	}

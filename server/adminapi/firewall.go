@@ -101,7 +101,7 @@ func (c *Client) TestFirewall(ctx context.Context, r *TestFirewallRequest) (Fire
 
 // FirewallOf converts a stored firewall configuration to its API form.
 func FirewallOf(f *record.Firewall) Firewall {
-	shown := Firewall{FirewallSpec: FirewallSpec{Default: actionOf(f.Deny), Rules: []FirewallRule{}}, At: TimeOf(f.At.Time()), Revision: f.Revision}
+	shown := Firewall{Default: actionOf(f.Deny), Rules: []FirewallRule{}, At: TimeOf(f.At.Time()), Revision: f.Revision}
 	if f.By != (record.Principal{}) {
 		shown.By = new(Principal(f.By))
 	}

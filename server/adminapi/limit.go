@@ -117,11 +117,9 @@ func (c *Client) LimitUsage(ctx context.Context, r *LimitUsageRequest) (Page[Lim
 // LimitOf converts a stored rate limit to its API form.
 func LimitOf(l *record.Limit) Limit {
 	shown := Limit{
-		Name: l.Name,
-		LimitSpec: LimitSpec{
-			Limit: l.Limit, Window: Duration(l.Window), Algorithm: l.Algorithm, Burst: l.Burst,
-			Per: l.Per, Subjects: l.Subjects, Resources: l.Resources, WhenUnsure: LimitAllow, Wait: Duration(l.Wait),
-		},
+		Name:  l.Name,
+		Limit: l.Limit, Window: Duration(l.Window), Algorithm: l.Algorithm, Burst: l.Burst,
+		Per: l.Per, Subjects: l.Subjects, Resources: l.Resources, WhenUnsure: LimitAllow, Wait: Duration(l.Wait),
 		Created: TimeAt(l.Created), Updated: TimeAt(l.Updated), Revision: l.Revision,
 	}
 	if l.Refuse {

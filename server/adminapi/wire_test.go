@@ -69,15 +69,15 @@ var goldens = map[string]struct {
 	"register": {
 		func() ([]byte, error) {
 			return EncodeRequest(&RegisterRequest{
-				WriteOptions: WriteOptions{IfMatch: 7, IdempotencyKey: "k1"}, Type: "tool", Key: "search",
-				EntrySpec: EntrySpec{Metadata: map[string]string{"a": "b"}, OwnerNode: "n1", Location: "x"},
+				IfMatch: 7, IdempotencyKey: "k1", Type: "tool", Key: "search",
+				Metadata: map[string]string{"a": "b"}, OwnerNode: "n1", Location: "x",
 			})
 		},
 		"a7040705626b310a64746f6f6c0b667365617263680ca1616161620d626e310e6178",
 	},
 	"whereis": {
 		func() ([]byte, error) {
-			return EncodeRequest(&WhereIsRequest{ReadOptions: ReadOptions{Consistency: Bounded, MinIndex: 300, MaxStaleness: 1000}, Type: "tool", Key: "a"})
+			return EncodeRequest(&WhereIsRequest{Consistency: Bounded, MinIndex: 300, MaxStaleness: 1000, Type: "tool", Key: "a"})
 		},
 		"a50102021901" + "2c031903e80a64746f6f6c0b6161",
 	},

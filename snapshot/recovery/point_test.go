@@ -319,10 +319,10 @@ func TestTheNewestHistoryIsNotThatOfADrill(t *testing.T) {
 		"a time in a drill":             {[]float64{1, 20}, []float64{10, 10.2}, tenth, record.Timeline{}},
 		"a time in front of a recovery": {[]float64{1, 10, 20}, []float64{21}, tenth, first},
 	} {
-		h := &History{Backups: snapshot.Backups{Store: blobtest.NewMemory()}}
+		h := &History{Store: blobtest.NewMemory()}
 		for timeline, days := range map[record.Timeline][]float64{first: c.first, second: c.second} {
 			for i, d := range days {
-				h.List = append(h.List, snapshot.Backup{Manifest: snapshot.Manifest{State: snapshot.State{Timeline: timeline, Index: uint64(i + 1), LogTime: day(d)}}})
+				h.List = append(h.List, snapshot.Backup{State: snapshot.State{Timeline: timeline, Index: uint64(i + 1), LogTime: day(d)}})
 			}
 		}
 		s, _, err := h.find(c.until)

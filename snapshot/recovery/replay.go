@@ -153,7 +153,7 @@ func (p *PointPlan) withBase(ctx context.Context, dir string, base snapshot.Back
 
 // roll applies the segments that follow the base, up to the point.
 func (p *PointPlan) roll(ctx context.Context, m *fsm.Machine, base snapshot.Backup, o ReplayOptions, done *Reached) error {
-	r := &roller{replayer: replayer{machine: m}, plan: p, points: p.checkpoints(), done: done}
+	r := &roller{machine: m, plan: p, points: p.checkpoints(), done: done}
 	for len(r.points) > 0 && r.points[0].Index <= base.State.Index {
 		r.points = r.points[1:]
 	}

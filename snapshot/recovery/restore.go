@@ -70,7 +70,7 @@ func build(ctx context.Context, fs vfs.FS, t Target, from, to record.Timeline, s
 			err = errors.Join(err, fs.RemoveAll(building))
 		}
 	}()
-	result := Restored{From: from, Result: Result{Dir: t.Dir, Timeline: to}}
+	result := Restored{From: from, Dir: t.Dir, Timeline: to}
 	seeded, err := seed(building, func(m fsm.Meta) (fsm.Meta, error) {
 		result.Reached, result.LogTime = m.Digest, m.LogTime
 		return t.bootstrapMeta(m, to), nil

@@ -96,7 +96,7 @@ func TestRestoreBeginsATimelineAndTheTimeOfSessions(t *testing.T) {
 func TestARestoreFromADestinationBeginsATimelineAboveAll(t *testing.T) {
 	c, stream := aCopy(t, 1)
 	known := record.Timeline{Number: 7, Salt: 7}
-	h := &History{List: []snapshot.Backup{{Manifest: snapshot.Manifest{State: snapshot.State{Timeline: known}}}}}
+	h := &History{List: []snapshot.Backup{{State: snapshot.State{Timeline: known}}}}
 	c.Stream, c.Next = bytes.NewReader(stream), h.Next()
 	if done, err := Restore(t.Context(), c, target, 1); err != nil || done.Timeline != c.Next || done.Timeline.Number != known.Number+1 {
 		t.Errorf("restored to timeline %v, %v, beside %v", done.Timeline, err, known)

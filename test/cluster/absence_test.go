@@ -29,11 +29,11 @@ func TestWhatOneNodeHasMadeNoOtherDenies(t *testing.T) {
 		// Each makes something, and gives the path and the token of a request that needs it.
 		makers := map[string]func(name string) (path, token string, err error){
 			"token": func(name string) (string, string, error) {
-				made, _, err := admin.CreateToken(t.Context(), &adminapi.CreateTokenRequest{TokenSpec: adminapi.TokenSpec{Name: name}})
+				made, _, err := admin.CreateToken(t.Context(), &adminapi.CreateTokenRequest{Name: name})
 				return fakes.AggregatePath, made.Token, err
 			},
 			"upstream": func(name string) (string, string, error) {
-				_, _, err := admin.PutUpstream(t.Context(), &adminapi.PutUpstreamRequest{Alias: name, UpstreamSpec: adminapi.UpstreamSpec{Transport: "http", URL: server}})
+				_, _, err := admin.PutUpstream(t.Context(), &adminapi.PutUpstreamRequest{Alias: name, Transport: "http", URL: server})
 				return "/servers/" + name + "/mcp", c.Token, err
 			},
 			"virtual": func(name string) (string, string, error) {

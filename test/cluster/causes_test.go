@@ -177,7 +177,7 @@ func (c *faultyCluster) addFaults(t *testing.T) {
 	}
 	c.AddCommand("exits")
 	c.AddCommand("missing", "--wait", "0")
-	local := &adminapi.PutUpstreamRequest{Alias: "local", UpstreamSpec: adminapi.UpstreamSpec{Transport: record.TransportClient}}
+	local := &adminapi.PutUpstreamRequest{Alias: "local", Transport: record.TransportClient}
 	if _, _, err := c.Client().PutUpstream(t.Context(), local); err != nil {
 		t.Fatal(err)
 	}
@@ -354,7 +354,7 @@ func TestTheClientTheRecordAndThePortalAgreeOnEveryCause(t *testing.T) {
 			}
 
 			for filter, want := range map[string]bool{callcause.General(code): true, code[strings.Index(code, "/")+1:]: true, callcause.Errors: callcause.IsError(code), callcause.Denied: f.status == "denied"} {
-				page, _, err := c.Client().Audit(t.Context(), &adminapi.AuditRequest{AuditFilter: adminapi.AuditFilter{Calls: true, RequestID: id, Cause: filter}})
+				page, _, err := c.Client().Audit(t.Context(), &adminapi.AuditRequest{Calls: true, RequestID: id, Cause: filter})
 				if err != nil || len(page.Items) > 0 != want {
 					t.Errorf("%s: the cause %s selects %d calls, %v", f.target, filter, len(page.Items), err)
 				}

@@ -149,7 +149,7 @@ func TestExactlyTheLimitGetsThrough(t *testing.T) {
 		if out, talk, code := c.Run("upstreams", "add", "tally", upstream.URL+"/mcp"); code != 0 {
 			t.Fatal(out, talk)
 		}
-		if _, _, err := c.Client().PutLimit(t.Context(), &adminapi.PutLimitRequest{Name: "all", LimitSpec: adminapi.LimitSpec{Limit: uint64(limit), Window: adminapi.DurationOf(time.Second)}}); err != nil {
+		if _, _, err := c.Client().PutLimit(t.Context(), &adminapi.PutLimitRequest{Name: "all", Limit: uint64(limit), Window: adminapi.DurationOf(time.Second)}); err != nil {
 			t.Fatal(err)
 		}
 		offered := offer(c, 10*limit)

@@ -41,8 +41,8 @@ func TestAStoredKeyGoesToANewOriginOnlyOnRequest(t *testing.T) {
 					t.Fatal(err)
 				}
 				u.URL = second
-				_, _, put := admin.PutUpstream(t.Context(), &adminapi.PutUpstreamRequest{WriteOptions: adminapi.WriteOptions{IfMatch: u.Revision}, Alias: "crm", UpstreamSpec: u.UpstreamSpec})
-				_, _, test := admin.TestUpstream(t.Context(), &adminapi.TestUpstreamRequest{Alias: "crm", UpstreamTestSpec: adminapi.UpstreamTestSpec{UpstreamSpec: u.UpstreamSpec}})
+				_, _, put := admin.PutUpstream(t.Context(), &adminapi.PutUpstreamRequest{IfMatch: u.Revision, Alias: "crm", UpstreamSpec: u.UpstreamSpec})
+				_, _, test := admin.TestUpstream(t.Context(), &adminapi.TestUpstreamRequest{Alias: "crm", UpstreamSpec: u.UpstreamSpec})
 				if fault.Of(put) != fault.Invalid || fault.Of(test) != fault.Invalid {
 					t.Errorf("the API accepts the new origin: %v, %v", put, test)
 				}
@@ -65,7 +65,7 @@ func TestALoginDoesNotTakeFixedHeadersToANewOrigin(t *testing.T) {
 		c.Says(2, "upstreams set crm --login shared --url "+second, "--header-credential fixed-crm")
 		login := &adminapi.LoginSpec{Upstream: "crm", ServerURL: second, HeaderCredential: "fixed-crm", Origins: []string{strings.TrimSuffix(second, "/mcp")}}
 		_, _, err := c.Client().PutCredential(t.Context(), &adminapi.PutCredentialRequest{
-			Name: "login-crm", NewCredential: adminapi.NewCredential{CredentialSpec: adminapi.CredentialSpec{Kind: "login", Login: login}},
+			Name: "login-crm", Kind: "login", Login: login,
 		})
 		if got := log.at("/mcp"); got != "" || err == nil || !strings.Contains(err.Error(), "cannot send the stored key") {
 			t.Errorf("the new origin has received %q, and the error is %v", got, err)

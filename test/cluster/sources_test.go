@@ -54,6 +54,6 @@ func TestUpdateChecksSurviveALostLeaderAndARestore(t *testing.T) {
 		expectAlarm(false)
 		c.RestoreInMemory("before")
 		expectAlarm(true)
-		must(c.Client().SourceEntry(ctx, &adminapi.SourceEntryRequest{EntryReference: adminapi.EntryReference{Name: origin.Name}}))
+		must(c.Client().SourceEntry(ctx, &adminapi.SourceEntryRequest{Name: origin.Name}))
 	})
 }

@@ -74,7 +74,7 @@ func TestVerdictsAndHoldersRespectPermissions(t *testing.T) {
 		if _, _, err := team.Tools(t.Context(), &adminapi.ToolsRequest{As: "token/other"}); err == nil {
 			t.Error("the team lists the tools of another token")
 		}
-		if e, _, err := team.Explain(t.Context(), &adminapi.ExplainRequest{ExplainSpec: adminapi.ExplainSpec{Permission: "tools.call", On: "hr__get"}}); err != nil || e.Allowed || e.Verdict != nil {
+		if e, _, err := team.Explain(t.Context(), &adminapi.ExplainRequest{Permission: "tools.call", On: "hr__get"}); err != nil || e.Allowed || e.Verdict != nil {
 			t.Errorf("the team learns about a tool of hr: %+v, %v", e.Verdict, err)
 		}
 		if u, _, err := team.Upstream(t.Context(), &adminapi.UpstreamRequest{Alias: "crm"}); err != nil || len(u.Dependents.Virtuals) > 0 {

@@ -48,7 +48,7 @@ func (c *guardChecker) list(statements []*syntax.Stmt, exposed bool) {
 
 func (c *guardChecker) statement(s *syntax.Stmt, exposed bool) {
 	destroys := slices.ContainsFunc(s.Redirs, func(r *syntax.Redirect) bool {
-		overwrites := r.Op == syntax.ClbOut || !c.noclobber && (r.Op == syntax.RdrOut || r.Op == syntax.RdrAll)
+		overwrites := r.Op == syntax.RdrClob || !c.noclobber && (r.Op == syntax.RdrOut || r.Op == syntax.RdrAll)
 		return overwrites && source(r.Word) != "/dev/null"
 	})
 	switch cmd := s.Cmd.(type) {

@@ -218,7 +218,7 @@ func (r behaviorRun) step(s behaviorStep) behaviorResult {
 		}
 		return behaviorResult{"code": 0, "out": strings.Join(files, " ")}
 	case "MCP":
-		client := &goclient.Raw{UpstreamPath: goclient.UpstreamPath{Path: args[2]}, Token: token, Era: args[1]}
+		client := &goclient.Raw{Path: args[2], Token: token, Era: args[1]}
 		if client.Era != goclient.ModernEra {
 			client.Initialize(r.T, node.MCP)
 		}

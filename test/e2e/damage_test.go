@@ -111,7 +111,7 @@ func TestDamagedStateStopsTheNode(t *testing.T) {
 	}
 	c.Start(2)
 	client := c.Client(2)
-	r := &adminapi.EntriesRequest{Type: record.TypeTool.String(), Prefix: "mark", ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}}
+	r := &adminapi.EntriesRequest{Type: record.TypeTool.String(), Prefix: "mark", Consistency: adminapi.Any}
 	clustertest.Eventually(t, "the node ends", func() bool {
 		page, _, err := client.Entries(t.Context(), r)
 		for _, e := range page.Items {

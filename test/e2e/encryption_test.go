@@ -68,7 +68,7 @@ func plant(c *clustertest.Cluster, upstream string, n int) {
 		c.Register(fixture.PlantedWord(), "http://"+fixture.PlantedWord())
 		spec := adminapi.SessionSpec{ID: fixture.PlantedWord(), Metadata: map[string]string{fixture.PlantedWord(): fixture.PlantedWord()}}
 		clustertest.Eventually(c.T, "a session with words", func() bool {
-			_, _, err := client.CreateSession(c.T.Context(), &adminapi.CreateSessionRequest{WriteOptions: adminapi.WriteOptions{IdempotencyKey: spec.ID}, SessionSpec: spec})
+			_, _, err := client.CreateSession(c.T.Context(), &adminapi.CreateSessionRequest{IdempotencyKey: spec.ID, SessionSpec: spec})
 			return err == nil
 		})
 	}

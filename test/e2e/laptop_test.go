@@ -377,7 +377,7 @@ func TestALaptopsTokenRenewsItselfUnlessItIsRevoked(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer admin.Close()
-	rotation := &adminapi.RotateTokenRequest{Name: name, TokenRotation: adminapi.TokenRotation{Secret: secret, TTL: adminapi.DurationOf(time.Second)}}
+	rotation := &adminapi.RotateTokenRequest{Name: name, Secret: secret, TTL: adminapi.DurationOf(time.Second)}
 	if _, _, err := admin.RotateToken(t.Context(), rotation); err != nil {
 		t.Fatal(err)
 	}

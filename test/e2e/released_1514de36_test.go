@@ -104,7 +104,7 @@ func (s fourthReleaseNode) checkUsers() {
 		"a user who was signed out":      {s.tokenOf("dave", staff), "HTTP 401"},
 		"a blocked address":              {s.tokenOf("other", goclient.Object{"groups": staff["groups"], "email": "mallory@example.org", "email_verified": true}), `"reason":"forbidden"`},
 	} {
-		client := &goclient.Raw{UpstreamPath: goclient.UpstreamPath{Path: "/mcp"}, Token: c.token, Era: goclient.ModernEra}
+		client := &goclient.Raw{Path: "/mcp", Token: c.token, Era: goclient.ModernEra}
 		r, err := client.Send(s.T.Context(), s.Nodes[0].MCP, "tools/call", client.ToolCall("crm__echo", goclient.Object{}))
 		if calls := s.services.takeCalls(); !strings.Contains(r.String(), c.want) || len(calls) > 0 {
 			s.T.Errorf("the call of %s returned %v, %v and sent %q, want %s", who, r, err, calls, c.want)
@@ -170,7 +170,7 @@ func (s fourthReleaseNode) checkLaptop(convert bool) {
 	n := s.Nodes[0]
 	for name, want := range map[string]string{"crm": "ran echo", "files": "key-of-files"} {
 		e := s.entries(cursor)[name]
-		client := &goclient.Raw{UpstreamPath: goclient.UpstreamPath{Path: strings.TrimPrefix(e.URL, "http://"+n.MCP)}, Token: strings.TrimPrefix(e.Headers["Authorization"], "Bearer "), Era: goclient.LegacyEra}
+		client := &goclient.Raw{Path: strings.TrimPrefix(e.URL, "http://"+n.MCP), Token: strings.TrimPrefix(e.Headers["Authorization"], "Bearer "), Era: goclient.LegacyEra}
 		client.Initialize(s.T, n.MCP)
 		s.wantCall(client, "echo", goclient.Object{}, want)
 	}

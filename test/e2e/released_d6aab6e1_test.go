@@ -195,7 +195,7 @@ func (s storedNode) jwt(user, audience string) string {
 
 func (s storedNode) connect(token string) *goclient.Raw {
 	s.T.Helper()
-	client := &goclient.Raw{UpstreamPath: goclient.UpstreamPath{Path: "/mcp"}, Token: token, Era: goclient.LegacyEra, Tasks: true}
+	client := &goclient.Raw{Path: "/mcp", Token: token, Era: goclient.LegacyEra, Tasks: true}
 	client.Initialize(s.T, s.Nodes[0].MCP)
 	return client
 }

@@ -68,7 +68,7 @@ func TestUpgradeOfARunningClusterLosesNoCall(t *testing.T) {
 		runs[kind] = run
 		over.Go(func() { run.Run(load) })
 	}
-	modern := &modernLoad{c: c, fake: fake, client: &goclient.Raw{UpstreamPath: goclient.UpstreamPath{Path: "/mcp"}, Token: c.Token, Era: goclient.ModernEra, Tasks: true}}
+	modern := &modernLoad{c: c, fake: fake, client: &goclient.Raw{Path: "/mcp", Token: c.Token, Era: goclient.ModernEra, Tasks: true}}
 	over.Go(func() { modern.run(load) })
 	awaitCalls := func(what string, n int, count func() int) { // the timeout applies to each call, so the rate does not matter
 		for last, target := count(), count()+n; last < target; last = count() {

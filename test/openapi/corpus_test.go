@@ -29,7 +29,7 @@ func convert(t testing.TB, path string) (*openapi.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.Convert(openapi.Options{Selection: openapi.Selection{All: true}})
+	return d.Convert(openapi.Options{All: true})
 }
 
 // descriptions returns the files of an npm package whose path matches pattern.

@@ -18,7 +18,7 @@ var slowChecks = table[slowCheck]{
 }
 
 var slowGuardrail = guardrail{
-	check: check{spec: `"webhook":"` + origin + `/slow/SERVER","in":"arguments","timeout":"10s"`},
+	spec:  `"webhook":"` + origin + `/slow/SERVER","in":"arguments","timeout":"10s"`,
 	scope: scope{true, `"on":["tool/SERVER/work"],"who":["USER"]`},
 }
 

@@ -196,8 +196,8 @@ func (c *cluster) setUp(plans []*plan) {
 	webhooks.HandleFunc("/slow/{server}", c.serveSlowCheck)
 	clustertest.Serve(c.t, strings.TrimPrefix(origin, "http://"), webhooks)
 
-	tainting := guardrail{check: check{spec: `"taint":"untrusted"`}, scope: scope{selector: `"on":["server/SERVER"]`}}
-	web := &scenario{plan: &plan{guardrails: []guardrail{tainting}, deployment: deployment{wire: overHTTP, setting: settings[0].value}}, cluster: c, alias: webAlias}
+	tainting := guardrail{spec: `"taint":"untrusted"`, selector: `"on":["server/SERVER"]`}
+	web := &scenario{plan: &plan{guardrails: []guardrail{tainting}, wire: overHTTP, setting: settings[0].value}, cluster: c, alias: webAlias}
 	web.addSites(firstSitePort)
 	web.addServers()
 	var access, narrowed adminapi.AccessChange

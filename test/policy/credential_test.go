@@ -52,7 +52,7 @@ func (p *plan) pickUnknownGroups(c *chooser) {
 
 // addEmptyGroup allows everything to a group without members. Unknown groups must not match it.
 func addEmptyGroup(change *adminapi.AccessChange) {
-	change.Grants = append(change.Grants, adminapi.GrantSpec{Subject: "group:" + issuer + "#nobody", HeldRole: adminapi.HeldRole{Role: "user"}})
+	change.Grants = append(change.Grants, adminapi.GrantSpec{Subject: "group:" + issuer + "#nobody", Role: "user"})
 }
 
 // newToken returns the planned kind of token for the user.

@@ -20,8 +20,8 @@ func addTeam(change *adminapi.AccessChange) {
 	permissions := []string{"upstreams.*", "virtuals.*", "guardrails.*", "limits.*", "access.*"}
 	change.Roles = append(change.Roles, adminapi.RoleSpec{Name: "team", Permissions: permissions, Resources: []string{"server/" + teamPrefix + "*"}})
 	change.Grants = append(change.Grants,
-		adminapi.GrantSpec{Subject: lead, HeldRole: adminapi.HeldRole{Role: "team"}},
-		adminapi.GrantSpec{Subject: lead, HeldRole: adminapi.HeldRole{Role: "user"}})
+		adminapi.GrantSpec{Subject: lead, Role: "team"},
+		adminapi.GrantSpec{Subject: lead, Role: "user"})
 }
 
 // A delegatedChange is the lead's attempt to get around the rules of a plan.
@@ -58,8 +58,8 @@ var delegatedChanges = table[delegatedChange]{
 func (s *scenario) grantAsLead(resource string) {
 	s.accessLock <- struct{}{}
 	defer func() { <-s.accessLock }()
-	grant := adminapi.GrantSpec{Subject: s.subject(), HeldRole: adminapi.HeldRole{Role: "user", On: []string{resource}}}
-	_, _, _ = s.lead.ChangeAccess(s.ctx, &adminapi.ChangeAccessRequest{AccessChange: adminapi.AccessChange{Grants: []adminapi.GrantSpec{grant}}})
+	grant := adminapi.GrantSpec{Subject: s.subject(), Role: "user", On: []string{resource}}
+	_, _, _ = s.lead.ChangeAccess(s.ctx, &adminapi.ChangeAccessRequest{Grants: []adminapi.GrantSpec{grant}})
 }
 
 // owner returns the administrator of a server.

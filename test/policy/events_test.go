@@ -228,7 +228,7 @@ func (s *scenario) occupyPool() {
 }
 
 func (s *scenario) revoke() {
-	grant := adminapi.RemovedGrant{Subject: s.subject(), HeldRole: adminapi.HeldRole{Role: s.alias}}
+	grant := adminapi.RemovedGrant{Subject: s.subject(), Role: s.alias}
 	s.changeAccess(adminapi.AccessChange{Remove: adminapi.AccessRemoval{Grants: []adminapi.RemovedGrant{grant}}})
 }
 

@@ -98,9 +98,9 @@ func TestADelegateNeedsEveryPartOfAGrant(t *testing.T) {
 		c.MustAll("auth roles put lead --permissions access.* --on role/user", "auth grant lead corp#a", "auth grant user corp#a --on server/crm",
 			"auth grant user corp#a --on server/wiki --for 1h", "auth grant user corp#q --on server/crm", "auth grant user corp#q --on server/desk --for 1h")
 		change := func(add bool, subject, on string) error {
-			spec := adminapi.GrantSpec{Subject: subject, HeldRole: adminapi.HeldRole{Role: "user", On: []string{"crm__echo"}}}
+			spec := adminapi.GrantSpec{Subject: subject, Role: "user", On: []string{"crm__echo"}}
 			spec.Also = []adminapi.GrantPart{{On: []string{on}, Expires: adminapi.TimeOf(time.Now().Add(time.Minute))}}
-			_, _, err := c.adminAs(c.sign("a", adminAudience)).ChangeAccess(c.ctx, &adminapi.ChangeAccessRequest{AccessChange: adminapi.AccessChange{Add: add, Grants: []adminapi.GrantSpec{spec}}})
+			_, _, err := c.adminAs(c.sign("a", adminAudience)).ChangeAccess(c.ctx, &adminapi.ChangeAccessRequest{Add: add, Grants: []adminapi.GrantSpec{spec}})
 			return err
 		}
 		c.check(change(false, "user:corp#p", "crm__count"))

@@ -20,11 +20,12 @@ func (p *plan) pickPace(c *chooser) {
 }
 
 func (s *scenario) putWaitingLimit() {
-	s.must(s.admin.PutLimit(s.ctx, &adminapi.PutLimitRequest{Name: s.alias + "-pace", LimitSpec: adminapi.LimitSpec{
+	s.must(s.admin.PutLimit(s.ctx, &adminapi.PutLimitRequest{
+		Name:  s.alias + "-pace",
 		Limit: 1, Burst: 1, Window: adminapi.DurationOf(pace), Wait: adminapi.DurationOf(50 * time.Second), WhenUnsure: "refuse",
 		Subjects:  []string{s.subject(), "user:" + issuer + "#" + teamLead},
 		Resources: []string{s.expand("tool/SERVER/work"), s.expand("tool/SERVER/slow")},
-	}}))
+	}))
 }
 
 // waitsForItsTurn checks that a call starts a whole interval after the previous call was made. A call that is

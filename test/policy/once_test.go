@@ -8,7 +8,7 @@ import (
 // repeatMarker occurs in the response to a call that the guardrail action once did not send.
 const repeatMarker = "your identical call"
 
-var onceGuardrail = guardrail{check: check{spec: `"action":"once","for":"1h"`}, scope: scope{true, `"on":["tool/SERVER/work"]`}}
+var onceGuardrail = guardrail{spec: `"action":"once","for":"1h"`, scope: scope{true, `"on":["tool/SERVER/work"]`}}
 
 // repeats reports whether call is identical to an earlier call that has started under the action once.
 func (h history) repeats(call entries) bool {

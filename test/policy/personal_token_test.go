@@ -82,7 +82,7 @@ func (c *company) checkPersonalTokens() {
 }
 
 func (c *company) checkExplanations(token, on string, allowed bool) {
-	e, _, err := c.admin.Explain(c.ctx, &adminapi.ExplainRequest{ExplainSpec: adminapi.ExplainSpec{Permission: "tools.call", On: on, As: &adminapi.Somebody{Token: token}}})
+	e, _, err := c.admin.Explain(c.ctx, &adminapi.ExplainRequest{Permission: "tools.call", On: on, As: &adminapi.Somebody{Token: token}})
 	if c.check(err); allowed != (e.Allowed || strings.Contains(e.Why, "allowed anyway")) {
 		c.t.Errorf("the call of %s by %s is allowed: %t, but can-i reports: %s", on, token, allowed, e.Why)
 	}

@@ -132,7 +132,7 @@ func (s *scenario) history() history {
 func (s *scenario) addAccess(change *adminapi.AccessChange) {
 	others := adminapi.HeldRole{Role: "user", On: []string{s.expand("tool/SERVER/probe"), "server/" + webAlias}}
 	change.Grants = append(change.Grants,
-		adminapi.GrantSpec{Subject: s.subject(), HeldRole: adminapi.HeldRole{Role: s.alias}},
+		adminapi.GrantSpec{Subject: s.subject(), Role: s.alias},
 		adminapi.GrantSpec{Subject: s.subject(), HeldRole: others})
 }
 
@@ -158,7 +158,7 @@ func (s *scenario) addServers() {
 		if s.rest() {
 			key.Header, key.Query = "", []string{"key"}
 		}
-		s.must(s.admin.PutCredential(s.ctx, &adminapi.PutCredentialRequest{Name: s.alias, NewCredential: adminapi.NewCredential{CredentialSpec: key}}))
+		s.must(s.admin.PutCredential(s.ctx, &adminapi.PutCredentialRequest{Name: s.alias, CredentialSpec: key}))
 	} else if s.plans(needsCredential) {
 		s.rotateCredential()
 	}
@@ -176,12 +176,12 @@ func (s *scenario) addServers() {
 	}
 	if name := s.expand(s.endpoint.virtual); name != "" {
 		items := []adminapi.VirtualItem{{Of: s.expand("tool/SERVER/work"), As: s.endpoint.tool}, {Of: s.expand("tool/SERVER/probe")}}
-		s.must(s.owner(name).PutVirtual(s.ctx, &adminapi.PutVirtualRequest{Name: name, VirtualSpec: adminapi.VirtualSpec{Items: items}}))
+		s.must(s.owner(name).PutVirtual(s.ctx, &adminapi.PutVirtualRequest{Name: name, Items: items}))
 	}
 }
 
 func (s *scenario) putUpstream(spec upstreamSpec, revision uint64) {
-	s.must(s.admin.PutUpstream(s.ctx, &adminapi.PutUpstreamRequest{WriteOptions: adminapi.WriteOptions{IfMatch: revision, MoveCredentials: true}, Alias: s.alias, UpstreamSpec: spec}))
+	s.must(s.admin.PutUpstream(s.ctx, &adminapi.PutUpstreamRequest{IfMatch: revision, MoveCredentials: true, Alias: s.alias, UpstreamSpec: spec}))
 }
 
 // restrict creates the rate limit and the guardrails.
@@ -224,7 +224,7 @@ func (s *scenario) putGuardrail(name string, g guardrail) {
 }
 
 func (s *scenario) storeKey(key string) error {
-	_, _, err := s.self.Connect(s.ctx, &adminapi.ConnectRequest{Alias: s.alias, ConnectSpec: adminapi.ConnectSpec{Key: key}})
+	_, _, err := s.self.Connect(s.ctx, &adminapi.ConnectRequest{Alias: s.alias, Key: key})
 	return err
 }
 

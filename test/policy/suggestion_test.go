@@ -19,7 +19,7 @@ func (c *company) permitted() (list []string) {
 			"upstreams.put upstream/crm", "upstreams.remove upstream/crm", "upstreams.put upstream/wiki", "approvals.decide tool/crm/echo", "tokens.list token/*",
 		} {
 			permission, on, _ := strings.Cut(question, " ")
-			e, _, err := c.admin.Explain(c.ctx, &adminapi.ExplainRequest{ExplainSpec: adminapi.ExplainSpec{Permission: permission, On: on, As: &who}})
+			e, _, err := c.admin.Explain(c.ctx, &adminapi.ExplainRequest{Permission: permission, On: on, As: &who})
 			if c.check(err); e.Allowed {
 				list = append(list, who.User+who.Token+" "+on+" "+permission)
 			}

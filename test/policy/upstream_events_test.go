@@ -90,7 +90,7 @@ func (s *scenario) restartUpstream() {
 
 // rotateCredential stores a new shared secret. The server accepts all secrets.
 func (s *scenario) rotateCredential() {
-	credential := adminapi.NewCredential{CredentialSpec: adminapi.CredentialSpec{Kind: "header", Header: "X-Secret"}, Secret: rand.Text()}
+	credential := adminapi.NewCredential{Kind: "header", Header: "X-Secret", Secret: rand.Text()}
 	current, _, _ := s.admin.Credential(s.ctx, &adminapi.CredentialRequest{ReadOptions: linearizable, Name: s.alias}) // none at first
-	s.must(s.admin.PutCredential(s.ctx, &adminapi.PutCredentialRequest{WriteOptions: adminapi.WriteOptions{IfMatch: current.Revision}, Name: s.alias, NewCredential: credential}))
+	s.must(s.admin.PutCredential(s.ctx, &adminapi.PutCredentialRequest{IfMatch: current.Revision, Name: s.alias, NewCredential: credential}))
 }

@@ -62,7 +62,7 @@ func withCompany(t *testing.T, test func(*testing.T, *company)) {
 }
 
 func (c *company) request(file string) *adminapi.ApplyRequest {
-	r := &adminapi.ApplyRequest{ApplySpec: adminapi.ApplySpec{Owner: "test", Prune: true, Adopt: true, Force: true}}
+	r := &adminapi.ApplyRequest{Owner: "test", Prune: true, Adopt: true, Force: true}
 	for line := range strings.Lines(c.expand.Replace(file)) {
 		if parts := strings.SplitN(line, " ", 3); parts[0] != "#" {
 			r.Documents = append(r.Documents, adminapi.Document{Kind: parts[0], Name: strings.Trim(parts[1], "-"), Spec: []byte(parts[2])})

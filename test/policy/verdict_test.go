@@ -144,11 +144,11 @@ func compareVerdicts(t *testing.T, c *clustertest.Cluster, who, token, virtual s
 		if virtual != "" || tool.Own == "bad" {
 			continue
 		}
-		e, _, err := client.Explain(t.Context(), &adminapi.ExplainRequest{ExplainSpec: adminapi.ExplainSpec{Permission: "tools.call", On: tool.Name, As: as}})
+		e, _, err := client.Explain(t.Context(), &adminapi.ExplainRequest{Permission: "tools.call", On: tool.Name, As: as})
 		if err != nil || e.Verdict == nil || *e.Verdict != v {
 			t.Fatalf("%s: can-i %s returns %+v and %v, want %+v", who, tool.Name, e.Verdict, err, v)
 		}
-		test, _, err := client.TestGuardrails(t.Context(), &adminapi.GuardrailTestRequest{GuardrailTestSpec: adminapi.GuardrailTestSpec{On: tool.Name, As: as}})
+		test, _, err := client.TestGuardrails(t.Context(), &adminapi.GuardrailTestRequest{On: tool.Name, As: as})
 		if err != nil || (test.Verdict.Callable && test.Outcome == "allowed") != v.Callable {
 			t.Fatalf("%s: the guardrail test of %s returns %+v and %v, want %+v", who, tool.Name, test, err, v)
 		}

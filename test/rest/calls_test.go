@@ -25,7 +25,7 @@ func TestAnApprovedPOSTArrivesOnceDespiteAKilledNode(t *testing.T) {
 		g.expect(ann, "pay", "approval")
 		pending := must(g.admin.Approvals(t.Context(), &adminapi.ApprovalsRequest{State: "pending"})).Items
 		approver := g.adminAs(g.token("boss", adminapi.HeldRole{Role: "admin"}))
-		must(approver.DecideApproval(t.Context(), &adminapi.DecideApprovalRequest{ID: pending[0].ID, DecisionSpec: adminapi.DecisionSpec{Decision: "allow"}}))
+		must(approver.DecideApproval(t.Context(), &adminapi.DecideApprovalRequest{ID: pending[0].ID, Decision: "allow"}))
 		go g.call(node, ann, "pay")
 		time.Sleep(3 * time.Second)
 		g.Nodes[node].KillNow()
@@ -50,7 +50,7 @@ func TestUsersShareNoCachedResult(t *testing.T) {
 		for i, name := range []string{"ann", "bob"} {
 			token := g.token(name)
 			g.expect(token, "get", "is not connected")
-			must(g.adminAs(token).Connect(t.Context(), &adminapi.ConnectRequest{Alias: "shop", ConnectSpec: adminapi.ConnectSpec{Key: name + ":open sesame"}}))
+			must(g.adminAs(token).Connect(t.Context(), &adminapi.ConnectRequest{Alias: "shop", Key: name + ":open sesame"}))
 			for range 2 {
 				g.expect(token, "get", fmt.Sprintf("orders of %s with HIDDEN, request %d", name, i+1))
 			}
@@ -123,12 +123,12 @@ func TestUsersLogInWithoutMetadata(t *testing.T) {
 		files := []adminapi.Document{credential(explicitLogin, "client-secret"), document("upstream", "shop", shop+`,"credential":"key"`)}
 		g.apply(files...)
 		token := g.token("ann")
-		attempt := must(g.adminAs(token).BeginLogin(t.Context(), &adminapi.BeginLoginRequest{Alias: "shop", LoginOptions: adminapi.LoginOptions{Port: 25002}}))
+		attempt := must(g.adminAs(token).BeginLogin(t.Context(), &adminapi.BeginLoginRequest{Alias: "shop", Port: 25002}))
 		callback, err := provider.Authorize(attempt.URL, "ann")
 		if err != nil || strings.Contains(attempt.URL, "resource=") {
 			t.Fatal(attempt.URL, err)
 		}
-		must(g.adminAs(token).Connect(t.Context(), &adminapi.ConnectRequest{Alias: "shop", ConnectSpec: adminapi.ConnectSpec{Attempt: attempt.Attempt, Response: callback.RawQuery}}))
+		must(g.adminAs(token).Connect(t.Context(), &adminapi.ConnectRequest{Alias: "shop", Attempt: attempt.Attempt, Response: callback.RawQuery}))
 		for _, again := range [][]adminapi.Document{files, g.export("credential")} {
 			if changes := g.apply(again...).Changes; len(changes) > 0 {
 				t.Errorf("the same documents change %s", encode(changes))

@@ -16,12 +16,12 @@ func echoRequest(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Metho
 
 func TestOperationsExceedTheSizeOfARecord(t *testing.T) {
 	run(t, echoRequest, func(t *testing.T, g *gateway) {
-		put := &adminapi.PutUpstreamRequest{Alias: "shop", UpstreamSpec: adminapi.UpstreamSpec{Transport: "rest", URL: "http://" + apiAddr}}
+		put := &adminapi.PutUpstreamRequest{Alias: "shop", Transport: "rest", URL: "http://" + apiAddr}
 		for i := range 1500 {
 			put.Operations = append(put.Operations, fmt.Appendf(nil, `{"name":"op%d","request":"GET /%[1]d","description":"<%s>"}`, i, strings.Repeat("x", 1000)))
 		}
 		must(g.admin.PutUpstream(t.Context(), put))
-		listed := must(g.admin.Upstreams(t.Context(), &adminapi.UpstreamsRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}})).Items[0]
+		listed := must(g.admin.Upstreams(t.Context(), &adminapi.UpstreamsRequest{Consistency: adminapi.Linearizable})).Items[0]
 		if listed.Operations != nil {
 			t.Error("a list contains the operations")
 		}
@@ -60,7 +60,7 @@ func TestOperationsAndEndpointsNeedMoreThanTheUpstream(t *testing.T) {
 			document("role", "team", `"permissions":["upstreams.*","credentials.*"],"resources":["server/shop","credential/own"]`))
 		lead := g.adminAs(g.token("lead", adminapi.HeldRole{Role: "team"}))
 		u := must(lead.Upstream(t.Context(), &adminapi.UpstreamRequest{Alias: "shop"}))
-		put := &adminapi.PutUpstreamRequest{WriteOptions: adminapi.WriteOptions{IfMatch: u.Revision, Override: true}, Alias: "shop", UpstreamSpec: u.UpstreamSpec}
+		put := &adminapi.PutUpstreamRequest{IfMatch: u.Revision, Override: true, Alias: "shop", UpstreamSpec: u.UpstreamSpec}
 		put.MaxResult = 1 << 20
 		put.IfMatch = must(lead.PutUpstream(t.Context(), put)).Revision
 		put.Operations[0] = []byte(`{"name":"get","request":"GET /salaries"}`) // under the old digest
@@ -94,7 +94,7 @@ func TestInvalidDocumentsAreRejected(t *testing.T) {
 			"which require transport rest":        {credential(explicitLogin, "secret"), document("upstream", "shop", server)},
 			"client with a secret":                {credential(explicitLogin, ""), with(`{"in":"query"}`)},
 		} {
-			_, _, err := g.admin.Apply(t.Context(), &adminapi.ApplyRequest{ApplySpec: adminapi.ApplySpec{Documents: documents}})
+			_, _, err := g.admin.Apply(t.Context(), &adminapi.ApplyRequest{Documents: documents})
 			if !strings.Contains(fmt.Sprint(err), want) {
 				t.Errorf("got %v, want %s", err, want)
 			}

@@ -88,7 +88,7 @@ func credential(members, secret string) adminapi.Document {
 // apply applies documents, and waits for the catalog.
 func (g *gateway) apply(documents ...adminapi.Document) adminapi.Plan {
 	defer time.Sleep(3 * time.Second)
-	return must(g.admin.Apply(g.t.Context(), &adminapi.ApplyRequest{ApplySpec: adminapi.ApplySpec{Documents: documents, Force: true, Adopt: true}}))
+	return must(g.admin.Apply(g.t.Context(), &adminapi.ApplyRequest{Documents: documents, Force: true, Adopt: true}))
 }
 
 func (g *gateway) export(kind string) []adminapi.Document {
@@ -97,7 +97,7 @@ func (g *gateway) export(kind string) []adminapi.Document {
 
 func (g *gateway) token(name string, roles ...adminapi.HeldRole) string {
 	defer time.Sleep(time.Second)
-	return must(g.admin.CreateToken(g.t.Context(), &adminapi.CreateTokenRequest{TokenSpec: adminapi.TokenSpec{Name: name, Roles: roles}})).Token
+	return must(g.admin.CreateToken(g.t.Context(), &adminapi.CreateTokenRequest{Name: name, Roles: roles})).Token
 }
 
 // call returns the response to a call of a tool of the upstream shop, or the error of the connection.

@@ -22,7 +22,7 @@ func (s *UpstreamSecret) signs() bool { return s.AWS != AWSSigning{} }
 func (a *AWSSigning) config() *awsauth.Config {
 	return &awsauth.Config{
 		Region: a.Region, Service: a.Service, Hosts: itemsOf(reflect.ValueOf(a.Hosts)),
-		Source: awsauth.Source{AccessKeyFile: a.AccessKeyFile, SecretKeyFile: a.SecretKeyFile, SessionTokenFile: a.SessionTokenFile, InstanceRole: a.InstanceRole},
+		AccessKeyFile: a.AccessKeyFile, SecretKeyFile: a.SecretKeyFile, SessionTokenFile: a.SessionTokenFile, InstanceRole: a.InstanceRole,
 	}
 }
 

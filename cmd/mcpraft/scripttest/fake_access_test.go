@@ -14,8 +14,10 @@ import (
 
 // newAccess are the rules of a new cluster.
 func newAccess() adminapi.Access {
-	all := adminapi.Access{Grants: []adminapi.Grant{}, Blocks: []adminapi.Block{}}
-	all.Mode = record.AccessOpen.String()
+	all := adminapi.Access{
+		Grants: []adminapi.Grant{}, Blocks: []adminapi.Block{},
+		Mode: record.AccessOpen.String(),
+	}
 	for _, r := range record.BuiltInRoles() {
 		spec := adminapi.RoleSpec{Name: r.Name, Permissions: r.Permissions, Resources: r.Resources, Description: r.Description}
 		all.Roles = append(all.Roles, adminapi.Role{RoleSpec: spec, BuiltIn: true})
@@ -48,7 +50,7 @@ func (f *fakeCluster) fakeAccess(handle func(string, bool, fakeHandler)) {
 	handle("GET /v1/access/whoami", false, func(*http.Request) (any, error) {
 		return adminapi.Identity{
 			Subject: "user:https://idp.example#alice", Groups: []string{"sales", "\x1b[31mred"}, Mode: f.access.Mode, Expires: fakeTime,
-			Roles:   []adminapi.Holder{{Subject: "group:https://idp.example#sales", HeldRole: adminapi.HeldRole{Role: "user", On: []string{"server/crm"}}, When: "args.amount <= 500"}},
+			Roles:   []adminapi.Holder{{Subject: "group:https://idp.example#sales", Role: "user", On: []string{"server/crm"}, When: "args.amount <= 500"}},
 			Remarks: []string{"the issuer left out groups"}, Issuers: map[string]string{"corp": "https://idp.example"},
 		}, nil
 	})

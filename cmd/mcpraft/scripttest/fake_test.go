@@ -183,7 +183,7 @@ func (f *fakeCluster) handler(node string) http.Handler {
 	handle("PUT /v1/credentials/{name}", true, f.putCredential)
 	handle("GET /v1/credentials/{name}", false, func(r *http.Request) (any, error) {
 		header, _, _ := strings.Cut(f.secrets[r.PathValue("name")], ": ")
-		return adminapi.Credential{Name: r.PathValue("name"), CredentialSpec: adminapi.CredentialSpec{Kind: record.CredentialHeader, Header: header}}, nil
+		return adminapi.Credential{Name: r.PathValue("name"), Kind: record.CredentialHeader, Header: header}, nil
 	})
 	handle("DELETE /v1/credentials/{name}", true, f.removeCredential)
 	handle("POST /v1/apply", false, planImport)

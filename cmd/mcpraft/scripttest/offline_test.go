@@ -46,7 +46,7 @@ func TestForceNewClusterKeepsWhatWasAcknowledged(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	register := &adminapi.RegisterRequest{Type: "tool", Key: "search", EntrySpec: adminapi.EntrySpec{Location: "http://10.0.0.5/mcp"}}
+	register := &adminapi.RegisterRequest{Type: "tool", Key: "search", Location: "http://10.0.0.5/mcp"}
 	receipt, info, err := client.Register(t.Context(), register)
 	if err != nil {
 		t.Fatal(err)

@@ -24,7 +24,7 @@ func TestASnapshotBeginsTheClusterAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	receipt, _, err := client.Register(t.Context(), &adminapi.RegisterRequest{Type: "tool", Key: "search", EntrySpec: adminapi.EntrySpec{Location: "http://10.0.0.5/mcp"}})
+	receipt, _, err := client.Register(t.Context(), &adminapi.RegisterRequest{Type: "tool", Key: "search", Location: "http://10.0.0.5/mcp"})
 	if err != nil {
 		t.Fatal(err)
 	}

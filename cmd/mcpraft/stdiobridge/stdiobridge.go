@@ -62,7 +62,7 @@ func Run(ctx context.Context, in io.Reader, out io.Writer, t pipe.Transport, o p
 		return err
 	}
 	stdio := pipe.Stdio{In: closable(in), Out: struct{ io.Writer }{out}, SkipLong: true}
-	b.client, _ = stdio.Open(ctx, pipe.Options{Limits: pipe.Limits{MaxMessage: mcp.Inbound.Relayed().Bytes}, Deliver: b.fromClient}) // cannot fail
+	b.client, _ = stdio.Open(ctx, pipe.Options{MaxMessage: mcp.Inbound.Relayed().Bytes, Deliver: b.fromClient}) // cannot fail
 	close(b.joined)
 
 	err = b.serve()

@@ -52,7 +52,7 @@ func FuzzReaderWithoutCipher(f *testing.F) {
 		}
 		var object bytes.Buffer
 		object.Write(append(h.encode(), h.auth[:]...))
-		w := &chunkWriter{w: &object, chunkState: chunkState{aead: a, auth: h.auth}, plain: make([]byte, 0, chunkBytes)}
+		w := &chunkWriter{w: &object, aead: a, auth: h.auth, plain: make([]byte, 0, chunkBytes)}
 		_, _ = w.Write(body)
 		_ = w.Close()
 		for _, b := range [][]byte{body, object.Bytes()} {

@@ -32,7 +32,7 @@ func (r Ring) NewReader(src io.Reader, context string) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	chunks := &chunkReader{src: src, chunkState: chunkState{aead: a, auth: h.auth}, sealed: make([]byte, 0, chunkBytes+a.Overhead()+1)}
+	chunks := &chunkReader{src: src, aead: a, auth: h.auth, sealed: make([]byte, 0, chunkBytes+a.Overhead()+1)}
 	plain, err := h.compression.reader(chunks)
 	if err != nil {
 		return nil, err

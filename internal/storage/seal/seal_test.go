@@ -212,7 +212,7 @@ func TestAnEmptyLastChunkIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	object := bytes.NewBuffer(append(h.encode(), h.auth[:]...))
-	w := &chunkWriter{w: object, chunkState: chunkState{aead: a, auth: h.auth}, plain: noise(chunkBytes)}
+	w := &chunkWriter{w: object, aead: a, auth: h.auth, plain: noise(chunkBytes)}
 	w.flush(false)
 	if err := w.Close(); err != nil {
 		t.Fatal(err)

@@ -62,7 +62,7 @@ func (h *header) newWriter(w io.Writer, key []byte) (*Writer, error) {
 	if _, err := w.Write(append(h.encode(), h.auth[:]...)); err != nil {
 		return nil, err
 	}
-	chunks := &chunkWriter{w: w, chunkState: chunkState{aead: a, auth: h.auth}, plain: make([]byte, 0, chunkBytes)}
+	chunks := &chunkWriter{w: w, aead: a, auth: h.auth, plain: make([]byte, 0, chunkBytes)}
 	compressor, err := h.compression.writer(chunks)
 	if err != nil {
 		return nil, err

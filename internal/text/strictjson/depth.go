@@ -3,9 +3,8 @@ package strictjson
 import (
 	"bytes"
 	"cmp"
-	"fmt"
-
 	"encoding/json/jsontext"
+	"fmt"
 )
 
 // checkDepth enforces the nesting limit. It counts only brackets outside strings, so it is fast and

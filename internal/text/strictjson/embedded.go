@@ -2,10 +2,9 @@ package strictjson
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"iter"
-
-	"encoding/json/jsontext"
 )
 
 // Embedded yields the ranges of the JSON objects and arrays in text, such as the whole text, its

@@ -2,6 +2,8 @@ package strictjson
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -10,8 +12,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"encoding/json/v2"
-	"encoding/json/jsontext"
 	"github.com/mcpraft/mcpraft/internal/text/safetext"
 )
 

@@ -1,13 +1,12 @@
 package strictjson
 
 import (
+	"encoding/json/jsontext"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"encoding/json/jsontext"
 )
 
 // careful is what the careful reader says of data.

@@ -3,12 +3,12 @@ package strictjson
 import (
 	"bytes"
 	"cmp"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
 	"strconv"
 
-	"encoding/json/jsontext"
 	"github.com/mcpraft/mcpraft/internal/text/safetext"
 )
 

@@ -25,12 +25,11 @@ package strictjson
 import (
 	"bytes"
 	"cmp"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
-
-	"encoding/json/v2"
-	"encoding/json/jsontext"
 )
 
 // DefaultDepth is the default nesting limit for arrays and objects.

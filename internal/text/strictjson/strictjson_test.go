@@ -1,6 +1,7 @@
 package strictjson
 
 import (
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -8,8 +9,6 @@ import (
 	"testing"
 	"testing/iotest"
 	"time"
-
-	"encoding/json/jsontext"
 )
 
 // target has a field of every shape that wire types use.

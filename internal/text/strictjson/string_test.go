@@ -1,10 +1,9 @@
 package strictjson
 
 import (
+	"encoding/json/jsontext"
 	"strings"
 	"testing"
-
-	"encoding/json/jsontext"
 )
 
 // naiveEndOfString is endOfString for a string that starts at index 0, one byte at a time.

@@ -232,10 +232,10 @@ func (h *hunt) infect(ctx context.Context, m *mutants.Mutant) ([]check.Finding, 
 	if err := h.build(ctx, "build", "-trimpath", "-buildvcs=false", "-overlay", overlay, "-o", binary, "./cmd/mcpraft"); err != nil {
 		return nil, err
 	}
-	r := &run{options: options{
+	r := &run{
 		nodes: 3, count: 6, seed: 1, time: h.load, faults: m.Faults, workloads: m.Workloads, networkName: "auto",
 		hold: cmp.Or(m.Hold, 4*time.Second), quiet: time.Second, pause: 10 * time.Millisecond, use: binary, out: filepath.Join(dir, "run"),
-	}}
+	}
 	if slices.Contains(m.Faults, "power-loss-all") {
 		r.disk, r.fuse = 256<<20, true
 	}

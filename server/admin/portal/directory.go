@@ -119,7 +119,7 @@ func (v *visit) offers() (all *offer, list []*offer, err error) {
 }
 
 func unlisted(server string) *listings.Entry {
-	return &listings.Entry{Listing: record.Listing{Server: server}}
+	return &listings.Entry{Server: server}
 }
 
 func (r *reach) offerOf(e *listings.Entry) *offer {

@@ -79,7 +79,7 @@ func decodeEntry(data []byte) (*entry, error) {
 		return nil, err
 	}
 	e := &entry{
-		head:    head{receivedAt: time.UnixMilli(s.Made), ttl: time.Duration(s.TTL) * time.Millisecond, stamp: s.Stamp},
+		receivedAt: time.UnixMilli(s.Made), ttl: time.Duration(s.TTL) * time.Millisecond, stamp: s.Stamp,
 		latency: time.Duration(s.Took) * time.Microsecond,
 	}
 	if e.ttl > record.MaxCacheTTL || e.latency > time.Hour || len(s.Stamp) > maxOrigins || len(s.Result) > MaxResult {

@@ -18,7 +18,7 @@ import (
 var rewrite = flag.Bool("rewrite", false, "write the golden file")
 
 var sampleEntry = &entry{
-	head:    head{receivedAt: time.UnixMilli(1_800_000_000_000), ttl: 5 * time.Minute, stamp: stamp{{Process: 7, Events: 3}, {Process: 1 << 40, Events: 1}}},
+	receivedAt: time.UnixMilli(1_800_000_000_000), ttl: 5 * time.Minute, stamp: stamp{{Process: 7, Events: 3}, {Process: 1 << 40, Events: 1}},
 	latency: 80 * time.Millisecond, result: []byte(`{"content":[]}`),
 }
 

@@ -261,7 +261,7 @@ func (q *Question) Done(ctx context.Context, answer *mcp.Message) {
 	}
 	now := time.Now()
 	e := &entry{
-		head:    head{receivedAt: now, ttl: ttl, stamp: q.stamp, tags: q.tags, plan: q.plan},
+		receivedAt: now, ttl: ttl, stamp: q.stamp, tags: q.tags, plan: q.plan,
 		latency: now.Sub(q.sent),
 	}
 	if e.setResult(answer.Result()) != nil {

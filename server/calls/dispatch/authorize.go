@@ -123,7 +123,7 @@ func (d *Dispatcher) canUseAll(q *exchange.Request, server string) bool {
 		record.PatternTool: record.MayCallTools, record.PatternPrompt: record.MayGetPrompts, record.PatternResource: record.MayReadResources,
 	} {
 		all := record.Pattern{What: what, Server: server, Prefix: true}
-		if !rights.May(&access.Act{Operation: permission, On: all, Facts: access.Facts{Destructive: true, Remote: q.Remote}}).OK {
+		if !rights.May(&access.Act{Operation: permission, On: all, Destructive: true, Remote: q.Remote}).OK {
 			return false
 		}
 	}
@@ -149,8 +149,8 @@ func (t *Target) hasArguments() bool {
 // use returns the action of using an item, for authorization.
 func use(what record.PatternKind, server, name string, hints catalog.Hints) *access.Act {
 	return &access.Act{
-		On:    record.Pattern{What: what, Server: server, Name: name},
-		Facts: access.Facts{ReadOnly: hints.ReadOnly, Destructive: hints.Destructive},
+		On:       record.Pattern{What: what, Server: server, Name: name},
+		ReadOnly: hints.ReadOnly, Destructive: hints.Destructive,
 	}
 }
 

@@ -67,7 +67,7 @@ func (s Visibility) visible(what record.PatternKind, server, name string, hints 
 func (s Visibility) visibleAs(listed string, what record.PatternKind, server, name string, hints catalog.Hints) bool {
 	return s.rights == nil || s.rights.Sees(&access.Act{
 		On: record.Pattern{What: what, Server: server, Name: name}, Via: s.via, ListedAs: listed,
-		Facts: access.Facts{ReadOnly: hints.ReadOnly, Destructive: hints.Destructive},
+		ReadOnly: hints.ReadOnly, Destructive: hints.Destructive,
 	})
 }
 

@@ -40,7 +40,7 @@ func newFront(t testing.TB, h *fakeHandler, change ...func(*setup)) *Frontend {
 	h.t = t
 	yes, noError := func() bool { return true }, func() error { return nil }
 	c := &setup{
-		Config:  Config{Loopback: true, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))},
+		Loopback: true, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 		Handler: h, Authenticator: fakeAuth{}, Budget: semaphore.NewWeighted(512 << 20), Requests: DefaultRequests,
 		metadata: http.HandlerFunc(notFound), starting: noError, refuses: noError, ready: yes, live: yes,
 

@@ -50,7 +50,7 @@ func wantedSubjectsAt(e endpoint, alias string, lists filter, interests []intere
 	var wishes []wantedSubject
 	for _, method := range []string{mcp.ToolsListChanged, mcp.PromptsListChanged, mcp.ResourcesListChanged} {
 		if !e.joined() && lists.includes(method) {
-			wishes = append(wishes, wantedSubject{subject: subject{method: method}})
+			wishes = append(wishes, wantedSubject{method: method})
 		}
 	}
 	for _, i := range interests {

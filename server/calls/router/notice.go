@@ -32,7 +32,7 @@ func resource(uri string) subject { return subject{mcp.ResourceUpdated, uri} }
 
 // listNotice returns the notice for a list change notification method.
 func listNotice(method string) *notice {
-	return &notice{subject: subject{method: method}, event: record.EventUpdate, message: mcp.Notification(method, nil)}
+	return &notice{method: method, event: record.EventUpdate, message: mcp.Notification(method, nil)}
 }
 
 // listOf returns the filter for the notification that reports a change of k.

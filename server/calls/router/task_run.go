@@ -33,7 +33,7 @@ const DefaultTaskRetention = task.DefaultRetention
 func (r *Router) draftOf(q *exchange.Request, m *exchange.Message, to *dispatch.Target, session string) *task.Task {
 	request := task.NewRequest(m.Params(), session, &q.Caller)
 	request.ID, request.Sender = q.ID, processHash(q)
-	return &task.Task{Task: record.Task{Principal: q.Caller.Principal, Endpoint: q.Alias, Server: to.Server(), Tool: to.Item()}, Request: request}
+	return &task.Task{Principal: q.Caller.Principal, Endpoint: q.Alias, Server: to.Server(), Tool: to.Item(), Request: request}
 }
 
 // becameTask records that the client reads all further messages of a call from its task.

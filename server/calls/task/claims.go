@@ -158,7 +158,7 @@ func (s *Claims) acquire(ctx context.Context, c *Call, bindings []record.ID, sus
 		claim.run, err = s.Tasks.Adopt(ctx, suspended, claim.Stop)
 	} else {
 		draft := &Task{
-			Task:    record.Task{ID: newID(), Owner: s.Tasks.self, Principal: caller.Principal, Server: c.Server, Tool: c.Tool, Retention: uint64(c.Window.Milliseconds()), Bindings: bindings},
+			ID: newID(), Owner: s.Tasks.self, Principal: caller.Principal, Server: c.Server, Tool: c.Tool, Retention: uint64(c.Window.Milliseconds()), Bindings: bindings,
 			Request: Request{Params: []byte("{}"), Holder: HolderOf(caller), Creators: caller.Creators, ID: c.From.ID, Sender: c.Sender},
 		}
 		claim.run, err = s.Tasks.own(draft, claim.Stop, func() error { return s.create(ctx, draft) })

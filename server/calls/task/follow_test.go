@@ -13,7 +13,7 @@ import (
 func TestResultThatIsTooLargeIsRequestedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sent := make(map[string]int)
-		follower := Follower{Upstream: Upstream{ID: "u", Modern: true}}
+		follower := Follower{ID: "u", Modern: true}
 		follower.Send = func(_ context.Context, m *mcp.Message, _ func(context.Context, *mcp.Message) (*mcp.Message, error)) (*mcp.Message, error) {
 			sent[m.Method()]++
 			return nil, fault.New(fault.OutcomeUnknown, "exceeds the limit").WithDetail(mcp.DetailTooLarge, "true")

@@ -32,7 +32,7 @@ func FuzzStoredTask(f *testing.F) {
 	}, "01a401616d0281a40167696e7075742d31026a726f6f74732f6c69737403427b7d04427b7d030104a8011102627b7d03617504f5056165066170076173086131"))
 	f.Add(checkGolden(f, &State{Checkpoint: Checkpoint{UpstreamTask: "u", Created: 1000}}, "01a104a20361750e1903e8"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		task := Task{Task: record.Task{Status: record.TaskWorking}}
+		task := Task{Status: record.TaskWorking}
 		_ = record.Unmarshal(data, &task.Request)
 		if record.Unmarshal(data, &task.State) == nil && (!json.Valid(task.Handle(true)) || !json.Valid(task.Handle(false))) {
 			t.Errorf("%+v is described as %s", task.State, task.Describe(true))
@@ -68,7 +68,7 @@ func FuzzFollowedTaskEnds(f *testing.F) {
 		}
 		synctest.Test(t, func(t *testing.T) {
 			follower := Follower{
-				Upstream: Upstream{ID: "u", Modern: modern}, Report: func(string) {},
+				ID: "u", Modern: modern, Report: func(string) {},
 				Ask: func(context.Context, *mcp.Message) (*mcp.Message, error) { return mcp.Answer("0", nil), nil },
 				Send: func(context.Context, *mcp.Message, func(context.Context, *mcp.Message) (*mcp.Message, error)) (*mcp.Message, error) {
 					return answer, nil

@@ -27,7 +27,7 @@ func TestReadResultsMakeRoomForNewResults(t *testing.T) {
 	})
 	response := mcp.Answer("0", mcp.WithField(nil, mcp.Quote(strings.Repeat("x", fsm.MaxUserTaskBytes/5)), "a"))
 	run := func() *Task {
-		draft := &Task{Task: record.Task{Principal: ann, Server: "crm", Tool: "export"}, Request: Request{Params: []byte("{}")}}
+		draft := &Task{Principal: ann, Server: "crm", Tool: "export", Request: Request{Params: []byte("{}")}}
 		r, err := tasks.Start(ctx, draft, func(error) {})
 		if err != nil {
 			t.Fatal(err)

@@ -20,7 +20,7 @@ func TestLaggingNodeFindsANewTask(t *testing.T) {
 		})
 		n := c.Start("n2", func(n *cluster.Node) { lagging = newTasks(n, record.TaskOwner{}, ann) })
 		c.Change(func() { n.Held = true })
-		draft := &Task{Task: record.Task{ID: newID(), Owner: self, Principal: ann, Server: "crm", Tool: "refund"}}
+		draft := &Task{ID: newID(), Owner: self, Principal: ann, Server: "crm", Tool: "refund"}
 		if err := owner.commitDraft(t.Context(), draft, time.Minute); err != nil {
 			t.Fatal(err)
 		}

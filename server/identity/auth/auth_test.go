@@ -112,13 +112,11 @@ func (f *fixture) fakes() *fakes { return f.node.(*fakes) }
 func (f *fixture) open(t testing.TB, issuers ...Issuer) *Auth {
 	t.Helper()
 	a, err := newAuth(f.replica, Config{
-		Options: Options{
-			Static:    []Static{{Name: "bootstrap", Secret: bootstrap}, {Name: "dev", Secret: "mcpraft_dev_ABCDEFGHIJKLMNOPQRSTUVWXYZ", Method: MethodDev}},
-			Issuers:   issuers,
-			PublicURL: "https://mcp.example.org",
-			Root:      f.root,
-		},
-		Actor: self, Registerer: prometheus.NewPedanticRegistry(),
+		Static:    []Static{{Name: "bootstrap", Secret: bootstrap}, {Name: "dev", Secret: "mcpraft_dev_ABCDEFGHIJKLMNOPQRSTUVWXYZ", Method: MethodDev}},
+		Issuers:   issuers,
+		PublicURL: "https://mcp.example.org",
+		Root:      f.root,
+		Actor:     self, Registerer: prometheus.NewPedanticRegistry(),
 	})
 	if err != nil {
 		t.Fatal(err)

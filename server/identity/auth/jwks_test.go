@@ -184,7 +184,7 @@ func TestWithdrawnKeyEndsWhoWasRemembered(t *testing.T) {
 	i := corp(t)
 	i.Keys, i.JWKS = nil, "https://idp.example.org/keys"
 	f := newFixture(t)
-	a, err := newAuth(f.replica, Config{Options: Options{Root: f.root, Issuers: []Issuer{i}, HTTP: w.client(), PublicURL: "https://mcp.example.org"}, Actor: self})
+	a, err := newAuth(f.replica, Config{Root: f.root, Issuers: []Issuer{i}, HTTP: w.client(), PublicURL: "https://mcp.example.org", Actor: self})
 	if err != nil {
 		t.Fatal(err)
 	}

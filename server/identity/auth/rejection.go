@@ -50,7 +50,7 @@ func rejected(err error, reason, found, expected string) error {
 	if kind := fault.Of(err); kind != fault.Unauthenticated && kind != fault.Forbidden || exchange.RejectionOf(err) != nil {
 		return err
 	}
-	return &exchange.RejectedError{Err: err, Rejection: exchange.Rejection{Reason: reason, Found: bounded(found), Expected: bounded(expected)}}
+	return &exchange.RejectedError{Err: err, Reason: reason, Found: bounded(found), Expected: bounded(expected)}
 }
 
 // bounded escapes s and truncates it to maxRejectionValue bytes.

@@ -73,11 +73,12 @@ type keyResult struct{ known, matches bool }
 
 func (m *matcher) keyMatcher() *keyMatcher {
 	k := &keyMatcher{ids: make(map[uint16]bool)}
-	k.caller = matcher{Filter: Filter{Users: m.Users}, issuer: m.issuer, client: m.client}
-	k.operation = matcher{on: m.on, Filter: Filter{
+	k.caller = matcher{Users: m.Users, issuer: m.issuer, client: m.client}
+	k.operation = matcher{
+		on:     m.on,
 		Action: m.Action, Outcome: m.Outcome, Outcomes: m.Outcomes, Causes: m.Causes, Denials: m.Denials,
 		Guardrail: m.Guardrail, Calls: m.Calls, HiddenReads: m.HiddenReads, Changes: m.Changes,
-	}}
+	}
 	k.operation.Failures = m.Failures && len(m.IDs) == 0 // with IDs, routine failures match too
 	if m.Chain == auditstore.Changes {
 		k.ids[hashID(auditstore.ID(m.Chain, m.Number))] = true

@@ -109,10 +109,10 @@ func (h *Head) hasher() hash.Hash {
 // newBlock returns the block that follows former and holds the encoded events in rows, which must
 // not be empty.
 func newBlock(former Head, rows [][]byte) *Block {
-	b := &Block{Head: Head{
+	b := &Block{
 		Number: former.Number + 1, First: former.First + former.Rows, Rows: uint64(len(rows)),
 		From: math.MaxInt64, To: math.MinInt64, Former: former.Hash,
-	}}
+	}
 	users := newUserSet()
 	defer users.release()
 	size := 0

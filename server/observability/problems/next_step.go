@@ -32,7 +32,7 @@ func explain(u *adminapi.Upstream, o Outcome) (sentence, next string) {
 		o.Target = shell.Quote(o.Target)
 	}
 	sentence, next = callcause.Outage{
-		Call:       callcause.Call{Cause: o.Cause, UpstreamStatus: o.Status, Reason: o.Reason, Server: u.Alias, Node: o.Node, InClients: u.Transport == record.TransportClient},
+		Cause: o.Cause, UpstreamStatus: o.Status, Reason: o.Reason, Server: u.Alias, Node: o.Node, InClients: u.Transport == record.TransportClient,
 		Connecting: o.Activity != Calls, Process: u.Transport == record.TransportStdio, Target: o.Target,
 	}.Explain()
 	return sentence, cmp.Or(settingStep(u, o), next)

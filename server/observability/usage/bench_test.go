@@ -44,9 +44,9 @@ func fillHistory(f *fixture) {
 		u.Groups = []string{"staff", fmt.Sprint("division-", i%10), fmt.Sprint("team-", i%100)}
 		for n := range 40 {
 			u.Rows = append(u.Rows, record.UsageRow{
-				UsageClient: record.UsageClient{Client: fmt.Sprintf("dcr:%032d", i%20), Scopes: "email openid profile"},
-				UsageTarget: record.UsageTarget{Server: fmt.Sprint("server-", (i+n/8)%50), Item: fmt.Sprint("search_records_", (i/50+n)%20)},
-				Counts:      record.UsageCounts{Calls: 55, Errors: 1, Micros: 11e6, LastUsed: record.DayOf(f.now)},
+				Client: fmt.Sprintf("dcr:%032d", i%20), Scopes: "email openid profile",
+				Server: fmt.Sprint("server-", (i+n/8)%50), Item: fmt.Sprint("search_records_", (i/50+n)%20),
+				Counts: record.UsageCounts{Calls: 55, Errors: 1, Micros: 11e6, LastUsed: record.DayOf(f.now)},
 			})
 		}
 	}

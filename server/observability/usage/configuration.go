@@ -54,7 +54,7 @@ func actsOf(t record.UsageTarget, hints catalog.Hints) (acts []access.Act) {
 		if record.IsUsagePlaceholder(t.Item) {
 			on.Name, on.Prefix = "", true
 		}
-		acts = append(acts, access.Act{On: on, Via: t.Via, Facts: access.Facts{ReadOnly: hints.ReadOnly, Destructive: hints.Destructive}})
+		acts = append(acts, access.Act{On: on, Via: t.Via, ReadOnly: hints.ReadOnly, Destructive: hints.Destructive})
 	}
 	return acts
 }

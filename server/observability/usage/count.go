@@ -164,9 +164,9 @@ func (r *Recorder) counter(key counterKey, c *exchange.Caller) *record.UsageCoun
 
 func newCaller(name string, c *exchange.Caller) *caller {
 	if record.IsUsagePlaceholder(name) {
-		return &caller{UserUsage: record.UserUsage{User: placeholderUser(name)}}
+		return &caller{User: placeholderUser(name)}
 	}
-	out := &caller{UserUsage: record.UserUsage{User: c.Principal, Groups: record.JoinGroups(c.Groups, c.GroupsUnknown), ScopeResources: c.ScopeResources}}
+	out := &caller{User: c.Principal, Groups: record.JoinGroups(c.Groups, c.GroupsUnknown), ScopeResources: c.ScopeResources}
 	if c.Method != auth.MethodJWT {
 		out.client.Token = cmp.Or(c.Token, record.UsageStatic)
 		return out

@@ -266,7 +266,7 @@ func (s *impactSearch) add(t *target, l loss, u *record.UserUsage, r *record.Usa
 			s.partial = true
 			return
 		}
-		f = &finding{ImpactItem: adminapi.ImpactItem{Name: t.name, Server: r.Server, Tool: r.Item, Via: r.Via, Reason: l.reason, Subjects: []string{}}}
+		f = &finding{Name: t.name, Server: r.Server, Tool: r.Item, Via: r.Via, Reason: l.reason, Subjects: []string{}}
 		t.findings[l] = f
 	}
 	f.Calls += r.Counts.Calls - r.Counts.Denied

@@ -108,7 +108,7 @@ func (t *table) addDays() error {
 		if err != nil {
 			return err
 		}
-		rows := record.UsageRows{{UsageTarget: record.UsageTarget{Server: s.Server}, Counts: s.Counts}}
+		rows := record.UsageRows{{Server: s.Server, Counts: s.Counts}}
 		if err := t.addRecord(&record.UserUsage{Month: s.Day, User: placeholderUser(none), Rows: rows}); err != nil {
 			return err
 		}

@@ -171,7 +171,7 @@ func (s *unusedSearch) checkGrants(ctx context.Context) error {
 }
 
 func (s *unusedSearch) checkGrant(policy *access.Policy, g *record.Grant, subject record.Subject) candidate {
-	c := candidate{UnusedItem: adminapi.UnusedItem{Name: g.Role, Subject: g.Subject}, created: g.At.Time()}
+	c := candidate{Name: g.Role, Subject: g.Subject, created: g.At.Time()}
 	rights, mcpOnly := policy.OfGrant(g)
 	if !mcpOnly {
 		c.Status, c.Note = adminapi.UseNotEvaluated, "has admin API permissions"

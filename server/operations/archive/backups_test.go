@@ -32,8 +32,8 @@ func newBackups(t *testing.T) (*Backups, *solo.Replica, *blobtest.Memory) {
 	}
 	replica, store := solo.New(t), blobtest.NewMemory()
 	return New(replica, noRing{}, Config{
-		Options: Options{Store: store, Policy: seal.Policy{Compression: seal.Zstd, Cipher: seal.AESGCM, Ring: seal.NewRing(key)}},
-		Actor:   self, Node: solo.Node, Process: record.ID{1}, Creator: "test", Scratch: t.TempDir(),
+		Store: store, Policy: seal.Policy{Compression: seal.Zstd, Cipher: seal.AESGCM, Ring: seal.NewRing(key)},
+		Actor: self, Node: solo.Node, Process: record.ID{1}, Creator: "test", Scratch: t.TempDir(),
 	}), replica, store
 }
 

@@ -75,10 +75,10 @@ func TestWhatNamesNoTimeIsRefused(t *testing.T) {
 func TestAVerificationCountsForItsBackupOnly(t *testing.T) {
 	now := time.Now()
 	s := Schedule{After: snapshot.LevelDecode, Prune: true}
-	at := archivePosition{Archive: record.Archive{
+	at := archivePosition{
 		Backup:  &record.Backup{ID: "second", Taken: record.LogTimeAt(now.Add(-time.Hour))},
 		Decoded: &record.Verification{Backup: "first", At: record.LogTimeAt(now)},
-	}}
+	}
 	if level, _ := at.verifyDue(s, time.Time{}, now); level != snapshot.LevelDecode || at.pruneDue(s, "") {
 		t.Errorf("with the first verified, the second is due at %q, and a prune: %v", level, at.pruneDue(s, ""))
 	}
@@ -92,10 +92,10 @@ func TestAClockThatWasAheadPutsNothingOff(t *testing.T) {
 	now := time.Now()
 	noted, ahead := record.LogTimeAt(now.Add(-2*time.Hour)), now.Add(24*time.Hour)
 	s := Schedule{Backup: times(t, "@every 1h", ""), Verify: times(t, "@every 1h", "")}
-	at := archivePosition{Archive: record.Archive{
+	at := archivePosition{
 		Backup:  &record.Backup{ID: ahead.UTC().Format("20060102T150405Z") + "-7-5f3a90c1", Taken: noted},
 		Drilled: &record.Verification{At: noted},
-	}}
+	}
 	if !at.backupDue(s, now) || !at.backedUp(now).Equal(noted.Time()) {
 		t.Errorf("the newest backup is from %v, the next one is due: %v", at.backedUp(now), at.backupDue(s, now))
 	}

@@ -196,7 +196,7 @@ func (s *Survey) Gaps() []Gap {
 			tip := i == len(c.Runs)-1 // the last run can lead to a backup that is ahead of the archive
 			based := slices.ContainsFunc(bases, func(b wal.Base) bool { return run.Follows(b.Index) || tip && b.Index > run.Last() })
 			if !based {
-				list = append(list, Gap{Gap: wal.Gap{First: run.First(), Last: run.Last(), After: run[0].Sequence - 1, Before: run[len(run)-1].Sequence + 1}, Timeline: t, Baseless: true})
+				list = append(list, Gap{First: run.First(), Last: run.Last(), After: run[0].Sequence - 1, Before: run[len(run)-1].Sequence + 1, Timeline: t, Baseless: true})
 			}
 			if i == 0 && !s.lostFront(run, bases) {
 				continue // earlier segments were pruned or never existed
@@ -227,7 +227,7 @@ func (s *Survey) lostFront(run wal.Run, bases []wal.Base) bool {
 // segment recorded by the cluster.
 func (s *Survey) missingTip() (Gap, bool) {
 	a := s.Archive
-	gap := Gap{Gap: wal.Gap{First: a.First, Last: a.Last, Before: a.Sequence + 1}, Timeline: a.Timeline, Tip: true}
+	gap := Gap{First: a.First, Last: a.Last, Before: a.Sequence + 1, Timeline: a.Timeline, Tip: true}
 	runs := s.Chain(a.Timeline).Runs
 	if n := len(runs); n > 0 {
 		end := runs[n-1][len(runs[n-1])-1]

@@ -36,7 +36,7 @@ func readClusterState(ctx context.Context, c Cluster) (clusterState, error) {
 	if err != nil {
 		return clusterState{}, err
 	}
-	status, _, err := c.Status(ctx, &adminapi.StatusRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}})
+	status, _, err := c.Status(ctx, &adminapi.StatusRequest{Consistency: adminapi.Linearizable})
 	if err != nil {
 		return clusterState{}, err
 	}
@@ -81,7 +81,7 @@ func checkVersion(ctx context.Context, c Cluster, s *adminapi.Status) error {
 
 func readEntries(ctx context.Context, c Cluster, consistency adminapi.Consistency) (map[string]lockEntry, uint64, error) {
 	page, info, err := c.Entries(ctx, &adminapi.EntriesRequest{
-		ReadOptions: adminapi.ReadOptions{Consistency: consistency}, Type: entryType.String(), Prefix: key, Limit: maxEntries,
+		Consistency: consistency, Type: entryType.String(), Prefix: key, Limit: maxEntries,
 	})
 	turns := make(map[string]lockEntry)
 	for _, e := range page.Items {

@@ -84,7 +84,7 @@ func (p *Policy) explainRoles(roles iter.Seq2[heldRole, *record.Grant], act *Act
 }
 
 func (h *heldRole) explain(a *Act) Explanation {
-	e := Explanation{Verdict: Verdict{Role: h.Name}}
+	e := Explanation{Role: h.Name}
 	var named bool
 	e.Pattern, named = h.match(a)
 	switch {

@@ -29,7 +29,7 @@ type plainAct struct {
 
 func (a plainAct) act() *Act {
 	p := record.Pattern{What: record.PatternKind(a.kind), Server: a.server, Name: a.key}
-	return &Act{Operation: a.operation, On: p, Via: a.via, Facts: Facts{Args: []byte(a.args), ReadOnly: a.readOnly}}
+	return &Act{Operation: a.operation, On: p, Via: a.via, Args: []byte(a.args), ReadOnly: a.readOnly}
 }
 
 func like(pattern, text string) bool {

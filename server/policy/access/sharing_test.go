@@ -86,7 +86,7 @@ func TestSharingDropsUnusedRights(t *testing.T) {
 		if i%(minSweep/2) == 0 {
 			runtime.GC()
 		}
-		s.same(&Rights{roles: []heldRole{{role: &role{Role: record.Role{Name: fmt.Sprint(i)}}}}})
+		s.same(&Rights{roles: []heldRole{{role: &role{Name: fmt.Sprint(i)}}}})
 	}
 	if len(s.rights) > 2*minSweep {
 		t.Errorf("%d entries remain", len(s.rights))

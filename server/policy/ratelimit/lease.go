@@ -359,7 +359,7 @@ func (m *machine) hasShare(a *lease) bool {
 		return false
 	}
 	if a.share == nil {
-		a.share = &share{count: count{id: a.id, filled: m.now}}
+		a.share = &share{id: a.id, filled: m.now}
 		a.share.advance(a.rule, m.now, m.wall)
 		if c := m.counts.byID[a.id]; c != nil {
 			c.advance(a.rule, m.now, m.wall)

@@ -107,11 +107,9 @@ func (g Gateway) serverOf(e *Entry) (apiv0.ServerJSON, error) {
 // tokenHeader makes a client prompt for an API token. The variable has a distinctive name, because
 // a client can reuse its value for any server that has a variable of the same name.
 var tokenHeader = model.KeyValueInput{
-	Name: "Authorization",
-	InputWithVariables: model.InputWithVariables{
-		Input:     model.Input{Value: "Bearer {mcpraft_token}", IsRequired: true, IsSecret: true},
-		Variables: map[string]model.Input{"mcpraft_token": {Description: "Your mcpraft API token", IsRequired: true, IsSecret: true}},
-	},
+	Name:  "Authorization",
+	Value: "Bearer {mcpraft_token}", IsRequired: true, IsSecret: true,
+	Variables: map[string]model.Input{"mcpraft_token": {Description: "Your mcpraft API token", IsRequired: true, IsSecret: true}},
 }
 
 // Deleted reports whether the entry exists only to notify mirrors.

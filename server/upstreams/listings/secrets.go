@@ -37,7 +37,7 @@ var bareFlag = regexp.MustCompile(`^--[\w-]+$`)
 // inputsOf returns the URLs, headers, environment variables and arguments of s.
 func inputsOf(s *apiv0.ServerJSON) (inputs []model.KeyValueInput) {
 	addURL := func(name, address string, variables map[string]model.Input) {
-		in := model.InputWithVariables{Input: model.Input{Value: address}, Variables: variables}
+		in := model.InputWithVariables{Value: address, Variables: variables}
 		inputs = append(inputs, model.KeyValueInput{Name: name, InputWithVariables: in})
 	}
 	addURL("websiteUrl", s.WebsiteURL, nil)

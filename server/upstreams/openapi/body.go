@@ -11,7 +11,7 @@ import (
 )
 
 func newBody(contentType string) *input {
-	return &input{Argument: rest.Argument{In: rest.InBody, Name: "body", ContentType: concreteType(contentType)}}
+	return &input{In: rest.InBody, Name: "body", ContentType: concreteType(contentType)}
 }
 
 func (in *input) setEncoding(name string, field rest.Field) {

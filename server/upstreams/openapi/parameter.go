@@ -89,7 +89,7 @@ func (c *conversion) addParameters(parameters []node, path *template) error {
 		}
 	}
 	for _, name := range undeclared {
-		c.inputs = append(c.inputs, &input{Argument: rest.Argument{In: rest.InPath, Name: name}})
+		c.inputs = append(c.inputs, &input{In: rest.InPath, Name: name})
 	}
 	return nil
 }

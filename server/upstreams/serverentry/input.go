@@ -63,7 +63,7 @@ var placeholder = regexp.MustCompile(`\$?\{[a-zA-Z_-][\w.-]*\}`)
 
 // resolve substitutes inputs in one pass, so a value cannot refer to another input.
 func (b *builder) resolve(f field) value {
-	v := value{Setting: Setting{Name: f.name, Fixed: f.Value != "", Template: f.Value}}
+	v := value{Name: f.name, Fixed: f.Value != "", Template: f.Value}
 	switch {
 	case !b.spend(f.name + f.Value):
 		v.state = omitted

@@ -164,7 +164,7 @@ type builder struct {
 func build(v Variant, o Options) (*Plan, error) {
 	b, secrets := new(builder), make(map[string]bool)
 	for range 2 {
-		*b = builder{Plan: Plan{Variant: v, options: o}, secrets: secrets}
+		*b = builder{Variant: v, options: o, secrets: secrets}
 		if v.remote != nil {
 			b.remote(v.remote)
 		} else {
@@ -188,7 +188,7 @@ func (b *builder) remote(r *model.Transport) {
 	if r.URL == "" {
 		b.fail("it has no URL")
 	}
-	f := field{name: "the URL", Input: model.Input{Value: r.URL, IsRequired: true}, variables: r.Variables, supplied: b.options.RetainedURL != ""}
+	f := field{name: "the URL", Value: r.URL, IsRequired: true, variables: r.Variables, supplied: b.options.RetainedURL != ""}
 	address := b.resolve(f)
 	b.account(f, address)
 	if address.Secret {

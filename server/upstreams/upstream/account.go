@@ -202,7 +202,7 @@ func (up *upstream) derived(id identity) (*upstream, error) {
 // derive returns a new upstream for id. up.users.mu must be held.
 func (up *upstream) derive(id identity) *upstream {
 	d := &upstream{
-		common: up.common, root: up, userState: userState{identity: id, scope: scopeOf(id)},
+		common: up.common, root: up, identity: id, scope: scopeOf(id),
 		sessions: make(map[sessionKey]*session), listeners: make(map[*listener]context.CancelFunc),
 	}
 	d.ctx, d.cancel = context.WithCancel(up.ctx)

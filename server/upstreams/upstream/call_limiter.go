@@ -92,12 +92,12 @@ func upstreamLabel(alias string) string { return fmt.Sprintf("upstream %q", alia
 
 // newCallLimiter returns a limiter for calls that share a process or a connection.
 func newCallLimiter(p record.Pool) *callLimiter {
-	g := &callLimiter{poolLimits: poolLimits{
+	g := &callLimiter{
 		size:        cmp.Or(int(p.Size), DefaultPoolSize),
 		overflow:    int(p.MaxOverflow),
 		keepAlive:   cmp.Or(milliseconds(p.KeepAlive), DefaultKeepAlive),
 		waitTimeout: poolWait(p),
-	}}
+	}
 	if p.Size == 0 && p.MaxOverflow == 0 {
 		g.overflow, g.reserve = DefaultPoolOverflow, poolReserve
 	}

@@ -120,7 +120,7 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 			}
 		})
 		w.upstream = record.Upstream{Alias: "crm", Transport: record.TransportHTTP, URL: "https://crm.example/mcp", Credential: "crm"}
-		c, err := w.nodes[0].Configure(ctx, Setup{Query: oauth.Query{URL: w.upstream.URL}, Name: "crm", Alias: "crm"}, new(record.Credential))
+		c, err := w.nodes[0].Configure(ctx, Setup{URL: w.upstream.URL, Name: "crm", Alias: "crm"}, new(record.Credential))
 		w.check(err)
 		c.Login.Personal, c.Login.Origins = true, w.upstream.Origins()
 		w.replica.Must(t, admin, &fsm.PutCredential{Credential: c})
@@ -452,7 +452,7 @@ func TestSecretsHaveTheDocumentedBytes(t *testing.T) {
 	if got, err := encodeSecrets(secrets{Access: "a", Refresh: "r"}); hex.EncodeToString(got) != goldenSecrets {
 		t.Errorf("got %x, %v", got, err)
 	}
-	if got, err := encodeSecrets(secrets{Access: "a", idToken: idToken{ID: "i", IDUntil: 9}}); hex.EncodeToString(got) != goldenIDToken {
+	if got, err := encodeSecrets(secrets{Access: "a", ID: "i", IDUntil: 9}); hex.EncodeToString(got) != goldenIDToken {
 		t.Errorf("got %x, %v", got, err)
 	}
 }

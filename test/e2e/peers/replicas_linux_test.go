@@ -109,7 +109,7 @@ func (c *counters) countAll(nodes ...int) {
 }
 
 func (c *counters) open(node int) *counterSession {
-	s := &counterSession{Raw: goclient.Raw{UpstreamPath: goclient.PathsOf("crm")[len(c.sessions)%2], Token: c.Token, Era: goclient.LegacyEra}}
+	s := &counterSession{UpstreamPath: goclient.PathsOf("crm")[len(c.sessions)%2], Token: c.Token, Era: goclient.LegacyEra}
 	s.Initialize(c.T, c.Nodes[node].MCP)
 	c.count(s, node, false)
 	c.sessions = append(c.sessions, s)

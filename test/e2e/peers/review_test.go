@@ -43,7 +43,7 @@ func TestOfficialServersRaiseNoFalseAlarm(t *testing.T) {
 				}
 				pids[u.Processes[0].PID] = true
 				for _, u.Disabled = range []bool{true, false} {
-					put, _, err := client.PutUpstream(t.Context(), &adminapi.PutUpstreamRequest{WriteOptions: adminapi.WriteOptions{IfMatch: u.Revision}, Alias: alias, UpstreamSpec: u.UpstreamSpec})
+					put, _, err := client.PutUpstream(t.Context(), &adminapi.PutUpstreamRequest{IfMatch: u.Revision, Alias: alias, UpstreamSpec: u.UpstreamSpec})
 					if err != nil {
 						t.Fatal(err)
 					}

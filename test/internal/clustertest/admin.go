@@ -70,7 +70,7 @@ func (c *Cluster) Register(key, location string) {
 	once := adminapi.WriteOptions{IdempotencyKey: rand.Text()}
 	Eventually(c.T, "registering "+key, func() bool {
 		_, _, err := client.Register(c.T.Context(), &adminapi.RegisterRequest{
-			WriteOptions: once, Type: "tool", Key: key, EntrySpec: adminapi.EntrySpec{Location: location},
+			WriteOptions: once, Type: "tool", Key: key, Location: location,
 		})
 		if err != nil && !Retryable(err) {
 			c.T.Fatalf("registering %s: %v", key, err)

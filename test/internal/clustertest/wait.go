@@ -51,7 +51,7 @@ func (c *Cluster) Leader() int {
 	Eventually(c.T, "a leader", func() bool {
 		ctx, cancel := context.WithTimeout(c.T.Context(), 2*time.Second)
 		defer cancel()
-		l, _, err := client.Leader(ctx, &adminapi.LeaderRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}})
+		l, _, err := client.Leader(ctx, &adminapi.LeaderRequest{Consistency: adminapi.Linearizable})
 		leader = l.Node
 		return err == nil && leader != ""
 	})

@@ -39,7 +39,7 @@ func (c *LoginCluster) StartNodes() *LoginCluster {
 // User returns a user with a new API token.
 func (c *LoginCluster) User(name string) *User {
 	c.T.Helper()
-	made, _, err := c.Client().CreateToken(c.T.Context(), &adminapi.CreateTokenRequest{TokenSpec: adminapi.TokenSpec{Name: name}})
+	made, _, err := c.Client().CreateToken(c.T.Context(), &adminapi.CreateTokenRequest{Name: name})
 	if err != nil {
 		c.T.Fatal(err)
 	}

@@ -70,7 +70,7 @@ type accessToken struct {
 func NewProvider(address string, lifetime time.Duration) *Provider {
 	p := &Provider{
 		url: address, lifetime: lifetime, clients: make(map[string]string), codes: make(map[string]url.Values),
-		access: make(map[string]accessToken), refresh: make(map[string]*grant), enterprise: enterprise{idTokens: make(map[string]*grant)},
+		access: make(map[string]accessToken), refresh: make(map[string]*grant), idTokens: make(map[string]*grant),
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /.well-known/oauth-authorization-server", p.metadata)

@@ -14,7 +14,7 @@ var NoticeKind = &record.Kind{
 	Example: `{"text":"Maintenance on Sunday","resources":["tool/crm/*"]}`,
 	New:     func() record.Spec { return new(Notice) },
 
-	Traits:     record.Traits{Restore: record.RestoreReport, Access: record.EffectNone},
+	Restore: record.RestoreReport, Access: record.EffectNone,
 	References: []string{record.KindCredential},
 }
 

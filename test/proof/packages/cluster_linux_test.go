@@ -45,7 +45,7 @@ func runtimes(t *testing.T) string {
 // startCluster allows the patterns with init, and then replaces the runner's sandbox in shared.yaml. commands
 // has further entries of upstreams.commands.
 func startCluster(t *testing.T, patterns, sandbox, commands string) *cluster {
-	c := &cluster{Laptop: procs.Laptop{T: t, Home: t.TempDir()}, nodes: make(map[string]*clustertest.Process)}
+	c := &cluster{T: t, Home: t.TempDir(), nodes: make(map[string]*clustertest.Process)}
 	hosts := []string{"127.0.0.2", "127.0.0.3", "127.0.0.4"}
 	c.Run(0, "init prod --backup none --allow-private --nodes "+strings.Join(hosts, ",")+" --packages "+patterns)
 	text := c.Read("prod/shared.yaml")

@@ -64,7 +64,7 @@ func Open(fsys vfs.FS, dir string) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("simstore: read %s: %w", path, err)
 	}
-	s := &Store{state: state{keys: make(map[string][]byte)}}
+	s := &Store{keys: make(map[string][]byte)}
 	if err := s.replay(data); err != nil {
 		return nil, fault.New(fault.Integrity, "simstore: %s: %w", path, err)
 	}

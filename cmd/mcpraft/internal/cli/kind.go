@@ -146,7 +146,7 @@ func (k Kind[T]) Completer(a *App) cobra.CompletionFunc {
 
 // Names returns the names of the first adminapi.MaxListLimit records.
 func (k Kind[T]) Names(ctx context.Context, c *adminapi.Client) ([]string, error) {
-	list, _, err := k.List(ctx, c, ListQuery{PageFlags: PageFlags{Limit: adminapi.MaxListLimit}})
+	list, _, err := k.List(ctx, c, ListQuery{Limit: adminapi.MaxListLimit})
 	return Map(list.Items, k.Name), err
 }
 

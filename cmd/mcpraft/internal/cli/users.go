@@ -10,7 +10,7 @@ import (
 // LearnIssuerNames lets a table show issuers by name. If it fails, the table shows their URLs.
 func (a *App) LearnIssuerNames(ctx context.Context, c *adminapi.Client) {
 	if a.Flags.Output.HasTables() {
-		me, _, _ := c.WhoAmI(ctx, &adminapi.WhoAmIRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}})
+		me, _, _ := c.WhoAmI(ctx, &adminapi.WhoAmIRequest{Consistency: adminapi.Any})
 		a.Issuers = me.Issuers
 	}
 }
@@ -24,7 +24,7 @@ func RemoveConnections(ctx context.Context, c *adminapi.Client, aliases []string
 			return total, err
 		}
 	}
-	r := &adminapi.ConnectionsRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}, User: user, Limit: adminapi.MaxListLimit}
+	r := &adminapi.ConnectionsRequest{Consistency: adminapi.Linearizable, User: user, Limit: adminapi.MaxListLimit}
 	for more := len(aliases) == 0; more; more = r.After != "" {
 		page, _, err := c.Connections(ctx, r)
 		if err != nil {

@@ -308,7 +308,7 @@ func accessMode(ctx context.Context, a *cli.App, c *config.Config) (string, erro
 		return "", err
 	}
 	defer client.Close()
-	me, _, err := client.WhoAmI(ctx, &adminapi.WhoAmIRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}})
+	me, _, err := client.WhoAmI(ctx, &adminapi.WhoAmIRequest{Consistency: adminapi.Any})
 	return me.Mode, err
 }
 

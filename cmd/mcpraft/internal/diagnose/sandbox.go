@@ -48,7 +48,7 @@ func runningSandbox(ctx context.Context, a *cli.App, c *config.Config) *adminapi
 		return nil
 	}
 	defer client.Close()
-	status, _, _ := client.Status(ctx, &adminapi.StatusRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}})
+	status, _, _ := client.Status(ctx, &adminapi.StatusRequest{Consistency: adminapi.Any})
 	return status.Sandbox
 }
 

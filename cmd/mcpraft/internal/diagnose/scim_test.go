@@ -52,9 +52,9 @@ func TestDoctorChecksSCIMTokens(t *testing.T) {
 
 func TestDoctorListsAdministrativeGrantsToSCIMGroups(t *testing.T) {
 	roles := []adminapi.Role{
-		{RoleSpec: adminapi.RoleSpec{Name: "admin", Permissions: []string{"*"}}},
-		{RoleSpec: adminapi.RoleSpec{Name: "team", Permissions: []string{"tools.call", "upstreams.put"}}},
-		{RoleSpec: adminapi.RoleSpec{Name: "user", Permissions: []string{"tools.call"}}},
+		{Name: "admin", Permissions: []string{"*"}},
+		{Name: "team", Permissions: []string{"tools.call", "upstreams.put"}},
+		{Name: "user", Permissions: []string{"tools.call"}},
 	}
 	configured := &auth.Issuer{Claims: []string{"roles"}}
 	const none = "ok no visible grant"
@@ -74,7 +74,7 @@ func TestDoctorListsAdministrativeGrantsToSCIMGroups(t *testing.T) {
 		{"admin", "user:https://id#ops", none, configured, 0},
 		{"user", "group:https://id#ops", none, configured, 0},
 	} {
-		grant := adminapi.GrantSpec{Subject: c.subject, HeldRole: adminapi.HeldRole{Role: c.role}, Expires: c.expires}
+		grant := adminapi.GrantSpec{Subject: c.subject, Role: c.role, Expires: c.expires}
 		e := new(Section)
 		e.scimGrants([]scimGroups{{"corp", "https://id", c.issuer}}, &adminapi.Access{Roles: roles, Grants: []adminapi.Grant{{GrantSpec: grant}}}, nil)
 		if got := findings(e); len(e.Findings) != 1 || !strings.HasPrefix(got, c.want) {

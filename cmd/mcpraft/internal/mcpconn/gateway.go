@@ -67,7 +67,7 @@ func (g *Gateway) FindBases(ctx context.Context) error {
 
 // findPorts queries the cluster for its MCP addresses and puts the responding node first.
 func (g *Gateway) findPorts(ctx context.Context) error {
-	status, _, err := g.Admin.Status(ctx, &adminapi.StatusRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}})
+	status, _, err := g.Admin.Status(ctx, &adminapi.StatusRequest{Consistency: adminapi.Any})
 	if fault.Of(err) == fault.Forbidden {
 		return fault.New(fault.Forbidden, "cannot discover the MCP ports: the token has no access to the admin API").
 			WithHint("set MCPRAFT_MCP_ADDR=URL, or pass --mcp URL to mcpraft login or mcpraft context add")

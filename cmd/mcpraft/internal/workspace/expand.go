@@ -69,7 +69,7 @@ type expander struct {
 // Expand substitutes variables as the client does, from the server's environment first and then
 // from ours. It never expands a substituted value again.
 func (w *Workspace) Expand(s clientfile.Named) Expansion {
-	x := expander{Workspace: w, Expansion: Expansion{Named: s}}
+	x := expander{Workspace: w, Named: s}
 	x.Env = x.values(s.Env, process)
 	x.own, x.Args = x.Env, slices.Clone(s.Args)
 	x.URL, x.Headers = x.text(s.URL, request), x.values(s.Headers, request)

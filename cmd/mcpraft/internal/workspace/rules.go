@@ -109,7 +109,7 @@ func ReadRules(client string, s clientfile.System, project string, files ...stri
 func rulesOf(path, project string, text []byte, err error) (rules Rules) {
 	found, invalid := ReadConfig(text, clientfile.Rules)
 	if err = cmp.Or(err, invalid); err != nil {
-		return Rules{{Rule: clientfile.Rule{Project: project}, File: path, unreadable: err}}
+		return Rules{{Project: project, File: path, unreadable: err}}
 	}
 	for _, r := range found {
 		r.Project = cmp.Or(r.Project, project)

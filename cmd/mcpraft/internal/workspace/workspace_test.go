@@ -49,7 +49,7 @@ func TestHeadersExpandAsInTheClient(t *testing.T) {
 	} {
 		w := open(t, file, files)
 		for text, want := range values {
-			x := w.Expand(clientfile.Named{Entry: clientfile.Entry{Headers: map[string]string{"H": text}, Env: map[string]string{"OWN": "own"}}})
+			x := w.Expand(clientfile.Named{Headers: map[string]string{"H": text}, Env: map[string]string{"OWN": "own"}})
 			if (len(x.Unresolved) > 0) != (want == unresolved) || want != unresolved && x.Headers["H"] != want {
 				t.Errorf("%s: %q is %q with %v, want %q", file, text, x.Headers["H"], x.Unresolved, want)
 			}
@@ -99,7 +99,7 @@ func TestPlaceholdersAreToldFromLiteralText(t *testing.T) {
 func TestLiteralExpansionRevealsNoSecret(t *testing.T) {
 	w := open(t, "opencode.json", map[string]string{"key": "hidden", ".continue/.env": "A=hidden"})
 	w.Literal = true
-	x := w.Expand(clientfile.Named{Entry: clientfile.Entry{Args: []string{"{file:key}", "${{ secrets.A }}", "{env:OWN}"}, Env: map[string]string{"OWN": "hidden"}}})
+	x := w.Expand(clientfile.Named{Args: []string{"{file:key}", "${{ secrets.A }}", "{env:OWN}"}, Env: map[string]string{"OWN": "hidden"}})
 	if args, _ := json.Marshal(x.Args); strings.Contains(string(args), "hidden") || len(x.Unresolved) != 3 {
 		t.Errorf("args = %s with %v", args, x.Unresolved)
 	}
@@ -142,7 +142,7 @@ func TestTheListsOfAProjectAndOfAnOrganizationApply(t *testing.T) {
 		env := map[string]string{geminiSystemSettings: filepath.Join(w.home, "system.json")}
 		system := clientfile.System{OS: "linux", Home: w.home, Getenv: func(name string) string { return env[name] }}
 		client, _ := clientfile.Lookup(c.client)
-		err := Read(client, w.path).CheckLoads(system, clientfile.Named{Name: "mcpraft", Entry: clientfile.Entry{URL: "https://mcp.example.org/mcp"}})
+		err := Read(client, w.path).CheckLoads(system, clientfile.Named{Name: "mcpraft", URL: "https://mcp.example.org/mcp"})
 		if err == nil || err.Kind != c.want || !strings.HasSuffix(err.Message, c.in) {
 			t.Errorf("%v: got %v", c, err)
 		}
@@ -177,7 +177,7 @@ func TestAnEntryThatTheClientWouldNotLoadNamesTheSetting(t *testing.T) {
 		w := open(t, c.file, map[string]string{c.in: c.text})
 		client, _ := clientfile.Lookup(c.client)
 		got, want := "", ""
-		if err := Read(client, w.path).CheckLoads(clientfile.System{OS: "linux", Home: w.home, Getenv: w.getenv}, clientfile.Named{Name: "mcpraft", Entry: clientfile.Entry{URL: "https://mcp.example.org/mcp"}}); err != nil {
+		if err := Read(client, w.path).CheckLoads(clientfile.System{OS: "linux", Home: w.home, Getenv: w.getenv}, clientfile.Named{Name: "mcpraft", URL: "https://mcp.example.org/mcp"}); err != nil {
 			_, got, _ = strings.Cut(err.Message, "because of ")
 		}
 		if c.want != "" {
@@ -191,7 +191,7 @@ func TestAnEntryThatTheClientWouldNotLoadNamesTheSetting(t *testing.T) {
 
 func TestAnUnreadableEnvFileIsReported(t *testing.T) {
 	w := open(t, "p/.gemini/settings.json", map[string]string{"p/.env": "DOT=caf\xe9", ".env": "DOT=another"})
-	x := w.Expand(clientfile.Named{Entry: clientfile.Entry{Headers: map[string]string{"H": "$DOT"}}})
+	x := w.Expand(clientfile.Named{Headers: map[string]string{"H": "$DOT"}})
 	if len(x.Unresolved) != 1 || !strings.Contains(x.Unresolved[0].Problem, "not valid UTF-8") {
 		t.Errorf("got %q with %v, want a problem with the file", x.Headers["H"], x.Unresolved)
 	}

@@ -35,8 +35,10 @@ type accessChange struct {
 
 // planAccess plans the access mode, roles, grants and blocks.
 func (p *applier) planAccess(kinds []*objects.Kind) error {
-	change := accessChange{sources: make(map[string]*objects.Document)}
-	change.Force = p.Spec.Force || p.Directory != nil && len(p.h.Names.Standing) > 0
+	change := accessChange{
+		sources: make(map[string]*objects.Document),
+		Force:   p.Spec.Force || p.Directory != nil && len(p.h.Names.Standing) > 0,
+	}
 	for _, k := range kinds {
 		for _, d := range p.documentsOf(k) {
 			old, differs, err := p.prepare(d)
@@ -129,7 +131,7 @@ func (c *accessChange) remove(k *objects.Kind, old *objects.Stored) {
 		c.Remove.Roles = append(c.Remove.Roles, old.Name)
 	case record.KindGrant:
 		id := roles.GrantNamed(old.Name)
-		c.Remove.Grants = append(c.Remove.Grants, adminapi.RemovedGrant{Subject: id.Subject, HeldRole: adminapi.HeldRole{Role: id.Role}})
+		c.Remove.Grants = append(c.Remove.Grants, adminapi.RemovedGrant{Subject: id.Subject, Role: id.Role})
 	case record.KindBlock:
 		c.Remove.Blocks = append(c.Remove.Blocks, old.Name)
 	}

@@ -17,7 +17,7 @@ import (
 // rule displaces, so the old list is the result of replaying all earlier events. Later rules for other tools remain.
 func (p *applier) declareHiddenTools(change []record.ChangeRow) error {
 	k, _ := objects.KindNamed(p.h.AllKinds, record.KindHiddenTools)
-	v := &inverse{ObjectID: record.ObjectID{Kind: k.Name}, of: k, event: &change[0]}
+	v := &inverse{Kind: k.Name, of: k, event: &change[0]}
 	now, err := k.Get(p.Base, "")
 	if err != nil {
 		return err

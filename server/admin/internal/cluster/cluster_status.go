@@ -163,7 +163,7 @@ func (h *Handlers) statusOf(ctx context.Context, c *operation.Call, node string)
 		status, _, err := h.localStatus(ctx, c, adminapi.ReadOptions{})
 		return status, err
 	}
-	r := &adminapi.StatusRequest{OfNode: adminapi.OfNode{Node: node}, Alone: true}
+	r := &adminapi.StatusRequest{Node: node, Alone: true}
 	result, _, err := h.Relay(ctx, h.Operations[adminapi.OpStatus.String()], node, r)
 	if err != nil {
 		return adminapi.Status{}, err
@@ -179,7 +179,7 @@ const maxStatusUpstreams = 10_000
 func (h *Handlers) addUpstreams(ctx context.Context, c *operation.Call, view *adminapi.ClusterStatus) {
 	list := *c
 	list.Route = h.Operations[adminapi.OpUpstreams.String()]
-	r := &adminapi.UpstreamsRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}, Limit: adminapi.MaxListLimit, States: true}
+	r := &adminapi.UpstreamsRequest{Consistency: adminapi.Any, Limit: adminapi.MaxListLimit, States: true}
 	unknown := func(nodes []adminapi.Problem) {
 		for _, p := range nodes {
 			reported := slices.ContainsFunc(view.Members, func(m adminapi.MemberStatus) bool {

@@ -90,7 +90,7 @@ func (h *Handlers) unconnectedVoters(ctx context.Context) ([]string, error) {
 
 // membersSeenBy returns the members as another node sees them.
 func (h *Handlers) membersSeenBy(ctx context.Context, node string) ([]adminapi.Member, error) {
-	r := &adminapi.StatusRequest{OfNode: adminapi.OfNode{Node: node}}
+	r := &adminapi.StatusRequest{Node: node}
 	result, _, err := h.Relay(ctx, h.Operations[adminapi.OpStatus.String()], node, r)
 	if err != nil {
 		return nil, err

@@ -84,9 +84,10 @@ func (h *Handlers) holdingsOf(ctx context.Context, c *operation.Call, p record.P
 		return nil, info, err
 	}
 	defer view.Close()
-	held := &holdings{caller: c, Offboarded: adminapi.Offboarded{
-		User: adminapi.Principal(p), Grants: []string{}, Tokens: []string{}, Connections: []string{}, Stopped: []string{}, Managed: []string{}, Unfinished: []string{},
-	}}
+	held := &holdings{
+		caller: c,
+		User:   adminapi.Principal(p), Grants: []string{}, Tokens: []string{}, Connections: []string{}, Stopped: []string{}, Managed: []string{}, Unfinished: []string{},
+	}
 	former, err := h.Names.OtherIDs(view, p)
 	if err == nil {
 		former, err = lookup.WithGrantedSpellings(view, p, former)

@@ -101,7 +101,7 @@ func (h *Handlers) user(ctx context.Context, c *operation.Call, r *adminapi.User
 	for _, h := range policy.Held(&u.Caller) {
 		if c.CanSeeRule(operation.RoleNamed(h.Role)) {
 			shown.Roles = append(shown.Roles, adminapi.Holder{
-				Subject: h.Grant.Subject, HeldRole: adminapi.HeldRole{Role: h.Role, On: h.On}, Scopes: h.Lacking, When: policy.When(h.Role), Expires: adminapi.TimeAt(h.Grant.Expires),
+				Subject: h.Grant.Subject, Role: h.Role, On: h.On, Scopes: h.Lacking, When: policy.When(h.Role), Expires: adminapi.TimeAt(h.Grant.Expires),
 			})
 		}
 	}
@@ -174,7 +174,7 @@ func addCredentials(c *operation.Call, view *fsm.View, p record.Principal, shown
 }
 
 func (h *Handlers) addProblems(ctx context.Context, c *operation.Call, p record.Principal, shown *adminapi.UserProfile) error {
-	r := &adminapi.AuditRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}, Limit: maxProblems}
+	r := &adminapi.AuditRequest{Consistency: adminapi.Any, Limit: maxProblems}
 	r.Since, r.User = adminapi.TimeOf(time.Now().Add(-problemsAge)), record.UserOf(p).String()
 	r.Calls, r.Action, r.Outcome = true, record.MayCallTools, "failed,refused,tool_error,lost"
 	page, _, err := h.Events.Audit(ctx, c, r)

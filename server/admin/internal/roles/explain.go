@@ -642,7 +642,7 @@ func (h *Handlers) whoAmI(ctx context.Context, c *operation.Call, r *adminapi.Wh
 		me.Remarks = append(slices.Clip(me.Remarks), "the roles of this token allow only what its user is also allowed; to check a permission, run: mcpraft auth can-i")
 	}
 	for _, h := range policy.Held(&c.Caller) {
-		holder := adminapi.Holder{Subject: callerNamed(&c.Caller), HeldRole: adminapi.HeldRole{Role: h.Role, On: h.On}, Scopes: h.Lacking, When: policy.When(h.Role)}
+		holder := adminapi.Holder{Subject: callerNamed(&c.Caller), Role: h.Role, On: h.On, Scopes: h.Lacking, When: policy.When(h.Role)}
 		if h.Grant != nil {
 			holder.Subject, holder.Expires = h.Grant.Subject, adminapi.TimeAt(h.Grant.Expires)
 		}

@@ -15,7 +15,7 @@ import (
 // Offboarding returns the command that blocks a user, revokes the user's tokens and removes grants.
 func (h *Handlers) Offboarding(ctx context.Context, c *operation.Call, user record.Principal, grants []fsm.GrantID, r *adminapi.OffboardSpec) (*fsm.ChangeAccess, error) {
 	block := adminapi.BlockSpec{Subject: record.UserOf(user).String(), Reason: cmp.Or(r.Reason, record.OffboardingReason)}
-	d, _, err := h.newProposedChange(ctx, c, &adminapi.ChangeAccessRequest{AccessChange: adminapi.AccessChange{Blocks: []adminapi.BlockSpec{block}, Force: r.Force}})
+	d, _, err := h.newProposedChange(ctx, c, &adminapi.ChangeAccessRequest{Blocks: []adminapi.BlockSpec{block}, Force: r.Force})
 	if err != nil {
 		return nil, operation.WithoutField("blocks[0]", err)
 	}

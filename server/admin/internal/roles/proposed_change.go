@@ -355,7 +355,7 @@ func (d *proposedChange) removeUnlisted() error {
 		case "grants":
 			for _, g := range d.grants {
 				if !d.named["grant of "+g.Role+" to "+g.Subject] && d.CanSeeRule(operation.RoleNamed(g.Role)) {
-					d.remove.Grants = append(slices.Clip(d.remove.Grants), adminapi.RemovedGrant{Subject: g.Subject, HeldRole: adminapi.HeldRole{Role: g.Role}})
+					d.remove.Grants = append(slices.Clip(d.remove.Grants), adminapi.RemovedGrant{Subject: g.Subject, Role: g.Role})
 				}
 			}
 		case "blocks":

@@ -37,9 +37,9 @@ func tokenDocument(t *record.Token) any {
 // declaredToken returns the request that d stands for, and its hash, which is nil for keep_secret.
 func declaredToken(d *objects.Document) (r *adminapi.CreateTokenRequest, hash []byte, err error) {
 	spec := d.Value.(*adminapi.TokenDocument)
-	r = &adminapi.CreateTokenRequest{TokenSpec: adminapi.TokenSpec{
+	r = &adminapi.CreateTokenRequest{
 		Name: d.Name, User: spec.User, ClientID: spec.ClientID, Admin: spec.Admin, Scopes: spec.Scopes, Roles: spec.Roles, Sessions: spec.Sessions,
-	}}
+	}
 	if r.LiteralUser = r.User == nil || r.User.Issuer != ""; !r.LiteralUser { // a bare name
 		r.User = &adminapi.Principal{Issuer: record.TokenIssuer, Subject: r.User.Subject}
 	}

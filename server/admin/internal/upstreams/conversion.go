@@ -21,8 +21,8 @@ func (h *Handlers) convertOpenAPI(ctx context.Context, c *operation.Call, r *adm
 	}
 	defer h.conversions.Release()
 	result, err := openapi.ConvertIsolated(ctx, []byte(r.Document), openapi.Options{
-		Selection: openapi.Selection{Only: r.Only, All: true},
-		BaseURL:   r.URL, Set: r.Set, Reserved: rest.Reserved{Headers: r.Headers, Query: r.Query},
+		Only: r.Only, All: true,
+		BaseURL: r.URL, Set: r.Set, Reserved: rest.Reserved{Headers: r.Headers, Query: r.Query},
 		Authorized: len(r.Headers)+len(r.Query) > 0,
 	})
 	if err != nil {

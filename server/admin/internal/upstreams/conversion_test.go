@@ -11,7 +11,7 @@ import (
 func TestConversionRunsAlone(t *testing.T) {
 	var h Handlers
 	h.conversions.TryTake(1)
-	r := &adminapi.ConvertOpenAPIRequest{ConversionSpec: adminapi.ConversionSpec{Document: "openapi: 3.0.0"}}
+	r := &adminapi.ConvertOpenAPIRequest{Document: "openapi: 3.0.0"}
 	if _, _, err := h.convertOpenAPI(t.Context(), nil, r); fault.Of(err) != fault.Overloaded || !strings.Contains(err.Error(), "already converting") {
 		t.Errorf("a concurrent request got %v", err)
 	}

@@ -157,8 +157,8 @@ func (h *Handlers) discoverLogin(ctx context.Context, c *operation.Call, r *admi
 		}
 	}
 	login, err := h.configureLogin(ctx, c, useraccount.Setup{
-		Query: oauth.Query{URL: address, Issuer: l.Issuer, Resource: r.Resource, Scopes: r.Scopes, Params: l.Params},
-		Name:  r.Name, Alias: l.Upstream, Registration: l.Registration, ServerCA: cmp.Or(ca, named.ServerCA),
+		URL: address, Issuer: l.Issuer, Resource: r.Resource, Scopes: r.Scopes, Params: l.Params,
+		Name: r.Name, Alias: l.Upstream, Registration: l.Registration, ServerCA: cmp.Or(ca, named.ServerCA),
 		Client:       oauth.Client{ID: r.ClientID, Secret: r.Secret, AuthMethod: l.AuthMethod},
 		AuthorizeURL: l.AuthorizeURL, TokenURL: tokenURL, OmitResource: l.OmitResource, IDJAG: idJAG,
 	}, &old)

@@ -64,7 +64,7 @@ func TestPinnedVersionIsValidated(t *testing.T) {
 		{"sse", "2026-07-28", "", false},
 		{"http", "2025", "", false},
 	} {
-		r := &adminapi.PutUpstreamRequest{UpstreamSpec: adminapi.UpstreamSpec{Transport: test.transport, ProtocolVersion: test.given}}
+		r := &adminapi.PutUpstreamRequest{Transport: test.transport, ProtocolVersion: test.given}
 		if stored, err := pinnedVersion(r); stored != test.stored || (err == nil) != test.valid {
 			t.Errorf("%+v: got %q, %v", test, stored, err)
 		}

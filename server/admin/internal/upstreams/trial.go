@@ -111,5 +111,5 @@ func checkTrialSecret(r *adminapi.TestUpstreamRequest) error {
 	case sent(r.IdentityHeader), slices.ContainsFunc(r.ForwardHeaders, sent):
 		return fault.New(fault.Invalid, "invalid header: must differ from identity_header and forward_headers")
 	}
-	return validSecret(&adminapi.PutCredentialRequest{NewCredential: adminapi.NewCredential{CredentialSpec: adminapi.CredentialSpec{Header: r.Header}, Secret: r.Secret}})
+	return validSecret(&adminapi.PutCredentialRequest{Header: r.Header, Secret: r.Secret})
 }

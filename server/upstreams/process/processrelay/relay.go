@@ -104,8 +104,8 @@ func (r *relay) stayConnected() {
 		ready := make(chan struct{})
 		var err error
 		c.Pipe, err = r.Connect(r.ctx, pipe.Options{
-			Limits:  pipe.Limits{MaxMessage: mcp.Inbound.Relayed().Bytes},
-			Deliver: func(block [][]byte) { <-ready; r.fromNode(c, block) },
+			MaxMessage: mcp.Inbound.Relayed().Bytes,
+			Deliver:    func(block [][]byte) { <-ready; r.fromNode(c, block) },
 		})
 		if close(ready); err == nil {
 			began := time.Now()

@@ -46,7 +46,7 @@ func eventForJSON(r adminapi.AuditRow) any {
 
 // asEventList adds the flags and the run function of a list of audit events or calls to cmd.
 func asEventList(a *cli.App, cmd *cobra.Command, calls bool) *cobra.Command {
-	flags := auditFlags{AuditFilter: adminapi.AuditFilter{Calls: calls}}
+	flags := auditFlags{Calls: calls}
 	var r adminapi.AuditRequest
 	var follow bool
 	cmd.Args = cobra.NoArgs

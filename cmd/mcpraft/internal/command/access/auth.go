@@ -57,7 +57,7 @@ func subjectOf(typed string) string {
 func askRules(a *cli.App, cmd *cobra.Command, f func(context.Context, *adminapi.Client) error) error {
 	return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 		if a.Flags.Output.HasTables() {
-			me, _, err := c.WhoAmI(ctx, &adminapi.WhoAmIRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}})
+			me, _, err := c.WhoAmI(ctx, &adminapi.WhoAmIRequest{Consistency: adminapi.Any})
 			if err != nil {
 				return err
 			}

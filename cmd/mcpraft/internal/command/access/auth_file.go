@@ -115,7 +115,7 @@ func (f *AccessFile) change() adminapi.AccessChange {
 		to.Roles = append(to.Roles, adminapi.RoleSpec{Name: r.Name, Permissions: r.Permissions, Resources: r.Resources, When: r.When, Description: r.Description})
 	}
 	for _, g := range f.Grants {
-		spec := adminapi.GrantSpec{Subject: subjectOf(g.Subject), HeldRole: adminapi.HeldRole{Role: g.Role, On: g.On}, Scopes: g.Scopes, Expires: g.Expires.Time}
+		spec := adminapi.GrantSpec{Subject: subjectOf(g.Subject), Role: g.Role, On: g.On, Scopes: g.Scopes, Expires: g.Expires.Time}
 		for _, p := range g.Also {
 			spec.Also = append(spec.Also, adminapi.GrantPart{On: p.On, Scopes: p.Scopes, Expires: p.Expires.Time})
 		}

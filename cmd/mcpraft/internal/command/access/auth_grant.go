@@ -60,7 +60,7 @@ see mcpraft auth --help.`,
 			to := adminapi.AccessChange{Add: true, DryRun: flags.dryRun, Force: flags.force}
 			for _, subject := range args[1:] {
 				to.Grants = append(to.Grants, adminapi.GrantSpec{
-					Subject: subjectOf(subject), HeldRole: adminapi.HeldRole{Role: args[0], On: cli.ExpandResources(on)}, Scopes: scopes, Expires: expiryAfter(lasts),
+					Subject: subjectOf(subject), Role: args[0], On: cli.ExpandResources(on), Scopes: scopes, Expires: expiryAfter(lasts),
 				})
 			}
 			return changeOfRules(a, cmd, to)
@@ -90,7 +90,7 @@ has through another role or group. To check, run mcpraft auth can-i.`,
 			args = roleFirst(args)
 			to := adminapi.AccessChange{DryRun: flags.dryRun, Force: flags.force}
 			for _, subject := range args[1:] {
-				to.Remove.Grants = append(to.Remove.Grants, adminapi.RemovedGrant{Subject: subjectOf(subject), HeldRole: adminapi.HeldRole{Role: args[0], On: cli.ExpandResources(on)}})
+				to.Remove.Grants = append(to.Remove.Grants, adminapi.RemovedGrant{Subject: subjectOf(subject), Role: args[0], On: cli.ExpandResources(on)})
 			}
 			return changeOfRules(a, cmd, to)
 		},

@@ -56,7 +56,7 @@ access. You can then add narrower grants for each group, and finally revoke user
 				if to.Settings.Mode != record.AccessEnforce.String() {
 					return cli.UsageError(cmd, errors.New("--keep-existing requires enforce mode: the other modes do not remove access"))
 				}
-				to.Grants = []adminapi.GrantSpec{{Subject: record.Anyone.String(), HeldRole: adminapi.HeldRole{Role: record.RoleUser}}}
+				to.Grants = []adminapi.GrantSpec{{Subject: record.Anyone.String(), Role: record.RoleUser}}
 			}
 			return askRules(a, cmd, func(ctx context.Context, c *adminapi.Client) error {
 				if *to.Settings == (adminapi.AccessSettingsChange{}) {

@@ -297,7 +297,7 @@ revokes its grants in the same change.`,
 						return err
 					}
 					for _, g := range Holders(all, args[0]) {
-						to.Remove.Grants = append(to.Remove.Grants, adminapi.RemovedGrant{Subject: g.Subject, HeldRole: adminapi.HeldRole{Role: g.Role}})
+						to.Remove.Grants = append(to.Remove.Grants, adminapi.RemovedGrant{Subject: g.Subject, Role: g.Role})
 					}
 				}
 				err := changeRules(ctx, a, c, to, 0)

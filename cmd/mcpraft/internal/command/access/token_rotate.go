@@ -40,7 +40,7 @@ fails, the file remains and the error names it.`,
 				return err
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				r := &adminapi.RotateTokenRequest{Name: args[0], TokenRotation: adminapi.TokenRotation{Secret: rand.Text(), TTL: adminapi.DurationOf(expires)}}
+				r := &adminapi.RotateTokenRequest{Name: args[0], Secret: rand.Text(), TTL: adminapi.DurationOf(expires)}
 				return rotateToken(ctx, a, c, target, r)
 			})
 		},

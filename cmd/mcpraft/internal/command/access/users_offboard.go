@@ -128,7 +128,7 @@ credentials and disconnects the user's accounts first.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 				a.LearnIssuerNames(ctx, c)
-				r := &adminapi.ReleaseAddressRequest{ReleaseSpec: adminapi.ReleaseSpec{Address: args[0], DryRun: dryRun || !yes}}
+				r := &adminapi.ReleaseAddressRequest{Address: args[0], DryRun: dryRun || !yes}
 				result, _, err := c.ReleaseAddress(ctx, r)
 				if err == nil && !yes && !dryRun {
 					showReleased(a.NotePage(), &result)

@@ -146,7 +146,7 @@ func checkFiles(a *cli.App, cmd *cobra.Command, p *planFlags) error {
 }
 
 func newDiffCommand(a *cli.App) *cobra.Command {
-	p := planFlags{ApplySpec: adminapi.ApplySpec{DryRun: true}}
+	p := planFlags{DryRun: true}
 	var window time.Duration
 	cmd := &cobra.Command{
 		Use:   "diff -f FILE",

@@ -102,7 +102,7 @@ cluster.join joins automatically and does not need this command.`,
 		Example: `  mcpraft cluster add node-4 10.0.0.4:7442`,
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r := &adminapi.AddMemberRequest{Node: args[0], MemberSpec: adminapi.MemberSpec{PeerAddr: args[1]}}
+			r := &adminapi.AddMemberRequest{Node: args[0], PeerAddr: args[1]}
 			return changeMember(a, cmd, args[0], "joined as a non-voter until it catches up:",
 				func(ctx context.Context, c *adminapi.Client) (adminapi.MemberChange, adminapi.Info, error) {
 					return c.AddMember(ctx, r)
@@ -245,9 +245,9 @@ const maxLeaderContactAge = time.Second
 // partitioned node would consider the others down and could not forward the change. Later requests
 // on c go to the node that responded.
 func canSpare(ctx context.Context, c *adminapi.Client, node string) error {
-	list, _, err := c.Members(ctx, &adminapi.MembersRequest{ReadOptions: adminapi.ReadOptions{
+	list, _, err := c.Members(ctx, &adminapi.MembersRequest{
 		Consistency: adminapi.Bounded, MaxStaleness: adminapi.DurationOf(maxLeaderContactAge),
-	}})
+	})
 	if fault.Of(err) == fault.Stale {
 		return fault.New(fault.NoLeader, "no reachable node is in contact with a leader (tried %s)", strings.Join(c.Addrs(), ", ")).
 			WithHint("try other nodes with --addr; if most voters are permanently lost, recover with mcpraft offline force-new-cluster")
@@ -358,7 +358,7 @@ Writes pause during the transfer, which takes well under a second.`,
   mcpraft cluster leader transfer --to node-2`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				r := &adminapi.TransferLeaderRequest{TransferSpec: adminapi.TransferSpec{To: to}}
+				r := &adminapi.TransferLeaderRequest{To: to}
 				leader, _, err := c.TransferLeader(ctx, r)
 				if err != nil {
 					return err

@@ -50,7 +50,7 @@ see its standard error on the host. For the logs of stdio servers, use mcpraft u
 				return fault.New(fault.Invalid, "invalid -n %d: must be between 1 and %d, the number of lines that a node retains", lines, adminapi.MaxNodeLogLines)
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				t := logReader{App: a, client: c, level: level, logs: []*adminapi.LogsRequest{{OfNode: adminapi.OfNode{Node: strings.Join(args, "")}}}}
+				t := logReader{App: a, client: c, level: level, logs: []*adminapi.LogsRequest{{Node: strings.Join(args, "")}}}
 				if all {
 					status, _, err := c.Status(ctx, &adminapi.StatusRequest{})
 					if err != nil {
@@ -59,7 +59,7 @@ see its standard error on the host. For the logs of stdio servers, use mcpraft u
 					t.logs = nil
 					for _, m := range status.Members {
 						if !m.Former {
-							t.logs = append(t.logs, &adminapi.LogsRequest{OfNode: adminapi.OfNode{Node: m.Node}})
+							t.logs = append(t.logs, &adminapi.LogsRequest{Node: m.Node})
 						}
 					}
 				}

@@ -50,7 +50,7 @@ Keys: n, u, t and w expand nodes, servers, tools and users; s sorts by calls, er
 
 // top draws one frame, or refreshes until ctx is done or the user presses q.
 func top(ctx context.Context, a *cli.App, c *adminapi.Client, once bool) error {
-	s := screen{App: a, framing: framing{table: 'n'}}
+	s := screen{App: a, table: 'n'}
 	if once {
 		return s.show(fetchTop(ctx, c))
 	}

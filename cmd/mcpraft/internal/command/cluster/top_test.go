@@ -48,10 +48,8 @@ func TestTopFitsTheScreen(t *testing.T) {
 			Nodes: []adminapi.NodeNumbers{
 				{Node: "n1", Samples: []adminapi.Sample{sample}}, {Node: "n2", Problem: "n2 is of a release that has no numbers"}, {Node: "n3", Problem: "connection refused"},
 			},
-			Busy: adminapi.Busy{
-				Servers: []adminapi.UseNumbers{{Name: "crm", Calls: 400, Errors: 1, Rate: 7, P50: new(1.5), P99: new(13.0)}},
-				Users:   []adminapi.UseNumbers{{Name: "mcpraft#ci", Calls: 300, Rate: 5}, {Name: "corp#\x1b[2J", Calls: 100, Errors: 1, Rate: 2}},
-			},
+			Servers: []adminapi.UseNumbers{{Name: "crm", Calls: 400, Errors: 1, Rate: 7, P50: new(1.5), P99: new(13.0)}},
+			Users:   []adminapi.UseNumbers{{Name: "mcpraft#ci", Calls: 300, Rate: 5}, {Name: "corp#\x1b[2J", Calls: 100, Errors: 1, Rate: 2}},
 		},
 		&adminapi.ClusterStatus{
 			Leader: "n1", Upstreams: []string{"crm", "files", "gone", "wiki"}, Failing: []string{"gone"},

@@ -176,7 +176,7 @@ func (d *demoRun) endpoints() []string {
 func (d *demoRun) register(ctx context.Context, url string) error {
 	_, _, err := d.admin.PutUpstream(ctx, &adminapi.PutUpstreamRequest{
 		WriteOptions: cli.IdempotentWrite(), Alias: demoUpstream,
-		UpstreamSpec: adminapi.UpstreamSpec{Transport: record.TransportHTTP, URL: url},
+		Transport: record.TransportHTTP, URL: url,
 	})
 	if err != nil {
 		return err

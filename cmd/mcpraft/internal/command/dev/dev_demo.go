@@ -60,7 +60,7 @@ func (r *devRun) putDemo(ctx context.Context, client *adminapi.Client, create bo
 	address := r.demoURL()
 	put := &adminapi.PutUpstreamRequest{
 		WriteOptions: cli.IdempotentWrite(), Alias: demoAlias,
-		UpstreamSpec: adminapi.UpstreamSpec{Transport: record.TransportHTTP, URL: address, Metadata: map[string]string{demoMark: demoMarker}},
+		Transport: record.TransportHTTP, URL: address, Metadata: map[string]string{demoMark: demoMarker},
 	}
 	have, _, err := client.Upstream(ctx, &adminapi.UpstreamRequest{Alias: demoAlias})
 	switch {

@@ -55,7 +55,7 @@ func checkDocuments(a *cli.App, path string) error {
 func (r *devRun) awaitDocuments(ctx context.Context, client *adminapi.Client) error {
 	for begun := time.Now(); r.stateDir != "" && ctx.Err() == nil; {
 		allReady(ctx, client)
-		plan, _, err := client.Apply(ctx, &adminapi.ApplyRequest{ApplySpec: adminapi.ApplySpec{Resume: true, Adopt: true}})
+		plan, _, err := client.Apply(ctx, &adminapi.ApplyRequest{Resume: true, Adopt: true})
 		if e := fault.As(err); err != nil && (e.Kind.Retryable() || e.Details[adminapi.DetailConcurrent] != "") && time.Since(begun) < cli.DevStartTimeout {
 			_ = wait.Sleep(ctx, 100*time.Millisecond)
 			continue

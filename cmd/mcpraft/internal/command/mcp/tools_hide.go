@@ -74,7 +74,7 @@ func hideTools(ctx context.Context, a *cli.App, c *adminapi.Client, names []stri
 			return err
 		}
 	}
-	r := &adminapi.HideToolsRequest{WriteOptions: cli.IdempotentWrite(), HideToolsSpec: adminapi.HideToolsSpec{Tools: names, Show: !hide}}
+	r := &adminapi.HideToolsRequest{WriteOptions: cli.IdempotentWrite(), Tools: names, Show: !hide}
 	done, info, err := c.HideTools(ctx, r)
 	if err != nil {
 		return err

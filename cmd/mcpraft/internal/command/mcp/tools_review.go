@@ -281,7 +281,7 @@ func submitDecisions(ctx context.Context, a *cli.App, c *adminapi.Client, server
 	var last cli.Change
 	for part := range slices.Chunk(chosen, maxDecisionBatch) {
 		hashes := cli.Map(part, func(d adminapi.Definition) string { return d.Hash })
-		r := &adminapi.JudgeRequest{Alias: server, JudgeSpec: adminapi.JudgeSpec{Approve: hashes}}
+		r := &adminapi.JudgeRequest{Alias: server, Approve: hashes}
 		if !approve {
 			r.JudgeSpec = adminapi.JudgeSpec{Reject: hashes}
 		}

@@ -27,10 +27,10 @@ func (r *run) saveToken(ctx context.Context, admin *adminapi.Client, client clie
 		}
 	}
 	if time.Until(expires.Time()) <= 0 {
-		created, _, err := admin.CreateToken(ctx, &adminapi.CreateTokenRequest{TokenSpec: adminapi.TokenSpec{
+		created, _, err := admin.CreateToken(ctx, &adminapi.CreateTokenRequest{
 			Name: name + "-" + strings.ToLower(rand.Text()[:6]), User: &adminapi.Principal{Issuer: "mcpraft", Subject: client.Name},
 			LiteralUser: true, ClientID: client.Name, TTL: adminapi.DurationOf(cli.LaptopTokenLifetime),
-		}})
+		})
 		if err != nil {
 			return err
 		}

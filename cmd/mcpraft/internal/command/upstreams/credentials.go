@@ -108,7 +108,7 @@ With --client-cert, it is a TLS client certificate for upstreams add --client-cr
 			if err != nil {
 				return err
 			}
-			r := &adminapi.PutCredentialRequest{Name: args[0], NewCredential: adminapi.NewCredential{CredentialSpec: spec, Secret: secret}}
+			r := &adminapi.PutCredentialRequest{Name: args[0], CredentialSpec: spec, Secret: secret}
 			r.IfMatch = ifRevision
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 				receipt, info, err := c.PutCredential(ctx, r)

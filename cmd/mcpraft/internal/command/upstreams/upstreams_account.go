@@ -121,8 +121,10 @@ func (s *upstreamSave) saveAccounts(ctx context.Context, c *adminapi.Client, spe
 			WithHint("add --login exchange --client-id ID --client-secret-file FILE")
 	}
 	if created {
-		old = adminapi.Credential{Name: spareName(managedAccountNames(s.alias), before.Credential)}
-		old.Login = &adminapi.LoginSpec{Origins: to.Origins()}
+		old = adminapi.Credential{
+			Name:  spareName(managedAccountNames(s.alias), before.Credential),
+			Login: &adminapi.LoginSpec{Origins: to.Origins()},
+		}
 	}
 	r := &adminapi.PutCredentialRequest{Name: old.Name}
 	if r.NewCredential, err = s.accounts.credential(s.alias, spec, &old); err != nil {
@@ -199,7 +201,7 @@ func ownsAccounts(ctx context.Context, c *adminapi.Client, u *adminapi.Upstream)
 	if !slices.Contains(managedAccountNames(u.Alias), u.Credential) {
 		return false
 	}
-	page, _, err := c.Connections(ctx, &adminapi.ConnectionsRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}, Upstream: u.Alias, Limit: 1})
+	page, _, err := c.Connections(ctx, &adminapi.ConnectionsRequest{Consistency: adminapi.Linearizable, Upstream: u.Alias, Limit: 1})
 	return err != nil || len(page.Items) > 0
 }
 
@@ -247,7 +249,7 @@ func (l *accountFlags) credential(alias string, spec *adminapi.UpstreamSpec, old
 	idJAG := exchanges && (l.clientID != "" || usesIDJAG(old))
 	if idJAG != usesIDJAG(old) { // the other settings do not apply
 		was = &adminapi.LoginSpec{Origins: was.Origins}
-		old = &adminapi.Credential{CredentialSpec: adminapi.CredentialSpec{Login: was}}
+		old = &adminapi.Credential{Login: was}
 	}
 	switch {
 	case stdio:
@@ -257,7 +259,7 @@ func (l *accountFlags) credential(alias string, spec *adminapi.UpstreamSpec, old
 	case idJAG:
 	case exchanges:
 		if old.Kind != record.CredentialExchange {
-			old = &adminapi.Credential{CredentialSpec: adminapi.CredentialSpec{Login: new(adminapi.LoginSpec)}}
+			old = &adminapi.Credential{Login: new(adminapi.LoginSpec)}
 		}
 		c.Kind, c.Secret = record.CredentialExchange, l.secret
 		c.Scopes, c.Resource = orList(l.scopes, old.Scopes), cli.TextIf(!l.omitResource, cmp.Or(l.resource, old.Resource))

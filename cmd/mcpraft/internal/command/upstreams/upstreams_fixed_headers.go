@@ -235,7 +235,7 @@ func (s *upstreamSave) saveHeaders(ctx context.Context, c *adminapi.Client, old,
 // values, so confirmHeaders restores old, and reports a concurrent change.
 func confirmHeaders(ctx context.Context, c *adminapi.Client, old *adminapi.Upstream, saved uint64, sealed map[string]uint64) error {
 	for name, revision := range sealed {
-		now, _, err := c.Credential(ctx, &adminapi.CredentialRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}, Name: name})
+		now, _, err := c.Credential(ctx, &adminapi.CredentialRequest{Consistency: adminapi.Linearizable, Name: name})
 		if fault.Of(err) != fault.NotFound && (err != nil || now.Revision <= revision) { // reading needs another permission
 			continue
 		}

@@ -73,7 +73,7 @@ func (r *importRun) check(ctx context.Context, from workspace.Workspace, s clien
 			return err
 		}
 	}
-	plan, _, err := r.c.Apply(ctx, &adminapi.ApplyRequest{ApplySpec: adminapi.ApplySpec{Documents: documents, Owner: "upstreams-import", DryRun: true}})
+	plan, _, err := r.c.Apply(ctx, &adminapi.ApplyRequest{Documents: documents, Owner: "upstreams-import", DryRun: true})
 	for _, warning := range plan.Warnings {
 		i.note(warning)
 	}
@@ -102,7 +102,7 @@ func (r *importRun) checkHiding(ctx context.Context, steps []adminapi.HideToolsS
 		}
 	}
 	err := admin.CheckDocuments([]adminapi.Document{newDocument(record.KindHiddenTools, "", hidden, "")})
-	access, _, unknown := r.c.Explain(ctx, &adminapi.ExplainRequest{ExplainSpec: adminapi.ExplainSpec{Permission: adminapi.OpHideTools.String()}})
+	access, _, unknown := r.c.Explain(ctx, &adminapi.ExplainRequest{Permission: adminapi.OpHideTools.String()})
 	if err == nil && unknown == nil && !access.Allowed {
 		err = fault.New(fault.Forbidden, "permission denied: %s", adminapi.OpHideTools)
 	}

@@ -88,7 +88,7 @@ func (l *loginFlags) run(ctx context.Context, a *cli.App, c *adminapi.Client, al
 		return connected, err
 	}
 	defer callback.Close()
-	attempt, _, err := c.BeginLogin(ctx, &adminapi.BeginLoginRequest{Alias: alias, LoginOptions: adminapi.LoginOptions{Port: callback.Port(), Catalog: l.catalog}})
+	attempt, _, err := c.BeginLogin(ctx, &adminapi.BeginLoginRequest{Alias: alias, Port: callback.Port(), Catalog: l.catalog})
 	if err != nil {
 		return connected, err
 	}

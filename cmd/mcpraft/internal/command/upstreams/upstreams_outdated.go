@@ -59,7 +59,7 @@ func checkNow(ctx context.Context, a *cli.App, c *adminapi.Client) bool {
 }
 
 func readUpdates(ctx context.Context, c *adminapi.Client, consistency adminapi.Consistency) ([]adminapi.Update, error) {
-	r, all := &adminapi.UpdatesRequest{ReadOptions: adminapi.ReadOptions{Consistency: consistency}}, []adminapi.Update{}
+	r, all := &adminapi.UpdatesRequest{Consistency: consistency}, []adminapi.Update{}
 	for {
 		page, _, err := c.Updates(ctx, r)
 		all = append(all, page.Items...)

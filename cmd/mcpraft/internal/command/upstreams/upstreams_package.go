@@ -101,8 +101,8 @@ func sealedVariables(ctx context.Context, c *adminapi.Client, credential string)
 func variablesCredential(secrets map[string]string) adminapi.NewCredential {
 	names := slices.Sorted(maps.Keys(secrets))
 	return adminapi.NewCredential{
-		CredentialSpec: adminapi.CredentialSpec{Kind: record.CredentialVariables, Variables: names},
-		Secret:         strings.Join(cli.Map(names, func(name string) string { return record.VariableLine(secrets[name]) }), "\n"),
+		Kind: record.CredentialVariables, Variables: names,
+		Secret: strings.Join(cli.Map(names, func(name string) string { return record.VariableLine(secrets[name]) }), "\n"),
 	}
 }
 
@@ -209,7 +209,7 @@ func (s *upstreamSave) notePackage(ctx context.Context, c *adminapi.Client, old,
 	if spec.Package == old.Package && s.launch.Package == "" {
 		return
 	}
-	read := &adminapi.UpstreamRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}, Alias: s.alias}
+	read := &adminapi.UpstreamRequest{Consistency: adminapi.Linearizable, Alias: s.alias}
 	switch u, _, err := c.Upstream(ctx, read); {
 	case err != nil: // the change has succeeded
 	case old.Package == "" || old.Package == u.Package:

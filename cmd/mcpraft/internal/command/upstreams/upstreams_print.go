@@ -47,7 +47,7 @@ func (s *upstreamSave) print(cmd *cobra.Command, spec adminapi.UpstreamSpec) err
 	}
 	if s.accounts != nil {
 		spec.Credential = managedAccountNames(s.alias)[0]
-		login, err := s.accounts.credential(s.alias, &spec, &adminapi.Credential{CredentialSpec: adminapi.CredentialSpec{Login: new(adminapi.LoginSpec)}})
+		login, err := s.accounts.credential(s.alias, &spec, &adminapi.Credential{Login: new(adminapi.LoginSpec)})
 		if err != nil {
 			return err
 		}

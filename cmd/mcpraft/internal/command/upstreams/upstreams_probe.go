@@ -117,7 +117,7 @@ func checkConnected(ctx context.Context, c *adminapi.Client, alias string) error
 		if err != nil {
 			return err
 		}
-		page, _, err := c.Connections(ctx, &adminapi.ConnectionsRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}, Upstream: alias, User: me.Subject})
+		page, _, err := c.Connections(ctx, &adminapi.ConnectionsRequest{Consistency: adminapi.Linearizable, Upstream: alias, User: me.Subject})
 		if err != nil {
 			return err
 		}

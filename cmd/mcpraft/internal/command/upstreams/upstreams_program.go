@@ -117,7 +117,7 @@ func (e *remoteCommandError) Report() string { return e.lines }
 // cluster.
 func newRemoteCommandError(cmd *cobra.Command, save *upstreamSave) error {
 	alias, program := save.alias, save.program
-	s := clientfile.Named{Entry: clientfile.Entry{Command: program[0], Args: program[1:], Env: make(map[string]string)}}
+	s := clientfile.Named{Command: program[0], Args: program[1:], Env: make(map[string]string)}
 	for _, variable := range save.env {
 		name, value, _ := strings.Cut(variable, "=")
 		s.Env[name] = value

@@ -314,7 +314,7 @@ func orUpstream(ctx context.Context, c *adminapi.Client, name string, err error)
 
 // publicPrefix returns the path of the cluster's public URL, or "" if the caller cannot read it.
 func publicPrefix(ctx context.Context, c *adminapi.Client) string {
-	status, _, err := c.Status(ctx, &adminapi.StatusRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}})
+	status, _, err := c.Status(ctx, &adminapi.StatusRequest{Consistency: adminapi.Any})
 	if err != nil {
 		return ""
 	}
