@@ -74,12 +74,12 @@ func TestWhatIsUnseenIsSoForEver(t *testing.T) {
 		for r := block[0]; r < block[1]; r++ {
 			for _, text := range []string{string(r), "\u845b" + string(r), "\u200b\u200b" + string(r), string(r) + "\U000e0100"} {
 				if _, hidden := Unseen(text, false); hidden {
-					fmt.Fprintf(hash, "%d %q", r, text)
+					fmt.Fprintf(hash, "%d %+q", r, text)
 				}
 			}
 		}
 	}
-	if sum := fmt.Sprintf("%x", hash.Sum64()); sum != "3852a3d745883ef9" {
+	if sum := fmt.Sprintf("%x", hash.Sum64()); sum != "54bc0642c32d4b3a" {
 		t.Errorf("the sum of all verdicts is %s", sum)
 	}
 }
