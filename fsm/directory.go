@@ -131,10 +131,10 @@ func keysOfUser(scope record.Scope, u *record.DirectoryUser) (k directoryUserKey
 		k.id = userByID.key(scope, u.Issuer, u.ID.String())
 	}
 	if u.Names.UserName != "" {
-		k.login = userByLogin.key(scope, u.Issuer, strings.ToLower(u.Names.UserName))
+		k.login = userByLogin.key(scope, u.Issuer, record.Lower(u.Names.UserName))
 	}
 	if name := u.Names.Display(); name != "" {
-		k.name = userByName.key(scope, u.Issuer, strings.ToLower(name), slotOf(u))
+		k.name = userByName.key(scope, u.Issuer, record.Lower(name), slotOf(u))
 	}
 	switch {
 	case u.Subject == "":
@@ -200,11 +200,11 @@ func groupsOnlyIn(a, b *record.DirectoryUser) iter.Seq[record.ID] {
 }
 
 func groupNameKey(scope record.Scope, g *record.DirectoryGroup) []byte {
-	return groupByName.key(scope, g.Issuer, strings.ToLower(g.DisplayName), g.ExternalID)
+	return groupByName.key(scope, g.Issuer, record.Lower(g.DisplayName), g.ExternalID)
 }
 
 func groupCountKey(scope record.Scope, g *record.DirectoryGroup) []byte {
-	return groupsWithName.key(scope, g.Issuer, strings.ToLower(g.DisplayName))
+	return groupsWithName.key(scope, g.Issuer, record.Lower(g.DisplayName))
 }
 
 // storeDirectoryGroup stores g as it is, and maintains the indexes and the count.

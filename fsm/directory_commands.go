@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -47,7 +46,7 @@ func (c *PutDirectoryUser) validate() error {
 func (c *PutDirectoryUser) apply(t *tx) Outcome {
 	issuer, id := c.User.Issuer, c.User.ID
 	old, u := t.listedUser(issuer, id), t.directoryUser(issuer, c.Subject, id)
-	holder := t.pointer(userByLogin.key(t.scope, issuer, strings.ToLower(c.Names.UserName)))
+	holder := t.pointer(userByLogin.key(t.scope, issuer, record.Lower(c.Names.UserName)))
 	relinks := old != nil && slotOf(old) != slotOf(u)
 	switch {
 	case cmp.Or(old, new(record.DirectoryUser)).Stamp.Version != c.IfVersion:

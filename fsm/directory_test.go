@@ -158,6 +158,16 @@ func TestDirectorySearchMatchesPrefixesOnce(t *testing.T) {
 	}
 }
 
+// U+A7CB, the capital of U+0264, is newer than Unicode 15. Earlier releases stored these names as two.
+func TestDirectoryKeysIgnoreNewerCaseRules(t *testing.T) {
+	v := directoryView(t, stateAfter(t, provision(1, "ann", "É\ua7cb", 0), provision(2, "bob", "é\u0264", 0)))
+	for login, want := range map[string]string{"é\ua7cb": "ann", "É\u0264": "bob"} {
+		if u, err := v.DirectoryUserByLogin(0, "corp", login); err != nil || u.Subject != want {
+			t.Errorf("%+q finds %q (%v), want %s", login, u.Subject, err, want)
+		}
+	}
+}
+
 func TestMembersNotifyTheirUsersAndNotTheGroup(t *testing.T) {
 	group := DirectoryRef{"corp", record.ID{9}}
 	v := directoryView(t, stateAfter(t, provision(1, "Ann@x", "a", 0), &PutDirectoryGroup{Group: record.DirectoryGroup{Issuer: "corp", ID: group.ID, DisplayName: "g"}}))

@@ -38,7 +38,7 @@ func (v *View) DirectoryUserByID(scope record.Scope, issuer string, id record.ID
 
 // DirectoryUserByLogin is like DirectoryUser for a userName in any case.
 func (v *View) DirectoryUserByLogin(scope record.Scope, issuer, userName string) (record.DirectoryUser, error) {
-	return v.userAt(scope, issuer, userByLogin.key(scope, issuer, strings.ToLower(userName)))
+	return v.userAt(scope, issuer, userByLogin.key(scope, issuer, record.Lower(userName)))
 }
 
 func (v *View) userAt(scope record.Scope, issuer string, pointer []byte) (record.DirectoryUser, error) {
@@ -101,13 +101,13 @@ func (v *View) DirectoryUsersAfter(scope record.Scope, behind string) iter.Seq2[
 
 // DirectoryUsersByName lists the users who have a display name, in any case.
 func (v *View) DirectoryUsersByName(scope record.Scope, issuer, name string) iter.Seq2[record.DirectoryUser, error] {
-	return follow(v, userByName.key(scope, issuer, strings.ToLower(name), ""), 0, func(slot string) (record.DirectoryUser, error) { return v.userInSlot(scope, issuer, slot) })
+	return follow(v, userByName.key(scope, issuer, record.Lower(name), ""), 0, func(slot string) (record.DirectoryUser, error) { return v.userInSlot(scope, issuer, slot) })
 }
 
 // SearchDirectoryUsers lists the users whose display name starts with prefix, in any case, followed by the
 // other users whose userName does. It reads only those users.
 func (v *View) SearchDirectoryUsers(scope record.Scope, issuer, prefix string) iter.Seq2[record.DirectoryUser, error] {
-	prefix = strings.ToLower(prefix)
+	prefix = record.Lower(prefix)
 	return func(yield func(record.DirectoryUser, error) bool) {
 		if strings.Contains(prefix, "\x00") {
 			return
@@ -121,7 +121,7 @@ func (v *View) SearchDirectoryUsers(scope record.Scope, issuer, prefix string) i
 			}
 		}
 		for u, err := range follow(v, userByLogin.key(scope, issuer, prefix), 0, func(slot string) (record.DirectoryUser, error) { return v.userInSlot(scope, issuer, slot) }) {
-			if name := u.Names.Display(); (name == "" || !strings.HasPrefix(strings.ToLower(name), prefix)) && !yield(u, err) {
+			if name := u.Names.Display(); (name == "" || !strings.HasPrefix(record.Lower(name), prefix)) && !yield(u, err) {
 				return
 			}
 		}
@@ -173,7 +173,7 @@ func (v *View) DirectoryGroupsByName(scope record.Scope, issuer, name string) it
 // DirectoryGroups lists the groups whose displayName starts with prefix, in any case. The list is sorted by
 // name, and omits the first skip groups.
 func (v *View) DirectoryGroups(scope record.Scope, issuer, prefix string, skip int) iter.Seq2[record.DirectoryGroup, error] {
-	return follow(v, groupByName.key(scope, issuer, strings.ToLower(prefix)), skip, v.groupLoader(scope, issuer))
+	return follow(v, groupByName.key(scope, issuer, record.Lower(prefix)), skip, v.groupLoader(scope, issuer))
 }
 
 // DirectoryGroupsByExternalID lists the groups that have an externalId.

@@ -71,7 +71,7 @@ func shownValue(value string) string {
 var wordStart = regexp.MustCompile(`([a-z])([A-Z])`)
 
 func fieldName(goName string) string {
-	return strings.ToLower(wordStart.ReplaceAllString(goName, "${1}_$2"))
+	return record.Lower(wordStart.ReplaceAllString(goName, "${1}_$2"))
 }
 
 // valuesOf returns the fields of a record that are set, except those that every write changes.

@@ -364,7 +364,7 @@ type UserMatch struct {
 // SearchUsers lists the users who were seen and whose name, username, address or subject contains
 // each word of query, in any case. The list is sorted by name, and starts after the cursor behind.
 func (v *View) SearchUsers(scope record.Scope, query, behind string) iter.Seq2[UserMatch, error] {
-	words := bytes.Fields([]byte(strings.ToLower(query)))
+	words := bytes.Fields(bytes.ToLower([]byte(query)))
 	prefix := tableUserByName.key(scope)
 	lower, upper := page(prefix, behind)
 	return func(yield func(UserMatch, error) bool) {

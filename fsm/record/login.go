@@ -3,7 +3,6 @@ package record
 import (
 	"net/url"
 	"slices"
-	"strings"
 )
 
 // Ways in which the gateway obtains the OAuth client of a login credential.
@@ -115,9 +114,9 @@ func (u *Upstream) Origins() []string {
 		if err != nil {
 			to = new(url.URL)
 		}
-		origins = append(origins, strings.ToLower(to.Scheme+"://"+to.Host))
+		origins = append(origins, Lower(to.Scheme+"://"+to.Host))
 		if address.Host != "" {
-			origins = append(origins, strings.ToLower(to.Scheme+"://"+address.Host))
+			origins = append(origins, Lower(to.Scheme+"://"+address.Host))
 		}
 	}
 	slices.Sort(origins)

@@ -64,7 +64,7 @@ func (n PackageName) String() string {
 // Unversioned returns REGISTRY:NAME, in the same spelling for all names that the registry treats as equal.
 func (n PackageName) Unversioned() string {
 	if n.Registry == RegistryPyPI {
-		return n.Registry + ":" + pythonSeparators.ReplaceAllString(strings.ToLower(n.Name), "-")
+		return n.Registry + ":" + pythonSeparators.ReplaceAllString(Lower(n.Name), "-")
 	}
 	return n.Registry + ":" + n.Name
 }

@@ -315,14 +315,14 @@ func Plain(uri string) string {
 		if !ok {
 			return uri
 		}
-		return strings.ToLower(scheme) + ":" + rest
+		return Lower(scheme) + ":" + rest
 	}
 	end := strings.IndexByte(rest, '/')
 	if end < 0 {
 		end = len(rest)
 	}
-	host, path := strings.ToLower(rest[:end]), rest[end:]
-	if scheme = strings.ToLower(scheme); scheme == "file" && host == "localhost" && path != "" {
+	host, path := Lower(rest[:end]), rest[end:]
+	if scheme = Lower(scheme); scheme == "file" && host == "localhost" && path != "" {
 		host = ""
 	}
 	out := []byte(scheme + "://" + host)

@@ -48,6 +48,6 @@ func isHost(s string) bool {
 }
 
 func lacksTLS(address string) bool {
-	scheme, _, _ := strings.Cut(strings.ToLower(address), "://")
+	scheme, _, _ := strings.Cut(Lower(address), "://")
 	return scheme != "https" && scheme != "wss" && scheme != "tls"
 }

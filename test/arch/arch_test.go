@@ -208,6 +208,8 @@ func checkPurity(t *testing.T, set *token.FileSet, file *ast.File, info *types.I
 		case *ast.SelectorExpr:
 			if fn, ok := info.Uses[n.Sel].(*types.Func); ok && slices.Contains(impureCalls, fn.FullName()) {
 				t.Errorf("%s: %s is not a function of the log: take the value from the caller", set.Position(n.Pos()), fn.FullName())
+			} else if ok && fn.FullName() == "strings.ToLower" {
+				t.Errorf("%s: the result of strings.ToLower depends on the release of Go: use record.Lower", set.Position(n.Pos()))
 			}
 		case *ast.RangeStmt:
 			pos := set.Position(n.Pos())
