@@ -77,7 +77,13 @@ func (a *argument) pathOf(member string) string {
 // fold returns a string that is equal for names that a decoder could treat as the same. It covers
 // Unicode's simple case folding, which Go's encoding/json uses, and the dotted and dotless i.
 func fold(name string) string {
-	return strings.Map(func(r rune) rune { return unicode.ToLower(unicode.ToUpper(r)) }, name)
+	return strings.Map(func(r rune) rune {
+		r = unicode.ToLower(unicode.ToUpper(r))
+		for r > unicode.MaxASCII && unicode.SimpleFold(r) > r { // a few letters fold to another, but have no capital
+			r = unicode.SimpleFold(r)
+		}
+		return r
+	}, name)
 }
 
 // A decoder converts JSON to arguments.
