@@ -161,7 +161,7 @@ func (w *world) handle(ctx context.Context, session string, m message, send func
 	result := object{"capabilities": object{"tools": object{}, "logging": object{}}}
 	switch {
 	case m.ID == nil || m.Method == "":
-		if wake, ok := w.awaited.LoadAndDelete(fmt.Sprintf("%s %s%s", session, m.ID, m.Params.RequestID)); ok {
+		if wake, ok := w.awaited.LoadAndDelete(session + " " + string(m.ID) + string(m.Params.RequestID)); ok {
 			wake.(chan message) <- m
 		}
 		return

@@ -121,7 +121,7 @@ func (d *Directory) read() (content, error) {
 	}
 	h := sha256.New()
 	for _, doc := range documents {
-		fmt.Fprintf(h, "%q %q %q %s\n", doc.Kind, doc.Name, doc.Secret, doc.Spec)
+		fmt.Fprintf(h, "%q %q %q %s\n", doc.Kind, doc.Name, doc.Secret, []byte(doc.Spec))
 	}
 	if digest := h.Sum(nil); !bytes.Equal(digest, d.latest.digest) {
 		d.latest = content{digest: digest, since: time.Now()}
