@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 )
@@ -25,7 +26,12 @@ func addHelp(a *cli.App, root *cobra.Command) {
 		cmd.SetOut(&page)
 		standard(cmd, nil)
 		cmd.SetOut(out)
-		return strings.Replace(page.String(), "\nFlags:\n"+cmd.LocalFlags().FlagUsages(), flagSections(cmd), 1)
+		var global []*pflag.Flag
+		cmd.InheritedFlags().VisitAll(func(f *pflag.Flag) { global = append(global, f) })
+		return strings.NewReplacer(
+			"\nFlags:\n"+cmd.LocalFlags().FlagUsages(), flagSections(cmd),
+			"\nGlobal Flags:\n"+cmd.InheritedFlags().FlagUsages(), flagSection("Global Flags", global),
+		).Replace(page.String())
 	}
 	show := func(cmd *cobra.Command, page string) {
 		if width := cli.TerminalWidth(a.Stdout); width != 0 {

@@ -137,7 +137,11 @@ func flagSection(title string, flags []*pflag.Flag) string {
 	set := pflag.NewFlagSet(title, pflag.ContinueOnError)
 	set.SortFlags = false
 	for _, f := range flags {
-		set.AddFlag(f)
+		shown := *f
+		if f.Value.Type() == "bool" {
+			shown.Value = struct{ pflag.Value }{f.Value} // or pflag adds "[=true|false]" to the name
+		}
+		set.AddFlag(&shown)
 	}
 	return "\n" + title + ":\n" + set.FlagUsages()
 }

@@ -163,7 +163,7 @@ one unless you pass --host. A node reloads its certificate files when they chang
 	cmd.Flags().StringVar(&dir, "dir", ".", "`DIRECTORY` that contains ca.crt and ca.key")
 	cmd.Flags().StringVar(&out, "out", "", "`DIRECTORY` to write NODE.crt and NODE.key to; empty: same as --dir")
 	cmd.Flags().StringSliceVar(&hosts, "host", nil, "host `NAME` or address to include in the certificate (repeatable)")
-	cmd.Flags().TextVar(&validity, "validity", validity, "validity period of the certificate, such as 90d")
+	cmd.Flags().Var(&validity, "validity", "validity period of the certificate, such as 90d")
 	cmd.Flags().BoolVar(&replace, "replace", false, "replace the node's files if they exist")
 	_ = cmd.MarkFlagDirname("dir")
 	_ = cmd.MarkFlagDirname("out")

@@ -100,7 +100,7 @@ nothing was changed.`,
 	cmd.Flags().IntVar(&r.nodes, "nodes", 3, "number of replicas in the release: 1, 3 or 5")
 	cmd.Flags().StringVar(&r.dir, "dir", "pki", "`DIRECTORY` for the CA, the key file and the token")
 	cmd.Flags().StringSliceVar(&r.hosts, "host", nil, "host `NAME` or address that clients use, in addition to the service and localhost (repeatable)")
-	cmd.Flags().TextVar(&r.validity, "validity", r.validity, "validity period of the certificates, such as 90d")
+	cmd.Flags().Var(&r.validity, "validity", "validity period of the certificates, such as 90d")
 	_ = cmd.MarkFlagDirname("dir")
 	return cmd
 }
