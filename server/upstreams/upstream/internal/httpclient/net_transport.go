@@ -163,7 +163,7 @@ func (b *netBody) Close() error {
 	if b.afterClose != nil {
 		defer b.afterClose()
 	}
-	defer b.release()
+	b.release() // first, or net/http would read the rest, outside the limits of a Drainer
 	return b.source.Close()
 }
 
