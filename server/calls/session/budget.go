@@ -1,8 +1,6 @@
 package session
 
 import (
-	"sync/atomic"
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/mcpraft/mcpraft/server/base/capacity"
@@ -16,11 +14,14 @@ type budget struct {
 	limiter *capacity.Limiter
 	used    prometheus.Gauge
 
-	delivered atomic.Int64 // bytes that stream.retainDelivered has retained
+	small, large deliveredQueue
 }
 
 func newBudget(node *capacity.Node, limit int64, used prometheus.Gauge) budget {
-	return budget{limit: limit, limiter: node.Budget(capacity.NewLimiter(capacity.Within(capacity.ResumptionMemory, limit, limit/2)), 1), used: used}
+	return budget{
+		limit: limit, limiter: node.Budget(capacity.NewLimiter(capacity.Within(capacity.ResumptionMemory, limit, limit/2)), 1), used: used,
+		small: deliveredQueue{limit: limit / 16}, large: deliveredQueue{limit: limit / 12},
+	}
 }
 
 // add changes the size of the ring of st by n bytes, and reports whether they were available. st.mu must be held.

@@ -206,11 +206,12 @@ func (s *Sessions) removeCall(c *Call, answered bool) {
 	now := time.Now()
 	sh := s.shard(c.session)
 	sh.mu.Lock()
+	retention, delivered := c.retention(now)
 	s.callStatuses.markFinished(c.session, c.request)
 	if h := sh.hubs[c.session]; h != nil {
 		delete(h.calls, c.id)
 		h.used = now
-		switch retention := c.retention(now); {
+		switch {
 		case retention == 0:
 			c.discard()
 		case c.detached():
@@ -224,27 +225,30 @@ func (s *Sessions) removeCall(c *Call, answered bool) {
 		c.discard()
 	}
 	sh.mu.Unlock()
+	if delivered {
+		s.noteDelivered(c.stream)
+	}
 	s.metrics.calls.Dec()
 	if answered {
 		s.records.drop(c)
 	}
 }
 
-// retention returns how long the events of a finished call stay available for resumption. Short
-// calls are frequent, and their clients rarely reconnect. Their events are therefore retained
-// briefly, and with memory that long calls may need only if the client has missed the response.
-func (c *Call) retention(now time.Time) time.Duration {
+// retention returns how long the events of a finished call stay available for resumption, and whether newer
+// responses can displace them. Short calls are frequent, and their clients rarely reconnect. Their events are
+// therefore retained briefly, and with memory that long calls may need only if the client has missed the response.
+func (c *Call) retention(now time.Time) (period time.Duration, delivered bool) {
 	switch {
 	case !c.resumable():
-		return 0
+		return 0, false
 	case now.Sub(c.startedAt) >= shortCall || !c.responseOnly():
-		return retentionPeriod
+		return retentionPeriod, false
 	case c.clientLeft():
-		return shortRetentionPeriod
+		return shortRetentionPeriod, false
 	case c.events.mostlyFree() && c.shared.Load() <= maxSessionBytes/2:
-		return c.retainDelivered()
+		return shortRetentionPeriod, true
 	default:
-		return 0
+		return 0, false
 	}
 }
 

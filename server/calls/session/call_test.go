@@ -45,7 +45,7 @@ var streamStories = []clusterStory{
 	{"a foreign event id resumes nothing, and opens a stream", foreignEventID},
 	{"rings are bounded", ringsAreBounded},
 	{"short calls are retained briefly and leave room for long calls", shortCallsLeaveRoom},
-	{"a busy node retains delivered responses more briefly", deliveredResponsesStaySmall},
+	{"a busy node retains the newest delivered responses", newestResponsesAreRetained},
 	{"what is kept is forgotten after a while", ringsExpire},
 }
 
@@ -662,27 +662,24 @@ func shortCallsLeaveRoom(t *testing.T, w *world) {
 	}
 }
 
-func deliveredResponsesStaySmall(t *testing.T, w *world) {
-	const size = 256 << 10
+func newestResponsesAreRetained(t *testing.T, w *world) {
 	n := w.node("a")
 	id := n.begin(alice, mcp.V20251125)
-	text := mcp.Answer(call1, []byte(`{"x":"`+strings.Repeat("x", size)+`"}`))
-	large := mcp.Answer(call1, []byte(`{"x":"`+strings.Repeat("x", maxDeliveredBytes)+`"}`)) // must not displace the others
-	for _, response := range append([]*mcp.Message{large}, slices.Repeat([]*mcp.Message{text}, 60)...) {
-		c := n.call(id, call1, new(wire))
-		c.openNow()
-		c.Finish(response)
-	}
-	for _, step := range []struct {
-		after time.Duration
-		want  int64
-	}{{0, maxDeliveredBytes}, {busyRetentionPeriod + 2*sweepInterval, maxDeliveredBytes / 2}, {shortRetentionPeriod, 0}} {
-		time.Sleep(step.after)
-		synctest.Wait()
-		held := n.events.delivered.Load()
-		if others := n.events.bytes() - held; held > step.want || held < step.want-2*size || (others > maxDeliveredBytes) != (step.want > 0) {
-			t.Errorf("after %v, %d and %d bytes are retained, want about %d and the large response", step.after, held, others, step.want)
+	finish := func(size, calls int) (last *Call) {
+		response := mcp.Answer(call1, []byte(`{"x":"`+strings.Repeat("x", size)+`"}`))
+		for range calls {
+			last = n.call(id, call1, new(wire))
+			last.openNow()
+			last.Finish(response)
 		}
+		return last
+	}
+	oldest, small, large := finish(256<<10, 1), finish(256<<10, 40), finish(2<<20, 20)
+	if oldest.resumable() || !small.resumable() || !large.resumable() {
+		t.Errorf("retained: the oldest %t, the newest small one %t, the newest large one %t", oldest.resumable(), small.resumable(), large.resumable())
+	}
+	if held, limit := n.events.bytes(), n.events.small.limit+n.events.large.limit; held > limit || held < limit-3<<20 {
+		t.Errorf("%d bytes are retained, want about %d", held, limit)
 	}
 }
 

@@ -23,9 +23,6 @@ const (
 	maxRetained          = 64               // finished calls per session
 	retentionPeriod      = 5 * time.Minute  // retention of a finished call's events
 	shortRetentionPeriod = 30 * time.Second // retention for a short call; see Call.retention
-	busyRetentionPeriod  = 3 * time.Second  // see retainDelivered
-	maxDeliveredResult   = 1 << 20          // a larger response takes long to send, so it does not count as delivered
-	maxDeliveredBytes    = 8 << 20
 	readerLease          = 15 * time.Second
 	eventOverhead        = 128 // bytes in addition to the data
 	transientPerLoop     = 128 // events without an ID queued for a reader
@@ -74,7 +71,6 @@ type stream struct {
 	ring              []event
 	bytes             int64
 	memory            capacity.Hold // bytes in the events budget
-	delivered         int64         // bytes in budget.delivered
 	next              uint64        // offset of the next event
 	sequence          uint64        // latest sequence number
 	lost              uint64        // latest sequence number missing from the ring
@@ -278,25 +274,6 @@ func (st *stream) detach() {
 	st.transport = nil
 }
 
-// retainDelivered returns the retention of a short call whose client has probably received the response. A busy node
-// retains such responses only for a client's first attempt to reconnect, so that more of them fit.
-func (st *stream) retainDelivered() time.Duration {
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	if st.bytes > maxDeliveredResult {
-		return shortRetentionPeriod
-	}
-	held := st.events.delivered.Load() + st.bytes
-	if held > maxDeliveredBytes {
-		return 0
-	}
-	st.delivered = st.bytes
-	if st.events.delivered.Add(st.delivered); held > maxDeliveredBytes/2 {
-		return busyRetentionPeriod
-	}
-	return shortRetentionPeriod
-}
-
 // discard frees the ring.
 func (st *stream) discard() {
 	st.mu.Lock()
@@ -305,8 +282,7 @@ func (st *stream) discard() {
 	for i := range st.ring {
 		st.release(&st.ring[i])
 	}
-	st.events.delivered.Add(-st.delivered)
-	st.ring, st.delivered = nil, 0
+	st.ring = nil
 	st.signal()
 }
 
