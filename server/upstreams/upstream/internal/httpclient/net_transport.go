@@ -163,7 +163,10 @@ func (b *netBody) Close() error {
 	if b.afterClose != nil {
 		defer b.afterClose()
 	}
-	b.release() // first, or net/http would read the rest, outside the limits of a Drainer
+	// net/http reads the rest of a closed body, outside the limits of a Drainer. To prevent that, cancel the
+	// exchange, and read until the cancellation has taken effect.
+	b.release()
+	_, _ = io.Copy(io.Discard, b.source)
 	return b.source.Close()
 }
 
