@@ -106,8 +106,8 @@ func TestRolesAndGuardrailsDecodeTheArgumentsOnce(t *testing.T) {
 	n := startGuardedNode(t, false, 0)
 	c := n.open(overWebSocket, n.holderOf("*", "size(args.rows) > 0"), nil)
 	arguments := `{"rows":[` + strings.Repeat(`{"id":1},`, 5000) + `{"id":1}]}`
-	once := func() float64 { return testing.AllocsPerRun(1, func() { c.call("send", arguments) }) }
-	cost := func() float64 { return min(once(), once(), once()) } // the count includes the node's background work
+	n.must(n.admin.PutAuditSettings(t.Context(), new(adminapi.PutAuditSettingsRequest))) // or the log reads the arguments meanwhile
+	cost := func() float64 { return testing.AllocsPerRun(1, func() { c.call("send", arguments) }) }
 	alone := cost()
 	for i := range 3 {
 		n.guardrail(fmt.Sprint("g", i), `{"on":["crm__send"],"when":"args.rows[0].id > 1","action":"block"}`)
@@ -115,5 +115,5 @@ func TestRolesAndGuardrailsDecodeTheArgumentsOnce(t *testing.T) {
 	if guarded := cost(); guarded > 1.3*alone {
 		t.Errorf("three guardrails raise the allocations of a call from %v to %v", alone, guarded)
 	}
-	n.expectCalls(mcp.ToolsCall, 12)
+	n.expectCalls(mcp.ToolsCall, 4)
 }
