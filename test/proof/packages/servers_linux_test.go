@@ -80,12 +80,16 @@ func TestPublishedServersRunFromTheirREADMEs(t *testing.T) {
 	fill := strings.NewReplacer("SHARED", shared, "SITE", site.URL, "DATABASE", database.String(), "CHROMIUM", chromium).Replace
 
 	// The site takes the place of "*", so that the servers reach nothing outside this machine.
-	c := startCluster(t, "npm:@modelcontextprotocol/*,npm:@playwright/mcp,npm:@upstash/context7-mcp,pypi:mcp-server-*,pypi:mcp-atlassian",
-		fmt.Sprintf("{allow_partial: true, network: [%q], ports: [%q], write: [%s], read: [%s, /sys/bus/pci, /sys/devices]}",
-			site.Listener.Addr(), database.Port(), shared, runtimes(t)), "")
+	sandbox := fmt.Sprintf("allow_partial: true, network: [%q], write: [%s], read: [%s, /sys/bus/pci, /sys/devices]", site.Listener.Addr(), shared, runtimes(t))
+	c := startCluster(t, "npm:@modelcontextprotocol/*,npm:@upstash/context7-mcp,pypi:mcp-server-*,pypi:mcp-atlassian",
+		fmt.Sprintf("{%s, ports: [%q]}", sandbox, database.Port()), "")
 	for _, s := range servers {
 		t.Run(s.alias, func(t *testing.T) {
-			c, began := c.in(t), time.Now()
+			c := c.in(t)
+			if s.alias == "browser" { // Chromium listens on a Unix socket, which a sandbox with ports denies
+				c = startCluster(t, "npm:@playwright/mcp", "{"+sandbox+"}", "")
+			}
+			began := time.Now()
 			c.Lacks(c.Run(0, "upstreams add "+s.alias+" --wait 2m "+fill(s.line)), secret)
 			took := time.Since(began)
 			u := c.awaitInstalled(s.alias)
