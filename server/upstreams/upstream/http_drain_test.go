@@ -96,6 +96,23 @@ func TestAStreamThatGoesOnIsNotReadWithoutLimit(t *testing.T) {
 	})
 }
 
+func TestAnUpgradedConnectionIsClosedAtOnce(t *testing.T) {
+	forEachClient(t, func(t *testing.T, size int) {
+		rawServerInBubble(t, func(call int, id string) (string, func(net.Conn)) {
+			if call == 1 {
+				return jsonAnswer("", id, "{}"), nil
+			}
+			return "HTTP/1.1 101 Switching Protocols\r\nUpgrade: x\r\nConnection: Upgrade\r\n\r\n", nil
+		}, func(t *testing.T, s *rawServer) {
+			began := time.Now()
+			m := mcp.Request("1", mcp.ToolsCall, fmt.Appendf(nil, `{"name":%q}`, strings.Repeat("x", size)))
+			if _, err := s.ups.Call(t.Context(), "up", plainUser("a"), m, nil); err == nil || time.Since(began) > 0 {
+				t.Errorf("got %v after %v, want an error at once", err, time.Since(began))
+			}
+		})
+	})
+}
+
 func TestDrainsGiveWayToCallsInASmallPool(t *testing.T) {
 	forEachClient(t, func(t *testing.T, size int) {
 		rawServerInBubble(t, func(_ int, id string) (string, func(net.Conn)) { return openStream(id), nil }, func(t *testing.T, s *rawServer) {

@@ -105,6 +105,10 @@ func (c *netTransport) roundTrip(ctx context.Context, r *Request) (Response, err
 		send = roundTripOnce
 	}
 	res, err := send(c.transport.Load(), req)
+	if err == nil && res.StatusCode == http.StatusSwitchingProtocols { // no context ends a read of that body
+		_ = res.Body.Close()
+		err = ErrUpgrade
+	}
 	if err != nil {
 		if body.release(); stopped != nil {
 			err = &StoppedError{stopped}
