@@ -11,6 +11,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"net"
 	"net/http"
 	"net/netip"
@@ -129,7 +130,7 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	if via == nil {
-		return t.direct.RoundTrip(r)
+		return send(t.direct, r)
 	}
 	if t.lookup != nil {
 		ctx, cancel := context.WithTimeout(r.Context(), lookupTimeout)
@@ -141,7 +142,17 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 			}
 		}
 	}
-	return t.proxied.RoundTrip(r)
+	return send(t.proxied, r)
+}
+
+// send rejects a response with status 101. Its body is the raw connection, so no timeout would end a read.
+func send(t *http.Transport, r *http.Request) (*http.Response, error) {
+	res, err := t.RoundTrip(r)
+	if err == nil && res.StatusCode == http.StatusSwitchingProtocols {
+		_ = res.Body.Close()
+		return nil, errors.New("the server switched protocols, which the request did not ask for")
+	}
+	return res, err
 }
 
 // CloseIdleConnections closes idle direct and proxied connections. It is called by http.Client.

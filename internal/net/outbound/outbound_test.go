@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -80,5 +81,20 @@ func TestAPublicTransportSendsNoPrivateNameToAProxy(t *testing.T) {
 		if _, refused := errors.AsType[*RefusedAddressError](err); refused != want {
 			t.Errorf("%s: %v", host, err)
 		}
+	}
+}
+
+func TestAnUnrequestedUpgradeIsAnError(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Connection", "Upgrade")
+		w.Header().Set("Upgrade", "x")
+		w.WriteHeader(http.StatusSwitchingProtocols)
+	}))
+	defer s.Close()
+	transport := NewTransport(&Guard{}).WithDial(new(net.Dialer).DialContext)
+	res, err := (&http.Client{Transport: transport}).Get(s.URL)
+	if err == nil {
+		res.Body.Close()
+		t.Error("got a response whose body no timeout ends")
 	}
 }
