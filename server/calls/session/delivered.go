@@ -33,7 +33,7 @@ func (q *deliveredQueue) push(r deliveredResponse) {
 	q.responses = append(q.responses, r)
 }
 
-// popExcess removes the oldest response if the queue is over its limit. It never removes the newest.
+// popExcess removes the oldest response if the queue exceeds its limit. It never removes the newest.
 func (q *deliveredQueue) popExcess() (r deliveredResponse, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -46,7 +46,7 @@ func (q *deliveredQueue) popExcess() (r deliveredResponse, ok bool) {
 }
 
 // noteDelivered counts the retained response of st as delivered, and drops the responses that it displaces.
-// No shard may be locked.
+// The caller must not hold the lock of a shard.
 func (s *Sessions) noteDelivered(st *stream) {
 	st.mu.Lock()
 	newest := deliveredResponse{st.session, st.id, st.bytes}
