@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 )
 
 // Reserved names the headers and query parameters that the gateway adds to an upstream's requests,
@@ -59,8 +61,7 @@ func foldHeader(name string) string { return headerSeparators.Replace(strings.To
 
 // foldKey returns a key of a query or form as a lowercase, dotted path.
 func foldKey(key string) string {
-	lower := strings.ToLower(strings.ToUpper(key)) // also folds letters such as the long s
-	return keyNesting.Replace(strings.TrimLeft(strings.TrimSpace(lower), "["))
+	return keyNesting.Replace(strings.TrimLeft(strings.TrimSpace(strictjson.FoldName(key)), "["))
 }
 
 // overlaps reports whether a server could take two keys for the same parameter, or one for a part

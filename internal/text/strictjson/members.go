@@ -1,6 +1,10 @@
 package strictjson
 
-import "iter"
+import (
+	"iter"
+	"strings"
+	"unicode"
+)
 
 // A Member is a name and value of an object. Both alias the object's text.
 type Member struct {
@@ -48,6 +52,18 @@ func Elements(array []byte) iter.Seq[[]byte] {
 			at = skipSpace(array, skipSpace(array, to)+1)
 		}
 	}
+}
+
+// FoldName returns a string that is equal for names that a decoder could treat as the same. It
+// covers Unicode's simple case folding, which Go's encoding/json uses, and the dotted and dotless i.
+func FoldName(name string) string {
+	return strings.Map(func(r rune) rune {
+		r = unicode.ToLower(unicode.ToUpper(r))
+		for r > unicode.MaxASCII && unicode.SimpleFold(r) > r { // a few letters fold to another, but have no capital
+			r = unicode.SimpleFold(r)
+		}
+		return r
+	}, name)
 }
 
 // skipSpace returns the index of the first byte at or after i that is not white space.

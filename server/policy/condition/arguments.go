@@ -74,18 +74,6 @@ func (a *argument) pathOf(member string) string {
 	return a.path() + "." + member
 }
 
-// fold returns a string that is equal for names that a decoder could treat as the same. It covers
-// Unicode's simple case folding, which Go's encoding/json uses, and the dotted and dotless i.
-func fold(name string) string {
-	return strings.Map(func(r rune) rune {
-		r = unicode.ToLower(unicode.ToUpper(r))
-		for r > unicode.MaxASCII && unicode.SimpleFold(r) > r { // a few letters fold to another, but have no capital
-			r = unicode.SimpleFold(r)
-		}
-		return r
-	}, name)
-}
-
 // A decoder converts JSON to arguments.
 type decoder struct {
 	*budget
@@ -132,7 +120,7 @@ func (a *argument) add(member *argument) (other *argument) {
 	if a.folded == nil {
 		a.folded = make(map[string]*argument)
 	}
-	key := fold(member.name)
+	key := strictjson.FoldName(member.name)
 	other, a.folded[key], a.members = a.folded[key], member, append(a.members, member)
 	return other
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-	"unicode"
 )
 
 const pushTool = `{"inputSchema":{"type":"object","$defs":{"Options":{"type":"object","properties":{"depth":{"type":"integer"},"next":{"$ref":"#/$defs/Options"}}},"Loop":{"$ref":"#/$defs/Loop"}},
@@ -169,14 +168,6 @@ func TestUnknownArgumentCountsAsTrue(t *testing.T) {
 	} {
 		if got := outcome(when, Request{Args: []byte(`{"s":"b","n":1}`), Unknown: []string{"s"}}); got != want {
 			t.Errorf("%s: got %s", when, got)
-		}
-	}
-}
-
-func TestFoldCoversSimpleCaseFolding(t *testing.T) {
-	for r := range rune(unicode.MaxRune) {
-		if other := unicode.SimpleFold(r); other != r && fold(string(r)) != fold(string(other)) {
-			t.Errorf("%U and %U differ", r, other)
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 )
 
 // Limits on conditions.
@@ -113,7 +114,7 @@ func compile(text string) (*program, error) {
 	p.recordInputs(ast.NavigateAST(a))
 	p.args = slices.Compact(slices.Sorted(slices.Values(p.args)))
 	for _, name := range p.args {
-		p.foldedArgs = append(p.foldedArgs, fold(name))
+		p.foldedArgs = append(p.foldedArgs, strictjson.FoldName(name))
 	}
 	err := p.extractCallerExprs(a, ast.NavigateAST(a))
 	if err == nil {

@@ -53,7 +53,7 @@ func (d *Decoded) of(r *Request) *decodedArguments {
 		a.schema = newSchema(input, input)
 		for m := range strictjson.Members(text) {
 			name, _ := strictjson.Text(m.Name)
-			a.members = append(a.members, decodedMember{name: name, folded: fold(name), text: m.Value})
+			a.members = append(a.members, decodedMember{name: name, folded: strictjson.FoldName(name), text: m.Value})
 		}
 	}
 	if d != nil {
@@ -70,7 +70,7 @@ func (p *program) read(r *Request, b *budget) (*argument, error) {
 	}
 	args, d := new(argument), decoder{budget: b}
 	for _, name := range r.Unknown {
-		if args.folded[fold(name)] == nil {
+		if args.folded[strictjson.FoldName(name)] == nil {
 			args.add(&argument{Val: unknown, parent: args, name: name, index: -1})
 		}
 	}

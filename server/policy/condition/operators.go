@@ -9,6 +9,8 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
+
+	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 )
 
 // An operator replaces or precedes an operation of CEL. Where CEL would return false for a value of
@@ -71,7 +73,7 @@ func find(x, key ref.Val) ref.Val {
 	if !ok {
 		return nil
 	}
-	switch m := a.folded[fold(string(name))]; {
+	switch m := a.folded[strictjson.FoldName(string(name))]; {
 	case m == nil:
 		return nil
 	case m.name != string(name):
@@ -184,7 +186,7 @@ func equalStrings(b *budget, x, y ref.Val) ref.Val {
 		return escaped(y)
 	}
 	for _, v := range [...]ref.Val{x, y} {
-		if a, ok := v.(*argument); ok && a.isName && fold(s) == fold(t) {
+		if a, ok := v.(*argument); ok && a.isName && strictjson.FoldName(s) == strictjson.FoldName(t) {
 			return types.WrapErr(wrongCase(a, "a name in the condition"))
 		}
 	}
@@ -325,7 +327,7 @@ func search(escapes escapeCheck, found func(b *budget, s, part string, ignoreCas
 func searchText(found func(s, part string) bool, escapes escapeCheck) operator {
 	return search(escapes, func(_ *budget, s, part string, ignoreCase bool) bool {
 		if ignoreCase {
-			s, part = fold(s), fold(part)
+			s, part = strictjson.FoldName(s), strictjson.FoldName(part)
 		}
 		return found(s, part)
 	})
@@ -339,7 +341,7 @@ func searchPattern(pattern string) (operator, error) {
 	anyCase, err := regexp.Compile("(?i)" + pattern)
 	return search(escapesPattern(pattern), func(b *budget, s, _ string, ignoreCase bool) bool {
 		if ignoreCase {
-			return b.match(anyCase, fold(s))
+			return b.match(anyCase, strictjson.FoldName(s))
 		}
 		return b.match(exact, s)
 	}), err

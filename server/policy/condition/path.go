@@ -10,6 +10,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/text/strictjson"
 )
 
 // An escapeCheck reports whether a server that resolves the ".." segments of the string x could reach
@@ -58,7 +59,7 @@ func escapesPart(b *budget, x ref.Val, part string) bool {
 // hasLastSegment reports whether x has the last segment of part. If not, x cannot resolve to a path with part.
 func hasLastSegment(x ref.Val, part string) bool {
 	part = strings.TrimRight(record.Plain(part), "/")
-	return strings.Contains(fold(record.Plain(stringOf(x))), fold(part[strings.LastIndex(part, "/")+1:]))
+	return strings.Contains(strictjson.FoldName(record.Plain(stringOf(x))), strictjson.FoldName(part[strings.LastIndex(part, "/")+1:]))
 }
 
 var (
