@@ -99,7 +99,12 @@ func TestTheDockerfileRunsWhatTheImageRuns(t *testing.T) {
 	}
 	c := described.Config
 	list := func(words []string) string { return `["` + strings.Join(words, `", "`) + `"]` }
-	for _, stage := range strings.Split(must(t, clone, "cat Dockerfile"), "\nFROM ")[2:] {
+	stages := strings.Split(must(t, clone, "cat Dockerfile"), "\nFROM ")
+	images := slices.DeleteFunc(stages, func(stage string) bool { return !strings.Contains(stage, "COPY --from=build /out/ /") })
+	if len(images) != 2 {
+		t.Fatalf("%d stages copy the binary, want the plain image and the runtimes image", len(images))
+	}
+	for _, stage := range images {
 		wantWords(t, stage, "USER "+c.User, "ENV "+strings.Join(c.Env[1:], " "), "ENTRYPOINT "+list(c.Entrypoint), "CMD "+list(c.Cmd))
 	}
 }
