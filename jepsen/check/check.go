@@ -141,7 +141,7 @@ func brief(o *history.Operation) string {
 // errors: an answer that no well-behaved node gives.
 func (c *checker) errors() {
 	for i := range c.ops {
-		if o := &c.ops[i]; o.End == history.Wrong {
+		if o := &c.ops[i]; o.End == history.Wrong && !c.expiredBeforeCommit(o) {
 			c.find("errors", "%s", brief(o))
 		}
 	}

@@ -39,6 +39,13 @@ func (c *checker) expiry() {
 	}
 }
 
+// expiredBeforeCommit reports whether o was rejected for a token whose life can have ended before its creation
+// committed. The node's clock sets the end, and the log time at the commit checks it.
+func (c *checker) expiredBeforeCommit(o *history.Operation) bool {
+	return o.Do == history.IssueExpiring && o.Error == fault.Invalid.String() &&
+		(o.Ended >= o.Call+o.Limit*int64(time.Millisecond)-clockTolerance || c.majorityShifted(o))
+}
+
 // majorityShifted reports whether most clocks were wrong during o. Their time is then the cluster's time.
 func (c *checker) majorityShifted(o *history.Operation) bool {
 	shifted := make(map[string]bool)

@@ -33,3 +33,24 @@ func TestOnlyAMajorityOfClocksChangesWhenATokenExpires(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyATokenThatCanHaveExpiredIsInvalidAtItsCreation(t *testing.T) {
+	for name, test := range map[string]struct {
+		life    time.Duration
+		error   string
+		shifted []string
+		found   bool
+	}{
+		"a short life":              {time.Second, "invalid", nil, false},
+		"another error":             {time.Second, "internal", nil, true},
+		"a long life":               {time.Hour, "invalid", []string{"n1"}, true},
+		"a majority shows the time": {time.Hour, "invalid", []string{"n1", "n2"}, false},
+	} {
+		issue := history.Operation{Do: history.IssueExpiring, Key: "k", Limit: test.life.Milliseconds(), Call: int64(time.Minute)}
+		shift := history.Fault{Name: "clock-jump", Began: int64(50 * time.Second), Ended: int64(70 * time.Second), Shifted: test.shifted}
+		findings := All(&history.Run{Nodes: []string{"n1", "n2", "n3"}}, ops(ended(issue, history.Wrong, test.error)), []history.Fault{shift})
+		if cites(findings, "errors") != test.found {
+			t.Errorf("%s: %v", name, findings)
+		}
+	}
+}
