@@ -118,7 +118,7 @@ const readinessInterval = time.Second
 func (s *Server) watchReadiness(ctx context.Context) error {
 	tick := aligned.NewTicker(readinessInterval)
 	defer tick.Stop()
-	ready, told, awaited := false, "", ""
+	ready, told, awaited, unblocked := false, "", "", time.Now()
 	for wait.For(ctx, tick.C) == nil {
 		s.nodeStats.Take(time.Now()) // reuse this tick, so that idle nodes wake as rarely as possible
 		err := s.ready()
@@ -128,7 +128,9 @@ func (s *Server) watchReadiness(ctx context.Context) error {
 				s.c.Condition(now)
 			}
 		}
-		if why := s.operatorErr(); why != nil && why.Error() != awaited {
+		if why := s.operatorErr(); why == nil {
+			unblocked = time.Now()
+		} else if why.Error() != awaited && time.Since(unblocked) > maxClusterWait { // a new cluster's members need a moment to join
 			awaited = why.Error()
 			s.log.Warn("waiting for an operator", "reason", awaited)
 		}

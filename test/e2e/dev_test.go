@@ -44,6 +44,9 @@ func TestDevRunsNodesThatCanBeKilled(t *testing.T) {
 	if strings.Contains(dev.Output.String(), r.Token) {
 		t.Error("the token was printed to what is no terminal")
 	}
+	if strings.Contains(dev.Output.String(), "waiting for an operator") {
+		t.Errorf("a cluster that formed without help asked for an operator:\n%s", dev.Output.String())
+	}
 
 	for _, args := range [][]string{{"registry", "register", "tool", "search", "--location", "http://10.0.0.5/mcp"}, {"status", "--exit-code"}, {"sessions", "ls"}, {"token", "show"}} {
 		if out, talk, code := clustertest.RunCLI(t, home, args...); code != 0 {
