@@ -66,7 +66,7 @@ func (s *Server) secure(r *http.Request) bool {
 }
 
 // bounded wraps l with a connection limit and the firewall.
-func (s *dataPlane) bounded(l net.Listener, limiter *capacity.Limiter) net.Listener {
+func (s *dataPlane) bounded(l net.Listener, limiter *capacity.Limiter) *port.BoundedListener {
 	b := port.NewBoundedListener(l, limiter, s.firewall.Admits, s.log)
 	s.firewall.Watch(b.Recheck)
 	return b

@@ -62,6 +62,7 @@ func (c *cluster) all(script string, args ...string) {
 }
 
 // watch has the clients of mcpraft demo call, and looks who is away, until the function that it gives is called.
+// The clients ignore /readyz. On a busy machine, a node of 0.7 can therefore reset their connections as it stops.
 func (c *cluster) watch() (end func()) {
 	var urls []string
 	for _, m := range c.nodes {

@@ -19,6 +19,9 @@ import (
 // acceptPause follows an Accept error, such as too many open files.
 const acceptPause = 50 * time.Millisecond
 
+// queueGrace is the time that a stopping port leaves for the requests of the last connections to arrive.
+const queueGrace = 250 * time.Millisecond
+
 // A Server serves a port. It is an *http.Server or behaves like one.
 type Server interface {
 	Serve(l net.Listener) error
@@ -31,24 +34,29 @@ type Server interface {
 type Port struct {
 	Name      string
 	Listener  net.Listener
+	socket    net.Listener  // Listener without TLS and limits
 	newServer func() Server // called on each start
 	log       *slog.Logger
 	conns     chan net.Conn // accepted but not yet taken by the HTTP server
+
+	stopping sync.Once
+	closeAt  time.Time // when Drain can close the listener; set by stopping
 
 	mu     sync.Mutex // guards server
 	server Server     // the most recently started server; nil before the first start
 }
 
-// New returns a port for l. If t is not nil, the port uses TLS and offers the given application
+// New returns a port for b. If t is not nil, the port uses TLS and offers the given application
 // protocols.
-func New(name string, l net.Listener, t *tls.Config, protocols []string, newServer func() Server, log *slog.Logger) *Port {
+func New(name string, b *BoundedListener, t *tls.Config, protocols []string, newServer func() Server, log *slog.Logger) *Port {
+	var l net.Listener = b
 	if t != nil {
 		t = t.Clone()
 		t.NextProtos = protocols
 		t.DynamicRecordSizingDisabled = true // clients need whole messages, and each record costs a write
 		l = tls.NewListener(coalesce.Listener{Listener: l}, t)
 	}
-	return &Port{Name: name, Listener: l, newServer: newServer, log: log, conns: make(chan net.Conn)}
+	return &Port{Name: name, Listener: l, socket: b.Listener, newServer: newServer, log: log, conns: make(chan net.Conn)}
 }
 
 // Accept passes connections to the running server until ctx is done or the port is drained. The
@@ -94,12 +102,24 @@ func (p *Port) Serve(ctx context.Context) error {
 	return err
 }
 
-// StopAccepting stops accepting connections.
-func (p *Port) StopAccepting() { p.Listener.Close() }
+// StopAccepting refuses new connections, so that their clients can safely try another node. If possible,
+// the listener stays open until Drain. Closing it resets the connections in the kernel's accept queue,
+// whose clients have sent a request and cannot know that it did not run.
+func (p *Port) StopAccepting() {
+	p.stopping.Do(func() {
+		if refuseNew(p.socket) {
+			p.closeAt = time.Now().Add(queueGrace)
+		} else {
+			p.Listener.Close()
+		}
+	})
+}
 
-// Drain stops accepting connections and waits for running requests until ctx is done.
+// Drain calls StopAccepting, closes the listener, and waits for running requests until ctx is done.
 func (p *Port) Drain(ctx context.Context) {
 	p.StopAccepting()
+	_ = wait.Sleep(ctx, time.Until(p.closeAt))
+	p.Listener.Close()
 	p.mu.Lock()
 	server := p.server
 	p.mu.Unlock()
