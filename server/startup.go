@@ -25,13 +25,14 @@ const (
 // loads its rules, because a load balancer does not repeat a rejected call at another node. If the wait is
 // too long, the port opens early, and startingErr rejects everything except the probes.
 func (s *dataPlane) serveMCP(ctx context.Context, p *port.Port) error {
+	retry := wait.Backoff{Min: policyRetry, Max: readinessInterval} // the first clock comparison is quick; a KMS can be down
 	for s.holdsClients() {
 		step, cancel := context.WithTimeout(ctx, readinessInterval)
 		if s.awaitRules(step) == nil {
 			cancel()
 			break
 		}
-		<-step.Done()
+		_ = wait.Sleep(step, retry.Next())
 		if cancel(); ctx.Err() != nil {
 			return nil
 		}
