@@ -33,6 +33,7 @@ func (s servedNode) upgradeAllAtOnce(held uint32) {
 			r, _ := client.Send(s.T.Context(), n.MCP, "tools/list", nil)
 			return r.HTTP == http.StatusServiceUnavailable && strings.Contains(r.String(), "mcpraft cluster version raise")
 		})
+		n.Says("waiting for an operator")
 	}
 	s.Says(fault.Unavailable.Exit(), "registry register tool new --location here", "mcpraft cluster version raise")
 	s.Says(0, "upstreams ls", "crm")
