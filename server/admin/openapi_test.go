@@ -7,9 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/goccy/go-yaml"
-	"github.com/goccy/go-yaml/lexer"
-	"github.com/goccy/go-yaml/token"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -72,12 +70,21 @@ func TestDescriptionMeansTheSameInYAML11(t *testing.T) {
 		`|[-+]?(?:0[\d_]+|0b[01_]+|0o[0-7]+|[\d.]+[eE][-+]?\d+|\d[\d.]*_[\d._]*|\d+(?::[0-5]?\d)+(?:\.\d*)?)` + // numbers
 		`|\d{4}-\d\d?-\d\d?(?:[Tt ]+\d\d?:\d\d:\d\d.*)?)$`) // timestamps
 	_, text := openAPI(t)
-	for _, scalar := range lexer.Tokenize(text) {
-		quoted := scalar.Type == token.DoubleQuoteType || scalar.Type == token.SingleQuoteType
-		if !quoted && ambiguous.MatchString(scalar.Value) {
-			t.Errorf("line %d: quote %s", scalar.Position.Line, scalar.Value)
+	var root yaml.Node
+	if err := yaml.Unmarshal([]byte(text), &root); err != nil {
+		t.Fatal(err)
+	}
+	var check func(node *yaml.Node)
+	check = func(node *yaml.Node) {
+		plain := node.Kind == yaml.ScalarNode && node.Style == 0
+		if plain && ambiguous.MatchString(node.Value) {
+			t.Errorf("line %d: quote %s", node.Line, node.Value)
+		}
+		for _, child := range node.Content {
+			check(child)
 		}
 	}
+	check(&root)
 }
 
 func TestEveryErrorCodeIsDescribed(t *testing.T) {

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/goccy/go-yaml"
 	"github.com/google/jsonschema-go/jsonschema"
 	apiv0 "github.com/modelcontextprotocol/registry/pkg/api/v0"
 	"github.com/modelcontextprotocol/registry/pkg/model"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 	"github.com/mcpraft/mcpraft/test/internal/logintest"
@@ -38,12 +38,12 @@ func newRegistryReader(t *testing.T) *registryReader {
 		return text
 	}
 	var api struct {
-		Components struct{ Schemas json.RawMessage }
+		Components struct{ Schemas map[string]any }
 	}
-	text, err := yaml.YAMLToJSON(read("docs/reference/api/openapi.yaml"))
+	r.check(yaml.Unmarshal(read("docs/reference/api/openapi.yaml"), &api))
+	schemas, err := json.Marshal(api.Components.Schemas)
 	r.check(err)
-	r.check(json.Unmarshal(text, &api))
-	definitions := strings.ReplaceAll(string(api.Components.Schemas), "#/components/schemas/", "#/$defs/")
+	definitions := strings.ReplaceAll(string(schemas), "#/components/schemas/", "#/$defs/")
 	r.list = r.resolve(`{"$ref":"#/$defs/ServerList","$defs":` + definitions + "}")
 	r.entry = r.resolve(`{"$ref":"#/$defs/ServerResponse","$defs":` + definitions + "}")
 	r.server = r.resolve(string(read("internal/validators/schemas/" + model.CurrentSchemaVersion + ".json")))
