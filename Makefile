@@ -10,9 +10,9 @@ LDFLAGS := -s -w
 # The linker discards debug information, so the compiler does not need to generate it.
 COMPILE := -trimpath -gcflags=all=-dwarf=false
 
-# The commit of the previous release, 0.7. The checks of compatibility build only this release.
+# The commit of the previous release, 0.8. The checks of compatibility build only this release.
 # docs/releases/README.md lists all releases.
-RELEASE := 7a8f7885
+RELEASE := e9e9f9f0
 
 # make check starts with the cheap stages, and stops if one fails. It then runs two lanes in parallel.
 # Tests have deadlines, so they run one stage at a time. Static checks have none, so they run at the
