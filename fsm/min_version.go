@@ -10,10 +10,10 @@ import (
 // MinVersion is the lowest cluster version at which this binary serves, which is the version of the
 // previous release. Below it, a node only replicates and reads the state, so that it writes nothing
 // that members of earlier releases cannot apply.
-const MinVersion = 7
+const MinVersion = 8
 
 // minRelease is the release that introduced MinVersion.
-const minRelease = "0.7"
+const minRelease = "0.8"
 
 // AllowedBelowMinVersion reports whether c can be proposed below MinVersion. Those are the commands
 // with which an administrator lets the version rise.

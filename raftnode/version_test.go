@@ -203,7 +203,7 @@ func TestBelowTheMinimumVersionANodeOnlyReplicates(t *testing.T) {
 			}
 		}
 		upgrade("n1")
-		blocked("n2 and n3 last ran a release before 0.7", "cluster version raise")
+		blocked("n2 and n3 last ran a release before 0.8", "cluster version raise")
 
 		if err := c.leader().node.TransferLeadership(t.Context(), "n1"); err != nil {
 			t.Fatal(err)

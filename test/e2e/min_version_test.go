@@ -49,7 +49,8 @@ func (s servedNode) upgradeAllAtOnce(held uint32) {
 	}
 }
 
-// growToThree starts the stored node with program, and lets two more nodes join it.
+// growToThree starts the stored node with program, and lets two more nodes join it. The nodes do not become
+// ready if the version is held below the minimum of program.
 func (s servedNode) growToThree(program string) {
 	ca, err := peer.MakeCA(s.Name)
 	if err != nil {
@@ -73,7 +74,6 @@ func (s servedNode) growToThree(program string) {
 		s.WriteFile(strings.TrimPrefix(n.ConfigFile(), s.Dir), config)
 		n.Program = program
 		s.Start(i)
-		s.Ready(i)
 		s.Member(n.ID, "a voter", func(m adminapi.Member) bool { return m.Voter })
 	}
 }

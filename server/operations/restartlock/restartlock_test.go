@@ -346,7 +346,7 @@ func TestLoadBalancersGetNoticeUntilTheRestart(t *testing.T) {
 	}{
 		{"restart", true, nil, "drain command"},
 		{"no restart", false, nil, "drain command cancel"},
-		{"older node", true, fault.New(fault.NotFound, "there is no route"), "drain command"},
+		{"narrow role", true, fault.New(fault.Forbidden, "permission denied"), "drain command"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, 3)
@@ -372,7 +372,7 @@ func TestLoadBalancersGetNoticeUntilTheRestart(t *testing.T) {
 
 func TestNoNodeRestartsBelowTheMinimumVersion(t *testing.T) {
 	for want, prepare := range map[string]func(*cluster){
-		"n1, n2 and n3 last ran a release before 0.7": func(*cluster) {},
+		"n1, n2 and n3 last ran a release before 0.8": func(*cluster) {},
 		"mcpraft cluster version raise": func(c *cluster) {
 			c.entries[record.VersionHoldKey] = adminapi.Entry{Key: record.VersionHoldKey}
 		},
