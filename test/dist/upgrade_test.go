@@ -15,7 +15,6 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/demo"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/trial"
 	"github.com/mcpraft/mcpraft/fsm"
-	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 )
 
 // A cluster is three machines, with the files that docs/operations/cluster.md tells of. The admin ports have TLS; those for
@@ -64,29 +63,13 @@ func (c *cluster) all(script string, args ...string) {
 
 // watch has the clients of mcpraft demo call, and looks who is away, until the function that it gives is called.
 // The clients connect directly to the nodes, and ignore /readyz.
-func (c *cluster) watch() (end func() trial.Report) {
+func (c *cluster) watch() (end func()) {
 	var urls []string
 	for _, m := range c.nodes {
 		urls = append(urls, "http://"+m.addr+":7440/mcp")
 	}
-	return streamCalls(c.t, trial.Config{URLs: urls, Token: c.token, Prefix: "trial__", Upstream: c.upstream}, c.neverTwoAway)
-}
-
-// watchPrevious is like watch while nodes of the previous release stop. A node of 0.7 then resets the
-// connections in its accept queue, as the upgrade notes state. The report omits up to one such call for each
-// client. TestProductionSurvivesItsSecondMonth upgrades behind a load balancer, and allows none.
-func (c *cluster) watchPrevious() (end func() trial.Report) {
-	stop := c.watch()
-	return func() trial.Report {
-		report := stop()
-		resets := report.Reasons["outcome unknown: the connection to the node was lost before the response arrived"]
-		if clustertest.PreviousRelease(c.t) == "7a8f7885" && resets <= report.Clients {
-			once := report.Kinds[trial.Once] // the clients retry the other kinds
-			once.Failed -= resets
-			report.Kinds[trial.Once] = once
-		}
-		return report
-	}
+	stop := streamCalls(c.t, trial.Config{URLs: urls, Token: c.token, Prefix: "trial__", Upstream: c.upstream}, c.neverTwoAway)
+	return func() { wantNoFailure(c.t, stop()) }
 }
 
 // streamCalls runs clients, and each observer, until the returned function is called. Calls succeed
@@ -186,12 +169,12 @@ func (c *cluster) oneIsNotBack() (others []*machine) {
 func TestThreeNodesUpgradedAtTheSameMoment(t *testing.T) {
 	deb := released(t, "*.deb")
 	c := formCluster(t, previousPackage(t))
-	end := c.watchPrevious()
+	end := c.watch()
 	begun := time.Now()
 	c.all(aptInstall, deb)
 	c.upgraded()
 	t.Logf("upgraded after %v", time.Since(begun).Round(time.Second))
-	wantNoFailure(t, end())
+	end()
 
 	t.Log("to a version that the cluster is past")
 	m := c.nodes[0]
@@ -223,14 +206,14 @@ func TestThreeNodesUpgradedAtTheSameMoment(t *testing.T) {
 func TestAReleaseThatDoesNotStartTakesOneNode(t *testing.T) {
 	brokenPackage(t)
 	c := formCluster(t, previousPackage(t))
-	for _, watch := range []func() func() trial.Report{c.watchPrevious, c.watch} {
-		end := watch()
+	end := c.watch()
+	for range 2 {
 		others := c.oneIsNotBack()
 		if said := others[0].must("mcpraft status"); !strings.Contains(said, ": turn: ") {
 			t.Errorf("the status lacks the alarm:\n%s", said)
 		}
 		c.all(aptInstall, released(t, "*.deb"))
 		c.upgraded()
-		wantNoFailure(t, end())
 	}
+	end()
 }
