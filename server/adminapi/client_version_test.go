@@ -11,7 +11,7 @@ import (
 )
 
 // releasedVersion is the clientVersion of the latest release.
-const releasedVersion = 7
+const releasedVersion = 8
 
 // A field without a since tag is silently lost when a client that predates it updates the object. So is a new
 // field that is tagged with the version of a released client.

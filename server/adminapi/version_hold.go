@@ -16,21 +16,10 @@ type VersionHold struct {
 }
 
 // nextVersion is the highest cluster version, and waitingChanges lists the fixes and features that take
-// effect at it.
+// effect at it. The list is empty while the previous release has that version.
 const nextVersion = 8
 
-var waitingChanges = []string{
-	"personal tokens that never exceed their user's access",
-	"renamed tools that wait for an approval",
-	"reports of granted groups that have lost their members",
-	"unreviewed definitions that stay unapproved under --pin changes",
-	"private processes and homes for the users of new stdio servers",
-	"sealed keys in the URLs of upstreams",
-	"packages from npm and PyPI, and a trial before an upstream's command changes",
-	"sign-outs that end a browser session on every node",
-	"cut-off nodes that stop serving after five minutes",
-	"grants whose parts end at different times",
-}
+var waitingChanges []string
 
 // AddVersionHold adds a hold that was placed at the given time. A hold does not degrade the cluster.
 func (s *ClusterStatus) AddVersionHold(since Time) {
