@@ -153,7 +153,6 @@ type Node interface {
 	IsOnlyVoter() bool
 	RetentionTime() time.Time
 	ClockChanged() <-chan struct{}
-	ClusterVersion() uint32
 	DiskStalled(time.Duration)
 	AwaitsRestore() error
 	LeaderChanged() time.Time

@@ -276,13 +276,21 @@ type AccessSettings struct {
 	MaxStaleness uint64     `cbor:"3,keyasint,omitempty"` // in ms; deny after this long without leader contact; see InEffect for 0
 }
 
-// InEffect returns s with the default in place of a MaxStaleness of 0. Below cluster version 8, it
-// retains the 0, which means no limit there.
-func (s AccessSettings) InEffect(clusterVersion uint32) AccessSettings {
-	if s.MaxStaleness == 0 && clusterVersion >= 8 {
+// WithDefaults returns s with the default in place of a MaxStaleness of 0.
+func (s AccessSettings) WithDefaults() AccessSettings {
+	if s.MaxStaleness == 0 {
 		s.MaxStaleness = DefaultAccessStaleness
 	}
 	return s
+}
+
+// InEffect returns s as it applies to a stored state at clusterVersion. Below version 8, a MaxStaleness
+// of 0 means no limit.
+func (s AccessSettings) InEffect(clusterVersion uint32) AccessSettings {
+	if clusterVersion < 8 {
+		return s
+	}
+	return s.WithDefaults()
 }
 
 // Validate reports every error in s.

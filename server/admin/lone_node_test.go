@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/test/model/solo"
@@ -23,7 +22,6 @@ func (loneNode) CheckClock() error             { return nil }
 func (loneNode) ClockChanged() <-chan struct{} { return nil }
 func (loneNode) Removed() bool                 { return false }
 func (loneNode) IsOnlyVoter() bool             { return true }
-func (loneNode) ClusterVersion() uint32        { return fsm.MaxVersion }
 func (loneNode) Handle(uint16, peer.Handler)   {}
 
 func (loneNode) Call(context.Context, string, uint16, []byte) ([]byte, error) {

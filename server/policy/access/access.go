@@ -36,8 +36,6 @@ type Node interface {
 	CheckClock() error
 	// ClockChanged returns a channel that is closed when Now jumps or the result of CheckClock changes.
 	ClockChanged() <-chan struct{}
-	// ClusterVersion returns the cluster version that the replica has applied.
-	ClusterVersion() uint32
 }
 
 // Config holds the options of an Access.
@@ -301,13 +299,8 @@ func (a *Access) Lockout(c *exchange.Caller) exchange.Lockout { return a.Now().L
 // Scopes calls Policy.Scopes on the current rules.
 func (a *Access) Scopes() []string { return a.Now().Scopes() }
 
-// InEffect returns s as it applies at the cluster's current version.
-func (a *Access) InEffect(s record.AccessSettings) record.AccessSettings {
-	return s.InEffect(a.node.ClusterVersion())
-}
-
 func (a *Access) maxStaleness() time.Duration {
-	return time.Duration(a.InEffect(a.Now().Settings).MaxStaleness) * time.Millisecond
+	return time.Duration(a.Now().Settings.WithDefaults().MaxStaleness) * time.Millisecond
 }
 
 // Fresh returns fault.Stale if this node has been out of contact with the leader for longer than

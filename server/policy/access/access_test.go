@@ -75,7 +75,6 @@ type testNode struct {
 	staleness    func() time.Duration
 	removed      bool
 	onlyVoter    bool
-	version      uint32
 	ahead        atomic.Int64 // of Now
 	clockChanged chan struct{}
 }
@@ -86,7 +85,6 @@ func (n *testNode) CheckClock() error             { return nil }
 func (n *testNode) ClockChanged() <-chan struct{} { return n.clockChanged }
 func (n *testNode) Removed() bool                 { return n.removed }
 func (n *testNode) IsOnlyVoter() bool             { return n.onlyVoter }
-func (n *testNode) ClusterVersion() uint32        { return n.version }
 
 // newAccess returns an Access on a node that is never stale, and knows nothing about callers and tools.
 func newAccess(replica raftnode.Replica, c Config) *Access {

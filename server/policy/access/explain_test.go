@@ -163,14 +163,13 @@ func TestANodeThatIsCutOffStopsServing(t *testing.T) {
 		limit, age time.Duration
 		stale      bool
 	}{
-		"within the default":       {node: &testNode{version: 8}, age: 5 * time.Minute},
-		"beyond the default":       {node: &testNode{version: 8}, age: 5*time.Minute + time.Second, stale: true},
-		"restarted without a peer": {node: &testNode{version: 8}, age: never, stale: true},
-		"within a longer limit":    {node: &testNode{version: 8}, limit: 24 * time.Hour, age: time.Hour},
-		"beyond a shorter limit":   {node: &testNode{version: 7}, limit: 30 * time.Second, age: 31 * time.Second, stale: true},
-		"held at version 7":        {node: &testNode{version: 7}, age: time.Hour},
-		"a laptop that has slept":  {node: &testNode{version: 8, onlyVoter: true}, age: 8 * time.Hour},
-		"a single node at start":   {node: &testNode{version: 8, onlyVoter: true}, limit: time.Minute, age: never},
+		"within the default":       {node: &testNode{}, age: 5 * time.Minute},
+		"beyond the default":       {node: &testNode{}, age: 5*time.Minute + time.Second, stale: true},
+		"restarted without a peer": {node: &testNode{}, age: never, stale: true},
+		"within a longer limit":    {node: &testNode{}, limit: 24 * time.Hour, age: time.Hour},
+		"beyond a shorter limit":   {node: &testNode{}, limit: 30 * time.Second, age: 31 * time.Second, stale: true},
+		"a laptop that has slept":  {node: &testNode{onlyVoter: true}, age: 8 * time.Hour},
+		"a single node at start":   {node: &testNode{onlyVoter: true}, limit: time.Minute, age: never},
 	} {
 		a, p := newAccess(nil, Config{}), policyWith(t, nil, nil)
 		c.node.staleness = func() time.Duration { return c.age }

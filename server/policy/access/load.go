@@ -17,7 +17,7 @@ func PolicyOf(view *fsm.View, now record.LogTime) (*Policy, error) {
 		return nil, err
 	}
 	p := &Policy{
-		Settings: all.Settings, Revision: all.Revision, version: view.Meta().ClusterVersion, shared: new(sharing),
+		Settings: all.Settings, Revision: all.Revision, shared: new(sharing),
 		roles: make(map[string]*role, all.Roles), grants: make(map[string][]*record.Grant, all.Grants), blocks: make(map[string]*record.Block, all.Blocks),
 	}
 	for r, err := range view.Roles(0) {
@@ -52,7 +52,18 @@ func appendParts(list []*record.Grant, g *record.Grant) []*record.Grant {
 
 // from returns a copy of p that treats rules as expired as of now.
 func (p *Policy) from(now record.LogTime) *Policy {
-	next := &Policy{Settings: p.Settings, Revision: p.Revision, version: p.version, at: now, roles: p.roles, grants: p.grants, blocks: p.blocks, implied: p.implied, shared: p.shared, listed: p.listed, standings: p.standings}
+	next := &Policy{
+		Settings:  p.Settings,
+		Revision:  p.Revision,
+		at:        now,
+		roles:     p.roles,
+		grants:    p.grants,
+		blocks:    p.blocks,
+		implied:   p.implied,
+		shared:    p.shared,
+		listed:    p.listed,
+		standings: p.standings,
+	}
 	note := func(expires record.LogTime) {
 		if expires > now && (next.ends == 0 || expires < next.ends) {
 			next.ends = expires
@@ -75,7 +86,16 @@ func (p *Policy) with(view *fsm.View, changed map[fsm.Change]struct{}, now recor
 	if err != nil {
 		return nil, err
 	}
-	next := &Policy{Settings: all.Settings, Revision: all.Revision, version: view.Meta().ClusterVersion, roles: maps.Clone(p.roles), grants: maps.Clone(p.grants), blocks: maps.Clone(p.blocks), shared: p.shared, listed: p.listed, standings: p.standings}
+	next := &Policy{
+		Settings:  all.Settings,
+		Revision:  all.Revision,
+		roles:     maps.Clone(p.roles),
+		grants:    maps.Clone(p.grants),
+		blocks:    maps.Clone(p.blocks),
+		shared:    p.shared,
+		listed:    p.listed,
+		standings: p.standings,
+	}
 	for c := range changed {
 		gone := false
 		switch c.Kind {

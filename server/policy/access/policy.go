@@ -20,7 +20,6 @@ type Policy struct {
 	Revision uint64 // revision of the whole rule set; 0 if there are no rules
 
 	at      record.LogTime             // rules that expire at or before this time have no effect
-	version uint32                     // of the cluster, when the rules were read
 	ends    record.LogTime             // when the next rule expires; 0 if never
 	roles   map[string]*role           // custom roles only
 	grants  map[string][]*record.Grant // by subject; each is one part, and the parts of a grant are adjacent

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 )
@@ -99,5 +98,5 @@ func (p *Policy) canAdd(subject, role string, s Suggestion) bool {
 			parts++
 		}
 	}
-	return parts == 0 || parts < record.MaxGrantParts && p.version >= fsm.GrantPartsSince
+	return parts < record.MaxGrantParts
 }

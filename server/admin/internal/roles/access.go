@@ -20,7 +20,7 @@ func (h *Handlers) access(ctx context.Context, c *operation.Call, r *adminapi.Ac
 		return adminapi.Access{}, info, err
 	}
 	all := adminapi.Access{
-		AccessSettings: adminapi.AccessSettingsOf(new(c.Access.InEffect(policy.Settings))), Revision: policy.Revision,
+		AccessSettings: adminapi.AccessSettingsOf(new(policy.Settings.WithDefaults())), Revision: policy.Revision,
 		Roles: []adminapi.Role{}, Grants: []adminapi.Grant{}, Blocks: []adminapi.Block{},
 	}
 	terms, err := h.Names.NewResolver(ctx, c)

@@ -140,7 +140,8 @@ func (d *proposedChange) settings() error {
 	if to.MaxStaleness != nil {
 		s.MaxStaleness = uint64(*to.MaxStaleness) // a negative value wraps and fails validation
 	}
-	before, after := d.Access.InEffect(d.policy.Settings), d.Access.InEffect(s)
+	before := d.policy.Settings.WithDefaults()
+	after := s.WithDefaults()
 	if !d.change("settings", adminapi.AccessSettingsOf(&before), adminapi.AccessSettingsOf(&after)) {
 		return nil
 	}
