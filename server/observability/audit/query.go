@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"runtime"
@@ -65,13 +64,6 @@ type Found struct {
 	Row  adminapi.AuditRow `cbor:"2,keyasint"`
 
 	Change *record.ChangeRow `cbor:"3,keyasint,omitempty"` // a change event as stored; see Query.Stored
-}
-
-func (f *Found) changeNumber() uint64 {
-	if f.Change == nil {
-		return 0
-	}
-	return f.Change.Number
 }
 
 // A Kept describes the blocks of a chain that a node stores.
@@ -283,9 +275,7 @@ func mergePages(all []nodeResponse, q *Query) *Answer {
 			a.Reached = t.Reached
 		}
 	}
-	slices.SortFunc(a.Rows, func(x, y Found) int { // a node of the previous release omits Change, so its duplicate comes last
-		return cmp.Or(o.compare(positionOf(&x.Row), positionOf(&y.Row)), cmp.Compare(y.changeNumber(), x.changeNumber()))
-	})
+	slices.SortFunc(a.Rows, func(x, y Found) int { return o.compare(positionOf(&x.Row), positionOf(&y.Row)) })
 	a.Rows = slices.CompactFunc(a.Rows, func(x, y Found) bool { return x.Row.ID == y.Row.ID })
 	if a.Reached != nil {
 		beyond := slices.IndexFunc(a.Rows, func(f Found) bool { return o.compare(positionOf(&f.Row), *a.Reached) > 0 })

@@ -44,9 +44,6 @@ func (r *Reader) StoredChanges(ctx context.Context, view *fsm.View, f Filter) (e
 		for _, found := range a.Rows {
 			if found.Change != nil {
 				events = append(events, *found.Change)
-			} else if strings.HasPrefix(found.Row.ID, auditstore.Changes+"-") && !inState(view, found.Row.ID) {
-				return nil, nil, fault.New(fault.Unsupported, "cannot read the values of audit event %s: only a node of an earlier release has it", found.Row.ID).
-					WithHint("finish the upgrade; to see the versions of the nodes, run: mcpraft status")
 			}
 		}
 		missing = slices.Compact(slices.Sorted(slices.Values(append(missing, a.Missing...))))

@@ -63,9 +63,7 @@ func (h *Handlers) Audit(ctx context.Context, c *operation.Call, r *adminapi.Aud
 		return page, info, err
 	}
 	for _, f := range found.Rows {
-		if !r.Changes || f.Row.Details.Revision != 0 { // a node of the previous release ignores the filter
-			page.Items = append(page.Items, f.Row)
-		}
+		page.Items = append(page.Items, f.Row)
 	}
 	if missing != "" {
 		page.Missing = append(page.Missing, missing)
