@@ -77,18 +77,12 @@ func (a *Auth) EndSession(ctx context.Context, credentials, start string) error 
 }
 
 func (a *Auth) signOutBrowsers(ctx context.Context, user record.Principal) error {
-	view, _, err := a.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
-	if err != nil {
+	signOut := &fsm.SignOutUser{User: user, BrowserOnly: true}
+	if _, err := a.node.Propose(ctx, raftnode.Request{Actor: user, Command: signOut}); err != nil {
 		return err
 	}
-	version := view.Meta().ClusterVersion
-	if view.Close(); version < fsm.BrowserSignOutSince {
-		return nil
-	}
-	if _, err = a.node.Propose(ctx, raftnode.Request{Actor: user, Command: &fsm.SignOutUser{User: user, BrowserOnly: true}}); err == nil {
-		a.catchUp(ctx)
-	}
-	return err
+	a.catchUp(ctx)
+	return nil
 }
 
 // catchUp waits briefly until this replica has every committed change. It gives up without a leader.

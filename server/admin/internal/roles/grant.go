@@ -148,7 +148,7 @@ func (d *proposedChange) putGrants() error {
 			return err
 		}
 		g := record.GrantOf(parts)
-		if err := cmp.Or(g.Validate(), d.checkPartsSupported(&g)); err != nil {
+		if err := g.Validate(); err != nil {
 			return err
 		}
 		if d.change("grant of "+g.Role+" to "+g.Subject, before, adminapi.GrantSpecOf(&g)) {

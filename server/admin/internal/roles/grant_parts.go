@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
@@ -135,20 +133,6 @@ func (d *proposedChange) warnOutlasted(old, more record.Grant) {
 	}
 	d.warn(fmt.Sprintf("warning: %s already has the role %s on %s %s, and retains that access; to end it earlier, first run: %s",
 		subject, old.Role, operation.AbbreviateList(on), until, shell.Join(revoke...)))
-}
-
-// checkPartsSupported precedes the version gate, which neither a dry run nor its hint covers.
-func (d *proposedChange) checkPartsSupported(g *record.Grant) error {
-	if len(g.Also) == 0 {
-		return nil
-	}
-	return d.resolver.Read(func(view *fsm.View) error {
-		if view.Meta().ClusterVersion >= fsm.GrantPartsSince {
-			return nil
-		}
-		return fault.New(fault.Conflict, "cannot give %s the role %s with different ends or scopes: that needs cluster version %d", d.resolver.Short(g.Subject), g.Role, fsm.GrantPartsSince).
-			WithHint("finish the upgrade (see mcpraft status), or grant a separate role for the other resources (mcpraft auth roles put)")
-	})
 }
 
 // uncovered returns the part of g whose resources other does not name, or nothing.

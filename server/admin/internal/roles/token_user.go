@@ -76,9 +76,6 @@ func (h *Handlers) tieToUser(ctx context.Context, c *operation.Call, t *record.T
 		return "", err
 	}
 	defer view.Close()
-	if view.Meta().ClusterVersion < fsm.PersonalTokensSince {
-		return fmt.Sprintf("the token does not follow the access of its user; at cluster version %d, run: mcpraft token rotate %s", fsm.PersonalTokensSince, t.Name), nil
-	}
 	if t.Principal.Issuer != record.TokenIssuer {
 		u, err := view.UserOrNew(0, t.Principal)
 		t.Limited = t.Limited || h.Names.Binder.IsProviderUser(&u)

@@ -34,10 +34,6 @@ func selectRunner(ctx context.Context, c *operation.Call, r *adminapi.PutUpstrea
 		return err
 	}
 	defer view.Close()
-	if version := view.Meta().ClusterVersion; version < fsm.PackagesSince { // no member announces a runner
-		return fault.New(fault.Unsupported, "a package needs cluster version %d, but the cluster has version %d", fsm.PackagesSince, version).
-			WithHint("finish the upgrade; to see what remains, run: mcpraft status")
-	}
 	old, err := operation.Optional(view.Upstream(0, r.Alias))
 	if err != nil {
 		return err

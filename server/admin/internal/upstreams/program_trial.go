@@ -116,8 +116,13 @@ func (h *Handlers) trialFor(ctx context.Context, c *operation.Call, put *fsm.Put
 		return nil, err
 	}
 	credentials, err := variableCredentials(view, u)
-	if plan := objects.PlanOf(c); err != nil || plan != nil && plan.Spec.DryRun || !needsTrial(view, &old, u) {
+	if err != nil {
 		return nil, err
+	}
+	plan := objects.PlanOf(c)
+	isDryRun := plan != nil && plan.Spec.DryRun
+	if isDryRun || !needsTrial(&old, u) {
+		return nil, nil
 	}
 	trial := &packages.Trial{Upstream: *u, Variables: make(map[string]string)}
 	trial.Upstream.Revision = old.Revision
@@ -143,9 +148,9 @@ func (h *Handlers) trialFor(ctx context.Context, c *operation.Call, put *fsm.Put
 
 // needsTrial reports whether the enabled stdio upstream u would run something that old does not. A fixed command
 // is the operator's choice, so its trial only protects a server that is running.
-func needsTrial(view *fsm.View, old, u *record.Upstream) bool {
+func needsTrial(old, u *record.Upstream) bool {
 	if u.Package == nil {
-		return old.Alias != "" && !old.Disabled && old.Program() != u.Program() && view.Meta().ClusterVersion >= fsm.PackagesSince
+		return old.Alias != "" && !old.Disabled && old.Program() != u.Program()
 	}
 	return old.Disabled || old.Lock() == nil || old.Command != u.Command || !reflect.DeepEqual(old.Package, u.Package) || !slices.Equal(old.References(), u.References())
 }

@@ -60,7 +60,7 @@ func (h *Handlers) openUpstream(view *fsm.View, alias string) (record.Upstream, 
 	return u, err
 }
 
-// sealURLs seals the secrets in the URLs of u, unless a member of the cluster could not open them yet.
+// sealURLs seals the secrets in the URLs of u.
 func (h *Handlers) sealURLs(ctx context.Context, c *operation.Call, u *record.Upstream) error {
 	if !sealedurl.Exposed(u) {
 		return nil
@@ -71,7 +71,7 @@ func (h *Handlers) sealURLs(ctx context.Context, c *operation.Call, u *record.Up
 	}
 	defer view.Close()
 	old, err := operation.Optional(view.Upstream(0, u.Alias))
-	if err != nil || view.Meta().ClusterVersion < fsm.SealedURLsSince {
+	if err != nil {
 		return err
 	}
 	return sealedurl.Seal(h.Keys, u, old.SealedURLs)

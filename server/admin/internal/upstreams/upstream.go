@@ -79,7 +79,7 @@ func (h *Handlers) checkedUpstream(ctx context.Context, c *operation.Call, r *ad
 	if err != nil {
 		return none, err
 	}
-	if err := isolationDefaults(ctx, c, &u, &old); err != nil {
+	if err := isolationDefaults(c, &u, &old); err != nil {
 		return none, err
 	}
 	u.URL, u.FallbackURLs, u.Origin = r.URL, r.FallbackURLs, restoreOrigin(c, r, &old)
