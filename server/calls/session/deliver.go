@@ -61,9 +61,9 @@ func (s *Sessions) Asked(l *Live) bool {
 // routeClientMessage routes a client's response or progress notification to the node that sent the
 // request with the given ID.
 func (s *Sessions) routeClientMessage(ctx context.Context, l *Live, id mcp.ID, m *mcp.Message) error {
-	nodes, stream, number := s.locateRequest(l.Record.ID, id)
+	nodes, number := s.locateRequest(id)
 	for _, node := range nodes {
-		if taken, err := s.deliverAt(ctx, node, &deliverRequest{Session: l.Record.ID, Stream: stream, Number: number}, m); taken || err != nil {
+		if taken, err := s.deliverAt(ctx, node, &deliverRequest{Session: l.Record.ID, Number: number}, m); taken || err != nil {
 			return err
 		}
 	}
@@ -73,7 +73,7 @@ func (s *Sessions) routeClientMessage(ctx context.Context, l *Live, id mcp.ID, m
 // deliverAt delivers m to the request q on node, and reports whether it was accepted.
 func (s *Sessions) deliverAt(ctx context.Context, node string, q *deliverRequest, m *mcp.Message) (taken bool, _ error) {
 	if node == s.self {
-		return s.deliverLocal(q.Session, q.Stream, q.Number, m), nil
+		return s.deliverLocal(q.Session, q.Number, m), nil
 	}
 	q.Message = m.Bytes()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deliverWait+time.Duration(len(q.Message)/deliverPace)*time.Second)
@@ -93,28 +93,25 @@ func (s *Sessions) deliverAt(ctx context.Context, node string, q *deliverRequest
 
 // deliverLocal delivers a client's message to the pending request on this node and reports whether
 // it was accepted.
-func (s *Sessions) deliverLocal(session string, stream record.ID, number uint64, m *mcp.Message) bool {
+func (s *Sessions) deliverLocal(session string, number uint64, m *mcp.Message) bool {
 	sh := s.shard(session)
 	sh.mu.Lock()
 	var a *pendingRequests
 	if h := sh.hubs[session]; h != nil {
-		a = h.requestsOf(stream, number)
+		a = h.requestsOf(number)
 	}
 	sh.mu.Unlock()
 	return a != nil && a.deliver(number, m)
 }
 
-// requestsOf returns the set that can have the request with the given number, or nil. stream can be zero.
-func (h *hub) requestsOf(stream record.ID, number uint64) *pendingRequests {
-	for id, c := range h.calls {
-		if id == stream || stream.IsZero() && c.requests.get(number) != nil {
+// requestsOf returns the set that can have the request with the given number.
+func (h *hub) requestsOf(number uint64) *pendingRequests {
+	for _, c := range h.calls {
+		if c.requests.get(number) != nil {
 			return &c.requests
 		}
 	}
-	if h.requestStreamID == stream || stream.IsZero() {
-		return &h.requests
-	}
-	return nil
+	return &h.requests
 }
 
 func (s *Sessions) serveDeliver(_ context.Context, _ peer.From, q deliverRequest) (deliverResponse, error) {
@@ -122,7 +119,7 @@ func (s *Sessions) serveDeliver(_ context.Context, _ peer.From, q deliverRequest
 	if err != nil {
 		return deliverResponse{}, fault.New(fault.Invalid, "cannot parse a client's response: %w", err)
 	}
-	return deliverResponse{Taken: s.deliverLocal(q.Session, q.Stream, q.Number, m)}, nil
+	return deliverResponse{Taken: s.deliverLocal(q.Session, q.Number, m)}, nil
 }
 
 // cancelKind selects what a node does with a cancellation. The values are sent between nodes and

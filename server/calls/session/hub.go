@@ -16,21 +16,20 @@ const (
 
 // A hub holds a session's open calls and streams on this node. It is guarded by its shard's lock.
 type hub struct {
-	session         string // record ID
-	client          string // client-facing session ID
-	ttl             time.Duration
-	revision        uint64                   // for a remote session, the last revision reported by its home node
-	calls           map[record.ID]*Call      // in flight
-	retained        map[record.ID]*stream    // streams of finished calls, for resumption
-	finished        []record.ID              // in a shared session, the keys of retained, oldest first
-	ringBytes       atomic.Int64             // total for the streams in calls and retained
-	takeovers       map[record.ID]*takeover  // by the lost node's stream ID; nil until needed
-	listeners       []*Listener              // GET streams, oldest first
-	listened        bool                     // a GET stream has been opened before
-	remote          map[string]streamSummary // GET streams on other nodes; nil if none is open here
-	settled         bool                     // GET stream state has been exchanged with all other nodes
-	requests        pendingRequests          // requests to the client that belong to no call
-	requestStreamID record.ID                // stream ID in the tokens of requests; zero until needed
+	session   string // record ID
+	client    string // client-facing session ID
+	ttl       time.Duration
+	revision  uint64                   // for a remote session, the last revision reported by its home node
+	calls     map[record.ID]*Call      // in flight
+	retained  map[record.ID]*stream    // streams of finished calls, for resumption
+	finished  []record.ID              // in a shared session, the keys of retained, oldest first
+	ringBytes atomic.Int64             // total for the streams in calls and retained
+	takeovers map[record.ID]*takeover  // by the lost node's stream ID; nil until needed
+	listeners []*Listener              // GET streams, oldest first
+	listened  bool                     // a GET stream has been opened before
+	remote    map[string]streamSummary // GET streams on other nodes; nil if none is open here
+	settled   bool                     // GET stream state has been exchanged with all other nodes
+	requests  pendingRequests          // requests to the client that belong to no call
 
 	used time.Time
 }

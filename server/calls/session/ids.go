@@ -205,13 +205,13 @@ func isBase32(s string) bool {
 type tokenKind uint8
 
 const (
-	tokenEvent   tokenKind = 1 // a non-final event of a call's stream
-	tokenFinal   tokenKind = 2 // the last event of a call's stream, its response
-	tokenListen  tokenKind = 3 // an event of a GET stream
-	tokenRequest tokenKind = 4 // the JSON-RPC ID or progress token of a server-to-client request
+	tokenEvent  tokenKind = 1 // a non-final event of a call's stream
+	tokenFinal  tokenKind = 2 // the last event of a call's stream, its response
+	tokenListen tokenKind = 3 // an event of a GET stream
+	// Kind 4 is reserved.
 )
 
-// A token identifies an event or request on a stream, and the node that owns the stream. Its MAC
+// A token identifies an event on a stream, and the node that owns the stream. Its MAC
 // binds it to the session, but it does not contain the session ID.
 type token struct {
 	kind     tokenKind
@@ -247,10 +247,13 @@ func splitToken(text string) (t token, signed, mac []byte, ok bool) {
 		return t, nil, nil, false
 	}
 	b, err := ids64.DecodeString(text)
-	if err != nil || len(b) < 3 || b[0] != idVersion || b[1] < byte(tokenEvent) || b[1] > byte(tokenRequest) {
+	if err != nil || len(b) < 3 || b[0] != idVersion {
 		return t, nil, nil, false
 	}
 	t.kind = tokenKind(b[1])
+	if t.kind < tokenEvent || t.kind > tokenListen {
+		return t, nil, nil, false
+	}
 	node, rest, ok := cut(b[3:], uint64(b[2]))
 	if !ok || record.ValidNode(string(node)) != nil {
 		return t, nil, nil, false

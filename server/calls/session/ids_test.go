@@ -36,7 +36,6 @@ func goldenIDs() map[string]string {
 		"event":  {kind: tokenEvent, node: "node-1", stream: stream, sequence: 300, request: `"call-7"`},
 		"final":  {kind: tokenFinal, node: "node-1", stream: stream, sequence: 301, request: "5"},
 		"listen": {kind: tokenListen, node: "node-1", stream: stream, sequence: 1},
-		"ask":    {kind: tokenRequest, node: "node-1", stream: stream, sequence: 2},
 	} {
 		ids[name] = t.format(plainKeys{}, goldenRecord)
 	}
@@ -75,7 +74,7 @@ func TestIDDocumentShowsTheGoldenFiles(t *testing.T) {
 }
 
 func TestTokensAreBoundToTheirSession(t *testing.T) {
-	want := token{kind: tokenRequest, node: "node-1", stream: record.ID{1}, sequence: 1 << 40, request: `"é"`}
+	want := token{kind: tokenEvent, node: "node-1", stream: record.ID{1}, sequence: 1 << 40, request: `"é"`}
 	text := want.format(testKeys{}, goldenRecord)
 	got, ok := parseToken(testKeys{}, goldenRecord, text)
 	if !ok || got != want {

@@ -150,7 +150,7 @@ func (s *Sessions) Listen(ctx context.Context, live *Live, carrier exchange.Stre
 	}
 	t, ok := parseToken(s.keys, live.Record.ID, o.LastEventID)
 	switch {
-	case !ok || t.kind == tokenRequest:
+	case !ok:
 		return s.listen(ctx, live, carrier, o, token{})
 	case t.kind == tokenListen:
 		return s.listen(ctx, live, carrier, o, t)

@@ -63,10 +63,10 @@ type (
 	}
 
 	deliverRequest struct {
-		Session string    `cbor:"1,keyasint"`
-		Stream  record.ID `cbor:"2,keyasint"`
-		Number  uint64    `cbor:"3,keyasint"` // number of the request within its stream
-		Message []byte    `cbor:"4,keyasint"`
+		Session string `cbor:"1,keyasint"`
+		// Key 2 is reserved, because release 0.8 sends it.
+		Number  uint64 `cbor:"3,keyasint"` // the request's ID
+		Message []byte `cbor:"4,keyasint"`
 	}
 
 	deliverResponse struct {

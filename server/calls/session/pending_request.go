@@ -118,7 +118,7 @@ func (c *Call) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
 		return nil, err
 	}
 	defer c.requests.end(number)
-	out := q.outgoing(m, c.s.requestID(c.session, c.id, number))
+	out := q.outgoing(m, mcp.NumberID(int64(number)))
 	if !c.writeToClient(out.Bytes(), true) {
 		return nil, errCannotSendRequest()
 	}

@@ -6,16 +6,12 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 )
 
 // The ID of a server-to-client request is a positive 32-bit integer, because some clients return no other ID
 // unchanged. Its low byte identifies the node that waits for the response (docs/format/ids.md). It needs no MAC,
 // because it is looked up only among the requests of the sender's session.
-
-// numericIDsSince is the cluster version from which every node can route such an ID.
-const numericIDsSince = 8
 
 // requestNumber returns the number with the given counter and node tag. Bit 30 separates it from the small
 // IDs of the client's own requests.
@@ -33,25 +29,12 @@ func primingPing() []byte {
 	return mcp.Request(mcp.NumberID(int64(requestNumber(rand.Uint32(), 0))), mcp.Ping, nil).Bytes()
 }
 
-// requestID returns the ID under which the client of a session receives the request with the given number.
-func (s *Sessions) requestID(session string, stream record.ID, number uint64) mcp.ID {
-	if s.node.Meta().ClusterVersion >= numericIDsSince {
-		return mcp.NumberID(int64(number))
+// locateRequest returns the nodes that can have sent a request under id, and the request's number.
+func (s *Sessions) locateRequest(id mcp.ID) (nodes []string, number uint64) {
+	number, err := strconv.ParseUint(string(id.Number()), 10, 31)
+	if err != nil {
+		return nil, 0
 	}
-	t := token{kind: tokenRequest, node: s.self, stream: stream, sequence: number}
-	return mcp.TextID(t.format(s.keys, session))
-}
-
-// locateRequest returns the nodes that can have sent a request under id, and the request's address there.
-// The stream is zero if the number alone identifies the request.
-func (s *Sessions) locateRequest(session string, id mcp.ID) (nodes []string, stream record.ID, number uint64) {
-	if number, err := strconv.ParseUint(string(id.Number()), 10, 31); err == nil {
-		nodes = append([]string{s.self}, s.OtherNodes()...)
-		return slices.DeleteFunc(nodes, func(node string) bool { return tagOf(node) != byte(number) }), stream, number
-	}
-	text, _ := id.Text()
-	if t, ok := parseToken(s.keys, session, text); ok && t.kind == tokenRequest && t.sequence != 0 {
-		return []string{t.node}, t.stream, t.sequence
-	}
-	return nil, stream, 0
+	nodes = append([]string{s.self}, s.OtherNodes()...)
+	return slices.DeleteFunc(nodes, func(node string) bool { return tagOf(node) != byte(number) }), number
 }

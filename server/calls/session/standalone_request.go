@@ -43,7 +43,7 @@ func (l *Listener) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error
 	s, session := l.s, l.live.Record.ID
 	ctx, cancel := context.WithTimeoutCause(ctx, standaloneTimeout, errNoResponse)
 	defer cancel()
-	asks, stream := s.standaloneRequests(l.live)
+	asks := s.standaloneRequests(l.live)
 	q := &standaloneRequest{pendingRequest: &pendingRequest{response: make(chan *mcp.Message, 1), progress: l.options.Progress}, s: s, requests: asks, lastOnStream: time.Now()}
 	number := s.newRequestNumber()
 	err := asks.add(number, q.pendingRequest)
@@ -51,7 +51,7 @@ func (l *Listener) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error
 		return nil, err
 	}
 	defer asks.end(number)
-	out := q.outgoing(m, s.requestID(session, stream, number))
+	out := q.outgoing(m, mcp.NumberID(int64(number)))
 	q.out = sendRequestArgs{Session: session, Message: out.Bytes()}
 	if l.newest() {
 		q.out.Stream = l.id
@@ -76,17 +76,12 @@ func (l *Listener) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error
 
 var errNoResponse = fault.New(fault.Timeout, "the client did not respond within %v", standaloneTimeout)
 
-// standaloneRequests returns the session's pending requests that belong to no call, and the stream
-// ID to use in their tokens.
-func (s *Sessions) standaloneRequests(l *Live) (*pendingRequests, record.ID) {
+// standaloneRequests returns the session's pending requests that belong to no call.
+func (s *Sessions) standaloneRequests(l *Live) *pendingRequests {
 	sh := s.shard(l.Record.ID)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	h := sh.hubFor(l)
-	if h.requestStreamID.IsZero() {
-		h.requestStreamID = s.newStreamID()
-	}
-	return &h.requests, h.requestStreamID
+	return &sh.hubFor(l).requests
 }
 
 // follow resends the request if it is not on an open stream. It returns the delay until the next
