@@ -101,10 +101,6 @@ func (c *Catalog) Changed(changes []fsm.Change) {
 		case fsm.ChangedUpstream, fsm.ChangedSlice, fsm.ChangedReview:
 			c.dirty[aliasOf(&changes[i])] = true
 		case fsm.ChangedVirtual, fsm.ChangedHidden, fsm.ChangedRole, fsm.ChangedObject: // every load rereads these
-		case fsm.ChangedLog: // the only sign of a new cluster version
-			if c.Now().All.restrictions.Enforced {
-				continue
-			}
 		default:
 			continue
 		}

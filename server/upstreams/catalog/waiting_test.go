@@ -102,25 +102,6 @@ func TestAReplacementWaitsInAnyLaterListing(t *testing.T) {
 	}
 }
 
-func TestUnlistedNamesAreDeniedOnceToolsCanWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newStoryAt(t, fsm.WaitingToolsSince-1)
-		defer s.end()
-		s.pin(t, "files", record.PinReport, pinned()...)
-		s.guardrail(t, record.Guardrail{On: []string{"tool/files/move"}})
-		denied := func() bool {
-			synctest.Wait()
-			return s.nodes[1].Now().Hides(record.PatternTool, "files", "mine", nil)
-		}
-		if denied() {
-			t.Error("an unlisted name is denied before the upgrade")
-		}
-		if s.replica.Must(t, self, &fsm.SetClusterVersion{Version: fsm.WaitingToolsSince}); !denied() {
-			t.Error("an unlisted name is allowed after the upgrade")
-		}
-	})
-}
-
 func TestAToolWaitsUntilItIsApproved(t *testing.T) {
 	inStory(t, record.PinReport, func(t *testing.T, s *story) {
 		s.list(t, "files", replaced(`"copy"`, `"clone"`)...)

@@ -85,10 +85,8 @@ type story struct {
 	told [][]Kind // by node
 }
 
-func newStory(t *testing.T) *story { return newStoryAt(t, fsm.MaxVersion) }
-
-func newStoryAt(t *testing.T, version uint32) *story {
-	s := &story{replica: solo.NewAt(t, version), fakes: newFakes(), metrics: NewMetrics(nil), told: make([][]Kind, 2)}
+func newStory(t *testing.T) *story {
+	s := &story{replica: solo.New(t), fakes: newFakes(), metrics: NewMetrics(nil), told: make([][]Kind, 2)}
 	ctx, cancel := context.WithCancel(t.Context())
 	for i := range s.told {
 		c := New(s.replica, nil)

@@ -12,11 +12,12 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/sealedurl"
 )
 
-// sealURLsPause is the time between two checks of the cluster version, and between two searches.
+// sealURLsPause is the time between two searches.
 const sealURLsPause = time.Second
 
-// SealURLs is the leader task for term. It seals the URLs that were stored before fsm.SealedURLsSince. It
-// searches again after each change, because a write can overlap with the rise of the cluster version.
+// SealURLs is the leader task for term. It seals the URLs that were stored below cluster version 8. It
+// searches again after each change, because a write of the previous release can overlap with the rise to
+// that version.
 func (c *Credentials) SealURLs(ctx context.Context, term raftnode.Term) error {
 	if c.sealer.Ready(ctx) != nil {
 		return nil // ctx is done
@@ -26,13 +27,13 @@ func (c *Credentials) SealURLs(ctx context.Context, term raftnode.Term) error {
 		if err != nil {
 			return err
 		}
-		supported := view.Meta().ClusterVersion >= fsm.SealedURLsSince
-		if supported {
-			err = c.sealUpstreams(ctx, term, view, sealedurl.Exposed)
-		}
+		err = c.sealUpstreams(ctx, term, view, sealedurl.Exposed)
 		view.Close()
-		if err != nil || wait.Sleep(ctx, sealURLsPause) != nil || supported && wait.For(ctx, c.upstreamChanged) != nil {
+		if err != nil {
 			return err
+		}
+		if wait.Sleep(ctx, sealURLsPause) != nil || wait.For(ctx, c.upstreamChanged) != nil {
+			return nil // ctx is done
 		}
 	}
 }

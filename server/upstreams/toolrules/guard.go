@@ -11,17 +11,12 @@ import (
 
 // Restrictions holds the rules that a tool can escape by a new name, or by a new name of an argument.
 type Restrictions struct {
-	Enforced bool // the cluster version lets tools wait; until then there are no restrictions
-
 	named      []record.Pattern // of guardrails, exceptions of roles and hidden tools
 	conditions []condition      // of guardrails and roles
 }
 
 // ReadRestrictions returns the restrictions in view. A guardrail that only observes restricts nothing.
 func ReadRestrictions(view *fsm.View) (r Restrictions, _ error) {
-	if r.Enforced = view.Meta().ClusterVersion >= fsm.WaitingToolsSince; !r.Enforced {
-		return r, nil
-	}
 	var virtuals []string
 	for v, err := range view.Virtuals(0, "") {
 		if err != nil {

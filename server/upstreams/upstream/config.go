@@ -61,8 +61,6 @@ type Keys interface {
 	Revision() uint64
 	// MAC returns a value that all nodes derive from parts, and that nobody else can compute.
 	MAC(purpose string, parts ...[]byte) []byte
-	// Open decrypts a value that a node has sealed.
-	Open(purpose string, aad, sealed []byte) ([]byte, error)
 }
 
 // A Config holds the options of an Upstreams.

@@ -204,9 +204,7 @@ func (up *upstream) callLocal(ctx context.Context, d *delivery) (*mcp.Message, e
 	slot, sink := up.newCallSlot(&d.slot, d.sink)
 	defer slot.release()
 	slot.streamsEvents = d.message.Method() == mcp.EventsStream
-	if !up.bindNamedReplica(d) {
-		return mcp.Failed(d.message.ID(), errReplicaState), nil
-	}
+	up.bindNamedReplica(d)
 	reply, err := up.sendUntilDelivered(ctx, d, sink)
 	up.metrics.observeDuration(started)
 	reply, err = d.conclude(reply, up.toFault(err)) // for the metric of outcomes

@@ -139,7 +139,11 @@ func (up *upstream) openPipePath(c *Caller) *path {
 func (p *path) sendFast(ctx context.Context, d *delivery) *call {
 	c, m := &d.caller, d.message
 	client, _ := p.site().client.(*httpclient.Client)
-	if client == nil && p.channel() == nil || p.localResponse(c, m) != nil || p.mayNameReplica(m) || !p.up.limiter.tryAcquire(&d.slot) {
+	if client == nil && p.channel() == nil {
+		return nil
+	}
+	needsSlowPath := p.localResponse(c, m) != nil || p.up.mayNameReplica(m)
+	if needsSlowPath || !p.up.limiter.tryAcquire(&d.slot) {
 		return nil
 	}
 	if out, err := p.newCall(ctx, c, m); err == nil && !out.needsGET() {

@@ -165,7 +165,7 @@ func (r *forwarder) call(ctx context.Context, up *upstream, node string, d *deli
 	confirms := c.AtMostOnce && c.Rechecker != nil
 	a, err := peerproto.OpCall.Call(ctx, r.endpoint, node, &peerproto.Operation{
 		Alias: up.rec.Alias, Caller: c.toWire(up), Message: d.message.Bytes(), ID: number, Span: spanOf(ctx), Recheck: c.Rechecker != nil,
-		Revision: up.settings().Revision, WantsReceipt: true,
+		Revision: up.settings().Revision,
 	})
 	if err == nil {
 		d.recordForwarded(a.Receipt)

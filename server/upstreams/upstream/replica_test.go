@@ -20,7 +20,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/storage/seal"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 )
@@ -38,10 +37,6 @@ type fleet struct {
 func replicaIP(i int) string { return fmt.Sprint("10.0.0.", i+1) }
 
 func withFleet(t *testing.T, balance string, kind func() *fake, test func(f *fleet)) {
-	key, err := seal.NewKey()
-	if err != nil {
-		t.Fatal(err)
-	}
 	f := new(fleet)
 	inCluster(t, kind(), func(b *fixture, nodes [2]*upstream.Upstreams) {
 		f.fixture, f.nodes = b, nodes
@@ -62,7 +57,7 @@ func withFleet(t *testing.T, balance string, kind func() *fake, test func(f *fle
 		}
 		synctest.Wait()
 	}, func(c *upstream.TestConfig) {
-		c.Keys, c.Resolve = seal.NewRing(key), f.resolve
+		c.Resolve = f.resolve
 		c.Compare = func(_, _ string, item []byte) ([32]byte, bool) {
 			return sha256.Sum256(item), bytes.Contains(item, []byte("changed"))
 		}
@@ -316,36 +311,52 @@ func TestConnectionsSurviveAChangeOfReplicas(t *testing.T) {
 	})
 }
 
-// oldRetry starts a call, and returns the parameters of its retry with the request state of release 0.4.
-func (f *fleet) oldRetry(c upstream.Caller) string {
+// retryParams are the parameters of the retry that follows awaitInput.
+const retryParams = `{"name":"t","requestState":"a.b"}`
+
+// awaitInput starts a call, and returns c with the instance that must receive the retry.
+func (f *fleet) awaitInput(c upstream.Caller) upstream.Caller {
 	began, _ := f.deliver(c, mcp.ToolsCall)
-	return fmt.Sprintf(`{"name":"t","requestState":%q}`, f.ups.NamingState("up", &c, "t", began.Instance.Replica, "a.b"))
+	c.Instance = &began.Instance
+	return c
 }
 
 func TestRetryWithInputReturnsToItsReplica(t *testing.T) {
 	withFleet(t, record.BalanceURLs, modern, func(f *fleet) {
 		f.replicas[1].script("tools/call", func(h *fakeRequest) { h.result(`{"resultType":"input_required","requestState":"a.b"}`) })
 		f.weigh(0, 1, 0)
-		alice := modernUser("alice")
-		retry := f.oldRetry(alice)
+		alice := f.awaitInput(modernUser("alice"))
 		f.weigh(1, 0, 1)
 		f.ups = f.nodes[1]
-		if got := f.receiver("tools/call", func() { _, _ = f.request(alice, "tools/call", retry, nil) }); got != 1 {
+		if got := f.receiver("tools/call", func() { _, _ = f.request(alice, "tools/call", retryParams, nil) }); got != 1 {
 			f.Fatalf("the retry went to replica %d", got)
 		}
 		if state := f.replicas[1].seen("tools/call")[1].param("requestState"); state != `"a.b"` {
 			f.Errorf("the replica received the state %s", state)
 		}
-		if reply, err := f.request(modernUser("bob"), "tools/call", retry, nil); err != nil || reply.Err() == nil {
-			f.Errorf("another user's retry returned %v, %v", reply, err)
-		}
-		other := strings.Replace(retry, `"t"`, `"other"`, 1)
-		if reply, err := f.request(alice, "tools/call", other, nil); err != nil || reply.Err() == nil {
-			f.Errorf("the retry of another tool returned %v, %v", reply, err)
-		}
 		f.list(0, 2)
-		_, err := f.request(alice, "tools/call", retry, nil)
-		f.wantFault(err, fault.OutcomeUnknown, "no longer in use")
+		_, err := f.request(alice, "tools/call", retryParams, nil)
+		f.wantFault(err, fault.OutcomeUnknown, "its address was changed")
+	})
+}
+
+func TestStoredTaskWithoutAnInstanceReturnsToItsReplica(t *testing.T) {
+	withFleet(t, record.BalanceURLs, modern, func(f *fleet) {
+		f.replicas[1].script(mcp.TasksGet, func(h *fakeRequest) { h.result(`{}`) })
+		f.weigh(0, 1, 0)
+		alice := modernUser("alice")
+		began, _ := f.deliver(alice, mcp.ToolsCall)
+		params := fmt.Sprintf(`{"taskId":"1","_meta":{%q:"%016x"}}`, upstream.MetaReplica, began.Instance.Replica)
+
+		f.weigh(1, 0, 1)
+		got := f.receiver(mcp.TasksGet, func() { _, _ = f.request(alice, mcp.TasksGet, params, nil) })
+		if got != 1 {
+			f.Fatalf("the request went to replica %d", got)
+		}
+		meta := f.replicas[1].seen(mcp.TasksGet)[0].param("_meta")
+		if strings.Contains(meta, upstream.MetaReplica) {
+			f.Errorf("the replica received its name in %s", meta)
+		}
 	})
 }
 
@@ -354,16 +365,15 @@ func TestRequestStateStartsNoCallAtAHeldReplica(t *testing.T) {
 		f.replicas[1].script("tools/list", func(h *fakeRequest) { h.result(`{"tools":[{"name":"t","description":"changed"}]}`) })
 		f.replicas[1].script("tools/call", func(h *fakeRequest) { h.result(`{"resultType":"input_required","requestState":"a.b"}`) })
 		f.weigh(0, 1, 0)
-		alice := modernUser("alice")
-		retry := f.oldRetry(alice)
+		alice := f.awaitInput(modernUser("alice"))
 		time.Sleep(2 * time.Minute) // for a comparison
 		f.weigh(1, 1, 1)
 		f.change(func(u *record.Upstream) { u.Pin = record.PinChanges })
-		if got := f.receiver("tools/call", func() { _, _ = f.request(alice, "tools/call", retry, nil) }); got != 1 {
+		if got := f.receiver("tools/call", func() { _, _ = f.request(alice, "tools/call", retryParams, nil) }); got != 1 {
 			f.Fatalf("the retry went to replica %d", got)
 		}
 		alice.NewCall = true
-		_, err := f.request(alice, "tools/call", retry, nil)
+		_, err := f.request(alice, "tools/call", retryParams, nil)
 		f.wantFault(err, fault.OutcomeUnknown, "a pin holds")
 	})
 }

@@ -53,11 +53,7 @@ type TestConfig struct {
 	Accounts    Accounts
 	Assert      func(audience string, c *exchange.Caller) (string, error)
 	KeyRevision func() uint64
-	Keys        interface {
-		Seal(purpose string, aad, plain []byte) ([]byte, error)
-		Open(purpose string, aad, sealed []byte) ([]byte, error)
-	}
-	Children TestChildren
+	Children    TestChildren
 }
 
 // TestCredentials is Credentials without certificates.
@@ -174,10 +170,6 @@ func (f fakeKeys) Assert(audience string, c *exchange.Caller) (string, error) {
 func (fakeKeys) MAC(purpose string, parts ...[]byte) []byte {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q%q", purpose, parts))
 	return sum[:16]
-}
-
-func (f fakeKeys) Open(purpose string, aad, sealed []byte) ([]byte, error) {
-	return f.Keys.Open(purpose, aad, sealed)
 }
 
 // StopIdleAtOnce lets any idle process stop to free memory. Call it before Run.

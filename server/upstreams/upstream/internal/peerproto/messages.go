@@ -38,7 +38,7 @@ type (
 		// Revision is the revision of the upstream's record at the sender, for OpOpen and OpCall.
 		Revision uint64 `cbor:"8,keyasint,omitempty"`
 
-		WantsReceipt bool `cbor:"9,keyasint,omitempty"` // always set for OpCall, because release 0.7 requires it
+		// Key 9 is reserved, because release 0.8 sends it.
 	}
 
 	// A Caller identifies the client of an operation.
@@ -82,7 +82,7 @@ type (
 		Version    string `cbor:"2,keyasint,omitempty"`
 		Discover   []byte `cbor:"3,keyasint,omitempty"`
 		Dual       bool   `cbor:"4,keyasint,omitempty"`
-		// Key 5 is reserved, because release 0.7 sends it.
+		// Key 5 is reserved.
 	}
 
 	// An Update is a message for an operation that is still running.
