@@ -44,7 +44,7 @@ func checkNames(q *exchange.Request, m *mcp.Message, c *claim) *mcp.Error {
 		return mismatch("the header %s is %q, the body's method is %q", mcp.HeaderMethod, q.Method, m.Method())
 	}
 	field := mcp.NameField(m.Method())
-	if field == "" || mcp.NamesEvent(m.Method()) && !q.HasName { // earlier releases of mcpraft stdio omit it
+	if field == "" {
 		return nil
 	}
 	name, ok := mcp.Text(mcp.Field(c.params, field))
