@@ -117,7 +117,7 @@ func (g *Gateway) Open(ctx context.Context, alias string, c mcpclient.Config) (*
 		narrow := *g
 		narrow.Only = g.needed
 		client, server, err := narrow.Open(ctx, alias, c)
-		if kind := fault.Of(err); kind != fault.NotFound && kind != fault.Forbidden { // an older node or a proxy rejects the path
+		if kind := fault.Of(err); kind != fault.NotFound && kind != fault.Forbidden { // a proxy can reject the path
 			return client, server, err
 		}
 	}

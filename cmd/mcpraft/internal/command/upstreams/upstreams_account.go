@@ -208,8 +208,7 @@ func ownsAccounts(ctx context.Context, c *adminapi.Client, u *adminapi.Upstream)
 // removalDisconnects reports whether the removal of u can disconnect accounts. They stay if another
 // upstream uses their credential, as after a rename.
 func removalDisconnects(u *adminapi.Upstream) bool {
-	unknown := u.Status.State == "" // the node is not upgraded yet
-	return slices.Contains(managedAccountNames(u.Alias), u.Credential) && (u.Dependents.Accounts || unknown)
+	return slices.Contains(managedAccountNames(u.Alias), u.Credential) && u.Dependents.Accounts
 }
 
 // confirmDisconnect asks once whether a change may disconnect all accounts.

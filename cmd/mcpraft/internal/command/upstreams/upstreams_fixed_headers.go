@@ -12,9 +12,9 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// An upstream has two places for headers. Without another credential, they are its credential, which every
-// cluster version supports. Otherwise they are its header credential. A header whose name suggests a key
-// stands for an account, so it accompanies another credential only if one command gives both.
+// An upstream has two places for headers. Without another credential, they are its credential. Otherwise
+// they are its header credential. A header whose name suggests a key stands for an account, so it accompanies
+// another credential only if one command gives both.
 
 // A headerList is the content of a credential of kind header. Stored values cannot be read back, so a node
 // copies those that stay.
