@@ -14,11 +14,6 @@ const approverSince = 5
 // GrantPartsSince is the cluster version from which a grant can have several parts.
 const GrantPartsSince = 8
 
-func putsGrantParts(p *Proposal) bool {
-	c, ok := p.Command.(*ChangeAccess)
-	return ok && slices.ContainsFunc(c.PutGrants, func(g record.Grant) bool { return len(g.Also) > 0 })
-}
-
 // Per-scope limits on access rules.
 const (
 	MaxRoles  = 2_000

@@ -8,8 +8,8 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
-// FilesSince is the cluster version from which the files of stdio servers bind their processes to a node.
-const FilesSince = 8
+// filesSince is the cluster version from which the files of stdio servers bind their processes to a node.
+const filesSince = 8
 
 var files = table[record.Files]{
 	key: func(scope record.Scope, f *record.Files) []byte { return filesKey(scope, f.ID.Alias, f.ID.Owner()) },
@@ -215,9 +215,4 @@ func (t *tx) unbindPaths(alias string) {
 	if f := t.files(record.FilesID{Alias: alias}); f.Node != "" {
 		t.saveFiles(f.Node, &record.Files{ID: f.ID, Former: f.Former})
 	}
-}
-
-func putsFiles(p *Proposal) bool {
-	c, ok := p.Command.(*PutUpstream)
-	return ok && c.Upstream.Files != ""
 }

@@ -22,7 +22,7 @@ func (v *View) Moves(scope record.Scope, alias string) (m record.Moves, err erro
 func (t *tx) recordMove(claim, from, to string) {
 	alias, slot, ok := record.ParseChildClaim(claim)
 	lasting := record.SharedSlot(slot) || record.FilesOwner(slot) != "" && record.SlotOwner(slot) != record.OwnerOf(record.Catalog)
-	if !ok || !lasting || t.meta.ClusterVersion < FilesSince {
+	if !ok || !lasting || t.meta.ClusterVersion < filesSince {
 		return
 	}
 	if u, _ := t.upstream(alias); u == nil {

@@ -8,20 +8,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
-// PackagesSince is the cluster version from which nodes install packages, and try a new command before it
-// is stored.
-const PackagesSince = 8
-
-func usesPackages(p *Proposal) bool {
-	switch c := p.Command.(type) {
-	case *PutUpstream:
-		return c.Upstream.Package != nil || len(c.Upstream.Locks)+len(c.Lock) > 0
-	case *PutMember:
-		return len(c.Member.Runners)+len(c.Member.Installations) > 0
-	}
-	return false
-}
-
 // lockKeys returns the keys of the pages that hold a lock file, in order.
 func lockKeys(scope record.Scope, alias string, l *record.PackageLock) (keys [][]byte) {
 	for number := range (l.Bytes + operationPageBytes - 1) / operationPageBytes {

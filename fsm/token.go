@@ -18,14 +18,6 @@ var tokens = newCollection(record.KindToken, collection[record.Token]{
 // MaxTokens is the maximum number of API tokens in a scope.
 const MaxTokens = 10_000
 
-// PersonalTokensSince is the cluster version from which a token can be Limited or Owned.
-const PersonalTokensSince = 8
-
-func putsPersonalToken(p *Proposal) bool {
-	c, ok := p.Command.(*PutToken)
-	return ok && (c.Token.Limited || c.Token.Owned)
-}
-
 // PassesRestrictions reports whether an API token inherits the restrictions of creator. The tokens in the
 // configuration of a node, and its state directory, pass on none.
 func PassesRestrictions(creator record.Principal) bool {

@@ -81,14 +81,6 @@ type SignOutUser struct {
 	BrowserOnly bool `cbor:"3,keyasint,omitempty"` // end nothing but browser sessions; All is ignored
 }
 
-// BrowserSignOutSince is the cluster version from which SignOutUser has BrowserOnly.
-const BrowserSignOutSince = 8
-
-func signsOutBrowsers(p *Proposal) bool {
-	c, ok := p.Command.(*SignOutUser)
-	return ok && c.BrowserOnly
-}
-
 func (*SignOutUser) kind() kind { return kindSignOutUser }
 
 func (c *SignOutUser) validate() error { return c.User.Validate() }

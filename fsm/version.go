@@ -13,25 +13,13 @@ import (
 // field. An older member that received such a proposal would have to stop or diverge.
 type VersionGate struct {
 	Since uint32 // first cluster version that supports it: the latest release's version plus one
-	What  string // subject for messages such as "... needs cluster version 8"
+	What  string // subject for messages such as "... needs cluster version 9"
 	In    func(*Proposal) bool
 }
 
 // VersionGates lists the gates above MinVersion for additions to existing commands. A new command has its
 // version in kinds instead. Only tests that simulate a newer release modify VersionGates.
-var VersionGates = []VersionGate{
-	{WaitingToolsSince, "holding a new tool name", func(p *Proposal) bool {
-		c, ok := p.Command.(*SwapSlice)
-		return ok && len(c.Slice.Waiting) > 0
-	}},
-	{VariablesSince, "a credential with variables", putsVariables},
-	{FilesSince, "the setting files", putsFiles},
-	{PersonalTokensSince, "a token that follows its user", putsPersonalToken},
-	{PackagesSince, "a package", usesPackages},
-	{BrowserSignOutSince, "signing out of a browser", signsOutBrowsers},
-	{SealedURLsSince, "a sealed URL", putsSealedURL},
-	{GrantPartsSince, "a grant whose parts have different ends or scopes", putsGrantParts},
-}
+var VersionGates []VersionGate
 
 // MaxVersion is the highest cluster version that this binary supports, derived from its newest
 // command or version gate. Only tests that simulate a newer release modify it.

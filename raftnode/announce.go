@@ -114,10 +114,13 @@ func (n *Node) memberRecord() record.Member {
 		PeerAddr: n.cfg.PeerAddr, AdminAddr: n.cfg.AdminAddr, MCPAddr: n.cfg.MCPAddr,
 		Binary: n.cfg.Binary, Supports: n.cfg.supports, Commands: n.cfg.Commands(),
 	}
-	if n.cfg.Sandboxes != nil && n.ClusterVersion() >= fsm.MinVersion { // not every earlier release can decode them
+	if n.ClusterVersion() < fsm.MinVersion { // not every earlier release can decode the other fields
+		return m
+	}
+	if n.cfg.Sandboxes != nil {
 		m.Sandboxes = n.cfg.Sandboxes()
 	}
-	if n.cfg.Packages != nil && n.ClusterVersion() >= fsm.PackagesSince {
+	if n.cfg.Packages != nil {
 		m.Runners, m.Installations = n.cfg.Packages()
 	}
 	return m
