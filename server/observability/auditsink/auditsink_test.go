@@ -21,13 +21,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	syslog "github.com/leodido/go-syslog/v4"
-	"github.com/leodido/go-syslog/v4/octetcounting"
 	"github.com/leodido/go-syslog/v4/rfc5424"
 	collector "go.opentelemetry.io/proto/slim/otlp/collector/logs/v1"
 	"google.golang.org/protobuf/proto"
@@ -277,20 +276,39 @@ func (s *syslogServer) up() {
 			s.mu.Unlock()
 			s.wg.Go(func() {
 				defer conn.Close()
-				octetcounting.NewParser(syslog.WithMaxMessageLength(1<<20), syslog.WithListener(s.take)).Parse(conn)
+				s.serve(bufio.NewReader(conn))
 			})
 		}
 	})
 }
 
-func (s *syslogServer) take(r *syslog.Result) {
-	m, ok := r.Message.(*rfc5424.SyslogMessage)
-	if r.Error != nil || !ok {
-		if !strings.Contains(fmt.Sprint(r.Error), "EOF") && !strings.Contains(fmt.Sprint(r.Error), "closed") && !strings.Contains(fmt.Sprint(r.Error), "found") {
-			s.t.Errorf("%v: %+v", r.Error, r.Message)
+// serve reads frames of RFC 5425 until the connection ends. Each frame has a length, a space and a message.
+func (s *syslogServer) serve(r *bufio.Reader) {
+	for {
+		prefix, err := r.ReadString(' ')
+		if err != nil {
+			return
 		}
+		length, err := strconv.ParseUint(strings.TrimSuffix(prefix, " "), 10, 20)
+		if err != nil {
+			s.t.Errorf("invalid length of a frame: %v", err)
+			return
+		}
+		frame := make([]byte, length)
+		if _, err := io.ReadFull(r, frame); err != nil {
+			return
+		}
+		s.take(frame)
+	}
+}
+
+func (s *syslogServer) take(frame []byte) {
+	parsed, err := rfc5424.NewParser().Parse(frame)
+	if err != nil {
+		s.t.Errorf("%v: %q", err, frame)
 		return
 	}
+	m := parsed.(*rfc5424.SyslogMessage)
 	columns := (*m.StructuredData)["mcpraft@32473"]
 	id := columns["id"]
 	if !strings.HasPrefix(id, "heads-") && (*m.MsgID != "tools.call" || *m.Appname != "mcpraft" || *m.Facility != facility || columns["user"] != `user:https://idp.example#al"ice\]`) {
