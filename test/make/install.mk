@@ -49,8 +49,8 @@ test/e2e/peers/programs/node_modules/.package-lock.json: test/e2e/peers/programs
 	npm --prefix test/e2e/peers/programs ci --no-audit --no-fund --loglevel=error
 	@touch $@
 
-test/e2e/peers/programs/bin/everything-server: test/tools/peers.mod test/tools/peers.sum
-	$(GO) build -modfile=test/tools/peers.mod -o $@ github.com/modelcontextprotocol/go-sdk/conformance/everything-server
+test/e2e/peers/programs/bin/everything-server: go.mod
+	$(GO) build -o $@ github.com/modelcontextprotocol/go-sdk/conformance/everything-server
 	@touch $@
 
 .PHONY: framework-clients
