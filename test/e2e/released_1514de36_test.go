@@ -48,7 +48,7 @@ func TestStoredDataOf1514de36Opens(t *testing.T) {
 	})
 	t.Run("backup", func(t *testing.T) {
 		s := open(t, "backup.tar.gz")
-		s.restoreLastBackup()
+		s.restoreLastBackup(3)
 		s.start("data")
 		s.checkRecords("calls") // a backup has no audit events of requests
 	})

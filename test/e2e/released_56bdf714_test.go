@@ -59,7 +59,7 @@ func TestStoredDataOf56bdf714Opens(t *testing.T) {
 	})
 	t.Run("backup", func(t *testing.T) {
 		s := open(t, "backup.tar.gz")
-		s.restoreLastBackup()
+		s.restoreLastBackup(3)
 		s.startHeld(5, fsm.MinVersion) // a restore can raise the version
 		s.checkRecords("calls")        // a backup has no audit events of requests
 	})

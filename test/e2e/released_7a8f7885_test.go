@@ -57,7 +57,7 @@ func TestStoredDataOf7a8f7885Opens(t *testing.T) {
 	})
 	t.Run("backup", func(t *testing.T) {
 		s := open(t, "backup.tar.gz")
-		s.restoreLastBackup("--keep-revocations")
+		s.restoreLastBackup(3, "--keep-revocations")
 		s.startHeld(7, fsm.MinVersion) // a restore can raise the version
 		s.checkRecords()
 	})

@@ -80,6 +80,7 @@ const (
 	fifthRelease   = "56bdf714"
 	sixthRelease   = "92388e66"
 	seventhRelease = "7a8f7885"
+	eighthRelease  = "e9e9f9f0"
 )
 
 // A storedNode is a copy of a release's stored data, configured as a single node that is not running.

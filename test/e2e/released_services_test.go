@@ -188,11 +188,12 @@ func (s servedNode) manifests(count int) []string {
 	return files
 }
 
-// restoreLastBackup verifies the archive and restores the last backup.
-func (s servedNode) restoreLastBackup(flags ...string) {
+// restoreLastBackup verifies the archive, and restores the last of the backups.
+func (s servedNode) restoreLastBackup(backups int, flags ...string) {
 	s.T.Helper()
 	s.offline("pitr", "verify")
-	last := strings.TrimSuffix(filepath.Base(s.manifests(3)[2]), ".json")
+	manifest := s.manifests(backups)[backups-1]
+	last := strings.TrimSuffix(filepath.Base(manifest), ".json")
 	s.offline(append([]string{"snapshot", "restore", "--backup", last, "--yes"}, flags...)...)
 }
 
