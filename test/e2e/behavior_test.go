@@ -3,45 +3,66 @@ package e2e
 import (
 	"fmt"
 	"maps"
+	"os"
 	"reflect"
 	"regexp"
 	"slices"
 	"testing"
 
+	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
+	"github.com/mcpraft/mcpraft/test/kit/compat"
 )
 
 // TestBehaviorMatchesThePreviousRelease runs testdata/behavior/script.txt with the release, with the current
-// binary, and with the release's CLI at a current node. That file explains how to add a step and how to
-// allow a difference.
+// binary, and with the release's CLI at a current node. That file explains how to add a step, and accepted.txt
+// next to it lists the allowed differences. TestExamples in cmd/mcpraft/scripttest runs the release's examples.
 func TestBehaviorMatchesThePreviousRelease(t *testing.T) {
 	t.Parallel()
+	accepted, err := compat.Load(os.DirFS(clustertest.RepoFile()))
+	if err != nil {
+		t.Fatal(err)
+	}
 	steps := readBehaviorScript(t)
 	current := runBehaviorScript(t, steps, procs.Binary, procs.Binary)
-	for _, s := range steps {
-		got := current[s.name]
-		if got["code"] != s.code {
-			t.Errorf("step %s must return the code %d, but returned %s", s.name, s.code, encodeBehavior(got))
-		} else if want := regexp.MustCompile(s.options["want"]); !want.MatchString(encodeBehavior(got)) {
-			t.Errorf("step %s must match %s, but returned %s", s.name, want, encodeBehavior(got))
-		} else if lacks, ok := s.options["lacks"]; ok && regexp.MustCompile(lacks).MatchString(encodeBehavior(got)) {
-			t.Errorf("step %s must not match %s, but returned %s", s.name, lacks, encodeBehavior(got))
-		}
+	for _, step := range steps {
+		step.check(t, current[step.name])
 	}
+
 	old := buildPreviousRelease(t)
 	steps = slices.DeleteFunc(steps, func(s behaviorStep) bool { return s.unreleased })
 	released := runBehaviorScript(t, steps, old, old)
 	oldCLI := runBehaviorScript(t, steps, procs.Binary, old)
-	for _, s := range steps {
-		for cli, results := range map[string]map[string]behaviorResult{"current": current, "previous": oldCLI} {
-			found := differences{}
-			found.compare(s.name+" ", released[s.name], results[s.name])
-			for _, at := range slices.Sorted(maps.Keys(found)) {
-				if !hasUpgradeStep(t, at) {
-					t.Errorf("with the %s CLI, %s %v; restore the result, or add <!-- `%[2]s` --> to its upgrade step in CHANGELOG.md", cli, at, found[at])
-				}
-			}
+	found := map[string]string{}
+	describe := func(cli string, results map[string]behaviorResult) {
+		changed := differences{}
+		for _, step := range steps {
+			changed.compare(step.name+" ", released[step.name], results[step.name])
 		}
+		for name, change := range changed {
+			found[name] += fmt.Sprintf("With the %s CLI, it %v. ", cli, change)
+		}
+	}
+	describe("current", current)
+	describe("previous", oldCLI)
+	if err := accepted.Check(compat.Script, found); err != nil {
+		t.Error(err)
+	}
+}
+
+// check compares a result of the current binary with the code and the options of the step.
+func (s behaviorStep) check(t *testing.T, result behaviorResult) {
+	t.Helper()
+	got := encodeBehavior(result)
+	want := s.options["want"]
+	lacks, hasLacks := s.options["lacks"]
+	switch {
+	case result["code"] != s.code:
+		t.Errorf("step %s must return the code %d, but returned %s", s.name, s.code, got)
+	case !regexp.MustCompile(want).MatchString(got):
+		t.Errorf("step %s must match %s, but returned %s", s.name, want, got)
+	case hasLacks && regexp.MustCompile(lacks).MatchString(got):
+		t.Errorf("step %s must not match %s, but returned %s", s.name, lacks, got)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/test/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/procs"
+	"github.com/mcpraft/mcpraft/test/kit/compat"
 	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
@@ -40,8 +41,7 @@ var releaseBuild sync.Mutex
 // applies the same rule.
 func hasUpgradeStep(t *testing.T, name string) bool {
 	t.Helper()
-	_, steps, _ := strings.Cut(clustertest.ReadRepoFile(t, "CHANGELOG.md"), "\n### Upgrade steps\n")
-	steps, _, _ = strings.Cut(steps, "\n#")
+	steps := compat.UpgradeSteps(clustertest.ReadRepoFile(t, "CHANGELOG.md"))
 	return strings.Contains(steps, "`"+name+"`")
 }
 

@@ -1,0 +1,3 @@
+kind: upstream
+name: pooled
+spec: {transport: stdio, command: local, pool: {size: 2}}
