@@ -80,23 +80,25 @@ func (s *sandbox) stopNodes() {
 	stopping.Wait()
 }
 
-// run runs e after the fixtures that match it.
-func (s *sandbox) run(e example) error {
+// run runs e after the fixtures that match it. It returns the standard output, which is JSON if e only reads.
+func (s *sandbox) run(e example) (string, error) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), exampleTimeout)
 	defer cancel()
 	if s.page != e.Page {
 		home, err := os.MkdirTemp(s.root, "home")
 		must(s.t, err)
-		s.page, s.home = e.Page, home
+		s.page = e.Page
+		s.home = home
 		s.t.Chdir(home)
 		_, err = s.script(ctx, homeSetup)
 		must(s.t, err)
 	}
 
 	var setup error // often harmless: a name exists already, or there is nothing to remove
-	line, expected := e.Line, fixture{}
+	line := e.Line
+	var expected fixture
 	for _, f := range fixtures {
-		for _, m := range regexp.MustCompile(f.match).FindAllStringSubmatch(e.Line, -1) {
+		for _, m := range compiled(f.match).FindAllStringSubmatch(e.Line, -1) {
 			out, err := s.script(ctx, f.script, m[1:]...)
 			setup = errors.Join(setup, err)
 			if f.replace {
@@ -108,17 +110,26 @@ func (s *sandbox) run(e example) error {
 			expected.last = expected.last || f.last
 		}
 	}
-	err := s.shell(io.Discard, func(ctx context.Context, args []string) error {
-		return s.runAsReader(ctx, args, e.Sample, expected)
-	}).run(ctx, line)
+	var output bytes.Buffer
+	runLine := func(flags ...string) error {
+		output.Reset()
+		return s.shell(&output, func(ctx context.Context, args []string) error {
+			return s.runAsReader(ctx, slices.Concat(flags, args), e.Sample, expected)
+		}).run(ctx, line)
+	}
+	err := runLine()
+	if err == nil && e.onlyReads() && !expected.endless {
+		err = runLine("--output=json")
+	}
 	err = errors.Join(err, ctx.Err())
-	if s.spent = expected.last || s.nodes[mainNode] == nil; s.spent {
+	s.spent = expected.last || s.nodes[mainNode] == nil
+	if s.spent {
 		s.stopNodes()
 	}
 	if err != nil && setup != nil {
-		return fmt.Errorf("%w\nThe fixtures reported:\n%w", err, setup)
+		return "", fmt.Errorf("%w\nThe fixtures reported:\n%w", err, setup)
 	}
-	return err
+	return output.String(), err
 }
 
 // script runs a script of the fixtures and returns its output.
@@ -170,11 +181,11 @@ func (s *sandbox) local(arg string) string {
 
 // runAsReader runs mcpraft with what a reader adds: the sample file and the confirmation.
 func (s *sandbox) runAsReader(ctx context.Context, args []string, sample string, expected fixture) error {
-	cmd, _, err := exampleCommandTree().Find(args)
+	help, hasYes, err := describeCommand(args)
 	if err != nil {
 		return err
 	}
-	sample = cli.FirstNonEmpty(sample, strings.Join(indentedLine.FindAllString(cmd.Long+"\n", -1), ""))
+	sample = cli.FirstNonEmpty(sample, strings.Join(indentedLine.FindAllString(help+"\n", -1), ""))
 	for _, arg := range args {
 		if _, err := os.Stat(arg); err != nil && strings.HasSuffix(arg, ".yaml") && sample != "" {
 			if err := os.WriteFile(arg, []byte(sampleAddresses.Replace(unindent(sample))), 0o600); err != nil {
@@ -184,7 +195,7 @@ func (s *sandbox) runAsReader(ctx context.Context, args []string, sample string,
 		}
 	}
 	args = append(args, expected.flags...)
-	if cmd.Flag("yes") != nil {
+	if hasYes {
 		args = append(args, "--yes")
 	}
 	stdout := interp.HandlerCtx(ctx).Stdout
@@ -196,7 +207,8 @@ func (s *sandbox) runAsReader(ctx context.Context, args []string, sample string,
 	var code cli.ExitCode
 	_ = poll(ctx, func() error { // exit code 6 tells the reader to try again, as during an election
 		err = runInShell(ctx, args, stdout)
-		if code, _ = errors.AsType[cli.ExitCode](err); int(code) == fault.NoLeader.Exit() {
+		code, _ = errors.AsType[cli.ExitCode](err)
+		if int(code) == fault.NoLeader.Exit() {
 			return err
 		}
 		return nil
@@ -205,6 +217,23 @@ func (s *sandbox) runAsReader(ctx context.Context, args []string, sample string,
 		return nil
 	}
 	return err
+}
+
+var (
+	sharedTree = sync.OnceValue(exampleCommandTree)
+	// sharedTreeMu guards sharedTree, because a lookup changes the tree, and the commands of a pipeline run at once.
+	sharedTreeMu sync.Mutex
+)
+
+// describeCommand returns the description of the command that args run, and whether it has the flag --yes.
+func describeCommand(args []string) (help string, hasYes bool, err error) {
+	sharedTreeMu.Lock()
+	defer sharedTreeMu.Unlock()
+	cmd, _, err := sharedTree().Find(args)
+	if err != nil {
+		return "", false, err
+	}
+	return cmd.Long, cmd.Flag("yes") != nil, nil
 }
 
 var indentedLine = regexp.MustCompile(`(?m)^  .*\n`)

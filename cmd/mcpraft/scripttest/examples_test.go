@@ -34,9 +34,31 @@ type example struct {
 	Inline bool   // a code span in prose
 }
 
-func (e example) fail(t *testing.T, err error) {
-	t.Helper()
-	t.Errorf("%s: %s\n%v\n%s", e.Place, e.Line, err, howToFix)
+// command returns the line of e without its comment and its alignment.
+func (e example) command() string {
+	line, _, _ := strings.Cut(e.Line, " # ")
+	return strings.Join(strings.Fields(line), " ")
+}
+
+// readingCommand matches a command that changes nothing.
+var readingCommand = regexp.MustCompile(`^mcpraft (` + strings.Join([]string{
+	`diff|export|search|status|usage|version`,
+	`\w+ (can-i|diff|find|inspect|labels|members|outdated|review|status|test|uses|whereis|who-can|whoami)`,
+	`\w+( leader| roles| settings)? (ls|show)`,
+	`.* --dry-run`,
+}, "|") + `)( |$)`)
+
+// onlyReads reports whether e is a single command that can run a second time, with -o json.
+func (e example) onlyReads() bool {
+	command := e.command()
+	return readingCommand.MatchString(command) && !strings.ContainsAny(command, "|;&<>")
+}
+
+// An outcome is the result of an example.
+type outcome struct {
+	Failure    string // "" if the example has worked
+	Output     string // see sandbox.run
+	OnlyParsed string // the reason why the example was not run
 }
 
 const howToFix = `Correct the example or the product. If the example needs a file, a name or an ID, add a row to
@@ -45,19 +67,35 @@ fixtures in cmd/mcpraft/scripttest/examples_fixtures_test.go. If no test can run
 // parallelGroups is how many groups of examples run at once. They mostly wait for their nodes.
 const parallelGroups = 12
 
-// examplePages returns the paths of the manual's pages, relative to the repository root.
-func examplePages(t *testing.T) []string {
+// repository has the files of the working tree.
+var repository = os.DirFS("../../..")
+
+var (
+	manualDirs = []string{"docs", "docs/guides", "docs/internals", "docs/operations", "docs/reference", "docs/releases"}
+
+	// generatedPages only repeat the help text.
+	generatedPages = []string{"docs/reference/cli.md", "docs/reference/configuration.md", "docs/reference/metrics.md"}
+)
+
+// manualGroups returns the examples of README.md and the manual, with a group for each page.
+func manualGroups(t *testing.T, tree fs.FS) map[string][]example {
 	pages := []string{"README.md"}
-	for _, dir := range []string{"docs", "docs/guides", "docs/internals", "docs/operations", "docs/reference", "docs/releases"} {
-		found, err := fs.Glob(os.DirFS("../../.."), dir+"/*.md")
-		if len(found) == 0 {
-			t.Fatalf("no pages in %s: %v", dir, err)
-		}
+	for _, dir := range manualDirs {
+		found, err := fs.Glob(tree, dir+"/*.md")
+		must(t, err)
 		pages = append(pages, found...)
 	}
-	// Generated pages only repeat the help text.
-	generated := []string{"docs/reference/cli.md", "docs/reference/configuration.md", "docs/reference/metrics.md"}
-	return slices.DeleteFunc(pages, func(page string) bool { return slices.Contains(generated, page) })
+	groups := make(map[string][]example)
+	for _, page := range pages {
+		if slices.Contains(generatedPages, page) {
+			continue
+		}
+		text, err := fs.ReadFile(tree, page)
+		must(t, err)
+		name := strings.ReplaceAll(page, "/", "-") // -run splits at slashes
+		groups[name] = markdownExamples(page, string(text))
+	}
+	return groups
 }
 
 // TestExamples runs each mcpraft command line of README.md, the manual and the help pages against a
@@ -65,10 +103,16 @@ func examplePages(t *testing.T) []string {
 //
 //	go test ./cmd/mcpraft/scripttest -run 'TestExamples/(docs-guides-audit.md|token)$' -v
 //
-// With -short, it checks only the README and the root help page. make examples runs all groups.
+// The subtest previous-release runs the groups of that release. With -short, the test checks only the
+// README and the root help page. make examples runs all groups.
 func TestExamples(t *testing.T) {
+	for _, dir := range manualDirs {
+		_, err := fs.Stat(repository, dir)
+		must(t, err)
+	}
+	groups := manualGroups(t, repository)
 	root := exampleCommandTree()
-	groups := map[string][]example{"mcpraft": helpExamples(t, root)}
+	groups["mcpraft"] = helpExamples(t, root)
 	for _, top := range root.Commands() {
 		clitest.WalkCommands(top, func(cmd *cobra.Command) {
 			if !cmd.Hidden {
@@ -76,44 +120,131 @@ func TestExamples(t *testing.T) {
 			}
 		})
 	}
-	for _, page := range examplePages(t) {
-		text, err := os.ReadFile("../../../" + page)
-		must(t, err)
-		groups[strings.ReplaceAll(page, "/", "-")] = markdownExamples(page, string(text)) // -run splits at slashes
-	}
-
 	if testing.Short() {
 		maps.DeleteFunc(groups, func(name string, _ []example) bool { return name != "README.md" && name != "mcpraft" })
 	}
 
+	runner := newExampleRunner()
+	outcomes := runner.run(t, groups)
+	for _, e := range allExamples(groups) {
+		if failure := outcomes[e].Failure; failure != "" {
+			t.Errorf("%s: %s\n%s\n%s", e.Place, e.Line, failure, howToFix)
+		}
+	}
+	if !testing.Short() {
+		t.Run("previous-release", func(t *testing.T) { checkReleasedExamples(t, runner) })
+	}
+}
+
+// allExamples returns the examples of all groups, in the order of the groups' names.
+func allExamples(groups map[string][]example) (list []example) {
+	for _, name := range slices.Sorted(maps.Keys(groups)) {
+		list = append(list, groups[name]...)
+	}
+	return list
+}
+
+// An exampleRunner runs groups of examples, and reuses its earlier outcomes. Most examples of the previous
+// release are still in the manual, so only the groups that have changed need a second node.
+type exampleRunner struct {
+	parsed map[example]outcome // by Page, Line and Inline
+
+	mu  sync.Mutex
+	ran map[string]outcome // by history
+}
+
+func newExampleRunner() *exampleRunner {
+	return &exampleRunner{parsed: make(map[example]outcome), ran: make(map[string]outcome)}
+}
+
+// run parses the examples, and runs the groups in subtests. The result lacks the examples that -run omits.
+func (r *exampleRunner) run(t *testing.T, groups map[string][]example) map[example]outcome {
+	earlier := maps.Clone(r.ran)
+	outcomes := make(map[example]outcome)
+	onlyParsed := make(map[string]int)
+	var parts [][]example
+	var total, reused int
 	var running errgroup.Group
 	running.SetLimit(parallelGroups)
-	runnable, parsed := 0, make(map[string]int)
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
-		var group []example
+		var runnable []example
 		for _, e := range groups[name] {
-			switch reason, err := parseExample(t.Context(), e); {
-			case err != nil:
-				e.fail(t, err)
-			case reason != "":
-				parsed[reason]++
-			default:
-				group = append(group, e)
+			result := r.parse(t.Context(), e)
+			if result == (outcome{}) {
+				runnable = append(runnable, e)
+				continue
+			}
+			outcomes[e] = result
+			if result.OnlyParsed != "" {
+				onlyParsed[result.OnlyParsed]++
 			}
 		}
-		runnable += len(group)
-		for i, part := range splitAtNewNodes(group) {
+		total += len(runnable)
+		for i, part := range splitAtNewNodes(runnable) {
+			parts = append(parts, part)
+			if _, ok := earlier[histories(part)[len(part)-1]]; ok {
+				reused += len(part)
+				continue
+			}
 			running.Go(func() error {
-				t.Run(fmt.Sprint(name, "/", i), func(t *testing.T) { runInChild(t, part) })
+				t.Run(fmt.Sprint(name, "/", i), func(t *testing.T) { r.runPart(t, part) })
 				return nil
 			})
 		}
 	}
 	must(t, running.Wait())
-	t.Logf("%d examples are run", runnable)
-	for _, reason := range slices.Sorted(maps.Keys(parsed)) {
-		t.Logf("%d are only parsed: %s", parsed[reason], reason)
+
+	for _, part := range parts {
+		for i, history := range histories(part) {
+			if result, ok := r.ran[history]; ok {
+				outcomes[part[i]] = result
+			}
+		}
 	}
+	t.Logf("%d examples are run, of which %d reuse an earlier outcome", total, reused)
+	for _, reason := range slices.Sorted(maps.Keys(onlyParsed)) {
+		t.Logf("%d are only parsed: %s", onlyParsed[reason], reason)
+	}
+	return outcomes
+}
+
+// parse returns the outcome of parseExample, which is the zero value if e is to be run.
+func (r *exampleRunner) parse(ctx context.Context, e example) outcome {
+	key := example{Page: e.Page, Line: e.Line, Inline: e.Inline}
+	if result, ok := r.parsed[key]; ok {
+		return result
+	}
+	reason, err := parseExample(ctx, e)
+	result := outcome{OnlyParsed: reason}
+	if err != nil {
+		result.Failure = err.Error()
+	}
+	r.parsed[key] = result
+	return result
+}
+
+// runPart runs examples on a new node, and stores their outcomes.
+func (r *exampleRunner) runPart(t *testing.T, part []example) {
+	outcomes := runInChild(t, part)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i, history := range histories(part) {
+		r.ran[history] = outcomes[i]
+	}
+}
+
+// histories returns a text for each example of a part, with everything that determines its outcome: the
+// example, and the examples before it.
+func histories(part []example) (list []string) {
+	var history strings.Builder
+	for _, e := range part {
+		fmt.Fprintf(&history, "%q %q\n", e.Page, e.command())
+		if strings.Contains(e.Line, ".yaml") {
+			fmt.Fprintf(&history, "%q\n", e.Sample)
+		}
+		list = append(list, history.String())
+	}
+	return list
 }
 
 // splitAtNewNodes splits a group after each example that is the last on its node. The parts share
@@ -121,46 +252,78 @@ func TestExamples(t *testing.T) {
 func splitAtNewNodes(group []example) (parts [][]example) {
 	start := 0
 	for i, e := range group {
-		last := slices.ContainsFunc(fixtures, func(f fixture) bool { return f.last && regexp.MustCompile(f.match).MatchString(e.Line) })
+		last := slices.ContainsFunc(fixtures, func(f fixture) bool { return f.last && compiled(f.match).MatchString(e.Line) })
 		if last || i == len(group)-1 {
-			parts, start = append(parts, group[start:i+1]), i+1
+			parts = append(parts, group[start:i+1])
+			start = i + 1
 		}
 	}
 	return parts
 }
 
-// groupVariable is set in the child process that runs a group.
-const groupVariable = "EXAMPLE_GROUP_ON_STDIN"
+// patterns caches the regular expressions of the fixtures, by their text.
+var patterns sync.Map
+
+// compiled returns the regular expression for a pattern, and compiles it only once.
+func compiled(pattern string) *regexp.Regexp {
+	if cached, ok := patterns.Load(pattern); ok {
+		return cached.(*regexp.Regexp)
+	}
+	expression := regexp.MustCompile(pattern)
+	patterns.Store(pattern, expression)
+	return expression
+}
+
+// outcomesVariable is set in the child process that runs a group. It names the file for the outcomes.
+const outcomesVariable = "EXAMPLE_OUTCOMES"
 
 // runInChild runs a group in a new process, because it needs its own working directory and PATH.
-func runInChild(t *testing.T, group []example) {
+func runInChild(t *testing.T, group []example) []outcome {
 	self, err := os.Executable()
 	must(t, err)
 	input, err := json.Marshal(group)
 	must(t, err)
+	file := filepath.Join(t.TempDir(), "outcomes.json")
 	child := exec.CommandContext(t.Context(), self, "-test.run=^TestChildRunsExampleGroup$", "-test.timeout=8m")
-	child.Env = []string{groupVariable + "=1", "TMPDIR=" + os.TempDir(), "GOGC=400"} // each command builds the command tree
+	child.Env = []string{
+		outcomesVariable + "=" + file,
+		"TMPDIR=" + os.TempDir(),
+		"GOGC=400",     // each command builds the command tree
+		"GOMAXPROCS=1", // the groups run in parallel, and idle threads would spin
+	}
 	child.Stdin = bytes.NewReader(input)
 	if out, err := child.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
+		t.Fatalf("%v\n%s", err, out)
 	}
+	text, err := os.ReadFile(file)
+	must(t, err)
+	var outcomes []outcome
+	must(t, json.Unmarshal(text, &outcomes))
+	return outcomes
 }
 
 func TestChildRunsExampleGroup(t *testing.T) {
-	if os.Getenv(groupVariable) == "" {
+	file := os.Getenv(outcomesVariable)
+	if file == "" {
 		t.Skip("TestExamples starts this test")
 	}
 	var group []example
 	must(t, json.NewDecoder(os.Stdin).Decode(&group))
+	outcomes := make([]outcome, len(group))
 	var s *sandbox
-	for _, e := range group {
+	for i, e := range group {
 		if s == nil || s.spent {
 			s = newSandbox(t)
 		}
-		if err := s.run(e); err != nil {
-			e.fail(t, err)
+		output, err := s.run(e)
+		if err != nil {
+			outcomes[i].Failure = err.Error()
 		}
+		outcomes[i].Output = output
 	}
+	text, err := json.Marshal(outcomes)
+	must(t, err)
+	must(t, os.WriteFile(file, text, 0o600))
 }
 
 func must(t *testing.T, err error) {
@@ -202,15 +365,29 @@ func commandLines(page, file string, number int, block []string) (list []example
 // helpExamples returns the examples of cmd, with their places in the Go source.
 func helpExamples(t *testing.T, cmd *cobra.Command) []example {
 	name := cmd.CommandPath() + " --help"
-	file, number := name, 1
+	file := name
+	number := 1
 	sources, err := goSources()
 	must(t, err)
 	for _, source := range slices.Sorted(maps.Keys(sources)) {
 		if before, _, ok := strings.Cut(sources[source], "`"+cmd.Example+"`"); ok {
-			file, number = "cmd/mcpraft/"+source, strings.Count(before, "\n")+1
+			file = "cmd/mcpraft/" + source
+			number = strings.Count(before, "\n") + 1
 		}
 	}
-	return commandLines(name, file, number, strings.Split(cmd.Example, "\n"))
+	list := commandLines(name, file, number, strings.Split(cmd.Example, "\n"))
+	addSample(list, cmd.CommandPath(), cmd.Long)
+	return list
+}
+
+// addSample gives the file that the description of a command shows to the examples that run that command.
+func addSample(list []example, command, description string) {
+	sample := strings.Join(indentedLine.FindAllString(description+"\n", -1), "")
+	for i, e := range list {
+		if strings.Contains(e.Line, command) {
+			list[i].Sample = sample
+		}
+	}
 }
 
 // goSources returns the text of each Go file that defines commands, by relative path.
@@ -290,7 +467,7 @@ func parseExample(ctx context.Context, e example) (reason string, err error) {
 		return "prose has a placeholder", nil
 	}
 	for _, rule := range parseOnly {
-		if regexp.MustCompile(rule.match).MatchString(e.Line) {
+		if compiled(rule.match).MatchString(e.Line) {
 			return rule.reason, nil
 		}
 	}
