@@ -44,6 +44,7 @@ func TestJSONAndYAMLGiveBackWhatWasShown(t *testing.T) {
 	}
 	words := rapid.OneOf(rapid.String(), rapid.SampledFrom([]string{
 		hostile, "", " ", "true", "No", "null", "~", "1", "1e3", "0x1f", "1:30", "a: b", "- a", "#x", "a #b", "{", "@a", "!t", "&a", "*a", "%", "2026-01-02", "a ", "👩‍👩‍👧", "\ufeffx", "\ufffd",
+		`\udb40\udc41`, "\\\U000e0041",
 	}))
 	rapid.Check(t, func(t *rapid.T) {
 		want := []row{{

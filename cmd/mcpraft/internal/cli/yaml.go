@@ -3,8 +3,10 @@ package cli
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"regexp"
 	"strings"
+	"unicode/utf16"
 )
 
 // ToYAML converts JSON to block-style YAML, preserving key order. Strings that are ambiguous in
@@ -77,6 +79,19 @@ var yamlPlain = regexp.MustCompile(`^[A-Za-z/][A-Za-z0-9 _./@+-]*$`)
 // yamlEscapes escapes the characters that JSON allows in a string and YAML does not.
 var yamlEscapes = strings.NewReplacer("\ufffe", `\ufffe`, "\uffff", `\uffff`)
 
+// surrogatePair matches the two escapes that JSON needs for a character above U+FFFF. It also matches an
+// escaped backslash, so that a match cannot start at the second backslash.
+var surrogatePair = regexp.MustCompile(`\\\\|\\ud[89ab][[:xdigit:]]{2}\\ud[c-f][[:xdigit:]]{2}`)
+
+// joinSurrogates converts a match of surrogatePair to one escape, because YAML has no surrogates.
+func joinSurrogates(match string) string {
+	var high, low rune
+	if _, err := fmt.Sscanf(match, `\u%4x\u%4x`, &high, &low); err != nil {
+		return match // an escaped backslash
+	}
+	return fmt.Sprintf(`\U%08x`, utf16.DecodeRune(high, low))
+}
+
 func yamlScalar(token json.Token) string {
 	switch v := token.(type) {
 	case nil:
@@ -93,7 +108,8 @@ func yamlScalar(token json.Token) string {
 		if err != nil {
 			return `""` // strings always encode
 		}
-		return yamlEscapes.Replace(strings.TrimSuffix(string(quoted), "\n"))
+		text := yamlEscapes.Replace(strings.TrimSuffix(string(quoted), "\n"))
+		return surrogatePair.ReplaceAllStringFunc(text, joinSurrogates)
 	default:
 		return ""
 	}
