@@ -127,12 +127,12 @@ type Gateway struct {
 	DNSServer      string                     // IP:PORT that resolves the replicas of upstreams; "" means the system's servers
 	Secrets        map[string]upstream.Secret // upstream credentials, by the name used in upstream records
 
-	ApprovalHold time.Duration // how long a call waits for its approval; 0 means router.ApprovalHoldDefault
+	ApprovalHold time.Duration // how long a call waits for its approval; 0 means defaults.ApprovalHold
 	ConsoleURL   string        // the console in links to approvals; "" means the portal
 
 	RegistryNamespace string // precedes the names of listings; "" means the reversed host name of the public URL
 
-	InputTimeout time.Duration // how long a call waits for input; 0 means router.DefaultInputTimeout
+	InputTimeout time.Duration // how long a call waits for input; 0 means defaults.InputTimeout
 	Tasks        Tasks
 
 	// Commands returns the commands that this node can run as stdio upstreams, by name. It is
@@ -176,7 +176,7 @@ func (g *Gateway) Validate() error {
 // Tasks configures the tasks that a node creates. The zero value selects the defaults.
 type Tasks struct {
 	PromoteAfter time.Duration // see router.Config
-	Retention    time.Duration // of a task after it has ended; 0 means router.DefaultTaskRetention
+	Retention    time.Duration // of a task after it has ended; 0 means defaults.TaskRetention
 	MaxResult    int           // in bytes; 0 means record.MaxTaskResult
 }
 

@@ -1,12 +1,12 @@
 package config
 
 import (
-	"fmt"
+	"crypto/tls"
 	"net"
 	"strconv"
 
 	"github.com/mcpraft/mcpraft/internal/text/savedfile"
-	"github.com/mcpraft/mcpraft/server/calls/cache"
+	"github.com/mcpraft/mcpraft/server/calls/defaults"
 )
 
 // Cache configures this node's response cache.
@@ -32,8 +32,8 @@ type Redis struct {
 
 func defaultCache() Cache {
 	return Cache{
-		Memory: cache.DefaultMemory, MaxSize: cache.DefaultMaxSize,
-		Redis: Redis{Prefix: cache.DefaultRedisPrefix, Timeout: Duration(cache.DefaultRedisTimeout)},
+		Memory: defaults.CacheMemory, MaxSize: defaults.CacheMaxSize,
+		Redis: Redis{Prefix: defaults.RedisPrefix, Timeout: Duration(defaults.RedisTimeout)},
 	}
 }
 
@@ -74,7 +74,7 @@ func (c *fileChecker) cache() {
 	if r.PasswordFile != "" {
 		if err := checkPrivate(r.PasswordFile); err != nil {
 			c.addProblem("cache.redis.password_file", err)
-		} else if _, err := r.password(); err != nil {
+		} else if _, err := r.ReadPassword(); err != nil {
 			c.addProblem("cache.redis.password_file", fileFault(err))
 		}
 	}
@@ -90,24 +90,16 @@ func (c *fileChecker) cache() {
 	}
 }
 
-func (r *Redis) password() (string, error) { return savedfile.Value(r.PasswordFile, maxSecretBytes) }
+// ReadPassword returns the content of the password file.
+func (r *Redis) ReadPassword() (string, error) {
+	return savedfile.Value(r.PasswordFile, maxSecretBytes)
+}
 
-// CacheOptions returns the options for this node's cache levels.
-func (c *Config) CacheOptions() (cache.Options, error) {
-	r := c.Cache.Redis
-	o := cache.Options{
-		Memory: c.Cache.Memory.Bytes(), MaxSize: c.Cache.MaxSize, Disk: c.Cache.Disk.Bytes(),
-		Redis: cache.RedisOptions{Addr: r.Addr, User: r.User, Prefix: r.Prefix, Timeout: r.Timeout.Std()},
+// ClientTLS returns the TLS settings of a connection to Redis, or nil for a connection without TLS.
+func (r *Redis) ClientTLS() (*tls.Config, error) {
+	if !r.TLS {
+		return nil, nil
 	}
-	if r.PasswordFile != "" {
-		o.Redis.Password = r.password
-	}
-	if r.TLS {
-		host, _, _ := net.SplitHostPort(r.Addr) // Load has validated the address
-		var err error
-		if o.Redis.TLS, err = clientTLS(host, r.CAFile, r.CertFile, r.KeyFile); err != nil {
-			return o, fmt.Errorf("cache.redis: %w", err)
-		}
-	}
-	return o, nil
+	host, _, _ := net.SplitHostPort(r.Addr) // Load has validated the address
+	return clientTLS(host, r.CAFile, r.CertFile, r.KeyFile)
 }

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/calls/defaults"
 	"github.com/mcpraft/mcpraft/server/calls/frontend"
-	"github.com/mcpraft/mcpraft/server/calls/router"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
 	"github.com/mcpraft/mcpraft/server/upstreams/process"
 	"github.com/mcpraft/mcpraft/server/upstreams/process/confine"
@@ -114,11 +114,11 @@ func (s *UpstreamSecret) setDefaults() { s.Header = "Authorization" }
 func defaultMCP() MCP {
 	return MCP{
 		RequestTimeout:      Duration(upstream.DefaultTimeout),
-		ApprovalHold:        Duration(router.ApprovalHoldDefault),
-		InputTimeout:        Duration(router.DefaultInputTimeout),
+		ApprovalHold:        Duration(defaults.ApprovalHold),
+		InputTimeout:        Duration(defaults.InputTimeout),
 		IdleTimeout:         Duration(frontend.DefaultIdleTimeout),
 		MaxRequestSize:      frontend.MaxBody,
-		Tasks:               Tasks{PromoteAfter: Duration(router.DefaultPromoteAfter), TTL: Duration(router.DefaultTaskRetention), MaxResult: record.MaxTaskResult},
+		Tasks:               Tasks{PromoteAfter: Duration(defaults.PromoteAfter), TTL: Duration(defaults.TaskRetention), MaxResult: record.MaxTaskResult},
 		MaxRequests:         frontend.DefaultRequests,
 		StreamsPerPrincipal: frontend.DefaultStreamsPerPrincipal,
 		Apps:                Apps{Names: true},
@@ -235,7 +235,7 @@ func (c *fileChecker) gateway(starting bool) {
 }
 
 func (l *loader) checkStreamAfter() {
-	if delay := l.config.MCP.StreamAfter; delay != 0 && delay.Std() < router.DefaultStreamAfter {
+	if delay := l.config.MCP.StreamAfter; delay != 0 && delay.Std() < defaults.StreamAfter {
 		l.addProblem("mcp.stream_after", "use 50ms or more, or 0s for a delay that depends on the client", "%v is less than 50ms", delay)
 	}
 }

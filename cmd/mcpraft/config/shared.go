@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/server/calls/router"
+	"github.com/mcpraft/mcpraft/server/calls/defaults"
 	"github.com/mcpraft/mcpraft/server/operations/configdiff"
 )
 
@@ -39,7 +39,7 @@ func (l *Loaded) Report(fromFile map[string]Command) configdiff.Report {
 	c.Upstreams.Commands = make(map[string]Command)
 	maps.Copy(c.Upstreams.Commands, fromFile)
 	maps.Copy(c.Upstreams.Commands, l.Config.Upstreams.Commands)
-	c.MCP.StreamAfter = cmp.Or(c.MCP.StreamAfter, Duration(router.DefaultStreamAfter)) // 0 selects the default
+	c.MCP.StreamAfter = cmp.Or(c.MCP.StreamAfter, Duration(defaults.StreamAfter)) // 0 selects the default
 	r := configdiff.Report{Values: make(map[string]configdiff.Value), MayDiffer: c.Cluster.MayDiffer}
 	addShared(r.Values, "", reflect.ValueOf(c), redacted(reflect.ValueOf(c)))
 	return r

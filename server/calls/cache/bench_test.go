@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/calls/defaults"
 )
 
 // benchCall is a call with a result of some size, as the dispatcher makes it.
@@ -23,7 +24,7 @@ func benchCall(b *testing.B, o Options, size int, rules ...record.CacheRule) (c 
 }
 
 func BenchmarkCall(b *testing.B) {
-	requests := make([]Request, 4*DefaultMaxSize)
+	requests := make([]Request, 4*defaults.CacheMaxSize)
 	for i := range requests {
 		requests[i] = search("alice", i)
 	}
@@ -53,7 +54,7 @@ func BenchmarkHeap(b *testing.B) {
 	for b.Loop() {
 		before := live()
 		c, call := benchCall(b, Options{Memory: 256 << 20}, 1024, searches)
-		for i := range DefaultMaxSize {
+		for i := range defaults.CacheMaxSize {
 			call(search("alice", i))
 		}
 		b.ReportMetric(live()-before, "MiB")

@@ -17,11 +17,8 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
-// Defaults and limits.
+// Limits.
 const (
-	DefaultMemory  = 64 << 20
-	DefaultMaxSize = 100_000
-
 	MaxResult = 1 << 20         // maximum size in bytes of a cached result
 	AwayAfter = 5 * time.Second // time without leader contact after which the cache is bypassed
 
@@ -33,7 +30,7 @@ const (
 // but the node still sends invalidations to the other nodes.
 type Options struct {
 	Memory  int64 // in bytes; 0 disables the memory level
-	MaxSize int   // results in memory; 0 means DefaultMaxSize
+	MaxSize int   // results in memory; 0 means defaults.CacheMaxSize
 	Disk    int64 // in bytes; 0 disables the disk level
 	Redis   RedisOptions
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/calls/defaults"
 )
 
 func TestOddLifetimes(t *testing.T) {
@@ -265,7 +266,7 @@ func TestANodeThatWasAwayForgetsEverything(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.redis = newMapStore()
 		w.rules(searches)
-		n1, n2, _ := w.startAll(Options{Memory: DefaultMemory, Disk: 1 << 20})
+		n1, n2, _ := w.startAll(Options{Memory: defaults.CacheMemory, Disk: 1 << 20})
 		n1.wants("", search("alice", 1))
 		n2.wants("redis", search("alice", 1))
 		n2.cut.Store(true)
@@ -315,7 +316,7 @@ func TestRoomIsBounded(t *testing.T) {
 		most int64
 	}{
 		"bytes":         {Options{Memory: 100 << 10}, brief, 100},
-		"max_size":      {Options{Memory: DefaultMemory, MaxSize: 50}, brief, 50},
+		"max_size":      {Options{Memory: defaults.CacheMemory, MaxSize: 50}, brief, 50},
 		"disk":          {Options{Disk: 20 * diskBlock}, brief, 20},
 		"of a rule":     {inMemoryOnly, limited, 10},
 		"rule and disk": {Options{Disk: 1 << 30}, limited, 10},

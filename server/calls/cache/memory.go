@@ -5,6 +5,8 @@ import (
 	"iter"
 
 	"github.com/maypok86/otter/v2"
+
+	"github.com/mcpraft/mcpraft/server/calls/defaults"
 )
 
 // entryOverhead is the approximate memory use of an entry, excluding the text of its response.
@@ -28,10 +30,10 @@ type memory struct{ entries boundedMap[*entry] }
 
 func newMemory(bytes int64, maxSize int) *memory {
 	// Each entry weighs at least bytes/maxSize, so one weight limit bounds both size and count.
-	share := max(1, bytes/int64(cmp.Or(maxSize, DefaultMaxSize)))
+	share := max(1, bytes/int64(cmp.Or(maxSize, defaults.CacheMaxSize)))
 	unit := share/(1<<30) + 1 // weights are 32-bit
 	return &memory{otter.Must(&otter.Options[key, *entry]{
-		MaximumWeight: uint64(min(bytes/unit, share/unit*int64(cmp.Or(maxSize, DefaultMaxSize)))), Executor: syncExecutor,
+		MaximumWeight: uint64(min(bytes/unit, share/unit*int64(cmp.Or(maxSize, defaults.CacheMaxSize)))), Executor: syncExecutor,
 		Weigher: func(_ key, e *entry) uint32 {
 			return uint32(max(share, int64(cap(e.response.Bytes())+entryOverhead)) / unit)
 		},

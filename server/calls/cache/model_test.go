@@ -13,6 +13,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/calls/defaults"
 )
 
 // stepsOfASeed is the length of one history. CACHE_STEPS says how many steps there are in all.
@@ -95,7 +96,7 @@ func newModel(w *world, seed uint64) *model {
 func pick[T any](m *model, from ...T) T { return from[m.r.IntN(len(from))] }
 
 func (m *model) restart(i int) {
-	levels := []Options{{Memory: DefaultMemory}, {Memory: DefaultMemory, MaxSize: 4, Disk: 1 << 20}, {Disk: 40 * diskBlock}}
+	levels := []Options{{Memory: defaults.CacheMemory}, {Memory: defaults.CacheMemory, MaxSize: 4, Disk: 1 << 20}, {Disk: 40 * diskBlock}}
 	m.actors[i] = &actor{
 		node: m.w.make(nodeNames[i], levels[i]), floor: m.step,
 		heard: make(map[[2]string]int), own: make(map[[2]string]int), quiet: make(map[[2]string]int),

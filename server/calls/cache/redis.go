@@ -17,12 +17,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/net/netdial"
 	"github.com/mcpraft/mcpraft/internal/supervise"
-)
-
-// Defaults for RedisOptions.
-const (
-	DefaultRedisPrefix  = "mcpraft"
-	DefaultRedisTimeout = 20 * time.Millisecond
+	"github.com/mcpraft/mcpraft/server/calls/defaults"
 )
 
 const (
@@ -40,7 +35,7 @@ type RedisOptions struct {
 	User     string                 // "" means the default user
 	Password func() (string, error) // called for each connection; nil means no password
 	Prefix   string                 // prefix of all Redis keys
-	Timeout  time.Duration          // how long a caller waits for a command; 0 means DefaultRedisTimeout
+	Timeout  time.Duration          // how long a caller waits for a command; 0 means defaults.RedisTimeout
 }
 
 // silenceRedisLog stops the library from logging to standard error. The alarm reports problems
@@ -67,7 +62,7 @@ type redirect struct {
 
 func newRedis(o RedisOptions, keys Keys) *redisStore {
 	silenceRedisLog()
-	o.Timeout = cmp.Or(o.Timeout, DefaultRedisTimeout)
+	o.Timeout = cmp.Or(o.Timeout, defaults.RedisTimeout)
 	slowest := max(redisCommandTime, o.Timeout)
 	options := &redis.Options{
 		Addr: o.Addr, Dialer: netdial.Dialer{Timeout: slowest, TLS: o.TLS}.DialContext, Protocol: 2, PoolSize: redisConnections, DisableIdentity: true,

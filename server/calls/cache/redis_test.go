@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/calls/defaults"
 )
 
 // fakeRedis returns a store that connects to an in-memory server, and the number of connections.
@@ -85,7 +86,7 @@ func TestRedisConnectionsSurviveASlowHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, dials := fakeRedis(t, func(command []string) string {
 			if time.Sleep(time.Millisecond); command[0] == "hello" {
-				time.Sleep(2 * DefaultRedisTimeout)
+				time.Sleep(2 * defaults.RedisTimeout)
 			}
 			return "+value"
 		})

@@ -20,6 +20,7 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/calls/defaults"
 )
 
 // A world is three nodes with the records of their upstreams, and a map in the place of Redis.
@@ -128,7 +129,7 @@ func (n clusterNode) Staleness() time.Duration {
 	return 0
 }
 
-var inMemoryOnly = Options{Memory: DefaultMemory}
+var inMemoryOnly = Options{Memory: defaults.CacheMemory}
 
 // start runs a new process of a node until the test ends, and lets the others meet it.
 func (w *world) start(name string, o Options) *node {

@@ -18,10 +18,6 @@ import (
 // gets the normal result if a person decides in time. Afterward the client gets a tool error that
 // asks it to call again. If the requester has to confirm the call, the gateway asks by elicitation.
 
-// ApprovalHoldDefault is the default of Config.ApprovalHold. The shortest default timeout of an official
-// SDK is 5 s.
-const ApprovalHoldDefault = 4 * time.Second
-
 const (
 	heldProgressEvery = 10 * time.Second
 	maxApprovalWaits  = 8 // for one request; it waits again if an identical call has used the approval

@@ -23,9 +23,6 @@ import (
 // (legacy), or with an input_required result (modern). This file converts the result to requests, for
 // a session or a task. retry.go converts in the other direction.
 
-// DefaultInputTimeout is the default of Config.InputTimeout.
-const DefaultInputTimeout = 15 * time.Minute
-
 // The attempt limit for a modern upstream, and the backoff if it needs no new input.
 const (
 	maxRounds  = 10

@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/base/receipt"
+	"github.com/mcpraft/mcpraft/server/calls/defaults"
 	"github.com/mcpraft/mcpraft/server/calls/dispatch"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 )
@@ -79,7 +80,7 @@ func (c *callLoop) run(resume func() (*mcp.Message, error)) (answer *mcp.Message
 	defer c.unwatch()
 	c.to.SetDriver(c)
 	if c.r.mirrorsStream(c.q) {
-		c.caller.Streaming = func() { c.client.streamAt(c.to.Received().Add(DefaultStreamAfter)) }
+		c.caller.Streaming = func() { c.client.streamAt(c.to.Received().Add(defaults.StreamAfter)) }
 	}
 	for to := c.to; ; resume = nil {
 		if resume != nil {

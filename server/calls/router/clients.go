@@ -6,17 +6,12 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/calls/defaults"
 )
-
-// DefaultStreamAfter is the delay of the event stream for most clients, unless Config.StreamAfter is set. A stream
-// costs as much as the rest of a call, but many clients need early response headers. If the connection breaks before
-// them, the Python SDK closes the whole client, and browsers and OkHttp send the request again. The Rust SDK can hold
-// back its next message until they arrive.
-const DefaultStreamAfter = 50 * time.Millisecond
 
 // An adaptation changes the framing of responses for one client of Streamable HTTP.
 type adaptation struct {
-	streamAfter time.Duration // replaces DefaultStreamAfter
+	streamAfter time.Duration // replaces defaults.StreamAfter
 
 	// maxEvent is the size of the largest event that the client reads, or 0 for any size. Such a client accepts
 	// larger results as JSON, so only the upstream or a keep-alive starts its stream.
@@ -48,7 +43,7 @@ func adaptationOf(q *exchange.Request) adaptation {
 
 // streamDelay returns the time from the arrival of q until its response becomes an event stream.
 func (r *Router) streamDelay(q *exchange.Request) time.Duration {
-	return cmp.Or(r.streamAfter, adaptationOf(q).streamAfter, DefaultStreamAfter)
+	return cmp.Or(r.streamAfter, adaptationOf(q).streamAfter, defaults.StreamAfter)
 }
 
 // mirrorsStream reports whether the response to q becomes an event stream when the upstream's response does.

@@ -20,9 +20,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream"
 )
 
-// DefaultPromoteAfter is the default of Config.PromoteAfter.
-const DefaultPromoteAfter = 10 * time.Second
-
 // maxAsks limits the requests of a legacy upstream during one detached call.
 const maxAsks = 100
 

@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/exchange"
 	"github.com/mcpraft/mcpraft/server/base/handoff"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/calls/defaults"
 	"github.com/mcpraft/mcpraft/server/calls/dispatch"
 	"github.com/mcpraft/mcpraft/server/calls/session"
 	"github.com/mcpraft/mcpraft/server/calls/task"
@@ -37,18 +38,18 @@ type Host interface {
 // Config holds the options of a Router.
 type Config struct {
 	// StreamAfter is how long an upstream may take before the response becomes an event stream.
-	// Zero means DefaultStreamAfter, or the delay in adaptations.
+	// Zero means defaults.StreamAfter, or the delay in adaptations.
 	StreamAfter time.Duration
 
-	// ApprovalHold is how long a call waits for its approval. Zero means ApprovalHoldDefault.
+	// ApprovalHold is how long a call waits for its approval. Zero means defaults.ApprovalHold.
 	ApprovalHold time.Duration
 
 	// InputTimeout is how long a call waits for input from the client, if the gateway translates or stores
-	// the request. Zero means DefaultInputTimeout.
+	// the request. Zero means defaults.InputTimeout.
 	InputTimeout time.Duration
 
 	// PromoteAfter is how long an upstream can be silent before the call becomes a task. Zero means
-	// DefaultPromoteAfter, and a negative value means never.
+	// defaults.PromoteAfter, and a negative value means never.
 	PromoteAfter time.Duration
 
 	// NoAppNames disables the unprefixed tool names that the views of MCP Apps call.
@@ -120,11 +121,11 @@ func New(dispatcher *dispatch.Dispatcher, sessions *session.Sessions, items *cat
 		sessions: sessions, catalog: items, tasks: tasks, handoffs: handoffs, keys: keys, host: host,
 		inFlight:     inFlight{changed: make(chan struct{}, 1), calls: make(map[*watchedCall]struct{})},
 		streamAfter:  c.StreamAfter,
-		approvalHold: cmp.Or(c.ApprovalHold, ApprovalHoldDefault),
+		approvalHold: cmp.Or(c.ApprovalHold, defaults.ApprovalHold),
 		appNames:     !c.NoAppNames,
 		portalURL:    c.PortalURL,
-		inputTimeout: cmp.Or(c.InputTimeout, DefaultInputTimeout),
-		promoteAfter: cmp.Or(c.PromoteAfter, DefaultPromoteAfter),
+		inputTimeout: cmp.Or(c.InputTimeout, defaults.InputTimeout),
+		promoteAfter: cmp.Or(c.PromoteAfter, defaults.PromoteAfter),
 		log:          c.Logger, background: background{log: c.Logger},
 		profiles: profiles{Limit: maxProfileBytes}, declarations: newDeclarations(),
 		serverInfo: serverInfoOf(c.Version), lists: lists{Limit: maxPages}, views: views{Limit: maxViews},

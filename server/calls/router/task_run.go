@@ -26,9 +26,6 @@ import (
 // client's call is slow (detach.go), or it waits for an approval (holdAsTask). This file runs such
 // calls. task_methods.go serves the clients that poll them.
 
-// DefaultTaskRetention is how long a task is stored after it has ended, by default.
-const DefaultTaskRetention = task.DefaultRetention
-
 // draftOf returns the task for the tool call m. session is "" for a modern client.
 func (r *Router) draftOf(q *exchange.Request, m *exchange.Message, to *dispatch.Target, session string) *task.Task {
 	request := task.NewRequest(m.Params(), session, &q.Caller)

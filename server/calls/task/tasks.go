@@ -31,13 +31,13 @@ import (
 	"github.com/mcpraft/mcpraft/internal/wait"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/calls/defaults"
 )
 
 // Defaults and limits for the retention of a task after it has ended.
 const (
-	DefaultRetention = time.Hour
-	MinRetention     = time.Minute // so that a client that asks for less can still fetch the result
-	MaxRetention     = 24 * time.Hour
+	MinRetention = time.Minute // so that a client that asks for less can still fetch the result
+	MaxRetention = 24 * time.Hour
 )
 
 const (
@@ -65,7 +65,7 @@ type Keys interface {
 
 // Config holds the options of Tasks.
 type Config struct {
-	Retention time.Duration // 0 means DefaultRetention
+	Retention time.Duration // 0 means defaults.TaskRetention
 	MaxResult int           // in bytes; 0 means record.MaxTaskResult
 
 	Registerer prometheus.Registerer // nil disables metrics
@@ -99,7 +99,8 @@ type Tasks struct {
 // watching the state. The caller must call Run.
 func New(node Node, keys Keys, self record.TaskOwner, actor record.Principal, c Config) *Tasks {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
-	c.Retention, c.MaxResult = cmp.Or(c.Retention, DefaultRetention), cmp.Or(c.MaxResult, record.MaxTaskResult)
+	c.Retention = cmp.Or(c.Retention, defaults.TaskRetention)
+	c.MaxResult = cmp.Or(c.MaxResult, record.MaxTaskResult)
 	t := &Tasks{
 		node: node, keys: keys, self: self, actor: actor,
 		c: c, runs: make(map[record.TaskID]*Run), watchers: make(map[string]map[chan struct{}]struct{}),

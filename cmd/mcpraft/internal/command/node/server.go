@@ -233,7 +233,7 @@ func serverConfig(a *cli.App, loaded *config.Loaded, log *slog.Logger) (_ server
 	if err != nil {
 		return server.Config{}, err
 	}
-	levels, err := c.CacheOptions()
+	levels, err := cacheOptions(&c.Cache)
 	if err != nil {
 		return server.Config{}, err
 	}
