@@ -18,6 +18,7 @@ import (
 
 const (
 	defaultSequences = 100
+	shortSequences   = 24 // with -short
 	stepsPerSequence = 10
 )
 
@@ -58,6 +59,9 @@ func seedRange(t *testing.T) (first, count int) {
 	seed, sequences := os.Getenv("ADMIN_SEED"), os.Getenv("ADMIN_SEQUENCES")
 	if seed != "" {
 		sequences = cmp.Or(sequences, "1")
+	}
+	if testing.Short() {
+		sequences = cmp.Or(sequences, strconv.Itoa(shortSequences))
 	}
 	first, errSeed := strconv.Atoi(cmp.Or(seed, "0"))
 	count, errCount := strconv.Atoi(cmp.Or(sequences, strconv.Itoa(defaultSequences)))

@@ -22,7 +22,8 @@
 //   - An adoption never admits the token of a user who has left.
 //   - A change followed by its revert leaves an equal export. A rejected revert changes nothing.
 //
-// By default, the test runs a fixed range of seeds. Two variables select other seeds:
+// By default, the test runs a fixed range of seeds, and with -short a part of it. Two variables select
+// other seeds:
 //
 //	ADMIN_SEQUENCES=5000 go test -v -timeout 1h ./test/administration  # also prints counts
 //	ADMIN_SEED=1234 go test -v ./test/administration                   # prints one sequence

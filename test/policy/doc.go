@@ -37,7 +37,8 @@
 //   - A renamed tool escapes no restriction, at any node or endpoint. rename_test.go has separate sequences.
 //   - Equivalent calls get the same decision. Seeds 2n and 2n+1 differ only in their route.
 //
-// By default, the test runs a fixed range of seeds. Two variables select other seeds:
+// By default, the test runs a fixed range of seeds, and with -short a part of it. Two variables select
+// other seeds:
 //
 //	POLICY_HISTORIES=20000 go test -v -timeout 1h ./test/policy  # also prints counts per dimension
 //	POLICY_SEED=1234 go test -v ./test/policy                    # prints one pair of histories

@@ -16,7 +16,8 @@ import (
 
 const (
 	defaultHistories = 1400
-	plansPerCluster  = 48 // even, and low enough for the limit of 200 guardrails
+	shortHistories   = 240 // with -short
+	plansPerCluster  = 48  // even, and low enough for the limit of 200 guardrails
 )
 
 // rareSeeds start pairs with combinations that the default range lacks.
@@ -92,6 +93,9 @@ func seedRange(t *testing.T) (first, count int) {
 		return int(n)
 	}
 	count = defaultHistories
+	if testing.Short() {
+		count = shortHistories
+	}
 	if text := os.Getenv("POLICY_SEED"); text != "" {
 		first, count = number(text), 2
 	}
@@ -101,12 +105,13 @@ func seedRange(t *testing.T) (first, count int) {
 	return first - first%2, count + count%2
 }
 
-// seeds lists a range, and adds rareSeeds to the default range.
+// seeds lists a range, and adds rareSeeds to the default range and to the short range.
 func seeds(first, count int) (list []int) {
 	for i := range count {
 		list = append(list, first+i)
 	}
-	if first == 0 && count == defaultHistories {
+	standard := count == defaultHistories || count == shortHistories
+	if first == 0 && standard {
 		for _, seed := range rareSeeds {
 			list = append(list, seed, seed+1)
 		}
