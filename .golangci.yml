@@ -6,12 +6,13 @@ linters:
     - errcheck      # a dropped error of a write or a sync loses data
     - govet         # the compiler's own second opinion
     - ineffassign   # a value computed and not used is a mistake of thought
-    - staticcheck   # also in CI, here with the style checks
+    - staticcheck   # with the style checks, which make staticcheck omits
     - unused        # dead code is read by everyone and used by no one
     - errorlint     # wrapped errors must be asserted with errors.AsType
     - nilerr        # returning nil where err was set hides a failure
     - sloglint      # constant messages, keys not built at run time
     - misspell      # documents are read by strangers
+    - modernize     # the suggestions of go fix
   settings:
     misspell:
       ignore-rules: [nmae] # tests of hints for misspelt names
@@ -46,9 +47,8 @@ linters:
         - fmt.Fprint
         - fmt.Fprintf
         - fmt.Fprintln
-  exclusions:
-    rules:
-      - path: _test\.go
-        linters: [errcheck, contextcheck, bodyclose]
-formatters:
-  enable: [gofumpt]
+issues:
+  max-issues-per-linter: 0
+  max-same-issues: 0
+run:
+  allow-parallel-runners: true # each checkout can run make check

@@ -13,25 +13,33 @@ COMPILE := -trimpath -gcflags=all=-dwarf=false
 # The commit of the previous release, 0.8. The checks of compatibility build only this release.
 # docs/releases/README.md lists all releases.
 RELEASE := e9e9f9f0
+# The linters check the code that is new since this commit. Unlike RELEASE, it does not advance.
+LINT_BASE := e9e9f9f0
 
 # make check starts with the cheap stages, and stops if one fails. It then runs two lanes in parallel.
 # Tests have deadlines, so they run one stage at a time. Static checks have none, so they run at the
 # lowest priority and use the remaining processor time.
 FIRST      := format docs arch
-FOREGROUND := test examples policy sim-short crash race e2e conformance console
-BACKGROUND := vet staticcheck apidiff actionlint
-# make check-all runs these lanes instead. A stage NAME-full includes NAME, and test-full includes examples.
-ALL_FOREGROUND := test-full policy sim-short openapi test-bench crash race-full e2e-full conformance frameworks sdks console services chart jepsen-smoke
-ALL_BACKGROUND := $(BACKGROUND) vet-macos
+FOREGROUND := test integration examples policy sim-short crash e2e conformance console allocations race
+BACKGROUND := lint apidiff actionlint
+# make check-all runs these lanes instead. A stage NAME-full includes NAME or NAME-short, and test-full
+# also includes integration, examples and allocations.
+ALL_FOREGROUND := test-full policy-full sim-full openapi test-bench crash race-full e2e-full conformance-full frameworks sdks \
+  console-full services chart jepsen-smoke
+ALL_BACKGROUND := $(BACKGROUND) vet staticcheck vet-macos
 # These stages read the tests and test data of directories that they do not run.
-WHOLE_TREE := $(FIRST) test test-full $(ALL_BACKGROUND)
+WHOLE_TREE := $(FIRST) test integration examples test-full $(ALL_BACKGROUND)
 
-# Directories whose tests have another stage, or run on demand.
-NOT_UNIT := /test/(administration|dist|e2e|frameworks|openapi|policy|proof|s3|sdks)(/|$$)|/test/sim$$
-UNIT      = $(call packages,./...,$(NOT_UNIT))
-# The packages on the path of a tool call, and all packages that start goroutines. The transcripts take
-# longest, so they start first.
-CALL_PATH  := ./test/transcripts ./server/upstreams/upstream/... ./server ./server/calls/frontend/... ./server/calls/router ./server/calls/session ./server/calls/dispatch
+# Directories whose tests have a stage of their own, or run on demand.
+OWN_STAGE := /test/(administration|arch|dist|docs|e2e|frameworks|openapi|policy|proof|s3|sdks)(/|$$)|/test/sim$$
+# The other suites of the whole product, and the tools that test it.
+SUITES    := /mcpraft/(test|jepsen)(/|$$)|/scripttest$$
+# make test runs UNIT, and make integration runs the rest of GO_ONLY.
+GO_ONLY     = $(call packages,./...,$(OWN_STAGE))
+UNIT        = $(call packages,./...,$(SUITES))
+INTEGRATION = $(filter-out $(UNIT),$(GO_ONLY))
+# The packages on the path of a tool call, and all packages that start goroutines.
+CALL_PATH  := ./server/upstreams/upstream/... ./server/calls/frontend/... ./server/calls/router ./server/calls/session ./server/calls/dispatch
 CONCURRENT := ./test/transcripts ./raftnode/... ./server/... ./internal/... ./snapshot/... ./test/model/... ./test/kit/... \
   ./cmd/mcpraft/stdiobridge ./cmd/mcpraft/mcpclient ./cmd/mcpraft/demo ./cmd/mcpraft/internal/systemd
 # The packages that have tests with the build tag failpoint.
@@ -56,7 +64,7 @@ quick: ## test the router, the dispatcher and the transcripts, or the packages i
 	$(GO) test -short -run '^Test' $(or $(PKG),./server/calls/router ./server/calls/dispatch ./test/transcripts)
 
 .PHONY: test
-test: $(CI_PROGRAMS) ## run the unit, property and cluster tests with short iteration counts; needs only Go
+test: $(CI_PROGRAMS) ## run the unit and property tests of every product package with short iteration counts; needs only Go
 	@$(UNIT_TEST) -short $(UNIT)
 
 .PHONY: stress
@@ -88,8 +96,8 @@ help-all: ## list all targets: also the stages, other tasks, checks on demand an
 # A stage installs its own prerequisites.
 
 .PHONY: format
-format: ## check that gofumpt would change nothing
-	@unformatted=$$($(GO) tool -modfile=test/tools/tools.mod gofumpt -l .) && \
+format: bin/tools/gofumpt ## check that gofumpt would change nothing
+	@unformatted=$$(bin/tools/gofumpt -l .) && \
 	  test -z "$$unformatted" || { echo "not gofumpt-formatted:"; echo "$$unformatted"; exit 1; }
 
 # Without a package argument, go test also prints the warnings of tests that pass.
@@ -101,56 +109,61 @@ docs: ## check the links, indexes and references of the documentation, and warn 
 arch: ## check the layers, the owners of dependencies and the purity of the state machine
 	$(GO) test -count=1 ./test/arch
 
+.PHONY: integration
+integration: $(CI_PROGRAMS) ## test whole nodes and clusters through the CLI and MCP, and the tools of the tests; needs only Go
+	@$(UNIT_TEST) -short $(INTEGRATION)
+
 .PHONY: examples
 examples: ## run every command of the manual and the help pages against real nodes
 	$(GO) test -run '^TestExamples$$' ./cmd/mcpraft/scripttest
 
 .PHONY: policy
-policy: ## check random calls and random administration against their models, for about a minute
-	$(GO) test -count=1 ./test/policy ./test/administration
+policy: ## check random calls and random administration against their models
+	$(GO) test -count=1 -short ./test/policy ./test/administration
 
 .PHONY: sim-short
-sim-short: ## run the shorter simulation that CI uses
-	SIM_SEEDS=$(or $(SEEDS),200) $(GO) test -count=1 -timeout 20m ./test/sim
+sim-short: ## simulate clusters in virtual time for SEEDS=24 rounds
+	SIM_SEEDS=$(or $(SEEDS),24) $(GO) test -count=1 -timeout 20m ./test/sim
 
 # The other tests of these packages set no failpoint, and run in the stage test.
-CRASH_TESTS = $(shell grep -l '^//go:build failpoint' $(FAILPOINTS:=/*_test.go) | xargs sed -nE 's/^func ((Test|Fuzz)[[:alnum:]_]*).*/\1/p' | paste -sd'|' -)
+CRASH_FILES = $(shell grep -l '^//go:build failpoint' $(FAILPOINTS:=/*_test.go))
 
 .PHONY: crash
 crash: ## use failpoints to crash at every step of save, archive, prune, restore and install
-	$(GO) test -tags failpoint -run '^($(CRASH_TESTS))$$' $(FAILPOINTS)
+	$(GO) test -tags failpoint -run '$(call tests_in,$(CRASH_FILES))' $(FAILPOINTS)
+
+ALLOCATION_FILES = $(shell grep -rl --include='*_test.go' 'prereq\.Inlining(' cmd fsm internal raftnode server snapshot wal)
+
+.PHONY: allocations
+allocations: ## run the tests that count allocations, which need the product compiled with inlining
+	$(GO) test -short -run '$(call tests_in,$(ALLOCATION_FILES))' $(sort $(addprefix ./,$(dir $(ALLOCATION_FILES))))
 
 .PHONY: race
 race: $(CI_PROGRAMS) ## test the path of a tool call with the race detector; needs a C compiler
 	$(RACE_TEST) -short $(CALL_PATH)
+	$(RACE_TEST) -short -run 'TestTranscripts/^(failures|sessions|stateless)$$' ./test/transcripts
 
 .PHONY: e2e
 e2e: softhsm2 $(call on_linux,uv) test-binary rerun ## test real processes, the upgrade from the previous release and every release's stored data; needs npm and the Git history
-	$(RERUN_TEST) -short -timeout 25m ./test/e2e
+	$(RERUN_TEST) -short $(SKIP_SLOW) -timeout 25m ./test/e2e
 
 .PHONY: conformance
 conformance: peers test-binary rerun ## run the official MCP conformance suite, clients and servers through three nodes, with and without node failures; needs npm
-	$(RERUN_TEST) -timeout 20m ./test/e2e/peers
+	$(RERUN_TEST) $(SKIP_SLOW) -timeout 20m ./test/e2e/peers
 
-.PHONY: console
-console: browser test-binary rerun ## check the console's types and third-party modules, and test its pages in Chromium while nodes fail; needs npm
+.PHONY: console console-source
+console: console-source test-binary rerun ## check the console's types and third-party modules, and test its main pages in Chromium while nodes fail; needs npm
+	$(RERUN_TEST) $(SKIP_SLOW) -timeout 25m ./test/e2e/browser
+console-source: browser
 	node test/e2e/browser/scripts/check.mjs
 	node --test test/e2e/browser/scripts/lib.test.mjs
-	$(RERUN_TEST) -timeout 25m ./test/e2e/browser
 
-.PHONY: vet
-vet: ## run go vet with and without failpoints, and check that go fix would change nothing
-	$(GO) vet ./...
-	$(GO) vet -tags failpoint $(FAILPOINTS)
-	cd test/bench && $(GO) vet .
-	@fixes=$$($(GO) fix -diff ./...) && test -z "$$fixes" || { echo "$$fixes"; exit 1; }
-
-.PHONY: staticcheck
-staticcheck: ## run staticcheck on all packages
-	$(GO) tool -modfile=test/tools/tools.mod staticcheck ./...
+.PHONY: lint
+lint: linters bin/tools/golangci-lint ## lint the new lines of Go, and the new JavaScript, Python and shell files; needs npm and the Git history
+	GOLANGCI_LINT=$(CURDIR)/bin/tools/golangci-lint ESLINT=test/lint/node_modules/.bin/eslint RUFF=$(RUFF) test/lint/lint.sh $(LINT_BASE)
 
 .PHONY: apidiff
-apidiff: ## check that server/adminapi is compatible with the previous release; needs the Git history
+apidiff: bin/tools/apidiff ## check that server/adminapi is compatible with the previous release; needs the Git history
 	GO=$(GO) test/apidiff.sh $(RELEASE)
 
 .PHONY: actionlint
@@ -160,8 +173,16 @@ actionlint: ## check the GitHub workflows
 ##@ More stages of make check-all
 
 .PHONY: test-full
-test-full: $(CI_PROGRAMS) ## like test, with long iteration counts and exhaustive sweeps
-	@$(UNIT_TEST) $(UNIT)
+test-full: $(CI_PROGRAMS) ## like test and integration, with long iteration counts and exhaustive sweeps
+	@$(UNIT_TEST) $(GO_ONLY)
+
+.PHONY: policy-full
+policy-full: ## like policy, with five times as many seeds
+	$(GO) test -count=1 ./test/policy ./test/administration
+
+.PHONY: sim-full
+sim-full: ## like sim-short, for SEEDS=200 rounds
+	SIM_SEEDS=$(or $(SEEDS),200) $(GO) test -count=1 -timeout 20m ./test/sim
 
 .PHONY: openapi
 openapi: test/openapi/node_modules/.package-lock.json ## convert public example descriptions and check their tools; needs npm
@@ -176,8 +197,16 @@ race-full: $(CI_PROGRAMS) ## like race, for all concurrent packages and with lon
 	$(RACE_TEST) $(CONCURRENT)
 
 .PHONY: e2e-full
-e2e-full: softhsm2 $(call on_linux,uv) test-binary rerun ## like e2e, with every case of the long tests
+e2e-full: softhsm2 $(call on_linux,uv) test-binary rerun ## like e2e, with the slow tests and every case of the long tests
 	$(RERUN_TEST) -timeout 40m ./test/e2e
+
+.PHONY: conformance-full
+conformance-full: peers test-binary rerun ## like conformance, with the slow tests of the official clients and servers
+	$(RERUN_TEST) -timeout 20m ./test/e2e/peers
+
+.PHONY: console-full
+console-full: console-source test-binary rerun ## like console, for every page
+	$(RERUN_TEST) -timeout 25m ./test/e2e/browser
 
 .PHONY: frameworks
 frameworks: peers framework-clients test-binary rerun ## call upstreams of both eras with mcp-go and four agent frameworks; needs npm
@@ -203,6 +232,17 @@ jepsen-smoke: ## inject a few faults once each and verify that each took effect;
 	rm -rf bin/jepsen-smoke
 	$(JEPSEN) selftest --hold 3s --quiet 2s --out bin/jepsen-smoke $(if $(JEPSEN_ROOT),--archive $(JEPSEN_ROOT),--network proxies) \
 	  --faults kill-leader,isolate-leader-one-way,split,pause,upstream-garbage,transfer,disk-full,power-loss-all,clock-jump
+
+.PHONY: vet
+vet: ## run go vet on all code with and without failpoints, and check that go fix would change nothing
+	$(GO) vet ./...
+	$(GO) vet -tags failpoint $(FAILPOINTS)
+	cd test/bench && $(GO) vet .
+	@fixes=$$($(GO) fix -diff ./...) && test -z "$$fixes" || { echo "$$fixes"; exit 1; }
+
+.PHONY: staticcheck
+staticcheck: bin/tools/staticcheck ## run staticcheck on all code
+	bin/tools/staticcheck ./...
 
 .PHONY: vet-macos
 vet-macos: ## run go vet on the macOS build

@@ -24,12 +24,14 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
+	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
 // TestAToolCallStaysWithinItsAllocationBudget guards the speed of the call path with counts, which do not
 // vary as timings do. Before you raise a budget, compare with the last release in bench tools-call-before.
 // The test is not parallel, because the counts cover the whole process.
 func TestAToolCallStaysWithinItsAllocationBudget(t *testing.T) {
+	prereq.Inlining(t)
 	for _, test := range []struct {
 		name           string
 		before, after  string // surround the upstream's result

@@ -18,6 +18,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
 // The tests that start a node are not parallel, because they measure or limit the whole process.
@@ -25,6 +26,7 @@ import (
 // TestAnIdleStreamStaysSmall guards what bench stream-memory measures. If the stacks fail, the frames above a
 // waiting stream have grown, so that the runtime no longer halves its 16 KiB. Move work out of those frames.
 func TestAnIdleStreamStaysSmall(t *testing.T) {
+	prereq.Inlining(t)
 	if runtime.GOARCH != "amd64" {
 		t.Skip("the sizes of frames depend on the architecture")
 	}

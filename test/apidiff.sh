@@ -1,6 +1,6 @@
 #!/bin/sh
 # Compares the Go API of server/adminapi with a release. An incompatible change fails, unless the upgrade
-# steps of CHANGELOG.md name it. Run it from the root of the repository: test/apidiff.sh COMMIT
+# steps of CHANGELOG.md name it. Run it with: make apidiff
 set -eu
 release=${1:?usage: test/apidiff.sh COMMIT}
 go=${GO:-go}
@@ -12,7 +12,7 @@ if ! git cat-file -e "$release^{commit}" 2>/dev/null; then
 	exit
 fi
 
-apidiff=$($go tool -modfile=test/tools/tools.mod -n apidiff)
+apidiff=$PWD/bin/tools/apidiff
 package=$($go list -m)/server/adminapi
 old=$(mktemp -d)
 trap 'rm -rf "$old"' EXIT

@@ -11,14 +11,34 @@ describe = awk -F':.*\#\# ' -v only='$(1)' \
 # With CI or ALL=1, neither make check nor go test reuses an earlier result.
 RUN_ALL := $(CI)$(filter-out 0,$(ALL))
 
-# All checks build as a release does, so that they share one set of compiled packages. Only the race
-# detector needs cgo. The vet target replaces the checks of go test. Less frequent garbage collection
-# saves a quarter of the compiler's time.
-CHECKS := $(sort check-runner check-build check-install check-all-install rerun test-binary test-tools fips golden quick stress \
-  policy-proof administration-proof $(FIRST) $(FOREGROUND) $(ALL_FOREGROUND) $(ALL_BACKGROUND))
+# tests_in returns a pattern for -run that matches the tests in the files $(1).
+tests_in = ^($(shell sed -nE 's/^func ((Test|Fuzz)[[:alnum:]_]*).*/\1/p' $(1) | paste -sd'|' -))$$
+
+# SKIP_SLOW omits the tests that only make check-all runs.
+SKIP_SLOW = -skip '^($(shell grep '^Test' test/make/slow-tests.txt | paste -sd'|' -))$$'
+
+# The everyday targets and the stages of make check share one set of compiled packages. They compile
+# without inlining, which saves a third of the compiler's time. The other stages of make check-all compile
+# as a release does.
+EVERYDAY := $(sort check-runner check-build check-install check-all-install rerun test-binary golden quick stress \
+  $(FIRST) $(FOREGROUND) $(BACKGROUND))
+THOROUGH := $(filter-out $(EVERYDAY),test-tools fips policy-proof administration-proof $(ALL_FOREGROUND) $(ALL_BACKGROUND))
+# The standard library retains its inlining, because tests spend most of their time there. An exception
+# for the pattern std would not work: go test ignores it for packages that only a test imports.
+LARGE_MODULES := github.com golang.org/x google.golang.org cel.dev honnef.co mvdan.cc
+INLINING      := $(patsubst %,'-gcflags=%/...=-dwarf=false -l',$(LARGE_MODULES))
+allocations: INLINING += -gcflags=github.com/mcpraft/...=-dwarf=false
+$(THOROUGH): INLINING :=
+allocations $(THOROUGH): TEST_INLINING := on
+
+# Only the race detector needs cgo. The linters replace the checks of go test. Less frequent garbage
+# collection saves a quarter of the compiler's time.
+CHECKS       := $(EVERYDAY) $(THOROUGH)
+USER_GOFLAGS := $(shell $(GO) env GOFLAGS)
 $(CHECKS): export CGO_ENABLED := 0
-$(CHECKS): export GOFLAGS := $(shell $(GO) env GOFLAGS) $(COMPILE) -vet=off -ldflags=-w $(if $(RUN_ALL),-count=1)
+$(CHECKS): export GOFLAGS = $(USER_GOFLAGS) $(COMPILE) $(INLINING) -vet=off -ldflags=-w $(if $(RUN_ALL),-count=1)
 $(CHECKS): export GOGC := 400
+$(CHECKS): export MCPRAFT_TEST_INLINING = $(or $(TEST_INLINING),off)
 
 # Two processors run three packages at once, because the slowest packages wait for their nodes.
 UNIT_TEST = $(GO) test -timeout 30m $(if $(filter 2,$(shell nproc 2>/dev/null)),-p 3)
@@ -42,7 +62,7 @@ RERUN_TEST   = $(BINARY_ENV) bin/check/rerun $(GO) test -count=1
 SINCE ?= $(or $(shell git rev-parse -q --verify --short '@{upstream}' 2>/dev/null || git rev-parse -q --verify --short origin/HEAD),HEAD)
 STRESS = $(BINARY_ENV) $(if $(filter-out 0,$(RACE)),$(RACE_ENV) bin/check/stress -race,bin/check/stress) -go '$(GO)' \
   $(if $(TIME),-time '$(TIME)') $(if $(COUNT),-count '$(COUNT)') $(if $(RUN),-run '$(value RUN)') \
-  $(if $(PKG),,-since '$(SINCE)') $(or $(filter-out all,$(PKG)),$(UNIT))
+  $(if $(PKG),,-since '$(SINCE)') $(or $(filter-out all,$(PKG)),$(GO_ONLY))
 
 .PHONY: rerun
 rerun:
@@ -72,7 +92,7 @@ check-build:
 	$(MAKE) test-binary
 # Install before the lanes start, because programs are inputs of the stages.
 check-install:
-	$(MAKE) -k -j1 softhsm2 $(call on_linux,uv) $(CI_PROGRAMS) browser peers
+	$(MAKE) -k -j1 softhsm2 $(call on_linux,uv) $(CI_PROGRAMS) browser peers linters
 check-all-install:
 	$(MAKE) -k -j1 check-install framework-clients redis-server prometheus $(call on_linux,iproute2) test/openapi/node_modules/.package-lock.json
 check-foreground:

@@ -13,7 +13,7 @@ CI_PROGRAMS   := $(if $(CI),$(UNIT_PROGRAMS))
 tools: strace prometheus redis-server chromium softhsm2 $(UNIT_PROGRAMS) ## install strace, Prometheus, Redis, Chromium, SoftHSM2, nftables, iproute2, Python and a JDK for the tests; needs apt and root
 
 # Each target is a Debian package. PROGRAM shows that the package is installed.
-APT_PACKAGES := strace haproxy prometheus redis-server chromium softhsm2 nftables iproute2 openssl python3 python3-pip default-jdk-headless maven
+APT_PACKAGES := strace haproxy prometheus redis-server chromium softhsm2 nftables iproute2 openssl python3 python3-pip default-jdk-headless maven shellcheck
 softhsm2: PROGRAM := softhsm2-util
 nftables: PROGRAM := nft
 iproute2: PROGRAM := ip
@@ -34,6 +34,32 @@ UV_VERSION := 0.14.1
 .PHONY: uv
 uv: python3
 	@command -v uv >/dev/null || test -x bin/uv/bin/uv || { $(MAKE) python3-pip && pip3 install --quiet --target bin/uv uv==$(UV_VERSION); }
+
+# Unlike go tool, go build uses the flags of the checks, and so shares their compiled packages.
+bin/tools/gofumpt:       PACKAGE := mvdan.cc/gofumpt
+bin/tools/golangci-lint: PACKAGE := github.com/golangci/golangci-lint/v2/cmd/golangci-lint
+bin/tools/staticcheck:   PACKAGE := honnef.co/go/tools/cmd/staticcheck
+bin/tools/apidiff:       PACKAGE := golang.org/x/exp/cmd/apidiff
+bin/tools/%: always
+	$(GO) build -modfile=test/tools/tools.mod -o $@ $(PACKAGE)
+
+# The go command decides whether a tool is up to date, because the Go version also matters.
+.PHONY: always
+always:
+
+RUFF_VERSION := 0.17.9
+RUFF         := bin/ruff-$(RUFF_VERSION)/bin/ruff
+$(RUFF):
+	$(MAKE) python3-pip
+	pip3 install --quiet --target bin/ruff-$(RUFF_VERSION) ruff==$(RUFF_VERSION)
+
+.PHONY: linters
+linters: shellcheck $(RUFF) test/lint/node_modules/.package-lock.json
+
+test/lint/node_modules/.package-lock.json: test/lint/package-lock.json
+	@command -v npm >/dev/null || { echo "make lint needs npm: install Node.js 26"; exit 1; }
+	npm --prefix test/lint ci --ignore-scripts --loglevel=error
+	@touch $@
 
 .PHONY: dist-tools
 dist-tools: DIST_TOOLS := curl iproute2 lintian mmdebstrap openssh-client openssl procps rpm rpmlint shellcheck skopeo systemd-container umoci

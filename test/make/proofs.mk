@@ -32,10 +32,6 @@ power-loss: ## simulate more than 500 cluster-wide power losses that drop unsync
 fuzz: ## run every fuzz target for FUZZTIME=60s each
 	test/fuzz.sh $(or $(FUZZTIME),60s)
 
-.PHONY: lint
-lint: ## run golangci-lint; the first build takes eleven minutes
-	$(GO) tool -modfile=test/tools/lint.mod golangci-lint run ./...
-
 .PHONY: govulncheck
 govulncheck: ## report known vulnerabilities that the binaries can reach; downloads Go's database, or reads VULNDB=URL
 	CGO_ENABLED=0 $(GO) tool -modfile=test/tools/vuln.mod govulncheck $(if $(VULNDB),-db '$(VULNDB)') ./cmd/mcpraft ./cmd/mcpraft-pkcs11
@@ -46,8 +42,8 @@ FIPS_TEST := GOFIPS140=v1.0.0 $(GO) test -exec 'env GODEBUG=fips140=only'
 
 # The end-to-end tests build their own binary here, with that module.
 .PHONY: fips
-fips: softhsm2 $(CI_PROGRAMS) ## run the tests of make test and make e2e with the module of build-fips and GODEBUG=fips140=only
-	$(FIPS_TEST) -timeout 20m $(UNIT) $(if $(wildcard test/openapi/node_modules),./test/openapi)
+fips: softhsm2 $(CI_PROGRAMS) ## run the tests that need only Go, and make e2e, with the module of build-fips and GODEBUG=fips140=only
+	$(FIPS_TEST) -timeout 20m $(GO_ONLY) $(if $(wildcard test/openapi/node_modules),./test/openapi)
 	$(FIPS_TEST) -count=1 -timeout 25m ./test/e2e
 
 .PHONY: keys

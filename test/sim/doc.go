@@ -9,7 +9,8 @@
 // runs in a process of its own, because Pebble's pools do not survive a second
 // bubble.
 //
-//	make sim-short                                      200 seeds, as CI does
+//	make sim-short                                      24 seeds, as CI does
+//	make sim-full                                       200 seeds, as make check-all does
 //	make sim                                            2,000 seeds
 //	SIM_SEED=17 go test ./test/sim -run TestSeed -v     one of them, with its trace
 //	SIM_FIRST=5000 SIM_SEEDS=100 go test ./test/sim     others

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
 func TestHeaderValuesSurviveAndArePrintable(t *testing.T) {
@@ -86,6 +88,7 @@ func TestHeaderParamsFollowTheRules(t *testing.T) {
 
 // An upstream must not make a gateway work by nesting what it sends.
 func TestASchemaThatIsNestedCostsNoMoreMemory(t *testing.T) {
+	prereq.Inlining(t)
 	wide := `{"properties":{` + strings.Repeat(`"a":{},`, 10_000) + `"b":{"type":"string","x-mcp-header":"B"}}}`
 	deep := []byte(strings.Repeat(`{"properties":{"p":`, 100) + wide + strings.Repeat(`}}`, 100))
 	var before, after runtime.MemStats

@@ -6,9 +6,11 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/test/kit/prereq"
 )
 
 func TestARepeatedListIsConvertedOnce(t *testing.T) {
+	prereq.Inlining(t)
 	for method, format := range map[string]string{
 		mcp.ToolsList:     `{"tools":[%s{"name":"last","title":null,"inputSchema":{"type":"object"}}],"nextCursor":"%d"}`,
 		mcp.PromptsList:   `{"prompts":[%s{"name":"last","title":null}],"nextCursor":"%d"}`,

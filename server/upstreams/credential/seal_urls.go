@@ -33,7 +33,7 @@ func (c *Credentials) SealURLs(ctx context.Context, term raftnode.Term) error {
 			return err
 		}
 		if wait.Sleep(ctx, sealURLsPause) != nil || wait.For(ctx, c.upstreamChanged) != nil {
-			return nil // ctx is done
+			return nil //nolint:nilerr // ctx is done
 		}
 	}
 }

@@ -28,11 +28,17 @@ func (rec recipe) patterns() (patterns []string) {
 				dir = path.Join(dir, words[1])
 			}
 			// If "test" is the first word, it is the shell's command.
-			if i := slices.Index(words, "test"); i > 0 {
-				for _, word := range words[i:] {
-					if word == "." || strings.HasPrefix(word, "./") {
-						patterns = append(patterns, path.Join(dir, word))
-					}
+			i := slices.Index(words, "test")
+			if i <= 0 {
+				continue
+			}
+			args := words[i+1:]
+			if len(args) == 0 {
+				args = []string{"."}
+			}
+			for _, arg := range args {
+				if arg == "." || strings.HasPrefix(arg, "./") {
+					patterns = append(patterns, path.Join(dir, arg))
 				}
 			}
 		}

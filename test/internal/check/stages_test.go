@@ -16,6 +16,9 @@ import (
 // onDemand lists the directories whose tests are too slow or need too much for make check-all.
 var onDemand = []string{"test/dist", "test/proof"}
 
+// partsOfTestFull lists the stages of make check that test-full includes besides test.
+var partsOfTestFull = []string{"integration", "examples", "allocations"}
+
 // TestStagesSelectEveryTest checks the recipes of this repository's stages.
 func TestStagesSelectEveryTest(t *testing.T) {
 	t.Parallel()
@@ -36,7 +39,11 @@ func TestStagesSelectEveryTest(t *testing.T) {
 
 	all := stagesOf("check-all")
 	for _, stage := range stagesOf("check") {
-		if !slices.Contains(all, stage) && !slices.Contains(all, stage+"-full") && stage != "examples" { // test-full includes it
+		full := strings.TrimSuffix(stage, "-short") + "-full"
+		if slices.Contains(partsOfTestFull, stage) {
+			full = "test-full"
+		}
+		if !slices.Contains(all, stage) && !slices.Contains(all, full) {
 			t.Errorf("make check-all lacks the stage %s: add it to a lane in the Makefile", stage)
 		}
 	}
@@ -50,21 +57,63 @@ func TestStagesSelectEveryTest(t *testing.T) {
 		complete = append(complete, rec.patterns()...)
 	}
 
-	unit, crash := recipeOf("test").patterns(), recipeOf("crash")
+	unit := recipeOf("test").patterns()
+	integration := recipeOf("integration").patterns()
+	crash := recipeOf("crash")
 	for dir, files := range testFiles(t, r.root) {
 		isOnDemand := slices.ContainsFunc(onDemand, func(parent string) bool { return within(dir, parent) })
+		isSuite := within(dir, "jepsen") || dir == "cmd/mcpraft/scripttest"
 		switch inStage := includes(complete, dir); {
 		case !inStage && !isOnDemand:
 			t.Errorf("no stage runs the tests in %s: add the directory to a stage in the Makefile, or move it to test/proof", dir)
 		case inStage && isOnDemand:
 			t.Errorf("a stage runs %s, which is on demand: remove the directory from the stage in the Makefile", dir)
-		case !within(dir, "test") && !includes(unit, dir):
-			t.Errorf("make test omits the product package %s: correct NOT_UNIT in the Makefile", dir)
+		case isSuite && !includes(integration, dir):
+			t.Errorf("make integration omits %s: correct OWN_STAGE in the Makefile", dir)
+		case !isSuite && !within(dir, "test") && !includes(unit, dir):
+			t.Errorf("make test omits the product package %s: correct SUITES in the Makefile", dir)
 		}
 		for _, name := range failpointTests(t, files) {
 			if !includes(crash.patterns(), dir) || !regexp.MustCompile(`[(|]`+name+`[|)]`).MatchString(string(crash)) {
-				t.Errorf("the stage crash omits %s in %s: correct FAILPOINTS or CRASH_TESTS in the Makefile", name, dir)
+				t.Errorf("the stage crash omits %s in %s: correct FAILPOINTS or CRASH_FILES in the Makefile", name, dir)
 			}
+		}
+	}
+}
+
+// TestSlowTestsIncludeNoRequiredTest checks the list of tests that make check omits. Conformance, the checks
+// against releases and the tests in the table of guarantees must run in make check.
+func TestSlowTestsIncludeNoRequiredTest(t *testing.T) {
+	t.Parallel()
+	const root = "../../.."
+	list, err := os.ReadFile(filepath.Join(root, "test", "make", "slow-tests.txt"))
+	must(t, err)
+	guarantees, err := os.ReadFile(filepath.Join(root, "test", "docs", "guarantees.md"))
+	must(t, err)
+	required := regexp.MustCompile(`Conformance|StoredData|Release|Upgrade`)
+
+	exists := make(map[string]bool)
+	for dir, files := range testFiles(t, root) {
+		if !within(dir, "test/e2e") {
+			continue
+		}
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			must(t, err)
+			for _, match := range testFunction.FindAllSubmatch(text, -1) {
+				exists[string(match[1])] = true
+			}
+		}
+	}
+
+	for line := range strings.Lines(string(list)) {
+		name := strings.TrimSuffix(line, "\n")
+		switch {
+		case name == "" || strings.HasPrefix(name, "#"):
+		case !exists[name]:
+			t.Errorf("test/e2e has no test %q: remove it from slow-tests.txt", name)
+		case required.MatchString(name) || strings.Contains(string(guarantees), "`"+name+"`"):
+			t.Errorf("%s must run in make check: remove it from slow-tests.txt", name)
 		}
 	}
 }

@@ -56,7 +56,7 @@ func (s *stress) run(ctx context.Context, patterns []string) error {
 		return err
 	}
 	if len(dirs) == 0 && s.since != "" {
-		fmt.Fprintf(s.out, "No package of make test has changed since %s. Set SINCE=HEAD~1, PKG=./fsm or PKG=all.\n", s.since)
+		fmt.Fprintf(s.out, "No package of make test or make integration has changed since %s. Set SINCE=HEAD~1, PKG=./fsm or PKG=all.\n", s.since)
 		return nil
 	}
 	binaries, err := os.MkdirTemp("", "mcpraft-stress-")
