@@ -303,7 +303,7 @@ func publishStoredPackage(t *testing.T, mux *http.ServeMux, name string, version
 			"integrity": "sha512-" + base64.StdEncoding.EncodeToString(digest[:]),
 		}
 		manifests[version] = manifest
-		mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { w.Write(archive) })
+		mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(archive) })
 	}
 	index := goclient.Object{"name": name, "versions": manifests, "dist-tags": goclient.Object{"latest": versions[len(versions)-1]}}
 	mux.HandleFunc("/npm/"+name, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, encodeBehavior(index)) })
