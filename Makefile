@@ -21,7 +21,7 @@ LINT_BASE := e9e9f9f0
 # lowest priority and use the remaining processor time.
 FIRST      := format docs arch
 FOREGROUND := test integration examples policy sim-short crash e2e conformance console allocations race
-BACKGROUND := lint apidiff actionlint
+BACKGROUND := lint compile apidiff actionlint
 # make check-all runs these lanes instead. A stage NAME-full includes NAME or NAME-short, and test-full
 # also includes integration, examples and allocations.
 ALL_FOREGROUND := test-full policy-full sim-full openapi test-bench crash race-full e2e-full conformance-full frameworks sdks \
@@ -132,7 +132,7 @@ CRASH_FILES = $(shell grep -l '^//go:build failpoint' $(FAILPOINTS:=/*_test.go))
 crash: ## use failpoints to crash at every step of save, archive, prune, restore and install
 	$(GO) test -tags failpoint -run '$(call tests_in,$(CRASH_FILES))' $(FAILPOINTS)
 
-ALLOCATION_FILES = $(shell grep -rl --include='*_test.go' 'prereq\.Inlining(' cmd fsm internal raftnode server snapshot wal)
+ALLOCATION_FILES = $(shell grep -rl --include='*_test.go' 'prereq\.Inlining' cmd fsm internal raftnode server snapshot wal)
 
 .PHONY: allocations
 allocations: ## run the tests that count allocations, which need the product compiled with inlining
@@ -161,6 +161,10 @@ console-source: browser
 .PHONY: lint
 lint: linters bin/tools/golangci-lint ## lint the new lines of Go, and the new JavaScript, Python and shell files; needs npm and the Git history
 	GOLANGCI_LINT=$(CURDIR)/bin/tools/golangci-lint ESLINT=test/lint/node_modules/.bin/eslint RUFF=$(RUFF) test/lint/lint.sh $(LINT_BASE)
+
+.PHONY: compile
+compile: ## compile the suites that make check does not run, without linking them
+	$(GO) list -export -test ./test/... >/dev/null
 
 .PHONY: apidiff
 apidiff: bin/tools/apidiff ## check that server/adminapi is compatible with the previous release; needs the Git history

@@ -28,7 +28,7 @@ THOROUGH := $(filter-out $(EVERYDAY),test-tools fips policy-proof administration
 LARGE_MODULES := github.com golang.org/x google.golang.org cel.dev honnef.co mvdan.cc
 INLINING      := $(patsubst %,'-gcflags=%/...=-dwarf=false -l',$(LARGE_MODULES))
 allocations: INLINING += -gcflags=github.com/mcpraft/...=-dwarf=false
-$(THOROUGH): INLINING :=
+$(THOROUGH) bench-console: INLINING :=
 allocations $(THOROUGH): TEST_INLINING := on
 
 # Only the race detector needs cgo. The linters replace the checks of go test. Less frequent garbage

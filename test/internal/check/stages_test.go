@@ -39,6 +39,7 @@ func TestStagesSelectEveryTest(t *testing.T) {
 
 	all := stagesOf("check-all")
 	for _, stage := range stagesOf("check") {
+		recipeOf(stage) // fails if make cannot expand it
 		full := strings.TrimSuffix(stage, "-short") + "-full"
 		if slices.Contains(partsOfTestFull, stage) {
 			full = "test-full"
