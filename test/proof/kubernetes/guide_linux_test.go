@@ -5,8 +5,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-
-	"github.com/mcpraft/mcpraft/fsm"
 )
 
 // notRun lists the shell blocks of the guide that the test does not run, with the reason.
@@ -101,11 +99,7 @@ func (s *stream) upgrade() {
 		s.expect(images, "v0.9.0 v0.9.0 v0.9.0")
 		s.run(s.block(`^helm upgrade \S+ \S+0.9.1.tgz -n mcp -f values.yaml --wait`))
 		s.expect(images, "v0.9.1 v0.9.1 v0.9.1")
-		endHold := "mcpraft registry unregister resource mcpraft://version-hold"
-		if fsm.MaxVersion > fsm.MinVersion {
-			endHold = "mcpraft cluster version raise --yes"
-		}
-		s.forwarding(func() { s.run(endHold) })
+		s.forwarding(func() { s.run("mcpraft cluster version raise --yes") })
 	})
 }
 
