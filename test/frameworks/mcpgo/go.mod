@@ -2,7 +2,7 @@ module github.com/mcpraft/mcpraft/test/frameworks/mcpgo
 
 go 1.27.0
 
-require github.com/mark3labs/mcp-go v1.6.0
+require github.com/mark3labs/mcp-go v1.11.1
 
 require (
 	github.com/google/jsonschema-go v0.4.2 // indirect
@@ -11,4 +11,5 @@ require (
 	github.com/spf13/cast v1.7.1 // indirect
 	github.com/yosida95/uritemplate/v3 v3.0.2 // indirect
 	golang.org/x/text v0.14.0 // indirect
+	golang.org/x/time v0.14.0 // indirect
 )
