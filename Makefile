@@ -32,8 +32,8 @@ WHOLE_TREE := $(FIRST) test integration examples test-full $(ALL_BACKGROUND)
 
 # Directories whose tests have a stage of their own, or run on demand.
 OWN_STAGE := /test/(administration|arch|dist|docs|e2e|frameworks|openapi|policy|proof|s3|sdks)(/|$$)|/test/sim$$
-# The other suites of the whole product, and the tools that test it.
-SUITES    := /mcpraft/(test|jepsen)(/|$$)|/scripttest$$
+# The suites that start whole nodes, and the tools that test the product.
+SUITES    := /mcpraft/(test|jepsen)(/|$$)|/mcpraft/server$$|/scripttest$$
 # make test runs UNIT, and make integration runs the rest of GO_ONLY.
 GO_ONLY     = $(call packages,./...,$(OWN_STAGE))
 UNIT        = $(call packages,./...,$(SUITES))
@@ -64,7 +64,7 @@ quick: ## test the router, the dispatcher and the transcripts, or the packages i
 	$(GO) test -short -run '^Test' $(or $(PKG),./server/calls/router ./server/calls/dispatch ./test/transcripts)
 
 .PHONY: test
-test: $(CI_PROGRAMS) ## run the unit and property tests of every product package with short iteration counts; needs only Go
+test: $(CI_PROGRAMS) ## run the unit and property tests of the product's packages with short iteration counts; needs only Go
 	@$(UNIT_TEST) -short $(UNIT)
 
 .PHONY: stress

@@ -63,7 +63,7 @@ func TestStagesSelectEveryTest(t *testing.T) {
 	crash := recipeOf("crash")
 	for dir, files := range testFiles(t, r.root) {
 		isOnDemand := slices.ContainsFunc(onDemand, func(parent string) bool { return within(dir, parent) })
-		isSuite := within(dir, "jepsen") || dir == "cmd/mcpraft/scripttest"
+		isSuite := within(dir, "jepsen") || dir == "server" || dir == "cmd/mcpraft/scripttest"
 		switch inStage := includes(complete, dir); {
 		case !inStage && !isOnDemand:
 			t.Errorf("no stage runs the tests in %s: add the directory to a stage in the Makefile, or move it to test/proof", dir)
