@@ -34,7 +34,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/calls/defaults"
 )
 
-// Defaults and limits for the retention of a task after it has ended.
+// Limits for the retention of a task after it has ended.
 const (
 	MinRetention = time.Minute // so that a client that asks for less can still fetch the result
 	MaxRetention = 24 * time.Hour
