@@ -7,6 +7,9 @@
 // The message and the hint may be shown to unauthenticated clients. They state what was requested,
 // what was found and what to do, and must not contain secrets. Details for operators belong in the
 // wrapped cause, which is logged but never sent.
+//
+// No code inspects the text of a message or a hint. An error states what code needs as data: its
+// [Reason], the [Step] that its hint describes, and a [FieldError] for each invalid field.
 package fault
 
 import (

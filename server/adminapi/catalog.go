@@ -34,6 +34,8 @@ type Catalogue struct {
 	OverrideWithholds uint32        `cbor:"21,keyasint,omitempty" json:"override_withholds,omitempty"` // tools that an override withholds, except HiddenTools
 	FirstWithheld     *WithheldTool `cbor:"22,keyasint,omitempty" json:"first_withheld,omitempty"`     // one of those tools
 
+	Partial bool `cbor:"23,keyasint,omitempty" json:"partial,omitempty"` // Error affects only some of the upstream's lists
+
 	Cause    string `cbor:"30,keyasint,omitempty" json:"cause,omitempty"` // of Error, as in the audit events of calls
 	Subcause string `cbor:"31,keyasint,omitempty" json:"subcause,omitempty"`
 }

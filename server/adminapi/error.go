@@ -23,7 +23,7 @@ type Error struct {
 	Message    string            `cbor:"1,keyasint" json:"message"`                        // what failed and why
 	Hint       string            `cbor:"2,keyasint,omitempty" json:"hint,omitempty"`       // how to fix it
 	Retryable  bool              `cbor:"-" json:"retryable"`                               // the request can be retried unchanged
-	Details    map[string]string `cbor:"3,keyasint,omitempty" json:"details,omitempty"`    // machine-readable details
+	Details    map[string]string `cbor:"3,keyasint,omitempty" json:"details,omitempty"`    // machine-readable details, such as reason, field and step
 	RequestID  string            `cbor:"4,keyasint,omitempty" json:"request_id,omitempty"` // identifies the request in the node's log
 	RetryAfter Duration          `cbor:"5,keyasint,omitempty" json:"-"`                    // 0 if unspecified
 	Index      uint64            `cbor:"6,keyasint,omitempty" json:"-"`                    // the log index that the error reflects; 0 if none

@@ -12,6 +12,13 @@ type Problem struct {
 	Node     string `cbor:"6,keyasint,omitempty" json:"node,omitempty"`
 	Cause    string `cbor:"7,keyasint,omitempty" json:"cause,omitempty"` // as in the audit events of calls
 	Name     string `cbor:"8,keyasint,omitempty" json:"name,omitempty"`  // for ProblemCluster: the alarm, or a state such as no_leader
+
+	// State is the part of Text that states the condition of the upstream, such as "is degraded".
+	State string `cbor:"9,keyasint,omitempty" json:"state,omitempty"`
+	// Detail is the part of Text that explains State.
+	Detail string `cbor:"10,keyasint,omitempty" json:"detail,omitempty"`
+	// Step names the action that NextStep describes, like the detail step of an error.
+	Step string `cbor:"11,keyasint,omitempty" json:"step,omitempty"`
 }
 
 // Values of Problem.Level.

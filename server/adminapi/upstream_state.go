@@ -146,7 +146,7 @@ func (u *Upstream) FailingPart() (part UpstreamHealth, ok bool) {
 }
 
 // Partly reports whether only some of the upstream's lists failed, so that the others are usable.
-func (c *Catalogue) Partly() bool { return strings.HasSuffix(c.Error, "; its other lists work") }
+func (c *Catalogue) Partly() bool { return c.Partial }
 
 // AddUpstreams adds upstreams and their problems to s.
 func (s *ClusterStatus) AddUpstreams(list []Upstream) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"strconv"
 	"strings"
 	"time"
@@ -130,7 +129,7 @@ func FromFault(err error, requestID string) *Error {
 
 // publicDetails returns the details of f that clients receive, or nil.
 func publicDetails(f *fault.Error) map[string]string {
-	details := maps.Clone(f.Details)
+	details := f.OtherDetails()
 	for _, private := range []string{DetailQuote, callcause.Detail, callcause.DetailRule} {
 		delete(details, private)
 	}

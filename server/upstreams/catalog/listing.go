@@ -200,7 +200,11 @@ func (l *listing) restore(former []record.ListItem) {
 }
 
 // partialSuffix is the suffix of an error that affects only some of an upstream's lists.
+// It is part of the stored format, because a record.Slice has no other field for that fact.
 const partialSuffix = "; its other lists work"
+
+// IsPartial reports whether the stored error of a listing affects only some of the upstream's lists.
+func IsPartial(stored string) bool { return strings.HasSuffix(stored, partialSuffix) }
 
 // problem returns the error text for a partly successful listing, or "" if it fully succeeded.
 func (l *listing) problem() string {
@@ -251,7 +255,7 @@ func (l *listing) withFailedMethods(text string) string {
 
 // Outdated reports whether the latest listing failed to fetch the items of the given kind.
 func (s *Slice) Outdated(what record.PatternKind) bool {
-	if !strings.HasSuffix(s.Err, partialSuffix) {
+	if !IsPartial(s.Err) {
 		return s.Err != ""
 	}
 	return slices.ContainsFunc(lists, func(l list) bool {

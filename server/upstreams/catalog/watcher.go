@@ -299,7 +299,7 @@ func (w *watcher) write(ctx context.Context, l *listing) error {
 		return nil
 	}
 	var announce []Kind
-	if old != nil && old.Error != "" && problem == "" && !strings.HasSuffix(old.Error, partialSuffix) {
+	if old != nil && old.Error != "" && problem == "" && !IsPartial(old.Error) {
 		announce = l.kinds() // the upstream has recovered; clients may have seen calls fail
 	}
 	if same {

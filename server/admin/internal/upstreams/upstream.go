@@ -273,6 +273,7 @@ func catalogOf(view *fsm.View, snapshot *catalog.Snapshot, alias string) (*admin
 		Bytes:     s.Bytes,
 		Protocol:  s.Protocol,
 		Error:     s.Error,
+		Partial:   catalog.IsPartial(s.Error),
 		Hidden:    s.Hidden,
 		Truncated: s.Truncated,
 		Upstream:  s.Upstream,

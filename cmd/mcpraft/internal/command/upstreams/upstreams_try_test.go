@@ -25,7 +25,7 @@ func TestTheFirstAnswerOfAnUpstreamIsOfWhatWasSaved(t *testing.T) {
 		"it was listed":                      {&adminapi.Catalogue{Tools: 3, Prompts: 1, Upstream: 7}, nil, "x responded: 3 tools, 1 prompt"},
 		"somebody has hidden some of it":     {&adminapi.Catalogue{Tools: 3, HiddenTools: 2, Upstream: 7}, nil, "x responded: 3 tools, 2 hidden tools"},
 		"another process of it is started":   {&adminapi.Catalogue{Tools: 3, Upstream: 7}, []adminapi.UpstreamHealth{starting}, "x responded: 3 tools"},
-		"one list of it failed":              {&adminapi.Catalogue{Tools: 3, Upstream: 7, Error: "prompts/list fails; its other lists work"}, nil, "x responded: 3 tools; but prompts/list"},
+		"one list of it failed":              {&adminapi.Catalogue{Tools: 3, Upstream: 7, Partial: true, Error: "prompts/list fails; its other lists work"}, nil, "x responded: 3 tools; but prompts/list"},
 		"it installs itself":                 {&adminapi.Catalogue{Upstream: 7, Error: "it is still starting", Failed: at(30 * time.Second)}, []adminapi.UpstreamHealth{starting}, ""},
 		"the program before it failed":       {&adminapi.Catalogue{Upstream: 7, Error: "exit status 1", Failed: at(0)}, []adminapi.UpstreamHealth{again}, ""},
 		"it failed and is started once more": {&adminapi.Catalogue{Upstream: 7, Error: "it ended", Failed: at(4 * time.Second)}, []adminapi.UpstreamHealth{again}, "x is not responding yet: exit status 1"},
