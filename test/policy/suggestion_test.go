@@ -75,10 +75,10 @@ func TestSuggestedCommandsGrantOnlyWhatWasAsked(t *testing.T) {
 				t.Errorf("%s: %s gave %q, and removed %q", k.question, commands[0], gained, without(before, after))
 			}
 		}
-		c.Says(0, "token roles bot --role=")
-		_, commands := c.suggested("upstreams.put upstream/crm --as token/bot")
+		c.Says(0, "token create plain")
+		_, commands := c.suggested("upstreams.put upstream/crm --as token/plain")
 		c.follow(commands[0])
-		c.Says(0, "auth can-i wiki__echo --as token/bot")
+		c.Says(0, "auth can-i wiki__echo --as token/plain")
 	})
 }
 

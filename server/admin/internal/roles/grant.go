@@ -137,6 +137,9 @@ func (d *proposedChange) putGrants() error {
 		if at, ok := d.grant(subject, spec.Role); ok {
 			before, stored = adminapi.GrantSpecOf(&d.grants[at]), d.grants[at].Parts()
 		}
+		if err := checkGrantStaysRestricted(field+".", stored, spec); err != nil {
+			return err
+		}
 		if !d.r.Add {
 			err = checkParts(stored, d.checkRevoke)
 		}

@@ -249,6 +249,9 @@ func (h *Handlers) authorizeToken(ctx context.Context, c *operation.Call, t *rec
 		held.BuiltIn = policy.IsBuiltInApprover(held.Role) && !planDeclaresRole(terms, held.Role)
 		t.Roles = append(t.Roles, held)
 	}
+	if err := checkStaysRestricted(ctx, c, t, roles); err != nil {
+		return err
+	}
 	for _, held := range tokenRoles(t) {
 		if err := cmp.Or(mayGive(c, policy, held), roleExists(terms, policy, held.Role), mayGiveUntil(c, held.Role, t.Expires)); err != nil {
 			return err

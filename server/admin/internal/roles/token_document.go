@@ -23,7 +23,13 @@ import (
 func tokenDocument(t *record.Token) any {
 	shown := adminapi.TokenOf(t)
 	spec := adminapi.TokenDocument{
-		KeepSecret: !t.Declared, Expires: shown.Expires, ClientID: t.ClientID, Admin: t.Admin, Scopes: t.Scopes, Roles: shown.Roles, Sessions: shown.Sessions,
+		KeepSecret: !t.Declared,
+		Expires:    shown.Expires,
+		ClientID:   t.ClientID,
+		Admin:      t.Admin && len(t.Roles) == 0, // roles replace it, and a document cannot have both
+		Scopes:     t.Scopes,
+		Roles:      shown.Roles,
+		Sessions:   shown.Sessions,
 	}
 	if t.Declared {
 		spec.Hash = adminapi.TokenHashPrefix + hex.EncodeToString(t.Hash)
