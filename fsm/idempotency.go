@@ -93,12 +93,7 @@ func (t *tx) applyOnce(p *Proposal) Outcome {
 	id := p.Idempotency.id(p.Actor)
 	old := idempotency.get(t, idempotencyKey(t.scope, id))
 	if old != nil && old.Expires > t.now {
-		if old.Hash != p.Idempotency.Hash {
-			return reject(fault.Mismatch, "idempotency key %s was used for another request; use a new key", quote(p.Idempotency.Key))
-		}
-		o := old.Outcome
-		o.Replayed = true
-		return o
+		return old.replay(p.Idempotency)
 	}
 	if old == nil {
 		if o, ok := t.idempotencyQuota(p.Actor); !ok {
@@ -116,6 +111,28 @@ func (t *tx) applyOnce(p *Proposal) Outcome {
 	}
 	idempotency.put(t, old, &storedOutcome{id, p.Actor, p.Idempotency.Hash, t.now.Add(IdempotencyTTL), o})
 	return o
+}
+
+// EarlierOutcome returns the outcome that a repeated request would replay, with Replayed set. It returns the zero
+// value if the request is new, and an error if its key was used for another request.
+func (v *View) EarlierOutcome(scope record.Scope, actor record.Principal, request *Idempotency) (Outcome, error) {
+	var old storedOutcome
+	found, err := v.read(idempotencyKey(scope, request.id(actor)), &old)
+	if err != nil || !found || old.Expires <= v.meta.LogTime {
+		return Outcome{}, err
+	}
+	outcome := old.replay(request)
+	return outcome, outcome.Err()
+}
+
+// replay returns the outcome for a request that has the key of s.
+func (s *storedOutcome) replay(request *Idempotency) Outcome {
+	if s.Hash != request.Hash {
+		return reject(fault.Mismatch, "idempotency key %s was used for another request; use a new key", quote(request.Key))
+	}
+	outcome := s.Outcome
+	outcome.Replayed = true
+	return outcome
 }
 
 func (t *tx) idempotencyQuota(actor record.Principal) (Outcome, bool) {

@@ -91,6 +91,11 @@ func (c *ChangeAccess) eachObject(add func(kind, name string)) {
 // recordDrift marks the owned objects that the forced command c has changed.
 func (t *tx) recordDrift(c Command) {
 	ids, _ := ObjectsOf(c)
+	t.markDrift(ids)
+}
+
+// markDrift records that the current command has overridden those of the objects that have an owner.
+func (t *tx) markDrift(ids []record.ObjectID) {
 	for _, id := range ids {
 		if o := ownerships.get(t, ownershipKey(t.scope, id)); o != nil {
 			o.DriftBy, o.DriftAt = t.actor, t.now

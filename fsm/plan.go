@@ -62,7 +62,15 @@ type ApplyChanges struct {
 	Pages      uint32    `cbor:"5,keyasint,omitempty"`
 	Tail       []byte    `cbor:"6,keyasint,omitempty"`
 	Directory  []byte    `cbor:"7,keyasint,omitempty"` // the new record.Directory.Hash; nil leaves it unchanged
+
+	// Single marks the plan of one request. It has no Owner, and neither depends on record.Applied nor changes it,
+	// so it conflicts only with changes of its own objects.
+	Single bool              `cbor:"8,keyasint,omitempty"`
+	Drift  []record.ObjectID `cbor:"9,keyasint,omitempty"` // the owned objects that such a request has overridden
 }
+
+// SinglePlansSince is the cluster version that introduced ApplyChanges.Single.
+const SinglePlansSince = 9
 
 func (*ApplyChanges) kind() kind { return kindApplyChanges }
 
@@ -70,12 +78,26 @@ func (c *ApplyChanges) validate() error {
 	if len(c.Directory) > maxDirectoryHash {
 		return fault.New(fault.Invalid, "the directory hash has %d bytes, the limit is %d", len(c.Directory), maxDirectoryHash)
 	}
-	return record.ValidOwner(c.Owner)
+	if !c.Single && len(c.Drift) > 0 {
+		return fault.New(fault.Invalid, "only the plan of a single request can cause drift")
+	}
+	if !c.Single {
+		return record.ValidOwner(c.Owner)
+	}
+	if c.Owner != "" || c.IfRevision != 0 || c.Directory != nil {
+		return fault.New(fault.Invalid, "the plan of a single request cannot have an owner, a revision or a directory")
+	}
+	for _, id := range c.Drift {
+		if err := id.Validate(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c *ApplyChanges) apply(t *tx) Outcome {
 	last := cmp.Or(applies.get(t, tableApplied.key(t.scope)), new(record.Applied))
-	if last.Revision != c.IfRevision {
+	if !c.Single && last.Revision != c.IfRevision {
 		return reject(fault.Precondition, "owner %s applied its configuration at the same time", quote(last.Owner))
 	}
 	start := t.savepoint()
@@ -83,6 +105,10 @@ func (c *ApplyChanges) apply(t *tx) Outcome {
 	if o := c.applyPlan(t); o.Kind != 0 {
 		t.rollBack(start)
 		return o
+	}
+	if c.Single {
+		t.markDrift(c.Drift)
+		return accept()
 	}
 	applied := record.Applied{Owner: c.Owner, Plan: t.origin.Plan, Directory: last.Directory, Revision: t.revision}
 	if c.Directory != nil {
@@ -101,6 +127,9 @@ func (c *ApplyChanges) applyPlan(t *tx) Outcome {
 	var plan Plan
 	if err := record.Decode(append(data, c.Tail...), &plan); err != nil {
 		return reject(fault.Invalid, "cannot decode the plan: %v", err)
+	}
+	if c.Single && len(plan.Own)+len(plan.Adopt)+len(plan.Release) > 0 {
+		return reject(fault.Invalid, "the plan of a single request cannot change owners")
 	}
 	action := t.action
 	t.inPlan = true

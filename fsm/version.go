@@ -19,7 +19,14 @@ type VersionGate struct {
 
 // VersionGates lists the gates above MinVersion for additions to existing commands. A new command has its
 // version in kinds instead. Only tests that simulate a newer release modify VersionGates.
-var VersionGates []VersionGate
+var VersionGates = []VersionGate{
+	{SinglePlansSince, "the plan of a single request", isSinglePlan},
+}
+
+func isSinglePlan(p *Proposal) bool {
+	c, ok := p.Command.(*ApplyChanges)
+	return ok && (c.Single || len(c.Drift) > 0)
+}
 
 // MaxVersion is the highest cluster version that this binary supports, derived from its newest
 // command or version gate. Only tests that simulate a newer release modify it.
