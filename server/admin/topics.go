@@ -57,6 +57,7 @@ func (a *API) addTopics(members *Cluster, id *Identity, servers *Upstreams, call
 	a.people = people.New(names, a.roles, sessionAPI, eventAPI, servers.accounts, a.nodes)
 	a.cluster = cluster.New(a.upstreams, members.membership, members.observer, a.nodes, a.routes, a.relay, a.gathered)
 	a.apply = apply.New(names, a.upstreams, a.roles, a.people, id.keys, a.routes, a.auditOperation)
+	a.upstreams.Transact = a.apply.Transact
 	a.apply.AllKinds = a.collect(
 		eventAPI, sessionAPI, toolAPI, a.upstreams, a.roles, a.people, a.cluster, a.apply,
 		backups.New(history.backups, history.archive, id.manager, id.rotation),

@@ -58,6 +58,9 @@ type Plan struct {
 	Warnings  []string        `json:"warnings,omitempty"`
 	Applied   bool            `json:"applied"` // false for a dry run, and if there was nothing to write
 
+	// Consequences lists what the plan would destroy or weaken. It does not affect Digest.
+	Consequences []Consequence `json:"consequences,omitempty"`
+
 	Impact *Impact `json:"impact,omitempty"` // does not affect Digest
 }
 

@@ -122,7 +122,6 @@ func (h *httpTransport) reportNames(body []byte) {
 }
 
 func (h *httpTransport) newRequest(ctx context.Context, t target, r request) (*http.Request, error) {
-	row, _ := r.op().Operation()
 	query := queryOf(r)
 	read, write := r.options()
 	if read != nil {
@@ -140,7 +139,7 @@ func (h *httpTransport) newRequest(ctx context.Context, t target, r request) (*h
 		}
 		body = bytes.NewReader(data)
 	}
-	req, err := http.NewRequestWithContext(ctx, row.Method, address, body)
+	req, err := http.NewRequestWithContext(ctx, methodOf(r), address, body)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/url"
 	"reflect"
@@ -40,13 +41,8 @@ func queryOf(r any) url.Values {
 
 // bodyOf returns the value to send as the JSON body of r, or nil.
 func bodyOf(r request) any {
-	index := arguments.Of(r).Body
-	if index == nil {
-		return nil
+	if _, write := r.options(); write != nil && write.Patch != "" {
+		return json.RawMessage(write.Patch)
 	}
-	v := reflect.ValueOf(r).Elem().FieldByIndex(index)
-	if v.Kind() == reflect.Interface {
-		return v.Interface()
-	}
-	return v.Addr().Interface()
+	return arguments.Of(r).BodyOf(r)
 }

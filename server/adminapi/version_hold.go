@@ -17,9 +17,11 @@ type VersionHold struct {
 
 // nextVersion is the highest cluster version, and waitingChanges lists the fixes and features that take
 // effect at it. The list is empty while the previous release has that version.
-const nextVersion = 8
+const nextVersion = 9
 
-var waitingChanges []string
+var waitingChanges = []string{
+	"a forced change of an upstream together with its secrets is reported as drift, and does not count as an apply",
+}
 
 // AddVersionHold adds a hold that was placed at the given time. A hold does not degrade the cluster.
 func (s *ClusterStatus) AddVersionHold(since Time) {

@@ -3,7 +3,7 @@
 //
 //	Alias string `path:"alias"`  // a wildcard of the operation's path; * means its only wildcard
 //	Limit uint64 `query:"limit"` // a query parameter, which is omitted if the field is zero
-//	Spec         `body:"json"`   // the JSON body
+//	Spec         `body:"json"`   // the JSON body; if several fields have this tag, the request itself is the body
 //
 // A query parameter is a string, a uint64, a bool, a *bool, an adminapi.Time or an adminapi.Duration.
 // If two fields name the same parameter, the client can set either, and the server sets the first.
@@ -23,7 +23,7 @@ type Field struct {
 // Fields holds the arguments of one type of request, in the order of their declaration.
 type Fields struct {
 	Path, Query []Field
-	Body        []int // nil if the request has no body
+	BodyParts   [][]int // the indexes of the fields that form the body
 }
 
 var byType sync.Map // one *Fields for each type of request in the program
@@ -41,9 +41,24 @@ func Of(request any) *Fields {
 		} else if name, ok := f.Tag.Lookup("query"); ok {
 			all.Query = append(all.Query, Field{name, f.Index})
 		} else if _, ok := f.Tag.Lookup("body"); ok {
-			all.Body = f.Index
+			all.BodyParts = append(all.BodyParts, f.Index)
 		}
 	}
 	byType.Store(t, all)
 	return all
+}
+
+// BodyOf returns a pointer to the JSON body of request, or nil if it has none.
+func (f *Fields) BodyOf(request any) any {
+	if len(f.BodyParts) == 0 {
+		return nil
+	}
+	if len(f.BodyParts) > 1 {
+		return request
+	}
+	body := reflect.ValueOf(request).Elem().FieldByIndex(f.BodyParts[0])
+	if body.Kind() == reflect.Interface { // it already holds a pointer
+		return body.Interface()
+	}
+	return body.Addr().Interface()
 }

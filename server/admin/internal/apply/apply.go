@@ -5,13 +5,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/admin/internal/upstreams"
@@ -70,17 +67,12 @@ func (h *Handlers) ApplyDirectory(ctx context.Context, c *operation.Call, term u
 func (h *Handlers) applyWithRetries(ctx context.Context, c *operation.Call, spec *adminapi.ApplySpec, term uint64, reverts string) (adminapi.Plan, adminapi.Info, error) {
 	tried := make(map[string][]byte)
 	for attempt := 0; ; attempt++ {
-		plan, info, err := h.applyOnce(ctx, c, *spec, term, reverts, tried)
-		for needed, ok := errors.AsType[untried](err); ok; needed, ok = errors.AsType[untried](err) {
-			var locks [][]byte
-			if locks, err = h.Upstreams.AwaitTrials(ctx, c, needed); err != nil {
-				return plan, info, err
-			}
-			for i := range needed {
-				tried[needed[i].Key()] = locks[i]
-			}
+		var plan adminapi.Plan
+		var info adminapi.Info
+		err := h.withTrials(ctx, c, tried, func() (err error) {
 			plan, info, err = h.applyOnce(ctx, c, *spec, term, reverts, tried)
-		}
+			return err
+		})
 		lost, ok := errors.AsType[*lostRace](err)
 		if !ok {
 			return plan, info, err
@@ -92,17 +84,29 @@ func (h *Handlers) applyWithRetries(ctx context.Context, c *operation.Call, spec
 	}
 }
 
+// withTrials calls plan until it needs no further trial. It adds the results of the trials to tried.
+func (h *Handlers) withTrials(ctx context.Context, c *operation.Call, tried map[string][]byte, plan func() error) error {
+	for {
+		err := plan()
+		needed, ok := errors.AsType[untried](err)
+		if !ok {
+			return err
+		}
+		locks, err := h.Upstreams.AwaitTrials(ctx, c, needed)
+		if err != nil {
+			return err
+		}
+		for i := range needed {
+			tried[needed[i].Key()] = locks[i]
+		}
+	}
+}
+
 func reviewHint(reverts string) string {
 	if reverts != "" {
 		return "to review the new plan, run: mcpraft audit revert " + reverts + " --dry-run"
 	}
 	return "run mcpraft diff with the same files and flags, and review the new plan"
-}
-
-// A lostRace is the error for a plan that was computed from an outdated state.
-type lostRace struct {
-	error
-	sameOwner bool
 }
 
 // untried is the error for a plan whose trials have not passed yet. The apply waits for them without its slot.
@@ -189,73 +193,4 @@ func (p *applier) changedLogins() map[string]bool {
 		}
 	}
 	return names
-}
-
-// commit proposes the plan, and returns after this node enforces it.
-func (p *applier) commit(last *record.Applied, digest string, term uint64) (info adminapi.Info, err error) {
-	c, ctx := p.Call, p.Ctx
-	command := &fsm.ApplyChanges{Owner: p.Spec.Owner, IfRevision: last.Revision, Directory: p.Directory}
-	origin := record.Origin{Address: c.Remote, Agent: c.Agent, Plan: digest}
-	if p.Reverts != "" { // the plan owns nothing, so its owner can tell the audit log what it reverts
-		command.Owner, origin.Action = "revert-"+p.Reverts, adminapi.OpRevert.String()
-	}
-	p.Stored.Steps, command.Version = p.Draft.Steps()
-	if command.Tail, err = record.Encode(&p.Stored); err != nil {
-		return info, err
-	}
-	if len(command.Tail) > fsm.MaxPlanBytes {
-		return info, tooManyChanges(fmt.Sprintf("%d bytes, the limit is %d", len(command.Tail), fsm.MaxPlanBytes))
-	}
-	propose := func(ctx context.Context, command fsm.Command) (raftnode.Receipt, error) {
-		return p.Call.Replica.Propose(ctx, raftnode.Request{
-			Actor: c.Caller.Principal, RequestID: c.RequestID, Term: term, Command: command, Origin: origin,
-		})
-	}
-	staged := operation.Staging{Propose: func(command fsm.Command) error {
-		_, err := propose(ctx, command)
-		return err
-	}}
-	defer func() {
-		if err != nil && fault.Of(err) != fault.OutcomeUnknown {
-			staged.Discard()
-		}
-	}()
-	if command.Tail, err = staged.Store(command.Tail); err != nil {
-		return info, err
-	}
-	command.Staged, command.Pages = staged.Id, staged.Pages
-	if p.Base.Meta().ClusterVersion >= command.Version { // otherwise the proposal is rejected
-		for _, do := range p.BeforeApply {
-			if err := do(ctx); err != nil {
-				return info, err
-			}
-		}
-	}
-	receipt, err := propose(ctx, command)
-	switch receipt.Outcome.Kind {
-	case fault.Precondition, fault.Conflict, fault.NotFound:
-		return info, &lostRace{err, appliedSince(ctx, p.Call, command.Owner, last.Revision)}
-	}
-	if err != nil {
-		return info, err
-	}
-	c.Audited = true
-	p.Call.AwaitIndex(ctx, receipt.Index)
-	c.AwaitRules(ctx, receipt.Index)
-	for _, do := range p.AfterApply {
-		do(ctx)
-	}
-	return adminapi.Info{Index: receipt.Index, Timeline: c.Timelines.Of(receipt.Timeline)}, nil
-}
-
-// appliedSince reports whether the latest apply is by owner and is newer than revision. It returns
-// true if the state cannot be read.
-func appliedSince(ctx context.Context, c *operation.Call, owner string, revision uint64) bool {
-	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
-	if err != nil {
-		return true
-	}
-	defer view.Close()
-	last, err := view.Applied(0)
-	return err != nil || last.Revision != revision && last.Owner == owner
 }

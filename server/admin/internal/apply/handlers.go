@@ -23,6 +23,7 @@ type Handlers struct {
 	AllKinds   []*objects.Kind // in the order of adminapi.DocumentKinds; set after all topics exist
 
 	applies operation.Slots
+	singles operation.Slots // see proposeAsApply
 }
 
 // New returns the Handlers of a node.

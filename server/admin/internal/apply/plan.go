@@ -3,23 +3,17 @@ package apply
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/policy/access"
 )
 
 // An applier drives a planner through all kinds, and commits its plan.
@@ -31,28 +25,12 @@ type applier struct {
 	rejected  map[string]bool   // see hadRejections; by the resource of an upstream
 }
 
-// draftReplica is the raftnode.Replica of a plan.
-type draftReplica struct{ draft *fsm.Draft }
-
-func (r draftReplica) Read(_ context.Context, o raftnode.ReadOptions) (*fsm.View, raftnode.ReadInfo, error) {
-	return r.draft.View(), raftnode.ReadInfo{Mode: o.Mode}, nil
-}
-
-func (r draftReplica) Propose(_ context.Context, request raftnode.Request) (raftnode.Receipt, error) {
-	outcome, err := r.draft.Apply(request.Command, request.Origin.Action)
-	return raftnode.Receipt{Outcome: outcome}, cmp.Or(err, outcome.Err())
-}
-
 // build plans the documents of p.spec against p.base.
 func (p *applier) build() (err error) {
 	h := p.h
-	p.Draft = fsm.NewDraft(p.Base, p.Call.Caller.Principal, record.LogTimeAt(time.Now()))
-	p.View = p.Draft.View()
+	p.Begin()
 	defer p.View.Close()
-	p.State = p.Call.WithReplica(draftReplica{p.Draft})
-	p.Declared, p.Resolvers, p.Used = make(objects.DocumentSet), make(map[bool]*lookup.Resolver), make(map[string]*access.Act)
-	p.Result = adminapi.Plan{Owner: p.Spec.Owner, Changes: []adminapi.PlannedChange{}}
-	for _, step := range []func() error{p.loadOwners, p.declareRevert, p.decodeDocuments, p.planKinds, p.checkReferences, p.checkReferrers, p.checkRevertedUpstreams, p.checkListings, p.planOwners, p.checkLockout} {
+	for _, step := range []func() error{p.loadOwners, p.declareRevert, p.decodeDocuments, p.planKinds, p.checkReferences, p.tryChangedVariables, p.checkReferrers, p.checkRevertedUpstreams, p.checkListings, p.planOwners, p.checkLockout} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -72,6 +50,8 @@ func (p *applier) build() (err error) {
 	p.Result.Digest = hex.EncodeToString(sum[:16])
 	return nil
 }
+
+func (p *applier) tryChangedVariables() error { return p.h.Upstreams.TryChangedVariables(p.Planner) }
 
 func (p *applier) decodeDocuments() (err error) {
 	p.Documents, err = objects.DecodeDocuments(p.h.AllKinds, p.Spec.Documents)

@@ -13,7 +13,7 @@ import (
 // WriteIfChanged is like write, but returns the receipt of the current revision if command would store
 // the same settings. A new revision of an upstream or a guardrail cancels its approvals.
 func WriteIfChanged(ctx context.Context, c *operation.Call, o adminapi.WriteOptions, r any, command fsm.Command) (adminapi.Receipt, adminapi.Info, error) {
-	if o.IfMatch == 0 || o.NewRevision || PlanOf(c) != nil { // a plan omits unchanged objects itself
+	if o.IfMatch == 0 || o.NewRevision || DocumentPlanOf(c) != nil { // a plan omits unchanged objects itself
 		return c.Write(ctx, o, r, command)
 	}
 	view, read, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)

@@ -2,6 +2,7 @@ package operation
 
 import (
 	"fmt"
+	"net/http"
 	"reflect"
 	"slices"
 	"strings"
@@ -30,12 +31,11 @@ func (rt *Route) bindTagged(a *Args, r Request) {
 			a.bindParameter(f.Name, fields.FieldByIndex(f.Index).Addr().Interface())
 		}
 	}
-	if declared.Body != nil {
-		body := fields.FieldByIndex(declared.Body)
-		if body.Kind() != reflect.Interface { // an interface already holds a pointer
-			body = body.Addr()
-		}
-		a.DecodeBody(body.Interface(), rt.maxBody)
+	if a.R.Method == http.MethodPatch {
+		_, write := optionsOf(fields)
+		write.Patch = a.mergePatch(rt.maxBody)
+	} else if body := declared.BodyOf(r); body != nil {
+		a.DecodeBody(body, rt.maxBody)
 	}
 }
 

@@ -155,7 +155,7 @@ func (h *Handlers) beforeRemoveCredential(ctx context.Context, c *operation.Call
 		return nil, err
 	}
 	old, connected, err := credentialInUse(ctx, c, name)
-	if len(connected) > 0 && objects.PlanOf(c) != nil && !objects.PlanOf(c).Spec.Force { // restoring the file would not restore the accounts
+	if len(connected) > 0 && objects.DocumentPlanOf(c) != nil && !objects.PlanOf(c).Spec.Force { // restoring the file would not restore the accounts
 		return nil, fault.New(fault.Conflict, "it has connected accounts, which would be disconnected").WithHint("to disconnect them, add --force")
 	}
 	return func(uint64) { h.revokeAfterCommit(ctx, c, &old, connected) }, err
@@ -182,7 +182,7 @@ func unusedCredential(ctx context.Context, c *operation.Call, name string) error
 		case user.Kind == record.KindUpstream:
 			return fault.New(fault.Conflict, "%s uses credential %s", c.UpstreamCalled(user.Name), name).
 				WithHint("remove the upstream or change its credential first")
-		case objects.PlanOf(c) == nil: // a plan checks its references itself
+		case objects.DocumentPlanOf(c) == nil: // a plan checks its references itself
 			return fault.New(fault.Conflict, "%s uses credential %s", user, name).WithHint("remove it or change its credential first")
 		}
 	}

@@ -132,7 +132,11 @@ func completeLogin(p *objects.Planner, name string, r *adminapi.PutCredentialReq
 
 // discovers reports whether saving the named login contacts its server and its provider.
 func discovers(c *operation.Call, credential string) bool {
-	return objects.PlanOf(c) == nil || objects.PlanOf(c).Discover[credential]
+	p := objects.PlanOf(c)
+	if p != nil && p.Single {
+		return !p.Spec.DryRun
+	}
+	return p == nil || p.Discover[credential]
 }
 
 // configureLogin is Manager.Configure, except in a plan that has not been accepted yet, which must

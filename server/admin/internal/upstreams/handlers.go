@@ -6,6 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/server/upstreams/serverentry"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/objects"
@@ -32,11 +33,15 @@ type Handlers struct {
 	Sources     Sources
 	Membership  Membership
 	Names       *lookup.Names
+	Transact    Transact // set after the topic that plans changes exists
 
 	trials      operation.Slots
 	conversions operation.Slots
 	undecided   undecidedSlashes
 }
+
+// Transact plans the steps of one request, and commits all of them or none. The outcome is zero if they change nothing.
+type Transact func(ctx context.Context, c *operation.Call, o adminapi.WriteOptions, r operation.Request, steps func(*objects.Planner) error) (fsm.Outcome, adminapi.Info, error)
 
 // Membership lists the members from local state.
 type Membership interface {
@@ -73,7 +78,7 @@ var ownAccount = &operation.Guard{Reason: "its handler calls loginTarget"}
 // Routes returns the operations that do not follow from Kinds.
 func (h *Handlers) Routes() []*operation.Route {
 	return []*operation.Route{
-		operation.On(adminapi.OpPutUpstream, h.putUpstream).WithMaxBody(adminapi.MaxApplyBytes).Guarded(objects.Guard(h.Names, h.guardPutUpstream)),
+		operation.On(adminapi.OpPutUpstream, h.putUpstream).Patchable(storedUpstream).WithMaxBody(adminapi.MaxApplyBytes).Guarded(objects.Guard(h.Names, h.guardPutUpstream)),
 		operation.On(adminapi.OpPutCredential, h.putCredential).Guarded(objects.Guard(h.Names, h.guardPutCredential)),
 		operation.On(adminapi.OpOverrideTools, h.overrideTools).Guarded(operation.AdminOnly),
 		operation.On(adminapi.OpUpstreamLog, h.upstreamLog),

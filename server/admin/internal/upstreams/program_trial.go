@@ -67,10 +67,20 @@ func (h *Handlers) tryProgram(ctx context.Context, c *operation.Call, put *fsm.P
 	} else if tried, ok := plan.Tried[trial.Key()]; ok {
 		lock = tried
 	} else {
-		plan.Untried = append(plan.Untried, *trial)
+		requestTrial(plan, trial)
 		return nil
 	}
 	return adoptLock(put, lock)
+}
+
+// requestTrial makes the plan wait for a trial, unless the trial has passed or was requested before.
+func requestTrial(p *objects.Planner, trial *packages.Trial) {
+	key := trial.Key()
+	_, passed := p.Tried[key]
+	requested := slices.ContainsFunc(p.Untried, func(other packages.Trial) bool { return other.Key() == key })
+	if !passed && !requested {
+		p.Untried = append(p.Untried, *trial)
+	}
 }
 
 // adoptLock makes an encoded lock file the current lock of put, and retains the lock before it.
@@ -121,8 +131,12 @@ func (h *Handlers) trialFor(ctx context.Context, c *operation.Call, put *fsm.Put
 	}
 	plan := objects.PlanOf(c)
 	isDryRun := plan != nil && plan.Spec.DryRun
-	if isDryRun || !needsTrial(&old, u) {
+	if isDryRun {
 		return nil, nil
+	}
+	rotated, err := h.changesVariables(plan, credentials)
+	if err != nil || !rotated && !needsTrial(&old, u) {
+		return nil, err
 	}
 	trial := &packages.Trial{Upstream: *u, Variables: make(map[string]string)}
 	trial.Upstream.Revision = old.Revision

@@ -45,6 +45,15 @@ func (h *Handlers) upstreamKind() *objects.Kind {
 	})
 }
 
+// storedUpstream returns the body that a patch of an upstream changes.
+func storedUpstream(view *fsm.View, r operation.Request) (any, uint64, error) {
+	u, err := view.Upstream(0, r.(*adminapi.PutUpstreamRequest).Alias)
+	if err != nil {
+		return nil, 0, err
+	}
+	return adminapi.UpstreamOf(&u).UpstreamSpec, u.Revision, nil
+}
+
 func (h *Handlers) putUpstream(ctx context.Context, c *operation.Call, r *adminapi.PutUpstreamRequest) (none adminapi.Receipt, info adminapi.Info, err error) {
 	put, err := h.checkedUpstream(ctx, c, r)
 	if err == nil && r.IfMatch != 0 { // otherwise an existing upstream is a conflict
@@ -94,7 +103,7 @@ func (h *Handlers) checkedUpstream(ctx context.Context, c *operation.Call, r *ad
 	if u.RequireSandbox, err = requiredSandbox(ctx, c, r); err != nil {
 		return none, err
 	}
-	if err := runnable(ctx, c, r, u.RequireSandbox); objects.PlanOf(c) != nil && fault.Of(err) == fault.Unsupported {
+	if err := runnable(ctx, c, r, u.RequireSandbox); objects.DocumentPlanOf(c) != nil && fault.Of(err) == fault.Unsupported {
 		objects.PlanOf(c).Warn("upstream %s: %s", r.Alias, fault.As(err).Message) // the nodes' configuration can change later
 	} else if err != nil {
 		return none, err
