@@ -18,23 +18,24 @@ type outage struct {
 }
 
 // outageOf returns the outage of one kind of items of an upstream, whose listing is s, or nil.
-func outageOf(s *catalog.Slice, what record.PatternKind, alias string, lookup func(string) (record.Upstream, error)) outage {
+func outageOf(s *catalog.Slice, what record.PatternKind, alias string, lookup catalog.UpstreamLookup) outage {
+	return describeOutage(catalog.OutageOf(s, what, alias, lookup), s)
+}
+
+// describeOutage words a result of catalog.OutageOf for the client and the audit log.
+func describeOutage(reason catalog.Reason, s *catalog.Slice) outage {
 	of := func(code, text string) outage { return outage{record.ListFailure{Cause: code}, text} }
-	switch listed := s != nil; {
-	case listed && s.Outdated(what):
+	switch reason {
+	case catalog.ListingFailed:
 		return outage{listFailure(s), "could not be listed: " + s.Err}
-	case listed, record.ValidAlias(alias) != nil:
-		return outage{}
-	}
-	switch u, err := lookup(alias); {
-	case err != nil:
-		return outage{}
-	case u.Disabled:
+	case catalog.UpstreamDisabled:
 		return of(callcause.Disabled, "is disabled")
-	case u.Transport == record.TransportClient:
+	case catalog.RunsInClients:
 		return of(callcause.RunsInClients, "runs in its clients, so only their own entries reach it")
+	case catalog.NotListedYet:
+		return of(callcause.NotListed, "has not been listed yet")
 	}
-	return of(callcause.NotListed, "has not been listed yet")
+	return outage{}
 }
 
 // listFailure returns the cause of a call for a name that the failed listing s lacks. It is the cause of
@@ -105,9 +106,11 @@ func (d *Dispatcher) RecordAbsence(v *catalog.View, m *exchange.Message, what re
 	}
 	alias, own, listed := snapshot.Origin(v, what, name)
 	s, _ := snapshot.All.Slice(alias)
-	o, denial := outageOf(s, what, alias, d.local), exchange.NotDenied
+	absence := snapshot.Absence(record.Pattern{What: what, Server: alias, Name: own}, d.local)
+	o := describeOutage(absence.Outage, s)
+	denial := exchange.NotDenied
 	switch {
-	case listed && o.Cause != callcause.Disabled && d.hides(what, alias, own, nil):
+	case listed && absence.Reason.IsDecision():
 		denial = exchange.DeniedHidden
 	case o.Cause == "":
 		return

@@ -183,7 +183,9 @@ func listed(n *lookup.Resolver, p record.Pattern) (visible bool, err error) {
 		return false, nil
 	}
 	missing := lookup.Unknown(fmt.Sprintf("%s of %s", p.What, p.Server), p.Name, known)
-	if s, _ := n.Snapshot.All.Slice(p.Server); s.Err != "" || slices.ContainsFunc(s.Quarantined, func(q record.Quarantined) bool { return q.Name == p.Name }) {
+	s, _ := n.Snapshot.All.Slice(p.Server)
+	quarantined := slices.ContainsFunc(s.Quarantined, func(q record.Quarantined) bool { return q.Name == p.Name })
+	if s.Outdated(p.What) || quarantined {
 		return false, withAbsence(n, p, missing)
 	}
 	return false, missing
@@ -191,11 +193,14 @@ func listed(n *lookup.Resolver, p record.Pattern) (visible bool, err error) {
 
 // withAbsence replaces the hint for an item that was not found with the reason, if the caller is allowed to know it.
 func withAbsence(n *lookup.Resolver, item record.Pattern, missing *fault.Error) error {
-	outage, err := n.Outage(item.Server)
-	if v := cmp.Or(outage, lookup.Absence(n.Snapshot, item)); v.Next != "" && n.Call.Inspects(item) {
-		missing = missing.WithHint("%s; run: %s", v.Why, v.Next)
+	v, err := n.Absence(item)
+	if err != nil {
+		return err
 	}
-	return cmp.Or(err, error(missing))
+	if v.Next != "" && n.Call.Inspects(item) {
+		return missing.WithHint("%s; run: %s", v.Why, v.Next)
+	}
+	return missing
 }
 
 // resourcesFor returns the resources that a permission can apply to. The zero Pattern means that it
