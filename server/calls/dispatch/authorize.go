@@ -30,14 +30,7 @@ func (d *Dispatcher) admit(t *Target, v *catalog.View, hints catalog.Hints, abse
 			t.hidden = absent()
 		}
 	case shapeItem:
-		var conflict *mcp.Error
-		t.request, conflict = t.fixed().InsertInto(t.request)
-		act.Args, act.Abridged, act.Decoded = t.arguments(), t.call.abridged, &t.call.decoded
-		if d.hides(t.kind, t.server, t.item, nil) {
-			err = exchange.Deny(exchange.DeniedHidden, absent())
-		} else if err = d.authorize(q, act, absent); err == nil && conflict != nil && len(act.Abridged) == 0 {
-			err = conflict // a denied tool must look unknown, and an abridged value differs from any other
-		}
+		err = d.checkTarget(t, act, absent)
 	case shapeExtension:
 		act.On.What, act.On.Name = record.PatternServer, t.server
 		if err = d.authorize(q, act, absent); err == nil && !d.canUseAll(q, t.server) {

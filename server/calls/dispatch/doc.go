@@ -23,6 +23,8 @@
 // (server/policy/approval). They also inspect everything that an upstream or the cache returns,
 // before the router sees it.
 //
+// checks.go lists the checks of a call in their order. The admin API runs the same list to predict a call.
+//
 // Authorized requests can be served from the cache (server/calls/cache). The dispatcher notifies the
 // cache of every writing tool call and every change that an upstream reports.
 //

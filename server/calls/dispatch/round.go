@@ -82,16 +82,17 @@ type round struct {
 	outdated                atomic.Bool // see Recheck
 }
 
-// run passes the request through the rate limits, the guardrails, the claim and the approval, in this order,
-// and sends it.
+// run passes the request through roundChecks, the claim and the approval, in this order, and sends it.
 func (r *round) run(ctx context.Context, await upstream.Await) (answer *mcp.Message, err error) {
 	d, t := r.dispatcher, r.target
-	if err := r.admit(ctx); errors.Is(err, mcp.ErrRateLimited) {
-		return d.repeatDespite(ctx, t, err, await)
-	} else if err != nil {
+	if err := cmp.Or(t.call.canceled(), r.openState()); err != nil {
 		return nil, err
 	}
-	if err := r.inspect(ctx); err != nil {
+	failed, err := r.check(ctx)
+	if failed == CheckLimits && errors.Is(err, mcp.ErrRateLimited) {
+		return d.repeatDespite(ctx, t, err, await)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if first, err := r.claimOnce(ctx); err != nil {
@@ -122,18 +123,22 @@ func (r *round) run(ctx context.Context, await upstream.Await) (answer *mcp.Mess
 	return r.sealed(answer)
 }
 
-// admit checks the request state and the caller's account, and counts the call against its rate limits.
-func (r *round) admit(ctx context.Context) (err error) {
-	if err := cmp.Or(r.target.call.canceled(), r.openState()); err != nil {
-		return err
-	}
+// findAccount sets the scope of the caller's account at the upstream.
+func (r *round) findAccount() (err error) {
 	r.scope, err = r.dispatcher.Scope(r.target.server, r.by)
-	if r.target.call.login = r.scope.Login(); err != nil {
+	r.target.call.login = r.scope.Login()
+	if err != nil {
 		return cmp.Or(r.by.Ticket.Check(), err)
 	}
-	if !r.continuesClaim() || r.opened.Rounds >= maxFreeRounds { // otherwise claimOnce decides
-		_, err = r.dispatcher.take(ctx, r.target)
+	return nil
+}
+
+// count counts the call against its rate limits, unless claimOnce decides that.
+func (r *round) count(ctx context.Context) error {
+	if r.continuesClaim() && r.opened.Rounds < maxFreeRounds {
+		return nil
 	}
+	_, err := r.dispatcher.take(ctx, r.target)
 	return err
 }
 

@@ -8,86 +8,42 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/admin/internal/lookup"
 	"github.com/mcpraft/mcpraft/server/admin/internal/operation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/base/exchange"
+	"github.com/mcpraft/mcpraft/server/calls/dispatch"
 	"github.com/mcpraft/mcpraft/server/policy/access"
 	"github.com/mcpraft/mcpraft/server/policy/guardrail"
-	"github.com/mcpraft/mcpraft/server/policy/ratelimit"
 	"github.com/mcpraft/mcpraft/server/upstreams/catalog"
 	"github.com/mcpraft/mcpraft/server/upstreams/useraccount"
 )
 
-// verdict decides whether id can see and use the item of q, and why not. It follows the steps of a real call:
-// authentication, the catalog, the roles, rate limits, guardrails and the account. test/policy compares the
-// two. It is the only source of the verdicts that the CLI and the console show for a caller.
-func (h *Handlers) verdict(q *permissionQuery, id *identity, guardrails *guardrail.Set) (v adminapi.Verdict, err error) {
-	on, rights := q.act.On, q.policy.Of(&id.caller)
+// verdict decides whether id can see and use the item of q, and why not. It predicts authentication and then
+// dispatch.Checks, and stops at the first denial, as a real call does. test/policy compares the two. It is the
+// only source of the verdicts that the CLI and the console show for a caller.
+func (h *Handlers) verdict(q *permissionQuery, id *identity, guardrails *guardrail.Set) (adminapi.Verdict, error) {
 	if id.denial.Why != "" || q.policy.Blocked(&id.caller) != nil {
 		return h.denied(q, id, false), nil
 	}
-	listed := rights.Mode != record.AccessEnforce || rights.Sees(q.act)
-	if v, err = q.Outage(on.Server); v.State == "" && q.known {
-		v = lookup.Absence(q.Snapshot, on)
-	}
-	if err != nil || v.State != "" && (listed || q.known) {
-		return v, err
-	}
-	roles := rights.Predict(q.act)
-	if q.sample { // the arguments decide
-		roles = access.Prediction{Allowed: q.rejected == "" && (rights.Mode != record.AccessEnforce || rights.May(q.act).OK)}
-	}
-	if roles.Denied() {
-		if v = h.denied(q, id, listed); q.rejected != "" || q.act.Via != "" || !q.known {
-			return v, nil
+	p := prediction{h: h, q: q, id: id, guardrails: guardrails, rights: q.policy.Of(&id.caller)}
+	p.verdict = adminapi.Verdict{State: adminapi.ToolAvailable, Listed: !q.appOnly, Callable: true}
+	for _, check := range dispatch.Checks() {
+		if err := p.run(check); err != nil {
+			return adminapi.Verdict{}, err
 		}
-		if via := q.throughVirtual(&id.caller); via != "" {
-			there, err := h.verdict(q.forTool(on, via), id, guardrails)
-			if there.Callable {
-				v.State = adminapi.ToolVirtualOnly
-			} else {
-				v.Why += ", where " + there.Why
-			}
-			return v, err
+		if !p.verdict.Callable {
+			return p.verdict, nil
 		}
-		return v, nil
-	}
-
-	v = adminapi.Verdict{State: adminapi.ToolAvailable, Listed: !q.appOnly, Callable: true}
-	obstacle := func(state string, callable bool, next, format string, args ...any) {
-		if v.Callable && (v.Why == "" || !callable) { // a denial replaces a remark
-			v.State, v.Callable, v.Next, v.Why = state, callable, next, fmt.Sprintf(format, args...)
-		}
-	}
-	if !roles.Allowed {
-		e := q.policy.ExplainHeld(&id.caller, q.act)
-		obstacle(adminapi.ToolConditional, true, "", "a role allows only some calls: %s", cmp.Or(q.policy.When(e.Role), "it has a condition"))
-	}
-	if name := h.Limits.Forbids(&ratelimit.Call{Caller: &id.caller, On: on, Via: q.act.Via}); name != "" {
-		obstacle(adminapi.ToolBlocked, false, "mcpraft limits show "+shell.Operands(name), "rate limit %s allows no calls", name)
-	}
-	switch r, always := guardrails.Predict(q.guardrailCall(id)); {
-	case r == nil:
-	case !always:
-		obstacle(adminapi.ToolConditional, true, "mcpraft guardrails show "+r.Name, "guardrail %s can block or hold a call", r.Name)
-	case r.Action == record.ActionApprove:
-		obstacle(adminapi.ToolConditional, true, "mcpraft guardrails show "+r.Name, "guardrail %s holds each call for an approval", r.Name)
-	default:
-		obstacle(adminapi.ToolBlocked, false, "mcpraft guardrails show "+r.Name, "guardrail %s blocks every call", r.Name)
-	}
-	account, err := h.accountVerdict(q.Resolver, &id.caller, on.Server)
-	if account.Why != "" {
-		obstacle(account.State, account.Callable, account.Next, "%s", account.Why)
 	}
 	if q.appOnly {
-		obstacle(adminapi.ToolConditional, true, "", "it is only for the user interface of an MCP App")
+		p.remark("it is only for the user interface of an MCP App", "")
 	}
-	if s, ok := q.Snapshot.All.Slice(on.Server); ok && s.Err != "" {
-		obstacle(adminapi.ToolConditional, true, "mcpraft upstreams show "+on.Server, "the latest listing of upstream %s failed, so calls can fail too", on.Server)
+	on := q.act.On
+	if s, ok := q.Snapshot.All.Slice(on.Server); ok && s.Outdated(on.What) {
+		p.remark("the latest listing of upstream "+on.Server+" failed, so calls can fail too", "mcpraft upstreams show "+on.Server)
 	}
-	return v, err
+	return p.verdict, nil
 }
 
 // summarize adds the verdicts on the tools of a whole server to e, which explains only the roles for its name.
