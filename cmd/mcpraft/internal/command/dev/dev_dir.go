@@ -326,24 +326,39 @@ func (h *devDir) prepareNode(ca *peer.CA, n devNodePlan) error {
 	if err := pair.Write(h.path(n.ID, "node.crt"), h.path(n.ID, "node.key"), true); err != nil {
 		return err
 	}
-	// The front is the public URL, because it survives a node's failure. With an issuer, the node's own address
-	// remains the default: it is an audience that released versions accept. The node reports an invalid file.
-	if h.plan.Front != 0 && h.overrides != "" {
-		if err := h.writeNodeFile(n, 0); err != nil {
-			return err
+	// The front is the public URL, because it survives a node's failure.
+	defaults := nodeDefaults{PublicPort: h.plan.Front, Runner: devRunner}
+	if h.overrides == "" {
+		return h.writeNodeFile(n, defaults)
+	}
+	if err := h.writeNodeFile(n, nodeDefaults{Runner: devRunner}); err != nil {
+		return err
+	}
+	// The node reports an invalid file.
+	if loaded, err := config.Load(config.Layers{Files: []string{h.configFile(n.ID), h.overrides}}); err == nil {
+		// With an issuer, the node's own address remains the default: it is an audience that released
+		// versions accept.
+		if len(loaded.Config.Auth.Issuers) > 0 {
+			defaults.PublicPort = 0
 		}
-		loaded, err := config.Load(config.Layers{Files: []string{h.configFile(n.ID), h.overrides}})
-		if err == nil && len(loaded.Config.Auth.Issuers) > 0 {
-			return nil
+		if hasOtherRunner(&loaded.Config) {
+			defaults.Runner = ""
 		}
 	}
-	return h.writeNodeFile(n, h.plan.Front)
+	return h.writeNodeFile(n, defaults)
 }
 
-// writeNodeFile writes the configuration of n. It sets no public URL if publicPort is 0.
-func (h *devDir) writeNodeFile(n devNodePlan, publicPort int) error {
+// nodeDefaults holds the settings of a node that depend on the user's overrides. A zero field is omitted.
+type nodeDefaults struct {
+	PublicPort int    // the port of the public URL
+	Runner     string // the name of a runner that allows every package
+}
+
+// writeNodeFile writes the configuration of n.
+func (h *devDir) writeNodeFile(n devNodePlan, defaults nodeDefaults) error {
 	var text bytes.Buffer
-	if err := devNodeFile.Execute(&text, map[string]any{"Home": h, "Node": n, "Plan": h.plan, "Cluster": devCluster, "PublicPort": publicPort}); err != nil {
+	data := map[string]any{"Home": h, "Node": n, "Plan": h.plan, "Cluster": devCluster, "Defaults": defaults}
+	if err := devNodeFile.Execute(&text, data); err != nil {
 		return err
 	}
 	return cli.WritePrivate(h.configFile(n.ID), text.Bytes())
@@ -385,11 +400,15 @@ cluster:
     - "{{addr .Peer}}"{{end}}
 auth:
   bootstrap_token_file: {{quote (.Home.Path "token")}}
-  key_file: {{quote (.Home.Path "keys")}}{{with .PublicPort}}
+  key_file: {{quote (.Home.Path "keys")}}{{with .Defaults.PublicPort}}
   public_url: "http://{{addr .}}"{{end}}
 upstreams:
   allow_private: true
-  command_file: {{quote .Home.CommandFile}}
+  command_file: {{quote .Home.CommandFile}}{{with .Defaults.Runner}}
+  commands:
+    {{.}}:
+      packages: ["npm:*", "pypi:*"]
+      sandbox: {network: ["*"], allow_partial: true}{{end}}
   sandbox: {protect: [{{quote .Home.Path}}]}
 audit: {when_full: drop}
 storage: {cache: 64MiB, memtable: 16MiB}
