@@ -2,6 +2,7 @@ package serverentry
 
 import (
 	"cmp"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -153,7 +154,8 @@ var (
 )
 
 // ParseLine is like [ParseLaunch], for a line as it would be typed in a shell. The line can start with
-// variables, as NAME=VALUE, which more overrides. Nothing is expanded.
+// variables, as NAME=VALUE, which more overrides. Nothing is expanded. The error for an invalid name in
+// more has the field variables[INDEX].
 func ParseLine(line string, more []string) (*Launch, error) {
 	var variables, program []string
 	for line = strings.TrimSpace(line); line != ""; {
@@ -171,6 +173,12 @@ func ParseLine(line string, more []string) (*Launch, error) {
 	l, err := ParseLaunch(program)
 	if err != nil {
 		return nil, err
+	}
+	for i, variable := range more {
+		name, _, _ := strings.Cut(variable, "=")
+		if err := record.ValidVariable(name); err != nil {
+			return nil, fault.As(err).AtField(fmt.Sprintf("variables[%d]", i))
+		}
 	}
 	return l, l.SetVariables(append(variables, more...))
 }

@@ -116,3 +116,11 @@ func FuzzLineSurvivesItsConversion(f *testing.F) {
 		}
 	})
 }
+
+func TestAnInvalidVariableOfALineNamesItsField(t *testing.T) {
+	_, err := ParseLine("A=1 npx -y notes", []string{"B=2", "API TOKEN=planted"})
+	fields := fault.As(err).Fields()
+	if len(fields) != 1 || fields[0].Path != "variables[1]" {
+		t.Errorf("the fields are %+v, want only variables[1]", fields)
+	}
+}

@@ -120,7 +120,13 @@ type entryPlan struct {
 func (h *Handlers) planEntry(ctx context.Context, c *operation.Call, r *planEntryRequest) (result entryPlan, info adminapi.Info, err error) {
 	if r.Line != "" {
 		result.Launch, err = serverentry.ParseLine(r.Line, r.Variables)
-		return result, info, err
+		if err != nil {
+			return result, info, err
+		}
+		// The user learns that no runner allows the package before entering its secrets.
+		var put adminapi.PutUpstreamRequest
+		result.Launch.Describe(&put.UpstreamSpec)
+		return result, info, selectRunner(ctx, c, &put)
 	}
 	found, info, err := h.sourceEntry(ctx, c, &adminapi.SourceEntryRequest{EntryReference: r.EntryReference})
 	if err != nil {

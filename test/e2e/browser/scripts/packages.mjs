@@ -46,11 +46,11 @@ await click(dialog, 'Save changes');
 await page.getByText('Server notes saved.').waitFor(trial);
 assert.match(await mcpraft('tools', 'call', 'notes__report'), /--token planted-2 planted-1/);
 
-step('a line that no runner allows stores nothing');
+step('a line that no runner allows is rejected before its form, and stores nothing');
 await go(page, '#/servers');
 await addServer(page, 'API_KEY=planted-3 uvx other-mcp');
-await click(dialog, 'Add server');
 await dialog.getByText('runner allows pypi:other-mcp').waitFor();
+assert.equal(await dialog.getByLabel('URL, command or name').count(), 1);
 assert.doesNotMatch(await mcpraft('credentials', 'ls'), /env-other/);
 await click(dialog, 'Cancel');
 
