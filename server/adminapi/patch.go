@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"net/http"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
 // A MergePatch is the text of a JSON merge patch (RFC 7396). Each of its members replaces a field, and null
@@ -14,7 +17,13 @@ type MergePatch string
 const MergePatchType = "application/merge-patch+json"
 
 // CanPatch reports whether op accepts [WriteOptions.Patch], and thus the method PATCH.
-func (op Op) CanPatch() bool { return op == OpPutUpstream }
+func (op Op) CanPatch() bool {
+	switch op {
+	case OpPutUpstream, OpPutVirtual, OpPutLimit, OpPutFirewall, OpPutAuditSettings, OpPutSessionSettings:
+		return true
+	}
+	return slices.ContainsFunc(record.Kinds, func(k *record.Kind) bool { return OpsOf(k).Put == op })
+}
 
 // methodOf returns the HTTP method of r.
 func methodOf(r request) string {

@@ -253,6 +253,15 @@ func (h *Handlers) auditSettings(ctx context.Context, c *operation.Call, r *admi
 	return state, info, err
 }
 
+// storedAuditSettings returns the body that a patch of the audit settings changes.
+func storedAuditSettings(view *fsm.View, _ operation.Request) (any, uint64, error) {
+	settings, err := view.AuditSettings(0)
+	if err != nil {
+		return nil, 0, err
+	}
+	return adminapi.AuditSettingsOf(&settings), settings.Revision, nil
+}
+
 func (h *Handlers) putAuditSettings(ctx context.Context, c *operation.Call, r *adminapi.PutAuditSettingsRequest) (adminapi.Receipt, adminapi.Info, error) {
 	n, err := h.Names.NewResolver(ctx, c)
 	if err != nil {
@@ -269,26 +278,20 @@ func (h *Handlers) putAuditSettings(ctx context.Context, c *operation.Call, r *a
 	if err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
-	for again := 0; ; again++ {
-		command := fsm.PutAuditSettings{Settings: settings, IfRevision: r.IfMatch}
-		if r.IfMatch == 0 {
-			view, info, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
-			if err != nil {
-				return adminapi.Receipt{}, info, err
-			}
-			now, err := view.AuditSettings(0)
-			view.Close()
-			if err != nil {
-				return adminapi.Receipt{}, info, err
-			}
-			command.IfRevision = now.Revision
+	command := &fsm.PutAuditSettings{Settings: settings, IfRevision: r.IfMatch}
+	if r.IfMatch == 0 {
+		view, info, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+		if err != nil {
+			return adminapi.Receipt{}, info, err
 		}
-		receipt, info, err := c.Write(ctx, r.WriteOptions, r, &command)
-		if r.IfMatch == 0 && fault.Of(err) == fault.Precondition && again < operation.MaxConflictRetries { // lost a race with another change
-			continue
+		stored, err := view.AuditSettings(0)
+		view.Close()
+		if err != nil {
+			return adminapi.Receipt{}, info, err
 		}
-		return receipt, info, err
+		command.IfRevision = stored.Revision
 	}
+	return c.Write(ctx, r.WriteOptions, r, command)
 }
 
 // auditRecord validates s, resolves its names and converts it to the stored form.

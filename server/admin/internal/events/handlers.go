@@ -30,7 +30,7 @@ func New(names *lookup.Names, reader *audit.Reader, sinks Sinks) *Handlers {
 func (h *Handlers) Routes() []*operation.Route {
 	return []*operation.Route{
 		operation.On(adminapi.OpAuditSettings, h.auditSettings),
-		operation.On(adminapi.OpPutAuditSettings, h.putAuditSettings).Guarded(operation.ClusterWide),
+		operation.On(adminapi.OpPutAuditSettings, h.putAuditSettings).Patchable(storedAuditSettings).Retried().Guarded(operation.ClusterWide),
 		operation.On(adminapi.OpAuditSinks, h.auditSinks).WithProgress(),
 		operation.On(adminapi.OpAudit, h.Audit),
 		operation.On(adminapi.OpAuditRow, h.auditRow),

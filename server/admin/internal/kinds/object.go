@@ -48,7 +48,7 @@ func (h *Handlers) objectKind(of *record.Kind) *objects.Kind {
 			return &fsm.RemoveObject{Kind: of.ID, Name: name, IfRevision: ifRevision}
 		},
 	}.Declare(&objects.Kind{
-		Routes: []*operation.Route{put.Guarded(guard)},
+		Routes: []*operation.Route{put.Patchable(storedObject).Guarded(guard)},
 		Check: func(d *objects.Document) error {
 			spec := of.New()
 			if err := json.Unmarshal(d.Spec, spec); err != nil { // a copy, because the names are replaced
@@ -84,7 +84,25 @@ func (r *PutObjectRequest) About() adminapi.Resource {
 	return objects.ResourceNamed(record.PatternKind(r.kind.Name), r.Name)
 }
 
+// storedObject returns the body that a patch of an object changes.
+func storedObject(view *fsm.View, r operation.Request) (any, uint64, error) {
+	put := r.(*PutObjectRequest)
+	o, err := view.Object(0, put.kind, put.Name)
+	if err != nil {
+		return nil, 0, err
+	}
+	spec, err := o.Decode()
+	if err != nil {
+		return nil, 0, fault.New(fault.Unsupported, "cannot update %s %s: the node cannot read its settings", put.Kind(), put.Name).
+			WithHint("replace it with --file (in the API: PUT)")
+	}
+	return spec, o.Revision, nil
+}
+
 func (h *Handlers) putObject(ctx context.Context, c *operation.Call, r *PutObjectRequest) (adminapi.Receipt, adminapi.Info, error) {
+	if err := checkMovedSource(ctx, c, r); err != nil {
+		return adminapi.Receipt{}, adminapi.Info{}, err
+	}
 	n, err := h.Names.NewResolver(ctx, c)
 	if err == nil {
 		err = resolveNames(r.Spec, n.ResolveSubject, n.Pattern)

@@ -30,6 +30,15 @@ func firewallRecord(ctx context.Context, c *operation.Call, o adminapi.ReadOptio
 	return list, info, err
 }
 
+// storedFirewall returns the body that a patch of the firewall changes.
+func storedFirewall(view *fsm.View, _ operation.Request) (any, uint64, error) {
+	list, err := view.Firewall(0)
+	if err != nil {
+		return nil, 0, err
+	}
+	return adminapi.FirewallOf(&list).FirewallSpec, list.Revision, nil
+}
+
 func (h *Handlers) putFirewall(ctx context.Context, c *operation.Call, r *adminapi.PutFirewallRequest) (adminapi.Receipt, adminapi.Info, error) {
 	list, err := r.Record()
 	if err != nil {

@@ -25,7 +25,7 @@ func New(names *lookup.Names, limits Limits, rules *firewall.Firewall) *Handlers
 func (h *Handlers) Routes() []*operation.Route {
 	return []*operation.Route{
 		operation.On(adminapi.OpFirewall, showFirewall),
-		operation.On(adminapi.OpPutFirewall, h.putFirewall).Guarded(operation.ClusterWide),
+		operation.On(adminapi.OpPutFirewall, h.putFirewall).Patchable(storedFirewall).Guarded(operation.ClusterWide),
 		operation.On(adminapi.OpTestFirewall, h.testFirewall),
 	}
 }

@@ -24,41 +24,6 @@ func (rt *Route) Patchable(stored BodyReader) *Route {
 	return rt
 }
 
-// patchOptions returns the options of r if it has a patch, or nil.
-func patchOptions(r Request) *adminapi.WriteOptions {
-	_, options := optionsOf(reflect.ValueOf(r).Elem())
-	if options == nil || options.Patch == "" {
-		return nil
-	}
-	return options
-}
-
-// RunPatched calls run. If r has a patch, RunPatched first merges it into the stored object, and does both again
-// after a concurrent change, unless r requires a revision.
-func (c *Call) RunPatched(ctx context.Context, r Request, run func() error) error {
-	options := patchOptions(r)
-	if options == nil {
-		return run()
-	}
-	sent, err := adminapi.EncodeRequest(r)
-	if err != nil {
-		return fault.New(fault.Internal, "cannot encode the request: %w", err)
-	}
-	c.sent = sent
-	required := options.IfMatch
-	for attempt := 0; ; attempt++ {
-		options.IfMatch = required
-		if err := c.mergePatch(ctx, r, options); err != nil {
-			return err
-		}
-		err := run()
-		isFinal := required != 0 || c.Plan != nil || attempt == MaxConflictRetries
-		if fault.Of(err) != fault.Precondition || isFinal {
-			return err
-		}
-	}
-}
-
 // mergePatch replaces the body of r with the patched object, and requires the revision that it has read.
 func (c *Call) mergePatch(ctx context.Context, r Request, options *adminapi.WriteOptions) error {
 	if c.Route.storedBody == nil {

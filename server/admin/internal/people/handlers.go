@@ -47,7 +47,7 @@ func (h *Handlers) Routes() []*operation.Route {
 		operation.On(adminapi.OpUsers, h.users),
 		operation.On(adminapi.OpSubjects, h.searchSubjects),
 		operation.On(adminapi.OpUser, h.user),
-		operation.On(adminapi.OpOffboard, h.offboard).Guarded(operation.ClusterWide),
+		operation.On(adminapi.OpOffboard, h.offboard).Retried().Guarded(operation.ClusterWide),
 		operation.On(adminapi.OpReleaseAddress, h.releaseAddress).Guarded(operation.AdminOnly), // it passes access on
 		operation.On(adminapi.OpDisconnectUser, h.disconnectUser).Guarded(&operation.Guard{Reason: "its handler requires the permission on all upstreams"}),
 

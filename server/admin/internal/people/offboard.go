@@ -43,23 +43,21 @@ func (h *Handlers) offboard(ctx context.Context, c *operation.Call, r *adminapi.
 	if err != nil {
 		return none, info, err
 	}
-	var before *holdings
-	for again := 0; ; again++ {
-		var command *fsm.ChangeAccess
-		if before, info, err = h.holdingsOf(ctx, c, p); err == nil {
-			command, err = h.offboardCommand(ctx, c, r, before)
-		}
-		if err != nil {
-			return none, info, err
-		}
-		if before.DryRun = r.DryRun; r.DryRun {
-			return before.Offboarded, info, nil
-		}
-		if _, info, err = c.Propose(ctx, r.WriteOptions, r, command); err == nil {
-			break
-		} else if fault.Of(err) != fault.Precondition || again == operation.MaxConflictRetries {
-			return none, info, err
-		}
+	before, info, err := h.holdingsOf(ctx, c, p)
+	if err != nil {
+		return none, info, err
+	}
+	command, err := h.offboardCommand(ctx, c, r, before)
+	if err != nil {
+		return none, info, err
+	}
+	before.DryRun = r.DryRun
+	if r.DryRun {
+		return before.Offboarded, info, nil
+	}
+	_, info, err = c.Propose(ctx, r.WriteOptions, r, command)
+	if err != nil {
+		return none, info, err
 	}
 	c.AwaitIndex(ctx, info.Index)
 	c.AwaitRules(ctx, info.Index)

@@ -1,6 +1,7 @@
 package roles
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -91,45 +92,58 @@ func grantSize(g *record.Grant) int {
 
 // ChangeAccess changes roles, grants, blocks and the access mode in one step.
 func (h *Handlers) ChangeAccess(ctx context.Context, c *operation.Call, r *adminapi.ChangeAccessRequest) (adminapi.ChangedAccess, adminapi.Info, error) {
-	for again := 0; ; again++ {
-		d, info, err := h.newProposedChange(ctx, c, r)
-		if (err != nil || len(d.changes) == 0) && r.IdempotencyKey != "" {
-			// If this is a retry, the rules may already be as requested. Propose a command with an
-			// impossible revision, which succeeds only as the replay of a known key.
-			if receipt, info, err := c.Write(ctx, r.WriteOptions, r, &fsm.ChangeAccess{IfRevision: math.MaxUint64}); err == nil {
-				return replayedResponse(receipt), info, nil
-			}
+	change, info, err := h.newProposedChange(ctx, c, r)
+	writesNothing := err != nil || len(change.changes) == 0
+	if writesNothing && r.IdempotencyKey != "" {
+		// If this is a retry, the rules may already be as requested. Propose a command with an
+		// impossible revision, which succeeds only as the replay of a known key.
+		if receipt, info, err := c.Write(ctx, r.WriteOptions, r, &fsm.ChangeAccess{IfRevision: math.MaxUint64}); err == nil {
+			return replayedResponse(receipt), info, nil
 		}
+	}
+	if err != nil {
+		return adminapi.ChangedAccess{}, info, err
+	}
+	response := adminapi.ChangedAccess{Revision: change.policy.Revision, Changes: change.changes, Notes: change.warnings}
+	if r.DryRun {
+		response.Tools = toolsOfGrants(change.resolver, change.policy, r.Grants)
+	}
+	if r.DryRun || len(change.changes) == 0 {
+		return response, info, nil
+	}
+
+	receipt, info, err := c.Write(ctx, r.WriteOptions, r, &change.command)
+	if err != nil {
+		return adminapi.ChangedAccess{}, info, h.explainRejection(ctx, c, r, len(change.changes), err)
+	}
+	for _, user := range change.cleared {
+		_, info, err = c.Propose(ctx, adminapi.WriteOptions{}, nil, &fsm.ClearDeactivation{User: user})
 		if err != nil {
 			return adminapi.ChangedAccess{}, info, err
 		}
-		answer := adminapi.ChangedAccess{Revision: d.policy.Revision, Changes: d.changes, Notes: d.warnings}
-		if r.DryRun {
-			answer.Tools = toolsOfGrants(d.resolver, d.policy, r.Grants)
-		}
-		if r.DryRun || len(d.changes) == 0 {
-			return answer, info, nil
-		}
-		receipt, info, err := c.Write(ctx, r.WriteOptions, r, &d.command)
-		for i := 0; err == nil && i < len(d.cleared); i++ {
-			_, info, err = c.Propose(ctx, adminapi.WriteOptions{}, nil, &fsm.ClearDeactivation{User: d.cleared[i]})
-		}
-		switch {
-		case fault.Of(err) == fault.Precondition && again < operation.MaxConflictRetries: // the next proposedChange reports any relevant concurrent change
-			continue
-		case fault.Of(err) == fault.TooLarge:
-			return adminapi.ChangedAccess{}, info, fault.New(fault.TooLarge, "cannot change %d rules in one request: %v", len(d.changes), err).
-				WithHint("nothing was changed; apply the file in steps that each add, change or remove at most half as many rules: unchanged rules do not count, so keep them in the file")
-		case err != nil:
-			return adminapi.ChangedAccess{}, info, err
-		case info.Replayed:
-			return replayedResponse(receipt), info, nil
-		}
-		answer.Revision, answer.Time = receipt.Revision, receipt.Time
-		c.AwaitIndex(ctx, info.Index)
-		c.AwaitRules(ctx, info.Index)
-		return answer, info, nil
 	}
+	if info.Replayed {
+		return replayedResponse(receipt), info, nil
+	}
+	response.Revision = receipt.Revision
+	response.Time = receipt.Time
+	c.AwaitIndex(ctx, info.Index)
+	c.AwaitRules(ctx, info.Index)
+	return response, info, nil
+}
+
+// explainRejection returns the error for a change of count rules whose proposal failed with err.
+func (h *Handlers) explainRejection(ctx context.Context, c *operation.Call, r *adminapi.ChangeAccessRequest, count int, err error) error {
+	switch {
+	case fault.Of(err) == fault.TooLarge:
+		return fault.New(fault.TooLarge, "cannot change %d rules in one request: %v", count, err).
+			WithHint("nothing was changed; apply the file in steps that each add, change or remove at most half as many rules: unchanged rules do not count, so keep them in the file")
+	case fault.Of(err) == fault.Precondition && r.IfMatch != 0:
+		// A new proposedChange lists the rules that have changed since that revision.
+		_, _, changed := h.newProposedChange(ctx, c, r)
+		return cmp.Or(changed, err)
+	}
+	return err
 }
 
 // replayedResponse returns the response to a replayed request.

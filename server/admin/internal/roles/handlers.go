@@ -55,15 +55,15 @@ var givesRoles = &operation.Guard{Reason: "its handler calls mayGive with the re
 func (h *Handlers) Routes() []*operation.Route {
 	return []*operation.Route{
 		operation.On(adminapi.OpCreateToken, h.createToken).Created().Guarded(givesRoles),
-		operation.On(adminapi.OpPutTokenRoles, h.putTokenRoles).Guarded(givesRoles),
+		operation.On(adminapi.OpPutTokenRoles, h.putTokenRoles).Retried().Guarded(givesRoles),
 		operation.On(adminapi.OpAccess, h.access),
-		operation.On(adminapi.OpChangeAccess, h.ChangeAccess).Guarded(givesRoles),
+		operation.On(adminapi.OpChangeAccess, h.ChangeAccess).Retried().Guarded(givesRoles),
 		operation.On(adminapi.OpExplain, h.explain),
 		operation.On(adminapi.OpWho, h.who),
 		operation.On(adminapi.OpWhoAmI, h.whoAmI),
 		operation.On(adminapi.OpReview, h.review),
 		operation.On(adminapi.OpMe, h.me),
-		operation.On(adminapi.OpRotateToken, h.rotateToken).Guarded(givesRoles),
+		operation.On(adminapi.OpRotateToken, h.rotateToken).Retried().Guarded(givesRoles),
 		operation.On(adminapi.OpAdoptToken, h.adoptToken).Guarded(operation.AdminOnly),
 	}
 }

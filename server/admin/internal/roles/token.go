@@ -274,29 +274,26 @@ func (h *Handlers) authorizeToken(ctx context.Context, c *operation.Call, t *rec
 }
 
 func (h *Handlers) putTokenRoles(ctx context.Context, c *operation.Call, r *adminapi.PutTokenRolesRequest) (adminapi.Receipt, adminapi.Info, error) {
-	for again := 0; ; again++ {
-		view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
-		if err != nil {
-			return adminapi.Receipt{}, adminapi.Info{}, err
-		}
-		t, err := view.Token(0, r.Name)
-		view.Close()
-		if err == nil {
-			t.Roles = nil
-			err = h.authorizeToken(ctx, c, &t, r.Roles)
-		}
-		if err != nil {
-			return adminapi.Receipt{}, adminapi.Info{}, err
-		}
-		receipt, info, err := c.Write(ctx, r.WriteOptions, r, &fsm.PutToken{Token: t, IfRevision: cmp.Or(r.IfMatch, t.Revision)})
-		if fault.Of(err) == fault.Precondition && r.IfMatch == 0 && again < operation.MaxConflictRetries {
-			continue // lost a race with another change
-		}
-		if err == nil {
-			c.AwaitIndex(ctx, info.Index)
-		}
-		return receipt, info, err
+	view, _, err := c.View(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
+	token, err := view.Token(0, r.Name)
+	view.Close()
+	if err != nil {
+		return adminapi.Receipt{}, adminapi.Info{}, err
+	}
+	token.Roles = nil
+	if err := h.authorizeToken(ctx, c, &token, r.Roles); err != nil {
+		return adminapi.Receipt{}, adminapi.Info{}, err
+	}
+	put := &fsm.PutToken{Token: token, IfRevision: cmp.Or(r.IfMatch, token.Revision)}
+	receipt, info, err := c.Write(ctx, r.WriteOptions, r, put)
+	if err != nil {
+		return adminapi.Receipt{}, info, err
+	}
+	c.AwaitIndex(ctx, info.Index)
+	return receipt, info, nil
 }
 
 func tokenSize(t *record.Token) int {

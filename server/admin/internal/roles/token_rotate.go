@@ -18,25 +18,24 @@ func (h *Handlers) rotateToken(ctx context.Context, c *operation.Call, r *admina
 	if err := operation.RejectOptions(r.WriteOptions, false, true, operation.Idempotent); err != nil {
 		return adminapi.Token{}, adminapi.Info{}, err
 	}
-	for again := 0; ; again++ {
-		t, renewal, err := h.rotatedToken(ctx, c, r)
-		if err == nil && !renewal {
-			err = h.disconnectHolder(ctx, c, adminapi.WriteOptions{IfMatch: cmp.Or(r.IfMatch, t.Revision), Override: r.Override}, &t)
-		}
-		if err != nil {
+	token, renewal, err := h.rotatedToken(ctx, c, r)
+	if err != nil {
+		return adminapi.Token{}, adminapi.Info{}, err
+	}
+	revision := cmp.Or(r.IfMatch, token.Revision)
+	if !renewal {
+		options := adminapi.WriteOptions{IfMatch: revision, Override: r.Override}
+		if err := h.disconnectHolder(ctx, c, options, &token); err != nil {
 			return adminapi.Token{}, adminapi.Info{}, err
 		}
-		outcome, info, err := c.Propose(ctx, r.WriteOptions, r, &fsm.PutToken{Token: t, IfRevision: cmp.Or(r.IfMatch, t.Revision)})
-		if fault.Of(err) == fault.Precondition && r.IfMatch == 0 && again < operation.MaxConflictRetries {
-			continue // lost a race with another change
-		}
-		if err != nil {
-			return adminapi.Token{}, info, err
-		}
-		c.AwaitIndex(ctx, info.Index)
-		t.Revision = outcome.Revision
-		return adminapi.TokenOf(&t), info, nil
 	}
+	outcome, info, err := c.Propose(ctx, r.WriteOptions, r, &fsm.PutToken{Token: token, IfRevision: revision})
+	if err != nil {
+		return adminapi.Token{}, info, err
+	}
+	c.AwaitIndex(ctx, info.Index)
+	token.Revision = outcome.Revision
+	return adminapi.TokenOf(&token), info, nil
 }
 
 // rotatedToken authorizes r and returns the record to store, at the token's current revision. renewal is true

@@ -43,7 +43,7 @@ func (h *Handlers) Routes() []*operation.Route {
 		operation.On(adminapi.OpSuspendSession, h.suspendSession).Guarded(operation.Confined),
 		operation.On(adminapi.OpResumeSession, h.resumeSession).Guarded(operation.Confined),
 		operation.On(adminapi.OpSessionSettings, sessionSettings),
-		operation.On(adminapi.OpPutSessionSettings, putSessionSettings).Guarded(operation.ClusterWide),
+		operation.On(adminapi.OpPutSessionSettings, putSessionSettings).Patchable(storedSessionSettings).OneAtATime().Guarded(operation.ClusterWide),
 
 		operation.On(adminapi.OpCacheStatus, h.cacheStatus),
 		operation.On(adminapi.OpClearCache, h.clearCache).Guarded(operation.Confined), // without an upstream, the request names the cluster

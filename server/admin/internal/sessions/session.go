@@ -433,6 +433,15 @@ func sessionSettings(ctx context.Context, c *operation.Call, r *adminapi.Session
 	return adminapi.SessionSettingsOf(&s), info, err
 }
 
+// storedSessionSettings returns the body that a patch of the session settings changes. They have no revision.
+func storedSessionSettings(view *fsm.View, _ operation.Request) (any, uint64, error) {
+	settings, err := view.SessionSettings(0)
+	if err != nil {
+		return nil, 0, err
+	}
+	return adminapi.SessionSettingsOf(&settings), 0, nil
+}
+
 func putSessionSettings(ctx context.Context, c *operation.Call, r *adminapi.PutSessionSettingsRequest) (adminapi.Receipt, adminapi.Info, error) {
 	if err := operation.RejectOptions(r.WriteOptions, true, false, "settings have no revision"); err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err

@@ -25,7 +25,7 @@ func New(names *lookup.Names, rules *roles.Handlers, lastSeen *lastseen.Store) *
 // Routes returns the operations that do not follow from Kinds.
 func (h *Handlers) Routes() []*operation.Route {
 	return []*operation.Route{
-		operation.On(adminapi.OpPutVirtual, h.putVirtual).Guarded(objects.Guard(h.Names, guardPutVirtual)),
+		operation.On(adminapi.OpPutVirtual, h.putVirtual).Patchable(storedVirtual).Guarded(objects.Guard(h.Names, guardPutVirtual)),
 		operation.On(adminapi.OpTools, h.tools).Guarded(objects.Guard(h.Names, guardListTools)),
 		operation.On(adminapi.OpHideTools, h.hideTools).Guarded(objects.Guard(h.Names, guardHideTools)),
 		operation.On(adminapi.OpDefinitions, h.definitions),

@@ -37,6 +37,15 @@ func (h *Handlers) virtualKind() *objects.Kind {
 	})
 }
 
+// storedVirtual returns the body that a patch of a virtual server changes.
+func storedVirtual(view *fsm.View, r operation.Request) (any, uint64, error) {
+	v, err := view.Virtual(0, r.(*adminapi.PutVirtualRequest).Name)
+	if err != nil {
+		return nil, 0, err
+	}
+	return adminapi.VirtualSpecOf(&v), v.Revision, nil
+}
+
 func (h *Handlers) putVirtual(ctx context.Context, c *operation.Call, r *adminapi.PutVirtualRequest) (adminapi.Receipt, adminapi.Info, error) {
 	snapshot, err := h.latestCatalog(ctx, c)
 	if err != nil {

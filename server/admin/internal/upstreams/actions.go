@@ -14,17 +14,12 @@ import (
 // restartUpstream increments the upstream's restart count. Each node restarts the upstream when it
 // applies the change, so a node that is unavailable cannot miss the request.
 func restartUpstream(ctx context.Context, c *operation.Call, r *adminapi.RestartUpstreamRequest) (adminapi.Receipt, adminapi.Info, error) {
-	for again := 0; ; again++ {
-		u, err := enabledUpstream(ctx, c, "restart", r.Alias)
-		if err != nil {
-			return adminapi.Receipt{}, adminapi.Info{}, err
-		}
-		u.RestartRequests++
-		receipt, info, err := c.Write(ctx, r.WriteOptions, r, &fsm.PutUpstream{Upstream: u, IfRevision: cmp.Or(r.IfMatch, u.Revision)})
-		if fault.Of(err) != fault.Precondition || r.IfMatch != 0 || again == operation.MaxConflictRetries {
-			return receipt, info, err
-		}
+	u, err := enabledUpstream(ctx, c, "restart", r.Alias)
+	if err != nil {
+		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
+	u.RestartRequests++
+	return c.Write(ctx, r.WriteOptions, r, &fsm.PutUpstream{Upstream: u, IfRevision: cmp.Or(r.IfMatch, u.Revision)})
 }
 
 func (h *Handlers) refreshUpstream(ctx context.Context, c *operation.Call, r *adminapi.RefreshUpstreamRequest) (adminapi.Catalogue, adminapi.Info, error) {

@@ -80,10 +80,10 @@ func (h *Handlers) Routes() []*operation.Route {
 	return []*operation.Route{
 		operation.On(adminapi.OpPutUpstream, h.putUpstream).Patchable(storedUpstream).WithMaxBody(adminapi.MaxApplyBytes).Guarded(objects.Guard(h.Names, h.guardPutUpstream)),
 		operation.On(adminapi.OpPutCredential, h.putCredential).Guarded(objects.Guard(h.Names, h.guardPutCredential)),
-		operation.On(adminapi.OpOverrideTools, h.overrideTools).Guarded(operation.AdminOnly),
+		operation.On(adminapi.OpOverrideTools, h.overrideTools).Retried().Guarded(operation.AdminOnly),
 		operation.On(adminapi.OpUpstreamLog, h.upstreamLog),
 		operation.On(adminapi.OpPools, h.pools),
-		operation.On(adminapi.OpRestartUpstream, restartUpstream).Guarded(operation.Confined),
+		operation.On(adminapi.OpRestartUpstream, restartUpstream).Retried().Guarded(operation.Confined),
 		operation.On(adminapi.OpRefreshUpstream, h.refreshUpstream).Guarded(operation.Confined),
 		operation.On(adminapi.OpFiles, h.listFiles),
 		operation.On(adminapi.OpMoveFiles, h.moveFiles).WithTimeout(moveTimeout).Guarded(operation.Confined),

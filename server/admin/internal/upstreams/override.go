@@ -97,21 +97,17 @@ func (h *Handlers) overrideTools(ctx context.Context, c *operation.Call, r *admi
 	if r.DryRun {
 		c.Action = "tools.preview_override" // the audit log must not show a change
 	}
-	for again := 0; ; again++ {
-		u, done, info, err := h.planOverride(ctx, c, &r.OverrideToolsSpec)
-		if err != nil {
-			return done, info, err
-		}
-		put := &fsm.PutUpstream{Upstream: u, IfRevision: cmp.Or(r.IfMatch, u.Revision)}
-		if r.DryRun {
-			_, err = c.CheckOwners(ctx, r.WriteOptions, put)
-		} else {
-			done.Receipt, info, err = objects.WriteIfChanged(ctx, c, r.WriteOptions, r, put)
-		}
-		if fault.Of(err) != fault.Precondition || r.IfMatch != 0 || again == operation.MaxConflictRetries {
-			return done, info, err
-		}
+	u, done, info, err := h.planOverride(ctx, c, &r.OverrideToolsSpec)
+	if err != nil {
+		return done, info, err
 	}
+	put := &fsm.PutUpstream{Upstream: u, IfRevision: cmp.Or(r.IfMatch, u.Revision)}
+	if r.DryRun {
+		_, err = c.CheckOwners(ctx, r.WriteOptions, put)
+		return done, info, err
+	}
+	done.Receipt, info, err = objects.WriteIfChanged(ctx, c, r.WriteOptions, r, put)
+	return done, info, err
 }
 
 // planOverride returns the upstream after the change r, and the effect of the change.

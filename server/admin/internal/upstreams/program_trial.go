@@ -43,6 +43,7 @@ func (h *Handlers) AwaitTrials(ctx context.Context, c *operation.Call, trials []
 			timeout = min(timeout, time.Duration(seconds)*time.Second)
 		}
 	}
+	c.ReleaseView() // it would be outdated after the wait
 	locks, began, err := h.Trials.Await(ctx, time.Now().Add(timeout), trials)
 	if err != nil && !began && fault.As(err).Details[adminapi.DetailTrial] != "" {
 		c.Audited = true // the audit log has the request that started the trial, and gets the one that ends it
