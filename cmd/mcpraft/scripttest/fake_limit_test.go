@@ -17,7 +17,7 @@ func (f *fakeCluster) fakeLimits(handle func(string, bool, fakeHandler)) {
 		}
 		return l, nil
 	}
-	handle("PUT /v1/limits/{name}", true, func(r *http.Request) (any, error) {
+	put := func(r *http.Request) (any, error) {
 		name := r.PathValue("name")
 		old, exists := f.limits[name]
 		if err := match(r, "limit "+name, exists, old.Revision); err != nil {
@@ -42,7 +42,9 @@ func (f *fakeCluster) fakeLimits(handle func(string, bool, fakeHandler)) {
 		}
 		f.limits[name] = shown
 		return f.receipt(), nil
-	})
+	}
+	handle("PUT /v1/limits/{name}", true, put)
+	handle("PATCH /v1/limits/{name}", true, mergedInto(func(name string) any { return f.limits[name].LimitSpec }, put))
 	handle("GET /v1/limits", false, func(*http.Request) (any, error) {
 		page := adminapi.Page[adminapi.Limit]{Items: []adminapi.Limit{}}
 		for _, name := range sortedNames(f.limits) {

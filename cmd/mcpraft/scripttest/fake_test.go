@@ -172,7 +172,7 @@ func (f *fakeCluster) handler(node string) http.Handler {
 	handle("POST /v1/sessions/{id}/suspend", true, f.moveSession("suspended"))
 	handle("POST /v1/sessions/{id}/resume", true, f.moveSession("active"))
 	handle("GET /v1/settings/sessions", false, func(*http.Request) (any, error) { return f.settings, nil })
-	handle("PUT /v1/settings/sessions", true, func(r *http.Request) (any, error) {
+	handle("PATCH /v1/settings/sessions", true, func(r *http.Request) (any, error) {
 		f.index++
 		return f.receipt(), json.NewDecoder(r.Body).Decode(&f.settings)
 	})

@@ -19,6 +19,7 @@ import (
 // Every upstream that is enabled has the tool "add".
 func (f *fakeCluster) fakeVirtuals(handle func(string, bool, fakeHandler)) {
 	handle("PUT /v1/virtuals/{name}", true, f.putVirtual)
+	handle("PATCH /v1/virtuals/{name}", true, mergedInto(func(name string) any { return f.virtuals[name].VirtualSpec }, f.putVirtual))
 	handle("GET /v1/virtuals", false, func(*http.Request) (any, error) {
 		page := adminapi.Page[adminapi.Virtual]{Items: []adminapi.Virtual{}}
 		for _, name := range sortedNames(f.virtuals) {

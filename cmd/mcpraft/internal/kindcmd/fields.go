@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"encoding/json/jsontext"
+	"maps"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -34,32 +36,61 @@ func ChangedFields(settings *pflag.FlagSet, spec record.Spec, renamed map[string
 	return changes, err
 }
 
-// PutFields creates an object, or applies changes to it. It retains fields that this CLI does not know.
-// If the object does not exist and incomplete is not nil, PutFields returns incomplete.
+// PutFields creates an object, or sends changes as a patch of it. If the object does not exist and incomplete is
+// not nil, PutFields returns incomplete.
 func PutFields(ctx context.Context, a *cli.App, c *adminapi.Client, k *record.Kind, name string, ifRevision uint64, changes Fields, incomplete error) error {
-	old, info, err := c.Object(ctx, k, name, adminapi.ReadOptions{})
-	if ifRevision != 0 {
-		_, err = cli.DryRunChange(k.Name+" "+name, old.Revision, ifRevision, info, err)
-	}
-	spec := make(Fields)
-	switch {
-	case err == nil:
-		if err := json.Unmarshal(old.Spec, &spec); err != nil || spec == nil {
-			return fault.New(fault.Unsupported, "cannot update %s %s: the node cannot read its settings", k.Name, name).WithHint("replace it with --file")
+	return cli.RetryConflicts(ifRevision, func() error {
+		old, _, err := c.Object(ctx, k, name, adminapi.ReadOptions{})
+		if fault.Of(err) == fault.NotFound && ifRevision == 0 {
+			if incomplete != nil {
+				return incomplete
+			}
+			return put(ctx, a, c, k, name, withoutRemovals(changes), cli.IdempotentWrite())
 		}
-	case fault.Of(err) != fault.NotFound || ifRevision != 0:
+		if err != nil {
+			return err
+		}
+		options, err := patchOf(&old, ifRevision, changes)
+		if err != nil {
+			return err
+		}
+		err = put(ctx, a, c, k, name, nil, options)
+		if fault.Of(err) == fault.Invalid && fault.As(err).Hint == "" {
+			return fault.As(err).WithHint("settings that you omit are unchanged; to see them, run: mcpraft %s show %s", k.Plural, name)
+		}
 		return err
-	case incomplete != nil:
-		return incomplete
-	}
+	})
+}
+
+// withoutRemovals returns the changes that have a value.
+func withoutRemovals(changes Fields) Fields {
+	spec := maps.Clone(changes)
+	maps.DeleteFunc(spec, func(_ string, value json.RawMessage) bool { return value == nil })
+	return spec
+}
+
+// patchOf returns the options of the request that applies changes to old.
+func patchOf(old *adminapi.Object, ifRevision uint64, changes Fields) (adminapi.WriteOptions, error) {
+	options := cli.IdempotentWrite()
+	options.IfMatch = ifRevision
+	var stored Fields
+	_ = json.Unmarshal(old.Spec, &stored) // the node rejects a patch of an object that it cannot read
+
+	fields := make(cli.FieldPatch)
 	for field, value := range changes {
-		if spec[field] = value; value == nil {
-			delete(spec, field)
+		fields[field] = value
+		if jsontext.Value(value).Kind() != '{' {
+			continue
 		}
+		// A patch merges objects, so it must name the stored members that the new value lacks.
+		members, err := adminapi.Changes(stored[field], value)
+		if err != nil {
+			return options, err
+		}
+		fields[field] = json.RawMessage(members)
+		options.IfMatch = cmp.Or(ifRevision, old.Revision)
 	}
-	err = Put(ctx, a, c, k, name, spec, old.Revision)
-	if fault.Of(err) == fault.Invalid && old.Revision != 0 && fault.As(err).Hint == "" {
-		return fault.As(err).WithHint("settings that you omit are unchanged; to see them, run: mcpraft %s show %s", k.Plural, name)
-	}
-	return err
+	var err error
+	options.Patch, err = fields.Encode()
+	return options, err
 }

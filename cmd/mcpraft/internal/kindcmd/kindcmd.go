@@ -89,8 +89,12 @@ func PutFile(a *cli.App, cmd *cobra.Command, k *record.Kind, path string, ifRevi
 	}
 	d := set.Documents[0]
 	return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-		old, _, _ := c.Object(ctx, k, d.Name, adminapi.ReadOptions{}) // if this fails, the write creates the object or fails
-		err := Put(ctx, a, c, k, d.Name, d.Spec, cmp.Or(ifRevision, old.Revision))
+		err := cli.RetryConflicts(ifRevision, func() error {
+			old, _, _ := c.Object(ctx, k, d.Name, adminapi.ReadOptions{}) // if this fails, the write creates the object or fails
+			options := cli.IdempotentWrite()
+			options.IfMatch = cmp.Or(ifRevision, old.Revision)
+			return put(ctx, a, c, k, d.Name, d.Spec, options)
+		})
 		if err == nil && saved != nil {
 			saved(ctx, c, d.Name)
 		}
@@ -98,10 +102,8 @@ func PutFile(a *cli.App, cmd *cobra.Command, k *record.Kind, path string, ifRevi
 	})
 }
 
-// Put saves an object and prints the result. A revision of 0 creates the object.
-func Put(ctx context.Context, a *cli.App, c *adminapi.Client, k *record.Kind, name string, spec any, revision uint64) error {
-	options := cli.IdempotentWrite()
-	options.IfMatch = revision
+// put saves an object and prints the result.
+func put(ctx context.Context, a *cli.App, c *adminapi.Client, k *record.Kind, name string, spec any, options adminapi.WriteOptions) error {
 	receipt, info, err := c.PutObject(ctx, k, name, spec, options)
 	if err != nil {
 		return err

@@ -351,42 +351,31 @@ matching rule applies. Define rules in a YAML or JSON file:
 					return err
 				}
 			}
+			fields := make(cli.FieldPatch)
+			fields.SetIf("calls", to.Calls, changed("calls"))
+			fields.SetIf("keep_for", adminapi.DurationOf(keepFor), changed("max-age"))
+			fields.SetIf("keep_bytes", uint64(keep), changed("max-size"))
+			fields.SetIf("when_full", to.WhenFull, changed("when-full"))
+			fields.SetIf("usage", cli.TextIf(to.Usage != "default", to.Usage), changed("usage"))
+			fields.SetIf("rules", to.Rules, changed("rules"))
 			return askRules(a, cmd, func(ctx context.Context, c *adminapi.Client) error {
-				now, info, err := c.AuditSettings(ctx, &adminapi.AuditSettingsRequest{})
+				if changed("record-errors") {
+					_, _, err := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: recordErrors})
+					if fault.Of(err) == fault.NotFound || fault.Of(err) == fault.Invalid {
+						return err
+					}
+				}
+				if len(fields) > 0 || changed("record-errors") {
+					if err := patchAuditSettings(ctx, c, fields, recordErrors); err != nil {
+						return err
+					}
+				}
+				now, _, err := c.AuditSettings(ctx, &adminapi.AuditSettingsRequest{})
 				if err != nil {
 					return err
 				}
-				r := &adminapi.PutAuditSettingsRequest{WriteOptions: cli.IdempotentWrite(), AuditSettings: now.AuditSettings}
-				any := false
-				for flag, set := range map[string]func(){
-					"calls":     func() { r.Calls = to.Calls },
-					"max-age":   func() { r.KeepFor = adminapi.DurationOf(keepFor) },
-					"max-size":  func() { r.KeepBytes = uint64(keep) },
-					"when-full": func() { r.WhenFull = to.WhenFull },
-					"usage":     func() { r.Usage = cli.TextIf(to.Usage != "default", to.Usage) },
-					"rules":     func() { r.Rules = to.Rules },
-				} {
-					if changed(flag) {
-						set()
-						any = true
-					}
-				}
-				if changed("record-errors") {
-					if _, _, err := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: recordErrors}); fault.Of(err) == fault.NotFound || fault.Of(err) == fault.Invalid {
-						return err
-					}
-					if r.Rules, any = adminapi.WithErrorText(r.Rules, recordErrors), true; !r.Calls {
-						a.Note("warning: calls are not logged, so neither are their errors; to log them, add --calls")
-					}
-				}
-				if any {
-					r.IfMatch = info.Revision
-					if _, _, err := c.PutAuditSettings(ctx, r); err != nil {
-						return err
-					}
-					if now, _, err = c.AuditSettings(ctx, &adminapi.AuditSettingsRequest{}); err != nil {
-						return err
-					}
+				if changed("record-errors") && !now.Calls {
+					a.Note("warning: calls are not logged, so neither are their errors; to log them, add --calls")
 				}
 				return a.Show(now, func(p *cli.Page) { drawAuditSettings(p, &now) })
 			})
@@ -402,6 +391,19 @@ matching rule applies. Define rules in a YAML or JSON file:
 	f.StringVar(&recordErrors, "record-errors", "", "add rules that record the error messages of this `SERVER`, without secrets")
 	f.StringVar(&rules, "rules", "", "`FILE` that contains all rules, or - for standard input")
 	return cmd
+}
+
+// patchAuditSettings changes fields of the audit settings. If recordErrors is not empty, the node also adds
+// the rules that record the errors of that upstream.
+func patchAuditSettings(ctx context.Context, c *adminapi.Client, fields cli.FieldPatch, recordErrors string) error {
+	patch, err := fields.Encode()
+	if err != nil {
+		return err
+	}
+	r := &adminapi.PutAuditSettingsRequest{WriteOptions: cli.IdempotentWrite(), RecordErrors: recordErrors}
+	r.Patch = patch
+	_, _, err = c.PutAuditSettings(ctx, r)
+	return err
 }
 
 func drawAuditSettings(p *cli.Page, s *adminapi.AuditState) {

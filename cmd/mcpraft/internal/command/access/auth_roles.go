@@ -82,9 +82,6 @@ func (f *roleFlags) set(cmd *cobra.Command, r *adminapi.RoleSpec) {
 	cli.SetIf(&r.Description, f.description, given("description"))
 }
 
-// maxRereads limits how often a command retries after a concurrent change to the rules.
-const maxRereads = 5
-
 func newRolesPutCommand(a *cli.App) *cobra.Command {
 	var given roleFlags
 	var dryRun bool
@@ -106,7 +103,7 @@ caller.groups, args.NAME, tool.read_only, ip, now. See docs/guides/access.md for
 				return cli.UsageError(cmd, errors.New("--no-except cannot be used with --except"))
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				for again := 0; ; again++ {
+				return cli.RetryConflicts(0, func() error {
 					all, _, err := c.Access(ctx, &adminapi.AccessRequest{})
 					if err != nil {
 						return err
@@ -125,11 +122,9 @@ caller.groups, args.NAME, tool.read_only, ip, now. See docs/guides/access.md for
 					if !slices.ContainsFunc(role.Resources, isInclusion) {
 						return cli.UsageError(cmd, errors.New("the role needs at least one resource: use --on server/NAME, or --on '*' for everything"))
 					}
-					err = stripPosition(changeRules(ctx, a, c, adminapi.AccessChange{Roles: []adminapi.RoleSpec{role}, DryRun: dryRun}, all.Revision))
-					if fault.Of(err) != fault.Precondition || again == maxRereads {
-						return err
-					}
-				}
+					change := adminapi.AccessChange{Roles: []adminapi.RoleSpec{role}, DryRun: dryRun}
+					return stripPosition(changeRules(ctx, a, c, change, all.Revision))
+				})
 			})
 		},
 	}

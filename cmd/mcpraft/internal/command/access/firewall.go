@@ -154,28 +154,20 @@ To save rules that would block your own address, use --force.`,
 			if f.Default == "" && f.Rules == nil {
 				return fault.New(fault.Invalid, "%s has neither rules nor a default", d.Path).WithHint("for an example file, run: mcpraft firewall put --help")
 			}
-			r := &adminapi.PutFirewallRequest{WriteOptions: cli.IdempotentWrite()}
+			r := new(adminapi.PutFirewallRequest)
 			r.Default, r.Force = f.Default, force
 			for _, l := range f.Rules {
 				r.Rules = append(r.Rules, adminapi.FirewallRule{Protocol: l.Protocol, Source: l.Source, Destination: l.Destination, Port: l.Port, Action: l.Action, Comment: l.Comment})
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				if r.IfMatch = ifRevision; ifRevision == 0 || f.Default == "" {
-					now, _, err := c.Firewall(ctx, &adminapi.FirewallRequest{})
-					if err != nil {
-						return err
-					}
-					if f.Default == "" && now.Default == adminapi.Deny {
-						return fault.New(fault.Invalid, "cannot save %s: it has no default, which would change deny to allow", d.Path).
-							WithHint(`add the line "default: deny", or "default: allow"`)
-					}
-					r.IfMatch = cmp.Or(ifRevision, now.Revision)
-				}
-				receipt, info, err := c.PutFirewall(ctx, r)
+				var done cli.Change
+				err := cli.RetryConflicts(ifRevision, func() (err error) {
+					done, err = replaceFirewall(ctx, c, r, ifRevision, d.Path)
+					return err
+				})
 				if err != nil {
 					return err
 				}
-				done := cli.NewChange(receipt, info)
 				return a.Show(done, func(p *cli.Page) {
 					p.Line("saved the firewall, %s  revision %d  index %d", cli.Plural(len(r.Rules), "rule"), done.Revision, done.Index)
 				})
@@ -185,6 +177,25 @@ To save rules that would block your own address, use --force.`,
 	cmd.Flags().BoolVar(&force, "force", false, "save the rules even if they block your own address")
 	cmd.Flags().Uint64Var(&ifRevision, "if-revision", 0, "save only if the rules are at this `REVISION`")
 	return cmd
+}
+
+// replaceFirewall saves r, which has the rules of the file at path.
+func replaceFirewall(ctx context.Context, c *adminapi.Client, r *adminapi.PutFirewallRequest, ifRevision uint64, path string) (cli.Change, error) {
+	r.WriteOptions = cli.IdempotentWrite()
+	r.IfMatch = ifRevision
+	if ifRevision == 0 || r.Default == "" {
+		stored, _, err := c.Firewall(ctx, &adminapi.FirewallRequest{})
+		if err != nil {
+			return cli.Change{}, err
+		}
+		if r.Default == "" && stored.Default == adminapi.Deny {
+			return cli.Change{}, fault.New(fault.Invalid, "cannot save %s: it has no default, which would change deny to allow", path).
+				WithHint(`add the line "default: deny", or "default: allow"`)
+		}
+		r.IfMatch = cmp.Or(ifRevision, stored.Revision)
+	}
+	receipt, info, err := c.PutFirewall(ctx, r)
+	return cli.NewChange(receipt, info), err
 }
 
 func newFirewallTestCommand(a *cli.App) *cobra.Command {

@@ -92,40 +92,16 @@ func limitedOf(text string) string {
 
 // putLimit creates a rate limit, or updates the fields whose flags were given.
 func putLimit(ctx context.Context, a *cli.App, c *adminapi.Client, cmd *cobra.Command, name string, ifRevision uint64, given *adminapi.LimitSpec) error {
-	old, info, err := c.Limit(ctx, &adminapi.LimitRequest{Name: name})
-	if ifRevision != 0 {
-		_, err = cli.DryRunChange("limit "+name, old.Revision, ifRevision, info, err)
-	}
-	if err != nil && (fault.Of(err) != fault.NotFound || ifRevision != 0) {
-		return err
-	}
-	changed := cmd.Flags().Changed
-	if old.Revision == 0 && (!changed("limit") || !changed("window")) {
-		return cli.UsageError(cmd, fmt.Errorf("--limit and --window are required to create rate limit %s", name))
-	}
-	r := &adminapi.PutLimitRequest{WriteOptions: cli.IdempotentWrite(), Name: name, LimitSpec: old.LimitSpec}
-	r.IfMatch = old.Revision
-	to := &r.LimitSpec
-	for flag, set := range map[string]func(){
-		"limit":  func() { to.Limit = given.Limit },
-		"window": func() { to.Window = given.Window },
-		"burst": func() { // 0 turns bursting off
-			to.Burst, to.Algorithm = given.Burst, ""
-		},
-		"wait":         func() { to.Wait = given.Wait },
-		"per":          func() { to.Per = given.Per },
-		"on":           func() { to.Resources = given.Resources },
-		"for":          func() { to.Subjects = given.Subjects },
-		"failure-mode": func() { to.WhenUnsure = given.WhenUnsure },
-	} {
-		if changed(flag) {
-			set()
+	var receipt adminapi.Receipt
+	var info adminapi.Info
+	err := cli.RetryConflicts(ifRevision, func() error {
+		r, err := limitRequest(ctx, c, cmd, name, ifRevision, given)
+		if err != nil {
+			return err
 		}
-	}
-	if to.Limit == 0 && to.Wait != 0 {
-		return cli.UsageError(cmd, fmt.Errorf("invalid --wait %v: a limit of 0 never admits a call; use --wait 0, or raise --limit", to.Wait))
-	}
-	receipt, info, err := c.PutLimit(ctx, r)
+		receipt, info, err = c.PutLimit(ctx, r)
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -141,6 +117,37 @@ func putLimit(ctx context.Context, a *cli.App, c *adminapi.Client, cmd *cobra.Co
 		a.Note("%s", note)
 	}
 	return nil
+}
+
+// limitRequest returns a patch with the given flags, or a request that creates the limit if it does not exist.
+func limitRequest(ctx context.Context, c *adminapi.Client, cmd *cobra.Command, name string, ifRevision uint64, given *adminapi.LimitSpec) (*adminapi.PutLimitRequest, error) {
+	changed := cmd.Flags().Changed
+	r := &adminapi.PutLimitRequest{WriteOptions: cli.IdempotentWrite(), Name: name}
+	_, _, err := c.Limit(ctx, &adminapi.LimitRequest{Name: name})
+	if fault.Of(err) == fault.NotFound && ifRevision == 0 {
+		if !changed("limit") || !changed("window") {
+			return nil, cli.UsageError(cmd, fmt.Errorf("--limit and --window are required to create rate limit %s", name))
+		}
+		r.LimitSpec = *given
+		return r, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	fields := make(cli.FieldPatch)
+	fields.SetIf("limit", given.Limit, changed("limit"))
+	fields.SetIf("window", given.Window, changed("window"))
+	fields.SetIf("burst", given.Burst, changed("burst"))
+	fields.SetIf("algorithm", nil, changed("burst")) // it follows from the burst
+	fields.SetIf("wait", given.Wait, changed("wait"))
+	fields.SetIf("per", given.Per, changed("per"))
+	fields.SetIf("resources", given.Resources, changed("on"))
+	fields.SetIf("subjects", given.Subjects, changed("for"))
+	fields.SetIf("when_unsure", given.WhenUnsure, changed("failure-mode"))
+	r.IfMatch = ifRevision
+	r.Patch, err = fields.Encode()
+	return r, err
 }
 
 // rateOf formats the rate that a limit allows.

@@ -80,27 +80,32 @@ The limits apply separately to replicated sessions, and to each node's memory an
   mcpraft sessions settings set --max-total 200000 --max-per-principal 50
   mcpraft sessions settings set --backend memory`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			given.TTL, given.CleanupInterval, given.TombstoneTTL = adminapi.DurationOf(ttl), adminapi.DurationOf(cleanup), adminapi.DurationOf(tombstone)
 			changed := cmd.Flags().Changed
-			if !changed("ttl") && !changed("max-total") && !changed("max-per-principal") && !changed("cleanup-interval") && !changed("tombstone-ttl") && given.Backend == "" {
+			fields := make(cli.FieldPatch)
+			fields.SetIf("ttl", adminapi.DurationOf(ttl), changed("ttl"))
+			fields.SetIf("max_total", given.MaxTotal, changed("max-total"))
+			fields.SetIf("max_per_principal", given.MaxPerPrincipal, changed("max-per-principal"))
+			fields.SetIf("cleanup_interval", adminapi.DurationOf(cleanup), changed("cleanup-interval"))
+			fields.SetIf("tombstone_ttl", adminapi.DurationOf(tombstone), changed("tombstone-ttl"))
+			fields.SetIf("backend", given.Backend, given.Backend != "")
+			if len(fields) == 0 {
 				return cli.UsageError(cmd, errors.New("no settings specified"))
 			}
 			if _, err := record.ParseBackend(given.Backend); err != nil {
 				return err
 			}
+			patch, err := fields.Encode()
+			if err != nil {
+				return err
+			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				now, _, err := c.SessionSettings(ctx, &adminapi.SessionSettingsRequest{})
-				if err != nil {
+				r := &adminapi.PutSessionSettingsRequest{WriteOptions: cli.IdempotentWrite()}
+				r.Patch = patch
+				if _, _, err := c.PutSessionSettings(ctx, r); err != nil {
 					return err
 				}
-				cli.SetIf(&now.TTL, given.TTL, changed("ttl"))
-				cli.SetIf(&now.MaxTotal, given.MaxTotal, changed("max-total"))
-				cli.SetIf(&now.MaxPerPrincipal, given.MaxPerPrincipal, changed("max-per-principal"))
-				cli.SetIf(&now.CleanupInterval, given.CleanupInterval, changed("cleanup-interval"))
-				cli.SetIf(&now.TombstoneTTL, given.TombstoneTTL, changed("tombstone-ttl"))
-				cli.SetIf(&now.Backend, given.Backend, given.Backend != "")
-				r := &adminapi.PutSessionSettingsRequest{WriteOptions: cli.IdempotentWrite(), SessionSettings: now}
-				if _, _, err := c.PutSessionSettings(ctx, r); err != nil {
+				now, _, err := c.SessionSettings(ctx, &adminapi.SessionSettingsRequest{})
+				if err != nil {
 					return err
 				}
 				now.Backend = cli.FirstNonEmpty(given.Backend, now.Backend)

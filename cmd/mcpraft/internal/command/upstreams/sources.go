@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/kindcmd"
@@ -66,6 +67,7 @@ func listSources(ctx context.Context, c *adminapi.Client, q cli.ListQuery) (admi
 
 func newSourcesPutCommand(a *cli.App) *cobra.Command {
 	var given record.Source
+	settings := pflag.NewFlagSet("", pflag.ContinueOnError)
 	var path string
 	var ifRevision uint64
 	cmd := &cobra.Command{
@@ -84,33 +86,40 @@ to another origin, specify --credential again.`,
 			case path != "" || len(args) == 0 || !hasFields:
 				return cli.UsageError(cmd, errors.New("specify either a name with --url, --credential or --disabled, or only --file"))
 			}
+			changes, err := kindcmd.ChangedFields(settings, &given, nil)
+			if err != nil {
+				return err
+			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				old, _, err := getSource(ctx, c, args[0], adminapi.ReadOptions{})
-				if err != nil && fault.Of(err) != fault.NotFound {
-					return err
-				}
-				s := sourceOf(old)
-				if s.Credential != "" && changed("url") && !changed("credential") && originOf(s.URL) != originOf(given.URL) {
-					return fault.New(fault.Invalid, "the new URL would receive credential %s", s.Credential).WithHint("add --credential %s to send it, or --credential '' to remove it", s.Credential)
-				}
-				cli.SetIf(&s.URL, given.URL, changed("url"))
-				cli.SetIf(&s.Credential, given.Credential, changed("credential"))
-				cli.SetIf(&s.Disabled, given.Disabled, changed("disabled"))
-				cli.SetIf(&ifRevision, old.Revision, ifRevision == 0)
-				if s.Disabled && !changed("disabled") {
-					a.Note("source %s stays disabled; to enable it, add --disabled=false", args[0])
-				}
-				return kindcmd.Put(ctx, a, c, record.SourceKind, args[0], s, ifRevision)
+				return putSource(ctx, a, c, args[0], ifRevision, changes)
 			})
 		},
 	}
+	settings.StringVar(&given.URL, "url", "", "base `URL` of the registry")
+	settings.StringVar(&given.Credential, "credential", "", "`NAME` of a cluster credential (mcpraft credentials) to send to the registry")
+	settings.BoolVar(&given.Disabled, "disabled", false, "send no requests to the registry")
 	f := cmd.Flags()
-	f.StringVar(&given.URL, "url", "", "base `URL` of the registry")
-	f.StringVar(&given.Credential, "credential", "", "`NAME` of a cluster credential (mcpraft credentials) to send to the registry")
-	f.BoolVar(&given.Disabled, "disabled", false, "send no requests to the registry")
+	f.AddFlagSet(settings)
 	f.StringVarP(&path, "file", "f", "", "YAML or JSON `FILE` with one document, or - for standard input")
 	f.Uint64Var(&ifRevision, "if-revision", 0, "save only if the source exists at this `REVISION`")
 	return cmd
+}
+
+// putSource creates a source, or changes its fields.
+func putSource(ctx context.Context, a *cli.App, c *adminapi.Client, name string, ifRevision uint64, changes kindcmd.Fields) error {
+	old, _, err := getSource(ctx, c, name, adminapi.ReadOptions{})
+	if err != nil && fault.Of(err) != fault.NotFound {
+		return err
+	}
+	_, changesURL := changes["url"]
+	if name == record.OfficialSource && old.Revision == 0 && !changesURL {
+		changes["url"], _ = json.Marshal(record.OfficialSourceURL) // a string always encodes
+	}
+	_, changesDisabled := changes["disabled"]
+	if sourceOf(old).Disabled && !changesDisabled {
+		a.Note("source %s stays disabled; to enable it, add --disabled=false", name)
+	}
+	return kindcmd.PutFields(ctx, a, c, record.SourceKind, name, ifRevision, changes, nil)
 }
 
 // originOf returns the scheme, host and port of a URL.

@@ -73,7 +73,9 @@ leaves the rest unchanged.`,
 					return cli.UsageError(cmd, fmt.Errorf("invalid server name %q: must contain only a-z, 0-9 and -; to put a file, omit the flags", args[0]))
 				}
 				return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-					err := putVirtual(ctx, a, c, args[0], ifRevision, func(v *adminapi.VirtualSpec) { given.set(cmd, v) })
+					err := putVirtual(ctx, a, c, args[0], ifRevision, func(r *adminapi.PutVirtualRequest, old *adminapi.Virtual) error {
+						return given.fill(cmd, r, old)
+					})
 					for _, name := range given.renamed {
 						if err == nil {
 							a.Note("%s keeps its prefixed name because another item uses the short name", name)
@@ -87,7 +89,12 @@ leaves the rest unchanged.`,
 				return err
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				return file.Refused(putVirtual(ctx, a, c, f.Name, ifRevision, func(v *adminapi.VirtualSpec) { *v = f.VirtualSpec }))
+				err := putVirtual(ctx, a, c, f.Name, ifRevision, func(r *adminapi.PutVirtualRequest, old *adminapi.Virtual) error {
+					r.VirtualSpec = f.VirtualSpec
+					r.IfMatch = old.Revision
+					return nil
+				})
+				return file.Refused(err)
 			})
 		},
 	}
@@ -116,6 +123,30 @@ func (v *virtualFlags) add(cmd *cobra.Command) {
 // any reports whether one of the flags was given.
 func (*virtualFlags) any(cmd *cobra.Command) bool {
 	return slices.ContainsFunc([]string{"tools", "prompts", "resources", "title", "instructions"}, cmd.Flags().Changed)
+}
+
+// fill makes r a patch of old with the given flags, or a request that creates the server if old has no revision.
+func (v *virtualFlags) fill(cmd *cobra.Command, r *adminapi.PutVirtualRequest, old *adminapi.Virtual) error {
+	spec := old.VirtualSpec
+	v.set(cmd, &spec)
+	if old.Revision == 0 {
+		r.VirtualSpec = spec
+		return nil
+	}
+
+	changed := cmd.Flags().Changed
+	changesItems := changed("tools") || changed("prompts") || changed("resources")
+	if changesItems {
+		// The list includes the stored items of other kinds.
+		r.IfMatch = old.Revision
+	}
+	fields := make(cli.FieldPatch)
+	fields.SetIf("title", spec.Title, changed("title"))
+	fields.SetIf("instructions", spec.Instructions, changed("instructions"))
+	fields.SetIf("items", spec.Items, changesItems)
+	var err error
+	r.Patch, err = fields.Encode()
+	return err
 }
 
 // set applies the given flags to the spec.
@@ -194,32 +225,32 @@ func PatternOf(kind record.PatternKind, name string) string {
 	}
 }
 
-// putVirtual reads a virtual server, applies edit and saves it. It retries after a concurrent
-// change, unless ifRevision is set. It then reports what clients see.
-func putVirtual(ctx context.Context, a *cli.App, c *adminapi.Client, name string, ifRevision uint64, edit func(*adminapi.VirtualSpec)) error {
+// putVirtual saves a virtual server with the request that fill derives from the stored server, which is
+// empty if it does not exist. It then reports what clients see.
+func putVirtual(ctx context.Context, a *cli.App, c *adminapi.Client, name string, ifRevision uint64, fill func(*adminapi.PutVirtualRequest, *adminapi.Virtual) error) error {
 	var done cli.Change
-	for {
+	err := cli.RetryConflicts(ifRevision, func() error {
 		old, info, err := c.Virtual(ctx, &adminapi.VirtualRequest{Name: name})
 		if ifRevision != 0 {
 			_, err = cli.DryRunChange("virtual server "+name, old.Revision, ifRevision, info, err)
 		}
-		if err != nil && (fault.Of(err) != fault.NotFound || ifRevision != 0) {
+		creates := fault.Of(err) == fault.NotFound && ifRevision == 0
+		if err != nil && !creates {
 			return err
 		}
-		r := &adminapi.PutVirtualRequest{WriteOptions: cli.IdempotentWrite(), Name: name, VirtualSpec: old.VirtualSpec}
-		r.IfMatch = old.Revision
-		edit(&r.VirtualSpec)
+		r := &adminapi.PutVirtualRequest{WriteOptions: cli.IdempotentWrite(), Name: name}
+		r.IfMatch = ifRevision
+		if err := fill(r, &old); err != nil {
+			return err
+		}
 		receipt, info, err := c.PutVirtual(ctx, r)
-		if err == nil {
-			done = cli.NewChange(receipt, info)
-			break
-		}
-		changed := fault.As(err).Details["revision"] != "" || fault.Of(err) == fault.NotFound && old.Revision != 0
-		if !changed || ifRevision != 0 {
-			return err
-		}
+		done = cli.NewChange(receipt, info)
+		return err
+	})
+	if err != nil {
+		return err
 	}
-	err := a.Show(cli.NamedChange{Name: name, Change: done}, func(p *cli.Page) {
+	err = a.Show(cli.NamedChange{Name: name, Change: done}, func(p *cli.Page) {
 		p.Line("saved virtual server %s  revision %d  index %d", name, done.Revision, done.Index)
 	})
 	if err != nil {
