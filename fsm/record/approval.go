@@ -64,7 +64,7 @@ func ParseApprovalState(text string) (ApprovalState, error) {
 	if i := slices.Index(approvalStates, text); i > 0 {
 		return ApprovalState(i), nil
 	}
-	return 0, fault.New(fault.Invalid, "invalid state %.40q: must be one of %s", text, strings.Join(approvalStates[1:], ", "))
+	return 0, fault.InvalidValue("state", "%.40q: must be one of %s", text, strings.Join(approvalStates[1:], ", "))
 }
 
 // Active reports whether an approval in state s can still lead to a call.
@@ -193,7 +193,7 @@ func (a *Approval) Resource() Pattern {
 func (a *Approval) Validate() error {
 	p := problems{noun: "approval"}
 	if a.Binding.IsZero() {
-		p.add("binding", "is missing")
+		p.missing("binding")
 	}
 	p.party("requester", a.Requester)
 	p.text("client", a.Client, MaxClientID, false)

@@ -63,7 +63,7 @@ type Archive struct {
 func (a *Archive) Validate() error {
 	p := problems{noun: "archive"}
 	if a.Timeline.IsZero() {
-		p.add("timeline", "is missing")
+		p.missing("timeline")
 	}
 	if a.Sequence > 0 && (a.First == 0 || a.Last < a.First || a.Hash.IsZero()) {
 		p.add("last", "segment %d cannot end at index %d, with hash %v and no entry missing since %d", a.Sequence, a.Last, a.Hash, a.First)
@@ -91,7 +91,7 @@ func (b *Backup) Validate() error {
 	p := problems{noun: "backup"}
 	p.text("id", b.ID, maxBackupID, true)
 	if b.Index == 0 {
-		p.add("index", "is missing")
+		p.missing("index")
 	}
 	return p.err()
 }
@@ -169,9 +169,9 @@ func ValidLabel(name string) error {
 	p := problems{noun: "label"}
 	switch {
 	case name == "":
-		p.add("name", "is missing")
+		p.missing("name")
 	case len(name) > MaxLabel:
-		p.add("name", "has %d bytes, the limit is %d", len(name), MaxLabel)
+		p.tooLong("name", len(name), MaxLabel)
 	case !isLabel(name):
 		p.add("name", "%q is not a valid label: use letters, digits, -, _ and ., not starting with .", name)
 	}

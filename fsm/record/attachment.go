@@ -104,7 +104,7 @@ func (p *problems) attachment(field string, b *Attachment) {
 	p.name(field+".alias", b.Alias, MaxAlias)
 	p.text(field+".protocol", b.Protocol, MaxProtocol, false)
 	if len(b.Session) > MaxSealed {
-		p.add(field+".session", "has %d bytes, the limit is %d", len(b.Session), MaxSealed)
+		p.tooLong(field+".session", len(b.Session), MaxSealed)
 	}
 	if len(b.Subscriptions) > MaxSubscriptions {
 		p.add(field+".subscriptions", "has %d URIs, the limit is %d", len(b.Subscriptions), MaxSubscriptions)

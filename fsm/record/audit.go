@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
 // Maximum lengths of the request details in the audit log, in bytes.
@@ -153,7 +155,8 @@ func (s *AuditSettings) Validate() error {
 		p.add("keep_for", "must be from one hour to ten years, not %v", time.Duration(min(s.MaxAge, 1<<43))*time.Millisecond)
 	}
 	if s.MaxBytes != 0 && s.MaxBytes < MinAuditBytes {
-		p.add("keep_bytes", "%d is below the minimum of %d, which a busy node can write in minutes", s.MaxBytes, MinAuditBytes)
+		problem := fmt.Sprintf("%d is below the minimum of %d, which a busy node can write in minutes", s.MaxBytes, MinAuditBytes)
+		p.list = append(p.list, fault.FieldError{Path: "keep_bytes", Problem: problem, Reason: fault.ReasonTooSmall, Limit: MinAuditBytes})
 	}
 	if !slices.Contains([]UsageMode{UsageDefault, UsageUsers, UsageTotals, UsageOff}, s.Usage) {
 		p.add("usage", "unknown value %.40q: use users, totals or off", s.Usage)
@@ -246,7 +249,7 @@ func (h *AuditHead) Validate() error {
 		p.add("chain", "%v", err)
 	}
 	if h.Block == 0 || h.Hash.IsZero() {
-		p.add("block", "is missing")
+		p.missing("block")
 	}
 	if h.Floor > h.Block+1 {
 		p.add("floor", "%d is after the latest block, %d", h.Floor, h.Block)
@@ -275,7 +278,7 @@ func ErasureOf(user string) Hash { return sha256.Sum256([]byte(user)) }
 func (e *Erasure) Validate() error {
 	p := problems{noun: "erasure"}
 	if e.Of.IsZero() {
-		p.add("of", "is missing")
+		p.missing("of")
 	}
 	return p.err()
 }

@@ -31,7 +31,7 @@ const MaxCallRequest = 8 << 10
 func (c *Call) Validate() error {
 	p := problems{noun: "call"}
 	if c.ID.IsZero() {
-		p.add("id", "is missing")
+		p.missing("id")
 	}
 	p.sessionID("session", c.Session)
 	bytes := func(field string, value []byte, limit int, required bool) {

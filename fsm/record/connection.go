@@ -90,7 +90,7 @@ func (c *Connection) Validate() error {
 	c.Key.validate(&p)
 	p.text("upstream", c.Upstream, MaxName, false)
 	if len(c.Tokens.Sealed) == 0 {
-		p.add("tokens", "is missing")
+		p.missing("tokens")
 	}
 	p.bounded("tokens", len(c.Tokens.Sealed), MaxSealedTokens)
 	for _, scopes := range [][]string{c.Scopes, c.WantedScopes} {

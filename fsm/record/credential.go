@@ -160,9 +160,9 @@ func HeaderNames(header string) []string {
 func (p *problems) sealed(field string, data []byte, required bool) {
 	switch {
 	case required && len(data) == 0:
-		p.add(field, "is missing")
+		p.missing(field)
 	case len(data) > MaxSealedSecret:
-		p.add(field, "has %d bytes, the limit is %d", len(data), MaxSealedSecret)
+		p.tooLong(field, len(data), MaxSealedSecret)
 	}
 }
 

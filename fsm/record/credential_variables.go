@@ -36,9 +36,12 @@ func IsLauncherVariable(name string) bool { return launcherVariable.MatchString(
 func ValidVariable(name string) error {
 	switch {
 	case !variableName.MatchString(name):
-		return fault.New(fault.Invalid, "invalid variable name: must have 1 to 128 letters, digits, _, . and -, and start with a letter or _")
+		return fault.New(fault.Invalid, "invalid variable name: must have 1 to 128 letters, digits, _, . and -, and start with a letter or _").
+			AtField("variables")
 	case IsLauncherVariable(name):
-		return fault.New(fault.Invalid, "invalid variable %s: it controls the launcher, so only the node sets it", name).WithHint("omit the variable")
+		return fault.New(fault.Invalid, "invalid variable %s: it controls the launcher, so only the node sets it", name).
+			AtField("variables").
+			WithHint("omit the variable")
 	}
 	return nil
 }
@@ -77,14 +80,15 @@ func VariableLine(value string) string {
 func (c *Credential) Environment(secret string) (map[string]string, error) {
 	lines := strings.Split(secret, "\n")
 	if len(lines) != len(c.Variables) {
-		return nil, fault.New(fault.Invalid, "invalid secret: it has %d lines for %d variables", len(lines), len(c.Variables)).
+		return nil, fault.InvalidField("secret", "it has %d lines for %d variables", len(lines), len(c.Variables)).
 			WithHint("put each value on a separate line, in the order of the variables; write a value with line breaks as a JSON string")
 	}
 	values := make(map[string]string, len(lines))
 	for i, line := range lines {
 		value := strings.TrimSuffix(line, "\r")
 		if strings.HasPrefix(value, `"`) && json.Unmarshal([]byte(value), &value) != nil || strings.Contains(value, "\x00") {
-			return nil, fault.New(fault.Invalid, "invalid value for %s: must have no NUL character, and be a JSON string if it starts with a quotation mark", c.Variables[i])
+			return nil, fault.New(fault.Invalid, "invalid value for %s: must have no NUL character, and be a JSON string if it starts with a quotation mark", c.Variables[i]).
+				AtField("secret")
 		}
 		values[c.Variables[i]] = value
 	}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
 // Limits on a Firewall.
@@ -52,14 +54,21 @@ type FirewallRule struct {
 }
 
 // Validate reports every error in f, with rules numbered from 1.
-func (f *Firewall) Validate() error {
-	p := problems{noun: "firewall"}
+func (f *Firewall) Validate() error { return f.ValidateWith(nil) }
+
+// ValidateWith is like Validate, and reports the errors in found first.
+func (f *Firewall) ValidateWith(found []fault.FieldError) error {
+	p := problems{noun: "firewall", list: found}
 	if len(f.Rules) > MaxFirewallRules {
 		p.add("rules", "%d rules exceed the limit of %d", len(f.Rules), MaxFirewallRules)
 		return p.err()
 	}
 	for i := range f.Rules {
-		f.Rules[i].validate(&p, fmt.Sprintf("rule %d ", i+1))
+		var ofRule problems
+		f.Rules[i].validate(&ofRule)
+		for _, problem := range ofRule.list {
+			p.list = append(p.list, FirewallRuleError(i, problem.Path, problem.Problem))
+		}
 	}
 	if f.Deny && !slices.ContainsFunc(f.Rules, func(r FirewallRule) bool { return !r.Deny && r.Protocol == ProtocolTCP }) {
 		p.add("rules", "all connections would be denied: add a rule that allows tcp")
@@ -68,32 +77,41 @@ func (f *Firewall) Validate() error {
 	return p.err()
 }
 
-func (r *FirewallRule) validate(p *problems, at string) {
+// FirewallRuleError returns the error for a field of the rule at index i.
+func FirewallRuleError(i int, field, problem string) fault.FieldError {
+	return fault.FieldError{
+		Path:    fmt.Sprintf("rules[%d].%s", i, field),
+		Label:   fmt.Sprintf("rule %d %s", i+1, field),
+		Problem: problem,
+	}
+}
+
+func (r *FirewallRule) validate(p *problems) {
 	if !slices.Contains(protocols, r.Protocol) {
-		p.add(at+"protocol", "%.40q is not tcp, udp or icmp", r.Protocol)
+		p.add("protocol", "%.40q is not tcp, udp or icmp", r.Protocol)
 	}
 	source, err := ParsePrefix(r.Source)
 	if err != nil {
-		p.add(at+"source", "%v", err)
+		p.add("source", "%v", err)
 	}
 	destination, err := ParsePrefix(r.Destination)
 	if err != nil {
-		p.add(at+"destination", "%v", err)
+		p.add("destination", "%v", err)
 	}
 	if source.IsValid() && destination.IsValid() && source.Addr().Is4() != destination.Addr().Is4() {
-		p.add(at+"destination", "must have the same IP version as the source")
+		p.add("destination", "must have the same IP version as the source")
 	}
 	_, _, err = ParsePorts(r.Port)
 	switch {
 	case r.Protocol == ProtocolICMP && r.Port != "":
-		p.add(at+"port", "cannot be used with icmp, which has no ports")
+		p.add("port", "cannot be used with icmp, which has no ports")
 	case err != nil:
-		p.add(at+"port", "%v", err)
+		p.add("port", "%v", err)
 	case r.Protocol == ProtocolUDP && (r.Port == PortMCP || r.Port == PortAdmin):
-		p.add(at+"port", "%s can be used only with tcp: use a port number", r.Port)
+		p.add("port", "%s can be used only with tcp: use a port number", r.Port)
 	}
 	if utf8.RuneCountInString(r.Comment) > MaxFirewallComment || !utf8.ValidString(r.Comment) || strings.ContainsFunc(r.Comment, changesLayout) {
-		p.add(at+"comment", "must be one line of up to %d characters, without control characters", MaxFirewallComment)
+		p.add("comment", "must be one line of up to %d characters, without control characters", MaxFirewallComment)
 	}
 }
 

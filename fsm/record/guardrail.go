@@ -3,8 +3,10 @@ package record
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/notation"
 )
 
@@ -287,10 +289,13 @@ func (g *Guardrail) validateApproval(p *problems) {
 }
 
 // requires checks that a field is set only together with the settings that it depends on.
-func (p *problems) requires(field string, set, satisfied bool, what string) {
-	if set && !satisfied {
-		p.add(field, "requires %s", what)
+func (p *problems) requires(label string, set, satisfied bool, what string) {
+	if !set || satisfied {
+		return
 	}
+	// A label can name several fields, or a field and its value.
+	path, _, _ := strings.Cut(strings.ReplaceAll(label, ",", ""), " ")
+	p.list = append(p.list, fault.FieldError{Path: path, Label: label, Problem: "requires " + what})
 }
 
 // oneOf checks that value is empty or valid.

@@ -54,7 +54,7 @@ func ValidToolPatterns(patterns []string) error {
 		}
 	}
 	if size > MaxBytes {
-		p.add("tools", "has %d bytes, the limit is %d", size, MaxBytes)
+		p.tooLong("tools", size, MaxBytes)
 	}
 	return p.err()
 }

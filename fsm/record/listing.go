@@ -65,7 +65,7 @@ func (l *Listing) Validate() error {
 	case l.Server != ListingOfAll && ValidAlias(l.Server) != nil:
 		p.add("server", "%.80q is not the name of an upstream or a virtual server, or *", l.Server)
 	case l.Description == "":
-		p.add("description", "is missing")
+		p.missing("description")
 	}
 	p.listingText("title", l.Title)
 	p.listingText("description", l.Description)

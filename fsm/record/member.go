@@ -48,10 +48,10 @@ func (m *Member) Validate() error {
 	p := problems{noun: "member"}
 	p.name("node", m.Node, MaxName)
 	if m.Disk.IsZero() {
-		p.add("disk", "is missing")
+		p.missing("disk")
 	}
 	if m.Process.IsZero() {
-		p.add("process", "is missing")
+		p.missing("process")
 	}
 	p.text("peer_addr", m.PeerAddr, 256, true)
 	p.text("admin_addr", m.AdminAddr, 256, false)
@@ -89,7 +89,7 @@ func (c *Claim) Validate() error {
 	p.text("name", c.Name, MaxKey, true)
 	p.name("node", c.Node, MaxName)
 	if c.Process.IsZero() {
-		p.add("process", "is missing")
+		p.missing("process")
 	}
 	return p.err()
 }

@@ -52,7 +52,7 @@ func ParsePackage(text string) (PackageName, error) {
 	}
 	syntax, known := packageSyntax[n.Registry]
 	if !known || len(text) > maxPackageText || !syntax.name.MatchString(n.Name) || i > 0 && !syntax.version.MatchString(n.Version) {
-		return PackageName{}, fault.New(fault.Invalid, "invalid package: must be npm:NAME@VERSION or pypi:NAME@VERSION, without a URL, a path or extras")
+		return PackageName{}, fault.InvalidField("package", "must be npm:NAME@VERSION or pypi:NAME@VERSION, without a URL, a path or extras")
 	}
 	return n, nil
 }

@@ -14,7 +14,7 @@ type Producer struct {
 func (p *Producer) Validate() error {
 	problems := problems{noun: "producer"}
 	if p.ID.IsZero() {
-		problems.add("id", "is missing")
+		problems.missing("id")
 	}
 	problems.name("node", p.Node, MaxName)
 	return problems.err()
@@ -37,7 +37,7 @@ func (e *Epoch) Validate() error {
 	p := problems{noun: "epoch"}
 	p.name("node", e.Node, MaxName)
 	if e.Process.IsZero() {
-		p.add("process", "is missing")
+		p.missing("process")
 	}
 	p.text("binary", e.Binary, 64, false)
 	return p.err()

@@ -18,7 +18,6 @@ package record
 import (
 	"bytes"
 	"fmt"
-	"strings"
 	"sync"
 
 	"github.com/fxamacker/cbor/v2"
@@ -129,11 +128,30 @@ const maxProblems = 20
 // problems collects the validation errors of one record.
 type problems struct {
 	noun string
-	list []string
+	list []fault.FieldError
 }
 
 func (p *problems) add(field, format string, args ...any) {
-	p.list = append(p.list, field+": "+fmt.Sprintf(format, args...))
+	p.list = append(p.list, fault.FieldError{Path: field, Problem: fmt.Sprintf(format, args...)})
+}
+
+// missing reports that a required field has no value.
+func (p *problems) missing(field string) {
+	p.list = append(p.list, fault.FieldError{Path: field, Problem: "is missing", Reason: fault.ReasonMissing})
+}
+
+// tooLong reports that a value of size bytes exceeds limit.
+func (p *problems) tooLong(field string, size, limit int) {
+	problem := fmt.Sprintf("has %d bytes, the limit is %d", size, limit)
+	p.list = append(p.list, fault.FieldError{Path: field, Problem: problem, Reason: fault.ReasonTooLong, Limit: limit})
+}
+
+// relabel gives the errors from index first on the field at path. The message retains their labels.
+func (p *problems) relabel(first int, path string) {
+	for i := first; i < len(p.list); i++ {
+		p.list[i].Label = p.list[i].Path
+		p.list[i].Path = path
+	}
 }
 
 // size checks that the stored form of v does not exceed MaxBytes.
@@ -148,9 +166,5 @@ func (p *problems) err() error {
 	if len(p.list) == 0 {
 		return nil
 	}
-	list := p.list
-	if more := len(list) - maxProblems; more > 0 {
-		list = append(list[:maxProblems:maxProblems], fmt.Sprintf("and %d more errors", more))
-	}
-	return fault.New(fault.Invalid, "%s is not valid: %s", p.noun, strings.Join(list, "; "))
+	return fault.InvalidObject(p.noun, p.list, maxProblems)
 }

@@ -128,7 +128,7 @@ func (s *Session) Validate() error {
 	}
 	p.text("protocol", s.Protocol, 32, false)
 	if len(s.Capabilities) > MaxCapabilities {
-		p.add("capabilities", "has %d bytes, the limit is %d", len(s.Capabilities), MaxCapabilities)
+		p.tooLong("capabilities", len(s.Capabilities), MaxCapabilities)
 	}
 	p.metadata("metadata", s.Metadata)
 	if s.OwnerNode != "" {
@@ -141,7 +141,7 @@ func (s *Session) Validate() error {
 		p.name("endpoint", s.Endpoint, MaxAlias)
 	}
 	if len(s.ClientInfo) > MaxClientInfo {
-		p.add("client_info", "has %d bytes, the limit is %d", len(s.ClientInfo), MaxClientInfo)
+		p.tooLong("client_info", len(s.ClientInfo), MaxClientInfo)
 	}
 	p.text("log_level", s.LogLevel, MaxLogLevel, false)
 	p.attachments(s.Attachments)

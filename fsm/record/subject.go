@@ -55,21 +55,22 @@ func ParseSubject(text string) (Subject, error) {
 	switch s.Kind {
 	case SubjectIssuer:
 		if issuer == "" || named {
-			return Subject{}, fault.New(fault.Invalid, "invalid subject %.80q: must be issuer:ISSUER", text)
+			return Subject{}, fault.InvalidValue("subject", "%.80q: must be issuer:ISSUER", text)
 		}
 	case SubjectEmail:
 		if s.Name = FoldASCII(name); issuer == "" || issuer == TokenIssuer || issuer == NodeIssuer || !IsEmail(name) {
-			return Subject{}, fault.New(fault.Invalid, "invalid subject %.80q: must be email:ISSUER#ADDRESS, where ISSUER is an identity provider", text)
+			return Subject{}, fault.InvalidValue("subject", "%.80q: must be email:ISSUER#ADDRESS, where ISSUER is an identity provider", text)
 		}
 	case SubjectUser, SubjectGroup, SubjectClient:
 		if issuer == "" || name == "" {
-			return Subject{}, fault.New(fault.Invalid, "invalid subject %.80q: a %s must be written as %s:ISSUER#NAME, where ISSUER is the token issuer", text, kind, kind)
+			return Subject{}, fault.InvalidValue("subject", "%.80q: a %s must be written as %s:ISSUER#NAME, where ISSUER is the token issuer", text, kind, kind)
 		}
 	default:
-		return Subject{}, fault.New(fault.Invalid, "invalid subject %.80q: must be user:ISSUER#NAME, email:ISSUER#ADDRESS, group:ISSUER#NAME, client:ISSUER#ID, issuer:ISSUER or anyone", text)
+		return Subject{}, fault.InvalidValue("subject", "%.80q: must be user:ISSUER#NAME, email:ISSUER#ADDRESS, group:ISSUER#NAME, client:ISSUER#ID, issuer:ISSUER or anyone", text).
+			WithReason(fault.ReasonNoSubject)
 	}
 	if len(issuer) > MaxPrincipal || len(name) > MaxPrincipal {
-		return Subject{}, fault.New(fault.Invalid, "invalid subject %.80q: the issuer and the name must each have at most %d bytes", text, MaxPrincipal)
+		return Subject{}, fault.InvalidValue("subject", "%.80q: the issuer and the name must each have at most %d bytes", text, MaxPrincipal)
 	}
 	return s, nil
 }

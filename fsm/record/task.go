@@ -101,7 +101,7 @@ func (o TaskOwner) Validate() error {
 	p := problems{noun: "task owner"}
 	if !o.IsZero() {
 		if p.name("node", o.Node, MaxName); o.Process.IsZero() {
-			p.add("process", "is missing")
+			p.missing("process")
 		}
 	}
 	return p.err()
@@ -159,7 +159,7 @@ func (t *Task) Resource() Pattern { return Pattern{What: PatternTool, Server: t.
 func (t *Task) Validate() error {
 	p := problems{noun: "task"}
 	if t.ID == (TaskID{}) {
-		p.add("id", "is missing")
+		p.missing("id")
 	}
 	p.principal("principal", t.Principal)
 	p.text("endpoint", t.Endpoint, MaxAlias, false)

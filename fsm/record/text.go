@@ -29,9 +29,9 @@ func (p *problems) text(field, value string, limit int, required bool) {
 	switch {
 	case isPlain(value) && len(value) <= limit && (value != "" || !required):
 	case value == "" && required:
-		p.add(field, "is missing")
+		p.missing(field)
 	case len(value) > limit:
-		p.add(field, "has %d bytes, the limit is %d", len(value), limit)
+		p.tooLong(field, len(value), limit)
 	case !utf8.ValidString(value):
 		p.add(field, "is not valid UTF-8")
 	case strings.ContainsFunc(value, unicode.IsControl):
@@ -54,9 +54,9 @@ func isPlain(s string) bool {
 func (p *problems) name(field, value string, limit int) {
 	switch {
 	case value == "":
-		p.add(field, "is missing")
+		p.missing(field)
 	case len(value) > limit:
-		p.add(field, "has %d bytes, the limit is %d", len(value), limit)
+		p.tooLong(field, len(value), limit)
 	case !isName(value):
 		p.add(field, "%q is not a valid name: use a-z, 0-9 and -, not starting with -", value)
 	}
@@ -143,17 +143,19 @@ func (p *problems) metadata(field string, m map[string]string) {
 		plain = plain && k != "" && len(k) <= MaxMetadataKey && len(v) <= MaxMetadataValue && isPlain(k) && isPlain(v)
 	}
 	if total > MaxMetadataBytes {
-		p.add(field, "has %d bytes, the limit is %d", total, MaxMetadataBytes)
+		p.tooLong(field, total, MaxMetadataBytes)
 	}
 	if plain {
 		return
 	}
 	// Sort the keys so that the message is the same on every node.
 	for _, k := range sortedKeys(m) {
+		first := len(p.list)
 		p.text(field+" key", k, MaxMetadataKey, true)
+		p.relabel(first, field)
 		v := m[k]
 		if len(v) > MaxMetadataValue {
-			p.add(field+"."+k, "has %d bytes, the limit is %d", len(v), MaxMetadataValue)
+			p.tooLong(field+"."+k, len(v), MaxMetadataValue)
 		} else if !utf8.ValidString(v) {
 			p.add(field+"."+k, "is not valid UTF-8")
 		}

@@ -138,7 +138,7 @@ func (p *problems) variable(field, name string) {
 func (s *PackageSource) validate(p *problems) {
 	n, err := ParsePackage(s.Name)
 	if err != nil {
-		p.add("package", "%s", strings.TrimPrefix(fault.As(err).Message, "invalid package: "))
+		p.list = append(p.list, fault.As(err).Fields()...)
 	} else if n.Registry != RegistryPyPI && len(s.Extras)+len(s.With)+len(s.Python)+len(s.Prerelease) > 0 {
 		p.add("package", "extras, with, python and prerelease require a package from PyPI")
 	}

@@ -133,6 +133,6 @@ func (u *Upstream) validateREST(p *problems) {
 		p.add("max_result", "must be from 1KiB to 16MiB")
 	}
 	if len(u.OpenAPI) > MaxOpenAPISource {
-		p.add("openapi", "has %d bytes, the limit is %d", len(u.OpenAPI), MaxOpenAPISource)
+		p.tooLong("openapi", len(u.OpenAPI), MaxOpenAPISource)
 	}
 }

@@ -24,7 +24,7 @@ func (u *Upstream) validateConnection(p *problems) {
 		p.add("server_name", "must be an ASCII host name without a port")
 	}
 	if len(u.ServerCA) > MaxServerCA {
-		p.add("server_ca", "has %d bytes, the limit is %d", len(u.ServerCA), MaxServerCA)
+		p.tooLong("server_ca", len(u.ServerCA), MaxServerCA)
 	}
 	if u.ClientCredential != "" {
 		p.name("client_credential", u.ClientCredential, MaxName)

@@ -120,7 +120,7 @@ func isToolNameRune(r rune) bool {
 // both see the same text.
 func (p *problems) prose(field, value string, limit int) {
 	if len(value) > limit {
-		p.add(field, "has %d bytes, the limit is %d", len(value), limit)
+		p.tooLong(field, len(value), limit)
 	} else if !utf8.ValidString(value) {
 		p.add(field, "is not valid UTF-8")
 	} else if r, hidden := Unseen(value, false); hidden {

@@ -1,6 +1,7 @@
 package fault
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"strconv"
@@ -15,7 +16,10 @@ const (
 	DetailLimit   = "limit"
 )
 
-// DetailLocation is the key of the path that [Within] has put before the message.
+// DetailValue is the key of the rejected value, for an error that does not know its field.
+const DetailValue = "value"
+
+// DetailLocation is the key of the path that [Within] or [At] has put before the message.
 const DetailLocation = "location"
 
 // A FieldError describes one invalid field of a request.
@@ -23,7 +27,8 @@ type FieldError struct {
 	Path    string // as in the request's JSON, such as grants[0].on[1]
 	Problem string // does not name the field
 	Reason  Reason // may be empty
-	Limit   int    // in bytes, for ReasonTooLong
+	Limit   int    // in bytes, for ReasonTooLong and ReasonTooSmall
+	Label   string // names the field in the message of InvalidObject; Path if empty
 }
 
 // InvalidField returns an Invalid error with the message "invalid PATH: PROBLEM". It formats the
@@ -35,13 +40,22 @@ func InvalidField(path, format string, args ...any) *Error {
 	return e
 }
 
+// InvalidValue is like [InvalidField] for a problem that starts with the value. Its message is
+// "invalid PATH VALUE: ...".
+func InvalidValue(path, format string, args ...any) *Error {
+	e := New(Invalid, format, args...)
+	e.AtField(path)
+	e.Message = "invalid " + path + " " + e.Message
+	return e
+}
+
 // InvalidObject returns an Invalid error with the message "NOUN is not valid: PATH: PROBLEM; ...".
 // It lists the first limit errors, and counts the others.
 func InvalidObject(noun string, fields []FieldError, limit int) *Error {
 	listed := fields[:min(limit, len(fields))]
 	var parts []string
 	for _, field := range listed {
-		parts = append(parts, field.Path+": "+field.Problem)
+		parts = append(parts, cmp.Or(field.Label, field.Path)+": "+field.Problem)
 	}
 	if more := len(fields) - len(listed); more > 0 {
 		parts = append(parts, fmt.Sprintf("and %d more errors", more))
@@ -103,25 +117,37 @@ func numbered(key string, i int) string {
 	return key + "." + strconv.Itoa(i)
 }
 
-// Within returns a copy of err for the part of a request at path. The path precedes the message and
-// the paths of the fields. An error that is already located in that part stays as it is.
+// Within returns a copy of err, which is about the object at path in a request. The path precedes
+// the message and the paths of the fields. An error that is already located there stays as it is.
 func Within(path string, err error) *Error {
+	return locate(path, err, func(inner string) string { return JoinPath(path, inner) })
+}
+
+// At is like [Within] for an error about the single value at path, which replaces the paths in err.
+func At(path string, err error) *Error {
+	return locate(path, err, func(string) string { return path })
+}
+
+func locate(path string, err error, fullPath func(inner string) string) *Error {
 	e := As(err).Clone()
 	if _, located := CutPath(e.Details[DetailLocation], path); located {
 		return e
 	}
+	if len(e.Fields()) == 0 {
+		e.AtField("")
+	}
 	fields := e.Fields()
 	for i := range fields {
-		fields[i].Path = JoinPath(path, fields[i].Path)
-	}
-	if len(fields) == 0 {
-		fields = []FieldError{{Path: path, Problem: e.Message}}
+		fields[i].Path = fullPath(fields[i].Path)
 	}
 	e.Message = path + ": " + e.Message
 	return e.WithFields(fields...).WithDetail(DetailLocation, path)
 }
 
-// WithoutLocation returns a copy of e whose message lacks the path that [Within] added last.
+// Location returns the path or the position that precedes the message of e, or "".
+func (e *Error) Location() string { return e.Details[DetailLocation] }
+
+// WithoutLocation returns a copy of e whose message lacks its location.
 func (e *Error) WithoutLocation() *Error {
 	bare := e.Clone()
 	if location, ok := e.Details[DetailLocation]; ok {
@@ -154,7 +180,7 @@ func (e *Error) OtherDetails() map[string]string {
 	maps.DeleteFunc(details, func(key, _ string) bool {
 		name, _, _ := strings.Cut(key, ".")
 		switch name {
-		case DetailReason, DetailStep, DetailField, DetailProblem, DetailLocation:
+		case DetailReason, DetailStep, DetailValue, DetailField, DetailProblem, DetailLocation:
 			return true
 		case DetailLimit:
 			return e.Details[DetailField] != ""

@@ -19,14 +19,16 @@ type Reason string
 const (
 	ReasonMissing       Reason = "missing"        // a required field has no value
 	ReasonTooLong       Reason = "too_long"       // a value has more bytes than its limit
+	ReasonTooSmall      Reason = "too_small"      // a size is below its limit
+	ReasonNoSubject     Reason = "no_subject"     // the text does not identify a person or a group
 	ReasonOutOfRange    Reason = "out_of_range"   // a number does not fit its type
 	ReasonExists        Reason = "exists"         // the name is in use
-	ReasonChanged       Reason = "changed"        // the object has changed since the caller read it
-	ReasonBuiltIn       Reason = "built_in"       // the object is built in, and cannot be changed
 	ReasonInUse         Reason = "in_use"         // other objects refer to the object
 	ReasonNoRunner      Reason = "no_runner"      // no runner allows the package
 	ReasonNoCommand     Reason = "no_command"     // no node has the command
 	ReasonNoCredentials Reason = "no_credentials" // the request has no usable bearer token
+	ReasonUnknownToken  Reason = "unknown_token"  // the token does not belong to this cluster
+	ReasonLocked        Reason = "locked"         // no root key opens the data directory
 	ReasonMayHaveRun    Reason = "may_have_run"   // the hint warns that the call may have run
 )
 
@@ -37,6 +39,7 @@ type Step string
 // The steps that clients act on. docs/reference/errors.md lists them.
 const (
 	StepConfigure        Step = "configure"         // change the configuration of the nodes
+	StepConfigureIssuer  Step = "configure_issuer"  // change the configuration of an identity provider
 	StepAddCommand       Step = "add_command"       // add a command to the configuration of the nodes
 	StepAddRootKey       Step = "add_root_key"      // add a root key to each node
 	StepReplaceCA        Step = "replace_ca"        // replace the cluster's certificate authority

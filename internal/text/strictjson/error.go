@@ -39,7 +39,7 @@ type Error struct {
 	Problem string // description without the position; quotes at most a few bytes of input
 
 	kind  error // one of the Err variables
-	cause error // error from a field's UnmarshalJSON or UnmarshalText, or nil
+	cause error // error from a field's UnmarshalJSON or UnmarshalText, strconv.ErrRange, or nil
 }
 
 // Error returns the position and the problem.
@@ -110,6 +110,7 @@ func explainValue(data []byte, e *json.SemanticError) error {
 		out.Problem = fmt.Sprintf("expected %[2]s, got %[1]s", describeKind(e.JSONKind), want)
 	case errors.Is(e.Err, strconv.ErrRange) && want != "":
 		out.Problem = fmt.Sprintf("%s is out of range for %s", quote(string(e.JSONValue)), want)
+		out.cause = strconv.ErrRange
 	case want != "":
 		out.Problem = "expected " + want
 	case e.Err != nil:
