@@ -130,7 +130,7 @@ func FromFault(err error, requestID string) *Error {
 // publicDetails returns the details of f that clients receive, or nil.
 func publicDetails(f *fault.Error) map[string]string {
 	details := f.OtherDetails()
-	for _, private := range []string{DetailQuote, callcause.Detail, callcause.DetailRule} {
+	for _, private := range []string{DetailQuote, DetailAdvice, callcause.Detail, callcause.DetailRule} {
 		delete(details, private)
 	}
 	if len(details) == 0 {

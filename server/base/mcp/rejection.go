@@ -42,6 +42,10 @@ func (m *Message) UpstreamStatus() int { return int(m.status) }
 // do not receive the detail.
 const DetailQuote = "quotes_upstream"
 
+// DetailAdvice is the detail of a fault that holds its hint without the advice to retry. Clients do
+// not receive it.
+const DetailAdvice = "advice"
+
 // DetailTooLarge is the detail of a fault that is set if an upstream's response exceeds the size limit.
 const DetailTooLarge = "response_too_large"
 

@@ -25,6 +25,23 @@ func TestNoErrorOfAStartedCallInvitesARetry(t *testing.T) {
 	}
 }
 
+func TestTheWarningDoesNotDependOnWording(t *testing.T) {
+	const warning = "the tool may have run; " + CheckEffect
+	failure := func(kind fault.Kind, hint string) *fault.Error {
+		return fault.New(kind, "failed").WithHint("%s", hint).WithDetail("upstream", "crm")
+	}
+	for want, err := range map[string]*fault.Error{
+		"the proxy may have a limit; " + warning: failure(fault.Timeout, "the proxy may have a limit"),
+		"it possibly ran":                        failure(fault.OutcomeUnknown, "it possibly ran").WithReason(fault.ReasonMayHaveRun),
+		warning:                                  failure(fault.Overloaded, "repeat the call soon"),
+		"fix the key; " + warning:                failure(fault.Unreachable, "wait; fix the key").WithDetail(mcp.DetailAdvice, "fix the key"),
+	} {
+		if got := fault.As(Written.Error(err)).Hint; got != want {
+			t.Errorf("the hint %q became %q, want %q", err.Hint, got, want)
+		}
+	}
+}
+
 func TestOnlyAnOrdinaryFirstRequestIsRetryableAfterHTTP429(t *testing.T) {
 	err := fault.New(fault.Overloaded, "busy").WithDetail(mcp.DetailUpstreamStatus, "429")
 	for p, want := range map[Progress]bool{Written: true, WrittenOnce: false, Continued: false} {

@@ -227,7 +227,9 @@ func (c *call) timeoutError(clock *callTimer) error {
 	case c.up.settings().RequestTimeout != 0:
 		return f.WithHint("to increase the timeout, run: mcpraft upstreams set %s --request-timeout 1h", alias)
 	default:
-		return f.WithHint("to increase the timeout, run: mcpraft upstreams set %s --request-timeout 1h; for all upstreams, set mcp.request_timeout in the configuration of every node", alias)
+		return f.
+			WithStep(fault.StepConfigure).
+			WithHint("to increase the timeout, run: mcpraft upstreams set %s --request-timeout 1h; for all upstreams, set mcp.request_timeout in the configuration of every node", alias)
 	}
 }
 

@@ -142,5 +142,6 @@ func (up *upstream) resumeCall(ctx context.Context, c *Caller, lastEventID strin
 func errNotResumable(alias string) error {
 	return fault.New(fault.OutcomeUnknown, "cannot resume the call to upstream %q on another node", alias).
 		WithDetail(callcause.Detail, callcause.NodeLost).
+		WithReason(fault.ReasonMayHaveRun).
 		WithHint("the call may have been executed").WithDetail("upstream", alias)
 }

@@ -243,7 +243,11 @@ func (up *upstream) handshakeFailed(ctx context.Context, k sessionKey, ch *chann
 
 // childFault returns an error that describes a problem with a process.
 func (up *upstream) childFault(what string) *fault.Error {
-	return fault.New(fault.Unavailable, "the process of upstream %q on node %s %s", up.rec.Alias, up.ups.hosting.self, what).
+	subject := fmt.Sprintf("the process of upstream %q on node %s", up.rec.Alias, up.ups.hosting.self)
+	if up.ups.config.trial {
+		subject = "the server"
+	}
+	return fault.New(fault.Unavailable, "%s %s", subject, what).
 		WithDetail(callcause.Detail, callcause.ProcessExited).
 		WithHint("mcpraft upstreams logs %s", up.rec.Alias).WithDetail("upstream", up.rec.Alias).After(time.Second)
 }

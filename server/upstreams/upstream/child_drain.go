@@ -159,11 +159,13 @@ func (l *childLink) run(ctx context.Context, out *call) (*mcp.Message, error) {
 	if timeout := l.drainExpired.Load(); timeout != nil && errors.Is(err, demux.ErrStreamEnded) {
 		return nil, fault.New(fault.OutcomeUnknown, "the process of upstream %q was replaced, and the call did not finish within %v of the change", alias, *timeout).
 			WithDetail(callcause.Detail, callcause.ProcessExited).
+			WithReason(fault.ReasonMayHaveRun).
 			WithHint("the call may have been executed; to give calls more time, run: mcpraft upstreams set %s --failover-timeout 5m", alias).WithDetail("upstream", alias)
 	}
 	if errors.Is(err, demux.ErrStreamEnded) && c.Proc.ExceededMemory() {
 		return nil, fault.New(fault.OutcomeUnknown, "the process of upstream %q ended before it responded: it exceeded its memory_limit, or the node ran out of memory", alias).
 			WithDetail(callcause.Detail, callcause.ProcessExited).
+			WithReason(fault.ReasonMayHaveRun).
 			WithHint("the call may have been executed; to see which, run: mcpraft upstreams logs %s", alias).WithDetail("upstream", alias)
 	}
 	if err != nil && c.Slot.Health.LastResponse() == before {

@@ -31,11 +31,13 @@ func (up *upstream) reserveMemory(ctx context.Context, k sessionKey) (*process.R
 			return reservation, nil
 		}
 		f := fault.New(fault.Overloaded, "cannot start a process of upstream %q: the stdio servers on node %s use their %d MiB of memory", up.rec.Alias, o.self, o.runner.Budget()>>20).
+			WithStep(fault.StepConfigure).
 			WithHint("the request did not run; try again in a few minutes, or raise upstreams.process_memory")
 		owner := ""
 		if errors.Is(err, process.ErrUserMemory) {
 			owner = user
 			f = fault.New(fault.Quota, "cannot start a process of upstream %q: you already use half of the %d MiB for stdio servers on node %s", up.rec.Alias, o.runner.Budget()>>20, o.self).
+				WithStep(fault.StepConfigure).
 				WithHint("the request did not run; end sessions that you do not use, or raise upstreams.process_memory")
 		}
 		if !cmp.Or(cs.neighbors, cs).stopLongestIdle(ctx, owner) {

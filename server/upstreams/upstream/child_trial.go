@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -73,8 +72,7 @@ func (u *Upstreams) TryProcess(ctx context.Context, rec record.Upstream, command
 		return fault.New(fault.Invalid, "the server did not list its tools within %v", limit).
 			WithHint("check that its arguments select the stdio transport; to allow more time, pass --request-timeout %v to upstreams add or upstreams set", 5*limit)
 	}
-	reason := strings.Replace(fault.As(err).Message, fmt.Sprintf("the process of upstream %q on node %s", rec.Alias, hosting.self), "the server", 1)
-	return fault.New(fault.Invalid, "%s", reason).WithHint("%s", trialHint(&rec))
+	return fault.New(fault.Invalid, "%s", fault.As(err).Message).WithHint("%s", trialHint(&rec))
 }
 
 // suspend drains and stops the processes of an upstream, which do not start again until resume is called.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
 	"syscall"
 	"time"
@@ -38,7 +37,11 @@ func (up *upstream) toFault(err error) error {
 		return e
 	}
 	if r, ok := errors.AsType[*rejection](err); ok {
-		return up.withConnectionHint(up.rejectionFault(r, f), r)
+		e := up.withConnectionHint(up.rejectionFault(r, f), r)
+		if e.RetryAfter > 0 { // the hint advises a retry
+			return e
+		}
+		return withLastingHint(e)
 	}
 	if wrong, ok := errors.AsType[*wrongIDError](err); ok {
 		return f(fault.OutcomeUnknown, "upstream %q violated the protocol: %v", alias, wrong).
@@ -54,9 +57,8 @@ func (up *upstream) toFault(err error) error {
 			WithDetail(callcause.Detail, callcause.TooLarge).WithDetail(mcp.DetailTooLarge, "true")
 	}
 	if unsent, ok := errors.AsType[*httpclient.NotSentError](err); ok && !errors.Is(err, context.Canceled) {
-		return f(fault.Unreachable, "upstream %q cannot be reached: %s", alias, connectFailureReason(unsent)).
-			WithDetail(callcause.Detail, connectCause(unsent)).
-			WithHint("%s", connectFailureHint(unsent, alias)).After(time.Second)
+		e := f(fault.Unreachable, "upstream %q cannot be reached: %s", alias, connectFailureReason(unsent))
+		return up.withConnectAdvice(e, unsent).WithDetail(callcause.Detail, connectCause(unsent)).After(time.Second)
 	}
 	switch {
 	case errors.Is(err, errTimeout):
@@ -67,18 +69,22 @@ func (up *upstream) toFault(err error) error {
 	case errors.Is(err, demux.ErrStreamEnded) && up.processes:
 		return f(fault.OutcomeUnknown, "the process of upstream %q ended before it responded", alias).
 			WithDetail(callcause.Detail, callcause.ProcessExited).
+			WithReason(fault.ReasonMayHaveRun).
 			WithHint("the call may have been executed; see mcpraft upstreams logs %s", alias)
 	case errors.Is(err, demux.ErrStreamEnded) && up.inClients && protocolViolation(err) == nil:
 		return f(fault.OutcomeUnknown, "the client's process of upstream %q ended or was disconnected before it responded", alias).
 			WithDetail(callcause.Detail, callcause.ProcessExited).
+			WithReason(fault.ReasonMayHaveRun).
 			WithHint("the call may have been executed; see the server's log in the client")
 	case errors.Is(err, netdial.ErrDeadPath):
 		return f(fault.OutcomeUnknown, "the connection to upstream %q was lost before it responded: %v", alias, netdial.ErrDeadPath).
 			WithDetail(callcause.Detail, callcause.ConnectionLost).
+			WithReason(fault.ReasonMayHaveRun).
 			WithHint("the call may have been executed; if the next call fails too, check the network between this node and the server")
 	case protocolViolation(err) != nil:
 		return f(fault.OutcomeUnknown, "the connection to upstream %q was closed before it responded: %v", alias, protocolViolation(err)).
 			WithDetail(callcause.Detail, callcause.BadResponse).WithDetail(mcp.DetailQuote, "true").
+			WithReason(fault.ReasonMayHaveRun).
 			WithHint("the call may have been executed; the next call reconnects")
 	case errors.Is(err, errNoResponse):
 		return f(fault.OutcomeUnknown, "upstream %q ended its response without a message", alias).
@@ -92,10 +98,12 @@ func (up *upstream) toFault(err error) error {
 	case httpclient.IsMalformed(err):
 		return f(fault.OutcomeUnknown, "upstream %q sent a malformed HTTP response", alias).
 			WithDetail(callcause.Detail, callcause.MalformedHTTP).
+			WithReason(fault.ReasonMayHaveRun).
 			WithHint("the call may have been executed; check the server and any proxy in front of it")
 	default:
 		return f(fault.OutcomeUnknown, "the connection to upstream %q was lost before it responded", alias).
 			WithDetail(callcause.Detail, interruptionCause(err)).
+			WithReason(fault.ReasonMayHaveRun).
 			WithHint("the call may have been executed")
 	}
 }
@@ -108,6 +116,7 @@ func (up *upstream) budgetFault(err error) error {
 	}
 	return fault.New(fault.OutcomeUnknown, "not enough memory for the response from upstream %q: %w", up.rec.Alias, err).
 		WithDetail(callcause.Detail, callcause.NoMemory).
+		WithReason(fault.ReasonMayHaveRun).
 		WithHint("the call may have been executed").WithDetail("upstream", up.rec.Alias)
 }
 
@@ -165,13 +174,26 @@ func dialReason(err error) string {
 	return "connection failed"
 }
 
+// withConnectAdvice adds the next step for the connection failure err to e.
+func (up *upstream) withConnectAdvice(e *fault.Error, err error) *fault.Error {
+	e.Hint = up.connectFailureHint(err)
+	temporary := errors.Is(err, httpclient.ErrDialQueue) || errors.Is(err, errReplicaRemoved)
+	if !temporary {
+		withLastingHint(e)
+	}
+	if rejected, ok := errors.AsType[*outbound.RefusedAddressError](err); ok && rejected.Private {
+		e.WithStep(fault.StepConfigure)
+	}
+	return e
+}
+
 // connectFailureHint returns the hint for a connection failure.
-func connectFailureHint(err error, alias string) string {
+func (up *upstream) connectFailureHint(err error) string {
 	if rejected, ok := errors.AsType[*outbound.RefusedAddressError](err); ok {
 		if rejected.Private {
 			return "set upstreams.allow_private in the configuration of every node"
 		}
-		return fmt.Sprintf("register another URL: mcpraft upstreams set %s --url URL", alias)
+		return "register another URL" + up.setCommand("--url URL")
 	}
 	if errors.Is(err, httpclient.ErrDialQueue) {
 		return "try again; if it keeps failing, check this node's CPU load, and whether the server or the proxy accepts connections"
@@ -180,18 +202,22 @@ func connectFailureHint(err error, alias string) string {
 		return "check the proxy, correct " + proxy.Variable + " in the node's environment, or add the server's host to NO_PROXY"
 	}
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return untrustedHint(err, alias)
+		return up.untrustedHint(err)
 	}
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
-		return fmt.Sprintf("if the server does not use TLS, use http://, ws:// or tcp://: mcpraft upstreams set %s --url URL", alias)
+		return "if the server does not use TLS, use http://, ws:// or tcp://" + up.setCommand("--url URL")
 	}
 	if rejected, ok := errors.AsType[*connRejectedError](err); ok {
 		return rejected.hint
 	}
 	if errors.Is(err, errNoHandshake) {
-		return fmt.Sprintf("check its port, and whether it expects TLS (tls://, wss://) or a token: mcpraft upstreams set %s --url URL", alias)
+		return "check its port, and whether it expects TLS (tls://, wss://) or a token" + up.setCommand("--url URL")
 	}
-	return fmt.Sprintf("start the server; if it is running, check its address with mcpraft upstreams show %s", alias)
+	hint := "start the server; if it is running, check its address"
+	if !up.ups.config.trial {
+		hint += " with mcpraft upstreams show " + up.rec.Alias
+	}
+	return hint
 }
 
 // NeverHad reports whether an error of Call means that the upstream did not receive the request. The gateway

@@ -234,5 +234,6 @@ func (c *call) abort(err error) error {
 	}
 	return c.up.recordOutcome(fault.New(fault.OutcomeUnknown, "the call was sent to upstream %q, but the gateway cannot wait for the response: %v", c.up.rec.Alias, err).
 		WithDetail(callcause.Detail, callcause.Overloaded).
+		WithReason(fault.ReasonMayHaveRun).
 		WithHint("the call may have been executed").WithDetail("upstream", c.up.rec.Alias))
 }

@@ -127,7 +127,9 @@ func (up *upstream) pathToSession(ctx context.Context, c *Caller) (*path, error)
 
 func cannotContinue(alias string, reason error) error {
 	return fault.New(fault.OutcomeUnknown, "cannot continue the call to upstream %q: %v; the tool may have partly run", alias, reason).
-		WithDetail(callcause.Detail, callcause.Unavailable).WithDetail("upstream", alias).WithHint(receipt.CheckEffect)
+		WithDetail(callcause.Detail, callcause.Unavailable).WithDetail("upstream", alias).
+		WithReason(fault.ReasonMayHaveRun).
+		WithHint(receipt.CheckEffect)
 }
 
 // concernsTask reports whether m is a request of the gateway about a task. Other methods with the same

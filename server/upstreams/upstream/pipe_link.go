@@ -99,7 +99,7 @@ func (up *upstream) pipeCredential(ctx context.Context) (*credential, error) {
 	}
 	if !strings.EqualFold(cred.header, "Authorization") || !strings.HasPrefix(cred.value, "Bearer ") {
 		return nil, fault.New(fault.Unreachable, "the credential of upstream %q is not a bearer token, and TCP supports only bearer tokens", up.rec.Alias).
-			WithHint("an administrator can replace it: mcpraft upstreams set %s --header 'Authorization: Bearer TOKEN'", up.rec.Alias).WithDetail("upstream", up.rec.Alias)
+			WithHint("an administrator can replace it%s", up.setCommand("--header 'Authorization: Bearer TOKEN'")).WithDetail("upstream", up.rec.Alias)
 	}
 	return cred, nil
 }
@@ -152,7 +152,6 @@ func (s *site) connectError(ctx context.Context, cred *credential, err error) er
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	alias := s.up.rec.Alias
 	r, rejected := errors.AsType[*pipe.Refusal](err)
 	ofCaller := rejected && s.recordCallerRejection(r)
 	switch {
@@ -167,17 +166,17 @@ func (s *site) connectError(ctx context.Context, cred *credential, err error) er
 	case r.Status != 0:
 		err = &connRejectedError{
 			reason: fmt.Sprintf("it responded with HTTP %d instead of opening a WebSocket", r.Status),
-			hint:   fmt.Sprintf("check the path, or use https:// if the server uses Streamable HTTP: mcpraft upstreams set %s --url URL", alias),
+			hint:   "check the path, or use https:// if the server uses Streamable HTTP" + s.up.setCommand("--url URL"),
 		}
 	case r.Answer.Code == mcp.CodeMethodNotFound:
 		err = &connRejectedError{
 			reason: "it does not support the opening line that carries a token and a path over TCP",
-			hint:   fmt.Sprintf("use a URL without a path, and no credential: mcpraft upstreams set %s --url URL --unset header,secret", alias),
+			hint:   "use a URL without a path, and no credential" + s.up.setCommand("--url URL --unset header,secret"),
 		}
 	default:
 		err = &connRejectedError{
 			reason: "it rejected the connection: " + sanitize(s.secrets(cred).Replace(r.Answer.Message)),
-			hint:   fmt.Sprintf("check its token and its path: mcpraft upstreams set %s --header 'Authorization: Bearer TOKEN' --url URL", alias),
+			hint:   "check its token and its path" + s.up.setCommand("--header 'Authorization: Bearer TOKEN' --url URL"),
 		}
 	}
 	switch {

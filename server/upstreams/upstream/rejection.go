@@ -19,6 +19,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
 	"github.com/mcpraft/mcpraft/server/base/pipe"
+	"github.com/mcpraft/mcpraft/server/base/receipt"
 	"github.com/mcpraft/mcpraft/server/upstreams/upstream/internal/membudget"
 )
 
@@ -61,7 +62,7 @@ func (r *rejection) withDelay(failure *mcp.Message) *mcp.Message {
 	}
 	if r.retryAfter > 0 && mcp.Field(e.Data, "gateway", "retry_after_ms") == nil {
 		setDefault(strconv.AppendInt(nil, (r.retryAfter+time.Millisecond-1).Milliseconds(), 10), "gateway", "retry_after_ms")
-		e.Message += "; " + tryAgainIn(r.retryAfter)
+		e.Message += "; " + receipt.RetryIn(r.retryAfter)
 	}
 	return mcp.Failed(failure.ID(), &e).WithUpstreamStatus(r.status)
 }

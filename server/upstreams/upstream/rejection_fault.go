@@ -1,16 +1,15 @@
 package upstream
 
 import (
-	"fmt"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
 	"github.com/mcpraft/mcpraft/server/base/mcp"
+	"github.com/mcpraft/mcpraft/server/base/receipt"
 )
 
 // rejectionFault converts a rejection into the error that the caller receives. Its kind is never
@@ -28,7 +27,7 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 		e = f(fault.OutcomeUnknown, "upstream %q responded to the call with HTTP %d", alias, r.status)
 	case r.repeatedLoss:
 		return f(fault.Unreachable, "upstream %q %s", alias, up.lossDiagnosis()).WithDetail(callcause.Detail, callcause.SessionsLost).
-			WithHint("an administrator can use a name that resolves to all replicas: mcpraft upstreams set %s --url URL --balance dns", alias)
+			WithHint("an administrator can use a name that resolves to all replicas%s", up.setCommand("--url URL --balance dns"))
 	case r.status == http.StatusTooManyRequests || r.status == http.StatusServiceUnavailable:
 		e = f(fault.Overloaded, "upstream %q is busy (HTTP %d)", alias, r.status)
 	case r.status == http.StatusForbidden && r.retryAfter > 0: // a rate limit, regardless of the credential
@@ -46,10 +45,10 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 		// The body of a redirect repeats an address that callers need not know.
 		return f(fault.Unreachable, "upstream %q redirects to another URL (HTTP %d)", alias, r.status).
 			WithDetail(callcause.Detail, callcause.Redirect).
-			WithHint("an administrator can register the final URL: mcpraft upstreams set %s --url URL", alias)
+			WithHint("an administrator can register the final URL%s", up.setCommand("--url URL"))
 	case r.status == http.StatusNotFound || r.status == http.StatusMethodNotAllowed || r.status == http.StatusGone:
 		e = f(fault.Unreachable, "no MCP server found at the URL of upstream %q (HTTP %d)", alias, r.status).
-			WithHint("most servers use the path /mcp, and older servers use /sse: mcpraft upstreams set %s --url URL", alias)
+			WithHint("most servers use the path /mcp, and older servers use /sse%s", up.setCommand("--url URL"))
 	case r.status >= 500:
 		e = f(fault.OutcomeUnknown, "upstream %q failed (HTTP %d)", alias, r.status)
 	default:
@@ -72,14 +71,26 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 		e.WithDetail(mcp.DetailQuote, "true").Message += ": " + reason
 	}
 	if r.retryAfter > 0 {
-		e.After(r.retryAfter).Hint = strings.TrimSuffix(tryAgainIn(r.retryAfter)+"; "+e.Hint, "; ")
+		return withRetryAdvice(e, r.retryAfter)
 	}
 	return e
 }
 
-// tryAgainIn states a delay in words, because models see only the message of an error.
-func tryAgainIn(d time.Duration) string {
-	return fmt.Sprintf("try again in %d s", (d+time.Second-1)/time.Second)
+// withRetryAdvice starts the hint of e with the advice to retry after delay.
+func withRetryAdvice(e *fault.Error, delay time.Duration) *fault.Error {
+	hint := receipt.RetryIn(delay)
+	if e.Hint != "" {
+		hint += "; " + e.Hint
+	}
+	return withLastingHint(e).After(delay).WithHint("%s", hint)
+}
+
+// withLastingHint records that the current hint of e also holds if the call may have run.
+func withLastingHint(e *fault.Error) *fault.Error {
+	if e.Hint == "" {
+		return e
+	}
+	return e.WithDetail(mcp.DetailAdvice, e.Hint)
 }
 
 // loginFault returns the error for a rejection that a new login might resolve, or nil.
@@ -100,7 +111,7 @@ func (up *upstream) loginFault(r *rejection) *fault.Error {
 func (up *upstream) scopeFault(r *rejection, f func(fault.Kind, string, ...any) *fault.Error) *fault.Error {
 	e := f(fault.Unsupported, "upstream %q requires another scope for this request (HTTP %d)", up.rec.Alias, r.status)
 	if up.account != nil {
-		return e.WithHint("the provider must grant the scope to the account; for a login, an administrator can add it to the scopes of: mcpraft upstreams set %s --scope SCOPE", up.rec.Alias)
+		return e.WithHint("the provider must grant the scope to the account; for a login, an administrator can add it to the scopes of%s", up.setCommand("--scope SCOPE"))
 	}
 	return e.WithHint("an administrator can give the gateway a token with that scope")
 }
@@ -130,9 +141,11 @@ func (up *upstream) credentialFault(r *rejection, f func(fault.Kind, string, ...
 		return rejected(up.rec.Credential)
 	case up.signer != nil:
 		return because(callcause.CredentialRejected, "upstream %q rejected this gateway's AWS signature for region %s and service %s (HTTP %d)", alias, up.signer.Region, up.signer.Service, r.status).
+			WithStep(fault.StepConfigure).
 			WithHint("an administrator can check the region, the service and the keys in upstreams.secrets.%s.aws, the IAM policy, and the node's clock", up.rec.SecretRef)
 	case up.rec.SecretRef != "":
 		return because(callcause.CredentialRejected, "upstream %q rejected this gateway's credentials (HTTP %d)", alias, r.status).
+			WithStep(fault.StepConfigure).
 			WithHint("an administrator can update the file of upstream secret %q on every node", up.rec.SecretRef)
 	case up.lastHeaders.Load().mayAuthenticate():
 		return rejected(up.rec.HeaderCredential)
@@ -153,6 +166,6 @@ func (up *upstream) credentialFault(r *rejection, f func(fault.Kind, string, ...
 			WithHint("an administrator can run: mcpraft upstreams set %s --login personal, or for a key --header 'NAME: VALUE'", alias)
 	default:
 		return because(callcause.CredentialMissing, "upstream %q requires credentials, but none are configured (HTTP %d)", alias, r.status).
-			WithHint("an administrator can add credentials: mcpraft upstreams set %s --header 'Authorization: Bearer TOKEN'", alias)
+			WithHint("an administrator can add credentials%s", up.setCommand("--header 'Authorization: Bearer TOKEN'"))
 	}
 }

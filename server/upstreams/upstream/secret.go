@@ -119,7 +119,9 @@ func (s *Secrets) get(name string) (*credential, error) {
 	}
 	if found == nil {
 		return nil, fault.New(fault.Unavailable, "this node has no upstream secret %q", name).
-			WithDetail(callcause.Detail, callcause.CredentialUnusable).WithHint("add its file to the configuration of every node")
+			WithDetail(callcause.Detail, callcause.CredentialUnusable).
+			WithStep(fault.StepConfigure).
+			WithHint("add its file to the configuration of every node")
 	}
 	c, err := found.get(time.Now())
 	if err != nil {

@@ -36,7 +36,9 @@ func (u *Upstreams) CheckSecret(rec *record.Upstream) error {
 		}
 		for _, host := range []string{to.Host, cmp.Or(rec.HostHeader, to.Host)} {
 			if !signer.Lists(to.Scheme, host) {
-				return fault.New(fault.Invalid, "invalid secret_ref: secret %q does not sign requests for the host %.255q", rec.SecretRef, host).WithHint(hostsHint, rec.SecretRef)
+				return fault.InvalidField("secret_ref", "secret %q does not sign requests for the host %.255q", rec.SecretRef, host).
+					WithStep(fault.StepConfigure).
+					WithHint(hostsHint, rec.SecretRef)
 			}
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
 	"strings"
@@ -73,22 +72,22 @@ func (s *site) certificateRejection(err error, repeatable bool) error {
 }
 
 func (up *upstream) clientCertificateHint() string {
-	return fmt.Sprintf("set a client certificate that the server accepts: mcpraft upstreams set %s --client-cert FILE --client-key FILE", up.rec.Alias)
+	return "set a client certificate that the server accepts" + up.setCommand("--client-cert FILE --client-key FILE")
 }
 
 func (up *upstream) hostHint() string {
-	return fmt.Sprintf("set the Host header that the server expects: mcpraft upstreams set %s --host-header localhost:PORT", up.rec.Alias)
+	return "set the Host header that the server expects" + up.setCommand("--host-header localhost:PORT")
 }
 
 // untrustedHint returns the next step for a server certificate that failed verification.
-func untrustedHint(err error, alias string) string {
+func (up *upstream) untrustedHint(err error) string {
 	switch verificationCause(err) {
 	case callcause.WrongName:
-		return fmt.Sprintf("set the name that the certificate is valid for: mcpraft upstreams set %s --server-name NAME", alias)
+		return "set the name that the certificate is valid for" + up.setCommand("--server-name NAME")
 	case callcause.CertificateExpired:
 		return "renew the server's certificate, or check the node's clock"
 	}
-	return fmt.Sprintf("set the CA that signed the certificate: mcpraft upstreams set %s --server-ca FILE; SSL_CERT_FILE on a node applies to all upstreams", alias)
+	return "set the CA that signed the certificate" + up.setCommand("--server-ca FILE; SSL_CERT_FILE on a node applies to all upstreams")
 }
 
 // withConnectionHint replaces the hint and the cause of f if r rejects the Host header or the client certificate.

@@ -92,6 +92,15 @@ func (u *Upstreams) adoptHealth(tried *upstream, failed, timedOut bool) {
 // unsavedCredential stands for the secret of a Trial. No stored credential has this name.
 const unsavedCredential = "(unsaved)"
 
+// setCommand returns the end of a hint: the command that changes up with the given flags. It returns
+// "" in a trial, whose upstream is not stored.
+func (up *upstream) setCommand(flags string) string {
+	if up.ups.config.trial {
+		return ""
+	}
+	return ": mcpraft upstreams set " + up.rec.Alias + " " + flags
+}
+
 // trialCredentials provides the secret of a Trial, and the stored fixed headers that accompany it.
 type trialCredentials struct {
 	Credentials
@@ -168,8 +177,7 @@ func (r *TrialResult) explain(e *fault.Error, timedOut, signed bool) error {
 		r.Redirect = rejected.target
 		r.Status, r.NeedsLogin = rejected.status, rejected.status == http.StatusUnauthorized && rejected.challenge.Metadata != ""
 	}
-	hint, _, _ := strings.Cut(e.Hint, ": mcpraft upstreams set")
-	hint, _, _ = strings.Cut(hint, " with mcpraft upstreams show")
+	hint := e.Hint
 	switch {
 	case timedOut:
 		return fault.New(fault.Timeout, "the server did not respond in time").WithHint("check the URL, and that this node can reach it")
@@ -180,5 +188,9 @@ func (r *TrialResult) explain(e *fault.Error, timedOut, signed bool) error {
 	case hint == "", e.Kind == fault.OutcomeUnknown:
 		hint = "check that the URL is the server's MCP endpoint, and see the server's log"
 	}
-	return fault.New(e.Kind, "%s", e.Message).WithHint("%s", hint)
+	explained := fault.New(e.Kind, "%s", e.Message).WithHint("%s", hint)
+	if step := fault.StepOf(e); step != "" {
+		explained.WithStep(step)
+	}
+	return explained
 }
