@@ -48,6 +48,11 @@ const (
 	ProblemToken            = "token"          // an API token in use is about to expire, has expired or has stopped
 )
 
+// UpstreamProblem returns a problem whose text is "upstream ALIAS STATE: DETAIL".
+func UpstreamProblem(alias, state, detail string) Problem {
+	return Problem{Upstream: alias, State: state, Detail: detail, Text: "upstream " + alias + " " + state + ": " + detail}
+}
+
 // String returns the text and the next step of p as one line.
 func (p Problem) String() string {
 	if p.NextStep == "" {

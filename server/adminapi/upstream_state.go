@@ -181,6 +181,7 @@ func (s *ClusterStatus) AddUpstreams(list []Upstream) {
 		for _, p := range u.Attention {
 			if p.Kind == ProblemUpstreamDown {
 				p.Text = down
+				p.Detail = u.DownReason(len(s.Members))
 			}
 			s.Attention = append(s.Attention, p)
 		}
@@ -191,6 +192,15 @@ func (s *ClusterStatus) AddUpstreams(list []Upstream) {
 // DownText describes why u is unusable in a cluster with the given number of members. It returns "" unless
 // u is [Upstream.Down].
 func (u *Upstream) DownText(members int) string {
+	reason := u.DownReason(members)
+	if reason == "" {
+		return ""
+	}
+	return UpstreamProblem(u.Alias, "is failing", reason).Text
+}
+
+// DownReason returns the part of [Upstream.DownText] that follows the upstream's name and state.
+func (u *Upstream) DownReason(members int) string {
 	reason, down := u.Down()
 	if !down {
 		return ""
@@ -198,7 +208,7 @@ func (u *Upstream) DownText(members int) string {
 	if rest, named := strings.CutPrefix(reason, fmt.Sprintf("upstream %q cannot ", u.Alias)); named {
 		reason = "it cannot " + rest
 	}
-	return fmt.Sprintf("upstream %s is failing: %s%s", u.Alias, cmp.Or(reason, "no reason given"), u.seenOn(members))
+	return cmp.Or(reason, "no reason given") + u.seenOn(members)
 }
 
 // seenOn names the nodes on which the URL of u is failing, unless all members agree.

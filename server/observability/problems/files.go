@@ -26,11 +26,12 @@ func ofFiles(u *adminapi.Upstream) (list []adminapi.Problem) {
 		} else if f.Users == 1 {
 			whose = "the files of 1 user"
 		}
-		list = append(list, adminapi.Problem{
-			Level: adminapi.ProblemFail, Kind: adminapi.ProblemUpstreamFiles, Upstream: u.Alias, Node: f.Node,
-			Text:     fmt.Sprintf("upstream %s cannot serve files: %s %s", u.Alias, whose, reason),
-			NextStep: fmt.Sprintf("%s. To list them, run: mcpraft upstreams files %s --node %s", remedy, u.Alias, f.Node),
-		})
+		problem := adminapi.UpstreamProblem(u.Alias, "cannot serve files", whose+" "+reason)
+		problem.Level = adminapi.ProblemFail
+		problem.Kind = adminapi.ProblemUpstreamFiles
+		problem.Node = f.Node
+		problem.NextStep = fmt.Sprintf("%s. To list them, run: mcpraft upstreams files %s --node %s", remedy, u.Alias, f.Node)
+		list = append(list, problem)
 	}
 	return list
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
@@ -104,6 +105,7 @@ func (g *Groups) AbsentClaims(view *fsm.View, binder auth.Binder) (list []admina
 					Level: adminapi.ProblemWarn, Kind: adminapi.ProblemClaimAbsent,
 					Text:     fmt.Sprintf("issuer %s has sent no value in the claim %s for any user, so the rules that need it reach nobody", issuer.Name, claim),
 					NextStep: fmt.Sprintf("Add the claim at the provider (%s), or correct auth.issuers.%s.claims", auth.ClaimSettings, issuer.Name),
+					Step:     string(fault.StepConfigure),
 				})
 			}
 		}

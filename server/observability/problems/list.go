@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/base/callcause"
@@ -29,11 +30,16 @@ func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
 	if u.Disabled {
 		return nil
 	}
-	add := func(level, kind, code, text, next string) {
-		list = append(list, adminapi.Problem{Level: level, Kind: kind, Upstream: u.Alias, Cause: callcause.General(code), Text: text, NextStep: next})
+	add := func(level, kind, code, state, detail, next string) {
+		problem := adminapi.UpstreamProblem(u.Alias, state, detail)
+		problem.Level = level
+		problem.Kind = kind
+		problem.Cause = callcause.General(code)
+		problem.NextStep = next
+		list = append(list, problem)
 	}
-	warn := func(kind, next, format string, args ...any) {
-		add(adminapi.ProblemWarn, kind, "", "upstream "+u.Alias+" "+fmt.Sprintf(format, args...), next)
+	warn := func(kind, next, state, format string, args ...any) {
+		add(adminapi.ProblemWarn, kind, "", state, fmt.Sprintf(format, args...), next)
 	}
 	var verdicts [activities]verdict
 	var recent []Outcome
@@ -43,7 +49,7 @@ func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
 			recent = append(recent, verdicts[a].failures...)
 		}
 	}
-	down := u.DownText(e.Members)
+	down := u.DownReason(e.Members)
 	if down != "" {
 		o := Outcome{Activity: Connections, Cause: e.Listing.Cause, Status: int(e.Listing.Status)}
 		if part, failing := u.FailingPart(); failing && len(recent) > 0 {
@@ -55,7 +61,8 @@ func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
 			o.Target = recent[i].Target
 		}
 		_, next := explain(u, o)
-		add(adminapi.ProblemFail, adminapi.ProblemUpstreamDown, o.Cause, down, next)
+		add(adminapi.ProblemFail, adminapi.ProblemUpstreamDown, o.Cause, "is failing", down, next)
+		list[len(list)-1].Step = string(stepFor(u, o))
 	}
 	for a, v := range verdicts {
 		if v.of > 0 && (down == "" || Activity(a) >= Logins) {
@@ -65,8 +72,8 @@ func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
 			if v.doubtful {
 				level, doubt = adminapi.ProblemWarn, ", possibly because of one user's requests"
 			}
-			text := fmt.Sprintf("upstream %s has errors: %d of the last %d %s failed%s. %s", u.Alias, len(v.failures), v.of, activityNames[a], doubt, sentence)
-			add(level, adminapi.ProblemUpstreamErrors, o.Cause, text, next)
+			detail := fmt.Sprintf("%d of the last %d %s failed%s. %s", len(v.failures), v.of, activityNames[a], doubt, sentence)
+			add(level, adminapi.ProblemUpstreamErrors, o.Cause, "has errors", detail, next)
 		}
 	}
 	list = append(list, ofFiles(u)...)
@@ -75,11 +82,12 @@ func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
 	if steady, calls := steadyFailures(u, e.Outcomes); len(list) == 0 && calls > 0 {
 		o := commonest(steady)
 		sentence, next := explain(u, o)
-		add(adminapi.ProblemWarn, adminapi.ProblemUpstreamErrors, o.Cause, fmt.Sprintf("upstream %s has errors: %d of the last %d calls failed. %s", u.Alias, len(steady), calls, sentence), next)
+		detail := fmt.Sprintf("%d of the last %d calls failed. %s", len(steady), calls, sentence)
+		add(adminapi.ProblemWarn, adminapi.ProblemUpstreamErrors, o.Cause, "has errors", detail, next)
 		failed, _ = lastMinute(steady, nil)
 	}
 	if len(list) == 0 && failed > 0 && 10*failed >= of {
-		warn(adminapi.ProblemUpstreamErrors, "For their causes, run: mcpraft calls ls --on server/"+u.Alias+" --failed", "has errors: %d in the last minute", failed)
+		warn(adminapi.ProblemUpstreamErrors, "For their causes, run: mcpraft calls ls --on server/"+u.Alias+" --failed", "has errors", "%d in the last minute", failed)
 	}
 	if len(list) > 0 {
 		u.RecentErrors = uint64(failed)
@@ -90,40 +98,49 @@ func OfUpstream(u *adminapi.Upstream, e Evidence) (list []adminapi.Problem) {
 	switch state, _ := u.StateOf(); state {
 	case adminapi.UpstreamNeedsLogin:
 		if len(list) == 0 {
-			warn(adminapi.ProblemUpstreamLogin, loginStep(u), "needs a login: the gateway has no working account to list its tools")
+			warn(adminapi.ProblemUpstreamLogin, loginStep(u), "needs a login", "the gateway has no working account to list its tools")
 		}
 	case adminapi.UpstreamFallback:
-		warn(adminapi.ProblemUpstreamDegraded, show, "is degraded: it uses a fallback URL, because %s is failing: %s", part.Target, part.Reason)
+		warn(adminapi.ProblemUpstreamDegraded, show, "is degraded", "it uses a fallback URL, because %s is failing: %s", part.Target, part.Reason)
 	case adminapi.UpstreamDegraded:
-		warn(adminapi.ProblemUpstreamDegraded, show, "is degraded: a replica is failing: %s", part.Reason)
+		warn(adminapi.ProblemUpstreamDegraded, show, "is degraded", "a replica is failing: %s", part.Reason)
 	case adminapi.UpstreamPartly:
-		warn(adminapi.ProblemUpstreamDegraded, show, "is degraded: %s", c.Error)
+		warn(adminapi.ProblemUpstreamDegraded, show, "is degraded", "%s", c.Error)
 	}
 	if e.NoTools && len(list) == 0 {
-		warn(adminapi.ProblemUpstreamDegraded, "Check the server's configuration and credential, and then run: mcpraft upstreams refresh "+u.Alias, "is degraded: it lists no tools")
+		warn(adminapi.ProblemUpstreamDegraded, "Check the server's configuration and credential, and then run: mcpraft upstreams refresh "+u.Alias, "is degraded", "it lists no tools")
 	}
 	for _, n := range cmp.Or(u.Installation, new(adminapi.Installation)).Nodes {
 		if n.Problem != "" && n.Problem != record.Installing {
-			warn(adminapi.ProblemUpstreamDegraded, "Correct that on the node, which tries again by itself. "+show, "is degraded: node %s cannot install its package: %s", n.Node, n.Problem)
+			warn(adminapi.ProblemUpstreamDegraded, "Correct that on the node, which tries again by itself. "+show, "is degraded", "node %s cannot install its package: %s", n.Node, n.Problem)
 		}
 	}
 	if c.Truncated {
-		warn(adminapi.ProblemUpstreamDegraded, show, "is degraded: it lists more items than the gateway accepts")
+		warn(adminapi.ProblemUpstreamDegraded, show, "is degraded", "it lists more items than the gateway accepts")
 	}
 	if t := c.FirstWithheld; t != nil {
 		warn(adminapi.ProblemUpstreamOverride, "Change the override, or hide these tools. To list them, run: mcpraft tools ls "+u.Alias+" --all",
-			"has tools that an override withholds (%d), such as %s: %s", c.OverrideWithholds, t.Name, t.Reason)
+			fmt.Sprintf("has tools that an override withholds (%d), such as %s", c.OverrideWithholds, t.Name), "%s", t.Reason)
 	}
 	if len(e.Waiting) > 0 {
 		next := fmt.Sprintf("Read the changes with mcpraft tools review %s, and update the rules that should apply. Then run: mcpraft tools approve %[1]s %s", u.Alias, shell.Operands(e.Waiting[0]))
-		warn(adminapi.ProblemUpstreamReview, next, "needs review: tools wait for approval (%d), such as %s, because a rule could miss a new name or a lost argument", len(e.Waiting), e.Waiting[0])
+		warn(adminapi.ProblemUpstreamReview, next, "needs review", "tools wait for approval (%d), such as %s, because a rule could miss a new name or a lost argument", len(e.Waiting), e.Waiting[0])
 	} else if n := c.Unapproved; n > 0 { // a rejected definition stays held, but has had its review
-		warn(adminapi.ProblemUpstreamReview, "To review them, run: mcpraft tools review "+u.Alias, "needs review: new or changed definitions (%d)", n)
+		warn(adminapi.ProblemUpstreamReview, "To review them, run: mcpraft tools review "+u.Alias, "needs review", "new or changed definitions (%d)", n)
 		if c.Held == 0 { // they are already in use
 			list[len(list)-1].Level = adminapi.ProblemNotice
 		}
 	}
 	return list
+}
+
+// stepFor names the action of the next step for an upstream that is down because of o, or returns "".
+func stepFor(u *adminapi.Upstream, o Outcome) fault.Step {
+	rejectedSecret := o.Cause == callcause.CredentialRejected && u.SecretRef != ""
+	if rejectedSecret || o.Cause == callcause.AddressBlocked {
+		return fault.StepConfigure
+	}
+	return ""
 }
 
 // lastMinute counts the failures of the last minute, and the latest requests of that minute. A missing login

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/text/safetext"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/identity/auth"
@@ -33,6 +34,9 @@ const (
 	readRejections = "For the rejected values, run: mcpraft logs {node}"
 	compareClocks  = "Correct the clock of the identity provider or of the nodes"
 )
+
+// settingFailures are the failures whose next step can change the issuer's settings on the nodes.
+var settingFailures = []string{"audience", "scope", "issuer", "key_id", "signature"}
 
 var identityFailures = map[string]identityFailure{
 	auth.FailureProvider: {true, "the provider is unreachable, or responds with errors", "Check the provider's status. " + checkIssuer},
@@ -107,6 +111,9 @@ func appendIssuer(list []adminapi.Problem, issuer string, failures []Outcome, wi
 	}
 	if o.Reason != "" {
 		p.Text += " (" + o.Reason + ")"
+	}
+	if slices.Contains(settingFailures, o.Cause) {
+		p.Step = string(fault.StepConfigure)
 	}
 	if f.certain && widespread {
 		p.Level = adminapi.ProblemFail
